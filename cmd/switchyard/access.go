@@ -19,10 +19,10 @@ import (
 func newAccessCommand(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "access",
-		Short: "Manage API keys: who may do what",
-		Long: `Manage API keys. While there is none, everybody who can connect can do everything.
-As soon as there is one, every call needs a key. Clients send it from the
-environment variable SWITCHYARD_API_KEY. docs/security.md explains the rights.`,
+		Short: "Manage API keys and their rights",
+		Long: `Manage API keys. Until the first key exists, anyone who can connect has full
+access. After that, every call needs a key, which clients read from
+SWITCHYARD_API_KEY. See docs/security.md for the rights.`,
 		Example: `  switchyard access key add me --can admin
   switchyard access key add billing --can add --queue invoices
   switchyard access key list`,
@@ -40,7 +40,7 @@ environment variable SWITCHYARD_API_KEY. docs/security.md explains the rights.`,
 	return c
 }
 
-// callAccess opens a connection for one call, with the deadline that calls have.
+// callAccess opens a connection for one call, limited by --timeout.
 func (a *app) callAccess(parent context.Context, fn func(context.Context, v1.AccessServiceClient) error) error {
 	ctx, cancel := context.WithTimeout(parent, a.timeout)
 	defer cancel()
@@ -53,7 +53,7 @@ func newKeyAddCommand(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "add NAME --can RIGHTS",
 		Short: "Create an API key",
-		Long: `Create an API key and print it. It cannot be shown again. NAME says what the key is
+		Long: `Create an API key and print it. It cannot be shown again. NAME describes what it is
 for. The rights are:
 
   add       add tasks, and make calls
@@ -64,8 +64,8 @@ for. The rights are:
   operate   see the state of the cluster, and its metrics
   admin     everything, including API keys
 
-All but operate and admin apply to the queues of the namespace (--namespace), or
-only to those of --queue. The first key must have the right admin.`,
+Rights other than operate and admin apply to all queues in --namespace, or only
+to those given with --queue. The first key must have the admin right.`,
 		Example: `  switchyard access key add me --can admin
   switchyard access key add mailer --can work,read --queue 'mail-*'
   switchyard access key add ci --can add --valid-for 720h`,
@@ -81,7 +81,7 @@ only to those of --queue. The first key must have the right admin.`,
 				grant.Rights = append(grant.Rights, right.Proto()...)
 			}
 			if len(grant.Rights) == 0 {
-				return usageOf(c, errors.New("--can is missing"))
+				return usageOf(c, errors.New("--can is required"))
 			}
 			if len(queues) > 0 && access.GrantOf(grant).Rights&(access.Operate|access.Admin) != 0 {
 				return usageOf(c, errors.New("operate and admin apply to the whole cluster, so --queue cannot limit them"))
@@ -95,8 +95,8 @@ only to those of --queue. The first key must have the right admin.`,
 			})
 		},
 	}
-	c.Flags().StringSliceVar(&can, "can", nil, "`RIGHTS` of the key, separated by commas")
-	c.Flags().StringSliceVar(&queues, "queue", nil, "`QUEUES` to which the rights are limited; a name can end with *")
+	c.Flags().StringSliceVar(&can, "can", nil, "comma-separated `RIGHTS` of the key")
+	c.Flags().StringSliceVar(&queues, "queue", nil, "limit the rights to these `QUEUES`; a name can end with *")
 	c.Flags().DurationVar(&valid, "valid-for", 0, "`DURATION` after which the key expires (default never)")
 	return c
 }
@@ -129,7 +129,7 @@ again. From then on, every call needs a key. Run this on a node's machine.`,
 					return err
 				}
 				if len(list.GetKeys()) > 0 {
-					return &exitError{code: exitRefused, err: errors.New("there are API keys already; create more with: " + a.serverCommand("access key add"))}
+					return &exitError{code: exitRefused, err: errors.New("API keys already exist; create more with: " + a.serverCommand("access key add"))}
 				}
 				return a.createKey(ctx, service, &v1.CreateKeyRequest{Name: "admin", Grants: []*v1.Grant{{Rights: access.Admin.Proto()}}})
 			})
@@ -153,7 +153,7 @@ func newKeyListCommand(a *app) *cobra.Command {
 					return a.printJSON(keyViews(resp.GetKeys()))
 				}
 				if len(resp.GetKeys()) == 0 {
-					_, err := fmt.Fprintln(a.stdout, "There are no API keys. Create the first one with:", a.serverCommand("access bootstrap"))
+					_, err := fmt.Fprintln(a.stdout, "No API keys. Create the first one with:", a.serverCommand("access bootstrap"))
 					return err
 				}
 				t := a.newTable("ID", "NAME", "RIGHTS", "CREATED", "EXPIRES", "LAST USED")
@@ -210,13 +210,13 @@ func newKeyRevokeCommand(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "revoke [ID | KEY]",
 		Short: "Revoke an API key",
-		Long: `Revoke an API key. Within a second, all servers reject it. With --all, all keys are
-revoked; afterwards, a node without other credentials is open on loopback again.`,
+		Long: `Revoke an API key. All servers reject it within a second. --all revokes every
+key, after which a node without other credentials is open on loopback again.`,
 		Example: `  switchyard access key revoke m2xqk4tz`,
 		Args:    cobra.MaximumNArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			if (len(args) == 1) == all {
-				return usageOf(c, errors.New("give either a key or its ID, or --all"))
+				return usageOf(c, errors.New("specify a key, a key ID or --all"))
 			}
 			req := &v1.RevokeKeyRequest{All: all}
 			if !all {
@@ -235,9 +235,9 @@ revoked; afterwards, a node without other credentials is open on loopback again.
 func newKeyNewCommand(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "new",
-		Short: "Print a random API key for access.root_key_file, without a server",
-		Long: `Print a random API key. No server is asked. Save it to a file, and set
-access.root_key_file to the file's name: the key then has all rights.`,
+		Short: "Generate a root API key offline",
+		Long: `Generate and print an API key without contacting a server. To give it all rights,
+save it to a file and point access.root_key_file at that file.`,
 		Example: `  (umask 077; switchyard access key new > root.key)`,
 		Args:    exactArgs(),
 		RunE: func(*cobra.Command, []string) error {

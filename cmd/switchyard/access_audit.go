@@ -28,7 +28,7 @@ func newAuditCommand(a *app) *cobra.Command {
 	req := &v1.ListAuditEventsRequest{}
 	c := &cobra.Command{
 		Use:     "audit",
-		Short:   "Show the latest changes and refused calls that a node has seen",
+		Short:   "Show a node's recent changes and denied calls",
 		Example: `  switchyard access audit --last 20`,
 		Args:    exactArgs(),
 		RunE: func(c *cobra.Command, _ []string) error {
@@ -41,7 +41,7 @@ func newAuditCommand(a *app) *cobra.Command {
 			})
 		},
 	}
-	c.Flags().Uint32Var(&req.Last, "last", 50, "number of events; 0 for all that the node has kept")
+	c.Flags().Uint32Var(&req.Last, "last", 50, "number of events to show; 0 for all")
 	return c
 }
 

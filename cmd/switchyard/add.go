@@ -13,20 +13,20 @@ import (
 	"github.com/switchyard-dev/switchyard"
 	"github.com/switchyard-dev/switchyard/api/reason"
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/bulkadd"
+	"github.com/switchyard-dev/switchyard/internal/text"
 	"github.com/switchyard-dev/switchyard/tracing"
 )
 
 const (
-	// maxLineBytes bounds one line of the input: no server takes larger requests.
+	// maxLineBytes limits an input line. No server accepts larger requests.
 	maxLineBytes = 16 << 20
-	// maxRefusedShown is how many refused tasks are told one by one.
+	// maxRefusedShown limits the rejected tasks that are reported individually.
 	maxRefusedShown = 10
 	// maxBatch and maxInFlight bound the flags of a stream.
 	maxBatch    = 10_000
 	maxInFlight = 100
 )
 
-// addFlags are the flags of add.
 type addFlags struct {
 	files, null, progress bool
 	kind, id, runAt       string
@@ -93,7 +93,7 @@ If TRACEPARENT is set, the tasks continue that trace.`,
 				return a.addOne(ctx, queue, task, withTrace)
 			}
 			if f.id != "" {
-				return usageOf(c, errors.New("--id is for a single task"))
+				return usageOf(c, errors.New("--id applies only to a single task"))
 			}
 			// Batches that are in flight together can overtake each other, and for these tasks the order matters.
 			if (f.key != "" || f.unique.value != "") && !c.Flags().Changed("in-flight") {
@@ -104,19 +104,19 @@ If TRACEPARENT is set, the tasks continue that trace.`,
 	}
 	fs := c.Flags()
 	fs.BoolVar(&f.files, "files", false, "add one task per file name, given as arguments or on standard input (-)")
-	fs.BoolVarP(&f.null, "null", "0", false, "items on standard input end with a zero byte, as from find -print0")
-	fs.StringVar(&f.kind, "kind", "default", "kind of the task, which selects its handler")
-	fs.StringArrayVar(&f.headers, "header", nil, "`NAME=VALUE` to send with the task; can be repeated")
-	fs.DurationVar(&f.delay, "delay", 0, "wait this long before the task is ready")
-	fs.StringVar(&f.runAt, "run-at", "", "`TIME` at which the task is ready (RFC 3339: 2030-01-02T15:04:05Z)")
+	fs.BoolVarP(&f.null, "null", "0", false, "split standard input on NUL bytes, as from find -print0")
+	fs.StringVar(&f.kind, "kind", "default", "task kind, which selects the handler")
+	fs.StringArrayVar(&f.headers, "header", nil, "`NAME=VALUE` header to send with the task; can be repeated")
+	fs.DurationVar(&f.delay, "delay", 0, "delay before the task can start")
+	fs.StringVar(&f.runAt, "run-at", "", "earliest start `TIME` (RFC 3339: 2030-01-02T15:04:05Z)")
 	fs.DurationVar(&f.ttl, "ttl", 0, "drop the task if no worker starts it within this time (default: the queue's setting)")
 	fs.Var(numberOrWord{&f.maxAttempts, unlimitedAttempts}, "max-attempts", "attempts before the task becomes dead, or \"unlimited\" (default: the queue's setting)")
-	fs.DurationVar(&f.leaseTime, "lease-time", 0, "time without contact after which another worker gets the task (default: the queue's setting)")
+	fs.DurationVar(&f.leaseTime, "lease-time", 0, "retry the task if its worker is silent for this long (default: the queue's setting)")
 	fs.IntVar(&f.priority, "priority", 0, "1 (highest) to 5 (default: 3)")
-	fs.StringVar(&f.fairnessKey, "fairness-key", "", "`NAME` of the tenant or group; groups take turns")
+	fs.StringVar(&f.fairnessKey, "fairness-key", "", "tenant or group `NAME`; fairness keys take turns")
 	fs.Float64Var(&f.fairnessWeight, "fairness-weight", 0, "relative share of the fairness key, at least 0.001 (default: 1)")
 	fs.StringVar(&f.id, "id", "", "the task's `UUID`; adding it again within 10 minutes has no effect (default: a new one)")
-	fs.StringVar(&f.key, "key", "", "`NAME` of what the task works on; the queue can limit or order the tasks of each key")
+	fs.StringVar(&f.key, "key", "", "`NAME` of the resource the task works on; queues can limit or order tasks by key")
 	f.unique.add(c)
 	f.dependencies.add(c)
 	f.retry.add(c)
@@ -126,7 +126,7 @@ If TRACEPARENT is set, the tasks continue that trace.`,
 	return c
 }
 
-// task returns what all tasks of the call have in common.
+// task returns the fields that all added tasks share.
 func (f *addFlags) task(c *cobra.Command) (switchyard.Task, error) {
 	given := c.Flags().Changed
 	t := switchyard.Task{ID: f.id, Kind: f.kind, Delay: f.delay, TTL: f.ttl, LeaseTime: f.leaseTime, MaxAttempts: int(f.maxAttempts),
@@ -163,9 +163,9 @@ func (f *addFlags) task(c *cobra.Command) (switchyard.Task, error) {
 		{"key", f.key != "" || !given("key"), "not be empty"},
 		{"member-of", t.Batch.ID != "" || !given("member-of"), "name a task"},
 		{"delay", f.delay >= 0, "not be negative"},
-		{"ttl", f.ttl > 0 || !given("ttl"), "be more than 0"},
-		{"lease-time", f.leaseTime > 0 || !given("lease-time"), "be more than 0"},
-		{"max-attempts", f.maxAttempts != 0 || !given("max-attempts"), "be more than 0"},
+		{"ttl", f.ttl > 0 || !given("ttl"), "be greater than 0"},
+		{"lease-time", f.leaseTime > 0 || !given("lease-time"), "be greater than 0"},
+		{"max-attempts", f.maxAttempts != 0 || !given("max-attempts"), "be greater than 0"},
 		{"priority", f.priority >= 1 && f.priority <= 5 || !given("priority"), "be 1 to 5"},
 		{"fairness-weight", f.fairnessWeight >= 0.001 || !given("fairness-weight"), "be at least 0.001"},
 		{"batch", f.batch >= 1 && f.batch <= maxBatch, fmt.Sprintf("be 1 to %d", maxBatch)},
@@ -185,7 +185,7 @@ func (f *addFlags) task(c *cobra.Command) (switchyard.Task, error) {
 	return t, err
 }
 
-// source returns the stream that the arguments ask for, nil for one payload.
+// source returns the stream of payloads, or nil for a single payload.
 func (f *addFlags) source(a *app, args []string) (bulkadd.Source, error) {
 	stdin := len(args) == 1 && args[0] == "-"
 	if f.null && !stdin {
@@ -239,9 +239,9 @@ func (a *app) addOne(parent context.Context, queue string, task switchyard.Task,
 		return a.printJSON(addedView{ID: result.ID, AlreadyAdded: result.AlreadyAdded, Merged: result.Merged, Sequence: result.Sequence})
 	}
 	if result.Merged {
-		fmt.Fprintln(a.stderr, "Merged with the task that has the same unique value.")
+		fmt.Fprintln(a.stderr, "Merged into the task with the same unique value.")
 	} else if result.AlreadyAdded {
-		fmt.Fprintln(a.stderr, "The queue already has this task; nothing was added.")
+		fmt.Fprintln(a.stderr, "The task already exists; nothing was added.")
 	}
 	_, err = fmt.Fprintln(a.stdout, result.ID)
 	return err
@@ -260,7 +260,7 @@ type addSummaryView struct {
 	Rate         float64 `json:"rate"`
 }
 
-// addStream adds a task like the given one for every item of the stream.
+// addStream adds a copy of task for each item of src.
 func (a *app) addStream(parent context.Context, queue string, task switchyard.Task, src bulkadd.Source, f *addFlags, withTrace switchyard.DialOption) error {
 	client, err := a.dial(withTrace, switchyard.WithFailOnOutage(), switchyard.WithAddBatching(switchyard.AddBatching{MaxTasks: f.batch, MaxRequests: f.inFlight}))
 	if err != nil {
@@ -274,7 +274,7 @@ func (a *app) addStream(parent context.Context, queue string, task switchyard.Ta
 	}
 
 	adder := &bulkadd.Adder{BatchItems: f.batch, InFlight: f.inFlight}
-	// After one Ctrl-C, batches under way still get their answers. So the user learns how many tasks were added.
+	// After one Ctrl-C, batches in flight still finish, so that the count of added tasks is exact.
 	adder.Send = func(_ context.Context, items []bulkadd.Item) ([]bulkadd.Outcome, error) {
 		call, cancel := context.WithTimeout(now, a.timeout)
 		defer cancel()
@@ -283,7 +283,7 @@ func (a *app) addStream(parent context.Context, queue string, task switchyard.Ta
 	start := time.Now()
 	p := a.startProgress(f.progress, time.Second, 200*time.Millisecond, func() string {
 		s := adder.Summary()
-		return fmt.Sprintf("added %s to %s, %s", plural(s.Added, "task"), queue, perSecond(float64(s.Added)/time.Since(start).Seconds()))
+		return fmt.Sprintf("added %s to %s, %s", text.Plural(s.Added, "task"), queue, text.PerSecond(float64(s.Added)/time.Since(start).Seconds()))
 	})
 	var mu sync.Mutex
 	refused := 0
@@ -292,18 +292,18 @@ func (a *app) addStream(parent context.Context, queue string, task switchyard.Ta
 		mu.Lock()
 		defer mu.Unlock()
 		if refused++; refused <= maxRefusedShown {
-			_, text := a.explain(err)
-			fmt.Fprintf(errs, "switchyard: item %d was rejected: %s\n", item.Number, text)
+			_, msg := a.explain(err)
+			fmt.Fprintf(errs, "switchyard: item %d was rejected: %s\n", item.Number, msg)
 		}
 	}
 	err = adder.Run(ctx, src)
 	took := time.Since(start)
 	p.end()
 
-	code, text := a.explain(err)
+	code, msg := a.explain(err)
 	s := adder.Summary()
 	if code == exitUsage || code == exitNotFound || code == exitRefused {
-		s.Unknown = 0 // the server has said that it did not take them
+		s.Unknown = 0 // the server rejected them
 	}
 	v := addSummaryView{
 		Queue: queue, Added: s.Added, AlreadyAdded: s.AlreadyAdded, Merged: s.Merged, Refused: s.Refused, Unknown: s.Unknown,
@@ -317,14 +317,14 @@ func (a *app) addStream(parent context.Context, queue string, task switchyard.Ta
 	case errors.Is(err, context.Canceled):
 		return &exitError{code: exitInterrupted, err: errors.New("interrupted: the rest of the input was not added")}
 	case err != nil:
-		return &exitError{code: code, err: fmt.Errorf("stopped before the end of the input: %s", text)}
+		return &exitError{code: code, err: fmt.Errorf("stopped before the end of the input: %s", msg)}
 	case s.Refused > 0:
-		return &exitError{code: exitPartly, err: fmt.Errorf("%s rejected", was(s.Refused, "task"))}
+		return &exitError{code: exitPartly, err: fmt.Errorf("%s rejected", text.Counted(s.Refused, "task was", "tasks were"))}
 	}
 	return nil
 }
 
-// addBatch adds one batch; the outcome of every task is in its place.
+// addBatch adds one batch and returns an outcome for each item.
 func addBatch(ctx context.Context, client *switchyard.Client, queue string, task switchyard.Task, items []bulkadd.Item) ([]bulkadd.Outcome, error) {
 	tasks := make([]switchyard.Task, len(items))
 	for i, item := range items {
@@ -335,7 +335,7 @@ func addBatch(ctx context.Context, client *switchyard.Client, queue string, task
 	var partly *switchyard.BatchError
 	switch {
 	case reason.Of(err) == reason.QuotaExceeded, reason.Of(err) == reason.QueueFull:
-		// The client has waited for as long as it may, and the following batches would do no better.
+		// The client has used up its retries, and later batches would fail too.
 	case err == nil, errors.As(err, &partly):
 		err = nil
 	default:
@@ -355,7 +355,7 @@ func (a *app) printAddSummary(v addSummaryView, took time.Duration) error {
 	if a.json() {
 		return a.printJSON(v)
 	}
-	text := fmt.Sprintf("added %s to %s in %s (%s)", plural(v.Added, "task"), v.Queue, roughly(took), perSecond(v.Rate))
+	msg := fmt.Sprintf("added %s to %s in %s (%s)", text.Plural(v.Added, "task"), v.Queue, text.Duration(took), text.PerSecond(v.Rate))
 	for _, more := range []struct {
 		n    int64
 		what string
@@ -364,16 +364,9 @@ func (a *app) printAddSummary(v addSummaryView, took time.Duration) error {
 		{v.Unknown, "sent but not acknowledged, so possibly added"}, {v.NotAdded, "read but not added"},
 	} {
 		if more.n > 0 {
-			text += fmt.Sprintf("; %s %s", count(more.n), more.what)
+			msg += fmt.Sprintf("; %s %s", text.Count(more.n), more.what)
 		}
 	}
-	_, err := fmt.Fprintln(a.stdout, text)
+	_, err := fmt.Fprintln(a.stdout, msg)
 	return err
-}
-
-func was(n int64, word string) string {
-	if n == 1 {
-		return plural(n, word) + " was"
-	}
-	return plural(n, word) + " were"
 }

@@ -19,11 +19,11 @@ type uniqueFlags struct {
 
 func (f *uniqueFlags) add(c *cobra.Command) {
 	fs := c.Flags()
-	fs.StringVar(&f.value, "unique", "", "merge the task with one that has the same key and `VALUE`")
-	fs.StringVar(&f.mode, "unique-mode", "keep-first", "`MODE` of merging: "+uniqueModeNames)
-	fs.DurationVar(&f.window, "unique-for", 0, "keep only the first task within this time, even if it is completed")
+	fs.StringVar(&f.value, "unique", "", "deduplicate against tasks with the same key and `VALUE`")
+	fs.StringVar(&f.mode, "unique-mode", "keep-first", "deduplication `MODE`: "+uniqueModeNames)
+	fs.DurationVar(&f.window, "unique-for", 0, "ignore duplicates for this long, even after the task completes")
 	fs.DurationVar(&f.debounce, "debounce", 0, "with --unique: replace the waiting task, and start it this long after the last add")
-	fs.DurationVar(&f.maxWait, "debounce-max", 0, "start a debounced task at the latest this long after the first add (default: no limit)")
+	fs.DurationVar(&f.maxWait, "debounce-max", 0, "longest delay of a debounced task after the first add (default: no limit)")
 }
 
 const uniqueModeNames = "keep-first, until-started, replace or run-again"
@@ -61,7 +61,7 @@ func (f *uniqueFlags) apply(c *cobra.Command, t *switchyard.Task) error {
 	return nil
 }
 
-// dependencyFlags say what a task waits for. They speak of members, because --batch is the size of requests.
+// dependencyFlags set a task's dependencies. They say "members" because --batch is the request size.
 type dependencyFlags struct {
 	after        []string
 	memberOf     string
@@ -71,10 +71,10 @@ type dependencyFlags struct {
 
 func (f *dependencyFlags) add(c *cobra.Command) {
 	fs := c.Flags()
-	fs.StringArrayVar(&f.after, "after", nil, "hold the task until the task `[QUEUE/]ID` is completed; can be repeated")
-	fs.Var(numberOrWord{&f.members, "open"}, "members", `make this the final task of a batch with so many members; "open" to set the number later`)
-	fs.StringVar(&f.memberOf, "member-of", "", "make the task a member of the batch whose final task is `[QUEUE/]ID`")
-	fs.BoolVar(&f.ignoreFailed, "ignore-failed-dependencies", false, "run the task even if one that it waits for does not succeed")
+	fs.StringArrayVar(&f.after, "after", nil, "hold the task until the task `[QUEUE/]ID` completes; can be repeated")
+	fs.Var(numberOrWord{&f.members, "open"}, "members", `make this the final task of a batch of N members; "open" to set the size later`)
+	fs.StringVar(&f.memberOf, "member-of", "", "add the task to the batch whose final task is `[QUEUE/]ID`")
+	fs.BoolVar(&f.ignoreFailed, "ignore-failed-dependencies", false, "run the task even if a dependency fails")
 }
 
 func (f *dependencyFlags) apply(t *switchyard.Task) {

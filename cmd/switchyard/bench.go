@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/switchyard-dev/switchyard/internal/measure/loadgen"
+	"github.com/switchyard-dev/switchyard/internal/text"
 )
 
 func newBenchCommand(a *app) *cobra.Command {
@@ -16,8 +17,8 @@ func newBenchCommand(a *app) *cobra.Command {
 	var progress bool
 	c := &cobra.Command{
 		Use:   "bench SCENARIO",
-		Short: "Measure a server under load",
-		Long: `Put load on a server with the Go client and measure rates and latencies. The
+		Short: "Benchmark a server",
+		Long: `Generate load with the Go client and measure throughput and latency. The
 command creates a temporary queue and deletes it afterwards. Scenarios:
 
   add      goroutines add single tasks
@@ -38,7 +39,7 @@ Ctrl-C ends a run early and still prints the report.`,
 			for _, name := range []string{"duration", "count", "concurrency", "payload-size", "batch", "rate"} {
 				f := c.Flags().Lookup(name)
 				if f.Changed && strings.Trim(f.Value.String(), "0s.") == "" {
-					return usageOf(c, fmt.Errorf("--%s must be more than 0", name))
+					return usageOf(c, fmt.Errorf("--%s must be greater than 0", name))
 				}
 			}
 			if _, err := opts.WithDefaults(); err != nil {
@@ -54,7 +55,7 @@ Ctrl-C ends a run early and still prints the report.`,
 	f.IntVar(&opts.PayloadBytes, "payload-size", 0, "payload size in bytes (default 256)")
 	f.IntVar(&opts.Batch, "batch", 0, "tasks per batch (default 1000)")
 	f.Float64Var(&opts.Rate, "rate", 0, "latency: tasks per second (default 500)")
-	f.BoolVar(&progress, "progress", false, "show the live line even when standard error is not a terminal")
+	f.BoolVar(&progress, "progress", false, "show progress even when standard error is not a terminal")
 	return c
 }
 
@@ -108,7 +109,7 @@ func (a *app) bench(parent context.Context, opts loadgen.Options, progress bool)
 	case r.err != nil:
 		return r.err
 	case r.report.Interrupted:
-		return &exitError{code: exitInterrupted, err: fmt.Errorf("interrupted before the end of the run")}
+		return &exitError{code: exitInterrupted, err: fmt.Errorf("interrupted before the run finished")}
 	}
 	return nil
 }
@@ -119,15 +120,15 @@ func liveLine(run *loadgen.Run) func() string {
 	return func() string {
 		t, added, completed := time.Now(), run.Added(), run.Completed()
 		seconds := t.Sub(last).Seconds()
-		text := fmt.Sprintf("%s: added %s (%s)", run.Phase(), count(added), perSecond(float64(added-lastAdded)/seconds))
+		msg := fmt.Sprintf("%s: added %s (%s)", run.Phase(), text.Count(added), text.PerSecond(float64(added-lastAdded)/seconds))
 		if completed > 0 {
-			text += fmt.Sprintf(", completed %s (%s)", count(completed), perSecond(float64(completed-lastCompleted)/seconds))
+			msg += fmt.Sprintf(", completed %s (%s)", text.Count(completed), text.PerSecond(float64(completed-lastCompleted)/seconds))
 		}
 		if q := run.Latency(); q.Count > 0 {
-			text += fmt.Sprintf(", p50 %s, p99 %s", roughly(q.P50), roughly(q.P99))
+			msg += fmt.Sprintf(", p50 %s, p99 %s", text.Duration(q.P50), text.Duration(q.P99))
 		}
 		last, lastAdded, lastCompleted = t, added, completed
-		return text
+		return msg
 	}
 }
 
@@ -188,10 +189,10 @@ func (a *app) printReport(r *loadgen.Report) error {
 	if o.Scenario == loadgen.Add || o.Scenario == loadgen.Batch {
 		what = "added"
 	}
-	fmt.Fprintf(a.stdout, "%s: %s %s in %s, %s (concurrency %d, %d-byte payloads)\n", o.Scenario, plural(r.Tasks, "task"), what,
-		roughly(time.Duration(r.Seconds*float64(time.Second))), perSecond(r.Rate()), o.Concurrency, o.PayloadBytes)
+	fmt.Fprintf(a.stdout, "%s: %s %s in %s, %s (concurrency %d, %d-byte payloads)\n", o.Scenario, text.Plural(r.Tasks, "task"), what,
+		text.Duration(time.Duration(r.Seconds*float64(time.Second))), text.PerSecond(r.Rate()), o.Concurrency, o.PayloadBytes)
 	if r.Redelivered > 0 {
-		fmt.Fprintf(a.stdout, "%s delivered more than once\n", plural(r.Redelivered, "task"))
+		fmt.Fprintf(a.stdout, "%s delivered more than once\n", text.Plural(r.Redelivered, "task"))
 	}
 	if r.Add.Count == 0 && r.Delivery.Count == 0 {
 		return nil
@@ -199,7 +200,7 @@ func (a *app) printReport(r *loadgen.Report) error {
 	t := a.newTable("LATENCY", "MEAN", "P50", "P90", "P99", "P99.9", "MAX")
 	row := func(name string, q loadgen.Quantiles) {
 		if q.Count > 0 {
-			t.row(name, roughly(q.Mean), roughly(q.P50), roughly(q.P90), roughly(q.P99), roughly(q.P999), roughly(q.Max))
+			t.row(name, text.Duration(q.Mean), text.Duration(q.P50), text.Duration(q.P90), text.Duration(q.P99), text.Duration(q.P999), text.Duration(q.Max))
 		}
 	}
 	name := "add"

@@ -20,13 +20,13 @@ func newCallCommand(a *app) *cobra.Command {
 	var wait time.Duration
 	c := &cobra.Command{
 		Use:   "call QUEUE KIND [PAYLOAD]",
-		Short: "Send a request to a worker and print its answer",
-		Long: `Send a request to a worker of a queue and print the answer. If PAYLOAD is -, it
-is read from standard input. Calls are not stored: they need a running worker
-that serves calls, such as CallWorker of the Go SDK.
+		Short: "Send a request to a worker and print its response",
+		Long: `Send a request to one of a queue's workers and print the response. If PAYLOAD is
+-, it is read from standard input. Calls are not stored: they need a running
+worker that serves calls, such as the Go SDK's CallWorker.
 
-The exit code is 5 if no worker takes the call or answers it within --wait, and
-1 if the worker returns an error.`,
+The exit code is 5 if no worker responds within --wait, and 1 if the worker
+returns an error.`,
 		Example: `  switchyard call prices quote '{"sku":"a-1"}'
   switchyard call images describe - --wait 30s < cat.jpg`,
 		Args: func(c *cobra.Command, args []string) error {
@@ -37,7 +37,7 @@ The exit code is 5 if no worker takes the call or answers it within --wait, and
 		},
 		RunE: func(c *cobra.Command, args []string) error {
 			if wait <= 0 || wait > maxCallWait {
-				return usageOf(c, fmt.Errorf("--wait must be more than 0 and at most %v, not %v", maxCallWait, wait))
+				return usageOf(c, fmt.Errorf("--wait must be greater than 0 and at most %v, not %v", maxCallWait, wait))
 			}
 			// If only the global --timeout is given, it is meant for this call.
 			if c.Flags().Changed("timeout") && !c.Flags().Changed("wait") {
@@ -85,7 +85,7 @@ The exit code is 5 if no worker takes the call or answers it within --wait, and
 			return a.printPayload(answer)
 		},
 	}
-	c.Flags().StringArrayVar(&headers, "header", nil, "`NAME=VALUE` to send with the call; can be repeated")
-	c.Flags().DurationVar(&wait, "wait", 10*time.Second, "how long to wait for the answer, at most 60s; a shorter --timeout applies if --wait is not given")
+	c.Flags().StringArrayVar(&headers, "header", nil, "`NAME=VALUE` header to send with the call; can be repeated")
+	c.Flags().DurationVar(&wait, "wait", 10*time.Second, "how long to wait for the response, at most 60s; a shorter --timeout applies if --wait is not given")
 	return c
 }

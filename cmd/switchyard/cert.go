@@ -16,7 +16,7 @@ import (
 	"github.com/switchyard-dev/switchyard/server"
 )
 
-// The files of the authority in the directory of --dir.
+// The certificate authority's files in --dir.
 const (
 	caFile    = "ca.pem"
 	caKeyFile = "ca-key.pem"
@@ -24,7 +24,7 @@ const (
 
 const day = 24 * time.Hour
 
-// For how many days certificates are valid by default.
+// Default lifetimes of certificates.
 const (
 	caDays   = 3650
 	certDays = 365
@@ -33,11 +33,11 @@ const (
 func newCertCommand(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "cert",
-		Short: "Make certificates for TLS",
-		Long: `Make certificates for TLS, if you have no certificate authority of your own.
-"cert ca" makes an authority. "cert node" and "cert client" sign certificates
-with it. All files are PEM. Servers and clients need ca.pem and their own two
-files; keep ca-key.pem to yourself. docs/security.md shows how they are used.`,
+		Short: "Create TLS certificates",
+		Long: `Create TLS certificates if you have no certificate authority of your own.
+"cert ca" creates one; "cert node" and "cert client" sign certificates with it.
+All files are PEM. Servers and clients need ca.pem and their own two files. Keep
+ca-key.pem private. See docs/security.md.`,
 		Example: `  switchyard cert ca
   switchyard cert node n1 n1.example.com 10.0.0.1
   switchyard cert client billing`,
@@ -54,8 +54,8 @@ type certFlags struct {
 }
 
 func (f *certFlags) add(c *cobra.Command, days int) {
-	c.Flags().StringVar(&f.dir, "dir", ".", "`DIR` with the authority, where the new files go")
-	c.Flags().IntVar(&f.days, "days", days, "for how many days the certificate is valid")
+	c.Flags().StringVar(&f.dir, "dir", ".", "`DIR` that holds the certificate authority and receives the new files")
+	c.Flags().IntVar(&f.days, "days", days, "days until the certificate expires")
 }
 
 func (f *certFlags) valid() (time.Duration, error) {
@@ -69,7 +69,7 @@ func newCertCACommand(a *app) *cobra.Command {
 	var flags certFlags
 	c := &cobra.Command{
 		Use:     "ca",
-		Short:   "Make a certificate authority: " + caFile + " and " + caKeyFile,
+		Short:   "Create a certificate authority: " + caFile + " and " + caKeyFile,
 		Example: `  switchyard cert ca --dir certs`,
 		Args:    exactArgs(),
 		RunE: func(*cobra.Command, []string) error {
@@ -94,9 +94,9 @@ func newCertNodeCommand(a *app) *cobra.Command {
 	all := server.DefaultConfig().Roles
 	c := &cobra.Command{
 		Use:   "node NAME HOST...",
-		Short: "Make the certificate of a node",
-		Long: `Make the certificate of a node, NAME.pem and NAME-key.pem. The hosts are the names
-and IP addresses at which clients and other nodes reach it.`,
+		Short: "Create a node certificate",
+		Long: `Create a node certificate: NAME.pem and NAME-key.pem. The hosts are the names and
+IP addresses that clients and other nodes use to reach the node.`,
 		Example: `  switchyard cert node n1 n1.example.com 10.0.0.1`,
 		Args: func(c *cobra.Command, args []string) error {
 			if len(args) < 2 {
@@ -106,12 +106,12 @@ and IP addresses at which clients and other nodes reach it.`,
 		},
 		RunE: func(_ *cobra.Command, args []string) error {
 			if len(roles) == 0 || slices.ContainsFunc(roles, func(r string) bool { return !slices.Contains(all, r) }) {
-				return usagef("--roles must be some of %s", strings.Join(all, ", "))
+				return usagef("--roles must be one or more of %s", strings.Join(all, ", "))
 			}
 			return a.issueCert(&flags, certs.Request{Name: args[0], Hosts: args[1:], URI: certs.NodeURI(roles...)})
 		},
 	}
-	c.Flags().StringSliceVar(&roles, "roles", all, "`ROLES` that the node may have")
+	c.Flags().StringSliceVar(&roles, "roles", all, "`ROLES` that the certificate allows")
 	flags.add(c, certDays)
 	return c
 }
@@ -120,8 +120,8 @@ func newCertClientCommand(a *app) *cobra.Command {
 	var flags certFlags
 	c := &cobra.Command{
 		Use:     "client NAME",
-		Short:   "Make the certificate of a client",
-		Long:    `Make the certificate of a client, NAME.pem and NAME-key.pem.`,
+		Short:   "Create a client certificate",
+		Long:    `Create a client certificate: NAME.pem and NAME-key.pem.`,
 		Example: `  switchyard cert client billing`,
 		Args:    exactArgs("NAME"),
 		RunE: func(_ *cobra.Command, args []string) error {
@@ -138,11 +138,11 @@ func (a *app) issueCert(flags *certFlags, r certs.Request) error {
 		return err
 	}
 	if r.Name == "" || filepath.Base(r.Name) != r.Name || r.Name == "ca" {
-		return usagef("%q cannot be the name of a certificate, because it names its files", r.Name)
+		return usagef("invalid certificate name %q: it must be a plain file name other than ca", r.Name)
 	}
 	authority, err := certs.OpenAuthority(filepath.Join(flags.dir, caFile), filepath.Join(flags.dir, caKeyFile))
 	if errors.Is(err, fs.ErrNotExist) {
-		return &exitError{code: exitNotFound, err: fmt.Errorf("no certificate authority in %s; make one with: switchyard cert ca --dir %[1]s", flags.dir)}
+		return &exitError{code: exitNotFound, err: fmt.Errorf("no certificate authority in %s; create one with: switchyard cert ca --dir %[1]s", flags.dir)}
 	}
 	if err != nil {
 		return err
@@ -155,7 +155,7 @@ func (a *app) issueCert(flags *certFlags, r certs.Request) error {
 	return a.writeCert(flags.dir, r.Name+".pem", r.Name+"-key.pem", made)
 }
 
-// writeCert writes a certificate and its key. Files that exist stay: somebody may rely on them.
+// writeCert writes a certificate and its key. It never overwrites files, which may be in use.
 func (a *app) writeCert(dir, certName, keyName string, made certs.PEM) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return err

@@ -10,6 +10,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/feature"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftengine"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/wal"
+	"github.com/switchyard-dev/switchyard/internal/text"
 	"github.com/switchyard-dev/switchyard/server"
 )
 
@@ -17,18 +18,17 @@ func newCheckCommand(a *app) *cobra.Command {
 	var repair, yes bool
 	c := &cobra.Command{
 		Use:   "check DIR",
-		Short: "Check the format, the log and the tables of a data directory",
-		Long: `Verify every checksum in a server's data directory: those of the write-ahead log,
-of the file with the term and the vote of this member, and of the tables of the
-rows and the snapshot. This changes nothing. An incomplete write at the end of
-the log is normal after a power cut, and the server removes it at startup. Any
-other damage is an error (exit code 1). So is a format that this version cannot
-read; the command makes the same checks as a server before it starts.
+		Short: "Check a data directory for corruption",
+		Long: `Verify every checksum in a server's data directory: the write-ahead log, the Raft
+term and vote, and the row and snapshot tables. The check is read-only. It exits
+with code 1 on damage, or on a format that this version cannot read. An
+incomplete write at the end of the log is normal after a power failure; the
+server removes it at startup.
 
---repair cuts the log off where the damage begins. Everything that was
-acknowledged after that point is LOST. The removed part is kept in files that
-end in .bad. If you have a backup, restore it instead. Stop the server first.
-Nodes of a cluster cannot be repaired this way: the other members rebuild them.`,
+--repair truncates the log where the damage begins. Everything acknowledged
+after that point is LOST. The removed part is saved in .bad files. If you have a
+backup, restore it instead. Stop the server first. Cluster nodes cannot be
+repaired this way: the other members rebuild them.`,
 		Example: `  switchyard check ./switchyard-data
   switchyard check ./switchyard-data --repair`,
 		Args: exactArgs("DIR"),
@@ -76,26 +76,26 @@ Nodes of a cluster cannot be repaired this way: the other members rebuild them.`
 			case report.RowsDamage != "":
 				return &exitError{code: exitFailed, err: errors.New("the rows are damaged, and this command cannot repair them; see docs/operations.md#a-table-of-the-rows-is-damaged")}
 			case !logOK:
-				return &exitError{code: exitFailed, err: errors.New("the log is damaged; docs/operations.md explains what to do")}
+				return &exitError{code: exitFailed, err: errors.New("the log is damaged; see docs/operations.md")}
 			case report.VoteDamage != "":
-				return &exitError{code: exitFailed, err: errors.New("the term and the vote of this member are damaged, and --repair cannot restore them; docs/operations.md explains what to do")}
+				return &exitError{code: exitFailed, err: errors.New("the Raft term and vote are damaged, and --repair cannot restore them; see docs/operations.md")}
 			case report.MetaDamage != "":
-				return &exitError{code: exitFailed, err: errors.New("a server cannot start without an intact meta.json; docs/operations.md explains what to do")}
+				return &exitError{code: exitFailed, err: errors.New("a server cannot start without an intact meta.json; see docs/operations.md")}
 			case report.SnapshotDamage != "":
 				return &exitError{code: exitFailed, err: errors.New("the snapshot is damaged; see docs/operations.md#a-table-of-the-rows-is-damaged")}
 			}
 			return nil
 		},
 	}
-	c.Flags().BoolVar(&repair, "repair", false, "cut a damaged log off at the damage; everything after it is lost")
+	c.Flags().BoolVar(&repair, "repair", false, "truncate a damaged log; everything after the damage is lost")
 	c.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
 	return c
 }
 
-// checked is what was found in a directory. OK is about all of it.
+// checked is the result of a check. OK covers the whole directory.
 type checked struct {
 	*wal.Report
-	// VoteDamage says what is wrong with the file that has the term and the vote, empty if nothing is.
+	// VoteDamage describes damage to the Raft term and vote, if any.
 	VoteDamage string `json:"vote_damage,omitempty"`
 	// RowsDamage, SnapshotDamage and MetaDamage say the same about the rows, the newest snapshot and meta.json.
 	RowsDamage     string `json:"rows_damage,omitempty"`
@@ -163,7 +163,7 @@ func (a *app) printCheck(r *checked) error {
 	case r.Damage != "":
 		state = "damaged"
 	case r.VoteDamage != "":
-		state = "damaged: the file with the term and the vote of this member; the log is intact"
+		state = "damaged: the Raft term and vote; the log is intact"
 	case r.RowsDamage != "":
 		state = "damaged: the rows; the log is intact"
 	case r.MetaDamage != "":
@@ -171,7 +171,7 @@ func (a *app) printCheck(r *checked) error {
 	case r.SnapshotDamage != "":
 		state = "damaged: the snapshot; the log is intact"
 	case r.TornBytes > 0:
-		state = fmt.Sprintf("intact; an incomplete write of %s at the end will be removed", plural(r.TornBytes, "byte"))
+		state = fmt.Sprintf("intact; an incomplete write of %s at the end will be removed", text.Plural(r.TornBytes, "byte"))
 	case !r.Clean:
 		state = "intact; it is in use, or was not closed cleanly"
 	}
@@ -183,15 +183,15 @@ func (a *app) printCheck(r *checked) error {
 	t.field("Snapshot", r.SnapshotDamage)
 	t.field("Meta", r.MetaDamage)
 	t.field("Entries", fmt.Sprintf("%d to %d", r.FirstIndex, r.LastIndex))
-	t.field("Files", fmt.Sprintf("%s, %s", count(len(r.Segments)), plural(r.Bytes, "byte")))
+	t.field("Files", fmt.Sprintf("%s, %s", text.Count(len(r.Segments)), text.Plural(r.Bytes, "byte")))
 	return t.flush()
 }
 
 func (a *app) repairLog(dir string, r *wal.Report, yes bool) error {
 	if err := raftengine.MayTruncateLog(dir); err != nil {
-		return &exitError{code: exitRefused, err: fmt.Errorf("%w; start the node as it is, and the other members will rebuild it; if they are lost, see: switchyard recover --help", err)}
+		return &exitError{code: exitRefused, err: fmt.Errorf("%w; start the node anyway and the other members will rebuild it; if they are lost, see: switchyard recover --help", err)}
 	}
-	question := fmt.Sprintf("%s\nCut the log off there? Everything that was acknowledged after that point is lost.", r.Damage)
+	question := fmt.Sprintf("%s\nTruncate the log there? Everything acknowledged after that point will be lost.", r.Damage)
 	if err := a.confirm(yes, question); err != nil {
 		return err
 	}
@@ -202,7 +202,7 @@ func (a *app) repairLog(dir string, r *wal.Report, yes bool) error {
 	if a.json() {
 		return a.printJSON(done)
 	}
-	fmt.Fprintf(a.stdout, "The log was cut off and now ends with entry %d.\n", done.LastIndex)
+	fmt.Fprintf(a.stdout, "Truncated the log after entry %d.\n", done.LastIndex)
 	for _, f := range done.Moved {
 		fmt.Fprintf(a.stdout, "The removed part is in %s\n", f)
 	}

@@ -12,17 +12,18 @@ import (
 	"google.golang.org/grpc"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/text"
 )
 
-// withCluster opens a connection to the service of the cluster.
+// withCluster opens a connection to the cluster service.
 func (a *app) withCluster(fn func(v1.ClusterServiceClient) error) error {
 	return a.withAdmin(func(conn grpc.ClientConnInterface) error { return fn(v1.NewClusterServiceClient(conn)) })
 }
 
-// maxAnswer is the largest answer that is taken: the result of a function, above all.
+// maxAnswer limits admin responses. Function results are the largest.
 const maxAnswer = 80 << 20
 
-// callCluster opens a connection for one call, with the deadline that calls have.
+// callCluster opens a connection for one call, limited by --timeout.
 func (a *app) callCluster(parent context.Context, fn func(context.Context, v1.ClusterServiceClient) error) error {
 	ctx, cancel := context.WithTimeout(parent, a.timeout)
 	defer cancel()
@@ -32,9 +33,9 @@ func (a *app) callCluster(parent context.Context, fn func(context.Context, v1.Cl
 func newClusterCommand(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "cluster",
-		Short: "Create a cluster's store, and manage its nodes and replica sets",
-		Long: `Create a cluster's store, and manage its nodes and replica sets. You can send
-these commands to any node. docs/operations.md explains how to set up the nodes.`,
+		Short: "Set up a cluster and manage its nodes and replica sets",
+		Long: `Set up a cluster and manage its nodes and replica sets. You can send these
+commands to any node. See docs/operations.md.`,
 		Example: `  switchyard cluster members
   switchyard cluster bootstrap --replica-sets 3 --members 3
   switchyard cluster add-set store-4 --members 3`,
@@ -117,7 +118,7 @@ func (a *app) printNodes(resp *v1.DescribeClusterResponse) error {
 	return t.flush()
 }
 
-// orDash makes an empty cell of a table seen.
+// orDash returns a table cell, with "-" for an empty one.
 func orDash(s string) string {
 	if s == "" {
 		return "-"
@@ -200,9 +201,9 @@ func (a *app) bootstrap(c *cobra.Command, req *v1.BootstrapClusterRequest, dryRu
 	}
 	if !sure {
 		if !isTerminal(a.stdin) {
-			return &exitError{code: exitRefused, err: errors.New("nodes that are not up would be left out: add --replica-sets and --members, or --yes to confirm")}
+			return &exitError{code: exitRefused, err: errors.New("nodes that are down would be left out: add --replica-sets and --members, or --yes to confirm")}
 		}
-		if err := a.ask("Is this complete? Create the store?", "nothing was created"); err != nil {
+		if err := a.ask("Create the store with these nodes?", "nothing was created"); err != nil {
 			return err
 		}
 	}
@@ -217,7 +218,7 @@ func (a *app) bootstrap(c *cobra.Command, req *v1.BootstrapClusterRequest, dryRu
 	if a.json() {
 		return a.printPlan(plan)
 	}
-	_, err = fmt.Fprintf(a.stdout, "bootstrapped cluster %s: %s, %s\n", plan.GetClusterId(), plural(len(plan.GetReplicaSets()), "replica set"), plural(int64(plan.GetBucketCount()), "bucket"))
+	_, err = fmt.Fprintf(a.stdout, "bootstrapped cluster %s: %s, %s\n", plan.GetClusterId(), text.Plural(len(plan.GetReplicaSets()), "replica set"), text.Plural(int64(plan.GetBucketCount()), "bucket"))
 	return err
 }
 
@@ -236,13 +237,10 @@ func (a *app) printPlan(resp *v1.BootstrapClusterResponse) error {
 		if v.Done {
 			done = "already created"
 		}
-		t.row(v.Name, strconv.FormatFloat(v.Weight, 'g', -1, 64), count(int64(v.Count)), short(v.Buckets, 40), strings.Join(v.Members, ","), done)
+		t.row(v.Name, strconv.FormatFloat(v.Weight, 'g', -1, 64), text.Count(int64(v.Count)), printable(v.Buckets, 40), strings.Join(v.Members, ","), done)
 	}
 	return t.flush()
 }
-
-// short cuts a text that may be long.
-func short(s string, most int) string { return printable(s, most) }
 
 func newClusterAddSetCommand(a *app) *cobra.Command {
 	var weight float64
@@ -271,7 +269,7 @@ weight with "switchyard shard weight".`,
 				if a.json() {
 					return a.printJSON(v)
 				}
-				_, err = fmt.Fprintf(a.stdout, "added replica set %s with %s: %s\n", v.Name, plural(len(v.Members), "member"), strings.Join(v.Members, ", "))
+				_, err = fmt.Fprintf(a.stdout, "added replica set %s with %s: %s\n", v.Name, text.Plural(len(v.Members), "member"), strings.Join(v.Members, ", "))
 				return err
 			})
 		},

@@ -35,9 +35,9 @@ func newClusterInitCommand(a *app) *cobra.Command {
 	var l layout
 	c := &cobra.Command{
 		Use:   "init [HOST:PORT...]",
-		Short: "Write the configuration of a new cluster, optionally around existing data",
+		Short: "Generate the configuration for a new cluster",
 		Long: `Write a directory for each node of a new cluster with one replica set. Each
-argument is the address of a node for clients; the node also uses the five ports
+argument is a node's client address; the node also uses the five ports
 above it. Without arguments, the cluster has three nodes on one machine: at
 --address, and 10 and 20 ports above it.
 
@@ -64,7 +64,7 @@ other machines can reach them, they also get a root key for clients.`,
 		},
 	}
 	c.Flags().StringVar(&l.dir, "dir", "switchyard-cluster", "`DIR` to create")
-	c.Flags().StringVar(&l.from, "from", "", "data `DIR` of the single server whose data the cluster gets")
+	c.Flags().StringVar(&l.from, "from", "", "data `DIR` of a single server to convert into the first node")
 	return c
 }
 
@@ -118,7 +118,7 @@ func (l *layout) addNodes(addresses []string) error {
 		overlaps := func(n nodeAddress) bool { return n.host == host && max(n.port-port, port-n.port) < portsPerNode }
 		switch {
 		case host == "" || net.ParseIP(host).IsUnspecified() || port < 1 || port > 1<<16-portsPerNode:
-			return fmt.Errorf("%q is not the address of a node, such as 10.0.0.1:7480", address)
+			return fmt.Errorf("%q is not a node address such as 10.0.0.1:7480", address)
 		case server.IsLoopback(address) == l.exposed:
 			return errors.New("other machines cannot reach a loopback address; use loopback for all nodes or for none")
 		case slices.ContainsFunc(l.nodes, overlaps):

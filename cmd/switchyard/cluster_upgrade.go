@@ -16,11 +16,11 @@ import (
 func newClusterUpgradeCommand(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "upgrade",
-		Short: "Show the versions of the nodes, and finish an upgrade",
-		Long: `A cluster, or a single server, stores a feature level. Its nodes write only what
-that level has, so you can replace their programs one at a time, and go back.
-Once all of them run the new version, finish the upgrade: that raises the level
-and turns the new features on. docs/upgrading.md has the whole procedure.`,
+		Short: "Show node versions and finish an upgrade",
+		Long: `A cluster or single server stores a feature level. Nodes write only what that
+level supports, so you can upgrade them one at a time and still roll back. Once
+all nodes run the new version, finish the upgrade to raise the level and enable
+the new features. See docs/upgrading.md.`,
 		Example: `  switchyard cluster upgrade status
   switchyard cluster upgrade finish`,
 	}
@@ -29,13 +29,13 @@ and turns the new features on. docs/upgrading.md has the whole procedure.`,
 	return c
 }
 
-// callUpgrade opens a connection for one call, with the deadline that calls have.
+// callUpgrade opens a connection for one call, limited by --timeout.
 func (a *app) callUpgrade(parent context.Context, fn func(context.Context, v1.UpgradeServiceClient) error) error {
 	ctx, cancel := context.WithTimeout(parent, a.timeout)
 	defer cancel()
 	err := a.withAdmin(func(conn grpc.ClientConnInterface) error { return fn(ctx, v1.NewUpgradeServiceClient(conn)) })
 	if reason.Of(err) == reason.UnknownMethod {
-		return &exitError{code: exitRefused, err: fmt.Errorf("the node at %s runs a version without feature levels; upgrade it, or ask a node that has been upgraded; see docs/upgrading.md", a.address)}
+		return &exitError{code: exitRefused, err: fmt.Errorf("the node at %s runs a version without feature levels; upgrade it, or connect to an upgraded node; see docs/upgrading.md", a.address)}
 	}
 	return err
 }
@@ -74,12 +74,12 @@ func viewUpgrade(resp *v1.DescribeUpgradeResponse) upgradeView {
 func newUpgradeStatusCommand(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "status",
-		Short: "Show the feature level, the version of each node, and what is left to do",
-		Long: `Show the feature level, the version of each node, and what is left to do.
+		Short: "Show the feature level, node versions and remaining steps",
+		Long: `Show the feature level, the version of each node and the remaining steps.
 
 MAX LEVEL is the highest feature level that a node supports. A node that is down
-is listed with the version that it ran last. If only its gossip address is
-known, that stands for its name.`,
+is listed with its last known version, and by its gossip address if its name is
+unknown.`,
 		Example: `  switchyard cluster upgrade status
   switchyard cluster upgrade status -o json | jq .can_finish`,
 		Args: exactArgs(),
@@ -110,9 +110,9 @@ func (a *app) printUpgrade(v upgradeView) error {
 	if err := t.flush(); err != nil {
 		return err
 	}
-	text := fmt.Sprintf("\nThe feature level is %d, the newest that the answering node supports.\n", v.Level)
+	text := fmt.Sprintf("\nThe feature level is %d, the newest that this node supports.\n", v.Level)
 	if v.CanFinish {
-		text = fmt.Sprintf("\nThe feature level is %d. All nodes support level %d. To raise it for good, run: %s\n", v.Level, v.NewestLevel, a.serverCommand("cluster upgrade finish"))
+		text = fmt.Sprintf("\nThe feature level is %d. All nodes support level %d. To raise it permanently, run: %s\n", v.Level, v.NewestLevel, a.serverCommand("cluster upgrade finish"))
 	} else if v.Pending {
 		text = fmt.Sprintf("\nThe feature level is %d. It cannot be raised to %d yet:\n", v.Level, v.NewestLevel)
 		for _, obstacle := range v.Obstacles {
@@ -132,13 +132,13 @@ func newUpgradeFinishCommand(a *app) *cobra.Command {
 	var without []string
 	c := &cobra.Command{
 		Use:   "finish",
-		Short: "Raise the feature level; earlier versions are kept out from then on",
+		Short: "Raise the feature level, which rules out a rollback",
 		Long: `Raise the feature level to the newest one. This cannot be undone: earlier
-versions can neither join the cluster nor open its data any more.
+versions can no longer join the cluster or open its data.
 
-The command fails with exit code 4 unless every node supports that level. Nodes
-that are down count with the version that they ran last, and so do nodes without
-storage. It is safe to run the command again.`,
+The command exits with code 4 unless every node supports that level, including
+nodes without storage. Nodes that are down count with their last known version.
+It is safe to run the command again.`,
 		Example: `  switchyard cluster upgrade finish
   switchyard cluster upgrade finish --without frontend-7`,
 		Args: exactArgs(),
@@ -158,6 +158,6 @@ storage. It is safe to run the command again.`,
 			})
 		},
 	}
-	c.Flags().StringSliceVar(&without, "without", nil, "do not count this `NODE`, which is down and gone for good; can be repeated")
+	c.Flags().StringSliceVar(&without, "without", nil, "ignore this permanently removed `NODE`; can be repeated")
 	return c
 }

@@ -12,14 +12,13 @@ import (
 )
 
 const (
-	// completionTimeout is how long a shell waits for the names of queues.
+	// completionTimeout limits how long a shell waits for queue names.
 	completionTimeout = 2 * time.Second
 	// maxCompletions bounds the names that a shell is given.
 	maxCompletions = 1000
 )
 
-// addCompletion lets shells complete what the commands below c take: the words of flags that allow only a few, and
-// the names of queues where a command's first argument is one.
+// addCompletion adds shell completion for fixed flag values and queue names to c and its subcommands.
 func (a *app) addCompletion(c *cobra.Command) {
 	complete := func(f *pflag.Flag) {
 		offer := cobra.NoFileCompletions
@@ -28,7 +27,7 @@ func (a *app) addCompletion(c *cobra.Command) {
 		} else if name, _ := pflag.UnquoteUsage(f); name == "FILE" || name == "DIR" || f.NoOptDefVal != "" {
 			return // shells offer files for whatever has no completion
 		}
-		// The only errors are a flag that is not there, and one of several commands, which is done already.
+		// This fails only for a flag that already has a completion.
 		_ = c.RegisterFlagCompletionFunc(f.Name, offer)
 	}
 	c.LocalNonPersistentFlags().VisitAll(complete)
@@ -46,7 +45,7 @@ func (a *app) completeQueue(c *cobra.Command, args []string, typed string) ([]st
 	if len(args) > 0 {
 		return nil, cobra.ShellCompDirectiveDefault
 	}
-	// Only now are the flags of the line that is being typed known.
+	// The flags of the line being completed are not parsed until now.
 	if a.applyProfile(c) != nil {
 		return nil, cobra.ShellCompDirectiveNoFileComp
 	}
@@ -74,7 +73,7 @@ func (a *app) completeQueue(c *cobra.Command, args []string, typed string) ([]st
 		}
 	})
 	if err != nil {
-		// What a shell shows of an error would stand in the middle of the line that is being typed.
+		// An error message would garble the line being typed.
 		cobra.CompDebugln(err.Error(), false)
 	}
 	return names, cobra.ShellCompDirectiveNoFileComp

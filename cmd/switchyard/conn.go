@@ -19,7 +19,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/certs"
 )
 
-// dial makes a client. It does not connect yet.
+// dial creates a client without connecting.
 func (a *app) dial(opts ...switchyard.DialOption) (*switchyard.Client, error) {
 	return a.dialAt(a.address, opts...)
 }
@@ -60,8 +60,8 @@ func (a *app) tlsSource() (func() *tls.Config, error) {
 	return func() *tls.Config { return source.Client(tls.VersionTLS12) }, nil
 }
 
-// certificateProblem says why the server refuses this client's certificate, if it does. With TLS 1.3, the refusal comes after
-// the client has finished its handshake, and gRPC reports only the write that then fails. So this connects again, and only reads.
+// certificateProblem returns why the server rejects this client's certificate, if it does. With TLS 1.3 the rejection comes after
+// the client's handshake, and gRPC reports only the next failed write. So this connects again and only reads.
 func (a *app) certificateProblem() string {
 	source, err := a.tlsSource()
 	if err != nil || !strings.Contains(a.address, "https://") && a.ca == "" && a.cert == "" {
@@ -79,7 +79,7 @@ func (a *app) certificateProblem() string {
 	if op := (*net.OpError)(nil); !errors.As(err, &op) || op.Op != "remote error" {
 		return ""
 	}
-	return fmt.Sprintf("it refused the TLS connection (%v); use --client-cert and --client-key with a valid certificate of its authority", errors.Unwrap(err))
+	return fmt.Sprintf("it refused the TLS connection (%v); use --client-cert and --client-key with a valid certificate from its CA", errors.Unwrap(err))
 }
 
 // certificateProbeTime bounds how long certificateProblem delays an error message.
@@ -94,7 +94,7 @@ func (a *app) reach(parent context.Context, client *switchyard.Client) error {
 	if err != nil || health.GetStatus() == healthpb.HealthCheckResponse_SERVING {
 		return err
 	}
-	// Whatever else keeps the server from being ready may soon be over.
+	// Other reasons for not being ready are usually brief.
 	_, err = client.QueueService().ListQueues(ctx, &v1.ListQueuesRequest{Namespace: a.namespace, PageSize: 1})
 	if reason.Of(err) == reason.NoMajority {
 		return err
@@ -102,9 +102,7 @@ func (a *app) reach(parent context.Context, client *switchyard.Client) error {
 	return nil
 }
 
-// conn has the generated clients: the commands that look after queues and tasks
-// show exactly what the wire says, and do not wait for a server that is not
-// there.
+// conn holds the generated clients. Commands use them to show exactly what the server sent, and to fail fast if it is down.
 type conn struct {
 	queues     v1.QueueServiceClient
 	tasks      v1.TaskServiceClient

@@ -15,7 +15,7 @@ import (
 	"github.com/switchyard-dev/switchyard/server"
 )
 
-// withAdmin opens a connection for operators' calls.
+// withAdmin opens a connection to the admin address.
 func (a *app) withAdmin(fn func(grpc.ClientConnInterface) error) error {
 	opts := []grpc.DialOption{failFast, grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(maxAnswer))}
 	if err := a.applyProfileTLS(); err != nil {
@@ -76,9 +76,9 @@ func (a *app) findAdmin(public string) (string, error) {
 	return adminAddressOf(local.Addr(), remote, reason.From(err).Meta()), nil
 }
 
-// adminAddressOf derives the admin address from a connection to the public one. What the node says
-// counts only if it runs on this machine: behind a tunnel or on another host, its loopback address
-// could lead to a node of a different cluster here.
+// adminAddressOf derives the admin address from a connection to the public one. The address that the node
+// reports is trusted only if the node runs on this machine: behind a tunnel or on another host, its loopback
+// address could lead to a local node of a different cluster.
 func adminAddressOf(local netip.Addr, remote netip.AddrPort, says map[string]string) string {
 	if (remote.Addr().IsLoopback() || remote.Addr() == local) && says["address"] == remote.String() {
 		return says["admin_address"]

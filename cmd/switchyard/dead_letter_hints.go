@@ -13,12 +13,13 @@ import (
 	"github.com/switchyard-dev/switchyard/api"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/matching/queues"
+	"github.com/switchyard-dev/switchyard/internal/text"
 )
 
 // Hints that lead from a queue to its dead letters, and from those to the command that sends them back. If a lookup fails,
 // its hint is left out.
 
-// lookForHint runs a look-up for a hint on a connection of its own.
+// lookForHint runs a lookup for a hint on a new connection.
 func (a *app) lookForHint(ctx context.Context, look func(context.Context, *conn)) {
 	_ = a.call(ctx, func(ctx context.Context, conn *conn) error {
 		look(ctx, conn)
@@ -26,17 +27,16 @@ func (a *app) lookForHint(ctx context.Context, look func(context.Context, *conn)
 	})
 }
 
-// hintDeadLetters says where the dead tasks of a queue go, and reports whether they go anywhere. The hint ends with a
-// command for them in that queue.
+// hintDeadLetters points to the queue's dead-letter queue with a command to run there, and reports whether it has one.
 func (a *app) hintDeadLetters(ctx context.Context, conn *conn, queue, command string, args ...string) bool {
 	to, line := a.lettersCommand(ctx, conn, queue, command, args...)
 	if to != "" {
-		fmt.Fprintf(a.stderr, "Dead tasks of %s move to its dead-letter queue %s; see: %s\n", queue, to, line)
+		fmt.Fprintf(a.stderr, "Dead tasks in %s move to its dead-letter queue %s; see: %s\n", queue, to, line)
 	}
 	return to != ""
 }
 
-// lettersCommand returns the dead-letter queue of a queue, or "", and a command line for the letters that it has from there.
+// lettersCommand returns a queue's dead-letter queue, or "", and a command line that selects the queue's dead letters in it.
 func (a *app) lettersCommand(ctx context.Context, conn *conn, queue, command string, args ...string) (to, line string) {
 	ctx, cancel := context.WithTimeout(ctx, a.timeout)
 	defer cancel()
@@ -59,7 +59,7 @@ func (a *app) deadTasksCommand(ctx context.Context, queue string) string {
 	return line
 }
 
-// selection is the tasks that a command was asked about.
+// selection is the set of tasks that a command applies to.
 type selection struct {
 	queue  string
 	filter *v1.TaskFilter
@@ -67,7 +67,7 @@ type selection struct {
 	words  []string // the flags of the filter, and others to repeat in a hint
 }
 
-// words returns the flags that are set, as they can be given again. It leaves out the origin of dead letters.
+// words returns the given flags as arguments for a suggested command, except for the origin header.
 func (f *filterFlags) words() (words []string) {
 	f.set.VisitAll(func(flag *pflag.Flag) {
 		values := []string{flag.Value.String()}
@@ -92,7 +92,7 @@ func (a *app) hintWayBack(ctx context.Context, conn *conn, s selection) bool {
 	if len(origins) == 0 {
 		return false
 	}
-	fmt.Fprintf(a.stderr, "To run the dead letters in %s again, move them back to their queue:\n", s.queue)
+	fmt.Fprintf(a.stderr, "To retry the dead letters in %s, move them back to their source queue:\n", s.queue)
 	words := slices.Concat([]string{s.queue}, s.ids, s.words)
 	if len(s.filter.GetStates()) == 0 {
 		words = append(words, "--state", "dead")
@@ -113,13 +113,13 @@ func (a *app) hintWayBack(ctx context.Context, conn *conn, s selection) bool {
 		fmt.Fprintf(a.stderr, "  %s\n", printable(line, unlimited))
 	}
 	if dependents {
-		fmt.Fprintf(a.stderr, "Caution: some died because a dependency failed, and would run without it. A move takes those only by ID or with --%s.\n", includeFailedDependents)
+		fmt.Fprintf(a.stderr, "Caution: some died because a dependency failed, and would run without it. They are moved only by ID or with --%s.\n", includeFailedDependents)
 	}
 	return true
 }
 
-// confirmOtherOrigins asks before dead letters go to a queue in which they have not died, unless the filter names their
-// origin. Queues can share a dead-letter queue, and the workers of one would run the tasks of the others.
+// confirmOtherOrigins asks before dead letters move to a queue other than their source, unless the filter names the
+// source. Queues can share a dead-letter queue, and one queue's workers would run another's tasks.
 func (a *app) confirmOtherOrigins(ctx context.Context, yes bool, s selection, to string) error {
 	if _, named := s.filter.GetHeaders()[api.HeaderOriginQueue]; named || len(s.ids) > 0 || to == "" || to == s.queue {
 		return nil
@@ -188,7 +188,7 @@ func (a *app) hintElsewhere(ctx context.Context, conn *conn, s selection, comman
 	defer cancel()
 	d, _ := conn.queues.DescribeQueue(ctx, &v1.DescribeQueueRequest{Namespace: a.namespace, Queue: s.queue, IncludeOutgoing: len(s.ids) == 0})
 	for _, to := range slices.Sorted(maps.Keys(d.GetOutgoing())) {
-		fmt.Fprintf(a.stderr, "This does not cover %s on the way from %s to queue %s.\n", plural(d.GetOutgoing()[to], "task"), s.queue, to)
+		fmt.Fprintf(a.stderr, "Not included: %s moving from %s to %s.\n", text.Plural(d.GetOutgoing()[to], "task"), s.queue, to)
 	}
 	there := selection{queue: d.GetQueue().GetConfig().GetDeadLetterQueue(), ids: s.ids, filter: &v1.TaskFilter{Headers: map[string]string{api.HeaderOriginQueue: s.queue}}}
 	if there.queue == "" || !s.coversDead() {
@@ -205,13 +205,13 @@ func (a *app) hintElsewhere(ctx context.Context, conn *conn, s selection, comman
 		return false
 	}
 	origin := []string{"--header", api.HeaderOriginQueue + "=" + s.queue}
-	text, line := "Some matching tasks are now in the dead-letter queue %s, which this does not cover. For those, run:\n  %s\n",
+	msg, line := "Some matching tasks have moved to the dead-letter queue %s. For those, run:\n  %s\n",
 		a.command(command, slices.Concat([]string{there.queue}, s.ids, s.words, origin, flags)...)
 	if inexact {
-		text = "Some tasks in the dead-letter queue %s may match too, but their times and attempts were reset; see:\n  %s\n"
+		msg = "Some tasks in the dead-letter queue %s may match too, but their times and attempts were reset; see:\n  %s\n"
 		line = a.command("task list", append([]string{there.queue}, origin...)...)
 	}
-	fmt.Fprintf(a.stderr, text, there.queue, printable(line, unlimited))
+	fmt.Fprintf(a.stderr, msg, there.queue, printable(line, unlimited))
 	return true
 }
 

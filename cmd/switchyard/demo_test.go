@@ -20,7 +20,7 @@ func TestDemo_worksAndCleansUp(t *testing.T) {
 	out, err := cmd.CombinedOutput()
 	require.NoError(t, err, "%s", out)
 	require.Regexp(t, `added [1-9][0-9,]* tasks to words`, string(out))
-	require.Regexp(t, `completed [1-9][0-9,]* tasks of words`, string(out))
+	require.Regexp(t, `completed [1-9][0-9,]* tasks from words`, string(out))
 	require.Regexp(t, `[0-9]+ files, [0-9]+ words`, string(out))
 	left, err := os.ReadDir(temp)
 	require.NoError(t, err)

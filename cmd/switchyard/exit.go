@@ -29,8 +29,7 @@ const (
 	exitInterrupted = 130
 )
 
-// exitError is an error with the exit code it leads to. An exitError without an
-// error inside prints nothing: the command has said all there is.
+// exitError is an error with an exit code. Without an inner error it prints nothing.
 type exitError struct {
 	code int
 	err  error
@@ -45,7 +44,7 @@ func (e *exitError) Error() string {
 
 func (e *exitError) Unwrap() error { return e.err }
 
-// usagef is an error in what the user typed.
+// usagef returns a usage error.
 func usagef(format string, args ...any) error {
 	return &exitError{code: exitUsage, err: fmt.Errorf(format, args...)}
 }
@@ -84,12 +83,12 @@ func (a *app) explain(err error) (code int, text string) {
 	switch {
 	case unreachable(e):
 		text = fmt.Sprintf("cannot reach a server at %s: %s", a.address, cmp.Or(a.certificateProblem(), dialProblem(e.Message())))
-		if a.getenv("SWITCHYARD_ADDRESS") == "" && a.address == defaultAddress() { // somebody's first try
+		if a.getenv("SWITCHYARD_ADDRESS") == "" && a.address == defaultAddress() { // probably a first run
 			text += "; start one with: switchyard dev"
 		}
 		return exitUnavailable, text
 	case e.Reason() == reason.DeadlineExceeded:
-		return exitUnavailable, fmt.Sprintf("the server at %s did not answer within %v; allow more time with --timeout, or look for the cause with: %s", a.address, a.timeout, a.serverCommand("shard info"))
+		return exitUnavailable, fmt.Sprintf("the server at %s did not respond within %v; raise --timeout, or check its health with: %s", a.address, a.timeout, a.serverCommand("shard info"))
 	case e.Reason() == reason.RequestCancelled:
 		return exitInterrupted, "interrupted"
 	case e.Reason() == reason.StorageFailed:
@@ -105,7 +104,7 @@ func (a *app) explain(err error) (code int, text string) {
 	return codeOf(e.Code()), text
 }
 
-// fromServer reports whether err came out of a call.
+// fromServer reports whether err is the result of an rpc.
 func fromServer(err error) bool {
 	if errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled) || reason.Of(err) != "" {
 		return true
@@ -132,7 +131,7 @@ func codeOf(c codes.Code) int {
 	return exitFailed
 }
 
-// hint is what this command line can do about an error.
+// hint suggests a command that fixes an error.
 func (a *app) hint(e *reason.Error) string {
 	queue := e.Meta()["queue"]
 	if queue == "" {
@@ -140,7 +139,7 @@ func (a *app) hint(e *reason.Error) string {
 	}
 	switch e.Reason() {
 	case reason.Unauthenticated:
-		return "set the environment variable SWITCHYARD_API_KEY, or use a --profile that has a key"
+		return "set SWITCHYARD_API_KEY, or use a --profile that has a key"
 	case reason.QueueNotFound:
 		return "create it with: " + a.command("queue create", queue)
 	case reason.QueueAlreadyExists:
@@ -165,10 +164,10 @@ func (a *app) hint(e *reason.Error) string {
 	return ""
 }
 
-// unreachable reports whether gRPC found nobody at the address.
+// unreachable reports whether gRPC failed to connect. gRPC exposes that only in the status message.
 func unreachable(e *reason.Error) bool {
 	if e.Reason() != reason.NotReady && e.Reason() != reason.DeadlineExceeded {
-		return false // a server has said what it is
+		return false // a server responded
 	}
 	switch e.Code() {
 	case codes.Unavailable, codes.DeadlineExceeded:

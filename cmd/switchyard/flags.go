@@ -3,6 +3,8 @@ package main
 import (
 	"fmt"
 	"strconv"
+
+	"github.com/switchyard-dev/switchyard/internal/text"
 )
 
 // numberOrWord is the value of a flag that takes a count, or a word that stands for -1.
@@ -34,5 +36,5 @@ func attemptsText(n int32) string {
 	if n < 0 {
 		return unlimitedAttempts
 	}
-	return count(n)
+	return text.Count(n)
 }

@@ -26,9 +26,9 @@ func newInfoCommand(a *app) *cobra.Command {
 	var require []string
 	c := &cobra.Command{
 		Use:   "info",
-		Short: "Show the version, the features and the limits of a server",
-		Long: `Show the version, the features and the limits of a server. Pending features are
-those that wait for: switchyard cluster upgrade finish`,
+		Short: "Show a server's version, features and limits",
+		Long: `Show a server's version, features and limits. Pending features become available
+after "switchyard cluster upgrade finish".`,
 		Example: `  switchyard info
   switchyard info --require schedules,keys >/dev/null && ./deploy.sh`,
 		Args: exactArgs(),
@@ -50,7 +50,7 @@ those that wait for: switchyard cluster upgrade finish`,
 			return a.printInfo(info)
 		},
 	}
-	c.Flags().StringSliceVar(&require, "require", nil, "fail unless this `FEATURE` can be used; can be repeated")
+	c.Flags().StringSliceVar(&require, "require", nil, "fail unless this `FEATURE` is available; can be repeated")
 	return c
 }
 

@@ -169,12 +169,6 @@ func TestPrintable_cannotHarmATerminal(t *testing.T) {
 	require.Equal(t, `\u202eevil`, printable("\u202eevil", 100))
 }
 
-func TestCount_groupsDigits(t *testing.T) {
-	for n, want := range map[int64]string{0: "0", 999: "999", 1000: "1,000", -1234567: "-1,234,567", 100000: "100,000"} {
-		require.Equal(t, want, count(n))
-	}
-}
-
 func TestHelp_everyCommandShowsExamples(t *testing.T) {
 	a := &app{stdin: strings.NewReader(""), stdout: &bytes.Buffer{}, stderr: &bytes.Buffer{}, getenv: func(string) string { return "" }}
 	root := newRootCommand(a)

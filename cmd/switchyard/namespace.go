@@ -13,14 +13,15 @@ import (
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/quota"
+	"github.com/switchyard-dev/switchyard/internal/text"
 )
 
 func newNamespaceCommand(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "namespace",
 		Short: "Manage namespaces and their quotas",
-		Long: `Manage namespaces and their quotas, which hold over the whole cluster. A namespace
-can be used without being created; it then has no quotas.`,
+		Long: `Manage namespaces and their cluster-wide quotas. You can use a namespace without
+creating it, in which case it has no quotas.`,
 		Example: `  switchyard namespace create shop --tasks 100000 --adds-per-second 500
   switchyard namespace describe shop`,
 	}
@@ -39,16 +40,16 @@ func (a *app) callNamespaces(c *cobra.Command, fn func(context.Context, v1.Names
 
 var quotaHelp = [quota.Resources]string{
 	quota.Queues:        "at most `N` queues",
-	quota.Partitions:    "at most `N` partitions in each queue",
-	quota.StickyQueues:  "at most `N` sticky queues beside each queue",
-	quota.Schedules:     "at most `N` schedules in each queue",
+	quota.Partitions:    "at most `N` partitions per queue",
+	quota.StickyQueues:  "at most `N` sticky queues per queue",
+	quota.Schedules:     "at most `N` schedules per queue",
 	quota.Tasks:         "at most `N` stored tasks, including dead ones",
 	quota.Bytes:         "total `SIZE` of stored tasks, such as 10GiB",
 	quota.Adds:          "at most `N` added tasks and calls per second",
 	quota.Polls:         "at most `N` polls per second",
 	quota.Connections:   "at most `N` connections that add, call or poll",
-	quota.InFlightAdds:  "at most `N` requests that add or call at a time",
-	quota.InFlightPolls: "at most `N` polls at a time",
+	quota.InFlightAdds:  "at most `N` concurrent add or call requests",
+	quota.InFlightPolls: "at most `N` concurrent polls",
 }
 
 func quotaName(r quota.Resource) string { return strings.ReplaceAll(r.String(), "_", "-") }
@@ -74,7 +75,7 @@ func quotaFlags(c *cobra.Command, req *v1.UpdateNamespaceRequest) *cobra.Command
 func parseQuota(r quota.Resource, text string) (int64, error) {
 	shift, units := 0, ""
 	if r == quota.Bytes {
-		units = " (KiB, MiB, GiB or TiB may follow)"
+		units = " (optionally with KiB, MiB, GiB or TiB)"
 		for i, unit := range []string{"KiB", "MiB", "GiB", "TiB"} {
 			if number, ok := strings.CutSuffix(text, unit); ok {
 				text, shift = number, 10*(i+1)
@@ -112,7 +113,7 @@ func newNamespaceUpdateCommand(a *app) *cobra.Command {
 	var req v1.UpdateNamespaceRequest
 	return quotaFlags(&cobra.Command{
 		Use:     "update NAME",
-		Short:   `Change the quotas that are named; "unlimited" removes one`,
+		Short:   `Change quotas; "unlimited" removes one`,
 		Example: "  switchyard namespace update shop --tasks 500000 --bytes unlimited",
 		Args:    exactArgs("NAME"),
 		RunE: func(c *cobra.Command, args []string) error {
@@ -150,7 +151,7 @@ without quotas, so revoke those keys first.`,
 func newNamespaceDescribeCommand(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:     "describe NAME",
-		Short:   "Show the quotas of a namespace and how much of them is used",
+		Short:   "Show a namespace's quotas and usage",
 		Example: "  switchyard namespace describe shop",
 		Args:    exactArgs("NAME"),
 		RunE: func(c *cobra.Command, args []string) error {
@@ -181,7 +182,7 @@ func newNamespaceListCommand(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:     "list",
 		Aliases: []string{"ls"},
-		Short:   "List the namespaces that were created",
+		Short:   "List namespaces",
 		Example: "  switchyard namespace list",
 		Args:    exactArgs(),
 		RunE: func(c *cobra.Command, _ []string) error {
@@ -226,7 +227,7 @@ func viewNamespace(n *v1.Namespace) namespaceView {
 	return namespaceView{Name: n.GetName(), Quotas: viewAmounts(n.GetQuotas())}
 }
 
-// amountsView has amounts by the names of their resources.
+// amountsView maps resource names to amounts.
 type amountsView map[string]int64
 
 func viewAmounts(m *v1.Resources) amountsView {
@@ -245,7 +246,7 @@ func (v amountsView) text(r quota.Resource) string {
 	case r == quota.Bytes:
 		return bytesText(uint64(n))
 	}
-	return count(n)
+	return text.Count(n)
 }
 
 func (v amountsView) summary() string {

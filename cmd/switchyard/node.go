@@ -24,7 +24,7 @@ func newDevCommand(a *app) *cobra.Command {
 	var addressFile string
 	c := &cobra.Command{
 		Use:   "dev",
-		Short: "Run a server on this machine, without a configuration file",
+		Short: "Run a local development server",
 		Long: `Run a server with all roles in one process. It listens on the loopback address
 and stores its data in ./switchyard-data.
 
@@ -90,14 +90,14 @@ func notForServers(c *cobra.Command, instead string) error {
 			continue
 		}
 		if name != "address" {
-			instead = "a server does not use it"
+			instead = "servers do not use it"
 		}
 		return usageOf(c, fmt.Errorf("--%s is for clients; %s", name, instead))
 	}
 	return nil
 }
 
-// devEnviron is the environment with dev's own defaults in front.
+// devEnviron returns the environment, preceded by dev's defaults.
 func devEnviron() []string {
 	return append([]string{"SWITCHYARD_LOG_LEVEL=warn"}, os.Environ()...)
 }
@@ -130,11 +130,10 @@ docs/configuration.md lists all settings.`,
 	return c
 }
 
-// readyInterval is how often a starting server is asked whether it is ready.
+// readyInterval is how often a starting server is checked for readiness.
 const readyInterval = 2 * time.Millisecond
 
-// serve runs a server until it is interrupted. banner, if any, is called when
-// the server takes calls.
+// serve runs a server until it is interrupted. It calls banner, if set, once the server is ready.
 func (a *app) serve(parent context.Context, cfg server.Config, configFile, addressFile string, banner func(cfg server.Config, addr, console string)) error {
 	logger, err := cfg.NewLogger(a.stderr)
 	if err != nil {
@@ -205,15 +204,15 @@ func reloadOn(ctx context.Context, signals <-chan os.Signal, s *server.Server) {
 	}
 }
 
-// serverProblem says what can be done about a server that did not start, or ended by itself.
+// serverProblem adds advice and an exit code to a server's fatal error.
 func serverProblem(cfg server.Config, err error) error {
 	code := exitFailed
 	switch {
 	case err == nil:
 		return nil
 	case errors.Is(err, syscall.EADDRINUSE):
-		err = fmt.Errorf("%w; another server may be using this address; stop it, or choose another one with --listen or the setting listen", err)
-	// The sentence alone: all else that the error has collected on its way is the same in other words.
+		err = fmt.Errorf("%w; another server may be using this address; stop it, or choose another one with --listen or the listen setting", err)
+	// Drop the wrapping errors, which only repeat this one.
 	case errors.Is(err, syscall.ENOSPC):
 		code = exitStore
 		full := &raftengine.FullDiskError{Dir: cfg.DataDir}
@@ -228,7 +227,7 @@ func serverProblem(cfg server.Config, err error) error {
 	return &exitError{code: code, err: err}
 }
 
-// writeWhole writes a file so that a reader sees nothing or all of it.
+// writeWhole writes a file atomically.
 func writeWhole(name, text string, mode os.FileMode) error {
 	f, err := os.CreateTemp(filepath.Dir(name), ".switchyard-*")
 	if err != nil {
@@ -245,7 +244,7 @@ func writeWhole(name, text string, mode os.FileMode) error {
 }
 
 func (a *app) devBanner(cfg server.Config, addr, console string) {
-	data := "in memory only: gone when the server stops"
+	data := "in memory (lost when the server stops)"
 	if !cfg.Memory {
 		data = cfg.DataDir
 		if cfg.Durability == server.DurabilityInterval {
@@ -271,6 +270,6 @@ Try in another terminal:
   switchyard%s work hello -- cat
   switchyard%s queue list
 
-Ctrl-C stops it.
+Press Ctrl-C to stop.
 `, console, addr, data, addr, elsewhere, elsewhere, elsewhere)
 }

@@ -14,14 +14,15 @@ import (
 
 	"github.com/switchyard-dev/switchyard"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/text"
 )
 
 func newOperationCommand(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "operation",
-		Short: "List, follow or stop changes of many tasks",
-		Long: `An operation changes many tasks of one queue. "task update" starts one, and the
-server carries it out by itself. A queue remembers its last 100 operations.`,
+		Short: "List, follow and stop bulk operations",
+		Long: `An operation changes many tasks in one queue. "task update" starts one, and the
+server runs it in the background. Each queue keeps its last 100 operations.`,
 		Example: `  switchyard operation list
   switchyard operation stop mail redrive-timeouts`,
 	}
@@ -36,7 +37,7 @@ func newOperationListCommand(a *app) *cobra.Command {
 		Use:     "list [QUEUE]",
 		Aliases: []string{"ls"},
 		Short:   "List operations",
-		Long:    "List the operations of a queue, or of all queues of the namespace, the newest first.",
+		Long:    "List the operations of one queue or the whole namespace, newest first.",
 		Example: `  switchyard operation list mail
   switchyard operation list --running`,
 		Args: func(c *cobra.Command, args []string) error {
@@ -50,7 +51,7 @@ func newOperationListCommand(a *app) *cobra.Command {
 			return a.withConn(func(conn *conn) error { return a.listOperations(c.Context(), conn, req) })
 		},
 	}
-	c.Flags().BoolVar(&running, "running", false, "leave out operations that have ended")
+	c.Flags().BoolVar(&running, "running", false, "show only running operations")
 	return c
 }
 
@@ -73,7 +74,7 @@ func (a *app) listOperations(ctx context.Context, conn *conn, req *v1.ListOperat
 			if shown++; shown == 1 {
 				t.row("QUEUE", "ID", "ACTION", "STATE", "CHANGED", "SKIPPED", "STARTED", "BY")
 			}
-			t.row(v.Queue, v.ID, actionText(v), v.State, count(v.Changed), count(v.Skipped), viewTimeText(v.StartedAt), cmp.Or(printable(v.StartedBy, 40), "-"))
+			t.row(v.Queue, v.ID, actionText(v), v.State, text.Count(v.Changed), text.Count(v.Skipped), viewTimeText(v.StartedAt), cmp.Or(printable(v.StartedBy, 40), "-"))
 		}
 		req.PageToken = resp.GetNextPageToken()
 	}
@@ -91,8 +92,8 @@ func newOperationGetCommand(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "get QUEUE ID",
 		Short: "Show an operation",
-		Long: `Show what an operation does, and its progress. With --wait, the exit code
-says how it ended. Interrupting this command does not stop the operation.`,
+		Long: `Show an operation and its progress. With --wait, the exit code reflects its
+result. Interrupting this command does not stop the operation.`,
 		Example: "  switchyard operation get mail redrive-timeouts --wait",
 		Args:    exactArgs("QUEUE", "ID"),
 		RunE: func(c *cobra.Command, args []string) error {
@@ -111,8 +112,8 @@ says how it ended. Interrupting this command does not stop the operation.`,
 			})
 		},
 	}
-	c.Flags().BoolVar(&wait, "wait", false, "wait until the operation has ended")
-	c.Flags().BoolVar(&progress, "progress", false, "with --wait, show progress even if standard error is not a terminal")
+	c.Flags().BoolVar(&wait, "wait", false, "wait for the operation to finish")
+	c.Flags().BoolVar(&progress, "progress", false, "with --wait, show progress even when standard error is not a terminal")
 	return c
 }
 
@@ -120,8 +121,8 @@ func newOperationStopCommand(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "stop QUEUE ID",
 		Short: "Stop an operation",
-		Long: `Stop an operation, and wait until it has ended. The tasks that it has changed
-stay changed. It cannot be resumed; start another one for the remaining tasks.`,
+		Long: `Stop an operation and wait for it to end. Changes are not rolled back. A stopped
+operation cannot be resumed; start a new one for the remaining tasks.`,
 		Example: "  switchyard operation stop mail redrive-timeouts",
 		Args:    exactArgs("QUEUE", "ID"),
 		RunE: func(c *cobra.Command, args []string) error {
@@ -175,12 +176,12 @@ type skipView struct {
 func skippedText(op *v1.Operation) string {
 	var reasons []string
 	for _, s := range op.GetSkips() {
-		reasons = append(reasons, printable(s.GetDescription(), unlimited)+": "+count(s.GetCount()))
+		reasons = append(reasons, printable(s.GetDescription(), unlimited)+": "+text.Count(s.GetCount()))
 	}
 	if len(reasons) == 0 {
-		return count(op.GetSkipped())
+		return text.Count(op.GetSkipped())
 	}
-	return count(op.GetSkipped()) + " (" + strings.Join(reasons, "; ") + ")"
+	return text.Count(op.GetSkipped()) + " (" + strings.Join(reasons, "; ") + ")"
 }
 
 func viewOperation(op *v1.Operation) operationView {
@@ -213,19 +214,19 @@ func filterText(f *v1.TaskFilter) string {
 }
 
 func actionText(v operationView) string {
-	text := strings.ReplaceAll(v.Action, "_", " ")
+	msg := strings.ReplaceAll(v.Action, "_", " ")
 	switch {
 	case v.ToQueue != "":
-		text += " to " + v.ToQueue
+		msg += " to " + v.ToQueue
 	case v.Priority != 0:
-		text += " " + count(v.Priority)
+		msg += " " + text.Count(v.Priority)
 	case v.RunAt != nil:
-		text += " until " + v.RunAt.Local().Format(time.DateTime)
+		msg += " until " + v.RunAt.Local().Format(time.DateTime)
 	}
 	if v.DryRun {
-		text += " (dry run)"
+		msg += " (dry run)"
 	}
-	return text
+	return msg
 }
 
 func (a *app) printOperation(op *v1.Operation) error {
@@ -235,7 +236,7 @@ func (a *app) printOperation(op *v1.Operation) error {
 	}
 	var selects []string
 	if v.IDCount > 0 {
-		selects = append(selects, plural(v.IDCount, "ID"))
+		selects = append(selects, text.Plural(v.IDCount, "ID"))
 	}
 	if v.Filter != nil {
 		selects = append(selects, string(v.Filter))
@@ -247,12 +248,12 @@ func (a *app) printOperation(op *v1.Operation) error {
 	t.field("Action", actionText(v))
 	t.field("Selects", cmp.Or(strings.Join(selects, " and "), "all tasks"))
 	if v.RateLimit > 0 {
-		t.field("Rate limit", perSecond(v.RateLimit))
+		t.field("Rate limit", text.PerSecond(v.RateLimit))
 	}
 	t.field("State", v.State)
 	t.field("Problem", v.Problem)
-	t.field("Examined", count(v.Examined)+" of about "+count(v.Total))
-	t.field("Changed", count(v.Changed))
+	t.field("Examined", text.Count(v.Examined)+" of about "+text.Count(v.Total))
+	t.field("Changed", text.Count(v.Changed))
 	t.field("Skipped", skippedText(op))
 	t.field("Started", viewTimeText(v.StartedAt))
 	t.field("Started by", printable(v.StartedBy, unlimited))

@@ -13,10 +13,11 @@ import (
 	"github.com/switchyard-dev/switchyard"
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/text"
 	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
-// following says how a command waits for an operation.
+// following configures how a command waits for an operation.
 type following struct {
 	progress bool // show it even if standard error is not a terminal
 	// impatient gives up once a problem has blocked the operation for --timeout. It is for commands that
@@ -58,9 +59,9 @@ func (a *app) runOperation(parent context.Context, req *v1.UpdateTasksRequest, h
 	return op, unfinished(op)
 }
 
-// stoppedAfter says how far a stopped operation has got.
+// stoppedAfter describes the progress of a stopped operation.
 func stoppedAfter(op *v1.Operation) string {
-	return strings.TrimSuffix(plural(op.GetChanged(), "task")+"; "+op.GetProblem(), "; ")
+	return strings.TrimSuffix(text.Plural(op.GetChanged(), "task")+"; "+op.GetProblem(), "; ")
 }
 
 // unfinished returns an error if an operation has ended before it was done.
@@ -69,7 +70,7 @@ func unfinished(op *v1.Operation) error {
 	case v1.Operation_STATE_STOPPED:
 		return &exitError{code: exitPartly, err: fmt.Errorf("operation %s was stopped after %s", op.GetId(), stoppedAfter(op))}
 	case v1.Operation_STATE_FAILED:
-		return &exitError{code: exitFailed, err: fmt.Errorf("operation %s failed after %s: %s", op.GetId(), plural(op.GetChanged(), "task"), op.GetProblem())}
+		return &exitError{code: exitFailed, err: fmt.Errorf("operation %s failed after %s: %s", op.GetId(), text.Plural(op.GetChanged(), "task"), op.GetProblem())}
 	}
 	return nil
 }
@@ -105,7 +106,7 @@ func (a *app) followOperation(ctx context.Context, conn *conn, op *v1.Operation,
 	return op, err
 }
 
-// askOperation returns an operation as it is now.
+// askOperation fetches an operation's current state, and stops it if stop is set.
 func (a *app) askOperation(ctx context.Context, conn *conn, op *v1.Operation, stop bool) (*v1.Operation, error) {
 	ctx, cancel := context.WithTimeout(ctx, a.timeout)
 	defer cancel()
@@ -122,12 +123,12 @@ func progressText(op *v1.Operation) string {
 	if op.GetRequest().GetDryRun() {
 		changed = "to change"
 	}
-	text := fmt.Sprintf("%s %s, %s of about %s examined", count(op.GetChanged()), changed, count(op.GetExamined()), count(op.GetTotal()))
+	msg := fmt.Sprintf("%s %s, %s of about %s examined", text.Count(op.GetChanged()), changed, text.Count(op.GetExamined()), text.Count(op.GetTotal()))
 	if op.GetState() == v1.Operation_STATE_STOPPING {
-		text += "; stopping"
+		msg += "; stopping"
 	}
 	if problem := op.GetProblem(); problem != "" {
-		text += "; " + printable(problem, 120)
+		msg += "; " + printable(problem, 120)
 	}
-	return text
+	return msg
 }

@@ -4,10 +4,8 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"strconv"
 	"strings"
 	"text/tabwriter"
-	"time"
 	"unicode"
 	"unicode/utf8"
 
@@ -106,53 +104,11 @@ func (t *table) field(name, value string) {
 	}
 }
 
-// count writes a number with separators: 1,234,567.
-func count[N int | int32 | int64](n N) string {
-	s := strconv.FormatInt(int64(n), 10)
-	sign := ""
-	if s[0] == '-' {
-		sign, s = "-", s[1:]
-	}
-	for i := len(s) - 3; i > 0; i -= 3 {
-		s = s[:i] + "," + s[i:]
-	}
-	return sign + s
-}
-
-// plural writes "1 task", "2 tasks".
-func plural[N int | int32 | int64](n N, word string) string {
-	if n == 1 {
-		return "1 " + word
-	}
-	return count(n) + " " + word + "s"
-}
-
-// perSecond writes a rate with three digits that matter.
-func perSecond(rate float64) string {
-	if rate >= 100 {
-		return count(int64(rate+0.5)) + "/s"
-	}
-	return strconv.FormatFloat(rate, 'g', 3, 64) + "/s"
-}
-
-// roughly rounds a duration to what a person reads.
-func roughly(d time.Duration) string {
-	switch {
-	case d >= time.Minute:
-		return d.Round(time.Second).String()
-	case d >= time.Second:
-		return d.Round(10 * time.Millisecond).String()
-	case d >= time.Millisecond:
-		return d.Round(10 * time.Microsecond).String()
-	}
-	return d.Round(100 * time.Nanosecond).String()
-}
-
 // unlimited makes printable keep the whole text.
 const unlimited = -1
 
-// printable makes text from outside safe for a terminal: control characters and
-// wrong UTF-8 are written as escapes, and no more than limit runes are kept.
+// printable makes untrusted text safe for a terminal. It escapes control characters and invalid UTF-8, and keeps at
+// most limit runes.
 func printable(s string, limit int) string {
 	var b strings.Builder
 	n := 0

@@ -38,7 +38,7 @@ func (a *app) loadProfiles() (*profiles, error) {
 	// Services often have a home directory that is missing or closed to them.
 	if info, err := os.Stat(p.file); err == nil {
 		if runtime.GOOS != "windows" && info.Mode().Perm()&0o077 != 0 {
-			return nil, usagef("other users have access to the keys in %s; run: chmod 600 %[1]s", p.file)
+			return nil, usagef("other users can access the keys in %s; run: chmod 600 %[1]s", p.file)
 		}
 		data, err := os.ReadFile(p.file)
 		if err = cmp.Or(err, yaml.Unmarshal(data, p)); err != nil {
@@ -53,7 +53,7 @@ func (a *app) loadProfiles() (*profiles, error) {
 
 func (p *profiles) save() error {
 	if p.file == "" {
-		return usagef("there is no home directory; set SWITCHYARD_PROFILES_FILE")
+		return usagef("no home directory found; set SWITCHYARD_PROFILES_FILE")
 	}
 	data, err := yaml.Marshal(p)
 	if err = cmp.Or(err, os.MkdirAll(filepath.Dir(p.file), 0o700)); err != nil {
@@ -64,7 +64,7 @@ func (p *profiles) save() error {
 
 func (p *profiles) check(name string) error {
 	if _, ok := p.Profiles[name]; !ok {
-		return &exitError{code: exitNotFound, err: fmt.Errorf("there is no profile %q; see: switchyard profile list", name)}
+		return &exitError{code: exitNotFound, err: fmt.Errorf("profile %q not found; see: switchyard profile list", name)}
 	}
 	return nil
 }
@@ -130,7 +130,7 @@ func (a *app) applyProfileTLS() error {
 func newProfileCommand(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "profile",
-		Short: "Save addresses and credentials under a name",
+		Short: "Manage saved connection settings",
 		Long: `Save addresses and credentials under a name, in a file that only you can read.
 Select a profile with --profile, or make it the current one. The current profile
 is not used with --address. With --admin-address, only its TLS settings are.`,
@@ -157,12 +157,12 @@ is not used with --address. With --admin-address, only its TLS settings are.`,
 	}
 	change("set", "Create or replace a profile from the global flags and the environment", func(p *profiles, name string) (err error) {
 		if a.apiKey != "" && a.cert != "" {
-			fmt.Fprintln(a.stderr, "the profile includes SWITCHYARD_API_KEY, whose rights replace those of the certificate")
+			fmt.Fprintln(a.stderr, "warning: the profile includes SWITCHYARD_API_KEY, which takes precedence over the certificate")
 		}
 		p.Profiles[name], err = a.connectionSettings(c)
 		return err
 	})
-	change("use", "Make a profile the current one", func(p *profiles, name string) error {
+	change("use", "Set the current profile", func(p *profiles, name string) error {
 		p.Current = name
 		return p.check(name)
 	})
@@ -175,7 +175,7 @@ is not used with --address. With --admin-address, only its TLS settings are.`,
 		return err
 	})
 	c.AddCommand(&cobra.Command{
-		Use: "list", Short: "List the profiles, without their keys", Example: "  switchyard profile list", Args: exactArgs(),
+		Use: "list", Short: "List profiles", Example: "  switchyard profile list", Args: exactArgs(),
 		RunE: func(*cobra.Command, []string) error { return a.listProfiles() },
 	})
 	return c

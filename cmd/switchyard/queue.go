@@ -15,9 +15,10 @@ import (
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/matching/meter"
+	"github.com/switchyard-dev/switchyard/internal/text"
 )
 
-// pageSize is how much of a list is fetched at once.
+// pageSize is the number of items to request per page.
 const pageSize = 1000
 
 func newQueueCommand(a *app) *cobra.Command {
@@ -43,7 +44,7 @@ func newQueueListCommand(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:     "list",
 		Aliases: []string{"ls"},
-		Short:   "List the queues of a namespace with their task counts",
+		Short:   "List queues with their task counts",
 		Example: `  switchyard queue list
   switchyard queue list -o json | jq -r '.[] | select(.counts.dead > 0).name'`,
 		Args: exactArgs(),
@@ -83,9 +84,9 @@ func (a *app) listQueues(ctx context.Context, conn *conn) error {
 			hint.add(e.GetQueue().GetName(), e.GetCounts())
 			state := queueState(e.GetQueue())
 			if n := e.GetOutgoing(); n > 0 {
-				state += "; " + outgoingText(n) + " on their way to other queues"
+				state += "; " + outgoingText(n) + " moving to other queues"
 			}
-			t.row(e.GetQueue().GetName(), count(counts.Ready), count(counts.Delayed), count(counts.Retrying), count(counts.Leased), count(counts.Dead), count(counts.Held), state)
+			t.row(e.GetQueue().GetName(), text.Count(counts.Ready), text.Count(counts.Delayed), text.Count(counts.Retrying), text.Count(counts.Leased), text.Count(counts.Dead), text.Count(counts.Held), state)
 		}
 		if token = resp.GetNextPageToken(); token == "" {
 			break
@@ -133,7 +134,7 @@ func newQueueDescribeCommand(a *app) *cobra.Command {
 		},
 	}
 	c.Flags().BoolVar(&fairnessKeys, "fairness-keys", false, "also count the ready tasks by fairness key; reads up to about 20,000 tasks")
-	c.Flags().BoolVar(&workers, "workers", false, "show what each worker holds and finishes, and the workers of the last hour")
+	c.Flags().BoolVar(&workers, "workers", false, "show each worker's load, and include workers seen in the last hour")
 	return c
 }
 
@@ -147,30 +148,30 @@ func (a *app) printDescription(d *v1.DescribeQueueResponse) error {
 	changeFields(t, d)
 	a.configFields(t, q.GetConfig(), d.GetSettings())
 	if w, r := q.GetWritePartitions(), q.GetReadPartitions(); w == r {
-		t.field("Partitions", count(w))
+		t.field("Partitions", text.Count(w))
 	} else {
 		t.field("Partitions", fmt.Sprintf("%d for new tasks, %d for polls", w, r))
 	}
 	scalingField(t, q, d.GetScaling())
 	scalingSettingsFields(t, d.GetSettings().GetScaling())
-	t.field("Ready", count(n.GetReady()))
-	t.field("Delayed", count(n.GetDelayed()))
-	t.field("Retrying", count(n.GetRetrying()))
-	t.field("Held", count(n.GetHeld()))
-	t.field("Leased", count(n.GetLeased()))
-	t.field("Dead", count(n.GetDead()))
+	t.field("Ready", text.Count(n.GetReady()))
+	t.field("Delayed", text.Count(n.GetDelayed()))
+	t.field("Retrying", text.Count(n.GetRetrying()))
+	t.field("Held", text.Count(n.GetHeld()))
+	t.field("Leased", text.Count(n.GetLeased()))
+	t.field("Dead", text.Count(n.GetDead()))
 	for _, to := range slices.Sorted(maps.Keys(d.GetOutgoing())) {
-		t.field("On their way", fmt.Sprintf("%s to queue %s", count(d.GetOutgoing()[to]), to))
+		t.field("Outgoing", fmt.Sprintf("%s to queue %s", text.Count(d.GetOutgoing()[to]), to))
 	}
 	if age := s.GetBacklogAge().AsDuration(); age > 0 {
-		t.field("Oldest ready", roughly(age))
+		t.field("Oldest ready", text.Duration(age))
 	}
-	t.field("Rates, last 30 s", fmt.Sprintf("added %s, delivered %s, completed %s, failed %s",
-		perSecond(s.GetAddRate()), perSecond(s.GetDispatchRate()), perSecond(s.GetCompleteRate()), perSecond(s.GetFailRate())))
+	t.field("Rates (30s)", fmt.Sprintf("added %s, delivered %s, completed %s, failed %s",
+		text.PerSecond(s.GetAddRate()), text.PerSecond(s.GetDispatchRate()), text.PerSecond(s.GetCompleteRate()), text.PerSecond(s.GetFailRate())))
 	if n := s.GetRecentlyExpired(); n > 0 {
-		t.field("Expired, last 5 min", plural(n, "task")+" that never started")
+		t.field("Expired (5m)", text.Plural(n, "task")+" that never started")
 	}
-	t.field("Sync matches", fmt.Sprintf("%.0f %%", 100*s.GetSyncMatchShare()))
+	t.field("Sync matches", fmt.Sprintf("%.0f%%", 100*s.GetSyncMatchShare()))
 	if s.GetConcurrencyLimited() {
 		t.field("Concurrency limit", "reached; tasks are waiting")
 	}
@@ -179,7 +180,7 @@ func (a *app) printDescription(d *v1.DescribeQueueResponse) error {
 	}
 	for _, p := range d.GetPartitions() {
 		if p.GetFailure() != "" {
-			t.field("Partition "+count(p.GetPartition()), printable(p.GetFailure(), 400))
+			t.field("Partition "+text.Count(p.GetPartition()), printable(p.GetFailure(), 400))
 		}
 	}
 	if err := t.flush(); err != nil {
@@ -201,13 +202,13 @@ func (a *app) printDescription(d *v1.DescribeQueueResponse) error {
 		}
 		t = a.newTable(columns...)
 		for _, p := range d.GetPollers() {
-			cells := []string{printable(p.GetIdentity(), 80), viewTimeText(viewTime(p.GetLastPollAt())), count(p.GetWaiting()), printable(strings.Join(p.GetKinds(), ", "), 200)}
+			cells := []string{printable(p.GetIdentity(), 80), viewTimeText(viewTime(p.GetLastPollAt())), text.Count(p.GetWaiting()), printable(strings.Join(p.GetKinds(), ", "), 200)}
 			if l := p.GetLoad(); loads {
-				held := count(l.GetHeld())
+				held := text.Count(l.GetHeld())
 				if l.GetSilent() > 0 {
-					held += " (" + count(l.GetSilent()) + " silent)"
+					held += " (" + text.Count(l.GetSilent()) + " silent)"
 				}
-				cells = slices.Insert(cells, 3, held, count(l.GetFree()), perSecond(max(l.GetFinishRate()-l.GetFailRate(), 0)), perSecond(l.GetFailRate()))
+				cells = slices.Insert(cells, 3, held, text.Count(l.GetFree()), text.PerSecond(max(l.GetFinishRate()-l.GetFailRate(), 0)), text.PerSecond(l.GetFailRate()))
 				if l.GetPollsEnded() {
 					cells[2] = "ended"
 				}
@@ -218,7 +219,7 @@ func (a *app) printDescription(d *v1.DescribeQueueResponse) error {
 			return err
 		}
 		if slices.ContainsFunc(d.GetPollers(), mayHaveDied) {
-			fmt.Fprintln(a.stdout, "A worker that holds tasks and does not poll is busy, or has died without having promised a heartbeat. See:", a.command("explain", d.GetQueue().GetName()))
+			fmt.Fprintln(a.stdout, "A worker that holds tasks but is not polling is either busy or dead. See:", a.command("explain", d.GetQueue().GetName()))
 		}
 	}
 	if len(d.GetPartitions()) > 1 {
@@ -227,7 +228,7 @@ func (a *app) printDescription(d *v1.DescribeQueueResponse) error {
 	return nil
 }
 
-// mayHaveDied reports whether only leases speak for a worker that is not marked as silent.
+// mayHaveDied reports whether a worker holds leases but shows no other activity, and is not marked as silent.
 func mayHaveDied(p *v1.Poller) bool {
 	return p.GetLoad().GetHeld() > p.GetLoad().GetSilent() && p.GetWaiting() == 0 && p.GetLoad().GetFinishRate() == 0 &&
 		time.Since(p.GetLastPollAt().AsTime()) > meter.LeastSilence
@@ -241,8 +242,8 @@ func (a *app) printPriorities(stats []*v1.PriorityStats) error {
 	fmt.Fprintln(a.stdout)
 	t := a.newTable("PRIORITY", "READY", "OLDEST", "ADDED", "DELIVERED", "SYNC")
 	for _, s := range stats {
-		t.row(count(s.GetPriority()), count(s.GetReady()), ageText(s.GetBacklogAge()), perSecond(s.GetAddRate()), perSecond(s.GetDispatchRate()),
-			fmt.Sprintf("%.0f %%", 100*s.GetSyncMatchShare()))
+		t.row(text.Count(s.GetPriority()), text.Count(s.GetReady()), ageText(s.GetBacklogAge()), text.PerSecond(s.GetAddRate()), text.PerSecond(s.GetDispatchRate()),
+			fmt.Sprintf("%.0f%%", 100*s.GetSyncMatchShare()))
 	}
 	return t.flush()
 }
@@ -254,7 +255,7 @@ func ageText(d *durationpb.Duration) string {
 	if d.AsDuration() <= 0 {
 		return "-"
 	}
-	return roughly(d.AsDuration())
+	return text.Duration(d.AsDuration())
 }
 
 // printPartitions prints the tree of a queue's partitions, each below its parent.
@@ -273,13 +274,13 @@ func (a *app) printPartitions(all []*v1.PartitionDescription) error {
 	show = func(parent int32, indent string) {
 		for _, p := range children[parent] {
 			n, s := p.GetCounts(), p.GetStats()
-			row := []string{indent + count(p.GetPartition()), count(n.GetReady()), count(n.GetDelayed()), count(n.GetRetrying()), count(n.GetLeased()), count(n.GetDead()), count(n.GetHeld())}
+			row := []string{indent + text.Count(p.GetPartition()), text.Count(n.GetReady()), text.Count(n.GetDelayed()), text.Count(n.GetRetrying()), text.Count(n.GetLeased()), text.Count(n.GetDead()), text.Count(n.GetHeld())}
 			if p.GetLoaded() {
-				row = append(row, ageText(s.GetBacklogAge()), perSecond(s.GetAddRate()), perSecond(s.GetDispatchRate()), fmt.Sprintf("%.0f %%", 100*s.GetSyncMatchShare()))
+				row = append(row, ageText(s.GetBacklogAge()), text.PerSecond(s.GetAddRate()), text.PerSecond(s.GetDispatchRate()), fmt.Sprintf("%.0f%%", 100*s.GetSyncMatchShare()))
 			} else {
 				row = append(row, "-", "-", "-", "-")
 			}
-			t.row(append(row, count(p.GetLoadedTasks()), count(p.GetWaitingPolls()))...)
+			t.row(append(row, text.Count(p.GetLoadedTasks()), text.Count(p.GetWaitingPolls()))...)
 			if p.GetPartition() > parent { // a tree has no loops
 				show(p.GetPartition(), indent+"  ")
 			}
@@ -315,7 +316,7 @@ func (a *app) configFields(t *table, own, c *v1.QueueConfig) {
 			parts = append(parts, "after "+r.GetInitialBackoff().AsDuration().String())
 		}
 		if r.GetMultiplier() > 0 {
-			parts = append(parts, fmt.Sprintf("times %g each", r.GetMultiplier()))
+			parts = append(parts, fmt.Sprintf("multiplier %g", r.GetMultiplier()))
 		}
 		if r.GetMaxBackoff() != nil {
 			parts = append(parts, "at most "+r.GetMaxBackoff().AsDuration().String())
@@ -372,7 +373,7 @@ func newQueueUpdateCommand(a *app) *cobra.Command {
 	var flags configFlags
 	c := &cobra.Command{
 		Use:   "update QUEUE",
-		Short: "Change settings of a queue",
+		Short: "Change a queue's settings",
 		Long: `Change the given settings of a queue. A value of 0 restores the server's
 default, except that it stops delivery as a rate limit or concurrency.
 
@@ -388,7 +389,7 @@ A new time to live applies only to tasks that are added afterwards.`,
 				return usageOf(c, err)
 			}
 			if len(paths) == 0 {
-				return usageOf(c, errors.New("nothing to change: add at least one setting"))
+				return usageOf(c, errors.New("nothing to change: specify at least one setting"))
 			}
 			// Zero means "not set" on the wire.
 			if flags.leaseTime == 0 {
@@ -403,7 +404,7 @@ A new time to live applies only to tasks that are added afterwards.`,
 					MergeFairnessKeys: len(cfg.FairnessKeys) > 0, MergeKeyOverrides: len(cfg.KeyOverrides) > 0,
 				})
 				if err == nil && c.Flags().Changed("ttl") {
-					fmt.Fprintln(a.stderr, "warning: the new time to live applies only to tasks that are added from now on; those that already wait keep their deadlines, or stay without one")
+					fmt.Fprintln(a.stderr, "warning: the new time to live applies only to tasks added from now on")
 				}
 				return a.queueDone(resp.GetQueue(), err, "updated queue %s")
 			})
@@ -414,7 +415,7 @@ A new time to live applies only to tasks that are added afterwards.`,
 	return c
 }
 
-// queueDone prints what became of a queue.
+// queueDone prints the result of a change to a queue.
 func (a *app) queueDone(q *v1.Queue, err error, format string) error {
 	if err != nil {
 		return err
@@ -429,16 +430,16 @@ func (a *app) queueDone(q *v1.Queue, err error, format string) error {
 func newQueuePauseCommand(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "pause QUEUE",
-		Short: "Stop delivering tasks of a queue",
-		Long: `Stop delivering tasks of a queue. Producers can still add tasks, and workers can
-finish the tasks that they hold. Tasks with a time to live go on expiring.`,
+		Short: "Pause delivery of a queue's tasks",
+		Long: `Pause delivery of a queue's tasks. Producers can still add tasks, and workers can
+finish the ones they hold. Tasks with a time to live still expire.`,
 		Example: "  switchyard queue pause thumbnails",
 		Args:    exactArgs("QUEUE"),
 		RunE: func(c *cobra.Command, args []string) error {
 			return a.call(c.Context(), func(ctx context.Context, conn *conn) error {
 				resp, err := conn.queues.PauseQueue(ctx, &v1.PauseQueueRequest{Namespace: a.namespace, Queue: args[0]})
 				if resp.GetQueue().GetConfig().GetTimeToLive().AsDuration() > 0 {
-					fmt.Fprintln(a.stderr, "warning: a pause does not stop the queue's time to live: tasks that have not started by their deadlines expire")
+					fmt.Fprintln(a.stderr, "warning: the queue has a time to live, and tasks still expire while it is paused")
 				}
 				return a.queueDone(resp.GetQueue(), err, "paused queue %s")
 			})

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/text"
 )
 
 type settingsChangeView struct {
@@ -80,7 +81,7 @@ func (a *app) printFairnessCounts(c *v1.FairnessKeyCounts) error {
 		if key == "" {
 			key = "(none)"
 		}
-		t.row(key, atLeast+count(n.GetReady()))
+		t.row(key, atLeast+text.Count(n.GetReady()))
 	}
 	return t.flush()
 }

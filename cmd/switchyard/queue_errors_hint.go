@@ -9,7 +9,7 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 )
 
-// A hint is a courtesy, so the search for it is kept short.
+// Hints are optional, so their lookups are kept cheap.
 const (
 	hintProbes       = 20
 	hintScanLimit    = 10_000
@@ -18,8 +18,8 @@ const (
 	hintGroupedTasks = 1000
 )
 
-// failureHint leads from the counts of queues to their errors. The counts alone do not always show a failing handler:
-// once its pause is over, a task counts as ready or held like any other.
+// failureHint points from queue counts to "queue errors". Counts alone can hide a failing handler: once its backoff
+// ends, a task counts as ready or held.
 type failureHint struct {
 	failed []string // queues that have failed tasks
 	unsure []string // queues that may have some
@@ -34,7 +34,7 @@ func (h *failureHint) add(queue string, n *v1.QueueCounts) {
 	}
 }
 
-// print looks for a failed task in the queues that may have one, and says where to read on.
+// print looks for failed tasks in the candidate queues, and prints the hint.
 func (h *failureHint) print(ctx context.Context, a *app, conn *conn) {
 	ctx, cancel := context.WithTimeout(ctx, hintTime)
 	defer cancel()
@@ -48,7 +48,7 @@ func (h *failureHint) print(ctx context.Context, a *app, conn *conn) {
 			retrying = append(retrying, queue)
 		}
 	}
-	// Dead and retrying tasks show in the counts, so the queues where nothing else tells come first.
+	// Dead and retrying tasks show in the counts, so queues with hidden failures come first.
 	var failed []string
 	for _, queue := range append(retrying, h.failed...) {
 		// One more than is named shows that there are others.

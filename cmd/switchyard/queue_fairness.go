@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/pflag"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/text"
 )
 
 // fairnessFlags are a queue's rate limits and fairness keys as flags.
@@ -23,7 +24,7 @@ const none = "none"
 
 func (f *fairnessFlags) add(c *cobra.Command) {
 	c.Flags().StringVar(&f.rateLimit, "rate-limit", "", "maximum tasks delivered per second; 0 stops delivery, \"none\" removes the limit")
-	c.Flags().StringVar(&f.keyRateLimit, "fairness-rate-limit", "", "maximum tasks delivered per second for each --fairness-key of tasks, multiplied by its weight")
+	c.Flags().StringVar(&f.keyRateLimit, "fairness-rate-limit", "", "maximum tasks delivered per second for each fairness key, multiplied by its weight")
 	// Scripts may use the former name, which seemed to be about --key.
 	c.Flags().SetNormalizeFunc(func(_ *pflag.FlagSet, name string) pflag.NormalizedName {
 		if name == "key-rate-limit" {
@@ -80,7 +81,7 @@ func (f *fairnessFlags) config(c *cobra.Command, cfg *v1.QueueConfig) (paths []s
 			return nil, err
 		}
 		if n == 0 {
-			return nil, fmt.Errorf("--fairness-weight %q: a weight must be more than 0", item)
+			return nil, fmt.Errorf("--fairness-weight %q: a weight must be greater than 0", item)
 		}
 		k.Weight = n
 	}
@@ -107,10 +108,10 @@ func parseRate(flag, text string) (float64, error) {
 
 func (a *app) fairnessFields(t *table, c *v1.QueueConfig) {
 	if c != nil && c.RateLimit != nil {
-		t.field("Rate limit", perSecond(c.GetRateLimit()))
+		t.field("Rate limit", text.PerSecond(c.GetRateLimit()))
 	}
 	if c != nil && c.KeyRateLimit != nil {
-		t.field("Fairness rate", perSecond(c.GetKeyRateLimit())+" times its weight")
+		t.field("Fairness rate", text.PerSecond(c.GetKeyRateLimit())+" times its weight")
 	}
 	for i, k := range c.GetFairnessKeys() {
 		if i == maxKeysShown {
@@ -122,7 +123,7 @@ func (a *app) fairnessFields(t *table, c *v1.QueueConfig) {
 			parts = append(parts, fmt.Sprintf("weight %g", k.GetWeight()))
 		}
 		if k.RateLimit != nil {
-			parts = append(parts, "at most "+perSecond(k.GetRateLimit()))
+			parts = append(parts, "at most "+text.PerSecond(k.GetRateLimit()))
 		}
 		t.field("Key "+strconv.Quote(k.GetKey()), strings.Join(parts, ", "))
 	}

@@ -22,10 +22,10 @@ type configFlags struct {
 }
 
 func (f *configFlags) add(c *cobra.Command) {
-	c.Flags().DurationVar(&f.leaseTime, "lease-time", 0, "time without contact after which another worker gets the task (server's default: 30s)")
-	c.Flags().Var(numberOrWord{&f.maxAttempts, unlimitedAttempts}, "max-attempts", "attempts before a task becomes dead, or \"unlimited\" (server's default: 25)")
-	c.Flags().DurationVar(&f.ttl, "ttl", 0, "drop tasks that no worker starts within this time (server's default: never)")
-	c.Flags().Int32Var(&f.partitions, "partitions", 0, "number of partitions, 1 to 4096 (server's default: 1 on a single node, 4 in a cluster)")
+	c.Flags().DurationVar(&f.leaseTime, "lease-time", 0, "retry a task if its worker is silent for this long (server default: 30s)")
+	c.Flags().Var(numberOrWord{&f.maxAttempts, unlimitedAttempts}, "max-attempts", "attempts before a task becomes dead, or \"unlimited\" (server default: 25)")
+	c.Flags().DurationVar(&f.ttl, "ttl", 0, "drop tasks that no worker starts within this time (server default: never)")
+	c.Flags().Int32Var(&f.partitions, "partitions", 0, "number of partitions, 1 to 4096 (server default: 1 on a single node, 4 in a cluster)")
 	f.retry.add(c)
 	f.scaling.add(c)
 	f.fairness.add(c)
@@ -77,10 +77,10 @@ type retryFlags struct {
 }
 
 func (f *retryFlags) add(c *cobra.Command) {
-	c.Flags().DurationVar(&f.backoff, "backoff", 0, "delay before the first retry (server's default: 1s)")
-	c.Flags().DurationVar(&f.maxBackoff, "max-backoff", 0, "longest delay before a retry (server's default: 1h)")
-	c.Flags().Float64Var(&f.multiplier, "backoff-multiplier", 0, "factor by which the delay grows with each retry (server's default: 2)")
-	c.Flags().Float64Var(&f.jitter, "jitter", 0, "random share of the delay, 0 to 1 (server's default: 0.25)")
+	c.Flags().DurationVar(&f.backoff, "backoff", 0, "delay before the first retry (server default: 1s)")
+	c.Flags().DurationVar(&f.maxBackoff, "max-backoff", 0, "maximum delay before a retry (server default: 1h)")
+	c.Flags().Float64Var(&f.multiplier, "backoff-multiplier", 0, "factor by which the delay grows with each retry (server default: 2)")
+	c.Flags().Float64Var(&f.jitter, "jitter", 0, "random share of the delay, 0 to 1 (server default: 0.25)")
 	c.Flags().BoolVar(&f.none, "no-backoff", false, "retry without a delay")
 }
 

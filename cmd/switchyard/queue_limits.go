@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/text"
 )
 
 // limitFlags say how many tasks of a queue may run, wait and stay dead.
@@ -24,8 +25,8 @@ type limitFlags struct {
 
 func (f *limitFlags) add(c *cobra.Command) {
 	fs := c.Flags()
-	fs.Var(numberOrWord{&f.concurrency, none}, "concurrency", `maximum number of tasks that run at a time; 0 stops delivery, "none" removes the limit`)
-	fs.Var(numberOrWord{&f.keyConcurrency, none}, "key-concurrency", "like --concurrency, for each --key of tasks")
+	fs.Var(numberOrWord{&f.concurrency, none}, "concurrency", `maximum number of running tasks; 0 stops delivery, "none" removes the limit`)
+	fs.Var(numberOrWord{&f.keyConcurrency, none}, "key-concurrency", "like --concurrency, but for each task key")
 	fs.StringArrayVar(&f.overrides, "key-override", nil, "`KEY=N` overrides --key-concurrency, KEY=none removes the override; can be repeated")
 	fs.BoolVar(&f.ordered, "ordered", false, "deliver the tasks of each key one at a time and in order; only for a new queue")
 	fs.BoolVar(&f.skipDead, "skip-dead", false, "in an ordered queue, let a key continue after a dead task")
@@ -33,7 +34,7 @@ func (f *limitFlags) add(c *cobra.Command) {
 	fs.Int64Var(&f.deadMaxCount, "dead-max-count", 0, "number of dead tasks to keep (default: all)")
 	fs.StringVar(&f.deadLetterQueue, "dead-letter-queue", "", "move dead tasks to this `QUEUE`; \"\" keeps them")
 	fs.Int64Var(&f.maxLength, "max-length", 0, "maximum number of waiting tasks; with several partitions, a burst can reach twice that plus one per partition (default: no limit)")
-	fs.BoolVar(&f.dropOldest, "drop-oldest", false, "at --max-length, drop the oldest tasks instead of refusing new ones")
+	fs.BoolVar(&f.dropOldest, "drop-oldest", false, "at --max-length, drop the oldest tasks instead of rejecting new ones")
 }
 
 // config fills in the settings that were given and returns their paths.
@@ -82,17 +83,17 @@ func limitFields(t *table, c *v1.QueueConfig) {
 		return
 	}
 	if c.Concurrency != nil {
-		t.field("Concurrency", count(c.GetConcurrency()))
+		t.field("Concurrency", text.Count(c.GetConcurrency()))
 	}
 	if c.KeyConcurrency != nil {
-		t.field("Key concurrency", count(c.GetKeyConcurrency()))
+		t.field("Key concurrency", text.Count(c.GetKeyConcurrency()))
 	}
 	for i, o := range c.KeyOverrides {
 		if i == maxKeysShown {
 			t.field("", fmt.Sprintf("and %d more", len(c.KeyOverrides)-i))
 			break
 		}
-		t.field("Key concurrency", count(o.GetConcurrency())+" for "+strconv.Quote(o.GetKey()))
+		t.field("Key concurrency", text.Count(o.GetConcurrency())+" for "+strconv.Quote(o.GetKey()))
 	}
 	if c.SkipDead {
 		t.field("Ordered", "by key; dead tasks are skipped")
@@ -100,16 +101,16 @@ func limitFields(t *table, c *v1.QueueConfig) {
 		t.field("Ordered", "by key; a dead task blocks its key")
 	}
 	if c.MaxLength > 0 && c.DropOldest {
-		t.field("Max length", count(c.MaxLength)+", then the oldest tasks are dropped")
+		t.field("Max length", text.Count(c.MaxLength)+", then the oldest tasks are dropped")
 	} else if c.MaxLength > 0 {
-		t.field("Max length", count(c.MaxLength)+", then new tasks are refused")
+		t.field("Max length", text.Count(c.MaxLength)+", then new tasks are rejected")
 	}
 	var kept []string
 	if c.DeadMaxAge != nil {
 		kept = append(kept, "for "+c.DeadMaxAge.AsDuration().String())
 	}
 	if c.DeadMaxCount > 0 {
-		kept = append(kept, "at most "+count(c.DeadMaxCount))
+		kept = append(kept, "at most "+text.Count(c.DeadMaxCount))
 	}
 	t.field("Dead tasks kept", strings.Join(kept, ", "))
 	t.field("Dead-letter queue", c.DeadLetterQueue)

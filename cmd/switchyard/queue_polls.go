@@ -7,18 +7,19 @@ import (
 	"github.com/spf13/cobra"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/text"
 )
 
 func newQueueEndPollsCommand(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "end-polls QUEUE WORKER",
-		Short: "End the polls of a worker",
-		Long: `End all waiting polls of a worker on a queue. Use the name that "queue describe"
-shows. The server rejects new polls of the worker for 30 seconds. The worker
-keeps the tasks that it holds.
+		Short: "Disconnect a worker from a queue",
+		Long: `End all of a worker's waiting polls on a queue, and reject its new polls for 30
+seconds. The worker keeps the tasks it holds. Use the worker name shown by
+"queue describe".
 
-"switchyard work" and workers of the Go SDK exit when a poll is rejected in
-this way, and have to be started again.`,
+"switchyard work" and Go SDK workers exit when a poll is rejected this way, and
+must be restarted.`,
 		Example: "  switchyard queue end-polls thumbnails host-7:4711",
 		Args:    exactArgs("QUEUE", "WORKER"),
 		RunE: func(c *cobra.Command, args []string) error {
@@ -30,7 +31,7 @@ this way, and have to be started again.`,
 				if a.json() {
 					return a.printJSON(map[string]int32{"ended": resp.GetEnded()})
 				}
-				_, err = fmt.Fprintf(a.stdout, "ended %s of %s\n", plural(int64(resp.GetEnded()), "poll"), printable(args[1], 80))
+				_, err = fmt.Fprintf(a.stdout, "ended %s from %s\n", text.Plural(int64(resp.GetEnded()), "poll"), printable(args[1], 80))
 				return err
 			})
 		},

@@ -11,6 +11,7 @@ import (
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/matching/queues"
+	"github.com/switchyard-dev/switchyard/internal/text"
 )
 
 // Commands that remove tasks or queues, and commands for dead tasks.
@@ -19,13 +20,12 @@ func newQueuePurgeCommand(a *app) *cobra.Command {
 	var yes, dead bool
 	c := &cobra.Command{
 		Use:   "purge QUEUE",
-		Short: "Remove all waiting tasks of a queue",
-		Long: `Remove all waiting tasks of a queue permanently: ready, delayed and held tasks,
-those that wait for a retry and, with --include-dead, dead ones. The dead
-letters in a dead-letter queue count as dead. Leased tasks are not removed. The
-command asks for confirmation; scripts need --yes.
+		Short: "Delete all waiting tasks in a queue",
+		Long: `Permanently delete a queue's ready, delayed, retrying and held tasks.
+--include-dead also deletes dead tasks and dead letters. Leased tasks are kept.
+The command asks for confirmation; scripts need --yes.
 
-This is short for "task update --drop", which can also select some of the tasks.`,
+To delete only some tasks, use "task update --drop".`,
 		Example: `  switchyard queue purge thumbnails
   switchyard queue purge thumbnails --include-dead --yes`,
 		Args: exactArgs("QUEUE"),
@@ -34,7 +34,7 @@ This is short for "task update --drop", which can also select some of the tasks.
 			if dead {
 				what += " and all dead ones"
 			}
-			if err := a.confirm(yes, fmt.Sprintf("Remove %s of queue %q in namespace %q?", what, args[0], a.namespace)); err != nil {
+			if err := a.confirm(yes, fmt.Sprintf("Remove %s from queue %q in namespace %q?", what, args[0], a.namespace)); err != nil {
 				return err
 			}
 			// This is the operation behind keep_dead_letters. Starting it here works with older servers too, and lets
@@ -49,12 +49,12 @@ This is short for "task update --drop", which can also select some of the tasks.
 			}
 			defer a.hintLeftOut(c.Context(), selection{queue: args[0], filter: req.GetFilter()}, req)
 			if left := op.GetSkipped(); left > 0 && !dead {
-				defer fmt.Fprintf(a.stderr, "Left %s; --include-dead removes dead letters too.\n", plural(left, "dead letter"))
+				defer fmt.Fprintf(a.stderr, "Kept %s; use --include-dead to remove dead letters too.\n", text.Plural(left, "dead letter"))
 			}
 			if a.json() {
 				return a.printJSON(map[string]int64{"purged": op.GetChanged()})
 			}
-			_, err = fmt.Fprintf(a.stdout, "removed %s from queue %s\n", plural(op.GetChanged(), "task"), args[0])
+			_, err = fmt.Fprintf(a.stdout, "removed %s from %s\n", text.Plural(op.GetChanged(), "task"), args[0])
 			return err
 		},
 	}
@@ -100,7 +100,7 @@ which deletes them too. The command asks for confirmation; scripts need --yes.`,
 	return c
 }
 
-// confirm asks before something is done that cannot be undone.
+// confirm asks before an irreversible action.
 func (a *app) confirm(yes bool, question string) error {
 	if yes {
 		return nil
@@ -115,11 +115,10 @@ func newQueueDeadCommand(a *app) *cobra.Command {
 	var limit int
 	c := &cobra.Command{
 		Use:   "dead QUEUE",
-		Short: "List the dead tasks of a queue",
-		Long: `List the dead tasks of a queue, oldest first. A task becomes dead when its last
-attempt fails or its worker marks it as not retryable. "queue redrive" makes
-dead tasks ready again; "task cancel" and "queue purge --include-dead" remove
-them.`,
+		Short: "List a queue's dead tasks",
+		Long: `List a queue's dead tasks, oldest first. A task dies when its last attempt fails
+or its worker marks it as not retryable. Retry dead tasks with "queue redrive".
+Delete them with "task cancel" or "queue purge --include-dead".`,
 		Example: `  switchyard queue dead thumbnails
   switchyard queue dead thumbnails --limit 0 -o json`,
 		Args: exactArgs("QUEUE"),
@@ -190,7 +189,7 @@ func (a *app) listDead(ctx context.Context, conn *conn, queue string, limit int)
 			fmt.Fprintln(a.stderr, "It has dead letters from other queues; see:", a.command("task list", queue, "--state", "dead"))
 		}
 	case token != "":
-		fmt.Fprintf(a.stderr, "There are more; --limit 0 lists all.\n")
+		fmt.Fprintf(a.stderr, "Showing the first %s; use --limit 0 to list all.\n", text.Count(shown))
 	}
 	return nil
 }
@@ -201,23 +200,19 @@ func newQueueRedriveCommand(a *app) *cobra.Command {
 	var to string
 	c := &cobra.Command{
 		Use:   "redrive QUEUE (ID... | --all)",
-		Short: "Make dead tasks ready again",
-		Long: `Make dead tasks ready again and reset their attempts. If any of the IDs is not
-a dead task, nothing is redriven. With --limit, the tasks that have been dead
-longest are redriven.
+		Short: "Retry dead tasks",
+		Long: `Retry dead tasks, with their attempts reset. Specify IDs or --all. If any ID is
+not a dead task, nothing is redriven. --limit takes the longest-dead tasks first.
 
-With --to, the dead letters that wait in a dead-letter queue are moved too, in
-the order of their arrival and whichever queue they came from; the command asks
-if it sees some from another one. Other waiting tasks stay, and so do tasks that
-wait for others or that others wait for. Tasks that died because a dependency
-failed would run without it, so they are moved only if you give their IDs.
+--to moves the tasks to another queue. It also moves dead letters, in order of
+arrival, and asks for confirmation if some came from a different queue. It skips
+tasks with dependencies or dependents. Tasks that died because a dependency
+failed would run without it, so they move only if you give their IDs.
 
-Give IDs or --all; with neither, the exit code is 2. --all succeeds if nothing is
-dead. If the queue has dead tasks or dead letters and none of them can be
-redriven, the exit code is 4.
+--all succeeds if nothing is dead. It exits with code 4 if the queue has dead
+tasks or dead letters but none can be redriven.
 
-With --all alone, this is short for "task update --all --redrive", which can also
-filter the tasks and limit the rate.`,
+To filter the tasks or limit the rate, use "task update --redrive".`,
 		Example: `  switchyard queue redrive thumbnails --all
   switchyard queue redrive thumbnails --all --limit 10
   switchyard queue redrive thumbnails --all --to slow-thumbnails
@@ -226,10 +221,10 @@ filter the tasks and limit the rate.`,
 		Args: queueAndIDs,
 		RunE: func(c *cobra.Command, args []string) error {
 			if all && len(args) > 1 {
-				return usageOf(c, fmt.Errorf("give IDs or --all, not both"))
+				return usageOf(c, fmt.Errorf("specify IDs or --all, not both"))
 			}
 			if !all && len(args) == 1 {
-				return usageOf(c, fmt.Errorf("nothing is selected: give IDs, or --all; with --all --limit N, the N that have been dead longest are redriven"))
+				return usageOf(c, fmt.Errorf("no tasks selected: specify IDs or --all"))
 			}
 			if all {
 				if err := a.confirmOtherOrigins(c.Context(), yes, selection{queue: args[0]}, to); err != nil {
@@ -251,14 +246,14 @@ filter the tasks and limit the rate.`,
 			if a.json() {
 				err = a.printJSON(map[string]int64{"redriven": redriven})
 			} else if to != "" && to != args[0] {
-				_, err = fmt.Fprintf(a.stdout, "sent %s of queue %s to queue %s\n", plural(redriven, "dead task"), args[0], to)
+				_, err = fmt.Fprintf(a.stdout, "redrove %s from %s to %s\n", text.Plural(redriven, "task"), args[0], to)
 				if redriven > 0 {
-					fmt.Fprintf(a.stderr, "If %s is full, they wait for room. To see how many are still on their way: %s\n", to, a.command("queue describe", args[0]))
+					fmt.Fprintf(a.stderr, "If %s is full, they wait until it has room. To check: %s\n", to, a.command("queue describe", args[0]))
 				}
 			} else if id := a.heldByDependency(c.Context(), args[0], args[1:]); id != "" {
-				_, err = fmt.Fprintf(a.stdout, "redrove %s of queue %s; task %s waits for its dependencies again\n", plural(redriven, "dead task"), args[0], id)
+				_, err = fmt.Fprintf(a.stdout, "redrove %s in %s; task %s is waiting for its dependencies again\n", text.Plural(redriven, "task"), args[0], id)
 			} else {
-				_, err = fmt.Fprintf(a.stdout, "redrove %s of queue %s\n", plural(redriven, "dead task"), args[0])
+				_, err = fmt.Fprintf(a.stdout, "redrove %s in %s\n", text.Plural(redriven, "task"), args[0])
 			}
 			if err != nil || !all {
 				return err
@@ -267,19 +262,19 @@ filter the tasks and limit the rate.`,
 		},
 	}
 	c.Flags().StringVar(&to, "to", "", "move the tasks to this `QUEUE`")
-	c.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask before dead letters go to a queue that they did not come from")
+	c.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask before moving dead letters to a queue they did not come from")
 	c.Flags().BoolVar(&all, "all", false, "redrive all dead tasks")
 	c.Flags().Int64Var(&limit, "limit", 0, "maximum number of tasks; 0 for no limit")
 	return c
 }
 
-// reportNotRedriven says what "queue redrive --all" has left. It is an error if that is all there was.
+// reportNotRedriven reports what "queue redrive --all" skipped. Skipping everything is an error.
 func (a *app) reportNotRedriven(ctx context.Context, queue, to string, redriven, limit int64) error {
 	var left bool
 	a.lookForHint(ctx, func(ctx context.Context, conn *conn) {
 		if to == "" || to == queue {
 			if left = a.hintWayBack(ctx, conn, selection{queue: queue}); !left && redriven == 0 && !a.hintDeadLetters(ctx, conn, queue, "task list") {
-				fmt.Fprintln(a.stderr, "Tasks that wait for a retry are not dead; to run them now:", a.command("task update", queue, "--state", "retrying", "--run-now"))
+				fmt.Fprintln(a.stderr, "Retrying tasks are not dead; to run them now:", a.command("task update", queue, "--state", "retrying", "--run-now"))
 			}
 			return
 		}
@@ -289,7 +284,7 @@ func (a *app) reportNotRedriven(ctx context.Context, queue, to string, redriven,
 			return
 		}
 		if n > 0 {
-			fmt.Fprintf(a.stderr, "Queue %s still has %s. Tasks with dependencies or dependents can only be redriven without --to.\n", queue, plural(n, "dead task"))
+			fmt.Fprintf(a.stderr, "Queue %s still has %s. Tasks with dependencies or dependents can only be redriven without --to.\n", queue, text.Plural(n, "dead task"))
 		}
 		if left = n > 0; len(a.failedDependentsOf(ctx, conn, selection{queue: queue})) > 0 {
 			left = true
@@ -298,7 +293,7 @@ func (a *app) reportNotRedriven(ctx context.Context, queue, to string, redriven,
 		}
 	})
 	if left && redriven == 0 {
-		return &exitError{code: exitRefused, err: fmt.Errorf("no dead task of queue %q could be redriven", queue)}
+		return &exitError{code: exitRefused, err: fmt.Errorf("no dead task in queue %q could be redriven", queue)}
 	}
 	return nil
 }

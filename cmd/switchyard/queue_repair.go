@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/text"
 )
 
 func newQueueRepairCommand(a *app) *cobra.Command {
@@ -17,7 +18,7 @@ func newQueueRepairCommand(a *app) *cobra.Command {
 	var fix bool
 	c := &cobra.Command{
 		Use:   "repair QUEUE",
-		Short: "Find and fix damaged rows of a queue",
+		Short: "Find and fix damaged rows in a queue",
 		Long: `Show why partitions of a queue are out of service, and which of their rows cannot
 be read or contradict each other. Without --fix, nothing is changed.
 
@@ -25,7 +26,7 @@ be read or contradict each other. Without --fix, nothing is changed.
 service. It deletes no task: those in doubt are set aside as dead tasks. If it is
 interrupted, run it again.
 
-The command needs the right admin. The exit code is 1 if something is still wrong.`,
+The command needs the admin right. It exits with code 1 if problems remain.`,
 		Example: `  switchyard queue repair thumbnails
   switchyard queue repair thumbnails --partition 2 --fix`,
 		Args: exactArgs("QUEUE"),
@@ -71,9 +72,9 @@ func (a *app) repair(c *cobra.Command, req *v1.RepairQueueRequest) error {
 	case err != nil || ok:
 		return err
 	case req.GetFix():
-		return &exitError{code: exitFailed, err: errors.New("not everything could be fixed")}
+		return &exitError{code: exitFailed, err: errors.New("some problems could not be fixed")}
 	}
-	return &exitError{code: exitFailed, err: errors.New("the queue needs a repair; run this command again with --fix")}
+	return &exitError{code: exitFailed, err: errors.New("the queue needs repair; run this command again with --fix")}
 }
 
 type repairView struct {
@@ -121,7 +122,7 @@ func (v *repairView) text() string {
 		state = "; counts not checked, because it is in use"
 	}
 	var b strings.Builder
-	fmt.Fprintf(&b, "%s: %s, %s%s\n", name, plural(v.Rows, "row"), plural(v.FindingCount, "finding"), state)
+	fmt.Fprintf(&b, "%s: %s, %s%s\n", name, text.Plural(v.Rows, "row"), text.Plural(v.FindingCount, "finding"), state)
 	if v.Failure != "" && !v.Fixed {
 		fmt.Fprintf(&b, "  %s\n", printable(v.Failure, 400))
 	}
@@ -129,7 +130,7 @@ func (v *repairView) text() string {
 		fmt.Fprintf(&b, "  %s %s: %s\n    remedy: %s\n", f.Space, f.Key, f.Problem, f.Remedy)
 	}
 	if more := v.FindingCount - int64(len(v.Findings)); more > 0 {
-		fmt.Fprintf(&b, "  and %s more\n", count(more))
+		fmt.Fprintf(&b, "  and %s more\n", text.Count(more))
 	}
 	return b.String()
 }

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/text"
 )
 
 // scalingFlags say how a queue's number of partitions follows the load.
@@ -95,9 +96,9 @@ func scalingField(t *table, q *v1.Queue, s *v1.QueueScalingStatus) {
 	switch {
 	case q.GetConfig().GetScaling() == nil && s.GetTarget() == 0:
 	case s.GetTarget() > 0:
-		t.field("Scaling", fmt.Sprintf("%s, target %s (highest so far %s), %s added", mode, count(s.GetTarget()), count(s.GetLargest()), perSecond(s.GetAddRate())))
+		t.field("Scaling", fmt.Sprintf("%s, target %s (highest so far %s), %s added", mode, text.Count(s.GetTarget()), text.Count(s.GetLargest()), text.PerSecond(s.GetAddRate())))
 	case s.GetShadowTarget() > 0:
-		t.field("Scaling", fmt.Sprintf("%s, would set %s, %s added", mode, count(s.GetShadowTarget()), perSecond(s.GetAddRate())))
+		t.field("Scaling", fmt.Sprintf("%s, would set %s, %s added", mode, text.Count(s.GetShadowTarget()), text.PerSecond(s.GetAddRate())))
 	default:
 		t.field("Scaling", mode)
 	}
@@ -107,7 +108,7 @@ func scalingField(t *table, q *v1.Queue, s *v1.QueueScalingStatus) {
 func scalingSettingsFields(t *table, s *v1.QueueScaling) {
 	number := func(name string, n int64) {
 		if n > 0 {
-			t.field(name, count(n))
+			t.field(name, text.Count(n))
 		}
 	}
 	rules := func(name string, all []*v1.QueueScaling_Rule) {

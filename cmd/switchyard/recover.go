@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftengine"
+	"github.com/switchyard-dev/switchyard/internal/text"
 	"github.com/switchyard-dev/switchyard/server"
 )
 
@@ -80,7 +81,7 @@ func (a *app) confirmRecovery(yes bool, r raftengine.Recovery) error {
 	}
 	switch {
 	case r.LostTo > 0:
-		fmt.Fprintf(a.stderr, "Removed and LOST: at least %s log entries, from %d to %d.\n", count(int64(r.LostTo-r.LostFrom+1)), r.LostFrom, r.LostTo)
+		fmt.Fprintf(a.stderr, "Removed and LOST: at least %s log entries, from %d to %d.\n", text.Count(int64(r.LostTo-r.LostFrom+1)), r.LostFrom, r.LostTo)
 	case r.LostFrom > 0:
 		fmt.Fprintf(a.stderr, "Removed and LOST: any log entries from %d on.\n", r.LostFrom)
 	}

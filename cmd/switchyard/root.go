@@ -15,8 +15,7 @@ import (
 	"github.com/switchyard-dev/switchyard"
 )
 
-// app is what every command shares: where it reads and writes, and the global
-// flags.
+// app holds what all commands share: the standard streams and the global flags.
 type app struct {
 	stdin          io.Reader
 	stdout, stderr io.Writer
@@ -33,7 +32,7 @@ type app struct {
 	profile       string
 	profileTLS    bool // Only the TLS settings of the current profile apply.
 
-	globals *pflag.FlagSet // tells which of the global flags were given
+	globals *pflag.FlagSet // to check which global flags were given
 }
 
 const defaultTimeout = 15 * time.Second
@@ -45,10 +44,9 @@ func newRootCommand(a *app) *cobra.Command {
 		Long: `Switchyard is a durable task queue. This command runs the server, adds tasks,
 processes them with any program, and manages queues and clusters.
 
-Exit codes: 0 success; 1 other error; 2 wrong usage; 3 not found; 4 refused;
-5 server unreachable, overloaded or too slow; 6 partial success; 7 the store of
-a server has failed; 8 attempts have failed and wait for their retries; 130
-interrupted.`,
+Exit codes: 0 success; 1 other error; 2 usage error; 3 not found; 4 refused;
+5 server unreachable, overloaded or too slow; 6 partial success; 7 storage
+failure; 8 failed tasks are waiting for a retry; 130 interrupted.`,
 		Example: `  switchyard dev                               start a server, data in ./switchyard-data
   switchyard add thumbnails cat.jpg            add a task
   switchyard work thumbnails -- ./thumbnail.sh run a program per task
@@ -63,18 +61,18 @@ interrupted.`,
 	f := root.PersistentFlags()
 	a.globals = f
 	f.StringVar(&a.address, "address", envOr(a.getenv, "SWITCHYARD_ADDRESS", defaultAddress()), "`HOST:PORT` of the server, or https://HOST:PORT for TLS (env SWITCHYARD_ADDRESS)")
-	f.StringVar(&a.adminAddress, "admin-address", a.getenv("SWITCHYARD_ADMIN_ADDRESS"), "`HOST:PORT` for operators' commands; by default derived from --address (env SWITCHYARD_ADMIN_ADDRESS)")
+	f.StringVar(&a.adminAddress, "admin-address", a.getenv("SWITCHYARD_ADMIN_ADDRESS"), "`HOST:PORT` for admin commands; by default derived from --address (env SWITCHYARD_ADMIN_ADDRESS)")
 	f.StringVar(&a.profile, "profile", a.getenv("SWITCHYARD_PROFILE"), "`NAME` of saved connection settings (env SWITCHYARD_PROFILE)")
-	f.StringVar(&a.ca, "ca", a.getenv("SWITCHYARD_CA"), "`FILE` with the certificates that sign the server's; implies TLS (env SWITCHYARD_CA)")
-	f.StringVar(&a.cert, "client-cert", a.getenv("SWITCHYARD_CLIENT_CERT"), "`FILE` with a certificate for the server, if it asks for one (env SWITCHYARD_CLIENT_CERT)")
+	f.StringVar(&a.ca, "ca", a.getenv("SWITCHYARD_CA"), "`FILE` with the CA certificates that verify the server; implies TLS (env SWITCHYARD_CA)")
+	f.StringVar(&a.cert, "client-cert", a.getenv("SWITCHYARD_CLIENT_CERT"), "`FILE` with the client certificate (env SWITCHYARD_CLIENT_CERT)")
 	f.StringVar(&a.key, "client-key", a.getenv("SWITCHYARD_CLIENT_KEY"), "`FILE` with the private key of --client-cert (env SWITCHYARD_CLIENT_KEY)")
 	f.StringVarP(&a.namespace, "namespace", "n", envOr(a.getenv, "SWITCHYARD_NAMESPACE", switchyard.DefaultNamespace), "namespace of the queue (env SWITCHYARD_NAMESPACE)")
-	f.VarP(newChoice(&a.output, "table", "json"), "output", "o", "`FORMAT` of the output: table or json")
-	f.DurationVar(&a.timeout, "timeout", defaultTimeout, "time limit for each call to the server")
+	f.VarP(newChoice(&a.output, "table", "json"), "output", "o", "output `FORMAT`: table or json")
+	f.DurationVar(&a.timeout, "timeout", defaultTimeout, "timeout for each request")
 
 	root.PersistentPreRunE = func(c *cobra.Command, _ []string) error {
 		if a.timeout <= 0 {
-			return usagef("--timeout must be more than 0, not %v", a.timeout)
+			return usagef("--timeout must be greater than 0, not %v", a.timeout)
 		}
 		return a.applyProfile(c)
 	}
@@ -101,7 +99,7 @@ interrupted.`,
 	return root
 }
 
-// json reports whether the output is for a program.
+// json reports whether -o json was given.
 func (a *app) json() bool { return a.output == "json" }
 
 func envOr(getenv func(string) string, name, fallback string) string {
@@ -115,7 +113,7 @@ func envOr(getenv func(string) string, name, fallback string) string {
 // its help, and an unknown subcommand is an error that suggests the nearest.
 func asGroup(c *cobra.Command) {
 	c.Args = cobra.ArbitraryArgs
-	// Flags that only the misspelt subcommand knows must not hide what is wrong.
+	// The flags of a misspelt subcommand must not hide the real mistake.
 	c.FParseErrWhitelist.UnknownFlags = true
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if len(args) == 0 {
@@ -129,13 +127,13 @@ func asGroup(c *cobra.Command) {
 			}
 		}
 		if near := nearest(args[0], names); near != "" {
-			text += fmt.Sprintf("; did you mean %q?", near)
+			return usagef("%s; did you mean %q?", text, near)
 		}
 		return usageOf(c, errors.New(text))
 	}
 }
 
-// flagError words what is wrong with a flag and suggests the nearest one.
+// flagError describes a flag error and suggests the nearest flag.
 func flagError(c *cobra.Command, err error) error {
 	var invalid *pflag.InvalidValueError
 	if errors.As(err, &invalid) {
@@ -155,12 +153,12 @@ func flagError(c *cobra.Command, err error) error {
 	c.InheritedFlags().VisitAll(add)
 	text := fmt.Sprintf("unknown flag --%s", missing.GetSpecifiedName())
 	if near := nearest(missing.GetSpecifiedName(), names); near != "" {
-		text += fmt.Sprintf("; did you mean --%s?", near)
+		return usagef("%s; did you mean --%s?", text, near)
 	}
 	return usageOf(c, errors.New(text))
 }
 
-// valueError says what a flag takes instead of the value that it was given.
+// valueError describes the values that a flag accepts.
 func valueError(err *pflag.InvalidValueError) string {
 	f := err.GetFlag()
 	must := ""
@@ -173,7 +171,7 @@ func valueError(err *pflag.InvalidValueError) string {
 		must = "a duration such as 30s or 1h30m"
 	case "bool":
 		must = "true or false"
-	default: // it words its errors itself
+	default: // custom values have their own messages
 		return fmt.Sprintf("--%s %q: %v", f.Name, err.GetValue(), errors.Unwrap(err))
 	}
 	if errors.Is(err, strconv.ErrRange) {
@@ -182,7 +180,7 @@ func valueError(err *pflag.InvalidValueError) string {
 	return fmt.Sprintf("--%s must be %s, not %q", f.Name, must, err.GetValue())
 }
 
-// nearest returns the name that s was most likely meant to be, or "".
+// nearest returns the closest match for a mistyped name, or "".
 func nearest(s string, names []string) string {
 	slices.Sort(names)
 	best, bestDistance := "", 1+max(1, len(s)/3)
@@ -224,7 +222,7 @@ func editDistance(a, b string) int {
 	return rows[len(a)][len(b)]
 }
 
-// exactArgs asks for the named arguments, no more and no fewer.
+// exactArgs requires exactly the named arguments.
 func exactArgs(names ...string) cobra.PositionalArgs {
 	return func(c *cobra.Command, args []string) error {
 		if len(args) < len(names) {
@@ -243,7 +241,7 @@ type choice struct {
 	allowed []string
 }
 
-// newChoice makes the flag; the first word is its default.
+// newChoice returns a choice whose default is the first word.
 func newChoice(value *string, allowed ...string) *choice {
 	*value = allowed[0]
 	return &choice{value: value, allowed: allowed}

@@ -22,17 +22,17 @@ var (
 func newScheduleCommand(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "schedule",
-		Short: "Add tasks at regular times",
+		Short: "Manage recurring tasks",
 		Example: `  switchyard schedule put reports nightly --cron '30 2 * * *' --time-zone Europe/Berlin
   switchyard schedule list`,
 	}
 	asGroup(c)
 	c.AddCommand(newSchedulePutCommand(a), newScheduleListCommand(a),
-		a.scheduleVerb("get", "Show a schedule with its last and next fires", a.showing(switchyard.Schedules.Get)),
-		a.scheduleVerb("pause", "Stop a schedule from firing", a.showing(switchyard.Schedules.Pause)),
-		a.scheduleVerb("resume", "Let a paused schedule fire again from now on", a.showing(switchyard.Schedules.Resume)),
-		a.scheduleVerb("run", "Fire a schedule now, and print the ID of the task", a.runSchedule),
-		a.scheduleVerb("delete", "Delete a schedule, but not its tasks", a.deleteSchedule))
+		a.scheduleVerb("get", "Show a schedule with its last and next runs", a.showing(switchyard.Schedules.Get)),
+		a.scheduleVerb("pause", "Pause a schedule", a.showing(switchyard.Schedules.Pause)),
+		a.scheduleVerb("resume", "Resume a paused schedule", a.showing(switchyard.Schedules.Resume)),
+		a.scheduleVerb("run", "Run a schedule now and print the task ID", a.runSchedule),
+		a.scheduleVerb("delete", "Delete a schedule and keep its tasks", a.deleteSchedule))
 	return c
 }
 
@@ -91,7 +91,7 @@ func (a *app) deleteSchedule(ctx context.Context, s switchyard.Schedules, queue,
 	if a.json() {
 		return a.printJSON(map[string]any{"queue": queue, "name": name, "deleted": true})
 	}
-	_, err := fmt.Fprintf(a.stdout, "deleted schedule %s of queue %s\n", name, queue)
+	_, err := fmt.Fprintf(a.stdout, "deleted schedule %s from %s\n", name, queue)
 	return err
 }
 
@@ -108,10 +108,12 @@ func newSchedulePutCommand(a *app) *cobra.Command {
 	add := task.command(a)
 	c := &cobra.Command{
 		Use:   "put QUEUE NAME [PAYLOAD]",
-		Short: "Create a schedule, or replace its settings",
-		Long: `Create a schedule that adds a task to the queue at the times of --cron or --every.
-If the schedule exists, all its settings are replaced. Its next fire changes only
-if the times do, and it stays paused if it was, so a deployment can repeat this.`,
+		Short: "Create or replace a schedule",
+		Long: `Create a schedule that adds a task to the queue, as set by --cron or --every.
+
+If the schedule exists, all its settings are replaced. It stays paused if it was,
+and its next run changes only if its timing does, so this is safe to repeat on
+every deployment.`,
 		Example: `  switchyard schedule put reports nightly sales --cron '30 2 * * *' --time-zone Europe/Berlin
   switchyard schedule put feeds refresh --every 5m --jitter 30s --overlap skip --kind fetch`,
 		Args: func(c *cobra.Command, args []string) error {
@@ -149,12 +151,12 @@ if the times do, and it stays paused if it was, so a deployment can repeat this.
 	fs := c.Flags()
 	fs.StringVar(&s.Cron, "cron", "", "cron `EXPRESSION`: five fields, six with the seconds first, or a name such as @daily")
 	fs.StringVar(&s.TimeZone, "time-zone", "", "`ZONE` of --cron, such as Europe/Berlin (default: UTC)")
-	fs.DurationVar(&s.Every, "every", 0, "fire at this interval, at least 1s")
-	fs.Var(timeFlag{&s.StartAt}, "start-at", "earliest fire `TIME` (RFC 3339); intervals count from it")
-	fs.Var(timeFlag{&s.EndAt}, "end-at", "latest fire `TIME` (RFC 3339)")
-	fs.DurationVar(&s.Jitter, "jitter", 0, "delay each fire by a random time up to this")
-	fs.StringVar(&missed, "missed", "one", "which missed fires to make up for: one, skip (none) or all")
-	fs.DurationVar(&s.Grace, "grace", 0, "how late a fire may be before it counts as missed (default: 1m)")
+	fs.DurationVar(&s.Every, "every", 0, "run at this interval, at least 1s")
+	fs.Var(timeFlag{&s.StartAt}, "start-at", "earliest run `TIME` (RFC 3339); intervals count from it")
+	fs.Var(timeFlag{&s.EndAt}, "end-at", "latest run `TIME` (RFC 3339)")
+	fs.DurationVar(&s.Jitter, "jitter", 0, "delay each run by a random time up to this")
+	fs.StringVar(&missed, "missed", "one", "missed runs to catch up on: one, skip (none) or all")
+	fs.DurationVar(&s.Grace, "grace", 0, "how late a run can be before it counts as missed (default: 1m)")
 	fs.IntVar(&s.MaxMissed, "max-missed", 0, "limit for --missed all (default: 100)")
 	fs.StringVar(&overlap, "overlap", "allow", "if the previous task has not ended: allow, skip or replace")
 	// The flags are shared, not copied, so add's checks see what the user has set here.
@@ -172,7 +174,7 @@ if the times do, and it stays paused if it was, so a deployment can repeat this.
 func newScheduleListCommand(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:     "list [QUEUE]",
-		Short:   "List the schedules of a queue or of the namespace",
+		Short:   "List schedules",
 		Example: "  switchyard schedule list\n  switchyard schedule list reports -o json",
 		RunE: func(c *cobra.Command, args []string) error {
 			if len(args) > 1 {

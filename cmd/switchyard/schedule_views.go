@@ -10,6 +10,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/switchyard-dev/switchyard"
+	"github.com/switchyard-dev/switchyard/internal/text"
 )
 
 type scheduleView struct {
@@ -113,9 +114,9 @@ func (a *app) printSchedule(s *switchyard.ScheduleInfo) error {
 	t.field("Payload", printable(string(s.Task.Payload), 300))
 	added, last := s.Fired, s.LastTaskID
 	if s.LastTaskPending {
-		added, last = added-1, last+" (not added yet; if this lasts, the queue is full or unreachable)"
+		added, last = added-1, last+" (not added yet; if this persists, the queue is full or unreachable)"
 	}
-	t.field("Fires", fmt.Sprintf("%s added, %s skipped", plural(added, "task"), count(s.Skipped)))
+	t.field("Fires", fmt.Sprintf("%s added, %s skipped", text.Plural(added, "task"), text.Count(s.Skipped)))
 	t.field("Last fire", scheduleTime(s, s.LastFireAt))
 	t.field("Last task", last)
 	t.field("Last missed", scheduleTime(s, s.LastMissedAt))

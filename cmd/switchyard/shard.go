@@ -16,7 +16,7 @@ import (
 func newShardCommand(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "shard",
-		Short: "Manage the store: buckets, replica sets, moves",
+		Short: "Manage the sharded store: buckets, replica sets and moves",
 		Long: `Inspect and change the sharded store of a cluster. You can send these commands
 to any node. docs/sharding.md explains buckets, replica sets and moves.
 
@@ -72,7 +72,7 @@ func rangeText(first, last uint32) string {
 	return fmt.Sprintf("%d-%d", first, last)
 }
 
-// ask asks a question on a terminal.
+// ask asks for confirmation on a terminal.
 func (a *app) ask(question, otherwise string) error {
 	fmt.Fprintf(a.stderr, "%s [y/N] ", question)
 	line, err := bufio.NewReader(io.LimitReader(a.stdin, 1024)).ReadString('\n')

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/text"
 )
 
 type placeView struct {
@@ -26,7 +27,7 @@ func newShardBucketsCommand(a *app) *cobra.Command {
 	var width int
 	c := &cobra.Command{
 		Use:   "buckets [BUCKETS]",
-		Short: "List where buckets are and their states, or draw a map",
+		Short: "List buckets with their locations and states",
 		Long: `List where buckets are and their states. Adjacent buckets with the same state
 share a line. A moving bucket is listed for both its source and its destination.
 JSON output also has the transfer numbers.
@@ -62,7 +63,7 @@ it.`,
 					return err
 				}
 				for _, s := range resp.GetSilent() {
-					fmt.Fprintf(a.stderr, "Replica set %s does not answer; its buckets are not listed.\n", s)
+					fmt.Fprintf(a.stderr, "Replica set %s is unreachable; its buckets are not listed.\n", s)
 				}
 				if asMap {
 					return a.printBucketMap(resp, req.GetBuckets(), width)
@@ -91,12 +92,12 @@ func (a *app) printPlaces(resp *v1.DescribeBucketsResponse, set, state string) e
 	}
 	t := a.newTable("BUCKETS", "COUNT", "REPLICA SET", "STATE", "PEER")
 	for _, p := range alike(places) {
-		t.row(rangeText(p.First, p.Last), count(int64(p.Last-p.First+1)), p.ReplicaSet, p.State, orDash(p.Peer))
+		t.row(rangeText(p.First, p.Last), text.Count(int64(p.Last-p.First+1)), p.ReplicaSet, p.State, orDash(p.Peer))
 	}
 	return t.flush()
 }
 
-// alike puts neighbours together that differ in nothing but the numbers of their transfers.
+// alike merges adjacent ranges that differ only in their transfer numbers.
 func alike(places []placeView) (out []placeView) {
 	last := map[string]int{} // of each set
 	for _, p := range places {

@@ -13,9 +13,10 @@ import (
 	"github.com/spf13/cobra"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/text"
 )
 
-// argFlags say what a function gets.
+// argFlags set the arguments of a function.
 type argFlags struct {
 	hex, file string
 	mode      string
@@ -183,7 +184,7 @@ func (a *app) callFunction(c *cobra.Command, f *argFlags, fn string, texts []str
 	})
 }
 
-// addBytes puts bytes into a document: as they are when they are text, else as base64.
+// addBytes adds a field to a document: as text if it is valid UTF-8, otherwise as base64.
 func addBytes(v map[string]any, name string, b []byte) {
 	if utf8.Valid(b) {
 		v[name] = string(b)
@@ -192,7 +193,7 @@ func addBytes(v map[string]any, name string, b []byte) {
 	}
 }
 
-// printResult prints the bytes of a result. A terminal gets them harmless.
+// printResult prints a result, escaped on a terminal.
 func (a *app) printResult(b []byte) error {
 	if isTerminal(a.stdout) {
 		b = []byte(printable(string(b), len(b)+1))
@@ -287,9 +288,9 @@ func (a *app) mapFunction(ctx context.Context, cc v1.ClusterServiceClient, req *
 	} else {
 		a.printFailures(a.stderr, failed)
 	}
-	fmt.Fprintf(a.stderr, "Called on %s.\n", plural(n, "bucket"))
+	fmt.Fprintf(a.stderr, "Called on %s.\n", text.Plural(n, "bucket"))
 	if len(failed) > 0 {
-		return &exitError{code: exitPartly, err: fmt.Errorf("it failed on %s", plural(len(failed), "bucket"))}
+		return &exitError{code: exitPartly, err: fmt.Errorf("the call failed on %s", text.Plural(len(failed), "bucket"))}
 	}
 	return nil
 }

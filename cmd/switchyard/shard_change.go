@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/text"
 )
 
 // changeBuckets makes one change of a list of buckets.
@@ -29,14 +30,14 @@ func (a *app) changeBuckets(c *cobra.Command, list, set string, change v1.Bucket
 		if set != "" {
 			v["replica_set"] = set
 		}
-		return a.done(v, what, plural(int64(resp.GetBuckets()), "bucket"))
+		return a.done(v, what, text.Plural(int64(resp.GetBuckets()), "bucket"))
 	})
 }
 
 func newShardPinCommand(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "pin BUCKETS",
-		Short: "Keep buckets from being moved",
+		Short: "Prevent buckets from moving",
 		Long: `Pin buckets so that nothing moves them. They can still be read and written. If
 one of the buckets cannot be pinned, none is.`,
 		Example: `  switchyard shard pin 7
@@ -82,7 +83,7 @@ with WRITES_BLOCKED. If one of the buckets cannot be changed, none is.`,
 	}
 }
 
-// warnForce says what a change by force risks, with where the buckets are now, and wants the operator's word.
+// warnForce describes the risk of a forced change and the buckets' current owners, and asks for confirmation.
 func (a *app) warnForce(c *cobra.Command, list, set, risk string, sure bool) error {
 	spans, err := parseBuckets(c, list)
 	if err != nil {
@@ -103,9 +104,9 @@ func (a *app) warnForce(c *cobra.Command, list, set, risk string, sure bool) err
 		}
 	}
 	fmt.Fprintf(a.stderr, "WARNING: %s\n", risk)
-	fmt.Fprintf(a.stderr, "WARNING: of the %s, %s currently owned by other replica sets.\n", plural(distinctBuckets(spans), "bucket"), isAre(distinctBuckets(elsewhere)))
+	fmt.Fprintf(a.stderr, "WARNING: of the %s, %s currently owned by other replica sets.\n", text.Plural(distinctBuckets(spans), "bucket"), text.Counted(distinctBuckets(elsewhere), "is", "are"))
 	if n := len(resp.GetSilent()); n > 0 {
-		fmt.Fprintf(a.stderr, "WARNING: %s not answer (%s), and may own some of them.\n", map[bool]string{true: "one replica set does", false: strconv.Itoa(n) + " replica sets do"}[n == 1], strings.Join(resp.GetSilent(), ", "))
+		fmt.Fprintf(a.stderr, "WARNING: %s unreachable (%s) and may own some of them.\n", text.Counted(n, "replica set is", "replica sets are"), strings.Join(resp.GetSilent(), ", "))
 	}
 	switch {
 	case sure:
@@ -129,18 +130,11 @@ func distinctBuckets(spans []*v1.BucketSpan) (n int) {
 	return n
 }
 
-func isAre(n int) string {
-	if n == 1 {
-		return "1 is"
-	}
-	return count(n) + " are"
-}
-
 func newShardForceCreateCommand(a *app) *cobra.Command {
 	var sure bool
 	c := &cobra.Command{
 		Use:   "force-create BUCKETS SET",
-		Short: "Repair: create lost buckets again on a replica set",
+		Short: "Recreate lost buckets on a replica set (repair)",
 		Long: `Make buckets ACTIVE on a replica set, as a repair. If the replica set still has
 data of a bucket (RECEIVING, SENT), the bucket keeps it; otherwise it is empty.
 
@@ -158,7 +152,7 @@ it, all data that is not on SET is lost permanently. Use this only when
 			return a.changeBuckets(c, args[0], args[1], v1.BucketChange_BUCKET_CHANGE_FORCE_CREATE, "created %s on "+escape(args[1]))
 		},
 	}
-	c.Flags().BoolVar(&sure, "yes-i-know", false, "do not ask for confirmation: I know the risk")
+	c.Flags().BoolVar(&sure, "yes-i-know", false, "accept the risk without confirmation")
 	return c
 }
 
@@ -169,7 +163,7 @@ func newShardForceDropCommand(a *app) *cobra.Command {
 	var sure bool
 	c := &cobra.Command{
 		Use:   "force-drop BUCKETS SET",
-		Short: "Repair: delete buckets on a replica set",
+		Short: "Delete buckets from a replica set (repair)",
 		Long: `Delete buckets on a replica set, whatever their state, as a repair. Use this to
 remove the wrong one of two owners. If no other replica set owns a bucket, its
 rows are LOST. Use this only when "switchyard shard check" recommends it.`,
@@ -183,7 +177,7 @@ rows are LOST. Use this only when "switchyard shard check" recommends it.`,
 			return a.changeBuckets(c, args[0], args[1], v1.BucketChange_BUCKET_CHANGE_FORCE_DROP, "dropped %s on "+escape(args[1]))
 		},
 	}
-	c.Flags().BoolVar(&sure, "yes-i-know", false, "do not ask for confirmation: I know the risk")
+	c.Flags().BoolVar(&sure, "yes-i-know", false, "accept the risk without confirmation")
 	return c
 }
 
@@ -206,7 +200,7 @@ is off.`,
 				if _, err := cc.UpdateReplicaSet(ctx, &v1.UpdateReplicaSetRequest{Name: args[0], Weight: &weight}); err != nil {
 					return err
 				}
-				return a.done(map[string]any{"replica_set": args[0], "weight": weight}, "replica set %s has weight %s", args[0], weightText(weight))
+				return a.done(map[string]any{"replica_set": args[0], "weight": weight}, "set the weight of %s to %s", args[0], weightText(weight))
 			})
 		},
 	}
@@ -225,7 +219,7 @@ func (a *app) setLock(parent context.Context, set string, locked bool) error {
 func newShardLockCommand(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "lock SET",
-		Short: "Keep a replica set from sending and receiving buckets",
+		Short: "Stop a replica set from sending or receiving buckets",
 		Long: `Lock a replica set. It neither sends nor receives buckets, and the rebalancer
 ignores it. Reads and writes continue.`,
 		Example: `  switchyard shard lock store-1`,

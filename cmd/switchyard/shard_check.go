@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/text"
 )
 
 type findingView struct {
@@ -24,7 +25,7 @@ type findingView struct {
 func viewFinding(f *v1.StoreFinding) findingView {
 	buckets := spansText(f.GetBuckets())
 	return findingView{f.GetSeverity(), f.GetKind(), buckets, f.GetReplicaSet(), f.GetMember(), f.GetText(),
-		strings.ReplaceAll(f.GetRepair(), "BUCKETS", buckets)} // whole, because it is to be run
+		strings.ReplaceAll(f.GetRepair(), "BUCKETS", buckets)} // not shortened, since users run it
 }
 
 func newShardCheckCommand(a *app) *cobra.Command {
@@ -91,11 +92,11 @@ func (a *app) check(parent context.Context, req *v1.CheckStoreRequest, show bool
 			if resp.GetStep() != "" {
 				step = resp.GetStep()
 			}
-			text := step
+			msg := step
 			if resp.GetToCheck() > 0 {
-				text += fmt.Sprintf(": %s of %s buckets", count(int64(resp.GetChecked())), count(int64(resp.GetToCheck())))
+				msg += fmt.Sprintf(": %s of %s buckets", text.Count(int64(resp.GetChecked())), text.Count(int64(resp.GetToCheck())))
 			}
-			line.set(text)
+			line.set(msg)
 			for _, f := range resp.GetFindings() {
 				found = append(found, viewFinding(f))
 			}
@@ -124,7 +125,7 @@ func (a *app) printChecked(found []findingView, sum *v1.CheckStoreSummary) error
 	}
 	for _, f := range found {
 		var where []string
-		for _, w := range []struct{ what, value string }{{"replica set", f.ReplicaSet}, {"member", f.Member}, {"bucket", short(f.Buckets, 60)}} {
+		for _, w := range []struct{ what, value string }{{"replica set", f.ReplicaSet}, {"member", f.Member}, {"bucket", printable(f.Buckets, 60)}} {
 			if w.value != "" {
 				where = append(where, w.what+" "+w.value)
 			}
@@ -138,8 +139,8 @@ func (a *app) printChecked(found []findingView, sum *v1.CheckStoreSummary) error
 	if !sum.GetOk() {
 		verdict = "PROBLEMS FOUND"
 	}
-	_, err := fmt.Fprintf(a.stdout, "%s: checked %s on %s with %s, %s, %s, in %s\n", verdict, plural(int64(sum.GetBuckets()), "bucket"),
-		plural(int64(sum.GetReplicaSets()), "replica set"), plural(int64(sum.GetMembers()), "member"), plural(int64(sum.GetRows()), "row"),
-		bytesText(sum.GetBytes()), roughly(sum.GetTook().AsDuration()))
+	_, err := fmt.Fprintf(a.stdout, "%s: checked %s on %s with %s, %s, %s, in %s\n", verdict, text.Plural(int64(sum.GetBuckets()), "bucket"),
+		text.Plural(int64(sum.GetReplicaSets()), "replica set"), text.Plural(int64(sum.GetMembers()), "member"), text.Plural(int64(sum.GetRows()), "row"),
+		bytesText(sum.GetBytes()), text.Duration(sum.GetTook().AsDuration()))
 	return err
 }

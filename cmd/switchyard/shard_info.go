@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/text"
 )
 
 type alertView struct {
@@ -80,7 +81,7 @@ func viewMove(m *v1.BucketMove) moveView {
 	return moveView{m.GetBucket(), m.GetDestination(), m.GetTransfer(), m.GetPhase(), m.GetRows(), m.GetBytes(), m.GetAge().AsDuration().Seconds(), m.GetError()}
 }
 
-// owns says whether a replica set owns buckets in that state.
+// owns reports whether a replica set owns the buckets that it has in a state.
 func owns(state string) bool {
 	return state == "ACTIVE" || state == "PINNED" || state == "READONLY" || state == "SENDING"
 }
@@ -88,7 +89,7 @@ func owns(state string) bool {
 func newShardInfoCommand(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "info",
-		Short: "Show the health of the store: replica sets, masters, buckets, alerts",
+		Short: "Show the health of the store",
 		Long: `Show the current health of the store, as reported by all members:
 
   green    everything works
@@ -132,16 +133,16 @@ func (a *app) printStore(resp *v1.DescribeStoreResponse) error {
 	t := a.newTable()
 	t.field("Cluster", resp.GetClusterId())
 	t.field("Status", resp.GetLevel())
-	parts := []string{count(int64(resp.GetReadWrite())) + " read and write"}
+	parts := []string{text.Count(int64(resp.GetReadWrite())) + " read-write"}
 	for _, p := range []struct {
 		n    uint32
 		what string
-	}{{resp.GetReadOnly(), "read only"}, {resp.GetUnreachable(), "unreachable"}, {resp.GetUnknown(), "unknown"}} {
+	}{{resp.GetReadOnly(), "read-only"}, {resp.GetUnreachable(), "unreachable"}, {resp.GetUnknown(), "unknown"}} {
 		if p.n > 0 {
-			parts = append(parts, count(int64(p.n))+" "+p.what)
+			parts = append(parts, text.Count(int64(p.n))+" "+p.what)
 		}
 	}
-	t.field("Buckets", fmt.Sprintf("%s: %s", count(int64(resp.GetBucketCount())), strings.Join(parts, ", ")))
+	t.field("Buckets", fmt.Sprintf("%s: %s", text.Count(int64(resp.GetBucketCount())), strings.Join(parts, ", ")))
 	if err := t.flush(); err != nil {
 		return err
 	}
@@ -175,7 +176,7 @@ func setRow(v setView) []string {
 	}
 	target := "-"
 	if v.Target != nil {
-		target = count(int64(*v.Target))
+		target = text.Count(int64(*v.Target))
 	}
 	moving := v.Buckets["SENDING"] + v.Buckets["RECEIVING"]
 	moving = max(moving, uint32(len(v.Moves)))
@@ -198,14 +199,14 @@ func setRow(v setView) []string {
 		}
 	}
 	return []string{
-		v.Name, orDash(v.Master), fmt.Sprintf("%d/%d", up, len(v.Members)), weightText(v.Weight), count(int64(v.Owned)), target,
-		count(int64(moving)), flushed, strings.Join(notes, ", "),
+		v.Name, orDash(v.Master), fmt.Sprintf("%d/%d", up, len(v.Members)), weightText(v.Weight), text.Count(int64(v.Owned)), target,
+		text.Count(int64(moving)), flushed, strings.Join(notes, ", "),
 	}
 }
 
 func weightText(w float64) string { return strconv.FormatFloat(w, 'g', -1, 64) }
 
-// bytesText writes a size as people read it.
+// bytesText formats a size with a binary unit.
 func bytesText(n uint64) string {
 	const units = "KMGTPE"
 	if n < 1024 {
@@ -222,9 +223,9 @@ func bytesText(n uint64) string {
 func newShardMembersCommand(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "members [SET]",
-		Short: "List the members of the replica sets",
-		Long: `List the members of all replica sets or of one: the master, who has a vote, and
-how many commands each member lags behind.`,
+		Short: "List replica set members",
+		Long: `List the members of one or all replica sets: which is the master, which can
+vote, and how many commands each one lags behind.`,
 		Example: `  switchyard shard members
   switchyard shard members store-1`,
 		Args: func(c *cobra.Command, args []string) error {
@@ -288,7 +289,7 @@ func newShardRouteCommand(a *app) *cobra.Command {
 	var bucket uint32
 	c := &cobra.Command{
 		Use:   "route KEY...",
-		Short: "Show the bucket of a key and its replica set",
+		Short: "Show the bucket and replica set of a key",
 		Long: `Show the hash and bucket of a sharding key, and the replica set that owns the
 bucket. Several arguments form one key with several parts. With --number the
 parts are integers, which hash differently from text. --bucket looks up a bucket

@@ -10,17 +10,17 @@ import (
 
 // kvHelper turns arguments and results of a built-in function into readable values.
 type kvHelper struct {
-	// mode is that of a call that names none.
+	// mode is the default call mode.
 	mode string
-	// args makes the arguments, and says of which row they are, if of one.
+	// args encodes the arguments, and returns the key of their row if there is one.
 	args func(f *argFlags, texts []string) (args []byte, key *string, err error)
-	// result makes a document and lines of text of a result.
+	// result decodes a result into a JSON document and lines of text.
 	result func(result []byte) (map[string]any, []string, error)
-	// quiet: without lines there is nothing to be said.
+	// quiet skips empty lines.
 	quiet bool
 }
 
-// noRow stands for a row that is not there.
+// noRow stands for a missing row.
 const noRow = "-"
 
 func need(texts []string, least, most int, what string) error {
@@ -30,7 +30,7 @@ func need(texts []string, least, most int, what string) error {
 	return nil
 }
 
-// optionalRow is nil for a row that is not to be there.
+// optionalRow returns nil for a missing row.
 func optionalRow(texts []string, i int) []byte {
 	if i >= len(texts) || texts[i] == noRow {
 		return nil
@@ -144,7 +144,7 @@ func (a *app) printKV(h *kvHelper, resp *v1.CallFunctionResponse) error {
 				return err
 			}
 		}
-		return &exitError{code: exitNotFound, err: fmt.Errorf("bucket %d does not have this row", resp.GetBucket())}
+		return &exitError{code: exitNotFound, err: fmt.Errorf("row not found in bucket %d", resp.GetBucket())}
 	}
 	if a.json() {
 		v["bucket"], v["replica_set"] = resp.GetBucket(), resp.GetReplicaSet()
@@ -156,7 +156,7 @@ func (a *app) printKV(h *kvHelper, resp *v1.CallFunctionResponse) error {
 		}
 	}
 	if more, _ := v["more"].(bool); more {
-		fmt.Fprintln(a.stderr, "There are more rows; --limit can be up to", storage.MaxKVScan)
+		fmt.Fprintln(a.stderr, "More rows exist; --limit can be up to", storage.MaxKVScan)
 	}
 	return nil
 }

@@ -25,11 +25,11 @@ For a large replica set, increase --timeout.`,
 				if _, err := cc.AddReplica(ctx, &v1.AddReplicaRequest{ReplicaSet: args[0], Node: args[1], WithoutVote: noVote}); err != nil {
 					return err
 				}
-				return a.done(map[string]any{"replica_set": args[0], "node": args[1], "voter": !noVote}, "node %s is a member of replica set %s", args[1], args[0])
+				return a.done(map[string]any{"replica_set": args[0], "node": args[1], "voter": !noVote}, "added node %s to replica set %s", args[1], args[0])
 			})
 		},
 	}
-	c.Flags().BoolVar(&noVote, "no-vote", false, "add the node as a copy without a vote")
+	c.Flags().BoolVar(&noVote, "no-vote", false, "add the node as a non-voting member")
 	return c
 }
 

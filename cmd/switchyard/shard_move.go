@@ -12,9 +12,10 @@ import (
 	"google.golang.org/grpc"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/text"
 )
 
-// eachOf calls fn with what comes on a stream, until its end.
+// eachOf calls fn for each message of a stream.
 func eachOf[T any](stream grpc.ServerStreamingClient[T], fn func(*T) error) error {
 	for {
 		resp, err := stream.Recv()
@@ -30,7 +31,7 @@ func eachOf[T any](stream grpc.ServerStreamingClient[T], fn func(*T) error) erro
 	}
 }
 
-// statusLine is a text that one goroutine changes and the progress line shows.
+// statusLine is the text of a progress line. It is safe for concurrent use.
 type statusLine struct {
 	mu   sync.Mutex
 	text string
@@ -50,10 +51,10 @@ func viewFailure(f *v1.BucketFailure) failureView {
 	return failureView{f.GetBucket(), f.GetCode(), f.GetText()}
 }
 
-// namedFailures is how many of the failures of one kind are written out.
+// namedFailures limits the failures that are printed for each error code.
 const namedFailures = 5
 
-// printFailures tells what failed, on standard error.
+// printFailures prints the first few failures of each kind.
 func (a *app) printFailures(w io.Writer, failed []failureView) {
 	seen := map[string]int{}
 	for _, f := range failed {
@@ -63,7 +64,7 @@ func (a *app) printFailures(w io.Writer, failed []failureView) {
 	}
 	for code, n := range seen {
 		if n > namedFailures {
-			fmt.Fprintf(w, "and %s more (%s)\n", count(n-namedFailures), code)
+			fmt.Fprintf(w, "and %s more (%s)\n", text.Count(n-namedFailures), code)
 		}
 	}
 }
@@ -99,7 +100,7 @@ func (a *app) send(parent context.Context, req *v1.MoveBucketsRequest, show bool
 	defer stop()
 	start := time.Now()
 	var line statusLine
-	line.set("asking where the buckets are")
+	line.set("locating buckets")
 	var last *v1.MoveBucketsResponse
 	failed := []failureView{}
 	err := a.withCluster(func(cc v1.ClusterServiceClient) error {
@@ -133,40 +134,40 @@ func (a *app) send(parent context.Context, req *v1.MoveBucketsRequest, show bool
 		a.printFailures(a.stderr, failed)
 		already := ""
 		if n := last.GetAlready(); n > 0 {
-			already = fmt.Sprintf("; %s already there", count(int64(n)))
+			already = fmt.Sprintf("; %s already there", text.Count(int64(n)))
 		}
-		fmt.Fprintf(a.stdout, "moved %s of %s to %s in %s%s\n", count(int64(last.GetMoved())), plural(int64(last.GetTotal()), "bucket"), req.GetReplicaSet(), roughly(took), already)
+		fmt.Fprintf(a.stdout, "moved %s of %s to %s in %s%s\n", text.Count(int64(last.GetMoved())), text.Plural(int64(last.GetTotal()), "bucket"), req.GetReplicaSet(), text.Duration(took), already)
 	}
 	switch {
 	case err != nil:
 		return &exitError{code: exitInterrupted, err: errors.New("interrupted; unfinished moves were cancelled")}
 	case len(failed) > 0:
-		return &exitError{code: exitPartly, err: fmt.Errorf("%s did not move", plural(len(failed), "bucket"))}
+		return &exitError{code: exitPartly, err: fmt.Errorf("%s did not move", text.Plural(len(failed), "bucket"))}
 	}
 	return nil
 }
 
 func sendLine(resp *v1.MoveBucketsResponse, failed int, took time.Duration) string {
-	text := fmt.Sprintf("%s of %s moved", count(int64(resp.GetMoved())), count(int64(resp.GetTotal())))
+	msg := fmt.Sprintf("%s of %s moved", text.Count(int64(resp.GetMoved())), text.Count(int64(resp.GetTotal())))
 	if failed > 0 {
-		text += fmt.Sprintf(", %s failed", count(failed))
+		msg += fmt.Sprintf(", %s failed", text.Count(failed))
 	}
 	if resp.GetMoved() > 0 {
-		text += ", " + perSecond(float64(resp.GetMoved())/took.Seconds())
+		msg += ", " + text.PerSecond(float64(resp.GetMoved())/took.Seconds())
 	}
 	if moves := resp.GetMoves(); len(moves) > 0 {
-		text += fmt.Sprintf(", %s in progress: bucket %d %s", count(len(moves)), moves[0].GetBucket(), moves[0].GetPhase())
+		msg += fmt.Sprintf(", %s in progress: bucket %d %s", text.Count(len(moves)), moves[0].GetBucket(), moves[0].GetPhase())
 		if moves[0].GetBytes() > 0 {
-			text += " " + bytesText(moves[0].GetBytes())
+			msg += " " + bytesText(moves[0].GetBytes())
 		}
 	}
-	return text
+	return msg
 }
 
 func newShardCancelSendCommand(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "cancel-send BUCKETS",
-		Short: "Cancel moves that have not finished",
+		Short: "Cancel unfinished bucket moves",
 		Long: `Cancel the moves of buckets, which then stay where they are. Buckets that are
 not moving are ignored. A move that can no longer be undone is completed
 instead.`,
@@ -183,7 +184,7 @@ instead.`,
 				if err != nil {
 					return err
 				}
-				return a.done(map[string]any{"cancelled": resp.GetCancelled()}, "cancelled %s", plural(int64(resp.GetCancelled()), "move"))
+				return a.done(map[string]any{"cancelled": resp.GetCancelled()}, "cancelled %s", text.Plural(int64(resp.GetCancelled()), "move"))
 			})
 		},
 	}
@@ -250,7 +251,7 @@ func (a *app) setRebalancing(parent context.Context, on bool) error {
 			return err
 		}
 		for _, s := range resp.GetUntold() {
-			fmt.Fprintf(a.stderr, "Replica set %s does not answer; it applies the change when it is back.\n", s)
+			fmt.Fprintf(a.stderr, "Replica set %s is unreachable; it will apply the change when it returns.\n", s)
 		}
 		word := map[bool]string{true: "on", false: "off"}[on]
 		return a.done(map[string]any{"on": on, "untold": append([]string{}, resp.GetUntold()...)}, "rebalancing is %s", word)
@@ -278,16 +279,16 @@ func (a *app) printRebalancing(r *v1.DescribeRebalancingResponse) error {
 	t.field("Phase", v.Phase)
 	t.field("Reason", printable(v.Reason, 300))
 	if v.ToMove > 0 {
-		t.field("Moved", fmt.Sprintf("%s of %s in %s, %s", count(int64(v.Moved)), plural(int64(v.ToMove), "bucket"), roughly(r.GetTook().AsDuration()), perSecond(v.Rate)))
+		t.field("Moved", fmt.Sprintf("%s of %s in %s, %s", text.Count(int64(v.Moved)), text.Plural(int64(v.ToMove), "bucket"), text.Duration(r.GetTook().AsDuration()), text.PerSecond(v.Rate)))
 	}
 	if v.ETA > 0 && v.Phase == "moving" {
-		t.field("Left", "about "+roughly(r.GetEta().AsDuration()))
+		t.field("Remaining", "about "+text.Duration(r.GetEta().AsDuration()))
 	}
 	if v.Imbalance != nil {
-		t.field("Imbalance", fmt.Sprintf("%.3g %%", *v.Imbalance))
+		t.field("Imbalance", fmt.Sprintf("%.3g%%", *v.Imbalance))
 	}
 	if v.Failed > 0 {
-		t.field("Failed", plural(int64(v.Failed), "list")+" of buckets moved only in part")
+		t.field("Failed", text.Counted(int64(v.Failed), "batch", "batches")+" of buckets moved only partly")
 	}
 	t.field("Runs on", fmt.Sprintf("node %s of replica set %s", orDash(v.Node), orDash(v.ReplicaSet)))
 	return t.flush()
@@ -301,7 +302,7 @@ func (a *app) watchRebalancing(parent context.Context) error {
 	ctx, _, stop := interrupts(parent)
 	defer stop()
 	var line statusLine
-	line.set("asking the rebalancer")
+	line.set("connecting")
 	var last *v1.DescribeRebalancingResponse
 	err := a.withCluster(func(cc v1.ClusterServiceClient) error {
 		p := a.startProgress(true, 0, 200*time.Millisecond, line.get)
@@ -317,7 +318,7 @@ func (a *app) watchRebalancing(parent context.Context) error {
 			}
 			last = resp
 			line.set(rebalanceLine(viewRebalancing(resp)))
-			// Twice, because it begins a moment after a change.
+			// Check twice, because rebalancing starts a moment after a change.
 			if resp.GetPhase() == "idle" || !resp.GetOn() {
 				quiet++
 			} else {
@@ -347,15 +348,15 @@ func rebalanceLine(v rebalancingView) string {
 	if v.Phase != "moving" {
 		return fmt.Sprintf("%s: %s", v.Phase, printable(v.Reason, 150))
 	}
-	text := fmt.Sprintf("%s of %s moved", count(int64(v.Moved)), plural(int64(v.ToMove), "bucket"))
+	msg := fmt.Sprintf("%s of %s moved", text.Count(int64(v.Moved)), text.Plural(int64(v.ToMove), "bucket"))
 	if v.ToMove > 0 {
-		text += fmt.Sprintf(" (%d %%)", 100*v.Moved/v.ToMove)
+		msg += fmt.Sprintf(" (%d%%)", 100*v.Moved/v.ToMove)
 	}
 	if v.Rate > 0 {
-		text += ", " + perSecond(v.Rate)
+		msg += ", " + text.PerSecond(v.Rate)
 	}
 	if v.ETA > 0 {
-		text += ", about " + roughly(time.Duration(v.ETA*float64(time.Second))) + " left"
+		msg += ", about " + text.Duration(time.Duration(v.ETA*float64(time.Second))) + " left"
 	}
-	return text
+	return msg
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/text"
 )
 
 func newShardSplitCommand(a *app) *cobra.Command {
@@ -39,7 +40,7 @@ func newShardSplitStartCommand(a *app) *cobra.Command {
 	var yes bool
 	c := &cobra.Command{
 		Use:   "start",
-		Short: "Start to double the number of buckets",
+		Short: "Start doubling the number of buckets",
 		Long: `Start to double bucket_count in every replica set. All of them must answer. The
 command first waits for moves in progress, up to --timeout. If it fails, either
 nothing has changed, or some replica sets have started and you can run it again
@@ -62,7 +63,7 @@ to continue.`,
 					return err
 				}
 				return a.done(map[string]any{"bucket_count": resp.GetBucketCount(), "doubled": resp.GetDoubled()},
-					"%d buckets are being split into %d; see: switchyard shard split status --watch", resp.GetBucketCount(), resp.GetDoubled())
+					"splitting %d buckets into %d; see: switchyard shard split status --watch", resp.GetBucketCount(), resp.GetDoubled())
 			})
 		},
 	}
@@ -178,7 +179,7 @@ func (a *app) printSplit(r *v1.DescribeBucketSplitResponse) error {
 	t.field("Buckets", fmt.Sprintf("%d, being split into %d", v.BucketCount, 2*v.BucketCount))
 	t.field("Split", splitLine(v))
 	if v.MisplacedRows > 0 {
-		t.field("Misplaced", plural(int64(v.MisplacedRows), "row")+" whose hash does not match their bucket")
+		t.field("Misplaced", text.Plural(int64(v.MisplacedRows), "row")+" whose hash does not match their bucket")
 	}
 	t.field("Waiting for", printable(orDash(v.WaitsFor), 300))
 	if err := t.flush(); err != nil {
@@ -197,7 +198,7 @@ func (a *app) printSplit(r *v1.DescribeBucketSplitResponse) error {
 }
 
 func splitLine(v splitView) string {
-	return fmt.Sprintf("%d of %s, %s moved, %s", v.Done, plural(int64(v.Buckets), "bucket"), plural(int64(v.MovedRows), "row"), bytesText(v.MovedBytes))
+	return fmt.Sprintf("%d of %s, %s moved, %s", v.Done, text.Plural(int64(v.Buckets), "bucket"), text.Plural(int64(v.MovedRows), "row"), bytesText(v.MovedBytes))
 }
 
 // splitInterval is the time between queries while the progress is followed.
@@ -208,7 +209,7 @@ func (a *app) watchSplit(parent context.Context) error {
 	ctx, _, stop := interrupts(parent)
 	defer stop()
 	var line statusLine
-	line.set("asking the replica sets")
+	line.set("connecting")
 	var last *v1.DescribeBucketSplitResponse
 	err := a.withCluster(func(cc v1.ClusterServiceClient) error {
 		p := a.startProgress(true, 0, 200*time.Millisecond, line.get)

@@ -7,8 +7,8 @@ import (
 	"syscall"
 )
 
-// interrupts returns two contexts: graceful ends at the first SIGINT or SIGTERM,
-// now at the second. stop gives the signals back.
+// interrupts returns two contexts: graceful ends at the first SIGINT or SIGTERM, now at the second. stop restores
+// the default signal handling.
 func interrupts(parent context.Context) (graceful, now context.Context, stop func()) {
 	graceful, endGraceful := context.WithCancel(parent)
 	now, endNow := context.WithCancel(parent)

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	simulate "github.com/switchyard-dev/switchyard/internal/measure/simulate/balance"
+	"github.com/switchyard-dev/switchyard/internal/text"
 )
 
 func newSimulateCommand(a *app) *cobra.Command {
@@ -25,7 +26,7 @@ func newSimulateCommand(a *app) *cobra.Command {
 	return c
 }
 
-// simulation is what the flags say.
+// simulation holds the flags of "simulate balance".
 type simulation struct {
 	world    string
 	policies []string
@@ -102,7 +103,7 @@ func (s simulation) choose(c *cobra.Command) (simulate.World, []simulate.Policy,
 		}
 	}
 	if w.Name == "" {
-		return w, nil, fmt.Errorf("unknown world %q; there are %s", s.world, strings.Join(names, ", "))
+		return w, nil, fmt.Errorf("unknown world %q; choose from %s", s.world, strings.Join(names, ", "))
 	}
 	// Only flags that were given count. 0 is a valid value for some of them.
 	set := c.Flags().Changed
@@ -131,7 +132,7 @@ func (s simulation) choose(c *cobra.Command) (simulate.World, []simulate.Policy,
 		return w, nil, err
 	}
 	if w.Requests() > maxSimulated {
-		return w, nil, fmt.Errorf("this world makes %s requests; at most %s can be simulated: shorten --duration", count(int64(w.Requests())), count(int64(maxSimulated)))
+		return w, nil, fmt.Errorf("this world makes %s requests; at most %s can be simulated: shorten --duration", text.Count(int64(w.Requests())), text.Count(int64(maxSimulated)))
 	}
 	if s.seeds < 1 || s.seeds > 100 {
 		return w, nil, fmt.Errorf("--seeds must be between 1 and 100, not %d", s.seeds)
@@ -153,7 +154,7 @@ next:
 				continue next
 			}
 		}
-		return w, nil, fmt.Errorf("unknown policy %q; there are %s", name, strings.Join(names, ", "))
+		return w, nil, fmt.Errorf("unknown policy %q; choose from %s", name, strings.Join(names, ", "))
 	}
 	return w, chosen, nil
 }

@@ -17,7 +17,7 @@ import (
 	queues "github.com/switchyard-dev/switchyard/internal/measure/simulate/queue"
 )
 
-// queueSimulation is what the flags say.
+// queueSimulation holds the flags of "simulate queue".
 type queueSimulation struct {
 	studies, policies   []string
 	seed                uint64
@@ -101,7 +101,7 @@ func (s queueSimulation) choose(c *cobra.Command) ([]queues.Study, error) {
 		for _, name := range s.studies {
 			i := slices.Index(names, name)
 			if i < 0 {
-				return nil, fmt.Errorf("unknown study %q; there are %s", name, strings.Join(names, ", "))
+				return nil, fmt.Errorf("unknown study %q; choose from %s", name, strings.Join(names, ", "))
 			}
 			chosen = append(chosen, all[i])
 		}
@@ -162,7 +162,7 @@ func (a *app) simulateQueue(ctx context.Context, studies []queues.Study, s queue
 	for _, study := range studies {
 		var percent atomic.Int64
 		p := a.startProgress(s.progress, time.Second, 500*time.Millisecond, func() string {
-			return fmt.Sprintf("%s: %d %%", study.Name, percent.Load())
+			return fmt.Sprintf("%s: %d%%", study.Name, percent.Load())
 		})
 		r, err := queues.Run(ctx, study, s.seed, func(done float64) { percent.Store(int64(100 * done)) })
 		p.end()

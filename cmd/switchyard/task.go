@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/pflag"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/text"
 )
 
 func newTaskCommand(a *app) *cobra.Command {
@@ -34,9 +35,8 @@ func newTaskGetCommand(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "get QUEUE ID",
 		Short: "Show a task",
-		Long: `Show a task's state, payload and last ten attempts. Finished tasks are
-remembered for 10 minutes after they were added, dead tasks until they are
-removed.`,
+		Long: `Show a task's state, payload and last ten attempts. Finished tasks are kept for
+10 minutes after they were added. Dead tasks are kept until they are removed.`,
 		Example: `  switchyard task get thumbnails 01976f0e-7d3c-7b1e-a8d4-0f6c1f3b2a10
   switchyard task get thumbnails 01976f0e-7d3c-7b1e-a8d4-0f6c1f3b2a10 --payload > payload.bin`,
 		Args: exactArgs("QUEUE", "ID"),
@@ -69,18 +69,18 @@ removed.`,
 
 // hintMoved says how to find a task that has moved. Its old queue does not remember where to.
 func (a *app) hintMoved(ctx context.Context, conn *conn, queue, id string) {
-	fmt.Fprintln(a.stderr, "The task has moved to another queue, where it keeps its ID unless that was taken.")
+	fmt.Fprintln(a.stderr, "The task has moved to another queue, where it keeps its ID unless that ID was already in use.")
 	// On an error, this part of the hint is left out.
 	d, _ := conn.queues.DescribeQueue(ctx, &v1.DescribeQueueRequest{Namespace: a.namespace, Queue: queue})
 	if to := d.GetQueue().GetConfig().GetDeadLetterQueue(); to != "" {
 		fmt.Fprintln(a.stderr, "If it died:", a.command("task get", to, id))
 	}
 	fmt.Fprintln(a.stderr, "If an operation moved it:", a.command("operation list", queue))
-	fmt.Fprintln(a.stderr, "If it is still on its way:", a.command("queue describe", queue))
+	fmt.Fprintln(a.stderr, "If it is still in transit:", a.command("queue describe", queue))
 }
 
 func keyFlag(c *cobra.Command, key *string) {
-	c.Flags().StringVar(key, "key", "", "the task's `KEY`, which saves a search in all partitions")
+	c.Flags().StringVar(key, "key", "", "the task's `KEY`, to avoid searching all partitions")
 }
 
 // waitsFor says why a task is held, or returns "".
@@ -96,12 +96,12 @@ func waitsFor(task *v1.Task) string {
 		if task.GetWaitingFor() < 0 {
 			return "its batch, which is still open"
 		}
-		return plural(task.GetWaitingFor(), "other task")
+		return text.Plural(task.GetWaitingFor(), "other task")
 	}
 	return ""
 }
 
-const hiddenPayload = `empty, or hidden because you lack the right "payloads"`
+const hiddenPayload = `empty, or hidden because you lack the "payloads" right`
 
 // mayBeHidden reports whether the server may have left out the payload of an unfinished task. It does not say so.
 func (a *app) mayBeHidden(task *v1.Task) bool {
@@ -116,10 +116,10 @@ func (a *app) printTask(task *v1.Task) error {
 	t.field("Namespace", v.Namespace)
 	t.field("Kind", printable(v.Kind, 255))
 	t.field("State", v.State)
-	t.field("Waits for", waitsFor(task))
+	t.field("Waiting for", waitsFor(task))
 	t.field("Blocked by", v.BlockedBy)
 	if v.BatchMembers > 0 || v.WaitingFor < 0 {
-		t.field("Members", count(v.BatchMembers)+" joined")
+		t.field("Members", text.Count(v.BatchMembers)+" joined")
 	}
 	t.field("Key", v.Key)
 	t.field("Unique", v.Unique)
@@ -133,7 +133,7 @@ func (a *app) printTask(task *v1.Task) error {
 	t.field("Last error", printable(v.LastError, 1000))
 	t.field("Dead since", viewTimeText(v.DeadAt))
 	if v.Priority != 0 && v.Priority != usualPriority {
-		t.field("Priority", count(v.Priority))
+		t.field("Priority", text.Count(v.Priority))
 	}
 	if v.FairnessKey != "" {
 		t.field("Fairness key", fmt.Sprintf("%s, weight %g", printable(v.FairnessKey, 80), v.FairnessWeight))
@@ -145,7 +145,7 @@ func (a *app) printTask(task *v1.Task) error {
 	if a.mayBeHidden(task) {
 		t.field("Payload", hiddenPayload)
 	} else if v.Payload != nil || v.PayloadBase64 != nil {
-		t.field("Payload", fmt.Sprintf("%s  %s", plural(len(task.GetPayload()), "byte"), printable(strings.TrimRight(string(task.GetPayload()), "\n"), 300)))
+		t.field("Payload", fmt.Sprintf("%s  %s", text.Plural(len(task.GetPayload()), "byte"), printable(strings.TrimRight(string(task.GetPayload()), "\n"), 300)))
 	}
 	if err := t.flush(); err != nil {
 		return err
@@ -158,16 +158,16 @@ func newTaskCancelCommand(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "cancel QUEUE [ID...]",
 		Short: "Cancel tasks",
-		Long: `Remove tasks that have not finished, whatever their state. If a worker holds one,
-the worker learns of the cancellation when it reports its result.
+		Long: `Cancel unfinished tasks in any state. A worker that holds one finds out when it
+reports its result.
 
 With several IDs, a filter or --all, this is short for "task update --cancel".
-With one ID, --key saves a search in all partitions.`,
+With one ID, --key avoids searching all partitions.`,
 		Example: `  switchyard task cancel thumbnails 01976f0e-7d3c-7b1e-a8d4-0f6c1f3b2a10
   switchyard task cancel thumbnails --kind preview --older-than 1h`,
 		Args: queueAndIDs,
 		RunE: func(c *cobra.Command, args []string) error {
-			// For one task, the plain call says more: the state that it had, or why it is gone.
+			// For one task, CancelTask returns more detail: its previous state, or why it is gone.
 			plain := len(args) == 2
 			c.LocalFlags().VisitAll(func(f *pflag.Flag) { plain = plain && (!f.Changed || f.Name == "key" || f.Name == "yes") })
 			if !plain {
@@ -192,7 +192,7 @@ func newCloseBatchCommand(a *app) *cobra.Command {
 		Use:   "close-batch QUEUE ID SIZE",
 		Short: "Set or lower the size of a batch",
 		Long: `Set the number of members of a batch whose final task was added with
---members open. The task runs when so many members are completed.
+--members open. The task runs once that many members have completed.
 
 A size that is too large can be lowered, down to the number of members that have
 joined. "task get" shows that number.`,
@@ -201,7 +201,7 @@ joined. "task get" shows that number.`,
 		RunE: func(c *cobra.Command, args []string) error {
 			size, err := strconv.Atoi(args[2])
 			if err != nil {
-				return usagef("SIZE is %q; it must be the number of members", args[2])
+				return usagef("SIZE must be a whole number, not %q", args[2])
 			}
 			return a.call(c.Context(), func(ctx context.Context, conn *conn) error {
 				_, err := conn.tasks.CloseBatch(ctx, &v1.CloseBatchRequest{Namespace: a.namespace, Queue: args[0], Id: args[1], Key: key, Size: int64(size)})
@@ -211,7 +211,7 @@ joined. "task get" shows that number.`,
 				if a.json() {
 					return a.printJSON(map[string]any{"id": args[1], "size": size})
 				}
-				_, err = fmt.Fprintf(a.stdout, "closed the batch of task %s with %s\n", args[1], plural(size, "member"))
+				_, err = fmt.Fprintf(a.stdout, "closed the batch of task %s with %s\n", args[1], text.Plural(size, "member"))
 				return err
 			})
 		},

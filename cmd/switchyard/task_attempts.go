@@ -7,6 +7,7 @@ import (
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/diagnose/errorgroup"
+	"github.com/switchyard-dev/switchyard/internal/text"
 )
 
 type attemptView struct {
@@ -34,15 +35,15 @@ func (a *app) printAttempts(attempts []attemptView) error {
 	fmt.Fprintln(a.stdout)
 	t := a.newTable("ATTEMPT", "STARTED", "TOOK", "WORKER", "OUTCOME", "ERROR")
 	for i, v := range attempts {
-		took, text := "-", printable(errorgroup.Headline(v.Error), 100)
+		took, msg := "-", printable(errorgroup.Headline(v.Error), 100)
 		if v.StartedAt != nil && v.EndedAt != nil {
-			took = roughly(v.EndedAt.Sub(*v.StartedAt))
+			took = text.Duration(v.EndedAt.Sub(*v.StartedAt))
 		}
-		// What changed from one attempt to the next should catch the eye.
+		// Abbreviating repeats makes changes stand out.
 		if i > 0 && v.Error != "" && v.Error == attempts[i-1].Error {
-			text = "(the same)"
+			msg = "(same)"
 		}
-		t.row(count(v.Number), viewTimeText(v.StartedAt), took, printable(v.Worker, 40), strings.ReplaceAll(v.Outcome, "_", " "), text)
+		t.row(text.Count(v.Number), viewTimeText(v.StartedAt), took, printable(v.Worker, 40), strings.ReplaceAll(v.Outcome, "_", " "), msg)
 	}
 	return t.flush()
 }

@@ -45,16 +45,16 @@ func (f *filterFlags) add(c *cobra.Command) {
 	fs.StringArrayVar(&f.headers, "header", nil, "only tasks with this header, as `NAME[=VALUE]`; repeat it to require several")
 	fs.StringVar(&f.key, "key", "", "only tasks with this `KEY`, which is their group in an ordered queue")
 	fs.StringVar(&f.fairnessKey, "fairness-key", "", "only tasks with this fairness `KEY`")
-	fs.DurationVar(&f.olderThan, "older-than", 0, "only tasks that were added more than this long ago")
-	fs.DurationVar(&f.newerThan, "newer-than", 0, "only tasks that were added at most this long ago")
-	fs.StringVar(&f.addedBefore, "added-before", "", "only tasks that were added before this `TIME` (RFC 3339, or local as printed)")
-	fs.StringVar(&f.addedAfter, "added-after", "", "only tasks that were added at this `TIME` or later (RFC 3339, or local as printed)")
-	fs.Int32Var(&f.minAttempts, "min-attempts", 0, "only tasks that have had at least `N` attempts")
-	fs.Int32Var(&f.maxAttempts, "max-attempts", 0, "only tasks that have had at most `N` attempts")
+	fs.DurationVar(&f.olderThan, "older-than", 0, "only tasks added more than this long ago")
+	fs.DurationVar(&f.newerThan, "newer-than", 0, "only tasks added at most this long ago")
+	fs.StringVar(&f.addedBefore, "added-before", "", "only tasks added before this `TIME` (RFC 3339, or local time as printed)")
+	fs.StringVar(&f.addedAfter, "added-after", "", "only tasks added at or after this `TIME` (RFC 3339, or local time as printed)")
+	fs.Int32Var(&f.minAttempts, "min-attempts", 0, "only tasks with at least `N` attempts")
+	fs.Int32Var(&f.maxAttempts, "max-attempts", 0, "only tasks with at most `N` attempts")
 	fs.StringVar(&f.errorText, "error", "", "only tasks whose last error contains this `TEXT`, ignoring case")
 	fs.StringVar(&f.errorGroup, "error-group", "", "only tasks whose last error is in this `GROUP`, as shown by \"queue errors\"")
-	fs.StringArrayVar(&f.workers, "worker", nil, "only tasks that are leased to the worker with this `IDENTITY`; repeat it for any of several")
-	fs.BoolVar(&f.silent, "silent", false, "only the tasks of workers that \"explain\" calls silent")
+	fs.StringArrayVar(&f.workers, "worker", nil, "only tasks leased to the worker with this `IDENTITY`; can be repeated")
+	fs.BoolVar(&f.silent, "silent", false, `only tasks held by workers that "explain" reports as silent`)
 	fs.DurationVar(&f.silentFor, "silent-for", 0, "only leased tasks whose lease was last granted or extended at least this long ago, even if the worker is alive")
 	fs.VisitAll(func(flag *pflag.Flag) {
 		if _, list := flag.Value.(pflag.SliceValue); !list && flag.NoOptDefVal == "" {
@@ -74,7 +74,7 @@ type givenOnce struct {
 
 func (v *givenOnce) Set(text string) error {
 	if v.given {
-		return errors.New("a filter can have this condition only once")
+		return errors.New("this filter cannot be repeated")
 	}
 	v.given = true
 	return v.Value.Set(text)

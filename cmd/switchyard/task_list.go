@@ -18,6 +18,7 @@ import (
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/diagnose/errorgroup"
+	"github.com/switchyard-dev/switchyard/internal/text"
 )
 
 // taskList is one run of "task list".
@@ -36,13 +37,11 @@ func newTaskListCommand(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:     "list QUEUE",
 		Aliases: []string{"ls"},
-		Short:   "List or search the tasks of a queue",
-		Long: `List the tasks of a queue that meet all the given conditions. A search goes on
-until it has found --limit tasks or has scanned them all, prints tasks as it finds
-them, and says on standard error how far it has looked.
+		Short:   "List or search a queue's tasks",
+		Long: `List the tasks that match all the given filters, partition by partition. Tasks
+are printed as they are found, up to --limit. A summary goes to standard error.
 
-Tasks are listed partition by partition. Those that have ended are remembered
-for 10 minutes, with nothing but their ID, state and time of the add.`,
+Ended tasks are kept for 10 minutes, with only their ID, state and creation time.`,
 		Example: `  switchyard task list thumbnails --state retrying,dead
   switchyard task list thumbnails --kind resize --header customer=acme --older-than 1h
   switchyard task list thumbnails --error timeout --limit 0 -o json`,
@@ -65,8 +64,8 @@ for 10 minutes, with nothing but their ID, state and time of the add.`,
 	l.filter.add(c)
 	fs := c.Flags()
 	fs.IntVar(&l.limit, "limit", 100, "maximum number of tasks to list; 0 for all")
-	fs.BoolVar(&l.reverse, "reverse", false, "list in the opposite order, from the end")
-	fs.BoolVar(&l.payloads, "payloads", false, "show the payloads too")
+	fs.BoolVar(&l.reverse, "reverse", false, "list in reverse order")
+	fs.BoolVar(&l.payloads, "payloads", false, "include payloads")
 	fs.BoolVarP(&l.quiet, "quiet", "q", false, "print only the IDs, one per line")
 	fs.BoolVar(&l.progress, "progress", false, "show progress even when standard error is not a terminal")
 	return c
@@ -75,11 +74,11 @@ for 10 minutes, with nothing but their ID, state and time of the add.`,
 // summary says how far the search has come: "12 found, 3.1 million scanned".
 func (l *taskList) summary() string {
 	matched, scanned := l.matched.Load(), l.scanned.Load()
-	looked := count(scanned)
+	looked := text.Count(scanned)
 	if scanned >= 1_000_000 {
 		looked = fmt.Sprintf("%.1f million", float64(scanned)/1e6)
 	}
-	return fmt.Sprintf("%s found, %s scanned", count(matched), looked)
+	return fmt.Sprintf("%s found, %s scanned", text.Count(matched), looked)
 }
 
 func (l *taskList) run(ctx context.Context, a *app, conn *conn, req *v1.ListTasksRequest) error {
@@ -117,7 +116,7 @@ func (l *taskList) run(ctx context.Context, a *app, conn *conn, req *v1.ListTask
 		fmt.Fprintf(a.stderr, "%s; the list is incomplete.\n", l.summary())
 	case err != nil:
 	case req.GetPageToken() != "":
-		fmt.Fprintf(a.stderr, "%s. There may be more; --limit 0 lists all.\n", l.summary())
+		fmt.Fprintf(a.stderr, "Showing the first %s; use --limit 0 to list all.\n", text.Count(l.matched.Load()))
 	default:
 		fmt.Fprintf(a.stderr, "%s.\n", l.summary())
 	}
@@ -131,7 +130,7 @@ func (l *taskList) run(ctx context.Context, a *app, conn *conn, req *v1.ListTask
 	if err == nil && l.filter.missesEnded() {
 		fmt.Fprintln(a.stderr, "Ended tasks were not searched: only their ID, state and creation time are kept.")
 	}
-	// Whoever asks for dead tasks or for a failure may be in the queue that they have left, or in the one that has them now.
+	// A search for dead tasks or an error may be in the source queue or in its dead-letter queue.
 	f := req.GetFilter()
 	if err == nil && !l.quiet && !a.json() && (slices.Equal(f.GetStates(), []v1.TaskState{v1.TaskState_TASK_STATE_DEAD}) || f.GetErrorGroup() != "" && len(f.GetStates()) == 0) {
 		a.hintDeadLetters(ctx, conn, req.GetQueue(), "task list", l.filter.words()...)
@@ -147,7 +146,7 @@ func (l *taskList) run(ctx context.Context, a *app, conn *conn, req *v1.ListTask
 // hintRetrying explains why a filter for delayed tasks can select nothing although some wait for a time.
 func (a *app) hintRetrying(f *v1.TaskFilter) {
 	if states := f.GetStates(); slices.Contains(states, v1.TaskState_TASK_STATE_DELAYED) && !slices.Contains(states, v1.TaskState_TASK_STATE_RETRYING) {
-		fmt.Fprintln(a.stderr, "Tasks that wait for a retry have the state retrying; --state delayed,retrying selects both.")
+		fmt.Fprintln(a.stderr, "Retrying tasks do not count as delayed; use --state delayed,retrying to select both.")
 	}
 }
 
@@ -224,8 +223,7 @@ func (l *taskList) cells(t *v1.Task) []string {
 	return cells
 }
 
-// leaseAges says for how long a task has been leased, and how long ago its worker last showed that it is at work. That
-// is what --silent-for selects by.
+// leaseAges describes the age of a lease and of its last renewal, which --silent-for filters on.
 func leaseAges(t *v1.Task, now time.Time) string {
 	if t.GetLeasedAt() == nil {
 		return ""
@@ -234,7 +232,7 @@ func leaseAges(t *v1.Task, now time.Time) string {
 	return fmt.Sprintf("for %s, last heard %s ago, ", since(t.GetLeasedAt()), since(t.GetLeaseRenewedAt()))
 }
 
-// stateDetail says in a few words what a task waits for, or who has it.
+// stateDetail describes what a task is waiting for, or which worker holds it.
 func stateDetail(t *v1.Task) string {
 	switch t.GetState() {
 	case v1.TaskState_TASK_STATE_DELAYED, v1.TaskState_TASK_STATE_RETRYING:
@@ -243,7 +241,7 @@ func stateDetail(t *v1.Task) string {
 		return "since " + viewTimeText(viewTime(t.GetDeadAt()))
 	case v1.TaskState_TASK_STATE_LEASED:
 		// The name comes last, because a long one is cut.
-		return leaseAges(t, time.Now()) + "by " + cmp.Or(t.GetWorkerIdentity(), "a worker without a name")
+		return leaseAges(t, time.Now()) + "by " + cmp.Or(t.GetWorkerIdentity(), "an unnamed worker")
 	case v1.TaskState_TASK_STATE_HELD:
 		return "by " + strings.ToLower(strings.ReplaceAll(strings.TrimPrefix(t.GetHeldBy().String(), "HOLD_REASON_"), "_", " "))
 	}

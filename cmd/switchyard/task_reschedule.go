@@ -18,11 +18,12 @@ func newTaskRescheduleCommand(a *app) *cobra.Command {
 	var at time.Time
 	c := &cobra.Command{
 		Use:   "reschedule QUEUE ID",
-		Short: "Run a waiting task now, or later",
+		Short: "Change when a waiting task runs",
 		Long: `Change when a waiting task can start: now, unless --delay or --run-at is given.
 The task keeps its attempts, and still waits for its dependencies and its key.
-Tasks that wait for it, in its group or as dependents, expire if their time to
-live ends meanwhile. Unlike "task update --delay", this does not check for them.`,
+
+Dependents and later tasks of its group can expire during the delay. Unlike
+"task update --delay", this command does not check for that.`,
 		Example: "  switchyard task reschedule mail 01976f0e-7d3c-7b1e-a8d4-0f6c1f3b2a10",
 		Args:    exactArgs("QUEUE", "ID"),
 		RunE: func(c *cobra.Command, args []string) error {
@@ -39,8 +40,8 @@ live ends meanwhile. Unlike "task update --delay", this does not check for them.
 			})
 		},
 	}
-	c.Flags().DurationVar(&delay, "delay", 0, "wait this long before the task is ready")
-	c.Flags().Var(timeFlag{&at}, "run-at", "`TIME` at which the task is ready (RFC 3339: 2030-01-02T15:04:05Z)")
+	c.Flags().DurationVar(&delay, "delay", 0, "delay before the task can start")
+	c.Flags().Var(timeFlag{&at}, "run-at", "earliest start `TIME` (RFC 3339: 2030-01-02T15:04:05Z)")
 	keyFlag(c, &key)
 	return c
 }
@@ -50,6 +51,6 @@ func (a *app) printChanged(done, id string, was v1.TaskState) error {
 	if a.json() {
 		return a.printJSON(map[string]string{"id": id, "was": stateName(was)})
 	}
-	_, err := fmt.Fprintf(a.stdout, "%s task %s, which was %s\n", done, id, stateName(was))
+	_, err := fmt.Fprintf(a.stdout, "%s task %s (was %s)\n", done, id, stateName(was))
 	return err
 }

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/text"
 )
 
 // updateFlags are the flags of the commands that start an operation, apart from its action.
@@ -26,13 +27,13 @@ type updateFlags struct {
 
 func (f *updateFlags) add(c *cobra.Command) {
 	f.filter.add(c)
-	c.Flags().BoolVar(&f.all, "all", false, "select all tasks of the queue")
+	c.Flags().BoolVar(&f.all, "all", false, "select all tasks in the queue")
 	c.Flags().BoolVar(&f.dryRun, "dry-run", false, "only count the tasks that would be changed")
 	c.Flags().Float64Var(&f.rate, "rate", 0, "change at most `N` tasks per second; 0 for no limit")
-	c.Flags().StringVar(&f.id, "operation-id", "", "`ID` of the operation; repeating the command with the same one starts nothing new")
+	c.Flags().StringVar(&f.id, "operation-id", "", "operation `ID`, which makes the command safe to repeat")
 	c.Flags().BoolVar(&f.noWait, "no-wait", false, "return as soon as the operation has started")
-	c.Flags().BoolVar(&f.progress, "progress", false, "show progress even if standard error is not a terminal")
-	c.Flags().BoolVarP(&f.yes, "yes", "y", false, "do not ask before tasks are removed, taken from workers, or sent to a queue that they did not come from")
+	c.Flags().BoolVar(&f.progress, "progress", false, "show progress even when standard error is not a terminal")
+	c.Flags().BoolVarP(&f.yes, "yes", "y", false, "do not ask for confirmation")
 }
 
 // queueAndIDs accepts a queue and any number of IDs.
@@ -51,20 +52,20 @@ func newTaskUpdateCommand(a *app) *cobra.Command {
 	req := &v1.UpdateTasksRequest{}
 	c := &cobra.Command{
 		Use:   "update QUEUE [ID...] ACTION",
-		Short: "Change many tasks: cancel, redrive, run now, delay, reprioritise, move, release or drop them",
-		Long: `Change the tasks that IDs, a filter or --all select. ACTION is one of --cancel,
+		Short: "Cancel, redrive, delay, reprioritise, move, release or drop tasks in bulk",
+		Long: `Change the tasks selected by IDs, a filter or --all. ACTION is one of --cancel,
 --redrive, --run-now, --delay, --run-at, --priority, --move-to, --release and
---drop. The filter flags are those of "task list". Tasks that are added later are
-left alone.
+--drop. The filters are the same as for "task list". Tasks added later are not
+affected.
 
-The server carries the change out as an operation, which survives the loss of a
-node or of this command and changes no task twice. The command shows its
-progress; Ctrl-C stops it. "switchyard operation" shows it from elsewhere.
+The server runs the change as an operation, which survives the loss of a node or
+of this command and never changes a task twice. Ctrl-C stops it. To follow it
+from another terminal, use "switchyard operation".
 
 Only --cancel and --release apply to leased tasks. The command asks before it
 cancels or drops tasks without IDs, and before it releases tasks without IDs,
---worker or --silent; scripts need --yes. In an ordered queue, --release takes
-back all leased tasks of a group if it selects one.`,
+--worker or --silent; scripts need --yes. In an ordered queue, releasing one task
+releases all leased tasks of its group.`,
 		Example: `  switchyard task update mail --state dead --error timeout --redrive --dry-run
   switchyard task update mail --state dead --error timeout --redrive --rate 200
   switchyard task update mail --kind newsletter --delay 2h
@@ -88,17 +89,17 @@ back all leased tasks of a group if it selects one.`,
 			return a.updateTasks(c, args, &flags, req)
 		},
 	}
-	c.Flags().Bool("cancel", false, "cancel the tasks, leased ones too")
-	c.Flags().Bool("redrive", false, "make dead tasks ready again and reset their attempts")
+	c.Flags().Bool("cancel", false, "cancel the tasks, including leased ones")
+	c.Flags().Bool("redrive", false, "retry dead tasks, with their attempts reset")
 	c.Flags().Bool("run-now", false, "run delayed and retrying tasks now")
-	c.Flags().DurationVar(&delay, "delay", 0, "let waiting tasks start no earlier than this long from now")
-	c.Flags().Var(timeFlag{&at}, "run-at", "let waiting tasks start no earlier than this `TIME` (RFC 3339)")
-	c.Flags().Int32Var(&req.Priority, "priority", 0, "give the tasks priority `N`, 1 (first) to 5")
+	c.Flags().DurationVar(&delay, "delay", 0, "delay waiting tasks by at least this long from now")
+	c.Flags().Var(timeFlag{&at}, "run-at", "delay waiting tasks until at least this `TIME` (RFC 3339)")
+	c.Flags().Int32Var(&req.Priority, "priority", 0, "set the priority to `N`, from 1 (highest) to 5")
 	c.Flags().StringVar(&req.ToQueue, "move-to", "", "move the tasks to this `QUEUE`")
 	c.Flags().BoolVar(&dependents, includeFailedDependents, false, "with --move-to, also move tasks that died because a dependency failed; they run without it")
 	// These two have no variables, because actionOf only asks which flag was given.
 	c.Flags().Bool("release", false, "take leased tasks back from their workers; the attempts do not count")
-	c.Flags().Bool("drop", false, "remove waiting and dead tasks; unlike --cancel, it spares leased ones, and dead letters if --state leaves out dead")
+	c.Flags().Bool("drop", false, "remove waiting and dead tasks; unlike --cancel, keep leased tasks, and keep dead letters if --state excludes dead")
 	flags.add(c)
 	return c
 }
@@ -119,14 +120,14 @@ func actionOf(c *cobra.Command) (v1.TaskAction, error) {
 	}
 	switch slices.Sort(given); len(given) {
 	case 0:
-		return 0, errors.New("say what to do: --cancel, --redrive, --run-now, --delay, --run-at, --priority, --move-to, --release or --drop")
+		return 0, errors.New("specify an action: --cancel, --redrive, --run-now, --delay, --run-at, --priority, --move-to, --release or --drop")
 	case 1:
 		return actionFlags[given[0]], nil
 	}
-	return 0, fmt.Errorf("give one action, not --%s", strings.Join(given, " and --"))
+	return 0, fmt.Errorf("specify only one action, not --%s", strings.Join(given, " and --"))
 }
 
-// updateTasks completes a request that has its action, and carries it out.
+// updateTasks completes a request that has its action, and runs it.
 func (a *app) updateTasks(c *cobra.Command, args []string, f *updateFlags, req *v1.UpdateTasksRequest) (err error) {
 	req.Queue, req.All, req.DryRun, req.RateLimit, req.OperationId = args[0], f.all, f.dryRun, f.rate, f.id
 	req.Ids = slices.Compact(slices.Sorted(slices.Values(args[1:])))
@@ -135,23 +136,23 @@ func (a *app) updateTasks(c *cobra.Command, args []string, f *updateFlags, req *
 	}
 	switch named := len(req.Ids) > 0 || proto.Size(req.Filter) > 0; {
 	case named && f.all:
-		return usageOf(c, errors.New("give IDs or a filter, or --all, not both"))
+		return usageOf(c, errors.New("--all cannot be combined with IDs or a filter"))
 	case !named && !f.all:
-		return usageOf(c, errors.New("say which tasks: give IDs, a filter such as --state dead, or --all"))
+		return usageOf(c, errors.New("no tasks selected: specify IDs, a filter such as --state dead, or --all"))
 	}
 	// The command asks only where the change can cost tasks that the user has not named.
 	removes := req.Action == v1.TaskAction_TASK_ACTION_CANCEL || req.Action == v1.TaskAction_TASK_ACTION_DROP
 	if removes && len(req.Ids) == 0 && !f.dryRun {
 		which := "all tasks"
 		if !f.all {
-			which = "the tasks with " + filterText(req.Filter)
+			which = "the tasks matching " + filterText(req.Filter)
 		}
-		if err := a.confirm(f.yes, fmt.Sprintf("Remove %s of queue %q in namespace %q?", printable(which, 300), req.Queue, a.namespace)); err != nil {
+		if err := a.confirm(f.yes, fmt.Sprintf("Remove %s from queue %q in namespace %q?", printable(which, 300), req.Queue, a.namespace)); err != nil {
 			return err
 		}
 	}
 	if req.Action == v1.TaskAction_TASK_ACTION_RELEASE && len(req.Ids)+len(req.Filter.Workers) == 0 && !req.Filter.Silent && !f.dryRun {
-		if err := a.confirm(f.yes, fmt.Sprintf("Take tasks of queue %q from workers that may be running them, so that they run twice?", req.Queue)); err != nil {
+		if err := a.confirm(f.yes, fmt.Sprintf("Release tasks in queue %q? Any that are still running will run twice.", req.Queue)); err != nil {
 			return err
 		}
 	}
@@ -193,7 +194,7 @@ func (a *app) updateTasks(c *cobra.Command, args []string, f *updateFlags, req *
 		}
 	}
 	if missing := int64(op.GetIdCount()) - op.GetExamined(); err == nil && missing > 0 {
-		return &exitError{code: exitPartly, err: fmt.Errorf("found no task for %s; it may have ended", plural(missing, "ID"))}
+		return &exitError{code: exitPartly, err: fmt.Errorf("%s not found; the tasks may have ended", text.Plural(missing, "ID"))}
 	}
 	return err
 }
@@ -215,7 +216,7 @@ func (a *app) printRemedies(ctx context.Context, s selection, op *v1.Operation) 
 			}
 		}
 		if skip.GetRemedy() != "" {
-			fmt.Fprintf(a.stderr, "Skipped %s: %s. %s\n", plural(skip.GetCount(), "task"), printable(skip.GetDescription(), unlimited), printable(skip.GetRemedy(), unlimited))
+			fmt.Fprintf(a.stderr, "Skipped %s: %s. %s\n", text.Plural(skip.GetCount(), "task"), printable(skip.GetDescription(), unlimited), printable(skip.GetRemedy(), unlimited))
 		}
 		if skip.GetReason() == v1.Skip_REASON_DEPENDENCY_FAILED {
 			fmt.Fprintf(a.stderr, "  %s\n", a.moveFailedDependentsCommand(s, req.GetToQueue(), req.GetDryRun()))
@@ -251,18 +252,18 @@ func (a *app) hintNoMatch(ctx context.Context, s selection, req *v1.UpdateTasksR
 	case s.filter.GetErrorGroup() != "":
 		fmt.Fprintln(a.stderr, "No dead task matched. To list the error groups:", a.command("queue errors", s.queue))
 	default:
-		fmt.Fprintln(a.stderr, "No dead task matched. For those that wait for a retry, use --run-now.")
+		fmt.Fprintln(a.stderr, "No dead task matched. For retrying tasks, use --run-now.")
 	}
 	a.hintRetrying(s.filter)
 }
 
-// outcomes say what an action has done to a number of tasks of a queue, and what it would do.
+// outcomes has the past tense and the infinitive of each action.
 var outcomes = map[v1.TaskAction][2]string{
 	v1.TaskAction_TASK_ACTION_CANCEL:       {"cancelled", "cancel"},
 	v1.TaskAction_TASK_ACTION_REDRIVE:      {"redrove", "redrive"},
-	v1.TaskAction_TASK_ACTION_RUN_NOW:      {"brought forward", "bring forward"},
+	v1.TaskAction_TASK_ACTION_RUN_NOW:      {"expedited", "expedite"},
 	v1.TaskAction_TASK_ACTION_DELAY:        {"delayed", "delay"},
-	v1.TaskAction_TASK_ACTION_SET_PRIORITY: {"changed the priority of", "change the priority of"},
+	v1.TaskAction_TASK_ACTION_SET_PRIORITY: {"reprioritised", "reprioritise"},
 	v1.TaskAction_TASK_ACTION_MOVE:         {"moved", "move"},
 	v1.TaskAction_TASK_ACTION_DROP:         {"dropped", "drop"},
 	v1.TaskAction_TASK_ACTION_RELEASE:      {"released", "release"},
@@ -278,20 +279,20 @@ func (a *app) printOutcome(op *v1.Operation) error {
 	if req.GetDryRun() {
 		verb = "would " + outcomes[req.GetAction()][1]
 	}
-	text := fmt.Sprintf("%s %s of queue %s", verb, plural(op.GetChanged(), "task"), op.GetQueue())
+	msg := fmt.Sprintf("%s %s in %s", verb, text.Plural(op.GetChanged(), "task"), op.GetQueue())
 	if to := req.GetToQueue(); to != "" {
-		text += " to queue " + to
+		msg = fmt.Sprintf("%s %s from %s to %s", verb, text.Plural(op.GetChanged(), "task"), op.GetQueue(), to)
 	}
 	if op.GetState() == v1.Operation_STATE_FAILED && req.GetToQueue() != "" && !req.GetDryRun() {
 		// The count is of tasks that have left. None of them is in the destination, which no longer exists.
-		text = fmt.Sprintf("the move failed: %s had left queue %s; any that reached queue %s were deleted with it, and the others come back as dead",
-			plural(op.GetChanged(), "task"), op.GetQueue(), req.GetToQueue())
+		msg = fmt.Sprintf("the move failed: %s had left queue %s; any that reached queue %s were deleted with it, and the rest return as dead tasks",
+			text.Plural(op.GetChanged(), "task"), op.GetQueue(), req.GetToQueue())
 		defer fmt.Fprintln(a.stderr, "In an ordered queue they are at the end of their groups, so later tasks of their keys can run before them.")
-		defer fmt.Fprintln(a.stderr, "Those that are back:", a.command("task list", op.GetQueue(), "--state", "dead", "--error", "was deleted while the task was being moved"))
+		defer fmt.Fprintln(a.stderr, "To list the returned tasks:", a.command("task list", op.GetQueue(), "--state", "dead", "--error", "was deleted while the task was being moved"))
 	}
 	if op.GetSkipped() > 0 {
-		text += "; skipped " + skippedText(op)
+		msg += "; skipped " + skippedText(op)
 	}
-	_, err := fmt.Fprintln(a.stdout, text)
+	_, err := fmt.Fprintln(a.stdout, msg)
 	return err
 }

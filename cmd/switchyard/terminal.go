@@ -25,8 +25,7 @@ func isTerminal(f any) bool {
 	return err != nil || !os.SameFile(info, null)
 }
 
-// progress keeps one line on standard error up to date. On a terminal the line
-// is written over; elsewhere each state is a line of its own.
+// progress keeps a status line on standard error up to date. It overwrites the line on a terminal, and appends lines elsewhere.
 type progress struct {
 	text            func() string
 	delay, interval time.Duration
@@ -41,8 +40,8 @@ type progress struct {
 	stop, stopped chan struct{}
 }
 
-// newProgress makes a progress that, once started, shows text() after delay and
-// then every interval, when standard error is a terminal or always is set.
+// newProgress returns a progress line that, once started, shows text() after delay and then at every interval. It is
+// silent unless standard error is a terminal or always is set.
 func (a *app) newProgress(always bool, delay, interval time.Duration, text func() string) *progress {
 	p := &progress{
 		text: text, delay: delay, interval: interval, out: a.stderr, over: isTerminal(a.stderr),
@@ -58,7 +57,7 @@ func (a *app) newProgress(always bool, delay, interval time.Duration, text func(
 	return p
 }
 
-// startProgress makes and starts a progress. It must be ended.
+// startProgress starts a new progress line. The caller must end it.
 func (a *app) startProgress(always bool, delay, interval time.Duration, text func() string) *progress {
 	p := a.newProgress(always, delay, interval, text)
 	p.start()
@@ -99,7 +98,7 @@ func (p *progress) show() {
 	p.shown = true
 }
 
-// end takes the line away.
+// end removes the line.
 func (p *progress) end() {
 	close(p.stop)
 	<-p.stopped

@@ -17,7 +17,7 @@ func parseTime(text string) (time.Time, error) {
 	return time.Time{}, errNoTime
 }
 
-// timeFlag is a flag for parseTime. Those of pflag take a time without a zone for UTC.
+// timeFlag is a flag for parseTime. pflag's own would read a time without a zone as UTC.
 type timeFlag struct{ at *time.Time }
 
 func (f timeFlag) Type() string { return "time" }

@@ -21,7 +21,7 @@ const tracingVariable = "SWITCHYARD_TRACING_ENDPOINT"
 const flushSpansTime = 10 * time.Second
 
 // startTracing returns the options for package tracing, and a function that sends the remaining spans. Without a
-// collector no spans are recorded, but contexts are still passed on. Trouble with the collector is told to warnings.
+// collector no spans are recorded, but contexts still propagate. Export errors go to warnings.
 func (a *app) startTracing(service string, warnings io.Writer) (_ tracing.Options, flush func(), _ error) {
 	endpoint := a.getenv(tracingVariable)
 	if endpoint == "" {

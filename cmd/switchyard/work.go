@@ -18,6 +18,7 @@ import (
 	"github.com/switchyard-dev/switchyard/api"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/taskcmd"
+	"github.com/switchyard-dev/switchyard/internal/text"
 	"github.com/switchyard-dev/switchyard/tracing"
 )
 
@@ -38,7 +39,7 @@ func newWorkCommand(a *app) *cobra.Command {
 	var f workFlags
 	c := &cobra.Command{
 		Use:   "work QUEUE [flags] -- CMD ARGS...",
-		Short: "Run a program for every task of a queue",
+		Short: "Run a program for each task in a queue",
 		Long: fmt.Sprintf(`Run CMD once per task, several at a time. CMD reads the payload from standard
 input and gets these environment variables: SWITCHYARD_TASK_ID,
 SWITCHYARD_TASK_KIND, SWITCHYARD_TASK_KEY, SWITCHYARD_TASK_ATTEMPT,
@@ -96,14 +97,14 @@ attempts failed whose tasks still wait for a retry.`, taskcmd.DefaultDeadExitCod
 	}
 	fs := c.Flags()
 	fs.IntVarP(&f.concurrency, "concurrency", "c", runtime.NumCPU(), "number of commands to run at a time")
-	fs.BoolVar(&f.exitWhenEmpty, "exit-when-empty", false, "exit when no task is ready or held by any worker; needs the right \"read\"")
+	fs.BoolVar(&f.exitWhenEmpty, "exit-when-empty", false, `exit when no task is ready or leased; needs the "read" right`)
 	fs.BoolVar(&f.waitForRetries, "wait-for-retries", false, "with --exit-when-empty: also wait for delayed tasks and retries")
 	fs.DurationVar(&f.leaseTime, "lease-time", 0, "lease time; leases are extended while the command runs (default: the task's own)")
 	fs.DurationVar(&f.taskTimeout, "task-timeout", 0, "stop a command that runs longer and fail the attempt (default: never)")
-	fs.DurationVar(&f.stopTimeout, "stop-timeout", 30*time.Second, "how long running commands may continue after Ctrl-C")
+	fs.DurationVar(&f.stopTimeout, "stop-timeout", 30*time.Second, "how long running commands can continue after Ctrl-C")
 	fs.IntVar(&f.deadExitCode, "dead-exit-code", taskcmd.DefaultDeadExitCode, "exit code that marks the task as dead without a retry; -1 for none")
 	fs.DurationVar(&f.snooze, "snooze", 0, "if CMD exits with 75 (EX_TEMPFAIL), run the task again after this time without counting the attempt")
-	fs.IntVar(&f.tasksPerKey, "tasks-per-key", 1, "in an ordered queue, fetch up to so many tasks of a key at once; they still run in order")
+	fs.IntVar(&f.tasksPerKey, "tasks-per-key", 1, "in an ordered queue, fetch up to this many tasks per key at once; they still run in order")
 	fs.StringArrayVar(&f.kinds, "kind", nil, "a `KIND` that CMD handles, for \"explain\" and \"queue describe\"; can be repeated; CMD still gets tasks of all kinds")
 	fs.BoolVar(&f.progress, "progress", false, "show progress even when standard error is not a terminal")
 	return c
@@ -119,19 +120,18 @@ func (f *workFlags) check(c *cobra.Command) error {
 	case f.tasksPerKey < 1 || f.tasksPerKey > 1000:
 		return fmt.Errorf("--tasks-per-key must be 1 to 1000, not %d", f.tasksPerKey)
 	case given("snooze") && f.snooze <= 0:
-		return errors.New("--snooze must be more than 0")
+		return errors.New("--snooze must be greater than 0")
 	case slices.Contains(f.kinds, "") || !api.PollKindsFit(f.kinds):
 		return fmt.Errorf("--kind takes up to %d kinds that are not empty, with %d bytes in all", api.MaxPollKinds, api.MaxPollKindBytes)
 	case f.waitForRetries && !f.exitWhenEmpty:
 		return errors.New("--wait-for-retries needs --exit-when-empty")
 	case given("lease-time") && f.leaseTime <= 0, given("task-timeout") && f.taskTimeout <= 0, f.stopTimeout < 0:
-		return errors.New("--lease-time and --task-timeout must be more than 0, --stop-timeout must not be negative")
+		return errors.New("--lease-time and --task-timeout must be greater than 0, --stop-timeout must not be negative")
 	}
 	return nil
 }
 
-// work runs the command for every task until it is interrupted, or until the
-// queue is empty if it is to end then.
+// work runs the command for each task until it is interrupted or, with --exit-when-empty, the queue is empty.
 func (a *app) work(parent context.Context, queue string, command []string, f workFlags) error {
 	client, err := a.dial()
 	if err != nil {
@@ -140,7 +140,7 @@ func (a *app) work(parent context.Context, queue string, command []string, f wor
 	defer client.Close()
 	ctx, now, stop := interrupts(parent)
 	defer stop()
-	// A worker retries until it reaches a server. A user with a wrong address should hear of it.
+	// A worker retries forever, so report a wrong address now.
 	if err := a.reach(ctx, client); err != nil {
 		return err
 	}
@@ -207,9 +207,9 @@ func (a *app) work(parent context.Context, queue string, command []string, f wor
 	case now.Err() != nil && parent.Err() == nil:
 		return &exitError{code: exitInterrupted}
 	case h.dead.Load() > 0:
-		return &exitError{code: exitPartly, err: fmt.Errorf("%s dead; see: %s", became(h.dead.Load()), a.deadTasksCommand(parent, queue))}
+		return &exitError{code: exitPartly, err: fmt.Errorf("%s died; see: %s", text.Plural(h.dead.Load(), "task"), a.deadTasksCommand(parent, queue))}
 	case f.exitWhenEmpty && left.GetRetrying() > 0 && h.retrying() > 0:
-		return &exitError{code: exitAttempts, err: fmt.Errorf("%s failed and will be retried; to wait for that, use --wait-for-retries", plural(h.retrying(), "task"))}
+		return &exitError{code: exitAttempts, err: fmt.Errorf("%s failed and will be retried; use --wait-for-retries to wait", text.Plural(h.retrying(), "task"))}
 	}
 	return nil
 }
@@ -221,10 +221,8 @@ func newGuardCommand(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:    guardCommand,
 		Hidden: true,
-		Short:  "Kill the commands of a worker that was killed; started by the worker itself",
+		Short:  "Kill the commands of a dead worker (internal)",
 		Args:   exactArgs(),
 		RunE:   func(*cobra.Command, []string) error { return taskcmd.KillLeft(a.stdin) },
 	}
 }
-
-func became(n int64) string { return plural(n, "task") + " became" }

@@ -14,6 +14,7 @@ import (
 	"github.com/switchyard-dev/switchyard"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/taskcmd"
+	"github.com/switchyard-dev/switchyard/internal/text"
 )
 
 // maxOutputJSON is how much of a command's output goes into its JSON line.
@@ -28,7 +29,7 @@ const (
 	outcomeSnoozed   = "snoozed"
 )
 
-// commandHandler runs the command for each task and counts what came of it.
+// commandHandler runs the command for each task and counts the outcomes.
 type commandHandler struct {
 	runner    *taskcmd.Runner
 	namespace string
@@ -49,10 +50,10 @@ type commandHandler struct {
 	waiting map[string]struct{}
 }
 
-// maxWaiting bounds the failed tasks that are told apart.
+// maxWaiting limits the failed task IDs that are tracked.
 const maxWaiting = 100_000
 
-// note takes the end of a command.
+// note records the outcome of a command.
 func (h *commandHandler) note(job *switchyard.Job, outcome string, start time.Time) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -79,21 +80,19 @@ func (h *commandHandler) retrying() int {
 	return len(h.waiting)
 }
 
-// busyTime is the time from the first command's start to the last one's end. Neither
-// the wait for the first task nor the look at an empty queue says how fast tasks were
-// processed.
+// busyTime is the time from the first command's start to the last one's end. It excludes idle time at either end,
+// which would distort the rate.
 func (h *commandHandler) busyTime() time.Duration {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.ended.Sub(h.began)
 }
 
-// onError tells of results that the server did not take.
+// onError reports results that the server rejected.
 func (h *commandHandler) onError(w io.Writer) func(switchyard.TaskError) {
 	return func(e switchyard.TaskError) { fmt.Fprintf(w, "switchyard: %s\n", printable(fmt.Sprint(e), unlimited)) }
 }
 
-// HandleTask implements switchyard.Handler.
 func (h *commandHandler) HandleTask(ctx context.Context, job *switchyard.Job) error {
 	h.running.Add(1)
 	defer h.running.Add(-1)
@@ -199,12 +198,12 @@ func (b *cappedBuffer) ReadFrom(r io.Reader) (int64, error) {
 // line is the progress line.
 func (h *commandHandler) line(queue string) string {
 	done := h.stats().Completed
-	text := fmt.Sprintf("%s: completed %s, failed %s, running %s, %s", queue, count(done), count(h.failed.Load()), count(h.running.Load()),
-		perSecond(float64(done)/time.Since(h.start).Seconds()))
+	msg := fmt.Sprintf("%s: completed %s, failed %s, running %s, %s", queue, text.Count(done), text.Count(h.failed.Load()), text.Count(h.running.Load()),
+		text.PerSecond(float64(done)/time.Since(h.start).Seconds()))
 	if left := h.left.Load(); left > 0 {
-		text += fmt.Sprintf(", %s ready", count(left))
+		msg += fmt.Sprintf(", %s ready", text.Count(left))
 	}
-	return text
+	return msg
 }
 
 type workSummaryView struct {
@@ -235,26 +234,26 @@ func (h *commandHandler) summary(a *app, queue string, left *v1.QueueCounts) err
 	if h.json {
 		return writeJSONLine(a.stdout, map[string]workSummaryView{"summary": v})
 	}
-	text := fmt.Sprintf("completed %s of %s in %s (%s)", plural(v.Completed, "task"), queue, roughly(took), perSecond(v.Rate))
+	msg := fmt.Sprintf("completed %s from %s in %s (%s)", text.Plural(v.Completed, "task"), queue, text.Duration(took), text.PerSecond(v.Rate))
 	if v.Failed > 0 {
-		text += fmt.Sprintf("; %s failed", plural(v.Failed, "attempt"))
+		msg += fmt.Sprintf("; %s failed", text.Plural(v.Failed, "attempt"))
 	}
 	if v.Dead > 0 {
-		text += fmt.Sprintf("; %s dead", became(v.Dead))
+		msg += fmt.Sprintf("; %s died", text.Plural(v.Dead, "task"))
 	}
 	if v.Stopped > 0 {
-		text += fmt.Sprintf("; %s released", plural(v.Stopped, "task"))
+		msg += fmt.Sprintf("; %s released", text.Plural(v.Stopped, "task"))
 	}
 	if v.Delayed > 0 {
-		text += fmt.Sprintf("; %s delayed", plural(v.Delayed, "task"))
+		msg += fmt.Sprintf("; %s delayed", text.Plural(v.Delayed, "task"))
 	}
 	if v.Retrying > 0 {
-		text += fmt.Sprintf("; %s waiting for a retry", plural(v.Retrying, "task"))
+		msg += fmt.Sprintf("; %s waiting for a retry", text.Plural(v.Retrying, "task"))
 	}
 	if v.Held > 0 {
-		text += fmt.Sprintf("; %s waiting for a key or for other tasks", plural(v.Held, "task"))
+		msg += fmt.Sprintf("; %s waiting for a key or for other tasks", text.Plural(v.Held, "task"))
 	}
 	// Standard output belongs to the commands.
-	_, err := fmt.Fprintln(a.stderr, text)
+	_, err := fmt.Fprintln(a.stderr, msg)
 	return err
 }

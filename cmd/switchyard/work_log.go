@@ -10,15 +10,13 @@ import (
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/taskcmd"
 )
 
-// briefAttempts turns what a worker logs about a failed attempt into one short line. The error ends with what the command
-// has written to standard error, which is in the log already. What is missing there is which task it was, and that it
-// failed at all if the command has said nothing.
+// briefAttempts shortens the worker's log entry for a failed attempt to one line. The command's standard error is
+// already in the log, so the line adds only the task ID and the exit status.
 type briefAttempts struct {
 	slog.Handler
 	out io.Writer
 }
 
-// Handle implements slog.Handler.
 func (h briefAttempts) Handle(ctx context.Context, r slog.Record) error {
 	attrs := map[string]string{}
 	r.Attrs(func(a slog.Attr) bool {
@@ -37,13 +35,12 @@ func (h briefAttempts) Handle(ctx context.Context, r slog.Record) error {
 	why := attrs["error"]
 	// The worker logs failures of one kind less and less often.
 	if n := attrs["not_logged"]; n != "" {
-		why += " (and " + n + " more since the last such line)"
+		why += " (and " + n + " similar failures)"
 	}
 	_, err := fmt.Fprintf(h.out, "switchyard: attempt %s of task %s failed: %s\n", attrs["attempt"], attrs["id"], printable(why, 300))
 	return err
 }
 
-// WithAttrs implements slog.Handler.
 func (h briefAttempts) WithAttrs(attrs []slog.Attr) slog.Handler {
 	return briefAttempts{h.Handler.WithAttrs(attrs), h.out}
 }

@@ -13,19 +13,18 @@ import (
 )
 
 const (
-	// idleInterval is how often --exit-when-empty looks while no command runs.
+	// idleInterval is how often --exit-when-empty checks the queue while no command is running.
 	idleInterval = 100 * time.Millisecond
 	// busyInterval is how often the progress line's counts are fetched.
 	busyInterval = time.Second
-	// awayLimit is how long --exit-when-empty waits for a server that is away: long enough for a restart, but not for
-	// ever, because nobody may be there to restart it.
+	// awayLimit is how long --exit-when-empty waits for an unreachable server: enough for a restart, but not forever.
 	awayLimit = time.Minute
 	// heldLimit is how long --exit-when-empty waits if only held tasks are left. They become ready a moment after what they
 	// wait for has ended. But they may also wait for another queue or behind a dead task, which this worker cannot change.
 	heldLimit = 2 * time.Second
 )
 
-// queueWatch looks at the counts of the queue that is being processed.
+// queueWatch monitors the counts of the worker's queue.
 type queueWatch struct {
 	client  *switchyard.Client
 	queue   string
@@ -34,10 +33,10 @@ type queueWatch struct {
 	retries bool // delayed tasks count as work
 	handler *commandHandler
 	out     io.Writer
-	told    string // the last reason why nothing happens
+	told    string // the last explanation printed
 }
 
-// explain says once why the worker gets nothing although tasks are ready.
+// explain prints, once, why the worker gets no tasks although some are ready.
 func (w *queueWatch) explain(d *v1.DescribeQueueResponse) {
 	why := ""
 	switch {
@@ -45,9 +44,9 @@ func (w *queueWatch) explain(d *v1.DescribeQueueResponse) {
 	case d.GetQueue().GetPaused():
 		why = fmt.Sprintf("queue %s is paused; to resume it: %s", w.queue, w.resume)
 	case d.GetStats().GetRateLimited():
-		why = fmt.Sprintf("the tasks of queue %s are held back by its rate limit", w.queue)
+		why = fmt.Sprintf("queue %s is at its rate limit", w.queue)
 	case d.GetStats().GetConcurrencyLimited():
-		why = fmt.Sprintf("the tasks of queue %s are held back by its concurrency limit", w.queue)
+		why = fmt.Sprintf("queue %s is at its concurrency limit", w.queue)
 	}
 	if why != "" && why != w.told {
 		fmt.Fprintln(w.out, why)
@@ -55,7 +54,7 @@ func (w *queueWatch) explain(d *v1.DescribeQueueResponse) {
 	w.told = cmp.Or(why, w.told)
 }
 
-// counts asks the server. A queue that does not exist has no tasks.
+// counts fetches the queue's counts. A missing queue is empty.
 func (w *queueWatch) counts(ctx context.Context) (*v1.QueueCounts, error) {
 	call, cancel := context.WithTimeout(ctx, w.timeout)
 	defer cancel()
@@ -71,9 +70,8 @@ func (w *queueWatch) counts(ctx context.Context) (*v1.QueueCounts, error) {
 	return d.GetCounts(), nil
 }
 
-// untilEmpty returns when the queue has nothing left to do, with its last
-// counts, or without when ctx ends. A server that is away is waited for, up to
-// awayLimit. One whose store has failed does not come back by itself.
+// untilEmpty waits until the queue is empty and returns its last counts, or nil if ctx ends first. It waits up to
+// awayLimit for an unreachable server, but not for a failed store, which does not recover by itself.
 func (w *queueWatch) untilEmpty(ctx context.Context) (*v1.QueueCounts, error) {
 	tick := time.NewTicker(idleInterval)
 	defer tick.Stop()
@@ -91,7 +89,7 @@ func (w *queueWatch) untilEmpty(ctx context.Context) (*v1.QueueCounts, error) {
 			case err == nil:
 				answered = last
 			case reason.Of(err) == reason.AccessDenied:
-				return nil, &exitError{code: exitRefused, err: fmt.Errorf(`--exit-when-empty needs the right "read" to count the tasks: %w`, reason.From(err))}
+				return nil, &exitError{code: exitRefused, err: fmt.Errorf(`--exit-when-empty needs the "read" right to count the tasks: %w`, reason.From(err))}
 			case codeOf(reason.From(err).Code()) != exitUnavailable, reason.Of(err) == reason.StorageFailed, time.Since(answered) > awayLimit:
 				return nil, err
 			}
@@ -116,7 +114,7 @@ func (w *queueWatch) untilDone(ctx context.Context) {
 	tick := time.NewTicker(busyInterval)
 	defer tick.Stop()
 	for {
-		_, _ = w.counts(ctx) // the worker itself tells of a server that is away
+		_, _ = w.counts(ctx) // the worker reports connection errors
 		select {
 		case <-ctx.Done():
 			return
