@@ -220,7 +220,7 @@ func (s *Schedule) proto() (*v1.ScheduleSpec, error) {
 }
 
 func scheduleInfoOf(p *v1.Schedule) *ScheduleInfo {
-	s, t := p.GetSpec(), p.GetSpec().GetTask()
+	s := p.GetSpec()
 	out := &ScheduleInfo{
 		Queue: p.GetQueue(), Name: p.GetName(), Paused: p.GetPaused(), CreatedAt: timeOf(p.GetCreatedAt()),
 		LastFireAt: timeOf(p.GetLastFireAt()), LastTaskID: p.GetLastTaskId(), LastMissedAt: timeOf(p.GetLastMissedAt()),
@@ -230,12 +230,7 @@ func scheduleInfoOf(p *v1.Schedule) *ScheduleInfo {
 			Cron: s.GetCron(), TimeZone: s.GetTimeZone(), Every: s.GetEvery().AsDuration(), Jitter: s.GetJitter().AsDuration(),
 			StartAt: timeOf(s.GetStartAt()), EndAt: timeOf(s.GetEndAt()), Grace: s.GetGrace().AsDuration(), MaxMissed: int(s.GetMaxMissed()),
 			Missed: MissedPolicy(max(s.GetMissed()-1, 0)), Overlap: OverlapPolicy(max(s.GetOverlap()-1, 0)),
-			Task: Task{
-				Kind: t.GetKind(), Payload: t.GetPayload(), Headers: t.GetHeaders(), TTL: t.GetTimeToLive().AsDuration(),
-				MaxAttempts: int(t.GetMaxAttempts()), Retry: retryPolicyOf(t.GetRetry()), LeaseTime: t.GetLeaseTime().AsDuration(),
-				Priority: int(t.GetPriority()), FairnessKey: t.GetFairnessKey(), FairnessWeight: float64(t.GetFairnessWeight()),
-				Key: t.GetKey(), Unique: Unique{t.GetUnique()},
-			},
+			Task: taskOf(s.GetTask()),
 		},
 	}
 	for _, at := range p.GetNextFires() {

@@ -336,3 +336,13 @@ func durationProto(d time.Duration) *durationpb.Duration {
 	}
 	return durationpb.New(d)
 }
+
+// taskOf reverses the encoding of a task, for the fields that a schedule can have.
+func taskOf(t *v1.TaskSpec) Task {
+	return Task{
+		Kind: t.GetKind(), Payload: t.GetPayload(), Headers: t.GetHeaders(), TTL: t.GetTimeToLive().AsDuration(),
+		MaxAttempts: int(t.GetMaxAttempts()), Retry: retryPolicyOf(t.GetRetry()), LeaseTime: t.GetLeaseTime().AsDuration(),
+		Priority: int(t.GetPriority()), FairnessKey: t.GetFairnessKey(), FairnessWeight: float64(t.GetFairnessWeight()),
+		Key: t.GetKey(), Unique: Unique{t.GetUnique()},
+	}
+}

@@ -132,9 +132,10 @@ func TestBaseline_http(t *testing.T) {
 		}
 	}
 
-	// A ServeMux does not list its routes, so all paths in the source are tried.
+	// A ServeMux does not list its routes, so all paths in the source and in the document are tried.
 	files, err := filepath.Glob("*.go")
 	require.NoError(t, err)
+	files = append(files, "../api/switchyard.swagger.json")
 	for _, file := range slices.DeleteFunc(files, func(name string) bool { return strings.HasSuffix(name, "_test.go") }) {
 		text, err := os.ReadFile(file)
 		require.NoError(t, err)

@@ -14,7 +14,6 @@ import (
 )
 
 // pages returns the HTTP routes outside the API: its description, health, metrics and profiles.
-// The gateway adds the routes of the API, such as "GET /v1/namespaces".
 func (s *Server) pages(o gateway.Options, registry *prometheus.Registry) *http.ServeMux {
 	mux, admin := http.NewServeMux(), s.config.Admin
 	mux.HandleFunc("/openapi.json", gateway.ServeOpenAPI)

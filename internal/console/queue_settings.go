@@ -23,6 +23,8 @@ type setting struct {
 	Was, Value string
 	// Default is what an empty field stands for.
 	Default string
+	// Listed shows a setting on the queue's page while it is set. The template has its own sentences for the others.
+	Listed bool
 	// current is the value that the queue has now.
 	current string
 }
@@ -38,7 +40,17 @@ var queueSettings = []setting{
 	{Path: "time_to_live", Label: "Time to live", Hint: "Tasks expire after this time.", Default: "for ever"},
 	{Path: "partitions", Label: "Partitions", Hint: "More partitions take more tasks a second."},
 	{Path: "max_length", Label: "Most waiting tasks", Default: "no limit"},
-	{Path: "dead_max_age", Label: "Dead tasks stay", Hint: "Older ones are removed.", Default: "for ever"},
+	{Path: "dead_max_age", Label: "Dead tasks stay", Hint: "Older ones are removed.", Default: "for ever", Listed: true},
+}
+
+// ListedSettings returns the settings that are Listed and set.
+func (q *oneQueue) ListedSettings() (listed []setting) {
+	for _, s := range queueSettings {
+		if s.Value = readSetting(q.GetSettings(), s.Path); s.Listed && s.Value != "" {
+			listed = append(listed, s)
+		}
+	}
+	return listed
 }
 
 // settingsForm is the data of the form that creates or changes a queue.

@@ -14,7 +14,6 @@ import (
 	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/internal/matching/convert"
 	"github.com/switchyard-dev/switchyard/internal/matching/owner"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
 	"github.com/switchyard-dev/switchyard/internal/matching/queues"
@@ -141,7 +140,7 @@ func (r *mailRig) awaitLanes(queue string, some bool) {
 func specAt(n int32) *v1.TaskSpec {
 	for {
 		s := spec("p")
-		if ids, _ := convert.ParseIDs([]string{s.GetId()}); routing.NewPlacement(2, nil, 0).Home(ids[0]) == n {
+		if id, _ := queues.ParseUUID(s.GetId()); routing.NewPlacement(2, nil, 0).Home(id) == n {
 			return s
 		}
 	}
@@ -345,9 +344,9 @@ func TestOutbox_addsMergeAndACancelWaitsForItsAdd(t *testing.T) {
 	r.set("q", nil)
 	r.set("to", &v1.QueueConfig{Partitions: 2})
 	message := func(number uint64, to int32, kind rows.MessageKind, s *v1.TaskSpec) partition.Diverted {
-		ids, _ := convert.ParseIDs([]string{s.GetId()})
+		id, _ := queues.ParseUUID(s.GetId())
 		body, _ := proto.Marshal(s)
-		return partition.Diverted{To: rows.OutboxLane{Queue: "to", Partition: to, Tasks: true}, Message: rows.Message{Number: number, Kind: kind, ID: ids[0], Body: body}}
+		return partition.Diverted{To: rows.OutboxLane{Queue: "to", Partition: to, Tasks: true}, Message: rows.Message{Number: number, Kind: kind, ID: id, Body: body}}
 	}
 	cancelled, first, second := specAt(1), spec("1"), spec("2")
 	first.Unique, second.Unique = &v1.Unique{Value: "u"}, &v1.Unique{Value: "u"}

@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/convert"
 	"github.com/switchyard-dev/switchyard/internal/matching/job"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
 	"github.com/switchyard-dev/switchyard/internal/matching/queues"
@@ -192,15 +193,8 @@ func (e *Engine) pollResponse(r *runner.Runner, p *partition.Poll) (*v1.PollTask
 		}
 		t := &tasks[i].LeasedTask
 		resp.Tasks[i] = t
-		t.Id = b.ID.String()
-		t.Kind, t.Payload, t.Headers = b.Kind, b.Payload, queues.HeaderMap(b.Headers)
-		t.Key, t.Sequence = b.Ties.GetKey(), b.Ties.GetSequence()
-		t.PayloadFormat = queues.FormatProto(b.Format)
+		convert.Leased(&b, t)
 		t.Attempt, t.MaxAttempts, t.LastError = g.Attempt, g.MaxAttempts, g.LastError
-		t.Priority, t.FairnessKey = rows.DefaultPriority, b.FairKey
-		if b.Priority != 0 {
-			t.Priority = int32(b.Priority)
-		}
 		t.AddedAt, t.LeaseDeadline = &tasks[i].addedAt, &tasks[i].deadline
 		queues.SetTimestamp(t.AddedAt, b.AddedAt)
 		queues.SetTimestamp(t.LeaseDeadline, g.Deadline+jumps)

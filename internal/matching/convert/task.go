@@ -1,9 +1,8 @@
 package convert
 
 import (
-	"bytes"
+	"cmp"
 	"maps"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -13,7 +12,6 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/internal/matching/unique"
@@ -102,6 +100,21 @@ func retryOf(r *v1.RetryPolicy) rows.RetryPolicy {
 	return p
 }
 
+// Describe sets the fields of a task that come from its body.
+func Describe(b *rows.Body, t *v1.Task) {
+	t.Kind, t.Payload, t.PayloadFormat, t.Headers = b.Kind, b.Payload, formatProto(b.Format), headerMap(b.Headers)
+	t.Key, t.Unique, t.Sequence = b.Ties.GetKey(), b.Ties.GetUnique(), b.Ties.GetSequence()
+	t.Priority, t.FairnessKey, t.FairnessWeight = int32(cmp.Or(b.Priority, rows.DefaultPriority)), b.FairKey, cmp.Or(b.Weight, 1)
+	t.MaxAttempts = b.MaxAttempts
+}
+
+// Leased is like Describe for the fields that a worker gets.
+func Leased(b *rows.Body, t *v1.LeasedTask) {
+	t.Id, t.Kind, t.Payload, t.PayloadFormat, t.Headers = b.ID.String(), b.Kind, b.Payload, formatProto(b.Format), headerMap(b.Headers)
+	t.Key, t.Sequence = b.Ties.GetKey(), b.Ties.GetSequence()
+	t.Priority, t.FairnessKey = int32(cmp.Or(b.Priority, rows.DefaultPriority)), b.FairKey
+}
+
 // DescribeOwnSettings adds the settings that a task has instead of its queue's. For the policy, it reverses retryOf.
 func DescribeOwnSettings(b *rows.Body, t *v1.Task) {
 	unlessZero := func(d time.Duration) *durationpb.Duration {
@@ -124,10 +137,10 @@ func DescribeOwnSettings(b *rows.Body, t *v1.Task) {
 func MovedSpec(f *rows.Found, origin string, deadLetter bool) *v1.TaskSpec {
 	b := &f.Body
 	s := &v1.TaskSpec{
-		Kind: b.Kind, Payload: b.Payload, PayloadFormat: queues.FormatProto(b.Format), Key: b.Ties.GetKey(), Headers: map[string]string{},
+		Kind: b.Kind, Payload: b.Payload, PayloadFormat: formatProto(b.Format), Key: b.Ties.GetKey(), Headers: map[string]string{},
 		Priority: int32(b.Priority), FairnessKey: b.FairKey, FairnessWeight: b.Weight, MaxAttempts: b.MaxAttempts,
 	}
-	maps.Copy(s.Headers, queues.HeaderMap(b.Headers))
+	maps.Copy(s.Headers, headerMap(b.Headers))
 	// A task does not belong to a queue that has only kept it, as a dead letter or without trying it.
 	letter := b.IsLetter()
 	if kept := !deadLetter && (letter || !f.Failed()); !kept || s.Headers[api.HeaderOriginQueue] == "" || s.Headers[api.HeaderOriginID] == "" {
@@ -185,16 +198,22 @@ func Start(at *timestamppb.Timestamp, delay *durationpb.Duration, now int64) (st
 	return start
 }
 
-// ParseIDs returns the IDs in order, without duplicates.
-func ParseIDs(ids []string) ([]routing.TaskID, error) {
-	out := make([]routing.TaskID, len(ids))
-	for i, s := range ids {
-		u, err := queues.ParseUUID(s)
-		if err != nil {
-			return nil, err
-		}
-		out[i] = u
+// formatProto returns nil for plain bytes, the usual case.
+func formatProto(f uint8) *v1.PayloadFormat {
+	if f == 0 {
+		return nil
 	}
-	slices.SortFunc(out, func(a, b routing.TaskID) int { return bytes.Compare(a[:], b[:]) })
-	return slices.Compact(out), nil
+	return v1.PayloadFormat(f).Enum()
+}
+
+// headerMap returns nil for a task without headers.
+func headerMap(h []rows.Header) map[string]string {
+	if len(h) == 0 {
+		return nil
+	}
+	m := make(map[string]string, len(h))
+	for _, h := range h {
+		m[h.Key] = h.Value
+	}
+	return m
 }

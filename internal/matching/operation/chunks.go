@@ -1,8 +1,10 @@
 package operation
 
 import (
+	"bytes"
 	"cmp"
 	"context"
+	"slices"
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	"github.com/switchyard-dev/switchyard/internal/matching/job"
@@ -85,4 +87,18 @@ func failedAfter(tasks int64, err error) error {
 		return err
 	}
 	return reason.Uncertain(err)
+}
+
+// parseIDs returns the IDs in order, without duplicates.
+func parseIDs(ids []string) ([]routing.TaskID, error) {
+	out := make([]routing.TaskID, len(ids))
+	for i, s := range ids {
+		u, err := queues.ParseUUID(s)
+		if err != nil {
+			return nil, err
+		}
+		out[i] = u
+	}
+	slices.SortFunc(out, func(a, b routing.TaskID) int { return bytes.Compare(a[:], b[:]) })
+	return slices.Compact(out), nil
 }

@@ -11,7 +11,6 @@ import (
 	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/internal/matching/convert"
 	"github.com/switchyard-dev/switchyard/internal/matching/job"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
 	"github.com/switchyard-dev/switchyard/internal/matching/queues"
@@ -66,7 +65,7 @@ func (svc *Service) RedrivePartition(ctx context.Context, preq *v1.RedrivePartit
 	if err := job.CheckNumber(id.Number); err != nil {
 		return nil, err
 	}
-	ids, err := convert.ParseIDs(req.GetIds())
+	ids, err := parseIDs(req.GetIds())
 	if err != nil {
 		return nil, err
 	}

@@ -198,7 +198,7 @@ func planOf(op *v1.Operation) (*bulk.Plan, error) {
 	}
 	var err error
 	p.Filter = queues.FilterOf(req.GetFilter())
-	p.IDs, err = convert.ParseIDs(req.GetIds())
+	p.IDs, err = parseIDs(req.GetIds())
 	return p, err
 }
 

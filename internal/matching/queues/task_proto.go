@@ -4,6 +4,7 @@ import (
 	"cmp"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/convert"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/internal/matching/search"
@@ -24,10 +25,8 @@ func TaskProto(f *rows.Found, id routing.Partition, maxAttempts int32, c search.
 	if f.Gone {
 		return t
 	}
-	t.Kind, t.Payload, t.Headers = f.Body.Kind, f.Body.Payload, HeaderMap(f.Body.Headers)
-	t.Key, t.Unique, t.Sequence = f.Ties.GetKey(), f.Ties.GetUnique(), f.Ties.GetSequence()
-	t.PayloadFormat = FormatProto(f.Body.Format)
-	t.Attempt, t.MaxAttempts, t.LastError = f.Attempt, f.Body.MaxAttempts, f.LastError
+	convert.Describe(&f.Body, t)
+	t.Attempt, t.LastError = f.Attempt, f.LastError
 	if t.Death = deathProto(f, id.Queue); t.Death != nil {
 		t.LastError = t.Death.Error
 	}
@@ -36,13 +35,6 @@ func TaskProto(f *rows.Found, id routing.Partition, maxAttempts int32, c search.
 	}
 	if !f.Started() {
 		t.ExpiresAt = Timestamp(f.Body.ExpiresAt)
-	}
-	t.Priority, t.FairnessKey, t.FairnessWeight = rows.DefaultPriority, f.Body.FairKey, 1
-	if f.Body.Priority != 0 {
-		t.Priority = int32(f.Body.Priority)
-	}
-	if f.Body.Weight != 0 {
-		t.FairnessWeight = f.Body.Weight
 	}
 	state := search.StateOf(f, c)
 	switch t.State = v1.TaskState(state); state {
@@ -102,24 +94,4 @@ func holdReasonProto(h *rows.Held) v1.HoldReason {
 		return v1.HoldReason_HOLD_REASON_GROUP
 	}
 	return v1.HoldReason_HOLD_REASON_KEY_CONCURRENCY
-}
-
-// FormatProto returns nil for plain bytes, the usual case.
-func FormatProto(f uint8) *v1.PayloadFormat {
-	if f == 0 {
-		return nil
-	}
-	return v1.PayloadFormat(f).Enum()
-}
-
-// HeaderMap returns nil for a task without headers.
-func HeaderMap(h []rows.Header) map[string]string {
-	if len(h) == 0 {
-		return nil
-	}
-	m := make(map[string]string, len(h))
-	for _, h := range h {
-		m[h.Key] = h.Value
-	}
-	return m
 }

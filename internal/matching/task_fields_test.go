@@ -1,0 +1,124 @@
+package matching
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
+	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+)
+
+// fill sets every field of a message to a value that is not its default.
+func fill(m protoreflect.Message) {
+	for i, fields := 0, m.Descriptor().Fields(); i < fields.Len(); i++ {
+		switch f := fields.Get(i); {
+		case f.IsMap():
+			m.Mutable(f).Map().Set(protoreflect.ValueOfString("name").MapKey(), protoreflect.ValueOfString("value"))
+		case f.IsList():
+			fill(m.Mutable(f).List().AppendMutable().Message())
+		case f.Message() != nil:
+			fill(m.Mutable(f).Message())
+		default:
+			m.Set(f, map[protoreflect.Kind]protoreflect.Value{
+				protoreflect.BoolKind: protoreflect.ValueOfBool(true), protoreflect.EnumKind: protoreflect.ValueOfEnum(1),
+				protoreflect.Int32Kind: protoreflect.ValueOfInt32(2), protoreflect.Int64Kind: protoreflect.ValueOfInt64(7200),
+				protoreflect.FloatKind: protoreflect.ValueOfFloat32(2), protoreflect.DoubleKind: protoreflect.ValueOfFloat64(1),
+				protoreflect.StringKind: protoreflect.ValueOfString(string(f.Name())), protoreflect.BytesKind: protoreflect.ValueOfBytes([]byte("{}")),
+			}[f.Kind()])
+		}
+	}
+}
+
+// fullSpec returns a task with every field set, except the named ones.
+func fullSpec(without ...protoreflect.Name) *v1.TaskSpec {
+	s := &v1.TaskSpec{}
+	fill(s.ProtoReflect())
+	s.Id, s.RunAt, s.TimeToLive = spec("").GetId(), timestamppb.New(time.Now().Add(3*time.Hour)), durationpb.New(24*time.Hour)
+	s.Retry.NoBackoff, s.Unique = false, &v1.Unique{Value: "unique"}
+	for _, name := range without {
+		s.ProtoReflect().Clear(s.ProtoReflect().Descriptor().Fields().ByName(name))
+	}
+	return s
+}
+
+// requireFields fails unless a stored task shows every field that is set in its spec. Most have the same name in both; a new
+// field that does not must be added here.
+func requireFields(t testing.TB, s *v1.TaskSpec, task *v1.Task) {
+	t.Helper()
+	starts := !task.GetRunAt().AsTime().Before(task.GetAddedAt().AsTime().Add(s.GetDelay().AsDuration()))
+	held := task.GetHeldBy() == v1.HoldReason_HOLD_REASON_DEPENDENCY
+	shown := map[protoreflect.Name]bool{
+		"headers":      task.GetHeaders()["name"] == s.GetHeaders()["name"], // A move adds some.
+		"time_to_live": task.GetExpiresAt().AsTime().Sub(task.GetAddedAt().AsTime()).Round(time.Hour) == s.GetTimeToLive().AsDuration(),
+		"unique":       task.GetUnique() == s.GetUnique().GetValue(),
+		"delay":        starts,
+		"after":        held,
+		"batch_size":   held && task.GetWaitingFor() >= s.GetBatchSize(),
+	}
+	got := task.ProtoReflect()
+	for f, want := range s.ProtoReflect().Range {
+		ok, special := shown[f.Name()]
+		if same := got.Descriptor().Fields().ByName(f.Name()); !special && same != nil {
+			ok = got.Get(same).Equal(want)
+		}
+		require.True(t, ok, "%s is not shown as %v in %v", f.Name(), want, task)
+	}
+}
+
+// Dependencies cannot be combined with all other fields, and neither a move nor a schedule takes them.
+var dependencyFields = []protoreflect.Name{"after", "batch", "batch_size", "ignore_failed_dependencies"}
+
+func TestTaskSpec_everyFieldOutlastsARestart(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		store := newStore(t, "")
+		f := timelessFixture(t, Options{Router: store, Partitions: 1})
+		plain, member := fullSpec(dependencyFields...), spec("")
+		final := fullSpec("run_at", "delay", "unique", "batch")
+		final.BatchSize, final.After = 1, []*v1.TaskRef{{Id: plain.GetId(), Key: plain.GetKey()}}
+		member.Batch = &v1.TaskRef{Id: final.GetId(), Key: final.GetKey()}
+		for _, s := range []*v1.TaskSpec{plain, final, member} {
+			require.Nil(t, f.add("q", s)[0].GetError())
+		}
+		require.NoError(t, f.Stop(f.ctx))
+
+		f = timelessFixture(t, Options{Router: store, Partitions: 1})
+		requireFields(t, plain, f.get("q", plain.GetId()))
+		final.IgnoreFailedDependencies = false // It shows only below, as does the member's batch.
+		requireFields(t, final, f.get("q", final.GetId()))
+		for _, s := range []*v1.TaskSpec{plain, member} {
+			_, err := f.CancelTask(f.ctx, &v1.CancelTaskRequest{Namespace: "default", Queue: "q", Id: s.GetId(), Key: s.GetKey()})
+			require.NoError(t, err)
+		}
+		require.Equal(t, final.GetId(), f.poll("q", 1, time.Minute, time.Minute)[0].GetId())
+	})
+}
+
+func TestTaskSpec_everyFieldFollowsAMove(t *testing.T) {
+	toExplain(t, nil, func(f *fixture) {
+		s := fullSpec(dependencyFields...)
+		f.createWith("to", &v1.QueueConfig{})
+		require.Nil(f, f.add("q", s)[0].GetError())
+		require.EqualValues(f, 1, f.endOf(f.startUpdate(&taskUpdate{Action: doMove, ToQueue: "to", All: true})).GetChanged())
+		s.Unique = nil // It had a meaning only in the queue that the task has left.
+		requireFields(f, s, f.get("to", s.GetId()))
+	})
+}
+
+func TestTaskSpec_everyFieldFollowsASchedule(t *testing.T) {
+	toExplain(t, nil, func(f *fixture) {
+		s := fullSpec(append([]protoreflect.Name{"id", "run_at", "delay"}, dependencyFields...)...)
+		_, err := f.PutSchedule(f.ctx, &v1.PutScheduleRequest{Namespace: "default", Queue: "q", Name: "s", Spec: &v1.ScheduleSpec{
+			Every: durationpb.New(schedulePeriod), Task: s,
+		}})
+		require.NoError(f, err)
+		time.Sleep(schedulePeriod / 2)
+		schedule := f.afterPeriods(1)
+		require.True(f, proto.Equal(s, schedule.GetSpec().GetTask()))
+		requireFields(f, s, f.get("q", schedule.GetLastTaskId()))
+	})
+}
