@@ -53,10 +53,10 @@ func TestConsole_followsAClusterThatGrowsAndLosesMembers(t *testing.T) {
 	see(`s1 16 of 16`, `s2 16 of 16`, `Replica set s2 joined the store`, `Stop rebalancing`)
 
 	require.NoError(t, a3.stop())
-	see(`One member is down, all buckets are in service`, `a3 does not answer`, `a3 Down`, `a3 (was stopped|stopped answering)`)
+	see(`One member is down, all buckets are in service`, `a3 is not responding`, `a3 Down`, `a3 (was stopped|stopped answering)`)
 
 	require.NoError(t, b1.stop())
-	see(`16 of 32 buckets out of reach`, `No master answers`)
+	see(`16 of 32 buckets unreachable`, `No master is responding`)
 }
 
 func TestConsole_showsBucketsWhileTheyAreCopied(t *testing.T) {
@@ -96,7 +96,7 @@ func TestConsole_showsBucketsWhileTheyAreCopied(t *testing.T) {
 		defer resp.Body.Close()
 		page, err := io.ReadAll(resp.Body)
 		// While they are copied, all buckets can still be written.
-		for _, want := range []string{"All 32 buckets can be read and written.", "Buckets move to", "Sends ", "Receives ", `class="snd"`, `class="rcv"`} {
+		for _, want := range []string{"All 32 buckets can be read and written.", "Buckets are moving to", "Sends ", "Receives ", `class="snd"`, `class="rcv"`} {
 			if !strings.Contains(string(page), want) {
 				return fmt.Errorf("the page lacks %q", want)
 			}

@@ -54,11 +54,11 @@ func TestConsole_saysWhichQueuesAreOutOfReach(t *testing.T) {
 		t.Fatal(err)
 	}
 	browser := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
-	const leftOut = "Out of reach, and left out here: "
+	const leftOut = "Unreachable, and left out here: "
 	pages := map[string][]string{
 		"":             {"Half of the store cannot be reached", ">unknown<", "has no master, because its only member", "logo l-red"},
-		"queues":       {"Together at least"},
-		"queues?all=1": {"Together at least"},
+		"queues":       {"Total, at least"},
+		"queues?all=1": {"Total, at least"},
 		"tasks":        {leftOut, "or more match", "/console/task?id="},
 		"dead":         {leftOut, "No dead tasks found"},
 		"schedules":    {leftOut, "name=leap"},

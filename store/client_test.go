@@ -143,7 +143,7 @@ func TestDial_saysWhatIsWrong(t *testing.T) {
 		{"an address without a port", store.Options{Addresses: []string{"localhost"}}, store.InvalidOptions, "localhost"},
 		{"a negative timeout", store.Options{Addresses: []string{"localhost:1"}, Timeout: -1}, store.InvalidOptions, "negative"},
 		{"nobody there", store.Options{Addresses: freeAddresses(t, 1), Timeout: 1}, store.Unavailable, "127.0.0.1"},
-		{"a node by itself", store.Options{Addresses: []string{node.AdminAddr()}}, store.InvalidOptions, "cluster.id"},
+		{"a single node", store.Options{Addresses: []string{node.AdminAddr()}}, store.InvalidOptions, "cluster.id"},
 	} {
 		client, err := store.Dial(context.Background(), test.options)
 		if client != nil || !errors.Is(err, test.want) || !strings.Contains(err.Error(), test.text) {

@@ -14,25 +14,20 @@ type Credentials func() *tls.Config
 
 func (f Credentials) now() credentials.TransportCredentials { return credentials.NewTLS(f()) }
 
-// ClientHandshake implements credentials.TransportCredentials.
 func (f Credentials) ClientHandshake(ctx context.Context, authority string, c net.Conn) (net.Conn, credentials.AuthInfo, error) {
 	return f.now().ClientHandshake(ctx, authority, c)
 }
 
-// ServerHandshake implements credentials.TransportCredentials.
 func (f Credentials) ServerHandshake(c net.Conn) (net.Conn, credentials.AuthInfo, error) {
 	return f.now().ServerHandshake(c)
 }
 
-// Info implements credentials.TransportCredentials.
 func (f Credentials) Info() credentials.ProtocolInfo {
 	return f.now().Info()
 }
 
-// Clone implements credentials.TransportCredentials.
 func (f Credentials) Clone() credentials.TransportCredentials { return f }
 
-// OverrideServerName implements credentials.TransportCredentials.
 func (f Credentials) OverrideServerName(string) error {
 	return errors.New("certs: set ServerName in the TLS configuration instead")
 }

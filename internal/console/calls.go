@@ -81,7 +81,6 @@ func onlyReads(method string) bool {
 	return slices.ContainsFunc([]string{"Get", "List", "Describe", "Explain"}, func(verb string) bool { return strings.HasPrefix(path.Base(method), verb) })
 }
 
-// NewStream implements grpc.ClientConnInterface.
 func (calls) NewStream(context.Context, *grpc.StreamDesc, string, ...grpc.CallOption) (grpc.ClientStream, error) {
 	return nil, errors.New("the console makes no streaming calls")
 }

@@ -50,7 +50,7 @@ func (c *clusterState) alerts() (alerts []clusterAlert) {
 					said.Lead = m.GetId() + " is " + show.Plural(int64(m.GetLag()), "command") + " behind"
 					said.Text = " its master " + s.GetMaster() + "." + c.diskOf(m.GetId()) + " Until it catches up, " + s.GetName() + " tolerates one fewer failure."
 				case about(a, codeDown, m) && m.GetError() != "":
-					said.Lead, said.Text, said.Detail = m.GetId()+" does not answer", " at "+m.GetAddress()+". It is a member of "+s.GetName()+".", m.GetError()
+					said.Lead, said.Text, said.Detail = m.GetId()+" is not responding", " at "+m.GetAddress()+". It is a member of "+s.GetName()+".", m.GetError()
 				}
 			}
 		}
@@ -69,7 +69,7 @@ func (c *clusterState) alerts() (alerts []clusterAlert) {
 func (c *clusterState) diskOf(name string) string {
 	for _, n := range c.Cluster.GetNodes() {
 		if n.GetName() == name && c.SlowDisk(n) {
-			return " Its disk needs " + c.Sync(n) + " for a sync, the others " + millis(c.usualSync(n)) + "."
+			return " Its disk takes " + c.Sync(n) + " for a sync, the others " + millis(c.usualSync(n)) + "."
 		}
 	}
 	return ""

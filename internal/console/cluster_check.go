@@ -56,25 +56,25 @@ func (c *storeCheck) Heading() string {
 	case c.Errors > 0:
 		return "The check found " + show.Plural(int64(c.Errors), "problem")
 	case c.Summary == nil:
-		return "The check was not finished"
+		return "The check did not finish"
 	case c.Warnings > 0:
-		return "The check found no error, and " + show.Plural(int64(c.Warnings), "warning")
+		return "The check found no errors and " + show.Plural(int64(c.Warnings), "warning")
 	}
-	return "The store is in order"
+	return "The store is healthy"
 }
 
 func askCheckStore(r *request) (*question, error) {
 	return &question{
 		Title: "Check the store?", Button: "Check the store", Back: r.URL("cluster"), Choices: []fact{{"rows", "Also compare the rows of all members"}},
-		Text: "The check makes sure that all members answer, and that every bucket has exactly one owner. It changes nothing. " +
-			"To compare the rows, every member reads all of its own, which keeps its disk busy. The check ends after " + show.Duration(checkTime) + " at the latest.",
+		Text: "The check verifies that all members respond and that every bucket has exactly one owner. It changes nothing. " +
+			"Comparing rows makes every member read all its data, which keeps its disk busy. The check ends after " + show.Duration(checkTime) + " at the latest.",
 		Again: "Checked the store. The result is not kept.",
 	}, r.need("operate")
 }
 
 func checkStore(r *request) (*view, error) {
 	if !r.console.checking.TryLock() {
-		return nil, invalid("somebody else is checking the store right now; try again in a minute")
+		return nil, invalid("another check is running; try again in a minute")
 	}
 	defer r.console.checking.Unlock()
 	c := &storeCheck{Rows: r.Form.Has("rows"), Command: "switchyard shard check" + r.console.opts.Flags}

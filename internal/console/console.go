@@ -93,7 +93,6 @@ func New(o Options) (*Console, error) {
 // Close ends the streams of open pages, which would keep a server from stopping.
 func (c *Console) Close() { c.stop() }
 
-// ServeHTTP implements http.Handler.
 func (c *Console) ServeHTTP(w http.ResponseWriter, hr *http.Request) {
 	h := w.Header()
 	h.Set("X-Content-Type-Options", "nosniff")

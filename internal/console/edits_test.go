@@ -16,7 +16,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/console/consoletest"
 )
 
-const sentBefore = "This form was sent before, so nothing was changed now."
+const sentBefore = "This form was already submitted, so nothing was changed."
 
 var fieldPattern = regexp.MustCompile(`<input [^>]*?name="([^"]*)" value="([^"]*)"|<textarea [^>]*?name="([^"]*)"[^>]*>\n([^<]*)<|<select [^>]*?name="([^"]*)">.*?value="([^"]*)" selected`)
 

@@ -77,7 +77,7 @@ func (r *request) typedDuration(name string) (*durationpb.Duration, error) {
 	}
 	d, ok := taskquery.ParseDuration(r.typed(name))
 	if !ok {
-		return nil, invalid("%.40q is not a length of time, such as 90s, 2h or 30 days", r.typed(name))
+		return nil, invalid("%.40q is not a duration, such as 90s, 2h or 30 days", r.typed(name))
 	}
 	return durationpb.New(d), nil
 }

@@ -20,7 +20,7 @@ type failure struct {
 	Simple bool
 	// Unchanged says that a change has certainly not been made, and Unsure that it may have been.
 	Unchanged, Unsure bool
-	// Outage says that something is out of reach, and Store may say why.
+	// Outage says that something is unreachable, and Store may say why.
 	Outage bool
 	Store  *v1.DescribeStoreResponse
 }
@@ -48,12 +48,12 @@ func (r *request) explain(err error) *view {
 	if e.Code() == codes.Unauthenticated {
 		return r.toLogin()
 	}
-	f := &failure{Message: e.Message(), Reason: e.Reason(), Right: e.Meta()["right"], Queue: e.Meta()["queue"]}
+	f := &failure{Message: inWords(e.Message(), e.Meta()["field"]), Reason: e.Reason(), Right: e.Meta()["right"], Queue: e.Meta()["queue"]}
 	v := page("error", "", f)
 	v.still = true
 	switch e.Code() {
 	case codes.PermissionDenied:
-		f.Heading, v.status = "You may not see this", http.StatusForbidden
+		f.Heading, v.status = "You do not have access to this", http.StatusForbidden
 		// If a field of the request needs the right, only the message explains why.
 		f.Simple = f.Right != "" && f.Queue != "" && e.Meta()["field"] == ""
 		if deed := deeds[r.Path]; deed != "" && f.Simple {
@@ -66,7 +66,7 @@ func (r *request) explain(err error) *view {
 	case codes.InvalidArgument, codes.OutOfRange:
 		f.Heading, v.status = "The request is not valid", http.StatusBadRequest
 	case codes.FailedPrecondition, codes.AlreadyExists, codes.Aborted:
-		f.Heading, v.status = "This cannot be done now", http.StatusConflict
+		f.Heading, v.status = "This is not possible right now", http.StatusConflict
 	case codes.ResourceExhausted:
 		f.Heading, v.status = "Limit reached", http.StatusTooManyRequests
 	case codes.Unavailable, codes.DeadlineExceeded, codes.Canceled:
@@ -114,6 +114,6 @@ func inWords(message, field string) string {
 
 // conflict returns the error for a form that would overwrite what somebody else has changed. Each of now says what a field has become.
 func conflict(now []string) error {
-	return invalid("nothing was changed, because somebody else has changed the same since you opened this form: %s. "+
-		"Send the form again to replace that with your entries", strings.Join(now, "; "))
+	return invalid("nothing was changed, because someone else changed the same settings after you opened this form: %s. "+
+		"Submit the form again to overwrite their changes", strings.Join(now, "; "))
 }

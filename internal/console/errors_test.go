@@ -19,7 +19,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/access"
 )
 
-// failingNode answers one method as if its partition were out of reach, and all others with nothing. A real cluster cannot
+// failingNode answers one method as if its partition were unreachable, and all others with nothing. A real cluster cannot
 // be made to fail between two calls of one request.
 type failingNode struct {
 	Node
@@ -41,7 +41,7 @@ func (*failingNode) Hold(context.Context, int) (func(), error)                 {
 func (*failingNode) Waste(context.Context, int)                                {}
 
 func TestChange_isInDoubtOnlyIfItWasSent(t *testing.T) {
-	const unchanged, unsure = "Nothing was changed.", "may have been made"
+	const unchanged, unsure = "Nothing was changed.", "may still have been applied"
 	node := &failingNode{}
 	c, err := New(Options{Node: node, Logger: slog.New(slog.NewTextHandler(t.Output(), nil))})
 	require.NoError(t, err)

@@ -75,7 +75,7 @@ func TestKeys_neverReachFurtherThanTheFormSuggests(t *testing.T) {
 }
 
 func TestForms_makeTheirChangeOnce(t *testing.T) {
-	const again = "This form was sent before, so nothing was changed now."
+	const again = "This form was already submitted, so nothing was changed."
 	n := consoletest.Start(t, consoletest.Protected(t))
 	n.Key("first", access.Admin)
 	b := n.SignIn(consoletest.RootKey)
@@ -85,7 +85,7 @@ func TestForms_makeTheirChangeOnce(t *testing.T) {
 	require.Equal(t, http.StatusUnprocessableEntity, answerEntry(b, purge, "confirm", "male").StatusCode)
 	require.Contains(t, answerEntry(b, purge, "confirm", "mail").Text(), "Purged 3 tasks")
 	fill(t, n, "mail", 2)
-	require.Contains(t, answerEntry(b, purge, "confirm", "mail").Text(), again+" The first time: Purged 3 tasks")
+	require.Contains(t, answerEntry(b, purge, "confirm", "mail").Text(), again+" The original result: Purged 3 tasks")
 	require.EqualValues(t, 2, describeQueue(t, n, "mail").GetCounts().GetReady())
 
 	key := b.Get("key/new")
@@ -106,7 +106,7 @@ func TestForms_makeTheirChangeOnce(t *testing.T) {
 	add := b.Get("add")
 	answerEntry(b, add, "queue", "mail", "kind", "one")
 	back := answerEntry(b, add, "queue", "mail", "kind", "two")
-	require.Contains(t, back.Text(), "Nothing was changed now: this form was sent before, with other entries")
+	require.Contains(t, back.Text(), "Nothing was changed now: this form was already submitted, with other entries")
 	require.EqualValues(t, 3, describeQueue(t, n, "mail").GetCounts().GetReady())
 	require.Contains(t, answerEntry(b, back, "queue", "mail", "kind", "two").Text(), "Added the task")
 	require.EqualValues(t, 4, describeQueue(t, n, "mail").GetCounts().GetReady())
@@ -124,7 +124,7 @@ func TestMove_namesTheQueueThatLacksTheRight(t *testing.T) {
 	n := consoletest.Start(t, consoletest.Protected(t))
 	fill(t, n, "mail", 1)
 	b := n.SignIn(n.Key("eve", access.Read|access.Manage|access.Add, "mail").GetSecret())
-	require.Contains(t, b.Submit("tasks/change?queue=mail&select=all&action=move", "to", "other").Text(), `needs the right "add" on queue "other"`)
+	require.Contains(t, b.Submit("tasks/change?queue=mail&select=all&action=move", "to", "other").Text(), `needs the "add" right on queue "other"`)
 }
 
 func TestForms_areNotFilledWithWhatTheyCannotHold(t *testing.T) {
@@ -148,7 +148,7 @@ func TestForms_thatCameBackAreOneWithTheirOldCopy(t *testing.T) {
 	old := b.Get("queue/purge?queue=mail")
 	require.Contains(t, answerEntry(b, answerEntry(b, old, "confirm", "male"), "confirm", "mail").Text(), "Purged 3 tasks")
 	fill(t, n, "mail", 2)
-	require.Contains(t, answerEntry(b, old, "confirm", "mail").Text(), "This form was sent before")
+	require.Contains(t, answerEntry(b, old, "confirm", "mail").Text(), "This form was already submitted")
 	require.EqualValues(t, 2, describeQueue(t, n, "mail").GetCounts().GetReady())
 }
 
@@ -160,7 +160,7 @@ func TestForms_removeHardlyMoreTasksThanTheyShowed(t *testing.T) {
 		old := b.Get(path + "queue=" + queue)
 		fill(t, n, queue, 17)
 		again := answerEntry(b, old, "confirm", queue)
-		require.Regexp(t, "there are more tasks now than the question said.* 20", again.Text())
+		require.Regexp(t, "the number of tasks has grown.* 20", again.Text())
 		require.EqualValues(t, 20, describeQueue(t, n, queue).GetCounts().GetReady())
 
 		fill(t, n, queue, 2)

@@ -55,7 +55,7 @@ func (r *request) frame() *frame {
 	if r.Who == nil {
 		return f
 	}
-	if f.User, f.SignedIn = cmp.Or(r.Who.Name, "Everybody"), r.session != nil; f.SignedIn {
+	if f.User, f.SignedIn = cmp.Or(r.Who.Name, "Anonymous"), r.session != nil; f.SignedIn {
 		f.User = cmp.Or(r.session.Label, f.User)
 	}
 	ctx, cancel := r.briefly()

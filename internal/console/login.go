@@ -21,7 +21,7 @@ type login struct {
 	Certified, Next string
 }
 
-// toLogin sends a stranger to the page for signing in, from which it will come back.
+// toLogin sends an unauthenticated client to the sign-in page, which redirects it back.
 func (r *request) toLogin() *view {
 	r.Who = nil
 	if r.posted() {

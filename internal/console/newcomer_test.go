@@ -19,7 +19,7 @@ func TestChange_showsASlipInPlace(t *testing.T) {
 	b := n.Browser()
 	p := b.Get("tasks/change?queue=hooks&state=dead&action=redrive")
 	require.Equal(t, "/console/tasks?queue=hooks&state=dead", p.Request.URL.RequestURI())
-	require.Contains(t, p.Text(), "Tick the tasks first")
+	require.Contains(t, p.Text(), "Select some tasks first")
 
 	p = answerEntry(b, b.Get("tasks/change?action=move&task="+ids[0]+"+hooks"), "to", "typo")
 	require.Equal(t, http.StatusUnprocessableEntity, p.StatusCode)
@@ -37,7 +37,7 @@ func TestDead_namesTheErrorAndKeepsItsFilter(t *testing.T) {
 	b := n.Browser()
 	p := awaitText(t, b, list, "20 dead tasks")
 	require.Contains(t, p.Text(), "https://partner.example/… 20")
-	awaitText(t, b, linkTo(t, p, "See them"), "errors such as")
+	awaitText(t, b, linkTo(t, p, "View tasks"), "errors such as")
 
 	trial := awaitText(t, b, linkTo(t, p, "Redrive ten"), "Redrive 10 tasks")
 	require.Contains(t, trial.Text(), "Errors such as post <address> failed")

@@ -48,8 +48,8 @@ func (o *OIDC) name() string {
 
 var (
 	errNoOIDC     = reason.New(codes.Unimplemented, reason.UnknownMethod, nil, "this console has no identity provider")
-	errNoIssuer   = reason.New(codes.Unavailable, reason.NotReady, nil, "the identity provider cannot be reached; try again, or see the log of the server")
-	errOtherState = reason.New(codes.Unauthenticated, reason.Unauthenticated, nil, "signing in took too long, or was begun in another browser; try again")
+	errNoIssuer   = reason.New(codes.Unavailable, reason.NotReady, nil, "the identity provider cannot be reached; try again, or see the server log")
+	errOtherState = reason.New(codes.Unauthenticated, reason.Unauthenticated, nil, "signing in took too long, or was started in another browser; try again")
 	errNoIDToken  = reason.New(codes.Unauthenticated, reason.Unauthenticated, nil, "the identity provider did not sign you in")
 )
 

@@ -42,7 +42,7 @@ type sentForm struct {
 	page    uint64
 	content [sha256.Size]byte
 	ended   chan struct{}
-	// refused says that the form may be sent again. Otherwise next is empty if the outcome is not known.
+	// refused says that the form may be sent again. Otherwise next is empty if the outcome is unknown.
 	refused      bool
 	next, notice string
 }
@@ -58,7 +58,7 @@ func (s *sentForms) claim(f *sentForm) (earlier *sentForm, _ error) {
 		return earlier, nil
 	}
 	if f.page < s.floor {
-		return nil, invalid("the form is too old; go back, reload the page and send it again")
+		return nil, invalid("the form has expired; go back, reload the page and submit it again")
 	}
 	if s.byKey == nil {
 		s.byKey = map[formKey]*sentForm{}
@@ -127,10 +127,10 @@ func (r *request) answer() (*view, error) {
 		return nil, err
 	}
 	if q.Type != "" && r.typed("confirm") != q.Type {
-		return rejected(asked, invalid("nothing was changed, because that is not the name"))
+		return rejected(asked, invalid("nothing was changed, because the name does not match"))
 	}
 	if q.outgrown(r.Form["destroys"]) {
-		return rejected(asked, invalid("nothing was changed, because there are more tasks now than the question said; these are the new numbers"))
+		return rejected(asked, invalid("nothing was changed, because the number of tasks has grown; review the new numbers"))
 	}
 	// On a double click, a browser drops the first post and shows the answer to the second. So the first must go on.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.ctx), changeTime)
@@ -153,9 +153,9 @@ func (r *request) answerAgain(first, again *sentForm) (*view, error) {
 	r.repeated = true
 	if first.next != "" && first.content == again.content {
 		if first.notice == "" {
-			return r.done(first.next, "This form was sent before, so nothing was changed now."), nil
+			return r.done(first.next, "This form was already submitted, so nothing was changed."), nil
 		}
-		return r.done(first.next, "This form was sent before, so nothing was changed now. The first time: %s", first.notice), nil
+		return r.done(first.next, "This form was already submitted, so nothing was changed. The original result: %s", first.notice), nil
 	}
 	// The form comes back with a new token, so the user can still have what was entered.
 	asked, q, err := r.route.post.ask(r)
@@ -163,13 +163,13 @@ func (r *request) answerAgain(first, again *sentForm) (*view, error) {
 		return nil, err
 	}
 	if asked == nil {
-		return nil, invalid("this form was sent before; go back, reload the page and send it again")
+		return nil, invalid("this form was already submitted; go back, reload the page and submit it again")
 	}
 	if first.next == "" {
-		return rejected(asked, invalid("nothing was changed now: this form was sent before, and may have made its change then; look before you send it again"))
+		return rejected(asked, invalid("nothing was changed: this form was already submitted and may have taken effect; check before you submit it again"))
 	}
 	q.ID = newFormID()
-	return rejected(asked, invalid("nothing was changed now: this form was sent before, with other entries; send it again to make this change as well"))
+	return rejected(asked, invalid("nothing was changed: this form was already submitted with different values; submit it again to apply these too"))
 }
 
 // unsure reports whether a change may have been made in spite of its error.

@@ -20,7 +20,7 @@ func TestSentForms_refuseAFormThatMayHaveBeenForgotten(t *testing.T) {
 	}
 	require.Len(t, s.byKey, keptForms)
 	_, err := post(0, false)
-	require.ErrorContains(t, err, "too old")
+	require.ErrorContains(t, err, "has expired")
 	earlier, err := post(1, false)
 	require.NoError(t, err)
 	require.NotNil(t, earlier)

@@ -97,13 +97,13 @@ func (o operation) Progress() progress {
 	if o.matches > 0 {
 		return progress{o.GetChanged(), max(min(o.matches, o.GetChanged()+o.GetTotal()-o.GetExamined()), o.GetChanged()), "changed"}
 	}
-	return progress{o.GetExamined(), cmp.Or(o.GetTotal(), 1), "looked at"}
+	return progress{o.GetExamined(), cmp.Or(o.GetTotal(), 1), "scanned"}
 }
 
 // Rate returns the tasks that it has changed per second so far.
 func (o operation) Rate() float64 { return float64(o.GetChanged()) / o.age().Seconds() }
 
-// Left returns how long it will take at its speed so far, or 0 if that is not known.
+// Left returns how long it will take at its speed so far, or 0 if that is unknown.
 func (o operation) Left() time.Duration {
 	p := o.Progress()
 	// How many of the first tasks match says little about the others.

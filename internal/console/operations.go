@@ -41,7 +41,7 @@ type operation struct {
 	Into string
 	// sample is an error of the group that its filter names, if one was found.
 	sample string
-	// matches is about how many tasks it changes in all, or 0 if that is not known.
+	// matches is about how many tasks it changes in all, or 0 if that is unknown.
 	matches int64
 }
 
@@ -53,7 +53,7 @@ func (r *request) listOperations(ctx context.Context, queue string, running bool
 	return resp
 }
 
-// operationsInReach asks the queues one by one if some are out of reach, since then the list of all operations fails.
+// operationsInReach asks the queues one by one if some are unreachable, since then the list of all operations fails.
 func (r *request) operationsInReach(ctx context.Context) []*v1.Operation {
 	list, _ := r.queues.ListQueueHistories(ctx, &v1.ListQueueHistoriesRequest{Namespace: r.Namespace, Limit: api.ListedHistories}, lately)
 	rows := r.rowsOf(list)
@@ -241,7 +241,7 @@ func (o operation) Which() string {
 }
 
 // stopOperation asks no question, because whoever stops a change is in a hurry. It leads back to the page with the button:
-// that one has just worked, while those about the queue may be out of reach.
+// that one has just worked, while those about the queue may be unreachable.
 func stopOperation(r *request) (*view, error) {
 	queue := r.Query.Get("queue")
 	resp, err := r.queues.StopOperation(r.ctx, &v1.StopOperationRequest{Namespace: r.Namespace, Queue: queue, Id: r.Query.Get("id")})
@@ -252,7 +252,7 @@ func stopOperation(r *request) (*view, error) {
 	if o := (operation{Operation: resp.GetOperation()}); !o.Stopping() && !o.Stopped() {
 		return r.done(back, "The operation in %s had already ended.", queue), nil
 	}
-	return r.done(back, "Told the operation in %s to stop. What it has changed stays changed.", queue), nil
+	return r.done(back, "Stopping the operation in %s. Changes that it has made are not undone.", queue), nil
 }
 
 // maySearchLike reports whether the caller may search with the filter of an operation. Headers tell what tasks carry.

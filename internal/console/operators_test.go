@@ -29,7 +29,7 @@ func TestSchedules_areCreatedRunPausedAndDeleted(t *testing.T) {
 	b.Submit(linkTo(t, p, "Run now"))
 	awaitText(t, b, "schedules", "Ready Run now")
 	require.NotContains(t, b.Submit(linkTo(t, b.Get("schedules"), "Resume")).Text(), "paused")
-	require.Contains(t, b.Submit(linkTo(t, b.Get(linkTo(t, p, "Edit")), "Delete"), "confirm", "nightly").Text(), "There is none.")
+	require.Contains(t, b.Submit(linkTo(t, b.Get(linkTo(t, p, "Edit")), "Delete"), "confirm", "nightly").Text(), "There are no schedules.")
 
 	p = b.Submit("schedule/new", "name", "often", "queue", "reports", "kind", "build", "when", "5m")
 	require.Contains(t, p.Text(), "Every 5 min")
@@ -94,8 +94,8 @@ func TestStore_isCheckedByOperatorsOnly(t *testing.T) {
 	n := consoletest.Start(t, consoletest.Protected(t))
 	require.Equal(t, http.StatusForbidden, n.SignIn(n.Key("reader", access.Read).GetSecret()).Submit("cluster/check").StatusCode)
 	b := n.SignIn(n.Key("operator", access.Operate).GetSecret())
-	require.Regexp(t, `The store is in order It covered the owners of 16 buckets.* Rows were not compared`, b.Submit("cluster/check").Text())
-	require.Regexp(t, `The store is in order It covered the owners and [1-9]\d* rows? of 16 buckets`, b.Submit("cluster/check", "rows", "on").Text())
+	require.Regexp(t, `The store is healthy Checked the owners of 16 buckets.* Rows were not compared`, b.Submit("cluster/check").Text())
+	require.Regexp(t, `The store is healthy Checked the owners and [1-9]\d* rows? of 16 buckets`, b.Submit("cluster/check", "rows", "on").Text())
 }
 
 func TestWorkers_showWhatTheyHold(t *testing.T) {
@@ -107,7 +107,7 @@ func TestWorkers_showWhatTheyHold(t *testing.T) {
 	p := b.Get("workers")
 	require.Contains(t, p.Text(), "1 worker is polling and holds 1 task.")
 	require.Contains(t, b.Get(p.Find(`class="tog" href="/console/([^"]*)"`)).Text(), polled.GetTasks()[0].GetId())
-	require.Contains(t, b.Get("workers?name=render&skip=-5").Text(), "No worker matches.")
+	require.Contains(t, b.Get("workers?name=render&skip=-5").Text(), "No matching workers.")
 
 	b.Submit(linkTo(t, p, "End polls"))
 	_, err = n.Tasks.PollTasks(t.Context(), &v1.PollTasksRequest{Queue: "mail", Identity: "mail-01:77", Wait: durationpb.New(0)})
@@ -162,7 +162,7 @@ func TestCluster_ofOneNodeShowsItsBuckets(t *testing.T) {
 	p := consoletest.Start(t).Browser().Get("cluster")
 	require.Contains(t, p.Text(), "All 16 buckets can be read and written.")
 	require.Contains(t, p.HTML, "has 16 buckets")
-	require.Regexp(t, `What happened .* started`, p.Text())
+	require.Regexp(t, `Recent events .* started`, p.Text())
 }
 
 func TestKeys_areShownOnceAndCanBeRevoked(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/console/show"
 )
 
-// outage says why a part of the store is out of reach.
+// outage says why a part of the store is unreachable.
 type outage struct {
 	// Advice has an item for each replica set that lacks a master because members are away.
 	Advice []advice
@@ -85,7 +85,7 @@ func adviceFor(set *v1.ReplicaSetStatus) (advice, bool) {
 	return a, true
 }
 
-// shareUnreached says in words how many of a store's buckets are out of reach, or returns "" for none or all.
+// shareUnreached says in words how many of a store's buckets are unreachable, or returns "" for none or all.
 func shareUnreached(store *v1.DescribeStoreResponse) string {
 	lost, all := store.GetUnreachable()+store.GetUnknown(), store.GetBucketCount()
 	if lost == 0 || lost >= all {
@@ -96,7 +96,7 @@ func shareUnreached(store *v1.DescribeStoreResponse) string {
 	return cmp.Or(words[int(math.Round(100*share))], show.Percent(share))
 }
 
-// Repeats reports whether a queue is out of reach for the same reason as the one in the row above it.
+// Repeats reports whether a queue is unreachable for the same reason as the one in the row above it.
 func (o *overview) Repeats(q queueRow) bool {
 	i := slices.IndexFunc(o.Rows, func(other queueRow) bool { return other.Name == q.Name })
 	return i > 0 && o.Rows[i-1].Error == q.Error

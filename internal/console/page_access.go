@@ -164,15 +164,15 @@ func askNewKey(r *request) (*entry, error) {
 			Again: "Created the key. It cannot be shown again, so if you have not copied it, revoke it and create another.",
 		},
 		Inputs: []input{
-			{Name: "name", Label: "Name", Hint: "What the key is for; the audit log shows it", Required: true},
-			{Name: "valid", Label: "Valid for", Hint: "Such as 12h or 90 days. Empty: for ever"},
+			{Name: "name", Label: "Name", Hint: "Appears in the audit log", Required: true},
+			{Name: "valid", Label: "Valid for", Hint: "Such as 12h or 90 days. Leave empty for no expiry"},
 			{Label: "Rights", Boxes: rightWords},
-			{Name: "namespace", Label: "Namespace", Value: namespace, Hint: "* stands for all", Required: true},
-			{Name: "queues", Label: "Queues", Hint: "Such as invoices, mail-*. Empty: all"},
+			{Name: "namespace", Label: "Namespace", Value: namespace, Hint: "Use * for all", Required: true},
+			{Name: "queues", Label: "Queues", Hint: "Such as invoices, mail-*. Leave empty for all"},
 		},
 	}
 	if r.Who.Credential == "" {
-		e.Text = "This is the first key, so it must have the right admin. From then on every caller needs a key, and so do you."
+		e.Text = "This is the first key, so it must have the admin right. After that every caller needs a key, including you."
 	}
 	e.Text += " The rights operate and admin apply to the whole cluster: they need the namespace * and all queues."
 	return e, r.need("admin")
@@ -225,7 +225,7 @@ func askRevokeKey(r *request) (*question, error) {
 	k := keys.GetKeys()[i]
 	q := &question{
 		Title: "Revoke " + k.GetName() + "?", Button: "Revoke the key", Grave: true, Back: r.URL("access"), Facts: []fact{{"Key", access.KeyPrefix + k.GetId() + "…"}},
-		Text: "Within a second, all nodes refuse calls with this key and end those that wait. This cannot be undone.",
+		Text: "Within a second, all nodes reject requests with this key and end those in progress. This cannot be undone.",
 	}
 	for _, g := range k.GetGrants() {
 		q.Facts = append(q.Facts, fact{"May", access.GrantOf(g).String()})

@@ -105,7 +105,7 @@ func (c *clusterState) Heading() string {
 	served := c.Store.GetLevel() != "red" && c.Store.GetReadWrite() == c.Store.GetBucketCount()
 	switch {
 	case lost > 0 && c.Store.GetLevel() == "red":
-		return show.Count(lost) + " of " + show.Plural(int64(c.Store.GetBucketCount()), "bucket") + " out of reach"
+		return show.Count(lost) + " of " + show.Plural(int64(c.Store.GetBucketCount()), "bucket") + " unreachable"
 	case len(leaderless) > 0:
 		return listed(leaderless) + verb(len(leaderless), " has", " have") + " no master"
 	case down > 0 && served:
@@ -113,9 +113,9 @@ func (c *clusterState) Heading() string {
 	case behind > 0 && served:
 		return number(behind, "replica is", "replicas are") + " behind, all buckets are in service"
 	case problems == 1:
-		return "One thing needs a look"
+		return "One issue needs attention"
 	case problems > 1:
-		return show.Count(problems) + " things need a look"
+		return show.Count(problems) + " issues need attention"
 	}
 	return "Cluster"
 }
@@ -187,7 +187,7 @@ func (s setRow) Doing() string {
 	case !s.GetBootstrapped() && slices.ContainsFunc(s.GetMembers(), func(m *v1.ReplicaStatus) bool { return m.GetError() == "" }):
 		said = append(said, "It is not part of the store.")
 	case s.GetMaster() == "":
-		said = append(said, "No master answers, so its buckets cannot be written.")
+		said = append(said, "No master is responding, so its buckets cannot be written.")
 	case s.GetLocked():
 		said = append(said, "It is locked, so it neither sends nor receives buckets.")
 	}
@@ -225,7 +225,7 @@ func (c *clusterState) Level(m *v1.ReplicaStatus) string {
 
 func askRebalancing(r *request) (*question, error) {
 	q := &question{Title: "Stop rebalancing?", Button: "Stop rebalancing", Back: r.URL("cluster"),
-		Text: "No further buckets are moved to even out the replica sets, until somebody starts it again."}
+		Text: "No more buckets are moved between replica sets until rebalancing is started again."}
 	if r.Query.Has("on") {
 		q.Title, q.Button, q.Text = "Start rebalancing?", "Start rebalancing", "Buckets are moved until each replica set has its share."
 	}
@@ -242,7 +242,7 @@ func setRebalancing(r *request) (*view, error) {
 		notice = "Rebalancing is on."
 	}
 	if untold := resp.GetUntold(); len(untold) > 0 {
-		notice += " " + strings.Join(untold, ", ") + " did not answer, and will follow later."
+		notice += " " + strings.Join(untold, ", ") + " did not respond and will be updated later."
 	}
 	return r.done(r.URL("cluster"), "%s", notice), nil
 }

@@ -34,7 +34,7 @@ func TestCluster_explainsMovesAndASlowReplica(t *testing.T) {
 	}
 	c.arrange()
 	require.Equal(t, "One replica is behind, all buckets are in service", c.Heading())
-	require.Equal(t, "n11 is 1,200 commands behind its master n1. Its disk needs 6.8 ms for a sync, the others 0.4 ms. Until it catches up, s1 tolerates one fewer failure.",
+	require.Equal(t, "n11 is 1,200 commands behind its master n1. Its disk takes 6.8 ms for a sync, the others 0.4 ms. Until it catches up, s1 tolerates one fewer failure.",
 		c.Alerts[0].Lead+c.Alerts[0].Text)
 	require.Equal(t, []string{"Active", "Catching up"}, []string{c.State(c.Cluster.Nodes[0]), c.State(c.Cluster.Nodes[1])})
 	require.Equal(t, "s2", c.Receivers())

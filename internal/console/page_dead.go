@@ -65,7 +65,7 @@ type errorRow struct {
 	Values []valueTable
 	// Strip charts when its tasks last failed.
 	Strip template.HTML
-	// Struggle is the time from the first attempt of the sample to the end of its last, or 0 if that is not known.
+	// Struggle is the time from the first attempt of the sample to the end of its last, or 0 if that is unknown.
 	Struggle time.Duration
 }
 

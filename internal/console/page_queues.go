@@ -126,7 +126,7 @@ func queuesPage(r *request) (*view, error) {
 		list.Columns = append(list.Columns, head)
 	}
 	for _, q := range list.Rows {
-		// Queues that are out of reach add nothing, which makes the sums lower bounds.
+		// Queues that are unreachable add nothing, which makes the sums lower bounds.
 		if q.Counts != nil && !q.Unreached() {
 			list.Sum.Known++
 		}
@@ -173,7 +173,7 @@ func (r *request) queuesByNeed(part string, limit int32) (rows []queueRow, more 
 // countRows fills in the counts that rows lack.
 func (r *request) countRows(rows []queueRow) {
 	each(rows, func(q *queueRow) {
-		// A queue that is out of reach would only make the page wait once more.
+		// A queue that is unreachable would only make the page wait once more.
 		if q.Counts == nil && !q.Unreached() {
 			d, _ := r.queues.DescribeQueue(r.ctx, &v1.DescribeQueueRequest{Namespace: r.Namespace, Queue: q.Name})
 			q.Counts, q.Record = d.GetCounts(), d.GetQueue()
@@ -181,7 +181,7 @@ func (r *request) countRows(rows []queueRow) {
 	})
 }
 
-// queuesByName fills in a page of all queues. While one of them is out of reach, it falls back on the list by need.
+// queuesByName fills in a page of all queues. While one of them is unreachable, it falls back on the list by need.
 func (r *request) queuesByName(list *queueList) error {
 	var resp *v1.ListQueuesResponse
 	part, err := r.allOrReach(func(ctx context.Context) (err error) {
@@ -196,7 +196,7 @@ func (r *request) queuesByName(list *queueList) error {
 	for _, e := range resp.GetQueues() {
 		list.Rows = append(list.Rows, queueRow{Name: e.GetQueue().GetName(), Counts: e.GetCounts(), Record: e.GetQueue()})
 	}
-	each(list.Rows, func(q *queueRow) { _ = r.explainQueue(q) }) // The row says that it is out of reach.
+	each(list.Rows, func(q *queueRow) { _ = r.explainQueue(q) }) // The row says that it is unreachable.
 	list.Next = resp.GetNextPageToken()
 	return err
 }

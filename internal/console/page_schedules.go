@@ -39,7 +39,7 @@ type scheduleList struct {
 
 type scheduleRow struct {
 	*v1.Schedule
-	// Last is the state of its last task, or 0 if that is not known.
+	// Last is the state of its last task, or 0 if that is unknown.
 	Last taskState
 	// Ended says that the last task has ended so long ago that the server has forgotten how.
 	Ended bool
@@ -193,9 +193,9 @@ func (s scheduleRow) steadyFires() tally {
 func (s scheduleRow) Outcome() string {
 	switch running := s.Last.is(v1.TaskState_TASK_STATE_LEASED); {
 	case s.Last.is(v1.TaskState_TASK_STATE_DEAD):
-		return "Its task died"
+		return "Task is dead"
 	case running && s.GetSpec().GetOverlap() == v1.ScheduleSpec_OVERLAP_SKIP:
-		return "Still running: fires are skipped"
+		return "Still running: runs are skipped"
 	case running:
 		return "Still running"
 	}
@@ -215,10 +215,10 @@ func askAboutSchedule(verb, effect string) func(*request) (*question, error) {
 }
 
 var (
-	askRunSchedule    = askAboutSchedule("Run", "It fires once more, now, even if it is paused. Its rule for overlaps applies.")
-	askPauseSchedule  = askAboutSchedule("Pause", "It adds no task until you resume it, and does not make up for the fires in between.")
-	askResumeSchedule = askAboutSchedule("Resume", "It fires again from its next time on.")
-	askDeleteSchedule = askAboutSchedule("Delete", "The tasks that it has added stay. This cannot be undone.")
+	askRunSchedule    = askAboutSchedule("Run", "The schedule runs now, even if it is paused. Its overlap policy applies.")
+	askPauseSchedule  = askAboutSchedule("Pause", "The schedule adds no tasks until you resume it. Missed runs are not made up.")
+	askResumeSchedule = askAboutSchedule("Resume", "The schedule continues with its next run.")
+	askDeleteSchedule = askAboutSchedule("Delete", "Tasks that it has added are kept. This cannot be undone.")
 )
 
 // backToSchedules returns the address of the list in which a change was begun. "view" has the queue that it was limited to.

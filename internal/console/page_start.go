@@ -95,16 +95,16 @@ func startPage(r *request) (*view, error) {
 	queue := queueToTry(rows)
 	work := cli + " work " + queue + " --exit-when-empty -- sh -c "
 	s.Steps = []step{{
-		Title: "Add a task", Text: "The queue is made with its first task. When the command returns, the server has the task.",
-		Waits: "Waits for the first task", Happened: "A task has arrived", Done: added, Link: r.URL("tasks", "queue", s.Queue),
+		Title: "Add a task", Text: "The first task creates the queue. When the command returns, the task is stored.",
+		Waits: "Waiting for the first task", Happened: "Task received", Done: added, Link: r.URL("tasks", "queue", s.Queue),
 		Program: program, Commands: []string{add},
 	}, {
-		Title: "Work it off", Text: "Any program can be the worker. It gets the task on its standard input; exit code 0 completes it, anything else is tried again.",
-		Waits: "Waits for a worker", Happened: "A task is completed", Done: completed, Link: r.URL("queue", "queue", s.Queue),
+		Title: "Run a worker", Text: "Any program can be a worker. It reads the task from standard input. Exit code 0 completes the task, and any other code retries it.",
+		Waits: "Waiting for a worker", Happened: "Task completed", Done: completed, Link: r.URL("queue", "queue", s.Queue),
 		Commands: []string{work + "'echo made $(cat)'"},
 	}, {
-		Title: "Let one fail", Text: "Exit code 65 says that trying again is of no use. The task is kept with its error, and appears under", Page: link{Name: "Dead tasks", URL: r.URL("dead")},
-		Waits: "Waits for a task to fail", Happened: "A task is dead", Done: dead, Link: r.URL("dead", "queue", s.Queue),
+		Title: "Let one fail", Text: "Exit code 65 means that a retry would not help. The task is kept with its error, and appears under", Page: link{Name: "Dead tasks", URL: r.URL("dead")},
+		Waits: "Waiting for a task to fail", Happened: "A task is dead", Done: dead, Link: r.URL("dead", "queue", s.Queue),
 		Commands: []string{cli + " add " + queue + " broken.txt", work + "'exit 65'"},
 	}}
 	for s.Done < len(s.Steps) && s.Steps[s.Done].Done {

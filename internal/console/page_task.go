@@ -63,7 +63,7 @@ type taskDetail struct {
 	// Group is the ID of the group of its last error.
 	Group   string
 	Command string
-	// Defaults has the settings of its queue. It is nil in a refresh, and if the queue is out of reach.
+	// Defaults has the settings of its queue. It is nil in a refresh, and if the queue is unreachable.
 	Defaults *v1.QueueConfig
 }
 
@@ -113,7 +113,7 @@ func (d *taskDetail) Repeats() (n int32) {
 	return n
 }
 
-// Backoff describes the waits between the attempts, or returns "" if they are not known.
+// Backoff describes the waits between the attempts, or returns "" if they are unknown.
 func (d *taskDetail) Backoff() string {
 	own, queue := d.GetRetry(), d.Defaults.GetRetry()
 	first := cmp.Or(own.GetInitialBackoff(), queue.GetInitialBackoff())
@@ -139,7 +139,7 @@ func (d *taskDetail) Reasons() (reasons []*v1.WaitReason) {
 	return reasons
 }
 
-// Pause returns the time between the last attempt and the next, or 0 if that is not known.
+// Pause returns the time between the last attempt and the next, or 0 if that is unknown.
 func (d *taskDetail) Pause() time.Duration {
 	if len(d.Track) == 0 || !d.Status.Timed() {
 		return 0
@@ -172,9 +172,9 @@ func askAboutTask(verb, effect string, grave bool) func(*request) (*question, er
 }
 
 var (
-	askRunTask     = askAboutTask("Run", "It stops waiting for its time. It still waits for a worker, its key and its dependencies.", false)
-	askRedriveTask = askAboutTask("Redrive", "It becomes ready again, with all its attempts. The list of its attempts starts anew.", false)
-	askCancelTask  = askAboutTask("Cancel", "It is removed, even if a worker holds it. "+dependentsFail+" This cannot be undone.", true)
+	askRunTask     = askAboutTask("Run", "The task's delay ends now. It still waits for a worker, its key and its dependencies.", false)
+	askRedriveTask = askAboutTask("Redrive", "The task becomes ready again, and its attempts are reset.", false)
+	askCancelTask  = askAboutTask("Cancel", "The task is removed, even if it is running. "+dependentsFail+" This cannot be undone.", true)
 )
 
 func runTask(r *request) (*view, error) {
@@ -182,7 +182,7 @@ func runTask(r *request) (*view, error) {
 	if _, err := r.tasks.RescheduleTask(r.ctx, &v1.RescheduleTaskRequest{Namespace: r.Namespace, Queue: queue, Id: id}); err != nil {
 		return nil, err
 	}
-	return r.afterTask("The task no longer waits for its time."), nil
+	return r.afterTask("The task is due now."), nil
 }
 
 func redriveTask(r *request) (*view, error) {

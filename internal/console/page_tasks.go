@@ -196,11 +196,11 @@ func (r *request) queueOfTask(s scope, id string) (found string, failure error) 
 	case failure != nil:
 		return "", failure
 	case len(s.Unreached) > 0:
-		return "", invalid("no queue that answers has this task; it may be in one that is out of reach: %s", s.Unreached.Names())
+		return "", invalid("the task was not found; it may be in an unreachable queue: %s", s.Unreached.Names())
 	case s.Partial:
 		return "", invalid("none of the %d queues that were searched has this task; add its queue to the search", len(s.queues))
 	}
-	return "", invalid("no task has this ID; one that has ended is forgotten 10 minutes after it was added")
+	return "", invalid("no task has this ID; finished tasks are forgotten 10 minutes after they were added")
 }
 
 // findTasks fills in the rows, and what can be done with them.

@@ -77,7 +77,7 @@ type workerRow struct {
 
 type heldTask struct {
 	*v1.Task
-	// Since is when it was leased, and For how long ago that is. Both are zero if that is not known.
+	// Since is when it was leased, and For how long ago that is. Both are zero if that is unknown.
 	Since time.Time
 	For   time.Duration
 }
@@ -226,7 +226,7 @@ func workersPage(r *request) (*view, error) {
 
 // findWorkers asks a queue for its workers.
 func (r *request) findWorkers(q *queueWorkers) {
-	// A queue that is out of reach would only make the page wait once more.
+	// A queue that is unreachable would only make the page wait once more.
 	if q.Unreached() {
 		q.incomplete, q.silent = true, true
 		return
@@ -330,7 +330,7 @@ func askEndPolls(r *request) (*question, error) {
 	return &question{
 		Title: "End the polls of " + r.Query.Get("worker") + "?", Button: "End its polls", Facts: []fact{{"Queue", queue}}, Back: r.URL("workers"),
 		Text: "This stops the worker for good if it is “switchyard work” or uses the Go SDK: it exits when its next poll is refused, " +
-			"and somebody has to start it again. The server ends its waiting polls and refuses new ones for 30 seconds. It takes no task away.",
+			"and must be restarted. The server ends its waiting polls and rejects new ones for 30 seconds. Its leases are not affected.",
 		Grave: true,
 	}, r.need("manage", queue)
 }

@@ -62,7 +62,7 @@ func (f *flow) readyPlot(p show.Plot) show.Plot {
 }
 
 func (f *flow) ratesPlot(p show.Plot) show.Plot {
-	p.Label = fmt.Sprintf("Tasks a second over the last hour: %s added, %s completed now", show.Rate(f.Added), show.Rate(f.Completed))
+	p.Label = fmt.Sprintf("Tasks per second over the last hour: %s added, %s completed now", show.Rate(f.Added), show.Rate(f.Completed))
 	p.Series = []show.Series{{Name: "Added", Style: "in", Values: f.added}, {Name: "Completed", Style: "out", Values: f.completed}}
 	return p
 }

@@ -45,7 +45,7 @@ func TestMove_outOfAnOrderedQueueAsksForAPauseBeforehand(t *testing.T) {
 	_, err = n.Tasks.AddTasks(t.Context(), &v1.AddTasksRequest{Queue: "ledger", Tasks: []*v1.TaskSpec{{Kind: "book", Key: "k"}, {Kind: "book", Key: "k"}}})
 	require.NoError(t, err)
 	text := b.Submit(move, "to", "ledger", "pause", "on").Text()
-	require.Contains(t, text, "The destination is the queue that the tasks are in")
+	require.Contains(t, text, "The destination must differ from the source queue")
 	require.Contains(t, b.Submit(move, "to", "nowhere", "pause", "on").Text(), "Pause ledger first")
 	require.Contains(t, b.Get(move).Text(), "must be paused", "a mistake pauses nothing")
 	require.Contains(t, b.Submit(move, "to", "spare", "pause", "on").Text(), "Paused ledger")

@@ -57,7 +57,7 @@ func askResume(r *request) (*question, error) {
 	name := r.Query.Get("queue")
 	return &question{
 		Title: "Resume " + name + "?", Button: "Resume", Back: r.queueURL(),
-		Text: "Workers get its tasks again, as fast as they ask and its limits allow.",
+		Text: "Workers receive tasks again, within the queue's limits.",
 	}, r.need("manage", name)
 }
 

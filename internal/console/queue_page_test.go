@@ -117,5 +117,5 @@ func TestQueue_showsWhatItsWorkersHold(t *testing.T) {
 	fill(t, n, "mail", 1)
 	_, err := n.Tasks.PollTasks(t.Context(), &v1.PollTasksRequest{Queue: "mail", Identity: "mailer", MaxTasks: 1, Wait: durationpb.New(10 * time.Second)})
 	require.NoError(t, err)
-	require.Contains(t, n.Browser().Get("queue?queue=mail").Text(), "Worker Holds Last poll mailer 1 ")
+	require.Contains(t, n.Browser().Get("queue?queue=mail").Text(), "Worker Leased Last poll mailer 1 ")
 }

@@ -31,9 +31,9 @@ type queueRow struct {
 	// Explanation is nil if the queue is unreachable, and Error then says why.
 	Explanation *v1.QueueExplanation
 	Error       string
-	// Counts is nil if they are not known.
+	// Counts is nil if they are unknown.
 	Counts *v1.QueueCounts
-	// Record is nil if it is not known. It says who has paused the queue.
+	// Record is nil if it is unknown. It says who has paused the queue.
 	Record *v1.Queue
 	hour   hour
 }

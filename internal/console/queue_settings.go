@@ -31,16 +31,16 @@ type setting struct {
 
 // queueSettings are those that the form has. Lists and scaling are left to the command line.
 var queueSettings = []setting{
-	{Path: "lease_time", Label: "Lease time", Hint: "Without a sign of life for so long, a worker loses its task. Such as 30s or 5m."},
-	{Path: "max_attempts", Label: "Attempts", Hint: "-1 for any number. Waiting tasks that have had as many become dead."},
-	{Path: "retry.initial_backoff", Label: "First retry after", Hint: "Each further retry waits longer."},
-	{Path: "retry.max_backoff", Label: "Longest wait for a retry"},
-	{Path: "rate_limit", Label: "Rate limit", Hint: "Tasks handed out a second. 0 stops the queue.", Default: "none"},
-	{Path: "concurrency", Label: "Concurrency limit", Hint: "Tasks that workers hold at once. 0 stops the queue.", Default: "none"},
-	{Path: "time_to_live", Label: "Time to live", Hint: "Tasks expire after this time.", Default: "for ever"},
-	{Path: "partitions", Label: "Partitions", Hint: "More partitions take more tasks a second."},
-	{Path: "max_length", Label: "Most waiting tasks", Default: "no limit"},
-	{Path: "dead_max_age", Label: "Dead tasks stay", Hint: "Older ones are removed.", Default: "for ever", Listed: true},
+	{Path: "lease_time", Label: "Lease time", Hint: "A worker loses its task after this long without a heartbeat. Such as 30s or 5m."},
+	{Path: "max_attempts", Label: "Attempts", Hint: "Use -1 for unlimited. Waiting tasks that have reached this number become dead."},
+	{Path: "retry.initial_backoff", Label: "First retry after", Hint: "The delay grows with each retry."},
+	{Path: "retry.max_backoff", Label: "Max retry delay"},
+	{Path: "rate_limit", Label: "Rate limit", Hint: "Tasks delivered per second. 0 stops the queue.", Default: "none"},
+	{Path: "concurrency", Label: "Concurrency limit", Hint: "Tasks that can run at the same time. 0 stops the queue.", Default: "none"},
+	{Path: "time_to_live", Label: "Time to live", Hint: "Tasks expire after this time.", Default: "unlimited"},
+	{Path: "partitions", Label: "Partitions", Hint: "More partitions handle more tasks per second."},
+	{Path: "max_length", Label: "Max length", Default: "no limit"},
+	{Path: "dead_max_age", Label: "Dead task retention", Hint: "Older ones are removed.", Default: "unlimited", Listed: true},
 }
 
 // ListedSettings returns the settings that are Listed and set.
@@ -121,7 +121,7 @@ func (s setting) write(config *v1.QueueConfig) error {
 	default:
 		n, err := strconv.ParseInt(s.Value, 10, 64)
 		if err != nil || field.Kind() == protoreflect.Int32Kind && n != int64(int32(n)) {
-			return invalid("%s: %.40q is not a whole number within the range", s.Label, s.Value)
+			return invalid("%s: %.40q is not a valid whole number", s.Label, s.Value)
 		}
 		if field.Kind() == protoreflect.Int32Kind {
 			m.Set(field, protoreflect.ValueOfInt32(int32(n)))

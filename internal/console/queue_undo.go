@@ -39,7 +39,7 @@ func changedSettings(d *v1.DescribeQueueResponse) (changes []settingChange) {
 func saySetting(config *v1.QueueConfig, path string) string {
 	m, field := settingAt(config, path, false)
 	if field == nil {
-		return "not known" // A newer node may have more settings.
+		return "unknown" // A newer node may have more settings.
 	}
 	value := m.Get(field)
 	switch {
@@ -78,7 +78,7 @@ func (r *request) undoable() (*v1.DescribeQueueResponse, error) {
 	case err != nil:
 		return nil, err
 	case changeID(last) != r.Query.Get("change"):
-		return nil, invalid("the settings have been changed again, so nothing was undone; look at them first")
+		return nil, invalid("the settings have changed again, so nothing was undone; review them first")
 	case last.GetPrevious() == nil || len(last.GetPaths()) == 0: // An empty mask would replace the whole configuration.
 		return nil, invalid("the server has not kept the settings from before this change")
 	}
@@ -92,7 +92,7 @@ func askUndo(r *request) (*question, error) {
 	}
 	q := &question{
 		Title: "Undo the last change of " + d.GetQueue().GetName() + "?", Button: "Undo", Back: r.queueURL(),
-		Text: "These settings get their old values back. What has happened to tasks meanwhile is not undone: those that have died or were dropped stay so.",
+		Text: "These settings return to their previous values. Tasks that died or were dropped in the meantime are not restored.",
 	}
 	for _, c := range changedSettings(d) {
 		q.Facts = append(q.Facts, fact{c.Label, c.To + " → " + c.From})

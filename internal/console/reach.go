@@ -11,20 +11,20 @@ import (
 )
 
 const (
-	// patience is how long a call about all queues may take before the console looks for queues that are out of reach.
+	// patience is how long a call about all queues may take before the console looks for queues that are unreachable.
 	patience = time.Second
 	// namedUnreached is how many of those a page names.
 	namedUnreached = 10
 )
 
-// reach has the queues that need attention most, of which some are out of reach.
+// reach has the queues that need attention most, of which some are unreachable.
 type reach struct {
 	rows []queueRow
 	// more says that the namespace has further queues.
 	more bool
 }
 
-// allOrReach makes a call about all queues, which fails or waits if a single one is out of reach. In that case it returns
+// allOrReach makes a call about all queues, which fails or waits if a single one is unreachable. In that case it returns
 // the queues, so that the page can ask the others one by one. Otherwise it returns nil and the call's error.
 func (r *request) allOrReach(call func(context.Context) error) (*reach, error) {
 	ctx, cancel := context.WithCancel(r.ctx)

@@ -88,7 +88,7 @@ func (c *Console) newRequest(w http.ResponseWriter, hr *http.Request, path strin
 	r := &request{console: c, route: c.routes[path], http: hr, writer: w, ctx: hr.Context(), Path: path}
 	var err error
 	if r.Query, err = url.ParseQuery(hr.URL.RawQuery); err != nil {
-		r.badQuery = invalid("a part of the address cannot be read; write a semicolon as %%3B, and a percent sign as %%25")
+		r.badQuery = invalid("part of the URL is invalid; write a semicolon as %%3B, and a percent sign as %%25")
 	}
 	east, _ := strconv.Atoi(r.cookie(zoneCookie))
 	r.Now = time.Now().In(show.Zone(east))
@@ -108,13 +108,13 @@ func (r *request) serve() (*view, error) {
 	} else if m := r.http.Method; m != http.MethodGet && m != http.MethodHead {
 		handle = nil
 	}
-	// Strangers are turned away before their bodies are read.
-	var stranger error
+	// Unauthenticated clients are rejected before their bodies are read.
+	var unauthenticated error
 	if !r.route.public {
-		stranger = r.identify()
+		unauthenticated = r.identify()
 	}
 	// A wrong address comes first, because signing in would lead back to the part of it that can be read.
-	if err := cmp.Or(r.badQuery, stranger); err != nil {
+	if err := cmp.Or(r.badQuery, unauthenticated); err != nil {
 		return nil, err
 	}
 	if err := r.readForm(); err != nil {
@@ -132,7 +132,7 @@ func (r *request) serve() (*view, error) {
 }
 
 var errStaleForm = reason.New(codes.PermissionDenied, reason.AccessDenied, nil,
-	"the form is from an earlier session or from another site; go back, reload the page and send it again")
+	"the form is from an earlier session or from another site; go back, reload the page and submit it again")
 
 // run runs a handler within the memory budget and a time limit.
 func (r *request) run(handle handler, limit time.Duration) (*view, error) {

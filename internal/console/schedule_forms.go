@@ -26,12 +26,12 @@ func scheduleInputs(spec *v1.ScheduleSpec) []input {
 	}
 	return slices.Concat([]input{
 		{Name: "when", Label: "When", Value: cmp.Or(spec.GetCron(), durationField(spec.GetEvery())), Hint: "Cron, such as 30 2 * * *, or an interval, such as 15m", Required: true},
-		{Name: "zone", Label: "Time zone", Value: spec.GetTimeZone(), Hint: "For cron, such as Europe/Berlin. Empty: UTC"},
-		{Name: "kind", Label: "Kind of the task", Value: spec.GetTask().GetKind(), Required: true},
-		{Name: "jitter", Label: "Spread over", Value: durationField(spec.GetJitter()), Hint: "Delays each fire at random, such as 10m"},
+		{Name: "zone", Label: "Time zone", Value: spec.GetTimeZone(), Hint: "For cron, such as Europe/Berlin. Default: UTC"},
+		{Name: "kind", Label: "Task kind", Value: spec.GetTask().GetKind(), Required: true},
+		{Name: "jitter", Label: "Spread over", Value: durationField(spec.GetJitter()), Hint: "Delays each run by a random time, such as 10m"},
 	}, payloadInputs(spec.GetTask().GetPayload(), format), []input{
-		{Name: "overlap", Label: "If the last task has not ended", Value: max(spec.GetOverlap(), v1.ScheduleSpec_OVERLAP_ALLOW).String(), Options: []fact{
-			{"OVERLAP_ALLOW", "Add the new one anyway"}, {"OVERLAP_SKIP", "Add none"}, {"OVERLAP_REPLACE", "Cancel the last one"},
+		{Name: "overlap", Label: "If the previous task is still running", Value: max(spec.GetOverlap(), v1.ScheduleSpec_OVERLAP_ALLOW).String(), Options: []fact{
+			{"OVERLAP_ALLOW", "Add the new one anyway"}, {"OVERLAP_SKIP", "Skip the run"}, {"OVERLAP_REPLACE", "Cancel the previous task"},
 		}},
 	})
 }
@@ -140,7 +140,7 @@ func (r *request) applyToSchedule(spec *v1.ScheduleSpec) error {
 
 func askNewSchedule(r *request) (*entry, error) {
 	return &entry{
-		question: question{Title: "New schedule", Text: "Each time that it fires, it adds one task to its queue.", Button: "Create the schedule", Back: r.URL("schedules")},
+		question: question{Title: "New schedule", Text: "Each run adds one task to the queue.", Button: "Create the schedule", Back: r.URL("schedules")},
 		Inputs: append([]input{
 			{Name: "name", Label: "Name", Required: true},
 			{Name: "queue", Label: "Queue", Value: r.Query.Get("queue"), Required: true},
@@ -189,7 +189,7 @@ func askEditSchedule(r *request) (*entry, error) {
 	return &entry{
 		question: question{
 			Title: "Edit " + name, Button: "Save the schedule", Facts: []fact{{"Queue", queue}}, Back: r.backToSchedules(),
-			Text: "What this form does not show stays as it is. A program that puts this schedule when it starts will undo the change.",
+			Text: "Settings that are not on this form are kept. A program that defines this schedule at startup will overwrite your change.",
 		},
 		Inputs: inputs, Hidden: was,
 		Instead: &link{Name: "Delete", URL: r.URL("schedule/delete", "queue", queue, "name", name, "view", r.Query.Get("view"))},

@@ -42,7 +42,7 @@ func TestFreshServer_ticksOffTheStepsAsTheyHappen(t *testing.T) {
 	eventWith(t, next, "Now let a task fail.")
 	fill(t, n, "thumbnails", 1)
 	workOff(t, n, "thumbnails", "broken")
-	eventWith(t, next, "That is all it takes.")
+	eventWith(t, next, "You are all set.")
 	require.Equal(t, n.URL, b.Get("").Request.URL.String())
 }
 

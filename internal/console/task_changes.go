@@ -44,13 +44,13 @@ type taskAction struct {
 var taskActions = []taskAction{
 	{action: v1.TaskAction_TASK_ACTION_REDRIVE, Key: "redrive", Label: "Redrive", Icon: "again", verb: "Redrive", doing: "Redriving", did: "Redrove",
 		effect: "Dead tasks become ready again, and their attempts are reset.", applies: taskState.Dead},
-	{action: v1.TaskAction_TASK_ACTION_RUN_NOW, Key: "run", Label: "Run now", Icon: "hand", verb: "Run", doing: "Ending the wait of", did: "Ended the wait of",
+	{action: v1.TaskAction_TASK_ACTION_RUN_NOW, Key: "run", Label: "Run now", Icon: "hand", verb: "Run", doing: "Expediting", did: "Expedited",
 		effect: "Delayed and retrying tasks become ready now. They still wait for their keys and dependencies.", applies: taskState.Timed},
 	{action: v1.TaskAction_TASK_ACTION_DELAY, Key: "delay", Label: "Delay", verb: "Delay", doing: "Delaying", did: "Delayed",
 		effect: "Waiting tasks are postponed.", applies: taskState.Waiting},
 	{action: v1.TaskAction_TASK_ACTION_MOVE, Key: "move", Label: "Move to a queue", verb: "Move", doing: "Moving", did: "Moved",
 		effect: "Waiting and dead tasks go to another queue, where their attempts are reset and they lose their unique values. Dead ones become ready. " +
-			"A task that died because a dependency failed would run without it, so tick it to move it.", applies: taskState.resting},
+			"A task that died because a dependency failed would run without it, so select it individually to move it.", applies: taskState.resting},
 	{action: v1.TaskAction_TASK_ACTION_SET_PRIORITY, Key: "priority", Label: "Change priority", verb: "Reprioritise", doing: "Reprioritising", did: "Reprioritised",
 		effect: "Waiting and dead tasks get another priority. Ready ones go to the back of that priority, and a group keeps its order.", applies: taskState.resting},
 	{action: v1.TaskAction_TASK_ACTION_RELEASE, Key: "release", Label: "Take back", Grave: true, verb: "Take back", doing: "Taking back", did: "Took back",
@@ -74,7 +74,7 @@ type taskChange struct {
 func (r *request) taskChange() (c taskChange, err error) {
 	i := slices.IndexFunc(taskActions, func(a taskAction) bool { return a.Key != "" && a.Key == r.Query.Get("action") })
 	if i < 0 {
-		return c, invalid("the address names no action")
+		return c, invalid("the URL has no action")
 	}
 	c = taskChange{taskAction: taskActions[i], query: taskquery.Parse(r.Query), all: r.Query.Get("select") == "all"}
 	if c.filter, err = c.query.Filter(); err != nil {
@@ -122,7 +122,7 @@ func byQueue(ticked []string) map[string][]string {
 }
 
 // errNoTasks is the error of a change without selected tasks.
-var errNoTasks = invalid("tick the tasks first, or select all that match")
+var errNoTasks = invalid("select some tasks first, or all that match")
 
 // taskChangeRoute is the route of changes to many tasks. A button that has nothing to change leads back to its list.
 func taskChangeRoute() route {
@@ -134,9 +134,9 @@ func taskChangeRoute() route {
 		case !errors.Is(err, errNoTasks):
 			return v, err
 		case r.Query.Has("select"):
-			return r.done(r.backFromChange(), "No task matches any more."), nil
+			return r.done(r.backFromChange(), "No tasks match any more."), nil
 		}
-		return r.done(r.backFromChange(), "Nothing was changed. Tick the tasks first, or select all that match."), nil
+		return r.done(r.backFromChange(), "Nothing was changed. Select some tasks first, or all that match."), nil
 	}
 	return change
 }
@@ -183,7 +183,7 @@ func askTaskChange(r *request) (*entry, error) {
 	if c.all {
 		e.Text += " This runs on the server, and changes each task that matches when it is reached. You can stop it."
 		if c.action != v1.TaskAction_TASK_ACTION_RELEASE {
-			e.Inputs = append(e.Inputs, input{Name: "rate", Label: "Tasks per second", Hint: "Empty: as fast as possible"})
+			e.Inputs = append(e.Inputs, input{Name: "rate", Label: "Tasks per second", Hint: "Leave empty for no limit"})
 		}
 		if c.Grave {
 			e.Type, e.Destroys = queues[0], []tally{count}
@@ -265,7 +265,7 @@ func (r *request) selectTasks(c taskChange, e *entry) (count tally, queues []str
 					return t.GetDeath().GetCause() == v1.DeathCause_DEATH_CAUSE_DEPENDENCY_FAILED
 				})
 				if len(f.tasks) == 0 {
-					return count, nil, invalid("these tasks died because a dependency failed, and would run without it; to move them anyway, go back and tick them")
+					return count, nil, invalid("these tasks died because a dependency failed, and would run without it; to move them anyway, go back and select them individually")
 				}
 			}
 			e.Hidden.Del("task")
@@ -278,7 +278,7 @@ func (r *request) selectTasks(c taskChange, e *entry) (count tally, queues []str
 	if len(ticked) == 0 {
 		return count, nil, errNoTasks
 	} else if len(ticked) > listedTasks {
-		return count, nil, invalid("go back and tick 1 to %d tasks, or select all that match", listedTasks)
+		return count, nil, invalid("go back and select 1 to %d tasks, or all that match", listedTasks)
 	}
 	selected := byQueue(ticked)
 	queues = slices.Sorted(maps.Keys(selected))
@@ -293,7 +293,7 @@ func (r *request) selectTasks(c taskChange, e *entry) (count tally, queues []str
 		count.N, spared = count.N+int64(len(ids))-n, spared+n
 	}
 	if spared > 0 {
-		e.Facts = append(e.Facts, fact{"Not counted", show.Plural(spared, "ticked task") + " in another state"})
+		e.Facts = append(e.Facts, fact{"Not counted", show.Plural(spared, "selected task") + " in another state"})
 	}
 	return count, queues, nil
 }
@@ -359,7 +359,7 @@ func changeTasks(r *request, e *entry) (*view, error) {
 				_, s.err = r.queues.UpdateTasks(r.ctx, req)
 			}
 		}
-		// A mistyped destination can be corrected in the form, which still has the ticked tasks.
+		// A mistyped destination can be corrected in the form, which still has the selected tasks.
 		if s.err != nil && req.ToQueue != "" && reason.From(s.err).Code() == codes.NotFound {
 			s.err = invalid("%s", reason.From(s.err).Message())
 		}

@@ -93,7 +93,7 @@ func askNewTask(r *request) (*entry, error) {
 	}
 	queue, like := r.Query.Get("queue"), &v1.Task{PayloadFormat: v1.PayloadFormat_PAYLOAD_FORMAT_TEXT.Enum()}
 	e := &entry{question: question{Title: "Add a task", Button: "Add the task", Back: r.URL("tasks", "queue", queue),
-		Text: "A worker of the queue gets it like any other task."}}
+		Text: "It is delivered like any other task."}}
 	if id := r.Query.Get("clone"); id != "" && !r.posted() {
 		// Without this right, the copy would have no payload and no headers.
 		err := r.need("payloads", queue)
@@ -126,14 +126,14 @@ func askNewTask(r *request) (*entry, error) {
 	}
 	e.Inputs = slices.Concat([]input{
 		{Name: "queue", Label: "Queue", Value: queue, Required: true},
-		{Name: "kind", Label: "Kind", Value: copied("kind", like.GetKind()), Hint: "Selects the worker’s handler, such as email.send. Empty: default"},
+		{Name: "kind", Label: "Kind", Value: copied("kind", like.GetKind()), Hint: "Selects the worker’s handler, such as email.send. Default: default"},
 	}, payloadInputs(like.GetPayload(), like.GetPayloadFormat()), []input{
 		priorityInput(cmp.Or(like.GetPriority(), 3)),
-		{Name: "headers", Label: "Headers", Value: strings.Join(headers, "\n"), Hint: "One name=value in a line", Lines: 3},
+		{Name: "headers", Label: "Headers", Value: strings.Join(headers, "\n"), Hint: "One name=value per line", Lines: 3},
 		{Name: "key", Label: "Key", Value: copied("key", like.GetKey()), Hint: "For limits and order per customer"},
-		{Name: "fairness-key", Label: "Fairness key", Value: copied("fairness key", like.GetFairnessKey()), Hint: "Tasks with different ones take turns"},
-		{Name: "fairness-weight", Label: "Fairness weight", Value: weight, Hint: "The share of its fairness key. Empty: 1"},
-		{Name: "delay", Label: "Delay", Hint: "Such as 90s or 2h. Empty: none"},
+		{Name: "fairness-key", Label: "Fairness key", Value: copied("fairness key", like.GetFairnessKey()), Hint: "Tasks with different keys take turns"},
+		{Name: "fairness-weight", Label: "Fairness weight", Value: weight, Hint: "The share of its fairness key. Default: 1"},
+		{Name: "delay", Label: "Delay", Hint: "Such as 90s or 2h. Default: none"},
 	})
 	return e, nil
 }
@@ -157,7 +157,7 @@ func addTask(r *request, e *entry) (*view, error) {
 	}
 	if result.GetAlreadyAdded() {
 		e.ID = newFormID()
-		return nil, invalid("this form has added a task before, so nothing was added now; send it again to add what it has now as another task")
+		return nil, invalid("this form has already added a task, so nothing was added; submit it again to add another one")
 	}
 	next := r.TaskURL(queue, t.Id)
 	if !r.May("read", queue) {

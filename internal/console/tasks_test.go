@@ -100,7 +100,7 @@ func TestTasks_areFoundByWhatPeopleType(t *testing.T) {
 		"q=tenant%3Dacme&queue=hooks":        "45 match",
 		"q=mail":                             "3 match",
 		"q=ready":                            "3 match",
-		"q=older+than+1h":                    "No task matches",
+		"q=older+than+1h":                    "No matching tasks",
 		"q=" + ids[44]:                       "Attempt 1",
 		"q=" + ids[44][:24] + "ffffffffffff": "No task has this ID",
 		"state=daed":                         "is not a state",
@@ -122,7 +122,7 @@ func TestTasks_pagesListEachTaskOfAllQueuesOnce(t *testing.T) {
 			require.False(t, seen[m[1]], "twice: %s", m[1])
 			seen[m[1]] = true
 		}
-		next = p.Find(`href="/console/([^"]*)">(?:Next|Look further)<`)
+		next = p.Find(`href="/console/([^"]*)">(?:Next|Keep searching)<`)
 	}
 	require.Len(t, seen, 82)
 }
@@ -158,7 +158,7 @@ func TestOperation_isShownEverywhereAndCanBeStopped(t *testing.T) {
 	p := awaitText(t, b, "schedules", "Redriving tasks of hooks State dead.")
 	p = b.Submit(p.Find(`action="/console/(operation/stop[^"]*)"`), "next", p.Find(`name="next" value="([^"]*)"`))
 	require.Equal(t, "/console/schedules", p.Request.URL.Path)
-	require.Contains(t, p.Text(), "Told the operation in hooks to stop.")
+	require.Contains(t, p.Text(), "Stopping the operation in hooks.")
 	awaitText(t, b, "schedules", "then it was stopped")
 	require.Greater(t, describeQueue(t, n, "hooks").GetCounts().GetDead(), int64(40))
 }
@@ -185,7 +185,7 @@ func TestChange_passesOnWhatWasEntered(t *testing.T) {
 	for _, step := range []struct{ action, field, value, result string }{
 		{"priority", "priority", "1", "Reprioritised 2 tasks of a"},
 		{"delay", "delay", "2 h", "Delayed 2 tasks of a"},
-		{"run", "rate", "", "Ended the wait of 2 tasks of a"},
+		{"run", "rate", "", "Expedited 2 tasks of a"},
 		{"move", "to", "b", "Moved 2 tasks of a to b"},
 	} {
 		answerEntry(b, b.Get("tasks/change?queue=a&select=all&action="+step.action), step.field, step.value)
@@ -224,8 +224,8 @@ func TestNewTask_isAddedOnceAndCanBeCloned(t *testing.T) {
 	require.Equal(t, "{\n\"to\": 1}", string(got.GetTask().GetPayload()))
 	require.Equal(t, map[string]string{"a": "1", "b": "x=y"}, got.GetTask().GetHeaders())
 	require.EqualValues(t, 2, got.GetTask().GetPriority())
-	require.Contains(t, answerEntry(b, form, append(fields, "payload", "2")...).Text(), "this form was sent before")
-	require.Contains(t, b.Submit("add", append(fields, "payload", "2", "id", got.GetTask().GetId())...).Text(), "nothing was added now")
+	require.Contains(t, answerEntry(b, form, append(fields, "payload", "2")...).Text(), "this form was already submitted")
+	require.Contains(t, b.Submit("add", append(fields, "payload", "2", "id", got.GetTask().GetId())...).Text(), "nothing was added")
 	require.Contains(t, b.Get(linkTo(t, p, "Clone and edit")).Text(), "a=1 b=x=y")
 }
 

@@ -80,7 +80,7 @@ func TestCertificate_signsInWithTheRightsOfItsRule(t *testing.T) {
 
 	stranger := n.BrowserWith(n.ClientTLS("eve")).Get("")
 	require.NotContains(t, stranger.Text(), "mail")
-	require.Contains(t, stranger.HTML, "Sign in as somebody else")
+	require.Contains(t, stranger.HTML, "Switch account")
 }
 
 func TestCertificate_givesWayToAKeyUntilItsUserSignsOut(t *testing.T) {

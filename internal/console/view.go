@@ -173,7 +173,7 @@ func (r *request) respond(v *view, err error) {
 		v.Frame.Notice = r.take(noticeCookie)
 		if err := r.console.templates[v.template].ExecuteTemplate(&body, "layout", v); err != nil {
 			r.console.opts.Logger.Error("cannot write a page of the console", "page", v.template, "err", err)
-			http.Error(r.writer, "internal error; see the log of the server", http.StatusInternalServerError)
+			http.Error(r.writer, "internal error; see the server log", http.StatusInternalServerError)
 			return
 		}
 	}

@@ -90,7 +90,6 @@ func (f *Detector) Includes(d raftengine.Description) (bool, error) {
 	return true, f.large
 }
 
-// InspectRows implements engine.Inspector.
 func (f *Detector) InspectRows(r engine.Reader) (refusal error) {
 	_ = storage.ScanAll(r, rows.SpaceMeta, func(row storage.Row) bool {
 		_, err := decodeMeta(row.Value)
@@ -102,7 +101,6 @@ func (f *Detector) InspectRows(r engine.Reader) (refusal error) {
 	return refusal
 }
 
-// InspectCommand implements engine.Inspector.
 func (f *Detector) InspectCommand(cmd *engine.Command) error {
 	const maxValue = 16 << 20
 	if c, ok := commands[cmd.Function]; ok {

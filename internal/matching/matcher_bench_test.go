@@ -57,10 +57,8 @@ func (s *benchStore) write(args []byte) {
 	}
 }
 
-// Get implements view.
 func (s *benchStore) Get(storage.Space, []byte) ([]byte, bool, error) { return nil, false, nil }
 
-// Scan implements view.
 func (s *benchStore) Scan(space storage.Space, from, to []byte, _ bool, fn func(key, value []byte) bool) error {
 	if space != rows.SpaceBacklog {
 		return nil

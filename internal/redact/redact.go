@@ -32,7 +32,6 @@ func Values(m map[string]string) map[string]string {
 // Writer removes secrets on their way to To. A write must not end within one.
 type Writer struct{ To io.Writer }
 
-// Write implements io.Writer.
 func (w Writer) Write(p []byte) (int, error) {
 	if _, err := io.WriteString(w.To, String(string(p))); err != nil {
 		return 0, err

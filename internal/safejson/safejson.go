@@ -31,7 +31,6 @@ func Escape(text []byte) []byte {
 // Writer escapes JSON on its way to To. A write must not end within a character.
 type Writer struct{ To io.Writer }
 
-// Write implements io.Writer.
 func (w Writer) Write(p []byte) (int, error) {
 	if _, err := w.To.Write(Escape(p)); err != nil {
 		return 0, err

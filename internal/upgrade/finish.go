@@ -107,7 +107,6 @@ func (v survey) obstacles(to feature.Level, without []string) (all []string) {
 	return append(all, v.unsure...)
 }
 
-// DescribeUpgrade implements v1.UpgradeServiceServer.
 func (s *Service) DescribeUpgrade(ctx context.Context, _ *v1.DescribeUpgradeRequest) (*v1.DescribeUpgradeResponse, error) {
 	v := s.survey(ctx)
 	resp := s.describe(v.nodes)
@@ -117,7 +116,6 @@ func (s *Service) DescribeUpgrade(ctx context.Context, _ *v1.DescribeUpgradeRequ
 	return resp, nil
 }
 
-// FinishUpgrade implements v1.UpgradeServiceServer.
 func (s *Service) FinishUpgrade(ctx context.Context, req *v1.FinishUpgradeRequest) (*v1.FinishUpgradeResponse, error) {
 	const to = feature.Newest
 	if level := req.GetLevel(); level != 0 && level != uint32(to) {

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// Values has a number for each minute of the last hour, the oldest first. NaN stands for one that is not known.
+// Values has a number for each minute of the last hour, the oldest first. NaN stands for one that is unknown.
 type Values [Minutes]float64
 
 // Unknown returns values of which none is known.
@@ -21,7 +21,7 @@ func Unknown() (v Values) {
 	return v
 }
 
-// Add adds x to a value, which counts as 0 if it was not known.
+// Add adds x to a value, which counts as 0 if it was unknown.
 func (v *Values) Add(i int, x float64) {
 	if math.IsNaN(v[i]) {
 		v[i] = 0
@@ -29,7 +29,6 @@ func (v *Values) Add(i int, x float64) {
 	v[i] += x
 }
 
-// MarshalJSON implements json.Marshaler.
 func (v Values) MarshalJSON() ([]byte, error) {
 	b := []byte{'['}
 	for _, x := range v {

@@ -44,7 +44,7 @@
       status("Live", false);
       showLamp();
     });
-    source.addEventListener("stale", () => status("Out of reach", true));
+    source.addEventListener("stale", () => status("Unreachable", true));
     source.addEventListener("reload", () => {
       disconnect();
       // What somebody is typing into a question must not be lost.
@@ -137,7 +137,7 @@
     heading?.setAttribute("tabindex", "-1");
     if (!$("[autofocus]")) heading?.focus({preventScroll: true});
   });
-  document.addEventListener("htmx:sendError", () => status("The server does not answer", true));
+  document.addEventListener("htmx:sendError", () => status("The server is not responding", true));
   // A second click must not make a change twice.
   document.addEventListener("htmx:beforeRequest", event => {
     if (event.detail.requestConfig.verb !== "post") return;
@@ -161,7 +161,7 @@
 
   function countTicked() {
     const label = $("[data-ticked]"), n = $$("input[name=task]:checked").length;
-    if (label) label.textContent = n === 0 ? "the tasks that you tick" : n === 1 ? "the ticked task" : `the ${n} ticked tasks`;
+    if (label) label.textContent = n === 0 ? "the tasks you select" : n === 1 ? "the selected task" : `the ${n} selected tasks`;
   }
   document.addEventListener("change", countTicked);
 

@@ -25,7 +25,7 @@ func (t Try) Took() time.Duration { return t.End.Sub(t.Start) }
 type Stop struct {
 	// Tries has the newest first.
 	Tries []Try
-	// Waited is the time between the previous attempt and the first of these; 0 if that is not known.
+	// Waited is the time between the previous attempt and the first of these; 0 if that is unknown.
 	Waited time.Duration
 }
 

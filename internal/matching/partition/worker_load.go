@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// DescribedLeases is of how many leases of a worker the age is told.
+// DescribedLeases limits the lease ages reported per worker.
 const DescribedLeases = 24
 
 const (

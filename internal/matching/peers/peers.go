@@ -148,7 +148,6 @@ func (p *Peers) SetSilent(names []string) {
 	}
 }
 
-// Owner implements matching.Peers.
 func (p *Peers) Owner(id routing.Partition) (v1.MatchingServiceServer, bool, error) {
 	s := p.now.Load()
 	name, err := p.owner(s, id)
@@ -176,7 +175,6 @@ func (p *Peers) Owns(id routing.Partition) bool {
 	return err == nil && name == p.self
 }
 
-// OwnerName implements queues.OwnerNamer.
 func (p *Peers) OwnerName(id routing.Partition) string {
 	name, _ := p.owner(p.now.Load(), id) // It is empty after an error.
 	return name

@@ -155,7 +155,6 @@ func (s *Static) Close() error {
 	return nil
 }
 
-// Owner implements matching.Peers.
 func (s *Static) Owner(id routing.Partition) (v1.MatchingServiceServer, bool, error) {
 	now := s.now.Load()
 	name, err := routing.Owner(now.ring, id, s.o.BatchSize)

@@ -19,7 +19,7 @@ import (
 // countsRule retries a call whose counts were out of date, the first time at once.
 var countsRule = retry.Limit(retry.Every(retry.Linear(0, CountsPause/2, retry.Unlimited)), 4)
 
-// balanced runs fn for the partitions that choose picks by the queue's counts, and
+// withCounts runs fn for the partitions that choose picks by the queue's counts, and
 // again when they turn out to be out of date. create: see partitionsOf.
 func (q *Queues) withCounts(ctx context.Context, namespace, queue string, create bool, fn func(*queueEntry, *known) error) (err error) {
 	var unsure error

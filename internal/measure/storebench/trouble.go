@@ -92,9 +92,9 @@ func (o *moves) killed(ctx context.Context, in setup, members, mib int, sc scena
 	if err := victim.Start(ctx); err != nil {
 		return err
 	}
-	fate := "completed"
+	outcome := "completed"
 	if err := <-sent; err != nil {
-		fate = "undone"
+		outcome = "undone"
 		fmt.Fprintf(os.Stderr, "  %d members, %s: %v\n", members, sc.name, err)
 	}
 	if err := b.settle(ctx); err != nil {
@@ -119,7 +119,7 @@ func (o *moves) killed(ctx context.Context, in setup, members, mib int, sc scena
 	}
 	sayFailures(writes, reads)
 	fmt.Printf("| %d | %s | %s | %v | %v | %d | %v: %s | %s; call over after %v, nothing left after %v |\n", members, sc.name, back, round(writes.gap), round(reads.quantile(1)),
-		writes.failed+reads.failed, round(a.after), a.text, fate, round(sentAt.Sub(killed)), round(settled.Sub(killed)))
+		writes.failed+reads.failed, round(a.after), a.text, outcome, round(sentAt.Sub(killed)), round(settled.Sub(killed)))
 	return nil
 }
 

@@ -289,7 +289,7 @@ func (s *Storage) applySystem(etx engine.Tx, cmd *engine.Command) ([]byte, error
 	case fnLevel:
 		return nil, s.applyLevel(tx, cmd)
 	case fnNothing:
-		// Older versions ignore the arguments of fnNothing, which is why a look can be one.
+		// Older versions ignore the arguments of fnNothing, so row comparisons can use it.
 		if len(cmd.Args) > 0 {
 			s.looks.begin(etx, cmd, s.table.receiving())
 		}

@@ -36,6 +36,19 @@ type Rules struct {
 	// ClientImports all that it may reach within the module, directly or not.
 	Client        string
 	ClientImports []string
+	// MaxFiles limits the shipped files of a package, unless it is 0. Large has the exceptions, each with its reason.
+	MaxFiles int
+	Large    map[string]string
+}
+
+// withTiers puts packages on a layer, and lets each import those of earlier tiers.
+func (r Rules) withTiers(layer int, tiers [][]string) Rules {
+	for i, tier := range tiers {
+		for _, p := range tier {
+			r.Layers[p], r.Sideways[p] = layer, slices.Concat(tiers[:i]...)
+		}
+	}
+	return r
 }
 
 // Violation is one broken rule.
@@ -73,6 +86,9 @@ func Check(root string, rules Rules) ([]Violation, error) {
 		out = append(out, rules.checkImports(p)...)
 		out = append(out, rules.checkPure(p)...)
 		out = append(out, checkComment(p)...)
+		if rules.MaxFiles > 0 && len(p.files) > rules.MaxFiles && rules.Large[p.rel] == "" {
+			out = append(out, Violation{p.rel, fmt.Sprintf("the package has %d source files; split it by job, to at most %d", len(p.files), rules.MaxFiles)})
+		}
 	}
 	out = append(out, rules.checkClient(packages)...)
 	slices.SortFunc(out, func(a, b Violation) int {

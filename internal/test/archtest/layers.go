@@ -14,6 +14,8 @@ var Switchyard = Rules{
 		"internal/redact": 0,
 		// Logs that clients cannot flood.
 		"internal/logthrottle": 0,
+		// Counts, durations and command lines for people.
+		"internal/text": 0,
 		// JSON for terminals.
 		"internal/safejson": 0,
 		// Certificates from files, and an authority for a start.
@@ -49,37 +51,10 @@ var Switchyard = Rules{
 		"internal/shard/storage/transferrpc": 3,
 		"internal/shard/rebalancer":          3,
 
-		// From here down: the engine that owns partitions, the clients in front of it, the state machine, its rows.
-		"internal/matching":           4,
-		"internal/matching/peers":     4,
-		"internal/matching/queues":    4,
-		"internal/matching/partition": 4,
-		"internal/matching/allowance": 4,
-		"internal/matching/keyhome":   4,
-		"internal/matching/slots":     4,
-		"internal/matching/bound":     4,
-		"internal/matching/bulk":      4,
-		"internal/matching/keygate":   4,
-		"internal/matching/rows":      4,
-		"internal/matching/unique":    4,
-		"internal/matching/depend":    4,
-		"internal/matching/routing":   4,
-		"internal/matching/schedules": 4,
-		"internal/matching/scaling":   4,
-		"internal/diagnose/depth":     4,
-		"internal/diagnose/activity":  4,
-		"internal/diagnose/trend":     4,
-		"internal/diagnose/lag":       4,
-		"internal/matching/alarm":     4,
-		"internal/matching/delivery":  4,
-		"internal/matching/repair":    4,
-		"internal/matching/search":    4,
-		"internal/diagnose/forecast":  4,
-		// The partitions of a queue in virtual time, for tests and simulations.
-		"internal/matching/partition/partitiontest": 4,
 		// Lets server hand its store to package store without an exported way.
 		"internal/storehook": 4,
-		// Which errors are the same. It knows nothing but texts.
+		// Which errors are the same; and the findings of diagnosis, with their sentences.
+		"internal/diagnose/finding":    1,
 		"internal/diagnose/errorgroup": 1,
 
 		// Connections of clients: TLS, limits, and which protocol each speaks.
@@ -101,6 +76,7 @@ var Switchyard = Rules{
 		"internal/legacy":  5,
 		"internal/upgrade": 5,
 
+		"internal/method":   4,
 		"internal/frontend": 5,
 		"internal/admin":    5,
 		"internal/keda":     5,
@@ -118,7 +94,10 @@ var Switchyard = Rules{
 		// A frontend in a producer's or worker's own process.
 		"direct": 6,
 
-		"server": 6,
+		// A node: its configuration and life cycle, its public protocols, and its parts.
+		"server":           6,
+		"internal/gateway": 6,
+		"internal/node":    6,
 		// Data of a program's own in the store: its functions, which the server takes in, and its client.
 		"store": 6,
 		// Typed spaces: the API, its calls, the rows and indexes of a bucket, and their encoding.
@@ -164,6 +143,7 @@ var Switchyard = Rules{
 		"internal/test/upgrade":   7,
 
 		"internal/test/oldclients": 7,
+		"internal/test/sdk":        7,
 
 		// The client stack in virtual time, for tests, docs and `switchyard simulate`.
 		"internal/measure/simulate":        2,
@@ -191,55 +171,72 @@ var Switchyard = Rules{
 		"internal/shard/rebalancer": {"internal/shard/rebalancer", "internal/shard/router", "internal/shard/storage", "internal/test/localsets"},
 		"internal/test/localsets":   {"internal/shard/router", "internal/shard/storage", "internal/shard/storage/transferrpc"},
 		"internal/membership":       {"internal/membership", "internal/port"},
-		"internal/matching": {
-			"internal/diagnose/forecast",
-			"internal/matching/keyhome", "internal/matching/slots", "internal/matching/depend",
-			"internal/matching/queues", "internal/matching/partition", "internal/matching/allowance", "internal/matching/bound", "internal/matching/keygate", "internal/matching/rows", "internal/matching/routing", "internal/matching/scaling",
-			"internal/diagnose/depth", "internal/matching/repair", "internal/matching/unique", "internal/matching/schedules",
-			"internal/matching/alarm", "internal/matching/delivery",
-			"internal/matching/bulk",
-			"internal/matching/search",
-			"internal/diagnose/activity",
-			"internal/diagnose/trend",
-		},
-		"internal/diagnose/activity":  {"internal/diagnose/depth", "internal/matching/partition"},
-		"internal/matching/search":    {"internal/matching/routing", "internal/matching/rows"},
-		"internal/diagnose/forecast":  {"internal/matching/routing", "internal/matching/rows"},
-		"internal/matching/unique":    {"internal/matching/rows"},
-		"internal/diagnose/trend":     {"internal/diagnose/lag", "internal/matching/routing"},
-		"internal/matching/depend":    {"internal/matching/routing", "internal/matching/rows"},
-		"internal/matching/bulk":      {"internal/matching/depend", "internal/matching/routing", "internal/matching/rows", "internal/matching/search"},
-		"internal/matching/repair":    {"internal/matching/routing", "internal/matching/rows"},
-		"internal/matching/alarm":     {"internal/matching/routing", "internal/matching/rows"},
-		"internal/matching/schedules": {"internal/matching/routing", "internal/matching/rows"},
-		"internal/diagnose/depth":     {"internal/matching/queues", "internal/matching/routing", "internal/matching/rows", "internal/matching/partition/partitiontest"}, // the store in tests only
-		"internal/matching/peers":     {"internal/matching", "internal/matching/queues", "internal/matching/routing"},                                                   // the engine in tests only
-		"internal/matching/queues":    {"internal/diagnose/forecast", "internal/matching/search", "internal/diagnose/lag", "internal/diagnose/trend", "internal/matching/depend", "internal/matching/keyhome", "internal/matching/schedules", "internal/matching/partition", "internal/matching/rows", "internal/matching/routing", "internal/matching/scaling"},
-		"internal/matching/keygate":   {"internal/matching/rows"},
-		"internal/matching/partition": {"internal/diagnose/forecast", "internal/matching/bulk", "internal/matching/search", "internal/matching/depend", "internal/matching/unique", "internal/matching/keygate", "internal/matching/slots", "internal/matching/allowance", "internal/matching/rows", "internal/matching/routing"},
-		"internal/matching/rows":      {"internal/matching/keyhome", "internal/matching/allowance", "internal/matching/routing"},
-		"internal/matching/partition/partitiontest": {
-			"internal/matching/unique", "internal/matching/partition", "internal/matching/rows", "internal/matching/routing",
-		},
-		"internal/upgrade":         {"internal/legacy"},
-		"internal/namespaces":      {"internal/frontend"},
-		"internal/test/grpctest":   {"internal/certs"},
-		"internal/measure/loadgen": {"."},
-		"tracing":                  {"."},
-		"server":                   {"store", "internal/crud"},
-		"internal/crud":            {"store"},
-		"store/space":              {"store", "internal/crud"},
-		"store/storetest":          {"store", "server"},
-		"retry/grpcretry":          {"balance/grpcbalance"},
-		"clientmetrics":            {"httpclient", "retry/grpcretry"}, // only its tests
-		"retry/pace":               {"balance", "retry"},              // budgets and balancers share a clock
-		"cmd":                      {"cmd"},
+		"internal/upgrade":          {"internal/legacy"},
+		"internal/namespaces":       {"internal/frontend"},
+		"internal/test/grpctest":    {"internal/certs"},
+		"internal/measure/loadgen":  {"."},
+		"tracing":                   {"."},
+		"server":                    {"store", "internal/gateway", "internal/node"},
+		"internal/node":             {"store", "internal/crud", "internal/gateway"},
+		"internal/crud":             {"store"},
+		"store/space":               {"store", "internal/crud"},
+		"store/storetest":           {"store", "server"},
+		"retry/grpcretry":           {"balance/grpcbalance"},
+		"clientmetrics":             {"httpclient", "retry/grpcretry"}, // only its tests
+		"retry/pace":                {"balance", "retry"},              // budgets and balancers share a clock
+		"cmd":                       {"cmd"},
 	},
-	Pure: []string{"internal/feature", "internal/diagnose/forecast", "internal/diagnose/errorgroup", "internal/matching/search", "internal/diagnose/lag", "internal/matching/bound", "internal/matching/bulk", "internal/matching/depend", "internal/matching/delivery", "internal/matching/unique", "internal/matching/keygate", "internal/matching/keyhome", "internal/matching/slots", "internal/quota", "internal/access", "internal/shard", "internal/shard/keyspace", "balance", "retry", "internal/matching/scaling", "internal/matching/routing", "internal/matching/rows", "internal/matching/allowance", "internal/matching/partition", "internal/membership/ring"},
+	Pure: []string{
+		"balance", "internal/access", "internal/diagnose/errorgroup", "internal/diagnose/finding", "internal/diagnose/forecast",
+		"internal/diagnose/lag", "internal/feature", "internal/matching/allowance", "internal/matching/bound",
+		"internal/matching/bulk", "internal/matching/delivery", "internal/matching/depend", "internal/matching/keygate",
+		"internal/matching/keyhome", "internal/matching/meter", "internal/matching/partition", "internal/matching/routing",
+		"internal/matching/rows", "internal/matching/scaling", "internal/matching/search", "internal/matching/slots",
+		"internal/matching/unique", "internal/membership/ring", "internal/quota", "internal/shard", "internal/shard/keyspace",
+		"internal/text", "retry",
+	},
 	Impure: []string{
 		"os", "io/fs", "net", "syscall", "math/rand", "crypto/rand", "log", "database/sql",
 		"golang.org/x/sys", "google.golang.org/grpc", "google.golang.org/protobuf",
 	},
 	Client:        ".",
 	ClientImports: []string{"api", "internal/certs", "internal/link", "internal/redact", "balance", "retry", "clientmetrics"},
+	MaxFiles:      30,
+	Large: map[string]string{
+		".":                                "the SDK is one import",
+		"api/switchyard/v1":                "generated",
+		"internal/matching/partition":      "the features of the state machine share a batch",
+		"internal/shard/storage":           "see its doc.go",
+		"internal/shard/engine/raftengine": "see its doc.go",
+	},
+}.withTiers(4, queueTiers)
+
+// queueTiers orders the packages of the queues: each may import those of the tiers before its own. Background jobs come
+// before the runner and the table of partitions, so they cannot import them.
+var queueTiers = [][]string{
+	in("matching", "routing", "allowance", "slots", "keyhome", "bound", "delivery", "scaling"),
+	in("matching", "rows"),
+	in("matching", "depend", "keygate", "unique", "search", "schedules", "meter", "repair", "alarm"),
+	in("matching", "bulk"),
+	in("matching", "partition"),
+	in("matching", "partition/partitiontest", "convert"),
+	in("matching", "queues"),
+	append(in("matching", "fence"), in("diagnose", "depth", "forecast", "lag")...),
+	in("diagnose", "activity", "trend"),
+	append(in("matching", "job"), in("diagnose", "explain")...),
+	in("matching", "outbox", "trim", "scaler", "calls"),
+	in("matching", "dependents"),
+	in("matching", "operation"),
+	in("matching", "runner"),
+	in("matching", "owner"),
+	in("matching", "homes", "limits"),
+	{"internal/matching"},
+	in("matching", "peers"),
+}
+
+func in(dir string, packages ...string) []string {
+	for i, p := range packages {
+		packages[i] = "internal/" + dir + "/" + p
+	}
+	return packages
 }

@@ -13,7 +13,7 @@ func TestFreshServer_ticksOffTheFirstTask(t *testing.T) {
 	s.Open("/")
 	s.See("Add the first task.")
 	s.run("add", "thumbnails", "cat.jpg")
-	s.Press("A task has arrived") // The link comes over the stream.
+	s.Press("Task received") // The link comes over the stream.
 	s.See("1 task matches.")
 	s.Open(strings.TrimPrefix(s.Eval(`document.querySelector("a.id").getAttribute("href")`), "/console"))
 	s.See("cat.jpg")
@@ -69,7 +69,7 @@ func TestQueue_isPurgedByTypingItsName(t *testing.T) {
 	s.add("mail", Object{"kind": "send"}, 3)
 	s.Open("/queue/purge?queue=mail")
 	s.Type("confirm", "male\r")
-	s.See("that is not the name")
+	s.See("the name does not match")
 	s.expect("mail", counts{Ready: 3})
 	s.Type("confirm", "mail\r")
 	s.See("Purged 3 tasks")

@@ -14,7 +14,7 @@ func TestSchedule_isEditedAndDeleted(t *testing.T) {
 	s.See("Edit digest")
 	s.Press("Delete")
 	s.Type("confirm", "digest\r")
-	s.See("There is none.")
+	s.See("There are no schedules.")
 }
 
 func TestStore_isChecked(t *testing.T) {
@@ -23,7 +23,7 @@ func TestStore_isChecked(t *testing.T) {
 	s.Press("Check the store")
 	s.Press("Also compare the rows of all members")
 	s.Press("Check the store")
-	s.See("The store is in order")
+	s.See("The store is healthy")
 	s.See("the owners and")
 }
 

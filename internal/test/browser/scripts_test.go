@@ -39,7 +39,7 @@ func TestQuestion_isAskedInADialogAboveItsPage(t *testing.T) {
 	s.Press("Cancel tasks")
 	s.holds(`document.querySelector("dialog[open]")`)
 	s.Type("confirm", "male\r")
-	s.holds(`document.querySelector("dialog[open]")?.innerText.includes("that is not the name")`)
+	s.holds(`document.querySelector("dialog[open]")?.innerText.includes("the name does not match")`)
 	s.expect("mail", counts{Ready: 3})
 	s.Type("confirm", "mail\r")
 	s.expect("mail", counts{})
@@ -51,7 +51,7 @@ func TestTasks_offerNewerOnesAndKeepWhatIsTicked(t *testing.T) {
 	s.add("mail", Object{"kind": "send"}, 2)
 	s.Open("/tasks?queue=mail")
 	s.do(chromedp.KeyEvent("jxjx"))
-	s.See("Change the 2 ticked tasks")
+	s.See("Change the 2 selected tasks")
 	s.add("mail", Object{"kind": "send"}, 12)
 	s.See("12 newer")
 	s.holds(`document.querySelectorAll("tbody tr").length == 2 && document.querySelectorAll("tbody :checked").length == 2`)
@@ -86,7 +86,7 @@ func TestFreshServer_hasAGoProgramThatRuns(t *testing.T) {
 	if out, err := program.CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
-	s.See("A task has arrived")
+	s.See("Task received")
 }
 
 func TestTLS_keepsTheSessionAndTheStream(t *testing.T) {
@@ -111,7 +111,7 @@ tls: {cert: %[1]s/n1.pem, key: %[1]s/n1-key.pem}
 	s.SignIn(s.Key)
 	s.See("Add the first task.")
 	s.run("add", "thumbnails", "cat.jpg")
-	s.Press("A task has arrived")
+	s.Press("Task received")
 	s.Press("select the one")
 	s.Press("Cancel tasks")
 	s.Type("confirm", "thumbnails\r")

@@ -129,7 +129,6 @@ func (d *disk) inode(name string, fresh bool) *inode {
 	return i
 }
 
-// Open implements wal.FS.
 func (d *disk) Open(name string, write bool) (wal.File, error) {
 	if err := d.wait(); err != nil && write {
 		return nil, err
@@ -141,7 +140,6 @@ func (d *disk) Open(name string, write bool) (wal.File, error) {
 	return &file{File: f, d: d, i: d.inode(name, false), name: name}, nil
 }
 
-// Create implements wal.FS.
 func (d *disk) Create(name string) (wal.File, error) {
 	if err := d.wait(); err != nil {
 		if isVote(name) {
@@ -156,7 +154,6 @@ func (d *disk) Create(name string) (wal.File, error) {
 	return &file{File: f, d: d, i: d.inode(name, true), name: name}, nil
 }
 
-// Rename implements wal.FS.
 func (d *disk) Rename(from, to string) error {
 	if err := d.wait(); err != nil {
 		if isVote(to) {
@@ -178,7 +175,6 @@ func (d *disk) Rename(from, to string) error {
 	return nil
 }
 
-// Remove implements wal.FS.
 func (d *disk) Remove(name string) error {
 	if err := d.wait(); err != nil {
 		return err
@@ -189,7 +185,6 @@ func (d *disk) Remove(name string) error {
 	return d.FS.Remove(name)
 }
 
-// SyncDir implements wal.FS.
 func (d *disk) SyncDir(dir string) error {
 	if err := d.wait(); err != nil {
 		return nil // nothing is kept anyway

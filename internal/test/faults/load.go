@@ -25,7 +25,7 @@ const (
 	leaseTime = 2 * time.Second
 	// callTime is how long a client waits for an answer before it asks another node.
 	callTime = 3 * time.Second
-	// tries is how often a client repeats what it does not know the fate of.
+	// tries is how often a client repeats what it does not know the outcome of.
 	tries = 10
 )
 
@@ -49,7 +49,7 @@ func newClient(rnd *rand.Rand, recorder *history.Recorder, nodes []*node, queue,
 func (c *client) node() *recorded.Client { return c.nodes[c.at] }
 func (c *client) next()                  { c.at = (c.at + 1) % len(c.nodes) }
 
-// insist repeats, through other nodes, what some tasks' fate is unknown after. It returns those for
+// insist repeats, through other nodes, what some tasks' outcome is unknown after. It returns those for
 // which it stays so.
 func insist[T any](ctx context.Context, c *client, tasks []T, do func(*recorded.Client, []T) ([]T, error)) []T {
 	for range tries {

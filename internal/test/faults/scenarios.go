@@ -12,7 +12,7 @@ type scenario struct {
 	name, what string
 	// variants are kinds of it that can be chosen by name, "flip:table"; else the seed chooses.
 	variants []string
-	alone    bool // one node by itself
+	alone    bool // a single node
 	spares   int  // nodes that are no members at the beginning
 	rate     int  // tasks a second, when not as usual
 	mounts   bool // needs mounts of its own

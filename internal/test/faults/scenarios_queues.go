@@ -343,7 +343,7 @@ func aparts(r *run) {
 	}
 }
 
-// ---- one node by itself
+// ---- a single node
 
 func dev(durability string) func(*run) error {
 	return func(r *run) error {

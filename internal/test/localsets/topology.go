@@ -14,7 +14,6 @@ type topology struct {
 	changed chan struct{}
 }
 
-// Sets implements router.Topology.
 func (t *topology) Sets() (sets []router.Set, changed <-chan struct{}) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

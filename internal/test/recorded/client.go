@@ -103,7 +103,7 @@ func checksum(kind string, payload []byte) uint32 {
 	return sum.Sum32() | 1 // 0 means "not taken"
 }
 
-// Add sends one AddTasks request and returns the tasks whose fate is not known.
+// Add sends one AddTasks request and returns the tasks whose outcome is not known.
 func (c *Client) Add(ctx context.Context, tasks []*switchyardv1.TaskSpec) (unknown []*switchyardv1.TaskSpec, err error) {
 	ctx, cancel := context.WithTimeout(ctx, c.Limit)
 	defer cancel()
@@ -165,7 +165,7 @@ func (c *Client) Poll(ctx context.Context, most int, wait, lease time.Duration) 
 	return response.Tasks, nil
 }
 
-// under records one request about leased tasks and returns those whose fate is not known. send
+// under records one request about leased tasks and returns those whose outcome is not known. send
 // returns, for each task, the item's error and may fill in its record.
 func (c *Client) under(ctx context.Context, op history.Op, tasks []*switchyardv1.LeasedTask,
 	send func(ctx context.Context, tokens [][]byte, records []history.Record) ([]*switchyardv1.ItemError, error)) (unknown []*switchyardv1.LeasedTask, err error) {
@@ -204,7 +204,7 @@ func (c *Client) under(ctx context.Context, op history.Op, tasks []*switchyardv1
 	return unknown, err
 }
 
-// Complete completes tasks and returns those whose fate is not known.
+// Complete completes tasks and returns those whose outcome is not known.
 func (c *Client) Complete(ctx context.Context, tasks []*switchyardv1.LeasedTask) ([]*switchyardv1.LeasedTask, error) {
 	return c.under(ctx, history.Complete, tasks, func(ctx context.Context, tokens [][]byte, _ []history.Record) ([]*switchyardv1.ItemError, error) {
 		response, err := c.Tasks.CompleteTasks(ctx, &switchyardv1.CompleteTasksRequest{Queue: c.Queue, LeaseTokens: tokens})
@@ -212,7 +212,7 @@ func (c *Client) Complete(ctx context.Context, tasks []*switchyardv1.LeasedTask)
 	})
 }
 
-// Release gives tasks back and returns those whose fate is not known.
+// Release gives tasks back and returns those whose outcome is not known.
 func (c *Client) Release(ctx context.Context, tasks []*switchyardv1.LeasedTask) ([]*switchyardv1.LeasedTask, error) {
 	return c.under(ctx, history.Release, tasks, func(ctx context.Context, tokens [][]byte, _ []history.Record) ([]*switchyardv1.ItemError, error) {
 		response, err := c.Tasks.ReleaseTasks(ctx, &switchyardv1.ReleaseTasksRequest{Queue: c.Queue, LeaseTokens: tokens})
@@ -220,7 +220,7 @@ func (c *Client) Release(ctx context.Context, tasks []*switchyardv1.LeasedTask) 
 	})
 }
 
-// Fail fails tasks, to be retried after a time or never, and returns those whose fate is not known.
+// Fail fails tasks, to be retried after a time or never, and returns those whose outcome is not known.
 func (c *Client) Fail(ctx context.Context, tasks []*switchyardv1.LeasedTask, retry time.Duration, forGood bool) ([]*switchyardv1.LeasedTask, error) {
 	return c.under(ctx, history.Fail, tasks, func(ctx context.Context, tokens [][]byte, records []history.Record) ([]*switchyardv1.ItemError, error) {
 		request := &switchyardv1.FailTasksRequest{Queue: c.Queue}

@@ -96,7 +96,6 @@ func (s *Store) Get(space shard.Space, key []byte) ([]byte, bool, error) {
 	return sp.blocks[b][i].value, true, nil
 }
 
-// Scan implements rows.View.
 func (s *Store) Scan(space shard.Space, from, to []byte, reverse bool, fn func(key, value []byte) bool) error {
 	sp := &s.spaces[space]
 	if reverse {
@@ -124,7 +123,6 @@ func (s *Store) Scan(space shard.Space, from, to []byte, reverse bool, fn func(k
 	return nil
 }
 
-// Put implements rows.Writer.
 func (s *Store) Put(space shard.Space, key, value []byte) error {
 	sp := &s.spaces[space]
 	r := row{string(key), bytes.Clone(value)}
@@ -148,7 +146,6 @@ func (s *Store) Put(space shard.Space, key, value []byte) error {
 	return nil
 }
 
-// Delete implements rows.Writer.
 func (s *Store) Delete(space shard.Space, key []byte) error {
 	sp := &s.spaces[space]
 	b, i, ok := sp.find(string(key))
@@ -161,7 +158,6 @@ func (s *Store) Delete(space shard.Space, key []byte) error {
 	return nil
 }
 
-// DeleteRange implements rows.Writer.
 func (s *Store) DeleteRange(space shard.Space, from, to []byte) error {
 	var keys [][]byte
 	_ = s.Scan(space, from, to, false, func(key, _ []byte) bool { keys = append(keys, key); return true })

@@ -67,7 +67,7 @@ func takePictures(ctx context.Context, console, key string) (err error) {
 
 	// The redrive comes last, because its banner would be on all later pictures.
 	tab.Open("/dead")
-	tab.PressIn("i/o timeout", "See them")
+	tab.PressIn("i/o timeout", "View tasks")
 	tab.See("errors such as")
 	tab.Type("q", "lumen-books\r")
 	tab.See("error has")
