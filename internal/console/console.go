@@ -3,9 +3,14 @@ package console
 import (
 	"context"
 	"crypto/rand"
+	"crypto/sha256"
+	"embed"
+	"fmt"
 	"html/template"
+	"io/fs"
 	"log/slog"
 	"net/http"
+	"path"
 	"strings"
 	"sync"
 
@@ -116,4 +121,151 @@ func (c *Console) ServeHTTP(w http.ResponseWriter, hr *http.Request) {
 		return
 	}
 	r.respond(r.serve())
+}
+
+// handler answers a request. An error becomes the page that explains it.
+type handler func(*request) (*view, error)
+
+// route is what a path below Root does.
+type route struct {
+	// tab is the path of the tab that is marked on its pages.
+	tab string
+	// get must change nothing.
+	get handler
+	// post is no handler, so that no change can get around what answer does for all of them.
+	post *change
+	// setCookies takes the place of post for the forms that only concern the browser and its session.
+	setCookies handler
+	// public routes need nobody to be signed in.
+	public bool
+}
+
+func routes() map[string]route {
+	return map[string]route{
+		"login":          {get: loginPage, setCookies: signIn, public: true},
+		"login/oidc":     {get: beginOIDC, public: true},
+		"login/callback": {get: finishOIDC, public: true},
+		"logout":         {setCookies: signOut},
+		"dismiss":        {setCookies: dismissOperation},
+		"theme":          {setCookies: setTheme},
+
+		"":               {get: overviewPage},
+		"start":          {get: startPage},
+		"queues":         {tab: "queues", get: queuesPage},
+		"queue":          {tab: "queues", get: queuePage},
+		"queue/new":      {tab: "queues", get: newQueuePage, post: &change{askNewQueue, createQueue}},
+		"queue/settings": {tab: "queues", get: settingsPage, post: &change{askSettings, updateQueue}},
+		"queue/undo":     confirmed("queues", askUndo, undoSettings),
+		"queue/pause":    confirmed("queues", askPause, pauseQueue),
+		"queue/resume":   confirmed("queues", askResume, resumeQueue),
+		"queue/purge":    confirmed("queues", askPurge, purgeQueue),
+		"queue/delete":   confirmed("queues", askDelete, deleteQueue),
+
+		"tasks":          {tab: "tasks", get: tasksPage},
+		"tasks/change":   taskChangeRoute(),
+		"operation/stop": pressed("tasks", stopOperation),
+		"task":           {tab: "tasks", get: taskPage},
+		"add":            entered("tasks", askNewTask, addTask),
+		"task/run":       confirmed("tasks", askRunTask, runTask),
+		"task/redrive":   confirmed("tasks", askRedriveTask, redriveTask),
+		"task/cancel":    confirmed("tasks", askCancelTask, cancelTask),
+		"dead":           {tab: "dead", get: deadPage},
+		"dead/mark":      pressed("dead", markError),
+
+		"schedules":       {tab: "schedules", get: schedulesPage},
+		"schedule/new":    entered("schedules", askNewSchedule, createSchedule),
+		"schedule/edit":   entered("schedules", askEditSchedule, editSchedule),
+		"schedule/run":    confirmed("schedules", askRunSchedule, runSchedule),
+		"schedule/pause":  confirmed("schedules", askPauseSchedule, pauseSchedule),
+		"schedule/resume": confirmed("schedules", askResumeSchedule, resumeSchedule),
+		"schedule/delete": confirmed("schedules", askDeleteSchedule, deleteSchedule),
+
+		"workers":             {tab: "workers", get: workersPage},
+		"worker/end":          confirmed("workers", askEndPolls, endPolls),
+		"cluster":             {tab: "cluster", get: clusterPage},
+		"cluster/check":       confirmed("cluster", askCheckStore, checkStore),
+		"cluster/rebalancing": confirmed("cluster", askRebalancing, setRebalancing),
+		"access":              {tab: "access", get: accessPage},
+		"key/new":             entered("access", askNewKey, createKey),
+		"key/revoke":          confirmed("access", askRevokeKey, revokeKey),
+	}
+}
+
+// tabs are the navigation. A tab is shown to those who have its right.
+var tabs = []struct {
+	path, name, key string
+	right           access.Right
+}{
+	{"", "Overview", "o", access.Read},
+	{"queues", "Queues", "q", access.Read},
+	{"tasks", "Tasks", "t", access.Read},
+	{"dead", "Dead tasks", "d", access.Read},
+	{"schedules", "Schedules", "s", access.Read},
+	{"workers", "Workers", "w", access.Read},
+	{"cluster", "Cluster", "c", access.Operate},
+	{"access", "Access", "a", access.Admin},
+}
+
+//go:embed static
+var staticFiles embed.FS
+
+var assetTypes = map[string]string{".css": "text/css; charset=utf-8", ".js": "text/javascript; charset=utf-8", ".svg": "image/svg+xml"}
+
+// asset is a file that all pages share. It is the same for everybody, so it needs no credential.
+type asset struct {
+	data, compressed []byte
+	version          string
+}
+
+func newAsset(data []byte) *asset {
+	sum := sha256.Sum256(data)
+	return &asset{data: data, compressed: compress(data), version: fmt.Sprintf("%x", sum[:6])}
+}
+
+// favicon is the logo with the colour of its lamp left open.
+const favicon = `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 26 24"><path d="M2 18.5h22M2 6.5h4.5c6 0 5.5 12 11.5 12" ` +
+	`fill="none" stroke="#7d8a8e" stroke-width="2.5" stroke-linecap="round"/><circle cx="20" cy="7" r="5.5" fill="%s"/></svg>`
+
+func loadAssets() (map[string]*asset, error) {
+	assets := map[string]*asset{}
+	for level, colour := range map[string]string{"green": "#1c9a53", "yellow": "#e6bd3f", "orange": "#e07a00", "red": "#cf3a2f"} {
+		assets["lamp-"+level+".svg"] = newAsset(fmt.Appendf(nil, favicon, colour))
+	}
+	return assets, fs.WalkDir(staticFiles, "static", func(name string, _ fs.DirEntry, err error) error {
+		if err != nil || assetTypes[path.Ext(name)] == "" {
+			return err
+		}
+		data, err := staticFiles.ReadFile(name)
+		assets[strings.TrimPrefix(name, "static/")] = newAsset(data)
+		return err
+	})
+}
+
+// assetURL returns an address that changes with the file, so that browsers can keep it for ever.
+func (c *Console) assetURL(name string) (string, error) {
+	if c.assets[name] == nil {
+		return "", fmt.Errorf("there is no file static/%s", name)
+	}
+	return Root + "static/" + name + "?v=" + c.assets[name].version, nil
+}
+
+func (c *Console) serveAsset(w http.ResponseWriter, r *http.Request, name string) {
+	a := c.assets[name]
+	if a == nil || r.Method != http.MethodGet && r.Method != http.MethodHead {
+		c.opts.Node.Waste(r.Context(), 0)
+		http.NotFound(w, r)
+		return
+	}
+	h, data := w.Header(), a.data
+	h.Set("Content-Type", assetTypes[path.Ext(name)])
+	h.Set("Vary", "Accept-Encoding")
+	if r.URL.Query().Get("v") == a.version {
+		h.Set("Cache-Control", "public, max-age=31536000, immutable")
+	}
+	if acceptsGzip(r) {
+		h.Set("Content-Encoding", "gzip")
+		data = a.compressed
+	}
+	c.opts.Node.Waste(r.Context(), len(data))
+	_, _ = w.Write(data) // Nothing can be done for a browser that has left.
 }

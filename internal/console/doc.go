@@ -1,9 +1,9 @@
-// Package console serves the web console: pages that say what is behind, since when and why, and forms that mend it.
+// Package console serves the web console: pages that say what is behind, since when and why, and forms that fix it.
 //
 // It has no data and no rights of its own. A page makes calls of the API through [Node], with the credential of whoever
 // is signed in, so rights, quotas, the memory budget and the audit log apply as they do to any client.
 //
-// To add a page, give it a line in routes.go, a handler that returns a view, and a file in templates:
+// To add a page, give it a route in console.go, a handler that returns a view, and a file in templates:
 //
 //   - The file defines the template "main". Its dot is the view, so .Data is what the handler has gathered, and the
 //     exported fields and methods of request are there too. Templates in templates/frame are known to all pages.

@@ -64,6 +64,7 @@ var houseRules = Rules{
 	Impure:        []string{"net", "math/rand"},
 	Client:        ".",
 	ClientImports: []string{"low"},
+	MaxFiles:      3,
 }
 
 func TestCheck(t *testing.T) {
@@ -148,5 +149,21 @@ func TestCheck(t *testing.T) {
 func TestCheck_refusesAnEmptyDirectory(t *testing.T) {
 	if _, err := Check(t.TempDir(), houseRules); err == nil {
 		t.Error("an empty directory passed")
+	}
+}
+
+func TestCheck_limitsTheFilesOfAPackageUnlessItSaysWhy(t *testing.T) {
+	root := t.TempDir()
+	for _, name := range []string{"doc", "a", "b", "c"} {
+		if err := os.WriteFile(filepath.Join(root, name+".go"), []byte("// Package m is the SDK of a small house.\npackage m\n"), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for why, want := range map[string]int{"": 1, "it is one import": 0} {
+		rules := houseRules
+		rules.Large = map[string]string{".": why}
+		if violations, err := Check(root, rules); err != nil || len(violations) != want {
+			t.Errorf("with the reason %q: %v, %v", why, violations, err)
+		}
 	}
 }

@@ -76,7 +76,7 @@ var Switchyard = Rules{
 		"internal/legacy":  5,
 		"internal/upgrade": 5,
 
-		"internal/method":   4,
+		"internal/method":   5,
 		"internal/frontend": 5,
 		"internal/admin":    5,
 		"internal/keda":     5,
@@ -171,6 +171,8 @@ var Switchyard = Rules{
 		"internal/shard/rebalancer": {"internal/shard/rebalancer", "internal/shard/router", "internal/shard/storage", "internal/test/localsets"},
 		"internal/test/localsets":   {"internal/shard/router", "internal/shard/storage", "internal/shard/storage/transferrpc"},
 		"internal/membership":       {"internal/membership", "internal/port"},
+		"internal/frontend":         {"internal/method"},
+		"internal/console":          {"internal/method"},
 		"internal/upgrade":          {"internal/legacy"},
 		"internal/namespaces":       {"internal/frontend"},
 		"internal/test/grpctest":    {"internal/certs"},
