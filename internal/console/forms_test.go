@@ -106,7 +106,7 @@ func TestForms_makeTheirChangeOnce(t *testing.T) {
 	add := b.Get("add")
 	answerEntry(b, add, "queue", "mail", "kind", "one")
 	back := answerEntry(b, add, "queue", "mail", "kind", "two")
-	require.Contains(t, back.Text(), "Nothing was changed now: this form was already submitted, with other entries")
+	require.Contains(t, back.Text(), "Nothing was changed: this form was already submitted with different values")
 	require.EqualValues(t, 3, describeQueue(t, n, "mail").GetCounts().GetReady())
 	require.Contains(t, answerEntry(b, back, "queue", "mail", "kind", "two").Text(), "Added the task")
 	require.EqualValues(t, 4, describeQueue(t, n, "mail").GetCounts().GetReady())

@@ -179,3 +179,30 @@ func TestErrors_haveTheCodesOfTheDocs(t *testing.T) {
 		t.Errorf("found only %d errors", seen)
 	}
 }
+
+func TestDocs_areAShortManualWithAnIndex(t *testing.T) {
+	const root, maxWords = "../../..", 65_000
+	pages, err := filepath.Glob(root + "/docs/*.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	read := func(name string) string {
+		text, err := os.ReadFile(name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return string(text)
+	}
+	index, words := read(root+"/docs/README.md"), 0
+	for _, page := range pages {
+		if name := filepath.Base(page); name != "README.md" && !strings.Contains(index, "]("+name+")") {
+			t.Errorf("docs/README.md does not link to %s", name)
+		}
+	}
+	for _, page := range append(pages, root+"/README.md", root+"/CONTRIBUTING.md", root+"/CHANGELOG.md") {
+		words += len(strings.Fields(read(page)))
+	}
+	if words > maxWords {
+		t.Errorf("the manual has %d words; cut it to %d", words, maxWords)
+	}
+}

@@ -12,17 +12,17 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/test/await"
 )
 
-// step is a command of README's tour with what it is said to print.
+// step is a command of the tour in getting-started.md with what it is said to print.
 type step struct {
 	command string
 	output  string
 }
 
-// tour reads the ```console blocks of README: a line that begins with "$ " is a
+// tour reads the ```console blocks of the page: a line that begins with "$ " is a
 // command (with its here-document, if any), the lines after it are its output.
 func tour(t *testing.T) []step {
 	t.Helper()
-	text, err := os.ReadFile("../../../README.md")
+	text, err := os.ReadFile("../../../docs/getting-started.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -79,7 +79,7 @@ func comparable(output string) []string {
 	return lines
 }
 
-func TestReadme_tourPrintsWhatItSays(t *testing.T) {
+func TestGettingStarted_printsWhatItSays(t *testing.T) {
 	processTest(t)
 	dir := t.TempDir()
 	n := newNode(t, "") // its data go where `switchyard dev` puts them
@@ -87,7 +87,7 @@ func TestReadme_tourPrintsWhatItSays(t *testing.T) {
 	t.Setenv("SWITCHYARD_ADDRESS", n.addr)
 	steps := tour(t)
 	if len(steps) < 10 {
-		t.Fatalf("only %d commands found in README", len(steps))
+		t.Fatalf("only %d commands found", len(steps))
 	}
 	here := func(s string) string { return strings.ReplaceAll(s, "127.0.0.1:7480", n.addr) }
 	for _, s := range steps {
@@ -114,7 +114,7 @@ func TestReadme_tourPrintsWhatItSays(t *testing.T) {
 			continue // shown once
 		}
 		if got, want := comparable(said), comparable(here(s.output)); !slices.Equal(got, want) {
-			t.Errorf("$ %s\nprints\n%s\nREADME says\n%s", command, said, s.output)
+			t.Errorf("$ %s\nprints\n%s\nthe page says\n%s", command, said, s.output)
 		}
 	}
 }
