@@ -87,8 +87,7 @@ func (e *Engine) PartitionAddTasks(ctx context.Context, preq *v1.PartitionAddTas
 		if reason.Of(err) == reason.StalePartitionCounts {
 			return e.finishAdd(ctx, req, a, passed, err)
 		}
-		// What was under way when the store lost its master is repeated: its id tells
-		// whether it arrived.
+		// A write that was in flight when the store lost its master is repeated. The task's ID shows whether it arrived.
 		if ctx.Err() != nil || !job.MasterLost(err) {
 			return nil, err
 		}
@@ -100,7 +99,7 @@ func (e *Engine) PartitionAddTasks(ctx context.Context, preq *v1.PartitionAddTas
 		}
 	}
 	results := make([]v1.AddTasksResponse_Result, len(a.Items))
-	var answer struct { // in one piece of memory
+	var answer struct { // one allocation
 		partition v1.PartitionAddTasksResponse
 		v1.AddTasksResponse
 	}
@@ -187,8 +186,8 @@ func (e *Engine) addRest(ctx context.Context, preq *v1.PartitionAddTasksRequest,
 	return resp, nil
 }
 
-// neverStarted returns results for the tasks that would expire before their time comes, nil for none. ttl is what holds
-// when a task has none of its own.
+// neverStarted returns results for the tasks that would expire before their time comes, nil for none. ttl applies
+// to tasks that have none of their own.
 func neverStarted(tasks []*v1.TaskSpec, now int64, ttl time.Duration) (refused []*v1.AddTasksResponse_Result) {
 	for i, t := range tasks {
 		if t.GetRunAt() == nil && t.GetDelay() == nil && t.GetUnique().GetDebounce() == nil {
@@ -221,7 +220,7 @@ func neverStarted(tasks []*v1.TaskSpec, now int64, ttl time.Duration) (refused [
 	return refused
 }
 
-// addTo gives a call to an owner until all its items are decided.
+// addTo submits an add until all its items are decided.
 func (e *Engine) addTo(ctx context.Context, r *runner.Runner, a *partition.Add) error {
 	room, err := e.Reserve(ctx, r, a, nil)
 	if err != nil {

@@ -17,7 +17,7 @@ func (e *Engine) ConfigurePartition(ctx context.Context, req *v1.ConfigurePartit
 	if err != nil {
 		return nil, err
 	}
-	e.Panics.Forget(id) // somebody looks after the queue
+	e.Panics.Forget(id) // An operator is attending to the queue.
 	var owners []*runner.Runner
 	if r := e.Present(id); r != nil {
 		owners = append(owners, r)

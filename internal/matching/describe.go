@@ -130,7 +130,7 @@ func (e *Engine) describeStored(ctx context.Context, id routing.Partition) (*v1.
 	}, nil
 }
 
-// describeProto is what a partition's description tells users.
+// describeProto converts a partition's description.
 func describeProto(d *partition.Describe, id routing.Partition) (*v1.PartitionDescription, *v1.QueueStats, []*v1.Poller) {
 	p := &v1.PartitionDescription{
 		Partition: id.Number, Counts: stateCountsProto(d.Counts), RangeId: int64(d.RangeID), LoadedTasks: int64(d.Loaded), WaitingPolls: int32(d.Waiting),

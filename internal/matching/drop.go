@@ -123,11 +123,9 @@ func (e *Engine) holdsAnyKey(ctx context.Context, id routing.Partition) (bool, e
 	})
 }
 
-// A partition that is not polled any more leaves its ids behind for as long as they may be
-// needed: a repeated add that comes to another partition is looked for there.
+// A retired partition keeps its task IDs for a while, because a repeated add that reaches another partition is looked up there.
 
-// dropLeft deletes what is left of partitions that are not polled any more, once nobody can
-// need it.
+// dropLeft deletes the remaining rows of retired partitions once they are no longer needed.
 func (e *Engine) dropLeft(ctx context.Context, home routing.Partition, now int64) {
 	row, err := e.GetRow(ctx, home.Namespace, home.Queue)
 	if err != nil || row.GetLeftPartitions() == 0 {

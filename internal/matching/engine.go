@@ -218,7 +218,7 @@ func (e *Engine) Stop(ctx context.Context) error {
 	return e.Table.Stop(ctx)
 }
 
-// localPeers is a cluster of one: every partition is here.
+// localPeers is for a single node, which owns every partition.
 type localPeers struct{ engine *Engine }
 
 func (p localPeers) Owner(routing.Partition) (v1.MatchingServiceServer, bool, error) {

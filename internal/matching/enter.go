@@ -12,9 +12,8 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/runner"
 )
 
-// enter is what every call does that a client aims at a partition: it finds the
-// owner and compares the counts. The answer's counts are nil when the caller knows
-// them.
+// enter loads the partition for a client's call, and checks the client's partition counts. It returns the current counts
+// unless the client has them.
 func (e *Engine) enter(ctx context.Context, h *v1.PartitionHeader, id routing.Partition, op callKind, fn func(*runner.Runner) error) (*v1.PartitionCounts, error) {
 	var counts *v1.PartitionCounts
 	enter := func(r *runner.Runner) error {
@@ -51,8 +50,7 @@ func (e *Engine) enter(ctx context.Context, h *v1.PartitionHeader, id routing.Pa
 // callKind says how a call is checked against the partition counts.
 type callKind uint8
 
-// checkCounts compares what a client believes with what is right, at the start of a
-// call; calls that wait already are not disturbed.
+// checkCounts rejects a call whose partition counts are too stale. Calls that are already waiting are not affected.
 func checkCounts(right, client *v1.PartitionCounts, id routing.Partition, op callKind) error {
 	if !queues.Plausible(right) {
 		return nil
@@ -92,7 +90,7 @@ const (
 type countsReadAt struct{ atomic.Int64 }
 
 // lookUpCounts looks for newer counts in the queue's row when a client may know some:
-// it may have heard of a change before the partition. It says whether there are any.
+// it may have heard of a change before the partition. It reports whether it found any.
 func (e *Engine) lookUpCounts(ctx context.Context, r *runner.Runner, client *v1.PartitionCounts) bool {
 	mine := r.Counts()
 	if v := client.GetVersion(); !queues.Plausible(client) || v < mine.GetVersion() || v == mine.GetVersion() && v > 0 {
@@ -101,7 +99,7 @@ func (e *Engine) lookUpCounts(ctx context.Context, r *runner.Runner, client *v1.
 	at := job.State[countsReadAt](r)
 	now, last := e.Monotonic(), at.Load()
 	if now-last < int64(queues.CountsPause) || !at.CompareAndSwap(last, now) {
-		return false // clients can say anything
+		return false // Clients must not be able to force reads.
 	}
 	_, err := r.Reload(ctx)
 	return err == nil && !queues.SameCounts(mine, r.Counts())

@@ -25,7 +25,7 @@ const (
 	forwardMargin = 5 * time.Second
 )
 
-// pollCaller is a poll with what only the runner has to know of it.
+// pollCaller is a poll with its forwarding state.
 type pollCaller struct {
 	partition.Poll
 	runner.Signal
@@ -41,7 +41,7 @@ func newPoll(p partition.Poll) *pollCaller {
 
 func callerOf(p *partition.Poll) *pollCaller { return p.Caller.(*pollCaller) }
 
-// forwardedCall is one stay of a poll at the parent.
+// forwardedCall is one forwarding of a poll to the parent.
 type forwardedCall struct {
 	id       string
 	breakOff context.CancelFunc

@@ -106,7 +106,7 @@ func (e *Engine) PartitionPollTasks(ctx context.Context, preq *v1.PartitionPollT
 	return &v1.PartitionPollTasksResponse{Response: resp, Counts: counts, Stale: stale, TaskWaited: int64(head.Waited), TaskPriority: head.Priority}, nil
 }
 
-// originOf is the partition's word for the way that a poll came; checkOrigin has refused unknown ones.
+// originOf converts the direction of a poll. job.CheckOrigin has rejected unknown ones.
 func originOf(h v1.Forward) partition.Origin {
 	switch h {
 	case v1.Forward_FORWARD_TO_PARENT:
@@ -117,10 +117,10 @@ func originOf(h v1.Forward) partition.Origin {
 	return partition.FromWorker
 }
 
-// timers are timers that are stopped, each for one poll after the other.
+// timers is a pool of stopped timers.
 var timers = sync.Pool{New: func() any { return time.NewTimer(time.Hour) }}
 
-// giveBackTime bounds the release of what a poll was given whose caller is gone.
+// giveBackTime bounds the release of tasks whose poller has disconnected.
 const giveBackTime = 5 * time.Second
 
 // giveBack releases the tasks of a poll whose caller is gone, wherever they were leased. If
@@ -158,11 +158,11 @@ type Dispatch struct {
 	// Task is on its way to the worker, and must neither be changed nor kept.
 	Task   *v1.LeasedTask
 	Worker string
-	// ReadyAt is since when the task has waited for this attempt, and At is the present.
+	// ReadyAt is when the task became ready for this attempt, and At is the current time.
 	ReadyAt, At time.Time
 }
 
-// timedTask is a task with its times, in one piece of memory.
+// timedTask is a task with its times, in one allocation.
 type timedTask struct {
 	v1.LeasedTask
 	addedAt, deadline timestamppb.Timestamp
@@ -172,7 +172,7 @@ func (e *Engine) pollResponse(r *runner.Runner, p *partition.Poll) (*v1.PollTask
 	n := len(p.Granted)
 	now := e.Now()
 	jumps := now - e.Monotonic() // of the wall clock
-	var answer struct {          // in one piece of memory
+	var answer struct {          // one allocation
 		v1.PollTasksResponse
 		now timestamppb.Timestamp
 	}

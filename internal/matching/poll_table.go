@@ -16,7 +16,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/runner"
 )
 
-// pollTable knows waiting polls by their ids, so that they can be ended by them.
+// pollTable indexes waiting polls by ID, so that they can be cancelled.
 type pollTable struct {
 	mu      sync.Mutex
 	prefix  string
@@ -71,7 +71,7 @@ func (t *pollTable) begin(id string, r *runner.Runner, p *partition.Poll) error 
 	return nil
 }
 
-// refused says that a worker's polls were cancelled a moment ago. The caller holds the lock.
+// refused returns an error if a worker's polls were cancelled a moment ago. The caller holds the lock.
 func (t *pollTable) refused(id routing.Partition, identity string) error {
 	if len(t.workers) > 0 {
 		if until, ok := t.workers[workerKey(id, identity)]; ok && time.Now().Before(until) {
@@ -111,8 +111,7 @@ func (t *pollTable) cancel(id string) (waitingPoll, bool) {
 	return w, ok
 }
 
-// sweep drops what is over when a table is full, and everything if that does not
-// help: the table only spares some waiting.
+// sweep removes expired entries from a full table, and all entries if that is not enough. The table only saves some waiting.
 func sweep(m map[string]time.Time, limit int) {
 	if len(m) < limit {
 		return

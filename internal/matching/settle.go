@@ -109,7 +109,7 @@ func (e *Engine) completeLate(ctx context.Context, r *runner.Runner, c *partitio
 	return nil
 }
 
-// whyLost explains a token whose lease is not the task's any more.
+// whyLost explains why a lease token is no longer valid.
 func (e *Engine) whyLost(ctx context.Context, r *runner.Runner, t routing.Token) (why, err error) {
 	why, err = job.View(ctx, r, func(v *storage.View) (why, err error) {
 		f, ok, err := rows.FindTask(v, r.UID(), t.ID)
@@ -134,8 +134,7 @@ func (e *Engine) whyLost(ctx context.Context, r *runner.Runner, t routing.Token)
 	return why, e.StoreError(err)
 }
 
-// itemResults makes results of nothing but errors; all share one value when none
-// failed.
+// itemResults converts errors to results. The successful items share one value.
 func itemResults(n int, errs []*v1.ItemError) []*v1.ItemResult {
 	out := make([]*v1.ItemResult, n)
 	ok := &v1.ItemResult{}
@@ -159,7 +158,7 @@ func (e *Engine) PartitionCompleteTasks(ctx context.Context, preq *v1.PartitionC
 		return nil, err
 	}
 	reuseCompletion(c)
-	var answer struct { // in one piece of memory
+	var answer struct { // one allocation
 		partition v1.PartitionCompleteTasksResponse
 		v1.CompleteTasksResponse
 	}

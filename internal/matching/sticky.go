@@ -13,8 +13,8 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/runner"
 )
 
-// A sticky queue is one worker's own beside a queue: for tasks that only this worker
-// should do, as long as it is there. It has one partition and no place in the tree.
+// A sticky queue belongs to one worker of a queue, and holds tasks that only this
+// worker should run. It has one partition and no place in the tree.
 //
 // Only its worker's polls load it. An add to it fails at once when the worker is not
 // there, so that the producer can use the queue itself. A row in the bucket of the
@@ -31,7 +31,7 @@ func errStickyUnavailable(id routing.Partition) error {
 		"worker %q is not polling its sticky queue of queue %q; add the task to the queue itself", id.Sticky, id.Queue)
 }
 
-// addSticky runs fn with a sticky queue's owner if its worker is there.
+// addSticky runs fn with a sticky queue if its worker is polling.
 func (e *Engine) addSticky(ctx context.Context, id routing.Partition, fn func(*runner.Runner) error) error {
 	r, err := e.runnerForAdd(ctx, id)
 	if err != nil {
@@ -43,7 +43,7 @@ func (e *Engine) addSticky(ctx context.Context, id routing.Partition, fn func(*r
 	return err
 }
 
-// forgetSticky deletes the sticky queues beside a queue that nobody has used for long.
+// forgetSticky deletes a queue's sticky queues that have been unused for stickyTime.
 func (e *Engine) forgetSticky(ctx context.Context, home routing.Partition) {
 	ids, err := e.StickyQueues(ctx, home, e.Early()-int64(stickyTime))
 	for _, id := range ids {

@@ -10,6 +10,8 @@ import (
 	"time"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/switchyard-dev/switchyard/internal/text"
 )
 
 // Text returns a text that somebody else has chosen, for one line. Control characters, bidirectional marks and invalid
@@ -43,22 +45,8 @@ func visible(s string, lines bool) string {
 	return b.String()
 }
 
-// Count writes a number with commas: "59,304".
-func Count(n int64) string {
-	s := strconv.FormatInt(n, 10)
-	for i := len(s) - 3; i > 0 && s[i-1] != '-'; i -= 3 {
-		s = s[:i] + "," + s[i:]
-	}
-	return s
-}
-
-// Plural writes a number with a regular noun: "1 task", "1,200 tasks".
-func Plural(n int64, noun string) string {
-	if n == 1 {
-		return "1 " + noun
-	}
-	return Count(n) + " " + noun + "s"
-}
+// Count and Plural are those of package text, for templates.
+var Count, Plural = text.Count[int64], text.Plural[int64]
 
 // Rate writes a rate with one decimal, or with none from 1,000 on.
 func Rate(r float64) string {

@@ -134,9 +134,6 @@ func foldShort(indented string) string {
 	return strings.Join(lines, "\n")
 }
 
-// Headline returns an error without its stack trace.
-func Headline(text string) string { return errorgroup.Headline(text) }
-
 // Pattern returns an error with placeholders for its values, which is true of all errors of its group.
 func Pattern(text string) string { return errorgroup.Parse(text).String() }
 

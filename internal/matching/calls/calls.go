@@ -35,7 +35,7 @@ func New(n *job.Node, limits partition.Limits, refused func(id routing.Partition
 const neighbourCallPause = 100 * time.Millisecond
 
 const (
-	// DefaultCallTimeout is how long a call waits that does not say.
+	// DefaultCallTimeout applies to calls without a timeout.
 	DefaultCallTimeout = 10 * time.Second
 	// maxWaitingCalls is the most calls that wait for a poll at one partition.
 	maxWaitingCalls = 10_000

@@ -15,7 +15,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 )
 
-// waitingCall is a call and who waits for it. The table's lock guards what changes.
+// waitingCall is a call whose caller is waiting. The table's lock guards what changes.
 type waitingCall struct {
 	id       routing.CallID
 	queue    string
@@ -150,7 +150,7 @@ func (t *callTable) put(id routing.Partition, c *waitingCall, mayWait bool) (ok 
 	return true, nil
 }
 
-// giveUp ends a call whose time is over or whose caller left.
+// giveUp ends a call that has timed out or whose caller has left.
 func (t *callTable) giveUp(id routing.Partition, c *waitingCall, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -166,11 +166,10 @@ func (t *callTable) giveUp(id routing.Partition, c *waitingCall, err error) {
 	t.settle(c, nil, err)
 }
 
-// errCallAgain sends a call on its way again.
+// errCallAgain makes the caller route a call again.
 var errCallAgain = errors.New("matching: call was not started")
 
-// putBack makes calls wait again that were taken and not begun: here at a root, else
-// on their way up again.
+// putBack requeues calls that a worker took but did not start. Below the root they are routed again.
 func (t *callTable) putBack(id routing.Partition, calls []*waitingCall) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -207,7 +206,7 @@ func (svc *Service) Stop() {
 	}
 }
 
-// DropNotOwned ends what waits at partitions that belong to other nodes: it goes there.
+// DropNotOwned ends the calls and polls at partitions that have moved to other nodes.
 func (svc *Service) DropNotOwned() {
 	t := &svc.table
 	t.mu.Lock()
@@ -323,7 +322,7 @@ func (svc *Service) EndPolls(id routing.Partition, identity string) (n int32) {
 	return n
 }
 
-// tooLate is why a call ends whose time is over.
+// tooLate returns the error for a call that has timed out.
 func (t *callTable) tooLate(c *waitingCall) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -33,8 +33,7 @@ func BodySize(t *v1.TaskSpec) int {
 	return n
 }
 
-// Body makes the stored form of a task. ttl is what holds when the task has
-// none of its own.
+// Body makes the stored form of a task. ttl applies if the task has none of its own.
 func Body(t *rows.Body, id routing.TaskID, now int64, ttl time.Duration, s *v1.TaskSpec) {
 	t.ID, t.AddedAt, t.Kind, t.Payload, t.Format = id, now, s.GetKind(), s.GetPayload(), uint8(s.GetPayloadFormat())
 	t.RunAt = Start(s.GetRunAt(), s.GetDelay(), now)

@@ -116,8 +116,7 @@ func storedMeta(row []byte) error {
 var ErrMoved = reason.New(codes.Unavailable, reason.PartitionMoved, nil,
 	"another node has taken over this partition of the queue; retry")
 
-// errGap is what a write gets that would have to wait for one before it: the owner
-// starts again from what has been written.
+// errGap rejects a write whose predecessor is missing. The owner then reloads the partition.
 var errGap = reason.New(codes.Unavailable, reason.PartitionMoved, nil,
 	"an earlier write to this partition of the queue is missing; retry")
 

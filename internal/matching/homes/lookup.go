@@ -45,8 +45,7 @@ func (svc *Service) LookUpIDs(ctx context.Context, r *runner.Runner, a *partitio
 	return nil
 }
 
-// storedID says whether a partition has or had a task so that another with its id is the
-// same.
+// storedID reports whether an add with this ID is a duplicate in a partition.
 func storedID(v rows.View, uid uint64, id routing.TaskID, now int64) (bool, error) {
 	row, ok, err := rows.GetID(v, uid, id)
 	if err != nil || !ok {

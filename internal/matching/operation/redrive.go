@@ -122,7 +122,7 @@ func (c *change) redriveLongest(ctx context.Context, limit int64) error {
 	return err
 }
 
-// lookForDead says what a redrive would find.
+// lookForDead reports what a redrive would find.
 func (svc *Service) lookForDead(ctx context.Context, id routing.Partition, req *v1.RedriveDeadTasksRequest, byID findTasks) (*v1.RedrivePartitionResponse, error) {
 	resp := &v1.RedrivePartitionResponse{}
 	if len(req.GetIds()) > 0 {

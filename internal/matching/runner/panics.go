@@ -15,12 +15,9 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 )
 
-// A panic in the work of one partition is a fault of this program, and would be one of the
-// whole node if nobody caught it. The partition is dropped instead: what it had in memory
-// cannot be trusted any more. Nothing half-done gets into the store by that, since a write is
-// handed over whole or not at all, and the next owner fences the last one's. Its callers are
-// told, and the next call loads it anew. One that panics again and again stays away for a
-// while, so that it does not keep the node busy and its callers waiting.
+// A panic in one partition must not crash the node. The partition is unloaded instead, since its memory cannot be trusted.
+// Nothing partial reaches the store: writes are atomic, and the next owner fences this one. Callers get an error, and the
+// next call reloads the partition. One that keeps panicking is suspended for a while.
 
 const (
 	// maxPanicText is where the text of a panic is cut.
@@ -44,7 +41,7 @@ type panicRecord struct {
 	until int64 // the partition stays away; 0: it does not
 }
 
-// add notes a panic and says whether the partition is to stay away.
+// add records a panic and reports whether the partition is now suspended.
 func (b *Panics) add(id routing.Partition, now int64, value any) (away bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -76,7 +73,7 @@ func (r *panicRecord) over(now int64) bool {
 	return r.until <= now && now-r.times[len(r.times)-1] >= panicWindow
 }
 
-// Forget lets a partition in again.
+// Forget ends a partition's suspension.
 func (b *Panics) Forget(id routing.Partition) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -46,7 +46,7 @@ type scaler struct {
 	m      *scaling.Manager
 	state  []byte // as it is in the queue's row
 	missed map[int32]int
-	// eager: the backlogs are not known yet, and somebody wants to know them.
+	// eager is set while the backlogs are needed but unknown.
 	eager   bool
 	told    []byte // the backlogs that clients were told of last
 	toldVer int64  // and their version
@@ -82,7 +82,7 @@ func (s *scaler) run(ctx context.Context) {
 	}
 }
 
-// step does what is due, and returns how long nothing will be.
+// step does what is due, and returns the time until the next step.
 func (s *scaler) step(ctx context.Context) time.Duration {
 	const long, again, shown = time.Hour, time.Second, 5 * time.Second
 	due := false
@@ -125,7 +125,7 @@ func (s *scaler) step(ctx context.Context) time.Duration {
 	return wait
 }
 
-// take follows the queue's row. It says whether there may be something to change.
+// take applies the queue's row, and reports whether a change may be due.
 func (s *scaler) take(row *v1.StoredQueue) bool {
 	set := queues.ScalingSettings(row, s.svc.options.Partitions)
 	pace := s.svc.options.Scaling
@@ -137,7 +137,7 @@ func (s *scaler) take(row *v1.StoredQueue) bool {
 	now := s.svc.Monotonic()
 	var err error
 	if s.m == nil || !bytes.Equal(s.state, row.GetScalingState()) {
-		// Somebody else's, or the first.
+		// This is the first state, or another owner has changed it.
 		var m *scaling.Manager
 		if m, err = scaling.New(set, row.GetScalingState(), now, rand.Uint64()); err == nil {
 			s.m, s.state = m, row.GetScalingState()
@@ -152,7 +152,7 @@ func (s *scaler) take(row *v1.StoredQueue) bool {
 	return err == nil
 }
 
-// tell shows where things are.
+// tell publishes the status and the metrics.
 func (s *scaler) tell() {
 	c := s.m.Counts()
 	if !c.Managed() {
@@ -166,7 +166,7 @@ func (s *scaler) tell() {
 	s.svc.show(s.root.ID(), st, c)
 }
 
-// round asks all partitions how they are.
+// round collects a report from each partition.
 func (s *scaler) round(ctx context.Context) {
 	svc := s.svc
 	read := s.m.Round(svc.Monotonic(), rand.Uint64())
@@ -209,7 +209,7 @@ func (s *scaler) round(ctx context.Context) {
 	s.tellBacklogs(ctx)
 }
 
-// counts are those in effect, as they travel.
+// counts returns the current counts in their wire form.
 func (s *scaler) counts() *v1.PartitionCounts {
 	c := s.m.Counts()
 	return queues.CountsProto(c, max(s.toldVer, c.Version))
@@ -255,7 +255,7 @@ func (s *scaler) place(ctx context.Context, c scaling.Counts) bool {
 	return err == nil || err == errSamePlacement
 }
 
-// askPartition brings a partition the counts and asks how it is. One that is not in
+// askPartition sends a partition the counts and returns its report. One that is not in
 // memory, or was not reached for long (look), is looked up in the store; one that is
 // to be emptied (draining) is dropped if it is empty.
 func (svc *Service) askPartition(ctx context.Context, id routing.Partition, counts *v1.PartitionCounts, draining, look bool) (*scaling.Report, error) {
@@ -345,8 +345,7 @@ func (s *scaler) change(ctx context.Context) {
 	s.tellLeaving(ctx, queues.CountsOf(row).GetRead(), max(p.Before.Read, before.GetRead()))
 }
 
-// tellLeaving lets the partitions from n to before know the counts, so that they
-// refuse whoever still comes.
+// tellLeaving sends the counts to the partitions in [n, before), so that they reject further calls.
 func (s *scaler) tellLeaving(ctx context.Context, n, before int32) {
 	// Clients learn the counts from other partitions too.
 	_ = job.Each(s.svc.Node, job.Siblings(s.root.ID(), n, before), func(n int32, id routing.Partition) error {

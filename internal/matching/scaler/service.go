@@ -59,8 +59,7 @@ func New(n *job.Node, o Options) *Service {
 		Help: "Partitions of queues with managed scaling: read, write, target, shadow (the target in shadow mode). Only on the node that owns the root."}, []string{"namespace", "queue", "count"}))}
 }
 
-// Scale lets a root's scaler know of its queue's row, and starts it when there is
-// something to do.
+// Scale tells a root's scaler that the queue's row has changed, and starts it if necessary.
 func (svc *Service) Scale(root Root, q *v1.StoredQueue) {
 	if !root.ID().IsRoot() {
 		return
