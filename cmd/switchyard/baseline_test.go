@@ -17,22 +17,29 @@ import (
 	"github.com/stretchr/testify/require"
 	"google.golang.org/grpc/codes"
 
-	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/taskcmd"
+	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/cli"
+	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/subprocess"
 	"github.com/switchyard-dev/switchyard/internal/test/baseline"
 	"github.com/switchyard-dev/switchyard/internal/test/baseline/source"
 )
 
 var loadProgram = sync.OnceValues(func() (*source.Program, error) { return source.Load(".") })
 
-// parsed returns the source of this package, or of one below it.
-func parsed(t *testing.T, below string) *source.Package {
+// parsed returns the source of this package and of those below it.
+func parsed(t *testing.T) *source.Package {
 	t.Helper()
 	if testing.Short() {
 		t.Skip("compiles the program")
 	}
 	program, err := loadProgram()
 	require.NoError(t, err)
-	p, err := program.Parse(source.Module + "/cmd/switchyard" + below)
+	var paths []string
+	for path := range program.Listed {
+		if strings.HasPrefix(path, source.Module+"/cmd/switchyard") {
+			paths = append(paths, path)
+		}
+	}
+	p, err := program.Parse(paths...)
 	require.NoError(t, err)
 	return p
 }
@@ -49,11 +56,16 @@ func texts(p *source.Package) map[string]bool {
 	return all
 }
 
-// eachCommand calls visit for all commands under all their names. alias says that the path has an alias in it.
-func eachCommand(visit func(c *cobra.Command, path string, alias bool)) {
-	root := newRootCommand(&app{stdout: io.Discard, stderr: io.Discard, getenv: func(string) string { return "" }})
+// wholeTree returns the root command, with the subcommands that cobra adds when it runs.
+func wholeTree() *cobra.Command {
+	root := newRootCommand(&cli.App{Stdout: io.Discard, Stderr: io.Discard, Getenv: func(string) string { return "" }})
 	root.InitDefaultHelpCmd()
 	root.InitDefaultCompletionCmd()
+	return root
+}
+
+// eachCommand calls visit for all commands under all their names. alias says that the path has an alias in it.
+func eachCommand(visit func(c *cobra.Command, path string, alias bool)) {
 	var walk func(c *cobra.Command, parent string, alias bool)
 	walk = func(c *cobra.Command, parent string, alias bool) {
 		for i, name := range append([]string{c.Name()}, c.Aliases...) {
@@ -63,7 +75,7 @@ func eachCommand(visit func(c *cobra.Command, path string, alias bool)) {
 			}
 		}
 	}
-	walk(root, "", false)
+	walk(wholeTree(), "", false)
 }
 
 func describeFlag(path, name string, f *pflag.Flag) []string {
@@ -75,8 +87,8 @@ func describeFlag(path, name string, f *pflag.Flag) []string {
 	if f.Shorthand != "" {
 		lines = append(lines, flag+" is also -"+f.Shorthand)
 	}
-	if c, ok := f.Value.(*choice); ok {
-		for _, word := range c.allowed {
+	if c, ok := f.Value.(*cli.Choice); ok {
+		for _, word := range c.Allowed {
 			lines = append(lines, flag+" takes "+word)
 		}
 	}
@@ -84,7 +96,7 @@ func describeFlag(path, name string, f *pflag.Flag) []string {
 }
 
 func TestBaseline_commandsAndFlags(t *testing.T) {
-	candidates := texts(parsed(t, ""))
+	candidates := texts(parsed(t))
 	var lines, implied []string
 	eachCommand(func(c *cobra.Command, path string, alias bool) {
 		lines = append(lines, path)
@@ -113,12 +125,12 @@ func TestBaseline_jsonOutput(t *testing.T) {
 			aliases[c.CommandPath()] = append(aliases[c.CommandPath()], path)
 		}
 	})
-	lines, err := parsed(t, "").PrintedJSON(commands, map[string]source.Printer{
-		"cmd/switchyard.encodeJSON":         {},
-		"cmd/switchyard.writeJSONLine":      {Argument: 1},
-		"(*cmd/switchyard.app).printJSON":   {},
-		"(*cmd/switchyard.app).done":        {},
-		"(*cmd/switchyard.arrayWriter).add": {Path: "[]"},
+	lines, err := parsed(t).PrintedJSON(commands, map[string]source.Printer{
+		"cmd/switchyard/internal/cli.EncodeJSON":         {},
+		"cmd/switchyard/internal/cli.WriteJSONLine":      {Argument: 1},
+		"(*cmd/switchyard/internal/cli.App).PrintJSON":   {},
+		"(*cmd/switchyard/internal/cli.App).Done":        {},
+		"(*cmd/switchyard/internal/cli.ArrayWriter).Add": {Path: "[]"},
 	})
 	require.NoError(t, err)
 	var implied []string
@@ -135,11 +147,11 @@ func TestBaseline_jsonOutput(t *testing.T) {
 // The variables of settings are in the baseline of package server.
 func TestBaseline_environment(t *testing.T) {
 	var lines []string
-	newRootCommand(&app{getenv: func(name string) string {
+	newRootCommand(&cli.App{Getenv: func(name string) string {
 		lines = append(lines, name+" is read", name+" applies to all commands")
 		return ""
 	}})
-	p := parsed(t, "")
+	p := parsed(t)
 	for e := range p.Info.Types {
 		if call, ok := e.(*ast.CallExpr); ok && strings.HasSuffix(strings.ToLower(types.ExprString(call.Fun)), "getenv") {
 			if name := p.Info.Types[call.Args[0]].Value; name != nil {
@@ -148,26 +160,23 @@ func TestBaseline_environment(t *testing.T) {
 		}
 	}
 	assignment := regexp.MustCompile(`^(?:([A-Z_]+)=(?:%d)?|(SWITCHYARD_[A-Z_]+_))$`)
-	for _, p := range []*source.Package{p, parsed(t, "/internal/taskcmd")} {
-		for text := range texts(p) {
-			if m := assignment.FindStringSubmatch(text); m != nil {
-				lines = append(lines, m[1]+m[2]+" is set for the program of a task")
-			}
+	for text := range texts(p) {
+		if m := assignment.FindStringSubmatch(text); m != nil {
+			lines = append(lines, m[1]+m[2]+" is set for the program of a task")
 		}
 	}
 	baseline.Check(t, "environment", lines)
 }
 
 func TestBaseline_exitCodes(t *testing.T) {
-	lines := []string{fmt.Sprintf("the program of a task asks for a later run with %d", taskcmd.TempFailExitCode)}
-	scope := parsed(t, "").Types.Scope()
-	for _, name := range scope.Names() {
-		if c, ok := scope.Lookup(name).(*types.Const); ok && strings.HasPrefix(name, "exit") {
-			lines = append(lines, fmt.Sprintf("%s is %v", name, c.Val()))
+	lines := []string{fmt.Sprintf("the program of a task asks for a later run with %d", subprocess.TempFailExitCode)}
+	for _, o := range parsed(t).Defs {
+		if c, ok := o.(*types.Const); ok && strings.HasPrefix(c.Name(), "Exit") {
+			lines = append(lines, fmt.Sprintf("exit%s is %v", strings.TrimPrefix(c.Name(), "Exit"), c.Val()))
 		}
 	}
 	for code := range codes.Unauthenticated + 1 {
-		lines = append(lines, fmt.Sprintf("gRPC code %v gives %d", code, codeOf(code)))
+		lines = append(lines, fmt.Sprintf("gRPC code %v gives %d", code, cli.CodeOf(code)))
 	}
 	baseline.Check(t, "exit_codes", lines)
 }

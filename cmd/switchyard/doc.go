@@ -1,5 +1,4 @@
-// Command switchyard is the server and the command-line client of Switchyard, a durable task queue.
+// Command switchyard is the server and the command-line client of Switchyard, a durable task queue. See docs/cli.md.
 //
-// It contains only flags and output. The server is in package server, and the client in the root
-// package. exit.go prints errors; their sentences come from the server. docs/cli.md describes every command, the JSON output and the exit codes.
+// This package only assembles the commands. They are in the packages below internal, and share internal/cli.
 package main

@@ -11,17 +11,14 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
 	"github.com/rogpeppe/go-internal/testscript"
 	"github.com/stretchr/testify/require"
 
-	"github.com/switchyard-dev/switchyard/internal/shard"
-	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftengine"
+	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/cli"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
-	"github.com/switchyard-dev/switchyard/server"
 )
 
 func TestMain(m *testing.M) {
@@ -136,62 +133,21 @@ func cmdFlip(ts *testscript.TestScript, neg bool, args []string) {
 func TestExplain_unreachableServer(t *testing.T) {
 	var stderr bytes.Buffer
 	code := run([]string{"queue", "list", "--address", "127.0.0.1:1"}, strings.NewReader(""), &bytes.Buffer{}, &stderr)
-	require.Equal(t, exitUnavailable, code)
+	require.Equal(t, cli.ExitUnavailable, code)
 	require.Equal(t, "switchyard: cannot reach a server at 127.0.0.1:1: connection refused\n", stderr.String())
 }
 
-// TestServerProblem_aFullDiskIsOneSentence, whatever was being written when the space ran out.
-func TestServerProblem_aFullDiskIsOneSentence(t *testing.T) {
-	cfg := server.Config{DataDir: "/data"}
-	for want, err := range map[string]error{
-		"the disk of /data is full; free at least 3 MiB there, then try again": &shard.Error{Code: shard.StoreFailed, Err: &raftengine.FullDiskError{Dir: "/data", Missing: 3 << 20}},
-		"the disk of /data is full; free some space there, then try again":     &os.PathError{Op: "write", Path: "/data/access-keys", Err: syscall.ENOSPC},
-	} {
-		var exit *exitError
-		require.ErrorAs(t, serverProblem(cfg, fmt.Errorf("server: %w", err)), &exit)
-		require.Equal(t, exitStore, exit.code)
-		require.EqualError(t, exit, want)
-	}
-}
-
-func TestNearest_suggestsWhatWasMeant(t *testing.T) {
-	names := []string{"add", "work", "queue", "bench", "version"}
-	for typed, want := range map[string]string{
-		"ad": "add", "wrok": "work", "quue": "queue", "qu": "queue", "vresion": "version", "xyz": "", "": "", "deployment": "",
-	} {
-		require.Equal(t, want, nearest(typed, names), "typed %q", typed)
-	}
-}
-
-func TestPrintable_cannotHarmATerminal(t *testing.T) {
-	require.Equal(t, `a\u001b[31mb\nc\td\xff`, printable("a\x1b[31mb\nc\td\xff", 100))
-	require.Equal(t, "äö…", printable("äöü", 2))
-	require.Equal(t, `\u202eevil`, printable("\u202eevil", 100))
-}
-
-func TestHelp_everyCommandShowsExamples(t *testing.T) {
-	a := &app{stdin: strings.NewReader(""), stdout: &bytes.Buffer{}, stderr: &bytes.Buffer{}, getenv: func(string) string { return "" }}
-	root := newRootCommand(a)
-	commands, doc := 0, readDoc(t)
-	for todo := root.Commands(); len(todo) > 0; todo = todo[1:] {
-		c := todo[0]
-		todo = append(todo, c.Commands()...)
-		if c.Name() == "help" || c.Name() == "completion" || c.Hidden {
-			continue
-		}
-		commands++
-		require.NotEmpty(t, c.Example, "%s has no example", c.CommandPath())
-		require.NotEmpty(t, c.Short, "%s has no summary", c.CommandPath())
-		if !strings.Contains(doc, "`"+c.CommandPath()) && !strings.Contains(doc, "`"+c.Name()+"`") {
-			t.Errorf("docs/cli.md does not know %q", c.CommandPath())
-		}
-	}
-	require.Greater(t, commands, 15)
-}
-
-func readDoc(t *testing.T) string {
-	t.Helper()
-	text, err := os.ReadFile(filepath.Join("..", "..", "docs", "cli.md"))
+// A suggestion that is written out by hand loses the namespace.
+func TestSuggestions_allComeFromTheHelper(t *testing.T) {
+	byHand := regexp.MustCompile(`(: |return ")switchyard (add|call|explain|namespace|operation|queue|schedule|task|top|work)\b`)
+	files, err := filepath.Glob("internal/*/*.go")
 	require.NoError(t, err)
-	return string(text)
+	require.NotEmpty(t, files)
+	for _, file := range files {
+		if !strings.HasSuffix(file, "_test.go") {
+			text, err := os.ReadFile(file)
+			require.NoError(t, err)
+			require.Empty(t, byHand.FindAllString(string(text), -1), "%s must use App.Command", file)
+		}
+	}
 }

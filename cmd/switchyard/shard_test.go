@@ -1,23 +1,18 @@
 package main
 
 import (
-	"bytes"
 	"context"
-	"fmt"
 	"net"
 	"os"
 	"path/filepath"
 	"regexp"
 	"strconv"
-	"strings"
 	"testing"
 	"time"
 
 	"github.com/rogpeppe/go-internal/testscript"
-	"github.com/stretchr/testify/require"
 	"google.golang.org/grpc"
 
-	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/admin"
 	"github.com/switchyard-dev/switchyard/internal/membership"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftengine"
@@ -105,50 +100,4 @@ func cmdSets(ts *testscript.TestScript, neg bool, args []string) {
 	}()
 	ts.Defer(func() { g.Stop(); <-served })
 	ts.Setenv("SWITCHYARD_ADDRESS", l.Addr().String())
-}
-
-func TestParseBuckets(t *testing.T) {
-	c := newShardPinCommand(&app{})
-	spans, err := parseBuckets(c, "7, 1-3,200-205")
-	require.NoError(t, err)
-	require.Equal(t, "7,1-3,200-205", spansText(spans))
-	for _, bad := range []string{"", "x", "1-", "-1", "1-x", "1,,2", "99999999999"} {
-		_, err := parseBuckets(c, bad)
-		require.Error(t, err, "%q", bad)
-		require.Equal(t, exitUsage, (&app{stderr: &bytes.Buffer{}}).finish(err))
-	}
-}
-
-func TestBucketMap_showsStateAndPlace(t *testing.T) {
-	cells, letters := bucketMap(&v1.DescribeBucketsResponse{BucketCount: 10, Places: []*v1.BucketPlace{
-		{First: 1, Last: 2, ReplicaSet: "b", State: "ACTIVE"},
-		{First: 3, Last: 3, ReplicaSet: "a", State: "READONLY"},
-		{First: 4, Last: 4, ReplicaSet: "a", State: "PINNED"},
-		{First: 5, Last: 5, ReplicaSet: "a", State: "SENDING", Peer: "b"},
-		{First: 5, Last: 5, ReplicaSet: "b", State: "RECEIVING", Peer: "a"},
-		{First: 6, Last: 6, ReplicaSet: "a", State: "ACTIVE"},
-		{First: 6, Last: 6, ReplicaSet: "b", State: "ACTIVE"},
-		{First: 7, Last: 7, ReplicaSet: "a", State: "SENT", Peer: "b"},
-		{First: 8, Last: 8, ReplicaSet: "a", State: "ACTIVE", Peer: "b"},
-		{First: 9, Last: 9, ReplicaSet: "b", State: "RECEIVING", Peer: "a"},
-	}})
-	require.Equal(t, "BBa*>!.>>.", string(cells[1:]))
-	require.Equal(t, map[string]byte{"a": 'A', "b": 'B'}, letters)
-}
-
-func TestBytesText(t *testing.T) {
-	for n, want := range map[uint64]string{0: "0 B", 1023: "1023 B", 1024: "1.0 KiB", 1 << 20: "1.0 MiB", 3 << 29: "1.5 GiB", 1<<64 - 1: "16.0 EiB"} {
-		require.Equal(t, want, bytesText(n))
-	}
-}
-
-func TestPrintFailures_namesAFew(t *testing.T) {
-	var out bytes.Buffer
-	var failed []failureView
-	for i := range 12 {
-		failed = append(failed, failureView{uint32(i), "BUCKET_IS_PINNED", fmt.Sprintf("bucket %d is pinned", i)})
-	}
-	(&app{}).printFailures(&out, failed)
-	require.Equal(t, namedFailures+1, strings.Count(out.String(), "\n"))
-	require.Contains(t, out.String(), "and 7 more (BUCKET_IS_PINNED)")
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/cli"
 	"github.com/switchyard-dev/switchyard/internal/test/otlptest"
 	"github.com/switchyard-dev/switchyard/server"
 )
@@ -45,7 +46,7 @@ func TestTracing_passesFromAddThroughWorkToItsCommand(t *testing.T) {
 		TRACEPARENT=` + parent + ` TRACESTATE=a=b switchyard work q --exit-when-empty -- sh -c 'printf "%s %s" ${TRACEPARENT-unset} ${TRACESTATE-unset}'`)
 	require.Equal(t, "unset unset", out, "a task without a trace does not join the worker's")
 
-	out, _ = shell(script, tracingVariable+"="+collector.URL)
+	out, _ = shell(script, cli.TracingVariable+"="+collector.URL)
 	sends, runs := collector.Spans("send q"), collector.Spans("process q")
 	require.Len(t, sends, 1)
 	require.Len(t, runs, 1)
@@ -53,6 +54,6 @@ func TestTracing_passesFromAddThroughWorkToItsCommand(t *testing.T) {
 	require.Equal(t, []string{"switchyard-work", sends[0].ID}, []string{runs[0].Service, runs[0].Parent})
 	require.Equal(t, "00-"+trace+"-"+runs[0].ID+"-01 a=b", out)
 
-	_, warning := shell("switchyard add q x", tracingVariable+"="+collector.URL+"/wrong")
+	_, warning := shell("switchyard add q x", cli.TracingVariable+"="+collector.URL+"/wrong")
 	require.Contains(t, warning, "cannot send spans")
 }

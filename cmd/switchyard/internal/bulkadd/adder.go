@@ -15,30 +15,27 @@ const (
 	DefaultInFlight   = 4
 )
 
-// Outcome is what became of one item of a batch.
+// Outcome is the result of one item.
 type Outcome struct {
-	// AlreadyAdded: an earlier batch had it.
+	// AlreadyAdded is set if an earlier batch added the item.
 	AlreadyAdded bool
-	// Merged: another task has its unique value.
+	// Merged is set if another task has the same unique value.
 	Merged bool
-	// Err says why it was refused.
+	// Err is set if the item was rejected.
 	Err error
 }
 
-// Adder sends a stream. Its fields are set before Run; one Adder runs once.
+// Adder sends a stream in batches. Set its fields, then call Run once.
 type Adder struct {
-	// Send sends one batch and returns an outcome per item, or an error when it
-	// is not known what became of the batch. Outcomes together with an error
-	// are counted, and end the run. It bounds its own time.
+	// Send sends one batch and returns an outcome per item, or an error if the result is unknown. Outcomes that come
+	// with an error are counted, and end the run. Send must enforce its own timeout.
 	Send func(ctx context.Context, items []Item) ([]Outcome, error)
-	// OnRefused is told of each item that was refused. It may be called by
-	// several goroutines at once. Nil is fine.
+	// OnRefused, if set, is called for each rejected item, possibly concurrently.
 	OnRefused func(Item, error)
 	// BatchItems and BatchBytes limit a batch; an item larger than BatchBytes
 	// travels alone. 0 means the default.
 	BatchItems, BatchBytes int
-	// InFlight is how many batches may be on their way. 1 keeps the order. 0
-	// means the default.
+	// InFlight limits concurrent batches; 1 keeps the order, and 0 means the default.
 	InFlight int
 
 	added, already, merged, refused, unknown, read atomic.Int64
@@ -52,11 +49,9 @@ type Adder struct {
 	err     error
 }
 
-// Summary counts items by what became of them.
+// Summary counts items by outcome.
 type Summary struct {
-	// Read counts what was taken from the source, Added what was added now,
-	// AlreadyAdded what an earlier batch had added, Refused what was refused,
-	// Unknown what was in batches that ended with an error.
+	// Read counts all items taken from the source. Unknown counts those in batches that ended with an error.
 	Read, Added, AlreadyAdded, Refused, Unknown int64
 	// Merged counts the items whose unique value another task had.
 	Merged int64
@@ -70,10 +65,8 @@ func (a *Adder) Summary() Summary {
 	}
 }
 
-// Run sends the whole source and returns when every batch has been answered.
-// It ends early, after the batches in flight, with the first error of the
-// source or of a batch, or with ctx's error when ctx ends; then a read of the
-// source may still be going on in a goroutine that ends with it.
+// Run sends the whole source and waits for all batches. On the first error, or when ctx ends, it waits only for the
+// batches in flight. A goroutine may then remain until its read of the source returns.
 func (a *Adder) Run(ctx context.Context, src Source) error {
 	a.changed = sync.NewCond(&a.mu)
 	if a.BatchItems <= 0 {
@@ -99,7 +92,7 @@ func (a *Adder) Run(ctx context.Context, src Source) error {
 	return a.err
 }
 
-// stop ends the run: the first error stays.
+// stop ends the run and keeps the first error.
 func (a *Adder) stop(err error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()

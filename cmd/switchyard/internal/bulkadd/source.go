@@ -10,21 +10,19 @@ import (
 
 // Item is one piece of the stream.
 type Item struct {
-	// Number counts from 1: the line of the input, say.
+	// Number is the position in the stream, starting at 1.
 	Number int64
 	Data   []byte
 }
 
-// Source gives the items of a stream. Next returns io.EOF after the last one;
-// the data of an item belongs to the caller.
+// Source yields the items of a stream. Next returns io.EOF after the last one. The caller owns each item's data.
 type Source interface {
 	Next() (Item, error)
 }
 
-// Split reads items that end with a delimiter. The delimiter is no part of the
-// item; the last item need not have one.
+// Split reads delimited items, without their delimiters. The last item needs none.
 type Split struct {
-	// SkipEmpty leaves out items without a byte.
+	// SkipEmpty skips empty items.
 	SkipEmpty bool
 
 	in        *bufio.Reader
@@ -38,7 +36,6 @@ func NewSplit(in io.Reader, delimiter byte, maxBytes int) *Split {
 	return &Split{in: bufio.NewReaderSize(in, 256<<10), delimiter: delimiter, maxBytes: maxBytes}
 }
 
-// Next implements Source.
 func (s *Split) Next() (Item, error) {
 	for {
 		data, err := s.read()
@@ -77,7 +74,7 @@ func (s *Split) read() ([]byte, error) {
 	}
 }
 
-// Strings is a Source of words that are there already.
+// Strings is a Source of a fixed list.
 func Strings(words []string) Source { return &list{words: words} }
 
 type list struct {

@@ -1,4 +1,2 @@
-// Package taskcmd runs a program for each task. The program gets the payload on its standard input,
-// and information about the task in its environment. The package does not depend on queues:
-// `switchyard work` uses it in the handler of a worker.
+// Package taskcmd has the commands that add, find and change tasks: add, call, task, operation and schedule.
 package taskcmd

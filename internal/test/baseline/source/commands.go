@@ -84,7 +84,7 @@ func (p *Package) literal(run any) *ast.FuncLit {
 	f := runtime.FuncForPC(reflect.ValueOf(run).Pointer())
 	name, line := f.FileLine(f.Entry())
 	for _, file := range p.Files {
-		if filepath.Base(p.fset.File(file.Pos()).Name()) != filepath.Base(name) {
+		if lastTwo(p.fset.File(file.Pos()).Name()) != lastTwo(name) {
 			continue
 		}
 		for n := range ast.Preorder(file) {
@@ -94,6 +94,11 @@ func (p *Package) literal(run any) *ast.FuncLit {
 		}
 	}
 	return nil
+}
+
+// lastTwo returns the directory and the name of a file, which are the same with and without -trimpath.
+func lastTwo(path string) [2]string {
+	return [2]string{filepath.Base(filepath.Dir(path)), filepath.Base(path)}
 }
 
 // visit notes the calls and assignments in some code, and in all functions that it mentions.
@@ -129,7 +134,7 @@ func (c *command) visit(code ast.Node) {
 					}
 				}
 			}
-			if _, function := o.Type().Underlying().(*types.Signature); function || o.Parent() == c.Types.Scope() {
+			if _, function := o.Type().Underlying().(*types.Signature); function || o.Pkg() != nil && o.Parent() == o.Pkg().Scope() {
 				for _, value := range c.assigned[o] {
 					c.visit(value)
 				}

@@ -13,6 +13,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 )
 
 // Module is the import path of this repository.
@@ -72,10 +73,9 @@ func Load(paths ...string) (*Program, error) {
 	return p, nil
 }
 
-// Package is the syntax of a package with its types.
+// Package is the syntax of one or more packages, with its types.
 type Package struct {
 	*types.Info
-	Types *types.Package
 	Files []*ast.File
 
 	fset     *token.FileSet
@@ -83,21 +83,16 @@ type Package struct {
 	calls    []*ast.CallExpr
 }
 
-// Parse reads one package of the program, without its tests.
-func (p *Program) Parse(path string) (*Package, error) {
+// Parse reads packages of the program as a whole, without their tests.
+func (p *Program) Parse(paths ...string) (*Package, error) {
 	pkg := &Package{fset: p.Fset, assigned: bindings{}, Info: &types.Info{
 		Types: map[ast.Expr]types.TypeAndValue{}, Defs: map[*ast.Ident]types.Object{}, Uses: map[*ast.Ident]types.Object{},
 	}}
-	for _, name := range p.Listed[path].GoFiles {
-		file, err := parser.ParseFile(p.Fset, filepath.Join(p.Listed[path].Dir, name), nil, parser.SkipObjectResolution)
-		if err != nil {
+	from := &sourceImporter{program: p, into: pkg, paths: paths, checked: map[string]*types.Package{}}
+	for _, path := range paths {
+		if _, err := from.Import(path); err != nil {
 			return nil, err
 		}
-		pkg.Files = append(pkg.Files, file)
-	}
-	var err error
-	if pkg.Types, err = (&types.Config{Importer: p}).Check(path, p.Fset, pkg.Files, pkg.Info); err != nil {
-		return nil, err
 	}
 	for _, file := range pkg.Files {
 		for n := range ast.Preorder(file) {
@@ -105,4 +100,32 @@ func (p *Program) Parse(path string) (*Package, error) {
 		}
 	}
 	return pkg, nil
+}
+
+// sourceImporter reads some packages from source, so that their names lead to their syntax in each other too.
+type sourceImporter struct {
+	program *Program
+	into    *Package
+	paths   []string
+	checked map[string]*types.Package
+}
+
+func (s *sourceImporter) Import(path string) (_ *types.Package, err error) {
+	if !slices.Contains(s.paths, path) {
+		return s.program.Import(path)
+	}
+	if s.checked[path] != nil {
+		return s.checked[path], nil
+	}
+	var files []*ast.File
+	for _, name := range s.program.Listed[path].GoFiles {
+		file, err := parser.ParseFile(s.program.Fset, filepath.Join(s.program.Listed[path].Dir, name), nil, parser.SkipObjectResolution)
+		if err != nil {
+			return nil, err
+		}
+		files = append(files, file)
+	}
+	s.into.Files = append(s.into.Files, files...)
+	s.checked[path], err = (&types.Config{Importer: s}).Check(path, s.program.Fset, files, s.into.Info)
+	return s.checked[path], err
 }

@@ -1,0 +1,2 @@
+// Package accesscmd has the commands that manage API keys and certificates.
+package accesscmd

@@ -1,0 +1,64 @@
+package cli
+
+import (
+	"cmp"
+	"io"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/switchyard-dev/switchyard"
+	"github.com/switchyard-dev/switchyard/server"
+)
+
+// App holds what all commands share: the standard streams and the global flags.
+type App struct {
+	Stdin          io.Reader
+	Stdout, Stderr io.Writer
+	Getenv         func(string) string
+
+	Address      string
+	AdminAddress string
+	Namespace    string
+	output       string
+	Timeout      time.Duration
+
+	Cert       string // the file of the client certificate
+	ca, key    string
+	APIKey     string
+	Profile    string
+	profileTLS bool // Only the TLS settings of the current profile apply.
+
+	globals *pflag.FlagSet // to check which global flags were given
+}
+
+const defaultTimeout = 15 * time.Second
+
+// JSON reports whether -o json was given.
+func (a *App) JSON() bool { return a.output == "json" }
+
+// Bind adds the global flags to the root command, and applies them before any command runs.
+func (a *App) Bind(root *cobra.Command) {
+	root.SetFlagErrorFunc(flagError)
+
+	a.APIKey = a.Getenv("SWITCHYARD_API_KEY") // It has no flag, which other users could see.
+	f := root.PersistentFlags()
+	a.globals = f
+	f.StringVar(&a.Address, "address", cmp.Or(a.Getenv("SWITCHYARD_ADDRESS"), server.DefaultListen), "`HOST:PORT` of the server, or https://HOST:PORT for TLS (env SWITCHYARD_ADDRESS)")
+	f.StringVar(&a.AdminAddress, "admin-address", a.Getenv("SWITCHYARD_ADMIN_ADDRESS"), "`HOST:PORT` for admin commands; by default derived from --address (env SWITCHYARD_ADMIN_ADDRESS)")
+	f.StringVar(&a.Profile, "profile", a.Getenv("SWITCHYARD_PROFILE"), "`NAME` of saved connection settings (env SWITCHYARD_PROFILE)")
+	f.StringVar(&a.ca, "ca", a.Getenv("SWITCHYARD_CA"), "`FILE` with the CA certificates that verify the server; implies TLS (env SWITCHYARD_CA)")
+	f.StringVar(&a.Cert, "client-cert", a.Getenv("SWITCHYARD_CLIENT_CERT"), "`FILE` with the client certificate (env SWITCHYARD_CLIENT_CERT)")
+	f.StringVar(&a.key, "client-key", a.Getenv("SWITCHYARD_CLIENT_KEY"), "`FILE` with the private key of --client-cert (env SWITCHYARD_CLIENT_KEY)")
+	f.StringVarP(&a.Namespace, "namespace", "n", cmp.Or(a.Getenv("SWITCHYARD_NAMESPACE"), switchyard.DefaultNamespace), "namespace of the queue (env SWITCHYARD_NAMESPACE)")
+	f.VarP(NewChoice(&a.output, "table", "json"), "output", "o", "output `FORMAT`: table or json")
+	f.DurationVar(&a.Timeout, "timeout", defaultTimeout, "timeout for each request")
+
+	root.PersistentPreRunE = func(c *cobra.Command, _ []string) error {
+		if a.Timeout <= 0 {
+			return Usagef("--timeout must be greater than 0, not %v", a.Timeout)
+		}
+		return a.applyProfile(c)
+	}
+}

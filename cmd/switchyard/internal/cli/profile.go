@@ -1,0 +1,143 @@
+package cli
+
+import (
+	"cmp"
+	"errors"
+	"os"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"go.yaml.in/yaml/v3"
+)
+
+// profiles are saved connection settings: the values of profileFlags and of profileKey, by name.
+type profiles struct {
+	Current  string                       `yaml:"current,omitempty"`
+	Profiles map[string]map[string]string `yaml:"profiles"`
+
+	file string
+}
+
+var (
+	profileFiles = []string{"ca", "client-cert", "client-key"}
+	profileFlags = append([]string{"address", "admin-address", "namespace"}, profileFiles...)
+)
+
+const profileKey = "api-key"
+
+// loadProfiles reads the file of profiles, which need not exist.
+func (a *App) loadProfiles() (*profiles, error) {
+	p := &profiles{file: a.Getenv("SWITCHYARD_PROFILES_FILE")}
+	if dir, err := os.UserConfigDir(); p.file == "" && err == nil {
+		p.file = filepath.Join(dir, "switchyard", "profiles.yaml")
+	}
+	// Services often have a home directory that is missing or closed to them.
+	if info, err := os.Stat(p.file); err == nil {
+		if runtime.GOOS != "windows" && info.Mode().Perm()&0o077 != 0 {
+			return nil, Usagef("other users can access the keys in %s; run: chmod 600 %[1]s", p.file)
+		}
+		data, err := os.ReadFile(p.file)
+		if err = cmp.Or(err, yaml.Unmarshal(data, p)); err != nil {
+			return nil, Usagef("%s: %w", p.file, err)
+		}
+	}
+	if p.Profiles == nil {
+		p.Profiles = map[string]map[string]string{}
+	}
+	return p, nil
+}
+
+func (p *profiles) save() error {
+	if p.file == "" {
+		return Usagef("no home directory found; set SWITCHYARD_PROFILES_FILE")
+	}
+	data, err := yaml.Marshal(p)
+	if err = cmp.Or(err, os.MkdirAll(filepath.Dir(p.file), 0o700)); err != nil {
+		return err
+	}
+	return WriteWhole(p.file, string(data), 0o600)
+}
+
+func (p *profiles) check(name string) error {
+	if _, ok := p.Profiles[name]; !ok {
+		return Exitf(ExitNotFound, "profile %q not found; see: switchyard profile list", name)
+	}
+	return nil
+}
+
+// given reports whether a global flag or its environment variable is set.
+func (a *App) given(c *cobra.Command, flag string) bool {
+	return c.Root().PersistentFlags().Changed(flag) || a.Getenv("SWITCHYARD_"+strings.ToUpper(strings.ReplaceAll(flag, "-", "_"))) != ""
+}
+
+// applyProfile fills in the settings that neither flags nor the environment give.
+func (a *App) applyProfile(c *cobra.Command) error {
+	// The key of the current profile must not go to whatever other server is named.
+	if a.Profile == "" && (a.given(c, "address") || a.given(c, "admin-address")) {
+		a.profileTLS = !a.given(c, "address")
+		return nil
+	}
+	if slices.Contains([]string{"dev", "server", cobra.ShellCompRequestCmd}, c.Name()) {
+		return nil
+	}
+	p, err := a.loadProfiles()
+	if err != nil {
+		return err
+	}
+	if a.Profile = cmp.Or(a.Profile, p.Current); a.Profile == "" {
+		return nil
+	}
+	saved, flags := p.Profiles[a.Profile], c.Root().PersistentFlags()
+	// The flag --profile, like every flag, overrides the environment.
+	applies := func(name string) bool { return !flags.Changed(name) && (flags.Changed("profile") || !a.given(c, name)) }
+	for _, name := range profileFlags {
+		if value, ok := saved[name]; ok && applies(name) {
+			_ = flags.Lookup(name).Value.Set(value) // They take any string.
+		}
+	}
+	// A key from the environment would override the profile's certificate at the server.
+	if applies(profileKey) && (saved[profileKey] != "" || saved["client-cert"] != "") {
+		a.APIKey = saved[profileKey]
+	}
+	return p.check(a.Profile)
+}
+
+// applyProfileTLS gives --admin-address the TLS settings of the current profile. Unlike its key, they give nothing away to
+// another server.
+func (a *App) applyProfileTLS() error {
+	if !a.profileTLS || a.AdminAddress == "" {
+		return nil
+	}
+	p, err := a.loadProfiles()
+	if err != nil {
+		return err
+	}
+	saved := p.Profiles[p.Current]
+	a.ca = cmp.Or(a.ca, saved["ca"])
+	if a.Cert == "" && a.key == "" {
+		a.Cert, a.key = saved["client-cert"], saved["client-key"]
+	}
+	if strings.HasPrefix(saved["address"], "https://") {
+		a.AdminAddress = "https://" + strings.TrimPrefix(a.AdminAddress, "https://")
+	}
+	return nil
+}
+
+// WriteWhole writes a file atomically.
+func WriteWhole(name, text string, mode os.FileMode) error {
+	f, err := os.CreateTemp(filepath.Dir(name), ".switchyard-*")
+	if err != nil {
+		return err
+	}
+	_, err = f.WriteString(text)
+	if err = errors.Join(err, f.Chmod(mode), f.Close()); err == nil {
+		err = os.Rename(f.Name(), name)
+	}
+	if err != nil {
+		os.Remove(f.Name())
+	}
+	return err
+}

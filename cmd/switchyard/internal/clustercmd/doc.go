@@ -1,0 +1,2 @@
+// Package clustercmd has the commands that set up and upgrade a cluster.
+package clustercmd

@@ -1,0 +1,2 @@
+// Package queuecmd has the commands that manage queues and namespaces.
+package queuecmd

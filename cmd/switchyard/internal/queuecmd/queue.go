@@ -1,0 +1,247 @@
+package queuecmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/types/known/fieldmaskpb"
+
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/cli"
+	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/hints"
+	"github.com/switchyard-dev/switchyard/internal/text"
+)
+
+func NewQueueCommand(a *cli.App) *cobra.Command {
+	c := &cobra.Command{
+		Use:   "queue",
+		Short: "Create, inspect, update, pause, purge and delete queues",
+		Example: `  switchyard queue list
+  switchyard queue describe thumbnails
+  switchyard queue create thumbnails --max-attempts 5 --backoff 2s
+  switchyard queue errors thumbnails`,
+	}
+	cli.AsGroup(c)
+	c.AddCommand(
+		newQueueListCommand(a), newQueueDescribeCommand(a), newQueueCreateCommand(a), newQueueUpdateCommand(a),
+		newQueuePauseCommand(a), newQueueResumeCommand(a), newQueuePurgeCommand(a), newQueueDeleteCommand(a),
+		newQueueDeadCommand(a), newQueueRedriveCommand(a), newQueueEndPollsCommand(a), newQueueRepairCommand(a),
+		newQueueErrorsCommand(a),
+	)
+	return c
+}
+
+func newQueueListCommand(a *cli.App) *cobra.Command {
+	return &cobra.Command{
+		Use:     "list",
+		Aliases: []string{"ls"},
+		Short:   "List queues with their task counts",
+		Example: `  switchyard queue list
+  switchyard queue list -o json | jq -r '.[] | select(.counts.dead > 0).name'`,
+		Args: cli.ExactArgs(),
+		RunE: func(c *cobra.Command, _ []string) error {
+			return a.WithConn(func(conn *cli.Conn) error { return listQueues(c.Context(), a, conn) })
+		},
+	}
+}
+
+func listQueues(ctx context.Context, a *cli.App, conn *cli.Conn) error {
+	array := &cli.ArrayWriter{Out: a.Stdout}
+	t := a.NewTable()
+	rows := 0
+	var hint hints.Failures
+	for token := ""; ; {
+		// The time limit is for each page, so that any number of queues can be listed.
+		call, cancel := context.WithTimeout(ctx, a.Timeout)
+		resp, err := conn.Queues.ListQueues(call, &v1.ListQueuesRequest{Namespace: a.Namespace, PageSize: cli.PageSize, PageToken: token})
+		cancel()
+		if err != nil {
+			return err
+		}
+		for _, e := range resp.GetQueues() {
+			counts := viewCounts(e.GetCounts())
+			if a.JSON() {
+				q := viewQueue(e.GetQueue())
+				q.Counts, q.OutgoingTasks = &counts, e.GetOutgoing()
+				if err := array.Add(q); err != nil {
+					return err
+				}
+				continue
+			}
+			if rows == 0 {
+				t.Row("NAME", "READY", "DELAYED", "RETRYING", "LEASED", "DEAD", "HELD", "STATE")
+			}
+			rows++
+			hint.Add(e.GetQueue().GetName(), e.GetCounts())
+			state := queueState(e.GetQueue())
+			if n := e.GetOutgoing(); n > 0 {
+				state += "; " + cli.OutgoingText(n) + " moving to other queues"
+			}
+			t.Row(e.GetQueue().GetName(), text.Count(counts.Ready), text.Count(counts.Delayed), text.Count(counts.Retrying), text.Count(counts.Leased), text.Count(counts.Dead), text.Count(counts.Held), state)
+		}
+		if token = resp.GetNextPageToken(); token == "" {
+			break
+		}
+	}
+	if a.JSON() {
+		return array.Close()
+	}
+	if rows == 0 {
+		fmt.Fprintf(a.Stderr, "No queues in namespace %q. To create one, add a task: %s\n", a.Namespace, a.Command("add QUEUE PAYLOAD"))
+	}
+	defer hint.Print(ctx, a, conn)
+	return t.Flush()
+}
+
+func queueState(q *v1.Queue) string {
+	if q.GetPaused() {
+		return "paused"
+	}
+	return "running"
+}
+
+func newQueueCreateCommand(a *cli.App) *cobra.Command {
+	var config func() (*v1.QueueConfig, []string, error)
+	c := &cobra.Command{
+		Use:   "create QUEUE",
+		Short: "Create a queue",
+		Long: `Create a queue. Settings that you omit use the server's defaults. Individual
+tasks can override them.`,
+		Example: `  switchyard queue create thumbnails
+  switchyard queue create mails --max-attempts 5 --backoff 10s --max-backoff 10m --ttl 24h
+  switchyard queue create exports --key-concurrency 2 --key-override acme=10
+  switchyard queue create ledger --ordered --max-attempts unlimited`,
+		Args: cli.ExactArgs("QUEUE"),
+		RunE: func(c *cobra.Command, args []string) error {
+			cfg, _, err := config()
+			if err != nil {
+				return cli.UsageOf(c, err)
+			}
+			return a.Call(c.Context(), func(ctx context.Context, conn *cli.Conn) error {
+				resp, err := conn.Queues.CreateQueue(ctx, &v1.CreateQueueRequest{Namespace: a.Namespace, Queue: args[0], Config: cfg})
+				return queueDone(a, resp.GetQueue(), err, "created queue %s")
+			})
+		},
+	}
+	config = addSettingFlags(c, true)
+	return c
+}
+
+func newQueueUpdateCommand(a *cli.App) *cobra.Command {
+	var config func() (*v1.QueueConfig, []string, error)
+	c := &cobra.Command{
+		Use:   "update QUEUE",
+		Short: "Change a queue's settings",
+		Long: `Change the given settings of a queue. A value of 0 restores the server's
+default, except that it stops delivery as a rate limit or concurrency.
+
+A new lease time or attempt limit also applies to existing tasks that
+have none of their own. A task that has reached the new limit becomes dead when
+its next attempt is due; "switchyard task reschedule" ends its backoff early.
+A new time to live applies only to tasks that are added afterwards.`,
+		Example: "  switchyard queue update thumbnails --max-attempts 3 --lease-time 2m",
+		Args:    cli.ExactArgs("QUEUE"),
+		RunE: func(c *cobra.Command, args []string) error {
+			cfg, paths, err := config()
+			if err != nil {
+				return cli.UsageOf(c, err)
+			}
+			if len(paths) == 0 {
+				return cli.UsageOf(c, errors.New("nothing to change: specify at least one setting"))
+			}
+			// Zero means "not set" on the wire.
+			if cfg.LeaseTime.AsDuration() == 0 {
+				cfg.LeaseTime = nil
+			}
+			if cfg.TimeToLive.AsDuration() == 0 {
+				cfg.TimeToLive = nil
+			}
+			return a.Call(c.Context(), func(ctx context.Context, conn *cli.Conn) error {
+				resp, err := conn.Queues.UpdateQueue(ctx, &v1.UpdateQueueRequest{
+					Namespace: a.Namespace, Queue: args[0], Config: cfg, UpdateMask: &fieldmaskpb.FieldMask{Paths: paths},
+					MergeFairnessKeys: len(cfg.FairnessKeys) > 0, MergeKeyOverrides: len(cfg.KeyOverrides) > 0,
+				})
+				if err == nil && c.Flags().Changed("ttl") {
+					fmt.Fprintln(a.Stderr, "warning: the new time to live applies only to tasks added from now on")
+				}
+				return queueDone(a, resp.GetQueue(), err, "updated queue %s")
+			})
+		},
+	}
+	config = addSettingFlags(c, false)
+	return c
+}
+
+// queueDone prints the result of a change to a queue.
+func queueDone(a *cli.App, q *v1.Queue, err error, format string) error {
+	if err != nil {
+		return err
+	}
+	if a.JSON() {
+		return a.PrintJSON(viewQueue(q))
+	}
+	_, err = fmt.Fprintf(a.Stdout, format+"\n", q.GetName())
+	return err
+}
+
+func newQueuePauseCommand(a *cli.App) *cobra.Command {
+	return &cobra.Command{
+		Use:   "pause QUEUE",
+		Short: "Pause delivery of a queue's tasks",
+		Long: `Pause delivery of a queue's tasks. Producers can still add tasks, and workers can
+finish the ones they hold. Tasks with a time to live still expire.`,
+		Example: "  switchyard queue pause thumbnails",
+		Args:    cli.ExactArgs("QUEUE"),
+		RunE: func(c *cobra.Command, args []string) error {
+			return a.Call(c.Context(), func(ctx context.Context, conn *cli.Conn) error {
+				resp, err := conn.Queues.PauseQueue(ctx, &v1.PauseQueueRequest{Namespace: a.Namespace, Queue: args[0]})
+				if resp.GetQueue().GetConfig().GetTimeToLive().AsDuration() > 0 {
+					fmt.Fprintln(a.Stderr, "warning: the queue has a time to live, and tasks still expire while it is paused")
+				}
+				return queueDone(a, resp.GetQueue(), err, "paused queue %s")
+			})
+		},
+	}
+}
+
+func newQueueResumeCommand(a *cli.App) *cobra.Command {
+	return &cobra.Command{
+		Use:     "resume QUEUE",
+		Short:   "Resume a paused queue",
+		Long:    "Resume a paused queue. An ordered queue cannot be resumed while an operation\nmoves tasks out of it.",
+		Example: "  switchyard queue resume thumbnails",
+		Args:    cli.ExactArgs("QUEUE"),
+		RunE: func(c *cobra.Command, args []string) error {
+			return a.Call(c.Context(), func(ctx context.Context, conn *cli.Conn) error {
+				resp, err := conn.Queues.ResumeQueue(ctx, &v1.ResumeQueueRequest{Namespace: a.Namespace, Queue: args[0]})
+				return queueDone(a, resp.GetQueue(), err, "resumed queue %s")
+			})
+		},
+	}
+}
+
+func newQueueEndPollsCommand(a *cli.App) *cobra.Command {
+	return &cobra.Command{
+		Use:   "end-polls QUEUE WORKER",
+		Short: "Disconnect a worker from a queue",
+		Long: `End all of a worker's waiting polls on a queue, and reject its new polls for 30
+seconds. The worker keeps the tasks it holds. Use the worker name shown by
+"queue describe".
+
+"switchyard work" and Go SDK workers exit when a poll is rejected this way, and
+must be restarted.`,
+		Example: "  switchyard queue end-polls thumbnails host-7:4711",
+		Args:    cli.ExactArgs("QUEUE", "WORKER"),
+		RunE: func(c *cobra.Command, args []string) error {
+			return a.Call(c.Context(), func(ctx context.Context, conn *cli.Conn) error {
+				resp, err := conn.Queues.EndWorkerPolls(ctx, &v1.EndWorkerPollsRequest{Namespace: a.Namespace, Queue: args[0], Identity: args[1]})
+				if err != nil {
+					return err
+				}
+				return a.Done(map[string]int32{"ended": resp.GetEnded()}, "ended %s from %s", text.Plural(int64(resp.GetEnded()), "poll"), cli.Printable(args[1], 80))
+			})
+		},
+	}
+}

@@ -1,0 +1,91 @@
+package queuecmd
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/cli"
+	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/hints"
+	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/taskcmd"
+	"github.com/switchyard-dev/switchyard/internal/matching/queues"
+	"github.com/switchyard-dev/switchyard/internal/text"
+)
+
+func newQueuePurgeCommand(a *cli.App) *cobra.Command {
+	var yes, dead bool
+	c := &cobra.Command{
+		Use:   "purge QUEUE",
+		Short: "Delete all waiting tasks in a queue",
+		Long: `Permanently delete a queue's ready, delayed, retrying and held tasks.
+--include-dead also deletes dead tasks and dead letters. Leased tasks are kept.
+The command asks for confirmation; scripts need --yes.
+
+To delete only some tasks, use "task update --drop".`,
+		Example: `  switchyard queue purge thumbnails
+  switchyard queue purge thumbnails --include-dead --yes`,
+		Args: cli.ExactArgs("QUEUE"),
+		RunE: func(c *cobra.Command, args []string) error {
+			what := "all waiting tasks"
+			if dead {
+				what += " and all dead ones"
+			}
+			if err := a.Confirm(yes, fmt.Sprintf("Remove %s from queue %q in namespace %q?", what, args[0], a.Namespace)); err != nil {
+				return err
+			}
+			// This is the operation behind keep_dead_letters. Starting it here works with older servers too, and lets
+			// the command show progress and stop it.
+			req := queues.DropWaiting(args[0])
+			if dead {
+				req.Filter, req.All = nil, true
+			}
+			op, err := taskcmd.RunOperation(c.Context(), a, req, taskcmd.Following{Impatient: true})
+			if err != nil {
+				return err
+			}
+			defer taskcmd.HintLeftOut(c.Context(), a, hints.Selection{Queue: args[0], Filter: req.GetFilter()}, req)
+			if left := op.GetSkipped(); left > 0 && !dead {
+				defer fmt.Fprintf(a.Stderr, "Kept %s; use --include-dead to remove dead letters too.\n", text.Plural(left, "dead letter"))
+			}
+			return a.Done(map[string]int64{"purged": op.GetChanged()}, "removed %s from %s", text.Plural(op.GetChanged(), "task"), args[0])
+		},
+	}
+	c.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
+	c.Flags().BoolVar(&dead, "include-dead", false, "remove dead tasks too")
+	return c
+}
+
+func newQueueDeleteCommand(a *cli.App) *cobra.Command {
+	var yes, force bool
+	c := &cobra.Command{
+		Use:     "delete QUEUE",
+		Aliases: []string{"rm"},
+		Short:   "Delete a queue",
+		Long: `Delete a queue. If it still has tasks, the command fails unless you add --force,
+which deletes them too. The command asks for confirmation; scripts need --yes.`,
+		Example: `  switchyard queue delete thumbnails
+  switchyard queue delete thumbnails --force --yes`,
+		Args: cli.ExactArgs("QUEUE"),
+		RunE: func(c *cobra.Command, args []string) error {
+			with := ""
+			if force {
+				with = " with all its tasks"
+			}
+			if err := a.Confirm(yes, fmt.Sprintf("Delete queue %q in namespace %q%s?", args[0], a.Namespace, with)); err != nil {
+				return err
+			}
+			return a.Call(c.Context(), func(ctx context.Context, conn *cli.Conn) error {
+				_, err := conn.Queues.DeleteQueue(ctx, &v1.DeleteQueueRequest{Namespace: a.Namespace, Queue: args[0], Force: force})
+				if err != nil {
+					return err
+				}
+				return a.Done(map[string]string{"deleted": args[0]}, "deleted queue %s", args[0])
+			})
+		},
+	}
+	c.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
+	c.Flags().BoolVar(&force, "force", false, "delete its tasks too")
+	return c
+}

@@ -1,0 +1,2 @@
+// Package servercmd has the commands that run, inspect and repair one server.
+package servercmd

@@ -1,0 +1,257 @@
+package servercmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/signal"
+	"syscall"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/switchyard-dev/switchyard/api/reason"
+	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/cli"
+	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftengine"
+	"github.com/switchyard-dev/switchyard/server"
+)
+
+func NewDevCommand(a *cli.App) *cobra.Command {
+	var flags server.Config
+	var addressFile string
+	c := &cobra.Command{
+		Use:   "dev",
+		Short: "Run a local development server",
+		Long: `Run a server with all roles in one process. It listens on the loopback address
+and stores its data in ./switchyard-data.
+
+The environment variables of "switchyard server" (SWITCHYARD_DATA_DIR,
+SWITCHYARD_LOG_LEVEL, …) apply too, but flags override them. Ctrl-C shuts the
+server down gracefully. A second Ctrl-C stops it immediately.`,
+		Example: `  switchyard dev
+  switchyard dev --data /var/tmp/queue --listen 127.0.0.1:9000
+  switchyard dev --memory --listen 127.0.0.1:0 --address-file addr.txt`,
+		Args: cli.ExactArgs(),
+		RunE: func(c *cobra.Command, _ []string) error {
+			if err := notForServers(c, "use --listen to choose where this server listens"); err != nil {
+				return err
+			}
+			cfg, err := server.LoadConfig("", devEnviron())
+			if err != nil {
+				return cli.UsageOf(c, err)
+			}
+			// A flag that was not given must not hide a variable of the environment behind its default.
+			for name, set := range map[string]func(){
+				"listen":        func() { cfg.Listen = flags.Listen },
+				"data":          func() { cfg.DataDir = flags.DataDir },
+				"memory":        func() { cfg.Memory = flags.Memory },
+				"pprof":         func() { cfg.Pprof = flags.Pprof },
+				"durability":    func() { cfg.Durability = flags.Durability },
+				"sync-interval": func() { cfg.SyncInterval = flags.SyncInterval },
+				"log-level":     func() { cfg.Log.Level = flags.Log.Level },
+
+				"allow-anonymous": func() { cfg.Access.AllowAnonymous = flags.Access.AllowAnonymous },
+			} {
+				if c.Flags().Changed(name) {
+					set()
+				}
+			}
+			if cfg.Admin.Listen == "" && server.IsLoopback(cfg.Listen) {
+				cfg.Admin.Shared = true
+			}
+			cfg.Console.Shared = cfg.Console.Listen == ""
+			if err := cfg.Validate(); err != nil {
+				return cli.UsageOf(c, err)
+			}
+			return serve(c.Context(), a, cfg, "", addressFile, devBanner)
+		},
+	}
+	def := server.DefaultConfig()
+	f := c.Flags()
+	f.StringVar(&flags.Listen, "listen", def.Listen, "`HOST:PORT` to listen on; port 0 picks a free port")
+	f.StringVar(&flags.DataDir, "data", def.DataDir, "data `DIR`, created if it does not exist")
+	f.BoolVar(&flags.Memory, "memory", false, "keep all data in memory and lose it on exit")
+	f.Var(cli.NewChoice(&flags.Durability, server.DurabilityFsync, server.DurabilityInterval), "durability", "when writes are synced: fsync (before they are acknowledged) or interval (every --sync-interval)")
+	f.DurationVar(&flags.SyncInterval, "sync-interval", def.SyncInterval, "time between syncs with --durability interval")
+	f.BoolVar(&flags.Access.AllowAnonymous, "allow-anonymous", false, "give other machines full access while there is no API key")
+	f.BoolVar(&flags.Pprof, "pprof", false, "serve /debug/pprof")
+	f.StringVar(&flags.Log.Level, "log-level", "warn", "debug, info, audit, warn or error")
+	f.StringVar(&addressFile, "address-file", "", "write the address to this `FILE` once the server accepts calls (for scripts)")
+	return c
+}
+
+// notForServers refuses the global flags of clients, which would have no effect on a server.
+func notForServers(c *cobra.Command, instead string) error {
+	for _, name := range []string{"address", "admin-address", "profile", "namespace", "timeout", "output"} {
+		if !c.Flags().Changed(name) {
+			continue
+		}
+		if name != "address" {
+			instead = "servers do not use it"
+		}
+		return cli.UsageOf(c, fmt.Errorf("--%s is for clients; %s", name, instead))
+	}
+	return nil
+}
+
+// devEnviron returns the environment, preceded by dev's defaults.
+func devEnviron() []string {
+	return append([]string{"SWITCHYARD_LOG_LEVEL=warn"}, os.Environ()...)
+}
+
+func NewServerCommand(a *cli.App) *cobra.Command {
+	var config, addressFile string
+	c := &cobra.Command{
+		Use:   "server",
+		Short: "Run a server with a configuration file",
+		Long: `Run a server. The configuration file overrides the defaults, and environment
+variables override the file. The variable of a setting is SWITCHYARD_ and its
+name in capitals, with underscores for dots: log.level is SWITCHYARD_LOG_LEVEL.
+docs/configuration.md lists all settings.`,
+		Example: `  switchyard server --config /etc/switchyard.yaml
+  SWITCHYARD_DATA_DIR=/var/lib/switchyard switchyard server`,
+		Args: cli.ExactArgs(),
+		RunE: func(c *cobra.Command, _ []string) error {
+			if err := notForServers(c, "set listen in the configuration to choose where this server listens"); err != nil {
+				return err
+			}
+			cfg, err := server.LoadConfig(config, os.Environ())
+			if err != nil {
+				return &cli.ExitError{Code: cli.ExitUsage, Err: err}
+			}
+			return serve(c.Context(), a, cfg, config, addressFile, nil)
+		},
+	}
+	c.Flags().StringVar(&config, "config", "", "configuration `FILE` (YAML)")
+	c.Flags().StringVar(&addressFile, "address-file", "", "write the address to this `FILE` once the server accepts calls (for scripts)")
+	return c
+}
+
+// readyInterval is how often a starting server is checked for readiness.
+const readyInterval = 2 * time.Millisecond
+
+// serve runs a server until it is interrupted. It calls banner, if set, once the server is ready.
+func serve(parent context.Context, a *cli.App, cfg server.Config, configFile, addressFile string, banner func(a *cli.App, cfg server.Config, addr, console string)) error {
+	logger, err := cfg.NewLogger(a.Stderr)
+	if err != nil {
+		return err
+	}
+	ctx, now, stop := cli.Interrupts(parent)
+	defer stop()
+	// A SIGHUP during the start waits here. Without a file, the signal keeps its usual meaning.
+	hangups := make(chan os.Signal, 1)
+	if configFile != "" {
+		signal.Notify(hangups, syscall.SIGHUP)
+		defer signal.Stop(hangups)
+	}
+	started, done := make(chan *server.Server, 1), make(chan error, 1)
+	go func() {
+		s, err := server.New(cfg, logger) // may take a while: it recovers the data
+		if err != nil {
+			done <- serverProblem(cfg, err)
+			return
+		}
+		if configFile != "" {
+			s.SetConfigSource(func() (server.Config, error) { return server.LoadConfig(configFile, os.Environ()) })
+			go reloadOn(ctx, hangups, s)
+		}
+		started <- s
+		done <- serverProblem(cfg, s.Run(ctx))
+	}()
+
+	tick := time.NewTicker(readyInterval)
+	defer tick.Stop()
+	var s *server.Server
+	for {
+		select {
+		case err := <-done:
+			return err
+		case <-now.Done():
+			return cli.Exitf(cli.ExitInterrupted, "stopped immediately")
+		case s = <-started:
+		case <-tick.C:
+		}
+		if s == nil || s.Ready() != nil {
+			continue
+		}
+		tick.Stop()
+		addr, console := s.Addr(), s.ConsoleURL()
+		s = nil // it is announced once
+		if addressFile != "" {
+			if err := cli.WriteWhole(addressFile, addr+"\n", 0o644); err != nil {
+				stop()
+				return errors.Join(err, <-done)
+			}
+			defer os.Remove(addressFile)
+		}
+		if banner != nil {
+			banner(a, cfg, addr, console)
+		}
+	}
+}
+
+func reloadOn(ctx context.Context, signals <-chan os.Signal, s *server.Server) {
+	for {
+		select {
+		case <-signals:
+			_, _ = s.Reload() // it logs the outcome
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// serverProblem adds advice and an exit code to a server's fatal error.
+func serverProblem(cfg server.Config, err error) error {
+	code := cli.ExitFailed
+	switch {
+	case err == nil:
+		return nil
+	case errors.Is(err, syscall.EADDRINUSE):
+		err = fmt.Errorf("%w; another server may be using this address; stop it, or choose another one with --listen or the listen setting", err)
+	// Drop the wrapping errors, which only repeat this one.
+	case errors.Is(err, syscall.ENOSPC):
+		code = cli.ExitStore
+		full := &raftengine.FullDiskError{Dir: cfg.DataDir}
+		errors.As(err, &full)
+		err = full
+	case reason.Of(err) == reason.StorageFailed:
+		code = cli.ExitStore
+		if !cfg.Memory {
+			err = fmt.Errorf("%w; check the data with: switchyard check %s", err, cfg.DataDir)
+		}
+	}
+	return &cli.ExitError{Code: code, Err: err}
+}
+
+func devBanner(a *cli.App, cfg server.Config, addr, console string) {
+	data := "in memory (lost when the server stops)"
+	if !cfg.Memory {
+		data = cfg.DataDir
+		if cfg.Durability == server.DurabilityInterval {
+			data += fmt.Sprintf("  (log synced every %v)", cfg.SyncInterval)
+		} else {
+			data += "  (every write is synced)"
+		}
+	}
+	elsewhere := ""
+	if addr != server.DefaultListen {
+		elsewhere = " --address " + addr
+	}
+	fmt.Fprintf(a.Stdout, `Switchyard is running.
+
+  Console  %s
+  Address  %s  (gRPC and HTTP)
+  Data     %s
+  Metrics  http://%s/metrics
+
+Try in another terminal:
+
+  switchyard%s add hello world
+  switchyard%s work hello -- cat
+  switchyard%s queue list
+
+Press Ctrl-C to stop.
+`, console, addr, data, addr, elsewhere, elsewhere, elsewhere)
+}

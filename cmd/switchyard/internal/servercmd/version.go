@@ -1,0 +1,72 @@
+package servercmd
+
+import (
+	"fmt"
+	"runtime"
+	"runtime/debug"
+
+	"github.com/spf13/cobra"
+
+	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/cli"
+	"github.com/switchyard-dev/switchyard/internal/feature"
+	"github.com/switchyard-dev/switchyard/internal/version"
+)
+
+type versionView struct {
+	Version  string `json:"version"`
+	Revision string `json:"revision,omitempty"`
+	Time     string `json:"time,omitempty"`
+	Modified bool   `json:"modified"`
+	Go       string `json:"go"`
+	Platform string `json:"platform"`
+	// NewestLevel is the highest feature level that the program supports.
+	NewestLevel feature.Level `json:"newest_level"`
+}
+
+func NewVersionCommand(a *cli.App) *cobra.Command {
+	return &cobra.Command{
+		Use:     "version",
+		Short:   "Print the version",
+		Example: "  switchyard version -o json",
+		Args:    cli.ExactArgs(),
+		RunE: func(*cobra.Command, []string) error {
+			v := buildVersion()
+			if a.JSON() {
+				return a.PrintJSON(v)
+			}
+			text := "switchyard " + v.Version
+			if v.Revision != "" {
+				text += " (" + v.Revision
+				if v.Modified {
+					text += ", modified"
+				}
+				text += ")"
+			}
+			_, err := fmt.Fprintf(a.Stdout, "%s %s %s, feature level %d\n", text, v.Go, v.Platform, v.NewestLevel)
+			return err
+		},
+	}
+}
+
+// buildVersion returns the build information of this binary.
+func buildVersion() versionView {
+	v := versionView{Version: version.String(), NewestLevel: feature.Newest, Go: runtime.Version(), Platform: runtime.GOOS + "/" + runtime.GOARCH}
+	info, ok := debug.ReadBuildInfo()
+	if !ok {
+		return v
+	}
+	if info.Main.Version != "" && info.Main.Version != "(devel)" {
+		v.Version = info.Main.Version
+	}
+	for _, s := range info.Settings {
+		switch s.Key {
+		case "vcs.revision":
+			v.Revision = s.Value[:min(12, len(s.Value))]
+		case "vcs.time":
+			v.Time = s.Value
+		case "vcs.modified":
+			v.Modified = s.Value == "true"
+		}
+	}
+	return v
+}

@@ -1,0 +1,2 @@
+// Package shardcmd has the commands that manage the sharded store.
+package shardcmd

@@ -1,0 +1,237 @@
+package taskcmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/switchyard-dev/switchyard"
+	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/bulkadd"
+	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/cli"
+	"github.com/switchyard-dev/switchyard/tracing"
+)
+
+const (
+	// maxLineBytes limits an input line. No server accepts larger requests.
+	maxLineBytes = 16 << 20
+	// maxRefusedShown limits the rejected tasks that are reported individually.
+	maxRefusedShown = 10
+	// maxBatch and maxInFlight bound the flags of a stream.
+	maxBatch    = 10_000
+	maxInFlight = 100
+)
+
+type addFlags struct {
+	files, null, progress bool
+	kind, id, runAt       string
+	headers               []string
+	delay, ttl, leaseTime time.Duration
+	maxAttempts           int32
+	key                   string
+	unique                uniqueFlags
+	dependencies          dependencyFlags
+	priority              int
+	fairnessKey           string
+	fairnessWeight        float64
+	retry                 retryFlags
+	batch, inFlight       int
+}
+
+func NewAddCommand(a *cli.App) *cobra.Command { return new(addFlags).command(a) }
+
+// command returns the add command, whose flags set f.
+func (f *addFlags) command(a *cli.App) *cobra.Command {
+	c := &cobra.Command{
+		Use:   "add QUEUE {PAYLOAD | - | --files {FILE... | -}}",
+		Short: "Add tasks to a queue",
+		Long: `Add one task with the given payload, one task per line of standard input (-), or
+one task per file name (--files; the payload is the name, the file is not read).
+When the command returns, the tasks are durable.
+
+For a single task the command prints its ID. Many tasks are sent in batches, and
+a summary is printed at the end. Several batches are in flight at a time; use
+--in-flight 1 to keep the order, which is the default with --key or --unique. An
+empty line becomes a task with an empty payload, but empty file names are
+skipped. Ctrl-C stops after the batches in flight.
+
+If TRACEPARENT is set, the tasks continue that trace.`,
+		Example: `  switchyard add mails '{"to":"ann@example.com"}' --kind welcome --header tenant=acme
+  switchyard add reports monthly --delay 2h --max-attempts 3
+  switchyard add ledger 'pay 20' --key account-7
+  switchyard add index doc-12 --unique doc-12 --debounce 30s
+  switchyard add publish film --after "encode/$(switchyard add encode film)"
+  switchyard add lines - < access.log
+  switchyard add thumbnails --files *.jpg
+  find . -name '*.go' -print0 | switchyard add words --files - --null`,
+		RunE: func(c *cobra.Command, args []string) error {
+			if len(args) == 0 {
+				return cli.UsageOf(c, errors.New("missing argument QUEUE"))
+			}
+			task, err := f.task(c)
+			if err != nil {
+				return cli.UsageOf(c, err)
+			}
+			queue, payloads := args[0], args[1:]
+			src, err := f.source(a, payloads)
+			if err != nil {
+				return cli.UsageOf(c, err)
+			}
+			traced, flush, err := a.StartTracing("switchyard-add", a.Stderr)
+			if err != nil {
+				return err
+			}
+			defer flush()
+			ctx, withTrace := a.InheritTrace(c.Context()), switchyard.WithAddMiddleware(tracing.Producer(traced))
+			if src == nil {
+				task.Payload = []byte(payloads[0])
+				return addOne(ctx, a, queue, task, withTrace)
+			}
+			if f.id != "" {
+				return cli.UsageOf(c, errors.New("--id applies only to a single task"))
+			}
+			// Batches that are in flight together can overtake each other, and for these tasks the order matters.
+			if (f.key != "" || f.unique.value != "") && !c.Flags().Changed("in-flight") {
+				f.inFlight = 1
+			}
+			return addStream(ctx, a, queue, task, src, f, withTrace)
+		},
+	}
+	fs := c.Flags()
+	fs.BoolVar(&f.files, "files", false, "add one task per file name, given as arguments or on standard input (-)")
+	fs.BoolVarP(&f.null, "null", "0", false, "split standard input on NUL bytes, as from find -print0")
+	fs.StringVar(&f.kind, "kind", "default", "task kind, which selects the handler")
+	fs.StringArrayVar(&f.headers, "header", nil, "`NAME=VALUE` header to send with the task; can be repeated")
+	fs.DurationVar(&f.delay, "delay", 0, "delay before the task can start")
+	fs.StringVar(&f.runAt, "run-at", "", "earliest start `TIME` (RFC 3339: 2030-01-02T15:04:05Z)")
+	fs.DurationVar(&f.ttl, "ttl", 0, "drop the task if no worker starts it within this time (default: the queue's setting)")
+	fs.Var(cli.NumberOrWord{N: &f.maxAttempts, Word: cli.UnlimitedAttempts}, "max-attempts", "attempts before the task becomes dead, or \"unlimited\" (default: the queue's setting)")
+	fs.DurationVar(&f.leaseTime, "lease-time", 0, "retry the task if its worker is silent for this long (default: the queue's setting)")
+	fs.IntVar(&f.priority, "priority", 0, "1 (highest) to 5 (default: 3)")
+	fs.StringVar(&f.fairnessKey, "fairness-key", "", "tenant or group `NAME`; fairness keys take turns")
+	fs.Float64Var(&f.fairnessWeight, "fairness-weight", 0, "relative share of the fairness key, at least 0.001 (default: 1)")
+	fs.StringVar(&f.id, "id", "", "the task's `UUID`; adding it again within 10 minutes has no effect (default: a new one)")
+	fs.StringVar(&f.key, "key", "", "`NAME` of the resource the task works on; queues can limit or order tasks by key")
+	f.unique.add(c)
+	f.dependencies.add(c)
+	f.retry.add(c)
+	fs.BoolVar(&f.progress, "progress", false, "show progress even when standard error is not a terminal")
+	fs.IntVar(&f.batch, "batch", bulkadd.DefaultBatchItems, "maximum number of tasks per request")
+	fs.IntVar(&f.inFlight, "in-flight", bulkadd.DefaultInFlight, "maximum number of requests in flight")
+	return c
+}
+
+// task returns the fields that all added tasks share.
+func (f *addFlags) task(c *cobra.Command) (switchyard.Task, error) {
+	given := c.Flags().Changed
+	t := switchyard.Task{ID: f.id, Kind: f.kind, Delay: f.delay, TTL: f.ttl, LeaseTime: f.leaseTime, MaxAttempts: int(f.maxAttempts),
+		Priority: f.priority, FairnessKey: f.fairnessKey, FairnessWeight: f.fairnessWeight, Key: f.key}
+	f.dependencies.apply(&t)
+	var err error
+	if t.Headers, err = parseHeaders(f.headers); err != nil {
+		return t, err
+	}
+	if f.runAt != "" {
+		if given("delay") {
+			return t, errors.New("use --delay or --run-at, not both")
+		}
+		at, err := cli.ParseTime(f.runAt)
+		if err != nil {
+			return t, fmt.Errorf("--run-at %q is %w", f.runAt, err)
+		}
+		t.RunAt = at
+	}
+	// The SDK takes a zero for "not set", so an empty variable in a script would silently get the default.
+	for _, limit := range []struct {
+		flag string
+		ok   bool
+		must string
+	}{
+		{"kind", f.kind != "", "not be empty"},
+		{"id", f.id != "" || !given("id"), "not be empty"},
+		{"key", f.key != "" || !given("key"), "not be empty"},
+		{"member-of", t.Batch.ID != "" || !given("member-of"), "name a task"},
+		{"delay", f.delay >= 0, "not be negative"},
+		{"ttl", f.ttl > 0 || !given("ttl"), "be greater than 0"},
+		{"lease-time", f.leaseTime > 0 || !given("lease-time"), "be greater than 0"},
+		{"max-attempts", f.maxAttempts != 0 || !given("max-attempts"), "be greater than 0"},
+		{"priority", f.priority >= 1 && f.priority <= 5 || !given("priority"), "be 1 to 5"},
+		{"fairness-weight", f.fairnessWeight >= 0.001 || !given("fairness-weight"), "be at least 0.001"},
+		{"batch", f.batch >= 1 && f.batch <= maxBatch, fmt.Sprintf("be 1 to %d", maxBatch)},
+		{"in-flight", f.inFlight >= 1 && f.inFlight <= maxInFlight, fmt.Sprintf("be 1 to %d", maxInFlight)},
+	} {
+		if !limit.ok {
+			return t, fmt.Errorf("--%s %s is out of range: it must %s", limit.flag, c.Flags().Lookup(limit.flag).Value, limit.must)
+		}
+	}
+	if slices.ContainsFunc([]string{"backoff", "max-backoff", "backoff-multiplier", "jitter", "no-backoff"}, given) {
+		t.Retry = &switchyard.RetryPolicy{InitialBackoff: f.retry.backoff, MaxBackoff: f.retry.maxBackoff, Multiplier: f.retry.multiplier, Jitter: f.retry.jitter, NoBackoff: f.retry.none}
+		if given("jitter") && f.retry.jitter == 0 {
+			t.Retry.Jitter = switchyard.NoJitter
+		}
+	}
+	err = f.unique.apply(c, &t)
+	return t, err
+}
+
+// source returns the stream of payloads, or nil for a single payload.
+func (f *addFlags) source(a *cli.App, args []string) (bulkadd.Source, error) {
+	stdin := len(args) == 1 && args[0] == "-"
+	if f.null && !stdin {
+		return nil, errors.New("--null applies to standard input only; add - to read from it")
+	}
+	switch {
+	case stdin:
+		delimiter := byte('\n')
+		if f.null {
+			delimiter = 0
+		}
+		src := bulkadd.NewSplit(a.Stdin, delimiter, maxLineBytes)
+		src.SkipEmpty = f.files
+		return src, nil
+	case f.files && len(args) == 0:
+		return nil, errors.New("--files needs file names, or - to read them from standard input")
+	case f.files:
+		return bulkadd.Strings(args), nil
+	case len(args) == 0:
+		return nil, errors.New("missing PAYLOAD; to add many tasks, use - for the lines of standard input, or --files")
+	case len(args) > 1:
+		return nil, fmt.Errorf("unexpected argument %q; add takes one payload, or a list of file names with --files", args[1])
+	}
+	return nil, nil
+}
+
+type addedView struct {
+	ID           string `json:"id"`
+	AlreadyAdded bool   `json:"already_added"`
+	Merged       bool   `json:"merged,omitempty"`
+	// Sequence is a string because it is too large for many JSON parsers.
+	Sequence uint64 `json:"sequence,omitempty,string"`
+}
+
+func addOne(parent context.Context, a *cli.App, queue string, task switchyard.Task, withTrace switchyard.DialOption) error {
+	ctx, cancel := context.WithTimeout(parent, a.Timeout)
+	defer cancel()
+	client, err := a.Connect(ctx, withTrace, switchyard.WithFailOnOutage())
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	result, err := client.Add(ctx, queue, task)
+	if err != nil {
+		return err
+	}
+	if a.JSON() {
+		return a.PrintJSON(addedView{ID: result.ID, AlreadyAdded: result.AlreadyAdded, Merged: result.Merged, Sequence: result.Sequence})
+	}
+	if result.Merged {
+		fmt.Fprintln(a.Stderr, "Merged into the task with the same unique value.")
+	} else if result.AlreadyAdded {
+		fmt.Fprintln(a.Stderr, "The task already exists; nothing was added.")
+	}
+	_, err = fmt.Fprintln(a.Stdout, result.ID)
+	return err
+}

@@ -1,0 +1,136 @@
+package taskcmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/switchyard-dev/switchyard"
+	"github.com/switchyard-dev/switchyard/api/reason"
+	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/bulkadd"
+	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/cli"
+	"github.com/switchyard-dev/switchyard/internal/text"
+)
+
+type addSummaryView struct {
+	Queue        string  `json:"queue"`
+	Added        int64   `json:"added"`
+	AlreadyAdded int64   `json:"already_added"`
+	Merged       int64   `json:"merged,omitempty"`
+	Refused      int64   `json:"refused"`
+	Unknown      int64   `json:"unknown"`
+	NotAdded     int64   `json:"not_added"`
+	Complete     bool    `json:"complete"`
+	Seconds      float64 `json:"seconds"`
+	Rate         float64 `json:"rate"`
+}
+
+// addStream adds a copy of task for each item of src.
+func addStream(parent context.Context, a *cli.App, queue string, task switchyard.Task, src bulkadd.Source, f *addFlags, withTrace switchyard.DialOption) error {
+	ctx, now, stop := cli.Interrupts(parent)
+	defer stop()
+	client, err := a.Connect(ctx, withTrace, switchyard.WithFailOnOutage(), switchyard.WithAddBatching(switchyard.AddBatching{MaxTasks: f.batch, MaxRequests: f.inFlight}))
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+
+	adder := &bulkadd.Adder{BatchItems: f.batch, InFlight: f.inFlight}
+	// After one Ctrl-C, batches in flight still finish, so that the count of added tasks is exact.
+	adder.Send = func(_ context.Context, items []bulkadd.Item) ([]bulkadd.Outcome, error) {
+		call, cancel := context.WithTimeout(now, a.Timeout)
+		defer cancel()
+		return addBatch(call, client, queue, task, items)
+	}
+	start := time.Now()
+	p := a.StartProgress(f.progress, time.Second, 200*time.Millisecond, func() string {
+		s := adder.Summary()
+		return fmt.Sprintf("added %s to %s, %s", text.Plural(s.Added, "task"), queue, text.PerSecond(float64(s.Added)/time.Since(start).Seconds()))
+	})
+	var mu sync.Mutex
+	refused := 0
+	errs := p.Beside(a.Stderr)
+	adder.OnRefused = func(item bulkadd.Item, err error) {
+		mu.Lock()
+		defer mu.Unlock()
+		if refused++; refused <= maxRefusedShown {
+			_, msg := a.Explain(err)
+			fmt.Fprintf(errs, "switchyard: item %d was rejected: %s\n", item.Number, msg)
+		}
+	}
+	err = adder.Run(ctx, src)
+	took := time.Since(start)
+	p.End()
+
+	code, msg := a.Explain(err)
+	s := adder.Summary()
+	if code == cli.ExitUsage || code == cli.ExitNotFound || code == cli.ExitRefused {
+		s.Unknown = 0 // the server rejected them
+	}
+	v := addSummaryView{
+		Queue: queue, Added: s.Added, AlreadyAdded: s.AlreadyAdded, Merged: s.Merged, Refused: s.Refused, Unknown: s.Unknown,
+		NotAdded: s.Read - s.Added - s.AlreadyAdded - s.Merged - s.Refused - s.Unknown,
+		Complete: err == nil, Seconds: took.Seconds(), Rate: float64(s.Added) / took.Seconds(),
+	}
+	if printErr := printAddSummary(a, v, took); printErr != nil {
+		return printErr
+	}
+	switch {
+	case errors.Is(err, context.Canceled):
+		return cli.Exitf(cli.ExitInterrupted, "interrupted: the rest of the input was not added")
+	case err != nil:
+		return cli.Exitf(code, "stopped before the end of the input: %s", msg)
+	case s.Refused > 0:
+		return cli.Exitf(cli.ExitPartly, "%s rejected", text.Counted(s.Refused, "task was", "tasks were"))
+	}
+	return nil
+}
+
+// addBatch adds one batch and returns an outcome for each item.
+func addBatch(ctx context.Context, client *switchyard.Client, queue string, task switchyard.Task, items []bulkadd.Item) ([]bulkadd.Outcome, error) {
+	tasks := make([]switchyard.Task, len(items))
+	for i, item := range items {
+		tasks[i] = task
+		tasks[i].Payload = item.Data
+	}
+	results, err := client.AddMany(ctx, queue, tasks)
+	var partly *switchyard.BatchError
+	switch {
+	case reason.Of(err) == reason.QuotaExceeded, reason.Of(err) == reason.QueueFull:
+		// The client has used up its retries, and later batches would fail too.
+	case err == nil, errors.As(err, &partly):
+		err = nil
+	default:
+		return nil, err
+	}
+	outcomes := make([]bulkadd.Outcome, len(results))
+	for i, r := range results {
+		outcomes[i] = bulkadd.Outcome{AlreadyAdded: r.AlreadyAdded, Merged: r.Merged, Err: r.Err}
+		if r.ID == "" && r.Err == nil {
+			outcomes[i].Err = err
+		}
+	}
+	return outcomes, err
+}
+
+func printAddSummary(a *cli.App, v addSummaryView, took time.Duration) error {
+	if a.JSON() {
+		return a.PrintJSON(v)
+	}
+	msg := fmt.Sprintf("added %s to %s in %s (%s)", text.Plural(v.Added, "task"), v.Queue, text.Duration(took), text.PerSecond(v.Rate))
+	for _, more := range []struct {
+		n    int64
+		what string
+	}{
+		{v.AlreadyAdded, "already added"}, {v.Merged, "merged"}, {v.Refused, "rejected"},
+		{v.Unknown, "sent but not acknowledged, so possibly added"}, {v.NotAdded, "read but not added"},
+	} {
+		if more.n > 0 {
+			msg += fmt.Sprintf("; %s %s", text.Count(more.n), more.what)
+		}
+	}
+	_, err := fmt.Fprintln(a.Stdout, msg)
+	return err
+}

@@ -1,0 +1,209 @@
+package taskcmd
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/switchyard-dev/switchyard/api"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/cli"
+)
+
+// FilterFlags are the flags that select tasks. All commands that take a filter share them.
+type FilterFlags struct {
+	set *pflag.FlagSet
+
+	states, kinds, headers      []string
+	key, fairnessKey, errorText string
+	olderThan, newerThan        time.Duration
+	addedBefore, addedAfter     string
+	minAttempts, maxAttempts    int32
+	errorGroup                  string
+	workers                     []string
+	silent                      bool
+	silentFor                   time.Duration
+}
+
+var (
+	presentStates = []string{"ready", "delayed", "retrying", "held", "leased", "dead"}
+	endedStates   = []string{"completed", "cancelled", "expired", "moved"}
+	// stateWords are the values of --state. The last two stand for several states.
+	stateWords = slices.Concat(presentStates, endedStates, []string{"ended", "all"})
+)
+
+// Add adds the flags to a command.
+func (f *FilterFlags) Add(c *cobra.Command) {
+	fs := pflag.NewFlagSet("filter", pflag.ContinueOnError)
+	fs.StringSliceVar(&f.states, "state", nil, "only tasks in one of these `STATES`: "+strings.Join(stateWords, ", ")+" (default: all that have not ended)")
+	fs.StringSliceVar(&f.kinds, "kind", nil, "only tasks of one of these `KINDS`, separated by commas")
+	fs.StringArrayVar(&f.headers, "header", nil, "only tasks with this header, as `NAME[=VALUE]`; repeat it to require several")
+	fs.StringVar(&f.key, "key", "", "only tasks with this `KEY`, which is their group in an ordered queue")
+	fs.StringVar(&f.fairnessKey, "fairness-key", "", "only tasks with this fairness `KEY`")
+	fs.DurationVar(&f.olderThan, "older-than", 0, "only tasks added more than this long ago")
+	fs.DurationVar(&f.newerThan, "newer-than", 0, "only tasks added at most this long ago")
+	fs.StringVar(&f.addedBefore, "added-before", "", "only tasks added before this `TIME` (RFC 3339, or local time as printed)")
+	fs.StringVar(&f.addedAfter, "added-after", "", "only tasks added at or after this `TIME` (RFC 3339, or local time as printed)")
+	fs.Int32Var(&f.minAttempts, "min-attempts", 0, "only tasks with at least `N` attempts")
+	fs.Int32Var(&f.maxAttempts, "max-attempts", 0, "only tasks with at most `N` attempts")
+	fs.StringVar(&f.errorText, "error", "", "only tasks whose last error contains this `TEXT`, ignoring case")
+	fs.StringVar(&f.errorGroup, "error-group", "", "only tasks whose last error is in this `GROUP`, as shown by \"queue errors\"")
+	fs.StringArrayVar(&f.workers, "worker", nil, "only tasks leased to the worker with this `IDENTITY`; can be repeated")
+	fs.BoolVar(&f.silent, "silent", false, `only tasks held by workers that "explain" reports as silent`)
+	fs.DurationVar(&f.silentFor, "silent-for", 0, "only leased tasks whose lease was last granted or extended at least this long ago, even if the worker is alive")
+	fs.VisitAll(func(flag *pflag.Flag) {
+		if _, list := flag.Value.(pflag.SliceValue); !list && flag.NoOptDefVal == "" {
+			flag.Value = &givenOnce{Value: flag.Value}
+		}
+	})
+	f.set = fs
+	c.Flags().AddFlagSet(fs)
+	_ = c.RegisterFlagCompletionFunc("state", cobra.FixedCompletions(stateWords, cobra.ShellCompDirectiveNoFileComp)) // fails only for a flag that is not there
+}
+
+// givenOnce is a flag that cannot be repeated. The last value would win, and select other tasks than both conditions do.
+type givenOnce struct {
+	pflag.Value
+	given bool
+}
+
+func (v *givenOnce) Set(text string) error {
+	if v.given {
+		return errors.New("this filter cannot be repeated")
+	}
+	v.given = true
+	return v.Value.Set(text)
+}
+
+// Given reports whether any of the flags is set.
+func (f *FilterFlags) Given() (given bool) {
+	f.set.VisitAll(func(flag *pflag.Flag) { given = given || flag.Changed })
+	return given
+}
+
+// missesEnded reports whether ended tasks are asked for with a condition that none of them can meet.
+func (f *FilterFlags) missesEnded() (misses bool) {
+	f.set.VisitAll(func(flag *pflag.Flag) {
+		misses = misses || flag.Changed && !slices.Contains([]string{"state", "older-than", "newer-than", "added-before", "added-after"}, flag.Name)
+	})
+	return misses && slices.ContainsFunc(f.states, func(s string) bool { return !slices.Contains(presentStates, s) })
+}
+
+// Filter returns what the flags select, with ages counted back from now. Its errors are errors of usage.
+func (f *FilterFlags) Filter(now time.Time) (*v1.TaskFilter, error) {
+	// An empty value usually comes from a shell variable that is not set. It must not select all tasks.
+	var err error
+	f.set.VisitAll(func(flag *pflag.Flag) {
+		empty := flag.Value.String() == ""
+		if list, ok := flag.Value.(pflag.SliceValue); ok {
+			empty = len(list.GetSlice()) == 0 || slices.Contains(list.GetSlice(), "")
+		}
+		if flag.Changed && empty {
+			err = fmt.Errorf("--%s must not be empty", flag.Name)
+		}
+	})
+	switch {
+	case err != nil:
+		return nil, err
+	case f.set.Changed("silent") && !f.silent:
+		return nil, errors.New("--silent=false has no effect; leave it out")
+	case f.minAttempts < 0 || f.maxAttempts < 0:
+		return nil, errors.New("--min-attempts and --max-attempts must not be negative")
+	}
+	filter := &v1.TaskFilter{Kinds: f.kinds, Key: f.key, FairnessKey: f.fairnessKey, MinAttempts: f.minAttempts, ErrorContains: f.errorText, ErrorGroup: f.errorGroup}
+	if filter.Workers, filter.Silent = f.workers, f.silent; f.set.Changed("silent-for") {
+		filter.SilentFor = durationpb.New(f.silentFor)
+	}
+	if f.set.Changed("max-attempts") {
+		filter.MaxAttempts = &f.maxAttempts
+	}
+	if filter.States, err = statesOf(f.states); err != nil {
+		return nil, err
+	}
+	if filter.Headers, err = headersOf(f.headers); err != nil {
+		return nil, err
+	}
+	if filter.AddedBefore, err = f.bound("older-than", f.olderThan, "added-before", f.addedBefore, now); err != nil {
+		return nil, err
+	}
+	if filter.AddedAfter, err = f.bound("newer-than", f.newerThan, "added-after", f.addedAfter, now); err != nil {
+		return nil, err
+	}
+	return filter, nil
+}
+
+func statesOf(words []string) (states []v1.TaskState, err error) {
+	for _, word := range words {
+		names := []string{word}
+		switch {
+		case !slices.Contains(stateWords, word):
+			return nil, fmt.Errorf("--state %q is not one of %s", word, strings.Join(stateWords, ", "))
+		case word == "ended":
+			names = endedStates
+		case word == "all":
+			names = slices.Concat(presentStates, endedStates)
+		}
+		for _, name := range names {
+			states = append(states, v1.TaskState(v1.TaskState_value["TASK_STATE_"+strings.ToUpper(name)]))
+		}
+	}
+	slices.Sort(states)
+	return slices.Compact(states), nil
+}
+
+func headersOf(flags []string) (map[string]string, error) {
+	headers := map[string]string{}
+	for _, h := range flags {
+		name, value, hasValue := strings.Cut(h, "=")
+		if name == "" || hasValue && value == "" {
+			return nil, fmt.Errorf("--header %q is neither NAME nor NAME=VALUE", h)
+		}
+		if _, twice := headers[name]; twice {
+			return nil, fmt.Errorf("--header names %q twice, but a task has only one value for it", name)
+		}
+		headers[name] = value
+	}
+	return headers, nil
+}
+
+// bound returns the time that one of two flags sets, as an age or as a time, or nil.
+func (f *FilterFlags) bound(ageFlag string, age time.Duration, timeFlag, text string, now time.Time) (*timestamppb.Timestamp, error) {
+	switch byAge := f.set.Changed(ageFlag); {
+	case byAge && text != "":
+		return nil, fmt.Errorf("use --%s or --%s, not both", ageFlag, timeFlag)
+	case age < 0:
+		return nil, fmt.Errorf("--%s must not be negative", ageFlag)
+	case byAge:
+		return timestamppb.New(now.Add(-age)), nil
+	case text == "":
+		return nil, nil
+	}
+	at, err := cli.ParseTime(text)
+	if err != nil {
+		return nil, fmt.Errorf("--%s %q is %w", timeFlag, text, err)
+	}
+	return timestamppb.New(at), nil
+}
+
+// Words returns the given flags as arguments for a suggested command, except for the origin header.
+func (f *FilterFlags) Words() (words []string) {
+	f.set.VisitAll(func(flag *pflag.Flag) {
+		values := []string{flag.Value.String()}
+		if list, ok := flag.Value.(pflag.SliceValue); ok {
+			values = list.GetSlice()
+		}
+		for _, value := range values {
+			if name, _, _ := strings.Cut(value, "="); flag.Changed && (flag.Name != "header" || name != api.HeaderOriginQueue) {
+				words = append(words, "--"+flag.Name, value)
+			}
+		}
+	})
+	return words
+}

@@ -1,0 +1,253 @@
+package taskcmd
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+	"unicode/utf8"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/cli"
+	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/hints"
+	"github.com/switchyard-dev/switchyard/internal/diagnose/errorgroup"
+	"github.com/switchyard-dev/switchyard/internal/text"
+)
+
+// taskList is one run of "task list".
+type taskList struct {
+	filter                             FilterFlags
+	limit                              int
+	reverse, payloads, quiet, progress bool
+
+	// The progress line reads these from its own goroutine.
+	matched, scanned atomic.Int64
+	widths           []int // of the columns so far
+}
+
+func newTaskListCommand(a *cli.App) *cobra.Command {
+	l := &taskList{}
+	c := &cobra.Command{
+		Use:     "list QUEUE",
+		Aliases: []string{"ls"},
+		Short:   "List or search a queue's tasks",
+		Long: `List the tasks that match all the given filters, partition by partition. Tasks
+are printed as they are found, up to --limit. A summary goes to standard error.
+
+Ended tasks are kept for 10 minutes, with only their ID, state and creation time.`,
+		Example: `  switchyard task list thumbnails --state retrying,dead
+  switchyard task list thumbnails --kind resize --header customer=acme --older-than 1h
+  switchyard task list thumbnails --error timeout --limit 0 -o json`,
+		Args: cli.ExactArgs("QUEUE"),
+		RunE: func(c *cobra.Command, args []string) error {
+			filter, err := l.filter.Filter(time.Now())
+			switch {
+			case l.limit < 0:
+				err = errors.New("--limit must not be negative")
+			case l.quiet && (a.JSON() || l.payloads):
+				err = errors.New("--quiet prints only IDs, so it cannot be combined with -o json or --payloads")
+			}
+			if err != nil {
+				return cli.UsageOf(c, err)
+			}
+			req := &v1.ListTasksRequest{Namespace: a.Namespace, Queue: args[0], Filter: filter, Reverse: l.reverse, IncludePayloads: l.payloads}
+			return a.WithConn(func(conn *cli.Conn) error { return l.run(c.Context(), a, conn, req) })
+		},
+	}
+	l.filter.Add(c)
+	fs := c.Flags()
+	fs.IntVar(&l.limit, "limit", 100, "maximum number of tasks to list; 0 for all")
+	fs.BoolVar(&l.reverse, "reverse", false, "list in reverse order")
+	fs.BoolVar(&l.payloads, "payloads", false, "include payloads")
+	fs.BoolVarP(&l.quiet, "quiet", "q", false, "print only the IDs, one per line")
+	fs.BoolVar(&l.progress, "progress", false, "show progress even when standard error is not a terminal")
+	return c
+}
+
+// summary says how far the search has come: "12 found, 3.1 million scanned".
+func (l *taskList) summary() string {
+	matched, scanned := l.matched.Load(), l.scanned.Load()
+	looked := text.Count(scanned)
+	if scanned >= 1_000_000 {
+		looked = fmt.Sprintf("%.1f million", float64(scanned)/1e6)
+	}
+	return fmt.Sprintf("%s found, %s scanned", text.Count(matched), looked)
+}
+
+func (l *taskList) run(ctx context.Context, a *cli.App, conn *cli.Conn, req *v1.ListTasksRequest) error {
+	p := a.StartProgress(l.progress, 500*time.Millisecond, 200*time.Millisecond, l.summary)
+	out := p.Beside(a.Stdout)
+	array := &cli.ArrayWriter{Out: out}
+	hidden, failed := false, false
+	err := l.eachPage(ctx, a, conn, req, func(tasks []*v1.Task) error {
+		hidden = hidden || l.payloads && slices.ContainsFunc(tasks, func(t *v1.Task) bool { return mayBeHidden(a, t) })
+		if !a.JSON() {
+			failed = failed || slices.ContainsFunc(tasks, func(t *v1.Task) bool { return t.GetLastError() != "" })
+			return l.printRows(out, tasks)
+		}
+		for _, task := range tasks {
+			view := ViewTask(task)
+			if !l.payloads {
+				view.Payload = nil // It was not asked for, which is not the same as empty.
+			}
+			if err := array.Add(view); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	// After an error the array stays open, so that no script takes a part of the list for all of it.
+	if err == nil && a.JSON() {
+		err = array.Close()
+	}
+	p.End()
+	if hidden {
+		fmt.Fprintln(a.Stderr, "payloads are", hiddenPayload)
+	}
+	switch {
+	case err != nil && l.scanned.Load() > 0:
+		fmt.Fprintf(a.Stderr, "%s; the list is incomplete.\n", l.summary())
+	case err != nil:
+	case req.GetPageToken() != "":
+		fmt.Fprintf(a.Stderr, "Showing the first %s; use --limit 0 to list all.\n", text.Count(l.matched.Load()))
+	default:
+		fmt.Fprintf(a.Stderr, "%s.\n", l.summary())
+	}
+	if failed && !l.quiet && req.GetFilter().GetErrorGroup() == "" {
+		fmt.Fprintf(a.Stderr, "To group the errors: %s\n", a.Command("queue errors", req.GetQueue()))
+	}
+	if err == nil && l.matched.Load() == 0 {
+		hintRetrying(a, req.GetFilter())
+	}
+	// Otherwise "has this batch run?" would always read as no.
+	if err == nil && l.filter.missesEnded() {
+		fmt.Fprintln(a.Stderr, "Ended tasks were not searched: only their ID, state and creation time are kept.")
+	}
+	// A search for dead tasks or an error may be in the source queue or in its dead-letter queue.
+	f := req.GetFilter()
+	if err == nil && !l.quiet && !a.JSON() && (slices.Equal(f.GetStates(), []v1.TaskState{v1.TaskState_TASK_STATE_DEAD}) || f.GetErrorGroup() != "" && len(f.GetStates()) == 0) {
+		hints.DeadLetters(ctx, a, conn, req.GetQueue(), "task list", l.filter.Words()...)
+		if l.matched.Load() > 0 {
+			hints.MoveBack(ctx, a, conn, hints.Selection{Queue: req.GetQueue(), Filter: f, Words: l.filter.Words()})
+		}
+	} else if err == nil && !l.quiet && !a.JSON() && (l.filter.Given() || l.matched.Load() == 0) {
+		hints.Elsewhere(ctx, a, conn, hints.Selection{Queue: req.GetQueue(), Filter: f, Words: l.filter.Words()}, "task list")
+	}
+	return err
+}
+
+// hintRetrying explains why a filter for delayed tasks can select nothing although some wait for a time.
+func hintRetrying(a *cli.App, f *v1.TaskFilter) {
+	if states := f.GetStates(); slices.Contains(states, v1.TaskState_TASK_STATE_DELAYED) && !slices.Contains(states, v1.TaskState_TASK_STATE_RETRYING) {
+		fmt.Fprintln(a.Stderr, "Retrying tasks do not count as delayed; use --state delayed,retrying to select both.")
+	}
+}
+
+// eachPage follows the tokens until the limit is reached, and leaves the last one in req.
+func (l *taskList) eachPage(ctx context.Context, a *cli.App, conn *cli.Conn, req *v1.ListTasksRequest, fn func([]*v1.Task) error) error {
+	for {
+		req.PageSize = cli.PageSize
+		if l.limit > 0 {
+			req.PageSize = int32(min(cli.PageSize, int64(l.limit)-l.matched.Load()))
+		}
+		call, cancel := context.WithTimeout(ctx, a.Timeout)
+		page, err := conn.Tasks.ListTasks(call, req)
+		cancel()
+		if err != nil {
+			return err
+		}
+		if err := fn(page.GetTasks()); err != nil {
+			return err
+		}
+		l.scanned.Add(page.GetScanned())
+		matched := l.matched.Add(int64(len(page.GetTasks())))
+		if req.PageToken = page.GetNextPageToken(); req.PageToken == "" || l.limit > 0 && matched >= int64(l.limit) {
+			return nil
+		}
+	}
+}
+
+// printRows prints a page of the table. Pages can be seconds apart, so unlike a table it remembers the widths of its
+// columns, which keeps later pages in line with earlier ones.
+func (l *taskList) printRows(out io.Writer, tasks []*v1.Task) error {
+	var rows [][]string
+	for _, task := range tasks {
+		rows = append(rows, l.cells(task))
+	}
+	if len(rows) == 0 {
+		return nil
+	}
+	if l.widths == nil {
+		head := []string{"ID", "STATE", "KIND", "KEY", "ATTEMPTS", "ADDED", "DETAIL", "LAST ERROR", "PAYLOAD"}[:len(rows[0])]
+		if l.widths = make([]int, len(head)); !l.quiet {
+			rows = slices.Insert(rows, 0, head)
+		}
+	}
+	for _, row := range rows {
+		for i, cell := range row {
+			l.widths[i] = max(l.widths[i], utf8.RuneCountInString(cell))
+		}
+	}
+	var text strings.Builder
+	for _, row := range rows {
+		for i, cell := range row[:len(row)-1] {
+			fmt.Fprintf(&text, "%-*s  ", l.widths[i], cell)
+		}
+		text.WriteString(row[len(row)-1] + "\n")
+	}
+	_, err := io.WriteString(out, text.String())
+	return err
+}
+
+func (l *taskList) cells(t *v1.Task) []string {
+	cell := func(text string, limit int) string { return cmp.Or(cli.Printable(text, limit), "-") }
+	if l.quiet {
+		return []string{cell(t.GetId(), cli.Unlimited)}
+	}
+	attempts := "" // forgotten when a task ends
+	if t.GetMaxAttempts() != 0 {
+		attempts = fmt.Sprintf("%d/%s", t.GetAttempt(), cli.AttemptsText(t.GetMaxAttempts()))
+	}
+	cells := []string{cell(t.GetId(), cli.Unlimited), cli.StateName(t.GetState()), cell(t.GetKind(), 40), cell(t.GetKey(), 40), cell(attempts, cli.Unlimited),
+		cli.TimeText(cli.ViewTime(t.GetAddedAt())), cell(stateDetail(t), 90), cell(errorgroup.Headline(t.GetLastError()), 100)}
+	if l.payloads {
+		cells = append(cells, cell(strings.TrimRight(string(t.GetPayload()), "\n"), 100))
+	}
+	return cells
+}
+
+// leaseAges describes the age of a lease and of its last renewal, which --silent-for filters on.
+func leaseAges(t *v1.Task, now time.Time) string {
+	if t.GetLeasedAt() == nil {
+		return ""
+	}
+	since := func(at *timestamppb.Timestamp) string {
+		return cli.SpanText(durationpb.New(max(now.Sub(at.AsTime()), 0)))
+	}
+	return fmt.Sprintf("for %s, last heard %s ago, ", since(t.GetLeasedAt()), since(t.GetLeaseRenewedAt()))
+}
+
+// stateDetail describes what a task is waiting for, or which worker holds it.
+func stateDetail(t *v1.Task) string {
+	switch t.GetState() {
+	case v1.TaskState_TASK_STATE_DELAYED, v1.TaskState_TASK_STATE_RETRYING:
+		return "runs at " + cli.TimeText(cli.ViewTime(t.GetRunAt()))
+	case v1.TaskState_TASK_STATE_DEAD:
+		return "since " + cli.TimeText(cli.ViewTime(t.GetDeadAt()))
+	case v1.TaskState_TASK_STATE_LEASED:
+		// The name comes last, because a long one is cut.
+		return leaseAges(t, time.Now()) + "by " + cmp.Or(t.GetWorkerIdentity(), "an unnamed worker")
+	case v1.TaskState_TASK_STATE_HELD:
+		return "by " + strings.ToLower(strings.ReplaceAll(strings.TrimPrefix(t.GetHeldBy().String(), "HOLD_REASON_"), "_", " "))
+	}
+	return ""
+}

@@ -1,0 +1,161 @@
+package taskcmd
+
+import (
+	"cmp"
+	"fmt"
+	"iter"
+	"maps"
+	"slices"
+	"time"
+	"unicode/utf8"
+
+	"github.com/switchyard-dev/switchyard"
+	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/cli"
+	"github.com/switchyard-dev/switchyard/internal/text"
+)
+
+type scheduleView struct {
+	Queue         string            `json:"queue"`
+	Name          string            `json:"name"`
+	State         string            `json:"state"`
+	Cron          string            `json:"cron,omitzero"`
+	TimeZone      string            `json:"time_zone,omitzero"`
+	Every         float64           `json:"every_seconds,omitzero"`
+	StartAt       time.Time         `json:"start_at,omitzero"`
+	EndAt         time.Time         `json:"end_at,omitzero"`
+	Jitter        float64           `json:"jitter_seconds,omitzero"`
+	Missed        string            `json:"missed"`
+	Grace         float64           `json:"grace_seconds,omitzero"`
+	MaxMissed     int               `json:"max_missed,omitzero"`
+	Overlap       string            `json:"overlap"`
+	Kind          string            `json:"kind"`
+	Key           string            `json:"key,omitzero"`
+	Headers       map[string]string `json:"headers,omitzero"`
+	Payload       string            `json:"payload,omitzero"`
+	PayloadBase64 []byte            `json:"payload_base64,omitzero"`
+	NextFires     []time.Time       `json:"next_fires,omitzero"`
+	LastFireAt    time.Time         `json:"last_fire_at,omitzero"`
+	LastTaskID    string            `json:"last_task_id,omitzero"`
+	Pending       bool              `json:"last_task_pending,omitzero"`
+	LastMissedAt  time.Time         `json:"last_missed_at,omitzero"`
+	Fired         int64             `json:"fired"`
+	Skipped       int64             `json:"skipped"`
+}
+
+func viewSchedule(s *switchyard.ScheduleInfo) scheduleView {
+	v := scheduleView{
+		Queue: s.Queue, Name: s.Name, State: "active", Cron: s.Cron, TimeZone: s.TimeZone, Every: s.Every.Seconds(),
+		StartAt: s.StartAt.UTC(), EndAt: s.EndAt.UTC(), Jitter: s.Jitter.Seconds(), Grace: s.Grace.Seconds(), MaxMissed: s.MaxMissed,
+		Missed: policyName(missedNames, int(s.Missed)), Overlap: policyName(overlapNames, int(s.Overlap)),
+		Kind: s.Task.Kind, Key: s.Task.Key, Headers: s.Task.Headers, PayloadBase64: s.Task.Payload, NextFires: s.NextFires,
+		LastFireAt: s.LastFireAt.UTC(), LastTaskID: s.LastTaskID, LastMissedAt: s.LastMissedAt.UTC(), Fired: s.Fired, Skipped: s.Skipped,
+		Pending: s.LastTaskPending,
+	}
+	if utf8.Valid(s.Task.Payload) {
+		v.Payload, v.PayloadBase64 = string(s.Task.Payload), nil
+	}
+	if s.Paused {
+		v.State = "paused"
+	} else if s.LastTaskPending {
+		v.State = "waiting"
+	} else if len(s.NextFires) == 0 {
+		v.State = "ended"
+	}
+	return v
+}
+
+func policyName(names []string, policy int) string {
+	if policy >= len(names) {
+		return "unknown" // The server is newer than this program.
+	}
+	return names[policy]
+}
+
+func scheduleWhen(s *switchyard.ScheduleInfo) string {
+	if s.Cron == "" {
+		return "every " + s.Every.String()
+	}
+	return cli.Printable(s.Cron+" ("+cmp.Or(s.TimeZone, "UTC")+")", 200)
+}
+
+// scheduleTime uses the zone of a cron expression, so that the reader can compare the two.
+func scheduleTime(s *switchyard.ScheduleInfo, at time.Time) string {
+	if at.IsZero() {
+		return ""
+	}
+	zone, err := time.LoadLocation(s.TimeZone)
+	if err != nil || s.Cron == "" {
+		zone = time.Local
+	}
+	return at.In(zone).Format("Mon 2006-01-02 15:04:05 MST")
+}
+
+func printSchedule(a *cli.App, s *switchyard.ScheduleInfo) error {
+	v := viewSchedule(s)
+	if a.JSON() {
+		return a.PrintJSON(v)
+	}
+	t := a.NewTable()
+	t.Field("Schedule", s.Name)
+	t.Field("Queue", s.Queue)
+	t.Field("State", v.State)
+	t.Field("When", scheduleWhen(s))
+	t.Field("Starts", scheduleTime(s, s.StartAt))
+	t.Field("Ends", scheduleTime(s, s.EndAt))
+	if s.Jitter > 0 {
+		t.Field("Jitter", s.Jitter.String())
+	}
+	t.Field("If missed", v.Missed)
+	t.Field("On overlap", v.Overlap)
+	t.Field("Kind", cli.Printable(v.Kind, 255))
+	t.Field("Key", cli.Printable(v.Key, 255))
+	for _, name := range slices.Sorted(maps.Keys(v.Headers)) {
+		t.Field("Header", cli.Printable(name+": "+v.Headers[name], 1000))
+	}
+	t.Field("Payload", cli.Printable(string(s.Task.Payload), 300))
+	added, last := s.Fired, s.LastTaskID
+	if s.LastTaskPending {
+		added, last = added-1, last+" (not added yet; if this persists, the queue is full or unreachable)"
+	}
+	t.Field("Fires", fmt.Sprintf("%s added, %s skipped", text.Plural(added, "task"), text.Count(s.Skipped)))
+	t.Field("Last fire", scheduleTime(s, s.LastFireAt))
+	t.Field("Last task", last)
+	t.Field("Last missed", scheduleTime(s, s.LastMissedAt))
+	for _, at := range s.NextFires {
+		t.Field("Next fire", scheduleTime(s, at))
+	}
+	return t.Flush()
+}
+
+func printSchedules(a *cli.App, all iter.Seq2[*switchyard.ScheduleInfo, error]) error {
+	array := &cli.ArrayWriter{Out: a.Stdout}
+	var t *cli.Table
+	for s, err := range all {
+		if err != nil {
+			return err
+		}
+		v := viewSchedule(s)
+		if a.JSON() {
+			if err := array.Add(v); err != nil {
+				return err
+			}
+			continue
+		}
+		if t == nil {
+			t = a.NewTable("QUEUE", "NAME", "WHEN", "LAST FIRE", "NEXT FIRE")
+		}
+		next := v.State
+		if len(s.NextFires) > 0 && !s.LastTaskPending {
+			next = scheduleTime(s, s.NextFires[0])
+		}
+		t.Row(s.Queue, s.Name, scheduleWhen(s), cmp.Or(scheduleTime(s, s.LastFireAt), "-"), next)
+	}
+	switch {
+	case a.JSON():
+		return array.Close()
+	case t == nil:
+		fmt.Fprintln(a.Stderr, "No schedules. Create one with:", a.Command("schedule put"))
+		return nil
+	}
+	return t.Flush()
+}

@@ -1,0 +1,130 @@
+package taskcmd
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/cli"
+	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/hints"
+	"github.com/switchyard-dev/switchyard/internal/text"
+)
+
+func NewTaskCommand(a *cli.App) *cobra.Command {
+	c := &cobra.Command{
+		Use:   "task",
+		Short: "Find, show, change or cancel tasks",
+		Example: `  switchyard task list thumbnails --state retrying
+  switchyard task get thumbnails 01976f0e-7d3c-7b1e-a8d4-0f6c1f3b2a10
+  switchyard task cancel thumbnails 01976f0e-7d3c-7b1e-a8d4-0f6c1f3b2a10`,
+	}
+	cli.AsGroup(c)
+	c.AddCommand(newTaskListCommand(a), newTaskUpdateCommand(a))
+	c.AddCommand(newTaskGetCommand(a), newTaskRescheduleCommand(a), newTaskCancelCommand(a), newCloseBatchCommand(a))
+	return c
+}
+
+func newTaskGetCommand(a *cli.App) *cobra.Command {
+	var payload bool
+	var key string
+	c := &cobra.Command{
+		Use:   "get QUEUE ID",
+		Short: "Show a task",
+		Long: `Show a task's state, payload and last ten attempts. Finished tasks are kept for
+10 minutes after they were added. Dead tasks are kept until they are removed.`,
+		Example: `  switchyard task get thumbnails 01976f0e-7d3c-7b1e-a8d4-0f6c1f3b2a10
+  switchyard task get thumbnails 01976f0e-7d3c-7b1e-a8d4-0f6c1f3b2a10 --payload > payload.bin`,
+		Args: cli.ExactArgs("QUEUE", "ID"),
+		RunE: func(c *cobra.Command, args []string) error {
+			return a.Call(c.Context(), func(ctx context.Context, conn *cli.Conn) error {
+				resp, err := conn.Tasks.GetTask(ctx, &v1.GetTaskRequest{Namespace: a.Namespace, Queue: args[0], Id: args[1], Key: key})
+				if err != nil {
+					return err
+				}
+				if (payload || a.JSON()) && mayBeHidden(a, resp.GetTask()) {
+					fmt.Fprintln(a.Stderr, "the payload is", hiddenPayload)
+				}
+				if resp.GetTask().GetState() == v1.TaskState_TASK_STATE_MOVED && !a.JSON() {
+					defer hints.Moved(ctx, a, conn, args[0], args[1])
+				}
+				switch {
+				case payload:
+					return a.PrintPayload(resp.GetTask().GetPayload())
+				case a.JSON():
+					return a.PrintJSON(ViewTask(resp.GetTask()))
+				}
+				return printTask(a, resp.GetTask())
+			})
+		},
+	}
+	c.Flags().BoolVar(&payload, "payload", false, "print only the payload; control characters are escaped on a terminal")
+	cli.KeyFlag(c, &key)
+	return c
+}
+
+func newTaskCancelCommand(a *cli.App) *cobra.Command {
+	var flags updateFlags
+	c := &cobra.Command{
+		Use:   "cancel QUEUE [ID...]",
+		Short: "Cancel tasks",
+		Long: `Cancel unfinished tasks in any state. A worker that holds one finds out when it
+reports its result.
+
+With several IDs, a filter or --all, this is short for "task update --cancel".
+With one ID, --key avoids searching all partitions.`,
+		Example: `  switchyard task cancel thumbnails 01976f0e-7d3c-7b1e-a8d4-0f6c1f3b2a10
+  switchyard task cancel thumbnails --kind preview --older-than 1h`,
+		Args: cli.AtLeast("QUEUE"),
+		RunE: func(c *cobra.Command, args []string) error {
+			// For one task, CancelTask returns more detail: its previous state, or why it is gone.
+			plain := len(args) == 2
+			c.LocalFlags().VisitAll(func(f *pflag.Flag) { plain = plain && (!f.Changed || f.Name == "key" || f.Name == "yes") })
+			if !plain {
+				return updateTasks(a, c, args, &flags, &v1.UpdateTasksRequest{Action: v1.TaskAction_TASK_ACTION_CANCEL})
+			}
+			return a.Call(c.Context(), func(ctx context.Context, conn *cli.Conn) error {
+				resp, err := conn.Tasks.CancelTask(ctx, &v1.CancelTaskRequest{Namespace: a.Namespace, Queue: args[0], Id: args[1], Key: flags.filter.key})
+				if err != nil {
+					return err
+				}
+				return printChanged(a, "cancelled", args[1], resp.GetState())
+			})
+		},
+	}
+	flags.add(c)
+	return c
+}
+
+func newCloseBatchCommand(a *cli.App) *cobra.Command {
+	var key string
+	c := &cobra.Command{
+		Use:   "close-batch QUEUE ID SIZE",
+		Short: "Set or lower the size of a batch",
+		Long: `Set the number of members of a batch whose final task was added with
+--members open. The task runs once that many members have completed.
+
+A size that is too large can be lowered, down to the number of members that have
+joined. "task get" shows that number.`,
+		Example: "  switchyard task close-batch reports 01976f0e-7d3c-7b1e-a8d4-0f6c1f3b2a10 5000",
+		Args:    cli.ExactArgs("QUEUE", "ID", "SIZE"),
+		RunE: func(c *cobra.Command, args []string) error {
+			size, err := strconv.Atoi(args[2])
+			if err != nil {
+				return cli.Usagef("SIZE must be a whole number, not %q", args[2])
+			}
+			return a.Call(c.Context(), func(ctx context.Context, conn *cli.Conn) error {
+				_, err := conn.Tasks.CloseBatch(ctx, &v1.CloseBatchRequest{Namespace: a.Namespace, Queue: args[0], Id: args[1], Key: key, Size: int64(size)})
+				if err != nil {
+					return err
+				}
+				return a.Done(map[string]any{"id": args[1], "size": size}, "closed the batch of task %s with %s", args[1], text.Plural(size, "member"))
+			})
+		},
+	}
+	cli.KeyFlag(c, &key)
+	return c
+}

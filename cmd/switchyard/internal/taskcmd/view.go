@@ -1,0 +1,228 @@
+package taskcmd
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/cli"
+	"github.com/switchyard-dev/switchyard/internal/diagnose/errorgroup"
+	"github.com/switchyard-dev/switchyard/internal/text"
+)
+
+type taskView struct {
+	ID            string            `json:"id"`
+	Namespace     string            `json:"namespace"`
+	Queue         string            `json:"queue"`
+	Kind          string            `json:"kind"`
+	State         string            `json:"state"`
+	Attempt       *int32            `json:"attempt,omitempty"`
+	MaxAttempts   int32             `json:"max_attempts,omitempty"`
+	Payload       *string           `json:"payload,omitempty"`
+	PayloadBase64 []byte            `json:"payload_base64,omitempty"`
+	Headers       map[string]string `json:"headers,omitempty"`
+	AddedAt       *time.Time        `json:"added_at,omitempty"`
+	RunAt         *time.Time        `json:"run_at,omitempty"`
+	LeaseDeadline *time.Time        `json:"lease_deadline,omitempty"`
+	LeasedAt      *time.Time        `json:"leased_at,omitempty"`
+	RenewedAt     *time.Time        `json:"lease_renewed_at,omitempty"`
+	Worker        string            `json:"worker,omitempty"`
+	LastError     string            `json:"last_error,omitempty"`
+	DeadAt        *time.Time        `json:"dead_at,omitempty"`
+	Death         *deathView        `json:"death,omitempty"`
+	ExpiresAt     *time.Time        `json:"expires_at,omitempty"`
+
+	Priority       int32   `json:"priority,omitempty"`
+	FairnessKey    string  `json:"fairness_key,omitempty"`
+	FairnessWeight float32 `json:"fairness_weight,omitempty"`
+
+	Key          string `json:"key,omitempty"`
+	Unique       string `json:"unique,omitempty"`
+	Sequence     uint64 `json:"sequence,omitempty,string"`
+	HeldBy       string `json:"held_by,omitempty"`
+	WaitingFor   int64  `json:"waiting_for,omitempty"`
+	BatchMembers int64  `json:"batch_members,omitempty"`
+	BlockedBy    string `json:"blocked_by,omitempty"`
+
+	// LeaseTime and Retry are set only if the task has its own.
+	LeaseTime *float64   `json:"lease_time_seconds,omitempty"`
+	Retry     *RetryView `json:"retry,omitempty"`
+
+	Attempts []attemptView `json:"attempts,omitempty"`
+}
+
+type deathView struct {
+	Queue           string `json:"queue,omitempty"`
+	Attempts        int32  `json:"attempts"`
+	Error           string `json:"error"`
+	Cause           string `json:"cause"`
+	DependencyQueue string `json:"dependency_queue,omitempty"`
+	DependencyID    string `json:"dependency_id,omitempty"`
+}
+
+func ViewTask(t *v1.Task) taskView {
+	v := taskView{
+		ID: t.GetId(), Namespace: t.GetNamespace(), Queue: t.GetQueue(), Kind: t.GetKind(),
+		State: cli.StateName(t.GetState()), MaxAttempts: t.GetMaxAttempts(),
+		Headers: t.GetHeaders(), AddedAt: cli.ViewTime(t.GetAddedAt()), RunAt: cli.ViewTime(t.GetRunAt()),
+		LeaseDeadline: cli.ViewTime(t.GetLeaseDeadline()), Worker: t.GetWorkerIdentity(),
+		LeasedAt: cli.ViewTime(t.GetLeasedAt()), RenewedAt: cli.ViewTime(t.GetLeaseRenewedAt()),
+		LastError: t.GetLastError(), DeadAt: cli.ViewTime(t.GetDeadAt()), ExpiresAt: cli.ViewTime(t.GetExpiresAt()),
+		Priority: t.GetPriority(), FairnessKey: t.GetFairnessKey(), FairnessWeight: t.GetFairnessWeight(),
+		Key: t.GetKey(), Unique: t.GetUnique(), Sequence: t.GetSequence(), WaitingFor: t.GetWaitingFor(),
+		BatchMembers: t.GetBatchMembers(), BlockedBy: t.GetBlockedBy(), Attempts: viewAttempts(t.GetAttempts()),
+		LeaseTime: cli.ViewSeconds(t.GetLeaseTime()), Retry: ViewRetry(t.GetRetry()),
+	}
+	if d := t.GetDeath(); d != nil {
+		cause := strings.ToLower(strings.TrimPrefix(d.GetCause().String(), "DEATH_CAUSE_"))
+		v.Death = &deathView{d.GetQueue(), d.GetAttempts(), d.GetError(), cause, d.GetDependency().GetQueue(), d.GetDependency().GetId()}
+	}
+	if by := t.GetHeldBy(); by != v1.HoldReason_HOLD_REASON_UNSPECIFIED {
+		v.HeldBy = strings.ToLower(strings.TrimPrefix(by.String(), "HOLD_REASON_"))
+	}
+	if t.GetMaxAttempts() == 0 {
+		return v // it has ended: only its end is known
+	}
+	v.Attempt = &t.Attempt
+	// A payload that is text reads as text; anything else is base64.
+	if p := t.GetPayload(); utf8.Valid(p) {
+		s := string(p)
+		v.Payload = &s
+	} else {
+		v.PayloadBase64 = p
+	}
+	return v
+}
+
+type RetryView struct {
+	InitialBackoff *float64 `json:"initial_backoff_seconds,omitempty"`
+	MaxBackoff     *float64 `json:"max_backoff_seconds,omitempty"`
+	Multiplier     float64  `json:"multiplier,omitempty"`
+	Jitter         *float64 `json:"jitter,omitempty"`
+	NoBackoff      bool     `json:"no_backoff,omitempty"`
+}
+
+func ViewRetry(r *v1.RetryPolicy) *RetryView {
+	if r == nil {
+		return nil
+	}
+	return &RetryView{
+		InitialBackoff: cli.ViewSeconds(r.GetInitialBackoff()),
+		MaxBackoff:     cli.ViewSeconds(r.GetMaxBackoff()),
+		Multiplier:     r.GetMultiplier(),
+		Jitter:         r.Jitter,
+		NoBackoff:      r.GetNoBackoff(),
+	}
+}
+
+// waitsFor says why a task is held, or returns "".
+func waitsFor(task *v1.Task) string {
+	switch task.GetHeldBy() {
+	case v1.HoldReason_HOLD_REASON_KEY_CONCURRENCY:
+		return "its key, which is at its concurrency limit"
+	case v1.HoldReason_HOLD_REASON_GROUP:
+		return "an earlier task of its key"
+	case v1.HoldReason_HOLD_REASON_RUN_AGAIN:
+		return "the task with the same unique value"
+	case v1.HoldReason_HOLD_REASON_DEPENDENCY:
+		if task.GetWaitingFor() < 0 {
+			return "its batch, which is still open"
+		}
+		return text.Plural(task.GetWaitingFor(), "other task")
+	}
+	return ""
+}
+
+const hiddenPayload = `empty, or hidden because you lack the "payloads" right`
+
+// mayBeHidden reports whether the server may have left out the payload of an unfinished task. It does not say so.
+func mayBeHidden(a *cli.App, task *v1.Task) bool {
+	return (a.APIKey != "" || a.Cert != "") && task.GetMaxAttempts() != 0 && len(task.GetPayload()) == 0 && len(task.GetHeaders()) == 0
+}
+
+func printTask(a *cli.App, task *v1.Task) error {
+	v := ViewTask(task)
+	t := a.NewTable()
+	t.Field("Task", v.ID)
+	t.Field("Queue", v.Queue)
+	t.Field("Namespace", v.Namespace)
+	t.Field("Kind", cli.Printable(v.Kind, 255))
+	t.Field("State", v.State)
+	t.Field("Waiting for", waitsFor(task))
+	t.Field("Blocked by", v.BlockedBy)
+	if v.BatchMembers > 0 || v.WaitingFor < 0 {
+		t.Field("Members", text.Count(v.BatchMembers)+" joined")
+	}
+	t.Field("Key", v.Key)
+	t.Field("Unique", v.Unique)
+	if v.Attempt != nil {
+		t.Field("Attempt", fmt.Sprintf("%d of %s", *v.Attempt, cli.AttemptsText(v.MaxAttempts)))
+	}
+	t.Field("Added", cli.TimeText(v.AddedAt))
+	t.Field("Runs at", cli.TimeText(v.RunAt))
+	t.Field("Leased until", cli.TimeText(v.LeaseDeadline))
+	t.Field("Worker", cli.Printable(v.Worker, 255))
+	t.Field("Last error", cli.Printable(v.LastError, 1000))
+	t.Field("Dead since", cli.TimeText(v.DeadAt))
+	if v.Priority != 0 && v.Priority != cli.UsualPriority {
+		t.Field("Priority", text.Count(v.Priority))
+	}
+	if v.FairnessKey != "" {
+		t.Field("Fairness key", fmt.Sprintf("%s, weight %g", cli.Printable(v.FairnessKey, 80), v.FairnessWeight))
+	}
+	t.Field("Expires", cli.TimeText(v.ExpiresAt))
+	for _, name := range slices.Sorted(maps.Keys(v.Headers)) {
+		t.Field("Header", cli.Printable(name, 255)+": "+cli.Printable(v.Headers[name], 1000))
+	}
+	if mayBeHidden(a, task) {
+		t.Field("Payload", hiddenPayload)
+	} else if v.Payload != nil || v.PayloadBase64 != nil {
+		t.Field("Payload", fmt.Sprintf("%s  %s", text.Plural(len(task.GetPayload()), "byte"), cli.Printable(strings.TrimRight(string(task.GetPayload()), "\n"), 300)))
+	}
+	if err := t.Flush(); err != nil {
+		return err
+	}
+	return printAttempts(a, v.Attempts)
+}
+
+type attemptView struct {
+	Number    int32      `json:"number"`
+	StartedAt *time.Time `json:"started_at,omitempty"`
+	EndedAt   *time.Time `json:"ended_at,omitempty"`
+	Worker    string     `json:"worker"`
+	Outcome   string     `json:"outcome"`
+	Error     string     `json:"error,omitempty"`
+}
+
+func viewAttempts(all []*v1.Attempt) (views []attemptView) {
+	for _, a := range all {
+		views = append(views, attemptView{a.GetNumber(), cli.ViewTime(a.GetStartedAt()), cli.ViewTime(a.GetEndedAt()), a.GetWorkerIdentity(),
+			strings.ToLower(strings.TrimPrefix(a.GetOutcome().String(), "OUTCOME_")), a.GetError()})
+	}
+	return views
+}
+
+// printAttempts prints the history of a task, if it has one.
+func printAttempts(a *cli.App, attempts []attemptView) error {
+	if len(attempts) == 0 {
+		return nil
+	}
+	fmt.Fprintln(a.Stdout)
+	t := a.NewTable("ATTEMPT", "STARTED", "TOOK", "WORKER", "OUTCOME", "ERROR")
+	for i, v := range attempts {
+		took, msg := "-", cli.Printable(errorgroup.Headline(v.Error), 100)
+		if v.StartedAt != nil && v.EndedAt != nil {
+			took = text.Duration(v.EndedAt.Sub(*v.StartedAt))
+		}
+		// Abbreviating repeats makes changes stand out.
+		if i > 0 && v.Error != "" && v.Error == attempts[i-1].Error {
+			msg = "(same)"
+		}
+		t.Row(text.Count(v.Number), cli.TimeText(v.StartedAt), took, cli.Printable(v.Worker, 40), strings.ReplaceAll(v.Outcome, "_", " "), msg)
+	}
+	return t.Flush()
+}

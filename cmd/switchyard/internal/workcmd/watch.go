@@ -1,0 +1,125 @@
+package workcmd
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/switchyard-dev/switchyard"
+	"github.com/switchyard-dev/switchyard/api/reason"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/cli"
+)
+
+const (
+	// idleInterval is how often --exit-when-empty checks the queue while no command is running.
+	idleInterval = 100 * time.Millisecond
+	// busyInterval is how often the progress line's counts are fetched.
+	busyInterval = time.Second
+	// awayLimit is how long --exit-when-empty waits for an unreachable server: enough for a restart, but not forever.
+	awayLimit = time.Minute
+	// heldLimit is how long --exit-when-empty waits if only held tasks are left. They become ready a moment after what they
+	// wait for has ended. But they may also wait for another queue or behind a dead task, which this worker cannot change.
+	heldLimit = 2 * time.Second
+)
+
+// queueWatch monitors the counts of the worker's queue.
+type queueWatch struct {
+	client  *switchyard.Client
+	queue   string
+	resume  string // the command that resumes the queue
+	timeout time.Duration
+	retries bool // delayed tasks count as work
+	handler *commandHandler
+	out     io.Writer
+	told    string // the last explanation printed
+}
+
+// explain prints, once, why the worker gets no tasks although some are ready.
+func (w *queueWatch) explain(d *v1.DescribeQueueResponse) {
+	why := ""
+	switch {
+	case d.GetCounts().GetReady() == 0 || w.handler.running.Load() > 0:
+	case d.GetQueue().GetPaused():
+		why = fmt.Sprintf("queue %s is paused; to resume it: %s", w.queue, w.resume)
+	case d.GetStats().GetRateLimited():
+		why = fmt.Sprintf("queue %s is at its rate limit", w.queue)
+	case d.GetStats().GetConcurrencyLimited():
+		why = fmt.Sprintf("queue %s is at its concurrency limit", w.queue)
+	}
+	if why != "" && why != w.told {
+		fmt.Fprintln(w.out, why)
+	}
+	w.told = cmp.Or(why, w.told)
+}
+
+// counts fetches the queue's counts. A missing queue is empty.
+func (w *queueWatch) counts(ctx context.Context) (*v1.QueueCounts, error) {
+	call, cancel := context.WithTimeout(ctx, w.timeout)
+	defer cancel()
+	d, err := w.client.QueueService().DescribeQueue(call, &v1.DescribeQueueRequest{Namespace: w.client.Namespace(), Queue: w.queue})
+	switch {
+	case reason.Of(err) == reason.QueueNotFound:
+		return &v1.QueueCounts{}, nil
+	case err != nil:
+		return nil, err
+	}
+	w.handler.left.Store(d.GetCounts().GetReady())
+	w.explain(d)
+	return d.GetCounts(), nil
+}
+
+// untilEmpty waits until the queue is empty and returns its last counts, or nil if ctx ends first. It waits up to
+// awayLimit for an unreachable server, but not for a failed store, which does not recover by itself.
+func (w *queueWatch) untilEmpty(ctx context.Context) (*v1.QueueCounts, error) {
+	tick := time.NewTicker(idleInterval)
+	defer tick.Stop()
+	answered, active := time.Now(), time.Now()
+	var held int64
+	for last := (time.Time{}); ; {
+		// While a command runs, its task is leased: there is no need to ask for
+		// more than the progress line.
+		if w.handler.running.Load() == 0 || time.Since(last) >= busyInterval {
+			last = time.Now()
+			n, err := w.counts(ctx)
+			switch {
+			case ctx.Err() != nil:
+				return nil, nil
+			case err == nil:
+				answered = last
+			case reason.Of(err) == reason.AccessDenied:
+				return nil, cli.Exitf(cli.ExitRefused, `--exit-when-empty needs the "read" right to count the tasks: %w`, reason.From(err))
+			case cli.CodeOf(reason.From(err).Code()) != cli.ExitUnavailable, reason.Of(err) == reason.StorageFailed, time.Since(answered) > awayLimit:
+				return nil, err
+			}
+			idle := err == nil && n.GetReady() == 0 && n.GetLeased() == 0 && (!w.retries || n.GetDelayed()+n.GetRetrying() == 0)
+			if !idle || n.GetHeld() != held {
+				active, held = time.Now(), n.GetHeld()
+			}
+			if idle && (held == 0 || last.Sub(active) >= heldLimit) {
+				return n, nil
+			}
+		}
+		select {
+		case <-ctx.Done():
+			return nil, nil
+		case <-tick.C:
+		}
+	}
+}
+
+// untilDone keeps the counts of the progress line fresh until ctx ends.
+func (w *queueWatch) untilDone(ctx context.Context) {
+	tick := time.NewTicker(busyInterval)
+	defer tick.Stop()
+	for {
+		_, _ = w.counts(ctx) // the worker reports connection errors
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+		}
+	}
+}

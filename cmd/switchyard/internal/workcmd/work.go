@@ -1,0 +1,227 @@
+package workcmd
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"os/exec"
+	"runtime"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/switchyard-dev/switchyard"
+	"github.com/switchyard-dev/switchyard/api"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/cli"
+	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/hints"
+	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/subprocess"
+	"github.com/switchyard-dev/switchyard/internal/text"
+	"github.com/switchyard-dev/switchyard/tracing"
+)
+
+// maxConcurrency bounds the commands that run at once.
+const maxConcurrency = 10_000
+
+type workFlags struct {
+	concurrency, deadExitCode           int
+	exitWhenEmpty, waitForRetries       bool
+	leaseTime, taskTimeout, stopTimeout time.Duration
+	tasksPerKey                         int
+	snooze                              time.Duration
+	progress                            bool
+	kinds                               []string
+}
+
+func NewWorkCommand(a *cli.App) *cobra.Command {
+	var f workFlags
+	c := &cobra.Command{
+		Use:   "work QUEUE [flags] -- CMD ARGS...",
+		Short: "Run a program for each task in a queue",
+		Long: fmt.Sprintf(`Run CMD once per task, several at a time. CMD reads the payload from standard
+input and gets these environment variables: SWITCHYARD_TASK_ID,
+SWITCHYARD_TASK_KIND, SWITCHYARD_TASK_KEY, SWITCHYARD_TASK_ATTEMPT,
+SWITCHYARD_TASK_MAX_ATTEMPTS, SWITCHYARD_QUEUE, SWITCHYARD_NAMESPACE,
+SWITCHYARD_ADDRESS, SWITCHYARD_HEADER_NAME for each header, and
+SWITCHYARD_HEADERS with all headers as JSON. If the task is part of a trace,
+TRACEPARENT continues it.
+
+If CMD exits with 0, the task is completed. With %d (EX_DATAERR, see
+--dead-exit-code) the task becomes dead immediately. With any other code it is
+retried after its backoff, until its attempts run out. The end of CMD's standard
+error is stored as the task's error. Standard output is printed in one piece
+when CMD exits.
+
+After one Ctrl-C the worker takes no more tasks and lets running commands
+finish. After a second one it stops them and releases their tasks. To stop a
+command, the worker sends SIGTERM to its process group, and SIGKILL %v later.
+
+With --exit-when-empty, the exit code is 6 if tasks became dead, and 8 if
+attempts failed whose tasks still wait for a retry.`, subprocess.DefaultDeadExitCode, subprocess.DefaultKillDelay),
+		Example: `  switchyard work thumbnails -- ./thumbnail.sh
+  switchyard work words --exit-when-empty -- sh -c 'wc -w "$(cat)"'
+  switchyard work mails --concurrency 50 --task-timeout 30s -- ./send-mail
+  switchyard work jobs -o json -- ./job | jq -r 'select(.outcome == "dead").error'`,
+		Args: func(c *cobra.Command, args []string) error {
+			at := c.ArgsLenAtDash()
+			switch {
+			case at == 0 && len(args) > 2 && args[1] == "--":
+				return nil // the queue's name begins with a dash: work -- -name -- CMD
+			case len(args) == 0 || at == 0:
+				return cli.UsageOf(c, errors.New("missing argument QUEUE"))
+			case at < 0 && len(args) > 1:
+				return cli.UsageOf(c, fmt.Errorf("put -- between the queue and the command: %s -- %s", a.Command("work", args[0]), args[1]))
+			case at > 1:
+				return cli.UsageOf(c, fmt.Errorf("unexpected argument %q", args[1]))
+			case len(args) == 1:
+				return cli.UsageOf(c, errors.New("missing command after --"))
+			}
+			return nil
+		},
+		RunE: func(c *cobra.Command, args []string) error {
+			if err := f.check(c); err != nil {
+				return cli.UsageOf(c, err)
+			}
+			queue, command := args[0], args[1:]
+			if c.ArgsLenAtDash() == 0 {
+				command = args[2:]
+			}
+			// A mistyped command would otherwise use up the attempts of every task in the queue.
+			if _, err := exec.LookPath(command[0]); err != nil {
+				return cli.UsageOf(c, fmt.Errorf("cannot run the command: %w", err))
+			}
+			return work(c.Context(), a, queue, command, f)
+		},
+	}
+	fs := c.Flags()
+	fs.IntVarP(&f.concurrency, "concurrency", "c", runtime.NumCPU(), "number of commands to run at a time")
+	fs.BoolVar(&f.exitWhenEmpty, "exit-when-empty", false, `exit when no task is ready or leased; needs the "read" right`)
+	fs.BoolVar(&f.waitForRetries, "wait-for-retries", false, "with --exit-when-empty: also wait for delayed tasks and retries")
+	fs.DurationVar(&f.leaseTime, "lease-time", 0, "lease time; leases are extended while the command runs (default: the task's own)")
+	fs.DurationVar(&f.taskTimeout, "task-timeout", 0, "stop a command that runs longer and fail the attempt (default: never)")
+	fs.DurationVar(&f.stopTimeout, "stop-timeout", 30*time.Second, "how long running commands can continue after Ctrl-C")
+	fs.IntVar(&f.deadExitCode, "dead-exit-code", subprocess.DefaultDeadExitCode, "exit code that marks the task as dead without a retry; -1 for none")
+	fs.DurationVar(&f.snooze, "snooze", 0, "if CMD exits with 75 (EX_TEMPFAIL), run the task again after this time without counting the attempt")
+	fs.IntVar(&f.tasksPerKey, "tasks-per-key", 1, "in an ordered queue, fetch up to this many tasks per key at once; they still run in order")
+	fs.StringArrayVar(&f.kinds, "kind", nil, "a `KIND` that CMD handles, for \"explain\" and \"queue describe\"; can be repeated; CMD still gets tasks of all kinds")
+	fs.BoolVar(&f.progress, "progress", false, "show progress even when standard error is not a terminal")
+	return c
+}
+
+func (f *workFlags) check(c *cobra.Command) error {
+	given := c.Flags().Changed
+	switch {
+	case f.concurrency < 1 || f.concurrency > maxConcurrency:
+		return fmt.Errorf("--concurrency must be 1 to %d, not %d", maxConcurrency, f.concurrency)
+	case f.deadExitCode == 0 || f.deadExitCode < -1 || f.deadExitCode > 255:
+		return fmt.Errorf("--dead-exit-code must be 1 to 255, or -1 for none, not %d", f.deadExitCode)
+	case f.tasksPerKey < 1 || f.tasksPerKey > 1000:
+		return fmt.Errorf("--tasks-per-key must be 1 to 1000, not %d", f.tasksPerKey)
+	case given("snooze") && f.snooze <= 0:
+		return errors.New("--snooze must be greater than 0")
+	case slices.Contains(f.kinds, "") || !api.PollKindsFit(f.kinds):
+		return fmt.Errorf("--kind takes up to %d kinds that are not empty, with %d bytes in all", api.MaxPollKinds, api.MaxPollKindBytes)
+	case f.waitForRetries && !f.exitWhenEmpty:
+		return errors.New("--wait-for-retries needs --exit-when-empty")
+	case given("lease-time") && f.leaseTime <= 0, given("task-timeout") && f.taskTimeout <= 0, f.stopTimeout < 0:
+		return errors.New("--lease-time and --task-timeout must be greater than 0, --stop-timeout must not be negative")
+	}
+	return nil
+}
+
+// work runs the command for each task until it is interrupted or, with --exit-when-empty, the queue is empty.
+func work(parent context.Context, a *cli.App, queue string, command []string, f workFlags) error {
+	ctx, now, stop := cli.Interrupts(parent)
+	defer stop()
+	// A worker retries forever, so report a wrong address now.
+	client, err := a.Connect(ctx)
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	ctx, finish := context.WithCancel(ctx)
+	defer finish()
+
+	guard, err := subprocess.StartGuard(guardCommand)
+	if err != nil {
+		return err
+	}
+	defer guard.Close()
+
+	// All output goes through the progress line, which would otherwise end up in the middle of it.
+	h := &commandHandler{namespace: a.Namespace, start: time.Now(), json: a.JSON(), snooze: f.snooze}
+	p := a.NewProgress(f.progress, time.Second, 200*time.Millisecond, func() string { return h.line(queue) })
+	h.stdout = p.Relay(a.Stdout)
+	h.runner = &subprocess.Runner{
+		Args: command, Env: append(os.Environ(), "SWITCHYARD_ADDRESS="+a.Address, "SWITCHYARD_PROFILE="+a.Profile),
+		Stderr: p.Relay(a.Stderr), Timeout: f.taskTimeout, DeadExitCode: f.deadExitCode, Guard: guard,
+	}
+	traced, flush, err := a.StartTracing("switchyard-work", p.Beside(a.Stderr))
+	if err != nil {
+		return err
+	}
+	defer flush()
+	worker := switchyard.NewWorker(client, queue, h, switchyard.WorkerOptions{
+		Concurrency: f.concurrency, LeaseTime: f.leaseTime, TasksPerKey: f.tasksPerKey, Kinds: f.kinds,
+		StopTimeout:   max(f.stopTimeout, 1), // 0 would be the default
+		CancelTimeout: subprocess.DefaultKillDelay + 5*time.Second,
+		Middleware:    []switchyard.Middleware{tracing.Worker(traced)},
+		OnError:       h.onError(p.Beside(a.Stderr)),
+		Logger:        slog.New(briefAttempts{slog.NewTextHandler(p.Beside(a.Stderr), &slog.HandlerOptions{Level: slog.LevelWarn}), p.Beside(a.Stderr)}),
+	})
+	h.stats = worker.Stats
+	// After a second Ctrl-C. The commands must end as well, because the worker waits for them.
+	defer context.AfterFunc(now, func() {
+		h.runner.KillNow()
+		worker.StopNow()
+	})()
+	p.Start()
+	watch := &queueWatch{client: client, queue: queue, resume: a.Command("queue resume", queue), timeout: a.Timeout, retries: f.waitForRetries, handler: h, out: p.Beside(a.Stderr)}
+	var left *v1.QueueCounts
+	watched := make(chan error, 1)
+	go func() {
+		var err error
+		switch {
+		case f.exitWhenEmpty:
+			left, err = watch.untilEmpty(ctx)
+			finish()
+		case !p.Silent:
+			watch.untilDone(ctx)
+		}
+		watched <- err
+	}()
+	err = worker.Run(ctx)
+	// The worker also ends on an error, and then nothing has stopped the watch yet.
+	finish()
+	watchErr := <-watched
+	p.End()
+	err = cmp.Or(err, watchErr, h.summary(a, queue, left))
+	switch {
+	case err != nil:
+		return err
+	case now.Err() != nil && parent.Err() == nil:
+		return &cli.ExitError{Code: cli.ExitInterrupted}
+	case h.dead.Load() > 0:
+		return cli.Exitf(cli.ExitPartly, "%s died; see: %s", text.Plural(h.dead.Load(), "task"), hints.DeadTasksCommand(parent, a, queue))
+	case f.exitWhenEmpty && left.GetRetrying() > 0 && h.retrying() > 0:
+		return cli.Exitf(cli.ExitAttempts, "%s failed and will be retried; use --wait-for-retries to wait", text.Plural(h.retrying(), "task"))
+	}
+	return nil
+}
+
+// guardCommand is the command that is run beside each worker.
+const guardCommand = "guard-of-work"
+
+func NewGuardCommand(a *cli.App) *cobra.Command {
+	return &cobra.Command{
+		Use:    guardCommand,
+		Hidden: true,
+		Short:  "Kill the commands of a dead worker (internal)",
+		Args:   cli.ExactArgs(),
+		RunE:   func(*cobra.Command, []string) error { return subprocess.KillLeft(a.Stdin) },
+	}
+}
