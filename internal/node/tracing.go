@@ -35,7 +35,9 @@ func OpenSpans(endpoint, instance string, logger *slog.Logger) (*Spans, error) {
 	}
 	provider, err := traceexport.New(traceexport.Options{
 		Endpoint: endpoint, Service: "switchyard", Instance: instance,
-		Failed: func(err error) { logger.Warn("cannot export spans; dropping them until the collector recovers", "err", err) },
+		Failed: func(err error) {
+			logger.Warn("cannot export spans; dropping them until the collector recovers", "err", err)
+		},
 	})
 	if err != nil {
 		return nil, fmt.Errorf("tracing: %w", err)
