@@ -20,7 +20,7 @@ type Add struct {
 	Refused, Overflowed bool
 }
 
-func (r *Add) step(c *Partition) { c.add(r) }
+func (a *Add) step(c *Partition) { c.add(a) }
 
 // AddItem is one task to add.
 type AddItem struct {

@@ -46,9 +46,9 @@ type Describe struct {
 	asked [len(rows.Clocks)]int64 // when it arrived; see timerTimes
 }
 
-func (r *Describe) step(c *Partition) {
-	r.asked = c.timerTimes()
-	c.describe(r)
+func (d *Describe) step(c *Partition) {
+	d.asked = c.timerTimes()
+	c.describe(d)
 }
 
 // PollerInfo describes a worker that has polled within the last minutes.

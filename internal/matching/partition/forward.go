@@ -137,7 +137,7 @@ type Offer struct {
 	over     bool // it has been answered
 }
 
-func (r *Offer) step(c *Partition) { c.offer(r) }
+func (o *Offer) step(c *Partition) { c.offer(o) }
 
 // before reports whether the tasks of an offer go before those here. With equal priorities they have to be clearly older,
 // because a task here costs no call to another partition.

@@ -36,9 +36,9 @@ type Poll struct {
 	pollRoute
 }
 
-func (r *Poll) step(c *Partition) {
-	c.fwd.polled(r, c.now)
-	c.poll(r)
+func (p *Poll) step(c *Partition) {
+	c.fwd.polled(p, c.now)
+	c.poll(p)
 }
 
 // room returns how many more tasks the poll can take.
@@ -154,7 +154,7 @@ type CancelWorker struct {
 	N        int // result: the number of polls that the worker had here
 }
 
-func (r *CancelWorker) step(c *Partition) { c.cancelWorker(r) }
+func (w *CancelWorker) step(c *Partition) { c.cancelWorker(w) }
 
 func (c *Partition) cancelWorker(w *CancelWorker) {
 	for p := c.pollers.first; p != nil; {

@@ -34,9 +34,9 @@ type ShareSlots struct {
 	holder *slots.Holder // The limit may change during the call.
 }
 
-func (e ShareSlots) step(c *Partition) {
+func (f ShareSlots) step(c *Partition) {
 	c.ended()
-	e.holder.Answered()
+	f.holder.Answered()
 }
 
 // errNoConcurrency answers a root that has not heard yet that the limit was removed.

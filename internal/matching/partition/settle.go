@@ -28,7 +28,7 @@ type Settle struct {
 	one           [1]settleItem // memory for Items, since most calls have one
 }
 
-func (r *Settle) step(c *Partition) { c.settle(r) }
+func (e *Settle) step(c *Partition) { c.settle(e) }
 
 // Make makes Items with n elements.
 func (e *Settle) Make(n int) {

@@ -197,8 +197,7 @@ func (c *Partition) readForRound(r *uniqueRound) {
 }
 
 func (r readValues) Run(v rows.View, uid uint64) (_ Event, err error) {
-	var out foundValues
-	out = noValues()
+	out := noValues()
 	// The view may run again with the same request.
 	names := maps.Clone(r.names)
 	if r.lapsesFrom <= r.now {
