@@ -23,7 +23,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/test/await"
 )
 
-// docs/behaviours.md says which test holds which behaviour; each of them exists.
+// testdata/behaviours.md says which test holds which behaviour; each of them exists.
 func TestBehaviours_the_tests_that_the_docs_name_are_there(t *testing.T) {
 	const repo = "../.."
 	tests := map[string]bool{}
@@ -55,7 +55,7 @@ func TestBehaviours_the_tests_that_the_docs_name_are_there(t *testing.T) {
 		}
 		return err
 	}))
-	text, err := os.ReadFile(filepath.Join(repo, "docs", "behaviours.md"))
+	text, err := os.ReadFile(filepath.Join("testdata", "behaviours.md"))
 	require.NoError(t, err)
 	n := 0
 	comparing := false // the second column of this table describes Switchyard instead of naming a package
