@@ -178,7 +178,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: The disk of {{ $labels.instance }} is full, and adds are refused.
-          description: See "The disk is full" in docs/operations.md.
+          description: See "The disk is full" in docs/recovery.md.
 
       - alert: SwitchyardDiskStalled
         expr: switchyard_store_disk_waiting_seconds > 5
@@ -200,14 +200,14 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: The members of the replica set of {{ $labels.instance }} have different rows.
-          description: See "Members that differ" in docs/operations.md.
+          description: See "Members that differ" in docs/recovery.md.
 
       - alert: SwitchyardMemberHoldsForgottenData
         expr: switchyard_store_member_holds_forgotten > 0
         labels: {severity: critical}
         annotations:
           summary: '{{ $labels.instance }} has committed tasks that the other members lack.'
-          description: Keep its data directory. See "Data that nobody may use" in docs/operations.md.
+          description: Keep its data directory. See "Data that nobody may use" in docs/recovery.md.
 
       # The series begins with the first panic, and increase does not see the value with which a series begins.
       - alert: SwitchyardPartitionPanicked

@@ -202,7 +202,7 @@ func (c *check) member(set *router.ReplicaSetInfo, m *router.MemberInfo) *v1.Sto
 		f.Repair = "start its node; if the node is lost permanently, remove it with: switchyard shard remove-member " + set.Name + " " + m.ID
 	case m.State == engine.Failed:
 		f.Text = "its store has failed: " + m.Warning
-		f.Repair = "see its node's log, and docs/operations.md"
+		f.Repair = "see its node's log, and docs/recovery.md"
 	case memberState(set, m) == memberNone:
 		f.Severity, f.Kind, f.Text = severityWarning, kindOutsider, "its node is running, but it is not a member of the replica set"
 		f.Repair = "add it with: switchyard shard add-member " + set.Name + " " + m.ID + "; or stop the node"
@@ -322,7 +322,7 @@ func chooseOwner(owners []place, fenced []string) string {
 		return cmp.Or(cmp.Compare(a.transfer, b.transfer), cmp.Compare(serves(a), serves(b)))
 	}
 	newest, oldest := slices.MaxFunc(owners, order), slices.MinFunc(owners, order)
-	const save = `(see "Two copies of a bucket" in docs/operations.md)`
+	const save = `(see "Two copies of a bucket" in docs/recovery.md)`
 	if order(newest, oldest) == 0 || serves(oldest) > serves(newest) {
 		return "it is not known which copy is current; back up both " + save + ", then delete one with: switchyard shard force-drop BUCKETS SET"
 	}

@@ -32,7 +32,7 @@ func (c *check) files(ctx context.Context, set *router.ReplicaSetInfo) (damaged 
 			damaged = true
 			f.Text = "a table of its rows or its log is damaged, so the members were not compared: " + rows
 			f.Repair = "check its disk. If the others can spare this member, it leaves service and is rebuilt; run the check again afterwards. " +
-				"Otherwise see docs/operations.md#a-table-of-the-rows-is-damaged"
+				"Otherwise see docs/recovery.md#a-table-of-the-rows-is-damaged"
 		case snapshot != "":
 			f.Text, f.Repair = "its rows are intact, but its snapshot is damaged: "+snapshot, "check its disk. The member takes a new snapshot; run the check again afterwards"
 		default:

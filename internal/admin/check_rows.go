@@ -101,7 +101,7 @@ func differenceFound(set string, d *v1.RowDifference) *v1.StoreFinding {
 	}
 	f.Repair = "none needed: the member leaves service and is rebuilt from the others; run the check again afterwards"
 	if d.GetMember() == "" {
-		f.Repair = "there is no majority to decide which member is wrong; see docs/operations.md#members-that-differ"
+		f.Repair = "there is no majority to decide which member is wrong; see docs/recovery.md#members-that-differ"
 	}
 	return f
 }

@@ -362,7 +362,7 @@ func forgotten(group []*v1.StorageMember, said []*v1.StorageInfoResponse) (ids [
 // WhatForgotten describes what to do about a member that holds what the others have forgotten.
 func WhatForgotten(id string) string {
 	return "keep the data directory of node " + id + ", and decide before you remove the member or start it with an empty directory, because the tasks would be LOST: " +
-		"see \"Data that nobody may use\" in docs/operations.md"
+		"see \"Data that nobody may use\" in docs/recovery.md"
 }
 
 // info asks a member for its condition.

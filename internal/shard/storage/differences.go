@@ -35,7 +35,7 @@ type difference struct {
 }
 
 func newDifference(from []byte, d *v1.RowDifference) difference {
-	who, then := "the members have different rows, and it is not known which one is wrong", "; see docs/operations.md"
+	who, then := "the members have different rows, and it is not known which one is wrong", "; see docs/recovery.md"
 	if d.GetMember() != "" {
 		who, then = "member "+d.GetMember()+" has wrong rows", "; it leaves service and is rebuilt from the others"
 	}

@@ -42,7 +42,7 @@ func (s *Storage) DropStaleBuckets(ctx context.Context, others []string) error {
 		return nil
 	}
 	if err := s.dropStale(ctx, others); err != nil {
-		s.fenceRecovered(err.Error() + "; see docs/operations.md#a-recovered-replica-set-waits")
+		s.fenceRecovered(err.Error() + "; see docs/recovery.md#a-recovered-replica-set-waits")
 		return err
 	}
 	s.setFence(&s.fences.recovered, "")

@@ -177,7 +177,7 @@ func (e *Engine) refusalWarning() string {
 		return ""
 	}
 	return fmt.Sprintf("this member and %s cannot follow each other, because each may have acknowledged tasks that the other one lacks. Start the members that are missing: the majority decides. "+
-		"If they are lost permanently, see \"Data that nobody may use\" in docs/operations.md", raftrpc.NameOf(r.identity))
+		"If they are lost permanently, see \"Data that nobody may use\" in docs/recovery.md", raftrpc.NameOf(r.identity))
 }
 
 // followed is the first master of a term that this member has heard of.
@@ -227,7 +227,7 @@ func (e *Engine) keepCommitted(master string, from, to uint64) error {
 		"and they may hold acknowledged tasks that no other member has. Probably a member was started from an older copy of its data directory, or from a copy of another member's. "+
 		"This member has left service and keeps its data. Keep the directory %s. To restore the replica set from it, and LOSE what the others have acknowledged since, stop all its nodes and run: switchyard recover %s. "+
 		"To discard its data, move the directory away and start with an empty one; the other members will rebuild it. "+
-		"To save both, see \"Data that nobody may use\" in docs/operations.md",
+		"To save both, see \"Data that nobody may use\" in docs/recovery.md",
 		e.opts.Transport.ReplicaSet(), master, from, to, e.dir, e.dir)}})
 	return e.failure()
 }

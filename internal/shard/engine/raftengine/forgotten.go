@@ -43,7 +43,7 @@ func (e *Engine) Forgot(identity string) error {
 	}
 	if identity != e.Identity() {
 		e.opts.Logger.Error("a member has stopped, because it holds committed log entries that its master lacked: acknowledged tasks may exist nowhere else; keep its data, "+
-			"and see \"Data that nobody may use\" in docs/operations.md", "member", raftrpc.NameOf(identity))
+			"and see \"Data that nobody may use\" in docs/recovery.md", "member", raftrpc.NameOf(identity))
 	}
 	return nil
 }

@@ -121,7 +121,7 @@ func TestMembers_oldCopies(t *testing.T) {
 // TestMembers_holes shows what the members cannot cope with.
 func TestMembers_holes(t *testing.T) {
 	for _, b := range []brokenRule{
-		// No protocol can tell such a member from a healthy one; docs/operations.md warns of it. The member that has
+		// No protocol can tell such a member from a healthy one; docs/recovery.md warns of it. The member that has
 		// what the others forget does not stop if it has not heard yet that it was committed, which it does
 		// within moments.
 		{"an old copy of a voter's data is put back before the others know what was committed", "nobody has stopped", modelBounds{names: 3, terms: 2, length: 3, writes: 1, wipes: 1}, func(r *modelRules) {

@@ -51,7 +51,7 @@ func (e *Engine) Status() engine.Status {
 		}
 	}
 	if bad := e.badTable.Load(); bad != nil && disk == "" {
-		s.Warning, s.WarningCode = *bad+"; see docs/operations.md#a-table-of-the-rows-is-damaged", shard.StoreFailed
+		s.Warning, s.WarningCode = *bad+"; see docs/recovery.md#a-table-of-the-rows-is-damaged", shard.StoreFailed
 	}
 	if w := e.damageWarning(); w != "" {
 		// The disk comes first, because it may be why the damage is not repaired.
