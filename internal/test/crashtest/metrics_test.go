@@ -13,7 +13,50 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/test/recorded"
 )
 
-// docs/operations.md lists what /metrics of a working server has, name by name.
+// documentedMetrics returns the names in the table of metrics in docs/monitoring.md.
+func documentedMetrics(t *testing.T) map[string]bool {
+	page, err := os.ReadFile("../../../docs/monitoring.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, table, _ := strings.Cut(string(page), "\n## Metrics\n")
+	names := map[string]bool{}
+	for part := range strings.SplitSeq(table, "`") {
+		if strings.HasPrefix(part, "switchyard_") {
+			names[part] = true
+		}
+	}
+	return names
+}
+
+// baselineMetrics returns the names in the baseline, which also has the metrics of clusters and of rare events.
+func baselineMetrics(t *testing.T) map[string]bool {
+	baseline, err := os.ReadFile("../../../server/testdata/baseline/metrics.txt")
+	if err != nil {
+		t.Fatal(err)
+	}
+	names := map[string]bool{}
+	for _, word := range strings.Fields(string(baseline)) {
+		if strings.HasPrefix(word, "switchyard_") {
+			names[word] = true
+		}
+	}
+	if len(names) < 100 {
+		t.Fatalf("only %d metrics in the baseline", len(names))
+	}
+	return names
+}
+
+func TestMetrics_ofTheBaselineAreDocumented(t *testing.T) {
+	documented := documentedMetrics(t)
+	for name := range baselineMetrics(t) {
+		if !documented[name] {
+			t.Errorf("docs/monitoring.md does not explain %s", name)
+		}
+	}
+}
+
+// docs/monitoring.md lists what /metrics of a working server has, name by name.
 func TestMetrics_areDocumented(t *testing.T) {
 	processTest(t)
 	n := newNode(t, t.TempDir())
@@ -34,11 +77,7 @@ func TestMetrics_areDocumented(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer response.Body.Close()
-	page, err := os.ReadFile("../../../docs/operations.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	documented, found := string(page), map[string]bool{}
+	documented, found := documentedMetrics(t), map[string]bool{}
 	for lines := bufio.NewScanner(response.Body); lines.Scan(); {
 		name, ok := strings.CutPrefix(lines.Text(), "# TYPE ")
 		if !ok || !strings.HasPrefix(name, "switchyard_") {
@@ -46,33 +85,18 @@ func TestMetrics_areDocumented(t *testing.T) {
 		}
 		name = strings.Fields(name)[0]
 		found[name] = true
-		if !strings.Contains(documented, "`"+name+"`") {
-			t.Errorf("docs/operations.md does not explain %s", name)
+		if !documented[name] {
+			t.Errorf("docs/monitoring.md does not explain %s", name)
 		}
 	}
 	if len(found) < 5 {
 		t.Errorf("only %d metrics found", len(found))
 	}
-	// These are there once a queue has several partitions, or a partition panicked, in a cluster, in a
-	// replica set of several members, when the tasks in the store were counted, with a namespace that has quotas,
-	// or after a failure, a fire of a schedule or a message between partitions.
-	later := map[string]bool{
-		"switchyard_namespace_*":                          true,
-		"switchyard_certificate_expiry_timestamp_seconds": true,
-		"switchyard_matching_partition_panics_total":      true,
-		"switchyard_cluster_clock_ahead_seconds":          true,
-		"switchyard_store_rows_differ":                    true, "switchyard_store_compared_timestamp_seconds": true, "switchyard_store_compared_bytes_total": true,
-		"switchyard_matching_forwards_total": true, "switchyard_matching_force_loads_total": true,
-		"switchyard_matching_queue_partitions": true, "switchyard_matching_partition_changes_total": true,
-		"switchyard_cluster_spread_differs": true, "switchyard_store_member_holds_forgotten": true,
-		"switchyard_matching_tasks": true, "switchyard_matching_backlog_age_seconds": true, "switchyard_matching_queue_paused": true,
-		"switchyard_matching_task_failures_total": true, "switchyard_matching_schedule_events_total": true, "switchyard_matching_outbox_messages_total": true,
-		"switchyard_matching_workers_wanted": true, "switchyard_matching_queue_dead_letters": true, "switchyard_matching_key_backlog_age_seconds": true,
-		"switchyard_matching_silent_tasks": true, "switchyard_matching_queues_summed": true, "switchyard_matching_tasks_counted_timestamp_seconds": true,
-	}
-	for _, part := range strings.Split(documented, "`") {
-		if strings.HasPrefix(part, "switchyard_") && !found[part] && !later[part] {
-			t.Errorf("docs/operations.md explains %s, which a server does not have", part)
+	// A single server with one queue has only some of the metrics; the baseline has the others.
+	baseline := baselineMetrics(t)
+	for name := range documented {
+		if !found[name] && !baseline[name] {
+			t.Errorf("docs/monitoring.md explains %s, which a server does not have", name)
 		}
 	}
 }
