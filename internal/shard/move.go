@@ -18,7 +18,7 @@ import "fmt"
 // are there, because some were lost on the way or since, it logs that instead of taking the
 // bucket, for good. The source, which still has all rows, then takes the bucket back.
 //
-// docs/how-a-bucket-moves.md goes through a move step by step, with what can go wrong at each.
+// "Moving a bucket" in docs/sharding.md goes through a move step by step, and says what can go wrong.
 //
 // # Transfer ids
 //
