@@ -213,7 +213,8 @@ func TestWorker_releasedTasksDoNotCountAnAttempt(t *testing.T) {
 		}
 		return nil
 	}), WorkerOptions{})
-	await.True(t, "completed", func() bool { return w.Stats().Completed == 1 })
+	// The answer to the completion can overtake that to the last release.
+	await.True(t, "all results are counted", func() bool { s := w.Stats(); return s.Completed == 1 && s.Released+s.Failed >= 2 })
 	if s := w.Stats(); s.Released != 2 || s.Failed != 0 {
 		t.Errorf("%+v", s)
 	}

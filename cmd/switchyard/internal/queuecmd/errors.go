@@ -38,7 +38,8 @@ ignoring numbers, IDs, addresses and quoted names. With GROUP, show the values
 that varied and the latest error in full.
 
 A group is quiet once it has had no failures for ten times its usual gap, and
-for at least an hour. --resolve hides a group until the error recurs, and
+for at least a minute, or an hour while its tasks are retrying.
+--resolve hides a group until the error recurs, and
 --ignore hides it until it is reopened. Neither changes any task; to do that,
 pass --error-group GROUP to "task update".`,
 		Example: `  switchyard queue errors webhooks
