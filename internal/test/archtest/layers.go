@@ -83,7 +83,7 @@ var Switchyard = Rules{
 
 		// The web console; how it writes values; who is signed in; and a node for its tests.
 		"internal/console":             5,
-		"internal/console/show":        0,
+		"internal/console/show":        1,
 		"internal/console/session":     0,
 		"internal/console/consoletest": 7,
 		// Searches as people type them, tasks as they read them, and cron in English.

@@ -75,15 +75,15 @@ repaired this way: the other members rebuild them.`,
 			}
 			switch {
 			case report.RowsDamage != "":
-				return cli.Exitf(cli.ExitFailed, "the rows are damaged, and this command cannot repair them; see docs/operations.md#a-table-of-the-rows-is-damaged")
+				return cli.Exitf(cli.ExitFailed, "the rows are damaged, and this command cannot repair them; see docs/recovery.md#a-table-of-the-rows-is-damaged")
 			case !logOK:
-				return cli.Exitf(cli.ExitFailed, "the log is damaged; see docs/operations.md")
+				return cli.Exitf(cli.ExitFailed, "the log is damaged; see docs/recovery.md")
 			case report.VoteDamage != "":
-				return cli.Exitf(cli.ExitFailed, "the Raft term and vote are damaged, and --repair cannot restore them; see docs/operations.md")
+				return cli.Exitf(cli.ExitFailed, "the Raft term and vote are damaged, and --repair cannot restore them; see docs/recovery.md")
 			case report.MetaDamage != "":
-				return cli.Exitf(cli.ExitFailed, "a server cannot start without an intact meta.json; see docs/operations.md")
+				return cli.Exitf(cli.ExitFailed, "a server cannot start without an intact meta.json; see docs/recovery.md")
 			case report.SnapshotDamage != "":
-				return cli.Exitf(cli.ExitFailed, "the snapshot is damaged; see docs/operations.md#a-table-of-the-rows-is-damaged")
+				return cli.Exitf(cli.ExitFailed, "the snapshot is damaged; see docs/recovery.md#a-table-of-the-rows-is-damaged")
 			}
 			return nil
 		},
