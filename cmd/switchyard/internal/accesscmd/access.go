@@ -1,6 +1,7 @@
 package accesscmd
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -33,11 +34,8 @@ SWITCHYARD_API_KEY. See docs/security.md for the rights.`,
 		Example: `  switchyard access key add shop --can add --queue 'mail-*'
   switchyard access key list`,
 	}
-	cli.AsGroup(c)
-	cli.AsGroup(key)
-	key.AddCommand(newKeyAddCommand(a), newKeyListCommand(a), newKeyRevokeCommand(a), newKeyNewCommand(a))
-	c.AddCommand(key, newAccessBootstrapCommand(a), newAuditCommand(a))
-	return c
+	cli.AsGroup(key, newKeyAddCommand(a), newKeyListCommand(a), newKeyRevokeCommand(a), newKeyNewCommand(a))
+	return cli.AsGroup(c, key, newAccessBootstrapCommand(a), newAuditCommand(a))
 }
 
 func newKeyAddCommand(a *cli.App) *cobra.Command {
@@ -83,9 +81,7 @@ to those given with --queue. The first key must have the admin right.`,
 			if c.Flags().Changed("valid-for") {
 				req.ValidFor = durationpb.New(valid)
 			}
-			return cli.CallAdmin(c.Context(), a, v1.NewAccessServiceClient, func(ctx context.Context, service v1.AccessServiceClient) error {
-				return createKey(ctx, a, service, req)
-			})
+			return createKey(c.Context(), a, accessService(a), req)
 		},
 	}
 	c.Flags().StringSliceVar(&can, "can", nil, "comma-separated `RIGHTS` of the key")
@@ -94,7 +90,6 @@ to those given with --queue. The first key must have the admin right.`,
 	return c
 }
 
-// createKey creates a key and prints it.
 func createKey(ctx context.Context, a *cli.App, service v1.AccessServiceClient, req *v1.CreateKeyRequest) error {
 	resp, err := service.CreateKey(ctx, req)
 	if err != nil {
@@ -133,32 +128,27 @@ func newKeyListCommand(a *cli.App) *cobra.Command {
 		Example: "  switchyard access key list",
 		Args:    cli.ExactArgs(),
 		RunE: func(c *cobra.Command, _ []string) error {
-			return cli.CallAdmin(c.Context(), a, v1.NewAccessServiceClient, func(ctx context.Context, service v1.AccessServiceClient) error {
-				resp, err := service.ListKeys(ctx, &v1.ListKeysRequest{})
-				if err != nil {
-					return err
+			resp, err := accessService(a).ListKeys(c.Context(), &v1.ListKeysRequest{})
+			if err != nil {
+				return err
+			}
+			if a.JSON() {
+				return a.PrintJSON(keyViews(resp.GetKeys()))
+			}
+			if len(resp.GetKeys()) == 0 {
+				_, err := fmt.Fprintln(a.Stdout, "No API keys. Create the first one with:", a.ServerCommand("access bootstrap"))
+				return err
+			}
+			t := a.NewTable("ID", "NAME", "RIGHTS", "CREATED", "EXPIRES", "LAST USED")
+			for _, k := range keyViews(resp.GetKeys()) {
+				expires := cmp.Or(cli.TimeText(k.Expires), "never")
+				used := "never"
+				if k.LastUsed != nil {
+					used = k.LastUsed.Local().Format(time.DateTime) + " from " + k.LastAddress
 				}
-				if a.JSON() {
-					return a.PrintJSON(keyViews(resp.GetKeys()))
-				}
-				if len(resp.GetKeys()) == 0 {
-					_, err := fmt.Fprintln(a.Stdout, "No API keys. Create the first one with:", a.ServerCommand("access bootstrap"))
-					return err
-				}
-				t := a.NewTable("ID", "NAME", "RIGHTS", "CREATED", "EXPIRES", "LAST USED")
-				for _, k := range keyViews(resp.GetKeys()) {
-					expires := "never"
-					if k.Expires != nil {
-						expires = k.Expires.Local().Format(time.DateTime)
-					}
-					used := "never"
-					if k.LastUsed != nil {
-						used = k.LastUsed.Local().Format(time.DateTime) + " from " + k.LastAddress
-					}
-					t.Row(k.ID, cli.Printable(k.Name, 40), cli.Printable(strings.Join(k.Grants, "; "), 80), k.Created.Local().Format(time.DateTime), expires, used)
-				}
-				return t.Flush()
-			})
+				t.Row(k.ID, cli.Printable(k.Name, 40), cli.Printable(strings.Join(k.Grants, "; "), 80), k.Created.Local().Format(time.DateTime), expires, used)
+			}
+			return t.Flush()
 		},
 	}
 }
@@ -179,10 +169,7 @@ func keyViews(keys []*v1.AccessKey) []keyView {
 	views := make([]keyView, 0, len(keys))
 	for _, k := range keys {
 		v := keyView{ID: k.GetId(), Name: k.GetName(), Created: k.GetCreateTime().AsTime()}
-		if at := k.GetExpireTime(); at != nil {
-			t := at.AsTime()
-			v.Expires = &t
-		}
+		v.Expires = cli.ViewTime(k.GetExpireTime())
 		if at := k.GetLastUseTime(); at != nil {
 			v.LastUsed, v.LastAddress = new(at.AsTime()), k.GetLastUseAddress()
 		}
@@ -211,10 +198,8 @@ key, after which a node without other credentials is open on loopback again.`,
 			if !all {
 				req.Id = access.KeyID(args[0])
 			}
-			return cli.CallAdmin(c.Context(), a, v1.NewAccessServiceClient, func(ctx context.Context, service v1.AccessServiceClient) error {
-				_, err := service.RevokeKey(ctx, req)
-				return err
-			})
+			_, err := accessService(a).RevokeKey(c.Context(), req)
+			return err
 		},
 	}
 	c.Flags().BoolVar(&all, "all", false, "revoke all keys")
@@ -239,3 +224,5 @@ save it to a file and point access.root_key_file at that file.`,
 		},
 	}
 }
+
+func accessService(a *cli.App) v1.AccessServiceClient { return v1.NewAccessServiceClient(a.Admin()) }

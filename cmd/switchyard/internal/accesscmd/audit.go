@@ -2,7 +2,6 @@ package accesscmd
 
 import (
 	"cmp"
-	"context"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -33,13 +32,11 @@ func newAuditCommand(a *cli.App) *cobra.Command {
 		Example: `  switchyard access audit --last 20`,
 		Args:    cli.ExactArgs(),
 		RunE: func(c *cobra.Command, _ []string) error {
-			return cli.CallAdmin(c.Context(), a, v1.NewAccessServiceClient, func(ctx context.Context, service v1.AccessServiceClient) error {
-				resp, err := service.ListAuditEvents(ctx, req)
-				if err != nil {
-					return err
-				}
-				return printAudit(a, resp.GetEvents())
-			})
+			resp, err := accessService(a).ListAuditEvents(c.Context(), req)
+			if err != nil {
+				return err
+			}
+			return printAudit(a, resp.GetEvents())
 		},
 	}
 	c.Flags().Uint32Var(&req.Last, "last", 50, "number of events to show; 0 for all")

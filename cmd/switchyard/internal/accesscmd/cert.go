@@ -43,9 +43,7 @@ ca-key.pem private. See docs/security.md.`,
   switchyard cert node n1 n1.example.com 10.0.0.1
   switchyard cert client billing`,
 	}
-	cli.AsGroup(c)
-	c.AddCommand(newCertCACommand(a), newCertNodeCommand(a), newCertClientCommand(a))
-	return c
+	return cli.AsGroup(c, newCertCACommand(a), newCertNodeCommand(a), newCertClientCommand(a))
 }
 
 // certFlags are shared by the subcommands.

@@ -61,10 +61,7 @@ Ctrl-C ends a run early and still prints the report.`,
 }
 
 func scenarioNames() []string {
-	var names []string
-	for _, s := range loadgen.Scenarios() {
-		names = append(names, string(s))
-	}
+	names := cli.Map(loadgen.Scenarios(), func(s loadgen.Scenario) string { return string(s) })
 	return names
 }
 

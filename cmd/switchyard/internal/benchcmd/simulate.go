@@ -5,6 +5,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -22,9 +23,7 @@ func NewSimulateCommand(a *cli.App) *cobra.Command {
 		Example: `  switchyard simulate balance --world deploy
   switchyard simulate queue --study two`,
 	}
-	cli.AsGroup(c)
-	c.AddCommand(newSimulateBalanceCommand(a), newSimulateQueueCommand(a))
-	return c
+	return cli.AsGroup(c, newSimulateBalanceCommand(a), newSimulateQueueCommand(a))
 }
 
 // simulation holds the flags of "simulate balance".
@@ -95,17 +94,11 @@ const maxSimulated = 100_000_000
 
 // choose returns the world, with what the flags change in it, and the policies to compare.
 func (s simulation) choose(c *cobra.Command) (simulate.World, []simulate.Policy, error) {
-	var w simulate.World
-	var names []string
-	for _, x := range simulate.Worlds() {
-		names = append(names, x.Name)
-		if x.Name == s.world {
-			w = x
-		}
+	worlds, err := pick("world", []string{s.world}, simulate.Worlds(), func(w simulate.World) string { return w.Name })
+	if err != nil {
+		return simulate.World{}, nil, err
 	}
-	if w.Name == "" {
-		return w, nil, fmt.Errorf("unknown world %q; choose from %s", s.world, strings.Join(names, ", "))
-	}
+	w := worlds[0]
 	// Only flags that were given count. 0 is a valid value for some of them.
 	set := c.Flags().Changed
 	// The shares of a world belong to its own clients. Any other number of clients has equal shares.
@@ -138,26 +131,24 @@ func (s simulation) choose(c *cobra.Command) (simulate.World, []simulate.Policy,
 	if s.seeds < 1 || s.seeds > 100 {
 		return w, nil, fmt.Errorf("--seeds must be between 1 and 100, not %d", s.seeds)
 	}
-	all := simulate.Policies()
-	if len(s.policies) == 0 {
-		return w, all, nil
+	policies, err := pick("policy", s.policies, simulate.Policies(), func(p simulate.Policy) string { return p.Name })
+	return w, policies, err
+}
+
+// pick returns the items with the wanted names, or all if none is named.
+func pick[T any](what string, wanted []string, all []T, nameOf func(T) string) (chosen []T, _ error) {
+	if len(wanted) == 0 {
+		return all, nil
 	}
-	names = nil
-	for _, p := range all {
-		names = append(names, p.Name)
-	}
-	var chosen []simulate.Policy
-next:
-	for _, name := range s.policies {
-		for _, p := range all {
-			if p.Name == name {
-				chosen = append(chosen, p)
-				continue next
-			}
+	names := cli.Map(all, nameOf)
+	for _, name := range wanted {
+		i := slices.Index(names, name)
+		if i < 0 {
+			return nil, fmt.Errorf("unknown %s %q; choose from %s", what, name, strings.Join(names, ", "))
 		}
-		return w, nil, fmt.Errorf("unknown policy %q; choose from %s", name, strings.Join(names, ", "))
+		chosen = append(chosen, all[i])
 	}
-	return w, chosen, nil
+	return chosen, nil
 }
 
 func simulateBalance(a *cli.App, c *cobra.Command, w simulate.World, policies []simulate.Policy, s simulation) error {
@@ -192,11 +183,7 @@ func simulateBalance(a *cli.App, c *cobra.Command, w simulate.World, policies []
 		}
 	}
 	if a.JSON() {
-		views := make([]simulationView, len(results))
-		for i, r := range results {
-			views[i] = viewSimulation(r)
-		}
-		return a.PrintJSON(views)
+		return a.PrintJSON(cli.Map(results, viewSimulation))
 	}
 	t := a.NewTable(simulate.Header...)
 	for _, r := range results {

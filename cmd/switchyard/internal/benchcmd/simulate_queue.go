@@ -91,21 +91,9 @@ docs/partitions.md explains the studies.`,
 
 // choose returns the studies, with what the flags change in them.
 func (s queueSimulation) choose(c *cobra.Command) ([]queues.Study, error) {
-	all := queues.Studies()
-	var names []string
-	for _, x := range all {
-		names = append(names, x.Name)
-	}
-	chosen := all
-	if len(s.studies) > 0 {
-		chosen = nil
-		for _, name := range s.studies {
-			i := slices.Index(names, name)
-			if i < 0 {
-				return nil, fmt.Errorf("unknown study %q; choose from %s", name, strings.Join(names, ", "))
-			}
-			chosen = append(chosen, all[i])
-		}
+	chosen, err := pick("study", s.studies, queues.Studies(), func(x queues.Study) string { return x.Name })
+	if err != nil {
+		return nil, err
 	}
 	// Each kind of study has flags of its own. One that no chosen study uses is an error, because the user
 	// would take the result for the answer to another question.
@@ -190,11 +178,7 @@ func simulateQueue(ctx context.Context, a *cli.App, studies []queues.Study, s qu
 		}
 	}
 	if a.JSON() {
-		views := make([]queueSimulationView, len(results))
-		for i, r := range results {
-			views[i] = viewQueueSimulation(r)
-		}
-		return a.PrintJSON(views)
+		return a.PrintJSON(cli.Map(results, viewQueueSimulation))
 	}
 	for i, r := range results {
 		if i > 0 {

@@ -112,13 +112,20 @@ type Conn struct {
 // FailFast makes calls fail at once when no server answers.
 var FailFast = grpc.WithDefaultCallOptions(grpc.WaitForReady(false))
 
-func (a *App) WithConn(fn func(*Conn) error) error {
+// withPublic opens a connection to the public address.
+func (a *App) withPublic(fn func(grpc.ClientConnInterface) error) error {
 	client, err := a.dial(switchyard.WithGRPC(FailFast))
 	if err != nil {
 		return err
 	}
 	defer client.Close()
-	return fn(&Conn{Queues: client.QueueService(), Tasks: client.TaskService(), Namespaces: v1.NewNamespaceServiceClient(client.Conn())})
+	return fn(client.Conn())
+}
+
+func (a *App) WithConn(fn func(*Conn) error) error {
+	return a.withPublic(func(c grpc.ClientConnInterface) error {
+		return fn(&Conn{v1.NewQueueServiceClient(c), v1.NewTaskServiceClient(c), v1.NewNamespaceServiceClient(c)})
+	})
 }
 
 // Call opens a connection for one call, with the deadline that calls have.
@@ -142,4 +149,30 @@ func (a *App) Connect(ctx context.Context, opts ...switchyard.DialOption) (*swit
 		return nil, err
 	}
 	return client, nil
+}
+
+// perCall opens a connection for each call, and limits the call to --timeout.
+type perCall struct {
+	timeout time.Duration
+	open    func(func(grpc.ClientConnInterface) error) error
+}
+
+func (p perCall) Invoke(ctx context.Context, method string, req, resp any, opts ...grpc.CallOption) error {
+	ctx, cancel := context.WithTimeout(ctx, p.timeout)
+	defer cancel()
+	return p.open(func(conn grpc.ClientConnInterface) error { return conn.Invoke(ctx, method, req, resp, opts...) })
+}
+
+func (perCall) NewStream(context.Context, *grpc.StreamDesc, string, ...grpc.CallOption) (grpc.ClientStream, error) {
+	return nil, errors.New("a stream needs a connection that stays open")
+}
+
+// Queues returns a client for single calls. Each call opens a connection and is limited by --timeout.
+func (a *App) Queues() v1.QueueServiceClient {
+	return v1.NewQueueServiceClient(perCall{a.Timeout, a.withPublic})
+}
+
+// Tasks is like Queues for the task service.
+func (a *App) Tasks() v1.TaskServiceClient {
+	return v1.NewTaskServiceClient(perCall{a.Timeout, a.withPublic})
 }

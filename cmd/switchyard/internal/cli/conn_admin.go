@@ -103,10 +103,11 @@ func CallAdmin[S any](parent context.Context, a *App, service func(grpc.ClientCo
 	return a.withAdmin(func(conn grpc.ClientConnInterface) error { return fn(ctx, service(conn)) })
 }
 
-// CallCluster is CallAdmin for the cluster service.
-func (a *App) CallCluster(ctx context.Context, fn func(context.Context, v1.ClusterServiceClient) error) error {
-	return CallAdmin(ctx, a, v1.NewClusterServiceClient, fn)
-}
+// Admin returns a connection for single calls to the admin address. Each call is limited by --timeout.
+func (a *App) Admin() grpc.ClientConnInterface { return perCall{a.Timeout, a.withAdmin} }
+
+// Cluster returns a client of the cluster service on Admin.
+func (a *App) Cluster() v1.ClusterServiceClient { return v1.NewClusterServiceClient(a.Admin()) }
 
 // EachOf calls fn for each message of a stream.
 func EachOf[T any](stream grpc.ServerStreamingClient[T], fn func(*T) error) error {

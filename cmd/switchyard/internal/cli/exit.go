@@ -70,8 +70,7 @@ func (a *App) Explain(err error) (code int, text string) {
 	if err == nil {
 		return ExitOK, ""
 	}
-	var exit *ExitError
-	if errors.As(err, &exit) {
+	if exit, ok := errors.AsType[*ExitError](err); ok {
 		if exit.Err == nil {
 			return exit.Code, ""
 		}
@@ -134,10 +133,7 @@ func CodeOf(c codes.Code) int {
 
 // hint suggests a command that fixes an error.
 func (a *App) hint(e *reason.Error) string {
-	queue := e.Meta()["queue"]
-	if queue == "" {
-		queue = "QUEUE"
-	}
+	queue := cmp.Or(e.Meta()["queue"], "QUEUE")
 	switch e.Reason() {
 	case reason.Unauthenticated:
 		return "set SWITCHYARD_API_KEY, or use a --profile that has a key"

@@ -18,16 +18,14 @@ func ViewTime(t *timestamppb.Timestamp) *time.Time {
 	if t == nil {
 		return nil
 	}
-	v := t.AsTime()
-	return &v
+	return new(t.AsTime())
 }
 
 func ViewSeconds(d *durationpb.Duration) *float64 {
 	if d == nil {
 		return nil
 	}
-	v := d.AsDuration().Seconds()
-	return &v
+	return new(d.AsDuration().Seconds())
 }
 
 func TimeText(t *time.Time) string {

@@ -152,3 +152,12 @@ func WriteJSONLine(w io.Writer, v any) error {
 	}
 	return err
 }
+
+// Map converts each item. The result is never nil, so that JSON shows an empty list as [].
+func Map[T, V any](items []T, convert func(T) V) []V {
+	out := make([]V, len(items))
+	for i, item := range items {
+		out[i] = convert(item)
+	}
+	return out
+}

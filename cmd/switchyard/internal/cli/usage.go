@@ -13,7 +13,8 @@ import (
 
 // AsGroup configures a command that has only subcommands. It shows help without arguments, and suggests the nearest
 // match for an unknown subcommand.
-func AsGroup(c *cobra.Command) {
+func AsGroup(c *cobra.Command, subcommands ...*cobra.Command) *cobra.Command {
+	c.AddCommand(subcommands...)
 	c.Args = cobra.ArbitraryArgs
 	// The flags of a misspelt subcommand must not hide the real mistake.
 	c.FParseErrWhitelist.UnknownFlags = true
@@ -33,16 +34,16 @@ func AsGroup(c *cobra.Command) {
 		}
 		return UsageOf(c, errors.New(text))
 	}
+	return c
 }
 
 // flagError describes a flag error and suggests the nearest flag.
 func flagError(c *cobra.Command, err error) error {
-	var invalid *pflag.InvalidValueError
-	if errors.As(err, &invalid) {
+	if invalid, ok := errors.AsType[*pflag.InvalidValueError](err); ok {
 		return UsageOf(c, errors.New(valueError(invalid)))
 	}
-	var missing *pflag.NotExistError
-	if !errors.As(err, &missing) || missing.GetSpecifiedShortnames() != "" {
+	missing, ok := errors.AsType[*pflag.NotExistError](err)
+	if !ok || missing.GetSpecifiedShortnames() != "" {
 		return UsageOf(c, err)
 	}
 	var names []string

@@ -1,7 +1,6 @@
 package clustercmd
 
 import (
-	"context"
 	"fmt"
 	"strconv"
 	"strings"
@@ -24,10 +23,8 @@ commands to any node. See docs/operations.md.`,
   switchyard cluster bootstrap --replica-sets 3 --members 3
   switchyard cluster add-set store-4 --members 3`,
 	}
-	cli.AsGroup(c)
-	c.AddCommand(newClusterInitCommand(a), newClusterMembersCommand(a), newClusterBootstrapCommand(a), newClusterAddSetCommand(a), newClusterRemoveSetCommand(a),
+	return cli.AsGroup(c, newClusterInitCommand(a), newClusterMembersCommand(a), newClusterBootstrapCommand(a), newClusterAddSetCommand(a), newClusterRemoveSetCommand(a),
 		newClusterUpgradeCommand(a))
-	return c
 }
 
 type nodeView struct {
@@ -66,13 +63,11 @@ master, replica, none (not added yet), starting, failed or unreachable.`,
   switchyard cluster members -o json | jq -r '.nodes[] | select(.state == "gone").name'`,
 		Args: cli.ExactArgs(),
 		RunE: func(c *cobra.Command, _ []string) error {
-			return a.CallCluster(c.Context(), func(ctx context.Context, cc v1.ClusterServiceClient) error {
-				resp, err := cc.DescribeCluster(ctx, &v1.DescribeClusterRequest{})
-				if err != nil {
-					return err
-				}
-				return printNodes(a, resp)
-			})
+			resp, err := a.Cluster().DescribeCluster(c.Context(), &v1.DescribeClusterRequest{})
+			if err != nil {
+				return err
+			}
+			return printNodes(a, resp)
 		},
 	}
 }
@@ -162,11 +157,7 @@ confirmation; scripts need --yes.`,
 
 func bootstrap(a *cli.App, c *cobra.Command, req *v1.BootstrapClusterRequest, dryRun, sure bool) error {
 	req.DryRun = true
-	var plan *v1.BootstrapClusterResponse
-	err := a.CallCluster(c.Context(), func(ctx context.Context, cc v1.ClusterServiceClient) (err error) {
-		plan, err = cc.BootstrapCluster(ctx, req)
-		return err
-	})
+	plan, err := a.Cluster().BootstrapCluster(c.Context(), req)
 	if err != nil {
 		return err
 	}
@@ -184,10 +175,7 @@ func bootstrap(a *cli.App, c *cobra.Command, req *v1.BootstrapClusterRequest, dr
 		}
 	}
 	req.DryRun = false
-	err = a.CallCluster(c.Context(), func(ctx context.Context, cc v1.ClusterServiceClient) (err error) {
-		plan, err = cc.BootstrapCluster(ctx, req)
-		return err
-	})
+	plan, err = a.Cluster().BootstrapCluster(c.Context(), req)
 	if err != nil {
 		return err
 	}
@@ -200,10 +188,7 @@ func bootstrap(a *cli.App, c *cobra.Command, req *v1.BootstrapClusterRequest, dr
 
 func printPlan(a *cli.App, resp *v1.BootstrapClusterResponse) error {
 	if a.JSON() {
-		sets := []plannedView{}
-		for _, p := range resp.GetReplicaSets() {
-			sets = append(sets, viewPlanned(p))
-		}
+		sets := cli.Map(resp.GetReplicaSets(), viewPlanned)
 		return a.PrintJSON(map[string]any{"cluster_id": resp.GetClusterId(), "bucket_count": resp.GetBucketCount(), "replica_sets": sets})
 	}
 	t := a.NewTable("REPLICA SET", "WEIGHT", "BUCKETS", "", "MEMBERS", "")
@@ -232,18 +217,16 @@ weight with "switchyard shard weight".`,
   switchyard cluster add-set big --weight 2`,
 		Args: cli.ExactArgs("NAME"),
 		RunE: func(c *cobra.Command, args []string) error {
-			return a.CallCluster(c.Context(), func(ctx context.Context, cc v1.ClusterServiceClient) error {
-				req := &v1.AddReplicaSetRequest{Name: args[0], Members: members}
-				if c.Flags().Changed("weight") {
-					req.Weight = &weight
-				}
-				resp, err := cc.AddReplicaSet(ctx, req)
-				if err != nil {
-					return err
-				}
-				v := viewPlanned(resp.GetReplicaSet())
-				return a.Done(v, "added replica set %s with %s: %s", v.Name, text.Plural(len(v.Members), "member"), strings.Join(v.Members, ", "))
-			})
+			req := &v1.AddReplicaSetRequest{Name: args[0], Members: members}
+			if c.Flags().Changed("weight") {
+				req.Weight = &weight
+			}
+			resp, err := a.Cluster().AddReplicaSet(c.Context(), req)
+			if err != nil {
+				return err
+			}
+			v := viewPlanned(resp.GetReplicaSet())
+			return a.Done(v, "added replica set %s with %s: %s", v.Name, text.Plural(len(v.Members), "member"), strings.Join(v.Members, ", "))
 		},
 	}
 	c.Flags().Float64Var(&weight, "weight", 1, "relative share of the buckets")
@@ -265,12 +248,10 @@ stopped, and every other replica set must answer:
 		Example: `  switchyard cluster remove-set store-4`,
 		Args:    cli.ExactArgs("NAME"),
 		RunE: func(c *cobra.Command, args []string) error {
-			return a.CallCluster(c.Context(), func(ctx context.Context, cc v1.ClusterServiceClient) error {
-				if _, err := cc.RemoveReplicaSet(ctx, &v1.RemoveReplicaSetRequest{Name: args[0]}); err != nil {
-					return err
-				}
-				return a.Done(map[string]any{"removed": args[0]}, "removed replica set %s", args[0])
-			})
+			if _, err := a.Cluster().RemoveReplicaSet(c.Context(), &v1.RemoveReplicaSetRequest{Name: args[0]}); err != nil {
+				return err
+			}
+			return a.Done(map[string]any{"removed": args[0]}, "removed replica set %s", args[0])
 		},
 	}
 }

@@ -24,9 +24,7 @@ the new features. See docs/upgrading.md.`,
 		Example: `  switchyard cluster upgrade status
   switchyard cluster upgrade finish`,
 	}
-	cli.AsGroup(c)
-	c.AddCommand(newUpgradeStatusCommand(a), newUpgradeFinishCommand(a))
-	return c
+	return cli.AsGroup(c, newUpgradeStatusCommand(a), newUpgradeFinishCommand(a))
 }
 
 // callUpgrade calls the upgrade service, which older nodes lack.

@@ -210,14 +210,10 @@ func redrive(ctx context.Context, a *cli.App, req *v1.RedriveDeadTasksRequest) (
 		op, err := taskcmd.RunOperation(ctx, a, &v1.UpdateTasksRequest{Queue: req.GetQueue(), All: true, Action: v1.TaskAction_TASK_ACTION_REDRIVE}, taskcmd.Following{Impatient: true})
 		return op.GetChanged(), err
 	}
-	err = a.Call(ctx, func(ctx context.Context, conn *cli.Conn) error {
-		resp, err := conn.Queues.RedriveDeadTasks(ctx, req)
-		redriven = resp.GetRedriven()
-		return err
-	})
+	resp, err := a.Queues().RedriveDeadTasks(ctx, req)
 	// The call works in chunks, and has ended before the server could say how far it got.
 	if err != nil && slices.Contains([]string{reason.DeadlineExceeded, reason.RequestCancelled}, reason.From(err).Reason()) {
 		fmt.Fprintln(a.Stderr, "Some tasks may have been redriven already; see what is left:", a.Command("queue describe", req.GetQueue()))
 	}
-	return redriven, err
+	return resp.GetRedriven(), err
 }

@@ -1,6 +1,7 @@
 package queuecmd
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -152,7 +153,6 @@ func changeFields(t *cli.Table, d *v1.DescribeQueueResponse) {
 	}
 }
 
-// scalingField shows the state of partition scaling.
 func scalingField(t *cli.Table, q *v1.Queue, s *v1.QueueScalingStatus) {
 	mode := scalingMode(q.GetConfig().GetScaling().GetMode())
 	switch {
@@ -207,10 +207,7 @@ func printFairnessCounts(a *cli.App, c *v1.FairnessKeyCounts) error {
 		atLeast = "at least "
 	}
 	for _, n := range c.GetTop() {
-		key := cli.Printable(n.GetKey(), 80)
-		if key == "" {
-			key = "(none)"
-		}
+		key := cmp.Or(cli.Printable(n.GetKey(), 80), "(none)")
 		t.Row(key, atLeast+text.Count(n.GetReady()))
 	}
 	return t.Flush()

@@ -137,15 +137,11 @@ func noErrorGroup(queue, id string) error {
 }
 
 func listErrorGroups(ctx context.Context, a *cli.App, req *v1.ListErrorGroupsRequest, words []string, one bool) error {
-	var resp *v1.ListErrorGroupsResponse
 	start := time.Now()
 	p := a.StartProgress(false, time.Second, time.Second, func() string {
 		return fmt.Sprintf("reading the errors of %s, %s", req.GetQueue(), time.Since(start).Round(time.Second))
 	})
-	err := a.Call(ctx, func(ctx context.Context, conn *cli.Conn) (err error) {
-		resp, err = conn.Queues.ListErrorGroups(ctx, req)
-		return err
-	})
+	resp, err := a.Queues().ListErrorGroups(ctx, req)
 	if p.End(); err != nil {
 		return err
 	}

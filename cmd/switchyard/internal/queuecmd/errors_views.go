@@ -75,11 +75,8 @@ func viewErrorGroups(r *v1.ListErrorGroupsResponse) errorGroupsView {
 			Status: strings.ToLower(strings.TrimPrefix(g.GetStatus().String(), "ERROR_STATUS_")), CameBack: g.GetCameBack(),
 			MarkedAt: cli.ViewTime(g.GetMarkedAt()), FirstAt: cli.ViewTime(g.GetFirstAt()), NewestAt: cli.ViewTime(g.GetNewestAt()),
 			Sample: errorSampleView{s.GetTaskId(), s.GetKind(), s.GetError(), s.GetAttempts(), s.GetWorkerIdentity()},
-			Kinds:  viewValues(g.GetKinds()), Varied: []valuesView{},
+			Kinds:  viewValues(g.GetKinds()), Varied: cli.Map(g.GetVaried(), viewValues),
 			LastHour: viewErrorHistory(g.GetLastHour()), LastDay: viewErrorHistory(g.GetLastDay()),
-		}
-		for _, values := range g.GetVaried() {
-			group.Varied = append(group.Varied, viewValues(values))
 		}
 		v.Groups = append(v.Groups, group)
 	}

@@ -25,10 +25,8 @@ creating it, in which case it has no quotas.`,
 		Example: `  switchyard namespace create shop --tasks 100000 --adds-per-second 500
   switchyard namespace describe shop`,
 	}
-	cli.AsGroup(c)
-	c.AddCommand(newNamespaceCreateCommand(a), newNamespaceUpdateCommand(a), newNamespaceDescribeCommand(a),
+	return cli.AsGroup(c, newNamespaceCreateCommand(a), newNamespaceUpdateCommand(a), newNamespaceDescribeCommand(a),
 		newNamespaceListCommand(a), newNamespaceDeleteCommand(a))
-	return c
 }
 
 var quotaHelp = [quota.Resources]string{
@@ -91,13 +89,11 @@ func newNamespaceCreateCommand(a *cli.App) *cobra.Command {
 		Example: "  switchyard namespace create shop --queues 20 --bytes 10GiB",
 		Args:    cli.ExactArgs("NAME"),
 		RunE: func(c *cobra.Command, args []string) error {
-			return cli.CallAdmin(c.Context(), a, v1.NewNamespaceServiceClient, func(ctx context.Context, s v1.NamespaceServiceClient) error {
-				resp, err := s.CreateNamespace(ctx, &v1.CreateNamespaceRequest{Namespace: args[0], Quotas: flags.Quotas})
-				if err != nil {
-					return err
-				}
-				return printNamespaceChange(a, "created", resp.GetNamespace())
-			})
+			resp, err := namespaceService(a).CreateNamespace(c.Context(), &v1.CreateNamespaceRequest{Namespace: args[0], Quotas: flags.Quotas})
+			if err != nil {
+				return err
+			}
+			return printNamespaceChange(a, "created", resp.GetNamespace())
 		},
 	}, &flags)
 }
@@ -111,13 +107,11 @@ func newNamespaceUpdateCommand(a *cli.App) *cobra.Command {
 		Args:    cli.ExactArgs("NAME"),
 		RunE: func(c *cobra.Command, args []string) error {
 			req.Namespace = args[0]
-			return cli.CallAdmin(c.Context(), a, v1.NewNamespaceServiceClient, func(ctx context.Context, s v1.NamespaceServiceClient) error {
-				resp, err := s.UpdateNamespace(ctx, &req)
-				if err != nil {
-					return err
-				}
-				return printNamespaceChange(a, "updated", resp.GetNamespace())
-			})
+			resp, err := namespaceService(a).UpdateNamespace(c.Context(), &req)
+			if err != nil {
+				return err
+			}
+			return printNamespaceChange(a, "updated", resp.GetNamespace())
 		},
 	}, &req)
 }
@@ -131,12 +125,10 @@ without quotas, so revoke those keys first.`,
 		Example: "  switchyard namespace delete shop",
 		Args:    cli.ExactArgs("NAME"),
 		RunE: func(c *cobra.Command, args []string) error {
-			return cli.CallAdmin(c.Context(), a, v1.NewNamespaceServiceClient, func(ctx context.Context, s v1.NamespaceServiceClient) error {
-				if _, err := s.DeleteNamespace(ctx, &v1.DeleteNamespaceRequest{Namespace: args[0]}); err != nil {
-					return err
-				}
-				return printNamespaceChange(a, "deleted", &v1.Namespace{Name: args[0]})
-			})
+			if _, err := namespaceService(a).DeleteNamespace(c.Context(), &v1.DeleteNamespaceRequest{Namespace: args[0]}); err != nil {
+				return err
+			}
+			return printNamespaceChange(a, "deleted", &v1.Namespace{Name: args[0]})
 		},
 	}
 }
@@ -179,24 +171,19 @@ func newNamespaceListCommand(a *cli.App) *cobra.Command {
 		Example: "  switchyard namespace list",
 		Args:    cli.ExactArgs(),
 		RunE: func(c *cobra.Command, _ []string) error {
-			return cli.CallAdmin(c.Context(), a, v1.NewNamespaceServiceClient, func(ctx context.Context, s v1.NamespaceServiceClient) error {
-				resp, err := s.ListNamespaces(ctx, &v1.ListNamespacesRequest{})
-				if err != nil {
-					return err
-				}
-				views := []namespaceView{}
-				for _, n := range resp.GetNamespaces() {
-					views = append(views, viewNamespace(n))
-				}
-				if a.JSON() {
-					return a.PrintJSON(views)
-				}
-				t := a.NewTable("NAME", "QUOTAS")
-				for _, v := range views {
-					t.Row(v.Name, v.Quotas.summary())
-				}
-				return t.Flush()
-			})
+			resp, err := namespaceService(a).ListNamespaces(c.Context(), &v1.ListNamespacesRequest{})
+			if err != nil {
+				return err
+			}
+			views := cli.Map(resp.GetNamespaces(), viewNamespace)
+			if a.JSON() {
+				return a.PrintJSON(views)
+			}
+			t := a.NewTable("NAME", "QUOTAS")
+			for _, v := range views {
+				t.Row(v.Name, v.Quotas.summary())
+			}
+			return t.Flush()
 		},
 	}
 }
@@ -249,4 +236,8 @@ func (v amountsView) summary() string {
 		return "no quotas"
 	}
 	return strings.Join(parts, "; ")
+}
+
+func namespaceService(a *cli.App) v1.NamespaceServiceClient {
+	return v1.NewNamespaceServiceClient(a.Admin())
 }

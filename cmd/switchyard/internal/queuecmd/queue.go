@@ -23,14 +23,12 @@ func NewQueueCommand(a *cli.App) *cobra.Command {
   switchyard queue create thumbnails --max-attempts 5 --backoff 2s
   switchyard queue errors thumbnails`,
 	}
-	cli.AsGroup(c)
-	c.AddCommand(
+	return cli.AsGroup(c,
 		newQueueListCommand(a), newQueueDescribeCommand(a), newQueueCreateCommand(a), newQueueUpdateCommand(a),
 		newQueuePauseCommand(a), newQueueResumeCommand(a), newQueuePurgeCommand(a), newQueueDeleteCommand(a),
 		newQueueDeadCommand(a), newQueueRedriveCommand(a), newQueueEndPollsCommand(a), newQueueRepairCommand(a),
 		newQueueErrorsCommand(a),
 	)
-	return c
 }
 
 func newQueueListCommand(a *cli.App) *cobra.Command {
@@ -119,10 +117,8 @@ tasks can override them.`,
 			if err != nil {
 				return cli.UsageOf(c, err)
 			}
-			return a.Call(c.Context(), func(ctx context.Context, conn *cli.Conn) error {
-				resp, err := conn.Queues.CreateQueue(ctx, &v1.CreateQueueRequest{Namespace: a.Namespace, Queue: args[0], Config: cfg})
-				return queueDone(a, resp.GetQueue(), err, "created queue %s")
-			})
+			resp, err := a.Queues().CreateQueue(c.Context(), &v1.CreateQueueRequest{Namespace: a.Namespace, Queue: args[0], Config: cfg})
+			return queueDone(a, resp.GetQueue(), err, "created queue %s")
 		},
 	}
 	config = addSettingFlags(c, true)
@@ -158,16 +154,14 @@ A new time to live applies only to tasks that are added afterwards.`,
 			if cfg.TimeToLive.AsDuration() == 0 {
 				cfg.TimeToLive = nil
 			}
-			return a.Call(c.Context(), func(ctx context.Context, conn *cli.Conn) error {
-				resp, err := conn.Queues.UpdateQueue(ctx, &v1.UpdateQueueRequest{
-					Namespace: a.Namespace, Queue: args[0], Config: cfg, UpdateMask: &fieldmaskpb.FieldMask{Paths: paths},
-					MergeFairnessKeys: len(cfg.FairnessKeys) > 0, MergeKeyOverrides: len(cfg.KeyOverrides) > 0,
-				})
-				if err == nil && c.Flags().Changed("ttl") {
-					fmt.Fprintln(a.Stderr, "warning: the new time to live applies only to tasks added from now on")
-				}
-				return queueDone(a, resp.GetQueue(), err, "updated queue %s")
+			resp, err := a.Queues().UpdateQueue(c.Context(), &v1.UpdateQueueRequest{
+				Namespace: a.Namespace, Queue: args[0], Config: cfg, UpdateMask: &fieldmaskpb.FieldMask{Paths: paths},
+				MergeFairnessKeys: len(cfg.FairnessKeys) > 0, MergeKeyOverrides: len(cfg.KeyOverrides) > 0,
 			})
+			if err == nil && c.Flags().Changed("ttl") {
+				fmt.Fprintln(a.Stderr, "warning: the new time to live applies only to tasks added from now on")
+			}
+			return queueDone(a, resp.GetQueue(), err, "updated queue %s")
 		},
 	}
 	config = addSettingFlags(c, false)
@@ -179,11 +173,7 @@ func queueDone(a *cli.App, q *v1.Queue, err error, format string) error {
 	if err != nil {
 		return err
 	}
-	if a.JSON() {
-		return a.PrintJSON(viewQueue(q))
-	}
-	_, err = fmt.Fprintf(a.Stdout, format+"\n", q.GetName())
-	return err
+	return a.Done(viewQueue(q), format, q.GetName())
 }
 
 func newQueuePauseCommand(a *cli.App) *cobra.Command {
@@ -195,13 +185,11 @@ finish the ones they hold. Tasks with a time to live still expire.`,
 		Example: "  switchyard queue pause thumbnails",
 		Args:    cli.ExactArgs("QUEUE"),
 		RunE: func(c *cobra.Command, args []string) error {
-			return a.Call(c.Context(), func(ctx context.Context, conn *cli.Conn) error {
-				resp, err := conn.Queues.PauseQueue(ctx, &v1.PauseQueueRequest{Namespace: a.Namespace, Queue: args[0]})
-				if resp.GetQueue().GetConfig().GetTimeToLive().AsDuration() > 0 {
-					fmt.Fprintln(a.Stderr, "warning: the queue has a time to live, and tasks still expire while it is paused")
-				}
-				return queueDone(a, resp.GetQueue(), err, "paused queue %s")
-			})
+			resp, err := a.Queues().PauseQueue(c.Context(), &v1.PauseQueueRequest{Namespace: a.Namespace, Queue: args[0]})
+			if resp.GetQueue().GetConfig().GetTimeToLive().AsDuration() > 0 {
+				fmt.Fprintln(a.Stderr, "warning: the queue has a time to live, and tasks still expire while it is paused")
+			}
+			return queueDone(a, resp.GetQueue(), err, "paused queue %s")
 		},
 	}
 }
@@ -214,10 +202,8 @@ func newQueueResumeCommand(a *cli.App) *cobra.Command {
 		Example: "  switchyard queue resume thumbnails",
 		Args:    cli.ExactArgs("QUEUE"),
 		RunE: func(c *cobra.Command, args []string) error {
-			return a.Call(c.Context(), func(ctx context.Context, conn *cli.Conn) error {
-				resp, err := conn.Queues.ResumeQueue(ctx, &v1.ResumeQueueRequest{Namespace: a.Namespace, Queue: args[0]})
-				return queueDone(a, resp.GetQueue(), err, "resumed queue %s")
-			})
+			resp, err := a.Queues().ResumeQueue(c.Context(), &v1.ResumeQueueRequest{Namespace: a.Namespace, Queue: args[0]})
+			return queueDone(a, resp.GetQueue(), err, "resumed queue %s")
 		},
 	}
 }
@@ -235,13 +221,11 @@ must be restarted.`,
 		Example: "  switchyard queue end-polls thumbnails host-7:4711",
 		Args:    cli.ExactArgs("QUEUE", "WORKER"),
 		RunE: func(c *cobra.Command, args []string) error {
-			return a.Call(c.Context(), func(ctx context.Context, conn *cli.Conn) error {
-				resp, err := conn.Queues.EndWorkerPolls(ctx, &v1.EndWorkerPollsRequest{Namespace: a.Namespace, Queue: args[0], Identity: args[1]})
-				if err != nil {
-					return err
-				}
-				return a.Done(map[string]int32{"ended": resp.GetEnded()}, "ended %s from %s", text.Plural(int64(resp.GetEnded()), "poll"), cli.Printable(args[1], 80))
-			})
+			resp, err := a.Queues().EndWorkerPolls(c.Context(), &v1.EndWorkerPollsRequest{Namespace: a.Namespace, Queue: args[0], Identity: args[1]})
+			if err != nil {
+				return err
+			}
+			return a.Done(map[string]int32{"ended": resp.GetEnded()}, "ended %s from %s", text.Plural(int64(resp.GetEnded()), "poll"), cli.Printable(args[1], 80))
 		},
 	}
 }

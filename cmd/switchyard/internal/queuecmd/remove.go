@@ -1,7 +1,6 @@
 package queuecmd
 
 import (
-	"context"
 	"fmt"
 
 	"github.com/spf13/cobra"
@@ -76,13 +75,11 @@ which deletes them too. The command asks for confirmation; scripts need --yes.`,
 			if err := a.Confirm(yes, fmt.Sprintf("Delete queue %q in namespace %q%s?", args[0], a.Namespace, with)); err != nil {
 				return err
 			}
-			return a.Call(c.Context(), func(ctx context.Context, conn *cli.Conn) error {
-				_, err := conn.Queues.DeleteQueue(ctx, &v1.DeleteQueueRequest{Namespace: a.Namespace, Queue: args[0], Force: force})
-				if err != nil {
-					return err
-				}
-				return a.Done(map[string]string{"deleted": args[0]}, "deleted queue %s", args[0])
-			})
+			_, err := a.Queues().DeleteQueue(c.Context(), &v1.DeleteQueueRequest{Namespace: a.Namespace, Queue: args[0], Force: force})
+			if err != nil {
+				return err
+			}
+			return a.Done(map[string]string{"deleted": args[0]}, "deleted queue %s", args[0])
 		},
 	}
 	c.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")

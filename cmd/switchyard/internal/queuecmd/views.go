@@ -135,7 +135,6 @@ func viewPollers(pollers []*v1.Poller) []pollerView {
 }
 
 func viewDescription(d *v1.DescribeQueueResponse) descriptionView {
-	counts := viewCounts(d.GetCounts())
 	v := descriptionView{
 		queueView:  viewQueue(d.GetQueue()),
 		Stats:      viewStats(d.GetStats()),
@@ -146,7 +145,7 @@ func viewDescription(d *v1.DescribeQueueResponse) descriptionView {
 		Settings:   viewConfig(d.GetSettings()),
 		Outgoing:   d.GetOutgoing(),
 	}
-	v.Counts = &counts
+	v.Counts = new(viewCounts(d.GetCounts()))
 	v.LastChange, v.ReadyByFairnessKey = viewSettingsChange(d.GetLastChange()), viewFairnessCounts(d.GetFairnessKeys())
 	for _, p := range d.GetPartitions() {
 		w := partitionView{
@@ -154,8 +153,7 @@ func viewDescription(d *v1.DescribeQueueResponse) descriptionView {
 			LoadedTasks: p.GetLoadedTasks(), WaitingPolls: p.GetWaitingPolls(), Loaded: p.GetLoaded(), Failure: p.GetFailure(), Node: p.GetNode(),
 		}
 		if p.GetLoaded() {
-			stats := viewStats(p.GetStats())
-			w.Stats, w.Priorities, w.Pollers = &stats, viewPriorities(p.GetPriorities()), viewPollers(p.GetPollers())
+			w.Stats, w.Priorities, w.Pollers = new(viewStats(p.GetStats())), viewPriorities(p.GetPriorities()), viewPollers(p.GetPollers())
 		}
 		v.Partitions = append(v.Partitions, w)
 	}

@@ -1,7 +1,6 @@
 package servercmd
 
 import (
-	"context"
 	"fmt"
 	"strings"
 
@@ -24,13 +23,11 @@ does the same and logs the result. In a cluster, reload each node.`,
 			if a.AdminAddress == "" && strings.Contains(a.Address, ",") || strings.Contains(a.AdminAddress, ",") {
 				return cli.Usagef("reload takes a single address; run it once for each node")
 			}
-			return a.CallCluster(c.Context(), func(ctx context.Context, cc v1.ClusterServiceClient) error {
-				resp, err := cc.ReloadConfig(ctx, &v1.ReloadConfigRequest{})
-				if err != nil {
-					return err
-				}
-				return printChanges(a, resp.GetChanges())
-			})
+			resp, err := a.Cluster().ReloadConfig(c.Context(), &v1.ReloadConfigRequest{})
+			if err != nil {
+				return err
+			}
+			return printChanges(a, resp.GetChanges())
 		},
 	}
 }

@@ -48,7 +48,6 @@ func NewVersionCommand(a *cli.App) *cobra.Command {
 	}
 }
 
-// buildVersion returns the build information of this binary.
 func buildVersion() versionView {
 	v := versionView{Version: version.String(), NewestLevel: feature.Newest, Go: runtime.Version(), Platform: runtime.GOOS + "/" + runtime.GOARCH}
 	info, ok := debug.ReadBuildInfo()

@@ -1,8 +1,8 @@
 package shardcmd
 
 import (
-	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -53,19 +53,17 @@ it.`,
 			if width < 10 || width > 1000 {
 				return cli.UsageOf(c, fmt.Errorf("--width is 10 to 1000, not %d", width))
 			}
-			return a.CallCluster(c.Context(), func(ctx context.Context, cc v1.ClusterServiceClient) error {
-				resp, err := cc.DescribeBuckets(ctx, req)
-				if err != nil {
-					return err
-				}
-				for _, s := range resp.GetSilent() {
-					fmt.Fprintf(a.Stderr, "Replica set %s is unreachable; its buckets are not listed.\n", s)
-				}
-				if asMap {
-					return printBucketMap(a, resp, req.GetBuckets(), width)
-				}
-				return printPlaces(a, resp, set, strings.ToUpper(state))
-			})
+			resp, err := a.Cluster().DescribeBuckets(c.Context(), req)
+			if err != nil {
+				return err
+			}
+			for _, s := range resp.GetSilent() {
+				fmt.Fprintf(a.Stderr, "Replica set %s is unreachable; its buckets are not listed.\n", s)
+			}
+			if asMap {
+				return printBucketMap(a, resp, req.GetBuckets(), width)
+			}
+			return printPlaces(a, resp, set, strings.ToUpper(state))
 		},
 	}
 	f := c.Flags()
@@ -172,12 +170,7 @@ func printBucketMap(a *cli.App, resp *v1.DescribeBucketsResponse, spans []*v1.Bu
 		}
 	}
 	fmt.Fprintln(a.Stdout)
-	names := make([]string, 0, len(letters))
-	for set := range letters {
-		names = append(names, set)
-	}
-	slices.Sort(names)
-	for _, set := range names {
+	for _, set := range slices.Sorted(maps.Keys(letters)) {
 		fmt.Fprintf(a.Stdout, "%c  %s\n", letters[set], set)
 	}
 	return nil

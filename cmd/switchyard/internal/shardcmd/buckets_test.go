@@ -47,7 +47,7 @@ func TestPrintFailures_namesAFew(t *testing.T) {
 	for i := range 12 {
 		failed = append(failed, failureView{uint32(i), "BUCKET_IS_PINNED", fmt.Sprintf("bucket %d is pinned", i)})
 	}
-	printFailures(&cli.App{}, &out, failed)
+	printFailures(&out, failed)
 	require.Equal(t, namedFailures+1, strings.Count(out.String(), "\n"))
 	require.Contains(t, out.String(), "and 7 more (BUCKET_IS_PINNED)")
 }

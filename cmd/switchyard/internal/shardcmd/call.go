@@ -1,12 +1,14 @@
 package shardcmd
 
 import (
+	"cmp"
 	"context"
 	"encoding/base64"
 	"encoding/hex"
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strings"
 	"unicode/utf8"
 
@@ -75,16 +77,7 @@ func (f *argFlags) raw(a *cli.App, c *cobra.Command, texts []string) ([]byte, er
 }
 
 func (f *argFlags) callMode(fallback string) v1.CallMode {
-	m := f.mode
-	if m == "" {
-		m = fallback
-	}
-	for i, name := range modeNames {
-		if name == m {
-			return v1.CallMode(i)
-		}
-	}
-	return v1.CallMode_CALL_MODE_UNSPECIFIED
+	return v1.CallMode(max(slices.Index(modeNames, cmp.Or(f.mode, fallback)), 0))
 }
 
 func newShardCallCommand(a *cli.App) *cobra.Command {
@@ -163,21 +156,19 @@ func callFunction(a *cli.App, c *cobra.Command, f *argFlags, fn string, texts []
 		return cli.UsageOf(c, fmt.Errorf("select a bucket with --bucket or --key"))
 	}
 	req.Mode = f.callMode(mode)
-	return a.CallCluster(c.Context(), func(ctx context.Context, cc v1.ClusterServiceClient) error {
-		resp, err := cc.CallFunction(ctx, req)
-		if err != nil {
-			return err
-		}
-		if helper != nil {
-			return printKV(a, helper, resp)
-		}
-		if a.JSON() {
-			v := map[string]any{"bucket": resp.GetBucket(), "replica_set": resp.GetReplicaSet()}
-			addBytes(v, "result", resp.GetResult())
-			return a.PrintJSON(v)
-		}
-		return printResult(a, resp.GetResult())
-	})
+	resp, err := a.Cluster().CallFunction(c.Context(), req)
+	if err != nil {
+		return err
+	}
+	if helper != nil {
+		return printKV(a, helper, resp)
+	}
+	if a.JSON() {
+		v := map[string]any{"bucket": resp.GetBucket(), "replica_set": resp.GetReplicaSet()}
+		addBytes(v, "result", resp.GetResult())
+		return a.PrintJSON(v)
+	}
+	return printResult(a, resp.GetResult())
 }
 
 // addBytes adds a field to a document: as text if it is valid UTF-8, otherwise as base64.
@@ -234,7 +225,7 @@ Of the built-in functions, only kv.scan [FROM [TO]] accepts readable arguments.`
 					return err
 				}
 			}
-			return a.CallCluster(c.Context(), func(ctx context.Context, cc v1.ClusterServiceClient) error {
+			return cli.CallAdmin(c.Context(), a, v1.NewClusterServiceClient, func(ctx context.Context, cc v1.ClusterServiceClient) error {
 				return mapFunction(ctx, a, cc, req, helper)
 			})
 		},
@@ -253,9 +244,7 @@ func mapFunction(ctx context.Context, a *cli.App, cc v1.ClusterServiceClient, re
 	failed := []failureView{}
 	n := 0
 	err = cli.EachOf(stream, func(resp *v1.MapFunctionResponse) error {
-		for _, f := range resp.GetFailed() {
-			failed = append(failed, viewFailure(f))
-		}
+		failed = append(failed, cli.Map(resp.GetFailed(), viewFailure)...)
 		for _, r := range resp.GetResults() {
 			n++
 			if err := printMapped(a, array, helper, r.GetBucket(), r.GetResult()); err != nil {
@@ -277,7 +266,7 @@ func mapFunction(ctx context.Context, a *cli.App, cc v1.ClusterServiceClient, re
 			return err
 		}
 	} else {
-		printFailures(a, a.Stderr, failed)
+		printFailures(a.Stderr, failed)
 	}
 	fmt.Fprintf(a.Stderr, "Called on %s.\n", text.Plural(n, "bucket"))
 	if len(failed) > 0 {

@@ -15,23 +15,20 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/text"
 )
 
-// changeBuckets makes one change of a list of buckets.
 func changeBuckets(a *cli.App, c *cobra.Command, list, set string, change v1.BucketChange, what string) error {
 	spans, err := parseBuckets(c, list)
 	if err != nil {
 		return err
 	}
-	return a.CallCluster(c.Context(), func(ctx context.Context, cc v1.ClusterServiceClient) error {
-		resp, err := cc.UpdateBuckets(ctx, &v1.UpdateBucketsRequest{Buckets: spans, Change: change, ReplicaSet: set})
-		if err != nil {
-			return err
-		}
-		v := map[string]any{"buckets": resp.GetBuckets(), "change": strings.ToLower(strings.TrimPrefix(change.String(), "BUCKET_CHANGE_"))}
-		if set != "" {
-			v["replica_set"] = set
-		}
-		return a.Done(v, what, text.Plural(int64(resp.GetBuckets()), "bucket"))
-	})
+	resp, err := a.Cluster().UpdateBuckets(c.Context(), &v1.UpdateBucketsRequest{Buckets: spans, Change: change, ReplicaSet: set})
+	if err != nil {
+		return err
+	}
+	v := map[string]any{"buckets": resp.GetBuckets(), "change": strings.ToLower(strings.TrimPrefix(change.String(), "BUCKET_CHANGE_"))}
+	if set != "" {
+		v["replica_set"] = set
+	}
+	return a.Done(v, what, text.Plural(int64(resp.GetBuckets()), "bucket"))
 }
 
 func newShardPinCommand(a *cli.App) *cobra.Command {
@@ -89,11 +86,7 @@ func warnForce(a *cli.App, c *cobra.Command, list, set, risk string, sure bool) 
 	if err != nil {
 		return err
 	}
-	var resp *v1.DescribeBucketsResponse
-	err = a.CallCluster(c.Context(), func(ctx context.Context, cc v1.ClusterServiceClient) (err error) {
-		resp, err = cc.DescribeBuckets(ctx, &v1.DescribeBucketsRequest{Buckets: spans})
-		return err
-	})
+	resp, err := a.Cluster().DescribeBuckets(c.Context(), &v1.DescribeBucketsRequest{Buckets: spans})
 	if err != nil {
 		return err
 	}
@@ -196,24 +189,20 @@ is off.`,
 			if err != nil {
 				return cli.UsageOf(c, fmt.Errorf("WEIGHT must be a number of at least 0, not %q", args[1]))
 			}
-			return a.CallCluster(c.Context(), func(ctx context.Context, cc v1.ClusterServiceClient) error {
-				if _, err := cc.UpdateReplicaSet(ctx, &v1.UpdateReplicaSetRequest{Name: args[0], Weight: &weight}); err != nil {
-					return err
-				}
-				return a.Done(map[string]any{"replica_set": args[0], "weight": weight}, "set the weight of %s to %s", args[0], weightText(weight))
-			})
+			if _, err := a.Cluster().UpdateReplicaSet(c.Context(), &v1.UpdateReplicaSetRequest{Name: args[0], Weight: &weight}); err != nil {
+				return err
+			}
+			return a.Done(map[string]any{"replica_set": args[0], "weight": weight}, "set the weight of %s to %s", args[0], weightText(weight))
 		},
 	}
 }
 
 func setLock(parent context.Context, a *cli.App, set string, locked bool) error {
-	return a.CallCluster(parent, func(ctx context.Context, cc v1.ClusterServiceClient) error {
-		if _, err := cc.UpdateReplicaSet(ctx, &v1.UpdateReplicaSetRequest{Name: set, Locked: &locked}); err != nil {
-			return err
-		}
-		word := map[bool]string{true: "locked", false: "unlocked"}[locked]
-		return a.Done(map[string]any{"replica_set": set, "locked": locked}, "%s replica set %s", word, set)
-	})
+	if _, err := a.Cluster().UpdateReplicaSet(parent, &v1.UpdateReplicaSetRequest{Name: set, Locked: &locked}); err != nil {
+		return err
+	}
+	word := map[bool]string{true: "locked", false: "unlocked"}[locked]
+	return a.Done(map[string]any{"replica_set": set, "locked": locked}, "%s replica set %s", word, set)
 }
 
 func newShardLockCommand(a *cli.App) *cobra.Command {

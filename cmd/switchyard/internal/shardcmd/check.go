@@ -98,9 +98,7 @@ func check(parent context.Context, a *cli.App, req *v1.CheckStoreRequest, show b
 				msg += fmt.Sprintf(": %s of %s buckets", text.Count(int64(resp.GetChecked())), text.Count(int64(resp.GetToCheck())))
 			}
 			line.set(msg)
-			for _, f := range resp.GetFindings() {
-				found = append(found, viewFinding(f))
-			}
+			found = append(found, cli.Map(resp.GetFindings(), viewFinding)...)
 			sum = resp.GetSummary()
 			return nil
 		})

@@ -1,7 +1,6 @@
 package shardcmd
 
 import (
-	"context"
 	"fmt"
 	"slices"
 	"strconv"
@@ -62,7 +61,8 @@ type setView struct {
 func viewSet(s *v1.ReplicaSetStatus) setView {
 	v := setView{
 		Name: s.GetName(), Bootstrapped: s.GetBootstrapped(), Master: s.GetMaster(), Weight: s.GetWeight(), Locked: s.GetLocked(),
-		Target: s.Target, Perfect: s.Target, Buckets: s.GetBuckets(), StateBytes: s.GetStateBytes(), Members: []replicaView{}, Moves: []moveView{},
+		Target: s.Target, Perfect: s.Target, Buckets: s.GetBuckets(), StateBytes: s.GetStateBytes(), Members: []replicaView{},
+		Moves: cli.Map(s.GetMoves(), viewMove),
 	}
 	for state, n := range s.GetBuckets() {
 		if owns(state) {
@@ -71,9 +71,6 @@ func viewSet(s *v1.ReplicaSetStatus) setView {
 	}
 	for _, m := range s.GetMembers() {
 		v.Members = append(v.Members, replicaView{m.GetId(), m.GetAddress(), m.GetZone(), m.GetState(), m.Voter, m.GetApplied(), m.GetLag(), m.GetError(), m.GetWarning()})
-	}
-	for _, m := range s.GetMoves() {
-		v.Moves = append(v.Moves, viewMove(m))
 	}
 	return v
 }
@@ -105,25 +102,20 @@ To count all rows, run: switchyard shard check`,
   switchyard shard info -o json | jq -r .level`,
 		Args: cli.ExactArgs(),
 		RunE: func(c *cobra.Command, _ []string) error {
-			return a.CallCluster(c.Context(), func(ctx context.Context, cc v1.ClusterServiceClient) error {
-				resp, err := cc.DescribeStore(ctx, &v1.DescribeStoreRequest{})
-				if err != nil {
-					return err
-				}
-				return printStore(a, resp)
-			})
+			resp, err := a.Cluster().DescribeStore(c.Context(), &v1.DescribeStoreRequest{})
+			if err != nil {
+				return err
+			}
+			return printStore(a, resp)
 		},
 	}
 }
 
 func printStore(a *cli.App, resp *v1.DescribeStoreResponse) error {
 	if a.JSON() {
-		alerts, sets := []alertView{}, []setView{}
+		alerts, sets := []alertView{}, cli.Map(resp.GetReplicaSets(), viewSet)
 		for _, x := range resp.GetAlerts() {
 			alerts = append(alerts, alertView{x.GetLevel(), x.GetCode(), x.GetReplicaSet(), x.GetText()})
-		}
-		for _, s := range resp.GetReplicaSets() {
-			sets = append(sets, viewSet(s))
 		}
 		return a.PrintJSON(map[string]any{
 			"level": resp.GetLevel(), "cluster_id": resp.GetClusterId(), "bucket_count": resp.GetBucketCount(),

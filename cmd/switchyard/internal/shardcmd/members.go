@@ -1,7 +1,7 @@
 package shardcmd
 
 import (
-	"context"
+	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
@@ -24,12 +24,10 @@ For a large replica set, increase --timeout.`,
   switchyard shard add-member store-1 node-7 --timeout 10m`,
 		Args: cli.ExactArgs("SET", "NODE"),
 		RunE: func(c *cobra.Command, args []string) error {
-			return a.CallCluster(c.Context(), func(ctx context.Context, cc v1.ClusterServiceClient) error {
-				if _, err := cc.AddReplica(ctx, &v1.AddReplicaRequest{ReplicaSet: args[0], Node: args[1], WithoutVote: noVote}); err != nil {
-					return err
-				}
-				return a.Done(map[string]any{"replica_set": args[0], "node": args[1], "voter": !noVote}, "added node %s to replica set %s", args[1], args[0])
-			})
+			if _, err := a.Cluster().AddReplica(c.Context(), &v1.AddReplicaRequest{ReplicaSet: args[0], Node: args[1], WithoutVote: noVote}); err != nil {
+				return err
+			}
+			return a.Done(map[string]any{"replica_set": args[0], "node": args[1], "voter": !noVote}, "added node %s to replica set %s", args[1], args[0])
 		},
 	}
 	c.Flags().BoolVar(&noVote, "no-vote", false, "add the node as a non-voting member")
@@ -47,12 +45,10 @@ you want to add it again.`,
 		Example: `  switchyard shard remove-member store-1 node-7`,
 		Args:    cli.ExactArgs("SET", "NODE"),
 		RunE: func(c *cobra.Command, args []string) error {
-			return a.CallCluster(c.Context(), func(ctx context.Context, cc v1.ClusterServiceClient) error {
-				if _, err := cc.RemoveReplica(ctx, &v1.RemoveReplicaRequest{ReplicaSet: args[0], Node: args[1]}); err != nil {
-					return err
-				}
-				return a.Done(map[string]any{"replica_set": args[0], "removed": args[1]}, "removed node %s from replica set %s", args[1], args[0])
-			})
+			if _, err := a.Cluster().RemoveReplica(c.Context(), &v1.RemoveReplicaRequest{ReplicaSet: args[0], Node: args[1]}); err != nil {
+				return err
+			}
+			return a.Done(map[string]any{"replica_set": args[0], "removed": args[1]}, "removed node %s from replica set %s", args[1], args[0])
 		},
 	}
 }
@@ -72,17 +68,15 @@ avoid an election.`,
 			if len(args) == 2 {
 				req.Node = args[1]
 			}
-			return a.CallCluster(c.Context(), func(ctx context.Context, cc v1.ClusterServiceClient) error {
-				resp, err := cc.ChangeMaster(ctx, req)
-				if err != nil {
-					return err
-				}
-				text := "node " + resp.GetMaster() + " is the master of replica set %s"
-				if resp.GetMaster() == "" {
-					text = "the master of replica set %s has stepped down; its successor is not known yet"
-				}
-				return a.Done(map[string]any{"replica_set": args[0], "master": resp.GetMaster()}, "%s", fmt.Sprintf(text, args[0]))
-			})
+			resp, err := a.Cluster().ChangeMaster(c.Context(), req)
+			if err != nil {
+				return err
+			}
+			text := "node " + resp.GetMaster() + " is the master of replica set %s"
+			if resp.GetMaster() == "" {
+				text = "the master of replica set %s has stepped down; its successor is not known yet"
+			}
+			return a.Done(map[string]any{"replica_set": args[0], "master": resp.GetMaster()}, "%s", fmt.Sprintf(text, args[0]))
 		},
 	}
 }
@@ -97,21 +91,19 @@ vote, and how many commands each one lags behind.`,
   switchyard shard members store-1`,
 		Args: cli.OptionalArg("SET"),
 		RunE: func(c *cobra.Command, args []string) error {
-			return a.CallCluster(c.Context(), func(ctx context.Context, cc v1.ClusterServiceClient) error {
-				resp, err := cc.DescribeStore(ctx, &v1.DescribeStoreRequest{})
-				if err != nil {
-					return err
+			resp, err := a.Cluster().DescribeStore(c.Context(), &v1.DescribeStoreRequest{})
+			if err != nil {
+				return err
+			}
+			sets := resp.GetReplicaSets()
+			if len(args) == 1 {
+				i := slices.IndexFunc(sets, func(s *v1.ReplicaSetStatus) bool { return s.GetName() == args[0] })
+				if i < 0 {
+					return cli.Exitf(cli.ExitNotFound, "replica set %q does not exist (NO_SUCH_REPLICASET)", args[0])
 				}
-				sets := resp.GetReplicaSets()
-				if len(args) == 1 {
-					i := slices.IndexFunc(sets, func(s *v1.ReplicaSetStatus) bool { return s.GetName() == args[0] })
-					if i < 0 {
-						return cli.Exitf(cli.ExitNotFound, "replica set %q does not exist (NO_SUCH_REPLICASET)", args[0])
-					}
-					sets = sets[i : i+1]
-				}
-				return printReplicas(a, sets)
-			})
+				sets = sets[i : i+1]
+			}
+			return printReplicas(a, sets)
 		},
 	}
 }
@@ -136,10 +128,7 @@ func printReplicas(a *cli.App, sets []*v1.ReplicaSetStatus) error {
 		if r.Voter != nil {
 			vote = map[bool]string{true: "yes", false: "no"}[*r.Voter]
 		}
-		note := r.Warning
-		if r.Error != "" {
-			note = r.Error
-		}
+		note := cmp.Or(r.Error, r.Warning)
 		t.Row(r.ReplicaSet, r.Node, r.State, vote, strconv.FormatUint(r.Lag, 10), strconv.FormatUint(r.Applied, 10), cli.OrDash(r.Zone), cli.OrDash(r.Address), cli.Printable(note, 120))
 	}
 	return t.Flush()

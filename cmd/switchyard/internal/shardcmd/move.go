@@ -38,7 +38,7 @@ func viewFailure(f *v1.BucketFailure) failureView {
 const namedFailures = 5
 
 // printFailures prints the first few failures of each kind.
-func printFailures(a *cli.App, w io.Writer, failed []failureView) {
+func printFailures(w io.Writer, failed []failureView) {
 	seen := map[string]int{}
 	for _, f := range failed {
 		if seen[f.Code]++; seen[f.Code] <= namedFailures {
@@ -95,9 +95,7 @@ func send(parent context.Context, a *cli.App, req *v1.MoveBucketsRequest, show b
 		}
 		return cli.EachOf(stream, func(resp *v1.MoveBucketsResponse) error {
 			last = resp
-			for _, f := range resp.GetFailed() {
-				failed = append(failed, viewFailure(f))
-			}
+			failed = append(failed, cli.Map(resp.GetFailed(), viewFailure)...)
 			line.set(sendLine(resp, len(failed), time.Since(start)))
 			return nil
 		})
@@ -114,7 +112,7 @@ func send(parent context.Context, a *cli.App, req *v1.MoveBucketsRequest, show b
 			return err
 		}
 	} else {
-		printFailures(a, a.Stderr, failed)
+		printFailures(a.Stderr, failed)
 		already := ""
 		if n := last.GetAlready(); n > 0 {
 			already = fmt.Sprintf("; %s already there", text.Count(int64(n)))
@@ -162,13 +160,11 @@ instead.`,
 			if err != nil {
 				return err
 			}
-			return a.CallCluster(c.Context(), func(ctx context.Context, cc v1.ClusterServiceClient) error {
-				resp, err := cc.CancelMoves(ctx, &v1.CancelMovesRequest{Buckets: spans})
-				if err != nil {
-					return err
-				}
-				return a.Done(map[string]any{"cancelled": resp.GetCancelled()}, "cancelled %s", text.Plural(int64(resp.GetCancelled()), "move"))
-			})
+			resp, err := a.Cluster().CancelMoves(c.Context(), &v1.CancelMovesRequest{Buckets: spans})
+			if err != nil {
+				return err
+			}
+			return a.Done(map[string]any{"cancelled": resp.GetCancelled()}, "cancelled %s", text.Plural(int64(resp.GetCancelled()), "move"))
 		},
 	}
 }

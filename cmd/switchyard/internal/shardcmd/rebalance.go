@@ -52,13 +52,11 @@ and why none is moving.
 				if watch {
 					return watchRebalancing(c.Context(), a)
 				}
-				return a.CallCluster(c.Context(), func(ctx context.Context, cc v1.ClusterServiceClient) error {
-					resp, err := cc.DescribeRebalancing(ctx, &v1.DescribeRebalancingRequest{})
-					if err != nil {
-						return err
-					}
-					return printRebalancing(a, resp)
-				})
+				resp, err := a.Cluster().DescribeRebalancing(c.Context(), &v1.DescribeRebalancingRequest{})
+				if err != nil {
+					return err
+				}
+				return printRebalancing(a, resp)
 			}
 			return cli.UsageOf(c, fmt.Errorf("rebalance takes on, off or status, not %q", args[0]))
 		},
@@ -68,17 +66,15 @@ and why none is moving.
 }
 
 func setRebalancing(parent context.Context, a *cli.App, on bool) error {
-	return a.CallCluster(parent, func(ctx context.Context, cc v1.ClusterServiceClient) error {
-		resp, err := cc.SetRebalancing(ctx, &v1.SetRebalancingRequest{On: on})
-		if err != nil {
-			return err
-		}
-		for _, s := range resp.GetUntold() {
-			fmt.Fprintf(a.Stderr, "Replica set %s is unreachable; it will apply the change when it returns.\n", s)
-		}
-		word := map[bool]string{true: "on", false: "off"}[on]
-		return a.Done(map[string]any{"on": on, "untold": append([]string{}, resp.GetUntold()...)}, "rebalancing is %s", word)
-	})
+	resp, err := a.Cluster().SetRebalancing(parent, &v1.SetRebalancingRequest{On: on})
+	if err != nil {
+		return err
+	}
+	for _, s := range resp.GetUntold() {
+		fmt.Fprintf(a.Stderr, "Replica set %s is unreachable; it will apply the change when it returns.\n", s)
+	}
+	word := map[bool]string{true: "on", false: "off"}[on]
+	return a.Done(map[string]any{"on": on, "untold": append([]string{}, resp.GetUntold()...)}, "rebalancing is %s", word)
 }
 
 func viewRebalancing(r *v1.DescribeRebalancingResponse) rebalancingView {
@@ -117,35 +113,30 @@ func printRebalancing(a *cli.App, r *v1.DescribeRebalancingResponse) error {
 	return t.Flush()
 }
 
-// rebalanceInterval is the time between queries while the progress is followed.
-const rebalanceInterval = 250 * time.Millisecond
+// followInterval is the time between queries while progress is followed.
+const followInterval = 250 * time.Millisecond
 
-// watchRebalancing shows a progress line until the buckets are where they should be.
-func watchRebalancing(parent context.Context, a *cli.App) error {
+// follow repeats a query, and shows the progress line that it returns, until it reports that it is done.
+func follow(parent context.Context, a *cli.App, query func(context.Context, v1.ClusterServiceClient) (line string, done bool, err error)) error {
 	ctx, _, stop := cli.Interrupts(parent)
 	defer stop()
 	var line statusLine
 	line.set("connecting")
-	var last *v1.DescribeRebalancingResponse
-	err := a.WithCluster(func(cc v1.ClusterServiceClient) error {
+	return a.WithCluster(func(cc v1.ClusterServiceClient) error {
 		p := a.StartProgress(true, 0, 200*time.Millisecond, line.get)
 		defer p.End()
-		tick := time.NewTicker(rebalanceInterval)
+		tick := time.NewTicker(followInterval)
 		defer tick.Stop()
-		for quiet := 0; quiet < 2; {
+		for {
 			call, cancel := context.WithTimeout(ctx, a.Timeout)
-			resp, err := cc.DescribeRebalancing(call, &v1.DescribeRebalancingRequest{})
+			status, done, err := query(call, cc)
 			cancel()
 			if err != nil {
 				return err
 			}
-			last = resp
-			line.set(rebalanceLine(viewRebalancing(resp)))
-			// Check twice, because rebalancing starts a moment after a change.
-			if resp.GetPhase() == "idle" || !resp.GetOn() {
-				quiet++
-			} else {
-				quiet = 0
+			line.set(status)
+			if done {
+				return nil
 			}
 			select {
 			case <-tick.C:
@@ -153,7 +144,24 @@ func watchRebalancing(parent context.Context, a *cli.App) error {
 				return ctx.Err()
 			}
 		}
-		return nil
+	})
+}
+
+// watchRebalancing shows a progress line until the buckets are where they should be.
+func watchRebalancing(ctx context.Context, a *cli.App) error {
+	var last *v1.DescribeRebalancingResponse
+	quiet := 0
+	err := follow(ctx, a, func(ctx context.Context, cc v1.ClusterServiceClient) (line string, done bool, err error) {
+		if last, err = cc.DescribeRebalancing(ctx, &v1.DescribeRebalancingRequest{}); err != nil {
+			return "", false, err
+		}
+		// Check twice, because rebalancing starts a moment after a change.
+		if last.GetPhase() == "idle" || !last.GetOn() {
+			quiet++
+		} else {
+			quiet = 0
+		}
+		return rebalanceLine(viewRebalancing(last)), quiet == 2, nil
 	})
 	if err != nil {
 		return err

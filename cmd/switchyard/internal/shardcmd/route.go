@@ -1,7 +1,6 @@
 package shardcmd
 
 import (
-	"context"
 	"fmt"
 	"strconv"
 
@@ -45,13 +44,11 @@ by its number.`,
 			} else if bucket == 0 {
 				return cli.UsageOf(c, fmt.Errorf("buckets are numbered from 1"))
 			}
-			return a.CallCluster(c.Context(), func(ctx context.Context, cc v1.ClusterServiceClient) error {
-				resp, err := cc.LocateKey(ctx, req)
-				if err != nil {
-					return err
-				}
-				return printRoute(a, hash, req.GetKey() != nil, resp)
-			})
+			resp, err := a.Cluster().LocateKey(c.Context(), req)
+			if err != nil {
+				return err
+			}
+			return printRoute(a, hash, req.GetKey() != nil, resp)
 		},
 	}
 	c.Flags().Var(cli.NewChoice(&hash, "mpcrc32", "strcrc32"), "hash", "hash `FUNCTION`: mpcrc32 or strcrc32")
@@ -60,7 +57,6 @@ by its number.`,
 	return c
 }
 
-// shardingKey makes a key of arguments.
 func shardingKey(c *cobra.Command, parts []string, number bool, hash string) (*v1.ShardingKey, error) {
 	key := &v1.ShardingKey{Hash: map[string]v1.KeyHash{"mpcrc32": v1.KeyHash_KEY_HASH_MPCRC32, "strcrc32": v1.KeyHash_KEY_HASH_STRCRC32}[hash]}
 	for _, p := range parts {

@@ -24,8 +24,7 @@ BUCKETS is a list of numbers and ranges, such as 7 or 1-100,205.`,
   switchyard shard rebalance status --watch
   switchyard shard check`,
 	}
-	cli.AsGroup(c)
-	c.AddCommand(
+	return cli.AsGroup(c,
 		newShardInfoCommand(a), newShardBucketsCommand(a), newShardRouteCommand(a), newShardMembersCommand(a), newShardCheckCommand(a),
 		newShardSendCommand(a), newShardCancelSendCommand(a), newShardRebalanceCommand(a), newShardSplitCommand(a),
 		newShardPinCommand(a), newShardUnpinCommand(a), newShardReadOnlyCommand(a), newShardForceCreateCommand(a), newShardForceDropCommand(a),
@@ -33,7 +32,6 @@ BUCKETS is a list of numbers and ranges, such as 7 or 1-100,205.`,
 		newShardAddMemberCommand(a), newShardRemoveMemberCommand(a), newShardHandOverCommand(a),
 		newShardCallCommand(a), newShardMapCallCommand(a),
 	)
-	return c
 }
 
 // parseBuckets reads a list of buckets: numbers and ranges with commas between them.

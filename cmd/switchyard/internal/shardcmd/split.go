@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -32,9 +31,7 @@ undone. docs/sharding.md explains the details.`,
   switchyard shard split status --watch
   switchyard shard split finish`,
 	}
-	cli.AsGroup(c)
-	c.AddCommand(newShardSplitStartCommand(a), newShardSplitStatusCommand(a), newShardSplitFinishCommand(a))
-	return c
+	return cli.AsGroup(c, newShardSplitStartCommand(a), newShardSplitStatusCommand(a), newShardSplitFinishCommand(a))
 }
 
 func newShardSplitStartCommand(a *cli.App) *cobra.Command {
@@ -53,14 +50,12 @@ to continue.`,
 			if err := a.Confirm(yes, "Double the number of buckets? This cannot be undone."); err != nil {
 				return err
 			}
-			return a.CallCluster(c.Context(), func(ctx context.Context, cc v1.ClusterServiceClient) error {
-				resp, err := cc.StartBucketSplit(ctx, &v1.StartBucketSplitRequest{})
-				if err != nil {
-					return err
-				}
-				return a.Done(map[string]any{"bucket_count": resp.GetBucketCount(), "doubled": resp.GetDoubled()},
-					"splitting %d buckets into %d; see: switchyard shard split status --watch", resp.GetBucketCount(), resp.GetDoubled())
-			})
+			resp, err := a.Cluster().StartBucketSplit(c.Context(), &v1.StartBucketSplitRequest{})
+			if err != nil {
+				return err
+			}
+			return a.Done(map[string]any{"bucket_count": resp.GetBucketCount(), "doubled": resp.GetDoubled()},
+				"splitting %d buckets into %d; see: switchyard shard split status --watch", resp.GetBucketCount(), resp.GetDoubled())
 		},
 	}
 	c.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
@@ -83,13 +78,11 @@ waiting for.
 			if watch {
 				return watchSplit(c.Context(), a)
 			}
-			return a.CallCluster(c.Context(), func(ctx context.Context, cc v1.ClusterServiceClient) error {
-				resp, err := cc.DescribeBucketSplit(ctx, &v1.DescribeBucketSplitRequest{})
-				if err != nil {
-					return err
-				}
-				return printSplit(a, resp)
-			})
+			resp, err := a.Cluster().DescribeBucketSplit(c.Context(), &v1.DescribeBucketSplitRequest{})
+			if err != nil {
+				return err
+			}
+			return printSplit(a, resp)
 		},
 	}
 	c.Flags().BoolVar(&watch, "watch", false, "follow the progress until every bucket is split")
@@ -112,13 +105,11 @@ not find these rows.`,
   switchyard shard split finish --force`,
 		Args: cli.ExactArgs(),
 		RunE: func(c *cobra.Command, _ []string) error {
-			return a.CallCluster(c.Context(), func(ctx context.Context, cc v1.ClusterServiceClient) error {
-				resp, err := cc.FinishBucketSplit(ctx, &v1.FinishBucketSplitRequest{Force: force})
-				if err != nil {
-					return err
-				}
-				return a.Done(map[string]any{"bucket_count": resp.GetBucketCount()}, "the store has %d buckets", resp.GetBucketCount())
-			})
+			resp, err := a.Cluster().FinishBucketSplit(c.Context(), &v1.FinishBucketSplitRequest{Force: force})
+			if err != nil {
+				return err
+			}
+			return a.Done(map[string]any{"bucket_count": resp.GetBucketCount()}, "the store has %d buckets", resp.GetBucketCount())
 		},
 	}
 	c.Flags().BoolVar(&force, "force", false, "finish even if nodes have the old bucket_count or rows are misplaced")
@@ -197,39 +188,12 @@ func splitLine(v splitView) string {
 	return fmt.Sprintf("%d of %s, %s moved, %s", v.Done, text.Plural(int64(v.Buckets), "bucket"), text.Plural(int64(v.MovedRows), "row"), cli.BytesText(v.MovedBytes))
 }
 
-// splitInterval is the time between queries while the progress is followed.
-const splitInterval = 250 * time.Millisecond
-
 // watchSplit shows a progress line until every bucket is split.
-func watchSplit(parent context.Context, a *cli.App) error {
-	ctx, _, stop := cli.Interrupts(parent)
-	defer stop()
-	var line statusLine
-	line.set("connecting")
+func watchSplit(ctx context.Context, a *cli.App) error {
 	var last *v1.DescribeBucketSplitResponse
-	err := a.WithCluster(func(cc v1.ClusterServiceClient) error {
-		p := a.StartProgress(true, 0, 200*time.Millisecond, line.get)
-		defer p.End()
-		tick := time.NewTicker(splitInterval)
-		defer tick.Stop()
-		for {
-			call, cancel := context.WithTimeout(ctx, a.Timeout)
-			resp, err := cc.DescribeBucketSplit(call, &v1.DescribeBucketSplitRequest{})
-			cancel()
-			if err != nil {
-				return err
-			}
-			last = resp
-			line.set(splitLine(viewSplit(resp)))
-			if p := resp.GetPhase(); p == "split" || p == "steady" {
-				return nil
-			}
-			select {
-			case <-tick.C:
-			case <-ctx.Done():
-				return ctx.Err()
-			}
-		}
+	err := follow(ctx, a, func(ctx context.Context, cc v1.ClusterServiceClient) (line string, done bool, err error) {
+		last, err = cc.DescribeBucketSplit(ctx, &v1.DescribeBucketSplitRequest{})
+		return splitLine(viewSplit(last)), last.GetPhase() == "split" || last.GetPhase() == "steady", err
 	})
 	if err != nil {
 		return err

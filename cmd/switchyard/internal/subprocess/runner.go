@@ -153,8 +153,7 @@ func (r *Runner) Run(ctx context.Context, t Task, stdout io.Writer) error {
 	if errors.Is(err, exec.ErrWaitDelay) && cmd.ProcessState != nil && cmd.ProcessState.Success() {
 		return nil // a child that it left behind held the output open
 	}
-	var exit *exec.ExitError
-	if errors.As(err, &exit) {
+	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
 		text := exit.ProcessState.String() // "exit status 3", "signal: killed"
 		return &Failure{Text: withTail(text, tail), Status: text, Permanent: r.DeadExitCode >= 0 && exit.ExitCode() == r.DeadExitCode,
 			Temporary: exit.ExitCode() == TempFailExitCode}

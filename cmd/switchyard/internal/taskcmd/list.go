@@ -179,10 +179,7 @@ func (l *taskList) eachPage(ctx context.Context, a *cli.App, conn *cli.Conn, req
 // printRows prints a page of the table. Pages can be seconds apart, so unlike a table it remembers the widths of its
 // columns, which keeps later pages in line with earlier ones.
 func (l *taskList) printRows(out io.Writer, tasks []*v1.Task) error {
-	var rows [][]string
-	for _, task := range tasks {
-		rows = append(rows, l.cells(task))
-	}
+	rows := cli.Map(tasks, l.cells)
 	if len(rows) == 0 {
 		return nil
 	}

@@ -27,9 +27,7 @@ server runs it in the background. Each queue keeps its last 100 operations.`,
 		Example: `  switchyard operation list
   switchyard operation stop mail redrive-timeouts`,
 	}
-	cli.AsGroup(c)
-	c.AddCommand(newOperationListCommand(a), newOperationGetCommand(a), newOperationStopCommand(a))
-	return c
+	return cli.AsGroup(c, newOperationListCommand(a), newOperationGetCommand(a), newOperationStopCommand(a))
 }
 
 func newOperationListCommand(a *cli.App) *cobra.Command {

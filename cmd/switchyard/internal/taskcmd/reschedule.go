@@ -1,7 +1,6 @@
 package taskcmd
 
 import (
-	"context"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -31,13 +30,11 @@ Dependents and later tasks of its group can expire during the delay. Unlike
 			if !at.IsZero() {
 				req.RunAt = timestamppb.New(at)
 			}
-			return a.Call(c.Context(), func(ctx context.Context, conn *cli.Conn) error {
-				resp, err := conn.Tasks.RescheduleTask(ctx, req)
-				if err != nil {
-					return err
-				}
-				return printChanged(a, "rescheduled", args[1], resp.GetState())
-			})
+			resp, err := a.Tasks().RescheduleTask(c.Context(), req)
+			if err != nil {
+				return err
+			}
+			return printChanged(a, "rescheduled", args[1], resp.GetState())
 		},
 	}
 	c.Flags().DurationVar(&delay, "delay", 0, "delay before the task can start")

@@ -27,14 +27,12 @@ func NewScheduleCommand(a *cli.App) *cobra.Command {
 		Example: `  switchyard schedule put reports nightly --cron '30 2 * * *' --time-zone Europe/Berlin
   switchyard schedule list`,
 	}
-	cli.AsGroup(c)
-	c.AddCommand(newSchedulePutCommand(a), newScheduleListCommand(a),
+	return cli.AsGroup(c, newSchedulePutCommand(a), newScheduleListCommand(a),
 		scheduleVerb(a, "get", "Show a schedule with its last and next runs", showing(switchyard.Schedules.Get)),
 		scheduleVerb(a, "pause", "Pause a schedule", showing(switchyard.Schedules.Pause)),
 		scheduleVerb(a, "resume", "Resume a paused schedule", showing(switchyard.Schedules.Resume)),
 		scheduleVerb(a, "run", "Run a schedule now and print the task ID", runSchedule),
 		scheduleVerb(a, "delete", "Delete a schedule and keep its tasks", deleteSchedule))
-	return c
 }
 
 // withSchedules goes through the SDK, as add does, because the two share the flags of a task.

@@ -22,10 +22,8 @@ func NewTaskCommand(a *cli.App) *cobra.Command {
   switchyard task get thumbnails 01976f0e-7d3c-7b1e-a8d4-0f6c1f3b2a10
   switchyard task cancel thumbnails 01976f0e-7d3c-7b1e-a8d4-0f6c1f3b2a10`,
 	}
-	cli.AsGroup(c)
-	c.AddCommand(newTaskListCommand(a), newTaskUpdateCommand(a))
-	c.AddCommand(newTaskGetCommand(a), newTaskRescheduleCommand(a), newTaskCancelCommand(a), newCloseBatchCommand(a))
-	return c
+	return cli.AsGroup(c, newTaskListCommand(a), newTaskUpdateCommand(a),
+		newTaskGetCommand(a), newTaskRescheduleCommand(a), newTaskCancelCommand(a), newCloseBatchCommand(a))
 }
 
 func newTaskGetCommand(a *cli.App) *cobra.Command {
@@ -86,13 +84,11 @@ With one ID, --key avoids searching all partitions.`,
 			if !plain {
 				return updateTasks(a, c, args, &flags, &v1.UpdateTasksRequest{Action: v1.TaskAction_TASK_ACTION_CANCEL})
 			}
-			return a.Call(c.Context(), func(ctx context.Context, conn *cli.Conn) error {
-				resp, err := conn.Tasks.CancelTask(ctx, &v1.CancelTaskRequest{Namespace: a.Namespace, Queue: args[0], Id: args[1], Key: flags.filter.key})
-				if err != nil {
-					return err
-				}
-				return printChanged(a, "cancelled", args[1], resp.GetState())
-			})
+			resp, err := a.Tasks().CancelTask(c.Context(), &v1.CancelTaskRequest{Namespace: a.Namespace, Queue: args[0], Id: args[1], Key: flags.filter.key})
+			if err != nil {
+				return err
+			}
+			return printChanged(a, "cancelled", args[1], resp.GetState())
 		},
 	}
 	flags.add(c)
@@ -116,13 +112,11 @@ joined. "task get" shows that number.`,
 			if err != nil {
 				return cli.Usagef("SIZE must be a whole number, not %q", args[2])
 			}
-			return a.Call(c.Context(), func(ctx context.Context, conn *cli.Conn) error {
-				_, err := conn.Tasks.CloseBatch(ctx, &v1.CloseBatchRequest{Namespace: a.Namespace, Queue: args[0], Id: args[1], Key: key, Size: int64(size)})
-				if err != nil {
-					return err
-				}
-				return a.Done(map[string]any{"id": args[1], "size": size}, "closed the batch of task %s with %s", args[1], text.Plural(size, "member"))
-			})
+			_, err = a.Tasks().CloseBatch(c.Context(), &v1.CloseBatchRequest{Namespace: a.Namespace, Queue: args[0], Id: args[1], Key: key, Size: int64(size)})
+			if err != nil {
+				return err
+			}
+			return a.Done(map[string]any{"id": args[1], "size": size}, "closed the batch of task %s with %s", args[1], text.Plural(size, "member"))
 		},
 	}
 	cli.KeyFlag(c, &key)

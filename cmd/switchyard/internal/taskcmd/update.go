@@ -261,7 +261,6 @@ var outcomes = map[v1.TaskAction][2]string{
 	v1.TaskAction_TASK_ACTION_RELEASE:      {"released", "release"},
 }
 
-// printOutcome reports what an operation has done.
 func printOutcome(a *cli.App, op *v1.Operation) error {
 	if a.JSON() {
 		return a.PrintJSON(viewOperation(op))

@@ -90,8 +90,7 @@ func ViewTask(t *v1.Task) taskView {
 	v.Attempt = &t.Attempt
 	// A payload that is text reads as text; anything else is base64.
 	if p := t.GetPayload(); utf8.Valid(p) {
-		s := string(p)
-		v.Payload = &s
+		v.Payload = new(string(p))
 	} else {
 		v.PayloadBase64 = p
 	}

@@ -160,8 +160,7 @@ func (h *commandHandler) writeLine(job *switchyard.Job, outcome string, took tim
 		v.Error = failure.Text
 	}
 	if text := output.Bytes(); utf8.Valid(text) {
-		s := string(text)
-		v.Output = &s
+		v.Output = new(string(text))
 	} else {
 		v.OutputBase64 = text
 	}
@@ -190,7 +189,6 @@ func (b *cappedBuffer) ReadFrom(r io.Reader) (int64, error) {
 	return io.Copy(struct{ io.Writer }{b}, r)
 }
 
-// line is the progress line.
 func (h *commandHandler) line(queue string) string {
 	done := h.stats().Completed
 	msg := fmt.Sprintf("%s: completed %s, failed %s, running %s, %s", queue, text.Count(done), text.Count(h.failed.Load()), text.Count(h.running.Load()),
