@@ -249,19 +249,14 @@ func (c *check) unknownSets(info router.Info, set *router.ReplicaSetInfo) (found
 // owners looks whether every bucket has exactly one owner. What looks wrong may be a move between two
 // answers; it is looked at again until it is right, or stays.
 func (c *check) owners(ctx context.Context) (*places, error) {
-	suspects := c.buckets
+	suspects := slices.Clone(c.buckets)
 	var p *places
 	for n := 0; ; n++ {
 		p = c.s.look(ctx)
 		p.silent = slices.DeleteFunc(append(p.silent, c.unseen...), func(set string) bool { return slices.Contains(c.removed, set) })
 		p.fenced = c.fenced
-		var still []shard.BucketID
-		for _, b := range suspects {
-			if len(p.claims(b)) != 1 {
-				still = append(still, b)
-			}
-		}
-		if suspects = still; len(suspects) == 0 || n == ownerLooks || n >= ownerLooksStill && p.resting(suspects) {
+		suspects = slices.DeleteFunc(suspects, func(b shard.BucketID) bool { return len(p.claims(b)) == 1 })
+		if len(suspects) == 0 || n == ownerLooks || n >= ownerLooksStill && p.resting(suspects) {
 			break
 		}
 		if !pace.Sleep(ctx, ownerPause) {

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -55,9 +56,7 @@ func (c *check) filesOf(ctx context.Context, set, id string) (rows, snapshot str
 			resp, err = s.VerifyFiles(ctx, &v1.VerifyFilesRequest{From: resp.GetNext()})
 			return err
 		})
-		if snapshot == "" {
-			snapshot = resp.GetSnapshotDamage()
-		}
+		snapshot = cmp.Or(snapshot, resp.GetSnapshotDamage())
 		if err != nil || resp.GetNext() == 0 {
 			return resp.GetRowsDamage(), snapshot, err
 		}

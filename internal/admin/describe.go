@@ -3,6 +3,7 @@ package admin
 import (
 	"cmp"
 	"context"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -26,7 +27,6 @@ const (
 	memberUnreachable = "unreachable" // it does not answer
 )
 
-// memberState names the state of a member.
 func memberState(set *router.ReplicaSetInfo, m *router.MemberInfo) string {
 	switch {
 	case m.Err != nil:
@@ -241,10 +241,7 @@ func (s *Service) DescribeCluster(ctx context.Context, _ *v1.DescribeClusterRequ
 			}
 		}
 		resp.Events = s.journal.list(info, asked)
-		for _, n := range byName {
-			resp.Nodes = append(resp.Nodes, n)
-		}
-		slices.SortFunc(resp.Nodes, func(a, b *v1.ClusterNode) int { return cmp.Compare(a.GetName(), b.GetName()) })
+		resp.Nodes = slices.SortedFunc(maps.Values(byName), func(a, b *v1.ClusterNode) int { return cmp.Compare(a.GetName(), b.GetName()) })
 		return resp, nil
 	})
 }
@@ -302,7 +299,6 @@ func (s *Service) LocateKey(ctx context.Context, req *v1.LocateKeyRequest) (*v1.
 	})
 }
 
-// hashOf is the hash of a key.
 func hashOf(k *v1.ShardingKey) (uint32, error) {
 	parts := make([]any, 0, len(k.GetParts()))
 	for _, p := range k.GetParts() {

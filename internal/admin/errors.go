@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"strconv"
 	"strings"
 
@@ -55,12 +56,8 @@ func userError(err error) error {
 	if _, ok := errors.AsType[shard.OutOfRange](e); ok {
 		code = codes.InvalidArgument
 	}
-	meta := map[string]string{}
-	for name, value := range map[string]string{"replica_set": e.ReplicaSet, "destination": e.Destination, "master": e.Master} {
-		if value != "" {
-			meta[name] = value
-		}
-	}
+	meta := map[string]string{"replica_set": e.ReplicaSet, "destination": e.Destination, "master": e.Master}
+	maps.DeleteFunc(meta, func(_, value string) bool { return value == "" })
 	if e.Bucket != 0 {
 		meta["bucket"] = strconv.Itoa(int(e.Bucket))
 	}

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -138,9 +139,7 @@ func (s *Service) ChangeMaster(ctx context.Context, req *v1.ChangeMasterRequest)
 			if err != nil {
 				return err
 			}
-			if was == "" {
-				was = info.GetMember()
-			}
+			was = cmp.Or(was, info.GetMember())
 			_, err = c.HandOver(ctx, &v1.HandOverRequest{Id: req.GetNode()})
 			return err
 		})

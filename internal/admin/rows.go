@@ -8,8 +8,6 @@ import (
 	"sync"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
@@ -138,9 +136,9 @@ type comparison struct {
 // readAll reads all members once.
 func (j *comparison) readAll(ctx context.Context, limit chan struct{}) {
 	j.of = map[string]map[shard.BucketID]digest{}
-	g := errgroup.Group{}
+	var wg sync.WaitGroup
 	for _, id := range append([]string{j.master}, j.replicas...) {
-		g.Go(func() error {
+		wg.Go(func() {
 			limit <- struct{}{}
 			defer func() { <-limit }()
 			digests, _, err := j.c.s.digests(ctx, j.set, id, j.buckets, func() { j.c.checked.Add(1) })
@@ -153,10 +151,9 @@ func (j *comparison) readAll(ctx context.Context, limit chan struct{}) {
 					Repair: "see its node's log, then run the check again",
 				})
 			}
-			return nil
 		})
 	}
-	_ = g.Wait() // none of them returns an error
+	wg.Wait()
 }
 
 // digests reads buckets on a member: what it has of each, and the last command that it had applied before it
@@ -250,13 +247,8 @@ func (j *comparison) compare(ctx context.Context, id string) []*v1.StoreFinding 
 	return j.judge(id, wrong, open, master, replica, last)
 }
 
-func differing(buckets []shard.BucketID, a, b map[shard.BucketID]digest) (out []shard.BucketID) {
-	for _, bucket := range buckets {
-		if a[bucket] != b[bucket] {
-			out = append(out, bucket)
-		}
-	}
-	return out
+func differing(buckets []shard.BucketID, a, b map[shard.BucketID]digest) []shard.BucketID {
+	return slices.DeleteFunc(slices.Clone(buckets), func(id shard.BucketID) bool { return a[id] == b[id] })
 }
 
 // judge makes findings of what a replica has that is wrong, and of what could not be compared.

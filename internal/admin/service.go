@@ -135,7 +135,7 @@ func unanswered(code shard.Code, set, who string, err error) error {
 	return &shard.Error{Code: code, ReplicaSet: set, Reason: who + " did not answer within " + askTime.String(), Err: err}
 }
 
-// now returns the nodes that are alive as this one knows them.
+// nodes returns the nodes that are alive as this one knows them.
 func (s *Service) nodes() []membership.Node {
 	if s.members == nil {
 		return nil

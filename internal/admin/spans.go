@@ -14,7 +14,6 @@ func list(spans []*v1.BucketSpan, count uint32) ([]shard.BucketID, error) {
 		return nil, invalid("the list of buckets is empty")
 	}
 	named := make([]bool, count+1)
-	n := 0
 	for _, s := range spans {
 		first, last := s.GetFirst(), s.GetLast()
 		if first > last {
@@ -26,13 +25,10 @@ func list(spans []*v1.BucketSpan, count uint32) ([]shard.BucketID, error) {
 			}
 		}
 		for b := first; b <= last; b++ {
-			if !named[b] {
-				named[b] = true
-				n++
-			}
+			named[b] = true
 		}
 	}
-	out := make([]shard.BucketID, 0, n)
+	var out []shard.BucketID
 	for b, yes := range named {
 		if yes {
 			out = append(out, shard.BucketID(b))

@@ -161,8 +161,7 @@ func (r *reader) readTask() error {
 	case rows.StoredLeased:
 		return nil
 	case rows.StoredFresh:
-		at := f.Loc.Position(f.Seq)
-		r.anchor = &at
+		r.anchor = new(f.Loc.Position(f.Seq))
 	case rows.StoredScheduled:
 		r.readyAt = rows.WallTime(f.At, r.Drift)
 		t.From = r.seconds(r.readyAt)
@@ -174,8 +173,7 @@ func (r *reader) readTask() error {
 		t.Due = max(r.seconds(r.readyAt), 0)
 	}
 	if f.Body.ExpiresAt != 0 && !f.Started() {
-		in := r.seconds(f.Body.ExpiresAt)
-		t.Expires = &in
+		t.Expires = new(r.seconds(f.Body.ExpiresAt))
 	}
 	if f.Held.Reasons&rows.HeldByDependency != 0 {
 		if err := r.readParents(t); err != nil {

@@ -63,8 +63,7 @@ func (r *reader) sample(from, to rows.Position, budget int) (tasks []sampled, mo
 			return false
 		}
 		if budget <= 0 {
-			stop := p
-			more = &stop
+			more = new(p)
 			return false
 		}
 		budget -= 1 + len(body)/rowBytes

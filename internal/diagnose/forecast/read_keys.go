@@ -150,8 +150,7 @@ func (r *reader) readGroup(t *Task, low uint64) error {
 	case rows.StoredLeased:
 		line.HeadState = HeadLeased
 	case rows.StoredFresh:
-		at := head.Loc.Position(head.Seq)
-		r.anchor = &at
+		r.anchor = new(head.Loc.Position(head.Seq))
 	case rows.StoredScheduled:
 		in := r.seconds(rows.WallTime(head.At, r.Drift))
 		if in > 0 {

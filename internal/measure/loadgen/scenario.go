@@ -1,6 +1,7 @@
 package loadgen
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -63,9 +64,7 @@ func (o Options) WithDefaults() (Options, error) {
 	if !slices.Contains(Scenarios(), o.Scenario) {
 		return o, fmt.Errorf("there is no scenario %q; there are add, batch, drain, mixed and latency", o.Scenario)
 	}
-	if o.Duration == 0 {
-		o.Duration = 10 * time.Second
-	}
+	o.Duration = cmp.Or(o.Duration, 10*time.Second)
 	if o.Count == 0 {
 		o.Count = MaxCount
 		if o.Scenario == Drain {
@@ -78,15 +77,9 @@ func (o Options) WithDefaults() (Options, error) {
 			o.Concurrency = 1
 		}
 	}
-	if o.PayloadBytes == 0 {
-		o.PayloadBytes = 256
-	}
-	if o.Batch == 0 {
-		o.Batch = 1000
-	}
-	if o.Rate == 0 {
-		o.Rate = 500
-	}
+	o.PayloadBytes = cmp.Or(o.PayloadBytes, 256)
+	o.Batch = cmp.Or(o.Batch, 1000)
+	o.Rate = cmp.Or(o.Rate, 500)
 	switch {
 	case o.Duration < 0:
 		return o, fmt.Errorf("the duration is %v and must be more than 0", o.Duration)

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -210,9 +211,7 @@ func (l *load) between(from, to time.Time) (w window) {
 		case s.ended < first || s.ended > last:
 		case s.err != 0:
 			w.failed++
-			if w.err == nil {
-				w.err = errs[s.err-1]
-			}
+			w.err = cmp.Or(w.err, errs[s.err-1])
 		default:
 			ends = append(ends, s.ended)
 			w.took = append(w.took, s.ended-s.began)

@@ -154,7 +154,6 @@ func (b *bench) close() {
 	b.local.close()
 }
 
-// send moves a bucket.
 func (b *bench) send(ctx context.Context, which shard.BucketID, to string) error {
 	failed, err := b.router.SendBuckets(ctx, []shard.BucketID{which}, to)
 	if err != nil {

@@ -84,11 +84,7 @@ func (p *process) kill() {
 		return
 	}
 	_ = p.cmd.Process.Kill()
-	_ = p.in.Close()
-	for range p.lines {
-	}
-	_ = p.cmd.Wait()
-	p.cmd = nil
+	p.stop()
 }
 
 // stop ends the process in order.
@@ -165,7 +161,6 @@ func (s *set) wait(ctx context.Context) error {
 	}
 }
 
-// master returns the member that is master.
 func (s *set) master(ctx context.Context) (*process, error) {
 	ctx, cancel := context.WithTimeout(ctx, waitLimit)
 	defer cancel()

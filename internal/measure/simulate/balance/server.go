@@ -1,7 +1,9 @@
 package balance
 
 import (
+	"maps"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	core "github.com/switchyard-dev/switchyard/balance"
@@ -106,10 +108,7 @@ func (v *server) answer(a *attempt, o core.Outcome) {
 func (v *server) goDown() {
 	v.life++
 	v.busy, v.queue = 0, nil
-	lost := make([]*attempt, 0, len(v.inflight))
-	for a := range v.inflight {
-		lost = append(lost, a)
-	}
+	lost := slices.Collect(maps.Keys(v.inflight))
 	v.inflight = map[*attempt]struct{}{}
 	sortAttempts(lost)
 	for _, c := range v.sim.clients {
