@@ -3,8 +3,8 @@
 // connection away; everybody else, and everything else, uses gRPC on the same port.
 //
 // Why it exists: a call over grpc-go passes five goroutines and makes three HTTP/2
-// frames each way. Where a sync of the disk takes 0.1 ms, that more than doubles
-// the time of an add. Here the caller writes its request itself, the goroutine that
+// frames each way. That is a large part of an add's time on a fast disk.
+// Here the caller writes its request itself, the goroutine that
 // reads a request runs its handler, and the handler's goroutine writes the answer.
 // docs/benchmarks.md has the numbers.
 //
