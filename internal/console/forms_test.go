@@ -27,16 +27,16 @@ func TestChange_sparesTickedTasksThatNoLongerMatch(t *testing.T) {
 	b := n.Browser()
 	path := "tasks/change?action=cancel&state=dead&state=completed&task=" + ids[0] + "+mail&task=" + ids[1] + "+mail"
 	asked := b.Get(path)
-	require.Contains(t, asked.Text(), "Cancel 2 tasks of mail?")
+	require.Contains(t, asked.Text(), "Cancel 2 tasks in mail?")
 	_, err := n.Queues.RedriveDeadTasks(t.Context(), &v1.RedriveDeadTasksRequest{Queue: "mail", Ids: ids[:1]})
 	require.NoError(t, err)
 	polled, err := n.Tasks.PollTasks(t.Context(), &v1.PollTasksRequest{Queue: "mail", Identity: "worker", LeaseTime: anHour})
 	require.NoError(t, err)
 	require.Len(t, polled.GetTasks(), 1)
-	require.Contains(t, b.Get(path).Text(), "Cancel 1 task of mail?")
+	require.Contains(t, b.Get(path).Text(), "Cancel 1 task in mail?")
 
 	answerEntry(b, asked)
-	awaitText(t, b, "queues", "Cancelled 1 task of mail")
+	awaitText(t, b, "queues", "Cancelled 1 task in mail")
 	counts := describeQueue(t, n, "mail").GetCounts()
 	require.Equal(t, []int64{1, 0}, []int64{counts.GetLeased(), counts.GetDead()})
 }

@@ -65,7 +65,7 @@ func TestSchedule_editChangesOnlyWhatWasTyped(t *testing.T) {
 	want.Cron, want.TimeZone, want.Every = "", "", durationpb.New(6*time.Hour)
 	require.True(t, proto.Equal(want, got.GetSchedule().GetSpec()), "%v", got)
 
-	require.Contains(t, b.Get("access").Text(), "sets the schedule nightly")
+	require.Contains(t, b.Get("access").Text(), "Set schedule nightly")
 }
 
 func TestWorkers_showTheirPlacesAndWhatTheyFinish(t *testing.T) {
@@ -132,18 +132,18 @@ func TestWorkers_thatAreSilentAreMarkedAndTheirTasksCanBeTakenBack(t *testing.T)
 	require.Contains(t, b.Get(list).Text(), "Leased by w")
 	workers := b.Get("workers?queue=mail")
 	require.Contains(t, workers.Text(), "Polling or silent 1")
-	awaitText(t, b, linkTo(t, workers, "Take back"), "Take back 2 tasks of mail?")
-	awaitText(t, b, linkTo(t, awaitText(t, b, "queue?queue=mail", "Take back"), "Take back"), "Take back 2 tasks of mail?")
+	awaitText(t, b, linkTo(t, workers, "Take back"), "Take back 2 tasks in mail?")
+	awaitText(t, b, linkTo(t, awaitText(t, b, "queue?queue=mail", "Take back"), "Take back"), "Take back 2 tasks in mail?")
 
 	task := b.Get(list).Find(`href="/console/(task\?[^"]*)"`)
 	answerEntry(b, b.Get(linkTo(t, awaitText(t, b, task, "silent"), "Take back")))
-	awaitText(t, b, task, "Took back 1 task of mail")
+	awaitText(t, b, task, "Took back 1 task in mail")
 	require.EqualValues(t, 1, describeQueue(t, n, "mail").GetCounts().GetLeased())
 
 	// The worker starts again under its old name. Its row must offer only what the dead process holds.
 	_, err = n.Tasks.PollTasks(t.Context(), &v1.PollTasksRequest{Queue: "mail", Identity: "w", LeaseTime: anHour, HeartbeatSeconds: 1000})
 	require.NoError(t, err)
-	awaitText(t, b, linkTo(t, b.Get("workers?queue=mail"), "Take back"), "Take back 1 task of mail?")
+	awaitText(t, b, linkTo(t, b.Get("workers?queue=mail"), "Take back"), "Take back 1 task in mail?")
 }
 
 func TestWorkers_theTasksOfASilentOneWithoutANameCanBeTakenBack(t *testing.T) {
@@ -155,7 +155,7 @@ func TestWorkers_theTasksOfASilentOneWithoutANameCanBeTakenBack(t *testing.T) {
 	require.NoError(t, err)
 	b := n.Browser()
 	const label = "Take back from all silent"
-	awaitText(t, b, linkTo(t, awaitText(t, b, "workers?queue=mail", label), label), "Take back 1 task of mail?")
+	awaitText(t, b, linkTo(t, awaitText(t, b, "workers?queue=mail", label), label), "Take back 1 task in mail?")
 }
 
 func TestCluster_ofOneNodeShowsItsBuckets(t *testing.T) {
@@ -176,7 +176,7 @@ func TestKeys_areShownOnceAndCanBeRevoked(t *testing.T) {
 	require.Contains(t, made.Text(), "default mail-*, news no no yes no no no no")
 	mailer := n.SignIn(made.Find(secret))
 	require.NotContains(t, b.Get("access?log=1").HTML, made.Find(secret))
-	require.Contains(t, b.Get("access").Text(), "boss creates the key mailer")
+	require.Contains(t, b.Get("access").Text(), "boss Create key mailer")
 
 	require.Contains(t, b.Submit(linkTo(t, made, "Revoke")).Text(), "Revoked the key.")
 	awaitText(t, mailer, "tasks", "Sign in")

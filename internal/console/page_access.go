@@ -11,6 +11,7 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/access"
 	"github.com/switchyard-dev/switchyard/internal/method"
+	"github.com/switchyard-dev/switchyard/internal/text"
 )
 
 const (
@@ -111,9 +112,9 @@ func (e auditRow) What() string {
 		return strings.TrimSpace(e.GetMethod() + " " + subject)
 	}
 	if !e.GetAllowed() {
-		return "may not " + phrase
+		return "Denied: " + phrase
 	}
-	return strings.Replace(phrase, " ", "s ", 1)
+	return text.Capital(phrase)
 }
 
 func (r *request) accessState() (*accessState, error) {

@@ -78,12 +78,6 @@ func underWay(s *v1.ReplicaSetStatus) []*v1.BucketMove {
 	return slices.DeleteFunc(slices.Clone(s.GetMoves()), func(m *v1.BucketMove) bool { return m.GetPhase() == "commit" })
 }
 
-// Waiting says what the rebalancer waits for, without the details that the alerts have.
-func (c *clusterState) Waiting() string {
-	what, _, _ := strings.Cut(c.Rebalancing.GetReason(), ": ")
-	return what
-}
-
 // Heading is the verdict of the page.
 func (c *clusterState) Heading() string {
 	lost, problems := int64(c.Store.GetUnreachable()+c.Store.GetUnknown()), int64(len(c.Store.GetAlerts())+len(c.Cluster.GetWarnings()))

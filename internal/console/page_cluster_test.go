@@ -53,10 +53,10 @@ func TestCluster_explainsMovesAndASlowReplica(t *testing.T) {
 
 func TestAudit_tellsChangesInWords(t *testing.T) {
 	for want, e := range map[string]*v1.AuditEvent{
-		"may not delete the queue exports": {Method: "DeleteQueue", Request: `{"queue":"exports"}`},
-		"changes the master of s2":         {Method: "ChangeMaster", Request: `{"replicaSet":"s2"}`, Allowed: true},
-		"stops rebalancing":                {Method: "SetRebalancing", Request: `{}`, Allowed: true},
-		"GetTask mail":                     {Method: "GetTask", Request: `{"queue":"mail"}`},
+		"Denied: delete queue exports": {Method: "DeleteQueue", Request: `{"queue":"exports"}`},
+		"Change the master of s2":      {Method: "ChangeMaster", Request: `{"replicaSet":"s2"}`, Allowed: true},
+		"Stop rebalancing":             {Method: "SetRebalancing", Request: `{}`, Allowed: true},
+		"GetTask mail":                 {Method: "GetTask", Request: `{"queue":"mail"}`},
 	} {
 		require.Equal(t, want, auditRow{e}.What())
 	}

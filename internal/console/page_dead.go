@@ -170,11 +170,12 @@ func (l *errorList) plan(s scope, filtered bool) (calls []groupCall) {
 			}, &l.Retried
 		}
 		total.AtLeast = s.incomplete()
-		queues := slices.DeleteFunc(slices.Clone(s.queues), func(q scopedQueue) bool { return q.counts != nil && weight(q) == 0 })
+		// The counts have dead letters as waiting tasks, so the page of one queue always asks.
+		queues := slices.DeleteFunc(slices.Clone(s.queues), func(q scopedQueue) bool { return q.counts != nil && weight(q) == 0 && len(s.queues) > 1 })
 		slices.SortStableFunc(queues, func(a, b scopedQueue) int { return cmp.Compare(weight(b), weight(a)) })
 		for i, q := range queues {
 			switch {
-			case l.Retrying && !retrying && !filtered:
+			case l.Retrying && !retrying && !filtered && len(s.queues) > 1:
 				total.N += q.counts.GetDead() // Only their number is shown.
 			case i < groupedQueues:
 				calls = append(calls, groupCall{queue: q.name, retrying: retrying})
@@ -192,6 +193,14 @@ func (l *errorList) add(c groupCall) {
 		total = &l.Retried
 	}
 	total.N += c.resp.GetTasks()
+	groups := slices.Clone(c.resp.GetGroups())
+	if c.retrying {
+		// Waiting tasks include dead letters, which the server counts as dead.
+		for _, g := range groups {
+			total.N -= g.GetDead()
+		}
+		groups = slices.DeleteFunc(groups, func(g *v1.ErrorGroup) bool { return g.GetRetrying() == 0 })
+	}
 	total.AtLeast = total.AtLeast || c.err != nil || c.resp.GetStoppedEarly()
 	if c.retrying != l.Retrying {
 		return
@@ -201,8 +210,12 @@ func (l *errorList) add(c groupCall) {
 	}
 	l.Hidden += int(c.resp.GetHiddenGroups())
 	l.Others += c.resp.GetOtherTasks()
-	for _, g := range c.resp.GetGroups() {
-		l.Groups = append(l.Groups, &errorRow{ErrorGroup: g, Queue: c.queue, Tasks: g.GetDead() + g.GetRetrying()})
+	for _, g := range groups {
+		row := &errorRow{ErrorGroup: g, Queue: c.queue, Tasks: g.GetDead() + g.GetRetrying()}
+		if c.retrying {
+			row.Tasks = g.GetRetrying()
+		}
+		l.Groups = append(l.Groups, row)
 	}
 }
 

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/switchyard-dev/switchyard/internal/access"
-	"github.com/switchyard-dev/switchyard/internal/console/taskquery"
+	"github.com/switchyard-dev/switchyard/internal/text"
 )
 
 // firstQueue is the queue in the commands for a fresh server.
@@ -127,7 +127,7 @@ func queueToTry(rows []queueRow) string {
 	if tasks > trialQueueTasks || tasks == 0 && q.Explanation.GetAddRate()+q.Explanation.GetCompleteRate() == 0 {
 		return firstQueue
 	}
-	return taskquery.Quote(q.Name)
+	return text.ShellWord(q.Name)
 }
 
 // curlCommand returns a command that adds the first task.

@@ -10,8 +10,8 @@ import (
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/console/show"
-	"github.com/switchyard-dev/switchyard/internal/console/taskquery"
 	"github.com/switchyard-dev/switchyard/internal/console/taskview"
+	"github.com/switchyard-dev/switchyard/internal/text"
 )
 
 // taskState is the state of a task, with what pages say about it.
@@ -79,10 +79,10 @@ func taskPage(r *request) (*view, error) {
 	}
 	d := &taskDetail{
 		Task: t, Status: taskState(t.GetState()), Track: taskview.Track(t.GetAttempts(), r.Now), Group: taskview.Group(t.GetLastError()),
-		Command: "switchyard task get " + taskquery.Quote(t.GetQueue()) + " " + t.GetId(),
+		Command: "switchyard task get " + text.ShellWord(t.GetQueue()) + " " + t.GetId(),
 	}
 	if r.Namespace != defaultNamespace {
-		d.Command += " --namespace " + taskquery.Quote(r.Namespace)
+		d.Command += " --namespace " + text.ShellWord(r.Namespace)
 	}
 	if !r.live {
 		d.Shown = taskview.Show(t.GetPayload(), r.Query.Get("as"))

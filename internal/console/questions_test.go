@@ -83,6 +83,8 @@ func TestPurge_leavesDeadLettersUnlessTheyAreIncluded(t *testing.T) {
 	await.True(t, "the result points to the letter", func() bool {
 		return strings.Contains(b.Get("queue?queue=mail").Text(), "tasks like these in the dead-letter queue")
 	})
+	require.Contains(t, b.Get("dead?queue=letters").Text(), "1 dead task")
+	require.Contains(t, b.Get("dead?queue=letters&state=retrying").Text(), "No retrying tasks")
 	p := b.Get("queue/purge?queue=letters")
 	require.Contains(t, answerEntry(b, p, "confirm", "letters").Text(), "Purged 2 tasks from letters. Kept 1 dead letter.")
 	await.True(t, "the purge has counted the letter", func() bool {

@@ -103,7 +103,12 @@ func (r *request) mayHaveLetters(queue string) (bool, error) {
 
 func purgeQueue(r *request) (*view, error) {
 	name, dead := r.Query.Get("queue"), r.Form.Has("dead")
-	resp, err := r.queues.PurgeQueue(r.ctx, &v1.PurgeQueueRequest{Namespace: r.Namespace, Queue: name, IncludeDead: dead, KeepDeadLetters: !dead})
+	// Keeping dead letters takes an operation, and a queue can have only so many.
+	letters, err := r.mayHaveLetters(name)
+	if err != nil {
+		return nil, err
+	}
+	resp, err := r.queues.PurgeQueue(r.ctx, &v1.PurgeQueueRequest{Namespace: r.Namespace, Queue: name, IncludeDead: dead, KeepDeadLetters: letters && !dead})
 	if err != nil {
 		return nil, err
 	}

@@ -32,7 +32,7 @@ func TestChange_goesOnAfterAQueueHasFailedAndNamesIt(t *testing.T) {
 	b := n.Browser()
 	p := answerEntry(b, b.Get("tasks/change?action=move&task="+id+"+gone&task="+id+"+mail"), "to", "later")
 	require.Contains(t, p.Text(), "has started for the tasks of mail, but failed for those of gone")
-	awaitText(t, b, "queues", "Moved 1 task of mail to later")
+	awaitText(t, b, "queues", "Moved 1 task from mail to later")
 }
 
 func TestOperation_leadsToNoSearchThatTheUserMayNotMake(t *testing.T) {
@@ -40,7 +40,7 @@ func TestOperation_leadsToNoSearchThatTheUserMayNotMake(t *testing.T) {
 	twoErrors(t, n)
 	root, b := n.SignIn(consoletest.RootKey), n.SignIn(n.Key("blind", access.Read|access.Manage).GetSecret())
 	answerEntry(root, root.Get("tasks/change?queue=hooks&state=dead&header=tenant%3Dacme&select=all&action=redrive"), "rate", "0.01")
-	p := awaitText(t, b, "schedules", "Redriving tasks of hooks")
+	p := awaitText(t, b, "schedules", "Redriving tasks in hooks")
 	require.Equal(t, http.StatusOK, b.Submit(p.Find(`action="/console/(operation/stop[^"]*)"`)).StatusCode)
 	require.NotContains(t, awaitText(t, b, "schedules", "then it was stopped").Text(), "See what still matches")
 }

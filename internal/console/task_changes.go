@@ -168,7 +168,7 @@ func askTaskChange(r *request) (*entry, error) {
 	if err != nil {
 		return nil, err
 	}
-	e.Title = c.verb + " " + count.Tasks() + " of " + strings.Join(queues, ", ") + "?"
+	e.Title = c.verb + " " + count.Tasks() + " in " + strings.Join(queues, ", ") + "?"
 	e.Button = c.verb + " " + count.String()
 
 	switch c.action {

@@ -137,11 +137,11 @@ func TestDead_redrivesOnlyTheTasksOfOneError(t *testing.T) {
 	// A form that is sent twice redrives ten, not twenty.
 	trial := awaitText(t, b, linkTo(t, p, "Redrive ten"), "Redrive 10 tasks")
 	answerEntry(b, trial)
-	awaitText(t, b, "dead", "Redrove 10 tasks of hooks")
+	awaitText(t, b, "dead", "Redrove 10 tasks in hooks")
 	require.Equal(t, http.StatusOK, answerEntry(b, trial).StatusCode)
 
-	answerEntry(b, awaitText(t, b, linkTo(t, p, "Redrive all"), "Redrive 30 tasks of hooks?"))
-	awaitText(t, b, "queues", "Redrove 30 tasks of hooks")
+	answerEntry(b, awaitText(t, b, linkTo(t, p, "Redrive all"), "Redrive 30 tasks in hooks?"))
+	awaitText(t, b, "queues", "Redrove 30 tasks in hooks")
 	counts := describeQueue(t, n, "hooks").GetCounts()
 	require.Equal(t, []int64{40, 5}, []int64{counts.GetReady(), counts.GetDead()})
 
@@ -155,7 +155,7 @@ func TestOperation_isShownEverywhereAndCanBeStopped(t *testing.T) {
 	twoErrors(t, n)
 	b := n.Browser()
 	answerEntry(b, b.Get("tasks/change?queue=hooks&state=dead&select=all&action=redrive"), "rate", "0.01")
-	p := awaitText(t, b, "schedules", "Redriving tasks of hooks State dead.")
+	p := awaitText(t, b, "schedules", "Redriving tasks in hooks State dead.")
 	p = b.Submit(p.Find(`action="/console/(operation/stop[^"]*)"`), "next", p.Find(`name="next" value="([^"]*)"`))
 	require.Equal(t, "/console/schedules", p.Request.URL.Path)
 	require.Contains(t, p.Text(), "Stopping the operation in hooks.")
@@ -173,7 +173,7 @@ func TestChange_neverSelectsMoreThanTheUserHas(t *testing.T) {
 	require.Equal(t, http.StatusUnprocessableEntity, b.Submit("tasks/change?action=cancel&queue=hooks&select=all").StatusCode, "the name must be typed")
 
 	answerEntry(b, b.Get("tasks/change?action=cancel&queue=hooks&task="+ids[0]+"+hooks&task="+ids[1]+"+hooks"))
-	awaitText(t, b, "tasks", "Cancelled 2 tasks of hooks")
+	awaitText(t, b, "tasks", "Cancelled 2 tasks in hooks")
 	require.EqualValues(t, 43, describeQueue(t, n, "hooks").GetCounts().GetDead())
 }
 
@@ -183,10 +183,10 @@ func TestChange_passesOnWhatWasEntered(t *testing.T) {
 	fill(t, n, "b", 1)
 	b := n.Browser()
 	for _, step := range []struct{ action, field, value, result string }{
-		{"priority", "priority", "1", "Reprioritised 2 tasks of a"},
-		{"delay", "delay", "2 h", "Delayed 2 tasks of a"},
-		{"run", "rate", "", "Expedited 2 tasks of a"},
-		{"move", "to", "b", "Moved 2 tasks of a to b"},
+		{"priority", "priority", "1", "Reprioritised 2 tasks in a"},
+		{"delay", "delay", "2 h", "Delayed 2 tasks in a"},
+		{"run", "rate", "", "Expedited 2 tasks in a"},
+		{"move", "to", "b", "Moved 2 tasks from a to b"},
 	} {
 		answerEntry(b, b.Get("tasks/change?queue=a&select=all&action="+step.action), step.field, step.value)
 		awaitText(t, b, "queues", step.result)
@@ -250,7 +250,7 @@ func TestTasks_showAndOfferOnlyWhatTheRightsAllow(t *testing.T) {
 	root := n.SignIn(consoletest.RootKey)
 	require.Contains(t, root.Get("task"+task).Text(), "4111")
 	root.Submit("task/redrive" + task)
-	require.Contains(t, root.Get("access").Text(), "redrives tasks of hooks")
+	require.Contains(t, root.Get("access").Text(), "Redrive tasks in hooks")
 }
 
 func TestTasks_cannotBringMarkupOrTurnTheText(t *testing.T) {

@@ -76,3 +76,34 @@ func TestDeath_hasItsCauseAtEveryLevel_butStoresItOnlyFromTheNewOne(t *testing.T
 		})
 	}
 }
+
+func TestMove_ofAFailedDependent_namesTheLinkToItsDeadParentFirst(t *testing.T) {
+	toExplain(t, nil, func(f *fixture) {
+		f.createWith("to", &v1.QueueConfig{})
+		parent := f.kill("to", 1)[0]
+		child := spec("")
+		child.After = []*v1.TaskRef{{Queue: "to", Id: parent}}
+		require.Nil(f, f.add("q", child)[0].GetError())
+		time.Sleep(5 * time.Second)
+		require.Equal(f, v1.TaskState_TASK_STATE_DEAD, f.get("q", child.GetId()).GetState())
+		op := f.endOf(f.startUpdate(&taskUpdate{Action: doMove, ToQueue: "to", All: true}))
+		require.Equal(f, v1.Skip_REASON_LINKED, op.GetSkips()[0].GetReason())
+	})
+}
+
+func TestMoveSources_keepARunningMoveAmongTheLatest(t *testing.T) {
+	toExplain(t, nil, func(f *fixture) {
+		f.createWith("to", &v1.QueueConfig{})
+		f.addSome("q", 100)
+		f.startUpdate(&taskUpdate{Action: doMove, ToQueue: "to", All: true, RateLimit: 1})
+		for _, from := range []string{"a", "b", "c", "d"} {
+			f.addSome(from, 1)
+			_, err := f.UpdateTasks(f.ctx, &taskUpdate{Namespace: "default", Queue: from, OperationId: from, Action: doMove, ToQueue: "to", All: true})
+			require.NoError(f, err)
+			time.Sleep(2 * time.Second)
+		}
+		row, err := f.GetRow(f.ctx, "default", "to")
+		require.NoError(f, err)
+		require.Contains(f, queues.LatestMoveSources(row), "q")
+	})
+}

@@ -58,7 +58,7 @@ func TestExplainQueue_countsTheDeadLettersBehindTheFirstOfAKey(t *testing.T) {
 		f.addSpecs(3, func(_ int, s *v1.TaskSpec) { s.Key = "k" })
 		f.killReady(map[string]int{})
 		time.Sleep(2 * time.Minute)
-		require.Equal(f, "holds 3 dead letters", f.explainQueue("letters").GetSummary())
+		require.Equal(f, "has dead letters and no consumer (3 tasks waiting)", f.explainQueue("letters").GetSummary())
 	})
 }
 
@@ -74,7 +74,7 @@ func TestExplainQueue_takesAStoreOfDeadLettersForNoOutage(t *testing.T) {
 		for range 2 {
 			time.Sleep(2 * time.Minute)
 			e := f.explainQueue("letters")
-			require.Equal(t, "holds 3 dead letters", e.GetSummary())
+			require.Equal(t, "has dead letters and no consumer (3 tasks waiting)", e.GetSummary())
 			require.Equal(t, "switchyard queue errors letters", e.GetNextStep())
 			require.False(t, e.GetBehind())
 			require.EqualValues(t, 1, e.GetWorkers().GetWanted(), "an autoscaler can start the first consumer")
@@ -97,7 +97,7 @@ func TestExplainQueue_takesAStoreOfDeadLettersForNoOutage(t *testing.T) {
 		time.Sleep(10 * time.Minute)
 		require.Equal(t, v1.QueueExplanation_CAUSE_NO_WORKERS, f.explainQueue("letters").GetCause())
 		time.Sleep(55 * time.Minute)
-		require.Equal(t, "holds 2 dead letters", f.explainQueue("letters").GetSummary())
+		require.Equal(t, "has dead letters and no consumer (2 tasks waiting)", f.explainQueue("letters").GetSummary())
 		require.EqualValues(t, 1, values(t, reg)["workers_wanted letters"])
 		require.EqualValues(t, 1, values(t, reg)["queue_dead_letters letters"])
 

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/text"
 )
 
 // Condition is one part of a query.
@@ -257,36 +258,14 @@ func (q Query) String() string {
 
 // Command returns the command that lists the same tasks. The query must name a queue.
 func (q Query) Command(namespace string) string {
-	command := "switchyard task list " + Quote(q.Get("queue"))
+	command := "switchyard task list " + text.ShellWord(q.Get("queue"))
 	if namespace != "default" {
-		command += " --namespace " + Quote(namespace)
+		command += " --namespace " + text.ShellWord(namespace)
 	}
 	for _, c := range q {
 		if c.Name != "queue" && c.Name != "id" {
-			command += " --" + c.Name + " " + Quote(c.Value)
+			command += " --" + c.Name + " " + text.ShellWord(c.Value)
 		}
 	}
 	return command
-}
-
-var plainWord = regexp.MustCompile(`^[\w.,:/@+-][\w.,:/@+=-]*$`)
-
-// Quote returns text as one word of a shell. Control characters are escaped, because a terminal would act on them when they
-// are pasted, quotation marks or not.
-func Quote(text string) string {
-	switch {
-	case plainWord.MatchString(text):
-		return text
-	case !strings.ContainsFunc(text, func(r rune) bool { return !strconv.IsPrint(r) }):
-		return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
-	}
-	var b strings.Builder
-	for _, c := range []byte(text) {
-		if c < ' ' || c > '~' || c == '\'' || c == '\\' {
-			fmt.Fprintf(&b, `\x%02x`, c)
-		} else {
-			b.WriteByte(c)
-		}
-	}
-	return "$'" + b.String() + "'"
 }

@@ -19,8 +19,6 @@ import (
 const (
 	// rateSeconds is the time over which partitions measure their rates.
 	rateSeconds = 30
-	// checkedSources limits the latest move sources whose operations are read. Autoscalers call often.
-	checkedSources = 3
 	// sampledLetters limits the dead letters that are read to find their origins, and namedOrigins the origins that are named.
 	sampledLetters, namedOrigins = 100, 3
 )
@@ -69,10 +67,9 @@ func (x *Explainer) stateOf(ctx context.Context, row *v1.StoredQueue) (lag.State
 		trend.Merge(workers, a)
 		return nil
 	})
-	sources := row.GetMoveSources()
-	for _, source := range sources[max(len(sources)-checkedSources, 0):] {
+	for _, source := range queues.LatestMoveSources(row) {
 		running, _ := x.queues.RunningOperations(ctx, row.GetNamespace(), source) // An error only costs a finding.
-		if slices.ContainsFunc(running, func(op *v1.Operation) bool { return queues.Moves(op) && op.GetRequest().GetToQueue() == row.GetName() }) {
+		if queues.MovesTo(running, row.GetName()) {
 			s.Operators = append(s.Operators, source)
 		}
 	}

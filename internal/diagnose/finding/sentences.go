@@ -90,7 +90,7 @@ func (f Finding) Text() string {
 	case TasksOutgoing:
 		return tasksAre + " waiting to enter another queue"
 	case DeadLetters:
-		return "holds " + f.count("dead letter", "dead letters")
+		return "has dead letters and no consumer (" + f.count("task", "tasks") + " waiting)"
 	case TasksExpired:
 		return tasks + " recently expired before starting"
 	case TasksMayExpire:
@@ -142,7 +142,7 @@ func (f Finding) Text() string {
 	case ParentRemoved:
 		return "it depends on " + other + ", which is gone, and it stays held until the operation that removed it ends"
 	case ParentFailed:
-		return "it depended on " + other + ", which failed"
+		return "it depended on " + other + ", which failed or was cancelled"
 	case DuplicateRunning:
 		return "a task with the same unique value is still running"
 	case TasksAhead:

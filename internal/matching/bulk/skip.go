@@ -87,8 +87,9 @@ func (p *Plan) takesFailedDependents() bool {
 func (r *reader) skip(f *rows.Found) (Skip, error) {
 	why := r.Plan.skip(f)
 	switch {
-	case why == NoSkip && r.Action == Move:
+	case (why == NoSkip || why == SkipDependencyFailed) && r.Action == Move:
 		// A move cuts the links between tasks, so a dependent could run before its parent. Dead tasks have links too.
+		// This reason comes first, because the caller cannot override it.
 		if linked, err := r.links.Has(&f.StoredTask); linked || err != nil {
 			return SkipLinked, err
 		}

@@ -349,11 +349,12 @@ func (c *relay) cancelTask(ctx context.Context, m *rows.Message) error {
 // turnedBack returns the body of a message whose task comes back dead, because the queue that it was sent to is gone.
 func turnedBack(m *rows.Message, queue string) ([]byte, error) {
 	s, err := SpecOf(m)
-	if err != nil || s.GetHeaders() == nil { // movedSpec always sets some.
+	if err != nil || s.GetHeaders() == nil { // convert.MovedSpec always sets some.
 		return m.Body, err
 	}
 	// Nobody has asked for the move of a dead letter, so the error of its death remains the reason why it is dead.
-	if h := s.GetHeaders(); h[api.HeaderDeadLetter] == "" {
+	h := s.GetHeaders()
+	if _, letter := rows.DecodeDeath(func(name string) string { return h[name] }, m.Cause); !letter {
 		why := fmt.Sprintf("queue %q was deleted while the task was being moved there", queue)
 		if last := h[api.HeaderLastError]; last != "" {
 			why += "\nits error before that: " + last

@@ -23,7 +23,7 @@ func (q *Queues) checkDeadLetterQueue(ctx context.Context, namespace, queue, tar
 	for next, n := target, 0; next != ""; n++ {
 		if next == queue || n == maxDeadLetterChain {
 			return reason.New(codes.InvalidArgument, reason.InvalidQueueName, map[string]string{"field": "config.dead_letter_queue"},
-				"dead_letter_queue %q leads back to %q, or through more than %d queues; choose a queue where dead tasks stay", target, queue, maxDeadLetterChain)
+				"dead_letter_queue %q would form a cycle with %q, or a chain of more than %d queues; choose another queue", target, queue, maxDeadLetterChain)
 		}
 		row, err := q.GetRow(ctx, namespace, next)
 		if err != nil && reason.Of(err) != reason.QueueNotFound {

@@ -80,12 +80,31 @@ func (q *Queues) NoteMoveSource(ctx context.Context, source routing.Partition, t
 	if all := row.GetMoveSources(); err != nil || len(all) > 0 && all[len(all)-1] == source.Queue {
 		return err
 	}
+	// Sources that are still moving stay among the latest, which are the ones that explanations look at.
+	var latest []string
+	for _, name := range LatestMoveSources(row) {
+		if running, _ := q.readOperations(ctx, routing.Root(source.Namespace, name), true); name != source.Queue && MovesTo(running, to) {
+			latest = append(latest, name)
+		}
+	}
+	latest = append(latest, source.Queue)
 	_, err = q.ChangeRow(ctx, source.Namespace, to, func(row *v1.StoredQueue) error {
-		all := append(slices.DeleteFunc(slices.Clone(row.GetMoveSources()), func(name string) bool { return name == source.Queue }), source.Queue)
+		all := append(slices.DeleteFunc(slices.Clone(row.GetMoveSources()), func(name string) bool { return slices.Contains(latest, name) }), latest...)
 		row.MoveSources = all[max(len(all)-maxMoveSources, 0):]
 		return nil
 	})
 	return err
+}
+
+// LatestMoveSources returns the few sources that an explanation can afford to ask, since autoscalers call often.
+func LatestMoveSources(row *v1.StoredQueue) []string {
+	all := row.GetMoveSources()
+	return all[max(len(all)-3, 0):]
+}
+
+// MovesTo reports whether one of the operations moves tasks to a queue.
+func MovesTo(operations []*v1.Operation, to string) bool {
+	return slices.ContainsFunc(operations, func(op *v1.Operation) bool { return Moves(op) && op.GetRequest().GetToQueue() == to })
 }
 
 // checkNoMoveTo refuses to delete a queue that is the destination of a running move, or of tasks that a stopped one has left
@@ -108,7 +127,7 @@ func (q *Queues) checkNoMoveTo(ctx context.Context, row *v1.StoredQueue) error {
 		if err != nil {
 			return err
 		}
-		if outgoing[to] == 0 && !slices.ContainsFunc(running, func(op *v1.Operation) bool { return Moves(op) && op.GetRequest().GetToQueue() == to }) {
+		if outgoing[to] == 0 && !MovesTo(running, to) {
 			continue
 		}
 		from := "another queue"

@@ -9,7 +9,7 @@ import (
 	"github.com/switchyard-dev/switchyard/api"
 )
 
-// This is the only code that decides anything from the text of an error. It serves rows and requests from before
+// This is the only code that decides anything from the text of a task's error. It serves rows and requests from before
 // feature.DeathCauses, which have nothing else.
 
 // causeFromText returns the cause of a death that was stored without one.

@@ -33,7 +33,7 @@ func TestTask_isFoundByItsErrorAndRedriven(t *testing.T) {
 			s.See("1 task matches.")
 			s.Press("Select " + id)
 			s.Press("Redrive")
-			s.See("Redrive 1 task of hooks?")
+			s.See("Redrive 1 task in hooks?")
 			s.Press("Redrive 1")
 			s.expect("hooks", counts{Ready: 1, Dead: 30})
 		})
@@ -47,7 +47,7 @@ func TestOperation_on30000TasksShowsItsProgressAndStops(t *testing.T) {
 	s.Open("/dead")
 	s.PressIn("connection refused", "Redrive all")
 	s.Type("rate", "50\r")
-	s.See("Redriving tasks of hooks")
+	s.See("Redriving tasks in hooks")
 	progress := `document.querySelector("progress").getAttribute("value")`
 	until[bool](s.Tab, "the progress moves", `first => `+progress+` != first || null`, s.Eval(progress))
 	s.Press("Stop")
@@ -216,7 +216,7 @@ func TestDead_redrivesWhatTheFieldShowsWithoutEnter(t *testing.T) {
 			s.Open("/dead")
 			s.Type("error", "acme")
 			s.Press("Redrive ten")
-			s.See("Redrive 3 tasks of hooks?")
+			s.See("Redrive 3 tasks in hooks?")
 		})
 	}
 }

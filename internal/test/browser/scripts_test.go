@@ -25,7 +25,7 @@ func TestQuestion_isAskedInADialogAboveItsPage(t *testing.T) {
 	s.add("mail", Object{"kind": "send"}, 3)
 	s.Open("/tasks?queue=mail&select=all")
 	s.Press("Cancel tasks")
-	s.holds(`document.querySelector("dialog[open] h2")?.innerText == "Cancel 3 tasks of mail?" && location.pathname == "/console/tasks"`)
+	s.holds(`document.querySelector("dialog[open] h2")?.innerText == "Cancel 3 tasks in mail?" && location.pathname == "/console/tasks"`)
 	s.Eval(string(script) + `;""`)
 	if findings := s.Eval(`axe.run({preload: false}).then(r => r.violations.map(v => v.id + ": " + v.nodes[0].html).join("\n"))`); findings != "" {
 		t.Error(findings)

@@ -23,7 +23,7 @@ import (
 //	scenario: repeat
 //	shows: lost
 //
-//	file: internal/matching/tasks.go
+//	file: internal/matching/add.go
 //	 a line that stays
 //	-one that goes
 //	+one that comes

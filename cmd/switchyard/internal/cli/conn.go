@@ -176,3 +176,15 @@ func (a *App) Queues() v1.QueueServiceClient {
 func (a *App) Tasks() v1.TaskServiceClient {
 	return v1.NewTaskServiceClient(perCall{a.Timeout, a.withPublic})
 }
+
+// ServerInfo describes the server. It fails unless the server has the required features.
+func (a *App) ServerInfo(ctx context.Context, require ...string) (switchyard.ServerInfo, error) {
+	client, err := a.Connect(ctx, switchyard.WithGRPC(FailFast))
+	if err != nil {
+		return switchyard.ServerInfo{}, err
+	}
+	defer client.Close()
+	ctx, cancel := context.WithTimeout(ctx, a.Timeout)
+	defer cancel()
+	return client.ServerInfo(ctx, require...)
+}

@@ -75,7 +75,7 @@ func verdict(queue string, e *v1.QueueExplanation, now time.Time) string {
 
 // printWorkers adds the rows about the workers that a queue has and needs.
 func printWorkers(t *cli.Table, w *v1.WorkerDemand) {
-	present, needed := text.Count(w.GetPresent()), "unknown until workers complete some tasks"
+	present, needed := text.Count(w.GetPresent()), "unknown until workers complete more tasks"
 	if w.GetRatePerWorker() > 0 {
 		present += " (a busy worker completes " + text.PerSecond(w.GetRatePerWorker()) + ")"
 	}

@@ -80,7 +80,7 @@ func printDescription(a *cli.App, d *v1.DescribeQueueResponse) error {
 	if n := s.GetRecentlyExpired(); n > 0 {
 		t.Field("Expired (5m)", text.Plural(n, "task")+" that never started")
 	}
-	t.Field("Sync matches", fmt.Sprintf("%.0f%%", 100*s.GetSyncMatchShare()))
+	t.Field("Instant dispatch", fmt.Sprintf("%.0f%%", 100*s.GetSyncMatchShare()))
 	if s.GetConcurrencyLimited() {
 		t.Field("Concurrency limit", "reached; tasks are waiting")
 	}

@@ -1,7 +1,6 @@
 package servercmd
 
 import (
-	"context"
 	"fmt"
 	"strings"
 
@@ -34,14 +33,7 @@ after "switchyard cluster upgrade finish".`,
   switchyard info --require schedules,keys >/dev/null && ./deploy.sh`,
 		Args: cli.ExactArgs(),
 		RunE: func(c *cobra.Command, _ []string) error {
-			client, err := a.Connect(c.Context(), switchyard.WithGRPC(cli.FailFast))
-			if err != nil {
-				return err
-			}
-			defer client.Close()
-			ctx, cancel := context.WithTimeout(c.Context(), a.Timeout)
-			defer cancel()
-			info, err := client.ServerInfo(ctx, require...)
+			info, err := a.ServerInfo(c.Context(), require...)
 			if err != nil {
 				return err
 			}

@@ -16,6 +16,7 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/cli"
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/hints"
+	"github.com/switchyard-dev/switchyard/internal/feature"
 	"github.com/switchyard-dev/switchyard/internal/text"
 )
 
@@ -148,6 +149,12 @@ func updateTasks(a *cli.App, c *cobra.Command, args []string, f *updateFlags, re
 	if req.Action == v1.TaskAction_TASK_ACTION_RELEASE && len(req.Ids)+len(req.Filter.Workers) == 0 && !req.Filter.Silent && !f.dryRun {
 		if err := a.Confirm(f.yes, fmt.Sprintf("Release tasks in queue %q? Any that are still running will run twice.", req.Queue)); err != nil {
 			return err
+		}
+	}
+	// An older server ignores the field, and would skip the tasks without a word.
+	if req.IncludeFailedDependents != nil {
+		if _, err := a.ServerInfo(c.Context(), feature.DeathCauses); err != nil {
+			return fmt.Errorf("cannot use --%s (select the tasks by ID instead): %w", hints.IncludeFailedDependents, err)
 		}
 	}
 	s := hints.Selection{Queue: req.Queue, Filter: req.Filter, IDs: req.Ids, Words: f.filter.Words()}
