@@ -19,7 +19,7 @@ var (
 )
 
 // Schedule adds a task to its queue at regular times. It needs either Cron or
-// Every. Each fire adds one task, even if nodes fail or no worker polls.
+// Every. Each fire adds one task, even if nodes fail or no workers are polling.
 type Schedule struct {
 	// Cron has five fields, six with the seconds first, or a name such as
 	// "@daily". TimeZone is an IANA name such as "Europe/Berlin"; default UTC.

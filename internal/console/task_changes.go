@@ -17,6 +17,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/console/show"
 	"github.com/switchyard-dev/switchyard/internal/console/taskquery"
 	"github.com/switchyard-dev/switchyard/internal/console/taskview"
+	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
 
 // trialTasks is how many tasks are redriven to see whether a fix works.
@@ -260,7 +261,7 @@ func (r *request) selectTasks(c taskChange, e *entry) (count tally, queues []str
 				e.Facts = append(e.Facts, fact{sampleFact, taskview.Pattern(f.tasks[0].GetLastError())})
 			}
 			// A trial names its tasks by ID, which the server takes as consent to run them without their dependencies.
-			if c.action == v1.TaskAction_TASK_ACTION_MOVE && len(f.tasks) > 0 {
+			if c.action == v1.TaskAction_TASK_ACTION_MOVE && len(f.tasks) > 0 && !rows.AsksForFailedDependents(strings.ToLower(c.filter.GetErrorContains())) {
 				f.tasks = slices.DeleteFunc(slices.Clone(f.tasks), func(t *v1.Task) bool {
 					return t.GetDeath().GetCause() == v1.DeathCause_DEATH_CAUSE_DEPENDENCY_FAILED
 				})

@@ -18,7 +18,7 @@ var skipTexts = [...]struct {
 	v1.Skip_REASON_NOT_LEASED: {"not leased", "", []v1.TaskAction{doRelease}},
 	v1.Skip_REASON_DEAD:       {"dead", "Redrive dead tasks to run them again.", []v1.TaskAction{doRunNow, doDelay}},
 	v1.Skip_REASON_NOT_DEAD:   {"not dead", "To retry a task early, run it now instead.", []v1.TaskAction{doRedrive}},
-	v1.Skip_REASON_DEAD_LETTER: {"dead letters", "Dead letters count as dead. To run them again, move them back to their queue.",
+	v1.Skip_REASON_DEAD_LETTER: {"dead letters", "They count as dead. To run them again, move them back to their queue.",
 		[]v1.TaskAction{doRedrive, doRunNow, doDrop}},
 	v1.Skip_REASON_NOT_DELAYED:  {"not waiting for a delay or a retry", "", []v1.TaskAction{doRunNow}},
 	v1.Skip_REASON_STARTS_LATER: {"starting after the new time anyway", "", []v1.TaskAction{doDelay}},

@@ -96,7 +96,7 @@ func MoveBack(ctx context.Context, a *cli.App, conn *cli.Conn, s Selection) bool
 		fmt.Fprintf(a.Stderr, "  %s\n", cli.Printable(line, cli.Unlimited))
 	}
 	if dependents {
-		fmt.Fprintf(a.Stderr, "Caution: some died because a dependency failed, and would run without it. They are moved only by ID or with --%s.\n", IncludeFailedDependents)
+		fmt.Fprintf(a.Stderr, "Caution: some died because a dependency failed, and would run without it. They are moved only by ID or with%s.\n", text.ShellArgs(nil, failedDependentsFlag(ctx, a)...))
 	}
 	return true
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/switchyard-dev/switchyard/api"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/cli"
+	"github.com/switchyard-dev/switchyard/internal/feature"
 )
 
 // Hints about failed dependents: tasks that died because a dependency failed, and could now run without it.
@@ -53,7 +54,7 @@ func WarnOfFailedDependents(ctx context.Context, a *cli.App, s Selection, move b
 }
 
 // MoveFailedDependentsCommand returns the command line that moves a selection with its failed dependents.
-func MoveFailedDependentsCommand(a *cli.App, s Selection, to string, dryRun bool) string {
+func MoveFailedDependentsCommand(ctx context.Context, a *cli.App, s Selection, to string, dryRun bool) string {
 	words := slices.Concat([]string{s.Queue}, s.IDs, s.Words)
 	if origin := s.Filter.GetHeaders()[api.HeaderOriginQueue]; origin != "" {
 		words = append(words, "--header", api.HeaderOriginQueue+"="+origin)
@@ -61,10 +62,18 @@ func MoveFailedDependentsCommand(a *cli.App, s Selection, to string, dryRun bool
 	if len(words) == 1 {
 		words = append(words, "--state", "dead")
 	}
-	if words = append(words, "--move-to", to, "--"+IncludeFailedDependents); dryRun {
+	if words = append(append(words, "--move-to", to), failedDependentsFlag(ctx, a)...); dryRun {
 		words = append(words, "--dry-run")
 	}
 	return cli.Printable(a.Command("task update", words...), cli.Unlimited)
+}
+
+// failedDependentsFlag returns what makes a move take failed dependents. Below feature level 3, only their error selects them.
+func failedDependentsFlag(ctx context.Context, a *cli.App) []string {
+	if _, err := a.ServerInfo(ctx, feature.DeathCauses); err != nil {
+		return []string{"--error", api.DependencyFailed}
+	}
+	return []string{"--" + IncludeFailedDependents}
 }
 
 // HeldByDependency returns one of the first few IDs whose task waits for another, or "".

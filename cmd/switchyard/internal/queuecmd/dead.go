@@ -189,12 +189,12 @@ func reportNotRedriven(ctx context.Context, a *cli.App, queue, to string, redriv
 			return
 		}
 		if n > 0 {
-			fmt.Fprintf(a.Stderr, "Queue %s still has %s. Tasks with dependencies or dependents can only be redriven without --to.\n", queue, text.Plural(n, "dead task"))
+			fmt.Fprintf(a.Stderr, "Queue %s still has %s. Tasks that are still linked to a dependency or a dependent can only be redriven without --to.\n", queue, text.Plural(n, "dead task"))
 		}
 		if left = n > 0; len(hints.FindFailedDependents(ctx, a, conn, hints.Selection{Queue: queue})) > 0 {
 			left = true
 			fmt.Fprintf(a.Stderr, "Skipped tasks that died because a dependency failed, as they would run without it. To move them anyway:\n  %s\n",
-				hints.MoveFailedDependentsCommand(a, hints.Selection{Queue: queue}, to, false))
+				hints.MoveFailedDependentsCommand(ctx, a, hints.Selection{Queue: queue}, to, false))
 		}
 	})
 	if left && redriven == 0 {

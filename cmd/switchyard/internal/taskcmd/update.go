@@ -199,8 +199,16 @@ func updateTasks(a *cli.App, c *cobra.Command, args []string, f *updateFlags, re
 // printRemedies prints what the server suggests for skipped tasks, and adds the command lines for it.
 func printRemedies(ctx context.Context, a *cli.App, s hints.Selection, op *v1.Operation) {
 	req := op.GetRequest()
-	for _, skip := range op.GetSkips() {
-		if skip.GetReason() == v1.Skip_REASON_DEAD_LETTER && req.GetAction() != v1.TaskAction_TASK_ACTION_DROP {
+	skips := op.GetSkips()
+	if len(skips) == 0 && op.GetSkipped() > 0 {
+		skips = []*v1.Skip{{}} // The server is of release 1c08e9f6.
+	}
+	for _, skip := range skips {
+		why := skip.GetReason()
+		if why == v1.Skip_REASON_UNSPECIFIED {
+			why = likelyReason(ctx, a, s, req.GetAction())
+		}
+		if why == v1.Skip_REASON_DEAD_LETTER && req.GetAction() != v1.TaskAction_TASK_ACTION_DROP {
 			back, told := s, false
 			if rate := req.GetRateLimit(); rate > 0 {
 				back.Words = append(back.Words, "--rate", fmt.Sprint(rate))
@@ -215,10 +223,28 @@ func printRemedies(ctx context.Context, a *cli.App, s hints.Selection, op *v1.Op
 		if skip.GetRemedy() != "" {
 			fmt.Fprintf(a.Stderr, "Skipped %s: %s. %s\n", text.Plural(skip.GetCount(), "task"), cli.Printable(skip.GetDescription(), cli.Unlimited), cli.Printable(skip.GetRemedy(), cli.Unlimited))
 		}
-		if skip.GetReason() == v1.Skip_REASON_DEPENDENCY_FAILED {
-			fmt.Fprintf(a.Stderr, "  %s\n", hints.MoveFailedDependentsCommand(a, s, req.GetToQueue(), req.GetDryRun()))
+		if why == v1.Skip_REASON_DEPENDENCY_FAILED {
+			if skip.GetRemedy() == "" {
+				fmt.Fprintln(a.Stderr, "Some tasks died because a dependency failed, and would run without it. To move them anyway:")
+			}
+			fmt.Fprintf(a.Stderr, "  %s\n", hints.MoveFailedDependentsCommand(ctx, a, s, req.GetToQueue(), req.GetDryRun()))
 		}
 	}
+}
+
+// likelyReason stands in for a reason that was not recorded, below feature level 3. hints.MoveBack checks for dead letters itself.
+func likelyReason(ctx context.Context, a *cli.App, s hints.Selection, action v1.TaskAction) (why v1.Skip_Reason) {
+	switch action {
+	case v1.TaskAction_TASK_ACTION_REDRIVE, v1.TaskAction_TASK_ACTION_RUN_NOW:
+		return v1.Skip_REASON_DEAD_LETTER
+	case v1.TaskAction_TASK_ACTION_MOVE:
+		hints.Lookup(ctx, a, func(ctx context.Context, conn *cli.Conn) {
+			if len(s.IDs) == 0 && len(hints.FindFailedDependents(ctx, a, conn, s)) > 0 {
+				why = v1.Skip_REASON_DEPENDENCY_FAILED
+			}
+		})
+	}
+	return why
 }
 
 // HintLeftOut names the tasks that a removal has missed because they have left the queue, and reports whether there are any.
