@@ -62,7 +62,7 @@ func TestConsole_saysWhichQueuesAreOutOfReach(t *testing.T) {
 		"tasks":        {leftOut, "or more match", "/console/task?id="},
 		"dead":         {leftOut, "No dead tasks found"},
 		"schedules":    {leftOut, "name=leap"},
-		"workers":      {leftOut, "Reprioritising tasks of", "operation/stop"},
+		"workers":      {leftOut, "Reprioritising tasks in", "operation/stop"},
 	}
 	check := func(path string) error {
 		resp, err := browser.Get(stays.ConsoleURL() + path)
