@@ -16,6 +16,8 @@ var Switchyard = Rules{
 		"internal/logthrottle": 0,
 		// Counts, durations and command lines for people.
 		"internal/text": 0,
+		// Text and values as people save and type them.
+		"internal/input": 0,
 		// JSON for terminals.
 		"internal/safejson": 0,
 		// Certificates from files, and an authority for a start.
@@ -162,6 +164,7 @@ var Switchyard = Rules{
 	Sideways: map[string][]string{
 		"internal/link":                      {"internal/test/await"}, // in tests only
 		"api":                                {"api", "internal/redact"},
+		"internal/input":                     {"internal/input"},
 		"internal/shard":                     {"internal/shard"},
 		"internal/shard/engine":              {"internal/shard/engine"},
 		"internal/shard/router":              {"internal/shard/storage"},
@@ -195,7 +198,7 @@ var Switchyard = Rules{
 		"internal/matching/keyhome", "internal/matching/meter", "internal/matching/partition", "internal/matching/routing",
 		"internal/matching/rows", "internal/matching/scaling", "internal/matching/search", "internal/matching/slots",
 		"internal/matching/unique", "internal/membership/ring", "internal/quota", "internal/shard", "internal/shard/keyspace",
-		"internal/text", "retry",
+		"internal/input", "internal/text", "retry",
 	},
 	Impure: []string{
 		"os", "io/fs", "net", "syscall", "math/rand", "crypto/rand", "log", "database/sql",

@@ -1,0 +1,53 @@
+package textfile
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestRead_decodesOrNamesTheFile(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "key")
+	require.NoError(t, os.WriteFile(path, []byte("\xff\xfek\x00\r\x00\n\x00"), 0o600))
+	text, err := Read(path)
+	require.NoError(t, err)
+	require.Equal(t, "k\n", text)
+
+	require.NoError(t, os.Truncate(path, MaxBytes+1))
+	_, err = Read(path)
+	require.ErrorContains(t, err, path+" is larger than")
+}
+
+func TestYAML_wantsOneDocumentIndentedWithSpaces(t *testing.T) {
+	_, err := YAML("log:\n\tlevel: warn\n")
+	require.ErrorContains(t, err, "line 2 is indented with a tab")
+	_, err = YAML("a: 1\n---\nb: 2\n")
+	require.ErrorContains(t, err, "more than one")
+	root, err := YAML("---\na: 1\n---\n")
+	require.NoError(t, err)
+	require.Equal(t, "a", root.Content[0].Value)
+	root, err = YAML("# nothing\n")
+	require.NoError(t, err)
+	require.Nil(t, root)
+}
+
+func TestExpandHome_leavesAPathThatHoldsDataAsItIsWritten(t *testing.T) {
+	t.Chdir(t.TempDir())
+	t.Setenv("HOME", "/home/ann")
+	require.NoError(t, os.MkdirAll("~/empty", 0o700))
+	require.NoError(t, os.MkdirAll("~/used/raft", 0o700))
+	for path, want := range map[string]string{
+		"~/new": "/home/ann/new", "~/empty": "/home/ann/empty", "~/used": "~/used", "./~/new": "./~/new", "~backup": "~backup", "": "",
+	} {
+		got, err := ExpandHome(path)
+		require.NoError(t, err)
+		require.Equal(t, want, got)
+	}
+	_, err := ExpandHome("~bob/data")
+	require.ErrorContains(t, err, "~bob is not expanded")
+	t.Setenv("HOME", "")
+	_, err = ExpandHome("~/new")
+	require.ErrorContains(t, err, "cannot expand ~")
+}
