@@ -17,7 +17,8 @@ var Switchyard = Rules{
 		// Counts, durations and command lines for people.
 		"internal/text": 0,
 		// Text and values as people save and type them.
-		"internal/input": 0,
+		"internal/input":    0,
+		"internal/textfile": 1,
 		// JSON for terminals.
 		"internal/safejson": 0,
 		// Certificates from files, and an authority for a start.
@@ -164,7 +165,6 @@ var Switchyard = Rules{
 	Sideways: map[string][]string{
 		"internal/link":                      {"internal/test/await"}, // in tests only
 		"api":                                {"api", "internal/redact"},
-		"internal/input":                     {"internal/input"},
 		"internal/shard":                     {"internal/shard"},
 		"internal/shard/engine":              {"internal/shard/engine"},
 		"internal/shard/router":              {"internal/shard/storage"},
