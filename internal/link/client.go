@@ -40,18 +40,25 @@ type ClientOptions struct {
 type Client struct {
 	opts ClientOptions
 	live atomic.Pointer[clientConn] // the connection that takes calls, or nil
+	life context.Context            // ends with Close
+	end  context.CancelFunc
 
 	mu      sync.Mutex
 	dialing chan struct{} // closed when the dial under way is over
 	failed  error         // why the last dial failed
+	retryAt time.Time     // when to dial again after ErrNotSpoken
 	conns   map[*clientConn]struct{}
 	closed  bool
 	wg      sync.WaitGroup
 }
 
 // ErrNotSpoken says that whoever answers at the server's address does not know this
-// protocol. Calls go over gRPC then.
+// protocol, or stays silent. Calls go over gRPC then. They get this error at once until a later
+// dial, which none of them waits for, finds otherwise.
 var ErrNotSpoken = errors.New("link: the server does not speak this protocol")
+
+// notSpokenFor is how long ErrNotSpoken is believed.
+const notSpokenFor = 30 * time.Second
 
 // ErrCannotConnect says that nobody answers at the server's address. The error is an
 // Unavailable status as well.
@@ -69,13 +76,16 @@ func NewClient(o ClientOptions) *Client {
 	if o.DialTimeout <= 0 {
 		o.DialTimeout = 5 * time.Second
 	}
-	return &Client{opts: o, conns: map[*clientConn]struct{}{}}
+	c := &Client{opts: o, conns: map[*clientConn]struct{}{}}
+	c.life, c.end = context.WithCancel(context.Background())
+	return c
 }
 
 // Close ends the connection. Calls in progress fail.
 func (c *Client) Close() error {
 	c.mu.Lock()
 	c.closed = true
+	c.end()
 	conns := make([]*clientConn, 0, len(c.conns))
 	for x := range c.conns {
 		conns = append(conns, x)
@@ -105,13 +115,17 @@ func (c *Client) connection(ctx context.Context) (*clientConn, error) {
 			c.mu.Unlock()
 			return x, nil
 		}
-		if c.dialing == nil {
+		notSpoken := errors.Is(c.failed, ErrNotSpoken)
+		if c.dialing == nil && (!notSpoken || time.Now().After(c.retryAt)) {
 			c.dialing = make(chan struct{})
 			c.wg.Add(1)
 			go c.dial()
 		}
 		wait := c.dialing
 		c.mu.Unlock()
+		if notSpoken {
+			return nil, ErrNotSpoken
+		}
 		select {
 		case <-wait:
 		case <-ctx.Done():
@@ -129,15 +143,16 @@ func (c *Client) connection(ctx context.Context) (*clientConn, error) {
 // dial connects on behalf of everyone who waits.
 func (c *Client) dial() {
 	defer c.wg.Done()
-	ctx, cancel := context.WithTimeout(context.Background(), c.opts.DialTimeout)
+	ctx, cancel := context.WithTimeout(c.life, c.opts.DialTimeout)
 	defer cancel()
 	x, err := c.connect(ctx)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.failed = err
-	if err == nil && c.closed {
-		x.Close()
-		c.failed = errClosed
+	c.failed, c.retryAt = err, time.Now().Add(notSpokenFor)
+	if c.closed {
+		if c.failed = errClosed; err == nil {
+			x.Close()
+		}
 	} else if err == nil {
 		c.conns[x] = struct{}{}
 		c.live.Store(x)
@@ -160,14 +175,11 @@ func (c *Client) connect(ctx context.Context) (*clientConn, error) {
 	stop := context.AfterFunc(ctx, func() { nc.Close() })
 	x := &clientConn{conn: newConn(nc, c.opts.MaxMessage), c: c, calls: map[uint64]*pendingCall{}, ended: make(chan struct{})}
 	answer := make([]byte, len(Preface))
-	_, err = io.WriteString(nc, Preface)
+	_, err = io.WriteString(nc, greeting)
 	if err == nil {
 		_, err = io.ReadFull(x.in, answer)
 	}
-	if !stop() {
-		return nil, gstatus.Error(codes.Unavailable, "link: the server did not respond in time")
-	}
-	if err != nil || string(answer) != Preface {
+	if !stop() || err != nil || string(answer) != Preface {
 		nc.Close()
 		return nil, ErrNotSpoken
 	}

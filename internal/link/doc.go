@@ -10,7 +10,7 @@
 //
 // # The protocol
 //
-// The client opens with [Preface]; the server answers with the same bytes. Then both
+// The client opens with [Preface] and a ping; the server answers with the same preface. Then both
 // send frames. All numbers are big endian.
 //
 //	length 4 | kind 1 | call 8 | rest          length counts everything behind itself

@@ -18,6 +18,10 @@ import (
 // line, so that a server that does not know it answers at once.
 const Preface = "SWYLINK/1\r\n"
 
+// greeting is what a client sends first: the preface and a ping, which all releases answer. Together they are as long as
+// the preface of HTTP/2, for which some proxies wait before they look at any of it.
+const greeting = Preface + "\x00\x00\x00\x09" + string(rune(kindPing)) + "\x00\x00\x00\x00\x00\x00\x00\x00"
+
 // ALPN names this protocol in TLS handshakes.
 const ALPN = "switchyard-link/1"
 

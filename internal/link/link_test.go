@@ -343,9 +343,8 @@ func TestSilentServer_isGivenUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		here, there := net.Pipe()
 		go func() { // answers the preface and then reads without a word
-			b := make([]byte, len(Preface))
-			_, _ = io.ReadFull(there, b)
-			_, _ = there.Write(b)
+			_, _ = io.ReadFull(there, make([]byte, len(greeting)))
+			_, _ = io.WriteString(there, Preface)
 			_, _ = io.Copy(io.Discard, there)
 		}()
 		c := NewClient(ClientOptions{Codec: codec, MaxMessage: 1 << 20, Dial: func(context.Context) (net.Conn, error) { return here, nil }})
@@ -422,4 +421,43 @@ func BenchmarkCall(b *testing.B) {
 	c.Close()
 	l.Close()
 	s.Stop()
+}
+
+func TestClient_greetsWithAsManyBytesAsHTTP2(t *testing.T) {
+	require.Len(t, greeting, len("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"))
+}
+
+func TestClient_waitsOnlyOnceForAPeerThatStaysSilent(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var speaks atomic.Bool
+		c := NewClient(ClientOptions{Codec: codec, MaxMessage: 1 << 10, Dial: func(context.Context) (net.Conn, error) {
+			ours, theirs := net.Pipe()
+			go func() {
+				if _, err := io.ReadFull(theirs, make([]byte, len(greeting))); err == nil && speaks.Load() {
+					_, _ = io.WriteString(theirs, Preface)
+				}
+				_, _ = io.Copy(io.Discard, theirs)
+			}()
+			return ours, nil
+		}})
+		defer c.Close()
+		impatient, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		_, err := c.connection(impatient)
+		require.Equal(t, codes.DeadlineExceeded, status.Code(err))
+		for range 4 {
+			time.Sleep(notSpokenFor / 2)
+			begin := time.Now()
+			_, err = c.connection(t.Context())
+			require.ErrorIs(t, err, ErrNotSpoken)
+			require.Zero(t, time.Since(begin))
+		}
+
+		speaks.Store(true)
+		time.Sleep(2 * notSpokenFor)
+		_, _ = c.connection(t.Context())
+		synctest.Wait()
+		_, err = c.connection(t.Context())
+		require.NoError(t, err)
+	})
 }

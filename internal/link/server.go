@@ -100,6 +100,7 @@ func (s *Server) Serve(l net.Listener) error {
 			ctx = s.opts.ConnContext(ctx, nc)
 		}
 		c := &serverConn{conn: newConn(nc, s.opts.MaxMessage+requestHead+maxMethod), s: s, ctx: ctx, cancel: cancel, calls: map[uint64]context.CancelFunc{}}
+		c.chatter.earned = 1 // The ping of the greeting must not make the first credential count as a flood.
 		if s.opts.Meter != nil {
 			c.meter = s.opts.Meter(nc)
 		}
