@@ -118,7 +118,12 @@ func Dial(target string, opts ...DialOption) (*Client, error) {
 	if strings.HasPrefix(target, listScheme+":/") || strings.HasPrefix(target, "dns:/") {
 		grpcOpts = append(grpcOpts, grpc.WithDefaultServiceConfig(balanced))
 	}
-	conn, err := grpc.NewClient(target, append(grpcOpts, o.grpc...)...)
+	// Ours come last, so that they see only what the transport returns.
+	grpcOpts = append(append(grpcOpts, o.grpc...), grpc.WithChainUnaryInterceptor(unmarkedAsUnavailable))
+	if o.renewal != nil {
+		grpcOpts = append(grpcOpts, grpc.WithChainUnaryInterceptor(o.renewal.intercept))
+	}
+	conn, err := grpc.NewClient(target, grpcOpts...)
 	if err != nil {
 		return nil, fmt.Errorf("switchyard: invalid target %q: %w", target, err)
 	}
@@ -137,7 +142,7 @@ func Dial(target string, opts ...DialOption) (*Client, error) {
 		c.tasks, c.calls = v1.NewTaskServiceClient(c.hot), v1.NewCallServiceClient(c.hot)
 	} else if o.linkFits(target) {
 		c.link = newLink(target, &o)
-		c.hot = &linkOrGRPC{link: c.link, grpc: conn}
+		c.hot = &linkOrGRPC{link: c.link, grpc: conn, renewal: o.renewal}
 	}
 	return c, nil
 }

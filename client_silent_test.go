@@ -30,7 +30,7 @@ func (c mutedConn) Write(p []byte) (int, error) {
 
 func TestDial_retriesElsewhereWhenAnAddressGoesSilent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l, server := bufconn.Listen(1<<16), grpc.NewServer()
+		l, server := bufconn.Listen(1<<16), grpc.NewServer(grpc.UnknownServiceHandler(unknownMethod))
 		go func() { _ = server.Serve(l) }()
 		defer server.Stop()
 		var silent atomic.Bool

@@ -103,7 +103,7 @@ func (f *fakeServer) listen(t testing.TB, address string) {
 
 func (f *fakeServer) serve(listener net.Listener) {
 	f.address = listener.Addr().String()
-	f.server = grpc.NewServer(grpc.UnaryInterceptor(f.intercept), grpc.MaxRecvMsgSize(64<<20),
+	f.server = grpc.NewServer(grpc.ChainUnaryInterceptor(f.intercept, markUnimplemented), grpc.UnknownServiceHandler(unknownMethod), grpc.MaxRecvMsgSize(64<<20),
 		grpc.InitialWindowSize(8<<20), grpc.InitialConnWindowSize(16<<20))
 	v1.RegisterTaskServiceServer(f.server, f)
 	v1.RegisterQueueServiceServer(f.server, f)

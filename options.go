@@ -61,6 +61,7 @@ type dialOptions struct {
 	tls        func() *tls.Config
 	apiKey     func(context.Context) (string, error)
 	apiKeyErr  error
+	renewal    renewal // nil for a key that does not change
 	timeout    time.Duration
 	maxMessage int
 	sharing    AddBatching
@@ -143,15 +144,15 @@ func WithTLSSource(source func() *tls.Config) DialOption {
 func WithAPIKey(key string) DialOption {
 	key, err := cleanKey(key)
 	return func(o *dialOptions) {
-		o.apiKey, o.apiKeyErr = func(context.Context) (string, error) { return key, nil }, err
+		o.apiKey, o.apiKeyErr, o.renewal = func(context.Context) (string, error) { return key, nil }, err, nil
 	}
 }
 
 // WithAPIKeySource is WithAPIKey for keys that change. It is called before every
-// call, from many goroutines, so it must be fast. While it fails, calls are
-// retried as if the server were unavailable.
+// call, from many goroutines, so it must be fast. While it fails, or returns
+// an expired token, calls are retried as if the server were unavailable.
 func WithAPIKeySource(source func(context.Context) (string, error)) DialOption {
-	return func(o *dialOptions) { o.apiKey, o.apiKeyErr = checkedSource(source), nil }
+	return func(o *dialOptions) { o.apiKey, o.apiKeyErr, o.renewal = checkedSource(source), nil, awaitRenewal }
 }
 
 // WithTimeout limits calls whose context has no deadline. The default is

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -24,10 +25,37 @@ type TokenSource func(context.Context) (token string, expires time.Time, err err
 
 // WithTokenSource sends a token with every call, in place of an API key. The client keeps a token
 // for half of its remaining lifetime, and then asks source again, one call at a time. If that
-// fails, it uses the old token until it expires; after that, calls are retried as if the server
-// were unavailable.
+// fails, it uses the old token until it expires, by its own clock or by the server's; after that,
+// calls are retried as if the server were unavailable.
 func WithTokenSource(source TokenSource) DialOption {
-	return WithAPIKeySource(newTokenCache(source).get)
+	cache := newTokenCache(source)
+	return func(o *dialOptions) {
+		o.apiKey, o.apiKeyErr, o.renewal = checkedSource(cache.get), nil, cache.awaitRenewal
+	}
+}
+
+// renewal makes a call with a credential that can be renewed, and makes its error transient if that would help.
+type renewal func(call func() error) error
+
+func (r renewal) intercept(ctx context.Context, method string, req, reply any, conn *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
+	return r(func() error { return invoke(ctx, method, req, reply, conn, opts...) })
+}
+
+// awaitRenewal is the renewal of a source about whose keys only the server knows anything.
+func awaitRenewal(call func() error) error {
+	err := call()
+	if tokenLapsed(err) {
+		return waitingForToken(err)
+	}
+	return err
+}
+
+func tokenLapsed(err error) bool {
+	return reason.Of(err) == reason.Unauthenticated && reason.From(err).Meta()[reason.LapsedKey] == reason.LapsedToken
+}
+
+func waitingForToken(refusal error) error {
+	return reason.New(codes.Unavailable, reason.NotReady, nil, "waiting for a new token: %s", reason.From(refusal).Message())
 }
 
 type tokenCache struct {
@@ -39,7 +67,9 @@ type tokenCache struct {
 type cachedToken struct {
 	text           string
 	renew, expires time.Time
-	err            error // why the last renewal failed
+	asked          time.Time // when the source last answered
+	aged           time.Time // when half of the lifetime that it came with is over
+	err            error     // why the last renewal failed
 }
 
 func newTokenCache(source TokenSource) *tokenCache {
@@ -73,12 +103,40 @@ func (c *tokenCache) renewed(ctx context.Context, old *cachedToken) *cachedToken
 	text, expires, err := c.source(ctx)
 	now := time.Now()
 	if err != nil {
-		return &cachedToken{text: old.text, expires: old.expires, renew: now.Add(tokenRetry), err: err}
+		return &cachedToken{text: old.text, expires: old.expires, renew: now.Add(tokenRetry), asked: now, aged: old.aged, err: err}
 	}
 	if expires.IsZero() {
 		expires = now.AddDate(100, 0, 0)
 	}
-	return &cachedToken{text: text, expires: expires, renew: now.Add(max(expires.Sub(now)/2, tokenRetry))}
+	half := expires.Sub(now) / 2
+	t := &cachedToken{text: text, expires: expires, renew: now.Add(max(half, tokenRetry)), asked: now, aged: now.Add(half)}
+	if text == old.text { // The source has a cache of its own.
+		t.aged = old.aged
+	}
+	return t
+}
+
+// awaitRenewal is the renewal of the cache. Servers of release 1c08e9f6 do not say that a token has expired, so any refusal of
+// an aged one is taken for that.
+func (c *tokenCache) awaitRenewal(call func() error) error {
+	before := c.current.Load()
+	err := call()
+	if reason.Of(err) != reason.Unauthenticated {
+		return err
+	}
+	// The call had one of the two tokens.
+	t, now := c.current.Load(), time.Now()
+	aged := func(t *cachedToken) bool { return t.text != "" && !now.Before(t.aged) }
+	if !tokenLapsed(err) && !aged(before) && !aged(t) {
+		return err
+	}
+	// The server's clock decides, whatever the source has said.
+	due := *t
+	due.renew = t.asked.Add(tokenRetry)
+	if t.text == before.text {
+		c.current.CompareAndSwap(t, &due)
+	}
+	return waitingForToken(err)
 }
 
 // cleanKey trims a key or token, which often comes from a file, and checks that it fits into a header.

@@ -1,6 +1,7 @@
 package switchyard
 
 import (
+	"cmp"
 	"context"
 	"io"
 	"strconv"
@@ -9,6 +10,7 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"google.golang.org/grpc/codes"
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 )
@@ -45,10 +47,52 @@ func TestAPIKeySource_failuresAreRetried(t *testing.T) {
 	for _, failure := range []error{io.EOF, ErrTaskNotFound} {
 		fail := failFirst(2, "", failure)
 		client := dialFake(t, startFake(t), WithAPIKeySource(func(context.Context) (string, error) { return "key\n", fail("", nil) }))
-		_, err := NewWorker(client, "q", NewMux(), WorkerOptions{}).fetch(t.Context(), 1)
+		_, err := NewWorker(client, "q", NewMux(), WorkerOptions{}).fetch(t.Context(), 1, time.Second)
 		require.ErrorContains(t, err, "cannot get an API key")
 		require.False(t, final(err))
 		_, err = client.Add(t.Context(), "q", Task{Kind: "k"})
 		require.NoError(t, err)
+	}
+}
+
+func TestTokenSource_waitsForANewTokenWhenTheServerFindsTheOldOneExpired(t *testing.T) {
+	marked := reason.New(codes.Unauthenticated, reason.Unauthenticated, map[string]string{reason.LapsedKey: reason.LapsedToken}, "expired")
+	plain := reason.New(codes.Unauthenticated, reason.Unauthenticated, nil, "not valid")
+	for name, c := range map[string]struct {
+		age     time.Duration
+		failure error // of the source, from its second call on
+		refusal error
+		ends    bool
+	}{
+		"the server's clock is ahead":            {time.Minute, nil, marked, false},
+		"the issuer is down":                     {59 * time.Minute, io.EOF, marked, false},
+		"the server of an earlier release":       {59 * time.Minute, io.EOF, plain, false},
+		"and a source that keeps the same token": {59 * time.Minute, nil, plain, false},
+		"a new token that is not valid":          {time.Minute, nil, plain, true},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			calls, expires := 0, time.Now().Add(time.Hour)
+			cache := newTokenCache(func(context.Context) (string, time.Time, error) {
+				if calls++; calls > 1 {
+					return "t", expires, c.failure
+				}
+				return "t", expires, nil
+			})
+			call := func(answer error) error {
+				return cache.awaitRenewal(func() error {
+					_, err := cache.get(t.Context())
+					return cmp.Or(err, answer)
+				})
+			}
+			require.NoError(t, call(nil))
+			time.Sleep(c.age)
+			for range 2 {
+				err := call(c.refusal)
+				require.Equal(t, c.ends, final(err), name)
+				require.Equal(t, !c.ends, transient(err), name)
+				time.Sleep(tokenRetry)
+			}
+			require.Equal(t, !c.ends, calls > 1, "%s: the source is asked again", name)
+		})
 	}
 }

@@ -7,8 +7,6 @@ import (
 	"errors"
 	"net"
 	"strings"
-	"sync/atomic"
-	"time"
 
 	"google.golang.org/grpc"
 
@@ -79,28 +77,22 @@ func (k apiKey) RequireTransportSecurity() bool { return false }
 // linkOrGRPC makes calls over link, and over gRPC while whoever answers at the
 // server's address does not speak link: an older server, or a proxy.
 type linkOrGRPC struct {
-	link *link.Client
-	grpc *grpc.ClientConn
-	// grpcUntil is when to try link again, in unix nanoseconds.
-	grpcUntil atomic.Int64
+	link    *link.Client
+	grpc    *grpc.ClientConn
+	renewal renewal // can be nil; gRPC has it as an interceptor
 }
 
-// linkRetry is how long gRPC is used before link is tried again.
-const linkRetry = 30 * time.Second
-
-func (l *linkOrGRPC) Invoke(ctx context.Context, method string, args, reply any, opts ...grpc.CallOption) error {
-	if until := l.grpcUntil.Load(); until == 0 || time.Now().UnixNano() >= until {
-		err := l.link.Invoke(ctx, method, args, reply, opts...)
-		switch {
-		case errors.Is(err, link.ErrNotSpoken):
-			l.grpcUntil.Store(time.Now().Add(linkRetry).UnixNano())
-		case errors.Is(err, link.ErrCannotConnect):
-			// gRPC waits for the server until the call's deadline.
-		default:
-			return err
-		}
+func (l *linkOrGRPC) Invoke(ctx context.Context, method string, args, reply any, opts ...grpc.CallOption) (err error) {
+	if l.renewal == nil {
+		err = l.link.Invoke(ctx, method, args, reply, opts...)
+	} else {
+		err = l.renewal(func() error { return l.link.Invoke(ctx, method, args, reply, opts...) })
 	}
-	return l.grpc.Invoke(ctx, method, args, reply, opts...)
+	// Without a connection, gRPC waits for the server until the call's deadline.
+	if errors.Is(err, link.ErrNotSpoken) || errors.Is(err, link.ErrCannotConnect) {
+		return l.grpc.Invoke(ctx, method, args, reply, opts...)
+	}
+	return err
 }
 
 func (l *linkOrGRPC) NewStream(ctx context.Context, desc *grpc.StreamDesc, method string, opts ...grpc.CallOption) (grpc.ClientStream, error) {

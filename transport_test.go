@@ -1,14 +1,10 @@
 package switchyard
 
 import (
-	"context"
-	"net"
 	"testing"
 
+	"github.com/stretchr/testify/require"
 	"google.golang.org/grpc"
-
-	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/internal/test/await"
 )
 
 func TestLink_isUsedOnlyForOneAddress(t *testing.T) {
@@ -32,30 +28,12 @@ func TestLink_isUsedOnlyForOneAddress(t *testing.T) {
 	}
 }
 
-// TestLink_givesWayToGRPC calls a server that knows only gRPC.
+// The fake server knows only gRPC.
 func TestLink_givesWayToGRPC(t *testing.T) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	s := grpc.NewServer()
-	v1.RegisterTaskServiceServer(s, v1.UnimplementedTaskServiceServer{})
-	go func() { _ = s.Serve(l) }()
-	defer s.Stop()
-	client, err := Dial(l.Addr().String())
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer client.Close()
-	hot := client.hot.(*linkOrGRPC)
-	ctx, cancel := context.WithTimeout(t.Context(), await.Limit)
-	defer cancel()
+	client := dialFake(t, startFake(t))
+	require.NotNil(t, client.link)
 	for range 2 {
-		if _, err := client.Add(ctx, "q", Task{Kind: "k"}); err == nil || ctx.Err() != nil {
-			t.Fatalf("the answer is %v, not the server's refusal", err)
-		}
-	}
-	if hot.grpcUntil.Load() == 0 {
-		t.Error("gRPC was not used")
+		_, err := client.Add(t.Context(), "q", Task{Kind: "k"})
+		require.NoError(t, err)
 	}
 }

@@ -25,7 +25,7 @@ type WorkerOptions struct {
 	// The default is 2.
 	Polls int
 	// PollWait is how long a poll waits for a task: 20 s by default, 60 s at
-	// most.
+	// most. Polls wait less while a proxy keeps cutting them off.
 	PollWait time.Duration
 	// Prefetch is the maximum number of tasks that wait in the worker for a
 	// handler. By default, the worker fetches as many as it processes within
@@ -225,8 +225,9 @@ func NewWorker(client *Client, queue string, handler Handler, opts WorkerOptions
 // nothing was left unfinished.
 //
 // Run retries transient errors, such as a missing connection or an overloaded
-// server. It returns before ctx ends only if polling cannot succeed, because
-// the queue does not exist or the server rejects the caller.
+// server. It returns before ctx ends only if the server itself says that
+// polling cannot succeed, because the queue does not exist or it rejects the
+// caller. No answer of a proxy ends it.
 //
 // Run can be called only once.
 func (w *Worker) Run(ctx context.Context) error {

@@ -23,6 +23,7 @@ import (
 // poll fetches tasks until the worker stops. Several of these run at once.
 func (w *Worker) poll(ctx context.Context) {
 	tries := w.client.attempts("poll queue")
+	waits := pollWait{wanted: w.opts.PollWait}
 	for {
 		n := w.jobs.reserve()
 		if n == 0 {
@@ -30,8 +31,11 @@ func (w *Worker) poll(ctx context.Context) {
 		}
 		start := time.Now()
 		tries.nextPoll()
-		jobs, err := w.fetch(ctx, n)
-		if !w.jobs.deliver(n, jobs, time.Now()) {
+		wait := waits.next(start)
+		jobs, err := w.fetch(ctx, n, wait)
+		end := time.Now()
+		waits.polled(start, end, err)
+		if !w.jobs.deliver(n, jobs, end) {
 			for i := range jobs {
 				w.results.release(&jobs[i])
 			}
@@ -47,9 +51,9 @@ func (w *Worker) poll(ctx context.Context) {
 				w.fail(err)
 				return
 			}
-			w.log.write(slog.LevelWarn, "poll", "cannot poll; retrying", "error", err)
+			w.log.write(slog.LevelWarn, "poll", "cannot poll; retrying", "error", err, "wait", waits.next(end).Round(time.Millisecond))
 		}
-		if !tries.polled(ctx, err, len(jobs) == 0 && time.Since(start) < w.opts.PollWait/2) {
+		if !tries.polled(ctx, err, len(jobs) == 0 && end.Sub(start) < wait/2) {
 			return
 		}
 	}
@@ -66,12 +70,17 @@ func (w *Worker) fail(err error) {
 	}
 }
 
-// final says whether polling again can only fail again.
+// final says whether polling again can only fail again. Only Switchyard can say so: the code of an error without a
+// reason may come from any proxy.
 func final(err error) bool {
+	if reason.Of(err) == "" {
+		return false
+	}
 	switch status.Code(err) {
 	case codes.Unauthenticated:
-		// A key that lapsed during the poll may have been replaced since.
-		return reason.From(err).Meta()["lapsed"] == ""
+		// A key that lapsed during the poll may have been replaced since. An expired token gets here only if it cannot be.
+		lapsed := reason.From(err).Meta()[reason.LapsedKey]
+		return lapsed == "" || lapsed == reason.LapsedToken
 	case codes.InvalidArgument, codes.NotFound, codes.PermissionDenied, codes.Unimplemented, codes.FailedPrecondition:
 		return true
 	}
@@ -143,15 +152,15 @@ func (k *pollKinds) next(now time.Time) []string {
 }
 
 // fetch makes one poll.
-func (w *Worker) fetch(ctx context.Context, n int) ([]Job, error) {
-	ctx, cancel := context.WithTimeout(ctx, w.opts.PollWait+pollGrace)
+func (w *Worker) fetch(ctx context.Context, n int, wait time.Duration) ([]Job, error) {
+	ctx, cancel := context.WithTimeout(ctx, wait+pollGrace)
 	defer cancel()
 	request := &v1.PollTasksRequest{
 		Namespace: w.client.opts.namespace,
 		Queue:     w.queue,
 		Identity:  w.opts.Identity,
 		MaxTasks:  int32(max(n, w.opts.TasksPerKey)),
-		Wait:      durationpb.New(w.opts.PollWait),
+		Wait:      durationpb.New(wait),
 		LeaseTime: durationProto(w.opts.LeaseTime),
 
 		MaxTasksPerKey:   int32(w.opts.TasksPerKey),

@@ -157,6 +157,14 @@ func infoOf(s *status.Status) *errdetails.ErrorInfo {
 	return nil
 }
 
+// LapsedKey is in the metadata of an UNAUTHENTICATED error if the credential
+// was good once, so that a renewed one may be accepted. Its value is
+// LapsedToken if the call came with a token that had already expired.
+const (
+	LapsedKey   = "lapsed"
+	LapsedToken = "token"
+)
+
 // RetryAfterKey is the key of the metadata that RetryAfter reads. Its value is a
 // duration such as "250ms".
 const RetryAfterKey = "retry_after"

@@ -187,7 +187,7 @@ func (g Gate) byCertificate(from *Origin) (*access.Identity, error) {
 	if time.Now().After(id.Expires) {
 		// The client probably has a renewed certificate, which it can only show in a new handshake.
 		from.Conn.Close()
-		return nil, unauthenticated("the certificate has expired")
+		return nil, reason.New(codes.Unauthenticated, reason.Unauthenticated, map[string]string{reason.LapsedKey: "true"}, "the certificate has expired")
 	}
 	return id, nil
 }
