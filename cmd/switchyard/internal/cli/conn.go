@@ -12,6 +12,7 @@ import (
 
 	"google.golang.org/grpc"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
+	"google.golang.org/grpc/peer"
 
 	"github.com/switchyard-dev/switchyard"
 	"github.com/switchyard-dev/switchyard/api/reason"
@@ -145,6 +146,24 @@ func (a *App) Connect(ctx context.Context, opts ...switchyard.DialOption) (*swit
 		return nil, err
 	}
 	if err := a.reach(ctx, client); err != nil {
+		client.Close()
+		return nil, err
+	}
+	return client, nil
+}
+
+// ConnectWorker returns a client once anybody has answered. A worker retries forever, so it reports a wrong address at its
+// start. But it waits for a server behind a proxy, or for its store.
+func (a *App) ConnectWorker(ctx context.Context) (*switchyard.Client, error) {
+	client, err := a.dial()
+	if err != nil {
+		return nil, err
+	}
+	var answered peer.Peer
+	call, cancel := context.WithTimeout(ctx, a.Timeout)
+	defer cancel()
+	_, err = healthpb.NewHealthClient(client.Conn()).Check(call, &healthpb.HealthCheckRequest{}, grpc.WaitForReady(false), grpc.Peer(&answered))
+	if err != nil && answered.Addr == nil {
 		client.Close()
 		return nil, err
 	}

@@ -27,12 +27,15 @@ import (
 // maxConcurrency bounds the commands that run at once.
 const maxConcurrency = 10_000
 
+// The range of --poll-wait.
+const minPollWait, maxPollWait = 100 * time.Millisecond, time.Minute
+
 type workFlags struct {
 	concurrency, deadExitCode           int
 	exitWhenEmpty, waitForRetries       bool
 	leaseTime, taskTimeout, stopTimeout time.Duration
 	tasksPerKey                         int
-	snooze                              time.Duration
+	snooze, pollWait                    time.Duration
 	progress                            bool
 	kinds                               []string
 }
@@ -104,6 +107,7 @@ attempts failed whose tasks still wait for a retry.`, subprocess.DefaultDeadExit
 	fs.DurationVar(&f.leaseTime, "lease-time", 0, "lease time; leases are extended while the command runs (default: the task's own)")
 	fs.DurationVar(&f.taskTimeout, "task-timeout", 0, "stop a command that runs longer and fail the attempt (default: never)")
 	fs.DurationVar(&f.stopTimeout, "stop-timeout", 30*time.Second, "how long running commands can continue after Ctrl-C")
+	fs.DurationVar(&f.pollWait, "poll-wait", 20*time.Second, "how long a poll waits for a task; keep it below the timeout of a proxy")
 	fs.IntVar(&f.deadExitCode, "dead-exit-code", subprocess.DefaultDeadExitCode, "exit code that marks the task as dead without a retry; -1 for none")
 	fs.DurationVar(&f.snooze, "snooze", 0, "if CMD exits with 75 (EX_TEMPFAIL), run the task again after this time without counting the attempt")
 	fs.IntVar(&f.tasksPerKey, "tasks-per-key", 1, "in an ordered queue, fetch up to this many tasks per key at once; they still run in order")
@@ -123,6 +127,8 @@ func (f *workFlags) check(c *cobra.Command) error {
 		return fmt.Errorf("--tasks-per-key must be 1 to 1000, not %d", f.tasksPerKey)
 	case given("snooze") && f.snooze <= 0:
 		return errors.New("--snooze must be greater than 0")
+	case f.pollWait < minPollWait || f.pollWait > maxPollWait:
+		return fmt.Errorf("--poll-wait must be %v to %v, not %v", minPollWait, maxPollWait, f.pollWait)
 	case slices.Contains(f.kinds, "") || !api.PollKindsFit(f.kinds):
 		return fmt.Errorf("--kind takes up to %d kinds that are not empty, with %d bytes in all", api.MaxPollKinds, api.MaxPollKindBytes)
 	case f.waitForRetries && !f.exitWhenEmpty:
@@ -137,8 +143,7 @@ func (f *workFlags) check(c *cobra.Command) error {
 func work(parent context.Context, a *cli.App, queue string, command []string, f workFlags) error {
 	ctx, now, stop := cli.Interrupts(parent)
 	defer stop()
-	// A worker retries forever, so report a wrong address now.
-	client, err := a.Connect(ctx)
+	client, err := a.ConnectWorker(ctx)
 	if err != nil {
 		return err
 	}
@@ -166,7 +171,7 @@ func work(parent context.Context, a *cli.App, queue string, command []string, f 
 	}
 	defer flush()
 	worker := switchyard.NewWorker(client, queue, h, switchyard.WorkerOptions{
-		Concurrency: f.concurrency, LeaseTime: f.leaseTime, TasksPerKey: f.tasksPerKey, Kinds: f.kinds,
+		Concurrency: f.concurrency, LeaseTime: f.leaseTime, TasksPerKey: f.tasksPerKey, Kinds: f.kinds, PollWait: f.pollWait,
 		StopTimeout:   max(f.stopTimeout, 1), // 0 would be the default
 		CancelTimeout: subprocess.DefaultKillDelay + 5*time.Second,
 		Middleware:    []switchyard.Middleware{tracing.Worker(traced)},
