@@ -120,7 +120,7 @@ func TestAccess_everyMethodNeedsItsRightOverEveryProtocol(t *testing.T) {
 		return d.ByKey(last) != nil && d.ByKey(old) == nil
 	})
 
-	conn := connect(t, s)
+	conn, proxied := connect(t, s), connectThroughProxy(t, s.Addr(), nil)
 	for _, need := range rpcs.All {
 		method := need.Name
 		for name, c := range map[string]struct {
@@ -153,9 +153,10 @@ func TestAccess_everyMethodNeedsItsRightOverEveryProtocol(t *testing.T) {
 				c.want = codes.OK // Whoever may start an operation may follow it.
 			}
 			for protocol, call := range map[string]func(context.Context) (codes.Code, bool){
-				"gRPC": func(ctx context.Context) (codes.Code, bool) { return overGRPC(ctx, t, conn, method, c.key), true },
-				"link": func(ctx context.Context) (codes.Code, bool) { return overLink(ctx, t, s, method, c.key) },
-				"HTTP": func(ctx context.Context) (codes.Code, bool) { return overHTTP(ctx, t, s, method, c.key) },
+				"gRPC":             func(ctx context.Context) (codes.Code, bool) { return overGRPC(ctx, t, conn, method, c.key), true },
+				"gRPC on HTTP/1.1": func(ctx context.Context) (codes.Code, bool) { return overGRPC(ctx, t, proxied, method, c.key), true },
+				"link":             func(ctx context.Context) (codes.Code, bool) { return overLink(ctx, t, s, method, c.key) },
+				"HTTP":             func(ctx context.Context) (codes.Code, bool) { return overHTTP(ctx, t, s, method, c.key) },
 			} {
 				ctx, cancel := context.WithTimeout(t.Context(), waitOf(c.want))
 				got, spoken := call(ctx)

@@ -196,6 +196,7 @@ func newServer(config Config, logger *slog.Logger, open opener) (_ *Server, err 
 	if s.http, err = gateway.NewHTTPServer(o, s.pages(o, registry)); err != nil {
 		return nil, err
 	}
+	s.http.Handler = gateway.WithGRPC(s.http.Handler, o)
 	if o.Console != nil {
 		s.http.RegisterOnShutdown(o.Console.Close)
 	}

@@ -29,8 +29,8 @@ func publicTLS(c TLSConfig, optional bool, logger *slog.Logger) (*tls.Config, er
 	return source.Server(certs.ServerOptions{MinVersion: tls.VersionTLS12, ClientAuth: auth, Protocols: protocolsFor}), nil
 }
 
-// protocolsFor selects the ALPN protocols for a client. One that offers HTTP/1.1 wants the HTTP API, which has no
-// HTTP/2; gRPC clients offer only HTTP/2.
+// protocolsFor selects the ALPN protocols for a client. One that offers HTTP/1.1 may want the HTTP API, which has no
+// HTTP/2. If it is a proxy with a gRPC call, gateway.WithGRPC serves that too.
 func protocolsFor(offered []string) []string {
 	if slices.Contains(offered, "http/1.1") {
 		return []string{"http/1.1"}

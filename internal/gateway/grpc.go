@@ -55,7 +55,6 @@ const (
 
 // NewGRPCServer returns a gRPC server with the API, the operators' services, KEDA's scaler, health and reflection.
 func NewGRPCServer(o Options) *grpc.Server {
-	f, gate, logger := o.Frontend, o.Gate, o.Logger
 	s := grpc.NewServer(
 		grpc.Creds(Credentials()),
 		// Windows of a fixed size spare the pings that estimate them.
@@ -63,7 +62,7 @@ func NewGRPCServer(o Options) *grpc.Server {
 		grpc.StaticConnWindowSize(connWindow),
 		grpc.WriteBufferSize(writeBuffer),
 		grpc.ReadBufferSize(clientReadBuffer),
-		grpc.MaxRecvMsgSize(receiveBytes(f.Limits())),
+		grpc.MaxRecvMsgSize(receiveBytes(o.Frontend.Limits())),
 		grpc.ForceServerCodecV2(newCodec()),
 		grpc.MaxSendMsgSize(math.MaxInt32),
 		grpc.MaxConcurrentStreams(maxStreams),
@@ -72,16 +71,24 @@ func NewGRPCServer(o Options) *grpc.Server {
 		// A worker's machine that vanished is found out, and its polls end.
 		grpc.KeepaliveParams(keepalive.ServerParameters{Time: pingAfter, Timeout: pingTimeout}),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: pingEvery, PermitWithoutStream: true}),
-		grpc.ChainStreamInterceptor(recoverStream(logger), meterStreaming(f.Limits(), gate), gate.stream),
+		grpc.ChainStreamInterceptor(streamInterceptors(o)...),
 		grpc.UnknownServiceHandler(unknownMethod),
 		grpc.WaitForHandlers(true),
 	)
-	r := registerAPI(meteredServer{s}, o)
-	healthpb.RegisterHealthServer(r, o.Health)
-	externalscaler.RegisterExternalScalerServer(r, keda.Scaler{Frontend: f})
-	registerOperators(r, o)
+	registerAll(meteredServer{s}, o)
 	reflection.Register(s)
 	return s
+}
+
+func streamInterceptors(o Options) []grpc.StreamServerInterceptor {
+	return []grpc.StreamServerInterceptor{recoverStream(o.Logger), meterStreaming(o.Frontend.Limits(), o.Gate), o.Gate.stream}
+}
+
+func registerAll(s meteredServer, o Options) {
+	r := registerAPI(s, o)
+	healthpb.RegisterHealthServer(r, o.Health)
+	externalscaler.RegisterExternalScalerServer(r, keda.Scaler{Frontend: o.Frontend})
+	registerOperators(r, o)
 }
 
 // NewLinkServer returns a server with the API for the SDK's own transport.

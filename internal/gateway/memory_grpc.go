@@ -48,7 +48,7 @@ func poolFor(n int) mem.BufferPool {
 }
 
 // meteredServer makes the messages of unary methods count against the memory budget. A registrar must have guarded them.
-type meteredServer struct{ *grpc.Server }
+type meteredServer struct{ server grpc.ServiceRegistrar }
 
 func (s meteredServer) RegisterService(desc *grpc.ServiceDesc, impl any) {
 	metered := *desc
@@ -56,7 +56,7 @@ func (s meteredServer) RegisterService(desc *grpc.ServiceDesc, impl any) {
 	for _, m := range desc.Methods {
 		metered.Streams = append(metered.Streams, grpc.StreamDesc{StreamName: m.MethodName, Handler: meterUnary(m.Handler)})
 	}
-	s.Server.RegisterService(&metered, impl)
+	s.server.RegisterService(&metered, impl)
 }
 
 func meterUnary(handler grpc.MethodHandler) grpc.StreamHandler {
@@ -123,10 +123,14 @@ func receive(stream grpc.ServerStream, in *received) error {
 	defer waiting.Release()
 	raw, ok := grpc.ServerTransportStreamFromContext(stream.Context()).(rawStream)
 	if !ok {
-		// gRPC does not promise the method. A program that embeds the server with a version without it still works, but counts
-		// requests only once they have arrived.
+		// The call came over HTTP/1.1. Or gRPC, which does not promise the method, has dropped it: a program that embeds the
+		// server with such a version still works, but counts requests only once they have arrived.
 		return stream.RecvMsg(in)
 	}
+	return receiveFrom(raw, in)
+}
+
+func receiveFrom(raw rawStream, in *received) error {
 	if err := raw.ReadMessageHeader(in.prefix[:]); err != nil || in.prefix[0] != 0 {
 		return framingError(err)
 	}

@@ -70,8 +70,11 @@ func (s *calls) trust() {
 const HTTP2WriteBuffer = 64 << 10
 
 // Failed counts a gRPC call whose error of n bytes is about to be queued, until the queue is empty. That has no timeout of its
-// own, because nothing is written if the client cancels the call first.
+// own, because nothing is written if the client cancels the call first. HTTP/1 has no such queue.
 func (c *Conn) Failed(n int) {
+	if c.headers.limited {
+		return
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if n += endedCallCost; c.failed == (budget.Hold{}) {
