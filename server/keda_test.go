@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.yaml.in/yaml/v3"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/types/known/emptypb"
@@ -81,13 +82,12 @@ func TestKEDA_needsTheRightToReadTheQueue(t *testing.T) {
 	} {
 		keda, ref := externalscaler.NewExternalScalerClient(connect(t, s)), kedaTrigger("namespace", "ns", "queue", "q", "apiKeyFromEnv", c.key)
 		_, active := keda.IsActive(shortly(t), ref)
-		_, spec := keda.GetMetricSpec(shortly(t), ref)
 		_, metrics := keda.GetMetrics(shortly(t), &externalscaler.GetMetricsRequest{ScaledObjectRef: ref})
 		var err error
 		stream, err = keda.StreamIsActive(shortly(t), ref)
 		require.NoError(t, err)
 		_, streamed := stream.Recv()
-		for _, err := range []error{active, spec, metrics, streamed} {
+		for _, err := range []error{active, metrics, streamed} {
 			require.Equal(t, c.want, reason.Of(err), err)
 			require.Equal(t, c.want == "", err == nil, err)
 		}
@@ -135,7 +135,33 @@ func TestKEDA_streamTellsOfTheFirstTaskAndEndsWhenTheNodeStops(t *testing.T) {
 	}
 	s.frontend.Drain()
 	_, err = stream.Recv()
-	require.Equal(t, reason.ShuttingDown, reason.Of(err))
+	require.Equal(t, io.EOF, err, "after an error, KEDA would wait longer each time")
+}
+
+func TestKEDA_getsTheSpecWhileTheNodeCannotAnswerSoThatItsFallbackApplies(t *testing.T) {
+	core := newTinyCore()
+	core.setStatus(reason.New(codes.Unavailable, reason.NotReady, nil, "the store is looking for its master"))
+	s := start(t, core, nil)
+	keda, ref := externalscaler.NewExternalScalerClient(connect(t, s)), kedaTrigger("queue", "q", "workersPerReplica", "3")
+	_, err := keda.GetMetrics(shortly(t), &externalscaler.GetMetricsRequest{ScaledObjectRef: ref})
+	require.Equal(t, reason.NotReady, reason.Of(err))
+	spec, err := keda.GetMetricSpec(shortly(t), ref)
+	require.NoError(t, err)
+	require.EqualValues(t, 3, spec.GetMetricSpecs()[0].GetTargetSize())
+}
+
+func TestKEDA_streamWaitsForAQueueThatItsFirstTaskCreates(t *testing.T) {
+	s := startSmall(t, func(*Config) {})
+	stream, err := externalscaler.NewExternalScalerClient(connect(t, s)).StreamIsActive(shortly(t), kedaTrigger("queue", "q"))
+	require.NoError(t, err)
+	await.True(t, "the stream has looked", func() bool {
+		_, metrics := get(t, s, "/metrics")
+		return strings.Contains(metrics, `"ExplainQueue"`) && strings.Contains(metrics, `"NotFound"`)
+	})
+	addOne(t, s, "", "", "q")
+	resp, err := stream.Recv()
+	require.NoError(t, err)
+	require.True(t, resp.GetResult())
 }
 
 // Each trigger of the examples is put to a node as KEDA would put it, and has to ask for the one worker that is wanted.
@@ -173,6 +199,8 @@ func TestKEDA_examplesGetAnAnswer(t *testing.T) {
 				}
 				address, err := url.Parse(trigger.Metadata["url"])
 				require.NoError(t, err)
+				require.Equal(t, "https", address.Scheme, "the key is sent with every request")
+				require.NotContains(t, string(text), "parameter: ca,", "KEDA ignores it with a bearer token alone")
 				code, body := get(t, s, address.RequestURI())
 				require.Equal(t, http.StatusOK, code, body)
 				var value any

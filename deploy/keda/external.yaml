@@ -1,4 +1,5 @@
 # Scales the Deployment "thumbnails" with Switchyard as KEDA's external scaler; see docs/autoscaling.md.
+# Use KEDA 2.20 or later. Earlier ones keep the first certificate for all triggers with this address until they restart.
 # KEDA shows a client certificate, which a rule on the nodes gives the right "read":
 #
 #   access:

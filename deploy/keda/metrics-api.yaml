@@ -1,5 +1,7 @@
 # Scales the Deployment "thumbnails" with KEDA's metrics-api scaler; see docs/autoscaling.md.
 # The Secret has an API key with the right "read" on the queue.
+# If a private authority has signed the nodes' certificates, mount its certificate into the KEDA operator under /custom/ca.
+# Since KEDA 2.18, the parameter "ca" has no effect with a bearer token alone.
 apiVersion: keda.sh/v1alpha1
 kind: TriggerAuthentication
 metadata:
@@ -23,8 +25,7 @@ spec:
   triggers:
     - type: metrics-api
       metadata:
-        # Use https unless the network is trusted: the key is sent with every request.
-        url: "http://switchyard.queues.svc:7480/v1/namespaces/default/queues/thumbnails/explanation?drainTime=300s"
+        url: "https://switchyard.queues.svc:7480/v1/namespaces/default/queues/thumbnails/explanation?drainTime=300s"
         valueLocation: explanation.workers.wanted
         # The number of workers in one pod.
         targetValue: "1"

@@ -54,35 +54,40 @@ func (s Scaler) IsActive(ctx context.Context, ref *externalscaler.ScaledObjectRe
 	return &externalscaler.IsActiveResponse{Result: wanted > 0}, nil
 }
 
-// StreamIsActive implements externalscaler.ExternalScalerServer. It ends with the first error, as when the caller's key
-// is revoked. KEDA then calls again.
+// StreamIsActive implements externalscaler.ExternalScalerServer. After each stream that ends with an error, KEDA waits longer
+// until it calls again, up to a minute. So only an error that somebody has to act on ends one, as when the caller's key is revoked.
 func (s Scaler) StreamIsActive(ref *externalscaler.ScaledObjectRef, stream grpc.ServerStreamingServer[externalscaler.IsActiveResponse]) error {
 	ticker := time.NewTicker(lookEvery)
 	defer ticker.Stop()
-	for first, was := true, false; ; first = false {
+	var sent *externalscaler.IsActiveResponse
+	for {
 		resp, err := s.IsActive(stream.Context(), ref)
-		if err != nil {
-			return err
+		if err == nil && (sent == nil || resp.GetResult() != sent.GetResult()) {
+			sent, err = resp, stream.Send(resp)
 		}
-		if active := resp.GetResult(); first || active != was {
-			was = active
-			if err := stream.Send(resp); err != nil {
-				return err
-			}
+		if err != nil && !passes(err) {
+			return err
 		}
 		select {
 		case <-ticker.C:
 		case <-stream.Context().Done():
 			return reason.From(stream.Context().Err())
 		case <-s.Frontend.Draining():
-			return reason.New(codes.Unavailable, reason.ShuttingDown, nil, "the node is shutting down; retry")
+			return nil
 		}
 	}
 }
 
-func (s Scaler) GetMetricSpec(ctx context.Context, ref *externalscaler.ScaledObjectRef) (*externalscaler.GetMetricSpecResponse, error) {
-	// This shows wrong credentials when the ScaledObject is applied. Its queue may be created later, by its first task.
-	if _, err := s.wanted(ctx, ref); err != nil && reason.Of(err) != reason.QueueNotFound {
+// passes reports whether an error may go away by itself. A queue is created by its first task.
+func passes(err error) bool {
+	r := reason.Of(err)
+	return reason.Code(r) == codes.Unavailable || reason.Retryable(r) || r == reason.QueueNotFound
+}
+
+// GetMetricSpec implements externalscaler.ExternalScalerServer. It depends only on the trigger: KEDA calls it before every
+// reading, and applies its fallback only to a metric whose spec it has got.
+func (Scaler) GetMetricSpec(_ context.Context, ref *externalscaler.ScaledObjectRef) (*externalscaler.GetMetricSpecResponse, error) {
+	if _, err := requestOf(ref); err != nil {
 		return nil, err
 	}
 	target := int64(1)
@@ -105,19 +110,31 @@ func (s Scaler) GetMetrics(ctx context.Context, req *externalscaler.GetMetricsRe
 	return &externalscaler.GetMetricsResponse{MetricValues: []*externalscaler.MetricValue{value}}, nil
 }
 
-// wanted returns the number of workers for the queue that a trigger names.
-func (s Scaler) wanted(ctx context.Context, ref *externalscaler.ScaledObjectRef) (int32, error) {
+// requestOf returns the question that a trigger asks.
+func requestOf(ref *externalscaler.ScaledObjectRef) (*v1.ExplainQueueRequest, error) {
 	meta := ref.GetScalerMetadata()
 	req := &v1.ExplainQueueRequest{Namespace: meta[keyNamespace], Queue: meta[keyQueue]}
+	if req.Queue == "" {
+		return nil, reason.New(codes.InvalidArgument, reason.InvalidQueueName, map[string]string{"field": keyQueue}, "the trigger's metadata needs the key %s", keyQueue)
+	}
 	if text, ok := meta[keyDrainTime]; ok {
 		d, err := time.ParseDuration(text)
 		if err != nil {
-			return 0, invalid(keyDrainTime, "a duration such as 90s or 10m")
+			return nil, invalid(keyDrainTime, "a duration such as 90s or 10m")
 		}
 		req.DrainTime = durationpb.New(d)
 	}
+	return req, nil
+}
+
+// wanted returns the number of workers for the queue that a trigger names.
+func (s Scaler) wanted(ctx context.Context, ref *externalscaler.ScaledObjectRef) (int32, error) {
+	req, err := requestOf(ref)
+	if err != nil {
+		return 0, err
+	}
 	// A secret that was made from a file often ends with a line feed.
-	if key := strings.TrimSpace(meta[keyAPIKey]); key != "" {
+	if key := strings.TrimSpace(ref.GetScalerMetadata()[keyAPIKey]); key != "" {
 		ctx = metadata.NewIncomingContext(ctx, metadata.Pairs("authorization", "Bearer "+key))
 	}
 	resp, err := s.Frontend.ExplainQueue(ctx, req)
