@@ -3,8 +3,8 @@ package server
 import (
 	"fmt"
 	"log/slog"
-	"net/http"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/switchyard-dev/switchyard/internal/access"
@@ -24,8 +24,12 @@ func newGate(c Config, k *keys.Service, adminAddress string, logger *slog.Logger
 		return g, fmt.Errorf("access.audit_file: %w", err)
 	}
 	if o := c.Access.OIDC; o.Issuer != "" {
-		client := &http.Client{Transport: &http.Transport{Proxy: http.ProxyFromEnvironment}}
-		g.Tokens = tokens.New(tokens.Options{Issuer: o.Issuer, Audience: o.Audience, Rules: g.Rules, Client: client, Logger: logger})
+		client, err := o.keysClient()
+		if err != nil {
+			return g, err
+		}
+		audiences := slices.Compact([]string{o.Audience, c.consoleClientID()})
+		g.Tokens = tokens.New(tokens.Options{Issuer: o.Issuer, Audiences: audiences, Rules: g.Rules, Client: client, Logger: logger})
 	}
 	return g, nil
 }
@@ -35,15 +39,20 @@ func rootKey(file string) (string, error) {
 	if file == "" {
 		return "", nil
 	}
-	data, err := os.ReadFile(file)
+	key, err := readSecret(file)
 	if err != nil {
 		return "", fmt.Errorf("access.root_key_file: %w", err)
 	}
-	key := strings.TrimSpace(string(data))
 	if _, err := access.ParseKey(key); err != nil {
 		return "", fmt.Errorf("access.root_key_file: %s: %w; make one with: switchyard access key new", file, err)
 	}
 	return key, nil
+}
+
+// readSecret returns what is in a file, without the white space around it.
+func readSecret(file string) (string, error) {
+	data, err := os.ReadFile(file)
+	return strings.TrimSpace(string(data)), err
 }
 
 // hosts returns the names by which browsers may reach the node.

@@ -34,6 +34,10 @@ type OIDCConfig struct {
 	Issuer string `yaml:"issuer"`
 	// Audience is what the claim "aud" must contain.
 	Audience string `yaml:"audience"`
+	// CA has the certificates of authorities that are trusted for the issuer, besides those of the system.
+	CA string `yaml:"ca"`
+	// TokenFile has a bearer token for an issuer that shows its keys only to those it knows, as Kubernetes does.
+	TokenFile string `yaml:"token_file"`
 }
 
 // AccessRule gives rights either to certificates or to tokens.
@@ -62,6 +66,9 @@ func (c Config) validateAccess() error {
 		case !slices.ContainsFunc(c.Access.Rules, func(r AccessRule) bool { return r.Claim != "" }):
 			return errors.New("access.rules: no rule has a claim, so tokens would have no rights")
 		}
+	}
+	if c.Console.ClientID != "" && (c.Access.OIDC.Issuer == "" || c.Console.URL == "") {
+		return errors.New("console.client_id: signing in needs access.oidc.issuer and console.url")
 	}
 	_, err := c.accessRules()
 	return err

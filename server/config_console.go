@@ -16,8 +16,10 @@ type ConsoleConfig struct {
 	// Shared serves the console on the admin address instead.
 	Shared bool `yaml:"shared"`
 	// URL is the scheme and host at which browsers reach the console. With it, users can sign in at the issuer of
-	// access.oidc, where the console is the client access.oidc.audience.
+	// access.oidc.
 	URL string `yaml:"url"`
+	// ClientID is the console's ID at that issuer; access.oidc.audience by default. The node accepts tokens for either.
+	ClientID string `yaml:"client_id"`
 	// ClientSecretFile has the secret of that client, unless it is a public one.
 	ClientSecretFile string `yaml:"client_secret_file"`
 	// Scopes are asked of the issuer besides "openid", such as those for the claims of access.rules.

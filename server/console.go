@@ -1,12 +1,11 @@
 package server
 
 import (
+	"cmp"
 	"fmt"
 	"net"
 	"net/http"
-	"os"
 	"slices"
-	"strings"
 
 	"github.com/switchyard-dev/switchyard/internal/console"
 	"github.com/switchyard-dev/switchyard/internal/gateway"
@@ -54,20 +53,25 @@ func (s *Server) newConsole(g gateway.Options) (*console.Console, error) {
 		o.Durability = fmt.Sprintf("synced every %v", c.SyncInterval)
 	}
 	if issuer := c.Access.OIDC; issuer.Issuer != "" && c.Console.URL != "" {
+		transport, err := issuer.transport()
+		if err != nil {
+			return nil, err
+		}
+		transport.DisableKeepAlives = true
 		o.OIDC = &console.OIDC{
-			Issuer: issuer.Issuer, ClientID: issuer.Audience, Origin: c.Console.origin(), Scopes: c.Console.Scopes,
-			Client: &http.Client{Transport: &http.Transport{Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true}},
+			Issuer: issuer.Issuer, ClientID: c.consoleClientID(), Origin: c.Console.origin(), Scopes: c.Console.Scopes,
+			Client: &http.Client{Transport: transport},
 		}
 		if file := c.Console.ClientSecretFile; file != "" {
-			secret, err := os.ReadFile(file)
-			if err != nil {
+			if o.OIDC.ClientSecret, err = readSecret(file); err != nil {
 				return nil, fmt.Errorf("console.client_secret_file: %w", err)
 			}
-			o.OIDC.ClientSecret = strings.TrimSpace(string(secret))
 		}
 	}
 	return console.New(o)
 }
+
+func (c Config) consoleClientID() string { return cmp.Or(c.Console.ClientID, c.Access.OIDC.Audience) }
 
 // turnAway closes every connection that l accepts, until l is closed.
 func turnAway(l net.Listener) error {

@@ -41,8 +41,8 @@ func (rules Rules) ForClaims(claims map[string]any) (grants []Grant) {
 func hasClaim(claims map[string]any, name, value string) bool {
 	switch claim := claims[name].(type) {
 	case string:
-		// OAuth writes the list of scopes as one string.
-		return claim == value || name == "scope" && slices.Contains(strings.Fields(claim), value)
+		// OAuth writes the list of scopes as one string. Entra ID calls it scp.
+		return claim == value || (name == "scope" || name == "scp") && slices.Contains(strings.Fields(claim), value)
 	case []any:
 		return slices.Contains(claim, any(value))
 	}

@@ -17,3 +17,9 @@ func TestRules_matchWholeValuesOfClaims(t *testing.T) {
 	}
 	require.Empty(t, Rules{{Claim: "sub", Value: "x"}}.ForCertificate(""))
 }
+
+func TestRules_findAScopeAmongSeveral(t *testing.T) {
+	for claim, want := range map[string]int{"scope": 1, "scp": 1, "name": 0} {
+		require.Len(t, Rules{{Claim: claim, Value: "work"}}.ForClaims(map[string]any{claim: "read work"}), want, claim)
+	}
+}

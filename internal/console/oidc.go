@@ -5,6 +5,8 @@ import (
 	"context"
 	"crypto/hmac"
 	"crypto/rand"
+	"errors"
+	"fmt"
 	"net/http"
 	"net/url"
 	"strings"
@@ -109,13 +111,16 @@ func (r *request) redeem(state string) (token, label string, err error) {
 		return "", "", errOtherState
 	}
 	if r.Query.Get("code") == "" {
-		return "", "", errNoIDToken
+		return "", "", r.refusedByIssuer(r.Query.Get("error"), r.Query.Get("error_description"))
 	}
 	ctx, client, err := r.oidcClient()
 	if err != nil {
 		return "", "", err
 	}
 	answer, err := client.Exchange(ctx, r.Query.Get("code"), oauth2.VerifierOption(r.console.sign("verifier", state)))
+	if refusal, ok := errors.AsType[*oauth2.RetrieveError](err); ok && refusal.ErrorCode != "" {
+		return "", "", r.refusedByIssuer(refusal.ErrorCode, refusal.ErrorDescription)
+	}
 	var verified *oidc.IDToken
 	if err == nil {
 		token, _ = answer.Extra("id_token").(string)
@@ -134,4 +139,15 @@ func (r *request) redeem(state string) (token, label string, err error) {
 	}
 	_ = verified.Claims(&claims) // Without them, the subject will do.
 	return token, cmp.Or(claims.Name, claims.Email), nil
+}
+
+// refusedByIssuer logs and returns an error of RFC 6749. It often names a wrong setting, such as a scope that does not exist.
+func (r *request) refusedByIssuer(code, description string) error {
+	if code == "" {
+		return errNoIDToken
+	}
+	code, description = fmt.Sprintf("%.60s", code), fmt.Sprintf("%.400s", description)
+	r.console.opts.Logger.Warn("the OIDC issuer refused a sign-in", "error", code, "description", description)
+	return reason.New(codes.Unauthenticated, reason.Unauthenticated, nil, "the identity provider did not sign you in: %q",
+		strings.TrimSuffix(code+": "+description, ": "))
 }

@@ -1,6 +1,7 @@
 package console_test
 
 import (
+	"cmp"
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
@@ -37,13 +38,16 @@ func startCodeIssuer(t *testing.T) string {
 		case "/keys":
 			answer = jose.JSONWebKeySet{Keys: []jose.JSONWebKey{{Key: key.Public()}}}
 		case "/token":
+			client, _, _ := r.BasicAuth()
 			challenge, nonce, _ := strings.Cut(r.FormValue("code"), " ")
 			token, err := jwt.Signed(signer).Claims(map[string]any{
-				"iss": self, "aud": "switchyard", "sub": "u17", "exp": time.Now().Add(time.Hour).Unix(), "nonce": nonce,
+				"iss": self, "aud": cmp.Or(client, r.FormValue("client_id")), "sub": "u17", "exp": time.Now().Add(time.Hour).Unix(), "nonce": nonce,
 				"email": "ann@example.com", "groups": []string{"support"},
 			}).Serialize()
 			if err != nil || challenge != oauth2.S256ChallengeFromVerifier(r.FormValue("code_verifier")) {
-				http.Error(w, "invalid_grant", http.StatusBadRequest)
+				w.Header().Set("Content-Type", "application/json")
+				w.WriteHeader(http.StatusBadRequest)
+				_ = json.NewEncoder(w).Encode(map[string]string{"error": "invalid_grant", "error_description": "PKCE failed"})
 				return
 			}
 			answer = map[string]string{"access_token": "unused", "token_type": "Bearer", "id_token": token}
@@ -88,4 +92,42 @@ func TestOIDC_signsInOnlyTheBrowserThatHasAsked(t *testing.T) {
 	require.Contains(t, b.Get("queue?queue=mail").HTML, "ann@example.com")
 	require.Equal(t, http.StatusForbidden, b.Submit("queue/pause?queue=mail").StatusCode)
 	require.Contains(t, auditLines(t, n), "u17 SignIn")
+}
+
+// startWithOwnClient starts a console whose client is not the audience of the API. begin returns what a browser takes to the issuer.
+func startWithOwnClient(t *testing.T) (n *consoletest.Node, begin func(*consoletest.Browser) url.Values) {
+	issuer := startCodeIssuer(t)
+	n = consoletest.Start(t, consoletest.Protected(t), func(c *server.Config) {
+		c.Access.OIDC = server.OIDCConfig{Issuer: issuer, Audience: "api://switchyard"}
+		c.Access.Rules = []server.AccessRule{{Claim: "groups", Value: "support", Can: []string{"read"}, Namespace: "default"}}
+		c.Console.URL, c.Console.ClientID = "https://queue.example.com", "0oa17"
+	})
+	return n, func(b *consoletest.Browser) url.Values { return b.Get("login/oidc").Request.URL.Query() }
+}
+
+func TestOIDC_signsInWithAClientOfItsOwn(t *testing.T) {
+	n, begin := startWithOwnClient(t)
+	b := n.Browser()
+	ask := begin(b)
+	require.Equal(t, "0oa17", ask.Get("client_id"))
+	b.Get("login/callback?" + url.Values{"state": {ask.Get("state")}, "code": {ask.Get("code_challenge") + " " + ask.Get("nonce")}}.Encode())
+	require.Contains(t, b.Get("queues").HTML, "ann@example.com")
+}
+
+func TestOIDC_showsWhyTheIssuerRefusedAsText(t *testing.T) {
+	n, begin := startWithOwnClient(t)
+	b := n.Browser()
+	callback := func(state string, answer url.Values) *consoletest.Page {
+		answer.Set("state", state)
+		return b.Get("login/callback?" + answer.Encode())
+	}
+	refusal := url.Values{"error": {"invalid_scope"}, "error_description": {"Invalid scopes: <b>groups</b>\u202e" + strings.Repeat("x", 5000)}}
+	page := callback(begin(b).Get("state"), refusal)
+	require.Equal(t, http.StatusForbidden, page.StatusCode)
+	require.Contains(t, page.HTML, "invalid_scope: Invalid scopes: &lt;b&gt;groups")
+	require.NotContains(t, page.HTML, "\u202e")
+	require.NotContains(t, page.HTML, strings.Repeat("x", 500))
+
+	require.Contains(t, callback(begin(b).Get("state"), url.Values{"code": {"wrong"}}).HTML, "invalid_grant: PKCE failed")
+	require.NotContains(t, callback("of a link from elsewhere", refusal).HTML, "Invalid scopes")
 }

@@ -5,6 +5,7 @@ import (
 	"crypto"
 	"crypto/sha256"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -45,8 +46,9 @@ var errNoKeys = reason.New(codes.Unavailable, reason.NotReady, nil, "cannot fetc
 
 // Options of New. All are required.
 type Options struct {
-	// Issuer is the URL of the issuer, and Audience what tokens must be made for.
-	Issuer, Audience string
+	// Issuer is the URL of the issuer. Tokens must be made for one of Audiences.
+	Issuer    string
+	Audiences []string
 	// Rules give rights to claims.
 	Rules  access.Rules
 	Client *http.Client
@@ -134,13 +136,20 @@ func (v *Verifier) verify(ctx context.Context, set *keySet, token string, wait b
 		}
 	}
 	verified, err := oidc.NewVerifier(v.opts.Issuer, set.named(header.KeyID),
-		&oidc.Config{ClientID: v.opts.Audience, SupportedSigningAlgs: []string{header.Algorithm}}).Verify(ctx, token)
+		&oidc.Config{SkipClientIDCheck: true, SupportedSigningAlgs: []string{header.Algorithm}}).Verify(ctx, token)
+	if expired, ok := errors.AsType[*oidc.TokenExpiredError](err); ok && !expired.Expiry.IsZero() {
+		return nil, reason.New(codes.Unauthenticated, reason.Unauthenticated, map[string]string{reason.LapsedKey: reason.LapsedToken},
+			"the token expired at %s", expired.Expiry.UTC().Format(time.RFC3339))
+	}
 	var claims map[string]any
 	if err == nil {
 		err = verified.Claims(&claims)
 	}
 	if err != nil {
 		return nil, invalid(err.Error())
+	}
+	if !slices.ContainsFunc(verified.Audience, func(a string) bool { return slices.Contains(v.opts.Audiences, a) }) {
+		return nil, invalid(fmt.Sprintf("its audience must be one of %q, not %q", v.opts.Audiences, verified.Audience))
 	}
 	// The audit log and the shares of connections and memory go by the subject.
 	if verified.Subject == "" {

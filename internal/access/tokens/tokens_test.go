@@ -60,7 +60,7 @@ func sign(key, claims string) string {
 func follow(t *testing.T) (*issuer, func(token string) string) {
 	i := &issuer{}
 	i.key.Store("a")
-	v := New(Options{Issuer: issuerURL, Audience: "us", Client: &http.Client{Transport: i}, Logger: slog.New(slog.DiscardHandler)})
+	v := New(Options{Issuer: issuerURL, Audiences: []string{"us", "console"}, Client: &http.Client{Transport: i}, Logger: slog.New(slog.DiscardHandler)})
 	go v.Follow(t.Context())
 	return i, func(token string) string {
 		_, err := v.Identify(t.Context(), token)
@@ -145,7 +145,7 @@ func TestVerifier_limitsTheCallsThatWaitForKeys(t *testing.T) {
 }
 
 func FuzzPortJWT(f *testing.F) {
-	v := New(Options{Issuer: issuerURL, Audience: "us"})
+	v := New(Options{Issuer: issuerURL, Audiences: []string{"us", "console"}})
 	v.current.Store(newKeySet(map[string][]crypto.PublicKey{"a": {keyOf("a").Public()}}, true))
 	noFetch, cancel := context.WithCancel(f.Context())
 	cancel()
@@ -153,5 +153,27 @@ func FuzzPortJWT(f *testing.F) {
 	f.Fuzz(func(t *testing.T, token string) {
 		_, err := v.Identify(noFetch, token)
 		require.Error(t, err)
+	})
+}
+
+func TestVerifier_acceptsEachAudienceAndMarksExpiredTokens(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		i := &issuer{}
+		i.key.Store("a")
+		v := New(Options{Issuer: issuerURL, Audiences: []string{"us", "console"}, Client: &http.Client{Transport: i}})
+		go v.Follow(t.Context())
+		for _, audience := range []string{"us", "console"} {
+			token := sign("a", claimsFor(issuerURL, audience, time.Minute))
+			_, err := v.Identify(t.Context(), token)
+			require.NoError(t, err)
+			time.Sleep(2 * time.Minute)
+			_, err = v.Identify(t.Context(), token)
+			require.Equal(t, reason.LapsedToken, reason.From(err).Meta()[reason.LapsedKey])
+		}
+		for _, claims := range []string{claimsFor(issuerURL, "", time.Minute), strings.Replace(claimsFor(issuerURL, "us", time.Minute), "exp", "x", 1)} {
+			_, err := v.Identify(t.Context(), sign("a", claims))
+			require.Equal(t, reason.Unauthenticated, reason.Of(err))
+			require.Empty(t, reason.From(err).Meta(), "no renewal helps")
+		}
 	})
 }
