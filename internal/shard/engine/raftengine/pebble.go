@@ -63,7 +63,8 @@ func setTableLayout(po *pebble.Options) {
 }
 
 // pebbleEvents returns a listener that stops the engine where it must. Pebble calls it while
-// holding its own lock, so nothing here may call Pebble.
+// holding its own lock, so nothing here may call Pebble. There is no DiskSlow: Pebble times only
+// a file system of its own. checkDisk warns instead.
 func (e *Engine) pebbleEvents(r *rows) *pebble.EventListener {
 	return &pebble.EventListener{
 		BackgroundError: func(err error) {
@@ -86,9 +87,6 @@ func (e *Engine) pebbleEvents(r *rows) *pebble.EventListener {
 		},
 		DataCorruption: func(info pebble.DataCorruptionInfo) {
 			e.fail(fmt.Errorf("rows: table %s is corrupt: %w", info.Path, info.Details))
-		},
-		DiskSlow: func(info pebble.DiskSlowInfo) {
-			e.opts.Logger.Warn("the disk is slow", "operation", info.OpType.String(), "path", info.Path, "duration", info.Duration)
 		},
 		LowDiskSpace: func(info pebble.LowDiskSpaceInfo) {
 			// Pebble begins at 10 %, which can be plenty. watchRoom warns when it matters.
