@@ -146,6 +146,7 @@ var Switchyard = Rules{
 		"internal/test/upgrade":   7,
 
 		"internal/test/oldclients": 7,
+		"internal/test/proxies":    7,
 		"internal/test/sdk":        7,
 
 		// The client stack in virtual time, for tests, docs and `switchyard simulate`.
