@@ -166,6 +166,10 @@ upgrades: ## The releases, built from git history: their data, their clients, an
 	$(GO) run ./internal/test/faults -seed $(SEED) -deliver $(DELIVER) -releases
 	$(GO) run ./internal/test/faults -seed $(SEED) -deliver $(DELIVER) -beside $(BESIDE) -runs 10 upgrade
 
+.PHONY: proxies
+proxies: ## Producers and workers through nginx, HAProxy and Caddy, which must be installed, as docs/proxies.md configures them
+	$(GO) test -count=1 -timeout 30m ./internal/test/proxies -proxies
+
 .PHONY: attacks
 attacks: ## Hostile clients against a real process: its resident memory must stay within the budget
 	$(GO) test -count=1 -v -run TestAttacks ./internal/test/crashtest -attacks
@@ -191,7 +195,7 @@ screenshots: build ## The console's pictures in docs/img, after a company has wo
 	cd $(BROWSER_MODULE) && $(GO) run ./screenshots -binary $(abspath $(BIN)/switchyard) -out $(abspath docs/img) -time $(or $(WORK),1h)
 
 .PHONY: verify
-verify: deep attacks browser chaos model mutants schedules upgrades ## What takes too long for make test: make verify RUNS=5 BESIDE=2
+verify: deep attacks proxies browser chaos model mutants schedules upgrades ## What takes too long for make test: make verify RUNS=5 BESIDE=2
 
 .PHONY: fuzz
 fuzz: ## Run every fuzz test for FUZZTIME
