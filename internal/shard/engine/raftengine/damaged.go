@@ -1,9 +1,11 @@
 package raftengine
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -49,6 +51,8 @@ type ailment struct {
 	group string
 	// hopeless says that the rows were tried although they are damaged, and cannot even be opened.
 	hopeless bool
+	// spared says that the last attempt has found that the data is not needed.
+	spared bool
 }
 
 const (
@@ -85,10 +89,11 @@ func (e *Engine) retreat(err error) bool {
 		if errors.Is(err, errNothingLeft) {
 			a.reason = shorten(err.Error())
 		}
-		if !e.markForQuarantine(damage(errors.New(a.reason)), true) {
+		if err := e.markForQuarantine(); err != nil {
+			e.opts.Logger.Error("the damaged data cannot be marked for quarantine", "error", err)
 			return false
 		}
-		*a = ailment{}
+		*a = ailment{spared: true}
 		return true
 	case a.part == partNothing:
 		return false
@@ -317,11 +322,31 @@ func (e *Engine) askToBeSpared() {
 			return
 		}
 		if e.failure() == nil && e.ask(context.Background(), askAgain) == errSpared {
-			// Open files cannot be quarantined, so the engine stops and the next start moves them.
-			e.failWith(damage(fmt.Errorf("the other members can now rebuild this member's damaged data: %s", e.damageNow())), true)
+			e.leave()
 			return
 		}
 	}
+}
+
+// leave ends the engine of a damaged member that the others can spare at this moment.
+func (e *Engine) leave() {
+	var err error
+	if e.ail.part == partNothing {
+		// It has no file open, and its next start may not know whom to ask.
+		if err = e.markForQuarantine(); err == nil {
+			err = e.quarantine()
+		}
+	} else {
+		// Open files cannot be quarantined. The next start asks again, before it has heard where the others are now.
+		seen, servers := e.opts.Transport.Others(), slices.Clone(e.servers())
+		for i, s := range servers {
+			if address := seen[raftrpc.NameOf(string(s.ID))]; address != "" {
+				servers[i].Address = raftrpc.ServerAddress(address, string(s.ID), raftrpc.WantsVote(s))
+			}
+		}
+		err = e.updateMeta(func(m *meta) { m.Others = cmp.Or(othersOf(servers, e.id()), m.Others) })
+	}
+	e.fail(errors.Join(damage(fmt.Errorf("the other members can now rebuild this member's damaged data: %s", e.damageNow())), err))
 }
 
 // damageNow says what is known to be damaged, "" for nothing.

@@ -227,21 +227,18 @@ func (e *Engine) failedError(err error) *shard.Error {
 // fail ends the engine. Only the first error counts. It may be called from anywhere, also from
 // within Raft and Pebble while they hold their locks, so it leaves everything that may block to a
 // goroutine.
-func (e *Engine) fail(err error) { e.failWith(err, false) }
-
-// failWith is fail when it is known already whether the others can spare this member.
-func (e *Engine) failWith(err error, spared bool) {
+func (e *Engine) fail(err error) {
 	failure := e.failedError(err)
 	if !e.failed.CompareAndSwap(nil, failure) {
 		return
 	}
 	close(e.down)
 	e.opts.Logger.Error("the store has failed and is rejecting all calls", "error", err)
-	go e.end(failure, spared)
+	go e.end(failure)
 }
 
 // end answers the callers of a failed engine, decides what happens to its data, and stops Raft.
-func (e *Engine) end(failure *shard.Error, spared bool) {
+func (e *Engine) end(failure *shard.Error) {
 	// Proposals that Raft has not seen can be answered immediately. It is done beside the rest,
 	// because a caller's done could take its time.
 	aborted := make(chan struct{})
@@ -260,7 +257,7 @@ func (e *Engine) end(failure *shard.Error, spared bool) {
 	go func() {
 		defer close(e.decided)
 		e.markHeldBack(failure.Err)
-		e.markForQuarantine(failure.Err, spared)
+		e.recordDamage(failure.Err)
 	}()
 	e.awaitDecision()
 	// Only now, because OnFatal usually ends the process: a decision that was not written down
@@ -280,7 +277,7 @@ func (e *Engine) end(failure *shard.Error, spared bool) {
 }
 
 // awaitDecision waits until a failed engine has decided about its data. Until then the process must
-// live and stay connected to the members that it asks. A stalled disk delays it by markTimeout at
+// live and stay connected to the members that it tells. A stalled disk delays it by markTimeout at
 // most.
 func (e *Engine) awaitDecision() {
 	select {

@@ -22,8 +22,8 @@ import (
 //
 // A directory that is put back from an older copy while its identity has a vote is another matter, since no protocol
 // can tell it from a healthy one: TestMembers_oldCopies shows what still holds then, and TestMembers_holes what does
-// not. Snapshots and damage to a directory are not there, nor does a replica get part of what it lacks unless
-// the bounds say so.
+// not. Of damage there is that to the rows, in identity_damage_test.go. Snapshots are not there, nor does a replica get
+// part of what it lacks unless the bounds say so.
 
 // modelRules are what decides; a test breaks one of them to see it caught.
 type modelRules struct {
@@ -46,6 +46,8 @@ type modelRules struct {
 	mayReplace func(from, committed uint64) bool
 	// lacks: a candidate lacks entries that a voter, which has logged so many, knows to be committed.
 	lacks func(candidate, known raftrpc.Written, logged uint8) bool
+	// mayQuarantine: a start gives up the log and the vote of a member that has stopped to be rebuilt.
+	mayQuarantine func(spared, begun bool) bool
 	// oldCopies: a directory may be put back as it was at the start. A master may then lack what was committed, but it
 	// must not be gone from all directories.
 	oldCopies bool
@@ -53,7 +55,7 @@ type modelRules struct {
 
 func trueModelRules() modelRules {
 	return modelRules{
-		isFor: raftrpc.IsFor, nextChange: nextChange, mayReplace: mayReplace,
+		isFor: raftrpc.IsFor, nextChange: nextChange, mayReplace: mayReplace, mayQuarantine: mayQuarantine,
 		mayChange: func(latest, own bool) bool { return latest && own },
 		lacks: func(candidate, known raftrpc.Written, _ uint8) bool {
 			_, lacks := candidate.Lacks(known, true)
@@ -71,9 +73,10 @@ type modelBounds struct {
 	wipes         uint8 // directories that are emptied
 	orders        uint8 // members that are added or removed by a person
 	restarts      uint8
-	partial       bool // a replica may get any part of what it lacks
-	states        int  // fail above
-	sample        int  // a calm time is tried after every so many steps; 0: never
+	damages       uint8 // members whose rows are damaged
+	partial       bool  // a replica may get any part of what it lacks
+	states        int   // fail above
+	sample        int   // a calm time is tried after every so many steps; 0: never
 }
 
 // group is one state of all there is.
@@ -84,8 +87,10 @@ type group struct {
 	master          [mostTerms + 1]uint8 // 1 + identity
 	sent, committed [mostTerms + 1]logID
 	born            idents
-	removed         uint8 // names that a person removed at some time
-	spent           struct{ writes, wipes, orders, restarts uint8 }
+	// Members whose rows are damaged, and those of them that have stopped because they could be spared.
+	damaged, leaving idents
+	removed          uint8 // names that a person removed at some time
+	spent            struct{ writes, wipes, orders, restarts uint8 }
 }
 
 // happening is one step, kept in a form that is cheap to make.
@@ -209,6 +214,7 @@ func (x *modelExplorer) next(g *group, visit func(*group, happening)) {
 		}
 	}
 	x.accidents(g, try)
+	x.damage(g, try)
 }
 
 type trying = func(happening, func(*group))

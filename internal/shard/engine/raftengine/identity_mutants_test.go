@@ -62,6 +62,9 @@ func TestMembers_everyBrokenRuleIsCaught(t *testing.T) {
 
 		// What would leave a group without a master, or with a member less, although a majority runs.
 		{"a voter asks its own log whether the candidate has a vote", "nobody can become the master", replaced, func(r *modelRules) { r.knownOnly = true }},
+		{"a permission to discard outlives a restart", "although they are needed", modelBounds{names: 3, terms: 1, length: 2, wipes: 1, damages: 1}, func(r *modelRules) {
+			r.mayQuarantine = func(bool, bool) bool { return true }
+		}},
 		{"the master removes itself", "nobody can become the master", modelBounds{names: 2, terms: 1, length: 2, orders: 1, sample: 1}, func(r *modelRules) {
 			r.removesItself = true
 		}},

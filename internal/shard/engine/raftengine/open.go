@@ -106,10 +106,12 @@ func (e *Engine) open(ctx context.Context) error {
 	}
 	// A write that finds no space gives up the reserve and is then repeated.
 	e.fs = vfs.OnDiskFull(e.fs, e.room.full)
-	// Before anything is read: if the last run decided to give its data up, this member starts
-	// without it.
-	if err := e.quarantine(); err != nil {
-		return &shard.Error{Code: shard.StoreFailed, Reason: "the damaged data cannot be quarantined", Err: err}
+	// Before anything is read: a member that gives its data up starts without it.
+	if mayQuarantine(e.ail.spared, e.quarantineBegun()) {
+		e.ail.spared = false
+		if err := e.quarantine(); err != nil {
+			return &shard.Error{Code: shard.StoreFailed, Reason: "the damaged data cannot be quarantined", Err: err}
+		}
 	}
 	if e.ail.part == partNothing {
 		return e.openNothing(ctx)
@@ -119,7 +121,10 @@ func (e *Engine) open(ctx context.Context) error {
 		return err
 	}
 	e.meta.Store(m)
-	if m.Damage != "" && !m.Trying && e.ail.part == partAll {
+	if err := e.withdrawMark(); err != nil {
+		return &shard.Error{Code: shard.StoreFailed, Err: err}
+	}
+	if m = e.meta.Load(); m.Damage != "" && !m.Trying && e.ail.part == partAll {
 		return damage(errors.New(m.Damage))
 	}
 	if e.snaps, err = openSnapshots(e.fs, e.fs.PathJoin(dir, snapshotDir)); err != nil {

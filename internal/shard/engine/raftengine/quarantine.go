@@ -1,9 +1,10 @@
 package raftengine
 
 import (
-	"context"
+	"cmp"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"maps"
 	"slices"
@@ -26,15 +27,20 @@ import (
 // log. That happens only if its replica set has other members. The quarantined data is kept until
 // the new member has a vote. Getting one takes a majority, so if the others have lost their data
 // too, this copy is still there for an operator to recover.
+//
+// That the others can spare a member is true only at the moment when their master says so: the next disk may
+// fail before the member has restarted. So this permission is never stored. A member that stops records its
+// damage, and the process that moves the data is the one that has just asked.
 
 const (
 	// quarantineDir is the subdirectory for damaged data.
 	quarantineDir = "damaged"
-	// quarantineMark is a file that exists from the decision to quarantine the data until all of it
-	// has been moved. It contains the reason.
+	// quarantinePart collects the data until all of it has been moved.
+	quarantinePart = quarantineDir + ".part"
+	// quarantineMark is a file that exists while the data is being moved. It contains the reason.
 	quarantineMark = "quarantine"
 
-	// markTimeout bounds how long the decision may take when the engine has failed.
+	// markTimeout bounds how long a failed engine may take to record what it has found.
 	markTimeout = 3 * time.Second
 )
 
@@ -157,35 +163,53 @@ func (e *Engine) CanSpare(identity string, process uint64) bool {
 	return true
 }
 
-// markForQuarantine decides that the next start is to quarantine the data, if err says that it is
-// damaged and other members have a copy. It reports whether it did. spared tells that the others are
-// known to be a majority without this member. If that is not known yet, they are asked. A master does not
-// wait for that: they must elect another one first. As long as they are no majority, the next start goes
-// on without the rows; see damaged.go.
-func (e *Engine) markForQuarantine(err error, spared bool) bool {
-	if e.opts.Transport == nil || !isDamage(err) || !e.hasOthers() {
-		return false
+// recordDamage tells the next start not to use the rows, if err says that they are damaged and other members have a copy.
+// Damaged rows may open without an error. That start asks whether this member can be spared; see damaged.go.
+func (e *Engine) recordDamage(err error) {
+	// Damage to the log shows at every start, and a member that runs without its rows knows of theirs.
+	if e.opts.Transport == nil || !isDamage(err) || !e.hasOthers() || errors.Is(err, wal.ErrCorrupt) || e.ail.part != partAll {
+		return
 	}
-	// Quarantine costs this member its vote. If the others still need that for a majority, they could
-	// never elect the master that has to rebuild it.
-	if r := e.raftUp.Load(); !spared && (r != nil && r.State() == raft.Leader || e.ask(context.Background(), markTimeout/2) != errSpared) {
-		if errors.Is(err, wal.ErrCorrupt) {
-			return false // the next start finds that again, and needs the rows to find out who the others are
-		}
-		e.opts.Logger.Error("this member's data is damaged; after a restart it will use only its log and its vote until the other members can rebuild it", "reason", err)
-		// Damaged rows may open without an error, so the next start has to be told not to use them.
-		if metaErr := e.updateMeta(func(m *meta) { m.Damage, m.Trying = shorten(err.Error()), false }); metaErr != nil {
-			e.opts.Logger.Error("cannot record the damage; it will be detected again", "error", metaErr)
-		}
-		return false
+	e.opts.Logger.Error("this member's data is damaged; after a restart it will use only its log and its vote until the other members can rebuild it", "reason", err)
+	if err := e.updateMeta(func(m *meta) { m.Damage, m.Trying = shorten(err.Error()), false }); err != nil {
+		e.opts.Logger.Error("cannot record the damage; it will be detected again", "error", err)
 	}
-	// The files are still open, so only the decision is stored here. The next start moves them.
-	if markErr := writeFile(e.fs, e.dir, quarantineMark, []byte(err.Error()+"\n")); markErr != nil {
-		e.opts.Logger.Error("the damaged data cannot be marked for quarantine", "error", markErr)
-		return false
+}
+
+// markForQuarantine is the first step of a quarantine. The others must follow at once.
+func (e *Engine) markForQuarantine() error {
+	e.opts.Logger.Error("this member's data is damaged; it is quarantined, and will be rebuilt from the other members", "reason", e.ail.reason)
+	return writeFile(e.fs, e.dir, quarantineMark, []byte(e.ail.reason+"\n"))
+}
+
+// mayQuarantine decides whether a start moves data that is marked. spared says that this process has just heard that the
+// others can do without it, and begun that a part of it is gone already, so that the rest is of no use.
+func mayQuarantine(spared, begun bool) bool { return spared || begun }
+
+// quarantineBegun reports whether a quarantine that was cut short has touched the data.
+func (e *Engine) quarantineBegun() bool {
+	return exists(e.fs, e.fs.PathJoin(e.dir, quarantinePart)) || !exists(e.fs, e.fs.PathJoin(e.dir, metaName))
+}
+
+// withdrawMark turns a mark that no move has followed into a record of damage. Earlier releases leave one whenever they
+// stop to be rebuilt.
+func (e *Engine) withdrawMark() error {
+	mark := e.fs.PathJoin(e.dir, quarantineMark)
+	f, err := e.fs.Open(mark)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	} else if err != nil {
+		return err
 	}
-	e.opts.Logger.Error("this member's data is damaged; it will be quarantined on restart and rebuilt from the other members", "reason", err)
-	return true
+	text, err := io.ReadAll(io.LimitReader(f, 2*maxReason))
+	if err := errors.Join(err, f.Close()); err != nil {
+		return err
+	}
+	reason := cmp.Or(shorten(strings.TrimSpace(string(text))), "the data was marked for quarantine")
+	if err := e.updateMeta(func(m *meta) { m.Damage, m.Trying = reason, false }); err != nil {
+		return err
+	}
+	return errors.Join(e.fs.Remove(mark), syncDir(e.fs, e.dir))
 }
 
 // advice says what an operator can do about damage that does not repair itself. m is the content of
@@ -208,9 +232,8 @@ func (e *Engine) hasOthers() bool {
 	return err != nil || m.Several
 }
 
-// quarantine moves the data away if the last run decided so. It can be interrupted at any point,
-// and the next start resumes it. The data is collected in a directory with the suffix .part, whose
-// final name says that it is complete.
+// quarantine moves the data away if it is marked. It can be interrupted at any point, and the next
+// start resumes it. The data is collected in quarantinePart, whose final name says that it is complete.
 func (e *Engine) quarantine() error {
 	mark := e.fs.PathJoin(e.dir, quarantineMark)
 	if _, err := e.fs.Stat(mark); errors.Is(err, fs.ErrNotExist) {
@@ -218,7 +241,7 @@ func (e *Engine) quarantine() error {
 	} else if err != nil {
 		return err
 	}
-	kept, part := e.fs.PathJoin(e.dir, quarantineDir), e.fs.PathJoin(e.dir, quarantineDir+".part")
+	kept, part := e.fs.PathJoin(e.dir, quarantineDir), e.fs.PathJoin(e.dir, quarantinePart)
 	if e.refilled() {
 		// This member has been rebuilt since the earlier quarantine, but a crash came before that
 		// one was removed. It is the older copy.
@@ -230,6 +253,12 @@ func (e *Engine) quarantine() error {
 	_, partErr := e.fs.Stat(part)
 	if keptErr != nil && partErr != nil {
 		if err := e.fs.MkdirAll(part, 0o700); err != nil {
+			return err
+		}
+	}
+	if keptErr == nil {
+		// It goes first, so that what a crash leaves of the data cannot be taken for all of it.
+		if err := errors.Join(e.fs.RemoveAll(e.fs.PathJoin(e.dir, metaName)), syncDir(e.fs, e.dir)); err != nil {
 			return err
 		}
 	}

@@ -128,6 +128,6 @@ func (e *Engine) leaveIfSpared(ctx context.Context, cause error) {
 		}
 	}
 	if e.askAtStart(ctx) == errSpared && !e.closing.Load() {
-		e.failWith(fmt.Errorf("log: %w", cause), true)
+		e.fail(fmt.Errorf("log: %w", cause))
 	}
 }

@@ -48,10 +48,7 @@ func TestQuarantine_keepsTheLaterCopy(t *testing.T) {
 	for _, m := range g.members {
 		m.kill() // nobody fills it, which would end the quarantine
 	}
-	// The others could spare it before.
-	if err := os.WriteFile(filepath.Join(m.dir, "quarantine"), []byte("its log is damaged"), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	m.beginQuarantine(t)
 	earlier := filepath.Join(m.dir, "damaged", "log", "earlier")
 	if err := os.MkdirAll(earlier, 0o755); err != nil {
 		t.Fatal(err)
@@ -62,6 +59,57 @@ func TestQuarantine_keepsTheLaterCopy(t *testing.T) {
 	}
 	if got := files(t, filepath.Join(m.dir, "damaged")); !slices.Contains(got, "rows") {
 		t.Errorf("of the later data %q is kept", got)
+	}
+}
+
+// beginQuarantine leaves the directory of a stopped member as a crash does just after the others have spared it.
+func (m *member) beginQuarantine(t *testing.T) {
+	t.Helper()
+	if err := errors.Join(os.WriteFile(filepath.Join(m.dir, "quarantine"), []byte("its log is damaged"), 0o600), os.Mkdir(filepath.Join(m.dir, "damaged.part"), 0o700)); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// TestQuarantine_needsAPermissionOfThatMoment: a damaged member stops while the others could spare it. Before it is back,
+// one of them loses its disk, and the third needs its log and its vote.
+func TestQuarantine_needsAPermissionOfThatMoment(t *testing.T) {
+	t.Parallel()
+	for name, stop := range map[string]func(*member) error{
+		"it has found the damage": func(m *member) error {
+			if err := m.engine.Discard(errors.New("a table cannot be read")); err != nil {
+				return err
+			}
+			<-m.fatal
+			m.kill()
+			return nil
+		},
+		"an earlier release has stored the permission": func(m *member) error {
+			m.kill()
+			return os.WriteFile(filepath.Join(m.dir, "quarantine"), []byte("damaged data: a table cannot be read\n"), 0o600)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			g := newGroup(t, 3)
+			want := rows("a", 50)
+			g.addMany(want)
+			g.wantEverywhere(want)
+			was, damaged := g.identities(), g.replica()
+			identity := damaged.engine.Identity()
+			if err := stop(damaged); err != nil {
+				t.Fatal(err)
+			}
+			lost := g.replica()
+			lost.lose()
+			damaged.start()
+			if s := damaged.engine.Status(); damaged.engine.Identity() != identity || s.State != engine.Damaged {
+				t.Fatalf("%s has started as %s, and is %v", identity, damaged.engine.Identity(), s.State)
+			}
+			lost.start()
+			g.wantRebuilt(was, func(m *member) bool { return m == damaged || m == lost })
+			g.add("b")
+			g.wantEverywhere(append(want, "b"))
+		})
 	}
 }
 

@@ -191,11 +191,8 @@ func recoverQuarantined(t *testing.T, cutShort bool) {
 	g.addMany(want)
 	g.wantEverywhere(want)
 	victim := g.replica()
-	if err := victim.engine.Discard(errors.New("its rows differ")); err != nil {
-		t.Fatal(err)
-	}
-	<-victim.fatal
 	g.loseAllBut(victim)
+	victim.beginQuarantine(t)
 	victim.start()
 	victim.kill()
 	if _, err := raftengine.Recover(victim.dir, raftengine.RecoverOptions{}); err == nil || !strings.Contains(err.Error(), filepath.Join(victim.dir, "damaged")) {
