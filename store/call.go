@@ -173,12 +173,14 @@ func (c *Client) Read(ctx context.Context, key ShardingKey, function string, arg
 }
 
 func (c *Client) callKey(ctx context.Context, key ShardingKey, write bool, call func(context.Context, *router.Router, shard.BucketID) ([]byte, error)) (result []byte, err error) {
-	hash, err := key.Hash()
-	if err != nil {
+	if _, err := key.Hash(); err != nil {
 		return nil, withCode(err, write)
 	}
-	err = c.do(ctx, func(ctx context.Context, r *router.Router) (err error) {
-		result, err = call(ctx, r, shard.BucketOf(hash, r.BucketCount()))
+	err = c.do(ctx, func(ctx context.Context, r *router.Router) error {
+		b, err := key.bucket(r.BucketCount())
+		if err == nil {
+			result, err = call(ctx, r, b)
+		}
 		return err
 	})
 	return result, withCode(err, write)

@@ -181,13 +181,11 @@ func (c *Client) Close() error {
 // Bucket returns the bucket of a key in this cluster, for use with `switchyard
 // shard`. It changes when bucket_count is doubled.
 func (c *Client) Bucket(key ShardingKey) (Bucket, error) {
-	hash, err := key.Hash()
-	if err != nil {
+	if _, err := key.Hash(); err != nil {
 		return 0, withCode(err, false)
 	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return Bucket(shard.BucketOf(hash, c.route.BucketCount())), nil
+	b, err := key.bucket(uint32(c.BucketCount()))
+	return Bucket(b), withCode(err, false)
 }
 
 // within gives a context without a deadline one.

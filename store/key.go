@@ -2,6 +2,7 @@ package store
 
 import (
 	"errors"
+	"fmt"
 
 	"github.com/switchyard-dev/switchyard/internal/shard"
 )
@@ -18,13 +19,16 @@ type ShardingKey struct {
 	hash uint32
 	err  error
 	made bool
+	// numbered says that it stands for the bucket hash+1, which must exist.
+	numbered bool
 }
 
 // Key creates a sharding key from a value or a list of values. It accepts
-// strings, byte slices, numbers, bools, UUIDs, and lists ([]any) of these. The
-// parts of a list are joined without a separator, so ("a", "b") is the same key
-// as "ab". If a key is invalid, the call that uses it fails with
-// [InvalidArguments].
+// strings, byte slices, numbers, bools, UUIDs, the results of [Decimal] and
+// [Double], and lists ([]any) of these. The parts of a list are joined without a
+// separator, so ("a", "b") is the same key as "ab". A float64 that is a whole
+// number is the same key as the integer. If a key is invalid, the call that uses
+// it fails with [InvalidArguments].
 func Key(parts ...any) ShardingKey {
 	hash, err := shard.MPCRC32(parts...)
 	return ShardingKey{hash: hash, err: err, made: true}
@@ -36,6 +40,36 @@ func Key(parts ...any) ShardingKey {
 func TextKey(parts ...any) ShardingKey {
 	hash, err := shard.STRCRC32(parts...)
 	return ShardingKey{hash: hash, err: err, made: true}
+}
+
+// Decimal returns a value for [Key] or [TextKey] that hashes like Tarantool's
+// decimal type. text is a number of up to 38 digits, such as "-12.50". Zeros at
+// the end count, so "1.5" and "1.50" are different keys.
+func Decimal(text string) any { return shard.Decimal(text) }
+
+// Double returns a value for [Key] that hashes like Tarantool's double type.
+// Unlike a float64, it is another key than the integer when it is a whole number.
+func Double(f float64) any { return shard.Double(f) }
+
+// BucketKey returns a key that names a bucket by its number, as
+// vshard.router.call does. Use it wherever a key is expected, also in [Tx.Put].
+// A call on a bucket that does not exist fails with [InvalidArguments].
+//
+// Rows that are put with it stay in that bucket when bucket_count is doubled,
+// whereas about half of the rows with other keys move.
+func BucketKey(b Bucket) ShardingKey {
+	if b == 0 {
+		return ShardingKey{err: errors.New("there is no bucket 0; they are numbered from 1"), made: true}
+	}
+	return ShardingKey{hash: uint32(b) - 1, made: true, numbered: true}
+}
+
+// bucket returns the bucket of a valid key.
+func (k ShardingKey) bucket(count uint32) (shard.BucketID, error) {
+	if k.numbered && k.hash >= count {
+		return 0, &shard.Error{Code: shard.InvalidArguments, Reason: fmt.Sprintf("there is no bucket %d; use 1 to %d", k.hash+1, count)}
+	}
+	return shard.BucketOf(k.hash, count), nil
 }
 
 // errNoKey is the error of a ShardingKey that Key has not made.

@@ -200,7 +200,11 @@ func (p *mapProgress) next(count uint32) ([]shard.BucketID, map[shard.BucketID][
 	for _, t := range p.targets {
 		b, step := shard.BucketID(t.bucket), p.first
 		if t.key != nil {
-			b, step = shard.BucketOf(t.key.hash, count), count
+			var err error
+			if b, err = t.key.bucket(count); err != nil {
+				return nil, nil, err
+			}
+			step = count
 		}
 		if b < 1 || uint32(b) > min(step, count) {
 			return nil, nil, newError(InvalidArguments, "there is no bucket %d; use 1 to %d", b, count)

@@ -53,10 +53,10 @@ const MaxKeyDepth = 32
 //
 // Types: string and []byte (fed as they are), all integers (one number is one key, whatever its type), float64 (a whole
 // number is the same key as the integer; else a double), float32 (always a single, so float32(1) is another key than 1),
-// bool, [16]byte and uuid.UUID (a UUID), nil inside a list, and
+// bool, [16]byte and uuid.UUID (a UUID), Decimal, Double, nil inside a list, and
 // []any inside a list; named types with one of these underneath. Anything else is ErrKeyType: maps and structs have no
-// agreed order, times no agreed form. A key of vshard's own type "double" (cdata) that holds a whole number has no
-// equal here: float64 stands for Lua's number.
+// agreed order, times no agreed form. float64 stands for Lua's number, and Double for vshard's own type "double"
+// (cdata). Rows are stored under these hashes, so that of a value that has one never changes.
 //
 // The parts of a list are fed without separators, so ("a","b") and ("ab") are one key. 1 and "1" are two.
 // Whole float64 numbers from 2^64 up to 1e64 are all one key, and those from -2^63 down to -1e63 are another, as in
@@ -69,7 +69,7 @@ func MPCRC32(parts ...any) (uint32, error) { return hashKey(appendMPPart, "MPCRC
 // are those of MPCRC32, with these differences: numbers are fed as text with 14 significant digits (two numbers that
 // differ only after that are one key), int64 as its digits and "LL", uint64 as its digits and "ULL" (so int64(1) is
 // another key than 1); the other integer types are fed as digits when these are at most 14, else as the 64-bit types; nil inside a list is
-// "cdata<void *>: NULL". float32 and lists inside a list are ErrKeyType: their text in vshard is a memory address.
+// "cdata<void *>: NULL". float32, Double and lists inside a list are ErrKeyType: their text in vshard is a memory address.
 //
 // Safe for concurrent use.
 func STRCRC32(parts ...any) (uint32, error) { return hashKey(appendTextPart, "STRCRC32", parts) }
@@ -166,7 +166,9 @@ func appendTextPart(dst []byte, v any) ([]byte, error) {
 		return append(dst, uuid.UUID(v).String()...), nil
 	case uuid.UUID:
 		return append(dst, v.String()...), nil
-	case float32, []any:
+	case Decimal:
+		return v.appendText(dst)
+	case float32, Double, []any:
 		return dst, ErrKeyType
 	}
 	rv := reflect.ValueOf(v)

@@ -56,7 +56,12 @@ func goKey(t testing.TB, typ string, raw json.RawMessage) any {
 	case "number", "cdata_double":
 		f, err := strconv.ParseFloat(s, 64)
 		require.NoError(t, err)
+		if typ == "cdata_double" {
+			return Double(f)
+		}
 		return f
+	case "decimal":
+		return Decimal(s)
 	case "cdata_float":
 		f, err := strconv.ParseFloat(s, 32)
 		require.NoError(t, err)
@@ -83,9 +88,6 @@ func TestHash_equalsTheReferenceForEveryVector(t *testing.T) {
 	require.NoError(t, json.Unmarshal(data, &vectors))
 	require.Len(t, vectors, 2220)
 	for _, v := range vectors {
-		if v.Type == "decimal" || strings.Contains(string(v.Key), `"decimal"`) {
-			continue // no client can send one
-		}
 		key := goKey(t, v.Type, v.Key)
 		hash, app := MPCRC32, appendPart(appendMPPart)
 		if v.Fn == "strcrc32" {
@@ -214,6 +216,58 @@ func TestHash_refusesWhatHasNoHash(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestHash_aWholeDoubleIsNotAnInteger(t *testing.T) {
+	for key, want := range map[any]string{
+		Double(123): "cb405ec00000000000", Double(0): "cb0000000000000000", Double(-1): "cbbff0000000000000", Double(1.5): "cb3ff8000000000000",
+		// Releases have stored rows under these.
+		123.0: "7b", ratio(123): "7b", 1.5: "cb3ff8000000000000",
+	} {
+		fed, err := appendMPPart(nil, key)
+		require.NoError(t, err)
+		require.Equal(t, want, hex.EncodeToString(fed), "%T %v", key, key)
+	}
+	_, err := STRCRC32(Double(1))
+	require.ErrorIs(t, err, ErrKeyType)
+}
+
+func TestDecimal_isReadOrRefused(t *testing.T) {
+	for in, want := range map[Decimal]string{
+		"00": "0", "+5": "5", "007": "7", "0.0": "0.0", "-0.05": "-0.05", "0.000001": "0.000001", "0.0000001": "1E-7",
+		"1e-7": "1E-7", "0.000000123": "1.23E-7", "1.50e1": "15.0", "0.00000000": "0E-8",
+	} {
+		text, err := in.appendText(nil)
+		require.NoError(t, err, in)
+		require.Equal(t, want, string(text), in)
+	}
+	for _, in := range []string{"", "-", ".5", "5.", "1e5", "1,5", "1.2.3", " 1", "1\n", "-0.00", "NaN", "١",
+		strings.Repeat("9", 39), "0." + strings.Repeat("0", 39), strings.Repeat("a", 1000)} {
+		for _, hash := range []func(...any) (uint32, error){MPCRC32, STRCRC32} {
+			_, err := hash("a", Decimal(in))
+			require.ErrorIs(t, err, ErrDecimal, in)
+			require.Less(t, len(err.Error()), 300)
+		}
+	}
+}
+
+// FuzzDecimal: the text that stands for a decimal is the same key.
+func FuzzDecimal(f *testing.F) {
+	for _, s := range []string{"-123.456", "0.00", "12e-20", "x"} {
+		f.Add(s)
+	}
+	f.Fuzz(func(t *testing.T, s string) {
+		text, err := Decimal(s).appendText(nil)
+		if err != nil {
+			require.ErrorIs(t, err, ErrDecimal)
+			return
+		}
+		want, err := Decimal(s).appendMP(nil)
+		require.NoError(t, err)
+		got, err := Decimal(text).appendMP(nil)
+		require.NoError(t, err)
+		require.Equal(t, want, got)
+	})
 }
 
 func TestBucketOf_coversOneToCount(t *testing.T) {

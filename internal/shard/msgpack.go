@@ -8,8 +8,14 @@ import (
 	"github.com/google/uuid"
 )
 
-// extUUID is Tarantool's MessagePack extension type of a UUID.
-const extUUID = 2
+// MessagePack extension types of Tarantool.
+const (
+	extDecimal = 1
+	extUUID    = 2
+)
+
+// Double is a part of a sharding key that is a double even if it is a whole number, like Tarantool's type of that name.
+type Double float64
 
 // appendValue appends v as MessagePack. At depth 0 a text is not appended but returned raw, for the caller to feed
 // without a header.
@@ -28,6 +34,11 @@ func appendValue(dst []byte, v any, depth int) (_ []byte, raw []byte, err error)
 		return appendStr(dst, v), nil, nil
 	case float64:
 		return appendNumber(dst, v), nil, nil
+	case Double:
+		return appendDouble(dst, float64(v)), nil, nil
+	case Decimal:
+		dst, err = v.appendMP(dst)
+		return dst, nil, err
 	case float32:
 		return binary.BigEndian.AppendUint32(append(dst, 0xca), math.Float32bits(v)), nil, nil
 	case [16]byte:
@@ -115,6 +126,10 @@ func appendNumber(dst []byte, f float64) []byte {
 		}
 		return appendInt(dst, int64(f))
 	}
+	return appendDouble(dst, f)
+}
+
+func appendDouble(dst []byte, f float64) []byte {
 	bits := math.Float64bits(f)
 	if f != f {
 		bits = canonicalNaN
