@@ -150,7 +150,7 @@ var plain = grpc.WithTransportCredentials(insecure.NewCredentials())
 
 func (c *Client) newRoute(buckets uint32) (*route, error) {
 	r, err := router.New(router.Options{
-		Topology: &c.topology, ClusterID: c.cluster, BucketCount: buckets, CallTimeout: c.options.Timeout,
+		Topology: &c.topology, ClusterID: c.cluster, BucketCount: buckets, CallTimeout: c.options.Timeout, Patient: true,
 		Dial: []grpc.DialOption{c.security}, Secure: true, Logger: c.options.Logger,
 		Zone: c.options.Zone, ZoneDistance: c.options.distance,
 	})

@@ -117,7 +117,7 @@ func (r *Router) onMaster(ctx context.Context, s *replicaSet, again bool, fn fun
 		default:
 			return t.err
 		}
-		if lost := s.noMajority(0); lost != nil {
+		if lost := r.hopeless(s, 0); lost != nil {
 			return t.sure(lost)
 		}
 		pause, _ := call.Pause(ctx, t.err)

@@ -65,6 +65,15 @@ func (r *Router) CheckMajority(b shard.BucketID) error {
 	return nil
 }
 
+// hopeless returns the error of a call that should not go on waiting. Without a majority no election can end the wait, so
+// the caller is told now and not at its deadline. But a replica set that restarts looks the same.
+func (r *Router) hopeless(s *replicaSet, b shard.BucketID) error {
+	if r.opts.Patient {
+		return nil
+	}
+	return s.noMajority(b)
+}
+
 // SilentMembers returns the members that do not answer, of the replica sets that have lost their
 // majority. It asks nobody while all replica sets have a master.
 func (r *Router) SilentMembers() (ids []string) {

@@ -128,3 +128,48 @@ func TestMajority_frozenMembersAreMissedBeforeTheirStreamsEnd(t *testing.T) {
 		}
 	})
 }
+
+func TestCall_ofAPatientRouterWaitsForARestart(t *testing.T) {
+	t.Parallel()
+	nodes, set := newRaft(t, 1)
+	r := newRemoteRouter(t, Options{Topology: Static(set), ClusterID: "c", Patient: true})
+	ctx := testContext(t)
+	if _, err := r.Call(ctx, 3, CallRW, storage.KVPut, putArgs("k", "v")); err != nil {
+		t.Fatal(err)
+	}
+	nodes[0].kill()
+	await.True(t, "the majority is known to be lost", func() bool { return r.CheckMajority(3) != nil })
+	calls := []func(context.Context) error{
+		func(ctx context.Context) error {
+			_, err := r.Call(ctx, 3, CallRW, storage.KVPut, putArgs("k", "w"))
+			return err
+		},
+		func(ctx context.Context) error {
+			_, err := r.Call(ctx, 3, CallBRE, storage.KVGet, storage.KVGetArgs([]byte("k")))
+			return err
+		},
+		func(ctx context.Context) error {
+			_, err := r.MapCallRW(ctx, nil, storage.KVPut, putArgs("k", "w"))
+			return err
+		},
+		func(ctx context.Context) error {
+			_, err := r.Ref(ctx, 3, "ref", time.Minute, false)
+			return err
+		},
+	}
+	done := make(chan error, len(calls))
+	for i, call := range calls {
+		go func() { done <- call(ctx) }()
+		short, cancel := context.WithTimeout(ctx, 50*time.Millisecond)
+		if err := call(short); !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("call %d ended before its time had run out: %v", i, err)
+		}
+		cancel()
+	}
+	nodes[0].start()
+	for range calls {
+		if err := <-done; err != nil {
+			t.Error(err)
+		}
+	}
+}

@@ -62,6 +62,9 @@ type Options struct {
 	// CallTimeout limits a Call whose context has no deadline (default 30 s), and a View of a
 	// bucket in another process.
 	CallTimeout time.Duration
+	// Patient makes calls wait for a replica set that is down, as for one that restarts. Otherwise they
+	// fail at once with NO_MAJORITY, for callers that have a user to tell or another way to go.
+	Patient bool
 	// ConnectTimeout limits connecting to a member (default 2 s). A member from which nothing has
 	// been received for Silence counts as lost (default 2 s).
 	ConnectTimeout, Silence time.Duration

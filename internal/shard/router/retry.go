@@ -94,8 +94,7 @@ func (r *Router) retry(ctx context.Context, t try, q *request) (result []byte, e
 			return nil, t.err
 		}
 		if t.set != nil && what == waitFor {
-			// Without a majority no election can end the wait, so the caller is told now and not at its deadline.
-			if lost := t.set.noMajority(b); lost != nil {
+			if lost := r.hopeless(t.set, b); lost != nil {
 				return nil, lost
 			}
 		}
@@ -325,8 +324,8 @@ func (r *Router) classify(ctx context.Context, t *try, q *request) next {
 		return waitFor
 	case shard.StoreFailed, shard.StoreClosed, shard.OutcomeUnknown:
 		// The store of the member has failed, perhaps after it had logged the write. Another member
-		// can become the master; the only member of a replica set does not recover by itself.
-		if repeatable && len(*s.members.Load()) > 1 {
+		// can become the master; the only member of a replica set has to be restarted.
+		if repeatable && (r.opts.Patient || len(*s.members.Load()) > 1) {
 			t.unsure = t.unsure || t.write
 			return waitFor
 		}
