@@ -179,6 +179,7 @@ func openMember(p Prepared, reg prometheus.Registerer) (_ Core, err error) {
 	n.looking.Go(func() { n.lookAround(look) })
 	n.looking.Go(func() { operators.Watch(look) })
 	n.looking.Go(func() { n.watchMajorities(look) })
+	n.looking.Go(func() { t.forgetOutsiders(look, n.Router) })
 	if n.Storage != nil {
 		n.looking.Go(func() { n.watchNamesake(look) })
 		n.looking.Go(func() { n.watchRivals(look) })

@@ -2,16 +2,20 @@ package node
 
 import (
 	"cmp"
+	"context"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/switchyard-dev/switchyard/internal/admin"
 	"github.com/switchyard-dev/switchyard/internal/membership"
+	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/router"
+	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
 // topology gives the router the replica sets of all storage nodes that the membership has seen. A node that vanishes
-// stays listed, because its replica set still counts on it. One that returns at another address is updated.
+// stays listed, because its replica set still counts on it, unless that is no part of the store. One that returns at another address is updated.
 type topology struct {
 	members  *membership.Membership
 	sub      *membership.Subscription
@@ -74,6 +78,41 @@ func (t *topology) forget(set string) {
 	}
 	t.arrangeLocked()
 }
+
+// missing returns the replica sets of the nodes that are no longer alive.
+func (t *topology) missing() (sets []string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	view := t.members.View()
+	for name, n := range t.nodes {
+		if _, alive := view.Node(name); !alive {
+			sets = append(sets, n.ReplicaSet)
+		}
+	}
+	return sets
+}
+
+// forgetOutsiders drops the stopped nodes of replica sets that were never added. Whatever needs an answer from every
+// replica set, such as a doubling, would otherwise wait for them until this node restarts.
+func (t *topology) forgetOutsiders(ctx context.Context, r *router.Router) {
+	for pace.Sleep(ctx, outsiderPause) {
+		// A replica set with buckets is no outsider, and asking all members costs more than looking at the routes.
+		missing := t.missing()
+		for b := shard.BucketID(1); len(missing) > 0 && uint32(b) <= r.BucketCount(); b++ {
+			if set, err := r.Route(b); err == nil {
+				missing = slices.DeleteFunc(missing, func(name string) bool { return name == set })
+			}
+		}
+		if len(missing) > 0 {
+			for _, set := range r.Info(ctx).Outsiders {
+				t.forget(set)
+			}
+		}
+	}
+}
+
+// outsiderPause is the time between two looks for such nodes.
+const outsiderPause = 2 * time.Second
 
 func (t *topology) close() {
 	close(t.stop)

@@ -78,6 +78,33 @@ func (i *inspector) removed(f inspection) {
 	}
 }
 
+// leftNoTrace reports whether nothing says that a replica set is part of the store: it never had a master, no node of it
+// has data, no replica set has recorded it, and no bucket was seen there.
+func (i *inspector) leftNoTrace(f inspection, all []inspection) bool {
+	return f.Master == "" && !f.hadMaster && f.ClusterID == "" && len(f.Remains.Holders)+len(f.Remains.Damaged) == 0 &&
+		!slices.ContainsFunc(f.Members, func(m MemberInfo) bool { return errors.Is(m.Err, shard.InvalidConfig) || m.State == engine.Failed }) &&
+		!slices.ContainsFunc(all, func(by inspection) bool { return by.Name != f.Name && slices.Contains(by.Known, f.Name) }) &&
+		!i.hadBuckets(f.Name)
+}
+
+// allFound reports whether each bucket is on a replica set that has been added, or was last seen on one.
+func (i *inspector) allFound() bool {
+	for b := 1; b <= i.bucketCount; b++ {
+		if i.owner[b] == "" && i.route(b) == "" {
+			return false
+		}
+	}
+	return true
+}
+
+// outsider adds a replica set that was never added to the store. Nothing depends on it, so it causes no alert.
+func (i *inspector) outsider(f inspection) {
+	i.info.Outsiders = append(i.info.Outsiders, f.Name)
+	if f.Members = slices.DeleteFunc(f.Members, func(m MemberInfo) bool { return m.Err != nil }); len(f.Members) > 0 {
+		i.info.ReplicaSets = append(i.info.ReplicaSets, f.ReplicaSetInfo)
+	}
+}
+
 // WhatRemoved describes what to do about running nodes of a replica set that was removed.
 func WhatRemoved(set string, nodes []string) string {
 	return fmt.Sprintf("its former nodes are running; stop %s. To add it again, start them with empty data directories, then run: switchyard cluster add-set %s",

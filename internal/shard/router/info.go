@@ -75,6 +75,9 @@ type Info struct {
 	// Removed are replica sets that were removed from the store, but whose nodes have been seen
 	// since. They are not in ReplicaSets.
 	Removed []ReplicaSetInfo
+	// Outsiders are the names under which nodes have appeared, but which were never added to the store. Only their
+	// nodes that answer are in ReplicaSets.
+	Outsiders []string
 }
 
 // BucketInfo counts buckets. The four add up to the bucket count, unless a bucket is on more
@@ -238,13 +241,26 @@ func (r *Router) inspect(ctx context.Context) *inspector {
 	// Which replica sets were removed is known only when all have replied, because it is the others
 	// that report it.
 	removed := RemovedSets(said)
+	var unknown []inspection
 	for _, f := range found {
-		if slices.Contains(removed, f.Name) {
+		switch {
+		case slices.Contains(removed, f.Name):
 			i.removed(f)
+		case i.leftNoTrace(f, found):
+			unknown = append(unknown, f)
+		default:
+			i.set(f)
+		}
+	}
+	// Only the buckets of the others can show that these have none.
+	for _, f := range unknown {
+		if i.allFound() {
+			i.outsider(f)
 		} else {
 			i.set(f)
 		}
 	}
+	slices.SortFunc(i.info.ReplicaSets, func(a, b ReplicaSetInfo) int { return cmp.Compare(a.Name, b.Name) })
 	i.count()
 	i.functions()
 	return i
@@ -253,15 +269,16 @@ func (r *Router) inspect(ctx context.Context) *inspector {
 // inspection is what the members of a replica set report.
 type inspection struct {
 	ReplicaSetInfo
-	whole  bool                    // its only member is in this process
-	said   *v1.StorageInfoResponse // the report of its master or, without one, of another member
-	ranges []*v1.BucketRange
+	whole     bool // its only member is in this process
+	hadMaster bool
+	said      *v1.StorageInfoResponse // the report of its master or, without one, of another member
+	ranges    []*v1.BucketRange
 }
 
 // inspect asks all members of a replica set.
 func inspect(ctx context.Context, s *replicaSet) inspection {
 	members := *s.members.Load()
-	out := inspection{ReplicaSetInfo: ReplicaSetInfo{Name: s.name, Members: make([]MemberInfo, len(members))}, whole: s.local != nil}
+	out := inspection{ReplicaSetInfo: ReplicaSetInfo{Name: s.name, Members: make([]MemberInfo, len(members))}, whole: s.local != nil, hadMaster: s.hadMaster.Load()}
 	infos := make([]*v1.StorageInfoResponse, len(members))
 	ranges := make([][]*v1.BucketRange, len(members))
 	start, took := time.Now(), make([]time.Duration, len(members))

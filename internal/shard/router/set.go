@@ -34,7 +34,8 @@ type replicaSet struct {
 	// any is notified too. All replica sets share it; see Router.Changed.
 	any *notifier
 
-	verdict majorityCheck
+	verdict   majorityCheck
+	hadMaster atomic.Bool // so it has been created, even if no other replica set has recorded that yet
 
 	mu         sync.Mutex
 	vacant     time.Time // since when there has been no master that answers; zero while there is one
@@ -138,6 +139,7 @@ func (s *replicaSet) setMaster(m *member) {
 	switch {
 	case m != nil:
 		s.vacant = time.Time{}
+		s.hadMaster.Store(true)
 	case s.vacant.IsZero():
 		// Only the first report starts the clock. Otherwise repeated reports would keep postponing NO_MAJORITY.
 		s.vacant = time.Now()
