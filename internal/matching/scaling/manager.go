@@ -1,6 +1,10 @@
 package scaling
 
-import "fmt"
+import (
+	"fmt"
+	"maps"
+	"slices"
+)
 
 // BatchSize is after how many added tasks of the queue a decision is due.
 const BatchSize = 100
@@ -8,28 +12,23 @@ const BatchSize = 100
 // Manager decides the partition counts of one queue. All times that it is given as
 // now are nanoseconds of one clock that does not jump.
 type Manager struct {
-	set   Settings
-	st    state
-	rates rates
+	set Settings
+	st  state
+	load
 
 	changedAt int64 // of the counts; the loading counts as a change
 	targetAt  int64 // of the last change of the target or the cap
 	askAt     int64
 	observed  float64 // tasks since the last decision
-	added     map[int32]tally
-	addedAt   int64  // of the last report that was counted
-	empty     bitset // partitions found empty under the counts in effect
+	empty     bitset  // partitions found empty under the counts in effect
 	pending   *Proposal
 	shadow    int32 // what On would have as the target; 0 for nothing
 }
 
-// tally is how many tasks a partition had taken at a time.
-type tally struct{ tasks, at int64 }
-
 // New makes the manager of a queue from what is stored, nil for nothing.
 // random is 64 random bits.
 func New(s Settings, row []byte, now int64, random uint64) (*Manager, error) {
-	m := &Manager{changedAt: now, targetAt: now, added: map[int32]tally{}}
+	m := &Manager{changedAt: now, targetAt: now}
 	if len(row) > 0 {
 		if err := m.st.decode(row); err != nil {
 			return nil, err
@@ -47,8 +46,12 @@ func (m *Manager) Configure(s Settings, now int64) error {
 	if err := s.Check(); err != nil {
 		return err
 	}
+	if m.set.Mode == Off {
+		m.load = load{added: map[int32]tally{}} // nothing has been counted meanwhile
+	}
 	m.set = s.WithDefaults()
-	m.rates.init(m.set.Up, m.set.Down, now)
+	m.recent = m.recent.keep(slices.Concat(m.set.Up, m.set.Down), 0, now)
+	m.reported = m.reported.keep(m.set.Down, m.set.Interval, now)
 	switch {
 	case m.set.Mode != Shadow:
 		m.shadow = 0
@@ -91,12 +94,8 @@ func (m *Manager) Observe(now int64, tasks int) (due bool) {
 	if m.set.Mode == Off || tasks <= 0 || m.byReports() {
 		return false
 	}
-	write := m.st.write
-	if !m.st.managed() {
-		write = m.set.Configured
-	}
-	n := float64(tasks) * float64(write) // the others get as many
-	m.rates.add(now, n)
+	n := float64(tasks) * float64(m.writing()) // the others get as many
+	m.recent.add(now, n)
 	m.observed += n
 	return m.observed >= BatchSize
 }
@@ -145,24 +144,7 @@ type Report struct {
 	Added int64
 }
 
-// byReports says whether rates are those that all partitions report.
-func (m *Manager) byReports() bool { return m.st.cap > 0 }
-
-// count takes how many tasks a partition has taken since its last report.
-func (m *Manager) count(now int64, r Report) {
-	before, known := m.added[r.Partition]
-	m.added[r.Partition] = tally{r.Added, now}
-	switch {
-	case !known || !m.byReports():
-		return
-	case r.Added < before.tasks: // it was loaded again
-		before.tasks = 0
-	}
-	m.rates.spread(before.at, now, float64(r.Added-before.tasks))
-	m.addedAt = now
-}
-
-// Answer takes a report.
+// Answer takes a report. All reports of a round come with the same time.
 func (m *Manager) Answer(now int64, r Report) {
 	read := m.set.ConfiguredRead
 	if m.st.managed() {
@@ -197,7 +179,7 @@ func (m *Manager) Draining(now int64, partition int32) bool {
 // has been observed in full.
 func (m *Manager) Rate(now int64) float64 {
 	var least *window
-	for _, w := range m.rates.windows {
+	for _, w := range m.recent {
 		if least == nil || w.length < least.length {
 			least = w
 		}
@@ -205,10 +187,7 @@ func (m *Manager) Rate(now int64) float64 {
 	if least == nil {
 		return 0
 	}
-	if m.byReports() {
-		now = m.addedAt // nothing is known of what came since
-	}
-	rate, _ := least.rate(now)
+	rate, _ := least.rate(m.knownUntil(now))
 	return rate
 }
 
@@ -290,7 +269,7 @@ func (m *Manager) Propose(now, wall int64) *Proposal {
 }
 
 func (m *Manager) decide(s *state, now int64) int32 {
-	s.base = m.set.clamp(m.rates.decide(now, m.set.clamp(s.base)))
+	s.base = m.set.clamp(m.byRules(now, m.set.clamp(s.base)))
 	if m.set.Fixed > 0 {
 		return m.set.Fixed
 	}
@@ -310,6 +289,7 @@ func (m *Manager) Commit(now int64, p *Proposal) {
 		p.next.raised.clearFrom(p.next.read)
 	}
 	m.st, m.empty = p.next, bitset{}
+	maps.DeleteFunc(m.added, func(p int32, _ tally) bool { return p >= m.st.read })
 	m.changedAt = now
 	if p.retarget {
 		m.targetAt = now

@@ -2,6 +2,7 @@ package scaling
 
 import (
 	"math"
+	"slices"
 	"time"
 )
 
@@ -85,35 +86,28 @@ func floorDiv(a, b int64) int64 {
 	return q
 }
 
-// rates follows the rate of adds for each rule.
-type rates struct {
-	up, down []Rule
-	windows  []*window // by length
-}
+// rates follows the rate of adds over windows of several lengths.
+type rates []*window
 
-func (r *rates) init(up, down []Rule, now int64) {
-	old := r.windows
-	*r = rates{up: up, down: down}
-	for _, rule := range append(append([]Rule{}, up...), down...) {
-		if r.find(rule.Window) != nil {
+// keep returns the rates for some rules, whose windows are made at least so long. What was observed stays.
+func (r rates) keep(rules []Rule, least time.Duration, now int64) (kept rates) {
+	for _, rule := range rules {
+		length := max(rule.Window, least)
+		if kept.find(length) != nil {
 			continue
 		}
-		var w *window
-		for _, o := range old { // what was observed stays
-			if o.length == rule.Window {
-				w = o
-			}
-		}
+		w := r.find(length)
 		if w == nil {
-			w = &window{length: rule.Window}
+			w = &window{length: length}
 			w.turn(now)
 		}
-		r.windows = append(r.windows, w)
+		kept = append(kept, w)
 	}
+	return kept
 }
 
-func (r *rates) find(length time.Duration) *window {
-	for _, w := range r.windows {
+func (r rates) find(length time.Duration) *window {
+	for _, w := range r {
 		if w.length == length {
 			return w
 		}
@@ -121,39 +115,21 @@ func (r *rates) find(length time.Duration) *window {
 	return nil
 }
 
-func (r *rates) add(now int64, n float64) {
-	for _, w := range r.windows {
+func (r rates) add(now int64, n float64) {
+	for _, w := range r {
 		w.add(now, n)
 	}
 }
 
-func (r *rates) spread(from, to int64, n float64) {
-	for _, w := range r.windows {
+func (r rates) spread(from, to int64, n float64) {
+	for _, w := range r {
 		w.spread(from, to, n)
 	}
 }
 
-// decide moves base to where the rules want it. A rule that lowers it is looked at
-// only when every window has been observed in full, and one that raises it when its
-// own has; what raises it wins.
-func (r *rates) decide(now int64, base int32) int32 {
-	all := true
-	for _, w := range r.windows {
-		_, ok := w.rate(now)
-		all = all && ok
-	}
-	if all {
-		for _, rule := range r.down {
-			rate, _ := r.find(rule.Window).rate(now)
-			base = min(base, max(1, partitionsFor(rate, rule.Rate)))
-		}
-	}
-	for _, rule := range r.up {
-		if rate, ok := r.find(rule.Window).rate(now); ok {
-			base = max(base, partitionsFor(rate, rule.Rate))
-		}
-	}
-	return base
+// observed reports whether every window has been observed in full.
+func (r rates) observed(now int64) bool {
+	return !slices.ContainsFunc(r, func(w *window) bool { _, ok := w.rate(now); return !ok })
 }
 
 func partitionsFor(rate, each float64) int32 {

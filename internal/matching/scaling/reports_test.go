@@ -67,3 +67,50 @@ func TestManager_aFullRootDoesNotShrinkAQueueUnderLoad(t *testing.T) {
 		})
 	}
 }
+
+// 80 tasks a second arrive in batches. At 20 for each, they need 4 partitions all the time.
+func TestManager_doesNotShrinkUnderSteadyLoadWhateverTheWindows(t *testing.T) {
+	windows := []time.Duration{time.Second, 2 * time.Second, 7 * time.Second, time.Minute}
+	for name, trouble := range map[string]func(f *fleet, second int){
+		"none": func(*fleet, int) {},
+		"partitions do not answer": func(f *fleet, second int) {
+			for p := 1; p < 8; p++ {
+				f.partitions[p].cut = second/30%2 == 1
+			}
+		},
+		"partitions are loaded again": func(f *fleet, second int) {
+			for p := 1; p < 8 && second%100 == 99; p++ {
+				f.partitions[p].added = 0
+			}
+		},
+		"the root moves": func(f *fleet, second int) {
+			if second%100 == 99 {
+				f.load()
+			}
+		},
+	} {
+		for _, backlogCap := range []int64{0, 1000} {
+			for _, up := range windows {
+				for _, down := range windows {
+					s := Settings{Mode: On, Configured: 4, Max: 8, BacklogCap: backlogCap, Up: []Rule{{up, 20}}, Down: []Rule{{down, 10}}}
+					if backlogCap > 0 {
+						s.Interval = 5 * time.Second
+					}
+					f := newFleet(t, 1, s)
+					f.propose()
+					for second := range 400 {
+						trouble(f, second)
+						for i := 0; i < 160 && second%2 == 0; i++ {
+							f.add(1 + f.rng.Int32N(f.stored().Write-1)) // the root is full, or has none of the keys
+						}
+						f.run(time.Second, 0, 0)
+						f.propose() // as after any change of the queue's row
+						if target, _, _ := f.m.Targets(); target < 4 {
+							t.Fatalf("trouble: %s; cap %d, up %v, down %v: %q", name, backlogCap, up, down, f.changes)
+						}
+					}
+				}
+			}
+		}
+	}
+}
