@@ -2,6 +2,7 @@ package matching
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -123,6 +124,26 @@ func TestRateLimit_of_keys_through_the_queue(t *testing.T) {
 		f.complete("q", got...)
 		return n["stopped"] == 300 && n["a"] == 200 && n["b"] == 200
 	})
+}
+
+func TestRateLimit_of_a_key_holds_over_the_partitions_of_several_nodes(t *testing.T) {
+	_, fs := newCluster(t, 3, func(id routing.Partition) int { return int(id.Number) % 3 }, nil)
+	f := fs[0]
+	f.makeQueue("q", 6)
+	f.update("q", &v1.QueueConfig{KeyRateLimit: new(1e-6), FairnessKeys: []*v1.FairnessKey{{Key: "fast", RateLimit: new(1e4)}}}, "key_rate_limit", "fairness_keys")
+	for range 12 {
+		f.add("q", slices.Concat(sharedSpecs(5, "a", 0), sharedSpecs(5, "b", 0), sharedSpecs(5, "fast", 0))...)
+	}
+	n := map[string]int{}
+	await.True(t, "every key has had what its limit allows", func() bool {
+		for _, f := range fs {
+			for _, task := range f.poll("q", 10, 100*time.Millisecond, 0) {
+				n[task.GetFairnessKey()]++
+			}
+		}
+		return n["fast"] == 60 && n["a"] > 0 && n["b"] > 0
+	})
+	require.Equal(t, map[string]int{"a": 1, "b": 1, "fast": 60}, n)
 }
 
 func TestDescribe_shows_priorities_and_partitions(t *testing.T) {

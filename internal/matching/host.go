@@ -79,6 +79,11 @@ func (h *host) AskAllowance(f partition.AskAllowance) {
 		func(err error) partition.Event { return partition.AllowanceAnswered{Err: err} })
 }
 
+func (h *host) BorrowTokens(f partition.BorrowTokens) {
+	h.Go(func() partition.Event { return h.e.BorrowTokens(h.Runner, f.Ask) },
+		func(err error) partition.Event { return partition.TokensLent{Err: err} })
+}
+
 func (h *host) RecallAllowance(f partition.RecallAllowance) {
 	h.Go(func() partition.Event { return h.e.RecallAllowance(h.Runner, f) },
 		func(err error) partition.Event { return partition.AllowanceReturned{From: f.From, Err: err} })

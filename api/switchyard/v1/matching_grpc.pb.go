@@ -32,6 +32,7 @@ const (
 	MatchingService_OfferTasks_FullMethodName              = "/switchyard.v1.MatchingService/OfferTasks"
 	MatchingService_TakeAllowance_FullMethodName           = "/switchyard.v1.MatchingService/TakeAllowance"
 	MatchingService_ReturnAllowance_FullMethodName         = "/switchyard.v1.MatchingService/ReturnAllowance"
+	MatchingService_LendTokens_FullMethodName              = "/switchyard.v1.MatchingService/LendTokens"
 	MatchingService_ShareSlots_FullMethodName              = "/switchyard.v1.MatchingService/ShareSlots"
 	MatchingService_CollectSlots_FullMethodName            = "/switchyard.v1.MatchingService/CollectSlots"
 	MatchingService_GrantSlots_FullMethodName              = "/switchyard.v1.MatchingService/GrantSlots"
@@ -94,6 +95,9 @@ type MatchingServiceClient interface {
 	// sent by a root, and makes a partition return what it does not use.
 	TakeAllowance(ctx context.Context, in *TakeAllowanceRequest, opts ...grpc.CallOption) (*TakeAllowanceResponse, error)
 	ReturnAllowance(ctx context.Context, in *ReturnAllowanceRequest, opts ...grpc.CallOption) (*ReturnAllowanceResponse, error)
+	// LendTokens asks a root for tokens of the rate limits of fairness keys. It is called
+	// from feature level 3 on.
+	LendTokens(ctx context.Context, in *LendTokensRequest, opts ...grpc.CallOption) (*LendTokensResponse, error)
 	// ShareSlots asks a root to share out the queue's concurrency limit again, and returns when it
 	// has. The root does so by calling CollectSlots and GrantSlots.
 	ShareSlots(ctx context.Context, in *ShareSlotsRequest, opts ...grpc.CallOption) (*ShareSlotsResponse, error)
@@ -284,6 +288,16 @@ func (c *matchingServiceClient) ReturnAllowance(ctx context.Context, in *ReturnA
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(ReturnAllowanceResponse)
 	err := c.cc.Invoke(ctx, MatchingService_ReturnAllowance_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *matchingServiceClient) LendTokens(ctx context.Context, in *LendTokensRequest, opts ...grpc.CallOption) (*LendTokensResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(LendTokensResponse)
+	err := c.cc.Invoke(ctx, MatchingService_LendTokens_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -611,6 +625,9 @@ type MatchingServiceServer interface {
 	// sent by a root, and makes a partition return what it does not use.
 	TakeAllowance(context.Context, *TakeAllowanceRequest) (*TakeAllowanceResponse, error)
 	ReturnAllowance(context.Context, *ReturnAllowanceRequest) (*ReturnAllowanceResponse, error)
+	// LendTokens asks a root for tokens of the rate limits of fairness keys. It is called
+	// from feature level 3 on.
+	LendTokens(context.Context, *LendTokensRequest) (*LendTokensResponse, error)
 	// ShareSlots asks a root to share out the queue's concurrency limit again, and returns when it
 	// has. The root does so by calling CollectSlots and GrantSlots.
 	ShareSlots(context.Context, *ShareSlotsRequest) (*ShareSlotsResponse, error)
@@ -715,6 +732,9 @@ func (UnimplementedMatchingServiceServer) TakeAllowance(context.Context, *TakeAl
 }
 func (UnimplementedMatchingServiceServer) ReturnAllowance(context.Context, *ReturnAllowanceRequest) (*ReturnAllowanceResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ReturnAllowance not implemented")
+}
+func (UnimplementedMatchingServiceServer) LendTokens(context.Context, *LendTokensRequest) (*LendTokensResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method LendTokens not implemented")
 }
 func (UnimplementedMatchingServiceServer) ShareSlots(context.Context, *ShareSlotsRequest) (*ShareSlotsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ShareSlots not implemented")
@@ -1054,6 +1074,24 @@ func _MatchingService_ReturnAllowance_Handler(srv interface{}, ctx context.Conte
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(MatchingServiceServer).ReturnAllowance(ctx, req.(*ReturnAllowanceRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _MatchingService_LendTokens_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(LendTokensRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(MatchingServiceServer).LendTokens(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: MatchingService_LendTokens_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(MatchingServiceServer).LendTokens(ctx, req.(*LendTokensRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -1638,6 +1676,10 @@ var MatchingService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ReturnAllowance",
 			Handler:    _MatchingService_ReturnAllowance_Handler,
+		},
+		{
+			MethodName: "LendTokens",
+			Handler:    _MatchingService_LendTokens_Handler,
 		},
 		{
 			MethodName: "ShareSlots",

@@ -34,4 +34,6 @@
 //     When the limit changes, partitions return what they have left.
 //
 // Partitions whose polls wait stand in line for the next task, so that none of them can take all.
+//
+// The limits of fairness keys are shared by loans, which lapse; see loans.go.
 package allowance

@@ -231,7 +231,7 @@ func (l *Ledger) Ask(now int64, partition int32, q Ask) (answer Answer, changed 
 		return answer, changed
 	}
 	n, wait := l.free(now, partition)
-	if n = min(n, q.Want, max(int(l.rate/grantsPerSecond), 1)); n <= 0 {
+	if n = min(n, q.Want, l.largestGrant()); n <= 0 {
 		if q.Polls {
 			// What others hold may come back at any moment, and nobody can have it before the first in line has asked.
 			if l.held > 0 && l.ahead(now, partition) == 0 {
@@ -243,12 +243,19 @@ func (l *Ledger) Ask(now int64, partition int32, q Ask) (answer Answer, changed 
 		answer.Wait = wait
 		return answer, changed
 	}
-	l.leave(partition)
-	l.state.Free -= float64(n)
-	l.held += uint64(n)
+	l.grant(partition, n)
 	a.Granted += uint64(n)
 	answer.Granted = a.Granted
 	return answer, true
+}
+
+func (l *Ledger) largestGrant() int { return int(min(max(l.rate/grantsPerSecond, 1), math.MaxInt32)) }
+
+// grant hands free tasks to a partition.
+func (l *Ledger) grant(partition int32, n int) {
+	l.leave(partition)
+	l.state.Free -= float64(n)
+	l.held += uint64(n)
 }
 
 // report takes what a partition says over. granted is the total of which it knows.

@@ -78,7 +78,7 @@ func (svc *Service) TakeAllowance(ctx context.Context, req *v1.TakeAllowanceRequ
 	}
 	for again := false; ; again = true {
 		t := &partition.TakeAllowance{From: req.GetSource(), Ask: ask}
-		to, err := svc.takeAllowance(ctx, id, t)
+		to, err := svc.askRoot(ctx, id, t, ask.Polls)
 		if err != nil {
 			return nil, err
 		}
@@ -91,10 +91,10 @@ func (svc *Service) TakeAllowance(ctx context.Context, req *v1.TakeAllowanceRequ
 	}
 }
 
-// takeAllowance has a root answer a question, and returns the root.
-func (svc *Service) takeAllowance(ctx context.Context, id routing.Partition, t *partition.TakeAllowance) (to *runner.Runner, err error) {
-	submit := func(r *runner.Runner) error { to = r; return r.Submit(t, t.Ask.Polls) }
-	if !t.Ask.Polls {
+// askRoot has a root answer a question, and returns the root. Only polls are a reason to load it.
+func (svc *Service) askRoot(ctx context.Context, id routing.Partition, t partition.AnyRequest, polls bool) (to *runner.Runner, err error) {
+	submit := func(r *runner.Runner) error { to = r; return r.Submit(t, polls) }
+	if !polls {
 		if r := svc.Present(id); r == nil || submit(r) != nil {
 			return nil, job.ErrRootNotLoaded
 		}

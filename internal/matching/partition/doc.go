@@ -43,6 +43,7 @@
 //	CancelWorker              ends the waiting polls of a worker
 //	EditSchedule              creates, changes or deletes a schedule
 //	TakeAllowance             a root grants another partition a part of the queue's limit
+//	LendTokens                a root lends another partition tokens of fairness keys
 //	ReturnAllowance           a partition returns what it does not use of it
 //	CollectSlots, GrantSlots  the root takes back and hands out parts of the queue's concurrency limit
 //
@@ -66,6 +67,7 @@
 //	ForwardCancelled          of CancelForwarded
 //	AllowanceAnswered         of AskAllowance
 //	AllowanceReturned         of RecallAllowance
+//	TokensLent                of BorrowTokens
 //	ShareSlots                of itself
 //
 // # The states of a task

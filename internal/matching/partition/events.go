@@ -42,6 +42,7 @@ type Forwarder interface {
 	OfferTasks(OfferTasks)
 	AskAllowance(AskAllowance)
 	RecallAllowance(RecallAllowance)
+	BorrowTokens(BorrowTokens)
 	ShareSlots(ShareSlots)
 	FireSchedules(FireSchedules)
 }
@@ -52,6 +53,7 @@ func (f PollChild) Start(to Forwarder)       { to.PollChild(f) }
 func (f OfferTasks) Start(to Forwarder)      { to.OfferTasks(f) }
 func (f AskAllowance) Start(to Forwarder)    { to.AskAllowance(f) }
 func (f RecallAllowance) Start(to Forwarder) { to.RecallAllowance(f) }
+func (f BorrowTokens) Start(to Forwarder)    { to.BorrowTokens(f) }
 func (f ShareSlots) Start(to Forwarder)      { to.ShareSlots(f) }
 func (f FireSchedules) Start(to Forwarder)   { to.FireSchedules(f) }
 

@@ -26,6 +26,7 @@ type keyQueue struct {
 	weight    float64
 	bucket    *tokenBucket // nil if the key has no limit
 	rated     uint64       // the version of the rates that bucket is from
+	wantsLoan bool         // it is among borrower.waiting
 	// If hasGap is set, fresh tasks of the key from gap on are only in the store, although the window covers their
 	// positions.
 	hasGap bool

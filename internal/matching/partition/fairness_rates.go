@@ -23,7 +23,8 @@ type KeySetting struct {
 // rates are the limits of a partition. queue_rate.go has that of the whole queue.
 type rates struct {
 	Fairness
-	share   float64 // the partition's part of the limits of keys, above 0 and up to 1
+	share   float64 // the partition's even part of the limits of keys, above 0 and up to 1
+	whole   bool    // it is not confined to that part; see fairness_loans.go
 	version uint64  // counts changes; see keyQueue.rated
 }
 
@@ -46,15 +47,23 @@ func (r *rates) weightOf(key []byte, w float32) float64 {
 	return max(float64(w), rows.MinWeight)
 }
 
+// part returns how much of the limit of a key the partition can use.
+func (r *rates) part() float64 {
+	if r.whole {
+		return 1
+	}
+	return r.share
+}
+
 // ofKey returns the partition's part of the limit of a key. ok is false if there is no limit.
 func (r *rates) ofKey(key string, weight float64) (float64, bool) {
 	if len(r.Keys) > 0 {
 		if s := r.Keys[key]; s.Limit != nil {
-			return *s.Limit * r.share, true
+			return *s.Limit * r.part(), true
 		}
 	}
 	if r.KeyLimit != nil {
-		return *r.KeyLimit * weight * r.share, true
+		return *r.KeyLimit * weight * r.part(), true
 	}
 	return 0, false
 }
@@ -71,17 +80,27 @@ func (q *readyQueue) bucketOf(k *keyQueue) *tokenBucket {
 		k.bucket = nil
 		return nil
 	}
-	if k.bucket = q.buckets[k.key]; k.bucket == nil {
+	k.bucket = q.bucketAt(k.key, rate)
+	return k.bucket
+}
+
+// bucketAt returns the token bucket of a key with the given limit.
+func (q *readyQueue) bucketAt(key string, rate float64) *tokenBucket {
+	b := q.buckets[key]
+	if b == nil {
 		if q.buckets == nil {
 			q.buckets = map[string]*tokenBucket{}
 		}
 		// The key had no limit until now, or has not used it for so long that its full bucket was dropped. So it gets
 		// what it had when the partition was loaded, and what has flowed in since.
-		k.bucket = newTokenBucket(rate, q.usedUp.tokens(k.key, rate, q.since), q.since, q.now)
-		q.buckets[k.key] = k.bucket
+		b = newTokenBucket(rate, q.usedUp.tokens(key, rate, q.since), q.since, q.now)
+		if q.borrower != nil {
+			b.loan = &loan{key: key}
+		}
+		q.buckets[key] = b
 	}
-	k.bucket.setRate(rate, q.now)
-	return k.bucket
+	b.setRate(rate, q.now)
+	return b
 }
 
 // setRates applies the configuration of fairness keys and the partition's share of their limits.

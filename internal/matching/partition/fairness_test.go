@@ -304,7 +304,7 @@ func TestRateLimit_of_a_queue_binds_from_the_first_task_after_loading(t *testing
 	require.Greater(t, len(r.work(100)), 10, "no limit")
 }
 
-func TestRateLimit_of_keys_is_divided_among_partitions(t *testing.T) {
+func TestRateLimit_of_keys_is_divided_among_partitions_below_level_3(t *testing.T) {
 	r := newRig(t, partition.Limits{})
 	r.setLimits(partition.Fairness{KeyLimit: ptr(40.0)})
 	r.Do(partition.SetShare{Share: 0.25})

@@ -32,6 +32,7 @@ func (c *Partition) match() {
 	}
 	c.serveOffers(false)
 	c.seekAllowance()
+	c.seekLoans()
 	c.seekSlots()
 	c.markWaiting()
 	// A poll that does not wait may end empty only if there is nothing for it. So it stays while a ready task may be on

@@ -194,6 +194,7 @@ func (c *Partition) setShare(share float64) {
 // UseLevel says which forms of rows the partition may write from now on. The runner calls it before each turn.
 func (c *Partition) UseLevel(level feature.Level) {
 	c.m.Tagged = c.m.Tagged || level >= feature.ExtensibleRows
+	c.shareKeyLimits(level)
 }
 
 // Advance sets the clocks. The runner calls it before each turn. now is monotonic, wall may jump; both are in unix

@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/switchyard-dev/switchyard/internal/feature"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition/partitiontest"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
@@ -24,11 +25,11 @@ type limited struct {
 	taken  map[int32]int
 }
 
-func runLimited(t *testing.T, seed uint64, rate float64, rough bool, length time.Duration) *limited {
+func runLimited(seed uint64, limits partition.Fairness, rate float64, rough bool, length time.Duration) *limited {
 	l := &limited{rng: rand.New(rand.NewPCG(seed, 3)), taken: map[int32]int{}}
-	settings := partition.Settings{LeaseTime: 24 * time.Hour, MaxAttempts: 3, Fairness: partition.Fairness{Limit: &rate}}
+	settings := partition.Settings{LeaseTime: 24 * time.Hour, MaxAttempts: 3, Fairness: limits}
 	l.Queue = partitiontest.New(partitiontest.Options{
-		Partitions: []int32{0, 1, 2, 3, 21}, Settings: settings, Seed: seed,
+		Partitions: []int32{0, 1, 2, 3, 21}, Settings: settings, Seed: seed, Level: feature.Newest,
 		Begin: func(w *partitiontest.Work) {
 			after := time.Duration(l.rng.IntN(4)) * time.Millisecond
 			switch {
@@ -89,6 +90,10 @@ func (l *limited) burst(rate float64) float64 {
 }
 
 func TestRateLimit_of_a_queue_holds_over_all_partitions_whatever_fails(t *testing.T) {
+	holdsWhateverFails(t, func(rate float64) partition.Fairness { return partition.Fairness{Limit: &rate} })
+}
+
+func holdsWhateverFails(t *testing.T, limits func(rate float64) partition.Fairness) {
 	for _, c := range []struct {
 		rate   float64
 		length time.Duration
@@ -97,7 +102,7 @@ func TestRateLimit_of_a_queue_holds_over_all_partitions_whatever_fails(t *testin
 		for seed := range c.seeds {
 			rough := seed%2 == 1
 			t.Run(fmt.Sprintf("%v per second, seed %d", c.rate, seed), func(t *testing.T) {
-				l := runLimited(t, seed, c.rate, rough, c.length)
+				l := runLimited(seed, limits(c.rate), c.rate, rough, c.length)
 				require.LessOrEqual(t, l.burst(c.rate), max(c.rate, 1)+0.01)
 				expected := c.rate * c.length.Seconds()
 				if rough { // what crashed with a partition is only slowly missed

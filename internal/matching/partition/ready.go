@@ -44,27 +44,29 @@ func (t *task) size() int { return len(t.body) + taskOverhead }
 // A key that has used up its rate is set aside until it has a token again. So however many tasks wait for a limit, none
 // of them is looked at for each match.
 type readyQueue struct {
-	lanes   [rows.MaxPriority + 1]lane
-	busy    uint8       // a bit for each priority whose heap is not empty
-	blocked blockedHeap // keys that have used up their rates, of all priorities
-	rates   rates
-	limit   *queueLimit             // nil: none
-	buckets map[string]*tokenBucket // of keys; the priorities of a key share one
-	usedUp  usedUpKeys
-	due     map[uint64]*task // the tasks that came due, by sequence number
+	lanes    [rows.MaxPriority + 1]lane
+	busy     uint8       // a bit for each priority whose heap is not empty
+	blocked  blockedHeap // keys that have used up their rates, of all priorities
+	rates    rates
+	limit    *queueLimit             // nil: none
+	buckets  map[string]*tokenBucket // of keys; the priorities of a key share one
+	usedUp   usedUpKeys
+	borrower *borrower        // nil unless the tokens of keys come from the root
+	due      map[uint64]*task // the tasks that came due, by sequence number
 	// gaps has the keys of which some tasks are only in the store, and wantsRefill those of them that could use more
 	// than are here.
 	gaps, wantsRefill map[*keyQueue]struct{}
 
-	now, since int64 // monotonic clock: the present, and when the partition was loaded
-	fresh      int   // fresh tasks, and their size
-	bytes      int
-	dueBytes   int           // size of the tasks that came due
-	last       rows.Position // no fresh task here is behind this
-	keys       int           // number of key queues
-	pruneAt    int           // the number at which to look for unused ones
-	lastHead   head          // the result of the last search, which holds until headUntil
-	headUntil  int64
+	now, since  int64 // monotonic clock: the present, and when the partition was loaded
+	fresh       int   // fresh tasks, and their size
+	bytes       int
+	dueBytes    int           // size of the tasks that came due
+	last        rows.Position // no fresh task here is behind this
+	keys        int           // number of key queues
+	pruneAt     int           // the number at which to look for unused ones
+	lastHead    head          // the result of the last search, which holds until headUntil
+	headUntil   int64
+	servedUntil int64 // busyFor after the last task was handed out
 }
 
 // lane has the tasks of one priority.
@@ -262,6 +264,7 @@ func (q *readyQueue) next() *task {
 				heap.Remove(&q.lanes[priority].heap, k.pos)
 				q.noteBusy(priority)
 				heap.Push(&q.blocked, k)
+				q.wantLoan(k)
 				continue
 			}
 		}
@@ -304,7 +307,7 @@ func (q *readyQueue) pop(t *task, served bool) {
 		// The virtual time never goes back, or new tasks would get positions ahead of those that are waiting.
 		l := &q.lanes[k.priority]
 		l.base = max(l.base, k.next)
-		k.served = k.next
+		k.served, q.servedUntil = k.next, q.now+busyFor
 		if q.limit != nil {
 			q.limit.use()
 		}

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/switchyard-dev/switchyard/internal/feature"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition/partitiontest"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
@@ -277,7 +278,7 @@ func runSim(t *testing.T, seed uint64, rough bool, o partitiontest.Options) {
 	t.Helper()
 	s := &sim{t: t, rng: rand.New(rand.NewPCG(seed, 2)), rough: rough, tasks: map[routing.TaskID]*simTask{}}
 	s.operations = map[*partitiontest.Runner]*simOperation{}
-	o.Seed, o.Begin = seed, s.begin
+	o.Seed, o.Begin, o.Level = seed, s.begin, feature.Newest-feature.Level(seed/2%2)
 	o.SameProcess = func() bool { return s.rng.IntN(2) == 0 }
 	o.Settings = partition.Settings{LeaseTime: 10 * time.Second, MaxAttempts: 3,
 		Retry: rows.RetryPolicy{Initial: time.Second, Max: 20 * time.Second, Multiplier: 2, Jitter: 0.25}}

@@ -75,6 +75,6 @@ func (c *Partition) plan() {
 // loading reports whether the store may have ready tasks that are about to be read into memory, or tasks are held
 // back for a moment. Until that is over, it is not certain that there is no task for a poll.
 func (c *Partition) loading() bool {
-	return c.freshComing() || c.linesMoving() || c.fetches > 0 || c.awaitsAllowance() || c.awaitsSlots() || c.congested() || c.successorComing() ||
+	return c.freshComing() || c.linesMoving() || c.fetches > 0 || c.awaitsAllowance() || c.awaitsLoan() || c.awaitsSlots() || c.congested() || c.successorComing() ||
 		c.roomForUnfetched() || (c.delays.mayBeDue(c.wall) || c.pauses.mayBeDue(c.timerNow(&c.pauses))) && c.roomForDue()
 }

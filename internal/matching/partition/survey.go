@@ -115,7 +115,7 @@ func (c *Partition) surveyTokens(a *meter.Activity) {
 			if a.KeyTokens == nil {
 				a.KeyTokens = map[string]float64{}
 			}
-			a.KeyTokens[k.key] = min(b.tokens+b.rate*time.Duration(c.now-b.at).Seconds(), b.room())
+			a.KeyTokens[k.key] = b.level(c.now)
 		}
 	}
 }

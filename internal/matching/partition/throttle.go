@@ -7,7 +7,7 @@ import "github.com/switchyard-dev/switchyard/internal/matching/rows"
 type Throttle struct {
 	// Tasks are lined up behind the rate limits of their fairness keys. Others are the remaining ready tasks.
 	Tasks, Others int64
-	// Rate is the partition's part of the limits of these keys, in tasks per second. ForGood says that one is 0.
+	// Rate is the partition's even part of the limits of these keys, in tasks per second. ForGood says that one is 0.
 	Rate    float64
 	ForGood bool
 }
@@ -33,7 +33,7 @@ func (c *Partition) throttle() Throttle {
 			// The priorities of a key share its limit.
 			if !counted[k.key] {
 				counted[k.key] = true
-				t.Rate, t.ForGood = t.Rate+rate, t.ForGood || rate == 0
+				t.Rate, t.ForGood = t.Rate+rate/q.rates.part()*q.rates.share, t.ForGood || rate == 0
 			}
 		})
 	}

@@ -103,7 +103,7 @@ func (c *Partition) neighbourWake() int64 {
 	if at := c.forwardWake(); at != math.MaxInt64 {
 		w = at - c.now
 	}
-	if at := min(c.allowanceWake(), c.slotsWake()); at != math.MaxInt64 {
+	if at := min(c.allowanceWake(), c.loanWake(), c.slotsWake()); at != math.MaxInt64 {
 		w = min(w, max(at-c.now, minSleep))
 	}
 	return w

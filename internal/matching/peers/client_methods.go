@@ -60,6 +60,10 @@ func (c *Client) ReturnAllowance(ctx context.Context, req *v1.ReturnAllowanceReq
 	return invoke(ctx, "ReturnAllowance", c.client.ReturnAllowance, req)
 }
 
+func (c *Client) LendTokens(ctx context.Context, req *v1.LendTokensRequest) (*v1.LendTokensResponse, error) {
+	return invoke(ctx, "LendTokens", c.client.LendTokens, req)
+}
+
 func (c *Client) ShareSlots(ctx context.Context, req *v1.ShareSlotsRequest) (*v1.ShareSlotsResponse, error) {
 	return invoke(ctx, "ShareSlots", c.client.ShareSlots, req)
 }

@@ -23,7 +23,7 @@ type Allowances struct {
 
 // KeyTokens is what a fairness key had left of its limit after it started a task.
 type KeyTokens struct {
-	Tokens float64 // less than 1
+	Tokens float64 // at most 1
 	At     int64   // on the partition's clock, in nanoseconds
 	Weight float64 // of the key, since its limit depends on it
 }

@@ -44,6 +44,9 @@ func (r *Runner) forward(request partition.Forward) {
 	case partition.AskAllowance:
 		t := &partition.TakeAllowance{From: r.ID.Number, Ask: f.Ask}
 		r.ask(r.Queue.At(0), request, t, func(err error) partition.Event { return partition.AllowanceAnswered{Answer: t.Answer, Err: err} })
+	case partition.BorrowTokens:
+		t := &partition.LendTokens{From: r.ID.Number, Ask: f.Ask}
+		r.ask(r.Queue.At(0), request, t, func(err error) partition.Event { return partition.TokensLent{Loans: t.Loans, Err: err} })
 	case partition.RecallAllowance:
 		t := &partition.ReturnAllowance{All: f.All}
 		r.ask(r.Queue.At(f.From), request, t, func(err error) partition.Event {

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"time"
 
+	"github.com/switchyard-dev/switchyard/internal/feature"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/measure/simulate/events"
@@ -17,6 +18,8 @@ type Options struct {
 	Settings   partition.Settings
 	Limits     partition.Limits
 	Forwarding partition.Forwarding
+	// Level is the feature level with which partitions are loaded. Default: the lowest.
+	Level feature.Level
 	// Seed decides all that is random in the partitions.
 	Seed uint64
 	// Clock is the virtual time, which a simulation shares with its own events. Default: one of the queue's own.

@@ -68,6 +68,7 @@ func (r *Runner) Load() {
 	check(err)
 	rng := rand.New(rand.NewPCG(q.Seed, uint64(r.ID.Number)<<32|m.RangeID))
 	r.Partition = partition.New(r.Now(), r.Wall(), r.ID, q.Settings, q.Limits, q.Forwarding, rng, from)
+	r.UseLevel(q.Level)
 	r.UID = m.UID
 	r.life++
 	r.Ended, r.Failed, r.wakeAt, r.writes, r.offer = false, false, 0, nil, nil
