@@ -15,11 +15,15 @@ import (
 // BOM is the byte order mark, with which some editors begin a file in UTF-8.
 const BOM = "\ufeff"
 
-// Text that cannot be read without a guess.
-var (
-	ErrUTF32  = errors.New("the text is in UTF-32; save it as UTF-8")
-	ErrUTF16  = errors.New("the text seems to be in UTF-16, but has no byte order mark; save it as UTF-8")
-	ErrLoneCR = errors.New("the lines end in a carriage return alone; save them with LF or CRLF")
+// EncodingError is the error for a text that cannot be read without a guess.
+type EncodingError string
+
+func (e EncodingError) Error() string { return string(e) }
+
+const (
+	errUTF32  EncodingError = "the text is in UTF-32; save it as UTF-8"
+	errUTF16  EncodingError = "the text seems to be in UTF-16, but has no byte order mark; save it as UTF-8"
+	errLoneCR EncodingError = "the lines end in a carriage return alone; save them with LF or CRLF"
 )
 
 // Lines reads a stream line by line. It never waits for more than the line that it returns.
@@ -61,12 +65,12 @@ func (l *Lines) Next() ([]byte, error) {
 	}
 	if !l.raw {
 		if l.number == 0 && seemsUTF16(line) {
-			return nil, ErrUTF16
+			return nil, errUTF16
 		}
 		// Files that were joined have a mark each, and line ends that were converted twice have two returns.
 		line = bytes.TrimRight(bytes.TrimPrefix(line, []byte(BOM)), "\r")
 		if l.number == 0 && last && bytes.ContainsRune(line, '\r') {
-			return nil, ErrLoneCR
+			return nil, errLoneCR
 		}
 	}
 	if last && len(line) == 0 {
@@ -87,7 +91,7 @@ func (l *Lines) chooseEncoding() error {
 	start, _ = l.in.Peek(4) // The next read reports an error again.
 	switch markLength(start) {
 	case 4:
-		return ErrUTF32
+		return errUTF32
 	case 2:
 		l.in = bufio.NewReaderSize(transform.NewReader(l.in, unicode.BOMOverride(transform.Nop)), l.in.Size())
 	}
@@ -142,7 +146,7 @@ func Text(data []byte) (string, error) {
 		switch {
 		case err == io.EOF:
 			return string(text), nil
-		case errors.Is(err, ErrLoneCR) && markLength(data) == 0: // Unlike in a payload, it can mean nothing else here.
+		case errors.Is(err, errLoneCR) && markLength(data) == 0: // Unlike in a payload, it can mean nothing else here.
 			return Text(bytes.ReplaceAll(data, []byte("\r"), []byte("\n")))
 		case err != nil:
 			return "", err

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"regexp"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
@@ -38,6 +39,10 @@ func Read(path string) (string, error) {
 
 // YAML returns the root of the one document in text, or nil if that is empty.
 func YAML(text string) (*yaml.Node, error) {
+	// The library would take it for a part of a key or a value.
+	if line := lineOf(noBreakSpace, text); line > 0 {
+		return nil, fmt.Errorf("line %d has a no-break space (U+00A0), as text from a web page can; use a plain space", line)
+	}
 	dec := yaml.NewDecoder(strings.NewReader(text))
 	var doc yaml.Node
 	for {
@@ -48,7 +53,7 @@ func YAML(text string) (*yaml.Node, error) {
 		case errors.Is(err, io.EOF):
 			return doc.Content[0], nil
 		case err != nil:
-			return nil, withIndentation(text, err)
+			return nil, withCause(text, err)
 		case next.Content[0].Tag == "!!null":
 		case !doc.IsZero():
 			return nil, errors.New("the file has more than one YAML document")
@@ -58,12 +63,28 @@ func YAML(text string) (*yaml.Node, error) {
 	}
 }
 
-// withIndentation adds the cause that the library does not name, and that an editor does not show.
-func withIndentation(text string, err error) error {
-	for i, line := range strings.Split(text, "\n") {
-		if rest := strings.TrimLeft(line, " "); strings.HasPrefix(rest, "\t") {
-			return fmt.Errorf("%w; line %d is indented with a tab, but YAML needs spaces", err, i+1)
-		}
+var (
+	noBreakSpace = regexp.MustCompile(`(?m)^ *(- *)?([\w.-]+: *)?\x{a0} *[^\s#]`)
+	tabIndent    = regexp.MustCompile(`(?m)^ *\t`)
+	codeFence    = regexp.MustCompile("(?m)^```")
+)
+
+// lineOf returns the number of the first line that matches, or 0.
+func lineOf(pattern *regexp.Regexp, text string) int {
+	at := pattern.FindStringIndex(text)
+	if at == nil {
+		return 0
+	}
+	return 1 + strings.Count(text[:at[0]], "\n")
+}
+
+// withCause adds the causes that the library does not name.
+func withCause(text string, err error) error {
+	if line := lineOf(codeFence, text); line > 0 {
+		return fmt.Errorf("%w; line %d is a Markdown fence, so remove it", err, line)
+	}
+	if line := lineOf(tabIndent, text); line > 0 {
+		return fmt.Errorf("%w; line %d is indented with a tab, but YAML needs spaces", err, line)
 	}
 	return err
 }
