@@ -1,22 +1,20 @@
 package server
 
 import (
-	"bytes"
-	"errors"
 	"fmt"
 	"io"
 	"log/slog"
-	"os"
 	"reflect"
-	"strconv"
 	"strings"
 	"time"
 
 	"go.yaml.in/yaml/v3"
 
 	"github.com/switchyard-dev/switchyard/internal/access/audit"
+	"github.com/switchyard-dev/switchyard/internal/input"
 	"github.com/switchyard-dev/switchyard/internal/redact"
 	"github.com/switchyard-dev/switchyard/internal/safejson"
+	"github.com/switchyard-dev/switchyard/internal/textfile"
 )
 
 // envPrefix begins the environment variable of every setting.
@@ -75,20 +73,23 @@ func written(v reflect.Value) string {
 // LoadConfig returns the configuration. It starts with the defaults. The YAML
 // file at path overrides them, unless path is empty, and the environment
 // overrides both. The environment has the format of os.Environ. The result has
-// been validated. Errors name the file, the line and the setting.
+// been validated, and a ~ at the start of a path has been expanded. Errors name the file, the line and the setting.
 func LoadConfig(path string, environ []string) (Config, error) {
 	c := DefaultConfig()
 	if path != "" {
-		raw, err := os.ReadFile(path)
+		text, err := textfile.Read(path)
 		if err != nil {
 			return Config{}, fmt.Errorf("configuration: %w", err)
 		}
-		if err := c.parse(raw); err != nil {
+		if err := c.parse(text); err != nil {
 			return Config{}, fmt.Errorf("configuration %s: %w", path, err)
 		}
 	}
 	if err := c.override(environ); err != nil {
 		return Config{}, fmt.Errorf("configuration from the environment: %w", err)
+	}
+	if err := c.expandPaths(); err != nil {
+		return Config{}, fmt.Errorf("configuration: %w", err)
 	}
 	if err := c.Validate(); err != nil {
 		return Config{}, fmt.Errorf("configuration: %w", err)
@@ -97,75 +98,88 @@ func LoadConfig(path string, environ []string) (Config, error) {
 }
 
 // parse reads YAML into c. Keys that are not settings are errors.
-func (c *Config) parse(raw []byte) error {
-	dec := yaml.NewDecoder(bytes.NewReader(raw))
-	var doc yaml.Node
-	if err := dec.Decode(&doc); err != nil {
-		if errors.Is(err, io.EOF) { // empty, or comments alone
-			return nil
-		}
+func (c *Config) parse(text string) error {
+	root, err := textfile.YAML(text)
+	if root == nil {
 		return err
 	}
-	if err := dec.Decode(new(yaml.Node)); !errors.Is(err, io.EOF) {
-		return errors.New("the file has more than one YAML document")
-	}
-	root := doc.Content[0]
 	if root.Kind != yaml.MappingNode {
-		if root.Tag == "!!null" {
-			return nil
-		}
 		return fmt.Errorf("line %d: expected settings with values, such as listen: 127.0.0.1:7480", root.Line)
 	}
-	if err := checkKeys(root, reflect.TypeFor[Config](), ""); err != nil {
-		return err
+	return decode(root, reflect.ValueOf(c).Elem(), "", map[string]int{})
+}
+
+// decode sets v, which is the setting or the group of settings with the given name. lines has those that were set before.
+func decode(node *yaml.Node, v reflect.Value, name string, lines map[string]int) error {
+	line := node.Line
+	if node.Kind == yaml.AliasNode {
+		node = node.Alias
 	}
-	if err := root.Decode(c); err != nil {
-		var te *yaml.TypeError
-		if errors.As(err, &te) {
-			return errors.New(strings.Join(te.Errors, "; "))
+	switch kind := v.Kind(); {
+	case node.Tag == "!!null":
+		if kind == reflect.Slice {
+			v.SetZero()
 		}
-		return err
+	case kind == reflect.Struct && node.Kind == yaml.MappingNode:
+		return decodeGroup(node, v, name, lines)
+	case kind == reflect.Struct:
+		return fmt.Errorf("line %d: %s must contain settings with values", line, name)
+	case kind == reflect.Slice && node.Kind == yaml.SequenceNode:
+		v.Set(reflect.MakeSlice(v.Type(), 0, len(node.Content)))
+		for _, item := range node.Content {
+			value := reflect.New(v.Type().Elem()).Elem()
+			if err := decode(item, value, name, map[string]int{}); err != nil {
+				return err
+			}
+			if item.Tag != "!!null" {
+				v.Set(reflect.Append(v, value))
+			}
+		}
+	case kind == reflect.Slice && (node.Kind != yaml.ScalarNode || v.Type().Elem().Kind() == reflect.Struct):
+		return fmt.Errorf("line %d: %s must be a list", line, name)
+	case node.Kind != yaml.ScalarNode:
+		return fmt.Errorf("line %d: %s must be a single value; put it in quotes if it begins with [ or {", line, name)
+	default:
+		var text string
+		if err := node.Decode(&text); err != nil {
+			return fmt.Errorf("line %d: %s: %w", line, name, err)
+		}
+		if err := set(v, name, text); err != nil {
+			return fmt.Errorf("line %d: %s %w", line, name, err)
+		}
 	}
 	return nil
 }
 
-// checkKeys refuses keys of a mapping that are not settings.
-func checkKeys(node *yaml.Node, t reflect.Type, prefix string) error {
-	if node.Kind == yaml.AliasNode {
-		node = node.Alias
-	}
-	if t.Kind() == reflect.Slice {
-		if node.Kind != yaml.SequenceNode {
-			return fmt.Errorf("line %d: %s must be a list", node.Line, strings.TrimSuffix(prefix, "."))
-		}
-		for _, item := range node.Content {
-			if err := checkKeys(item, t.Elem(), prefix); err != nil {
-				return err
-			}
-		}
-		return nil
-	}
-	if node.Kind != yaml.MappingNode {
-		return fmt.Errorf("line %d: %s must contain settings with values", node.Line, strings.TrimSuffix(prefix, "."))
-	}
-	known := make(map[string]reflect.Type, t.NumField())
-	for i := range t.NumField() {
-		known[t.Field(i).Tag.Get("yaml")] = t.Field(i).Type
-	}
+// decodeGroup sets the settings in a mapping. A key with dots, such as log.level, stands for nested ones.
+func decodeGroup(node *yaml.Node, group reflect.Value, groupName string, lines map[string]int) error {
 	for i := 0; i+1 < len(node.Content); i += 2 {
-		key, value := node.Content[i], node.Content[i+1]
-		ft, ok := known[key.Value]
-		if !ok {
-			return fmt.Errorf("line %d: unknown setting %q%s", key.Line, prefix+key.Value, nearest(prefix+key.Value))
-		}
-		nested := ft.Kind() == reflect.Struct || ft.Kind() == reflect.Slice && ft.Elem().Kind() == reflect.Struct
-		if nested && value.Tag != "!!null" {
-			if err := checkKeys(value, ft, prefix+key.Value+"."); err != nil {
-				return err
+		key, v := node.Content[i], group
+		name := strings.TrimPrefix(groupName+"."+key.Value, ".")
+		for part := range strings.SplitSeq(key.Value, ".") {
+			if v = fieldNamed(v, part); !v.IsValid() {
+				return fmt.Errorf("line %d: unknown setting %q%s", key.Line, name, nearest(name))
 			}
+		}
+		if first, twice := lines[name]; twice {
+			return fmt.Errorf("line %d: %s is already set in line %d", key.Line, name, first)
+		}
+		lines[name] = key.Line
+		if err := decode(node.Content[i+1], v, name, lines); err != nil {
+			return err
 		}
 	}
 	return nil
+}
+
+// fieldNamed returns the zero Value if v has no field with that name in YAML.
+func fieldNamed(v reflect.Value, name string) reflect.Value {
+	for i := 0; v.Kind() == reflect.Struct && i < v.NumField(); i++ {
+		if v.Type().Field(i).Tag.Get("yaml") == name {
+			return v.Field(i)
+		}
+	}
+	return reflect.Value{}
 }
 
 // nearest suggests the setting that name was probably meant to be.
@@ -225,61 +239,71 @@ func (c *Config) override(environ []string) error {
 	v := reflect.ValueOf(c).Elem()
 	for _, s := range Settings() {
 		if text, ok := env[s.Env]; ok {
-			if err := set(v.FieldByIndex(s.index), text); err != nil {
-				return fmt.Errorf("%s=%q: %w", s.Env, text, err)
+			if err := set(v.FieldByIndex(s.index), s.Name, text); err != nil {
+				return fmt.Errorf("%s %w", s.Env, err)
 			}
 		}
 	}
 	return nil
 }
 
-// set parses text into a field.
-func set(v reflect.Value, text string) error {
+// choices has the words of the settings that take one, or a list of them. Validate refuses other words.
+var choices = map[string][]string{
+	"roles":      {RoleFrontend, RoleMatching, RoleStorage},
+	"durability": {DurabilityFsync, DurabilityInterval},
+	"log.level":  {"debug", "info", "audit", "warn", "error"},
+	"log.format": {"text", "json"},
+}
+
+// respell returns the value of a setting of type string as Validate wants it.
+func respell(name, text string) (string, error) {
+	switch {
+	case name == "access.rules.can":
+		return strings.ToLower(text), nil
+	case (name == "matching.spread.start" || name == "matching.spread.end") && text != "":
+		at, err := input.Time(text, nil) // Nodes must agree on it, whatever their zones are.
+		return at.Format(time.RFC3339Nano), err
+	}
+	return input.Respell(text, choices[name]...), nil
+}
+
+// set parses text into the setting with the given name. The error continues that name.
+func set(v reflect.Value, name, text string) (err error) {
+	whole, whole64 := input.Int[int], input.Int[int64]
+	if strings.Contains(name, "_bytes") {
+		whole, whole64 = input.Size[int], input.Size[int64]
+	}
 	switch p := v.Addr().Interface().(type) {
 	case *string:
-		*p = text
+		*p, err = respell(name, text)
 	case *bool:
-		b, err := strconv.ParseBool(text)
-		if err != nil {
-			return errors.New("it must be true or false")
-		}
-		*p = b
+		*p, err = input.Bool(text)
 	case *time.Duration:
-		d, err := time.ParseDuration(text)
-		if err != nil {
-			return errors.New(`it must be a duration such as "10s" or "250ms"`)
-		}
-		*p = d
+		*p, err = input.Duration(text)
+	case *float64:
+		*p, err = input.Number(text)
+	case *int:
+		*p, err = whole(text)
+	case *int64:
+		*p, err = whole64(text)
 	case *[]string:
-		*p = nil
-		for part := range strings.SplitSeq(text, ",") {
-			if part = strings.TrimSpace(part); part != "" {
-				*p = append(*p, part)
-			}
+		*p = input.List(text)
+		for i := 0; i < len(*p) && err == nil; i++ {
+			(*p)[i], err = respell(name, (*p)[i])
 		}
 	case *[]AccessRule:
 		*p = nil
-		dec := yaml.NewDecoder(strings.NewReader(text))
-		dec.KnownFields(true)
-		if err := dec.Decode(p); !errors.Is(err, io.EOF) {
-			return err
+		var root *yaml.Node
+		if root, err = textfile.YAML(text); root != nil {
+			err = decode(root, v, name, nil)
 		}
-	case *float64:
-		n, err := strconv.ParseFloat(text, 64)
 		if err != nil {
-			return errors.New("it must be a number")
+			return fmt.Errorf("must be a list of rules in YAML: %w", err)
 		}
-		*p = n
-	case *int, *int64:
-		n, err := strconv.ParseInt(text, 0, v.Type().Bits())
-		if err != nil {
-			return errors.New("it must be a whole number")
-		}
-		v.SetInt(n)
 	default:
-		return fmt.Errorf("settings of type %v are not supported", v.Type())
+		return fmt.Errorf("has the type %v, which is not supported", v.Type())
 	}
-	return nil
+	return err
 }
 
 // NewLogger creates a logger with the settings of the configuration.

@@ -1,12 +1,15 @@
 package server
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"reflect"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/require"
 )
 
 func load(t *testing.T, text string, environ ...string) (Config, error) {
@@ -42,6 +45,71 @@ limits:
 	if !reflect.DeepEqual(c, want) {
 		t.Errorf("got  %+v\nwant %+v", c, want)
 	}
+}
+
+func TestLoadConfig_readsValuesAsPeopleTypeThem(t *testing.T) {
+	want := DefaultConfig()
+	want.Log.Level, want.Pprof, want.Matching.IdleTime = "warn", true, 24*time.Hour
+	want.Limits.PayloadBytes, want.Limits.BatchItems, want.Storage.MinFreeBytes = 4096, 100, 1e9
+	want.Matching.Spread.Start, want.Matching.Spread.End = "2030-01-02T09:00:00Z", "2030-01-02T11:00:00+01:00"
+	var file string
+	var environ []string
+	for name, value := range map[string]string{
+		"log.level": "WARN", "pprof": "yes", "matching.idle_time": "1d", "roles": "Frontend, matching,storage",
+		"limits.payload_bytes": "4KiB", "limits.batch_items": "0100", "storage.min_free_bytes": "1 GB",
+		"matching.spread.start": "2030-01-02 09:00 UTC", "matching.spread.end": "2030-01-02 11:00+0100",
+	} {
+		file += name + ": " + value + "\r\n"
+		environ = append(environ, envPrefix+strings.ToUpper(strings.ReplaceAll(name, ".", "_"))+"="+value+"\r")
+	}
+	c, err := load(t, file)
+	require.NoError(t, err)
+	require.Equal(t, want, c)
+	c, err = load(t, "", environ...)
+	require.NoError(t, err)
+	require.Equal(t, want, c)
+}
+
+func TestLoadConfig_expandsTheHomeDirectoryUnlessDataLiesInALiteralOne(t *testing.T) {
+	t.Chdir(t.TempDir())
+	t.Setenv("HOME", "/home/ann")
+	const text = "data_dir: ~/data\ntls: {cert: ~/a.pem, key: ~/a-key.pem}"
+	c, err := load(t, text)
+	require.NoError(t, err)
+	require.Equal(t, []string{"/home/ann/data", "/home/ann/a.pem"}, []string{c.DataDir, c.TLS.Cert})
+	require.Empty(t, c.Warnings(nil))
+
+	require.NoError(t, os.MkdirAll("~/data/raft", 0o700))
+	c, err = load(t, text)
+	require.NoError(t, err)
+	require.Equal(t, "~/data", c.DataDir)
+	require.Len(t, c.Warnings(nil), 1)
+	require.Contains(t, c.Warnings(nil)[0], "data_dir is ~/data in the working directory")
+}
+
+func TestWarnings_nameWhatIsIgnoredOrInvisible(t *testing.T) {
+	c := DefaultConfig()
+	c.Cluster.Secret = "secret\n"
+	require.Equal(t, []string{
+		"cluster.secret begins or ends with a space or a line break, which counts as a part of its value",
+		"SWITCHYARD_AUTOCREATE_QUEUES is not a setting, so it is ignored; did you mean SWITCHYARD_AUTO_CREATE_QUEUES?",
+		"SWITCHYARD_COLOUR is not a setting, so it is ignored",
+	}, c.Warnings([]string{
+		"SWITCHYARD_AUTOCREATE_QUEUES=false", "SWITCHYARD_COLOUR=red", "SWITCHYARD_LOG_LEVEL=warn", "SWITCHYARD_API_KEY=k",
+		"SWITCHYARD_SERVICE_HOST=10.0.0.1", "SWITCHYARD_ADMIN_PORT_7481_TCP=x", "HOME=/",
+	}))
+}
+
+func FuzzConfigFile(f *testing.F) {
+	f.Add("log.level: WARN\nroles: a, b\nlimits: &l {payload_bytes: 4KiB}\nstorage: *l")
+	f.Add("access: {rules: &r [{can: *r}, null]}")
+	f.Fuzz(func(t *testing.T, text string) {
+		once, twice := DefaultConfig(), DefaultConfig()
+		if once.parse(text) == nil {
+			require.NoError(t, errors.Join(twice.parse(text), twice.parse(text)))
+			require.Equal(t, once, twice)
+		}
+	})
 }
 
 func TestLoadConfig_emptyIsTheDefault(t *testing.T) {
@@ -91,7 +159,14 @@ func TestLoadConfig_errorsNameTheSetting(t *testing.T) {
 		{"storage: {memtable_bytes: 1}", nil, []string{"storage.memtable_bytes"}},
 		{"", []string{"SWITCHYARD_MEMORY=perhaps"}, []string{"SWITCHYARD_MEMORY", "true or false"}},
 		{"", []string{"SWITCHYARD_SYNC_INTERVAL=5"}, []string{"SWITCHYARD_SYNC_INTERVAL", "duration"}},
-		{"", []string{"SWITCHYARD_BUCKET_COUNT=1e3"}, []string{"SWITCHYARD_BUCKET_COUNT", "whole number"}},
+		{"", []string{"SWITCHYARD_BUCKET_COUNT=1.5"}, []string{"SWITCHYARD_BUCKET_COUNT", "whole number"}},
+		{"limits: {payload_bytes: 1.5}", nil, []string{"limits.payload_bytes must be a size"}},
+		{"bucket_count: 4KiB", nil, []string{"bucket_count must be a whole number"}},
+		{"\nshutdown_timeout: 90", nil, []string{"line 2: shutdown_timeout must be a duration", "needs a unit"}},
+		{"log: {level: warn}\nlog.level: info", nil, []string{"line 2: log.level is already set in line 1"}},
+		{"listen: [a]", nil, []string{"listen must be a single value"}},
+		{"log:\n\tlevel: warn", nil, []string{"line 2 is indented with a tab"}},
+		{"matching.spread: {start: 2030-01-02 09:00}", nil, []string{"matching.spread.start", "no zone"}},
 	} {
 		_, err := load(t, c.text, c.env...)
 		if err == nil {

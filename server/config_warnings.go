@@ -1,0 +1,64 @@
+package server
+
+import (
+	"fmt"
+	"reflect"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/switchyard-dev/switchyard/internal/textfile"
+)
+
+// isPath reports whether a setting names a file or a directory.
+func (s Setting) isPath() bool {
+	return slices.ContainsFunc([]string{"_dir", "_file", "tls.cert", "tls.key", "tls.ca"}, func(end string) bool { return strings.HasSuffix(s.Name, end) })
+}
+
+// expandPaths expands ~ in the settings that are paths.
+func (c *Config) expandPaths() error {
+	for _, s := range Settings() {
+		if v := reflect.ValueOf(c).Elem().FieldByIndex(s.index); s.isPath() {
+			path, err := textfile.ExpandHome(v.String())
+			if err != nil {
+				return fmt.Errorf("%s: %w", s.Name, err)
+			}
+			v.SetString(path)
+		}
+	}
+	return nil
+}
+
+// otherVariable matches the variables that are no settings and no mistakes: those of the command, those that "switchyard work"
+// sets, and those that Kubernetes sets for services whose names begin with "switchyard".
+var otherVariable = regexp.MustCompile(`^` + envPrefix + `((ADMIN_)?ADDRESS|API_KEY|CA|CLIENT_(CERT|KEY)|NAMESPACE|PROFILE|PROFILES_FILE|` +
+	`QUEUE|TASK_.*|HEADERS|HEADER_.*|(.*_)?(SERVICE_HOST|PORT(_.*)?))$`)
+
+// Warnings returns what probably does not do what was meant, in a configuration and in the environment from which it was loaded.
+// They never contain the value of a secret.
+func (c Config) Warnings(environ []string) (warnings []string) {
+	all := Settings()
+	for _, s := range all {
+		switch text, _ := reflect.ValueOf(c).FieldByIndex(s.index).Interface().(string); {
+		case s.isPath() && strings.HasPrefix(text, "~"):
+			warnings = append(warnings, fmt.Sprintf("%s is %s in the working directory, not in the home directory; "+
+				"move it and write the full path, or write ./%[2]s to keep it there", s.Name, text))
+		case text != strings.TrimSpace(text):
+			warnings = append(warnings, s.Name+" begins or ends with a space or a line break, which counts as a part of its value")
+		}
+	}
+	for _, e := range environ {
+		variable, _, _ := strings.Cut(e, "=")
+		name, ours := strings.CutPrefix(strings.ToUpper(variable), envPrefix)
+		if !ours || otherVariable.MatchString(variable) || slices.ContainsFunc(all, func(s Setting) bool { return s.Env == variable }) {
+			continue
+		}
+		warning := variable + " is not a setting, so it is ignored"
+		near := slices.MinFunc(all, func(a, b Setting) int { return distance(envPrefix+name, a.Env) - distance(envPrefix+name, b.Env) })
+		if distance(envPrefix+name, near.Env) <= len(name)/3 {
+			warning += "; did you mean " + near.Env + "?"
+		}
+		warnings = append(warnings, warning)
+	}
+	return warnings
+}
