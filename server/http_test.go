@@ -218,8 +218,8 @@ func TestHTTP_wrongParametersAreRefusedInPlainWords(t *testing.T) {
 		{"POST", "/dead:redrive?all=false", `{"all":true}`, `all is both in the URL and in the body"`},
 		{"POST", "/dead:redrive?queue=other", "", "queue is already in the path"},
 		{"DELETE", "?queue=other", "", "queue is already in the path"},
-		{"DELETE", "?force=maybe", "", `it must be true or false"`},
-		{"GET", "/dead?pageSize=x", "", "it must be a whole number"},
+		{"DELETE", "?force=maybe", "", `force must be true or false`},
+		{"GET", "/dead?pageSize=x", "", "pageSize must be a whole number"},
 		{"GET", "/dead?pageSize=1&page_size=2", "", "is in the URL twice"},
 		{"PATCH", "", `{"config":{"retry":{}}}`, `"reason":"INVALID_UPDATE_MASK"`},
 	} {
@@ -257,6 +257,13 @@ func TestHTTP_aPayloadComesBackAsItWasSent(t *testing.T) {
 	}
 }
 
+func TestHTTP_aBodyMayBeginWithAByteOrderMark(t *testing.T) {
+	s := start(t, newTinyCore(), nil)
+	if code, body := do(t, s, "POST", queuePath+"/tasks:add", "\ufeff"+`{"tasks":[{"kind":"k","text":"hi"}]}`); code != 200 {
+		t.Errorf("%d %s", code, body)
+	}
+}
+
 func TestHTTP_errorsNameTheField(t *testing.T) {
 	s := start(t, newTinyCore(), nil)
 	for body, want := range map[string]string{
@@ -267,7 +274,7 @@ func TestHTTP_errorsNameTheField(t *testing.T) {
 		`{"tasks":[{"kind":"k","payload":"*"}]}`:                   `tasks[0].payload: `,
 		`{"tasks":[{"kind":"k","headers":{"a":1}}]}`:               `tasks[0].headers: `,
 		`{"tasks":[{"kind":"k","wait":1}]}`:                        `tasks[0]: unknown field \"wait\"`,
-		`{"tasks":[{"kind":"k","unique":{"mode":"replace"}}]}`:     `tasks[0].unique.mode: \"replace\" is not one of MODE_KEEP_FIRST, MODE_REPLACE, `,
+		`{"tasks":[{"kind":"k","unique":{"mode":"newest"}}]}`:      `tasks[0].unique.mode: \"newest\" is not one of MODE_KEEP_FIRST, MODE_REPLACE, `,
 		`{"tasks":[{"kind":"k","unique":{"value":"v","mode":9}}]}`: `unique.mode is 9; it must be one of MODE_KEEP_FIRST, `,
 		`{"tasks":{}}`: `tasks: `,
 	} {

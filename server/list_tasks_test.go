@@ -48,7 +48,7 @@ func TestHTTP_tasksAreFilteredByTheParametersOfTheURL(t *testing.T) {
 		"filter.headers=x":                        "[NAME]=VALUE",
 		"filter.headers[a]=1&filter.headers[a]=2": "twice",
 		"filter.addedAfter=yesterday":             "a time such as",
-		"filter.states=dead":                      "TASK_STATE_DEAD",
+		"filter.states=daed":                      "TASK_STATE_DEAD",
 	} {
 		code, body := get(t, s, queuePath+"/tasks?"+query)
 		require.Equal(t, http.StatusBadRequest, code, query)

@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -22,6 +23,7 @@ import (
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/budget/weigh"
+	"github.com/switchyard-dev/switchyard/internal/input"
 	"github.com/switchyard-dev/switchyard/internal/port"
 	"github.com/switchyard-dev/switchyard/internal/redact"
 	"github.com/switchyard-dev/switchyard/internal/safejson"
@@ -111,7 +113,7 @@ func guardHTTP(next http.Handler, o Options) http.Handler {
 			from.writer.ResponseWriter, w = w, &from.writer
 			defer from.writer.finish()
 		}
-		r.Body = io.NopCloser(bytes.NewReader(body))
+		r.Body = io.NopCloser(bytes.NewReader(bytes.TrimPrefix(body, []byte(input.BOM))))
 		defer func() {
 			if p := recover(); p != nil {
 				writeError(w, r, logger, panicked(logger, r.URL.Path, p))
@@ -177,14 +179,23 @@ func (jsonMarshaler) Unmarshal(data []byte, v any) error {
 	if !ok {
 		return json.Unmarshal(data, v)
 	}
+	clean := data
+	var err error
 	if mayHaveText(data) {
-		var err error
-		if data, err = editPayloads(m.ProtoReflect().Descriptor(), data, readPayload); err != nil {
-			return err
-		}
+		clean, err = editPayloads(m.ProtoReflect().Descriptor(), data, readPayload)
 	}
-	if err := jsonIn.Unmarshal(data, m); err != nil {
-		return findError(m.ProtoReflect().Type(), data, err)
+	if err == nil && jsonIn.Unmarshal(clean, m) == nil {
+		return nil
+	}
+	// Only data has the lines and columns that the client sent.
+	if err = cmp.Or(input.CheckJSON(data), err); err != nil {
+		return err
+	}
+	if clean, err = respellBody(m.ProtoReflect().Descriptor(), clean); err != nil {
+		return err
+	}
+	if err := jsonIn.Unmarshal(clean, m); err != nil {
+		return findError(m.ProtoReflect().Type(), clean, err)
 	}
 	return nil
 }

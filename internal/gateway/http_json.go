@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"regexp"
+	"slices"
 	"sync"
 
 	"google.golang.org/protobuf/encoding/protojson"
@@ -47,8 +48,10 @@ func membersOf(data []byte) ([]jsonField, error) {
 		}
 		all = append(all, jsonField{t.(string), value}) // keys are always strings
 	}
-	_, err := d.Token()
-	return all, err
+	if _, err := d.Token(); err != nil || len(bytes.TrimSpace(data[d.InputOffset():])) > 0 {
+		return nil, errNoObject
+	}
+	return all, nil
 }
 
 func appendObject(out []byte, all []jsonField) []byte {
@@ -175,6 +178,8 @@ func within(path string, err error) error {
 
 // readPayload turns text or json into payload and its format.
 func readPayload(all []jsonField) ([]jsonField, error) {
+	// As in other fields, null means unset. Only for json is it a value.
+	all = slices.DeleteFunc(all, func(m jsonField) bool { return string(m.value) == "null" && (m.key == "text" || m.key == "payload") })
 	used := ""
 	for i := range all {
 		m := &all[i]
@@ -283,11 +288,11 @@ func findError(t protoreflect.MessageType, data []byte, err error) error {
 		if f.Enum() != nil && (!f.IsList() || items != nil) {
 			return &fieldError{path, fmt.Errorf("%.100s is not %s", value, expected(f))}
 		}
-		if f.Message() != nil && f.Message().FullName() == "google.protobuf.Duration" {
-			return &fieldError{path, fmt.Errorf(`%.100s is not a valid duration; use seconds, such as "300s"`, value)}
+		if f.Kind() == protoreflect.BytesKind && f.Name() == "payload" {
+			return &fieldError{path, errors.New(`must be a string in base64; send plain text as "text", and JSON as "json"`)}
 		}
-		if f.Message() != nil && f.Message().FullName() == "google.protobuf.Timestamp" {
-			return &fieldError{path, fmt.Errorf("%.100s is not %s", value, expected(f))}
+		if f.Kind() == protoreflect.BytesKind && !f.IsList() {
+			return &fieldError{path, errors.New("must be a string in base64")}
 		}
 		if f.Message() == nil || f.IsMap() || f.Message().ParentFile().Package() != t.Descriptor().ParentFile().Package() {
 			return &fieldError{path, plainError(err)}

@@ -131,7 +131,11 @@ func (q strictQuery) read(m proto.Message, values url.Values, filter *utilities.
 		if field.Message() != nil && field.Message().FullName() == "google.protobuf.FieldMask" {
 			texts[0] = upperCase.ReplaceAllStringFunc(texts[0], func(s string) string { return "_" + strings.ToLower(s) })
 		}
-		if q.DefaultQueryParser.Parse(m, url.Values{name: texts}, filter) != nil {
+		clean, err := respellParameter(field, texts)
+		if err != nil {
+			return nil, unusable(name, "%s %v", name, err)
+		}
+		if q.DefaultQueryParser.Parse(m, url.Values{name: clean}, filter) != nil {
 			return nil, unusable(name, "%s is %.100q; it must be %s", name, strings.Join(texts, ","), expected(field))
 		}
 	}
@@ -152,28 +156,14 @@ func fieldAt(m protoreflect.MessageDescriptor, name string) (protoreflect.FieldD
 	return f, f.TextName()
 }
 
-// expected says what the parameter for a field must be.
+// expected says what the value of a field must be, where respell does not.
 func expected(f protoreflect.FieldDescriptor) string {
 	switch f.Kind() {
-	case protoreflect.BoolKind:
-		return "true or false"
-	case protoreflect.Int32Kind:
-		return "a whole number of at most 2147483647"
-	case protoreflect.Int64Kind:
-		return "a whole number"
-	case protoreflect.DoubleKind:
-		return "a number"
 	case protoreflect.EnumKind:
 		return frontend.OneOf(f.Enum())
 	case protoreflect.BytesKind:
 		return "base64"
 	case protoreflect.MessageKind:
-		if f.Message().FullName() == "google.protobuf.Duration" {
-			return "a duration such as 30s"
-		}
-		if f.Message().FullName() == "google.protobuf.Timestamp" {
-			return "a time such as 2030-01-02T15:04:05Z"
-		}
 		if f.IsMap() {
 			return "written as " + f.JSONName() + "[NAME]=VALUE"
 		}
