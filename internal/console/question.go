@@ -16,7 +16,7 @@ import (
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/console/show"
-	"github.com/switchyard-dev/switchyard/internal/console/taskquery"
+	parse "github.com/switchyard-dev/switchyard/internal/input"
 )
 
 // question is asked before a change. All its texts are plain.
@@ -199,17 +199,20 @@ func (r *request) typedDuration(name string) (*durationpb.Duration, error) {
 	if r.typed(name) == "" {
 		return nil, nil
 	}
-	d, ok := taskquery.ParseDuration(r.typed(name))
-	if !ok {
-		return nil, invalid("%.40q is not a duration, such as 90s, 2h or 30 days", r.typed(name))
+	d, err := parse.Duration(r.typed(name))
+	if err != nil {
+		return nil, invalid("the value %v", err)
+	}
+	if d < 0 {
+		return nil, invalid("the duration %.40q is negative", r.typed(name))
 	}
 	return durationpb.New(d), nil
 }
 
 // typedPriority returns the field of priorityInput, or 0 for the default.
 func (r *request) typedPriority() int32 {
-	n, _ := strconv.ParseInt(r.Form.Get("priority"), 10, 32)
-	return int32(n)
+	n, _ := parse.Int[int32](r.Form.Get("priority"))
+	return n
 }
 
 func priorityInput(priority int32) input {

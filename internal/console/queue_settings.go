@@ -2,7 +2,6 @@ package console
 
 import (
 	"cmp"
-	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -14,7 +13,7 @@ import (
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/console/show"
-	"github.com/switchyard-dev/switchyard/internal/console/taskquery"
+	parse "github.com/switchyard-dev/switchyard/internal/input"
 )
 
 // setting is a field of the form for a queue.
@@ -93,44 +92,30 @@ func readSetting(config *v1.QueueConfig, path string) string {
 	return strings.Replace(strings.Replace(text, "m0s", "m", 1), "h0m", "h", 1)
 }
 
-// parseDuration reads a duration as Go writes it, or as the console does: "1m30s", "1 min 30 s", "7d".
-func parseDuration(text string) (time.Duration, error) {
-	if d, ok := taskquery.ParseDuration(text); ok {
-		return d, nil
-	}
-	return time.ParseDuration(strings.NewReplacer(" ", "", "min", "m").Replace(text))
-}
-
 // write puts what the user has typed into a configuration. The server checks the ranges.
 func (s setting) write(config *v1.QueueConfig) error {
 	if s.Value == "" {
 		return nil
 	}
 	m, field := settingAt(config, s.Path, true)
+	var value any
+	var err error
 	switch field.Kind() {
 	case protoreflect.MessageKind:
-		d, err := parseDuration(s.Value)
-		if err != nil {
-			return invalid("%s: %.40q is not a duration, such as 30s, 5m, 2h or 7d", s.Label, s.Value)
-		}
-		m.Set(field, protoreflect.ValueOfMessage(durationpb.New(d).ProtoReflect()))
+		var d time.Duration
+		d, err = parse.Duration(s.Value)
+		value = durationpb.New(d).ProtoReflect()
 	case protoreflect.DoubleKind:
-		x, err := strconv.ParseFloat(s.Value, 64)
-		if err != nil || math.IsNaN(x) {
-			return invalid("%s: %.40q is not a number", s.Label, s.Value)
-		}
-		m.Set(field, protoreflect.ValueOfFloat64(x))
+		value, err = parse.Number(s.Value)
+	case protoreflect.Int32Kind:
+		value, err = parse.Int[int32](s.Value)
 	default:
-		n, err := strconv.ParseInt(s.Value, 10, 64)
-		if err != nil || field.Kind() == protoreflect.Int32Kind && n != int64(int32(n)) {
-			return invalid("%s: %.40q is not a valid whole number", s.Label, s.Value)
-		}
-		if field.Kind() == protoreflect.Int32Kind {
-			m.Set(field, protoreflect.ValueOfInt32(int32(n)))
-		} else {
-			m.Set(field, protoreflect.ValueOfInt64(n))
-		}
+		value, err = parse.Int[int64](s.Value)
 	}
+	if err != nil {
+		return invalid("%s %v", s.Label, err)
+	}
+	m.Set(field, protoreflect.ValueOf(value))
 	return nil
 }
 
@@ -292,7 +277,7 @@ func saySetting(config *v1.QueueConfig, path string) string {
 		if d, ok := value.Message().Interface().(*durationpb.Duration); ok {
 			// A rounded time could be the same before and after the change.
 			text := show.Duration(d.AsDuration())
-			if shown, _ := parseDuration(text); shown == d.AsDuration() {
+			if shown, _ := parse.Duration(text); shown == d.AsDuration() {
 				return text
 			}
 			return d.AsDuration().String()

@@ -65,7 +65,7 @@ func TestQueue_isCreatedChangedPausedAndDeleted(t *testing.T) {
 	n := consoletest.Start(t)
 	b := n.Browser()
 	wrong := b.Submit("queue/new", "name", "mail", "lease_time", "soon", "rate_limit", "7")
-	require.Contains(t, wrong.Text(), `Lease time: "soon" is not a duration`)
+	require.Contains(t, wrong.Text(), `Lease time must be a duration such as 30s, 1h30m or 7d, not "soon"`)
 	require.Equal(t, "7", wrong.Find(`name="rate_limit" value="([^"]*)"`), "what was typed stays")
 	require.Equal(t, http.StatusUnprocessableEntity, b.Submit("queue/new", "name", "no spaces").StatusCode)
 

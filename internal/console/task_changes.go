@@ -5,7 +5,6 @@ import (
 	"maps"
 	"net/url"
 	"slices"
-	"strconv"
 	"strings"
 	"sync/atomic"
 
@@ -17,6 +16,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/console/show"
 	"github.com/switchyard-dev/switchyard/internal/console/taskquery"
 	"github.com/switchyard-dev/switchyard/internal/console/taskview"
+	parse "github.com/switchyard-dev/switchyard/internal/input"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
 
@@ -325,7 +325,9 @@ func changeTasks(r *request, e *entry) (*view, error) {
 	}
 	var rate float64
 	if text := r.typed("rate"); text != "" {
-		if rate, err = strconv.ParseFloat(text, 64); err != nil || !(rate > 0) {
+		if rate, err = parse.Number(text); err != nil {
+			return nil, invalid("the rate %v", err)
+		} else if rate <= 0 {
 			return nil, invalid("%.40q is not a number of tasks per second", text)
 		}
 	}

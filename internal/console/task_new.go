@@ -15,6 +15,7 @@ import (
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/console/show"
+	parse "github.com/switchyard-dev/switchyard/internal/input"
 )
 
 // payloadForm is a way to type a payload of some format.
@@ -66,8 +67,11 @@ func (r *request) typedTask() (*v1.TaskSpec, error) {
 		}
 	}
 	if typed := r.typed("fairness-weight"); typed != "" {
-		weight, err := strconv.ParseFloat(typed, 32)
-		if err != nil || !(weight > 0) {
+		weight, err := parse.Number(typed)
+		if err != nil {
+			return nil, invalid("the fairness weight %v", err)
+		}
+		if weight <= 0 {
 			return nil, invalid("the fairness weight %.40q is not a number above 0", typed)
 		}
 		t.FairnessWeight = float32(weight)

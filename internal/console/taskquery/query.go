@@ -5,7 +5,6 @@ import (
 	"net/url"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -13,6 +12,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/input"
 	"github.com/switchyard-dev/switchyard/internal/text"
 )
 
@@ -100,19 +100,19 @@ func Read(text string, now time.Time) (c Condition, guessed bool) {
 		name := strings.ReplaceAll(strings.TrimSuffix(strings.ToLower(m[1]), " has"), " ", "-")
 		bound, isAge := map[string]string{"older-than": "added-before", "newer-than": "added-after"}[name]
 		if !isAge {
-			return Condition{name, m[2]}, false
+			return Condition{name, clean(name, m[2], now.Location())}, false
 		}
 		// An age becomes a time, so that the next page and a change select the same tasks as the first page.
-		if age, ok := ParseDuration(m[2]); ok {
+		if age, err := input.Duration(m[2]); err == nil && age >= 0 {
 			return Condition{bound, now.Add(-age).Format(time.RFC3339)}, false
 		}
-		return Condition{bound, m[2]}, false
+		return Condition{bound, clean(bound, m[2], now.Location())}, false
 	}
 	switch {
 	case uuid.MatchString(text):
 		return Condition{"id", strings.ToLower(text)}, false
 	case state(text) != 0:
-		return Condition{"state", strings.ToLower(text)}, false
+		return Condition{"state", stateWord(state(text))}, false
 	case strings.EqualFold(text, "silent"):
 		return Condition{"workers", "silent"}, false
 	case header.MatchString(text):
@@ -121,19 +121,26 @@ func Read(text string, now time.Time) (c Condition, guessed bool) {
 	return Condition{"error", text}, true
 }
 
-// ParseDuration reads a duration that is not negative, as Go writes it ("1h30m") or as the console does ("1 h 30 min", "2 days").
-func ParseDuration(text string) (time.Duration, bool) {
-	text = strings.NewReplacer(" ", "", "min", "m", "days", "d", "day", "d").Replace(text)
-	if days, ok := strings.CutSuffix(text, "d"); ok {
-		n, err := strconv.ParseUint(days, 10, 16)
-		return time.Duration(n) * 24 * time.Hour, err == nil
+// clean gives a typed time its zone, so that a link selects the same tasks for everyone.
+func clean(name, value string, zone *time.Location) string {
+	if at, err := input.Time(value, zone); err == nil && strings.HasPrefix(name, "added-") {
+		return at.Format(time.RFC3339Nano)
 	}
-	d, err := time.ParseDuration(text)
-	return d, err == nil && d >= 0
+	return value
 }
 
+// state returns the state that a word names, or 0.
 func state(word string) v1.TaskState {
-	return v1.TaskState(v1.TaskState_value["TASK_STATE_"+strings.ToUpper(word)])
+	for number := range v1.TaskState_name {
+		if s := v1.TaskState(number); input.Is(word, stateWord(s)) {
+			return s
+		}
+	}
+	return 0
+}
+
+func stateWord(s v1.TaskState) string {
+	return strings.ToLower(strings.TrimPrefix(s.String(), "TASK_STATE_"))
 }
 
 // Filter returns all conditions but the queue and the ID as a filter. The error is a sentence for the person who typed them.
@@ -142,10 +149,12 @@ func (q Query) Filter() (*v1.TaskFilter, error) {
 	for _, c := range q {
 		switch c.Name {
 		case "state":
-			if state(c.Value) == 0 {
-				return nil, fmt.Errorf("%q is not a state; try ready, delayed, retrying, held, leased or dead", c.Value)
+			for word := range strings.SplitSeq(c.Value, ",") {
+				if state(word) == 0 {
+					return nil, fmt.Errorf("%q is not a state; try ready, delayed, retrying, held, leased or dead", word)
+				}
+				f.States = append(f.States, state(word))
 			}
-			f.States = append(f.States, state(c.Value))
 		case "kind":
 			f.Kinds = append(f.Kinds, c.Value)
 		case "header":
@@ -163,9 +172,9 @@ func (q Query) Filter() (*v1.TaskFilter, error) {
 		case "fairness-key":
 			f.FairnessKey = c.Value
 		case "added-after", "added-before":
-			at, err := time.Parse(time.RFC3339, c.Value)
+			at, err := input.Time(c.Value, nil)
 			if err != nil {
-				return nil, fmt.Errorf(`%q is not a time; try "older than 2h" or "added before 2026-03-01T10:00:00Z"`, c.Value)
+				return nil, fmt.Errorf(`%q %w; or try an age: "older than 2h"`, c.Label(), err)
 			}
 			if c.Name == "added-after" {
 				f.AddedAfter = timestamppb.New(at)
@@ -173,14 +182,14 @@ func (q Query) Filter() (*v1.TaskFilter, error) {
 				f.AddedBefore = timestamppb.New(at)
 			}
 		case "min-attempts", "max-attempts":
-			n, err := strconv.ParseUint(c.Value, 10, 31)
-			if err != nil {
+			n, err := input.Int[int32](c.Value)
+			if err != nil || n < 0 {
 				return nil, fmt.Errorf("%q is not a number of attempts", c.Value)
 			}
 			if c.Name == "min-attempts" {
-				f.MinAttempts = int32(n)
+				f.MinAttempts = n
 			} else {
-				f.MaxAttempts = new(int32(n))
+				f.MaxAttempts = &n
 			}
 		case "error":
 			f.ErrorContains = c.Value
@@ -189,13 +198,13 @@ func (q Query) Filter() (*v1.TaskFilter, error) {
 		case "worker":
 			f.Workers = append(f.Workers, c.Value)
 		case "workers":
-			if f.Silent = c.Value == "silent"; !f.Silent {
+			if f.Silent = input.Is(c.Value, "silent"); !f.Silent {
 				return nil, fmt.Errorf(`%q says nothing about workers; try "silent" or "worker NAME"`, c.Value)
 			}
 		case "silent-for":
-			d, err := time.ParseDuration(c.Value)
+			d, err := input.Duration(c.Value)
 			if err != nil {
-				return nil, fmt.Errorf(`%q is not a duration; try "silent for 1m"`, c.Value)
+				return nil, fmt.Errorf("%q %w", c.Label(), err)
 			}
 			f.SilentFor = durationpb.New(d)
 		}
@@ -207,7 +216,7 @@ func (q Query) Filter() (*v1.TaskFilter, error) {
 func Of(f *v1.TaskFilter) Query {
 	var q Query
 	for _, s := range f.GetStates() {
-		q = q.With("state", strings.ToLower(strings.TrimPrefix(s.String(), "TASK_STATE_")))
+		q = q.With("state", stateWord(s))
 	}
 	for _, kind := range f.GetKinds() {
 		q = q.With("kind", kind)

@@ -17,6 +17,9 @@ func TestRead_understandsWhatPeopleType(t *testing.T) {
 		"error has no route":                   {"error", "no route"},
 		"older than 1 h 30 min":                {"added-before", "2026-03-01T10:30:00Z"},
 		"newer than 2 days":                    {"added-after", "2026-02-27T12:00:00Z"},
+		"older than 1d12h":                     {"added-before", "2026-02-28T00:00:00Z"},
+		"added after 2026-02-01 9:00":          {"added-after", "2026-02-01T09:00:00Z"},
+		"Canceled":                             {"state", "cancelled"},
 		"Dead":                                 {"state", "dead"},
 		"tenant=acme":                          {"header", "tenant=acme"},
 		"01A28426-2fb2-7328-9353-6e95df40b2d0": {"id", "01a28426-2fb2-7328-9353-6e95df40b2d0"},
@@ -34,6 +37,12 @@ func TestQuery_survivesTheWayThroughAFilter(t *testing.T) {
 	f, err := Parse(values).Filter()
 	require.NoError(t, err)
 	require.Equal(t, values, Of(f).Values())
+}
+
+func TestFilter_readsTypedValuesLikeCleanOnes(t *testing.T) {
+	f, err := Query{{"state", "Ready, DEAD"}, {"min-attempts", "010"}, {"silent-for", "1d"}}.Filter()
+	require.NoError(t, err)
+	require.Equal(t, "state ready, state dead, min attempts 10, silent for 24h0m0s", Of(f).String())
 }
 
 func TestFilter_neverDropsAConditionThatItCannotRead(t *testing.T) {
