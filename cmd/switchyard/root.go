@@ -63,5 +63,6 @@ failure; 8 failed tasks are waiting for a retry; 130 interrupted.`,
 	}
 	root.AddCommand(servercmd.NewVersionCommand(a), cli.NewProfileCommand(a), workcmd.NewGuardCommand(a))
 	a.AddCompletion(root)
+	cli.ReadAsTyped(root)
 	return root
 }

@@ -65,7 +65,7 @@ to those given with --queue. The first key must have the admin right.`,
 			req := &v1.CreateKeyRequest{Name: args[0]}
 			grant := &v1.Grant{Namespace: a.Namespace, Queues: queues}
 			for _, name := range can {
-				right, err := access.ParseRight(name)
+				right, err := access.ParseRight(strings.ToLower(name))
 				if err != nil {
 					return cli.UsageOf(c, fmt.Errorf("--can: %w", err))
 				}

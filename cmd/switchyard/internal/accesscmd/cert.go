@@ -14,6 +14,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/cli"
 	"github.com/switchyard-dev/switchyard/internal/certs"
+	"github.com/switchyard-dev/switchyard/internal/input"
 	"github.com/switchyard-dev/switchyard/server"
 )
 
@@ -99,6 +100,7 @@ IP addresses that clients and other nodes use to reach the node.`,
 		Example: `  switchyard cert node n1 n1.example.com 10.0.0.1`,
 		Args:    cli.AtLeast("NAME", "HOST"),
 		RunE: func(_ *cobra.Command, args []string) error {
+			roles := cli.Map(roles, func(r string) string { return input.Respell(r, all...) })
 			if len(roles) == 0 || slices.ContainsFunc(roles, func(r string) bool { return !slices.Contains(all, r) }) {
 				return cli.Usagef("--roles must be one or more of %s", strings.Join(all, ", "))
 			}

@@ -53,7 +53,7 @@ Ctrl-C ends a run early and still prints the report.`,
 	f.DurationVar(&opts.Duration, "duration", 0, "how long to add tasks (default 10s; not for drain)")
 	f.Int64Var(&opts.Count, "count", 0, "maximum number of tasks to add (default: no limit; drain: 100000)")
 	f.IntVarP(&opts.Concurrency, "concurrency", "c", 0, "number of goroutines that add tasks, and of handlers (default 64; batch: 1)")
-	f.IntVar(&opts.PayloadBytes, "payload-size", 0, "payload size in bytes (default 256)")
+	f.IntVar(&opts.PayloadBytes, "payload-size", 0, "`SIZE` of a payload, such as 4KiB (default 256)")
 	f.IntVar(&opts.Batch, "batch", 0, "tasks per batch (default 1000)")
 	f.Float64Var(&opts.Rate, "rate", 0, "latency: tasks per second (default 500)")
 	f.BoolVar(&progress, "progress", false, "show progress even when standard error is not a terminal")

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/cli"
+	"github.com/switchyard-dev/switchyard/internal/input"
 	simulate "github.com/switchyard-dev/switchyard/internal/measure/simulate/balance"
 	"github.com/switchyard-dev/switchyard/internal/text"
 )
@@ -142,7 +143,7 @@ func pick[T any](what string, wanted []string, all []T, nameOf func(T) string) (
 	}
 	names := cli.Map(all, nameOf)
 	for _, name := range wanted {
-		i := slices.Index(names, name)
+		i := slices.Index(names, input.Respell(name, names...))
 		if i < 0 {
 			return nil, fmt.Errorf("unknown %s %q; choose from %s", what, name, strings.Join(names, ", "))
 		}

@@ -13,6 +13,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
+
+	"github.com/switchyard-dev/switchyard/internal/input"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -30,25 +32,9 @@ func items(t *testing.T, s Source) []string {
 	}
 }
 
-func TestSplit_readsLinesAsTheyAre(t *testing.T) {
-	require.Equal(t, []string{"1:a", "2:", "3:b\r", "4: c"}, items(t, NewSplit(strings.NewReader("a\n\nb\r\n c"), '\n', 100)))
-	require.Equal(t, []string{"1:a"}, items(t, NewSplit(strings.NewReader("a\n"), '\n', 100)))
-	require.Empty(t, items(t, NewSplit(strings.NewReader(""), '\n', 100)))
-	require.Equal(t, []string{"1:a\nb", "2:c"}, items(t, NewSplit(strings.NewReader("a\nb\x00c\x00"), 0, 100)))
-
-	skip := NewSplit(strings.NewReader("a\n\nb\n\n"), '\n', 100)
-	skip.SkipEmpty = true
-	require.Equal(t, []string{"1:a", "3:b"}, items(t, skip))
-}
-
-func TestSplit_limitsTheLengthOfALine(t *testing.T) {
-	long := strings.Repeat("x", 300<<10)
-	require.Equal(t, []string{"1:" + long, "2:y"}, items(t, NewSplit(strings.NewReader(long+"\ny"), '\n', 300<<10)))
-	s := NewSplit(strings.NewReader("ok\n"+long+"\n"), '\n', 300<<10-1)
-	_, err := s.Next()
-	require.NoError(t, err)
-	_, err = s.Next()
-	require.EqualError(t, err, "line 2 of the input is longer than 307199 bytes")
+func TestLines_skippedLinesKeepTheirNumbers(t *testing.T) {
+	src := Lines{In: input.NewLines(strings.NewReader("a\n\nb\n\n"), 100), Skip: func(line []byte) bool { return len(line) == 0 }}
+	require.Equal(t, []string{"1:a", "3:b"}, items(t, src))
 }
 
 // recorder is a Send that keeps its batches and takes a while.
@@ -128,7 +114,7 @@ func TestRun_sendsWhatASlowSourceHas(t *testing.T) {
 		a := &Adder{Send: r.send}
 		in, out := io.Pipe()
 		done := make(chan error, 1)
-		go func() { done <- a.Run(t.Context(), NewSplit(in, '\n', 100)) }()
+		go func() { done <- a.Run(t.Context(), Lines{In: input.NewLines(in, 100)}) }()
 		for i := range 3 {
 			fmt.Fprintf(out, "%d\n", i)
 			synctest.Wait()
@@ -185,7 +171,7 @@ func TestRun_sendsWhatCameBeforeABrokenSource(t *testing.T) {
 		out.CloseWithError(boom)
 	}()
 	a := &Adder{Send: (&recorder{}).send}
-	require.ErrorIs(t, a.Run(context.Background(), NewSplit(in, '\n', 100)), boom)
+	require.ErrorIs(t, a.Run(context.Background(), Lines{In: input.NewLines(in, 100)}), boom)
 	require.Equal(t, int64(2), a.Summary().Added)
 }
 
@@ -203,7 +189,7 @@ func TestRun_endsWithItsContextAfterTheBatchesInFlight(t *testing.T) {
 			}
 		}()
 		done := make(chan error, 1)
-		go func() { done <- a.Run(ctx, NewSplit(in, '\n', 100)) }()
+		go func() { done <- a.Run(ctx, Lines{In: input.NewLines(in, 100)}) }()
 		synctest.Wait()
 		cancel()
 		require.ErrorIs(t, <-done, context.Canceled)

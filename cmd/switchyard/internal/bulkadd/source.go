@@ -1,11 +1,9 @@
 package bulkadd
 
 import (
-	"bufio"
-	"bytes"
-	"errors"
-	"fmt"
 	"io"
+
+	"github.com/switchyard-dev/switchyard/internal/input"
 )
 
 // Item is one piece of the stream.
@@ -20,56 +18,18 @@ type Source interface {
 	Next() (Item, error)
 }
 
-// Split reads delimited items, without their delimiters. The last item needs none.
-type Split struct {
-	// SkipEmpty skips empty items.
-	SkipEmpty bool
-
-	in        *bufio.Reader
-	delimiter byte
-	maxBytes  int
-	number    int64
+// Lines is a Source with an item for each line.
+type Lines struct {
+	In *input.Lines
+	// Skip, if set, says which lines are no items.
+	Skip func(line []byte) bool
 }
 
-// NewSplit makes a Split. An item of more than maxBytes is an error.
-func NewSplit(in io.Reader, delimiter byte, maxBytes int) *Split {
-	return &Split{in: bufio.NewReaderSize(in, 256<<10), delimiter: delimiter, maxBytes: maxBytes}
-}
-
-func (s *Split) Next() (Item, error) {
+func (l Lines) Next() (Item, error) {
 	for {
-		data, err := s.read()
-		if err != nil {
-			return Item{}, err
-		}
-		s.number++
-		if len(data) > 0 || !s.SkipEmpty {
-			return Item{Number: s.number, Data: data}, nil
-		}
-	}
-}
-
-func (s *Split) read() ([]byte, error) {
-	var data []byte
-	for {
-		part, err := s.in.ReadSlice(s.delimiter)
-		if err == nil {
-			part = part[:len(part)-1]
-		}
-		if len(data)+len(part) > s.maxBytes {
-			return nil, fmt.Errorf("line %d of the input is longer than %d bytes", s.number+1, s.maxBytes)
-		}
-		switch {
-		case err == nil && data == nil:
-			return bytes.Clone(part), nil
-		case err == nil:
-			return append(data, part...), nil
-		case errors.Is(err, bufio.ErrBufferFull):
-			data = append(data, part...)
-		case errors.Is(err, io.EOF) && len(data)+len(part) > 0:
-			return append(data, part...), nil
-		default:
-			return nil, err
+		line, err := l.In.Next()
+		if err != nil || l.Skip == nil || !l.Skip(line) {
+			return Item{Number: l.In.Number(), Data: line}, err
 		}
 	}
 }

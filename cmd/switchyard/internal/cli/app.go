@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/switchyard-dev/switchyard"
+	"github.com/switchyard-dev/switchyard/internal/textfile"
 	"github.com/switchyard-dev/switchyard/server"
 )
 
@@ -41,6 +42,7 @@ func (a *App) JSON() bool { return a.output == "json" }
 // Bind adds the global flags to the root command, and applies them before any command runs.
 func (a *App) Bind(root *cobra.Command) {
 	root.SetFlagErrorFunc(flagError)
+	hideZeroDefaults(root)
 
 	a.APIKey = a.Getenv("SWITCHYARD_API_KEY") // It has no flag, which other users could see.
 	f := root.PersistentFlags()
@@ -59,6 +61,19 @@ func (a *App) Bind(root *cobra.Command) {
 		if a.Timeout <= 0 {
 			return Usagef("--timeout must be greater than 0, not %v", a.Timeout)
 		}
-		return a.applyProfile(c)
+		if err := a.applyProfile(c); err != nil {
+			return err
+		}
+		return a.expandFiles()
 	}
+}
+
+// expandFiles expands ~ in the names of files that come from the environment.
+func (a *App) expandFiles() (err error) {
+	for _, file := range []*string{&a.ca, &a.Cert, &a.key} {
+		if *file, err = textfile.ExpandHome(*file); err != nil {
+			return &ExitError{Code: ExitUsage, Err: err}
+		}
+	}
+	return nil
 }

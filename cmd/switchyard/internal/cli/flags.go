@@ -1,14 +1,13 @@
 package cli
 
 import (
-	"errors"
 	"fmt"
-	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
+
+	"github.com/switchyard-dev/switchyard/internal/input"
 )
 
 // NumberOrWord is a flag value that takes a count, or a word that stands for -1.
@@ -21,15 +20,15 @@ func (v NumberOrWord) Type() string   { return "N|" + v.Word }
 func (v NumberOrWord) String() string { return strconv.Itoa(int(*v.N)) }
 
 func (v NumberOrWord) Set(text string) error {
-	if text == v.Word {
+	if input.Is(text, v.Word) {
 		*v.N = -1
 		return nil
 	}
-	n, err := strconv.ParseUint(text, 10, 31)
-	if err != nil {
-		return fmt.Errorf("it must be a whole number that is not negative, or %q", v.Word)
+	n, err := input.Int[int32](text)
+	if err != nil || n < 0 {
+		return &input.Error{Text: text, Want: fmt.Sprintf("a whole number that is not negative, or %q", v.Word)}
 	}
-	*v.N = int32(n)
+	*v.N = n
 	return nil
 }
 
@@ -40,24 +39,18 @@ const UnlimitedAttempts = "unlimited"
 const None = "none"
 
 func ParseRate(flag, text string) (float64, error) {
-	n, err := strconv.ParseFloat(text, 64)
-	if err != nil || !(n >= 0) || n > 1e9 {
+	n, err := input.Number(text)
+	if err != nil {
+		return 0, fmt.Errorf("--%s %w", flag, err)
+	}
+	if n < 0 || n > 1e9 {
 		return 0, fmt.Errorf("--%s %q is out of range: it must be a number from 0 to 1000000000", flag, text)
 	}
 	return n, nil
 }
 
-var errNoTime = errors.New(`not a time like 2030-01-02T15:04:05Z, or "2030-01-02 15:04:05" in the local zone`)
-
-// ParseTime reads a time in RFC 3339, or in the local form in which this program prints times.
-func ParseTime(text string) (time.Time, error) {
-	for _, layout := range []string{time.RFC3339, time.DateTime} {
-		if at, err := time.ParseInLocation(layout, text, time.Local); err == nil {
-			return at, nil
-		}
-	}
-	return time.Time{}, errNoTime
-}
+// ParseTime reads a time. One without a zone is local, as this program prints times.
+func ParseTime(text string) (time.Time, error) { return input.Time(text, time.Local) }
 
 // TimeFlag is a flag for ParseTime. pflag's own would read a time without a zone as UTC.
 type TimeFlag struct{ At *time.Time }
@@ -96,11 +89,11 @@ func (c *Choice) String() string {
 }
 
 func (c *Choice) Set(s string) error {
-	if !slices.Contains(c.Allowed, s) {
-		return fmt.Errorf("must be %s", strings.Join(c.Allowed, " or "))
+	word, err := input.Choice(s, c.Allowed...)
+	if err == nil {
+		*c.Value = word
 	}
-	*c.Value = s
-	return nil
+	return err
 }
 
 func (c *Choice) Type() string { return "string" }

@@ -3,6 +3,8 @@ package cli
 import (
 	"cmp"
 	"errors"
+	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -11,6 +13,9 @@ import (
 
 	"github.com/spf13/cobra"
 	"go.yaml.in/yaml/v3"
+
+	"github.com/switchyard-dev/switchyard/internal/input"
+	"github.com/switchyard-dev/switchyard/internal/textfile"
 )
 
 // profiles are saved connection settings: the values of profileFlags and of profileKey, by name.
@@ -30,7 +35,11 @@ const profileKey = "api-key"
 
 // loadProfiles reads the file of profiles, which need not exist.
 func (a *App) loadProfiles() (*profiles, error) {
-	p := &profiles{file: a.Getenv("SWITCHYARD_PROFILES_FILE")}
+	file, err := textfile.ExpandHome(a.Getenv("SWITCHYARD_PROFILES_FILE"))
+	if err != nil {
+		return nil, Usagef("SWITCHYARD_PROFILES_FILE: %w", err)
+	}
+	p := &profiles{file: file}
 	if dir, err := os.UserConfigDir(); p.file == "" && err == nil {
 		p.file = filepath.Join(dir, "switchyard", "profiles.yaml")
 	}
@@ -39,8 +48,11 @@ func (a *App) loadProfiles() (*profiles, error) {
 		if runtime.GOOS != "windows" && info.Mode().Perm()&0o077 != 0 {
 			return nil, Usagef("other users can access the keys in %s; run: chmod 600 %[1]s", p.file)
 		}
-		data, err := os.ReadFile(p.file)
-		if err = cmp.Or(err, yaml.Unmarshal(data, p)); err != nil {
+		text, err := textfile.Read(p.file)
+		if err != nil {
+			return nil, Usagef("%w", err)
+		}
+		if err := p.parse(text, a.Stderr); err != nil {
 			return nil, Usagef("%s: %w", p.file, err)
 		}
 	}
@@ -48,6 +60,36 @@ func (a *App) loadProfiles() (*profiles, error) {
 		p.Profiles = map[string]map[string]string{}
 	}
 	return p, nil
+}
+
+func (p *profiles) parse(text string, warnings io.Writer) error {
+	root, err := textfile.YAML(text)
+	if root == nil {
+		return err
+	}
+	// Unknown keys are no error, since another version may have written the file.
+	respell := func(mapping *yaml.Node, known ...string) {
+		for i := 0; mapping.Kind == yaml.MappingNode && i < len(mapping.Content); i += 2 {
+			key := mapping.Content[i]
+			switch name, err := input.Choice(key.Value, known...); {
+			case key.Tag == "!!merge":
+			case err != nil:
+				fmt.Fprintf(warnings, "warning: %s: line %d is ignored: its key %v\n", p.file, key.Line, err)
+			case name != key.Value:
+				fmt.Fprintf(warnings, "warning: %s: line %d: %q is read as %q\n", p.file, key.Line, key.Value, name)
+				key.Value = name
+			}
+		}
+	}
+	respell(root, "current", "profiles")
+	for i := 1; i < len(root.Content); i += 2 {
+		if root.Content[i-1].Value == "profiles" {
+			for _, profile := range root.Content[i].Content {
+				respell(profile, append([]string{profileKey}, profileFlags...)...)
+			}
+		}
+	}
+	return root.Decode(p)
 }
 
 func (p *profiles) save() error {
@@ -95,7 +137,9 @@ func (a *App) applyProfile(c *cobra.Command) error {
 	applies := func(name string) bool { return !flags.Changed(name) && (flags.Changed("profile") || !a.given(c, name)) }
 	for _, name := range profileFlags {
 		if value, ok := saved[name]; ok && applies(name) {
-			_ = flags.Lookup(name).Value.Set(value) // They take any string.
+			if err := flags.Lookup(name).Value.Set(value); err != nil {
+				return Usagef("profile %s: %s: %w", a.Profile, name, err)
+			}
 		}
 	}
 	// A key from the environment would override the profile's certificate at the server.
@@ -123,7 +167,7 @@ func (a *App) applyProfileTLS() error {
 	if strings.HasPrefix(saved["address"], "https://") {
 		a.AdminAddress = "https://" + strings.TrimPrefix(a.AdminAddress, "https://")
 	}
-	return nil
+	return a.expandFiles()
 }
 
 // WriteWhole writes a file atomically.

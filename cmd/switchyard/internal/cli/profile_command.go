@@ -65,6 +65,9 @@ is not used with --address. With --admin-address, only its TLS settings are.`,
 
 // connectionSettings returns the settings in effect, in a form that works from any directory.
 func (a *App) connectionSettings(c *cobra.Command) (_ map[string]string, err error) {
+	if err := a.expandFiles(); err != nil {
+		return nil, err
+	}
 	settings := map[string]string{profileKey: a.APIKey}
 	for _, name := range profileFlags {
 		settings[name] = c.Root().PersistentFlags().Lookup(name).Value.String()

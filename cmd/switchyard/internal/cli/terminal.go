@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"bufio"
 	"errors"
 	"fmt"
 	"io"
@@ -10,6 +9,8 @@ import (
 	"sync"
 	"time"
 	"unicode/utf8"
+
+	"github.com/switchyard-dev/switchyard/internal/input"
 )
 
 // IsTerminal reports whether f is a terminal.
@@ -194,12 +195,11 @@ func (a *App) Confirm(yes bool, question string) error {
 // Ask asks for confirmation on a terminal.
 func (a *App) Ask(question, otherwise string) error {
 	fmt.Fprintf(a.Stderr, "%s [y/N] ", question)
-	line, err := bufio.NewReader(io.LimitReader(a.Stdin, 1024)).ReadString('\n')
-	if err != nil && line == "" {
+	line, err := input.NewLines(a.Stdin, 1024).Next()
+	if err != nil {
 		fmt.Fprintln(a.Stderr)
 	}
-	switch strings.ToLower(strings.TrimSpace(line)) {
-	case "y", "yes":
+	if _, err := input.Choice(string(line), "y", "yes"); err == nil {
 		return nil
 	}
 	return &ExitError{Code: ExitRefused, Err: errors.New(otherwise)}

@@ -4,11 +4,12 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"github.com/switchyard-dev/switchyard/internal/input"
 )
 
 // AsGroup configures a command that has only subcommands. It shows help without arguments, and suggests the nearest
@@ -63,24 +64,10 @@ func flagError(c *cobra.Command, err error) error {
 
 // valueError describes the values that a flag accepts.
 func valueError(err *pflag.InvalidValueError) string {
-	f := err.GetFlag()
-	must := ""
-	switch f.Value.Type() {
-	case "int", "int32", "int64", "uint", "uint32", "uint64":
-		must = "a whole number"
-	case "float64":
-		must = "a number"
-	case "duration":
-		must = "a duration such as 30s or 1h30m"
-	case "bool":
-		must = "true or false"
-	default: // custom values have their own messages
-		return fmt.Sprintf("--%s %q: %v", f.Name, err.GetValue(), errors.Unwrap(err))
+	if wrong, ok := errors.AsType[*input.Error](err); ok {
+		return fmt.Sprintf("--%s %v", err.GetFlag().Name, wrong)
 	}
-	if errors.Is(err, strconv.ErrRange) {
-		return fmt.Sprintf("--%s %s is out of range", f.Name, err.GetValue())
-	}
-	return fmt.Sprintf("--%s must be %s, not %q", f.Name, must, err.GetValue())
+	return fmt.Sprintf("--%s %q: %v", err.GetFlag().Name, err.GetValue(), errors.Unwrap(err))
 }
 
 // nearest returns the closest match for a mistyped name, or "".

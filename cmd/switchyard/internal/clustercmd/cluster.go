@@ -10,6 +10,7 @@ import (
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/cli"
+	"github.com/switchyard-dev/switchyard/internal/input"
 	"github.com/switchyard-dev/switchyard/internal/text"
 )
 
@@ -137,7 +138,7 @@ confirmation; scripts need --yes.`,
 			req := &v1.BootstrapClusterRequest{ReplicaSets: sets, Members: members, Weights: map[string]float64{}}
 			for _, w := range weights {
 				name, text, ok := strings.Cut(w, "=")
-				n, err := strconv.ParseFloat(text, 64)
+				n, err := input.Number(text)
 				if !ok || name == "" || err != nil {
 					return cli.UsageOf(c, fmt.Errorf("--weight takes SET=WEIGHT, like big=3, not %q", w))
 				}

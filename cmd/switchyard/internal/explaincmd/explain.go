@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strconv"
 	"strings"
 	"time"
 
@@ -16,6 +15,7 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/cli"
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/hints"
+	"github.com/switchyard-dev/switchyard/internal/input"
 	"github.com/switchyard-dev/switchyard/internal/text"
 )
 
@@ -75,16 +75,16 @@ func (f *whatIfFlags) whatIf(c *cobra.Command) (*v1.WhatIf, error) {
 	if !given("workers") && !given("rate") {
 		return nil, nil
 	}
-	w := &v1.WhatIf{NoRateLimit: f.rate == cli.None}
+	w := &v1.WhatIf{NoRateLimit: input.Is(f.rate, cli.None)}
 	if given("workers") {
-		n, err := strconv.ParseInt(f.workers, 10, 32)
+		n, err := input.Int[int32](f.workers)
 		switch {
-		case err != nil || max(n, -n) > api.MaxWhatIfWorkers:
+		case err != nil || n < -api.MaxWhatIfWorkers || n > api.MaxWhatIfWorkers:
 			return nil, fmt.Errorf("invalid --workers %q: use a number such as 20, +10 or -5, up to %s", f.workers, text.Count(api.MaxWhatIfWorkers))
-		case f.workers[0] == '+' || f.workers[0] == '-':
-			w.MoreWorkers = int32(n)
+		case strings.ContainsAny(strings.TrimSpace(f.workers)[:1], "+-"):
+			w.MoreWorkers = n
 		default:
-			w.Workers = new(int32(n))
+			w.Workers = &n
 		}
 	}
 	if given("rate") && !w.NoRateLimit {

@@ -2,8 +2,7 @@ package queuecmd
 
 import (
 	"context"
-	"fmt"
-	"strconv"
+	"errors"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -12,6 +11,7 @@ import (
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/cli"
+	"github.com/switchyard-dev/switchyard/internal/input"
 	"github.com/switchyard-dev/switchyard/internal/quota"
 	"github.com/switchyard-dev/switchyard/internal/text"
 )
@@ -51,7 +51,7 @@ func quotaFlags(c *cobra.Command, req *v1.UpdateNamespaceRequest) *cobra.Command
 	m := req.Quotas.ProtoReflect()
 	for r := range quota.Resources {
 		c.Flags().Func(quotaName(r), quotaHelp[r], func(text string) error {
-			if text == "unlimited" {
+			if input.Is(text, "unlimited") {
 				req.Remove.Paths = append(req.Remove.Paths, r.String())
 				return nil
 			}
@@ -64,21 +64,17 @@ func quotaFlags(c *cobra.Command, req *v1.UpdateNamespaceRequest) *cobra.Command
 }
 
 func parseQuota(r quota.Resource, text string) (int64, error) {
-	shift, units := 0, ""
+	parse := input.Int[int64]
 	if r == quota.Bytes {
-		units = " (optionally with KiB, MiB, GiB or TiB)"
-		for i, unit := range []string{"KiB", "MiB", "GiB", "TiB"} {
-			if number, ok := strings.CutSuffix(text, unit); ok {
-				text, shift = number, 10*(i+1)
-				break
-			}
-		}
+		parse = input.Size[int64]
 	}
-	n, err := strconv.ParseInt(text, 10, 64)
-	if err != nil || n < 0 || n > quota.Max>>shift {
-		return 0, fmt.Errorf(`use a whole number from 0 to 10^15%s, or "unlimited"`, units)
+	n, err := parse(text)
+	if wrong, ok := errors.AsType[*input.Error](err); ok {
+		wrong.Want += `, or "unlimited"`
+	} else if n < 0 || n > quota.Max {
+		err = &input.Error{Text: text, Want: `from 0 to 10^15, or "unlimited"`}
 	}
-	return n << shift, nil
+	return n, err
 }
 
 func newNamespaceCreateCommand(a *cli.App) *cobra.Command {

@@ -5,9 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -17,6 +15,7 @@ import (
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/cli"
+	"github.com/switchyard-dev/switchyard/internal/input"
 	"github.com/switchyard-dev/switchyard/internal/text"
 )
 
@@ -43,7 +42,7 @@ func addSettingFlags(c *cobra.Command, create bool) func() (*v1.QueueConfig, []s
 		cfg = &v1.QueueConfig{}
 		// A lone "none" sends no fairness keys, which clears them all.
 		weights, _ := fs.GetStringArray("fairness-weight")
-		clearAll := slices.Equal(weights, []string{cli.None}) && !fs.Changed("fairness-limit")
+		clearAll := len(weights) == 1 && input.Is(weights[0], cli.None) && !fs.Changed("fairness-limit")
 		for _, s := range settings {
 			if !fs.Changed(s.flag) {
 				continue
@@ -122,10 +121,14 @@ func countOr(word string) parser {
 func parseRateLimit(fs *pflag.FlagSet, s setting) func(*v1.QueueConfig) error {
 	value := fs.String(s.flag, "", s.usage)
 	return func(cfg *v1.QueueConfig) error {
-		if *value == cli.None {
+		if input.Is(*value, cli.None) {
 			return nil
 		}
 		rate, err := cli.ParseRate(s.flag, *value)
+		if wrong, ok := errors.AsType[*input.Error](err); ok {
+			wrong.Want += `, or "none"`
+			return fmt.Errorf("--%s %w", s.flag, wrong)
+		}
 		s.set(cfg, rate)
 		return err
 	}
@@ -137,7 +140,7 @@ func parseScalingMode(fs *pflag.FlagSet, s setting) func(*v1.QueueConfig) error 
 	}
 	name := fs.String(s.flag, "", s.usage)
 	return func(cfg *v1.QueueConfig) error {
-		mode, ok := modes[*name]
+		mode, ok := modes[input.Respell(*name, "on", "off", "shadow")]
 		if !ok {
 			return fmt.Errorf("--scaling must be on, off or shadow, not %q", *name)
 		}
@@ -152,8 +155,8 @@ func parseRules(fs *pflag.FlagSet, s setting) func(*v1.QueueConfig) error {
 		m, field := s.in(cfg)
 		for _, item := range *items {
 			window, rate, _ := strings.Cut(item, "=")
-			d, err1 := time.ParseDuration(window)
-			r, err2 := strconv.ParseFloat(rate, 64)
+			d, err1 := input.Duration(window)
+			r, err2 := input.Number(rate)
 			if err1 != nil || err2 != nil {
 				return fmt.Errorf("--%s takes WINDOW=RATE, like 1m=2000, not %q", s.flag, item)
 			}

@@ -76,7 +76,8 @@ server down gracefully. A second Ctrl-C stops it immediately.`,
 	f.DurationVar(&flags.SyncInterval, "sync-interval", def.SyncInterval, "time between syncs with --durability interval")
 	f.BoolVar(&flags.Access.AllowAnonymous, "allow-anonymous", false, "give other machines full access while there is no API key")
 	f.BoolVar(&flags.Pprof, "pprof", false, "serve /debug/pprof")
-	f.StringVar(&flags.Log.Level, "log-level", "warn", "debug, info, audit, warn or error")
+	flags.Log.Level = "warn"
+	f.Var(&cli.Choice{Value: &flags.Log.Level, Allowed: []string{"debug", "info", "audit", "warn", "error"}}, "log-level", "debug, info, audit, warn or error")
 	f.StringVar(&addressFile, "address-file", "", "write the address to this `FILE` once the server accepts calls (for scripts)")
 	return c
 }
@@ -136,6 +137,9 @@ func serve(parent context.Context, a *cli.App, cfg server.Config, configFile, ad
 	logger, err := cfg.NewLogger(a.Stderr)
 	if err != nil {
 		return err
+	}
+	for _, warning := range cfg.Warnings(os.Environ()) {
+		logger.Warn(warning)
 	}
 	ctx, now, stop := cli.Interrupts(parent)
 	defer stop()

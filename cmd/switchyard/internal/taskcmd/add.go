@@ -1,6 +1,7 @@
 package taskcmd
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -12,6 +13,7 @@ import (
 	"github.com/switchyard-dev/switchyard"
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/bulkadd"
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/cli"
+	"github.com/switchyard-dev/switchyard/internal/input"
 	"github.com/switchyard-dev/switchyard/tracing"
 )
 
@@ -27,6 +29,7 @@ const (
 
 type addFlags struct {
 	files, null, progress bool
+	raw, jsonl            bool
 	kind, id, runAt       string
 	headers               []string
 	delay, ttl, leaseTime time.Duration
@@ -41,12 +44,18 @@ type addFlags struct {
 	batch, inFlight       int
 }
 
-func NewAddCommand(a *cli.App) *cobra.Command { return new(addFlags).command(a) }
+func NewAddCommand(a *cli.App) *cobra.Command {
+	f := new(addFlags)
+	c := f.command(a)
+	c.Flags().BoolVar(&f.raw, "raw", false, "keep the bytes of each line of standard input, including a carriage return or a byte order mark")
+	c.Flags().BoolVar(&f.jsonl, "jsonl", false, "read one task with its options per line of standard input, as JSON")
+	return c
+}
 
 // command returns the add command, whose flags set f.
 func (f *addFlags) command(a *cli.App) *cobra.Command {
 	c := &cobra.Command{
-		Use:   "add QUEUE {PAYLOAD | - | --files {FILE... | -}}",
+		Use:   "add QUEUE {PAYLOAD | - | --files {FILE... | -} | --jsonl}",
 		Short: "Add tasks to a queue",
 		Long: `Add one task with the given payload, one task per line of standard input (-), or
 one task per file name (--files; the payload is the name, the file is not read).
@@ -58,6 +67,13 @@ a summary is printed at the end. Several batches are in flight at a time; use
 empty line becomes a task with an empty payload, but empty file names are
 skipped. Ctrl-C stops after the batches in flight.
 
+Standard input is text in UTF-8 or UTF-16, with LF or CRLF. --raw and --null pass
+its bytes through untouched.
+
+With --jsonl, each line is a JSON object with "payload", "headers" and any of the
+flags for a task, such as {"payload": "a", "delay": "5m"}. Flags on the command
+line are the defaults. "task list --jsonl" writes this format.
+
 If TRACEPARENT is set, the tasks continue that trace.`,
 		Example: `  switchyard add mails '{"to":"ann@example.com"}' --kind welcome --header tenant=acme
   switchyard add reports monthly --delay 2h --max-attempts 3
@@ -65,6 +81,7 @@ If TRACEPARENT is set, the tasks continue that trace.`,
   switchyard add index doc-12 --unique doc-12 --debounce 30s
   switchyard add publish film --after "encode/$(switchyard add encode film)"
   switchyard add lines - < access.log
+  switchyard add mails --jsonl < tasks.jsonl
   switchyard add thumbnails --files *.jpg
   find . -name '*.go' -print0 | switchyard add words --files - --null`,
 		RunE: func(c *cobra.Command, args []string) error {
@@ -94,10 +111,20 @@ If TRACEPARENT is set, the tasks continue that trace.`,
 				return cli.UsageOf(c, errors.New("--id applies only to a single task"))
 			}
 			// Batches that are in flight together can overtake each other, and for these tasks the order matters.
-			if (f.key != "" || f.unique.value != "") && !c.Flags().Changed("in-flight") {
+			if (f.key != "" || f.unique.value != "" || f.jsonl) && !c.Flags().Changed("in-flight") {
 				f.inFlight = 1
 			}
-			return addStream(ctx, a, queue, task, src, f, withTrace)
+			newReader := func() taskReader {
+				if f.jsonl {
+					return newLineReader(a, f, c.Flags().Changed).task
+				}
+				return func(payload []byte, _ time.Time) (switchyard.Task, error) {
+					t := task
+					t.Payload = payload
+					return t, nil
+				}
+			}
+			return addStream(ctx, a, queue, newReader, src, f, withTrace)
 		},
 	}
 	fs := c.Flags()
@@ -140,7 +167,7 @@ func (f *addFlags) task(c *cobra.Command) (switchyard.Task, error) {
 		}
 		at, err := cli.ParseTime(f.runAt)
 		if err != nil {
-			return t, fmt.Errorf("--run-at %q is %w", f.runAt, err)
+			return t, fmt.Errorf("--run-at %w", err)
 		}
 		t.RunAt = at
 	}
@@ -180,17 +207,30 @@ func (f *addFlags) task(c *cobra.Command) (switchyard.Task, error) {
 // source returns the stream of payloads, or nil for a single payload.
 func (f *addFlags) source(a *cli.App, args []string) (bulkadd.Source, error) {
 	stdin := len(args) == 1 && args[0] == "-"
-	if f.null && !stdin {
-		return nil, errors.New("--null applies to standard input only; add - to read from it")
-	}
 	switch {
+	case f.jsonl && (f.files || f.null || f.raw):
+		return nil, errors.New("--jsonl cannot be combined with --files, --null or --raw")
+	case f.jsonl && len(args) > 0 && !stdin:
+		return nil, fmt.Errorf("unexpected argument %q; --jsonl reads standard input, so put < before a file's name", args[0])
+	case f.jsonl:
+		return bulkadd.Lines{In: input.NewLines(a.Stdin, maxLineBytes), Skip: blank}, nil
+	case f.null && !stdin:
+		return nil, errors.New("--null applies to standard input only; add - to read from it")
+	case f.raw && !stdin:
+		return nil, errors.New("--raw applies to standard input only; add - to read from it")
 	case stdin:
-		delimiter := byte('\n')
-		if f.null {
-			delimiter = 0
+		src := bulkadd.Lines{Skip: func(line []byte) bool { return f.files && len(line) == 0 }}
+		switch {
+		case f.null:
+			src.In = input.NewRawLines(a.Stdin, 0, maxLineBytes)
+		case f.raw:
+			src.In = input.NewRawLines(a.Stdin, '\n', maxLineBytes)
+		default:
+			src.In = input.NewLines(a.Stdin, maxLineBytes)
+			if f.files {
+				src.Skip = blank
+			}
 		}
-		src := bulkadd.NewSplit(a.Stdin, delimiter, maxLineBytes)
-		src.SkipEmpty = f.files
 		return src, nil
 	case f.files && len(args) == 0:
 		return nil, errors.New("--files needs file names, or - to read them from standard input")
@@ -203,6 +243,8 @@ func (f *addFlags) source(a *cli.App, args []string) (bulkadd.Source, error) {
 	}
 	return nil, nil
 }
+
+func blank(line []byte) bool { return len(bytes.TrimSpace(line)) == 0 }
 
 type addedView struct {
 	ID           string `json:"id"`

@@ -3,6 +3,8 @@ package taskcmd
 import (
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 	"time"
 
@@ -10,6 +12,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard"
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/cli"
+	"github.com/switchyard-dev/switchyard/internal/input"
 )
 
 // uniqueFlags configure deduplication.
@@ -35,8 +38,11 @@ var uniqueModes = map[string]func(string) switchyard.Unique{
 	"replace": switchyard.Replace, "run-again": switchyard.RunAgain,
 }
 
+var uniqueModeWords = slices.Collect(maps.Keys(uniqueModes))
+
 func (f *uniqueFlags) apply(c *cobra.Command, t *switchyard.Task) error {
 	given := c.Flags().Changed
+	mode := uniqueModes[input.Respell(f.mode, uniqueModeWords...)]
 	var modes []string
 	for _, flag := range []string{"unique-mode", "unique-for", "debounce"} {
 		if given(flag) {
@@ -50,14 +56,14 @@ func (f *uniqueFlags) apply(c *cobra.Command, t *switchyard.Task) error {
 		return fmt.Errorf("use --%s or --%s, not both", modes[0], modes[1])
 	case len(modes) > 0 && !given("unique"):
 		return fmt.Errorf("--%s needs --unique VALUE", modes[0])
-	case uniqueModes[f.mode] == nil:
+	case mode == nil:
 		return fmt.Errorf("--unique-mode %q is not a mode; use %s, or the flag --debounce", f.mode, uniqueModeNames)
 	case given("unique-for"):
 		t.Unique = switchyard.KeepFirstFor(f.value, f.window)
 	case given("debounce"):
 		t.Unique = switchyard.Debounce(f.value, f.debounce, f.maxWait)
 	case given("unique"):
-		t.Unique = uniqueModes[f.mode](f.value)
+		t.Unique = mode(f.value)
 	}
 	return nil
 }

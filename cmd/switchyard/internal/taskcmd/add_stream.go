@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -11,6 +13,7 @@ import (
 	"github.com/switchyard-dev/switchyard/api/reason"
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/bulkadd"
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/cli"
+	"github.com/switchyard-dev/switchyard/internal/input"
 	"github.com/switchyard-dev/switchyard/internal/text"
 )
 
@@ -27,8 +30,11 @@ type addSummaryView struct {
 	Rate         float64 `json:"rate"`
 }
 
-// addStream adds a copy of task for each item of src.
-func addStream(parent context.Context, a *cli.App, queue string, task switchyard.Task, src bulkadd.Source, f *addFlags, withTrace switchyard.DialOption) error {
+// A taskReader returns the task that an item stands for.
+type taskReader func(item []byte, now time.Time) (switchyard.Task, error)
+
+// addStream adds a task for each item of src. Each batch gets a reader of its own.
+func addStream(parent context.Context, a *cli.App, queue string, newReader func() taskReader, src bulkadd.Source, f *addFlags, withTrace switchyard.DialOption) error {
 	ctx, now, stop := cli.Interrupts(parent)
 	defer stop()
 	client, err := a.Connect(ctx, withTrace, switchyard.WithFailOnOutage(), switchyard.WithAddBatching(switchyard.AddBatching{MaxTasks: f.batch, MaxRequests: f.inFlight}))
@@ -40,9 +46,11 @@ func addStream(parent context.Context, a *cli.App, queue string, task switchyard
 	adder := &bulkadd.Adder{BatchItems: f.batch, InFlight: f.inFlight}
 	// After one Ctrl-C, batches in flight still finish, so that the count of added tasks is exact.
 	adder.Send = func(_ context.Context, items []bulkadd.Item) ([]bulkadd.Outcome, error) {
-		call, cancel := context.WithTimeout(now, a.Timeout)
-		defer cancel()
-		return addBatch(call, client, queue, task, items)
+		return addItems(items, newReader(), func(tasks []switchyard.Task) ([]bulkadd.Outcome, error) {
+			call, cancel := context.WithTimeout(now, a.Timeout)
+			defer cancel()
+			return addBatch(call, client, queue, tasks)
+		})
 	}
 	start := time.Now()
 	p := a.StartProgress(f.progress, time.Second, 200*time.Millisecond, func() string {
@@ -50,14 +58,17 @@ func addStream(parent context.Context, a *cli.App, queue string, task switchyard
 		return fmt.Sprintf("added %s to %s, %s", text.Plural(s.Added, "task"), queue, text.PerSecond(float64(s.Added)/time.Since(start).Seconds()))
 	})
 	var mu sync.Mutex
-	refused := 0
+	refused, noun := 0, "item"
+	if f.jsonl {
+		noun = "line"
+	}
 	errs := p.Beside(a.Stderr)
 	adder.OnRefused = func(item bulkadd.Item, err error) {
 		mu.Lock()
 		defer mu.Unlock()
 		if refused++; refused <= maxRefusedShown {
 			_, msg := a.Explain(err)
-			fmt.Fprintf(errs, "switchyard: item %d was rejected: %s\n", item.Number, msg)
+			fmt.Fprintf(errs, "switchyard: %s %d was rejected: %s\n", noun, item.Number, msg)
 		}
 	}
 	err = adder.Run(ctx, src)
@@ -77,9 +88,14 @@ func addStream(parent context.Context, a *cli.App, queue string, task switchyard
 	if printErr := printAddSummary(a, v, took); printErr != nil {
 		return printErr
 	}
+	_, unreadable := errors.AsType[input.EncodingError](err)
 	switch {
 	case errors.Is(err, context.Canceled):
 		return cli.Exitf(cli.ExitInterrupted, "interrupted: the rest of the input was not added")
+	case unreadable && !f.jsonl:
+		return cli.Exitf(cli.ExitUsage, "standard input: %s, or pass the bytes through with --raw", msg)
+	case unreadable:
+		return cli.Exitf(cli.ExitUsage, "standard input: %s", msg)
 	case err != nil:
 		return cli.Exitf(code, "stopped before the end of the input: %s", msg)
 	case s.Refused > 0:
@@ -88,13 +104,49 @@ func addStream(parent context.Context, a *cli.App, queue string, task switchyard
 	return nil
 }
 
-// addBatch adds one batch and returns an outcome for each item.
-func addBatch(ctx context.Context, client *switchyard.Client, queue string, task switchyard.Task, items []bulkadd.Item) ([]bulkadd.Outcome, error) {
-	tasks := make([]switchyard.Task, len(items))
-	for i, item := range items {
-		tasks[i] = task
-		tasks[i].Payload = item.Data
+// addItems adds the items that can be read, and returns an outcome for each item. The tasks of one call of add can arrive in any
+// order, so a task that waits for one of them begins a new call.
+func addItems(items []bulkadd.Item, read taskReader, add func([]switchyard.Task) ([]bulkadd.Outcome, error)) ([]bulkadd.Outcome, error) {
+	outcomes := make([]bulkadd.Outcome, len(items))
+	tasks, places, ids := make([]switchyard.Task, 0, len(items)), make([]int, 0, len(items)), map[string]bool{}
+	pending := func(ref switchyard.TaskRef) bool { return ref.ID != "" && ids[strings.ToLower(ref.ID)] }
+	flush := func() error {
+		added, err := add(tasks)
+		if len(added) != len(tasks) {
+			outcomes = nil
+			return err
+		}
+		for i, place := range places {
+			outcomes[place] = added[i]
+		}
+		tasks, places = tasks[:0], places[:0]
+		clear(ids)
+		return err
 	}
+	now := time.Now()
+	for i, item := range items {
+		t, err := read(item.Data, now)
+		if outcomes[i].Err = err; err != nil {
+			continue
+		}
+		if pending(t.Batch) || slices.ContainsFunc(t.After, pending) {
+			if err := flush(); err != nil {
+				for ; i < len(outcomes); i++ {
+					outcomes[i].Err = err
+				}
+				return outcomes, err
+			}
+		}
+		if tasks, places = append(tasks, t), append(places, i); t.ID != "" {
+			ids[strings.ToLower(t.ID)] = true
+		}
+	}
+	err := flush()
+	return outcomes, err
+}
+
+// addBatch returns an outcome for each task, or none if the result is unknown.
+func addBatch(ctx context.Context, client *switchyard.Client, queue string, tasks []switchyard.Task) ([]bulkadd.Outcome, error) {
 	results, err := client.AddMany(ctx, queue, tasks)
 	var partly *switchyard.BatchError
 	switch {

@@ -41,9 +41,12 @@ returns an error.`,
 			call := switchyard.Call{Kind: args[1], Timeout: wait}
 			switch {
 			case len(args) == 3 && args[2] == "-":
-				payload, err := io.ReadAll(a.Stdin)
+				payload, err := io.ReadAll(io.LimitReader(a.Stdin, maxLineBytes+1))
 				if err != nil {
 					return fmt.Errorf("read standard input: %w", err)
+				}
+				if len(payload) > maxLineBytes {
+					return cli.Usagef("standard input has more than %d bytes", maxLineBytes)
 				}
 				call.Payload = payload
 			case len(args) == 3:

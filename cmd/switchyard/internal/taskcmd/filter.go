@@ -15,6 +15,7 @@ import (
 	"github.com/switchyard-dev/switchyard/api"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/cli"
+	"github.com/switchyard-dev/switchyard/internal/input"
 )
 
 // FilterFlags are the flags that select tasks. All commands that take a filter share them.
@@ -93,7 +94,7 @@ func (f *FilterFlags) missesEnded() (misses bool) {
 	f.set.VisitAll(func(flag *pflag.Flag) {
 		misses = misses || flag.Changed && !slices.Contains([]string{"state", "older-than", "newer-than", "added-before", "added-after"}, flag.Name)
 	})
-	return misses && slices.ContainsFunc(f.states, func(s string) bool { return !slices.Contains(presentStates, s) })
+	return misses && slices.ContainsFunc(f.states, func(s string) bool { return !slices.Contains(presentStates, input.Respell(s, presentStates...)) })
 }
 
 // Filter returns what the flags select, with ages counted back from now. Its errors are errors of usage.
@@ -140,11 +141,12 @@ func (f *FilterFlags) Filter(now time.Time) (*v1.TaskFilter, error) {
 }
 
 func statesOf(words []string) (states []v1.TaskState, err error) {
-	for _, word := range words {
+	for _, typed := range words {
+		word, err := input.Choice(typed, stateWords...)
 		names := []string{word}
 		switch {
-		case !slices.Contains(stateWords, word):
-			return nil, fmt.Errorf("--state %q is not one of %s", word, strings.Join(stateWords, ", "))
+		case err != nil:
+			return nil, fmt.Errorf("--state %w", err)
 		case word == "ended":
 			names = endedStates
 		case word == "all":
@@ -187,7 +189,7 @@ func (f *FilterFlags) bound(ageFlag string, age time.Duration, timeFlag, text st
 	}
 	at, err := cli.ParseTime(text)
 	if err != nil {
-		return nil, fmt.Errorf("--%s %q is %w", timeFlag, text, err)
+		return nil, fmt.Errorf("--%s %w", timeFlag, err)
 	}
 	return timestamppb.New(at), nil
 }

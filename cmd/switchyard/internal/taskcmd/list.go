@@ -28,6 +28,7 @@ type taskList struct {
 	filter                             FilterFlags
 	limit                              int
 	reverse, payloads, quiet, progress bool
+	jsonl                              bool
 
 	// The progress line reads these from its own goroutine.
 	matched, scanned atomic.Int64
@@ -46,18 +47,25 @@ are printed as they are found, up to --limit. A summary goes to standard error.
 Ended tasks are kept for 10 minutes, with only their ID, state and creation time.`,
 		Example: `  switchyard task list thumbnails --state retrying,dead
   switchyard task list thumbnails --kind resize --header customer=acme --older-than 1h
-  switchyard task list thumbnails --error timeout --limit 0 -o json`,
+  switchyard task list thumbnails --error timeout --limit 0 -o json
+  switchyard task list thumbnails --state dead --jsonl > dead.jsonl`,
 		Args: cli.ExactArgs("QUEUE"),
 		RunE: func(c *cobra.Command, args []string) error {
 			filter, err := l.filter.Filter(time.Now())
 			switch {
 			case l.limit < 0:
 				err = errors.New("--limit must not be negative")
+			case l.jsonl && (l.quiet || a.JSON()):
+				err = errors.New("--jsonl cannot be combined with --quiet or -o json")
 			case l.quiet && (a.JSON() || l.payloads):
 				err = errors.New("--quiet prints only IDs, so it cannot be combined with -o json or --payloads")
 			}
 			if err != nil {
 				return cli.UsageOf(c, err)
+			}
+			// An export that silently stops after the first tasks would lose the others.
+			if l.payloads = l.payloads || l.jsonl; l.jsonl && !c.Flags().Changed("limit") {
+				l.limit = 0
 			}
 			req := &v1.ListTasksRequest{Namespace: a.Namespace, Queue: args[0], Filter: filter, Reverse: l.reverse, IncludePayloads: l.payloads}
 			return a.WithConn(func(conn *cli.Conn) error { return l.run(c.Context(), a, conn, req) })
@@ -68,6 +76,7 @@ Ended tasks are kept for 10 minutes, with only their ID, state and creation time
 	fs.IntVar(&l.limit, "limit", 100, "maximum number of tasks to list; 0 for all")
 	fs.BoolVar(&l.reverse, "reverse", false, "list in reverse order")
 	fs.BoolVar(&l.payloads, "payloads", false, "include payloads")
+	fs.BoolVar(&l.jsonl, "jsonl", false, `write one task per line, as "add --jsonl" reads it; lists all unless --limit is given`)
 	fs.BoolVarP(&l.quiet, "quiet", "q", false, "print only the IDs, one per line")
 	fs.BoolVar(&l.progress, "progress", false, "show progress even when standard error is not a terminal")
 	return c
@@ -87,9 +96,15 @@ func (l *taskList) run(ctx context.Context, a *cli.App, conn *cli.Conn, req *v1.
 	p := a.StartProgress(l.progress, 500*time.Millisecond, 200*time.Millisecond, l.summary)
 	out := p.Beside(a.Stdout)
 	array := &cli.ArrayWriter{Out: out}
-	hidden, failed := false, false
+	hidden, failed, lost := false, false, losses{}
 	err := l.eachPage(ctx, a, conn, req, func(tasks []*v1.Task) error {
 		hidden = hidden || l.payloads && slices.ContainsFunc(tasks, func(t *v1.Task) bool { return mayBeHidden(a, t) })
+		if l.jsonl {
+			if err := complete(ctx, a, conn, req.GetQueue(), tasks); err != nil {
+				return err
+			}
+			return writeLines(out, tasks, lost)
+		}
 		if !a.JSON() {
 			failed = failed || slices.ContainsFunc(tasks, func(t *v1.Task) bool { return t.GetLastError() != "" })
 			return l.printRows(out, tasks)
@@ -110,6 +125,7 @@ func (l *taskList) run(ctx context.Context, a *cli.App, conn *cli.Conn, req *v1.
 		err = array.Close()
 	}
 	p.End()
+	fmt.Fprint(a.Stderr, lost)
 	if hidden {
 		fmt.Fprintln(a.Stderr, "payloads are", hiddenPayload)
 	}
@@ -133,13 +149,13 @@ func (l *taskList) run(ctx context.Context, a *cli.App, conn *cli.Conn, req *v1.
 		fmt.Fprintln(a.Stderr, "Ended tasks were not searched: only their ID, state and creation time are kept.")
 	}
 	// A search for dead tasks or an error may be in the source queue or in its dead-letter queue.
-	f := req.GetFilter()
-	if err == nil && !l.quiet && !a.JSON() && (slices.Equal(f.GetStates(), []v1.TaskState{v1.TaskState_TASK_STATE_DEAD}) || f.GetErrorGroup() != "" && len(f.GetStates()) == 0) {
+	f, forPeople := req.GetFilter(), !l.quiet && !l.jsonl && !a.JSON()
+	if err == nil && forPeople && (slices.Equal(f.GetStates(), []v1.TaskState{v1.TaskState_TASK_STATE_DEAD}) || f.GetErrorGroup() != "" && len(f.GetStates()) == 0) {
 		hints.DeadLetters(ctx, a, conn, req.GetQueue(), "task list", l.filter.Words()...)
 		if l.matched.Load() > 0 {
 			hints.MoveBack(ctx, a, conn, hints.Selection{Queue: req.GetQueue(), Filter: f, Words: l.filter.Words()})
 		}
-	} else if err == nil && !l.quiet && !a.JSON() && (l.filter.Given() || l.matched.Load() == 0) {
+	} else if err == nil && forPeople && (l.filter.Given() || l.matched.Load() == 0) {
 		hints.Elsewhere(ctx, a, conn, hints.Selection{Queue: req.GetQueue(), Filter: f, Words: l.filter.Words()}, "task list")
 	}
 	return err

@@ -3,7 +3,6 @@ package taskcmd
 import (
 	"context"
 	"fmt"
-	"strconv"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -11,6 +10,7 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/cli"
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/hints"
+	"github.com/switchyard-dev/switchyard/internal/input"
 	"github.com/switchyard-dev/switchyard/internal/text"
 )
 
@@ -108,9 +108,9 @@ joined. "task get" shows that number.`,
 		Example: "  switchyard task close-batch reports 01976f0e-7d3c-7b1e-a8d4-0f6c1f3b2a10 5000",
 		Args:    cli.ExactArgs("QUEUE", "ID", "SIZE"),
 		RunE: func(c *cobra.Command, args []string) error {
-			size, err := strconv.Atoi(args[2])
+			size, err := input.Int[int](args[2])
 			if err != nil {
-				return cli.Usagef("SIZE must be a whole number, not %q", args[2])
+				return cli.Usagef("SIZE %w", err)
 			}
 			_, err = a.Tasks().CloseBatch(c.Context(), &v1.CloseBatchRequest{Namespace: a.Namespace, Queue: args[0], Id: args[1], Key: key, Size: int64(size)})
 			if err != nil {

@@ -1,0 +1,55 @@
+package taskcmd
+
+import (
+	"bytes"
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/switchyard-dev/switchyard"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/bulkadd"
+	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/cli"
+)
+
+func readerWithoutFlags() taskReader {
+	var defaults addFlags
+	return newLineReader(&cli.App{}, &defaults, defaults.command(&cli.App{}).Flags().Changed).task
+}
+
+func TestAddItems_aTaskIsSentAfterThoseItWaitsFor(t *testing.T) {
+	var items []bulkadd.Item
+	for _, line := range []string{`{"id":"a"}`, `wrong`, `{"id":"b"}`, `{"id":"c","after":"A"}`, `{"id":"d","after":"b"}`, `{"id":"e","member_of":"d"}`} {
+		items = append(items, bulkadd.Item{Data: []byte(line)})
+	}
+	var calls []string
+	full := errors.New("the queue is full")
+	outcomes, err := addItems(items, readerWithoutFlags(), func(tasks []switchyard.Task) ([]bulkadd.Outcome, error) {
+		if calls = append(calls, tasks[0].ID+tasks[1].ID); len(calls) == 2 {
+			return []bulkadd.Outcome{{Merged: true}, {Err: full}}, full
+		}
+		return []bulkadd.Outcome{{}, {AlreadyAdded: true}}, nil
+	})
+	require.Equal(t, full, err)
+	require.Equal(t, []string{"ab", "cd"}, calls)
+	require.ErrorContains(t, outcomes[1].Err, "invalid JSON")
+	require.Equal(t, []bulkadd.Outcome{{}, outcomes[1], {AlreadyAdded: true}, {Merged: true}, {Err: full}, {Err: full}}, outcomes)
+}
+
+func FuzzTaskLine(f *testing.F) {
+	f.Add([]byte(`{"payload":"a","delay":"1d","after":["x"],"headers":{"a":"b"}}`))
+	f.Add([]byte("\xff\r\n\u2028"))
+	read := readerWithoutFlags()
+	f.Fuzz(func(t *testing.T, data []byte) {
+		_, _ = read(data, time.Time{}) // It must not panic, nor change how the next line is read.
+
+		var line bytes.Buffer
+		require.NoError(t, writeLines(&line, []*v1.Task{{Id: "i", Kind: "k", MaxAttempts: 1, Payload: data}}, losses{}))
+		got, err := read(line.Bytes(), time.Time{})
+		require.NoError(t, err)
+		require.Equal(t, string(data), string(got.Payload))
+		require.Equal(t, switchyard.Task{ID: "i", Kind: "k", MaxAttempts: 1, Payload: got.Payload}, got)
+	})
+}

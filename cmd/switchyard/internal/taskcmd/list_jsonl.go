@@ -1,0 +1,130 @@
+package taskcmd
+
+import (
+	"cmp"
+	"context"
+	"io"
+	"maps"
+	"slices"
+	"strconv"
+	"time"
+	"unicode/utf8"
+
+	"golang.org/x/sync/errgroup"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"github.com/switchyard-dev/switchyard/api/reason"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/cli"
+)
+
+// taskLine is what "task list --jsonl" writes.
+type taskLine struct {
+	ID             string            `json:"id"`
+	Kind           string            `json:"kind"`
+	Payload        string            `json:"payload,omitempty"`
+	PayloadBase64  []byte            `json:"payload_base64,omitempty"`
+	Headers        map[string]string `json:"headers,omitempty"`
+	RunAt          *time.Time        `json:"run_at,omitempty"`
+	ExpiresAt      *time.Time        `json:"expires_at,omitempty"`
+	MaxAttempts    any               `json:"max_attempts"`
+	LeaseTime      string            `json:"lease_time,omitempty"`
+	Priority       int32             `json:"priority,omitempty"`
+	FairnessKey    string            `json:"fairness_key,omitempty"`
+	FairnessWeight float32           `json:"fairness_weight,omitempty"`
+	Key            string            `json:"key,omitempty"`
+	Unique         string            `json:"unique,omitempty"`
+	Backoff        string            `json:"backoff,omitempty"`
+	MaxBackoff     string            `json:"max_backoff,omitempty"`
+	Multiplier     float64           `json:"backoff_multiplier,omitempty"`
+	Jitter         *float64          `json:"jitter,omitempty"`
+	NoBackoff      bool              `json:"no_backoff,omitempty"`
+}
+
+func lineOf(t *v1.Task) taskLine {
+	span := func(d *durationpb.Duration) string {
+		if d == nil {
+			return ""
+		}
+		return d.AsDuration().String()
+	}
+	retry := cmp.Or(t.GetRetry(), &v1.RetryPolicy{})
+	l := taskLine{
+		ID: t.GetId(), Kind: t.GetKind(), Headers: t.GetHeaders(), RunAt: cli.ViewTime(t.GetRunAt()),
+		MaxAttempts: t.GetMaxAttempts(), LeaseTime: span(t.GetLeaseTime()), Priority: t.GetPriority(),
+		FairnessKey: t.GetFairnessKey(), FairnessWeight: t.GetFairnessWeight(), Key: t.GetKey(), Unique: t.GetUnique(),
+		Backoff: span(retry.InitialBackoff), MaxBackoff: span(retry.MaxBackoff), Multiplier: retry.Multiplier, Jitter: retry.Jitter, NoBackoff: retry.NoBackoff,
+	}
+	if t.GetMaxAttempts() < 0 {
+		l.MaxAttempts = cli.UnlimitedAttempts
+	}
+	if t.GetAttempt() == 0 { // A task that has started no longer expires.
+		l.ExpiresAt = cli.ViewTime(t.GetExpiresAt())
+	}
+	if utf8.Valid(t.GetPayload()) {
+		l.Payload = string(t.GetPayload())
+	} else {
+		l.PayloadBase64 = t.GetPayload()
+	}
+	return l
+}
+
+// getsInFlight limits the calls of complete.
+const getsInFlight = 32
+
+// complete replaces listed tasks by those of GetTask, because a list lacks their lease time, retry policy and dependencies.
+func complete(ctx context.Context, a *cli.App, conn *cli.Conn, queue string, tasks []*v1.Task) error {
+	g, ctx := errgroup.WithContext(ctx)
+	g.SetLimit(getsInFlight)
+	for i, t := range tasks {
+		g.Go(func() error {
+			call, cancel := context.WithTimeout(ctx, a.Timeout)
+			defer cancel()
+			got, err := conn.Tasks.GetTask(call, &v1.GetTaskRequest{Namespace: a.Namespace, Queue: queue, Id: t.GetId(), Key: t.GetKey()})
+			if err != nil && reason.Of(err) != reason.TaskNotFound {
+				return err
+			}
+			tasks[i] = got.GetTask() // nil counts as ended
+			return nil
+		})
+	}
+	return g.Wait()
+}
+
+func writeLines(out io.Writer, tasks []*v1.Task, lost losses) error {
+	for _, t := range tasks {
+		if !lost.count(t) {
+			continue
+		}
+		if err := cli.WriteJSONLine(out, lineOf(t)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// losses counts the tasks that lines cannot describe fully, by what is lost.
+type losses map[string]int
+
+// count reports whether a line can be written for the task at all.
+func (l losses) count(t *v1.Task) bool {
+	ended := t.GetMaxAttempts() == 0
+	for what, lost := range map[string]bool{
+		"left out because they have ended":                          ended,
+		"written without what they wait for":                        t.GetWaitingFor() != 0,
+		"written without the mode of their unique value":            t.GetUnique() != "",
+		"written without the mark of their payload as text or JSON": t.GetPayloadFormat() != v1.PayloadFormat_PAYLOAD_FORMAT_UNSPECIFIED,
+	} {
+		if lost {
+			l[what]++
+		}
+	}
+	return !ended
+}
+
+func (l losses) String() (warnings string) {
+	for _, what := range slices.Sorted(maps.Keys(l)) {
+		warnings += "warning: tasks " + what + ": " + strconv.Itoa(l[what]) + "\n"
+	}
+	return warnings
+}
