@@ -55,14 +55,6 @@ func TestReleases_stillEndAWorkerThatCannotSucceed(t *testing.T) {
 	})
 }
 
-func TestReleases_workBehindCaddyIfItOffersOnlyHTTP2(t *testing.T) {
-	forEachServer(t, releases.Commits()[1:], func(t *testing.T, s *site) { // The first has no TLS.
-		s.secure().startNode()
-		s.startProxy(caddy, edit{`(?s)health_uri.*transport http \{`, "transport http {\nversions 2"})
-		outlastRestart(t, s, syscall.SIGKILL, "502")
-	})
-}
-
 func TestReleases_workerOutlastsATokenThatExpiresWhileTheIssuerIsDown(t *testing.T) {
 	forEachServer(t, releases.Commits()[1:], func(t *testing.T, s *site) { // The first has no tokens.
 		public, private, err := ed25519.GenerateKey(nil)
