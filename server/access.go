@@ -3,7 +3,6 @@ package server
 import (
 	"fmt"
 	"log/slog"
-	"os"
 	"slices"
 	"strings"
 
@@ -13,6 +12,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/access/tokens"
 	"github.com/switchyard-dev/switchyard/internal/gateway"
 	"github.com/switchyard-dev/switchyard/internal/port"
+	"github.com/switchyard-dev/switchyard/internal/textfile"
 )
 
 func newGate(c Config, k *keys.Service, adminAddress string, logger *slog.Logger) (g gateway.Gate, err error) {
@@ -51,8 +51,8 @@ func rootKey(file string) (string, error) {
 
 // readSecret returns what is in a file, without the white space around it.
 func readSecret(file string) (string, error) {
-	data, err := os.ReadFile(file)
-	return strings.TrimSpace(string(data)), err
+	text, err := textfile.Read(file)
+	return strings.TrimSpace(text), err
 }
 
 // hosts returns the names by which browsers may reach the node.

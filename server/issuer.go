@@ -5,7 +5,8 @@ import (
 	"crypto/x509"
 	"fmt"
 	"net/http"
-	"os"
+
+	"github.com/switchyard-dev/switchyard/internal/textfile"
 )
 
 // transport returns the way to the issuer.
@@ -14,7 +15,7 @@ func (o OIDCConfig) transport() (*http.Transport, error) {
 	if o.CA == "" {
 		return t, nil
 	}
-	pem, err := os.ReadFile(o.CA)
+	pem, err := textfile.Read(o.CA)
 	if err != nil {
 		return nil, fmt.Errorf("access.oidc.ca: %w", err)
 	}
@@ -23,7 +24,7 @@ func (o OIDCConfig) transport() (*http.Transport, error) {
 	if err != nil {
 		roots = x509.NewCertPool()
 	}
-	if !roots.AppendCertsFromPEM(pem) {
+	if !roots.AppendCertsFromPEM([]byte(pem)) {
 		return nil, fmt.Errorf("access.oidc.ca: %s contains no certificate", o.CA)
 	}
 	t.TLSClientConfig = &tls.Config{RootCAs: roots}

@@ -51,7 +51,7 @@ func TestAccess_takesTokensOfAnIssuerWithAPrivateAuthorityThatNeedsAToken(t *tes
 		return err
 	}
 	require.Equal(t, reason.NotReady, reason.Of(list()))
-	require.NoError(t, os.WriteFile(o.TokenFile, []byte("renewed\n"), 0o600))
+	require.NoError(t, os.WriteFile(o.TokenFile, []byte("\ufeffrenewed\r\n"), 0o600))
 	await.NoError(t, "the token is accepted", list)
 }
 

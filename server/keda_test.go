@@ -142,7 +142,7 @@ func TestKEDA_getsTheSpecWhileTheNodeCannotAnswerSoThatItsFallbackApplies(t *tes
 	core := newTinyCore()
 	core.setStatus(reason.New(codes.Unavailable, reason.NotReady, nil, "the store is looking for its master"))
 	s := start(t, core, nil)
-	keda, ref := externalscaler.NewExternalScalerClient(connect(t, s)), kedaTrigger("queue", "q", "workersPerReplica", "3")
+	keda, ref := externalscaler.NewExternalScalerClient(connect(t, s)), kedaTrigger("queue", "q", "workersPerReplica", "3", "drainTime", "1d")
 	_, err := keda.GetMetrics(shortly(t), &externalscaler.GetMetricsRequest{ScaledObjectRef: ref})
 	require.Equal(t, reason.NotReady, reason.Of(err))
 	spec, err := keda.GetMetricSpec(shortly(t), ref)

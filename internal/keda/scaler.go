@@ -14,6 +14,7 @@ import (
 	"github.com/switchyard-dev/switchyard/api/externalscaler"
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/input"
 )
 
 // The keys of a trigger's metadata. KEDA sends its own keys too, so others are ignored.
@@ -118,7 +119,7 @@ func requestOf(ref *externalscaler.ScaledObjectRef) (*v1.ExplainQueueRequest, er
 		return nil, reason.New(codes.InvalidArgument, reason.InvalidQueueName, map[string]string{"field": keyQueue}, "the trigger's metadata needs the key %s", keyQueue)
 	}
 	if text, ok := meta[keyDrainTime]; ok {
-		d, err := time.ParseDuration(text)
+		d, err := input.Duration(text)
 		if err != nil {
 			return nil, invalid(keyDrainTime, "a duration such as 90s or 10m")
 		}
