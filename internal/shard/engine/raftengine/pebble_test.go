@@ -7,6 +7,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/stretchr/testify/require"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
 )
 
@@ -25,4 +26,16 @@ func TestBlockCache_isNotUsedUpByMemtables(t *testing.T) {
 		contents(t, e)
 		return db.Metrics().BlockCache.Size > 300<<10
 	})
+}
+
+// If Pebble ever wraps a file system that it is given, a listener for slow disks becomes worth having.
+func TestPebble_isAskedForSlowDisksOnlyIfItTimesThem(t *testing.T) {
+	disk := vfs.NewMem()
+	o := new(Engine).pebbleOptions(disk, nil)
+	listens := o.EventListener.DiskSlow != nil
+	defaults := &pebble.Options{FS: o.FS}
+	defaults.EnsureDefaults()
+	if times := defaults.FS != vfs.FS(disk); listens != times {
+		t.Errorf("there is a listener: %v; Pebble times the disk: %v", listens, times)
+	}
 }
