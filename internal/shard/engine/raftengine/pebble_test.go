@@ -5,9 +5,9 @@ import (
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/stretchr/testify/require"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
 )
 
