@@ -73,10 +73,11 @@ func TestLoadConfig_readsValuesAsPeopleTypeThem(t *testing.T) {
 func TestLoadConfig_expandsTheHomeDirectoryUnlessDataLiesInALiteralOne(t *testing.T) {
 	t.Chdir(t.TempDir())
 	t.Setenv("HOME", "/home/ann")
-	const text = "data_dir: ~/data\ntls: {cert: ~/a.pem, key: ~/a-key.pem}"
+	const text = "data_dir: ~/data\ntls: {cert: ~/a.pem, key: ~/a-key.pem}\naccess.oidc: {issuer: https://example.com, audience: a, ca: ~/ca.pem}\n" +
+		"access.rules: [{claim: sub, value: ann, can: Read, namespace: shop}]"
 	c, err := load(t, text)
 	require.NoError(t, err)
-	require.Equal(t, []string{"/home/ann/data", "/home/ann/a.pem"}, []string{c.DataDir, c.TLS.Cert})
+	require.Equal(t, []string{"/home/ann/data", "/home/ann/a.pem", "/home/ann/ca.pem"}, []string{c.DataDir, c.TLS.Cert, c.Access.OIDC.CA})
 	require.Empty(t, c.Warnings(nil))
 
 	require.NoError(t, os.MkdirAll("~/data/raft", 0o700))

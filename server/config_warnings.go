@@ -12,7 +12,7 @@ import (
 
 // isPath reports whether a setting names a file or a directory.
 func (s Setting) isPath() bool {
-	return slices.ContainsFunc([]string{"_dir", "_file", "tls.cert", "tls.key", "tls.ca"}, func(end string) bool { return strings.HasSuffix(s.Name, end) })
+	return slices.ContainsFunc([]string{"_dir", "_file", ".cert", ".key", ".ca"}, func(end string) bool { return strings.HasSuffix(s.Name, end) })
 }
 
 // expandPaths expands ~ in the settings that are paths.
