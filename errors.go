@@ -26,6 +26,7 @@ var (
 	ErrTaskNotFound         = sentinel(reason.TaskNotFound, "the task does not exist")
 	ErrTaskAlreadyCompleted = sentinel(reason.TaskAlreadyCompleted, "the task is already completed")
 	ErrTaskCancelled        = sentinel(reason.TaskCancelled, "the task was cancelled")
+	ErrTaskSuperseded       = sentinel(reason.TaskSuperseded, "the task was superseded")
 	ErrTaskExpired          = sentinel(reason.TaskExpired, "the task has expired")
 	ErrTaskLeased           = sentinel(reason.TaskLeased, "a worker holds the task")
 	ErrQueueFull            = sentinel(reason.QueueFull, "the queue has reached its maximum length")

@@ -61,6 +61,10 @@ type QueueConfig struct {
 	// plus one task per partition.
 	MaxLength  int64
 	DropOldest bool
+	// MaxDependents is the maximum number of tasks that wait for parents or
+	// members. They do not count towards MaxLength, and are never dropped. By
+	// default, it is the same as MaxLength.
+	MaxDependents int64
 }
 
 // Limit returns a pointer to n, for the limits of QueueConfig where 0 differs
@@ -102,6 +106,7 @@ func (c QueueConfig) proto() *v1.QueueConfig {
 		DeadLetterQueue: c.DeadLetterQueue,
 		MaxLength:       c.MaxLength,
 		DropOldest:      c.DropOldest,
+		MaxDependents:   c.MaxDependents,
 	}
 }
 
@@ -198,6 +203,7 @@ func queueOf(q *v1.Queue) Queue {
 			DeadLetterQueue: config.GetDeadLetterQueue(),
 			MaxLength:       config.GetMaxLength(),
 			DropOldest:      config.GetDropOldest(),
+			MaxDependents:   config.GetMaxDependents(),
 		},
 		Paused:    q.GetPaused(),
 		CreatedAt: timeOf(q.GetCreatedAt()),

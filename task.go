@@ -179,10 +179,13 @@ const (
 	TaskHeld
 	// TaskMoved means that the task was dead and has moved to another queue.
 	TaskMoved
+	// TaskSuperseded means that another task with its unique value does its
+	// work; see TaskInfo.SupersededBy.
+	TaskSuperseded
 )
 
 var taskStateNames = [...]string{
-	"unknown", "delayed", "ready", "leased", "retrying", "dead", "completed", "cancelled", "expired", "held", "moved",
+	"unknown", "delayed", "ready", "leased", "retrying", "dead", "completed", "cancelled", "expired", "held", "moved", "superseded",
 }
 
 // String returns the state as one lower-case word.
@@ -245,6 +248,8 @@ type TaskInfo struct {
 	BatchMembers int
 	// BlockedBy is the ID of the first task of the group that holds this one.
 	BlockedBy string
+	// SupersededBy is the ID of the task that stands for a superseded one.
+	SupersededBy string
 	// Attempts are the last 10 attempts since the task was added or redriven, the
 	// oldest first. Only Get sets them.
 	Attempts []Attempt
@@ -313,11 +318,12 @@ func taskInfoOf(t *v1.Task) *TaskInfo {
 		FairnessKey:    t.GetFairnessKey(),
 		FairnessWeight: float64(t.GetFairnessWeight()),
 
-		Key:        t.GetKey(),
-		Unique:     t.GetUnique(),
-		Sequence:   t.GetSequence(),
-		HeldBy:     holdReasons[t.GetHeldBy()],
-		WaitingFor: int(t.GetWaitingFor()), BatchMembers: int(t.GetBatchMembers()), BlockedBy: t.GetBlockedBy(),
+		Key:          t.GetKey(),
+		Unique:       t.GetUnique(),
+		Sequence:     t.GetSequence(),
+		SupersededBy: t.GetSupersededBy(),
+		HeldBy:       holdReasons[t.GetHeldBy()],
+		WaitingFor:   int(t.GetWaitingFor()), BatchMembers: int(t.GetBatchMembers()), BlockedBy: t.GetBlockedBy(),
 		Attempts: attemptsOf(t.GetAttempts()), Death: deathOf(t.GetDeath()),
 	}
 }

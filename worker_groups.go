@@ -87,7 +87,9 @@ func (w *Worker) completeGroup(group []*groupSeat) {
 	var acks []ack
 	for _, g := range group {
 		job := g.job
-		if lost := g.vacate(); !lost || w.opts.AcceptExpired {
+		if lost := g.vacate(); cancelled(lost) {
+			w.results.stopped(job)
+		} else if lost == nil || w.opts.AcceptExpired {
 			acks = append(acks, ack{token: job.token, job: job})
 		}
 	}

@@ -119,9 +119,9 @@ func (w *Worker) dueExtensions(now time.Time) []extension {
 
 func (s *seat) appendIfDue(due []extension, now time.Time) []extension {
 	s.mu.Lock()
-	if s.job != nil && !s.lost {
+	if s.job != nil && (s.lost == nil || cancelled(s.lost)) {
 		switch {
-		case !now.Before(s.job.deadline):
+		case s.lost == nil && !now.Before(s.job.deadline):
 			// Not known to the server's word, but to be reckoned with. The result
 			// is still offered to the server in the end.
 			s.cancel(ErrLeaseLost)
@@ -176,14 +176,19 @@ func (w *Worker) extended(e extension, err error, lost bool, start time.Time) {
 		return // it ended meanwhile
 	}
 	s.extending = false
+	lost = lost && s.lost == nil
+	if lost {
+		s.lost = err
+		s.cancel(leaseLost(err))
+	}
 	switch {
+	case s.lost != nil:
+		// While the handler is stopping, each extension keeps the task's slot for only one heartbeat.
+		s.extendAt = start.Add(untilExtension(e.lease) / 2)
 	case err == nil:
 		// The lease began anew after start, so this is the careful reckoning.
 		e.job.deadline = start.Add(e.lease)
 		s.extendAt = start.Add(untilExtension(e.lease))
-	case lost:
-		s.lost = true
-		s.cancel(leaseLost(err))
 	default:
 		s.extendAt = time.Now().Add(min(e.lease/20, longestSilence/10))
 	}

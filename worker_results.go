@@ -30,6 +30,8 @@ type ack struct {
 	job     *Job
 	failure *v1.FailTasksRequest_Failure // of a failed one
 	delay   time.Duration                // of a snoozed one
+	// stopped marks the release of a cancelled task. The server refuses it, but frees the task's slot.
+	stopped bool
 }
 
 // results carries the endings of tasks to the server, in shared requests, while
@@ -132,6 +134,11 @@ func (r *results) release(job *Job) {
 
 func (r *results) snooze(job *Job, delay time.Duration) {
 	r.take(&r.releases, ack{token: job.token, job: job, delay: delay}, 0, delay > 0)
+}
+
+// stopped confirms that the work on a cancelled task has ended.
+func (r *results) stopped(job *Job) {
+	r.take(&r.releases, ack{token: job.token, job: job, stopped: true}, 0, false)
 }
 
 func (r *results) take(q *resultQueue, a ack, bytes int, wait bool) {
@@ -276,6 +283,10 @@ func (r *results) young(q *resultQueue, acks []ack, err error) (young []ack) {
 
 // lost counts a result that the server will not take.
 func (r *results) lost(q *resultQueue, a ack, err error) {
+	// The loss of that lease has been reported, and its slot is freed in time anyway.
+	if a.stopped {
+		return
+	}
 	// Releasing a task after the end of its lease was only worth a try; see Worker.late.
 	if q == &r.releases && time.Until(a.job.deadline) <= 0 {
 		r.worker.leasesLost.Add(1)

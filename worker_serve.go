@@ -17,14 +17,20 @@ type seat struct {
 	// way.
 	extendAt  time.Time
 	extending bool
-	// lost: the server said that the lease is gone.
-	lost bool
+	// lost is what the server said when the lease was gone.
+	lost error
 	// group is set instead of job while the seat runs a group.
 	group atomic.Pointer[[]*groupSeat]
 }
 
-// vacate takes the job off the seat, and reports whether its lease is lost.
-func (s *seat) vacate() (lost bool) {
+// cancelled reports whether a lease was lost because its task was removed. The server then keeps the task's slot for as
+// long as the worker extends the lease, or until it releases it.
+func cancelled(lost error) bool {
+	return errors.Is(lost, ErrTaskCancelled) || errors.Is(lost, ErrTaskNotFound)
+}
+
+// vacate takes the job off the seat, and returns why its lease is lost, if it is.
+func (s *seat) vacate() (lost error) {
 	s.mu.Lock()
 	cancel, lost := s.cancel, s.lost
 	s.job, s.cancel = nil, nil
@@ -72,7 +78,7 @@ func (w *Worker) begin(s *seat, job *Job) context.Context {
 	defer s.mu.Unlock()
 	s.job, s.cancel = job, cancel
 	s.extendAt = job.deadline.Add(untilExtension(job.lease) - job.lease)
-	s.extending, s.lost = false, false
+	s.extending, s.lost = false, nil
 	return ctx
 }
 
@@ -95,9 +101,11 @@ func (w *Worker) call(ctx context.Context, job *Job) (err error) {
 // settle frees the seat and sends the result on its way.
 func (w *Worker) settle(s *seat, job *Job, err error) {
 	switch lost := s.vacate(); {
-	case err == nil && (!lost || w.opts.AcceptExpired):
+	case cancelled(lost):
+		w.results.stopped(job)
+	case err == nil && (lost == nil || w.opts.AcceptExpired):
 		w.results.completed(job)
-	case lost:
+	case lost != nil:
 		// Somebody else has the task, or it is gone.
 	case errors.Is(err, ErrRelease), w.interrupted(err):
 		var delay snoozeError

@@ -55,6 +55,8 @@ const (
 	TaskAlreadyCompleted = "TASK_ALREADY_COMPLETED"
 	// TaskCancelled: CancelTask or PurgeQueue removed the task.
 	TaskCancelled = "TASK_CANCELLED"
+	// TaskSuperseded: another task with the same unique value does the task's work.
+	TaskSuperseded = "TASK_SUPERSEDED"
 	// TaskExpired: the task was dropped because its time to live ended.
 	TaskExpired = "TASK_EXPIRED"
 	// TaskLeased: a worker holds the task.
@@ -262,6 +264,7 @@ var table = []struct {
 	{TaskAlreadyCompleted, codes.FailedPrecondition},
 	{TaskCancelled, codes.FailedPrecondition},
 	{TaskExpired, codes.FailedPrecondition},
+	{TaskSuperseded, codes.FailedPrecondition},
 	{TaskLeased, codes.FailedPrecondition},
 	{TaskMoved, codes.FailedPrecondition},
 	{BatchClosed, codes.FailedPrecondition},

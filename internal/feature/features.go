@@ -6,6 +6,10 @@ const FinishCommand = "switchyard cluster upgrade finish"
 // DeathCauses is the feature that stores why a task died, and lets a move ask for tasks by that cause.
 const DeathCauses = "death_causes"
 
+// Superseding is the feature that ends outdated unique tasks, revives dependents with their parents, gives them a limit of their
+// own, and keeps the slots of cancelled tasks.
+const Superseding = "superseding"
+
 // Feature is something that a client can ask a server about.
 type Feature struct {
 	// Name is how GetServerInfo lists it. Clients compare it, so it never changes.
@@ -34,6 +38,7 @@ var All = []Feature{
 
 	{"extensible_rows", ExtensibleRows},
 	{DeathCauses, ExtensibleRows},
+	{Superseding, ExtensibleRows},
 	{"skip_reasons", ExtensibleRows},
 	// This version honours the field at any level, but a client can rely on that only once no older node can answer it.
 	{"keep_dead_letters", ExtensibleRows},

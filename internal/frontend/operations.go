@@ -61,7 +61,8 @@ func (l *limits) checkSelection(req *v1.UpdateTasksRequest) error {
 	}
 	for _, s := range req.Filter.GetStates() {
 		switch s {
-		case v1.TaskState_TASK_STATE_COMPLETED, v1.TaskState_TASK_STATE_CANCELLED, v1.TaskState_TASK_STATE_EXPIRED, v1.TaskState_TASK_STATE_MOVED:
+		case v1.TaskState_TASK_STATE_COMPLETED, v1.TaskState_TASK_STATE_CANCELLED, v1.TaskState_TASK_STATE_EXPIRED, v1.TaskState_TASK_STATE_MOVED,
+			v1.TaskState_TASK_STATE_SUPERSEDED:
 			return invalid(reason.InvalidFilter, "filter.states", "filter.states has %v, but a task that has ended cannot be changed", s)
 		}
 	}

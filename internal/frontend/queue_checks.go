@@ -106,7 +106,7 @@ func (l *limits) checkRetention(c *v1.QueueConfig) error {
 		}
 	}
 	return cmp.Or(checkLimit("dead_max_count", c.DeadMaxCount), checkLimit("max_length", c.MaxLength),
-		l.checkOtherQueue("dead_letter_queue", c.DeadLetterQueue))
+		checkLimit("max_dependents", c.MaxDependents), l.checkOtherQueue("dead_letter_queue", c.DeadLetterQueue))
 }
 
 func checkLimit(field string, n int64) error {

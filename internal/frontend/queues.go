@@ -7,6 +7,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/feature"
 )
 
 func (f *Frontend) CreateQueue(ctx context.Context, req *v1.CreateQueueRequest) (*v1.CreateQueueResponse, error) {
@@ -14,7 +15,7 @@ func (f *Frontend) CreateQueue(ctx context.Context, req *v1.CreateQueueRequest) 
 		if err := f.limits.Load().address(&req.Namespace, req.Queue); err != nil {
 			return err
 		}
-		return f.limits.Load().checkConfig(req.Config)
+		return f.checkConfig(req.Config)
 	})
 }
 
@@ -23,7 +24,7 @@ func (f *Frontend) UpdateQueue(ctx context.Context, req *v1.UpdateQueueRequest) 
 		if err := f.limits.Load().address(&req.Namespace, req.Queue); err != nil {
 			return err
 		}
-		if err := f.limits.Load().checkConfig(req.Config); err != nil {
+		if err := f.checkConfig(req.Config); err != nil {
 			return err
 		}
 		if req.MergeFairnessKeys && !slices.Contains(req.UpdateMask.GetPaths(), "fairness_keys") {
@@ -34,6 +35,13 @@ func (f *Frontend) UpdateQueue(ctx context.Context, req *v1.UpdateQueueRequest) 
 		}
 		return checkMask(req.UpdateMask.GetPaths())
 	})
+}
+
+func (f *Frontend) checkConfig(c *v1.QueueConfig) error {
+	if err := f.limits.Load().checkConfig(c); err != nil || c.GetMaxDependents() == 0 {
+		return err
+	}
+	return f.require(feature.Superseding)
 }
 
 func (f *Frontend) DeleteQueue(ctx context.Context, req *v1.DeleteQueueRequest) (*v1.DeleteQueueResponse, error) {

@@ -108,7 +108,10 @@ func (e *Engine) PartitionAddTasks(ctx context.Context, preq *v1.PartitionAddTas
 	for i := range a.Items {
 		res := &results[i]
 		res.Id, res.Sequence = req.GetTasks()[i].GetId(), a.Items[i].Ties.GetSequence()
-		if into := a.Items[i].Into; into != nil {
+		if into := a.Items[i].Into; a.Items[i].Result == partition.StartsTooLate {
+			res.Error = reason.Item(reason.New(codes.InvalidArgument, reason.InvalidTime, map[string]string{"field": "time_to_live"},
+				"task %s has the same unique value, and starts only after this add's time to live has ended; choose a longer time_to_live, or the mode replace", into.ID))
+		} else if into != nil {
 			res.Id, res.Merged, res.Sequence = into.ID.String(), true, into.Sequence
 		}
 		// A try that is repeated finds what an earlier one has added. Nobody had added it before this call.
@@ -117,7 +120,7 @@ func (e *Engine) PartitionAddTasks(ctx context.Context, preq *v1.PartitionAddTas
 			res.Error = reason.Item(queues.DependencyError(a.Items[i].Dependencies.Registration.Refusal))
 		}
 		if a.Items[i].Result == partition.Full {
-			res.Error = trim.QueueFull(r)
+			res.Error = trim.QueueFull(r, a)
 			e.Activity.Refused(job.QueueOf(id))
 		}
 		if a.Items[i].Result == partition.Elsewhere {
@@ -154,6 +157,7 @@ func (e *Engine) encodeItems(a *partition.Add, tasks []*v1.TaskSpec, now int64, 
 			b.ExpiresAt += max(e.Monotonic()-now, 0) // the wall clock is behind, perhaps for a while
 		}
 		it.RunAt, it.Ties, it.Rule = b.RunAt, b.Ties, convert.Rule(t)
+		it.QueueTTL = ttl > 0 && t.GetTimeToLive() == nil
 		at := len(buf)
 		buf = b.Append(buf)
 		it.Body = buf[at:len(buf):len(buf)]
@@ -239,7 +243,7 @@ func (e *Engine) addTo(ctx context.Context, r *runner.Runner, a *partition.Add) 
 		for i := range a.Items {
 			wrote = wrote || a.Items[i].Tried
 			undecided = undecided || a.Items[i].Result == partition.NeedsLookup
-			if res := a.Items[i].Result; res != partition.Elsewhere && res != partition.Full {
+			if res := a.Items[i].Result; res != partition.Elsewhere && res != partition.Full && res != partition.StartsTooLate {
 				here++
 			}
 		}

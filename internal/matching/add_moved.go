@@ -57,7 +57,7 @@ func (e *Engine) receiveTasks(ctx context.Context, to job.Partition, placement i
 	// A task that is TooEarly needs no refusal: it has no receipt, so the source sends it again.
 	for i := range a.Items {
 		if a.Items[i].Result == partition.Full {
-			refusals = append(refusals, &outbox.Refusal{Number: arrivals[i].Receipt.Number, Error: trim.QueueFull(p)})
+			refusals = append(refusals, &outbox.Refusal{Number: arrivals[i].Receipt.Number, Error: trim.QueueFull(p, a)})
 		}
 		if a.Items[i].Result == partition.AlreadyAdded {
 			refusals = append(refusals, &outbox.Refusal{Number: arrivals[i].Receipt.Number, IdTaken: true})

@@ -214,7 +214,7 @@ func TestReschedule_refusesTasksThatCouldNotStart(t *testing.T) {
 
 func TestDependents_surviveAFullQueueAndRescheduling(t *testing.T) {
 	withEnds(t, &v1.QueueConfig{Partitions: 4, MaxLength: 6}, func(f *fixture) {
-		parent, children := spec("parent"), make([]*v1.TaskSpec, 6)
+		parent, children := spec("parent"), make([]*v1.TaskSpec, 7)
 		f.add("q", parent)
 		for i := range children {
 			c := spec("child")
@@ -222,7 +222,7 @@ func TestDependents_surviveAFullQueueAndRescheduling(t *testing.T) {
 			children[i] = c
 		}
 		for i, r := range f.add("q", children...) {
-			require.Equal(f, i == 5, r.GetError().GetReason() == reason.QueueFull)
+			require.Equal(f, i == 6, r.GetError().GetReason() == reason.QueueFull)
 		}
 		require.NoError(f, f.reschedule(children[4], 0))
 		require.Equal(f, v1.HoldReason_HOLD_REASON_DEPENDENCY, f.get("q", children[4].GetId()).GetHeldBy())

@@ -19,11 +19,12 @@ var counted = trend.Home
 var statNames = [partition.NumStats]string{
 	partition.StatAdded: "added", partition.StatDispatched: "dispatched", partition.StatSyncMatched: "sync_matched", partition.StatCompleted: "completed",
 	partition.StatFailed: "failed", partition.StatDead: "dead", partition.StatExpired: "expired", partition.StatLeaseExpired: "lease_expired",
-	partition.StatMerged:    "merged",
-	partition.StatHeldByKey: "held_by_key",
-	partition.StatMoved:     "moved",
-	partition.StatSnoozed:   "snoozed",
-	partition.StatReleased:  "released",
+	partition.StatMerged:     "merged",
+	partition.StatSuperseded: "superseded",
+	partition.StatHeldByKey:  "held_by_key",
+	partition.StatMoved:      "moved",
+	partition.StatSnoozed:    "snoozed",
+	partition.StatReleased:   "released",
 
 	partition.StatDependenciesMet: "dependencies_met", partition.StatDependencyFailed: "dependency_failed",
 	partition.StatRedriven: "redriven", partition.StatBroughtForward: "brought_forward",

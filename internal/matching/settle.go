@@ -204,12 +204,22 @@ func (e *Engine) PartitionFailTasks(ctx context.Context, preq *v1.PartitionFailT
 			r.Error = errs[i]
 		case c.Items[i].Dead:
 			r.State = v1.TaskState_TASK_STATE_DEAD
+		case c.Items[i].Held && e.superseded(ctx, preq, c.Items[i].ID):
+			r.State = v1.TaskState_TASK_STATE_SUPERSEDED
 		default:
 			r.State, r.RetryAt = v1.TaskState_TASK_STATE_RETRYING, queues.Timestamp(c.Items[i].At)
 		}
 		resp.Results = append(resp.Results, r)
 	}
 	return &v1.PartitionFailTasksResponse{Response: resp}, nil
+}
+
+// superseded reports whether a task that has just failed is known to have ended in favour of newer content.
+func (e *Engine) superseded(ctx context.Context, preq *v1.PartitionFailTasksRequest, id routing.TaskID) bool {
+	req := &v1.GetTaskRequest{Namespace: preq.GetRequest().GetNamespace(), Queue: preq.GetRequest().GetQueue(), Id: id.String()}
+	// The failure is stored either way.
+	got, _ := e.PartitionGetTask(ctx, &v1.PartitionGetTaskRequest{Header: preq.GetHeader(), Request: req})
+	return got.GetResponse().GetTask().GetState() == v1.TaskState_TASK_STATE_SUPERSEDED
 }
 
 func (e *Engine) PartitionExtendLeases(ctx context.Context, preq *v1.PartitionExtendLeasesRequest) (*v1.PartitionExtendLeasesResponse, error) {

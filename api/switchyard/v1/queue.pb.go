@@ -123,11 +123,15 @@ type QueueConfig struct {
 	DeadMaxCount int64 `protobuf:"varint,17,opt,name=dead_max_count,json=deadMaxCount,proto3" json:"dead_max_count,omitempty"`
 	// Dead tasks are moved to this queue of the same namespace. They stay while it is missing or full.
 	DeadLetterQueue string `protobuf:"bytes,18,opt,name=dead_letter_queue,json=deadLetterQueue,proto3" json:"dead_letter_queue,omitempty"`
-	// Maximum number of waiting tasks. Further adds fail with QUEUE_FULL. 0: no limit.
-	// With several partitions it can be exceeded briefly; see docs/ends.md.
+	// Maximum number of waiting tasks, apart from those that max_dependents counts. Further adds fail
+	// with QUEUE_FULL. 0: no limit. With several partitions it can be exceeded briefly; see
+	// docs/ends.md.
 	MaxLength int64 `protobuf:"varint,19,opt,name=max_length,json=maxLength,proto3" json:"max_length,omitempty"`
 	// At max_length, drops the oldest waiting tasks instead of refusing new ones.
-	DropOldest    bool `protobuf:"varint,20,opt,name=drop_oldest,json=dropOldest,proto3" json:"drop_oldest,omitempty"`
+	DropOldest bool `protobuf:"varint,20,opt,name=drop_oldest,json=dropOldest,proto3" json:"drop_oldest,omitempty"`
+	// Maximum number of tasks that wait for parents or members. They are never dropped; further ones
+	// fail with QUEUE_FULL. 0: the same as max_length.
+	MaxDependents int64 `protobuf:"varint,21,opt,name=max_dependents,json=maxDependents,proto3" json:"max_dependents,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -293,6 +297,13 @@ func (x *QueueConfig) GetDropOldest() bool {
 		return x.DropOldest
 	}
 	return false
+}
+
+func (x *QueueConfig) GetMaxDependents() int64 {
+	if x != nil {
+		return x.MaxDependents
+	}
+	return 0
 }
 
 // KeyOverride is the concurrency limit of one key.
@@ -3004,7 +3015,7 @@ var File_switchyard_v1_queue_proto protoreflect.FileDescriptor
 
 const file_switchyard_v1_queue_proto_rawDesc = "" +
 	"\n" +
-	"\x19switchyard/v1/queue.proto\x12\rswitchyard.v1\x1a\x1egoogle/protobuf/duration.proto\x1a google/protobuf/field_mask.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1fswitchyard/v1/error_group.proto\x1a\x1dswitchyard/v1/operation.proto\x1a\x18switchyard/v1/task.proto\x1a\x19switchyard/v1/trend.proto\"\xa2\a\n" +
+	"\x19switchyard/v1/queue.proto\x12\rswitchyard.v1\x1a\x1egoogle/protobuf/duration.proto\x1a google/protobuf/field_mask.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1fswitchyard/v1/error_group.proto\x1a\x1dswitchyard/v1/operation.proto\x1a\x18switchyard/v1/task.proto\x1a\x19switchyard/v1/trend.proto\"\xc9\a\n" +
 	"\vQueueConfig\x128\n" +
 	"\n" +
 	"lease_time\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\tleaseTime\x12!\n" +
@@ -3033,7 +3044,8 @@ const file_switchyard_v1_queue_proto_rawDesc = "" +
 	"\n" +
 	"max_length\x18\x13 \x01(\x03R\tmaxLength\x12\x1f\n" +
 	"\vdrop_oldest\x18\x14 \x01(\bR\n" +
-	"dropOldestB\r\n" +
+	"dropOldest\x12%\n" +
+	"\x0emax_dependents\x18\x15 \x01(\x03R\rmaxDependentsB\r\n" +
 	"\v_rate_limitB\x11\n" +
 	"\x0f_key_rate_limitB\x0e\n" +
 	"\f_concurrencyB\x12\n" +

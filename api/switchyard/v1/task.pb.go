@@ -104,6 +104,8 @@ const (
 	TaskState_TASK_STATE_HELD TaskState = 9
 	// Moved to another queue. Remembered as long as COMPLETED.
 	TaskState_TASK_STATE_MOVED TaskState = 10
+	// Another task with its unique value does its work; see superseded_by. Remembered for 10 minutes.
+	TaskState_TASK_STATE_SUPERSEDED TaskState = 11
 )
 
 // Enum value maps for TaskState.
@@ -120,6 +122,7 @@ var (
 		8:  "TASK_STATE_EXPIRED",
 		9:  "TASK_STATE_HELD",
 		10: "TASK_STATE_MOVED",
+		11: "TASK_STATE_SUPERSEDED",
 	}
 	TaskState_value = map[string]int32{
 		"TASK_STATE_UNSPECIFIED": 0,
@@ -133,6 +136,7 @@ var (
 		"TASK_STATE_EXPIRED":     8,
 		"TASK_STATE_HELD":        9,
 		"TASK_STATE_MOVED":       10,
+		"TASK_STATE_SUPERSEDED":  11,
 	}
 )
 
@@ -174,7 +178,7 @@ const (
 	HoldReason_HOLD_REASON_GROUP HoldReason = 2
 	// A task that it depends on, or a member of its batch, has not ended.
 	HoldReason_HOLD_REASON_DEPENDENCY HoldReason = 3
-	// The task with the same unique value has not ended.
+	// Another task with the same unique value goes first.
 	HoldReason_HOLD_REASON_RUN_AGAIN HoldReason = 4
 )
 
@@ -282,11 +286,13 @@ const (
 	Unique_MODE_UNSPECIFIED Unique_Mode = 0
 	// The new task is dropped while the first one is queued or running.
 	Unique_MODE_KEEP_FIRST Unique_Mode = 1
-	// A task that has not started yet gets the new kind, payload and headers, and keeps its place.
+	// Like MODE_RUN_AGAIN, and the task also gets the start time of the new add.
 	Unique_MODE_REPLACE Unique_Mode = 2
-	// Like MODE_REPLACE, and the task starts only after a quiet period.
+	// Like MODE_RUN_AGAIN, and the task starts only after a quiet period.
 	Unique_MODE_DEBOUNCE Unique_Mode = 3
-	// Like MODE_REPLACE, and if a task has started, the next one is held until that one has ended.
+	// A task that has not started yet gets the new content and deadline. Otherwise the add becomes a
+	// new task, which waits for a running attempt and supersedes a retry. So does an add whose parents
+	// have not ended.
 	Unique_MODE_RUN_AGAIN Unique_Mode = 4
 )
 
@@ -491,8 +497,9 @@ type TaskSpec struct {
 	// immediately.
 	RunAt *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=run_at,json=runAt,proto3" json:"run_at,omitempty"`
 	// The task is dropped if no worker has started it within this time after it was added. Once
-	// started, it is kept through all retries. Empty: the queue's setting, by default never. A task
-	// whose run_at is later than that is rejected.
+	// started, it is kept through all retries. Empty: the queue's setting, by default never, which
+	// counts from the end of the wait for parents and members. A task whose run_at is later than that
+	// is rejected.
 	TimeToLive *durationpb.Duration `protobuf:"bytes,6,opt,name=time_to_live,json=timeToLive,proto3" json:"time_to_live,omitempty"`
 	// Number of attempts before the task becomes dead. 0: the queue's setting, by default 25. -1:
 	// unlimited.
@@ -2023,7 +2030,9 @@ type Task struct {
 	LeaseRenewedAt *timestamppb.Timestamp `protobuf:"bytes,32,opt,name=lease_renewed_at,json=leaseRenewedAt,proto3" json:"lease_renewed_at,omitempty"`
 	// Set for a DEAD task, and for a dead letter that has not failed in this queue. A task that has it
 	// and is not DEAD is a dead letter.
-	Death         *Death `protobuf:"bytes,33,opt,name=death,proto3" json:"death,omitempty"`
+	Death *Death `protobuf:"bytes,33,opt,name=death,proto3" json:"death,omitempty"`
+	// For SUPERSEDED: the ID of the task in the same queue that stands for this one.
+	SupersededBy  string `protobuf:"bytes,34,opt,name=superseded_by,json=supersededBy,proto3" json:"superseded_by,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2287,6 +2296,13 @@ func (x *Task) GetDeath() *Death {
 		return x.Death
 	}
 	return nil
+}
+
+func (x *Task) GetSupersededBy() string {
+	if x != nil {
+		return x.SupersededBy
+	}
+	return ""
 }
 
 // Death says where and why a task died.
@@ -3456,7 +3472,7 @@ func (x *AddTasksResponse_Result) GetSequence() uint64 {
 type FailTasksRequest_Failure struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	LeaseToken []byte                 `protobuf:"bytes,1,opt,name=lease_token,json=leaseToken,proto3" json:"lease_token,omitempty"`
-	// Stored with the task; truncated to 4 KiB.
+	// Stored with the task. A text of more than 4 KiB loses its middle.
 	Error string `protobuf:"bytes,2,opt,name=error,proto3" json:"error,omitempty"`
 	// Overrides the backoff of the retry policy. A delay outside of the allowed range, by default 0
 	// to a year, is replaced by the nearest one within it.
@@ -3527,7 +3543,7 @@ func (x *FailTasksRequest_Failure) GetNotRetryable() bool {
 
 type FailTasksResponse_Result struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// TASK_STATE_RETRYING or TASK_STATE_DEAD.
+	// TASK_STATE_RETRYING, TASK_STATE_DEAD or TASK_STATE_SUPERSEDED.
 	State TaskState `protobuf:"varint,1,opt,name=state,proto3,enum=switchyard.v1.TaskState" json:"state,omitempty"`
 	// Earliest time of the next attempt.
 	RetryAt       *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=retry_at,json=retryAt,proto3" json:"retry_at,omitempty"`
@@ -3877,7 +3893,7 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\x13OUTCOME_UNSPECIFIED\x10\x00\x12\x13\n" +
 	"\x0fOUTCOME_RUNNING\x10\x01\x12\x12\n" +
 	"\x0eOUTCOME_FAILED\x10\x02\x12\x19\n" +
-	"\x15OUTCOME_LEASE_EXPIRED\x10\x03\"\xb1\v\n" +
+	"\x15OUTCOME_LEASE_EXPIRED\x10\x03\"\xd6\v\n" +
 	"\x04Task\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x14\n" +
@@ -3917,7 +3933,8 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\x05retry\x18\x1e \x01(\v2\x1a.switchyard.v1.RetryPolicyR\x05retry\x127\n" +
 	"\tleased_at\x18\x1f \x01(\v2\x1a.google.protobuf.TimestampR\bleasedAt\x12D\n" +
 	"\x10lease_renewed_at\x18  \x01(\v2\x1a.google.protobuf.TimestampR\x0eleaseRenewedAt\x12*\n" +
-	"\x05death\x18! \x01(\v2\x14.switchyard.v1.DeathR\x05death\x1a:\n" +
+	"\x05death\x18! \x01(\v2\x14.switchyard.v1.DeathR\x05death\x12#\n" +
+	"\rsuperseded_by\x18\" \x01(\tR\fsupersededBy\x1a:\n" +
 	"\fHeadersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x11\n" +
@@ -4019,7 +4036,7 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\rPayloadFormat\x12\x1e\n" +
 	"\x1aPAYLOAD_FORMAT_UNSPECIFIED\x10\x00\x12\x17\n" +
 	"\x13PAYLOAD_FORMAT_TEXT\x10\x01\x12\x17\n" +
-	"\x13PAYLOAD_FORMAT_JSON\x10\x02*\x91\x02\n" +
+	"\x13PAYLOAD_FORMAT_JSON\x10\x02*\xac\x02\n" +
 	"\tTaskState\x12\x1a\n" +
 	"\x16TASK_STATE_UNSPECIFIED\x10\x00\x12\x16\n" +
 	"\x12TASK_STATE_DELAYED\x10\x01\x12\x14\n" +
@@ -4032,7 +4049,8 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\x12TASK_STATE_EXPIRED\x10\b\x12\x13\n" +
 	"\x0fTASK_STATE_HELD\x10\t\x12\x14\n" +
 	"\x10TASK_STATE_MOVED\x10\n" +
-	"*\x98\x01\n" +
+	"\x12\x19\n" +
+	"\x15TASK_STATE_SUPERSEDED\x10\v*\x98\x01\n" +
 	"\n" +
 	"HoldReason\x12\x1b\n" +
 	"\x17HOLD_REASON_UNSPECIFIED\x10\x00\x12\x1f\n" +

@@ -74,7 +74,8 @@ type TaskServiceClient interface {
 	// in its group, and still waits for its dependencies and its key.
 	RescheduleTask(ctx context.Context, in *RescheduleTaskRequest, opts ...grpc.CallOption) (*RescheduleTaskResponse, error)
 	// CancelTask removes a task that has not been completed, whatever its state. If a worker holds
-	// the task, it is notified when it completes, fails or extends it.
+	// the task, it is notified when it completes, fails or extends it. The task keeps its slot until
+	// the worker completes, fails or releases it, or for one heartbeat after each extension.
 	CancelTask(ctx context.Context, in *CancelTaskRequest, opts ...grpc.CallOption) (*CancelTaskResponse, error)
 	// CloseBatch sets the size of an open batch, or lowers the size of a closed one, but never below the
 	// number of members that have joined. It can be repeated with the same size.
@@ -250,7 +251,8 @@ type TaskServiceServer interface {
 	// in its group, and still waits for its dependencies and its key.
 	RescheduleTask(context.Context, *RescheduleTaskRequest) (*RescheduleTaskResponse, error)
 	// CancelTask removes a task that has not been completed, whatever its state. If a worker holds
-	// the task, it is notified when it completes, fails or extends it.
+	// the task, it is notified when it completes, fails or extends it. The task keeps its slot until
+	// the worker completes, fails or releases it, or for one heartbeat after each extension.
 	CancelTask(context.Context, *CancelTaskRequest) (*CancelTaskResponse, error)
 	// CloseBatch sets the size of an open batch, or lowers the size of a closed one, but never below the
 	// number of members that have joined. It can be repeated with the same size.

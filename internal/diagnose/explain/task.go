@@ -240,7 +240,7 @@ func (x *Explainer) deathOf(ctx context.Context, row *v1.StoredQueue, task *v1.T
 	switch got.GetTask().GetState() {
 	case v1.TaskState_TASK_STATE_DEAD:
 		d.ParentDead = true
-	case v1.TaskState_TASK_STATE_CANCELLED, v1.TaskState_TASK_STATE_EXPIRED, v1.TaskState_TASK_STATE_MOVED:
+	case v1.TaskState_TASK_STATE_CANCELLED, v1.TaskState_TASK_STATE_EXPIRED, v1.TaskState_TASK_STATE_MOVED, v1.TaskState_TASK_STATE_SUPERSEDED:
 		d.ParentGone = true
 	default:
 		d.ParentGone = reason.Of(err) == reason.TaskNotFound || reason.Of(err) == reason.QueueNotFound

@@ -167,7 +167,7 @@ func (r *reader) readTask() error {
 		t.From = r.seconds(r.readyAt)
 	case rows.StoredHeld:
 		r.readyAt = max(rows.WallTime(f.Held.At, r.Drift), r.Now)
-		t.RunAgain = f.Held.Reasons&rows.HeldByRunAgain != 0
+		t.RunAgain = f.Held.Reasons&rows.HeldByValue != 0
 	}
 	if f.State != rows.StoredFresh {
 		t.Due = max(r.seconds(r.readyAt), 0)

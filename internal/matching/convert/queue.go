@@ -1,6 +1,7 @@
 package convert
 
 import (
+	"cmp"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/matching/keygate"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
@@ -58,6 +59,7 @@ func boundsOf(c *v1.QueueConfig) (b partition.Bounds) {
 	} else {
 		b.RefuseAt = c.GetMaxLength()
 	}
+	b.Dependents = cmp.Or(c.GetMaxDependents(), c.GetMaxLength())
 	// Tasks that wait for their dead-letter queue must not be lost.
 	if c.GetDeadLetterQueue() == "" {
 		b.DeadCount, b.DeadAge = c.GetDeadMaxCount(), c.GetDeadMaxAge().AsDuration()

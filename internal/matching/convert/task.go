@@ -78,6 +78,9 @@ func tiesOf(s *v1.TaskSpec) *rows.Ties {
 	if Waits(s) {
 		t.Flags = rows.TieWaits
 	}
+	if r := Rule(s); r != nil {
+		t.Flags |= r.Flags()
+	}
 	return t
 }
 

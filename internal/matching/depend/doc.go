@@ -4,6 +4,10 @@
 // A dependent waits for its parents: the tasks in its field after, and the members of its batch. Each pair has two rows,
 // an Edge with the dependent and a Watch with the parent. When a parent dies or ends, the same write stores one OutcomeRow.
 // FollowUp turns that into a note to each dependent, a page at a time, and the note ends the edge.
+// The edge to a dead parent stays. When that is redriven, it sends notes too, and those that died of it wait again.
+//
+// A task that is superseded by another one with its unique value ends only when it has no watches. Until then it is held,
+// while FollowUp moves them to its heir and tells each dependent to change its edge.
 //
 // # Adding
 //

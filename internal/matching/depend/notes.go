@@ -2,6 +2,7 @@ package depend
 
 import (
 	"github.com/switchyard-dev/switchyard/api"
+	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
 
@@ -10,13 +11,14 @@ type Verb uint8
 
 // The verbs. Their numbers are on disk. All but Leave can be repeated safely.
 const (
-	Watch   Verb = iota + 1 // From is going to wait for the task
-	Unwatch                 // it no longer does
-	Join                    // From is going to be a member of the task's batch
-	Leave                   // the add that joined did not store its task
-	Close                   // the task's batch gets its size
-	Report                  // From, a parent of the task, has died or ended; without an outcome, it only asks whether the task waits
-	Find                    // nothing; it asks whether the partition knows the id, and is never mixed with other verbs
+	Watch    Verb = iota + 1 // From is going to wait for the task
+	Unwatch                  // it no longer does
+	Join                     // From is going to be a member of the task's batch
+	Leave                    // the add that joined did not store its task
+	Close                    // the task's batch gets its size
+	Report                   // From, a parent of the task, has died, come back or ended; without an outcome, it only asks whether the task waits
+	Find                     // nothing; it asks whether the partition knows the id, and is never mixed with other verbs
+	Redirect                 // From, a parent of the task, is superseded, and Heir has taken over the watch
 )
 
 // Note is what one task tells another.
@@ -31,12 +33,36 @@ type Note struct {
 	// Rank and Key are those of the member, for Join.
 	Rank int64
 	Key  string
+	// Heir is sent only with Redirect. It is in the partition of From.
+	Heir routing.TaskID
 	// ToKey is not sent. It helps to find the task while its partition is unknown.
 	ToKey string
 }
 
 func (n *Note) Fields() []any {
-	return []any{(*uint8)(&n.Verb), &n.To, &n.From, &n.Token, (*uint8)(&n.Outcome), &n.Size, &n.IgnoreFailures, &n.Rank, &n.Key}
+	return []any{(*uint8)(&n.Verb), &n.To, &n.From, &n.Token, (*uint8)(&n.Outcome), &n.Size, &n.IgnoreFailures, &n.Rank, &n.Key, (*noteTail)(n)}
+}
+
+// noteTail is the end of a Note, whose fields depend on the verb.
+type noteTail Note
+
+func (n *noteTail) Fields() []any {
+	if n.Verb != Redirect {
+		return nil
+	}
+	return []any{&n.Heir}
+}
+
+// FromParent reports whether the note is for a dependent, which may still be being added.
+func (n *Note) FromParent() bool { return n.Verb == Report || n.Verb == Redirect }
+
+// watched returns the task that has the watch, for a note from a parent.
+func (n *Note) watched() rows.Address {
+	parent := n.From
+	if n.Verb == Redirect {
+		parent.ID = n.Heir
+	}
+	return parent
 }
 
 // Verdict says whether a note was accepted.

@@ -30,9 +30,21 @@ func FollowUp(s Site, from uint64, limit int) (plan Plan, next uint64, err error
 			return limit > 0
 		}
 		e := p.effect(o.Seq)
-		if o.Outcome == rows.OutcomeRedriven || o.Outcome == rows.OutcomeDamaged {
+		done := true
+		switch o.Outcome {
+		case rows.OutcomeOutdated:
+			// It writes the rows of a second task, which no other effect of the plan may share.
+			done, limit = p.handOver(e, o, limit), 0
+		case rows.OutcomeDamaged:
 			p.review(e, o)
-		} else if !p.tell(e, o, &limit) || o.Outcome.Gone() && !p.forget(e, &limit) {
+		case rows.OutcomeRedriven:
+			if done = !s.Revives || p.tell(e, o, &limit); done {
+				p.review(e, o)
+			}
+		default:
+			done = p.tell(e, o, &limit) && (!o.Outcome.Gone() || p.forget(e, &limit))
+		}
+		if !done {
 			p.put(e, o)
 			return false
 		}
@@ -62,7 +74,7 @@ func Probes(s Site, dead []rows.StoredTask) (notes []Note, err error) {
 // review re-examines a held task that might never get another note.
 func (p *planner) review(e *Effect, o *rows.OutcomeRow) {
 	f := p.find(o.ID)
-	if f == nil || f.Seq != o.Seq {
+	if f == nil || f.Seq != o.Seq || !f.Blocked() {
 		return
 	}
 	e.Task = f.StoredTask
@@ -70,9 +82,41 @@ func (p *planner) review(e *Effect, o *rows.OutcomeRow) {
 	case !e.held():
 	case o.Outcome == rows.OutcomeDamaged:
 		e.Failure = &rows.Death{Error: api.DependencyFailed + ": the record of what the task waits for was damaged", Cause: rows.Cause{Kind: rows.CauseDependency}}
-	default:
-		e.Release = !p.get(w) || w.Left() == 0
+	case !p.get(w) || w.Left() == 0:
+		p.release(e)
 	}
+}
+
+// handOver passes the dependents of an outdated task to its heir, and returns whether the limit was enough for all of them.
+// The task is held meanwhile. If the heir is no longer fit, the partition chooses again.
+func (p *planner) handOver(e *Effect, o *rows.OutcomeRow, limit int) bool {
+	f, heir := p.find(o.ID), p.find(o.Heir)
+	if f == nil || f.Seq != o.Seq || f.Held.Reasons&rows.HeldByValue == 0 {
+		return true
+	}
+	e.Task, e.Reconsider = f.StoredTask, true
+	if heir == nil || heir.Gone || heir.State == rows.StoredDead || heir.Blocked() {
+		return true
+	}
+	e.Heir = heir.Seq
+	p.check(rows.Each(p.View, p.UID, &rows.Watch{Seq: o.Seq, Token: o.Next}, &rows.Watch{Seq: o.Seq + 1}, func(w *rows.Watch) bool {
+		o.Next = w.Token
+		if limit--; limit < 0 {
+			return false
+		}
+		p.delete(e, w)
+		e.Watches--
+		note := p.reportTo(w, rows.OutcomeCompleted) // right for a dependent that waits for the heir already
+		if moved := (&rows.Watch{Seq: heir.Seq, ID: heir.ID, Token: w.Token, Dependent: w.Dependent, Since: p.NextSeq}); !p.get(moved) {
+			p.put(e, moved)
+			e.Inherited++
+			note.Verb, note.Outcome, note.Heir = Redirect, rows.OutcomePending, heir.ID
+		}
+		e.Notes = append(e.Notes, note)
+		return true
+	}))
+	e.Reconsider = limit >= 0
+	return limit >= 0
 }
 
 // tell reports an outcome to the task's dependents, and returns whether the limit was enough for all of them.
@@ -123,7 +167,9 @@ func (l LastNotes) Next(s Site, limit int) (LastNotes, error) {
 	// A completed task must not count as deleted just because its dependents have not been told yet.
 	known := map[uint64]rows.Outcome{}
 	outcomes := rows.Each(s.View, s.UID, &rows.OutcomeRow{}, &rows.OutcomeRow{Number: rows.SeqEnd}, func(o *rows.OutcomeRow) bool {
-		known[o.Seq] = o.Outcome
+		if o.Outcome.Gone() {
+			known[o.Seq] = o.Outcome
+		}
 		return true
 	})
 	next := LastNotes{watch: l.watch, edge: l.edge}

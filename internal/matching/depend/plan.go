@@ -1,6 +1,7 @@
 package depend
 
 import (
+	"bytes"
 	"cmp"
 
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
@@ -16,6 +17,10 @@ type Site struct {
 	NextSeq uint64 // as of the view
 	Ordered bool
 	Crowded bool // it has no room for further watches
+	// Revives says that tasks come back with the parent that they died of. It needs feature.Superseding.
+	Revives bool
+	Expires bool  // the queue has a time to live
+	Now     int64 // unix nanoseconds
 	// Postpone, if set, reports whether FollowUp must skip, for now, a task that an operation removed.
 	Postpone func(*rows.OutcomeRow) bool
 }
@@ -36,15 +41,32 @@ type Effect struct {
 	Notes    []Note
 	Receipts []*rows.Receipt
 	Watches  int // the change in the task's number of watches
-	// Release unblocks the task, Purge removes it, and Failure makes it dead. At most one is set.
+	// Release unblocks the task, and Purge removes it. Failure makes it dead, or gives its death another cause. Revival makes
+	// a dead task wait again. The first of these that is set applies.
 	Release, Purge bool
 	Failure        *rows.Death
+	Revival        *Revival
+	// Body is that of a released task, if the queue's time to live has to be written into it.
+	Body []byte
+	// Later asks the partition to skip the effect, because the plan has no room for its Body.
+	Later bool
+	// Heir is the sequence number of the task that has got Inherited of the watches. It must not have changed either.
+	Heir      uint64
+	Inherited int
+	// Reconsider says that the task is held for its unique value, and has nothing more to pass on.
+	Reconsider bool
 }
 
-// held reports whether the task is still held for its dependencies after the effect.
+// Revival has the times with which a task was added, in unix nanoseconds.
+type Revival struct{ RunAt, ExpiresAt int64 }
+
+// held reports whether the task is held for its dependencies after the effect.
 func (e *Effect) held() bool {
-	return e.Task.Held.Reasons&rows.HeldByDependency != 0 && !e.Release && !e.Purge && e.Failure == nil
+	return (e.Task.Blocked() || e.Revival != nil) && !e.Release && !e.Purge && e.Failure == nil
 }
+
+// planBytes bounds the bodies in a plan, give or take one.
+const planBytes = 4 << 20
 
 // planner makes a plan. It sees its own changes, except in scans, and keeps the first error of a read.
 type planner struct {
@@ -53,6 +75,7 @@ type planner struct {
 	effects map[uint64]*Effect
 	tasks   map[routing.TaskID]*rows.Found
 	changed map[rowKey][]byte
+	bytes   int // of bodies
 	err     error
 }
 
@@ -73,11 +96,28 @@ func (p *planner) find(id routing.TaskID) *rows.Found {
 		f, ok, err := rows.FindTask(p.View, p.UID, id)
 		p.check(err)
 		// A page of payloads could be large.
-		if f.Body, p.tasks[id] = (rows.Body{}), nil; ok {
+		if f.Body, p.tasks[id] = (rows.Body{RunAt: f.Body.RunAt, ExpiresAt: f.Body.ExpiresAt}), nil; ok {
 			p.tasks[id] = &f
 		}
 	}
 	return p.tasks[id]
+}
+
+// release ends the wait of a held task. The queue's time to live starts now, unless the task has a deadline of its own.
+func (p *planner) release(e *Effect) {
+	t := &e.Task
+	// A task that is revived is reviewed afterwards.
+	if !e.held() || e.Revival != nil {
+		return
+	}
+	if e.Release = true; !p.Expires || t.Started() || p.find(t.ID).Body.ExpiresAt != 0 {
+		return
+	}
+	if e.Later = p.bytes >= planBytes; !e.Later {
+		body, _, err := rows.GetBody(p.View, p.UID, &t.Loc, t.Seq)
+		p.check(err)
+		e.Body, p.bytes = bytes.Clone(body), p.bytes+len(body)
+	}
 }
 
 // effect returns the effect on a task. The number 0 stands for none.

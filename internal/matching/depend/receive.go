@@ -20,7 +20,7 @@ func Receive(s Site, notes []Note) (Plan, []Answer, error) {
 	answers := make([]Answer, len(notes))
 	for i := range notes {
 		n := &notes[i]
-		switch f := p.find(n.To.ID); {
+		switch f := p.addressee(n); {
 		case f == nil:
 			answers[i] = Answer{Reply{Verdict: Unknown}, p.effect(0)}
 			disown(p.effect(0), n)
@@ -35,6 +35,21 @@ func Receive(s Site, notes []Note) (Plan, []Answer, error) {
 		}
 	}
 	return p.plan, answers, p.err
+}
+
+// maxHeirs bounds the chain of superseded tasks that is followed.
+const maxHeirs = 1000
+
+// addressee returns the task that a note is for, or nil. A new dependent of a superseded task waits for its heir.
+func (p *planner) addressee(n *Note) *rows.Found {
+	f := p.find(n.To.ID)
+	for hops := 0; n.Verb == Watch && f != nil && f.Ended == rows.EndingSuperseded; hops++ {
+		if hops == maxHeirs {
+			return nil
+		}
+		f = p.find(f.Heir)
+	}
+	return f
 }
 
 func (p *planner) receive(e *Effect, n *Note) Reply {
@@ -59,7 +74,9 @@ func (p *planner) receive(e *Effect, n *Note) Reply {
 		}
 	case n.Verb == Report && mine:
 		p.report(e, &w, n)
-	case n.Verb == Report:
+	case n.Verb == Redirect && mine:
+		p.redirect(e, &w, n)
+	case n.FromParent():
 		disown(e, n)
 	case !w.Batch:
 		r.Verdict = NoBatch
@@ -75,8 +92,9 @@ func (p *planner) receive(e *Effect, n *Note) Reply {
 		w.Size = n.Size
 	}
 	if w != before {
-		p.put(e, &w)
-		e.Release = e.Release || w.Left() == 0 && e.held()
+		if p.put(e, &w); w.Left() == 0 {
+			p.release(e)
+		}
 	}
 	return r
 }
@@ -84,8 +102,8 @@ func (p *planner) receive(e *Effect, n *Note) Reply {
 // disown answers a report that nobody waits for, from a task that still exists. Its watch is left from an add that was
 // cut short or sent it twice, and would keep the dead task out of its dead-letter queue.
 func disown(e *Effect, n *Note) {
-	if n.Verb == Report && !n.Outcome.Gone() {
-		e.Notes = append(e.Notes, Note{Verb: Unwatch, To: n.From, Token: n.Token})
+	if n.FromParent() && !n.Outcome.Gone() {
+		e.Notes = append(e.Notes, Note{Verb: Unwatch, To: n.watched(), Token: n.Token})
 	}
 }
 
@@ -137,41 +155,5 @@ func (p *planner) leave(e *Effect, w *rows.Wait, n *Note) {
 	default:
 		p.delete(e, edge)
 		w.Joined--
-	}
-}
-
-func (p *planner) report(e *Effect, w *rows.Wait, n *Note) {
-	edge := &rows.Edge{Seq: w.Seq, Parent: n.From}
-	if !p.get(edge) {
-		disown(e, n)
-		return
-	}
-	if n.Outcome == rows.OutcomePending || edge.Done {
-		return
-	}
-	// Partitions are purged at their own pace, and a task must not escape by dying or starting first. One that was
-	// redriven, and so has a rows.OwnTime, is spared: it may have been dead during the purge.
-	if n.Outcome == rows.EndingPurged.Outcome() && n.From.Queue == p.ID.Queue && e.held() && e.Task.Held.At >= 0 {
-		e.Purge = true
-	}
-	if n.Outcome != rows.OutcomeCompleted && !w.IgnoreFailures && e.held() {
-		e.Failure = failure(n.From, n.Outcome)
-	}
-	switch {
-	case n.Outcome == rows.OutcomeDead && !w.IgnoreFailures:
-		// The edge stays, so that the two keep their order if both are redriven.
-		w.Dead = n.From
-		return
-	case n.Outcome == rows.OutcomeDead:
-		e.Notes = append(e.Notes, unwatch(edge))
-	case w.Dead == n.From:
-		w.Dead = rows.Address{}
-	}
-	if edge.Done = true; edge.Joins > 0 {
-		p.put(e, edge)
-		w.Done++
-	} else {
-		p.delete(e, edge)
-		w.Open--
 	}
 }

@@ -68,7 +68,8 @@ func (l *Registration) Learn(verb Verb, r Reply) {
 		l.final = &r
 	case r.Outcome == rows.OutcomeCompleted, l.parents[r.Task]: // Merged adds give one task several ids.
 	default:
-		if r.Outcome != rows.OutcomePending && !l.IgnoreFailures {
+		// A parent that is gone comes first: with one that is dead, the task would come back.
+		if r.Outcome != rows.OutcomePending && !l.IgnoreFailures && (l.Failure == nil || r.Outcome.Gone()) {
 			l.Failure = failure(r.Task, r.Outcome)
 		}
 		if r.Outcome.Gone() {

@@ -38,7 +38,7 @@ type state struct {
 // early reports whether a note may be for a task that is still being added.
 func (l *state) early(n depend.Note) bool {
 	_, ok := l.adding.Load(n.Token)
-	return ok && n.Verb == depend.Report
+	return ok && n.FromParent()
 }
 
 // Plan makes a plan from the partition's rows, and has it carried out. fn may run several times.
@@ -60,7 +60,11 @@ func (svc *Service) planLocked(ctx context.Context, p job.Partition, fn func(dep
 		if err != nil {
 			return nil, err
 		}
-		return fn(depend.Site{View: v, ID: p.ID(), UID: p.UID(), NextSeq: m.NextSeq, Ordered: p.Settings().Ordered, Crowded: room.Crowded})
+		queue := p.Settings()
+		return fn(depend.Site{
+			View: v, ID: p.ID(), UID: p.UID(), NextSeq: m.NextSeq, Ordered: queue.Ordered, Crowded: room.Crowded,
+			Revives: room.Revives, Expires: queue.TimeToLive > 0, Now: svc.Early(),
+		})
 	})
 	if err != nil {
 		p.Post(partition.EndLookup{})
@@ -132,7 +136,7 @@ func (svc *Service) LinkTasks(ctx context.Context, req *v1.LinkTasksRequest) (*v
 	replies := make([]*depend.Reply, len(notes))
 	unknown, err := svc.UnknownTask(ctx, id, ids...)
 	// A former owner may still be adding the task that a report is for. Loading the partition fences it.
-	if err == nil && (!unknown || slices.ContainsFunc(notes, func(n depend.Note) bool { return n.Verb == depend.Report })) {
+	if err == nil && (!unknown || slices.ContainsFunc(notes, func(n depend.Note) bool { return n.FromParent() })) {
 		err = svc.With(ctx, id, func(p job.Partition) error { return svc.answerNotes(ctx, p, notes, replies) })
 	}
 	if err != nil && !job.NoSuchPartition(err, id) {

@@ -24,6 +24,9 @@ func (l *Limits) Of(key string) int {
 	return math.MaxInt32
 }
 
+// Limit reports whether a key has a limit.
+func (l *Limits) Limit(key string) bool { return l.Of(key) < math.MaxInt32 }
+
 // Key is a key that has tasks. A partition may have a million, so it is kept to 80 bytes.
 type Key struct {
 	Name string

@@ -26,6 +26,8 @@ type chunk struct {
 	next   uint64   // its next From, or 0 at the end
 	absent []string // IDs that were asked for and are not there
 	deadAt []int64  // of the tasks that were asked for by ID
+	// revived were asked for by ID, and have already come back with a parent.
+	revived []routing.TaskID
 }
 
 // selected finds a page of a selection. Without a Before, it selects the tasks that have been added so far.

@@ -74,7 +74,13 @@ func (svc *Service) RedrivePartition(ctx context.Context, preq *v1.RedrivePartit
 		if to != "" {
 			return movableByID(v, m.UID, ids)
 		}
-		return deadByID(v, m.UID, ids, false)
+		rest, revived, err := withoutRevived(v, m.UID, ids, preq.GetLook())
+		if err != nil {
+			return chunk{}, err
+		}
+		found, err := deadByID(v, m.UID, rest, false)
+		found.revived = revived
+		return found, err
 	}
 	switch {
 	case to != "" && len(ids) == 0 && req.GetAll():
@@ -97,6 +103,7 @@ func (svc *Service) RedrivePartition(ctx context.Context, preq *v1.RedrivePartit
 	switch {
 	case len(ids) > 0:
 		found, err = c.once(ctx, byID)
+		c.changed += int64(len(found.revived))
 	case req.GetLimit() > 0:
 		err = c.redriveLongest(ctx, req.GetLimit())
 	case req.GetAll():
@@ -131,6 +138,9 @@ func (svc *Service) lookForDead(ctx context.Context, id routing.Partition, req *
 		for _, t := range found.tasks {
 			resp.Found = append(resp.Found, t.ID.String())
 		}
+		for _, id := range found.revived {
+			resp.Found, resp.DeadAt = append(resp.Found, id.String()), append(resp.DeadAt, 0)
+		}
 		return resp, err
 	}
 	longest, err := svc.longestDead(ctx, id, req.GetLimit())
@@ -144,6 +154,27 @@ func (svc *Service) longestDead(ctx context.Context, id routing.Partition, limit
 	return job.Durable(ctx, svc.Node, id, func(v *storage.View, p job.Partition) ([]rows.DeadSince, error) {
 		return rows.LongestDead(v, p.UID(), int(min(limit, job.MaxLongestDead)))
 	})
+}
+
+// withoutRevived sets aside the tasks that have come back with a parent, so that a chain can be redriven in any order. Once
+// a look has found all tasks dead, these may even have run.
+func withoutRevived(v rows.View, uid uint64, ids []routing.TaskID, look bool) (rest, revived []routing.TaskID, err error) {
+	for _, id := range ids {
+		f, ok, err := rows.FindTask(v, uid, id)
+		w := &rows.Wait{Seq: f.Seq}
+		if err == nil && f.Blocked() {
+			_, err = rows.Get(v, uid, w)
+		}
+		if err != nil {
+			return nil, nil, err
+		}
+		if ok && f.State != rows.StoredDead && (w.Dead.Queue != "" || !look && f.Ties.Has(rows.TieWaits)) {
+			revived = append(revived, id)
+		} else {
+			rest = append(rest, id)
+		}
+	}
+	return rest, revived, nil
 }
 
 // deadByID finds dead tasks by their ids. One that is there and not dead is an error, before

@@ -340,7 +340,7 @@ func (c *relay) cancelTask(ctx context.Context, m *rows.Message) error {
 			return job.ErrLater
 		}
 		return nil
-	case reason.TaskAlreadyCompleted, reason.TaskCancelled, reason.TaskExpired, reason.TaskMoved:
+	case reason.TaskAlreadyCompleted, reason.TaskCancelled, reason.TaskExpired, reason.TaskMoved, reason.TaskSuperseded:
 		return nil
 	}
 	return err

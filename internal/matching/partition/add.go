@@ -16,8 +16,11 @@ type Add struct {
 	Placement int64
 	// Reserved is the part of Bounds.RefusesAt that other partitions have used, or may use.
 	Reserved int64
-	// Results: an item is Full; the partition has more tasks than Bounds.DropAbove.
-	Refused, Overflowed bool
+	// ReservedDependents is the same for Bounds.Dependents.
+	ReservedDependents int64
+	// Results: an item is Full because of the queue's length, or because of Bounds.Dependents.
+	Refused, Crowded bool
+	Overflowed       bool // result: the partition has more tasks than Bounds.DropAbove
 }
 
 func (a *Add) step(c *Partition) { c.add(a) }
@@ -41,6 +44,8 @@ type AddItem struct {
 	Dependencies *Dependencies
 	// Hold says what the task has to wait for, apart from its time and its key.
 	Hold rows.HoldReasons
+	// QueueTTL says that the time to live in Body is the queue's, which does not run while the task waits for its parents.
+	QueueTTL bool
 	// Stray says that the partition is not the home of the task's key, and accepts it because it still holds that key.
 	Stray bool
 	// Moves is how often the homes of keys have changed in the life of the queue.
@@ -61,7 +66,7 @@ type AddItem struct {
 // Anew prepares a repetition of the call, possibly with another owner of the partition. What was decided and found so
 // far may rest on writes that have failed since, or miss some that have arrived.
 func (a *Add) Anew() {
-	a.Refused = false
+	a.Refused, a.Crowded = false, false
 	for i := range a.Items {
 		a.Items[i].anew()
 	}
@@ -94,6 +99,8 @@ const (
 	DependencyRefused
 	// TooEarly means that a moved task has to be sent again, behind one of its key that needs another id.
 	TooEarly
+	// StartsTooLate means that the task was refused because the one with its unique value starts after its deadline.
+	StartsTooLate
 )
 
 func (c *Partition) add(a *Add) {
@@ -143,19 +150,16 @@ func (c *Partition) add(a *Add) {
 			it.Result = DependencyRefused
 			continue
 		}
-		if it.Ties.GetUnique() == "" {
-			if c.refuses(a, it) {
+		if it.Ties.GetUnique() != "" {
+			if decided, sure := c.merge(it); decided || !sure {
+				behind, it.generation = !sure, c.ids.generation
 				continue
 			}
-			c.addOne(it)
-		} else if merged, sure := c.merge(it); merged || !sure {
-			behind, it.generation = !sure, c.ids.generation
-			continue
-		} else if c.refuses(a, it) {
-			continue
-		} else {
-			c.addUnique(it)
 		}
+		if c.refuses(a, it) {
+			continue
+		}
+		c.addNew(it)
 		it.Result, it.Tried = added, true
 		n++
 	}
@@ -188,6 +192,23 @@ func (c *Partition) knowsID(it *AddItem) (known, sure bool) {
 		return it.Known, true
 	}
 	return false, false
+}
+
+// addNew adds an item that has passed all checks.
+func (c *Partition) addNew(it *AddItem) {
+	// The item is decided anew if this write fails, so it keeps its own body.
+	body := it.Body
+	if it.QueueTTL && it.blocked() {
+		it.Body = rows.BodyWithExpiry(body, 0)
+	}
+	if it.Ties.GetUnique() == "" {
+		c.addOne(it)
+	} else {
+		c.addUnique(it)
+	}
+	if it.QueueTTL && it.blocked() {
+		it.Body = body
+	}
 }
 
 func (c *Partition) addOne(it *AddItem) {

@@ -7,7 +7,7 @@ import "github.com/switchyard-dev/switchyard/internal/matching/rows"
 func (c *Partition) noteAttempt(b *Batch, l *heldLease, text string, expired bool) {
 	// The start is counted back from the end, so the duration is right even if the wall clock was set in between.
 	b.PutAttempt(c.m.UID, l.seq, &rows.Attempt{Number: l.Attempt, StartedAt: c.wall - c.ranFor(l), EndedAt: c.wall,
-		Expired: expired, Worker: l.Identity, Error: rows.ShortError(text)})
+		Expired: expired, Worker: l.Identity, Error: rows.CutError(text, rows.MaxAttemptError)})
 }
 
 // forgetFailures deletes what earlier attempts have left of a task that ends or is redriven.

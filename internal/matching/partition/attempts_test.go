@@ -71,7 +71,7 @@ func TestAttempts_theStartSurvivesExtensionsAndAChangeOfOwner(t *testing.T) {
 }
 
 func TestAttempts_longErrorsKeepBothEnds(t *testing.T) {
-	short := rows.ShortError("first" + strings.Repeat("é", 2000) + "last")
+	short := rows.CutError("first"+strings.Repeat("é", 2000)+"last", rows.MaxAttemptError)
 	require.LessOrEqual(t, len(short), rows.MaxAttemptError)
 	require.Regexp(t, `^firsté+ \[…\] é+last$`, short)
 }

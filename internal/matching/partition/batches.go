@@ -68,7 +68,7 @@ func (c *Partition) closeBatch(b *Batch) {
 	c.noteAlarm(b)
 	c.storeLimit(b)
 	c.notePriorities()
-	if c.m.Counts.Waiting() == 0 {
+	if c.m.Length() == 0 {
 		c.m.Spared = rows.Spared{} // It goes by sequence numbers, and so can have missed a task.
 	}
 	// From here on the batch has to be written. The store accepts no other one with this number, and none after it.

@@ -1,6 +1,7 @@
 package partition
 
 import (
+	"math"
 	"time"
 
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
@@ -9,7 +10,8 @@ import (
 // Bounds limit the tasks of the whole queue; 0 means no limit. A partition knows neither its oldest tasks nor those of
 // other partitions, so it only notices when a limit may be exceeded, and leaves the rest to jobs.
 type Bounds struct {
-	RefuseAt, DropAbove int64 // waiting tasks
+	RefuseAt, DropAbove int64 // waiting tasks; see rows.Meta.Length
+	Dependents          int64 // tasks that wait for parents or members
 	DeadCount           int64
 	DeadAge             time.Duration
 }
@@ -43,7 +45,22 @@ func (c *Partition) spareReturned(seq uint64) {
 	}
 }
 
-// spareMoved does the same for a new task. It has found room, but other partitions may have taken the same room.
+// spareUnblocked does the same for a task whose parents have ended, or it would be the oldest at once. Nobody has asked for
+// each of these, so their number is limited.
+func (c *Partition) spareUnblocked(t *rows.StoredTask) {
+	if c.m.Tagged && (t.Started() || c.m.Spared.Returned < c.bounds.Dependents) {
+		c.spareReturned(t.Seq)
+	}
+}
+
+// unspare must be called for a task that a lookup has found, before it dies or ends.
+func (c *Partition) unspare(t *rows.StoredTask) {
+	if t.State != rows.StoredLeased && t.State != rows.StoredDead && !(c.m.Tagged && t.Blocked()) {
+		c.m.Spared.Leave(t.Seq)
+	}
+}
+
+// spareMoved is spareReturned for a new task. It has found room, but other partitions may have taken the same room.
 func (c *Partition) spareMoved(it *AddItem) {
 	if c.bounds.DropAbove > 0 && it.movedByOperator() {
 		c.m.Spared.Moved++
@@ -51,20 +68,31 @@ func (c *Partition) spareMoved(it *AddItem) {
 }
 
 // refuses marks a new task as Full if there is no room for it. The rest of its call is then refused too, so that none
-// overtakes it.
+// overtakes it. Dependents have a limit of their own, and so cannot keep out the tasks that they wait for.
 func (c *Partition) refuses(a *Add, it *AddItem) bool {
-	limit := c.bounds.RefusesAt(it)
-	// A task that comes back dead adds nothing to the length, and has nowhere else to go.
-	if !a.Refused && (limit == 0 || c.m.Counts.Waiting() < limit-a.Reserved) || it.arrivesDead() {
+	switch limit := c.bounds.RefusesAt(it); {
+	case it.arrivesDead(): // It adds nothing to the length, and has nowhere else to go.
+		return false
+	case a.Refused || a.Crowded:
+	case it.blocked() && c.m.Tagged:
+		// A member that has parents must find room even if final tasks have taken all of it.
+		if limit = c.bounds.Dependents; it.Dependencies.Needs.Batch != nil {
+			limit += min(limit, math.MaxInt64-limit)
+		}
+		a.Crowded = limit != 0 && c.m.Blocked >= limit-a.ReservedDependents
+	default:
+		a.Refused = limit != 0 && c.m.Length() >= limit-a.Reserved
+	}
+	if !a.Refused && !a.Crowded {
 		return false
 	}
-	it.Result, a.Refused = Full, true
+	it.Result = Full
 	return true
 }
 
 // RetryFull makes the items undecided that were Full.
 func (a *Add) RetryFull() {
-	a.Refused = false
+	a.Refused, a.Crowded = false, false
 	for i := range a.Items {
 		if it := &a.Items[i]; it.Result == Full {
 			it.anew()

@@ -88,6 +88,9 @@ func (c *Partition) admitDependent(it *AddItem) bool {
 	return l.Refusal == nil
 }
 
+// blocked reports whether an item has to wait for parents or members, or has died of one.
+func (it *AddItem) blocked() bool { return it.Hold&rows.HeldByDependency != 0 }
+
 func (c *Partition) crowded() bool { return c.watches.total >= c.limits.Watches }
 
 func (c *Partition) storeDependencies(b *Batch, t taskRef, it *AddItem) {
@@ -113,20 +116,25 @@ func (c *Partition) failDependent(b *Batch, t taskRef, death *rows.Death) {
 // noteOutcome writes one row, however many dependents there are. A background job does the rest.
 func (c *Partition) noteOutcome(b *Batch, t taskRef, outcome rows.Outcome) {
 	if c.watches.total > 0 && c.watches.bySeq[t.seq] > 0 || t.ties.Has(rows.TieWaits) {
-		b.Change(rows.Put(c.m.UID, &rows.OutcomeRow{Number: c.m.NextSeq, Seq: t.seq, ID: t.id, Outcome: outcome, Operation: c.operation}))
-		c.needJob(Job{Kind: FollowUp}, c.m.NextSeq)
-		c.m.NextSeq++
+		c.putOutcome(b, &rows.OutcomeRow{Seq: t.seq, ID: t.id, Outcome: outcome, Operation: c.operation})
 	}
+}
+
+func (c *Partition) putOutcome(b *Batch, o *rows.OutcomeRow) {
+	o.Number = c.m.NextSeq
+	c.m.NextSeq++
+	b.Change(rows.Put(c.m.UID, o))
+	c.needJob(Job{Kind: FollowUp}, o.Number)
 }
 
 // DescribeWatches asks whether the partition has reached Limits.Watches. It is answered at once.
 type DescribeWatches struct {
 	Request
-	Crowded bool // result
+	Crowded, Revives bool // results; see depend.Site
 }
 
 func (r *DescribeWatches) step(c *Partition) {
-	r.Crowded = c.crowded()
+	r.Crowded, r.Revives = c.crowded(), c.m.Tagged
 	c.answerNow(r, nil)
 }
 
@@ -149,7 +157,7 @@ func (c *Partition) applyPlan(l *ApplyPlan) {
 	for _, e := range l.Plan {
 		t := &e.Task
 		// The receipts are skipped with the effect, so its notes are sent again.
-		if t.Changed = c.changedSince(l.Look, t.Seq); t.Changed {
+		if t.Changed = e.Later || c.changedSince(l.Look, t.Seq) || e.Heir != 0 && c.changedSince(l.Look, e.Heir); t.Changed {
 			continue
 		}
 		// A plan may span batches, but each effect must be durable together with its notes and receipts.
@@ -164,23 +172,51 @@ func (c *Partition) applyPlan(l *ApplyPlan) {
 			c.received(b, r)
 		}
 		c.watches.add(t.Seq, e.Watches)
-		if e.Release {
-			c.unhold(b, t, rows.HeldByDependency)
-			c.stats.count(c.now, StatDependenciesMet, 1)
-		} else if e.Purge {
-			c.endStoredIn(b, t, rows.EndingPurged)
-		} else if e.Failure != nil {
-			c.m.Spared.Leave(t.Seq)
-			c.leaveState(b, t)
-			c.forgetFailures(b, t)
-			c.countBytes(-t.ErrorSize)
-			c.failDependent(b, refOf(t), e.Failure)
-		} else if t.State == rows.StoredDead {
-			// This may have been the last link that kept it out of the dead-letter queue.
-			c.deadLetter(t.Seq)
-		}
+		c.watches.add(e.Heir, e.Inherited)
+		c.applyEffect(b, e)
 	}
 	c.answerOnceDurable(l)
+}
+
+// applyEffect changes the state of an effect's task.
+func (c *Partition) applyEffect(b *Batch, e *depend.Effect) {
+	t := &e.Task
+	if e.Reconsider {
+		c.reconsider(b, refOf(t))
+	}
+	switch {
+	case e.Release:
+		c.unblock(b, t, e.Body)
+	case e.Purge:
+		c.endStoredIn(b, t, rows.EndingPurged)
+	case e.Failure != nil:
+		c.unspare(t)
+		c.leaveState(b, t)
+		c.forgetFailures(b, t)
+		c.countBytes(-t.ErrorSize)
+		c.failDependent(b, refOf(t), e.Failure)
+	case e.Revival != nil:
+		c.revive(b, t, e.Revival)
+	case t.State == rows.StoredDead:
+		// This may have been the last link that kept it out of the dead-letter queue.
+		c.deadLetter(t.Seq)
+	}
+}
+
+// unblock ends a task's wait for its parents and members. If its body is given, it gets the queue's time to live.
+func (c *Partition) unblock(b *Batch, t *rows.StoredTask, body []byte) {
+	if body != nil && c.queue.TimeToLive > 0 {
+		at := max(c.wall, c.now, t.Held.At) + int64(c.queue.TimeToLive)
+		c.storeBody(b, t, rows.BodyWithExpiry(body, at))
+		c.expires(b, at, t.ID, t.Seq)
+		c.claimWaiting(b, refOf(t), t.AddedAt, at)
+	}
+	if t.Held.Reasons&rows.HeldByValue != 0 {
+		c.reconsider(b, refOf(t))
+	}
+	c.spareUnblocked(t)
+	c.unhold(b, t, rows.HeldByDependency)
+	c.stats.count(c.now, StatDependenciesMet, 1)
 }
 
 // PostNotes puts notes into the outbox.

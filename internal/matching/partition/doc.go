@@ -122,6 +122,7 @@
 //	schedules.go                     schedules, which add tasks by a cron expression or an interval
 //	fairness_*.go                    fairness keys: their turns, weights and rate limits
 //	keys.go, key_*.go                task keys: concurrency per key and ordered groups
+//	stopping.go                      the slots of cancelled tasks that may still be running
 //	unique*.go                       unique values
 //	dependencies.go                  dependencies and batches of tasks
 //	queue_*.go, bounds.go            limits of the whole queue: rate, concurrency, length, dead tasks

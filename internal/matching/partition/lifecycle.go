@@ -1,6 +1,7 @@
 package partition
 
 import (
+	"github.com/switchyard-dev/switchyard/internal/matching/depend"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
@@ -50,7 +51,7 @@ func (c *Partition) onLeaseEnded(b *Batch, l *heldLease) {
 // onDied runs when a task has become dead.
 func (c *Partition) onDied(b *Batch, t taskRef, row *rows.DeadRow) {
 	c.noteDeath(row.DeadAt)
-	c.moveClaim(b, t, rows.ClaimDead, 0)
+	c.buryClaim(b, t)
 	// With SkipDead, this may be what unblocks the group.
 	c.wakeKey(b, t.ties)
 	c.noteOutcome(b, t, rows.OutcomeDead)
@@ -58,10 +59,9 @@ func (c *Partition) onDied(b *Batch, t taskRef, row *rows.DeadRow) {
 }
 
 // onRedriven runs when a dead task has been scheduled or held again.
-func (c *Partition) onRedriven(b *Batch, t taskRef, addedAt int64) {
+func (c *Partition) onRedriven(b *Batch, t taskRef, addedAt int64, r *depend.Revival) {
 	c.stats.count(c.now, StatRedriven, 1)
-	c.spareReturned(t.seq)
-	c.moveClaim(b, t, rows.ClaimLive, addedAt)
+	c.reviveClaim(b, t, addedAt, r)
 	c.joinGroup(b, t)
 	// Its parents may all have ended while it was dead, and then no further note would release it.
 	c.noteOutcome(b, t, rows.OutcomeRedriven)
@@ -102,7 +102,9 @@ func (c *Partition) leaveState(b *Batch, t *rows.StoredTask) {
 		c.endLease(b, l)
 	case rows.StoredHeld:
 		b.DeleteRow(rows.SpaceHeld, c.m.UID, t.Seq)
-		c.m.Counts.Held--
+		if c.m.Counts.Held--; t.Blocked() {
+			c.m.Blocked = max(c.m.Blocked-1, 0)
+		}
 	case rows.StoredDead:
 		b.DeleteRow(rows.SpaceDead, c.m.UID, t.Seq)
 		c.m.Counts.Dead--
@@ -131,7 +133,14 @@ func (c *Partition) schedule(b *Batch, seq uint64, at int64, row rows.Scheduled)
 // hold lets a task without a state wait for other tasks. Its body must be deferred.
 func (c *Partition) hold(b *Batch, seq uint64, row *rows.Held) {
 	b.PutRow(rows.SpaceHeld, c.m.UID, seq, row)
-	c.m.Counts.Held++
+	if c.m.Counts.Held++; row.Blocked() {
+		c.m.Blocked++
+	}
+	// The mark is stored so that later owners, too, look for held tasks when one of their value ends.
+	if u := &c.unique; row.Reasons&rows.HeldByValue != 0 && !u.lapses.RunAgain {
+		u.lapses.RunAgain = true
+		c.putLapse(b, rows.RunAgainMark)
+	}
 }
 
 // unhold removes one reason for which a task is held, if it has that reason. After the last one, the task goes on to

@@ -37,7 +37,7 @@ func (c *Partition) match() {
 	c.markWaiting()
 	// A poll that does not wait may end empty only if there is nothing for it. So it stays while a ready task may be on
 	// its way from the store into memory, unless it could not get that task either.
-	if len(c.noWaits) > 0 && (c.queue.Paused || c.leases.len() >= c.limits.Leases || !c.loading()) {
+	if len(c.noWaits) > 0 && (c.queue.Paused || c.running() >= c.limits.Leases || !c.loading()) {
 		for _, p := range c.noWaits {
 			if p.waiting && p.Origin == FromWorker {
 				c.endPoll(p)
@@ -231,7 +231,8 @@ func (c *Partition) erase(b *Batch, t taskRef, addedAt int64, loc rows.Location,
 	c.countBytes(-size)
 	c.onEnded(b, t, how)
 	c.noteErased(seq)
-	if c.early()-addedAt >= rows.DedupWindow {
+	// The id of a superseded task leads to its heir, however old it is.
+	if c.early()-addedAt >= rows.DedupWindow && how != rows.EndingSuperseded {
 		b.DeleteID(c.m.UID, id)
 		return
 	}
@@ -242,7 +243,7 @@ func (c *Partition) erase(b *Batch, t taskRef, addedAt int64, loc rows.Location,
 		how = rows.EndingCancelled
 	}
 	// An id without a body stands for a completed task, so the most frequent ending needs no write here.
-	if how != rows.EndingNone {
+	if how != rows.EndingNone && how != rows.EndingSuperseded { // supersede writes its own
 		row := rows.IDRow{Seq: seq, AddedAt: addedAt, Loc: loc, Ending: how, Sequence: t.ties.GetSequence()}
 		if how == rows.EndingExpired {
 			row.ExpiredAt = c.wall

@@ -29,10 +29,11 @@ type Partition struct {
 	queue  Settings
 	m      rows.Meta // as of the last change, so ahead of the store
 
-	ready   readyQueue
-	pollers pollList
-	noWaits []*Poll // polls that do not wait, until it is certain that there is nothing for them
-	leases  leaseTable
+	ready    readyQueue
+	pollers  pollList
+	noWaits  []*Poll // polls that do not wait, until it is certain that there is nothing for them
+	leases   leaseTable
+	stopping stopping
 	// expiredAt is when a lease of each worker last expired, on the monotonic clock; see stale_polls.go.
 	expiredAt map[string]int64
 	// limit is nil until the queue has a limit for the first time. limitStored is what the store had then.
@@ -144,6 +145,12 @@ func New(now, wall int64, id routing.Partition, q Settings, limits Limits, f For
 	}
 	c.passes.load(c.limits.FairnessKeys, from.Passes, c.base)
 	c.loadKeys(&from)
+	// The partition's clock includes all of the time without an owner. Leases must lose no more than ownerless of it,
+	// so their deadlines are moved by the rest.
+	postponed := max(from.Time.Passed(wall, now)-ownerless, 0)
+	c.stopping.init()
+	c.stopping.values = map[rows.UniqueName]int{}
+	c.loadStopping(from.Stopping, postponed)
 	// The runner sends the actual share with the first events.
 	c.configure(q, 1)
 	c.delays.init(0, c.limits.TimerWindow, from.NoTimers)
@@ -158,9 +165,7 @@ func New(now, wall int64, id routing.Partition, q Settings, limits Limits, f For
 	c.unique.lapses = from.Lapses
 	c.stats.init(now)
 	c.history.init(c.limits.Pollers)
-	// The partition's clock includes all of the time without an owner. Leases must lose no more than ownerless of it,
-	// so their deadlines are moved by the rest.
-	c.loadLeases(from.Leases, max(from.Time.Passed(wall, now)-ownerless, 0))
+	c.loadLeases(from.Leases, postponed)
 	c.fwd.init(c, id, f)
 	return c
 }

@@ -51,14 +51,14 @@ func (c *Partition) setConcurrency(limit *int32) {
 		c.slots = slots.Alone(int(*limit))
 	case c.slots == nil || c.slots.Limit() != int(*limit):
 		// Slots that were granted under the old limit could exceed the new one, so only the leases carry over.
-		c.slots = slots.NewHolder(int(*limit), int(c.m.Counts.Leased))
+		c.slots = slots.NewHolder(int(*limit), int(c.m.Counts.Leased)+c.stopping.len())
 	}
 }
 
 // mayLease reports whether there is room for another lease.
-func (c *Partition) mayLease() bool { return c.leases.len() < c.limits.Leases && !c.outOfSlots() }
+func (c *Partition) mayLease() bool { return c.running() < c.limits.Leases && !c.outOfSlots() }
 
-func (c *Partition) outOfSlots() bool { return c.slots != nil && c.slots.Free(c.leases.len()) == 0 }
+func (c *Partition) outOfSlots() bool { return c.slots != nil && c.slots.Free(c.running()) == 0 }
 
 func (c *Partition) useSlot() {
 	if c.slots != nil {
@@ -67,7 +67,7 @@ func (c *Partition) useSlot() {
 }
 
 func (c *Partition) slotLoad() slots.Load {
-	l := slots.Load{Leased: c.leases.len()}
+	l := slots.Load{Leased: c.running()}
 	// Tasks that wait for something else, such as a rate limit, would keep slots from partitions that can use them.
 	if c.queue.Paused || c.closing || c.ready.peek() == nil {
 		return l

@@ -1,6 +1,7 @@
 package partition
 
 import (
+	"github.com/switchyard-dev/switchyard/internal/matching/depend"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
 
@@ -136,9 +137,10 @@ func (c *Partition) endStored(t *rows.StoredTask, how rows.Ending) { c.endStored
 
 // endStoredIn is endStored as a part of a larger change.
 func (c *Partition) endStoredIn(b *Batch, t *rows.StoredTask, how rows.Ending) {
-	if t.State != rows.StoredLeased && t.State != rows.StoredDead {
-		c.m.Spared.Leave(t.Seq)
+	if t.State == rows.StoredLeased {
+		c.keepSlot(b, t.Seq)
 	}
+	c.unspare(t)
 	c.leaveState(b, t)
 	c.forgetFailures(b, t)
 	c.erase(b, refOf(t), t.AddedAt, t.Loc, t.Size+t.ErrorSize, how)
@@ -174,29 +176,43 @@ func (c *Partition) redrive(r *Redrive) {
 		if t.Changed = c.changedSince(r.Look, t.Seq); t.Changed || t.State != rows.StoredDead {
 			continue
 		}
-		if u := c.revive(c.open(), t); u != nil {
-			back = append(back, u)
-		}
+		back = append(back, c.revive(c.open(), t, nil))
 		r.Redriven++
 	}
 	c.endLookup()
 	c.answerReturned(r, back)
 }
 
-// revive redrives a dead task that has not changed since a lookup found it. It returns its timer, unless it is held.
-func (c *Partition) revive(b *Batch, t *rows.StoredTask) (u *upcomingTask) {
+// revive redrives a dead task that has not changed since a lookup found it. It returns its timer, unless it is held. A task that
+// comes back with its parent has a Revival, and keeps its times. Any other one counts as started, and has none.
+func (c *Partition) revive(b *Batch, t *rows.StoredTask, r *depend.Revival) (u *upcomingTask) {
 	c.leaveState(b, t)
 	c.forgetFailures(b, t)
 	c.countBytes(-t.ErrorSize)
+	h := rows.Held{At: c.time() + rows.OwnTime}
+	if r != nil {
+		if h.At = r.RunAt; r.ExpiresAt != 0 {
+			c.expires(b, r.ExpiresAt, t.ID, t.Seq)
+		}
+	}
+	// Only the store knows whether it still has parents, or whether its value is taken. If not, its outcome and its lapse release it.
 	if t.Ties.Has(rows.TieWaits) {
-		// Only the store knows whether it still has parents. If it has none, its outcome releases it.
-		c.hold(b, t.Seq, &rows.Held{Reasons: rows.HeldByDependency, At: c.time() + rows.OwnTime})
+		h.Reasons |= rows.HeldByDependency
+	}
+	if t.Ties.GetUnique() != "" && c.m.Tagged {
+		h.Reasons |= rows.HeldByValue
+	}
+	if h.Reasons != 0 {
+		c.hold(b, t.Seq, &h)
 	} else {
 		// The task is due immediately. It goes through the timer index because its body is not in memory, and reading the
 		// bodies of due tasks is what timers do.
-		u = c.schedule(b, t.Seq, c.time()+rows.OwnTime, rows.Scheduled{})
+		u = c.schedule(b, t.Seq, h.At, rows.Scheduled{})
 	}
-	c.onRedriven(b, refOf(t), t.AddedAt)
+	if !h.Blocked() || !c.m.Tagged {
+		c.spareReturned(t.Seq)
+	}
+	c.onRedriven(b, refOf(t), t.AddedAt, r)
 	return u
 }
 
@@ -217,8 +233,8 @@ func (c *Partition) drop(d *Drop) {
 	// Deciding and closing in one step leaves no moment at which a task could be added to a partition that goes away.
 	if t := c.m.Counts.Tasks(); t > 0 && !d.Force {
 		d.Tasks = t
-	} else if d.Retire && c.mayHaveWindows() || !d.Force && (c.sending("") || len(c.schedules.byName) > 0) {
-		d.Tasks = 1 // Windows, messages and schedules are not counted.
+	} else if d.Retire && (c.mayHaveWindows() || c.stopping.len() > 0) || !d.Force && (c.sending("") || len(c.schedules.byName) > 0) {
+		d.Tasks = 1 // Windows, slots, messages and schedules are not counted.
 	} else {
 		c.close()
 		c.dropped = true

@@ -13,7 +13,8 @@ import (
 // returned is a request that has returned tasks.
 type returned struct {
 	request AnyRequest
-	tasks   []*upcomingTask // that may not be ready yet
+	tasks   []*upcomingTask // that may not be ready yet; nil for one that is held
+	round   uint64          // of unique values, after which the held ones know whether they may run
 }
 
 // answerReturned answers a request when the tasks that it has returned are ready, and everything is durable.
@@ -22,14 +23,14 @@ func (c *Partition) answerReturned(r AnyRequest, tasks []*upcomingTask) {
 		c.answerOnceDurable(r)
 		return
 	}
-	c.returning = append(c.returning, returned{r, tasks})
+	c.returning = append(c.returning, returned{r, tasks, c.unique.rounds + 2})
 }
 
 // noteReturned answers the requests whose tasks have become ready in the meantime.
 func (c *Partition) noteReturned() {
 	c.returning = slices.DeleteFunc(c.returning, func(r returned) bool {
 		for _, u := range r.tasks {
-			if !c.isBack(u) {
+			if u == nil && c.successorComing() && c.unique.rounds < r.round || u != nil && !c.isBack(u) {
 				return false
 			}
 		}

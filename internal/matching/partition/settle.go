@@ -55,6 +55,8 @@ type settleItem struct {
 	// Lost says that the lease is not the current one of the task. The caller finds out why from the store.
 	Lost bool
 	Dead bool // the task is dead after this failure
+	// Held says that newer content was waiting, so the task may have been superseded instead of retried.
+	Held bool
 	// At is the time of the next attempt after SettleFail, by the wall clock, or the new deadline after SettleExtend,
 	// by the monotonic clock; both in unix nanoseconds.
 	At int64
@@ -77,6 +79,7 @@ func (c *Partition) settle(e *Settle) {
 		l := c.leases.bySeq[it.Seq]
 		if it.Lost = l == nil || l.Nonce != it.Nonce; it.Lost {
 			c.history.lateAt = c.now
+			c.settleStopping(e.Kind, it)
 			continue
 		}
 		if it.Invalid = it.HasID && it.ID != l.ID; it.Invalid {
@@ -94,8 +97,8 @@ func (c *Partition) settle(e *Settle) {
 			c.meter.Ran(c.ranFor(l))
 			c.measures.failed(l.taskKind())
 			c.history.finished(l.Identity, c.now, true)
-			if u := c.failAttempt(l, it); u != nil {
-				back = append(back, u)
+			if u := c.failAttempt(l, it); !it.Dead {
+				back, it.Held = append(back, u), u == nil
 			}
 			failed++
 		case SettleRelease:
@@ -143,12 +146,9 @@ func (c *Partition) complete(l *heldLease) {
 	c.erase(b, l.ref(), l.AddedAt, l.Loc, int(l.Size)+len(l.LastError), rows.EndingNone)
 }
 
-// failAttempt ends a lease with a failure. It returns nil if the task is dead.
+// failAttempt ends a lease with a failure. It returns nil if the task is dead or held.
 func (c *Partition) failAttempt(l *heldLease, it *settleItem) *upcomingTask {
-	text := it.ErrorText
-	if len(text) > maxErrorText {
-		text = text[:maxErrorText]
-	}
+	text := rows.CutError(it.ErrorText, maxErrorText)
 	b := c.open()
 	c.endLease(b, l)
 	c.noteAttempt(b, l, text, false)
@@ -176,12 +176,18 @@ func (c *Partition) markDead(b *Batch, l *heldLease, text string) {
 }
 
 // reschedule lets a task whose lease has just ended wait until at, on the partition's clock. attempts is how many
-// count.
+// count. It returns nil if the task is held instead.
 func (c *Partition) reschedule(b *Batch, l *heldLease, attempts int32, at int64, text string) *upcomingTask {
 	c.moveBody(b, l)
 	c.countBytes(len(text) - len(l.LastError))
 	if l.spared {
 		c.spareReturned(l.seq)
+	}
+	// Newer content has waited for this attempt. Unless that is gone by now, the next round ends the task.
+	if l.Ties.Has(rows.TieOutdated) {
+		c.hold(b, l.seq, &rows.Held{Reasons: rows.HeldByValue, At: at + rows.OwnTime, Attempt: attempts, LastError: text})
+		c.reconsider(b, l.ref())
+		return nil
 	}
 	released := attempts < l.Attempt && at <= c.time()
 	admitted := released && c.regainKeySlot(l.Ties)

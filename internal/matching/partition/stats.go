@@ -26,6 +26,7 @@ const (
 	StatMerged                       // adds for which a task with the same unique value stands
 	StatHeldByKey                    // tasks that had to wait for their key
 	StatMoved                        // tasks that were moved to another queue
+	StatSuperseded                   // tasks that ended because another one with their unique value does their work
 	StatDependenciesMet              // held tasks whose last parent has ended
 	StatDependencyFailed             // tasks that became dead because of a parent
 	StatDropped                      // waiting tasks that were removed because of Bounds

@@ -31,6 +31,7 @@ var timedFeatures = [...]timedFeature{
 	{(*Partition).fireSchedules, (*Partition).scheduleWake},
 	{(*Partition).startExpiry, (*Partition).expiryWake},
 	{(*Partition).expireLeases, (*Partition).leaseWake},
+	{(*Partition).expireStopping, (*Partition).stoppingWake},
 	{(*Partition).promote, (*Partition).timerWake},
 	{(*Partition).storeMarks, (*Partition).countWake},
 	{(*Partition).noteReturned, nil},

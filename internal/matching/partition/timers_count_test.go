@@ -181,7 +181,7 @@ func TestCounts_of_retrying_tasks_are_made_for_a_row_of_an_older_version(t *test
 	}
 	r.addDelayed(3, time.Hour)
 	m := r.meta()
-	m.Timers = rows.TimerCounts{Unknown: true}
+	m.Timers, m.Tagged = rows.TimerCounts{Unknown: true}, false
 	old := m.Append(nil)
 	require.Less(t, old[0], byte(rows.MetaVersion))
 	require.NoError(t, r.Queue.Store.Put(rows.SpaceMeta, []byte(r.ID.Key()), old))

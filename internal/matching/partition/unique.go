@@ -3,12 +3,13 @@ package partition
 import (
 	"encoding/binary"
 
+	"github.com/switchyard-dev/switchyard/internal/matching/depend"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/internal/matching/unique"
 )
 
 // What adds with a unique value do, and how the index follows their tasks. unique_reads.go provides what they need to
-// know from the store, and unique_replace.go changes a task that waits.
+// know from the store, unique_replace.go changes a task that waits, and unique_turns.go orders the tasks of one value.
 
 func (it *AddItem) rule() unique.Rule {
 	if it.Rule == nil {
@@ -17,12 +18,17 @@ func (it *AddItem) rule() unique.Rule {
 	return *it.Rule
 }
 
-// merge merges an item into the task that stands for its value, if there is one. Unless sure is set, that is left to
-// another round.
-func (c *Partition) merge(it *AddItem) (merged, sure bool) {
+func (c *Partition) uniqueNow() unique.Now {
+	return unique.Now{Wall: c.wall, Early: c.early(), Own: c.time()}
+}
+
+// merge merges an item into the task that stands for its value, if there is one, or refuses it. Unless sure is set, that is
+// left to another round.
+func (c *Partition) merge(it *AddItem) (decided, sure bool) {
 	v, rule := c.unique.round.values[it.Ties.UniqueName()], it.rule()
-	claim := rule.Original(v.claims, unique.Now{Wall: c.wall, Early: c.early(), Own: c.time()})
-	if claim == nil {
+	claim := rule.Original(v.claims, c.uniqueNow())
+	// The parents of a task never change, so an add that has its own becomes a task, and supersedes the other one.
+	if claim == nil || it.blocked() && rule.Mode != unique.KeepFirst {
 		return false, !v.outdated()
 	}
 	into, b := claim.Task, c.open()
@@ -32,7 +38,11 @@ func (c *Partition) merge(it *AddItem) (merged, sure bool) {
 			// The task has changed since it was read, so its body may no longer be where the round would write it.
 			return false, false
 		}
-		c.replace(b, t, it)
+		if !c.replace(b, t, it) {
+			it.Result, it.Into = StartsTooLate, &into
+			return true, true
+		}
+		c.takeTurns(b, refOf(&t.StoredTask), false)
 	}
 	// A merge is the effect of its message too. Without a receipt, the source would send it again.
 	c.received(b, it.receipt())
@@ -57,22 +67,22 @@ func (c *Partition) rememberMerged(b *Batch, it *AddItem) {
 func (c *Partition) addUnique(it *AddItem) {
 	u, rule, b := &c.unique, it.rule(), c.open()
 	// The item is decided anew if this write fails, so what the rule changes must not stay in it.
-	defer func(at int64) { it.RunAt, it.Hold = at, it.Hold&^rows.HeldByRunAgain }(it.RunAt)
+	defer func(at int64) { it.RunAt, it.Hold = at, it.Hold&^rows.HeldByValue }(it.RunAt)
 	if rule.Mode == unique.Debounce {
 		it.RunAt = max(it.RunAt, rule.Start(it.AddedAt, it.AddedAt))
 	}
-	again := rule.Mode == unique.RunAgain && u.round.values[it.Ties.UniqueName()].claims.StartedBefore(c.m.NextSeq)
-	if again {
-		it.Hold |= rows.HeldByRunAgain
+	name := it.Ties.UniqueName()
+	others := len(u.round.values[name].claims.Live(c.uniqueNow())) > 0
+	// By the time its parents have ended, a redrive may have brought back another task of the value.
+	if rule.Flags() != 0 && (others || c.stopping.values[name] > 0 || it.blocked() && c.m.Tagged) {
+		it.Hold |= rows.HeldByValue
 	}
 	from := len(b.Args)
 	c.addOne(it)
 	// The next item may have the same value, and then needs to know which state the task has got.
 	u.round.waiting[it.Seq] = &waitingTask{look: c.lookAnew(), added: b.Args[from:]}
-	// The mark is stored so that later owners, too, look for a successor when a task ends.
-	if again && !u.lapses.RunAgain {
-		u.lapses.RunAgain = true
-		c.putLapse(b, rows.RunAgainMark)
+	if others && rule.Flags() != 0 {
+		c.takeTurns(b, taskRef{it.Seq, it.ID, it.Ties}, false)
 	}
 }
 
@@ -126,16 +136,39 @@ func (c *Partition) startClaim(b *Batch, l *heldLease) {
 	}
 }
 
-// moveClaim makes the claim of a task dead, or live again. A task that has taken the value in between keeps its own.
-// Only a live claim needs addedAt, for adds with a window.
-func (c *Partition) moveClaim(b *Batch, t taskRef, to rows.ClaimKind, addedAt int64) {
+// claimWaiting writes the claim of a task that has not started, with the end of its time to live.
+func (c *Partition) claimWaiting(b *Batch, t taskRef, addedAt, expiresAt int64) {
 	if t.ties.GetUnique() != "" {
-		c.releaseValue(b, t, false)
-		claim := claimOf(t, to)
-		// It counts as started even if it never ran, so that no add replaces the payload that someone chose to redrive.
-		claim.Started, claim.AddedAt = true, addedAt
+		claim := claimOf(t, rows.ClaimLive)
+		claim.AddedAt, claim.Until = addedAt, expiresAt
 		c.putClaim(b, claim)
 	}
+}
+
+// buryClaim makes the claim of a task dead.
+func (c *Partition) buryClaim(b *Batch, t taskRef) {
+	if t.ties.GetUnique() != "" {
+		c.releaseValue(b, t, false)
+		claim := claimOf(t, rows.ClaimDead)
+		claim.Started = true
+		c.putClaim(b, claim)
+	}
+}
+
+// reviveClaim makes the claim of a task live again. A task that has taken the value in between keeps its own.
+func (c *Partition) reviveClaim(b *Batch, t taskRef, addedAt int64, r *depend.Revival) {
+	if t.ties.GetUnique() == "" {
+		return
+	}
+	c.releaseValue(b, t, false) // Its lapse decides which of them goes first.
+	if r != nil {
+		c.claimWaiting(b, t, addedAt, r.ExpiresAt)
+		return
+	}
+	// It counts as started even if it never ran, so that no add replaces the payload that someone chose to redrive.
+	claim := claimOf(t, rows.ClaimLive)
+	claim.Started, claim.AddedAt = true, addedAt
+	c.putClaim(b, claim)
 }
 
 // releaseValue takes a task out of the index. Only a task that was completed leaves its window open.
@@ -144,42 +177,48 @@ func (c *Partition) releaseValue(b *Batch, t taskRef, completed bool) {
 		return
 	}
 	// Deleting a row that does not exist is cheaper than finding out which ones do.
-	live := claimOf(t, rows.ClaimLive)
-	c.deleteClaim(b, live)
+	c.deleteClaim(b, claimOf(t, rows.ClaimLive))
 	c.deleteClaim(b, claimOf(t, rows.ClaimDead))
 	// The work was not done, so the next add must not be dropped as a duplicate of it.
 	if !completed {
 		c.deleteClaim(b, claimOf(t, rows.ClaimWindow))
 	}
-	// Finding a successor takes a read. The lapse makes sure that it happens, even after a crash.
-	if c.mayRunAgain() {
-		c.putLapse(b, rows.Lapse{At: c.time(), ClaimRef: live.ClaimRef})
+	c.reconsider(b, t)
+}
+
+// reconsider has the tasks with the value of t take their turns anew. That takes a read, and the lapse makes sure that it
+// happens, even after a crash.
+func (c *Partition) reconsider(b *Batch, t taskRef) {
+	if t.ties.GetUnique() != "" && c.mayRunAgain() {
+		c.putLapse(b, rows.Lapse{At: c.time(), ClaimRef: claimOf(t, rows.ClaimLive).ClaimRef})
 	}
 }
 
-// mayRunAgain reports whether some task may be waiting to run again.
+// mayRunAgain reports whether some task may be held for its value.
 func (c *Partition) mayRunAgain() bool { return c.unique.lapses.RunAgain && c.m.Counts.Held > 0 }
 
-// finishLapse deletes a window that has closed, or releases the successor of a task that has ended.
-func (c *Partition) finishLapse(l rows.Lapse) {
-	b := c.open()
-	b.DeleteLapse(c.m.UID, l)
-	if l.Kind != rows.ClaimLive {
-		b.DeleteClaim(c.m.UID, l.ClaimRef)
-		c.countBytes(-l.Name.WindowBytes())
-		return
-	}
-	claims := c.unique.round.values[l.Name].claims
-	for _, claim := range claims {
-		// If another predecessor is still running, its end brings another lapse.
-		if !claim.Waiting() || claims.StartedBefore(claim.Seq) {
+// finishLapses deletes the windows that have closed, and looks after the values whose tasks have changed.
+func (c *Partition) finishLapses(lapses []rows.Lapse) {
+	byName := map[rows.UniqueName][]rows.Lapse{}
+	for _, l := range lapses {
+		if l.Kind == rows.ClaimLive {
+			byName[l.Name] = append(byName[l.Name], l)
 			continue
 		}
-		if t := c.waitingTask(&claim); t != nil {
-			c.unhold(b, &t.StoredTask, rows.HeldByRunAgain)
-		} else {
-			// The successor has changed since the read, so the next round tries again.
-			c.putLapse(b, l)
+		b := c.open()
+		b.DeleteLapse(c.m.UID, l)
+		b.DeleteClaim(c.m.UID, l.ClaimRef)
+		c.countBytes(-l.Name.WindowBytes())
+	}
+	// Each value is decided once. Its deletions come first, because a lapse that is written again may get the same key.
+	for _, l := range lapses {
+		if same := byName[l.Name]; l.Kind == rows.ClaimLive && same != nil {
+			delete(byName, l.Name)
+			b := c.open()
+			for _, l := range same {
+				b.DeleteLapse(c.m.UID, l)
+			}
+			c.takeTurns(b, taskRef{seq: l.Seq, ties: &rows.Ties{Key: l.Name.Key, Unique: l.Name.Value}}, true)
 		}
 	}
 }

@@ -23,7 +23,7 @@ const (
 	roundValues = 2048
 	// roundReads bounds the reads that share them. In a cluster, each value costs a round trip.
 	roundReads = 16
-	// valueClaims bounds the live tasks that are read of one value. There are many if the tasks of Replace keep failing.
+	// valueClaims bounds the oldest and the newest live tasks that are read of one value. A redrive can bring back many.
 	valueClaims = 32
 )
 
@@ -33,6 +33,7 @@ type uniques struct {
 	// parked are the adds that wait for a round, and the barriers that must not overtake them.
 	parked []AnyRequest
 	round  *uniqueRound // nil between rounds
+	rounds uint64       // that have ended
 	// replaced has the new bodies of tasks for as long as a read may return an older one.
 	replaced map[uint64]replacedBody
 }
@@ -58,10 +59,10 @@ type claimChange struct {
 // uniqueValue is what a round knows about a value.
 type uniqueValue struct {
 	claims unique.Claims
-	more   bool // there are older live tasks
+	more   bool // there are other live tasks between the oldest and the newest
 }
 
-// waitingTask is a task that has not started, as it was when lookup look began.
+// waitingTask is a live task, as it was when lookup look began.
 type waitingTask struct {
 	rows.Found
 	look uint64
@@ -71,7 +72,7 @@ type waitingTask struct {
 
 // readValues asks for the claims of some values, and for the lapses that are due.
 type readValues struct {
-	names           map[rows.UniqueName]bool // true: with the tasks that have not started
+	names           map[rows.UniqueName]bool // true: with the live tasks
 	lapsesFrom, now int64
 	look            uint64
 }
@@ -137,7 +138,7 @@ func (c *Partition) mayHaveWindows() bool {
 	return c.unique.lapses.Next != math.MaxInt64 || c.unique.round != nil
 }
 
-// successorComing reports whether a task that waits to run again may be about to be released.
+// successorComing reports whether a task that is held for its value may be about to be released.
 func (c *Partition) successorComing() bool {
 	u := &c.unique
 	return c.mayRunAgain() && (c.lapsesDue() || u.round != nil && u.round.lapsesFrom != math.MaxInt64)
@@ -218,7 +219,7 @@ func (r readValues) Run(v rows.View, uid uint64) (_ Event, err error) {
 		}
 		out.values[name] = &uniqueValue{claims, more}
 		for _, claim := range claims {
-			if !withTasks || !claim.Waiting() {
+			if !withTasks || claim.Kind != rows.ClaimLive {
 				continue
 			}
 			f, ok, err := rows.FindTask(v, uid, claim.Task.ID)
@@ -264,10 +265,9 @@ func (c *Partition) gotValues(found foundValues) {
 		u.parked[0], u.parked = nil, u.parked[1:]
 	}
 	// Lapses come last, because a task that they release has changed, and adds would have to look for it again.
-	for _, l := range r.lapses {
-		c.finishLapse(l)
-	}
+	c.finishLapses(r.lapses)
 	u.round = nil
+	u.rounds++
 	c.endLookup()
 }
 
@@ -293,7 +293,7 @@ func (v *uniqueValue) outdated() bool {
 	return v.more && !slices.ContainsFunc(v.claims, func(c rows.Claim) bool { return c.Kind == rows.ClaimLive })
 }
 
-// waitingTask returns the task of a claim that has not started, or nil if it has changed and must be read again.
+// waitingTask returns the task of a live claim, or nil if it has changed and must be read again.
 func (c *Partition) waitingTask(claim *rows.Claim) *waitingTask {
 	t := c.unique.round.waiting[claim.Seq]
 	if t == nil || c.changedSince(t.look, claim.Seq) {

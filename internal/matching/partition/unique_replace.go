@@ -1,6 +1,7 @@
 package partition
 
 import (
+	"cmp"
 	"maps"
 
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
@@ -13,19 +14,65 @@ type replacedBody struct {
 	batch uint64
 }
 
-// replace gives the content of an item to a task that has not started. The task keeps its options.
-func (c *Partition) replace(b *Batch, t *waitingTask, it *AddItem) {
+// replace gives a task that has not started what an item asks for. It reports false, and changes nothing, if the task would start
+// after the item's deadline.
+func (c *Partition) replace(b *Batch, t *waitingTask, it *AddItem) bool {
 	var newer rows.Body
 	if err := newer.Decode(it.Body); err != nil {
 		// This process has just encoded it, so the cause is a bug and not the user's input.
 		panic("matching: the body of an add cannot be read in " + c.id.String())
 	}
+	was, at := max(t.At, t.Held.At, c.wall), int64(0)
+	switch rule := it.rule(); rule.Mode {
+	case unique.Replace:
+		at, t.Body.RunAt = max(newer.RunAt, c.wall), newer.RunAt
+	case unique.Debounce:
+		// The quiet time never makes a task start before its own run_at.
+		at = max(rule.Start(t.AddedAt, c.wall), t.Body.RunAt, c.wall)
+	default:
+		at = was
+	}
+	if it.QueueTTL && t.Blocked() {
+		newer.ExpiresAt = 0
+	} else if newer.ExpiresAt != 0 && at > c.wall && at >= newer.ExpiresAt && it.rule().Mode != unique.Replace {
+		return false
+	}
+	if newer.ExpiresAt != t.Body.ExpiresAt {
+		c.claimWaiting(b, refOf(&t.StoredTask), t.AddedAt, newer.ExpiresAt)
+		if newer.ExpiresAt != 0 {
+			c.expires(b, newer.ExpiresAt, t.ID, t.Seq)
+		}
+	}
+	c.takeContent(b, t, &newer)
+	// A task that is due, and stays so, keeps its place.
+	if at != was {
+		c.startAt(b, &t.StoredTask, at, rows.Scheduled{})
+	}
+	// t describes the task as it is now, so further adds of this round can build on it.
+	t.look = c.lookAnew()
+	// The more urgent priority serves both adds. Further ones have to read the task again.
+	if p := cmp.Or(newer.Priority, rows.DefaultPriority); p < cmp.Or(t.Body.Priority, rows.DefaultPriority) {
+		c.setPriority(b, &t.Found, p)
+	}
+	return true
+}
+
+// takeContent writes the content, the deadline and the retry settings of a newer body into a task.
+func (c *Partition) takeContent(b *Batch, t *waitingTask, newer *rows.Body) {
+	old := &t.Body
 	// The kind goes with the payload, which another handler might not understand.
-	t.Body.Kind, t.Body.Payload, t.Body.Format, t.Body.Headers = newer.Kind, newer.Payload, newer.Format, newer.Headers
+	old.Kind, old.Payload, old.Format, old.Headers, old.ExpiresAt = newer.Kind, newer.Payload, newer.Format, newer.Headers, newer.ExpiresAt
+	old.MaxAttempts, old.LeaseTime = cmp.Or(newer.MaxAttempts, old.MaxAttempts), cmp.Or(newer.LeaseTime, old.LeaseTime)
+	old.Retry = cmp.Or(newer.Retry, old.Retry)
 	// An operation that is removing tasks has to tell that the content is newer than itself.
-	ties := *t.Body.Ties
-	ties.Replaced, t.Body.Ties = c.m.NextSeq, &ties
-	body := t.Body.Append(make([]byte, 0, len(it.Body)))
+	ties := *old.Ties
+	ties.Replaced, ties.Flags = c.m.NextSeq, ties.Flags&^rows.TieFirst|rows.TieLatest
+	old.Ties, t.Ties = &ties, &ties
+	c.storeBody(b, &t.StoredTask, old.Append(make([]byte, 0, len(newer.Payload)+128)))
+}
+
+// storeBody replaces the body of a waiting task, whose priority and keys stay the same.
+func (c *Partition) storeBody(b *Batch, t *rows.StoredTask, body []byte) {
 	b.ReplaceBody(t.Loc, c.m.UID, t.Seq, body)
 	c.countBytes(len(body) - t.Size)
 	t.Size = len(body)
@@ -35,7 +82,7 @@ func (c *Partition) replace(b *Batch, t *waitingTask, it *AddItem) {
 	if due := c.ready.due[t.Seq]; due != nil && len(body) > len(due.body) && c.ready.dueBytes-due.size() > c.limits.WindowBytes/2 {
 		c.unfetch(due)
 	}
-	c.ready.replaceBody(&t.StoredTask, body)
+	c.ready.replaceBody(t, body)
 	c.trimWindow()
 	if c.unique.replaced == nil {
 		c.unique.replaced = map[uint64]replacedBody{}
@@ -43,23 +90,6 @@ func (c *Partition) replace(b *Batch, t *waitingTask, it *AddItem) {
 	c.unique.replaced[t.Seq] = replacedBody{body, b.number}
 	// A lookup that has seen the old body would subtract the wrong size, or move the old payload to another queue.
 	c.touchLookups(t.Seq)
-
-	if rule := it.rule(); rule.Mode == unique.Debounce {
-		// The quiet time never makes a task start before its own run_at.
-		c.debounce(b, t, max(rule.Start(t.AddedAt, c.wall), t.Body.RunAt, c.wall))
-	}
-	// t describes the task as it is now, so further adds of this round can build on it.
-	t.look = c.lookAnew()
-}
-
-// debounce lets a task start at another time of the wall clock, which is not in the past.
-func (c *Partition) debounce(b *Batch, t *waitingTask, at int64) {
-	// A task that has reached its longest delay keeps its place. One that was postponed beyond its time to live would
-	// expire with all the adds that it stands for.
-	if at == max(t.At, t.Held.At, c.wall) || t.Body.ExpiresAt != 0 && at >= t.Body.ExpiresAt {
-		return
-	}
-	c.startAt(b, &t.StoredTask, at, rows.Scheduled{})
 }
 
 // replaceBody changes the body of a task, if it is here.

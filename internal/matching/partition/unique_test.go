@@ -135,9 +135,8 @@ func TestPartition_uniqueValuesUnderRacesAndCrashes(t *testing.T) {
 
 func raceForValues(t *testing.T, seed uint64) {
 	rules := []unique.Rule{
-		{}, {Mode: unique.RunAgain}, // the tasks of these two never overlap
-		{UntilStarted: true}, {Window: 50 * time.Millisecond}, {Mode: unique.Replace},
-		{Mode: unique.Debounce, Quiet: 20 * time.Millisecond, MaxDelay: 60 * time.Millisecond},
+		{}, {Mode: unique.RunAgain}, {Mode: unique.Replace}, {Mode: unique.Debounce, Quiet: 20 * time.Millisecond, MaxDelay: 60 * time.Millisecond},
+		{UntilStarted: true}, {Window: 50 * time.Millisecond}, // only the tasks of these two may overlap
 	}
 	rng := rand.New(rand.NewPCG(seed, 1))
 	upTo := func(ms int) time.Duration { return time.Duration(rng.IntN(ms*1000)) * time.Microsecond }
@@ -188,7 +187,7 @@ func raceForValues(t *testing.T, seed uint64) {
 		for _, task := range tasks {
 			got[task.ID] = string(task.Body.Payload)
 			name := task.Body.Ties.UniqueName()
-			if before, ok := last[name]; ok && before != task.ID && name.Value < "2" {
+			if before, ok := last[name]; ok && before != task.ID && name.Value < "4" {
 				f, _, _ := rows.FindTask(q.Store, r.UID, before)
 				require.True(t, f.Gone, "two tasks of %v overlap", name)
 			}
@@ -223,9 +222,15 @@ func raceForValues(t *testing.T, seed uint64) {
 		r.Poll(10, 100*time.Millisecond, work)
 		q.Pass(100 * time.Millisecond)
 	}
-	require.Len(t, got, len(want))
+	for id := range got {
+		require.Contains(t, want, id)
+	}
 	for id, add := range want {
-		require.Equal(t, add.payload, got[id])
+		if f, _, _ := rows.FindTask(q.Store, r.UID, id); f.Ended == rows.EndingSuperseded {
+			require.Greater(t, want[f.Heir].seq, add.seq, "only newer content supersedes")
+		} else {
+			require.Equal(t, add.payload, got[id])
+		}
 	}
 	require.Empty(t, uniqueFindings(t, r))
 }

@@ -89,6 +89,10 @@ func (c *Partition) updateTasks(u *UpdateTasks) {
 		}
 	}
 	c.endLookup()
+	if u.Plan.Action == bulk.Redrive && c.successorComing() {
+		c.answerReturned(u, []*upcomingTask{nil})
+		return
+	}
 	c.answerOnceDurable(u)
 }
 
@@ -127,7 +131,7 @@ func (c *Partition) applyPage(b *Batch, u *UpdateTasks) {
 		case bulk.Release:
 			tasks = c.takeBack(b, c.leases.bySeq[t.Seq], &taken)
 		case bulk.Redrive:
-			c.revive(b, &t.StoredTask)
+			c.revive(b, &t.StoredTask, nil)
 		case bulk.RunNow, bulk.Delay:
 			c.startFoundAt(b, t, u.Plan.At)
 		case bulk.SetPriority:

@@ -96,6 +96,8 @@ func GoneError(id string, how rows.Ending) error {
 		return reason.New(codes.FailedPrecondition, reason.TaskCancelled, meta, "task %s was cancelled", id)
 	case rows.EndingMoved:
 		return reason.New(codes.FailedPrecondition, reason.TaskMoved, meta, "task %s was moved to another queue", id)
+	case rows.EndingSuperseded:
+		return reason.New(codes.FailedPrecondition, reason.TaskSuperseded, meta, "task %s was superseded by another task with its unique value", id)
 	case rows.EndingExpired:
 		return reason.New(codes.FailedPrecondition, reason.TaskExpired, meta, "task %s was dropped because its time to live had expired", id)
 	}

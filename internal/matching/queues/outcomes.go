@@ -157,7 +157,8 @@ func (q *Queues) repeatedAdd(ctx context.Context, id routing.Partition, tasks []
 
 // leaseOver are the reasons that say that a lease is over.
 var leaseOver = []string{
-	reason.LeaseLost, reason.TaskAlreadyCompleted, reason.TaskDead, reason.TaskCancelled, reason.TaskExpired, reason.TaskMoved, reason.TaskNotFound,
+	reason.LeaseLost, reason.TaskAlreadyCompleted, reason.TaskDead, reason.TaskCancelled, reason.TaskExpired, reason.TaskMoved, reason.TaskSuperseded,
+	reason.TaskNotFound,
 }
 
 func repeatedComplete(r *v1.ItemResult) *v1.ItemResult {

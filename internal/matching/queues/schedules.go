@@ -111,7 +111,7 @@ func (q *Queues) checkRun(ctx context.Context, root routing.Partition, c *rows.S
 	var waiting atomic.Int64
 	err = q.each(ctx, CountsOf(row).GetRead(), func(ctx context.Context, n int32) error {
 		m, _, err := q.StoredMeta(ctx, root.Sibling(n))
-		waiting.Add(m.Counts.Waiting())
+		waiting.Add(m.Length())
 		return err
 	})
 	if waiting.Load() >= limit {

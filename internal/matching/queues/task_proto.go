@@ -13,6 +13,9 @@ import (
 // EndedTask is a task as users see it after its end. For others, the state and more have to be added.
 func EndedTask(f *rows.Found, id routing.Partition) *v1.Task {
 	t := &v1.Task{Id: f.ID.String(), Namespace: id.Namespace, Queue: id.Queue, AddedAt: Timestamp(f.AddedAt), State: v1.TaskState(search.StateOf(f, search.Clock{}))}
+	if f.Ended == rows.EndingSuperseded {
+		t.SupersededBy = f.Heir.String()
+	}
 	if f.ExpiredAt != 0 {
 		t.ExpiresAt = Timestamp(f.ExpiredAt)
 	}
@@ -88,7 +91,7 @@ func holdReasonProto(h *rows.Held) v1.HoldReason {
 	switch {
 	case h.Reasons&rows.HeldByDependency != 0:
 		return v1.HoldReason_HOLD_REASON_DEPENDENCY
-	case h.Reasons&rows.HeldByRunAgain != 0:
+	case h.Reasons&rows.HeldByValue != 0:
 		return v1.HoldReason_HOLD_REASON_RUN_AGAIN
 	case h.Place.Priority == rows.GroupLane:
 		return v1.HoldReason_HOLD_REASON_GROUP

@@ -26,22 +26,23 @@ type Attempt struct {
 	StartedAt, EndedAt int64 // unix nanoseconds
 	Expired            bool  // the lease ran out; otherwise the worker reported the failure
 	Worker             string
-	Error              string // see ShortError
+	Error              string // see CutError
 }
 
 func (a *Attempt) Fields() []any {
 	return []any{&a.Number, &a.StartedAt, &a.EndedAt, &a.Expired, &a.Worker, &a.Error}
 }
 
-// ShortError cuts a text to MaxAttemptError bytes. It takes out the middle, because some languages put the message
+// CutError cuts a text to a number of bytes. It takes out the middle, because some languages put the message
 // before the stack trace and others after it.
-func ShortError(text string) string {
-	const gap, tail = " […] ", MaxAttemptError * 3 / 8
-	if len(text) <= MaxAttemptError {
+func CutError(text string, limit int) string {
+	const gap = " […] "
+	if len(text) <= limit {
 		return text
 	}
+	tail := limit * 3 / 8
 	// Either cut may fall within a character.
-	return strings.ToValidUTF8(text[:MaxAttemptError-len(gap)-tail]+gap+text[len(text)-tail:], "")
+	return strings.ToValidUTF8(text[:limit-len(gap)-tail]+gap+text[len(text)-tail:], "")
 }
 
 func appendAttemptKey(b []byte, uid, seq uint64, number int32) []byte {

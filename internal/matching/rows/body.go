@@ -198,6 +198,20 @@ func BodyExpiresAt(b []byte) int64 {
 	return int64(binary.BigEndian.Uint64(b[26:]))
 }
 
+// BodyWithExpiry returns a copy of a stored body whose time to live ends at another time, or never if that is 0.
+func BodyWithExpiry(body []byte, at int64) []byte {
+	rest := body[26:]
+	if body[1]&bodyExpires != 0 {
+		rest = rest[8:]
+	}
+	out := append(make([]byte, 0, len(body)+8), body[:26]...)
+	if out[1] &^= bodyExpires; at != 0 {
+		out[1] |= bodyExpires
+		out = binary.BigEndian.AppendUint64(out, uint64(at))
+	}
+	return append(out, rest...)
+}
+
 // BodyKind reads the kind of a stored body without allocating. The result aliases b, and is empty if b is damaged.
 func BodyKind(b []byte) []byte {
 	r := Reader{Rest: b}

@@ -209,6 +209,7 @@ type Census struct {
 	Rows    int64
 	Counts  Counts
 	Retries int64 // as in TimerCounts
+	Blocked int64 // as in Meta
 	Bytes   int64
 	LastSeq uint64
 	// Backlog has the fresh tasks of each priority, with their lowest and highest pass.
@@ -239,6 +240,8 @@ func (c *Census) Correct(key string, stored []byte, now int64) (m Meta, findings
 		report("it counts %d tasks, but only %d have rows: either the count is wrong, or the rest are lost", m.Counts.Tasks(), c.Counts.Tasks())
 	} else if m.Counts != c.Counts {
 		report("it counts %v, but the rows have %v", m.Counts, c.Counts)
+	} else if m.Tagged && m.Blocked != c.Blocked {
+		report("it counts %d tasks that wait for parents or members, but there are %d", m.Blocked, c.Blocked)
 	} else if m.Bytes != c.Bytes {
 		report("it counts %d bytes, but the rows have %d", m.Bytes, c.Bytes)
 	} else if !m.Timers.Unknown && !m.Timers.plausible(c.Counts.Scheduled, c.Retries) {
@@ -265,6 +268,6 @@ func (c *Census) Correct(key string, stored []byte, now int64) (m Meta, findings
 		}
 	}
 	// The marks start from the beginning, and the next owner counts the due tasks again.
-	m.Counts, m.Timers, m.Bytes = c.Counts, TimerCounts{Retries: c.Retries}, c.Bytes
+	m.Counts, m.Timers, m.Bytes, m.Blocked = c.Counts, TimerCounts{Retries: c.Retries}, c.Bytes, c.Blocked
 	return m, findings
 }

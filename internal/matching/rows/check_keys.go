@@ -116,6 +116,9 @@ func (c KeyCensus) Add(facts []KeyFact) {
 			k.stored = f.Row
 			continue
 		}
+		if f.Task && k.Tasks == 0 && k.Lanes == (Lane{}) {
+			k.Lanes.Number = f.Lane // The key has only stopping tasks, which come after its row.
+		}
 		l := k.Lane(f.Lane)
 		switch {
 		case f.Admitted:

@@ -161,6 +161,9 @@ func (c *checker) countTask(id routing.TaskID, loc Location, seq uint64, size in
 	}
 	var h Held
 	if h.decode(c.get(SpaceHeld, c.seqKey(seq))) == nil && loc.Deferred {
+		if h.Blocked() {
+			c.Census.Blocked++
+		}
 		return keep(SpaceHeld, "held", &counts.Held, h.LastError)
 	}
 	var s Scheduled

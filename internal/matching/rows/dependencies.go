@@ -127,11 +127,14 @@ const (
 	OutcomeCompleted
 )
 
+// OutcomeOutdated says that a task is about to be superseded, and that its heir has to take over its dependents first.
+const OutcomeOutdated Outcome = 128
+
 // Outcome returns the outcome of a task that has ended like this.
 func (e Ending) Outcome() Outcome { return OutcomeCompleted + Outcome(e) }
 
 // Gone reports whether the task has ended for good.
-func (f Outcome) Gone() bool { return f >= OutcomeDeleted }
+func (f Outcome) Gone() bool { return f >= OutcomeDeleted && f != OutcomeOutdated }
 
 // OutcomeRow is a change to a task that has not yet been applied to its watches and edges.
 type OutcomeRow struct {
@@ -142,20 +145,25 @@ type OutcomeRow struct {
 	Next    uint64 // the token of the first watch that has not been dealt with
 	// Operation is the number of the operation that removed the task. It is stored only for EndingSelected.
 	Operation uint64
+	// Heir is stored only for OutcomeOutdated.
+	Heir routing.TaskID
 }
 
-// remover is the tail of an OutcomeRow. It is a nested record so that its fields can depend on the outcome, which is read first.
-type remover OutcomeRow
+// outcomeTail is the end of an OutcomeRow. It is a nested record so that its fields can depend on the outcome, which is read first.
+type outcomeTail OutcomeRow
 
-func (o *remover) Fields() []any {
-	if o.Outcome != EndingSelected.Outcome() {
-		return nil
+func (o *outcomeTail) Fields() []any {
+	switch o.Outcome {
+	case EndingSelected.Outcome():
+		return []any{&o.Operation}
+	case OutcomeOutdated:
+		return []any{&o.Heir}
 	}
-	return []any{&o.Operation}
+	return nil
 }
 
 func (o *OutcomeRow) Fields() []any {
-	return []any{&o.Number, &o.Seq, &o.ID, (*uint8)(&o.Outcome), &o.Next, (*remover)(o)}
+	return []any{&o.Number, &o.Seq, &o.ID, (*uint8)(&o.Outcome), &o.Next, (*outcomeTail)(o)}
 }
 
 func (o *OutcomeRow) Key(uid uint64) (keyspace.Space, []byte) {
@@ -184,6 +192,21 @@ func readDependencies(v View, uid uint64) (l Dependencies, err error) {
 		l.Outcomes, err = hasOutcomes(v, uid, 0)
 	}
 	return l, err
+}
+
+// countBlocked counts the tasks that wait for parents or members.
+func countBlocked(v View, uid uint64) (n int64, err error) {
+	// Without dependents, the held tasks need not be read. There may be millions that wait for their keys.
+	if some, err := anyRow(v, SpaceWaits, waitsKey(uid, kindWait, 0), waitsKey(uid, kindEdge, 0)); !some || err != nil {
+		return 0, err
+	}
+	err = v.Scan(SpaceHeld, appendSeqKey(nil, uid, 0), UIDEnd(uid), false, func(_, value []byte) bool {
+		if h := (Held{}); h.decode(value) == nil && h.Blocked() {
+			n++
+		}
+		return true
+	})
+	return n, err
 }
 
 func hasOutcomes(v View, uid, from uint64) (bool, error) {

@@ -8,6 +8,7 @@
 //	backlog   uid priority pass seq       body of a task that is ready and has never been leased
 //	deferred  uid seq                     body of a task that was delayed or held, or that outlived its first lease
 //	leases    uid seq                     lease: attempt, deadline, nonce, worker
+//	stopping  uid seq                     the lease of a cancelled task that keeps its slot until the work has stopped
 //	late      uid seq                     the nonce of a task's last lease, if that has expired
 //	attempts  uid seq slot                one of the last attempts that ended badly: times, worker, error
 //	timers    uid time seq                a task that waits for a time: attempt, last error

@@ -43,6 +43,9 @@ var versionsWithExtensions = map[string]any{
 	"dead 2, failed":          &DeadRow{Attempt: 2, Loc: deferred, DeadAt: 3, LastError: "error", Cause: Cause{Kind: CauseFailed}},
 	"dead 2, of a parent":     &DeadRow{Loc: deferred, DeadAt: 3, LastError: "error", Cause: Cause{CauseDependency, "parents", sampleID}},
 	"part of an operation 2":  sample(OperationPart{Number: 1}, func(p *OperationPart) { p.Skip(2) }),
+	"meta 7, with blocked":    sample(plainMeta, tagged, held, func(m *Meta) { m.Blocked = 5 }),
+	"id 1, superseded":        &IDRow{Seq: 1, AddedAt: 2, Loc: deferred, Ending: EndingSuperseded, Into: sampleID, Sequence: 3},
+	"outcome 1, outdated":     &OutcomeRow{Number: 1, Seq: 2, ID: sampleID, Outcome: OutcomeOutdated, Next: 3, Heir: sampleID},
 	"record 2":                &note{"text", sampleExtensions},
 }
 

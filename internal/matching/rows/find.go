@@ -54,11 +54,16 @@ const (
 	StoredHeld
 )
 
+// Blocked reports whether the task waits for parents or members.
+func (t *StoredTask) Blocked() bool { return t.State == StoredHeld && t.Held.Blocked() }
+
 // Found is everything that the store knows about a task. Which fields are set depends on State.
 type Found struct {
 	StoredTask
-	Gone      bool   // the task has ended, and only its id is left
-	Ended     Ending // how it ended, if it is gone
+	Gone  bool   // the task has ended, and only its id is left
+	Ended Ending // how it ended, if it is gone
+	// Heir is the task that has superseded it.
+	Heir      routing.TaskID
 	Body      Body
 	LastError string
 	Deadline  int64 // of the lease, on the partition's clock, in nanoseconds
@@ -108,7 +113,7 @@ func findByRow(v View, uid uint64, id routing.TaskID, row IDRow) (f Found, ok bo
 	f.AdmittedAt, f.ExpiredAt = row.AdmittedAt, row.ExpiredAt
 	// Cancelling or expiring a task rewrites this row, so there is no body to look for.
 	if row.Ending != EndingNone {
-		f.Gone, f.Ended = true, row.Ending
+		f.Gone, f.Ended, f.Heir = true, row.Ending, row.Into
 		return f, true, nil
 	}
 	value, ok, err := GetBody(v, uid, &f.Loc, row.Seq)

@@ -31,6 +31,8 @@ const (
 	// EndingSelected is removal by an operation. Dependents are told when it ends. The row of the id has
 	// EndingCancelled too.
 	EndingSelected
+	// EndingSuperseded says that another task with the same unique value does the work. It needs feature.Superseding.
+	EndingSuperseded
 )
 
 // EndingMerged marks the id of an add that never became a task, because another one had its unique value.
@@ -45,12 +47,14 @@ type IDRow struct {
 	Ending Ending
 	// A repeated add gets these as its answer, even if the task has ended. Plain tasks store neither.
 	Sequence uint64         // see Ties
-	Into     routing.TaskID // for EndingMerged
+	Into     routing.TaskID // for EndingMerged and EndingSuperseded
 	// AdmittedAt is when the task last stopped waiting for its key and entered the backlog, in unix nanoseconds, or 0.
 	AdmittedAt int64
 	// ExpiredAt is for EndingExpired: when the task was dropped, or 0 in an older row. It is stored in the place of AdmittedAt.
 	ExpiredAt int64
 }
+
+func (i *IDRow) hasInto() bool { return i.Ending == EndingMerged || i.Ending == EndingSuperseded }
 
 // Append appends the stored form of i.
 func (i *IDRow) Append(b []byte) []byte {
@@ -66,7 +70,7 @@ func (i *IDRow) Append(b []byte) []byte {
 	if version == formatV2 {
 		b = binary.BigEndian.AppendUint64(b, i.Loc.Pass)
 	}
-	if i.Ending == EndingMerged {
+	if i.hasInto() {
 		b = append(b, i.Into[:]...)
 	}
 	at := cmp.Or(i.ExpiredAt, i.AdmittedAt)
@@ -90,7 +94,7 @@ func (i *IDRow) Decode(b []byte) error {
 		return Corrupt("task id")
 	}
 	// A merged add has no task of its own, so lookups of its id are sent on to the original.
-	if i.Ending == EndingMerged {
+	if i.hasInto() {
 		copy(i.Into[:], r.Bytes(16))
 	}
 	// The field is optional, so that the rows of plain tasks keep their size and older ones still load.

@@ -353,7 +353,24 @@ func Holds(v View, uid uint64, key string) (holds bool, err error) {
 	if !holds && err == nil {
 		holds, err = HoldsClaims(v, uid, "", key)
 	}
+	if !holds && err == nil {
+		err = stoppingValues(v, uid, func(value string) bool {
+			holds = value == key
+			return !holds
+		})
+	}
 	return holds, err
+}
+
+// stoppingValues calls fn for the unique values without a key whose cancelled tasks may still be running.
+func stoppingValues(v View, uid uint64, fn func(value string) bool) error {
+	stopping, err := readLeases(v, SpaceStopping, uid)
+	for _, l := range stopping {
+		if l.Ties.GetUnique() != "" && l.Ties.Key == "" && !fn(l.Ties.Unique) {
+			break
+		}
+	}
+	return err
 }
 
 // Holdings calls fn for each key that a partition holds, possibly more than once, until fn returns false.
@@ -367,8 +384,13 @@ func Holdings(v View, uid uint64, fn func(key string) bool) error {
 		return err
 	}
 	// The space keys has neither the unique values without a key, nor the keys of which only a window is left.
-	return v.Scan(SpaceClaims, from, UIDEnd(uid), false, func(key, _ []byte) bool {
+	err = v.Scan(SpaceClaims, from, UIDEnd(uid), false, func(key, _ []byte) bool {
 		name := ClaimedName(key)
-		return fn(keyhome.Of(name.Key, name.Value))
+		more = fn(keyhome.Of(name.Key, name.Value))
+		return more
 	})
+	if err != nil || !more {
+		return err
+	}
+	return stoppingValues(v, uid, func(value string) bool { return fn(keyhome.Of("", value)) })
 }

@@ -1,10 +1,12 @@
 package rows
 
 import (
+	"cmp"
 	"encoding/binary"
 	"math"
 
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+	"github.com/switchyard-dev/switchyard/internal/shard/keyspace"
 )
 
 // Loaded is what a new owner of a partition starts from. Tasks are not part of it: they are read later, and only as
@@ -12,6 +14,8 @@ import (
 type Loaded struct {
 	Meta   Meta
 	Leases []StoredLease
+	// Stopping are the leases of cancelled tasks that may still be running.
+	Stopping []StoredLease
 	// LastID is the highest task id that is stored. Any higher id must be new.
 	LastID       routing.TaskID
 	Passes       []StoredPass
@@ -46,18 +50,17 @@ func Load(v View, m Meta) (Loaded, error) {
 	start, end := appendSeqKey(nil, uid, 0), UIDEnd(uid)
 	// All leases have to be in memory: their deadlines must be watched, and a worker may present its token at any time.
 	// Limits.Leases of the partition keeps them from becoming too many.
-	var bad error
-	err := v.Scan(SpaceLeases, start, end, false, func(key, value []byte) bool {
-		s := StoredLease{Seq: LastSeq(key)}
-		bad = s.Lease.decode(value)
-		l.Leases = append(l.Leases, s)
-		return bad == nil
-	})
-	if err == nil {
-		err = bad
-	}
-	if err != nil {
+	var err error
+	if l.Leases, err = readLeases(v, SpaceLeases, uid); err != nil {
 		return l, err
+	}
+	if l.Stopping, err = readLeases(v, SpaceStopping, uid); err != nil {
+		return l, err
+	}
+	if !m.Tagged && m.Counts.Held > 0 {
+		if l.Meta.Blocked, err = countBlocked(v, uid); err != nil {
+			return l, err
+		}
 	}
 	// The partition treats an id above this one as new, without a lookup. Ids are usually ordered by time, so that
 	// is nearly every id.
@@ -102,6 +105,17 @@ func Load(v View, m Meta) (Loaded, error) {
 		l.NoTimers = false
 		return false
 	})
+}
+
+func readLeases(v View, space keyspace.Space, uid uint64) (leases []StoredLease, err error) {
+	var bad error
+	err = v.Scan(space, appendSeqKey(nil, uid, 0), UIDEnd(uid), false, func(key, value []byte) bool {
+		s := StoredLease{Seq: LastSeq(key)}
+		bad = s.Lease.decode(value)
+		leases = append(leases, s)
+		return bad == nil
+	})
+	return leases, cmp.Or(err, bad)
 }
 
 // HighestID returns the highest task id that a partition has stored, or the zero id.

@@ -40,6 +40,9 @@ type Meta struct {
 	// a worker has taken any other task it is Never, which is later than any time.
 	WorkedAt int64
 	Spared   Spared
+	// Blocked is how many of the held tasks wait for parents or members. It is stored only if Tagged is set; otherwise each
+	// owner counts them, and they have no limit of their own.
+	Blocked int64
 	// Tagged says that the row is stored in its last version, which needs feature.ExtensibleRows. Only that version
 	// has Extensions: those of its tagged fields that have no field here.
 	Tagged     bool
@@ -127,6 +130,14 @@ func (c Counts) String() string {
 	return fmt.Sprintf("%d fresh, %d scheduled, %d held, %d leased and %d dead tasks", c.Fresh, c.Scheduled, c.Held, c.Leased, c.Dead)
 }
 
+// Length returns the number of tasks that count towards the queue's max_length.
+func (m *Meta) Length() int64 {
+	if !m.Tagged {
+		return m.Counts.Waiting()
+	}
+	return m.Counts.Waiting() - m.Blocked
+}
+
 // Count adds n, which may be negative, to the number of fresh tasks of a priority.
 func (m *Meta) Count(priority uint8, n int64) {
 	m.Counts.Fresh += n
@@ -166,6 +177,7 @@ const (
 	metaTagTimers
 	metaTagSpared
 	metaTagLetters
+	metaTagBlocked
 )
 
 // version returns the version in which m is stored.
@@ -255,6 +267,9 @@ func (m *Meta) appendTagged(b []byte) []byte {
 	if m.FirstLetter != 0 {
 		b = appendExtension(b, metaTagLetters, m.appendLetters(value))
 	}
+	if m.Blocked != 0 {
+		b = appendExtension(b, metaTagBlocked, binary.AppendVarint(value, m.Blocked))
+	}
 	return append(b, m.Extensions...)
 }
 
@@ -329,6 +344,8 @@ func (m *Meta) readTagged(r *Reader) bool {
 			valid = m.Spared.readCounts(&in)
 		case metaTagLetters:
 			valid = m.readLetters(&in)
+		case metaTagBlocked:
+			m.Blocked = in.varint()
 		default:
 			m.Extensions = r.lastExtensions()
 			return true

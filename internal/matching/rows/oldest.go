@@ -7,7 +7,8 @@ import (
 )
 
 // OldestWaiting returns up to limit waiting tasks in the order in which they are dropped: the oldest first, but those that
-// may be Spared.Returned last. m is the meta row in the same view.
+// may be Spared.Returned last. Tasks that wait for parents or members are left out if m counts them. m is the meta row in
+// the same view.
 func OldestWaiting(v View, m *Meta, limit int) ([]StoredTask, error) {
 	if limit = int(min(int64(limit), m.Droppable())); limit == 0 {
 		return nil, nil
@@ -29,7 +30,7 @@ func oldestFrom(v View, m *Meta, from uint64, limit int) (tasks []StoredTask, er
 	// No index orders all waiting tasks by age. Any priority or state may have all of the oldest, so each is read up to
 	// the limit and the results are merged.
 	read := func(m *Meta, sources Sources) {
-		found, _, bad := Selection{Sources: sources, From: from, Before: m.NextSeq, Limit: limit}.Read(v, m)
+		found, _, bad := Selection{Sources: sources, From: from, Before: m.NextSeq, Limit: limit, SkipBlocked: m.Tagged}.Read(v, m)
 		tasks, err = append(tasks, Stored(found)...), cmp.Or(err, bad)
 	}
 	for p := range m.Priorities {
@@ -38,7 +39,7 @@ func oldestFrom(v View, m *Meta, from uint64, limit int) (tasks []StoredTask, er
 		only.Priorities[p] = m.Priorities[p]
 		read(&only, Sources{Fresh: true})
 	}
-	read(m, Sources{Held: true, Scheduled: true})
+	read(m, Sources{Held: m.Counts.Held > m.Blocked, Scheduled: true})
 	// Unlike times, sequence numbers have no ties and survive a step of the clock.
 	slices.SortFunc(tasks, func(a, b StoredTask) int { return cmp.Compare(a.Seq, b.Seq) })
 	return tasks[:min(len(tasks), limit)], err
@@ -48,7 +49,8 @@ func oldestFrom(v View, m *Meta, from uint64, limit int) (tasks []StoredTask, er
 // limit, so that no such action costs a task. Without the count, a redrive into a full queue would drop either the redriven
 // tasks or the backlog. The tasks carry no mark, since it would have to follow them through every state.
 type Spared struct {
-	// Returned tasks were redriven or released. Their sequence numbers are below Before, and tasks there are dropped last.
+	// Returned tasks were redriven or released, or have stopped waiting for their parents. Their sequence numbers are below
+	// Before, and tasks there are dropped last.
 	Returned int64
 	Before   uint64
 	// Moved tasks have come from another queue. They are new here, so their age protects them.
@@ -75,7 +77,7 @@ func (s *Spared) Leave(seq uint64) bool {
 }
 
 // Droppable returns the number of tasks that count towards the limit of a queue that drops its oldest.
-func (m *Meta) Droppable() int64 { return max(m.Counts.Waiting()-m.Spared.Returned-m.Spared.Moved, 0) }
+func (m *Meta) Droppable() int64 { return max(m.Length()-m.Spared.Returned-m.Spared.Moved, 0) }
 
 // append appends nothing if no task is spared. Otherwise it begins with 0, which FirstLetter never does.
 func (s Spared) append(b []byte) []byte {

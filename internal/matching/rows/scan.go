@@ -150,6 +150,8 @@ type Selection struct {
 	Limit        int
 	// BodyBytes, unless it is 0, asks for the Body of the tasks that are not fresh. The page ends once it has that many bytes.
 	BodyBytes int
+	// SkipBlocked leaves out the tasks that wait for parents or members.
+	SkipBlocked bool
 }
 
 // Read returns the fresh tasks first, and then the others by sequence number. next is the From of the
@@ -166,7 +168,7 @@ func (s Selection) Read(v View, m *Meta) (tasks []Found, next uint64, err error)
 			next = e.Seq
 			return false, nil
 		}
-		if ok, err := e.ReadState(); !ok || err != nil {
+		if ok, err := e.ReadState(); !ok || err != nil || s.SkipBlocked && e.Blocked() {
 			return true, err
 		}
 		if e.State == StoredFresh {

@@ -38,6 +38,7 @@ const (
 	SpaceWatches   keyspace.Space = 0x39
 	SpaceOutcomes  keyspace.Space = 0x3a
 	SpaceAttempts  keyspace.Space = 0x3e
+	SpaceStopping  keyspace.Space = 0x3f
 
 	SpaceOperations keyspace.Space = 0x32
 )
@@ -80,6 +81,7 @@ var spaces = []struct {
 	{"receipts", SpaceReceipts, (*checker).receipt},
 	{"operations", SpaceOperations, (*checker).operation},
 	{"alarms", SpaceAlarms, (*checker).alarm},
+	{"stopping", SpaceStopping, (*checker).stopping},
 }
 
 // PartitionSpaces are the numbers of those spaces.

@@ -238,7 +238,7 @@ type HoldReasons uint8
 const (
 	HeldByKey HoldReasons = 1 << iota
 	HeldByDependency
-	HeldByRunAgain
+	HeldByValue // for other tasks with its unique value
 )
 
 // Held is a row of the space held: a task that waits for other tasks. Its body is deferred.
@@ -251,6 +251,9 @@ type Held struct {
 	// Place is where a task that is HeldByKey stands in the line of its key.
 	Place Location
 }
+
+// Blocked reports whether the task waits for parents or members.
+func (h *Held) Blocked() bool { return h.Reasons&HeldByDependency != 0 }
 
 // Append appends the stored form of h.
 func (h *Held) Append(b []byte) []byte {
@@ -315,5 +318,15 @@ func (c *checker) late(key, value []byte) {
 	// A task that has outlived a lease is always deferred, so the backlog need not be searched.
 	if len(key) != 16 || len(value) != 8 || c.bodyAt(deferred, LastSeq(key)) == nil {
 		c.discard("the row leads to no task")
+	}
+}
+
+// stopping checks the lease of a cancelled task, which still counts for its key.
+func (c *checker) stopping(key, value []byte) {
+	var l Lease
+	if c.seqOf(key, 16) == 0 || l.decode(value) != nil {
+		c.discard("the row cannot be read")
+	} else if t := l.Ties; t.GetKey() != "" {
+		c.page.Keys = append(c.page.Keys, KeyFact{Key: []byte(t.Key), Lane: t.Lane, Task: true, Admitted: true, Epoch: uint32(t.Sequence >> EpochShift)})
 	}
 }

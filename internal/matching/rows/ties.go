@@ -25,6 +25,16 @@ type TieFlags uint32
 // tieReplaced is set only in the stored form, where it says that Ties.Replaced follows.
 const tieReplaced TieFlags = 1 << 0
 
+// The flags of a task with a unique value. Programs that do not know one keep it and ignore it.
+const (
+	// TieLatest says that the last add asked for the newest content to win.
+	TieLatest TieFlags = 1 << (1 + iota)
+	// TieFirst says that the add would have been merged into any live task.
+	TieFirst
+	// TieOutdated is set only in a lease. Newer content waits for the attempt to end.
+	TieOutdated
+)
+
 // GetKey returns the key, or "" for a plain task.
 func (t *Ties) GetKey() string {
 	if t == nil {

@@ -78,8 +78,8 @@ func ExpiredTasks(v View, uid uint64, now int64, limit int) (Expired, error) {
 		if err != nil {
 			return e, err
 		}
-		// Another task may have the id by now.
-		if ok && !f.Gone && f.Seq == r.seq && !f.Started() {
+		// Another task may have the id by now, and a merged add may have moved the deadline.
+		if at := f.Body.ExpiresAt; ok && !f.Gone && f.Seq == r.seq && !f.Started() && at != 0 && at <= now {
 			e.Tasks = append(e.Tasks, f.StoredTask)
 		}
 	}

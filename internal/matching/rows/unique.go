@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/shard/keyspace"
@@ -114,24 +115,32 @@ func (b *Batch) PutClaim(uid uint64, c *Claim) { b.Change(Change{SpaceClaims, c.
 // DeleteClaim deletes a row of the index, if it exists.
 func (b *Batch) DeleteClaim(uid uint64, c ClaimRef) { b.Change(Change{SpaceClaims, c.key(uid), nil}) }
 
-// ReadClaims returns the windows of a value that are open at now, on the partition's clock, and up to limit of its
-// newest live tasks. more says that there are older ones.
+// ReadClaims returns the windows of a value that are open at now, on the partition's clock, and up to limit each of its
+// newest and its oldest live tasks. more says that there are others between them.
 func ReadClaims(v View, uid uint64, name UniqueName, now int64, limit int) (claims []Claim, more bool, err error) {
 	var bad error
 	// The range leaves out dead tasks, of which one value can have any number.
 	from, to := ClaimRef{name, ClaimLive, 0}, ClaimRef{name, ClaimDead, 0}
-	// Going backwards meets the windows first and then the newest tasks, so the limit cuts off only what matters least.
-	err = v.Scan(SpaceClaims, from.key(uid), to.key(uid), true, func(key, value []byte) bool {
-		var c Claim
-		if bad = c.decode(key, value); c.Kind == ClaimLive {
-			limit--
-		}
-		// A closed window keeps its row until its lapse has been handled.
-		if more = limit < 0; !more && (c.Kind == ClaimLive || c.Until > now) {
-			claims = append(claims, c)
-		}
-		return bad == nil && !more
-	})
+	scan := func(reverse bool) error {
+		left := limit
+		more = false
+		return v.Scan(SpaceClaims, from.key(uid), to.key(uid), reverse, func(key, value []byte) bool {
+			var c Claim
+			if bad = c.decode(key, value); c.Kind == ClaimLive {
+				left--
+			}
+			// A closed window keeps its row until its lapse has been handled.
+			if more = left < 0; !more && (c.Kind == ClaimLive || c.Until > now) {
+				claims = append(claims, c)
+			}
+			return bad == nil && !more
+		})
+	}
+	// Going backwards meets the windows first and then the newest tasks, into which adds merge. The oldest is the next to run.
+	if err = scan(true); err == nil && more && len(claims) > 0 {
+		to = claims[len(claims)-1].ClaimRef
+		err = scan(false)
+	}
 	return claims, more, cmp.Or(err, bad)
 }
 
@@ -155,7 +164,7 @@ func ClaimedName(key []byte) UniqueName {
 }
 
 // Lapse is a row of the space lapses: work that the end of a claim leaves to do. A window has to be deleted, and a live
-// task may have a successor that waits to run again.
+// task may have others of its value that are held for it.
 type Lapse struct {
 	At int64 // on the partition's clock
 	ClaimRef
@@ -259,23 +268,28 @@ func (c *checker) claimed(id routing.TaskID) {
 		c.report(fmt.Sprintf("task %v cannot be found by its unique value", id), "rebuild the index")
 		c.set(SpaceClaims, key, want.value())
 	}
-	if f.Held.Reasons&HeldByRunAgain != 0 {
+	if f.Held.Reasons&HeldByValue != 0 {
 		c.needLapse(RunAgainMark, "nothing records that a task waits to run again")
-		if !c.awaited(want.ClaimRef) {
+		if !f.Blocked() && !c.awaited(want.ClaimRef) {
 			// A lapse at time 0 is due at once, so the next owner releases the task in the usual way.
 			c.needLapse(Lapse{0, want.ClaimRef}, fmt.Sprintf("task %v waits to run again after a task that has ended", id))
 		}
 	}
 }
 
-// awaited reports whether an earlier task, or the lapse of one, is going to release a task that waits to run again.
+// awaited reports whether another task of its value, or the lapse of one, is going to release a held task.
 func (c *checker) awaited(held ClaimRef) (found bool) {
-	first := ClaimRef{held.Name, ClaimLive, 0}
-	err := c.Scan(SpaceClaims, first.key(c.UID), held.key(c.UID), true, func(_, _ []byte) bool {
-		found = true
-		return false
+	from, to := ClaimRef{held.Name, ClaimLive, 0}, ClaimRef{held.Name, ClaimWindow, 0}
+	err := c.Scan(SpaceClaims, from.key(c.UID), to.key(c.UID), false, func(key, _ []byte) bool {
+		found = LastSeq(key) != held.Seq
+		return !found
 	})
 	if c.err = cmp.Or(c.err, err); found {
+		return true
+	}
+	// A damaged row gets a finding of its own.
+	stopping, _ := readLeases(c, SpaceStopping, c.UID)
+	if slices.ContainsFunc(stopping, func(l StoredLease) bool { return l.Ties != nil && l.Ties.UniqueName() == held.Name }) {
 		return true
 	}
 	// Such a lapse is due, so it is among the first. If it is missed, a second one does no harm.

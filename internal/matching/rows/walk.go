@@ -366,7 +366,7 @@ func (e *Entry) beginEnded(w *walker, id routing.TaskID, seq uint64) error {
 func (f *Found) setEnded(value []byte) error {
 	var row IDRow
 	err := row.Decode(value)
-	f.Gone, f.Ended, f.Seq, f.AddedAt, f.Loc = true, row.Ending, row.Seq, row.AddedAt, row.Loc
+	f.Gone, f.Ended, f.Heir, f.Seq, f.AddedAt, f.Loc = true, row.Ending, row.Into, row.Seq, row.AddedAt, row.Loc
 	return err
 }
 

@@ -17,6 +17,7 @@ const (
 	Expired
 	Held
 	Moved
+	Superseded
 )
 
 // States is a set of states.
@@ -25,7 +26,7 @@ type States uint16
 // Present are the states of tasks that have not ended, and Ended the others.
 const (
 	Present States = 1<<Delayed | 1<<Ready | 1<<Leased | 1<<Retrying | 1<<Dead | 1<<Held
-	Ended   States = 1<<Completed | 1<<Cancelled | 1<<Expired | 1<<Moved
+	Ended   States = 1<<Completed | 1<<Cancelled | 1<<Expired | 1<<Moved | 1<<Superseded
 )
 
 // Has reports whether a state is in the set.
@@ -45,6 +46,8 @@ func StateOf(f *rows.Found, c Clock) State {
 			return Cancelled
 		case rows.EndingMoved:
 			return Moved
+		case rows.EndingSuperseded:
+			return Superseded
 		case rows.EndingExpired:
 			return Expired
 		}

@@ -2,8 +2,11 @@ package trim
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
+
+	"google.golang.org/grpc/codes"
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
@@ -35,6 +38,7 @@ type length struct {
 type census struct {
 	counts                  map[int32]rows.Meta
 	limit, others, withheld int64
+	blocked                 int64 // in the other partitions
 	expires                 int64 // monotonic clock
 }
 
@@ -48,7 +52,8 @@ func (svc *Service) Reserve(ctx context.Context, p job.Partition, a *partition.A
 	for i := 0; i < len(a.Items) && limit == 0 && max(bounds.RefuseAt, bounds.DropAbove) > 0; i++ {
 		limit = bounds.RefusesAt(&a.Items[i])
 	}
-	if a.Reserved = 0; limit == 0 || p.ID().Sticky != "" || p.Counts().GetRead() <= 1 {
+	dependents := bounds.Dependents > 0 && slices.ContainsFunc(a.Items, func(it partition.AddItem) bool { return it.Dependencies != nil })
+	if a.Reserved, a.ReservedDependents = 0, 0; limit == 0 && !dependents || p.ID().Sticky != "" || p.Counts().GetRead() <= 1 {
 		return nil, nil
 	}
 	err = job.State[length](p).Do(ctx, func() error {
@@ -56,7 +61,7 @@ func (svc *Service) Reserve(ctx context.Context, p job.Partition, a *partition.A
 			c = svc.takeCensus(p, limit, c)
 			job.State[length](p).last = c
 		}
-		a.Reserved = c.others + c.withheld
+		a.Reserved, a.ReservedDependents = c.others+c.withheld, c.blocked
 		return nil
 	})
 	return c, err
@@ -70,12 +75,12 @@ func (svc *Service) takeCensus(p job.Partition, limit int64, last *census) *cens
 		if _, ok := counts[n]; !ok && last != nil {
 			counts[n] = last.counts[n]
 		}
-		if n != p.ID().Number {
-			c.others += counts[n].Counts.Waiting()
+		if m := counts[n]; n != p.ID().Number {
+			c.others, c.blocked = c.others+m.Length(), c.blocked+m.Blocked
 		}
 	}
-	if err == nil {
-		c.withheld = bound.Withheld(limit-c.others-counts[p.ID().Number].Counts.Waiting(), p.Counts().GetWrite())
+	if own := counts[p.ID().Number]; err == nil {
+		c.withheld = bound.Withheld(limit-c.others-own.Length(), p.Counts().GetWrite())
 	} else {
 		c.expires += int64(partialLife)
 	}
@@ -99,8 +104,12 @@ func (svc *Service) storedCounts(ctx context.Context, p job.Partition) (map[int3
 	})
 }
 
-// QueueFull is the error of a task that max_length refuses.
-func QueueFull(p job.Partition) *v1.ItemError {
-	b := p.Settings().Bounds
-	return reason.Item(queues.QueueFull(p.ID().Queue, max(b.RefuseAt, b.DropAbove)))
+// QueueFull is the error of a task that max_length or max_dependents refuses.
+func QueueFull(p job.Partition, a *partition.Add) *v1.ItemError {
+	b, queue := p.Settings().Bounds, p.ID().Queue
+	if !a.Crowded {
+		return reason.Item(queues.QueueFull(queue, max(b.RefuseAt, b.DropAbove)))
+	}
+	return reason.Item(reason.New(codes.ResourceExhausted, reason.QueueFull, map[string]string{"queue": queue},
+		"queue %q has reached its max_dependents of %d tasks that wait for parents or members; retry when some have started, or raise the limit", queue, b.Dependents))
 }

@@ -1,6 +1,7 @@
 package unique
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -18,7 +19,7 @@ const (
 	RunAgain
 )
 
-// Rule is the mode of an add with its options. It is not stored, because the rule of the newer add always applies.
+// Rule is the mode of an add with its options. The rule of the newer add always applies, so only its Flags are stored.
 type Rule struct {
 	Mode Mode
 	// For KeepFirst; at most one is set.
@@ -70,10 +71,22 @@ func (cs Claims) expired(seq uint64, now Now) bool {
 	})
 }
 
-// StartedBefore reports whether a task that was added before task seq has started and not ended. A task that runs again
-// waits only for those: in an ordered queue, later ones wait for it.
-func (cs Claims) StartedBefore(seq uint64) bool {
-	return slices.ContainsFunc(cs, func(c rows.Claim) bool { return c.Started && c.Seq < seq })
+// Live returns the claims of the tasks that can still run, by sequence number.
+func (cs Claims) Live(now Now) Claims {
+	live := slices.DeleteFunc(slices.Clone(cs), func(c rows.Claim) bool { return c.Kind != rows.ClaimLive || cs.expired(c.Seq, now) })
+	slices.SortFunc(live, func(a, b rows.Claim) int { return cmp.Compare(a.Seq, b.Seq) })
+	return live
+}
+
+// Flags returns what a task remembers of the rule that it was added with. Without any, it may run beside others of its value.
+func (r Rule) Flags() rows.TieFlags {
+	switch {
+	case r.Mode != KeepFirst:
+		return rows.TieLatest
+	case !r.UntilStarted && r.Window == 0:
+		return rows.TieFirst
+	}
+	return 0
 }
 
 // Start returns when a debounced task starts, given the times of its first and its last add.

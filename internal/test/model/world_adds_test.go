@@ -68,7 +68,7 @@ func (t *trial) ref(j *job) *v1.TaskRef {
 // tie makes a job depend on others, or on its unique value. It returns the final task of the batch that the job joins.
 func (t *trial) tie(j *job) (final *job) {
 	final = cmp.Or(t.where(func(f *job) bool {
-		return f.state == waiting && f.members != f.BatchSize && !(f.site.Ordered && slices.Contains(t.group(j), f))
+		return f.state == waiting && !f.reserved && f.members != f.BatchSize && !(f.site.Ordered && slices.Contains(t.group(j), f))
 	})...)
 	if final != nil && t.r.IntN(2) == 0 {
 		j.Batch, j.met["batch"] = t.ref(final), true
@@ -77,10 +77,11 @@ func (t *trial) tie(j *job) (final *job) {
 	if j.Unique = t.unique(j); j.Unique == nil && t.uses(j, "batch") {
 		j.BatchSize = pick[int64](t.r, 1, 2, api.OpenBatch)
 	}
-	if parents := t.where(func(p *job) bool { return p.state < moved }); len(parents) > 0 && t.uses(j, "dependency") {
-		j.parents = some(t.r, parents, 1+t.r.IntN(2))
-		for _, p := range j.parents {
-			j.After = append(j.After, t.ref(p))
+	if parents := t.where(func(p *job) bool { return p.standIn().state < moved }); len(parents) > 0 && t.uses(j, "dependency") {
+		for _, p := range some(t.r, parents, 1+t.r.IntN(2)) {
+			if j.After = append(j.After, t.ref(p)); !slices.Contains(j.parents, p.standIn()) {
+				j.parents = append(j.parents, p.standIn())
+			}
 		}
 	}
 	j.IgnoreFailedDependencies = j.waitingFor() != 0 && t.r.IntN(3) == 0
@@ -94,11 +95,13 @@ func (t *trial) timedJob(s *site) *job {
 	j.Id = fmt.Sprintf("%s%03d", idPrefix, t.ids)
 	if t.uses(j, "delay") {
 		j.Delay = t.seconds()
-		j.due = j.added.Add(j.Delay.AsDuration())
+		j.runAt = j.added.Add(j.Delay.AsDuration())
+		j.due = j.runAt
 	}
 	if t.uses(j, "time to live") {
 		j.TimeToLive = durationpb.New(j.Delay.AsDuration() + t.seconds().AsDuration() + 5*time.Second)
-		j.expires = j.added.Add(j.TimeToLive.AsDuration())
+		j.deadline = j.added.Add(j.TimeToLive.AsDuration())
+		j.expires = j.deadline
 	}
 	return j
 }
@@ -109,10 +112,27 @@ func (t *trial) add() {
 	t.added(j, final, t.sendAdds(j.site, j.TaskSpec)[0])
 }
 
+// addNewer adds a task with the value of one that is there, which chance alone would rarely do.
+func (t *trial) addNewer() {
+	older := cmp.Or(some(t.r, t.where(func(o *job) bool { return o.stored() && o.Unique != nil && o.Unique.Window == nil }), 1)...)
+	if older == nil {
+		return
+	}
+	if older.live() && t.r.IntN(2) == 0 {
+		j := t.timedJob(t.site())
+		j.After, j.parents, j.met["dependency"] = []*v1.TaskRef{t.ref(older)}, []*job{older}, true
+		t.added(j, nil, t.sendAdds(j.site, j.TaskSpec)[0])
+		t.rest()
+	}
+	j := t.timedJob(older.site)
+	j.Key, j.Unique = older.Key, &v1.Unique{Value: older.Unique.Value, Mode: pick(t.r, v1.Unique_MODE_REPLACE, v1.Unique_MODE_RUN_AGAIN)}
+	t.added(j, nil, t.sendAdds(j.site, j.TaskSpec)[0])
+}
+
 // addMany adds several tasks in one request, in whose order they take effect.
 func (t *trial) addMany() {
 	s := t.site()
-	if s.MaxLength > 0 {
+	if s.MaxLength > 0 || s.MaxDependents > 0 {
 		return // which of them fit would depend on their partitions
 	}
 	var jobs []*job
@@ -154,17 +174,29 @@ func (t *trial) added(j, final *job, result *v1.AddTasksResponse_Result) {
 		t.adds = append(t.adds, pastAdd{j.site, proto.CloneOf(j.TaskSpec), result})
 	}
 	if standIns := t.standIns(j); len(standIns) > 0 {
+		if result.GetError().GetReason() == reason.InvalidTime {
+			t.require(slices.ContainsFunc(standIns, func(o *job) bool { return o.tooLateFor(j) }), "%v could honour the deadline of %v", standIns, j)
+			return
+		}
 		i := slices.IndexFunc(standIns, func(o *job) bool { return o.Id == result.GetId() })
 		t.require(result.GetMerged() && i >= 0, "%v should be merged into one of %v", j, standIns)
-		standIns[i].merge(j)
+		t.merge(standIns[i], j)
 		return
 	}
+	full, fullAt := t.full(j.site), j.site.fullAt
+	if j.hasOpenParents() || j.BatchSize != 0 {
+		full, fullAt = t.crowded(j.site, j.Batch != nil), j.site.crowdAt
+		t.reached["dependents have a limit of their own"] = t.reached["dependents have a limit of their own"] || full != t.full(j.site)
+	}
 	// Several partitions learn of each other's lengths with a delay.
-	if result.GetError().GetReason() == reason.QueueFull && (t.full(j.site) || j.site.Partitions > 1 && time.Since(j.site.fullAt) < margin) {
+	if result.GetError().GetReason() == reason.QueueFull && (full || j.site.Partitions > 1 && time.Since(fullAt) < margin) {
+		if final != nil && t.shaken() {
+			final.reserved = true
+		}
 		return
 	}
 	t.require(result.GetId() == j.Id && result.Error == nil && (!result.AlreadyAdded || t.shaken()), "%v should be added", j)
-	t.require(!t.full(j.site) || j.site.Partitions > 1, "%v is added to a full queue", j)
+	t.require(!full || j.site.Partitions > 1, "%v is added to a full queue", j)
 	j.sequence = result.Sequence
 	for _, o := range t.where(func(o *job) bool { return o.site == j.site && o.Key == j.Key && j.Key != "" }) {
 		t.require(o.sequence < j.sequence, "the sequence of %v is not above that of %v", j, o)
@@ -175,25 +207,29 @@ func (t *trial) added(j, final *job, result *v1.AddTasksResponse_Result) {
 // admit puts a job that was added into the world.
 func (w *world) admit(j, final *job) {
 	w.jobs = append(w.jobs, j)
-	j.behind = w.running(j)
-	j.debounce(j.Unique, j.added)
+	w.ages++
+	if j.age, j.latest = w.ages, replaces(j.Unique); j.latest {
+		j.due = j.startWith(j)
+	}
 	if d := j.Unique.GetWindow(); d != nil {
 		j.window = j.added.Add(d.AsDuration())
 	}
 	for _, p := range slices.Clone(j.parents) {
 		if !p.live() {
-			j.hear(p)
+			w.hear(j, p)
 		}
 	}
+	j.startClock()
 	if final != nil {
 		final.parents, final.members = append(final.parents, j), final.members+1
 	}
 }
 
 func (t *trial) closeBatch() {
-	if j := cmp.Or(t.where(func(j *job) bool { return j.stored() && j.BatchSize == api.OpenBatch })...); j != nil {
+	if j := cmp.Or(t.where(func(j *job) bool { return j.stored() && !j.reserved && j.BatchSize == api.OpenBatch })...); j != nil {
 		j.BatchSize = j.members + t.r.Int64N(2)
 		send(t, (*node).CloseBatch, &v1.CloseBatchRequest{Queue: j.site.name, Id: j.Id, Size: j.BatchSize})
+		t.unblocked(j)
 	}
 }
 
@@ -233,12 +269,12 @@ func (t *trial) lookAtSchedule() error {
 	t.require((skipped == 1) == (overlaps && f.overlap == v1.ScheduleSpec_OVERLAP_SKIP), "the schedule ignores its overlap policy: %v", s)
 	if overlaps && f.overlap == v1.ScheduleSpec_OVERLAP_REPLACE {
 		// In another partition, the new task can arrive before the old one is cancelled.
-		if all := t.in(f.site, waiting); f.site.DropOldest && len(all) >= int(f.site.MaxLength) {
-			for _, j := range all {
-				j.surplus = true
+		if f.site.DropOldest && t.length(f.site) >= int(f.site.MaxLength) {
+			for _, j := range t.in(f.site, waiting) {
+				j.surplus = !j.blocked()
 			}
 		}
-		t.end(t.lastFired, cancelled)
+		t.cancel(t.lastFired)
 	}
 	if fired == 1 {
 		f.Id, f.state, f.met["schedule"] = s.LastTaskId, onTheWay, true

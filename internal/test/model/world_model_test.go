@@ -14,17 +14,21 @@ import (
 // More states, for tasks that change queues or come from a schedule.
 const (
 	moved = expired + 1 + iota
+	superseded
 	onTheWay
 )
 
 func (s state) String() string {
-	return [...]string{"waiting", "leased", "dead", "completed", "cancelled", "expired", "moved", "on the way"}[s]
+	return [...]string{"waiting", "leased", "dead", "completed", "cancelled", "expired", "moved", "superseded", "on the way"}[s]
 }
 
 // world is two queues. The second can be the dead-letter queue of the first.
 type world struct {
 	sites [2]*site
 	jobs  []*job
+	ages  int // contents that have been added
+	// reached has the rules that have made a difference.
+	reached map[string]bool
 }
 
 // site is a queue of the world.
@@ -34,6 +38,7 @@ type site struct {
 	paused  bool
 	purging bool      // a task that arrives now may be purged too
 	fullAt  time.Time // when it was last at its max_length
+	crowdAt time.Time // when it was last at its max_dependents
 	spared  int       // tasks that operators have put in since it was last empty; drop_oldest may count so many fewer
 }
 
@@ -54,7 +59,13 @@ type job struct {
 	failed            bool   // it has been dead, or has ended without being completed
 	parents           []*job // those that it still waits for, including the members of its batch
 	members           int64  // that have joined its batch
-	behind            []*job // what was running when it was added to run again
+	reserved          bool   // a kill may have left a place in it to a member that was refused
+
+	turns
+	waits
+	// stopping says that it was cancelled while leased, and keeps its slot: until stopsAt, if its worker has been told.
+	stopping bool
+	stopsAt  time.Time
 
 	// What the server has yet to do, or is free to do, in the background.
 	doomed    bool // a parent has failed
@@ -81,7 +92,7 @@ func (j *job) waitingFor() int64 {
 
 // free reports whether at most its key and its queue keep the job from starting.
 func (j *job) free() bool {
-	return j.state == waiting && !j.doomed && j.waitingFor() == 0 && j.behind == nil && !time.Now().Before(j.due)
+	return j.state == waiting && !j.doomed && j.waitingFor() == 0 && !time.Now().Before(j.due)
 }
 
 func (w *world) where(match func(*job) bool) []*job {
@@ -99,62 +110,45 @@ func (w *world) group(j *job) []*job {
 	return g
 }
 
-// twins returns the other jobs with the unique value of j that match.
-func (w *world) twins(j *job, match func(*job) bool) []*job {
-	return w.where(func(o *job) bool {
-		return o != j && j.Unique != nil && o.site == j.site && o.Key == j.Key && o.Unique.GetValue() == j.Unique.Value && match(o)
-	})
+// working reports whether a worker may be at a job.
+func (j *job) working() bool {
+	return j.state == leased || j.stopping && (j.stopsAt.IsZero() || time.Now().Before(j.stopsAt))
 }
 
-// running returns the jobs that j would have to run after.
-func (w *world) running(j *job) []*job {
-	if g := w.twins(j, func(o *job) bool { return o.live() && o.started }); len(g) > 0 && j.Unique.Mode == v1.Unique_MODE_RUN_AGAIN {
-		return g
-	}
-	return nil
-}
-
-// standIns returns the jobs that a new one can be merged into.
-func (w *world) standIns(j *job) []*job {
-	return w.twins(j, func(o *job) bool {
-		if j.Unique.Window != nil {
-			return j.added.Before(o.window) && (o.live() || !o.failed)
+// limitOf returns the concurrency limit of a job's key, or nil.
+func limitOf(j *job) *int32 {
+	for _, o := range j.site.KeyOverrides {
+		if o.Key == j.Key {
+			return o.Concurrency
 		}
-		return o.live() && (!o.started || j.Unique.Mode == v1.Unique_MODE_KEEP_FIRST && !j.Unique.UntilStarted)
-	})
+	}
+	return j.site.KeyConcurrency
 }
 
-// merge lets j stand for a newer job.
-func (j *job) merge(newer *job) {
-	if newer.Unique.Mode != v1.Unique_MODE_KEEP_FIRST {
-		j.Payload = newer.Payload
-	}
-	j.near = append(j.near, newer)
-	j.debounce(newer.Unique, newer.added)
-}
-
-func (j *job) debounce(u *v1.Unique, now time.Time) {
-	if u.GetMode() != v1.Unique_MODE_DEBOUNCE {
-		return
-	}
-	wait := min(now.Sub(j.added)+u.Debounce.AsDuration(), u.MaxDelay.AsDuration())
-	if due := j.added.Add(max(wait, j.Delay.AsDuration())); j.expires.IsZero() || due.Before(j.expires) {
-		j.due = due
-	}
+// cancel ends a job. A slot is free only when the work has stopped.
+func (w *world) cancel(j *job) {
+	j.stopping = j.state == leased && (j.site.Concurrency != nil || j.Unique != nil || j.Key != "" && (j.site.Ordered || limitOf(j) != nil))
+	w.end(j, cancelled)
 }
 
 // mayStart reports whether a poll may get j after those that it has got already. Where the docs leave a choice, it is
 // not certain that it will.
 func (w *world) mayStart(j *job, got []*job, perKey int32) (may, certain bool) {
 	s := j.site
-	if !j.free() || s.paused || s.Concurrency != nil && len(w.in(s, leased)) >= int(*s.Concurrency) {
+	working := w.where(func(o *job) bool { return o.site == s && o.working() })
+	if !j.free() || s.paused || s.Concurrency != nil && len(working) >= int(*s.Concurrency) {
 		return false, false
 	}
-	certain = j.started || w.running(j) == nil
-	limit, slots := s.KeyConcurrency, int32(0)
-	for _, o := range s.KeyOverrides {
-		if o.Key == j.Key {
-			limit = o.Concurrency
+	if may, certain = w.hasTurn(j, got); !may {
+		return false, false
+	}
+	limit, slots := limitOf(j), int32(0)
+	for _, o := range working {
+		if o.stopping && o.Key == j.Key && j.Key != "" {
+			if slots++; s.Ordered || limit != nil && slots >= *limit {
+				w.reached["a cancelled task keeps its slot"] = true
+				return false, false
+			}
 		}
 	}
 	// A task that was skipped and redriven has no fixed place in its group.
@@ -183,25 +177,15 @@ func (w *world) startable(s *site) []*job {
 
 // end makes a job dead, or ends it.
 func (w *world) end(j *job, how state) {
-	j.state, j.died, j.doomed, j.abandoned, j.behind = how, time.Now(), false, false, nil
+	wasDead := j.state == dead
+	j.orphan, j.mayRevive, j.mustRevive = j.doomed && how == dead, false, false
+	j.state, j.died, j.doomed, j.abandoned = how, time.Now(), false, false
 	j.failed = j.failed || how != completed
-	for _, o := range w.jobs {
-		if slices.Contains(o.parents, j) {
-			o.hear(j)
+	for _, o := range w.dependents(j) {
+		if wasDead && how == completed {
+			o.expect(j)
 		}
-		if slices.Contains(o.behind, j) {
-			o.behind = nil
-		}
-	}
-}
-
-// hear tells a job that its parent is dead or has ended.
-func (j *job) hear(parent *job) {
-	failed := parent.state != completed && !j.IgnoreFailedDependencies
-	j.doomed = j.doomed || failed && j.state == waiting
-	// After a redrive, the job waits for a dead parent again.
-	if !failed || parent.state != dead {
-		j.parents = slices.DeleteFunc(j.parents, func(p *job) bool { return p == parent })
+		w.hear(o, j)
 	}
 }
 
@@ -221,24 +205,24 @@ func (w *world) move(j *job, to *site, sent bool) {
 
 // full reports whether the queue refuses tasks.
 func (w *world) full(s *site) bool {
-	return s.MaxLength > 0 && !s.DropOldest && len(w.in(s, waiting)) >= int(s.MaxLength)
+	return s.MaxLength > 0 && !s.DropOldest && w.length(s) >= int(s.MaxLength)
 }
 
 // holdsUpMove reports whether a queue that drops its oldest has no room for a moved task, behind which others may wait.
 func (w *world) holdsUpMove(s *site) bool {
-	return s.DropOldest && len(w.in(s, waiting)) >= int(s.MaxLength) && slices.ContainsFunc(w.in(s, onTheWay), func(j *job) bool { return j.sent })
+	return s.DropOldest && w.length(s) >= int(s.MaxLength) && slices.ContainsFunc(w.in(s, onTheWay), func(j *job) bool { return j.sent })
 }
 
 // maySpare reports whether the tasks above the limit of j's queue can all be such that operators have put there.
 func (w *world) maySpare(j *job) bool {
-	return j.state == waiting && len(w.in(j.site, waiting)) <= int(j.site.MaxLength)+j.site.spared
+	return j.state == waiting && w.length(j.site) <= int(j.site.MaxLength)+j.site.spared
 }
 
 // overLimit reports whether j is among the jobs of which a limit may remove some.
 func (w *world) overLimit(j *job) bool {
 	s := j.site
 	if j.state == waiting {
-		return s.DropOldest && len(w.in(s, waiting)) > int(s.MaxLength)
+		return s.DropOldest && !j.blocked() && w.length(s) > int(s.MaxLength)
 	}
 	if j.state != dead || s.DeadLetterQueue != "" {
 		return false
@@ -254,12 +238,13 @@ func (j *job) overdue() bool {
 }
 
 // follow takes one step towards the state in which the server shows a job, if there is a cause for it.
-func (w *world) follow(j *job, seen state) bool {
-	switch {
+func (w *world) follow(j *job, shown *v1.Task) bool {
+	switch seen := statesShown[shown.GetState()]; {
 	case seen == j.state:
 		return false
 	case j.state == onTheWay && seen != moved: // "moved" is left from an earlier stay
 		j.state, j.added, j.surplus = waiting, time.Now(), j.site.purging
+		j.startClock()
 		if j.sent {
 			j.site.spared++
 		}
@@ -267,6 +252,10 @@ func (w *world) follow(j *job, seen state) bool {
 		w.retry(j, time.Time{})
 	case seen == expired && j.overdue(), seen == cancelled && j.stored() && (j.purged || j.surplus):
 		w.end(j, seen)
+	case seen == superseded && j.state == waiting:
+		return w.supersede(j, shown.SupersededBy)
+	case j.mayRevive && j.state == dead && seen != moved:
+		w.revive(j)
 	case j.doomed && seen != leased:
 		w.end(j, dead)
 	case seen == moved && j.state == dead && j.site.DeadLetterQueue != "":
@@ -280,7 +269,7 @@ func (w *world) follow(j *job, seen state) bool {
 
 // linked reports whether a job waits for others, or others wait for it.
 func (w *world) linked(j *job) bool {
-	return j.waitingFor() != 0 || slices.ContainsFunc(w.jobs, func(o *job) bool { return o.stored() && slices.Contains(o.parents, j) })
+	return j.waitingFor() != 0 || len(w.dependents(j)) > 0
 }
 
 // owed says what the server still has to do with a job by itself.
@@ -294,6 +283,10 @@ func (w *world) owed(j *job) string {
 		return "expire"
 	case j.doomed:
 		return "die of its parent"
+	case j.mustRevive:
+		return "come back with its parent"
+	case w.mustYield(j):
+		return "give way to newer content"
 	case j.state == waiting && j.purged, w.overLimit(j) && !w.maySpare(j):
 		return "be removed"
 	case j.state == dead && j.site.DeadLetterQueue != "" && !w.linked(j):
@@ -305,7 +298,7 @@ func (w *world) owed(j *job) string {
 // moments returns the times at which time alone changes something.
 func (w *world) moments() (out []time.Time) {
 	for _, j := range w.jobs {
-		if out = append(out, j.window); j.state == waiting {
+		if out = append(out, j.window, j.stopsAt); j.state == waiting {
 			out = append(out, j.due, j.expires)
 		}
 	}

@@ -91,7 +91,7 @@ func send[Req, Resp any](t *trial, fn rpc[Req, Resp], req Req) Resp {
 var statesShown = map[v1.TaskState]state{
 	v1.TaskState_TASK_STATE_UNSPECIFIED: onTheWay, v1.TaskState_TASK_STATE_LEASED: leased, v1.TaskState_TASK_STATE_DEAD: dead,
 	v1.TaskState_TASK_STATE_COMPLETED: completed, v1.TaskState_TASK_STATE_CANCELLED: cancelled,
-	v1.TaskState_TASK_STATE_EXPIRED: expired, v1.TaskState_TASK_STATE_MOVED: moved,
+	v1.TaskState_TASK_STATE_EXPIRED: expired, v1.TaskState_TASK_STATE_MOVED: moved, v1.TaskState_TASK_STATE_SUPERSEDED: superseded,
 }
 
 // look lets the model follow the server, and returns a difference that remains or work that is still owed.
@@ -109,7 +109,7 @@ func (t *trial) look() error {
 				seen[j] = resp.GetTask()
 				j.sequence = cmp.Or(j.sequence, seen[j].GetSequence())
 			}
-			if t.follow(j, statesShown[seen[j].GetState()]) {
+			if t.follow(j, seen[j]) {
 				t.note("%v is now %v", j, j.state)
 				t.noteLimits()
 				again = true
@@ -136,6 +136,9 @@ func (t *trial) noteLimits() {
 	if s := t.sites[0]; t.full(s) {
 		s.fullAt = time.Now()
 	}
+	if s := t.sites[0]; t.crowded(s, false) {
+		s.crowdAt = time.Now()
+	}
 }
 
 // matches reports whether the server shows a job as the model has it.
@@ -151,10 +154,12 @@ func (t *trial) matches(j *job, seen *v1.Task) bool {
 		return false
 	case j.state != waiting:
 		return true
+	case !j.expiresAs(seen):
+		return false
 	case j.waitingFor() != 0 || seen.HeldBy == v1.HoldReason_HOLD_REASON_DEPENDENCY:
 		return seen.WaitingFor == j.waitingFor() && seen.WaitingFor != 0
 	case seen.HeldBy == v1.HoldReason_HOLD_REASON_RUN_AGAIN:
-		return t.running(j) != nil
+		return len(t.rivals(j)) > 0
 	case seen.State == v1.TaskState_TASK_STATE_HELD:
 		return j.Key != "" // polls find out whether it is rightly so
 	case seen.State == v1.TaskState_TASK_STATE_READY:
@@ -184,7 +189,7 @@ func (t *trial) rest() {
 		time.Sleep(margin / 2)
 	}
 	for _, j := range t.jobs {
-		j.purged, j.surplus = false, false
+		j.purged, j.surplus, j.mayRevive = false, false, false
 	}
 	for _, s := range t.sites {
 		if s.purging = false; len(t.in(s, waiting))+len(t.in(s, leased)) == 0 {
@@ -198,6 +203,7 @@ func (t *trial) rest() {
 // try carries out a program. The seed chooses the cluster and the queues.
 func try(seed uint64, ops []operation) (t *trial, err error) {
 	t = &trial{r: rand.New(rand.NewPCG(seed, 2)), likes: map[string]bool{}}
+	t.reached = map[string]bool{}
 	if t.c, err = newCluster(pick(t.r, 1, 3), pick(t.r, 5*time.Minute, 5*time.Second)); err != nil {
 		return t, err
 	}
@@ -232,8 +238,11 @@ func try(seed uint64, ops []operation) (t *trial, err error) {
 func (t *trial) drain() {
 	t.pause(false)
 	t.update(&v1.QueueConfig{}, "concurrency", "max_length", "drop_oldest")
-	for t.rest(); len(t.where((*job).stored)) > 0; t.rest() {
-		if t.any(leased) != nil {
+	for t.rest(); len(t.where(func(j *job) bool { return j.stored() || j.working() })) > 0; t.rest() {
+		if len(t.where(func(j *job) bool { return j.stopping && j.working() })) > 0 {
+			t.step("stop")
+			time.Sleep(time.Second)
+		} else if t.any(leased) != nil {
 			t.step("complete")
 		} else if i := slices.IndexFunc(t.sites[:], func(s *site) bool { return len(t.startable(s)) > 0 }); i >= 0 {
 			t.poll(t.sites[i])

@@ -18,7 +18,7 @@ import (
 var worldSteps = map[string]int{
 	"add": 36, "poll": 14, "wait": 6, "complete": 6, "retry": 5, "fail": 6, "release": 2, "snooze": 4, "abandon": 3, "reschedule": 4,
 	"cancel": 3, "purge": 1, "redrive": 6, "move": 3, "close": 2, "schedule": 4, "pause": 2, "set": 8, "partitions": 4, "kill": 8,
-	"handover": 1, "sleep": 2, "add many": 8, "repeat": 4,
+	"handover": 1, "sleep": 2, "add many": 8, "repeat": 4, "stop": 3, "newer": 10,
 }
 
 func (t *trial) step(kind string) {
@@ -27,6 +27,10 @@ func (t *trial) step(kind string) {
 		t.add()
 	case "add many":
 		t.addMany()
+	case "newer":
+		t.addNewer()
+	case "stop":
+		t.stop()
 	case "repeat":
 		t.repeat()
 	case "poll":
@@ -121,6 +125,9 @@ func (t *trial) create() {
 		if i == 0 && t.likes["dead letter"] {
 			c.DeadLetterQueue = "b"
 		}
+		if t.r.IntN(4) == 0 {
+			c.TimeToLive = durationpb.New(45 * time.Second)
+		}
 		send(t, (*node).CreateQueue, &v1.CreateQueueRequest{Queue: name, Config: c})
 		t.sites[i] = &site{QueueConfig: c, name: name}
 	}
@@ -143,7 +150,8 @@ func (t *trial) set() {
 	case 5:
 		t.update(&v1.QueueConfig{DeadMaxCount: t.r.Int64N(3), DeadMaxAge: pick(t.r, nil, t.seconds())}, "dead_max_count", "dead_max_age")
 	case 6:
-		t.update(&v1.QueueConfig{MaxLength: 3 + t.r.Int64N(8), DropOldest: t.r.IntN(2) == 0}, "max_length", "drop_oldest")
+		t.update(&v1.QueueConfig{MaxLength: 3 + t.r.Int64N(8), DropOldest: t.r.IntN(2) == 0, MaxDependents: t.r.Int64N(3)},
+			"max_length", "drop_oldest", "max_dependents")
 	case 7:
 		t.update(&v1.QueueConfig{SkipDead: t.sites[0].Ordered}, "skip_dead")
 	}
@@ -165,7 +173,7 @@ func (t *trial) pause(on bool) {
 // kill lets a node die at one of the writes that a step causes, or else after them.
 func (t *trial) kill() {
 	kind := t.prepare("add", "add", "add many", "complete", "fail", "snooze", "cancel", "redrive", "move", "schedule", "partitions",
-		"close", "purge", "set", "retry", "reschedule")
+		"close", "purge", "set", "retry", "reschedule", "newer", "stop")
 	f := &t.c.fuse
 	f.lastArrives.Store(t.r.IntN(2) == 0)
 	f.writesLeft.Store(1 + t.r.Int64N(4))
@@ -275,13 +283,33 @@ func (t *trial) endLease(kind string, j *job) {
 	}
 }
 
+// stop lets the worker of a cancelled task confirm that it has stopped, or only learn of the cancellation.
+func (t *trial) stop() {
+	if j := t.any(leased); j != nil && t.r.IntN(2) == 0 {
+		t.change("cancel", j)
+		t.rest()
+		t.poll(j.site)
+		t.rest()
+	}
+	switch j := cmp.Or(t.where(func(j *job) bool { return j.stopping && j.stopsAt.IsZero() })...); {
+	case j == nil:
+	case t.r.IntN(3) == 0:
+		e := &v1.ExtendLeasesRequest_Extension{LeaseToken: j.token}
+		j.stopsAt = time.Now().Add(15 * time.Second)
+		send(t, (*node).ExtendLeases, &v1.ExtendLeasesRequest{Queue: j.site.name, Extensions: []*v1.ExtendLeasesRequest_Extension{e}})
+	default:
+		send(t, (*node).ReleaseTasks, &v1.ReleaseTasksRequest{Queue: j.site.name, LeaseTokens: [][]byte{j.token}})
+		j.stopping = false
+	}
+}
+
 // change does what an operator can do with one task.
 func (t *trial) change(kind string, j *job) {
 	queue, key := j.site.name, pick(t.r, "", j.Key)
 	switch kind {
 	case "cancel":
 		send(t, (*node).CancelTask, &v1.CancelTaskRequest{Queue: queue, Id: j.Id, Key: key})
-		t.end(j, cancelled)
+		t.cancel(j)
 	case "reschedule":
 		delay := t.seconds()
 		if j.due = time.Now().Add(delay.AsDuration()); !j.expires.IsZero() || t.r.IntN(2) == 0 {
@@ -290,8 +318,7 @@ func (t *trial) change(kind string, j *job) {
 		send(t, (*node).RescheduleTask, &v1.RescheduleTaskRequest{Queue: queue, Id: j.Id, Key: key, Delay: delay})
 	case "redrive":
 		send(t, (*node).RedriveDeadTasks, &v1.RedriveDeadTasksRequest{Queue: queue, Ids: []string{j.Id}})
-		j.site.spared++
-		j.state, j.attempt, j.due, j.expires, j.started, j.redriven = waiting, 0, time.Time{}, time.Time{}, true, true
+		t.redrive(j)
 	case "move":
 		to := t.sites[1-slices.Index(t.sites[:], j.site)]
 		req := &v1.RedriveDeadTasksRequest{Queue: queue, Ids: []string{j.Id}, ToQueue: to.name}

@@ -17,6 +17,14 @@ var worldFeatures = []string{
 	"cancel", "redrive", "move", "dead letter", "retention", "max length", "partitions", "kill",
 }
 
+// rules are the situations that the programs have to reach, because a rule of the model makes a difference there.
+var rules = []string{
+	"a merge moves the deadline", "a merge moves the start", "a retry is superseded", "a redriven task is superseded",
+	"an heir gets dependents", "newer content waits for a running attempt",
+	"the time to live starts after the wait", "dependents have a limit of their own", "a redrive revives a dependent",
+	"a cancelled task keeps its slot",
+}
+
 // meet records a feature in the lives of the tasks of the first queue.
 func (w *world) meet(feature string) {
 	for _, j := range w.where(func(j *job) bool { return j.stored() && j.site == w.sites[0] }) {
@@ -69,19 +77,24 @@ func TestFeatures_workTogether(t *testing.T) {
 	unmet := func() [][2]string {
 		return slices.DeleteFunc(slices.Collect(maps.Keys(pairs)), func(p [2]string) bool { return pairs[p] > 0 })
 	}
+	unreached := slices.Clone(rules)
 	programs := cmp.Or(*programsFlag, 25)
 	if testing.Short() {
 		programs = 3
 	}
+	if testing.Short() || *programsFlag == 1 {
+		unreached = nil
+	}
 	inBubble(t, func(t *testing.T) {
 		n := 0
-		for ; !t.Failed() && (n < programs || *pairsFlag && len(unmet()) > 0); n++ {
+		for ; !t.Failed() && (n < programs || len(unreached) > 0 || *pairsFlag && len(unmet()) > 0); n++ {
 			if n == programs+mostPrograms {
-				t.Fatalf("never met: %q", unmet())
+				t.Fatalf("never reached: %q; never met: %q", unreached, unmet())
 			}
 			seed := *seedFlag + uint64(n)
 			ops := program(seed, worldSteps, 30)
 			tr, err := try(seed, ops)
+			unreached = slices.DeleteFunc(unreached, func(rule string) bool { return tr.reached[rule] })
 			if tr.countPairs(pairs); err == nil {
 				continue
 			}

@@ -271,6 +271,37 @@ func TestReal_longJobsKeepTheirLeaseAndCancelledOnesEnd(t *testing.T) {
 	}
 }
 
+func TestReal_aCancelledHandlerKeepsItsKeyUntilItReturns(t *testing.T) {
+	t.Parallel()
+	client := connect(t)
+	if _, err := client.Queues().Create(within(t), "q", switchyard.QueueConfig{KeyConcurrency: switchyard.Limit(1)}); err != nil {
+		t.Fatal(err)
+	}
+	added, err := client.AddMany(within(t), "q", []switchyard.Task{{Kind: "first", Key: "k", LeaseTime: 9 * time.Second}, {Kind: "second", Key: "k"}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	events := make(chan string, 10)
+	w, stop := work(t, client, switchyard.HandlerFunc(func(ctx context.Context, job *switchyard.Job) error {
+		if events <- job.Kind + " starts"; job.Kind == "first" {
+			<-ctx.Done()
+			time.Sleep(10 * time.Second) // longer than the heartbeat for which one extension keeps the slot
+			events <- "first returns"
+		}
+		return nil
+	}), switchyard.WorkerOptions{Concurrency: 2, OnError: func(switchyard.TaskError) {}})
+	order := []string{<-events}
+	if _, err := client.Cancel(within(t), "q", added[0].ID); err != nil {
+		t.Fatal(err)
+	}
+	if order = append(order, <-events, <-events); order[1] != "first returns" {
+		t.Errorf("order %q", order)
+	}
+	if err := stop(); err != nil || w.Stats().Errors != 0 || w.Stats().LeasesLost != 1 {
+		t.Errorf("%v, %+v", err, w.Stats())
+	}
+}
+
 func TestReal_stopHandsBackAtOnce(t *testing.T) {
 	client := connect(t)
 	tasks := make([]switchyard.Task, 50)

@@ -1,0 +1,126 @@
+package matching
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"github.com/switchyard-dev/switchyard/api/reason"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/feature"
+)
+
+func (f *fixture) cancelTask(s *v1.TaskSpec) {
+	f.Helper()
+	_, err := f.CancelTask(f.ctx, &v1.CancelTaskRequest{Namespace: "default", Queue: "q", Id: s.GetId()})
+	require.NoError(f, err)
+}
+
+func (f *fixture) redriveTasks(tasks ...*v1.TaskSpec) {
+	f.Helper()
+	req := &v1.RedriveDeadTasksRequest{}
+	for _, s := range tasks {
+		req.Ids = append(req.Ids, s.GetId())
+	}
+	n, err := f.redrive(req)
+	require.NoError(f, err)
+	require.EqualValues(f, len(tasks), n)
+	time.Sleep(time.Second)
+}
+
+func TestTimeToLive_ofTheQueueStartsAfterTheWait_andThatOfTheTaskDoesNot(t *testing.T) {
+	withEnds(t, &v1.QueueConfig{Partitions: 4, TimeToLive: durationpb.New(time.Minute)}, func(f *fixture) {
+		final, own := finalSpec(1), withTTL(finalSpec(1), time.Minute)
+		f.add("q", final, own)
+		f.add("q", memberOf(final, spec("member")))
+		l := f.only("member")
+		time.Sleep(5 * time.Minute)
+		require.Equal(f, v1.TaskState_TASK_STATE_EXPIRED, f.state(own))
+		f.complete("q", l)
+		time.Sleep(50 * time.Second)
+		require.Equal(f, v1.TaskState_TASK_STATE_READY, f.state(final))
+		time.Sleep(20 * time.Second)
+		require.Equal(f, v1.TaskState_TASK_STATE_EXPIRED, f.state(final))
+	})
+}
+
+func TestDropOldest_takesNoDependent_whileItWaitsOrWhenItIsReleased(t *testing.T) {
+	withEnds(t, &v1.QueueConfig{Partitions: 1, MaxLength: 2, DropOldest: true}, func(f *fixture) {
+		final, first := finalSpec(1), spec("first")
+		f.add("q", final, memberOf(final, spec("member")))
+		l := f.only("member")
+		f.add("q", first, spec(""), spec(""))
+		require.Equal(f, v1.TaskState_TASK_STATE_CANCELLED, f.state(first))
+		f.complete("q", l)
+		time.Sleep(time.Second)
+		f.add("q", spec(""))
+		require.Equal(f, v1.TaskState_TASK_STATE_READY, f.state(final))
+		require.EqualValues(f, 3, f.describe("q").GetCounts().GetReady())
+	})
+}
+
+func TestMaxDependents_leavesRoomForMembers(t *testing.T) {
+	withEnds(t, &v1.QueueConfig{Partitions: 1, MaxLength: 2}, func(f *fixture) {
+		final, member := finalSpec(2), spec("member")
+		got := f.add("q", final, finalSpec(1), finalSpec(1))
+		require.Equal(f, reason.QueueFull, got[2].GetError().GetReason())
+		require.Contains(f, got[2].GetError().GetMessage(), "max_dependents")
+		require.Nil(f, f.add("q", memberOf(final, member))[0].GetError())
+		require.Nil(f, f.add("q", memberOf(final, after(spec("second"), member)))[0].GetError())
+	})
+}
+
+func TestMaxDependents_countsThoseStoredBelowTheFeatureLevel(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		gate := &feature.Gate{}
+		f := timelessFixture(t, Options{Router: newStore(t, ""), Level: gate})
+		f.createWith("q", &v1.QueueConfig{Partitions: 1, MaxLength: 2})
+		f.add("q", finalSpec(1), finalSpec(1))
+		f.unloadAll("q", 1)
+		gate.Raise(feature.Newest)
+		got := f.add("q", finalSpec(1), spec(""))
+		require.Equal(t, reason.QueueFull, got[0].GetError().GetReason())
+		require.Nil(t, got[1].GetError())
+		require.Empty(t, f.repair("q", false).GetFindings())
+	})
+}
+
+func TestRedrive_revivesWhatDiedOfTheTask_withItsTimes(t *testing.T) {
+	withEnds(t, &v1.QueueConfig{Partitions: 4}, func(f *fixture) {
+		final := finalSpec(1)
+		final.Payload = []byte("final")
+		member := memberOf(final, spec("member"))
+		next, late, delayed := after(spec("next"), final), withTTL(after(spec(""), member), time.Minute), after(spec(""), member)
+		delayed.Delay = durationpb.New(24 * time.Hour)
+		f.add("q", final, member, next, late, delayed)
+		f.bury(f.only("member"))
+		time.Sleep(2 * time.Minute)
+		require.EqualValues(f, 5, f.describe("q").GetCounts().GetDead())
+
+		f.redriveTasks(member)
+		f.redriveTasks(next, final) // as scripts have done
+		for _, payload := range []string{"member", "final", "next"} {
+			f.complete("q", f.only(payload))
+		}
+		require.Equal(f, v1.TaskState_TASK_STATE_DEAD, f.state(late))
+		require.Equal(f, v1.TaskState_TASK_STATE_DELAYED, f.state(delayed))
+	})
+}
+
+func TestRedrive_revivesNoTaskThatHasLostAnotherParent(t *testing.T) {
+	withEnds(t, &v1.QueueConfig{Partitions: 4}, func(f *fixture) {
+		dying, cancelled := spec("dying"), finalSpec(1)
+		child := after(spec(""), dying, cancelled)
+		f.add("q", dying, cancelled, child)
+		f.bury(f.only("dying"))
+		time.Sleep(time.Second)
+		f.cancelTask(cancelled)
+		time.Sleep(time.Second)
+		f.redriveTasks(dying)
+		f.complete("q", f.only("dying"))
+		f.requireNothingStarts()
+		require.Equal(f, cancelled.GetId(), f.get("q", child.GetId()).GetDeath().GetDependency().GetId())
+	})
+}

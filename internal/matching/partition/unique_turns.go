@@ -1,0 +1,90 @@
+package partition
+
+import (
+	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/matching/unique"
+)
+
+// A value can have several live tasks: after an add while one is running, and after a redrive. All but one are held, and a
+// round decides which one runs next, and which are superseded. Package unique has the rules.
+
+// takeTurns brings the tasks with the value of ref in line with the rules. A round must be deciding, and have read them.
+// lapsed says that a lapse has asked for it, and not an add.
+func (c *Partition) takeTurns(b *Batch, ref taskRef, lapsed bool) {
+	name := ref.ties.UniqueName()
+	claims := c.unique.round.values[name].claims.Live(c.uniqueNow())
+	v := unique.Value{Stopping: c.stopping.values[name] > 0, Grouped: c.queue.Ordered && name.Key != ""}
+	if len(claims) < 2 && !lapsed && !v.Stopping {
+		return
+	}
+	ids, stored := map[uint64]routing.TaskID{}, map[uint64]*rows.StoredTask{}
+	for i := range claims {
+		seq := claims[i].Seq
+		t := rows.StoredTask{Seq: seq, State: rows.StoredLeased}
+		if l := c.leases.bySeq[seq]; l != nil {
+			t.Ties = l.Ties
+		} else if found := c.waitingTask(&claims[i]); found != nil {
+			t = found.StoredTask
+		} else {
+			// The task has changed since the read, so the next round tries again.
+			c.putLapse(b, rows.Lapse{At: c.time(), ClaimRef: claims[i].ClaimRef})
+			return
+		}
+		ids[seq], stored[seq] = claims[i].Task.ID, &t
+		v.Tasks = append(v.Tasks, unique.Task{
+			Seq: seq, Age: max(seq, t.Ties.Replaced), Latest: t.Ties.Has(rows.TieLatest), First: t.Ties.Has(rows.TieFirst),
+			Running: t.State == rows.StoredLeased, Started: t.Started(), Held: t.Held.Reasons&rows.HeldByValue != 0,
+			Blocked: t.Blocked(), Watched: c.watches.bySeq[seq] > 0,
+		})
+	}
+	for _, step := range v.Steps(c.m.Tagged) {
+		switch t := stored[step.Seq]; step.Action {
+		case unique.Outdate:
+			c.outdate(b, c.leases.bySeq[step.Seq])
+		case unique.Supersede:
+			c.supersede(b, t, ids[step.Heir])
+		case unique.HandOver:
+			// For a task that is held already, the job is under way, and ends with a lapse.
+			if c.holdForValue(b, t) || lapsed {
+				c.putOutcome(b, &rows.OutcomeRow{Seq: t.Seq, ID: t.ID, Outcome: rows.OutcomeOutdated, Heir: ids[step.Heir]})
+			}
+		case unique.Hold:
+			c.holdForValue(b, t)
+		case unique.Release:
+			c.unhold(b, t, rows.HeldByValue)
+		}
+	}
+}
+
+// outdate marks a lease, so that its task is held if it comes back.
+func (c *Partition) outdate(b *Batch, l *heldLease) {
+	if !l.Ties.Has(rows.TieOutdated) {
+		ties := *l.Ties
+		ties.Flags |= rows.TieOutdated
+		l.Ties = &ties
+		b.PutRow(rows.SpaceLeases, c.m.UID, l.seq, &l.Lease)
+	}
+}
+
+// supersede ends a waiting task that has no dependents.
+func (c *Partition) supersede(b *Batch, t *rows.StoredTask, heir routing.TaskID) {
+	c.endStoredIn(b, t, rows.EndingSuperseded)
+	b.PutID(c.m.UID, t.ID, &rows.IDRow{Seq: t.Seq, AddedAt: t.AddedAt, Loc: t.Loc, Ending: rows.EndingSuperseded, Into: heir, Sequence: t.Ties.Sequence})
+	c.stats.count(c.now, StatSuperseded, 1)
+}
+
+// holdForValue holds a waiting task, and reports whether it was not held for its value before. It keeps its time and attempts.
+func (c *Partition) holdForValue(b *Batch, t *rows.StoredTask) bool {
+	if t.Held.Reasons&rows.HeldByValue != 0 {
+		return false
+	}
+	h := rows.Held{Reasons: t.Held.Reasons&^rows.HeldByKey | rows.HeldByValue, At: t.At, Attempt: t.Attempt}
+	if h.LastError = c.unique.round.waiting[t.Seq].LastError; t.State == rows.StoredHeld {
+		h.At = t.Held.At
+	}
+	c.leaveState(b, t)
+	c.deferBody(b, t)
+	c.hold(b, t.Seq, &h)
+	return true
+}

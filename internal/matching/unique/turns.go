@@ -1,0 +1,113 @@
+package unique
+
+import "slices"
+
+// Task is a live task of a value, as far as that decides when it may run.
+type Task struct {
+	Seq uint64
+	// Age is the sequence number of the add that its content comes from.
+	Age uint64
+	// Latest says that it supersedes older content, and First that it is a duplicate of any other live task.
+	Latest, First bool
+
+	Running bool
+	Started bool // a worker has had it, or it was redriven
+	Held    bool // for its value
+	Blocked bool // it waits for parents
+	Watched bool // it has dependents
+}
+
+// Value is everything that decides the order of the tasks with one unique value.
+type Value struct {
+	Tasks []Task // by sequence number
+	// Stopping says that a cancelled task may still be running.
+	Stopping bool
+	// Grouped says that the tasks are in one group of an ordered queue, so newer ones wait for older ones anyway.
+	Grouped bool
+}
+
+// heir returns the task that supersedes t, or nil. A task is not superseded before its parents have ended: the heir waits
+// for it, and so for them.
+func (v *Value) heir(t *Task) (heir *Task) {
+	// Dependents must not be passed to a task that may be waiting for them, as a dependent or in a group.
+	if t.Blocked || t.Watched && v.Grouped {
+		return nil
+	}
+	for i := range v.Tasks {
+		o := &v.Tasks[i]
+		newer := o.Latest && o.Age > t.Age
+		original := t.First && t.returned() && o.Seq != t.Seq && (!o.returned() || o.Seq < t.Seq)
+		if (newer || original) && !(t.Watched && o.Blocked) && (heir == nil || o.Age > heir.Age) {
+			heir = o
+		}
+	}
+	return heir
+}
+
+// returned reports whether a task has come back, and has yet to learn whether it may run.
+func (t *Task) returned() bool { return t.Held && t.Started }
+
+// outdated reports whether newer content waits for t.
+func (v *Value) outdated(t *Task) bool {
+	return slices.ContainsFunc(v.Tasks, func(o Task) bool { return o.Latest && o.Age > t.Age })
+}
+
+// waits reports whether t has to let another task go first: an older one, or one that has been given its turn.
+func (v *Value) waits(t *Task) bool {
+	return v.Stopping || slices.ContainsFunc(v.Tasks, func(o Task) bool {
+		return o.Seq < t.Seq || o.Seq > t.Seq && !o.Held && !o.Blocked && !v.Grouped
+	})
+}
+
+// Action is something to do to a task.
+type Action uint8
+
+// The actions.
+const (
+	Outdate   Action = iota + 1 // it is running, and must be looked at again before another attempt
+	Supersede                   // it ends
+	HandOver                    // it is held, and passes its dependents to the heir
+	Hold
+	Release
+)
+
+// Step is an action for the task with a sequence number.
+type Step struct {
+	Action    Action
+	Seq, Heir uint64
+}
+
+// Steps returns what has to be done, with at most one step for each task. Unless supersede is set, which needs
+// feature.Superseding, tasks only run one after the other.
+func (v Value) Steps(supersede bool) (steps []Step) {
+	left := Value{Stopping: v.Stopping, Grouped: v.Grouped}
+	handing := map[uint64]bool{}
+	for i := range v.Tasks {
+		t := &v.Tasks[i]
+		switch heir := v.heir(t); {
+		case !supersede:
+		case t.Running && v.outdated(t):
+			steps = append(steps, Step{Outdate, t.Seq, 0})
+		case t.Running || heir == nil:
+		case t.Watched:
+			steps, handing[t.Seq] = append(steps, Step{HandOver, t.Seq, heir.Seq}), true
+		default:
+			steps = append(steps, Step{Supersede, t.Seq, heir.Seq})
+			continue
+		}
+		left.Tasks = append(left.Tasks, *t)
+	}
+	for i := range left.Tasks {
+		switch t := &left.Tasks[i]; {
+		case handing[t.Seq]:
+		case left.waits(t):
+			// An add has given newer content to a task that was free to run beside the others.
+			if t.Latest && !t.Held && !t.Started && supersede {
+				steps = append(steps, Step{Hold, t.Seq, 0})
+			}
+		case t.Held && (!t.Blocked || !supersede):
+			steps = append(steps, Step{Release, t.Seq, 0})
+		}
+	}
+	return steps
+}

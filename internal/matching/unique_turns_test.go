@@ -1,0 +1,215 @@
+package matching
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"github.com/switchyard-dev/switchyard/api/reason"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/feature"
+	"github.com/switchyard-dev/switchyard/internal/matching/job"
+)
+
+// inEachMode runs a test for the modes in which the newest content wins.
+func inEachMode(t *testing.T, test func(f *fixture, version func(payload string) *v1.TaskSpec)) {
+	for _, mode := range []v1.Unique_Mode{v1.Unique_MODE_REPLACE, v1.Unique_MODE_DEBOUNCE, v1.Unique_MODE_RUN_AGAIN} {
+		t.Run(mode.String(), func(t *testing.T) {
+			withEnds(t, &v1.QueueConfig{Partitions: 4}, func(f *fixture) {
+				test(f, func(payload string) *v1.TaskSpec {
+					s := uniqueSpec(payload, mode)
+					if mode == v1.Unique_MODE_DEBOUNCE {
+						s.Unique.Debounce = durationpb.New(time.Second)
+					}
+					return s
+				})
+			})
+		})
+	}
+}
+
+// only returns the one task that a poll gets, which must have this payload.
+func (f *fixture) only(payload string) *v1.LeasedTask {
+	f.Helper()
+	got := f.poll("q", 10, 30*time.Second, time.Hour)
+	require.Len(f, got, 1)
+	require.Equal(f, payload, string(got[0].GetPayload()))
+	return got[0]
+}
+
+func (f *fixture) requireNothingStarts() {
+	f.Helper()
+	require.Empty(f, f.poll("q", 10, 10*time.Second, time.Hour))
+}
+
+func (f *fixture) state(s *v1.TaskSpec) v1.TaskState { return f.get("q", s.GetId()).GetState() }
+
+func (f *fixture) bury(l *v1.LeasedTask) {
+	f.fail("q", &v1.FailTasksRequest_Failure{LeaseToken: l.GetLeaseToken(), NotRetryable: true})
+}
+
+func after(s *v1.TaskSpec, parents ...*v1.TaskSpec) *v1.TaskSpec {
+	s.After = specAfter("", parents...).After
+	return s
+}
+
+func withTTL(s *v1.TaskSpec, ttl time.Duration) *v1.TaskSpec {
+	s.TimeToLive = durationpb.New(ttl)
+	return s
+}
+
+func TestMerge_takesTheDeadlineOfTheNewerAdd(t *testing.T) {
+	inEachMode(t, func(f *fixture, version func(string) *v1.TaskSpec) {
+		f.add("q", withTTL(version("old"), 5*time.Second), version("new"))
+		time.Sleep(time.Minute)
+		f.complete("q", f.only("new"))
+
+		first := version("old")
+		f.add("q", first, withTTL(version("new"), 5*time.Second))
+		time.Sleep(time.Minute)
+		require.Equal(f, v1.TaskState_TASK_STATE_EXPIRED, f.state(first))
+	})
+}
+
+func TestMerge_isRefusedIfTheTaskStartsAfterTheNewDeadline(t *testing.T) {
+	withEnds(t, nil, func(f *fixture) {
+		first := uniqueSpec("old", v1.Unique_MODE_RUN_AGAIN)
+		first.Delay = durationpb.New(time.Hour)
+		got := f.add("q", first, withTTL(uniqueSpec("new", v1.Unique_MODE_RUN_AGAIN), time.Minute))[1]
+		require.Equal(f, reason.InvalidTime, got.GetError().GetReason())
+		require.Equal(f, "old", string(f.get("q", first.GetId()).GetPayload()))
+	})
+}
+
+func TestReplace_takesTheStartTimeAndTheMoreUrgentPriority(t *testing.T) {
+	withEnds(t, nil, func(f *fixture) {
+		tomorrow := func() *v1.TaskSpec {
+			s := uniqueSpec("tomorrow", v1.Unique_MODE_REPLACE)
+			s.Delay = durationpb.New(24 * time.Hour)
+			return s
+		}
+		urgent := uniqueSpec("urgent", v1.Unique_MODE_REPLACE)
+		urgent.Priority, urgent.MaxAttempts = 1, 7
+		f.add("q", tomorrow(), urgent, uniqueSpec("now", v1.Unique_MODE_REPLACE))
+		l := f.only("now")
+		require.Equal(f, []int32{1, 7}, []int32{l.GetPriority(), l.GetMaxAttempts()})
+		f.complete("q", l)
+
+		f.add("q", uniqueSpec("now", v1.Unique_MODE_REPLACE), tomorrow())
+		f.requireNothingStarts()
+	})
+}
+
+func TestUnique_newerContentWaitsForTheParentsOfAllItsAdds(t *testing.T) {
+	inEachMode(t, func(f *fixture, version func(string) *v1.TaskSpec) {
+		var parents []*v1.LeasedTask
+		f.add("q", version("old"))
+		// More than a round reads of one value.
+		for i := range 70 {
+			p := spec("parent")
+			f.add("parents", p)
+			s := version(fmt.Sprint(i))
+			s.After = specAfter("parents", p).After
+			require.False(f, f.add("q", s)[0].GetMerged())
+			parents = append(parents, f.poll("parents", 1, time.Second, time.Hour)...)
+		}
+		f.complete("parents", parents[1:]...)
+		f.requireNothingStarts()
+		f.complete("parents", parents[0])
+		f.only("69")
+	})
+}
+
+func TestUnique_aChainOfOneValueRunsInOrder(t *testing.T) {
+	withEnds(t, nil, func(f *fixture) {
+		chain := []*v1.TaskSpec{uniqueSpec("0", v1.Unique_MODE_REPLACE)}
+		f.add("q", chain[0])
+		for i := 1; i < 70; i++ {
+			chain = append(chain, after(uniqueSpec(fmt.Sprint(i), v1.Unique_MODE_REPLACE), chain[i-1]))
+			f.add("q", chain[i])
+		}
+		for i := range chain {
+			f.complete("q", f.only(fmt.Sprint(i)))
+		}
+	})
+}
+
+func TestUnique_aRetryIsSuperseded_andPassesOnItsDependents(t *testing.T) {
+	inEachMode(t, func(f *fixture, version func(string) *v1.TaskSpec) {
+		old, newer := version("old"), version("new")
+		f.add("q", old)
+		l := f.only("old")
+		dependents := make([]*v1.TaskSpec, job.PageRows+10)
+		for i := range dependents {
+			dependents[i] = after(spec("dependent"), old)
+		}
+		f.add("q", dependents...)
+		f.add("q", newer)
+		f.requireNothingStarts()
+		f.unloadAll("q", 4)
+		f.fail("q", &v1.FailTasksRequest_Failure{LeaseToken: l.GetLeaseToken(), RetryDelay: durationpb.New(0)})
+
+		l = f.only("new")
+		require.Equal(f, newer.GetId(), f.get("q", old.GetId()).GetSupersededBy())
+		f.add("q", after(spec("late"), old))
+		f.requireNothingStarts()
+		f.complete("q", l)
+		time.Sleep(time.Second)
+		require.EqualValues(f, len(dependents)+1, f.describe("q").GetCounts().GetReady())
+	})
+}
+
+func TestFail_saysThatTheTaskIsSuperseded(t *testing.T) {
+	inEachMode(t, func(f *fixture, version func(string) *v1.TaskSpec) {
+		f.add("q", version("old"))
+		l := f.only("old")
+		f.add("q", version("new"))
+		require.Equal(f, v1.TaskState_TASK_STATE_SUPERSEDED, f.fail("q", &v1.FailTasksRequest_Failure{LeaseToken: l.GetLeaseToken()}).GetState())
+		require.Equal(f, []string{reason.TaskSuperseded}, f.complete("q", l))
+	})
+}
+
+func TestUnique_aRetryGoesOnIfTheNewerTaskWasCancelled(t *testing.T) {
+	inEachMode(t, func(f *fixture, version func(string) *v1.TaskSpec) {
+		newer := version("new")
+		f.add("q", version("old"))
+		l := f.only("old")
+		f.add("q", newer)
+		f.cancelTask(newer)
+		f.fail("q", &v1.FailTasksRequest_Failure{LeaseToken: l.GetLeaseToken()})
+		require.EqualValues(f, 2, f.only("old").GetAttempt())
+	})
+}
+
+func TestRedrive_runsOnlyTheNewestTaskOfAValue(t *testing.T) {
+	inEachMode(t, func(f *fixture, version func(string) *v1.TaskSpec) {
+		for i := range 70 {
+			f.add("q", version(fmt.Sprint(i)))
+			f.bury(f.only(fmt.Sprint(i)))
+		}
+		_, err := f.redrive(&v1.RedriveDeadTasksRequest{All: true})
+		require.NoError(f, err)
+		f.bury(f.only("69"))
+
+		f.add("q", version("running"))
+		l := f.only("running")
+		_, err = f.redrive(&v1.RedriveDeadTasksRequest{All: true})
+		require.NoError(f, err)
+		f.complete("q", l)
+		f.requireNothingStarts()
+	})
+}
+
+func TestUnique_belowTheFeatureLevel_newerContentRunsAfterTheRetries(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		f := timelessFixture(t, Options{Router: newStore(t, ""), Level: &feature.Gate{}, Partitions: 1})
+		f.add("q", uniqueSpec("old", v1.Unique_MODE_REPLACE))
+		f.fail("q", &v1.FailTasksRequest_Failure{LeaseToken: f.only("old").GetLeaseToken()})
+		f.add("q", uniqueSpec("new", v1.Unique_MODE_REPLACE))
+		f.complete("q", f.only("old"))
+		f.only("new")
+	})
+}

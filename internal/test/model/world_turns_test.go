@@ -1,0 +1,162 @@
+package model
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+)
+
+// The rule for unique values: a merge loses nothing that was acknowledged, older content does not win, and tasks of one value
+// do not run together.
+
+// turns is what decides when a job with a unique value runs.
+type turns struct {
+	age    int  // of its content
+	latest bool // it comes from an add that replaces
+	// excused says that it has had dependents which its heirs could not take over, so it may run after all.
+	excused bool
+	heir    *job
+}
+
+// exclusive reports whether a job must not run beside another such job with its value.
+func (j *job) exclusive() bool { return j.latest || j.redriven || j.keepsFirst() }
+
+func (j *job) keepsFirst() bool {
+	return !j.latest && j.Unique.GetMode() == v1.Unique_MODE_KEEP_FIRST && !j.Unique.UntilStarted && j.Unique.Window == nil
+}
+
+func replaces(u *v1.Unique) bool { return u != nil && u.Mode != v1.Unique_MODE_KEEP_FIRST }
+
+// twins returns the other jobs with the unique value of j that match.
+func (w *world) twins(j *job, match func(*job) bool) []*job {
+	return w.where(func(o *job) bool {
+		return o != j && j.Unique != nil && o.site == j.site && o.Key == j.Key && o.Unique.GetValue() == j.Unique.Value && match(o)
+	})
+}
+
+// rivals returns the jobs that j may have to wait for because of its value.
+func (w *world) rivals(j *job) []*job {
+	return w.twins(j, func(o *job) bool { return o.live() || o.working() })
+}
+
+// standIns returns the jobs that a new one can be merged into. One that would replace keeps its own parents.
+func (w *world) standIns(j *job) []*job {
+	return w.twins(j, func(o *job) bool {
+		switch {
+		case j.Unique.Window != nil:
+			return j.added.Before(o.window) && (o.live() || !o.failed)
+		case replaces(j.Unique) && j.hasOpenParents():
+			return false
+		}
+		return o.live() && (!o.started || j.keepsFirst() && !replaces(j.Unique))
+	})
+}
+
+// startWith returns when j is due once a newer job is merged into it.
+func (j *job) startWith(newer *job) time.Time {
+	switch u := newer.Unique; u.Mode {
+	case v1.Unique_MODE_REPLACE:
+		return newer.runAt
+	case v1.Unique_MODE_DEBOUNCE:
+		due := j.added.Add(min(newer.added.Sub(j.added)+u.Debounce.AsDuration(), u.MaxDelay.AsDuration()))
+		if due.Before(j.runAt) {
+			return j.runAt
+		}
+		return due
+	}
+	return j.due
+}
+
+// tooLateFor reports whether j could not honour the deadline of a newer job.
+func (j *job) tooLateFor(newer *job) bool {
+	deadline := newer.deadline
+	if ttl := j.site.TimeToLive; deadline.IsZero() && ttl != nil && !j.blocked() {
+		deadline = newer.added.Add(ttl.AsDuration())
+	}
+	return replaces(newer.Unique) && !deadline.IsZero() && !j.startWith(newer).Before(deadline.Add(-time.Second))
+}
+
+// merge lets j stand for a newer job.
+func (w *world) merge(j, newer *job) {
+	if j.near = append(j.near, newer); !replaces(newer.Unique) {
+		return
+	}
+	due := j.startWith(newer)
+	w.reached["a merge moves the deadline"] = w.reached["a merge moves the deadline"] || !j.deadline.Equal(newer.deadline)
+	if newer.Unique.Mode == v1.Unique_MODE_REPLACE {
+		w.reached["a merge moves the start"] = w.reached["a merge moves the start"] || !j.runAt.Equal(newer.runAt)
+		j.runAt = newer.runAt
+	}
+	w.ages++
+	j.Payload, j.MaxAttempts, j.Retry = newer.Payload, newer.MaxAttempts, cmp.Or(newer.Retry, j.Retry)
+	j.due, j.deadline, j.expires, j.age, j.latest = due, newer.deadline, newer.deadline, w.ages, true
+	j.startClock()
+}
+
+// newer returns the live jobs whose content supersedes that of j.
+func (w *world) newer(j *job) []*job {
+	return w.twins(j, func(o *job) bool { return o.live() && o.latest && o.age > j.age })
+}
+
+// mayInherit reports whether the dependents of j can be passed to an heir without the risk of a cycle.
+func (w *world) mayInherit(j, heir *job) bool {
+	return len(w.dependents(j)) == 0 || !heir.blocked() && !(j.site.Ordered && j.Key != "")
+}
+
+// mustYield reports whether a job has to end as superseded.
+func (w *world) mustYield(j *job) bool {
+	if newer := w.newer(j); j.state != waiting || j.blocked() || len(newer) == 0 {
+		return false
+	} else if !slices.ContainsFunc(newer, func(heir *job) bool { return w.mayInherit(j, heir) }) {
+		j.excused = true
+	}
+	return !j.excused
+}
+
+// supersede ends a job in favour of the one with an ID, if the rules allow that.
+func (w *world) supersede(j *job, id string) bool {
+	// The heir may have ended in the same step.
+	heir := cmp.Or(w.twins(j, func(o *job) bool { return o.Id == id && !o.gone })...)
+	if heir == nil || j.blocked() || !w.mayInherit(j, heir) || !(heir.latest && heir.age > j.age || j.keepsFirst() && j.redriven) {
+		return false
+	}
+	w.reached["a retry is superseded"] = w.reached["a retry is superseded"] || j.attempt > 0
+	w.reached["a redriven task is superseded"] = w.reached["a redriven task is superseded"] || j.redriven
+	j.state, j.heir = superseded, heir
+	for _, o := range w.dependents(j) {
+		w.reached["an heir gets dependents"] = true
+		o.parents = slices.DeleteFunc(o.parents, func(p *job) bool { return p == j || p == heir.standIn() })
+		if o.parents = append(o.parents, heir.standIn()); !heir.standIn().live() {
+			w.hear(o, heir.standIn())
+		}
+	}
+	return true
+}
+
+// standIn returns the job that does the work of j.
+func (j *job) standIn() *job {
+	for j.heir != nil {
+		j = j.heir
+	}
+	return j
+}
+
+// hasTurn is the part of mayStart that the unique value decides.
+func (w *world) hasTurn(j *job, got []*job) (may, certain bool) {
+	if w.mustYield(j) {
+		return false, false
+	}
+	certain = true
+	for _, o := range w.rivals(j) {
+		if o.working() && o.exclusive() && j.exclusive() && !slices.Contains(got, o) {
+			w.reached["newer content waits for a running attempt"] = true
+			return false, false
+		}
+		// The oldest one goes first, unless a redrive has brought it back behind another.
+		behind := slices.Index(w.jobs, o) > slices.Index(w.jobs, j) && o.state == waiting && (o.blocked() || o.latest && !o.started && o.age > j.age)
+		certain = certain && (behind || !j.exclusive() && len(w.newer(j)) == 0)
+	}
+	return true, certain
+}

@@ -1,0 +1,121 @@
+package model
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+)
+
+// The rule for dependents: waiting that a task cannot help does not count against it.
+
+// waits is what a job remembers beyond its wait for parents and members.
+type waits struct {
+	runAt, deadline time.Time // its own, or zero
+	// clockFrom is when the queue's time to live started at the earliest. The server's time is then taken over.
+	clockFrom time.Time
+
+	orphan                bool // it is dead because of a parent
+	lost                  bool // one of those is gone for good
+	mayRevive, mustRevive bool
+}
+
+// blocked reports whether a job waits for parents or members.
+func (j *job) blocked() bool { return j.state == waiting && (j.waitingFor() != 0 || j.doomed) }
+
+// hasOpenParents reports whether a new job will be blocked, or dead from the start.
+func (j *job) hasOpenParents() bool {
+	return slices.ContainsFunc(j.parents, func(p *job) bool { return p.live() || p.state != completed && !j.IgnoreFailedDependencies })
+}
+
+func (w *world) dependents(j *job) []*job {
+	return w.where(func(o *job) bool { return o.stored() && slices.Contains(o.parents, j) })
+}
+
+// length is the number of jobs that count towards max_length.
+func (w *world) length(s *site) int {
+	return len(w.where(func(j *job) bool { return j.site == s && j.state == waiting && !j.blocked() }))
+}
+
+// crowded reports whether a queue refuses dependents. Members get twice the room.
+func (w *world) crowded(s *site, member bool) bool {
+	limit := int(cmp.Or(s.MaxDependents, s.MaxLength))
+	if member {
+		limit *= 2
+	}
+	return limit > 0 && len(w.in(s, waiting))-w.length(s) >= limit
+}
+
+// startClock starts the queue's time to live, if it applies to a job.
+func (j *job) startClock() {
+	if j.site.TimeToLive != nil && j.deadline.IsZero() && !j.started && j.state == waiting && !j.blocked() {
+		j.clockFrom = time.Now()
+		j.expires = j.clockFrom.Add(j.site.TimeToLive.AsDuration())
+	}
+}
+
+// expiresAs reports whether the server shows the right deadline for a waiting job.
+func (j *job) expiresAs(seen *v1.Task) bool {
+	at := seen.ExpiresAt.AsTime()
+	if seen.ExpiresAt == nil || j.expires.IsZero() {
+		return seen.ExpiresAt == nil && j.expires.IsZero()
+	}
+	// The model learns late of an add that a kill has held up, and early of the end of a parent.
+	if ttl := j.site.TimeToLive.AsDuration(); !j.clockFrom.IsZero() && at.After(j.clockFrom.Add(ttl-waitLimit)) && time.Until(at) <= ttl+max(time.Until(j.due), 0)+margin {
+		j.expires, j.clockFrom = at, time.Time{}
+	}
+	return at.Sub(j.expires).Abs() < margin
+}
+
+// unblocked is called when a job may have stopped waiting for its parents and members.
+func (w *world) unblocked(j *job) {
+	if j.state == waiting && !j.blocked() {
+		j.site.spared++
+		if j.startClock(); !j.clockFrom.IsZero() {
+			w.reached["the time to live starts after the wait"] = true
+		}
+	}
+}
+
+// hear tells a job that its parent is dead or has ended.
+func (w *world) hear(j, parent *job) {
+	failed := parent.state != completed && !j.IgnoreFailedDependencies
+	j.doomed = j.doomed || failed && j.state == waiting
+	if failed && parent.state != dead {
+		j.lost, j.mustRevive = true, false
+	}
+	// After a redrive, the job waits for a dead parent again.
+	if !failed || parent.state != dead {
+		j.parents = slices.DeleteFunc(j.parents, func(p *job) bool { return p == parent })
+		w.unblocked(j)
+	}
+}
+
+// expect tells a job that a dead parent has come back. Which of several the job has died of is left to the server.
+func (j *job) expect(parent *job) {
+	if j.state == dead && j.orphan && !j.lost && (j.deadline.IsZero() || time.Now().Before(j.deadline)) {
+		j.mayRevive = true
+		j.mustRevive = !slices.ContainsFunc(j.parents, func(p *job) bool { return p != parent && p.state == dead }) &&
+			(j.deadline.IsZero() || time.Until(j.deadline) > margin)
+	}
+}
+
+// redrive makes a dead job wait again, without its times.
+func (w *world) redrive(j *job) {
+	j.state, j.attempt, j.due, j.expires, j.started, j.redriven = waiting, 0, time.Time{}, time.Time{}, true, true
+	j.orphan, j.lost, j.mayRevive, j.mustRevive, j.excused = false, false, false, false, false
+	j.site.spared++
+	for _, o := range w.dependents(j) {
+		o.expect(j)
+	}
+}
+
+// revive brings a job back with its parent, as it was added.
+func (w *world) revive(j *job) {
+	w.reached["a redrive revives a dependent"] = true
+	lost := j.lost
+	w.redrive(j)
+	j.started, j.due, j.expires, j.doomed, j.lost = false, j.runAt, j.deadline, lost, lost
+	j.startClock()
+}
