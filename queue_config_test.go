@@ -14,7 +14,7 @@ func TestQueueConfig_carriesEverySetting(t *testing.T) {
 		LeaseTime: time.Second, MaxAttempts: UnlimitedAttempts, Retry: &RetryPolicy{NoBackoff: true}, TTL: time.Minute, Partitions: 2,
 		RateLimit: Limit(0.5), KeyRateLimit: Limit(1.5), FairnessKeys: []FairnessKey{{Key: "a", Weight: 2}}, Scaling: &Scaling{},
 		Concurrency: Limit(0), KeyConcurrency: Limit(3), KeyOverrides: map[string]int{"a": 0, "b": 4}, Ordered: true, SkipDead: true,
-		DeadMaxAge: time.Hour, DeadMaxCount: 5, DeadLetterQueue: "d", MaxLength: 6, DropOldest: true,
+		DeadMaxAge: time.Hour, DeadMaxCount: 5, DeadLetterQueue: "d", MaxLength: 6, DropOldest: true, MaxDependents: 7,
 	}
 	sent := config.proto()
 	fields := sent.ProtoReflect().Descriptor().Fields()

@@ -273,7 +273,7 @@ func TestTaskStates_haveTheNumbersOfTheWire(t *testing.T) {
 		want := map[string]string{"TASK_STATE_UNSPECIFIED": "unknown", "TASK_STATE_DELAYED": "delayed", "TASK_STATE_READY": "ready",
 			"TASK_STATE_LEASED": "leased", "TASK_STATE_RETRYING": "retrying", "TASK_STATE_DEAD": "dead",
 			"TASK_STATE_COMPLETED": "completed", "TASK_STATE_CANCELLED": "cancelled", "TASK_STATE_EXPIRED": "expired",
-			"TASK_STATE_HELD": "held", "TASK_STATE_MOVED": "moved"}[name]
+			"TASK_STATE_HELD": "held", "TASK_STATE_MOVED": "moved", "TASK_STATE_SUPERSEDED": "superseded"}[name]
 		if state.String() != want {
 			t.Errorf("%s is %q, want %q", name, state, want)
 		}

@@ -26,6 +26,7 @@ func (s taskState) String() string {
 var stateLooks = map[string]struct{ class, icon string }{
 	"Ready": {"ready", "wait"}, "Leased": {"leased", "hand"}, "Delayed": {"delayed", "clock"}, "Held": {"delayed", "pause"},
 	"Retrying": {"retrying", "again"}, "Dead": {"dead", "x"}, "Completed": {"done", "check"}, "Moved": {"muted", "right"},
+	"Superseded": {"muted", "right"},
 }
 
 // Class and Icon say how the state looks.

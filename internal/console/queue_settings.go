@@ -41,6 +41,7 @@ var queueSettings = []setting{
 	{Path: "time_to_live", Label: "Time to live", Hint: "Tasks expire after this time.", Default: "unlimited"},
 	{Path: "partitions", Label: "Partitions", Hint: "More partitions handle more tasks per second."},
 	{Path: "max_length", Label: "Max length", Default: "no limit"},
+	{Path: "max_dependents", Label: "Max dependents", Default: "the max length"},
 	{Path: "dead_max_age", Label: "Dead task retention", Hint: "Older ones are removed.", Default: "unlimited", Listed: true},
 }
 

@@ -117,7 +117,8 @@ func (e *Engine) describeStored(ctx context.Context, id routing.Partition) (*v1.
 			return resp, nil
 		}
 	}
-	c := partition.StateCounts{Ready: found.Ready, Delayed: found.Delayed, Retrying: found.Retrying, Leased: found.Leased, Dead: found.Dead, Held: found.Held}
+	c := partition.StateCounts{Ready: found.Ready, Delayed: found.Delayed, Retrying: found.Retrying, Leased: found.Leased, Dead: found.Dead, Held: found.Held,
+		Dependents: found.Dependents}
 	stats := &v1.QueueStats{}
 	if found.Oldest != 0 {
 		stats.BacklogAge = durationpb.New(max(0, time.Duration(now-found.Oldest)))
@@ -174,5 +175,5 @@ func describeProto(d *partition.Describe, id routing.Partition) (*v1.PartitionDe
 }
 
 func stateCountsProto(c partition.StateCounts) *v1.QueueCounts {
-	return &v1.QueueCounts{Ready: c.Ready, Delayed: c.Delayed, Retrying: c.Retrying, Leased: c.Leased, Dead: c.Dead, Held: c.Held}
+	return &v1.QueueCounts{Ready: c.Ready, Delayed: c.Delayed, Retrying: c.Retrying, Leased: c.Leased, Dead: c.Dead, Held: c.Held, Dependents: c.Dependents}
 }

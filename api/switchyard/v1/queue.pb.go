@@ -1343,7 +1343,9 @@ type QueueCounts struct {
 	// Tasks that wait for their key or for other tasks.
 	Held int64 `protobuf:"varint,5,opt,name=held,proto3" json:"held,omitempty"`
 	// Tasks that wait for the time of another attempt.
-	Retrying      int64 `protobuf:"varint,6,opt,name=retrying,proto3" json:"retrying,omitempty"`
+	Retrying int64 `protobuf:"varint,6,opt,name=retrying,proto3" json:"retrying,omitempty"`
+	// Those of the held tasks that count towards max_dependents.
+	Dependents    int64 `protobuf:"varint,7,opt,name=dependents,proto3" json:"dependents,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1416,6 +1418,13 @@ func (x *QueueCounts) GetHeld() int64 {
 func (x *QueueCounts) GetRetrying() int64 {
 	if x != nil {
 		return x.Retrying
+	}
+	return 0
+}
+
+func (x *QueueCounts) GetDependents() int64 {
+	if x != nil {
+		return x.Dependents
 	}
 	return 0
 }
@@ -3145,14 +3154,17 @@ const file_switchyard_v1_queue_proto_rawDesc = "" +
 	"\x05Entry\x12*\n" +
 	"\x05queue\x18\x01 \x01(\v2\x14.switchyard.v1.QueueR\x05queue\x122\n" +
 	"\x06counts\x18\x02 \x01(\v2\x1a.switchyard.v1.QueueCountsR\x06counts\x12\x1a\n" +
-	"\boutgoing\x18\x14 \x01(\x03R\boutgoing\"\x99\x01\n" +
+	"\boutgoing\x18\x14 \x01(\x03R\boutgoing\"\xb9\x01\n" +
 	"\vQueueCounts\x12\x14\n" +
 	"\x05ready\x18\x01 \x01(\x03R\x05ready\x12\x18\n" +
 	"\adelayed\x18\x02 \x01(\x03R\adelayed\x12\x16\n" +
 	"\x06leased\x18\x03 \x01(\x03R\x06leased\x12\x12\n" +
 	"\x04dead\x18\x04 \x01(\x03R\x04dead\x12\x12\n" +
 	"\x04held\x18\x05 \x01(\x03R\x04held\x12\x1a\n" +
-	"\bretrying\x18\x06 \x01(\x03R\bretrying\"\xc1\x01\n" +
+	"\bretrying\x18\x06 \x01(\x03R\bretrying\x12\x1e\n" +
+	"\n" +
+	"dependents\x18\a \x01(\x03R\n" +
+	"dependents\"\xc1\x01\n" +
 	"\x06Poller\x12\x1a\n" +
 	"\bidentity\x18\x01 \x01(\tR\bidentity\x12<\n" +
 	"\flast_poll_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\n" +

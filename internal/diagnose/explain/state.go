@@ -51,6 +51,7 @@ func (x *Explainer) stateOf(ctx context.Context, row *v1.StoredQueue) (lag.State
 		s.Ready += counts.GetReady()
 		s.Leased += counts.GetLeased()
 		s.Held, s.Delayed, s.Dead = s.Held+counts.GetHeld(), s.Delayed+counts.GetDelayed()+counts.GetRetrying(), s.Dead+counts.GetDead()
+		s.Dependents += counts.GetDependents()
 		s.Retrying += counts.GetRetrying()
 		s.Age = max(s.Age, d.GetStats().GetBacklogAge().AsDuration())
 		// A redriven task is as much new work as an added one.

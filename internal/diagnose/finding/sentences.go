@@ -144,7 +144,7 @@ func (f Finding) Text() string {
 	case ParentFailed:
 		return "it depended on " + other + ", which failed or was cancelled"
 	case DuplicateRunning:
-		return "a task with the same unique value is still running"
+		return "another task with the same unique value goes first"
 	case TasksAhead:
 		if f.Tasks == 0 {
 			return "other tasks are ahead of it"

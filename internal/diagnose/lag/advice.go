@@ -33,7 +33,7 @@ func (q *queue) advise() {
 			finding.Remedy{Action: finding.ListUnheard, Time: d}, finding.Remedy{Action: finding.ReleaseUnheard, Time: d})
 	}
 	// Workers keep making room that is taken again at once, so a full queue is rarely seen exactly at its limit.
-	if limit := q.MaxLength; limit > 0 && q.Ready+q.Held+q.Delayed >= limit-limit/50 {
+	if limit := q.MaxLength; limit > 0 && q.Ready+q.Held-q.Dependents+q.Delayed >= limit-limit/50 {
 		full := finding.Finding{Cause: finding.FullRejecting, Tasks: limit}
 		if q.DropOldest {
 			full.Cause = finding.FullDropping

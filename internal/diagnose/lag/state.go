@@ -60,6 +60,8 @@ type State struct {
 	// MaxLength and DropOldest are the settings of the queue.
 	MaxLength  int64
 	DropOldest bool
+	// Dependents are the held tasks that MaxLength does not count.
+	Dependents int64
 	// Unheard has the leases whose workers may have died without becoming silent.
 	Unheard meter.Unheard
 	// Operation is a running operation that feeds or drains the queue, or nil.

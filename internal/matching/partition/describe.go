@@ -69,12 +69,13 @@ type PriorityInfo struct {
 
 // StateCounts are numbers of tasks by what they wait for. They differ from rows.Counts: a scheduled task is ready if its
 // time has come, and otherwise retrying if it has had an attempt, or else delayed.
-type StateCounts struct{ Ready, Delayed, Retrying, Leased, Dead, Held int64 }
+type StateCounts struct{ Ready, Delayed, Retrying, Leased, Dead, Held, Dependents int64 }
 
 // stateCounts returns the counts, given how many scheduled tasks are ready and how many retrying.
 func (c *Partition) stateCounts(due, retrying int64) StateCounts {
 	n := &c.m.Counts
-	return StateCounts{Ready: n.Fresh + due, Delayed: n.Scheduled - due - retrying, Retrying: retrying, Leased: n.Leased, Dead: n.Dead, Held: n.Held}
+	return StateCounts{Ready: n.Fresh + due, Delayed: n.Scheduled - due - retrying, Retrying: retrying, Leased: n.Leased, Dead: n.Dead, Held: n.Held,
+		Dependents: c.m.Dependents()}
 }
 
 // describeWaiting answers those that have waited for a read, or lets them wait for another one.

@@ -166,6 +166,7 @@ func addCounts(sum *v1.QueueCounts, d *v1.DescribePartitionResponse) {
 	sum.Delayed += c.GetDelayed()
 	sum.Retrying += c.GetRetrying()
 	sum.Held += c.GetHeld()
+	sum.Dependents += c.GetDependents()
 	sum.Leased += c.GetLeased()
 	sum.Dead += c.GetDead()
 }

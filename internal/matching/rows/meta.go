@@ -131,11 +131,14 @@ func (c Counts) String() string {
 }
 
 // Length returns the number of tasks that count towards the queue's max_length.
-func (m *Meta) Length() int64 {
+func (m *Meta) Length() int64 { return m.Counts.Waiting() - m.Dependents() }
+
+// Dependents returns the number of tasks that count towards its max_dependents.
+func (m *Meta) Dependents() int64 {
 	if !m.Tagged {
-		return m.Counts.Waiting()
+		return 0
 	}
-	return m.Counts.Waiting() - m.Blocked
+	return m.Blocked
 }
 
 // Count adds n, which may be negative, to the number of fresh tasks of a priority.

@@ -100,6 +100,7 @@ type Tally struct {
 	// Ready includes scheduled tasks whose time has come. Tasks that have outlived their time to live are in none of the
 	// numbers.
 	Ready, Delayed, Retrying, Leased, Dead, Held int64
+	Dependents                                   int64 // as in Meta
 	// Oldest is when the longest-waiting ready task became ready, in unix nanoseconds, or 0 if none is ready.
 	Oldest int64
 	// NeedsOwner says that the partition has leases and seems to have no owner. They do not expire until it has one.
@@ -131,7 +132,7 @@ const (
 // nanoseconds.
 func TallyTasks(v View, m *Meta, wall int64) (Tally, error) {
 	c := m.Counts
-	t := tally{Tally: Tally{Ready: c.Fresh, Leased: c.Leased, Dead: c.Dead, Held: c.Held}, v: v, m: m, wall: wall}
+	t := tally{Tally: Tally{Ready: c.Fresh, Leased: c.Leased, Dead: c.Dead, Held: c.Held, Dependents: m.Dependents()}, v: v, m: m, wall: wall}
 	var err error
 	if c.Leased+c.Scheduled > 0 {
 		var note TimeNote

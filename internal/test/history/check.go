@@ -25,6 +25,8 @@ type task struct {
 	leases  []*lease
 	byToken map[string]*lease
 	orphans []*Record // under a token that was not delivered
+	// outdated is the earliest moment at which it can have been superseded, or 0.
+	outdated int64
 }
 
 type checker struct {
@@ -47,6 +49,7 @@ func Check(records []Record, options Options) Report {
 	c := newChecker(options)
 	tasks := c.group(records)
 	c.checkFires(tasks)
+	c.noteHeirs(tasks)
 	c.checkKeys(tasks)
 	c.checkUnique(tasks)
 	c.checkDependencies(tasks)
@@ -235,7 +238,7 @@ func (c *checker) checkFate(t *task) {
 		c.report.Left++
 	}
 	switch {
-	case acknowledged == nil || firstComplete != math.MaxInt64 || cancelled || len(t.left) > 0 || c.mayBeRemoved(t):
+	case acknowledged == nil || firstComplete != math.MaxInt64 || cancelled || len(t.left) > 0 || c.mayBeRemoved(t) || t.outdated != 0:
 	case c.mayHaveExpired(t):
 		c.report.Expired++
 	default:

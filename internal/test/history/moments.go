@@ -1,6 +1,9 @@
 package history
 
-import "math"
+import (
+	"cmp"
+	"math"
+)
 
 // Rules about several tasks compare the earliest moment at which something may have happened to one task with the
 // latest moment at which something happened to another. They assume that a task does not die of expired leases.
@@ -65,9 +68,9 @@ func (t *task) mayDie() int64 {
 	return firstSent(t.results((*Record).mayKill))
 }
 
-// mayVanish returns the earliest moment at which the task can have been cancelled, purged or dropped, or have expired.
+// mayVanish returns the earliest moment at which the task can have been cancelled, purged, dropped or superseded, or have expired.
 func (c *checker) mayVanish(t *task) int64 {
-	at := min(firstSent(t.cancels), firstSent(c.whole[Purge]), firstSent(c.whole[Drop]))
+	at := min(firstSent(t.cancels), firstSent(c.whole[Purge]), firstSent(c.whole[Drop]), cmp.Or(t.outdated, never))
 	if s := t.spec(); c.mayHaveExpired(t) {
 		at = min(at, s.Start+s.TimeToLive-c.slack)
 	}

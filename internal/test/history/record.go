@@ -99,6 +99,7 @@ type Record struct {
 	Key             string   `json:"key,omitempty"`
 	Unique          string   `json:"unique,omitempty"`
 	Mode            Mode     `json:"mode,omitempty"`
+	Replaces        bool     `json:"replaces,omitempty"`
 	Window          int64    `json:"window,omitempty"`
 	Into            string   `json:"into,omitempty"`
 	After           []string `json:"after,omitempty"`

@@ -97,6 +97,12 @@ func TestCheck_uniqueValues(t *testing.T) {
 	judged(t, OverLimit, Options{}, added("a", 0, again), ran("a", 10, 30), added("b", 15, again), ran("b", 20, 40))
 }
 
+func TestCheck_onlyANewerTaskExcusesOneThatIsGone(t *testing.T) {
+	replace := Record{Unique: "v", Mode: UntilStarted, Replaces: true}
+	judged(t, right, Options{}, added("a", 0, replace), added("b", 30, replace), ran("b", 40, 50))
+	judged(t, Lost, Options{}, added("a", 0, replace), ran("a", 10, 20), added("b", 30, replace))
+}
+
 func TestCheck_eachFireAddsOneTask(t *testing.T) {
 	fired := func(task string, at, delivered int64) []Record {
 		records := ran(task, delivered, delivered+5)

@@ -1,6 +1,7 @@
 package history
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 )
@@ -39,6 +40,21 @@ func (c *checker) checkUnique(tasks []*task) {
 			for _, b := range group[:i] {
 				if b.existed() < c.mayYield(a) && a.existed() < c.mayYield(b) {
 					c.violate(Duplicate, a.id, "%s; task %s had %s then: %s", c.tell(a.spec()), b.id, name, c.tell(b.spec()))
+				}
+			}
+		}
+	}
+}
+
+// noteHeirs finds the tasks that newer ones may have superseded.
+func (c *checker) noteHeirs(tasks []*task) {
+	for _, group := range groupBy(tasks, uniqueName) {
+		for _, t := range group {
+			for _, add := range group {
+				s := add.spec()
+				// An add without an answer may have become a task too, and a merged one has not.
+				if add != t && s.Replaces && s.Outcome != Merged && add.existed() > t.spec().Start {
+					t.outdated = min(cmp.Or(t.outdated, never), max(s.Start, 1))
 				}
 			}
 		}

@@ -17,9 +17,9 @@ func noteTies(r *history.Record, task *switchyardv1.TaskSpec) {
 	// Where later adds may replace the content, its checksum says nothing.
 	switch mode := task.Unique.GetMode(); {
 	case mode == switchyardv1.Unique_MODE_RUN_AGAIN:
-		r.Mode, r.Sum = history.RunAgain, 0
+		r.Mode, r.Sum, r.Replaces = history.RunAgain, 0, true
 	case mode == switchyardv1.Unique_MODE_REPLACE, mode == switchyardv1.Unique_MODE_DEBOUNCE:
-		r.Mode, r.Sum = history.UntilStarted, 0
+		r.Mode, r.Sum, r.Replaces = history.UntilStarted, 0, true
 	case task.Unique.GetUntilStarted():
 		r.Mode = history.UntilStarted
 	}

@@ -35,7 +35,7 @@ type FilterFlags struct {
 
 var (
 	presentStates = []string{"ready", "delayed", "retrying", "held", "leased", "dead"}
-	endedStates   = []string{"completed", "cancelled", "expired", "moved"}
+	endedStates   = []string{"completed", "cancelled", "expired", "moved", "superseded"}
 	// stateWords are the values of --state. The last two stand for several states.
 	stateWords = slices.Concat(presentStates, endedStates, []string{"ended", "all"})
 )

@@ -47,6 +47,7 @@ type taskView struct {
 	WaitingFor   int64  `json:"waiting_for,omitempty"`
 	BatchMembers int64  `json:"batch_members,omitempty"`
 	BlockedBy    string `json:"blocked_by,omitempty"`
+	SupersededBy string `json:"superseded_by,omitempty"`
 
 	// LeaseTime and Retry are set only if the task has its own.
 	LeaseTime *float64   `json:"lease_time_seconds,omitempty"`
@@ -74,7 +75,7 @@ func ViewTask(t *v1.Task) taskView {
 		LastError: t.GetLastError(), DeadAt: cli.ViewTime(t.GetDeadAt()), ExpiresAt: cli.ViewTime(t.GetExpiresAt()),
 		Priority: t.GetPriority(), FairnessKey: t.GetFairnessKey(), FairnessWeight: t.GetFairnessWeight(),
 		Key: t.GetKey(), Unique: t.GetUnique(), Sequence: t.GetSequence(), WaitingFor: t.GetWaitingFor(),
-		BatchMembers: t.GetBatchMembers(), BlockedBy: t.GetBlockedBy(), Attempts: viewAttempts(t.GetAttempts()),
+		BatchMembers: t.GetBatchMembers(), BlockedBy: t.GetBlockedBy(), SupersededBy: t.GetSupersededBy(), Attempts: viewAttempts(t.GetAttempts()),
 		LeaseTime: cli.ViewSeconds(t.GetLeaseTime()), Retry: ViewRetry(t.GetRetry()),
 	}
 	if d := t.GetDeath(); d != nil {
@@ -126,7 +127,7 @@ func waitsFor(task *v1.Task) string {
 	case v1.HoldReason_HOLD_REASON_GROUP:
 		return "an earlier task of its key"
 	case v1.HoldReason_HOLD_REASON_RUN_AGAIN:
-		return "the task with the same unique value"
+		return "another task with the same unique value"
 	case v1.HoldReason_HOLD_REASON_DEPENDENCY:
 		if task.GetWaitingFor() < 0 {
 			return "its batch, which is still open"
@@ -153,6 +154,7 @@ func printTask(a *cli.App, task *v1.Task) error {
 	t.Field("State", v.State)
 	t.Field("Waiting for", waitsFor(task))
 	t.Field("Blocked by", v.BlockedBy)
+	t.Field("Superseded by", v.SupersededBy)
 	if v.BatchMembers > 0 || v.WaitingFor < 0 {
 		t.Field("Members", text.Count(v.BatchMembers)+" joined")
 	}

@@ -18,7 +18,7 @@ type Options struct {
 	Settings   partition.Settings
 	Limits     partition.Limits
 	Forwarding partition.Forwarding
-	// Level is the feature level with which partitions are loaded. Default: the lowest.
+	// Level is the feature level with which partitions are loaded. Default: the newest.
 	Level feature.Level
 	// Seed decides all that is random in the partitions.
 	Seed uint64
@@ -51,6 +51,9 @@ func New(o Options) *Queue {
 	}
 	if o.Settings.LeaseTime == 0 {
 		o.Settings = partition.DefaultSettings()
+	}
+	if o.Level == 0 {
+		o.Level = feature.Newest
 	}
 	if o.Clock == nil {
 		o.Clock = &events.Queue{}
