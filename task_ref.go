@@ -63,7 +63,7 @@ const (
 	// HeldByDependency means that a task in After, or a member of its batch, has
 	// not ended.
 	HeldByDependency HoldReason = "dependency"
-	// HeldByRunAgain means that the task with the same unique value has not ended.
+	// HeldByRunAgain means that another task with the same unique value goes first.
 	HeldByRunAgain HoldReason = "run_again"
 )
 

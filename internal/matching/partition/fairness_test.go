@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/switchyard-dev/switchyard/internal/feature"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition/partitiontest"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
@@ -305,7 +306,9 @@ func TestRateLimit_of_a_queue_binds_from_the_first_task_after_loading(t *testing
 }
 
 func TestRateLimit_of_keys_is_divided_among_partitions_below_level_3(t *testing.T) {
-	r := newRig(t, partition.Limits{})
+	q := partitiontest.New(partitiontest.Options{Settings: rigSettings, Forwarding: partition.Forwarding{Off: true}, Seed: 1, Level: feature.Base})
+	q.Rest()
+	r := &rig{Runner: q.At(0), t: t}
 	r.setLimits(partition.Fairness{KeyLimit: ptr(40.0)})
 	r.Do(partition.SetShare{Share: 0.25})
 	r.addShares(repeat(400, taskShare{})...)
