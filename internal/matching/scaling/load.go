@@ -7,10 +7,11 @@ package scaling
 
 // load is what is known about the adds of a queue.
 type load struct {
-	recent   rates // for all rules: from the root's share or, with a backlog cap, from the reports
-	reported rates // for the rules that shrink: from the reports, over at least an interval
-	added    map[int32]tally
-	addedAt  int64 // of the last report
+	recent    rates // for all rules: from the root's share or, with a backlog cap, from the reports
+	reported  rates // for the rules that shrink: from the reports, over at least an interval
+	added     map[int32]tally
+	addedAt   int64 // of the last report
+	sampledAt int64 // of the last look at the root's share
 }
 
 // tally is how many tasks a partition had taken at a time, and how many per nanosecond before that.

@@ -47,7 +47,7 @@ func (m *Manager) Configure(s Settings, now int64) error {
 		return err
 	}
 	if m.set.Mode == Off {
-		m.load = load{added: map[int32]tally{}} // nothing has been counted meanwhile
+		m.load = load{added: map[int32]tally{}, sampledAt: now} // nothing has been counted meanwhile
 	}
 	m.set = s.WithDefaults()
 	m.recent = m.recent.keep(slices.Concat(m.set.Up, m.set.Down), 0, now)
@@ -87,15 +87,18 @@ func (m *Manager) Targets() (target, largest, shadow int32) {
 	return m.st.target, m.st.largest, m.shadow
 }
 
-// Observe counts tasks that the root itself has taken from clients. It says whether a
-// decision is due: Propose should be called. With a backlog cap the others may get more
+// Observe counts tasks that the root itself has taken from clients since the last call. It says
+// whether a decision is due: Propose should be called. With a backlog cap the others may get more
 // than the root, or less, so their reports count instead.
 func (m *Manager) Observe(now int64, tasks int) (due bool) {
+	since := m.sampledAt
+	m.sampledAt = now
 	if m.set.Mode == Off || tasks <= 0 || m.byReports() {
 		return false
 	}
 	n := float64(tasks) * float64(m.writing()) // the others get as many
-	m.recent.add(now, n)
+	// The calls can be further apart than a window is long. All at one moment would then look like a peak, or like no load.
+	m.recent.spread(since, now, n)
 	m.observed += n
 	return m.observed >= BatchSize
 }

@@ -20,13 +20,7 @@ type window struct {
 
 func (w *window) step() int64 { return int64(w.length) / buckets }
 
-// add counts n events at now. Time that went back counts as no time.
-func (w *window) add(now int64, n float64) {
-	w.turn(now)
-	w.counts[mod(w.open)] += n
-}
-
-// spread counts n events that came evenly between two times.
+// spread counts n events that came evenly between two times. Time that went back counts as no time.
 func (w *window) spread(from, to int64, n float64) {
 	w.turn(to)
 	if to <= from {
@@ -113,12 +107,6 @@ func (r rates) find(length time.Duration) *window {
 		}
 	}
 	return nil
-}
-
-func (r rates) add(now int64, n float64) {
-	for _, w := range r {
-		w.add(now, n)
-	}
 }
 
 func (r rates) spread(from, to int64, n float64) {

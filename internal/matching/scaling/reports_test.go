@@ -114,3 +114,17 @@ func TestManager_doesNotShrinkUnderSteadyLoadWhateverTheWindows(t *testing.T) {
 		}
 	}
 }
+
+// The root is asked for its share only after every 100 tasks, which can take longer than a window.
+func TestManager_followsALoadThatIsObservedInLumps(t *testing.T) {
+	f := newFleet(t, 1, Settings{Mode: On, Up: []Rule{{time.Second, 20}}, Down: []Rule{{time.Second, 10}}})
+	f.propose()
+	for range 10 {
+		f.now += int64(1500 * time.Millisecond)
+		f.m.Observe(f.now, 120/int(f.stored().Write))
+		f.propose()
+	}
+	if c := f.stored(); c.Write != 4 {
+		t.Errorf("%d partitions for 80 tasks a second, want 4: %q", c.Write, f.changes)
+	}
+}
