@@ -159,6 +159,9 @@ func (n *node) signal(s syscall.Signal) (exited <-chan struct{}) {
 	return n.exited
 }
 
+// unsupervise leaves the process running, but it is not started again when it ends by itself.
+func (n *node) unsupervise() (exited <-chan struct{}) { return n.signal(0) }
+
 // kill ends the process without a warning and waits for its end.
 func (n *node) kill() { <-n.signal(syscall.SIGKILL) }
 

@@ -55,6 +55,7 @@ var scenarios = []scenario{
 	{name: "pause", what: "one node is frozen and another killed, in turn", do: pauses},
 	{name: "stale", what: "a master is frozen and removed, and resumes after another removed node has rejoined as a new member", spares: 2, do: stale},
 	{name: "flip", what: "a bit flips in a member's log, tables, snapshot or metadata, then others are killed", variants: damages, do: flips},
+	{name: "spared", what: "a member finds a damaged table and stops to be rebuilt, and another loses its disk before it is back", do: spared},
 	{name: "rollback", what: "a member starts from an older copy of its directory, then others are killed", do: rollbacks},
 	{name: "forget", what: "a member that started from an older copy elects one that was down, while the third, which has more data, is dead or frozen", do: forgets},
 	{name: "copy", what: "a copy of a member's directory is started beside it, or in its place on another machine", spares: 1, variants: []string{"beside", "moved"}, do: copies},

@@ -16,6 +16,8 @@ import (
 	"syscall"
 	"time"
 
+	"google.golang.org/grpc"
+
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
@@ -166,6 +168,57 @@ func flips(r *run) {
 			r.anew(lost)
 		}
 		return nil
+	})
+}
+
+// spared lets a member stop for damage while the others can do without it, and then makes its log and its vote necessary.
+func spared(r *run) {
+	for r.more() {
+		victim := r.masterOr(0.25)
+		victim.excuse(true)
+		exited := victim.unsupervise()
+		// A table may be compacted before it is read, so it can take several.
+		err := r.eventually(waitLimit, func() error {
+			what, err := damage(r.rnd, victim.data, "table")
+			if err != nil {
+				return err
+			}
+			r.say("%s: %s; all files are verified: %v", victim.name, what, r.verifyFiles())
+			select {
+			case <-exited:
+				return nil
+			case <-time.After(5 * time.Second):
+				return fmt.Errorf("%s goes on with a damaged table", victim.name)
+			}
+		})
+		if err != nil {
+			r.fault("the test's own: %v", err)
+			return
+		}
+		lost := r.others(victim)[r.rnd.IntN(2)]
+		lost.kill()
+		r.say("%s has stopped, and %s has lost its directory", victim.name, lost.name)
+		r.anew(lost)
+		r.start(victim)
+		if err := r.checkRows(); err != nil {
+			r.fault("%s and %s did not heal, although two logs and one copy of the rows were intact: %v", victim.name, lost.name, err)
+			return
+		}
+		victim.excuse(false)
+	}
+}
+
+// verifyFiles has all members read their files.
+func (r *run) verifyFiles() error {
+	return r.askFor(r.ctx, checkTime, func(ctx context.Context, conn *grpc.ClientConn) error {
+		stream, err := v1.NewClusterServiceClient(conn).CheckStore(ctx, &v1.CheckStoreRequest{Deep: true})
+		for err == nil {
+			var response *v1.CheckStoreResponse
+			if response, err = stream.Recv(); response.GetSummary() != nil {
+				return nil
+			}
+		}
+		return err
 	})
 }
 
