@@ -100,6 +100,7 @@ func (w *CallWorker) Run(ctx context.Context) error {
 	var handlers sync.WaitGroup
 	defer handlers.Wait()
 	tries := w.client.attempts("poll for calls of queue")
+	waits := pollWait{wanted: w.opts.PollWait}
 	for {
 		n := takeSeats(ctx, seats)
 		if n == 0 {
@@ -107,7 +108,9 @@ func (w *CallWorker) Run(ctx context.Context) error {
 		}
 		start := time.Now()
 		tries.nextPoll()
-		calls, err := w.poll(ctx, n)
+		wait := waits.next(start)
+		calls, err := w.poll(ctx, n, wait)
+		waits.polled(start, time.Now(), err)
 		for _, call := range calls {
 			handlers.Go(func() {
 				defer func() { <-seats }()
@@ -129,7 +132,7 @@ func (w *CallWorker) Run(ctx context.Context) error {
 		case err != nil:
 			w.log.write(slog.LevelWarn, "poll", "cannot poll for calls; retrying", "error", err)
 		}
-		if !tries.polled(ctx, err, len(calls) == 0 && time.Since(start) < w.opts.PollWait/2) {
+		if !tries.polled(ctx, err, len(calls) == 0 && time.Since(start) < wait/2) {
 			return nil
 		}
 	}
@@ -154,11 +157,11 @@ func takeSeats(ctx context.Context, seats chan struct{}) int {
 	}
 }
 
-func (w *CallWorker) poll(ctx context.Context, n int) ([]*callWithDeadline, error) {
-	ctx, cancel := context.WithTimeout(ctx, w.opts.PollWait+pollGrace)
+func (w *CallWorker) poll(ctx context.Context, n int, wait time.Duration) ([]*callWithDeadline, error) {
+	ctx, cancel := context.WithTimeout(ctx, wait+pollGrace)
 	defer cancel()
 	response, err := w.client.calls.PollCalls(ctx, &v1.PollCallsRequest{
-		Namespace: w.client.opts.namespace, Queue: w.queue, Identity: w.opts.Identity, MaxCalls: int32(n), Wait: durationpb.New(w.opts.PollWait),
+		Namespace: w.client.opts.namespace, Queue: w.queue, Identity: w.opts.Identity, MaxCalls: int32(n), Wait: durationpb.New(wait),
 		QueueMustExist: w.seen.Load(),
 	})
 	w.seen.polled(err)

@@ -248,7 +248,13 @@ func (r *results) send(q *resultQueue, acks []ack) {
 // again says whether a request that failed as a whole is to be sent again.
 func (r *results) again(err error) bool {
 	return r.ctx.Err() == nil && r.worker.client.ctx.Err() == nil &&
-		(transient(err) || status.Code(err) == codes.DeadlineExceeded)
+		(transient(err) || status.Code(err) == codes.DeadlineExceeded || fromProxy(err))
+}
+
+// fromProxy reports whether something in front of the server has turned a request away.
+func fromProxy(err error) bool {
+	code := status.Code(err)
+	return reason.Of(err) == "" && (code == codes.Unauthenticated || code == codes.PermissionDenied)
 }
 
 // sort takes the results of single items and returns those to send again.

@@ -12,6 +12,7 @@ import (
 	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/input"
 	"github.com/switchyard-dev/switchyard/internal/matching/schedules"
 )
 
@@ -102,6 +103,7 @@ func checkTimes(s *v1.ScheduleSpec) error {
 		if err := schedules.CheckCron(s.Cron, time.Now()); err != nil {
 			return invalid(reason.InvalidSchedule, "cron", "cron %q is not valid: %v", shorten(s.Cron), err)
 		}
+		s.TimeZone = input.ZoneName(s.TimeZone)
 		if _, err := schedules.Zone(s.TimeZone); err != nil {
 			return invalid(reason.InvalidSchedule, "time_zone", "%v; use an IANA name such as Europe/Berlin", err)
 		}

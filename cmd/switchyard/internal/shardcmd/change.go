@@ -5,13 +5,13 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/cli"
+	"github.com/switchyard-dev/switchyard/internal/input"
 	"github.com/switchyard-dev/switchyard/internal/text"
 )
 
@@ -185,7 +185,7 @@ is off.`,
   switchyard shard weight store-4 0`,
 		Args: cli.ExactArgs("SET", "WEIGHT"),
 		RunE: func(c *cobra.Command, args []string) error {
-			weight, err := strconv.ParseFloat(args[1], 64)
+			weight, err := input.Number(args[1])
 			if err != nil {
 				return cli.UsageOf(c, fmt.Errorf("WEIGHT must be a number of at least 0, not %q", args[1]))
 			}

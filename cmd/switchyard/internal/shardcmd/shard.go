@@ -2,13 +2,13 @@ package shardcmd
 
 import (
 	"fmt"
-	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/cli"
+	"github.com/switchyard-dev/switchyard/internal/input"
 )
 
 func NewShardCommand(a *cli.App) *cobra.Command {
@@ -38,16 +38,16 @@ BUCKETS is a list of numbers and ranges, such as 7 or 1-100,205.`,
 func parseBuckets(c *cobra.Command, text string) (out []*v1.BucketSpan, err error) {
 	for _, part := range strings.Split(text, ",") {
 		from, to, isRange := strings.Cut(strings.TrimSpace(part), "-")
-		first, err1 := strconv.ParseUint(strings.TrimSpace(from), 10, 32)
+		first, err1 := input.Int[uint32](from)
 		last := first
 		var err2 error
 		if isRange {
-			last, err2 = strconv.ParseUint(strings.TrimSpace(to), 10, 32)
+			last, err2 = input.Int[uint32](to)
 		}
 		if err1 != nil || err2 != nil {
 			return nil, cli.UsageOf(c, fmt.Errorf("BUCKETS must be numbers and ranges, such as 1-100,205, not %q", part))
 		}
-		out = append(out, &v1.BucketSpan{First: uint32(first), Last: uint32(last)})
+		out = append(out, &v1.BucketSpan{First: first, Last: last})
 	}
 	return out, nil
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard"
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/cli"
+	"github.com/switchyard-dev/switchyard/internal/input"
 )
 
 // The names of the policies, indexed by their values in the SDK.
@@ -106,8 +107,8 @@ every deployment.`,
   switchyard schedule put feeds refresh --every 5m --jitter 30s --overlap skip --kind fetch`,
 		Args: cli.OptionalArg("QUEUE", "NAME", "PAYLOAD"),
 		RunE: func(c *cobra.Command, args []string) (err error) {
-			s.Missed = switchyard.MissedPolicy(slices.Index(missedNames, missed))
-			s.Overlap = switchyard.OverlapPolicy(slices.Index(overlapNames, overlap))
+			s.Missed = switchyard.MissedPolicy(slices.Index(missedNames, input.Respell(missed, missedNames...)))
+			s.Overlap = switchyard.OverlapPolicy(slices.Index(overlapNames, input.Respell(overlap, overlapNames...)))
 			switch {
 			case (s.Cron == "") == (s.Every == 0):
 				err = errors.New("use either --cron or --every")

@@ -91,7 +91,8 @@ func (w *queueWatch) untilEmpty(ctx context.Context) (*v1.QueueCounts, error) {
 				answered = last
 			case reason.Of(err) == reason.AccessDenied:
 				return nil, cli.Exitf(cli.ExitRefused, `--exit-when-empty needs the "read" right to count the tasks: %w`, reason.From(err))
-			case cli.CodeOf(reason.From(err).Code()) != cli.ExitUnavailable, reason.Of(err) == reason.StorageFailed, time.Since(answered) > awayLimit:
+			case reason.Of(err) != "" && cli.CodeOf(reason.From(err).Code()) != cli.ExitUnavailable, reason.Of(err) == reason.StorageFailed,
+				 time.Since(answered) > awayLimit:
 				return nil, err
 			}
 			idle := err == nil && n.GetReady() == 0 && n.GetLeased() == 0 && (!w.retries || n.GetDelayed()+n.GetRetrying() == 0)

@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"runtime"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -74,6 +75,8 @@ attempts failed whose tasks still wait for a retry.`, subprocess.DefaultDeadExit
 			switch {
 			case at == 0 && len(args) > 2 && args[1] == "--":
 				return nil // the queue's name begins with a dash: work -- -name -- CMD
+			case at == 0 && len(args) > 1 && args[1] != "--" && strings.HasPrefix(args[0], "-"):
+				return nil // no command begins with one, so the second -- is optional
 			case len(args) == 0 || at == 0:
 				return cli.UsageOf(c, errors.New("missing argument QUEUE"))
 			case at < 0 && len(args) > 1:
@@ -90,7 +93,7 @@ attempts failed whose tasks still wait for a retry.`, subprocess.DefaultDeadExit
 				return cli.UsageOf(c, err)
 			}
 			queue, command := args[0], args[1:]
-			if c.ArgsLenAtDash() == 0 {
+			if c.ArgsLenAtDash() == 0 && args[1] == "--" {
 				command = args[2:]
 			}
 			// A mistyped command would otherwise use up the attempts of every task in the queue.
