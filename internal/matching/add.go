@@ -153,6 +153,9 @@ func (e *Engine) encodeItems(a *partition.Add, tasks []*v1.TaskSpec, now int64, 
 		it.AddedAt = now
 		var b rows.Body
 		convert.Body(&b, it.ID, now, ttl, t)
+		if it.Arrival != nil && it.Arrival.Moved && t.GetUnique() != nil {
+			convert.Returned(&b, t)
+		}
 		if b.ExpiresAt != 0 {
 			b.ExpiresAt += max(e.Monotonic()-now, 0) // the wall clock is behind, perhaps for a while
 		}

@@ -37,12 +37,12 @@ func (e *Engine) receiveTasks(ctx context.Context, to job.Partition, placement i
 		}
 		specs, arrivals = append(specs, spec), append(arrivals, arrivalOf(m, spec, now))
 	}
-	a := &partition.Add{}
-	if err := e.encodeItems(a, specs, now, ttl); err != nil {
-		return nil, err
-	}
+	a := &partition.Add{Items: make([]partition.AddItem, len(specs))}
 	for i := range a.Items {
 		a.Items[i].Arrival = arrivals[i]
+	}
+	if err := e.encodeItems(a, specs, now, ttl); err != nil {
+		return nil, err
 	}
 	away, err := e.homeService.Add(ctx, p, a)
 	if err != nil {

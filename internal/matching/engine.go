@@ -150,6 +150,7 @@ func New(o Options) (*Engine, error) {
 	}
 	o = o.withDefaults()
 	e := &Engine{Node: job.NewNode(o.Router, o.Logger), options: o}
+	e.Level = o.Level
 	if e.Peers = o.Peers; e.Peers == nil {
 		e.Peers = localPeers{e}
 	}

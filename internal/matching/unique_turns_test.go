@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/fieldmaskpb"
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
@@ -198,6 +199,34 @@ func TestRedrive_runsOnlyTheNewestTaskOfAValue(t *testing.T) {
 		l := f.only("running")
 		_, err = f.redrive(&v1.RedriveDeadTasksRequest{All: true})
 		require.NoError(f, err)
+		f.complete("q", l)
+		f.requireNothingStarts()
+	})
+}
+
+func TestDeadLetters_thatAreSentBackFollowTheRulesOfTheirValue(t *testing.T) {
+	inEachMode(t, func(f *fixture, version func(string) *v1.TaskSpec) {
+		f.createWith("letters", &v1.QueueConfig{Partitions: 4})
+		_, err := f.UpdateQueue(f.ctx, &v1.UpdateQueueRequest{Namespace: "default", Queue: "q", Config: &v1.QueueConfig{DeadLetterQueue: "letters"},
+			UpdateMask: &fieldmaskpb.FieldMask{Paths: []string{"dead_letter_queue"}}})
+		require.NoError(f, err)
+		sendBack := func() {
+			time.Sleep(time.Second)
+			_, err := f.RedriveDeadTasks(f.ctx, &v1.RedriveDeadTasksRequest{Namespace: "default", Queue: "letters", All: true, ToQueue: "q"})
+			require.NoError(f, err)
+			time.Sleep(time.Second)
+		}
+		for i := range 10 {
+			f.add("q", version(fmt.Sprint(i)))
+			f.bury(f.only(fmt.Sprint(i)))
+			time.Sleep(time.Second)
+		}
+		sendBack()
+		f.bury(f.only("9"))
+
+		f.add("q", version("running"))
+		l := f.only("running")
+		sendBack()
 		f.complete("q", l)
 		f.requireNothingStarts()
 	})

@@ -135,7 +135,7 @@ func DescribeOwnSettings(b *rows.Body, t *v1.Task) {
 }
 
 // MovedSpec returns a task as another queue gets it. Its times, unique value and dependencies only had a meaning in
-// the queue that it leaves.
+// the queue that it leaves; see ReturnUnique.
 func MovedSpec(f *rows.Found, origin string, deadLetter bool) *v1.TaskSpec {
 	b := &f.Body
 	s := &v1.TaskSpec{
@@ -147,6 +147,7 @@ func MovedSpec(f *rows.Found, origin string, deadLetter bool) *v1.TaskSpec {
 	letter := b.IsLetter()
 	if kept := !deadLetter && (letter || !f.Failed()); !kept || s.Headers[api.HeaderOriginQueue] == "" || s.Headers[api.HeaderOriginID] == "" {
 		s.Headers[api.HeaderOriginQueue], s.Headers[api.HeaderOriginID] = origin, f.ID.String()
+		noteUnique(s.Headers, f)
 	}
 	if delete(s.Headers, api.HeaderDeadLetter); deadLetter {
 		s.Headers[api.HeaderDeadLetter] = "true"

@@ -8,6 +8,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/switchyard-dev/switchyard/internal/diagnose/activity"
+	"github.com/switchyard-dev/switchyard/internal/feature"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
 	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
@@ -38,6 +39,8 @@ type Node struct {
 	Log    *slog.Logger
 	// Now is the wall clock, in unix nanoseconds. Monotonic starts at the same time, and never jumps.
 	Now, Monotonic func() int64
+	// Level is the feature level of the node.
+	Level *feature.Gate
 	// Activity has the metrics of each queue.
 	Activity *activity.Table
 	// Collectors are the metrics of all features, which add theirs when they are created.

@@ -9,6 +9,8 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/feature"
 	"github.com/switchyard-dev/switchyard/internal/matching/convert"
 	"github.com/switchyard-dev/switchyard/internal/matching/depend"
 	"github.com/switchyard-dev/switchyard/internal/matching/job"
@@ -24,6 +26,15 @@ import (
 
 // moveTime is how long a page may take to arrive before the move counts as held up.
 const moveTime = 10 * time.Second
+
+// movedSpec returns a task as it goes from one queue to another.
+func (svc *Service) movedSpec(f *rows.Found, from, to string, deadLetter bool) *v1.TaskSpec {
+	s := convert.MovedSpec(f, from, deadLetter)
+	if svc.Level.Level() >= feature.ExtensibleRows {
+		convert.ReturnUnique(s, to)
+	}
+	return s
+}
 
 // movePage moves the first of some tasks, as many as fit into a page, except those that rows.FindAgain rules out, and
 // those that still have dependencies or dependents.
@@ -53,7 +64,7 @@ func (svc *Service) movePage(ctx context.Context, p job.Partition, tasks []rows.
 			} else if linked {
 				continue
 			}
-			spec, err := proto.Marshal(convert.MovedSpec(&f, p.ID().Queue, deadLetters))
+			spec, err := proto.Marshal(svc.movedSpec(&f, p.ID().Queue, queue, deadLetters))
 			if err != nil {
 				return nil, err
 			}

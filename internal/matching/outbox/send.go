@@ -362,6 +362,6 @@ func turnedBack(m *rows.Message, queue string) ([]byte, error) {
 		h[api.HeaderLastError], m.Cause = why, rows.Cause{}
 	}
 	delete(s.Headers, api.HeaderDeadLetter)
-	s.Id = "" // The message has it.
+	s.Id, s.Unique = "", nil // The message has the ID, and the value was that of the other queue.
 	return proto.Marshal(s)
 }

@@ -28,7 +28,8 @@ func (c *Partition) merge(it *AddItem) (decided, sure bool) {
 	v, rule := c.unique.round.values[it.Ties.UniqueName()], it.rule()
 	claim := rule.Original(v.claims, c.uniqueNow())
 	// The parents of a task never change, so an add that has its own becomes a task, and supersedes the other one.
-	if claim == nil || it.blocked() && rule.Mode != unique.KeepFirst {
+	// Nor is a task merged that comes back from another queue: like a redriven one, it has old content.
+	if claim == nil || it.Ties.Origin != 0 || it.blocked() && rule.Mode != unique.KeepFirst {
 		return false, !v.outdated()
 	}
 	into, b := claim.Task, c.open()
@@ -74,14 +75,15 @@ func (c *Partition) addUnique(it *AddItem) {
 	name := it.Ties.UniqueName()
 	others := len(u.round.values[name].claims.Live(c.uniqueNow())) > 0
 	// By the time its parents have ended, a redrive may have brought back another task of the value.
-	if rule.Flags() != 0 && (others || c.stopping.values[name] > 0 || it.blocked() && c.m.Tagged) {
+	exclusive := rule.Flags() != 0 || it.Ties.Origin != 0
+	if exclusive && (others || c.stopping.values[name] > 0 || it.blocked() && c.m.Tagged) {
 		it.Hold |= rows.HeldByValue
 	}
 	from := len(b.Args)
 	c.addOne(it)
 	// The next item may have the same value, and then needs to know which state the task has got.
 	u.round.waiting[it.Seq] = &waitingTask{look: c.lookAnew(), added: b.Args[from:]}
-	if others && rule.Flags() != 0 {
+	if others && exclusive {
 		c.takeTurns(b, taskRef{it.Seq, it.ID, it.Ties}, false)
 	}
 }

@@ -66,7 +66,7 @@ func (c *Partition) takeContent(b *Batch, t *waitingTask, newer *rows.Body) {
 	old.Retry = cmp.Or(newer.Retry, old.Retry)
 	// An operation that is removing tasks has to tell that the content is newer than itself.
 	ties := *old.Ties
-	ties.Replaced, ties.Flags = c.m.NextSeq, ties.Flags&^rows.TieFirst|rows.TieLatest
+	ties.Replaced, ties.Origin, ties.Flags = c.m.NextSeq, 0, ties.Flags&^rows.TieFirst|rows.TieLatest
 	old.Ties, t.Ties = &ties, &ties
 	c.storeBody(b, &t.StoredTask, old.Append(make([]byte, 0, len(newer.Payload)+128)))
 }

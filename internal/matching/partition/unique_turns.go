@@ -33,8 +33,8 @@ func (c *Partition) takeTurns(b *Batch, ref taskRef, lapsed bool) {
 		}
 		ids[seq], stored[seq] = claims[i].Task.ID, &t
 		v.Tasks = append(v.Tasks, unique.Task{
-			Seq: seq, Age: max(seq, t.Ties.Replaced), Latest: t.Ties.Has(rows.TieLatest), First: t.Ties.Has(rows.TieFirst),
-			Running: t.State == rows.StoredLeased, Started: t.Started(), Held: t.Held.Reasons&rows.HeldByValue != 0,
+			Seq: seq, Age: unique.Age(seq, t.Ties), Latest: t.Ties.Has(rows.TieLatest), First: t.Ties.Has(rows.TieFirst),
+			Running: t.State == rows.StoredLeased, Started: t.Started() || t.Ties.Origin != 0, Held: t.Held.Reasons&rows.HeldByValue != 0,
 			Blocked: t.Blocked(), Watched: c.watches.bySeq[seq] > 0,
 		})
 	}

@@ -1,6 +1,9 @@
 package rows
 
-import "encoding/binary"
+import (
+	"encoding/binary"
+	"math/bits"
+)
 
 // MaxKey is the maximum length of a task's key in bytes. Rows store the length in one byte.
 const MaxKey = 255
@@ -17,13 +20,19 @@ type Ties struct {
 	Lane uint8
 	// Replaced is the sequence number of the last add that replaced the task's content, or 0.
 	Replaced uint64
+	// Origin is set if the task has come back from another queue: when it was first added here, in unix nanoseconds. It
+	// needs feature.Superseding.
+	Origin int64
 }
 
 // TieFlags are options of a task's ties. Their bits are on disk.
 type TieFlags uint32
 
-// tieReplaced is set only in the stored form, where it says that Ties.Replaced follows.
-const tieReplaced TieFlags = 1 << 0
+// These are set only in the stored form, where they say that Ties.Replaced and Ties.Origin follow.
+const (
+	tieReplaced TieFlags = 1 << 0
+	tieOrigin   TieFlags = 1 << 4
+)
 
 // The flags of a task with a unique value. Programs that do not know one keep it and ignore it.
 const (
@@ -68,10 +77,20 @@ func (t *Ties) Append(b []byte) []byte {
 	b = binary.BigEndian.AppendUint64(b, t.Sequence)
 	b = append(append(b, t.Lane, byte(len(t.Key))), t.Key...)
 	b = appendString(b, t.Unique)
-	if t.Replaced == 0 {
-		return binary.AppendUvarint(b, uint64(t.Flags))
+	flags := t.Flags
+	if t.Replaced != 0 {
+		flags |= tieReplaced
 	}
-	return binary.AppendUvarint(binary.AppendUvarint(b, uint64(t.Flags|tieReplaced)), t.Replaced)
+	if t.Origin != 0 {
+		flags |= tieOrigin
+	}
+	if b = binary.AppendUvarint(b, uint64(flags)); t.Replaced != 0 {
+		b = binary.AppendUvarint(b, t.Replaced)
+	}
+	if t.Origin != 0 {
+		b = binary.AppendUvarint(b, uint64(t.Origin))
+	}
+	return b
 }
 
 func readTies(r *Reader) *Ties {
@@ -82,6 +101,9 @@ func readTies(r *Reader) *Ties {
 	if t.Flags = TieFlags(r.uvarint()); t.Has(tieReplaced) {
 		t.Flags, t.Replaced = t.Flags&^tieReplaced, r.uvarint()
 	}
+	if t.Has(tieOrigin) {
+		t.Flags, t.Origin = t.Flags&^tieOrigin, int64(r.uvarint())
+	}
 	return t
 }
 
@@ -90,7 +112,7 @@ func skipTies(r *Reader) (key []byte) {
 	r.Bytes(8 + 1) // sequence number and lane
 	key = r.Bytes(int(r.Byte()))
 	r.strBytes() // unique value
-	if TieFlags(r.uvarint())&tieReplaced != 0 {
+	for range bits.OnesCount32(uint32(TieFlags(r.uvarint()) & (tieReplaced | tieOrigin))) {
 		r.uvarint()
 	}
 	return key

@@ -1,20 +1,32 @@
 package unique
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+)
 
 // Task is a live task of a value, as far as that decides when it may run.
 type Task struct {
 	Seq uint64
-	// Age is the sequence number of the add that its content comes from.
-	Age uint64
+	Age uint64 // see Age
 	// Latest says that it supersedes older content, and First that it is a duplicate of any other live task.
 	Latest, First bool
 
 	Running bool
-	Started bool // a worker has had it, or it was redriven
+	Started bool // a worker has had it, or it was redriven or sent back
 	Held    bool // for its value
 	Blocked bool // it waits for parents
 	Watched bool // it has dependents
+}
+
+// Age returns a number that is higher for newer content. Tasks that were sent back from another queue have lost their sequence
+// numbers, so they go by time, and count as older than all others.
+func Age(seq uint64, t *rows.Ties) uint64 {
+	if t.Origin != 0 {
+		return uint64(t.Origin)
+	}
+	return 1<<63 + max(seq, t.Replaced)
 }
 
 // Value is everything that decides the order of the tasks with one unique value.

@@ -200,7 +200,9 @@ func (w *world) retry(j *job, at time.Time) {
 func (w *world) move(j *job, to *site, sent bool) {
 	w.end(j, moved)
 	spec := &v1.TaskSpec{Id: j.Id, Key: j.Key, Payload: j.Payload, MaxAttempts: j.MaxAttempts, Retry: j.Retry}
-	w.jobs = append(w.jobs, &job{TaskSpec: spec, site: to, state: onTheWay, sent: sent, met: j.met})
+	next := &job{TaskSpec: spec, site: to, state: onTheWay, sent: sent, met: j.met}
+	next.follows(j)
+	w.jobs = append(w.jobs, next)
 }
 
 // full reports whether the queue refuses tasks.

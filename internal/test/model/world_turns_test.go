@@ -2,6 +2,7 @@ package model
 
 import (
 	"cmp"
+	"math"
 	"slices"
 	"time"
 
@@ -18,6 +19,24 @@ type turns struct {
 	// excused says that it has had dependents which its heirs could not take over, so it may run after all.
 	excused bool
 	heir    *job
+	// origin is its stay in the queue whose unique value it has taken along, and born when it was first added there.
+	origin *job
+	born   time.Time
+	letter bool
+}
+
+// follows gives a job that moves what it keeps of its last stay. Back in its origin, it has its unique value again, and is
+// older than the tasks that have never left.
+func (j *job) follows(last *job) {
+	o := last.origin
+	if o == nil || !j.sent || !last.letter {
+		o = last
+	}
+	j.letter = !j.sent
+	if j.origin = o; o.site == j.site && j.sent && o.Unique != nil {
+		j.Unique, j.latest, j.redriven, j.born = o.Unique, o.latest, true, cmp.Or(o.born, o.added)
+		j.age = int(j.born.UnixNano()) - math.MaxInt
+	}
 }
 
 // exclusive reports whether a job must not run beside another such job with its value.

@@ -92,7 +92,7 @@ func (w *queueWatch) untilEmpty(ctx context.Context) (*v1.QueueCounts, error) {
 			case reason.Of(err) == reason.AccessDenied:
 				return nil, cli.Exitf(cli.ExitRefused, `--exit-when-empty needs the "read" right to count the tasks: %w`, reason.From(err))
 			case reason.Of(err) != "" && cli.CodeOf(reason.From(err).Code()) != cli.ExitUnavailable, reason.Of(err) == reason.StorageFailed,
-				 time.Since(answered) > awayLimit:
+				time.Since(answered) > awayLimit:
 				return nil, err
 			}
 			idle := err == nil && n.GetReady() == 0 && n.GetLeased() == 0 && (!w.retries || n.GetDelayed()+n.GetRetrying() == 0)

@@ -1,0 +1,53 @@
+package convert
+
+import (
+	"cmp"
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/switchyard-dev/switchyard/api"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+)
+
+// A task that leaves its queue takes its unique value along in a header, and has it again when it comes back. So sending
+// back dead letters follows the same rules as a redrive. The header has the flags of the value, the time of the first add,
+// and the value, separated by spaces.
+
+// noteUnique writes or removes the header for a task whose origin is the queue that it leaves.
+func noteUnique(headers map[string]string, f *rows.Found) {
+	if delete(headers, api.HeaderOriginUnique); f.Ties.GetUnique() != "" {
+		flags := f.Ties.Flags & (rows.TieLatest | rows.TieFirst)
+		headers[api.HeaderOriginUnique] = fmt.Sprintf("%d %d %s", flags, cmp.Or(f.Ties.Origin, f.AddedAt), f.Ties.Unique)
+	}
+}
+
+// originUnique reads the header. A producer may have written it, so it returns nil unless it makes sense.
+func originUnique(headers map[string]string) (u *v1.Unique, addedAt int64) {
+	parts := strings.SplitN(headers[api.HeaderOriginUnique], " ", 3)
+	if len(parts) < 3 || parts[2] == "" || len(parts[2]) > rows.MaxKey {
+		return nil, 0
+	}
+	flags, _ := strconv.ParseUint(parts[0], 10, 32)
+	if addedAt, _ = strconv.ParseInt(parts[1], 10, 64); addedAt <= 0 {
+		return nil, 0
+	}
+	u = &v1.Unique{Value: parts[2], UntilStarted: flags == 0}
+	if rows.TieFlags(flags) == rows.TieLatest {
+		u.Mode = v1.Unique_MODE_RUN_AGAIN
+	}
+	return u, addedAt
+}
+
+// ReturnUnique gives a task from MovedSpec its unique value again if it goes to its origin. That needs feature.Superseding.
+func ReturnUnique(s *v1.TaskSpec, to string) {
+	if s.Headers[api.HeaderOriginQueue] == to && s.Headers[api.HeaderDeadLetter] == "" {
+		s.Unique, _ = originUnique(s.Headers)
+	}
+}
+
+// Returned completes the body of a task that ReturnUnique has prepared.
+func Returned(b *rows.Body, s *v1.TaskSpec) {
+	_, b.Ties.Origin = originUnique(s.GetHeaders())
+}
