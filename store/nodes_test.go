@@ -84,10 +84,10 @@ func TestInfo_aReplicaSetThatWasNeverAddedCausesNoAlert(t *testing.T) {
 		info, err := client.Info(testContext(t))
 		return err == nil && info.Level == store.Green
 	})
-	for _, name := range []string{"a", "b"} {
+	for i, name := range []string{"a", "b"} {
 		c.add(name, func(config *server.Config) { config.Cluster.ReplicaSet = "new" })
+		wantWell(2 + i)
 	}
-	wantWell(3)
 	c.stops["a"]()
 	wantWell(2)
 	c.stops["b"]()

@@ -35,7 +35,7 @@ type replicaSet struct {
 	any *notifier
 
 	verdict   majorityCheck
-	hadMaster atomic.Bool // so it has been created, even if no other replica set has recorded that yet
+	hadMaster atomic.Bool // a member has named one, so it was created, even if no other replica set has recorded that yet
 
 	mu         sync.Mutex
 	vacant     time.Time // since when there has been no master that answers; zero while there is one
@@ -139,7 +139,6 @@ func (s *replicaSet) setMaster(m *member) {
 	switch {
 	case m != nil:
 		s.vacant = time.Time{}
-		s.hadMaster.Store(true)
 	case s.vacant.IsZero():
 		// Only the first report starts the clock. Otherwise repeated reports would keep postponing NO_MAJORITY.
 		s.vacant = time.Now()
@@ -196,6 +195,9 @@ func (s *replicaSet) member(id string) *member {
 // heard updates the master with what a member reports.
 func (s *replicaSet) heard(m *member, resp *v1.DiscoverResponse) {
 	news := m.setUp(true, nil)
+	if resp.GetMaster() != "" {
+		s.hadMaster.Store(true)
+	}
 	s.mu.Lock()
 	was := s.master.Load()
 	next := was
