@@ -10,6 +10,9 @@ const DeathCauses = "death_causes"
 // own, and keeps the slots of cancelled tasks.
 const Superseding = "superseding"
 
+// CronSpellings is the feature that accepts cron lines such as "*/60 * * * Monday", which earlier programs cannot read.
+const CronSpellings = "cron_spellings"
+
 // Feature is something that a client can ask a server about.
 type Feature struct {
 	// Name is how GetServerInfo lists it. Clients compare it, so it never changes.
@@ -39,6 +42,7 @@ var All = []Feature{
 	{"extensible_rows", ExtensibleRows},
 	{DeathCauses, ExtensibleRows},
 	{Superseding, ExtensibleRows},
+	{CronSpellings, ExtensibleRows},
 	{"skip_reasons", ExtensibleRows},
 	// This version honours the field at any level, but a client can rely on that only once no older node can answer it.
 	{"keep_dead_letters", ExtensibleRows},
