@@ -101,7 +101,7 @@ func scheduleSize(s *rows.Schedule) int {
 	if s == nil {
 		return 0
 	}
-	return scheduleOverhead + len(s.Name) + len(s.Spec)
+	return scheduleOverhead + len(s.Name) + len(s.Spec) + len(s.Extensions)
 }
 
 func (t *scheduleTable) get(name string) *rows.Schedule {

@@ -47,6 +47,7 @@ var versionsWithExtensions = map[string]any{
 	"id 1, superseded":        &IDRow{Seq: 1, AddedAt: 2, Loc: deferred, Ending: EndingSuperseded, Into: sampleID, Sequence: 3},
 	"outcome 1, outdated":     &OutcomeRow{Number: 1, Seq: 2, ID: sampleID, Outcome: OutcomeOutdated, Next: 3, Heir: sampleID},
 	"body 3, returned":        sample(plainBody, func(b *Body) { b.Ties = &Ties{Unique: "unique", Flags: TieLatest, Replaced: 3, Origin: 4} }),
+	"fires 2, owed":           sample(ScheduleState{Next: 3}, func(s *ScheduleState) { s.SetOwed([]int64{1, 2}) }),
 	"record 2":                &note{"text", sampleExtensions},
 }
 

@@ -39,6 +39,27 @@ type ScheduleState struct {
 	Fired, Skipped       int64
 	// LastMessage is the number with which LastTask was put into the outbox.
 	LastMessage int64
+	Extensions  Extensions
+}
+
+// tagOwed has the times of ScheduleState.Owed, in 8 bytes each.
+const tagOwed Tag = 1
+
+// Owed returns the fire times that had come, but not fired, when an edit changed the times. They fire before Next.
+func (s *ScheduleState) Owed() (times []int64) {
+	for b, _ := s.Extensions.Get(tagOwed); len(b) >= 8; b = b[8:] {
+		times = append(times, int64(binary.BigEndian.Uint64(b)))
+	}
+	return times
+}
+
+// SetOwed replaces them. To store any takes feature.ExtensibleRows.
+func (s *ScheduleState) SetOwed(times []int64) {
+	var b []byte
+	for _, at := range times {
+		b = binary.BigEndian.AppendUint64(b, uint64(at))
+	}
+	s.Extensions = s.Extensions.With(tagOwed, b)
 }
 
 // ClockReset is how far the wall clock must go back for schedules to start over from the new time. After a smaller step
@@ -52,7 +73,7 @@ func (s *ScheduleState) PlannedAhead(now int64) bool { return s.PlannedAt > now+
 func (s *ScheduleState) Fields() []any {
 	return []any{
 		&s.Paused, &s.CreatedAt, &s.Next, &s.PlannedAt, &s.Due, &s.RunAt, &s.LastFire, &s.LastMissed, &s.Fired, &s.Skipped, &s.LastMessage,
-		&s.RunTask, &s.LastTask, &s.LastKey,
+		&s.RunTask, &s.LastTask, &s.LastKey, &s.Extensions,
 	}
 }
 

@@ -7,7 +7,7 @@ import (
 )
 
 func TestScheduleState_keepsEveryFieldAndRefusesShortRows(t *testing.T) {
-	want := ScheduleState{1, Never, 3, 4, true, [16]byte{5}, 6, [16]byte{7}, "key", 8, 9, 10, 11, 12}
+	want := ScheduleState{1, Never, 3, 4, true, [16]byte{5}, 6, [16]byte{7}, "key", 8, 9, 10, 11, 12, ""}
 	var got ScheduleState
 	row := Encode(&want)
 	require.NoError(t, Decode(row, &got))
@@ -15,4 +15,9 @@ func TestScheduleState_keepsEveryFieldAndRefusesShortRows(t *testing.T) {
 	for n := range row {
 		require.ErrorIs(t, Decode(row[:n], &got), ErrCorrupt)
 	}
+	want.SetOwed([]int64{13, 14})
+	require.NoError(t, Decode(Encode(&want), &got))
+	require.Equal(t, []int64{13, 14}, got.Owed())
+	got.SetOwed(nil)
+	require.Equal(t, row, Encode(&got))
 }
