@@ -89,10 +89,9 @@ var Switchyard = Rules{
 		"internal/console/show":        1,
 		"internal/console/session":     0,
 		"internal/console/consoletest": 7,
-		// Searches as people type them, tasks as they read them, and cron in English.
+		// Searches as people type them, and tasks as they read them.
 		"internal/console/taskquery": 1,
 		"internal/console/taskview":  2,
-		"internal/console/cronwords": 0,
 
 		// A frontend in a producer's or worker's own process.
 		"direct": 6,
@@ -220,7 +219,7 @@ var Switchyard = Rules{
 // queueTiers orders the packages of the queues: each may import those of the tiers before its own. Background jobs come
 // before the runner and the table of partitions, so they cannot import them.
 var queueTiers = [][]string{
-	in("matching", "routing", "allowance", "slots", "keyhome", "bound", "delivery", "scaling"),
+	in("matching", "routing", "allowance", "slots", "keyhome", "bound", "delivery", "scaling", "schedules/cron"),
 	in("matching", "rows"),
 	in("matching", "depend", "keygate", "unique", "search", "schedules", "meter", "repair", "alarm"),
 	in("matching", "bulk"),
