@@ -29,7 +29,8 @@ type Schedule struct {
 	Every time.Duration
 	// StartAt and EndAt, if set, are the earliest and the latest fire time.
 	StartAt, EndAt time.Time
-	// Jitter delays each fire by a random time up to this; at most 24 h.
+	// Jitter delays each fire by a random time up to this, but not beyond
+	// the next fire time; at most 24 h.
 	Jitter time.Duration
 	// Missed applies when the schedule is behind by more than Grace, which is
 	// 1 minute by default and at most 1 h.
@@ -75,12 +76,19 @@ const (
 type ScheduleInfo struct {
 	Queue, Name string
 	Schedule
+	// Description is Cron or Every in English, such as "Every day at 02:30".
+	// Its wording can change, and servers of earlier versions leave it empty.
+	Description string
+	// Warnings say what is ambiguous or contradictory in the settings. A new
+	// schedule would be refused for it, but this one can be put again.
+	Warnings  []string
 	Paused    bool
 	CreatedAt time.Time
 	// NextFires are the next five fire times without jitter, or the next one in
 	// a list. There are none while the schedule is paused, or after its end.
 	NextFires []time.Time
-	// LastFireAt and LastTaskID belong to the last fire that added a task.
+	// LastFireAt and LastTaskID belong to the last fire that added a task. If
+	// that was merged, the ID is that of the task that stands for it.
 	LastFireAt time.Time
 	LastTaskID string
 	// LastTaskPending says that this task has not entered the queue yet, and that
@@ -224,8 +232,8 @@ func scheduleInfoOf(p *v1.Schedule) *ScheduleInfo {
 	out := &ScheduleInfo{
 		Queue: p.GetQueue(), Name: p.GetName(), Paused: p.GetPaused(), CreatedAt: timeOf(p.GetCreatedAt()),
 		LastFireAt: timeOf(p.GetLastFireAt()), LastTaskID: p.GetLastTaskId(), LastMissedAt: timeOf(p.GetLastMissedAt()),
-		LastTaskPending: p.GetLastTaskPending(),
-		Fired:           p.GetFired(), Skipped: p.GetSkipped(),
+		LastTaskPending: p.GetLastTaskPending(), Description: p.GetDescription(), Warnings: p.GetWarnings(),
+		Fired: p.GetFired(), Skipped: p.GetSkipped(),
 		Schedule: Schedule{
 			Cron: s.GetCron(), TimeZone: s.GetTimeZone(), Every: s.GetEvery().AsDuration(), Jitter: s.GetJitter().AsDuration(),
 			StartAt: timeOf(s.GetStartAt()), EndAt: timeOf(s.GetEndAt()), Grace: s.GetGrace().AsDuration(), MaxMissed: int(s.GetMaxMissed()),

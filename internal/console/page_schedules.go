@@ -16,7 +16,6 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/internal/console/cronwords"
 	"github.com/switchyard-dev/switchyard/internal/console/show"
 )
 
@@ -120,14 +119,6 @@ func (r *request) findSchedules(list *scheduleList) (found []*v1.Schedule, _ err
 		}
 	}
 	return found, nil
-}
-
-// When says when it fires, or nothing if the expression has to speak for itself.
-func (s scheduleRow) When() string {
-	if every := s.GetSpec().GetEvery(); every != nil {
-		return "Every " + show.Duration(every.AsDuration())
-	}
-	return cronwords.Say(s.GetSpec().GetCron())
 }
 
 // Until returns the time until the next fire.

@@ -3,36 +3,55 @@ package frontend
 import (
 	"cmp"
 	"context"
+	"errors"
 	"time"
 
 	"github.com/google/uuid"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/internal/input"
+	"github.com/switchyard-dev/switchyard/internal/feature"
 	"github.com/switchyard-dev/switchyard/internal/matching/schedules"
+	"github.com/switchyard-dev/switchyard/internal/matching/schedules/cron"
 )
 
 const (
 	maxCronBytes = 1024
 	maxNextFires = 100
+	maxJitter    = 24 * time.Hour
 	maxInterval  = 10 * 365 * 24 * time.Hour
-	// These three bound the tasks that one schedule adds when it catches up.
-	maxMissed = 1000
+	// These two bound the tasks that one schedule adds when it catches up.
+	maxMissed = schedules.MostMissed
 	maxGrace  = time.Hour
-	maxJitter = 24 * time.Hour
 	// lastYear keeps times well within the range of unix nanoseconds.
 	lastYear = 2200
 )
 
 func (f *Frontend) PutSchedule(ctx context.Context, req *v1.PutScheduleRequest) (*v1.PutScheduleResponse, error) {
-	return serve(ctx, f, v1.ScheduleService_PutSchedule_FullMethodName, req, f.backend.PutSchedule, func() error {
+	return serve(ctx, f, v1.ScheduleService_PutSchedule_FullMethodName, req, f.putSchedule, func() error {
 		l := f.limits.Load()
-		return cmp.Or(l.schedule(&req.Namespace, req.Queue, req.Name), checkTimes(req.Spec), checkPolicies(req.Spec), l.checkTemplate(req.Spec))
+		return cmp.Or(l.schedule(&req.Namespace, req.Queue, req.Name), f.checkTimes(req.Spec), checkPolicies(req.Spec), l.checkTemplate(req.Spec))
 	})
+}
+
+// putSchedule refuses doubtful settings, unless the schedule has them already.
+func (f *Frontend) putSchedule(ctx context.Context, req *v1.PutScheduleRequest) (*v1.PutScheduleResponse, error) {
+	if doubts := schedules.Doubts(req.Spec); len(doubts) > 0 {
+		stored, err := f.backend.GetSchedule(ctx, &v1.GetScheduleRequest{Namespace: req.Namespace, Queue: req.Queue, Name: req.Name})
+		if err != nil && reason.From(err).Code() != codes.NotFound {
+			return nil, err
+		}
+		for _, d := range doubts {
+			if !d.IsIn(stored.GetSchedule().GetSpec()) {
+				return nil, invalid(reason.InvalidSchedule, d.Field, "%s", d.Text)
+			}
+		}
+	}
+	return f.backend.PutSchedule(ctx, req)
 }
 
 func (f *Frontend) GetSchedule(ctx context.Context, req *v1.GetScheduleRequest) (*v1.GetScheduleResponse, error) {
@@ -87,8 +106,8 @@ func (l *limits) schedule(namespace *string, queue, name string) error {
 	return cmp.Or(l.address(namespace, queue), l.checkName(reason.InvalidSchedule, "name", name))
 }
 
-// checkTimes checks the fields that say when a schedule fires.
-func checkTimes(s *v1.ScheduleSpec) error {
+// checkTimes checks the fields that say when a schedule fires, and corrects the spelling of its time zone.
+func (f *Frontend) checkTimes(s *v1.ScheduleSpec) error {
 	switch {
 	case (s.GetCron() == "") == (s.GetEvery() == nil):
 		return invalid(reason.InvalidSchedule, "cron", "a schedule needs exactly one of cron and every")
@@ -100,15 +119,28 @@ func checkTimes(s *v1.ScheduleSpec) error {
 		// An end in the past is fine: a program that declares the schedule must still start after it.
 		return invalid(reason.InvalidSchedule, "end_at", "end_at is before start_at")
 	case s.Cron != "":
-		if err := schedules.CheckCron(s.Cron, time.Now()); err != nil {
-			return invalid(reason.InvalidSchedule, "cron", "cron %q is not valid: %v", shorten(s.Cron), err)
-		}
-		s.TimeZone = input.ZoneName(s.TimeZone)
-		if _, err := schedules.Zone(s.TimeZone); err != nil {
+		zone, err := schedules.ZoneName(s.TimeZone)
+		if err != nil {
 			return invalid(reason.InvalidSchedule, "time_zone", "%v; use an IANA name such as Europe/Berlin", err)
+		}
+		s.TimeZone = zone
+		if err := f.checkCron(s.Cron); err != nil {
+			return err
 		}
 	}
 	return cmp.Or(checkPeriod("every", s.Every, time.Second, maxInterval), checkDate("start_at", s.StartAt), checkDate("end_at", s.EndAt))
+}
+
+func (f *Frontend) checkCron(text string) error {
+	switch line, err := cron.Parse(text); {
+	case err != nil:
+		return invalid(reason.InvalidSchedule, "cron", "cron %q is not valid: %v", shorten(text), err)
+	case !line.MatchesADate():
+		return invalid(reason.InvalidSchedule, "cron", "cron %q is not valid: %v", shorten(text), cmp.Or(line.Doubt, errors.New("it matches no date")))
+	case line.Recent:
+		return f.require(feature.CronSpellings)
+	}
+	return nil
 }
 
 func checkPolicies(s *v1.ScheduleSpec) error {
@@ -135,7 +167,7 @@ func (l *limits) checkTemplate(s *v1.ScheduleSpec) error {
 	case len(t.After) > 0 || t.Batch != nil || t.BatchSize != 0:
 		return invalid(reason.InvalidSchedule, "task", "a scheduled task cannot have dependencies or a batch; let its handler add such tasks")
 	case t.Unique != nil && s.Overlap > v1.ScheduleSpec_OVERLAP_ALLOW:
-		// A merged task has no id of its own, so the next fire could not find it.
+		// Both say what happens while the previous task is unfinished.
 		return invalid(reason.InvalidSchedule, "overlap", "overlap cannot be combined with a unique value on the task; use one of them")
 	}
 	return l.checkTask(s.Task, time.Now())

@@ -14,6 +14,7 @@ import (
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/diagnose/activity"
+	"github.com/switchyard-dev/switchyard/internal/feature"
 	"github.com/switchyard-dev/switchyard/internal/matching/job"
 	"github.com/switchyard-dev/switchyard/internal/matching/owner"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
@@ -32,7 +33,7 @@ func (e *Engine) ChangeSchedule(ctx context.Context, req *v1.ChangeScheduleReque
 	if put && e.Router.NoRoom(e.BucketOf(root)) {
 		return nil, queues.ErrNoRoom(root.Queue)
 	}
-	edit, err := editOf(req)
+	edit, err := editOf(req, e.options.Level.Level())
 	if err != nil {
 		return nil, err
 	}
@@ -66,14 +67,14 @@ func (e *Engine) ChangeSchedule(ctx context.Context, req *v1.ChangeScheduleReque
 	return &v1.ChangeScheduleResponse{}, nil
 }
 
-func editOf(req *v1.ChangeScheduleRequest) (func(old *rows.Schedule, now int64) *rows.Schedule, error) {
+func editOf(req *v1.ChangeScheduleRequest, level feature.Level) (func(old *rows.Schedule, now int64) *rows.Schedule, error) {
 	switch c := req.GetChange().(type) {
 	case *v1.ChangeScheduleRequest_Put:
 		// The same spec must have the same bytes, whatever the order of its headers.
 		spec, err := proto.MarshalOptions{Deterministic: true}.Marshal(c.Put)
 		if err == nil && schedules.Open(&rows.Schedule{Spec: spec}).Err == nil {
 			return func(old *rows.Schedule, now int64) *rows.Schedule {
-				return schedules.Put(old, req.GetName(), spec, now)
+				return schedules.Put(old, req.GetName(), spec, now, level)
 			}, nil
 		}
 	case *v1.ChangeScheduleRequest_Paused:
@@ -108,15 +109,15 @@ func (e *Engine) fireSchedules(r *runner.Runner, due partition.FireSchedules) pa
 			replaced, add := s.Fire(due.Now, routing.TaskID(uuid.Must(uuid.NewV7())), overlaps)
 			fires[i] = partition.ScheduleFire{Old: old, New: s.Row(), Cancel: replaced, Add: add}
 		}
-		if !s.MindsOverlap() {
+		if !s.MindsOverlap() && !s.MayHaveMerged() {
 			fire(false)
 			continue
 		}
 		g.Go(func() (err error) {
 			defer e.Catch(&err)
-			overlaps, err := e.Overlaps(ctx, r.ID(), old)
-			if err == nil {
-				fire(overlaps)
+			var overlaps bool
+			if s.LastTask, overlaps, err = e.LastTask(ctx, r.ID(), old); err == nil {
+				fire(overlaps && s.MindsOverlap())
 			}
 			return err
 		})
@@ -164,7 +165,9 @@ func (e *Engine) countFires(id routing.Partition, r partition.FireSchedules, fir
 		count(activity.Skipped, f.New.Skipped != f.Old.Skipped)
 		count(activity.Replaced, f.Cancel != nil)
 		count(activity.Missed, f.New.LastMissed != f.Old.LastMissed)
-		e.fireDelay.Observe(time.Duration(r.Now - f.Old.Due).Seconds())
+		if f.Add != nil || f.New.Skipped != f.Old.Skipped || f.New.LastMissed != f.Old.LastMissed {
+			e.fireDelay.Observe(time.Duration(r.Now - f.Old.Due).Seconds())
+		}
 	}
 	e.Activity.Scheduled(job.QueueOf(id), activity.Postponed, len(r.Due)-len(fires))
 }

@@ -131,13 +131,15 @@ func TestSchedules_fireIntoAPausedIdleQueueUntilItIsDeleted(t *testing.T) {
 	})
 }
 
-func TestSchedules_goOnWhenTheirTasksAreMerged(t *testing.T) {
+func TestSchedules_pointToTheTaskIntoWhichTheirsWasMerged(t *testing.T) {
 	withSchedule(t, 0, Options{}, func(f *fixture) {
 		unique := f.afterPeriods(0).GetSpec()
 		unique.Task.Unique = &v1.Unique{Value: "v"}
 		_, err := f.PutSchedule(f.ctx, &v1.PutScheduleRequest{Namespace: "default", Queue: "q", Name: "s", Spec: unique})
 		require.NoError(f, err)
-		require.EqualValues(f, 4, f.afterPeriods(4).GetFired())
+		first, s := f.afterPeriods(1).GetLastTaskId(), f.afterPeriods(3)
+		require.EqualValues(f, 4, s.GetFired())
+		require.Equal(f, first, s.GetLastTaskId())
 		require.EqualValues(f, 1, f.describe("q").GetCounts().GetReady())
 	})
 }

@@ -142,17 +142,17 @@ type ScheduleSpec struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Five fields, six with the seconds first, or a name such as "@daily".
 	Cron string `protobuf:"bytes,1,opt,name=cron,proto3" json:"cron,omitempty"`
-	// For cron: an IANA name such as "Europe/Berlin". Empty: UTC.
+	// For cron: an IANA name such as "Europe/Berlin", in any case. Empty: UTC.
 	TimeZone string `protobuf:"bytes,2,opt,name=time_zone,json=timeZone,proto3" json:"time_zone,omitempty"`
 	// At least 1 s. Intervals count from start_at, or else from the creation of the schedule.
 	Every *durationpb.Duration `protobuf:"bytes,3,opt,name=every,proto3" json:"every,omitempty"`
 	// No fire time is before start_at or after end_at.
 	StartAt *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=start_at,json=startAt,proto3" json:"start_at,omitempty"`
 	EndAt   *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=end_at,json=endAt,proto3" json:"end_at,omitempty"`
-	// Each fire is delayed by a random time up to this.
+	// Each fire is delayed by a random time up to this, but not beyond the next fire time.
 	Jitter *durationpb.Duration `protobuf:"bytes,6,opt,name=jitter,proto3" json:"jitter,omitempty"`
 	Missed ScheduleSpec_Missed  `protobuf:"varint,7,opt,name=missed,proto3,enum=switchyard.v1.ScheduleSpec_Missed" json:"missed,omitempty"`
-	// How late a fire may be, beyond the jitter, before it counts as missed. At most 1 h. Empty: 60 s.
+	// How late a fire may be, beyond its jitter, before it counts as missed. At most 1 h. Empty: 60 s.
 	Grace *durationpb.Duration `protobuf:"bytes,8,opt,name=grace,proto3" json:"grace,omitempty"`
 	// For MISSED_ALL: at most 1000. 0 means 100.
 	MaxMissed int32                `protobuf:"varint,9,opt,name=max_missed,json=maxMissed,proto3" json:"max_missed,omitempty"`
@@ -282,7 +282,7 @@ type Schedule struct {
 	CreatedAt *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
 	// Without the jitter. Empty while the schedule is paused, and after its end.
 	NextFires []*timestamppb.Timestamp `protobuf:"bytes,7,rep,name=next_fires,json=nextFires,proto3" json:"next_fires,omitempty"`
-	// The last fire that added a task, and that task.
+	// The last fire that added a task, and that task or the one into which it was merged.
 	LastFireAt *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=last_fire_at,json=lastFireAt,proto3" json:"last_fire_at,omitempty"`
 	LastTaskId string                 `protobuf:"bytes,9,opt,name=last_task_id,json=lastTaskId,proto3" json:"last_task_id,omitempty"`
 	// Number of fires that added a task.
@@ -294,8 +294,14 @@ type Schedule struct {
 	// The task of the last fire has not entered the queue yet. That takes a moment, unless the queue is
 	// full or unreachable. The task counts in fired, and the schedule does not fire again meanwhile.
 	LastTaskPending bool `protobuf:"varint,13,opt,name=last_task_pending,json=lastTaskPending,proto3" json:"last_task_pending,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// The cron line or the interval in English, such as "Every day at 02:30", without the time zone.
+	// It is meant for people, and its wording can change.
+	Description string `protobuf:"bytes,14,opt,name=description,proto3" json:"description,omitempty"`
+	// What is ambiguous or contradictory in the spec. A new schedule would be refused for it. This one
+	// keeps its meaning, and can be put again.
+	Warnings      []string `protobuf:"bytes,15,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Schedule) Reset() {
@@ -417,6 +423,20 @@ func (x *Schedule) GetLastTaskPending() bool {
 		return x.LastTaskPending
 	}
 	return false
+}
+
+func (x *Schedule) GetDescription() string {
+	if x != nil {
+		return x.Description
+	}
+	return ""
+}
+
+func (x *Schedule) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
 }
 
 type PutScheduleRequest struct {
@@ -1215,7 +1235,7 @@ const file_switchyard_v1_schedule_proto_rawDesc = "" +
 	"\x13OVERLAP_UNSPECIFIED\x10\x00\x12\x11\n" +
 	"\rOVERLAP_ALLOW\x10\x01\x12\x10\n" +
 	"\fOVERLAP_SKIP\x10\x02\x12\x13\n" +
-	"\x0fOVERLAP_REPLACE\x10\x03\"\x8f\x04\n" +
+	"\x0fOVERLAP_REPLACE\x10\x03\"\xcd\x04\n" +
 	"\bSchedule\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x12\n" +
@@ -1234,7 +1254,9 @@ const file_switchyard_v1_schedule_proto_rawDesc = "" +
 	" \x01(\x03R\x05fired\x12\x18\n" +
 	"\askipped\x18\v \x01(\x03R\askipped\x12@\n" +
 	"\x0elast_missed_at\x18\f \x01(\v2\x1a.google.protobuf.TimestampR\flastMissedAt\x12*\n" +
-	"\x11last_task_pending\x18\r \x01(\bR\x0flastTaskPending\"\x8d\x01\n" +
+	"\x11last_task_pending\x18\r \x01(\bR\x0flastTaskPending\x12 \n" +
+	"\vdescription\x18\x0e \x01(\tR\vdescription\x12\x1a\n" +
+	"\bwarnings\x18\x0f \x03(\tR\bwarnings\"\x8d\x01\n" +
 	"\x12PutScheduleRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x12\n" +

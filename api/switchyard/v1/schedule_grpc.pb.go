@@ -37,6 +37,7 @@ const (
 type ScheduleServiceClient interface {
 	// PutSchedule creates a schedule or replaces its spec. The next fire changes only if the times do,
 	// and a paused schedule stays paused, so programs can put their schedules whenever they start.
+	// A fire whose time has come still happens, once.
 	PutSchedule(ctx context.Context, in *PutScheduleRequest, opts ...grpc.CallOption) (*PutScheduleResponse, error)
 	// GetSchedule returns a schedule with its next fires.
 	GetSchedule(ctx context.Context, in *GetScheduleRequest, opts ...grpc.CallOption) (*GetScheduleResponse, error)
@@ -140,6 +141,7 @@ func (c *scheduleServiceClient) DeleteSchedule(ctx context.Context, in *DeleteSc
 type ScheduleServiceServer interface {
 	// PutSchedule creates a schedule or replaces its spec. The next fire changes only if the times do,
 	// and a paused schedule stays paused, so programs can put their schedules whenever they start.
+	// A fire whose time has come still happens, once.
 	PutSchedule(context.Context, *PutScheduleRequest) (*PutScheduleResponse, error)
 	// GetSchedule returns a schedule with its next fires.
 	GetSchedule(context.Context, *GetScheduleRequest) (*GetScheduleResponse, error)

@@ -46,6 +46,7 @@ func (q *Queues) changeSchedule(ctx context.Context, at scheduleAddress, req *v1
 		unsure = unsure || reason.Of(err) == reason.OutcomeUnknown
 		return err
 	})
+	schedules.Explain(resp.GetSchedule()) // An owner of an earlier version does not.
 	return resp, err
 }
 
@@ -93,7 +94,7 @@ func (q *Queues) RunSchedule(ctx context.Context, req *v1.RunScheduleRequest) (*
 // waiting in vain.
 func (q *Queues) checkRun(ctx context.Context, root routing.Partition, c *rows.Schedule) error {
 	if s := schedules.Open(c); s.MindsOverlap() {
-		switch overlaps, err := q.Overlaps(ctx, root, c); {
+		switch _, overlaps, err := q.LastTask(ctx, root, c); {
 		case err != nil:
 			return err
 		case overlaps && s.SkipsOverlap():
@@ -120,18 +121,22 @@ func (q *Queues) checkRun(ctx context.Context, root routing.Partition, c *rows.S
 	return err
 }
 
-// Overlaps reports whether the last task of a schedule is still waiting or running.
-func (q *Queues) Overlaps(ctx context.Context, root routing.Partition, c *rows.Schedule) (bool, error) {
+// LastTask returns the last task of a schedule, or the one into which that was merged, and whether it is still waiting
+// or running.
+func (q *Queues) LastTask(ctx context.Context, root routing.Partition, c *rows.Schedule) (id routing.TaskID, unfinished bool, err error) {
 	resp, err := q.GetTask(ctx, &v1.GetTaskRequest{Namespace: root.Namespace, Queue: root.Queue, Id: c.LastTask.String(), Key: c.LastKey})
 	if reason.Of(err) == reason.TaskNotFound {
-		return c.Pending, nil // It has yet to arrive, or it ended so long ago that its id is forgotten.
+		return c.LastTask, c.Pending, nil // It has yet to arrive, or it ended so long ago that its id is forgotten.
+	} else if err != nil {
+		return c.LastTask, false, err
 	}
 	switch resp.GetTask().GetState() {
 	case v1.TaskState_TASK_STATE_DELAYED, v1.TaskState_TASK_STATE_HELD, v1.TaskState_TASK_STATE_READY,
 		v1.TaskState_TASK_STATE_LEASED, v1.TaskState_TASK_STATE_RETRYING:
-		return true, nil
+		unfinished = true
 	}
-	return false, err
+	id, err = ParseUUID(resp.GetTask().GetId())
+	return id, unfinished, err
 }
 
 // GetSchedule returns a schedule; see ScheduleService.

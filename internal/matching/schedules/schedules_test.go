@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/feature"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
@@ -28,7 +29,7 @@ func put(t *testing.T, old *rows.Schedule, text string, now int64) *rows.Schedul
 	require.NoError(t, prototext.Unmarshal([]byte(text), spec))
 	encoded, err := proto.Marshal(spec)
 	require.NoError(t, err)
-	return Put(old, "s", encoded, now)
+	return Put(old, "s", encoded, now, feature.Newest)
 }
 
 // fireAll advances c as its partition would at now, and returns the fire times.
@@ -47,7 +48,10 @@ func fireAll(c *rows.Schedule, now int64) string {
 func TestTimes_followCalendarsAndDaylightSaving(t *testing.T) {
 	for _, c := range []struct{ what, cron, zone, from, want string }{
 		{"a time in a gap is made up for", "30 2 * * *", "Europe/Berlin", "2025-03-30 00:00", "03-30 03:30+02, 03-31 02:30+02"},
-		{"but not twice", "30 2,3 * * *", "Europe/Berlin", "2025-03-30 00:00", "03-30 03:30+02, 03-31 02:30+02"},
+		{"so is each of them", "15,45 2 * * *", "Europe/Berlin", "2025-03-30 00:00", "03-30 03:15+02, 03-30 03:45+02, 03-31 02:15+02"},
+		{"a rhythm goes through a repeat", "*/30 0-6 * * *", "Europe/Berlin", "2025-10-26 01:45", "10-26 02:00+02, 10-26 02:30+02, 10-26 02:00+01, 10-26 02:30+01"},
+		{"so do hours in a row", "0 2-4 * * *", "Europe/Berlin", "2025-10-26 01:45", "10-26 02:00+02, 10-26 02:00+01, 10-26 03:00+01"},
+		{"two times that fall on one moment share a fire", "30 2,3 * * *", "Europe/Berlin", "2025-03-30 00:00", "03-30 03:30+02, 03-31 02:30+02"},
 		{"a repeated time fires once", "15,30 2 * * *", "Europe/Berlin", "2025-10-26 00:00", "10-26 02:15+02, 10-26 02:30+02, 10-27 02:15+01"},
 		{"the end of the repeat fires", "0 1,2 * * *", "America/New_York", "2025-11-02 00:00", "11-02 01:00-04, 11-02 02:00-05"},
 		{"hourly goes through a gap", "30 * * * *", "Europe/Berlin", "2025-03-30 01:00", "03-30 01:30+01, 03-30 03:30+02, 03-30 04:30+02"},
@@ -136,28 +140,80 @@ func TestFire_pausesWhatItCannotRead(t *testing.T) {
 	require.True(t, c.Paused)
 }
 
-func TestCheckCron_refusesEmptyFieldsWithoutASearch(t *testing.T) {
-	require.EqualError(t, CheckCron(", * * * *", time.Unix(0, noon)), "a field is empty")
+func TestFire_jitterBeyondTheIntervalNeitherBunchesFiresNorHidesMissedOnes(t *testing.T) {
+	const spec = "every {seconds: 60} jitter {seconds: 86400} missed: MISSED_SKIP"
+	c := put(t, nil, spec, noon)
+	for range 100 {
+		require.Less(t, c.Due-c.Next, minute)
+		require.Len(t, strings.Fields(fireAll(c, c.Due)), 1)
+	}
+	require.LessOrEqual(t, len(strings.Fields(fireAll(c, c.Due+600*minute))), 2)
 }
 
-func TestCheckCron_doesNotMistakeTheAWSFormatForOneWithSeconds(t *testing.T) {
-	for _, aws := range []string{"0 12 * * ?", "0/15 * ? * *", "0 18 ? * MON-FRI"} {
-		require.ErrorContains(t, CheckCron(aws+" *", time.Unix(0, noon)), "drop the year")
-		require.NoError(t, CheckCron(aws, time.Unix(0, noon)))
-		require.NoError(t, CheckCron("0 "+aws, time.Unix(0, noon)))
-	}
-}
-
-func FuzzCron(f *testing.F) {
-	for _, seed := range []string{"", " ", "*/5 * * * * *", "0 0 30 2 *", "0 0 * 2 MON#5", "0 0 LW * *", "TZ=", "@every 1s", "@triggered", ", * * * *"} {
-		f.Add(seed, uint32(1761440400))
-	}
-	f.Fuzz(func(t *testing.T, expression string, seconds uint32) {
-		now := time.Unix(int64(seconds), 0)
-		if CheckCron(expression, now) == nil {
-			times, err := timesOf(&v1.ScheduleSpec{Cron: expression, TimeZone: "Europe/Berlin"}, 0)
-			require.NoError(t, err)
-			require.Greater(t, times.after(now.UnixNano()), now.UnixNano())
+func TestPut_neitherLosesNorRepeatsAFire(t *testing.T) {
+	const jitter, skip = "jitter {seconds: 3300} ", "missed: MISSED_SKIP "
+	first := put(t, nil, hourly+jitter+skip, noon)
+	during := first.Due - 1
+	require.Greater(t, during-first.Next, 2*minute)
+	for _, edit := range []string{
+		hourly + jitter + skip + "end_at {seconds: 5000000000}", hourly + skip, hourly + jitter + skip + "grace {seconds: 1}",
+		`cron: "0 0 1 1 *" ` + jitter + skip, `cron: "* * * * *" ` + skip, hourly + skip + fmt.Sprintf("end_at {seconds: %d}", noon/second),
+	} {
+		c := put(t, first, edit, during)
+		got := strings.Fields(fireAll(c, during) + " " + fireAll(c, during+1))
+		if c.Next < during { // The edit has given it another jitter.
+			got = strings.Fields(fireAll(c, c.Due))
 		}
-	})
+		require.Equal(t, []string{"13:00:00"}, got, edit)
+		require.Empty(t, fireAll(put(t, c, hourly, c.PlannedAt), c.PlannedAt), edit)
+	}
+	require.Equal(t, first.Due, put(t, first, hourly+jitter+"end_at {seconds: 5000000000}", during).Due, "it keeps its jitter")
+}
+
+func TestPut_keepsTheFiresOfAScheduleThatIsBehind(t *testing.T) {
+	const all = " missed: MISSED_ALL"
+	c := put(t, put(t, nil, hourly+all, noon), `cron: "30 * * * *"`+all, noon+130*minute)
+	c = put(t, c, `cron: "45 * * * *"`, noon+160*minute)
+	require.Len(t, Describe(c, routing.Partition{}, 2).GetNextFires(), 2)
+	require.Empty(t, fireAll(SetPaused(c, true, noon+160*minute), noon+165*minute))
+	require.Equal(t, "13:00:00 14:00:00 14:30:00 14:45:00", fireAll(c, noon+165*minute))
+
+	c = put(t, nil, "every {seconds: 1} max_missed: 1000"+all, noon)
+	c = put(t, c, "every {seconds: 2} max_missed: 1000"+all, noon+15*minute)
+	c = put(t, c, hourly, noon+30*minute)
+	require.Len(t, c.Owed(), MostMissed)
+	require.NotZero(t, c.LastMissed)
+}
+
+func TestPut_keepsAFireInTheOldRowDuringAnUpgrade(t *testing.T) {
+	c := Put(put(t, nil, hourly, noon), "s", put(t, nil, `cron: "@daily"`, noon).Spec, noon+60*minute, feature.Base)
+	require.Empty(t, c.Extensions)
+	require.Equal(t, "13:00:00", fireAll(c, noon+61*minute))
+}
+
+func TestDoubts_findSettingsThatDefeatEachOther(t *testing.T) {
+	const debounce = `task {unique {value: "v" mode: MODE_DEBOUNCE debounce {seconds: 3600} `
+	for spec, want := range map[string]string{
+		hourly + "missed: MISSED_ALL overlap: OVERLAP_REPLACE":            "all but one",
+		hourly + "start_at {seconds: 60} end_at {seconds: 120}":           "no fire time",
+		hourly + `task {unique {value: "v" window {seconds: 3600}}}`:      "swallow",
+		hourly + debounce + "}}":                                          "keep putting off",
+		`cron: "@daily" ` + debounce + "} time_to_live {seconds: 60}}":    "ends before",
+		hourly + debounce + "max_delay {seconds: 7200}}}":                 "",
+		hourly + `task {unique {value: "v" window {seconds: 60}}}`:        "",
+		hourly + "start_at {seconds: 60} end_at {seconds: 3600}":          "",
+		hourly + "overlap: OVERLAP_SKIP task {time_to_live {seconds: 1}}": "",
+	} {
+		got := Describe(put(t, nil, spec, noon), routing.Partition{}, 0).GetWarnings()
+		require.Equal(t, want == "", len(got) == 0, spec)
+		require.Contains(t, strings.Join(got, ""), want, spec)
+	}
+}
+
+func TestExplain_saysIntervalsExactly(t *testing.T) {
+	for every, want := range map[time.Duration]string{
+		time.Hour: "Every hour", 5 * time.Minute: "Every 5 minutes", 49*time.Hour + time.Second: "Every 2 days 1 hour 1 second", 1500 * time.Millisecond: "Every 1.5s",
+	} {
+		require.Equal(t, want, intervalWords(every))
+	}
 }

@@ -1,30 +1,20 @@
 package schedules
 
 import (
-	"errors"
 	"fmt"
 	"regexp"
 	"sort"
-	"strings"
 	"sync"
 	"time"
 	_ "time/tzdata" // Minimal container images have no time zones.
 
-	cron "github.com/netresearch/go-cron"
-
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/input"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/matching/schedules/cron"
 )
 
-// The parser treats the two day fields as crontab does. A rare date, such as the fifth Monday of February, can be 40
-// years away.
-var parser = cron.MustNewParser(cron.SecondOptional | cron.Minute | cron.Hour | cron.Dom | cron.Month | cron.Dow |
-	cron.Descriptor | cron.Extended | cron.DowOrDom | cron.StepWildcard | cron.StrictDays).WithMaxSearchYears(41)
-
-const (
-	allHours = 1<<24 - 1
-	second   = int64(time.Second)
-)
+const second = int64(time.Second)
 
 var (
 	// zoneName admits no detours such as "Europe//Berlin", which could fill the cache with spellings of one zone.
@@ -47,45 +37,24 @@ func Zone(name string) (*time.Location, error) {
 	return nil, fmt.Errorf("unknown time zone %.64q", name)
 }
 
-// CheckCron returns what is wrong with a cron expression, or nil.
-func CheckCron(expression string, now time.Time) error {
-	// AWS requires a "?" in one of its day fields. With seconds in front, those would be the hour and the month.
-	if f := strings.Fields(expression); len(f) == 6 && (f[2] == "?" || f[4] == "?") {
-		return errors.New("it looks like the AWS format, but here six fields begin with the second; " +
-			"drop the year at the end, and write weekdays as names, because 1 is Monday here")
+// ZoneName returns the IANA spelling of a time zone that is written in any case. That spelling is stored, because every
+// version can read it.
+func ZoneName(text string) (string, error) {
+	_, unknown := Zone(text)
+	if unknown == nil {
+		return text, nil
 	}
-	c, err := parseCron(expression, time.UTC)
-	if err == nil && c.Next(now).IsZero() {
-		return errors.New("it matches no date")
+	name := input.ZoneName(text)
+	if _, err := Zone(name); err != nil {
+		return "", unknown
 	}
-	return err
-}
-
-func parseCron(expression string, zone *time.Location) (*cron.SpecSchedule, error) {
-	if strings.Contains(expression, "TZ=") {
-		return nil, errors.New("the time zone belongs in time_zone")
-	}
-	parsed, err := parser.Parse(expression)
-	if err != nil {
-		return nil, err
-	}
-	c, ok := parsed.(*cron.SpecSchedule)
-	if !ok {
-		return nil, errors.New("an interval belongs in every")
-	}
-	// The parser takes "," for an empty list. Searching decades for a second that never comes would take minutes.
-	if c.Second == 0 || c.Minute == 0 || c.Hour == 0 {
-		return nil, errors.New("a field is empty")
-	}
-	c.Location = zone
-	// A schedule for all hours follows real time, so it loses nothing when the clocks skip an hour.
-	c.DSTSkip = c.Hour&allHours == allHours
-	return c, nil
+	return name, nil
 }
 
 // times are the fire times of a schedule, in unix nanoseconds. They are at least a second apart.
 type times struct {
-	cron          *cron.SpecSchedule // nil for an interval
+	cron          *cron.Line // nil for an interval
+	zone          *time.Location
 	every, anchor int64
 	start, end    int64
 }
@@ -102,9 +71,9 @@ func timesOf(spec *v1.ScheduleSpec, createdAt int64) (times, error) {
 	if t.every >= second {
 		return t, nil
 	}
-	zone, err := Zone(spec.GetTimeZone())
-	if err == nil {
-		t.cron, err = parseCron(spec.GetCron(), zone)
+	var err error
+	if t.zone, err = Zone(spec.GetTimeZone()); err == nil {
+		t.cron, err = cron.Parse(spec.GetCron())
 	}
 	return t, err
 }
@@ -117,7 +86,7 @@ func (t *times) after(at int64) int64 {
 	at = max(at, t.start-1)
 	var next time.Time
 	if t.cron != nil {
-		next = t.cronAfter(time.Unix(0, at).In(t.cron.Location))
+		next = t.cron.Next(time.Unix(0, at).In(t.zone))
 	} else {
 		// The remainder is negative before the anchor.
 		passed := ((at-t.anchor)%t.every + t.every) % t.every
@@ -130,19 +99,12 @@ func (t *times) after(at int64) int64 {
 	return next.UnixNano()
 }
 
-func (t *times) cronAfter(at time.Time) time.Time {
-	next := t.cron.Next(at)
-	change, _ := next.ZoneBounds()
-	if t.cron.Hour&allHours == allHours || change.IsZero() {
-		return next
+// between returns up to limit fire times, from the fire time first until now.
+func (t *times) between(first, now int64, limit int) (all []int64) {
+	for at := first; at <= now && len(all) < limit; at = t.after(at) {
+		all = append(all, at)
 	}
-	// When the clocks go back, some times of day occur twice. "Daily at 2:30" means only the first.
-	_, before := change.Add(-time.Second).Zone()
-	_, since := next.Zone()
-	if repeatsUntil := change.Add(time.Duration(before-since) * time.Second); next.Before(repeatsUntil) {
-		return t.cron.Next(repeatsUntil.Add(-time.Second))
-	}
-	return next
+	return all
 }
 
 // keepLast returns the earliest of the last n fire times between the fire time first and now.

@@ -102,7 +102,7 @@ func newSchedulePutCommand(a *cli.App) *cobra.Command {
 
 If the schedule exists, all its settings are replaced. It stays paused if it was,
 and its next run changes only if its timing does, so this is safe to repeat on
-every deployment.`,
+every deployment. The output has the schedule in words and its next runs.`,
 		Example: `  switchyard schedule put reports nightly sales --cron '30 2 * * *' --time-zone Europe/Berlin
   switchyard schedule put feeds refresh --every 5m --jitter 30s --overlap skip --kind fetch`,
 		Args: cli.OptionalArg("QUEUE", "NAME", "PAYLOAD"),

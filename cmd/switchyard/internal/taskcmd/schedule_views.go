@@ -18,6 +18,8 @@ type scheduleView struct {
 	Queue         string            `json:"queue"`
 	Name          string            `json:"name"`
 	State         string            `json:"state"`
+	Description   string            `json:"description,omitzero"`
+	Warnings      []string          `json:"warnings,omitzero"`
 	Cron          string            `json:"cron,omitzero"`
 	TimeZone      string            `json:"time_zone,omitzero"`
 	Every         float64           `json:"every_seconds,omitzero"`
@@ -49,7 +51,7 @@ func viewSchedule(s *switchyard.ScheduleInfo) scheduleView {
 		Missed: policyName(missedNames, int(s.Missed)), Overlap: policyName(overlapNames, int(s.Overlap)),
 		Kind: s.Task.Kind, Key: s.Task.Key, Headers: s.Task.Headers, PayloadBase64: s.Task.Payload, NextFires: s.NextFires,
 		LastFireAt: s.LastFireAt.UTC(), LastTaskID: s.LastTaskID, LastMissedAt: s.LastMissedAt.UTC(), Fired: s.Fired, Skipped: s.Skipped,
-		Pending: s.LastTaskPending,
+		Pending: s.LastTaskPending, Description: s.Description, Warnings: s.Warnings,
 	}
 	if utf8.Valid(s.Task.Payload) {
 		v.Payload, v.PayloadBase64 = string(s.Task.Payload), nil
@@ -91,6 +93,9 @@ func scheduleTime(s *switchyard.ScheduleInfo, at time.Time) string {
 }
 
 func printSchedule(a *cli.App, s *switchyard.ScheduleInfo) error {
+	for _, warning := range s.Warnings {
+		fmt.Fprintln(a.Stderr, "Warning:", cli.Printable(warning, 1000))
+	}
 	v := viewSchedule(s)
 	if a.JSON() {
 		return a.PrintJSON(v)
@@ -100,6 +105,7 @@ func printSchedule(a *cli.App, s *switchyard.ScheduleInfo) error {
 	t.Field("Queue", s.Queue)
 	t.Field("State", v.State)
 	t.Field("When", scheduleWhen(s))
+	t.Field("In words", cli.Printable(s.Description, 1000))
 	t.Field("Starts", scheduleTime(s, s.StartAt))
 	t.Field("Ends", scheduleTime(s, s.EndAt))
 	if s.Jitter > 0 {

@@ -1,3 +1,0 @@
-// Package cronwords says common cron expressions in English. It leaves the others alone, because a wrong sentence is worse
-// than none.
-package cronwords
