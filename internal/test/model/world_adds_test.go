@@ -2,7 +2,6 @@ package model
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -10,7 +9,6 @@ import (
 
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
-	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/api/reason"
@@ -231,54 +229,4 @@ func (t *trial) closeBatch() {
 		send(t, (*node).CloseBatch, &v1.CloseBatchRequest{Queue: j.site.name, Id: j.Id, Size: j.BatchSize})
 		t.unblocked(j)
 	}
-}
-
-// firing is a fire of the schedule that has not been seen yet.
-type firing struct {
-	*job
-	overlap v1.ScheduleSpec_Overlap
-}
-
-// putSchedule lets the schedule fire once more. It shows only its last task, so there is one fire at a time.
-func (t *trial) putSchedule() {
-	s := t.sites[0]
-	if t.fire != nil || len(t.in(s, onTheWay)) > 0 {
-		return
-	}
-	t.fire = &firing{t.newJob(s), v1.ScheduleSpec_Overlap(t.r.IntN(4))}
-	at := timestamppb.New(time.Now().Add(time.Second))
-	send(t, (*node).PutSchedule, &v1.PutScheduleRequest{Queue: s.name, Name: "s", Spec: &v1.ScheduleSpec{
-		Every: durationpb.New(time.Hour), StartAt: at, EndAt: at, Overlap: t.fire.overlap, Task: t.fire.TaskSpec,
-	}})
-	time.Sleep(time.Until(at.AsTime()))
-}
-
-// lookAtSchedule takes over the fire that is owed, or reports that it is missing.
-func (t *trial) lookAtSchedule() error {
-	if t.fire == nil {
-		return nil
-	}
-	resp, err := ask(t, (*node).GetSchedule, &v1.GetScheduleRequest{Queue: "a", Name: "s"})
-	s, f := resp.GetSchedule(), t.fire
-	fired, skipped := s.GetFired()-t.schedule.GetFired(), s.GetSkipped()-t.schedule.GetSkipped()
-	if err != nil || fired+skipped != 1 {
-		return errors.Join(err, fmt.Errorf("the schedule does not fire once: %v", s))
-	}
-	t.fire, t.schedule = nil, s
-	overlaps := t.lastFired != nil && t.lastFired.live()
-	t.require((skipped == 1) == (overlaps && f.overlap == v1.ScheduleSpec_OVERLAP_SKIP), "the schedule ignores its overlap policy: %v", s)
-	if overlaps && f.overlap == v1.ScheduleSpec_OVERLAP_REPLACE {
-		// In another partition, the new task can arrive before the old one is cancelled.
-		if f.site.DropOldest && t.length(f.site) >= int(f.site.MaxLength) {
-			for _, j := range t.in(f.site, waiting) {
-				j.surplus = !j.blocked()
-			}
-		}
-		t.cancel(t.lastFired)
-	}
-	if fired == 1 {
-		f.Id, f.state, f.met["schedule"] = s.LastTaskId, onTheWay, true
-		t.jobs, t.lastFired = append(t.jobs, f.job), f.job
-	}
-	return nil
 }

@@ -23,6 +23,7 @@ var rules = []string{
 	"an heir gets dependents", "newer content waits for a running attempt",
 	"the time to live starts after the wait", "dependents have a limit of their own", "a redrive revives a dependent",
 	"a cancelled task keeps its slot",
+	"a schedule is edited before its fire", "a schedule is edited while its fire waits for the jitter", "a schedule is edited after its fire",
 }
 
 // meet records a feature in the lives of the tasks of the first queue.
