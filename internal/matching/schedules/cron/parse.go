@@ -142,7 +142,7 @@ func (l *Line) readItem(f *field, item string, into *set) (err error) {
 		n, err = number(item[:len(item)-1], 1, 31)
 		l.nearest.add(n)
 	case f == weekdayField && item == "l":
-		return errors.New("L needs a weekday, as in FRI#L for the last Friday of the month")
+		return errors.New("it needs a weekday before the L, as in FRI#L for the last Friday of the month")
 	case f == weekdayField && strings.Contains(item, "#"):
 		name, nth, _ := strings.Cut(item, "#")
 		if nth != "l" {
