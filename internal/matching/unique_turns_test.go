@@ -173,6 +173,21 @@ func TestFail_saysThatTheTaskIsSuperseded(t *testing.T) {
 	})
 }
 
+func TestUnique_theTimeToLiveOfTheQueueStartsAfterTheRunningAttempt(t *testing.T) {
+	withEnds(t, &v1.QueueConfig{TimeToLive: durationpb.New(time.Minute)}, func(f *fixture) {
+		newer := uniqueSpec("new", v1.Unique_MODE_REPLACE)
+		f.add("q", uniqueSpec("old", v1.Unique_MODE_REPLACE))
+		l := f.only("old")
+		f.add("q", newer, uniqueSpec("newest", v1.Unique_MODE_REPLACE))
+		time.Sleep(5 * time.Minute)
+		f.complete("q", l)
+		time.Sleep(50 * time.Second)
+		require.Equal(f, "newest", string(f.get("q", newer.GetId()).GetPayload()))
+		time.Sleep(20 * time.Second)
+		require.Equal(f, v1.TaskState_TASK_STATE_EXPIRED, f.state(newer))
+	})
+}
+
 func TestUnique_aRetryGoesOnIfTheNewerTaskWasCancelled(t *testing.T) {
 	inEachMode(t, func(f *fixture, version func(string) *v1.TaskSpec) {
 		newer := version("new")

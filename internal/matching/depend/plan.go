@@ -103,14 +103,15 @@ func (p *planner) find(id routing.TaskID) *rows.Found {
 	return p.tasks[id]
 }
 
-// release ends the wait of a held task. The queue's time to live starts now, unless the task has a deadline of its own.
+// release ends the wait of a held task. The queue's time to live starts now, unless the task has a deadline of its own
+// or still has to wait for its unique value.
 func (p *planner) release(e *Effect) {
 	t := &e.Task
 	// A task that is revived is reviewed afterwards.
 	if !e.held() || e.Revival != nil {
 		return
 	}
-	if e.Release = true; !p.Expires || t.Started() || p.find(t.ID).Body.ExpiresAt != 0 {
+	if e.Release = true; !p.Expires || t.Started() || t.Held.Reasons != rows.HeldByDependency || p.find(t.ID).Body.ExpiresAt != 0 {
 		return
 	}
 	if e.Later = p.bytes >= planBytes; !e.Later {

@@ -44,7 +44,7 @@ type AddItem struct {
 	Dependencies *Dependencies
 	// Hold says what the task has to wait for, apart from its time and its key.
 	Hold rows.HoldReasons
-	// QueueTTL says that the time to live in Body is the queue's, which does not run while the task waits for its parents.
+	// QueueTTL says that the time to live in Body is the queue's.
 	QueueTTL bool
 	// Stray says that the partition is not the home of the task's key, and accepts it because it still holds that key.
 	Stray bool
@@ -159,7 +159,11 @@ func (c *Partition) add(a *Add) {
 		if c.refuses(a, it) {
 			continue
 		}
-		c.addNew(it)
+		if it.Ties.GetUnique() == "" {
+			c.addHeld(it)
+		} else {
+			c.addUnique(it)
+		}
 		it.Result, it.Tried = added, true
 		n++
 	}
@@ -194,21 +198,17 @@ func (c *Partition) knowsID(it *AddItem) (known, sure bool) {
 	return false, false
 }
 
-// addNew adds an item that has passed all checks.
-func (c *Partition) addNew(it *AddItem) {
+// addHeld adds an item whose Hold is decided. The queue's time to live does not run while a task waits for others.
+func (c *Partition) addHeld(it *AddItem) {
+	if !it.QueueTTL || it.Hold == 0 {
+		c.addOne(it)
+		return
+	}
 	// The item is decided anew if this write fails, so it keeps its own body.
 	body := it.Body
-	if it.QueueTTL && it.blocked() {
-		it.Body = rows.BodyWithExpiry(body, 0)
-	}
-	if it.Ties.GetUnique() == "" {
-		c.addOne(it)
-	} else {
-		c.addUnique(it)
-	}
-	if it.QueueTTL && it.blocked() {
-		it.Body = body
-	}
+	it.Body = rows.BodyWithExpiry(body, 0)
+	c.addOne(it)
+	it.Body = body
 }
 
 func (c *Partition) addOne(it *AddItem) {

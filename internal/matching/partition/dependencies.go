@@ -206,10 +206,7 @@ func (c *Partition) applyEffect(b *Batch, e *depend.Effect) {
 // unblock ends a task's wait for its parents and members. If its body is given, it gets the queue's time to live.
 func (c *Partition) unblock(b *Batch, t *rows.StoredTask, body []byte) {
 	if body != nil && c.queue.TimeToLive > 0 {
-		at := max(c.wall, c.now, t.Held.At) + int64(c.queue.TimeToLive)
-		c.storeBody(b, t, rows.BodyWithExpiry(body, at))
-		c.expires(b, at, t.ID, t.Seq)
-		c.claimWaiting(b, refOf(t), t.AddedAt, at)
+		c.startTimeToLive(b, t, body)
 	}
 	if t.Held.Reasons&rows.HeldByValue != 0 {
 		c.reconsider(b, refOf(t))

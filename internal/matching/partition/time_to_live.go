@@ -36,6 +36,14 @@ func (c *Partition) expires(b *Batch, at int64, id [16]byte, seq uint64) {
 	c.expiry.at = min(c.expiry.at, at)
 }
 
+// startTimeToLive gives the queue's time to live to a task that is about to stop waiting for others.
+func (c *Partition) startTimeToLive(b *Batch, t *rows.StoredTask, body []byte) {
+	at := max(c.wall, c.now, t.Held.At) + int64(c.queue.TimeToLive)
+	c.storeBody(b, t, rows.BodyWithExpiry(body, at))
+	c.expires(b, at, t.ID, t.Seq)
+	c.claimWaiting(b, refOf(t), t.AddedAt, at)
+}
+
 // startExpiry begins a sweep if a time to live is over.
 func (c *Partition) startExpiry() {
 	e := &c.expiry

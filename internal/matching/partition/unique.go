@@ -80,9 +80,9 @@ func (c *Partition) addUnique(it *AddItem) {
 		it.Hold |= rows.HeldByValue
 	}
 	from := len(b.Args)
-	c.addOne(it)
+	c.addHeld(it)
 	// The next item may have the same value, and then needs to know which state the task has got.
-	u.round.waiting[it.Seq] = &waitingTask{look: c.lookAnew(), added: b.Args[from:]}
+	u.round.waiting[it.Seq] = &waitingTask{look: c.lookAnew(), added: b.Args[from:], whole: true}
 	if others && exclusive {
 		c.takeTurns(b, taskRef{it.Seq, it.ID, it.Ties}, false)
 	}

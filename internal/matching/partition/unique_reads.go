@@ -65,7 +65,8 @@ type uniqueValue struct {
 // waitingTask is a live task, as it was when lookup look began.
 type waitingTask struct {
 	rows.Found
-	look uint64
+	look  uint64
+	whole bool // it has its payload and headers
 	// added are the operations with which this round has added the task. Found is made from them if it is needed.
 	added rows.Operations
 }
@@ -75,6 +76,8 @@ type readValues struct {
 	names           map[rows.UniqueName]bool // true: with the live tasks
 	lapsesFrom, now int64
 	look            uint64
+	// bodyBytes bounds the bodies that are kept whole, because their release will start a time to live.
+	bodyBytes int
 }
 
 // foundValues answers readValues.
@@ -190,6 +193,9 @@ func (c *Partition) readForRound(r *uniqueRound) {
 	r.reads = min(1+len(names)/16, roundReads)
 	for n, from := 0, r.lapsesFrom; n < r.reads; n, from = n+1, math.MaxInt64 {
 		read := readValues{names: map[rows.UniqueName]bool{}, lapsesFrom: from, now: c.time(), look: r.look}
+		if c.queue.TimeToLive > 0 {
+			read.bodyBytes = c.limits.PollBytes
+		}
 		for i := n; i < len(names); i += r.reads {
 			read.names[names[i]] = withTasks[names[i]]
 		}
@@ -227,9 +233,14 @@ func (r readValues) Run(v rows.View, uid uint64) (_ Event, err error) {
 			if err != nil || !ok || f.Gone || f.Seq != claim.Seq {
 				return out, cmp.Or(err, rows.Corrupt("claim without its task"))
 			}
-			// These would only be replaced, and a round must not hold thousands of them.
-			f.Body.Payload, f.Body.Headers = nil, nil
-			out.waiting[f.Seq] = &waitingTask{Found: f, look: r.look}
+			t := &waitingTask{Found: f, look: r.look}
+			if t.whole = r.bodyBytes > 0 && t.needsTimeToLive(); t.whole {
+				r.bodyBytes -= f.Size
+			} else {
+				// These would only be replaced, and a round must not hold thousands of them.
+				t.Body.Payload, t.Body.Headers = nil, nil
+			}
+			out.waiting[f.Seq] = t
 		}
 	}
 	return out, nil

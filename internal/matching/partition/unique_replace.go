@@ -32,7 +32,7 @@ func (c *Partition) replace(b *Batch, t *waitingTask, it *AddItem) bool {
 	default:
 		at = was
 	}
-	if it.QueueTTL && t.Blocked() {
+	if it.QueueTTL && t.Held.Reasons&^rows.HeldByKey != 0 {
 		newer.ExpiresAt = 0
 	} else if newer.ExpiresAt != 0 && at > c.wall && at >= newer.ExpiresAt && it.rule().Mode != unique.Replace {
 		return false
@@ -67,7 +67,7 @@ func (c *Partition) takeContent(b *Batch, t *waitingTask, newer *rows.Body) {
 	// An operation that is removing tasks has to tell that the content is newer than itself.
 	ties := *old.Ties
 	ties.Replaced, ties.Origin, ties.Flags = c.m.NextSeq, 0, ties.Flags&^rows.TieFirst|rows.TieLatest
-	old.Ties, t.Ties = &ties, &ties
+	old.Ties, t.Ties, t.whole = &ties, &ties, true
 	c.storeBody(b, &t.StoredTask, old.Append(make([]byte, 0, len(newer.Payload)+128)))
 }
 

@@ -34,7 +34,8 @@ func (c *Partition) takeTurns(b *Batch, ref taskRef, lapsed bool) {
 		ids[seq], stored[seq] = claims[i].Task.ID, &t
 		v.Tasks = append(v.Tasks, unique.Task{
 			Seq: seq, Age: unique.Age(seq, t.Ties), Latest: t.Ties.Has(rows.TieLatest), First: t.Ties.Has(rows.TieFirst),
-			Running: t.State == rows.StoredLeased, Started: t.Started() || t.Ties.Origin != 0, Held: t.Held.Reasons&rows.HeldByValue != 0,
+			Running: t.State == rows.StoredLeased, Started: t.Started(), Returned: t.Attempt == 0 && (t.Started() || t.Ties.Origin != 0),
+			Held:    t.Held.Reasons&rows.HeldByValue != 0,
 			Blocked: t.Blocked(), Watched: c.watches.bySeq[seq] > 0,
 		})
 	}
@@ -52,9 +53,26 @@ func (c *Partition) takeTurns(b *Batch, ref taskRef, lapsed bool) {
 		case unique.Hold:
 			c.holdForValue(b, t)
 		case unique.Release:
-			c.unhold(b, t, rows.HeldByValue)
+			c.giveTurn(b, c.unique.round.waiting[step.Seq])
 		}
 	}
+}
+
+// needsTimeToLive reports whether a task gets its queue's time to live, if there is one, when it is released.
+func (t *waitingTask) needsTimeToLive() bool {
+	return t.Held.Reasons == rows.HeldByValue && !t.Started() && t.Body.ExpiresAt == 0
+}
+
+// giveTurn releases a task that is held for its value.
+func (c *Partition) giveTurn(b *Batch, t *waitingTask) {
+	if c.queue.TimeToLive > 0 && t.needsTimeToLive() {
+		if !t.whole {
+			c.reconsider(b, refOf(&t.StoredTask))
+			return
+		}
+		c.startTimeToLive(b, &t.StoredTask, t.Body.Append(nil))
+	}
+	c.unhold(b, &t.StoredTask, rows.HeldByValue)
 }
 
 // outdate marks a lease, so that its task is held if it comes back.

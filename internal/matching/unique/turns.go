@@ -13,11 +13,12 @@ type Task struct {
 	// Latest says that it supersedes older content, and First that it is a duplicate of any other live task.
 	Latest, First bool
 
-	Running bool
-	Started bool // a worker has had it, or it was redriven or sent back
-	Held    bool // for its value
-	Blocked bool // it waits for parents
-	Watched bool // it has dependents
+	Running  bool
+	Started  bool // a worker has had it, or it was redriven
+	Returned bool // it was redriven or sent back, and has had no attempt since
+	Held     bool // for its value
+	Blocked  bool // it waits for parents
+	Watched  bool // it has dependents
 }
 
 // Age returns a number that is higher for newer content. Tasks that were sent back from another queue have lost their sequence
@@ -57,7 +58,7 @@ func (v *Value) heir(t *Task) (heir *Task) {
 }
 
 // returned reports whether a task has come back, and has yet to learn whether it may run.
-func (t *Task) returned() bool { return t.Held && t.Started }
+func (t *Task) returned() bool { return t.Held && t.Returned }
 
 // outdated reports whether newer content waits for t.
 func (v *Value) outdated(t *Task) bool {

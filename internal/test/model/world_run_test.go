@@ -240,7 +240,7 @@ func (t *trial) drain() {
 	t.update(&v1.QueueConfig{}, "concurrency", "max_length", "drop_oldest")
 	for t.rest(); len(t.where(func(j *job) bool { return j.stored() || j.working() })) > 0; t.rest() {
 		if len(t.where(func(j *job) bool { return j.stopping && j.working() })) > 0 {
-			t.step("stop")
+			t.confirm()
 			time.Sleep(time.Second)
 		} else if t.any(leased) != nil {
 			t.step("complete")

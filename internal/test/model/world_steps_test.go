@@ -18,7 +18,7 @@ import (
 var worldSteps = map[string]int{
 	"add": 36, "poll": 14, "wait": 6, "complete": 6, "retry": 5, "fail": 6, "release": 2, "snooze": 4, "abandon": 3, "reschedule": 4,
 	"cancel": 3, "purge": 1, "redrive": 6, "move": 3, "close": 2, "schedule": 4, "pause": 2, "set": 8, "partitions": 4, "kill": 8,
-	"handover": 1, "sleep": 2, "add many": 8, "repeat": 4, "stop": 3, "newer": 10,
+	"handover": 1, "sleep": 2, "add many": 8, "repeat": 4, "stop": 2, "confirm": 3, "newer": 10,
 }
 
 func (t *trial) step(kind string) {
@@ -31,6 +31,8 @@ func (t *trial) step(kind string) {
 		t.addNewer()
 	case "stop":
 		t.stop()
+	case "confirm":
+		t.confirm()
 	case "repeat":
 		t.repeat()
 	case "poll":
@@ -173,7 +175,7 @@ func (t *trial) pause(on bool) {
 // kill lets a node die at one of the writes that a step causes, or else after them.
 func (t *trial) kill() {
 	kind := t.prepare("add", "add", "add many", "complete", "fail", "snooze", "cancel", "redrive", "move", "schedule", "partitions",
-		"close", "purge", "set", "retry", "reschedule", "newer", "stop")
+		"close", "purge", "set", "retry", "reschedule", "newer", "confirm")
 	f := &t.c.fuse
 	f.lastArrives.Store(t.r.IntN(2) == 0)
 	f.writesLeft.Store(1 + t.r.Int64N(4))
@@ -283,14 +285,17 @@ func (t *trial) endLease(kind string, j *job) {
 	}
 }
 
-// stop lets the worker of a cancelled task confirm that it has stopped, or only learn of the cancellation.
+// stop cancels a running task, and tries to get its slot.
 func (t *trial) stop() {
-	if j := t.any(leased); j != nil && t.r.IntN(2) == 0 {
+	if j := t.any(leased); j != nil {
 		t.change("cancel", j)
 		t.rest()
 		t.poll(j.site)
-		t.rest()
 	}
+}
+
+// confirm lets the worker of a cancelled task say that it has stopped, or only learn of the cancellation.
+func (t *trial) confirm() {
 	switch j := cmp.Or(t.where(func(j *job) bool { return j.stopping && j.stopsAt.IsZero() })...); {
 	case j == nil:
 	case t.r.IntN(3) == 0:
@@ -342,7 +347,10 @@ func (t *trial) purge() {
 	}
 	if includeDead {
 		for _, j := range t.in(s, dead) {
-			t.end(j, cancelled)
+			// It may leave for its dead-letter queue first, once the purge has cut its links.
+			if j.surplus = s.DeadLetterQueue != ""; !j.surplus {
+				t.end(j, cancelled)
+			}
 		}
 	}
 }

@@ -138,7 +138,7 @@ func (w *world) mustYield(j *job) bool {
 func (w *world) supersede(j *job, id string) bool {
 	// The heir may have ended in the same step.
 	heir := cmp.Or(w.twins(j, func(o *job) bool { return o.Id == id && !o.gone })...)
-	if heir == nil || j.blocked() || !w.mayInherit(j, heir) || !(heir.latest && heir.age > j.age || j.keepsFirst() && j.redriven) {
+	if heir == nil || j.blocked() || !w.mayInherit(j, heir) || !(heir.latest && heir.age > j.age || j.keepsFirst() && (j.redriven || j.started && j.attempt == 0)) {
 		return false
 	}
 	w.reached["a retry is superseded"] = w.reached["a retry is superseded"] || j.attempt > 0

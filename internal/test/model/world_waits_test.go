@@ -58,6 +58,13 @@ func (j *job) startClock() {
 // expiresAs reports whether the server shows the right deadline for a waiting job.
 func (j *job) expiresAs(seen *v1.Task) bool {
 	at := seen.ExpiresAt.AsTime()
+	// Nor does it run while the job waits for another one with its value.
+	if seen.HeldBy == v1.HoldReason_HOLD_REASON_RUN_AGAIN && seen.ExpiresAt == nil && j.deadline.IsZero() {
+		j.startClock()
+		j.expires = time.Time{}
+	} else if j.expires.IsZero() && !j.clockFrom.IsZero() && !j.started {
+		j.startClock()
+	}
 	if seen.ExpiresAt == nil || j.expires.IsZero() {
 		return seen.ExpiresAt == nil && j.expires.IsZero()
 	}
