@@ -313,7 +313,7 @@ func TestAfter_dependentsThatGoOrNeverCameLeaveNoRows(t *testing.T) {
 	r := newDependencyRig(t)
 	parent, final := spec(""), finalSpec(-1)
 	first, merged := specAfter("p", parent), specAfter("p", parent)
-	first.Unique, merged.Unique = &v1.Unique{Value: "v"}, &v1.Unique{Value: "v", Mode: v1.Unique_MODE_REPLACE}
+	first.Unique, merged.Unique = &v1.Unique{Value: "v"}, &v1.Unique{Value: "v"}
 	r.expect("", "q", final)
 	r.expect("", "p", memberOf(final, parent))
 	r.expect(reason.TaskNotFound, "q", specAfter("p", parent, spec("unknown")))

@@ -52,3 +52,12 @@ func TestExplain_offersOnceToTakeBackLeasesThatTheCommandSelects(t *testing.T) {
 		require.EqualValues(f, 2, f.endOf(f.startUpdate(&taskUpdate{Action: doRelease, Filter: filter})).GetChanged())
 	})
 }
+
+func TestExplain_givesAFairnessKeyInOnePartitionItsWholeRate(t *testing.T) {
+	toExplain(t, &v1.QueueConfig{Partitions: 4, KeyRateLimit: new(2.0)}, func(f *fixture) {
+		specs := f.addSpecs(200, func(_ int, s *v1.TaskSpec) { s.Key, s.FairnessKey = "k", "t" })
+		defer f.handle(3, 50*time.Millisecond, func(task *v1.LeasedTask) { f.complete("q", task) })()
+		time.Sleep(10 * time.Second)
+		require.InEpsilon(f, 90, f.explain(specs[199].Id, nil).GetStart().GetWait().AsDuration().Seconds(), 0.2)
+	})
+}

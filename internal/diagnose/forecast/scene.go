@@ -304,9 +304,25 @@ func (w *world) streamRate(s *Stream) float64 {
 	case s.Rate == nil, mine && w.without.has(FairnessRateLimit):
 		return math.Inf(1)
 	case mine && w.fairnessRate != nil:
-		return *w.fairnessRate / float64(max(w.Limits.Partitions, 1))
+		return *w.fairnessRate / w.sharers(s)
 	}
-	return *s.Rate
+	return *s.Rate * float64(max(w.Limits.Partitions, 1)) / w.sharers(s)
+}
+
+// sharers returns the number of partitions that use the limit of a stream's key: those that have its tasks.
+func (sc *Scene) sharers(s *Stream) float64 {
+	n := 0
+	for _, survey := range sc.surveys {
+		// A mixed stream may hide the key.
+		if slices.ContainsFunc(survey.Streams, func(o Stream) bool { return o.Mixed || o.Key == s.Key }) {
+			n++
+		}
+	}
+	// A key that is in all surveyed partitions is probably in the others too.
+	if s.Mixed || n == len(sc.surveys) {
+		n = sc.Limits.Partitions
+	}
+	return float64(max(n, 1))
 }
 
 func (sc *Scene) mine() *Stream { return &sc.surveys[0].Streams[sc.task.Stream] }

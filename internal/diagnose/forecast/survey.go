@@ -15,7 +15,7 @@ type Limits struct {
 	Paused      bool
 	Rate        *float64
 	Concurrency *int32
-	// Partitions share the rate limits of fairness keys equally.
+	// Partitions is their number. A survey assumes that they share the rate limits of fairness keys equally.
 	Partitions int
 	// FairnessRate is for each fairness key, times its weight. FairnessRates and Weights override it for single keys.
 	FairnessRate           *float64

@@ -56,7 +56,7 @@ func newTied(r *run) *tied {
 	t.limited = t.create("limited", &v1.QueueConfig{Concurrency: proto.Int32(12), KeyConcurrency: proto.Int32(2), DeadLetterQueue: t.letters.name})
 	t.ordered = t.create("ordered", &v1.QueueConfig{Ordered: true, SkipDead: true})
 	t.unique = t.create("unique", &v1.QueueConfig{KeyConcurrency: proto.Int32(2)})
-	t.joined = t.create("joined", &v1.QueueConfig{KeyConcurrency: proto.Int32(1)})
+	t.joined = t.create("joined", &v1.QueueConfig{KeyConcurrency: proto.Int32(1), KeyRateLimit: proto.Float64(500)})
 	return t
 }
 
