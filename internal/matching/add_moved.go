@@ -3,6 +3,8 @@ package matching
 import (
 	"context"
 
+	"google.golang.org/protobuf/types/known/durationpb"
+
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/matching/job"
 	"github.com/switchyard-dev/switchyard/internal/matching/outbox"
@@ -30,6 +32,10 @@ func (e *Engine) receiveTasks(ctx context.Context, to job.Partition, placement i
 		spec, err := outbox.SpecOf(&m.Message)
 		if err != nil {
 			return nil, err
+		}
+		// Nobody would hear that a fire is refused, so a queue's time to live that is too short starts after the debounce.
+		if quiet := spec.GetUnique().GetDebounce().AsDuration(); ttl > 0 && quiet >= ttl && spec.TimeToLive == nil {
+			spec.TimeToLive = durationpb.New(quiet + ttl)
 		}
 		if late := neverStarted([]*v1.TaskSpec{spec}, now, ttl); late != nil {
 			refusals = append(refusals, &outbox.Refusal{Number: m.Number, Error: late[0].GetError()})

@@ -257,3 +257,13 @@ func TestUnique_belowTheFeatureLevel_newerContentRunsAfterTheRetries(t *testing.
 		f.only("new")
 	})
 }
+
+func TestSchedule_withADebounceBeyondTheTimeToLiveOfItsQueueStillFires(t *testing.T) {
+	withEnds(t, &v1.QueueConfig{TimeToLive: durationpb.New(5 * time.Second)}, func(f *fixture) {
+		task := &v1.TaskSpec{Kind: "k", Payload: []byte("fired"), Unique: &v1.Unique{Value: "v", Mode: v1.Unique_MODE_DEBOUNCE, Debounce: durationpb.New(10 * time.Second)}}
+		_, err := f.PutSchedule(f.ctx, &v1.PutScheduleRequest{Namespace: "default", Queue: "q", Name: "s", Spec: &v1.ScheduleSpec{Every: durationpb.New(time.Minute), Task: task}})
+		require.NoError(f, err)
+		time.Sleep(time.Minute)
+		f.only("fired")
+	})
+}

@@ -51,7 +51,7 @@ func TestTimes_followCalendarsAndDaylightSaving(t *testing.T) {
 		{"so is each of them", "15,45 2 * * *", "Europe/Berlin", "2025-03-30 00:00", "03-30 03:15+02, 03-30 03:45+02, 03-31 02:15+02"},
 		{"a rhythm goes through a repeat", "*/30 0-6 * * *", "Europe/Berlin", "2025-10-26 01:45", "10-26 02:00+02, 10-26 02:30+02, 10-26 02:00+01, 10-26 02:30+01"},
 		{"so do hours in a row", "0 2-4 * * *", "Europe/Berlin", "2025-10-26 01:45", "10-26 02:00+02, 10-26 02:00+01, 10-26 03:00+01"},
-		{"two times that fall on one moment share a fire", "30 2,3 * * *", "Europe/Berlin", "2025-03-30 00:00", "03-30 03:30+02, 03-31 02:30+02"},
+		{"two times that fall on one moment get a fire each", "30 2,3 * * *", "Europe/Berlin", "2025-03-30 00:00", "03-30 03:30+02, 03-30 03:30+02, 03-31 02:30+02"},
 		{"a repeated time fires once", "15,30 2 * * *", "Europe/Berlin", "2025-10-26 00:00", "10-26 02:15+02, 10-26 02:30+02, 10-27 02:15+01"},
 		{"the end of the repeat fires", "0 1,2 * * *", "America/New_York", "2025-11-02 00:00", "11-02 01:00-04, 11-02 02:00-05"},
 		{"hourly goes through a gap", "30 * * * *", "Europe/Berlin", "2025-03-30 01:00", "03-30 01:30+01, 03-30 03:30+02, 03-30 04:30+02"},

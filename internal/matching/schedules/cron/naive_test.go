@@ -216,6 +216,10 @@ func (l *naiveLine) fires(days []date, zone *time.Location, from int64, n int, m
 						add(wall-late, "")
 					default:
 						add(wall-early, "skipped")
+						if shown := wall - early + late; !l.repeatsIn(h) && l.firesOn(days[shown/86400]) && slices.Contains(l.hours, int(shown%86400/3600)) &&
+							slices.Contains(l.minutes, int(shown%3600/60)) {
+							add(wall-early+1, "")
+						}
 					}
 				}
 			}

@@ -16,7 +16,8 @@ const (
 
 // Next returns the first fire time after at, by the clocks of at's location, or the zero time if there is none.
 //
-// A time that the clocks skip fires when it would have come without the change: 2:30 becomes 3:30. A time that they
+// A time that the clocks skip fires when it would have come without the change: 2:30 becomes 3:30. If the line has
+// that time too, the second fire follows a second later, unless both are part of a rhythm. A time that they
 // repeat fires the first time, and again if it is part of a rhythm.
 func (l *Line) Next(at time.Time) time.Time {
 	zone, after := at.Location(), at.Unix()
@@ -31,6 +32,9 @@ func (l *Line) Next(at time.Time) time.Time {
 			return time.Time{}
 		}
 		if after < settled && offset > before {
+			if after >= start && next(after-1, before, l.hours&^l.rhythmicHours()) == after && next(after-1, offset, l.hours) == after {
+				return time.Unix(after+1, 0).In(zone)
+			}
 			if skipped := next(after, before, l.hours); skipped < settled {
 				first = min(first, skipped)
 			}
