@@ -3,9 +3,9 @@ package switchyard
 import (
 	"errors"
 	"fmt"
-	"strings"
 	"time"
-	"unicode/utf8"
+
+	"github.com/switchyard-dev/switchyard/api"
 )
 
 // ErrRelease releases the task: another worker can get it immediately, and the
@@ -86,13 +86,5 @@ const (
 	maxStack = 3 << 10
 )
 
-// cut shortens s to at most n bytes of valid UTF-8.
-func cut(s string, n int) string {
-	if len(s) > n {
-		for n > 0 && !utf8.RuneStart(s[n]) {
-			n--
-		}
-		s = s[:n]
-	}
-	return strings.ToValidUTF8(s, "\uFFFD")
-}
+// cut shortens the text of an error to at most n bytes of valid UTF-8, in the same way as the server.
+func cut(s string, n int) string { return api.CutError(s, n) }

@@ -102,8 +102,8 @@ type Limits struct {
 	// HeaderBytes is the maximum total size of a task's header names and
 	// values.
 	HeaderBytes int `yaml:"header_bytes"`
-	// ErrorBytes is the length at which the error text of a failed attempt is
-	// truncated.
+	// ErrorBytes is the length to which the error text of a failed attempt is
+	// shortened; see CutError.
 	ErrorBytes int `yaml:"error_bytes"`
 	// PollTasks is the maximum number of tasks that a poll can request.
 	PollTasks int `yaml:"poll_tasks"`

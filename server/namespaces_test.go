@@ -102,7 +102,7 @@ func TestQuotas_onOneNode(t *testing.T) {
 			{LeaseToken: polled.Tasks[0].LeaseToken, Error: strings.Repeat("€", 900)},
 		}})
 		require.NoError(t, err)
-		require.Equal(t, before+126, usageOf(t, s, "errors").GetBytes(), "whole characters within 128 bytes")
+		require.Equal(t, before+127, usageOf(t, s, "errors").GetBytes(), "whole characters within 128 bytes")
 	})
 
 	t.Run("no setting gives a queue more partitions than the quota", func(t *testing.T) {

@@ -6,6 +6,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 )
@@ -180,6 +181,6 @@ func (l *limits) checkAnswer(a *v1.AnswerCallsRequest_Answer) error {
 	if len(a.Payload) > l.PayloadBytes {
 		return tooLarge(reason.PayloadTooLarge, "payload", l.PayloadBytes, "the answer's payload has %d bytes, but at most %d are allowed", len(a.Payload), l.PayloadBytes)
 	}
-	a.Error = cut(a.Error, l.ErrorBytes)
+	a.Error = api.CutError(a.Error, l.ErrorBytes)
 	return checkFormat(a.GetPayloadFormat(), a.Payload)
 }

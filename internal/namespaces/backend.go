@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/frontend"
@@ -231,7 +232,7 @@ func (b *backend) FailTasks(ctx context.Context, req *v1.FailTasksRequest) (*v1.
 	if refusal != nil || err != nil {
 		for _, f := range req.Failures {
 			// A clone lets go of the memory of the long text.
-			f.Error = strings.Clone(strings.ToValidUTF8(f.Error[:min(len(f.Error), shortError)], ""))
+			f.Error = strings.Clone(api.CutError(f.Error, shortError))
 		}
 	}
 	return b.Backend.FailTasks(ctx, req)

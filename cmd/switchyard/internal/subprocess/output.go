@@ -6,6 +6,8 @@ import (
 	"os"
 	"strings"
 	"sync"
+
+	"github.com/switchyard-dev/switchyard/api"
 )
 
 // spillBytes limits the output kept in memory per command. The rest goes to a temporary file.
@@ -58,23 +60,22 @@ func (s *spill) close() {
 // maxLine is the longest line that is held back to be written whole.
 const maxLine = 64 << 10
 
-// tailWriter passes whole lines on and keeps the last bytes of all of them. It
-// is written to by one goroutine at a time.
+// tailBytes is how much of the end of the output is searched for the line that names the cause of a failure.
+const tailBytes = 64 << 10
+
+// tailWriter passes whole lines on and keeps the first and the last bytes of all
+// of them. It is written to by one goroutine at a time.
 type tailWriter struct {
-	limit int
 	lines io.Writer
 	mu    *sync.Mutex // guards lines among commands
 
 	line []byte
-	last []byte
-	cut  bool
+	kept []byte // the first MaxErrorText bytes, and then at least the last tailBytes
 }
 
 func (t *tailWriter) Write(p []byte) (int, error) {
-	t.last = append(t.last, p...)
-	if over := len(t.last) - t.limit; over > 0 {
-		t.last = append(t.last[:0], t.last[over:]...)
-		t.cut = true
+	if t.kept = append(t.kept, p...); len(t.kept) > MaxErrorText+2*tailBytes {
+		t.kept = append(t.kept[:MaxErrorText], t.kept[len(t.kept)-tailBytes:]...)
 	}
 	if t.lines == nil {
 		return len(p), nil
@@ -106,13 +107,7 @@ func (t *tailWriter) flush() {
 	}
 }
 
-// text returns the last lines: whole ones, when the beginning was cut off.
+// text returns the output, without its middle if it is long.
 func (t *tailWriter) text() string {
-	last := t.last
-	if t.cut {
-		if i := bytes.IndexByte(last, '\n'); i >= 0 && i+1 < len(last) {
-			last = last[i+1:]
-		}
-	}
-	return strings.TrimSpace(strings.ToValidUTF8(string(last), "\uFFFD"))
+	return api.CutError(strings.TrimSpace(string(t.kept)), MaxErrorText)
 }

@@ -24,8 +24,9 @@ const (
 	TempFailExitCode = 75
 	// DefaultKillDelay is the time between the request to end and the kill.
 	DefaultKillDelay = 5 * time.Second
-	// MaxErrorText is how much of a command's standard error is kept, in bytes.
-	MaxErrorText = 2048
+	// MaxErrorText is how much of a command's standard error is kept, in bytes. With the exit status, it fits in
+	// the 4 KiB that the server keeps.
+	MaxErrorText = 4000
 )
 
 // Runner runs one command line for every task. Its fields are set before the
@@ -89,7 +90,7 @@ func (r *Runner) Run(ctx context.Context, t Task, stdout io.Writer) error {
 
 	out := &spill{dir: r.TempDir}
 	defer out.close()
-	tail := &tailWriter{limit: MaxErrorText, lines: r.Stderr, mu: &r.errMu}
+	tail := &tailWriter{lines: r.Stderr, mu: &r.errMu}
 
 	cmd := exec.CommandContext(limited, r.Args[0], r.Args[1:]...)
 	// If this worker is itself the command of a task, that one's headers must not show as this one's. Nor does a task

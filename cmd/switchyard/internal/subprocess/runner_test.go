@@ -58,8 +58,17 @@ SWITCHYARD_TASK_MAX_ATTEMPTS=5
 `, out.String())
 }
 
+func TestRun_keepsBothEndsOfALongErrorOutput(t *testing.T) {
+	for _, lines := range []int{2000, 100_000} {
+		err := shell(fmt.Sprintf("(echo first; seq %d; echo last) >&2; exit 1", lines)).Run(context.Background(), Task{}, nil)
+		var failure *Failure
+		require.ErrorAs(t, err, &failure)
+		require.Regexp(t, fmt.Sprintf(`^exit status 1: first\n1\n[\d\n]+ \[…\] [\d\n]+\n%d\nlast$`, lines), failure.Text)
+		require.LessOrEqual(t, len(failure.Text), 4096)
+	}
+}
+
 func TestRun_reportsHowACommandFailed(t *testing.T) {
-	long := strings.Repeat("x", 99)
 	for _, test := range []struct {
 		name, script, text string
 		permanent          bool
@@ -69,8 +78,6 @@ func TestRun_reportsHowACommandFailed(t *testing.T) {
 		{"dead exit code", "echo not a picture >&2; exit 65", "exit status 65: not a picture", true},
 		{"signal", "kill -9 $$", "signal: killed", false},
 		{"wrong UTF-8", `printf '\377bad' >&2; exit 1`, "exit status 1: \uFFFDbad", false},
-		{"only the last whole lines", fmt.Sprintf("for i in $(seq 100); do echo %s >&2; done; exit 1", long),
-			"exit status 1: " + strings.TrimSpace(strings.Repeat(long+"\n", MaxErrorText/100)), false},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			err := shell(test.script).Run(context.Background(), Task{}, nil)
