@@ -225,6 +225,9 @@ type TaskInfo struct {
 	Worker        string
 	// LastError is the error of the last attempt, if it failed.
 	LastError string
+	// ErrorHeadline is LastError on one line and without its stack trace, as
+	// lists and error groups show it. It is empty if the server is too old.
+	ErrorHeadline string
 	// DeadAt is the time at which the task became dead.
 	DeadAt time.Time
 	// ExpiresAt is the time at which the task is dropped if no worker has
@@ -311,6 +314,7 @@ func taskInfoOf(t *v1.Task) *TaskInfo {
 		LeaseDeadline: timeOf(t.GetLeaseDeadline()),
 		Worker:        t.GetWorkerIdentity(),
 		LastError:     t.GetLastError(),
+		ErrorHeadline: t.GetErrorHeadline(),
 		DeadAt:        timeOf(t.GetDeadAt()),
 		ExpiresAt:     timeOf(t.GetExpiresAt()),
 

@@ -13,6 +13,9 @@ const Superseding = "superseding"
 // CronSpellings is the feature that accepts cron lines such as "*/60 * * * Monday", which earlier programs cannot read.
 const CronSpellings = "cron_spellings"
 
+// NarrowErrorGroups is the feature that tells error groups apart by the names of keys, attributes and columns.
+const NarrowErrorGroups = "narrow_error_groups"
+
 // Feature is something that a client can ask a server about.
 type Feature struct {
 	// Name is how GetServerInfo lists it. Clients compare it, so it never changes.
@@ -43,6 +46,7 @@ var All = []Feature{
 	{DeathCauses, ExtensibleRows},
 	{Superseding, ExtensibleRows},
 	{CronSpellings, ExtensibleRows},
+	{NarrowErrorGroups, ExtensibleRows},
 	{"skip_reasons", ExtensibleRows},
 	// This version honours the field at any level, but a client can rely on that only once no older node can answer it.
 	{"keep_dead_letters", ExtensibleRows},

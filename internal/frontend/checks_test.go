@@ -312,7 +312,7 @@ func TestTokens_badOneFailsAlone(t *testing.T) {
 	check("fail", errs, len(b.fails[0].Failures))
 }
 
-func TestFailTasks_errorTextIsCutAtACharacter(t *testing.T) {
+func TestFailTasks_errorTextLosesItsMiddle(t *testing.T) {
 	b := &recorder{}
 	text := strings.Repeat("é", 3000) // 6000 bytes
 	_, err := newFrontend(t, b, func(l *api.Limits) { l.ErrorBytes = 4095 }).FailTasks(t.Context(), &v1.FailTasksRequest{
@@ -320,7 +320,7 @@ func TestFailTasks_errorTextIsCutAtACharacter(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := b.fails[0].Failures[0].Error; got != strings.Repeat("é", 2047) {
+	if got := b.fails[0].Failures[0].Error; got != strings.Repeat("é", 1277)+" […] "+strings.Repeat("é", 767) {
 		t.Errorf("%d bytes", len(got))
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/diagnose/errorgroup"
+	"github.com/switchyard-dev/switchyard/internal/feature"
 )
 
 func (f *Frontend) ListErrorGroups(ctx context.Context, req *v1.ListErrorGroupsRequest) (*v1.ListErrorGroupsResponse, error) {
@@ -18,6 +19,7 @@ func (f *Frontend) ListErrorGroups(ctx context.Context, req *v1.ListErrorGroupsR
 		if req.MaxTasks < 0 {
 			return invalid(reason.InvalidLimit, "max_tasks", "max_tasks is %d; it must not be negative", req.MaxTasks)
 		}
+		req.Broad = req.Broad || f.broadGroups()
 		l := f.limits.Load()
 		return cmp.Or(l.address(&req.Namespace, req.Queue), l.checkFilter(req.Filter))
 	})
@@ -30,6 +32,24 @@ func (f *Frontend) UpdateErrorGroup(ctx context.Context, req *v1.UpdateErrorGrou
 		}
 		return cmp.Or(f.limits.Load().address(&req.Namespace, req.Queue), checkErrorGroup("id", req.Id))
 	})
+}
+
+// broadGroups reports whether the cluster may have nodes that would match no task to the ID of a narrow group.
+func (f *Frontend) broadGroups() bool {
+	narrow, _ := feature.Named(feature.NarrowErrorGroups)
+	return f.level.Level() < narrow.Level
+}
+
+// getTask adds the error group to the backend's answer, because it depends on the feature level.
+func (f *Frontend) getTask(ctx context.Context, req *v1.GetTaskRequest) (*v1.GetTaskResponse, error) {
+	resp, err := f.backend.GetTask(ctx, req)
+	if t := resp.GetTask(); t.GetLastError() != "" {
+		p := errorgroup.Parse(t.LastError)
+		if t.ErrorGroup = p.ID(); f.broadGroups() {
+			t.ErrorGroup = p.BroadID()
+		}
+	}
+	return resp, err
 }
 
 func checkErrorGroup(field, id string) error {

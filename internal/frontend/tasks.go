@@ -262,7 +262,7 @@ func (f *Frontend) FailTasks(ctx context.Context, req *v1.FailTasksRequest) (res
 			bad.add(i, n, err)
 			continue
 		}
-		failure.Error = cut(failure.Error, f.limits.Load().ErrorBytes)
+		failure.Error = api.CutError(failure.Error, f.limits.Load().ErrorBytes)
 	}
 	results, err := fulfil(ctx, f, &c, req, &req.Failures, bad, f.backend.FailTasks, func(_ int, err error) *v1.FailTasksResponse_Result {
 		return &v1.FailTasksResponse_Result{Error: reason.Item(err)}
@@ -299,7 +299,7 @@ func (f *Frontend) ExtendLeases(ctx context.Context, req *v1.ExtendLeasesRequest
 }
 
 func (f *Frontend) GetTask(ctx context.Context, req *v1.GetTaskRequest) (*v1.GetTaskResponse, error) {
-	return serve(ctx, f, v1.TaskService_GetTask_FullMethodName, req, f.backend.GetTask, func() error {
+	return serve(ctx, f, v1.TaskService_GetTask_FullMethodName, req, f.getTask, func() error {
 		if err := f.limits.Load().address(&req.Namespace, req.Queue); err != nil {
 			return err
 		}

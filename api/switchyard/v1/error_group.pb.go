@@ -140,7 +140,8 @@ func (UpdateErrorGroupRequest_Action) EnumDescriptor() ([]byte, []int) {
 }
 
 // ErrorGroup describes the tasks of a queue whose last errors are the same, apart from numbers, IDs,
-// addresses and quoted names. A task leaves its group when it ends, is redriven, or fails differently.
+// addresses and quoted data. Quoted names of the program, as in KeyError: 'email', tell groups apart.
+// A task leaves its group when it ends, is redriven, or fails differently.
 type ErrorGroup struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// 12 hexadecimal digits. The same error has the same ID in all queues.
@@ -319,7 +320,10 @@ type ListErrorGroupsRequest struct {
 	MaxGroups int32 `protobuf:"varint,5,opt,name=max_groups,json=maxGroups,proto3" json:"max_groups,omitempty"`
 	// The call stops after about this many failed tasks. 0 means 100,000. It also stops when two thirds
 	// of its time are over.
-	MaxTasks      int64 `protobuf:"varint,6,opt,name=max_tasks,json=maxTasks,proto3" json:"max_tasks,omitempty"`
+	MaxTasks int64 `protobuf:"varint,6,opt,name=max_tasks,json=maxTasks,proto3" json:"max_tasks,omitempty"`
+	// Returns broad groups, in which all quoted names are placeholders: KeyError: <name>. Their IDs can
+	// be used in filters and marks too. A cluster below feature level 3 has only these.
+	Broad         bool `protobuf:"varint,7,opt,name=broad,proto3" json:"broad,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -394,6 +398,13 @@ func (x *ListErrorGroupsRequest) GetMaxTasks() int64 {
 		return x.MaxTasks
 	}
 	return 0
+}
+
+func (x *ListErrorGroupsRequest) GetBroad() bool {
+	if x != nil {
+		return x.Broad
+	}
+	return false
 }
 
 type ListErrorGroupsResponse struct {
@@ -893,7 +904,7 @@ const file_switchyard_v1_error_group_proto_rawDesc = "" +
 	"\aHistory\x120\n" +
 	"\x05start\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x05start\x12-\n" +
 	"\x04step\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x04step\x12\x14\n" +
-	"\x05tasks\x18\x03 \x03(\x03R\x05tasks\"\xe2\x01\n" +
+	"\x05tasks\x18\x03 \x03(\x03R\x05tasks\"\xf8\x01\n" +
 	"\x16ListErrorGroupsRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x121\n" +
@@ -901,7 +912,8 @@ const file_switchyard_v1_error_group_proto_rawDesc = "" +
 	"\x0einclude_hidden\x18\x04 \x01(\bR\rincludeHidden\x12\x1d\n" +
 	"\n" +
 	"max_groups\x18\x05 \x01(\x05R\tmaxGroups\x12\x1b\n" +
-	"\tmax_tasks\x18\x06 \x01(\x03R\bmaxTasks\"\xf0\x01\n" +
+	"\tmax_tasks\x18\x06 \x01(\x03R\bmaxTasks\x12\x14\n" +
+	"\x05broad\x18\a \x01(\bR\x05broad\"\xf0\x01\n" +
 	"\x17ListErrorGroupsResponse\x121\n" +
 	"\x06groups\x18\x01 \x03(\v2\x19.switchyard.v1.ErrorGroupR\x06groups\x12\x14\n" +
 	"\x05tasks\x18\x02 \x01(\x03R\x05tasks\x12#\n" +

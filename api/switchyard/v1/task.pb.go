@@ -2032,7 +2032,12 @@ type Task struct {
 	// and is not DEAD is a dead letter.
 	Death *Death `protobuf:"bytes,33,opt,name=death,proto3" json:"death,omitempty"`
 	// For SUPERSEDED: the ID of the task in the same queue that stands for this one.
-	SupersededBy  string `protobuf:"bytes,34,opt,name=superseded_by,json=supersededBy,proto3" json:"superseded_by,omitempty"`
+	SupersededBy string `protobuf:"bytes,34,opt,name=superseded_by,json=supersededBy,proto3" json:"superseded_by,omitempty"`
+	// The part of last_error that decides its error group, on one line of at most 400 bytes: for a Python
+	// traceback, the exception. Lists show this.
+	ErrorHeadline string `protobuf:"bytes,35,opt,name=error_headline,json=errorHeadline,proto3" json:"error_headline,omitempty"`
+	// The ID of the error group of last_error. Only GetTask sets it.
+	ErrorGroup    string `protobuf:"bytes,36,opt,name=error_group,json=errorGroup,proto3" json:"error_group,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2301,6 +2306,20 @@ func (x *Task) GetDeath() *Death {
 func (x *Task) GetSupersededBy() string {
 	if x != nil {
 		return x.SupersededBy
+	}
+	return ""
+}
+
+func (x *Task) GetErrorHeadline() string {
+	if x != nil {
+		return x.ErrorHeadline
+	}
+	return ""
+}
+
+func (x *Task) GetErrorGroup() string {
+	if x != nil {
+		return x.ErrorGroup
 	}
 	return ""
 }
@@ -3893,7 +3912,7 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\x13OUTCOME_UNSPECIFIED\x10\x00\x12\x13\n" +
 	"\x0fOUTCOME_RUNNING\x10\x01\x12\x12\n" +
 	"\x0eOUTCOME_FAILED\x10\x02\x12\x19\n" +
-	"\x15OUTCOME_LEASE_EXPIRED\x10\x03\"\xd6\v\n" +
+	"\x15OUTCOME_LEASE_EXPIRED\x10\x03\"\x9e\f\n" +
 	"\x04Task\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x14\n" +
@@ -3934,7 +3953,10 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\tleased_at\x18\x1f \x01(\v2\x1a.google.protobuf.TimestampR\bleasedAt\x12D\n" +
 	"\x10lease_renewed_at\x18  \x01(\v2\x1a.google.protobuf.TimestampR\x0eleaseRenewedAt\x12*\n" +
 	"\x05death\x18! \x01(\v2\x14.switchyard.v1.DeathR\x05death\x12#\n" +
-	"\rsuperseded_by\x18\" \x01(\tR\fsupersededBy\x1a:\n" +
+	"\rsuperseded_by\x18\" \x01(\tR\fsupersededBy\x12%\n" +
+	"\x0eerror_headline\x18# \x01(\tR\rerrorHeadline\x12\x1f\n" +
+	"\verror_group\x18$ \x01(\tR\n" +
+	"errorGroup\x1a:\n" +
 	"\fHeadersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x11\n" +

@@ -979,8 +979,8 @@ func (x *ListQueueHistoriesRequest) GetContains() string {
 
 type ListQueueHistoriesResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Queues that are behind come first, the latest at the top; then those that fail; then the others
-	// by their rates.
+	// Queues that cannot be reached come first; then those that are behind, failing or stuck, by the
+	// harm to their tasks; then the others by their dead tasks and their rates.
 	Queues []*ListQueueHistoriesResponse_Entry `protobuf:"bytes,1,rep,name=queues,proto3" json:"queues,omitempty"`
 	// There are more queues than the limit.
 	More          bool `protobuf:"varint,2,opt,name=more,proto3" json:"more,omitempty"`

@@ -3,6 +3,7 @@
 //	headline.go   which part of an error counts: not its stack trace
 //	pattern.go    takes numbers, ids, addresses and quoted names out of that; what is left identifies the group
 //	words.go      tells such values from words
+//	names.go      which quoted names are part of the program, and tell one bug from another
 //	tally.go      counts the tasks of each group, in bounded memory
 //	status.go     whether a group is still failing, quiet, resolved or ignored
 //

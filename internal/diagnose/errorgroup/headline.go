@@ -1,14 +1,40 @@
 package errorgroup
 
-import "strings"
+import (
+	"regexp"
+	"strings"
+)
 
 const (
 	pythonTraceback = "Traceback (most recent call last):"
 	javaCause       = "\nCaused by: "
 )
 
-// Headline returns the message of an error without its stack trace, which changes with every release and every caller.
+// maxHeadline bounds a headline, in bytes.
+const maxHeadline = 400
+
+// Headline returns what lists show of an error: the part that decides its group, on one line.
 func Headline(text string) string {
+	line := strings.Join(strings.Fields(message(unboxed(strings.ToValidUTF8(text, "\uFFFD")))), " ")
+	if len(line) > maxHeadline {
+		return cut(line, maxHeadline-len("…")) + "…"
+	}
+	return line
+}
+
+// box matches what Python draws around the tracebacks of an ExceptionGroup.
+var box = regexp.MustCompile(`(?m)^ +(?:\| ?|\+-.*)`)
+
+// unboxed turns the tracebacks of an ExceptionGroup into ordinary ones, so that the last of its exceptions counts.
+func unboxed(text string) string {
+	if !strings.Contains(text, "+ Exception Group "+pythonTraceback) {
+		return text
+	}
+	return box.ReplaceAllString(text, "")
+}
+
+// message returns an error without its stack trace, which changes with every release and every caller.
+func message(text string) string {
 	text = strings.TrimSpace(text)
 	if !strings.Contains(text, "\n") {
 		return text
@@ -19,14 +45,14 @@ func Headline(text string) string {
 	if status, output, ok := strings.Cut(text, ": "); ok && strings.HasPrefix(status, "exit status ") {
 		return status + ": " + complaint(output)
 	}
-	message := firstSentence(text)
+	first := firstSentence(text)
 	// Java wraps exceptions, often in ones that say nothing, and prints the root cause last.
 	if at := strings.LastIndex(text, javaCause); at >= 0 {
-		if cause := firstSentence(text[at+len(javaCause):]); !strings.HasSuffix(message, cause) {
-			return message + "; caused by " + cause
+		if cause := firstSentence(text[at+len(javaCause):]); !strings.HasSuffix(first, cause) {
+			return first + "; caused by " + cause
 		}
 	}
-	return message
+	return first
 }
 
 // complaint returns the line of a command's output that says what went wrong. Such output often begins with a report of

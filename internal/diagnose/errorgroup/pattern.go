@@ -39,24 +39,34 @@ const (
 type Value struct {
 	Class Class
 	Text  string
+	// Role says whether it has a part in deciding the group.
+	Role Role
 }
 
-// Pattern is an error with its values taken out. Errors with the same Shape are in the same group.
+// Pattern is an error with its values taken out. Errors are in the same group if they have the same Shape, and name the
+// same things in the program.
 type Pattern struct {
 	// Shape is valid UTF-8, and has a NUL in the place of each value.
 	Shape  string
 	Values []Value
+
+	// boxed is the pattern of an ExceptionGroup as it was printed, which decides its broad group.
+	boxed *Pattern
 }
 
 // ID returns the ID of the pattern's group, which is the same in all queues.
 func (p Pattern) ID() string {
-	sum := sha256.Sum256([]byte(p.Shape))
+	return p.BroadID()[:kinLength] + digest(p.key())[kinLength:]
+}
+
+func digest(s string) string {
+	sum := sha256.Sum256([]byte(s))
 	return hex.EncodeToString(sum[:IDLength/2])
 }
 
 // String returns the pattern with placeholders such as <address>.
 func (p Pattern) String() string {
-	return fill(p.Shape, func(i int) string { return p.Values[i].Class.placeholder() })
+	return fill(p.Shape, func(i int) string { return p.Values[i].shown() })
 }
 
 func (c Class) placeholder() string { return "<" + string(c) + ">" }
@@ -80,11 +90,21 @@ func ValidID(id string) bool {
 
 // Parse returns the pattern of an error. It accepts any bytes.
 func Parse(text string) Pattern {
-	p := parser{text: Headline(strings.ToValidUTF8(text, "\uFFFD")), shape: make([]byte, 0, 128)}
+	text = strings.ToValidUTF8(text, "\uFFFD")
+	plain := unboxed(text)
+	p := parse(plain)
+	if plain != text {
+		p.boxed = new(parse(text))
+	}
+	return p
+}
+
+func parse(text string) Pattern {
+	p := parser{text: message(text), shape: make([]byte, 0, 128)}
 	for steps := 0; p.at < len(p.text) && len(p.shape) < maxShape && !p.full && steps < maxSteps; steps++ {
 		p.step()
 	}
-	return Pattern{strings.TrimSpace(string(p.shape)), p.values}
+	return Pattern{Shape: strings.TrimSpace(string(p.shape)), Values: p.values}
 }
 
 type parser struct {
@@ -150,7 +170,7 @@ func (p *parser) take(n int, class Class) {
 	if last := len(p.values) - 1; last >= 0 && separates(p.text[p.to:p.at]) {
 		p.shape, p.to = p.shape[:p.shapeEnd], p.at+n
 		v := &p.values[last]
-		v.Text = p.text[p.from:p.to]
+		v.Text, v.Role = p.text[p.from:p.to], min(v.Role, Subject)
 		if v.Class == Number || v.Class == ID {
 			v.Class = classOfJoined(v.Text, v.Class)
 		}
@@ -158,7 +178,7 @@ func (p *parser) take(n int, class Class) {
 		p.from, p.to = p.at, p.at+n
 		p.shape = append(p.shape, hole...)
 		p.shapeEnd = len(p.shape)
-		p.values = append(p.values, Value{class, p.text[p.from:p.to]})
+		p.values = append(p.values, Value{Class: class, Text: p.text[p.from:p.to]})
 	}
 	p.at, p.word = p.at+n, ""
 }
@@ -199,9 +219,9 @@ func (p *parser) quotation(open rune, size int) bool {
 	previous := strings.TrimRight(p.text[:p.at], " \t\r\n")
 	field := strings.HasPrefix(p.text[p.at+n:], ":") && (strings.HasSuffix(previous, "{") || strings.HasSuffix(previous, ","))
 	// Some quotations are the error itself: {"code": "card_declined"}, or Python's OSError('disk is full').
-	message := introducesMessage(p.word) && (strings.HasSuffix(previous, `":`) || strings.HasSuffix(previous, `':`) || strings.HasSuffix(previous, "=")) ||
+	itself := introducesMessage(p.word) && (strings.HasSuffix(previous, `":`) || strings.HasSuffix(previous, `':`) || strings.HasSuffix(previous, "=")) ||
 		strings.Contains(content, " ") && (strings.HasSuffix(previous, "(") || introducesMessage(p.word))
-	if field || message {
+	if field || itself {
 		p.closer = p.at + size + len(content)
 		p.keep(size)
 		return true
@@ -210,7 +230,10 @@ func (p *parser) quotation(open rune, size int) bool {
 	if length, c := compound(content, ' ', ""); length == len(content) && length > 0 {
 		class = c
 	}
-	p.take(n, class)
+	before := len(p.values)
+	if p.take(n, class); len(p.values) > before {
+		p.values[before].Role = roleOf(previous, content)
+	}
 	return true
 }
 

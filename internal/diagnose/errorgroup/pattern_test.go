@@ -55,8 +55,8 @@ var examples = []struct{ text, pattern string }{
 	{`lease ran out: worker "host-7:4121" did not answer within 1m30s`, "lease ran out: worker <name> did not answer within <number>"},
 	// Python
 	{pythonTrace, "shop.BadOrder: order <number> has no total"},
-	{pythonTrace[:strings.Index(pythonTrace, "    raise")], "KeyError: <name>"},
-	{"AttributeError: 'NoneType' object has no attribute 'id'", "AttributeError: <name> object has no attribute <name>"},
+	{pythonTrace[:strings.Index(pythonTrace, "    raise")], "KeyError: 'total'"},
+	{"AttributeError: 'NoneType' object has no attribute 'id'", "AttributeError: <name> object has no attribute 'id'"},
 	{"ConnectionRefusedError: [Errno 111] Connection refused", "ConnectionRefusedError: [Errno 111] Connection refused"},
 	{"HTTPSConnectionPool(host='api.example.com', port=443): Max retries exceeded with url: /v1/users/7 (Caused by NewConnectionError('<urllib3.connection.HTTPSConnection object at 0x7f3a2c1b5d90>: Failed to establish a new connection'))",
 		"HTTPSConnectionPool(host=<address>, port=<number>): Max retries exceeded with url: <path> (Caused by NewConnectionError('<urllib3.connection.HTTPSConnection object at <id>>: Failed to establish a new connection'))"},
@@ -92,7 +92,7 @@ var examples = []struct{ text, pattern string }{
 	{"NoSuchKey: uploads/2026/a.png, request id: 4442587FB7D0A2F9", "NoSuchKey: <path>, request id: <id>"},
 	{"smtp: 550 5.1.1 <ann.lee+shop@mail.example.org>: user unknown", "smtp: <number> <<address>>: user unknown"},
 	// SQL
-	{`ERROR: duplicate key value violates unique constraint "users_email_key" (SQLSTATE 23505)`, "ERROR: duplicate key value violates unique constraint <name> (SQLSTATE 23505)"},
+	{`ERROR: duplicate key value violates unique constraint "users_email_key" (SQLSTATE 23505)`, `ERROR: duplicate key value violates unique constraint "users_email_key" (SQLSTATE 23505)`},
 	{"ERROR: deadlock detected (SQLSTATE 40P01)\nDETAIL: Process 123 waits for ShareLock", "ERROR: deadlock detected (SQLSTATE 40P01)"},
 	{"Key (name)=(Ann Lee) already exists.", "Key (name)=<name> already exists."},
 	{"Error 1062 (23000): Duplicate entry 'O'Brien' for key 'users.name'", "Error <number> (<number>): Duplicate entry <name> for key <name>"},

@@ -29,7 +29,7 @@ type Failure[T any] struct {
 
 // Group describes the tasks whose last errors have one shape.
 type Group[T any] struct {
-	ID             string
+	ID, BroadID    string
 	Retrying, Dead int64
 	// Newest is the task that has failed last, and Oldest the one that was added first.
 	Newest Failure[T]
@@ -42,7 +42,7 @@ type Group[T any] struct {
 	// Variables has an element for each value of the pattern.
 	Variables []Variable
 
-	shape       string
+	shape, key  string
 	oldestAdded int64
 	latest      rhythm
 }
@@ -50,6 +50,7 @@ type Group[T any] struct {
 // Variable is a place of a pattern, with the values that were found there.
 type Variable struct {
 	Class Class // of the first value
+	shown string
 	Counter
 	hosts Counter // the same values, with URLs cut after their hosts
 }
@@ -85,9 +86,9 @@ func (v *Variable) Telling() *Counter {
 // Tasks returns the number of tasks in the group.
 func (g *Group[T]) Tasks() int64 { return g.Retrying + g.Dead }
 
-// Pattern returns the error with placeholders for all values.
+// Pattern returns the error with placeholders for all values but identifiers.
 func (g *Group[T]) Pattern() string {
-	return fill(g.shape, func(i int) string { return g.Variables[i].Class.placeholder() })
+	return fill(g.shape, func(i int) string { return g.Variables[i].shown })
 }
 
 // Text returns the error with placeholders for those values only that differ between the tasks.
@@ -104,22 +105,27 @@ func (g *Group[T]) Text() string {
 type Tally[T any] struct {
 	// Now is where the histories of the groups end, in unix nanoseconds.
 	Now int64
+	// Broad reports whether a broad group is counted as one. If it is nil, none is.
+	Broad func(id string) bool
 	// Ungrouped is the number of tasks whose groups had no room.
 	Ungrouped int64
 
-	groups  []*Group[T] // in the order in which they were found
-	byShape map[string]*Group[T]
+	groups []*Group[T] // in the order in which they were found
+	byKey  map[string]*Group[T]
 }
 
 // Add counts a failure.
 func (t *Tally[T]) Add(f Failure[T]) {
 	p := Parse(f.Error)
-	g := t.byShape[p.Shape]
+	if p.key() != p.Shape && t.Broad != nil && t.Broad(p.BroadID()) {
+		p = p.broad()
+	}
+	g := t.byKey[p.key()]
 	if g == nil {
-		g = &Group[T]{ID: p.ID(), Newest: f, Oldest: f.Task, Earliest: f.At, shape: p.Shape, oldestAdded: f.AddedAt}
+		g = &Group[T]{ID: p.ID(), BroadID: p.BroadID(), Newest: f, Oldest: f.Task, Earliest: f.At, shape: p.Shape, key: p.key(), oldestAdded: f.AddedAt}
 		g.Hour, g.Day = historyUntil(t.Now, HourStep), historyUntil(t.Now, DayStep)
 		for _, v := range p.Values {
-			g.Variables = append(g.Variables, Variable{Class: v.Class})
+			g.Variables = append(g.Variables, Variable{Class: v.Class, shown: strings.Clone(v.shown())})
 		}
 		t.insert(g)
 	}
@@ -148,17 +154,17 @@ func (t *Tally[T]) Add(f Failure[T]) {
 }
 
 func (t *Tally[T]) insert(g *Group[T]) {
-	if t.byShape == nil {
-		t.byShape = map[string]*Group[T]{}
+	if t.byKey == nil {
+		t.byKey = map[string]*Group[T]{}
 	}
 	// The smallest group makes room, or errors that are all different could keep out a frequent one that comes later.
 	if len(t.groups) == MaxGroups {
 		smallest := slices.MinFunc(t.groups, func(a, b *Group[T]) int { return cmp.Compare(a.Tasks(), b.Tasks()) })
 		t.Ungrouped += smallest.Tasks()
 		t.groups = slices.DeleteFunc(t.groups, func(g *Group[T]) bool { return g == smallest })
-		delete(t.byShape, smallest.shape)
+		delete(t.byKey, smallest.key)
 	}
-	t.groups, t.byShape[g.shape] = append(t.groups, g), g
+	t.groups, t.byKey[g.key] = append(t.groups, g), g
 }
 
 // Groups returns the groups, the largest first.

@@ -50,6 +50,8 @@ func (x *Explainer) ListErrorGroups(ctx context.Context, req *v1.ListErrorGroups
 	}
 	scans := append(failureScans(ids, req.GetFilter()), letters...)
 	tally := errorgroup.Tally[failedTask]{Now: x.queues.Now()}
+	// Who asks for a broad group by its ID gets it in one piece.
+	tally.Broad = func(id string) bool { return req.GetBroad() || id == req.GetFilter().GetErrorGroup() }
 	resp := &v1.ListErrorGroupsResponse{}
 	resp.Tasks, resp.StoppedEarly, err = x.countFailures(ctx, &tally, scans, cmp.Or(req.GetMaxTasks(), api.DefaultGroupedTasks))
 	if err != nil {
@@ -60,7 +62,7 @@ func (x *Explainer) ListErrorGroups(ctx context.Context, req *v1.ListErrorGroups
 	// The sort is stable, so the groups of one status stay in the order of their sizes.
 	now, groups := x.queues.Now(), tally.Groups()
 	status := func(g *errorGroup) errorgroup.Status {
-		s, _ := g.Status(markOf(row, g.ID), now)
+		s, _ := g.Status(markOf(row, g), now)
 		return s
 	}
 	slices.SortStableFunc(groups, func(a, b *errorGroup) int { return cmp.Compare(status(a), status(b)) })
@@ -76,7 +78,7 @@ func (x *Explainer) ListErrorGroups(ctx context.Context, req *v1.ListErrorGroups
 			if err != nil {
 				return nil, err
 			}
-			resp.Groups = append(resp.Groups, errorGroupProto(g, first, markOf(row, g.ID), now))
+			resp.Groups = append(resp.Groups, errorGroupProto(g, first, markOf(row, g), now))
 		}
 	}
 	return resp, nil
@@ -210,7 +212,7 @@ func (x *Explainer) firstFailure(ctx context.Context, g *errorGroup) (int64, err
 	attempts, err := x.queues.Attempts(ctx, g.Oldest.partition, &g.Oldest.task)
 	for _, a := range attempts {
 		// A long error may have lost a part that decides its group. Then it is compared with the last one, which was cut alike.
-		if id := errorgroup.Parse(a.Error).ID(); id == g.ID || id == errorgroup.Parse(attempts[len(attempts)-1].Error).ID() {
+		if p := errorgroup.Parse(a.Error); p.In(g.ID) || p.ID() == errorgroup.Parse(attempts[len(attempts)-1].Error).ID() {
 			return min(a.EndedAt, g.Earliest), err
 		}
 	}
@@ -252,11 +254,16 @@ func valuesProto(name string, c *errorgroup.Counter) *v1.ErrorGroup_Values {
 	return p
 }
 
-func markOf(row *v1.StoredQueue, group string) errorgroup.Mark {
-	for _, m := range row.GetErrorMarks() {
-		if m.GetGroup() == group && m.GetIgnored() {
+// markOf returns the latest mark of a group or of its broad group. The marks are in the order in which they were made.
+func markOf(row *v1.StoredQueue, g *errorGroup) errorgroup.Mark {
+	for _, m := range slices.Backward(row.GetErrorMarks()) {
+		switch {
+		case m.GetGroup() != g.ID && m.GetGroup() != g.BroadID:
+		case m.GetIgnored():
 			return errorgroup.Mark{Status: errorgroup.Ignored, At: m.GetAt()}
-		} else if m.GetGroup() == group {
+		case m.GetAt() == 0:
+			return errorgroup.Mark{}
+		default:
 			return errorgroup.Mark{Status: errorgroup.Resolved, At: m.GetAt()}
 		}
 	}
@@ -268,14 +275,19 @@ func markOf(row *v1.StoredQueue, group string) errorgroup.Mark {
 func (x *Explainer) UpdateErrorGroup(ctx context.Context, req *v1.UpdateErrorGroupRequest) (*v1.UpdateErrorGroupResponse, error) {
 	_, err := x.queues.ChangeRow(ctx, req.GetNamespace(), req.GetQueue(), func(row *v1.StoredQueue) error {
 		marks := slices.DeleteFunc(row.GetErrorMarks(), func(m *v1.StoredErrorMark) bool { return m.GetGroup() == req.GetId() })
+		mark := &v1.StoredErrorMark{Group: req.GetId(), Ignored: req.GetAction() == v1.UpdateErrorGroupRequest_ACTION_IGNORE}
 		if req.GetAction() != v1.UpdateErrorGroupRequest_ACTION_REOPEN {
+			mark.At = x.queues.Now()
+		}
+		// A mark without a time reopens a group that another mark would still hide, such as that of its broad group.
+		if mark.At != 0 || slices.ContainsFunc(marks, func(m *v1.StoredErrorMark) bool { return m.GetAt() != 0 && errorgroup.Akin(m.GetGroup(), mark.Group) }) {
 			// Nobody removes the marks of groups that are long gone, so a full list must not refuse new ones. The oldest
 			// resolved group goes first, because it is the least likely to still have tasks.
 			if len(marks) >= api.MaxErrorMarks {
-				oldest := max(slices.IndexFunc(marks, func(m *v1.StoredErrorMark) bool { return !m.GetIgnored() }), 0)
+				oldest := max(slices.IndexFunc(marks, func(m *v1.StoredErrorMark) bool { return !m.GetIgnored() && m.GetAt() != 0 }), 0)
 				marks = slices.Delete(marks, oldest, oldest+1)
 			}
-			marks = append(marks, &v1.StoredErrorMark{Group: req.GetId(), At: x.queues.Now(), Ignored: req.GetAction() == v1.UpdateErrorGroupRequest_ACTION_IGNORE})
+			marks = append(marks, mark)
 		}
 		row.ErrorMarks = marks
 		return nil

@@ -4,6 +4,7 @@ import (
 	"cmp"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/diagnose/errorgroup"
 	"github.com/switchyard-dev/switchyard/internal/matching/convert"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
@@ -33,6 +34,7 @@ func TaskProto(f *rows.Found, id routing.Partition, maxAttempts int32, c search.
 	if t.Death = deathProto(f, id.Queue); t.Death != nil {
 		t.LastError = t.Death.Error
 	}
+	t.ErrorHeadline = errorgroup.Headline(t.LastError)
 	if t.MaxAttempts == 0 {
 		t.MaxAttempts = maxAttempts
 	}
@@ -67,9 +69,12 @@ func deathProto(f *rows.Found, queue string) *v1.Death {
 	return out
 }
 
-// FillDeaths sets the field death in tasks that come from a node of release 1c08e9f6, which does not know it.
+// FillDeaths sets the fields death and error_headline in tasks that come from a node of release 1c08e9f6, which does not know them.
 func FillDeaths(tasks ...*v1.Task) {
 	for _, t := range tasks {
+		if t.GetErrorHeadline() == "" && t.GetLastError() != "" {
+			t.ErrorHeadline = errorgroup.Headline(t.LastError)
+		}
 		if t == nil || t.Death != nil {
 			continue
 		}

@@ -23,7 +23,7 @@ type Filter struct {
 	AttemptsFrom, AttemptsBelow int64
 	// Error is a part of the last error. It must be in lower case.
 	Error string
-	// ErrorGroup is the ID of the group of the last error.
+	// ErrorGroup is the ID of the group or the broad group of the last error.
 	ErrorGroup string
 	// Workers and SilentFor select leased tasks: by their workers, and by the nanoseconds since their last extension.
 	Workers   []string
@@ -142,7 +142,7 @@ func (f *Filter) matchState(e *rows.Entry, c Clock) (bool, error) {
 		}
 	}
 	return (f.Error == "" || strings.Contains(strings.ToLower(text), f.Error)) &&
-		(f.ErrorGroup == "" || failed && errorgroup.Parse(text).ID() == f.ErrorGroup), nil
+		(f.ErrorGroup == "" || failed && errorgroup.Parse(text).In(f.ErrorGroup)), nil
 }
 
 func (f *Filter) matchHead(e *rows.Entry, c Clock) (bool, error) {

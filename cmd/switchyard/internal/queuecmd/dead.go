@@ -65,7 +65,7 @@ func listDead(ctx context.Context, a *cli.App, conn *cli.Conn, queue string, lim
 				}
 				t.Row(task.GetId(), cli.Printable(task.GetKind(), 40), cmp.Or(cli.Printable(task.GetKey(), 40), "-"),
 					fmt.Sprintf("%d/%s", task.GetAttempt(), cli.AttemptsText(task.GetMaxAttempts())),
-					cli.TimeText(cli.ViewTime(task.GetDeadAt())), cli.Printable(task.GetLastError(), 100))
+					cli.TimeText(cli.ViewTime(task.GetDeadAt())), cli.Printable(taskcmd.Headline(task), 100))
 			}
 			shown++
 		}

@@ -19,7 +19,6 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/cli"
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/hints"
-	"github.com/switchyard-dev/switchyard/internal/diagnose/errorgroup"
 	"github.com/switchyard-dev/switchyard/internal/text"
 )
 
@@ -231,7 +230,7 @@ func (l *taskList) cells(t *v1.Task) []string {
 		attempts = fmt.Sprintf("%d/%s", t.GetAttempt(), cli.AttemptsText(t.GetMaxAttempts()))
 	}
 	cells := []string{cell(t.GetId(), cli.Unlimited), cli.StateName(t.GetState()), cell(t.GetKind(), 40), cell(t.GetKey(), 40), cell(attempts, cli.Unlimited),
-		cli.TimeText(cli.ViewTime(t.GetAddedAt())), cell(stateDetail(t), 90), cell(errorgroup.Headline(t.GetLastError()), 100)}
+		cli.TimeText(cli.ViewTime(t.GetAddedAt())), cell(stateDetail(t), 90), cell(Headline(t), 100)}
 	if l.payloads {
 		cells = append(cells, cell(strings.TrimRight(string(t.GetPayload()), "\n"), 100))
 	}

@@ -1,6 +1,7 @@
 package taskcmd
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -32,6 +33,8 @@ type taskView struct {
 	RenewedAt     *time.Time        `json:"lease_renewed_at,omitempty"`
 	Worker        string            `json:"worker,omitempty"`
 	LastError     string            `json:"last_error,omitempty"`
+	ErrorHeadline string            `json:"error_headline,omitempty"`
+	ErrorGroup    string            `json:"error_group,omitempty"`
 	DeadAt        *time.Time        `json:"dead_at,omitempty"`
 	Death         *deathView        `json:"death,omitempty"`
 	ExpiresAt     *time.Time        `json:"expires_at,omitempty"`
@@ -72,7 +75,8 @@ func ViewTask(t *v1.Task) taskView {
 		Headers: t.GetHeaders(), AddedAt: cli.ViewTime(t.GetAddedAt()), RunAt: cli.ViewTime(t.GetRunAt()),
 		LeaseDeadline: cli.ViewTime(t.GetLeaseDeadline()), Worker: t.GetWorkerIdentity(),
 		LeasedAt: cli.ViewTime(t.GetLeasedAt()), RenewedAt: cli.ViewTime(t.GetLeaseRenewedAt()),
-		LastError: t.GetLastError(), DeadAt: cli.ViewTime(t.GetDeadAt()), ExpiresAt: cli.ViewTime(t.GetExpiresAt()),
+		LastError: t.GetLastError(), ErrorHeadline: Headline(t), ErrorGroup: t.GetErrorGroup(),
+		DeadAt: cli.ViewTime(t.GetDeadAt()), ExpiresAt: cli.ViewTime(t.GetExpiresAt()),
 		Priority: t.GetPriority(), FairnessKey: t.GetFairnessKey(), FairnessWeight: t.GetFairnessWeight(),
 		Key: t.GetKey(), Unique: t.GetUnique(), Sequence: t.GetSequence(), WaitingFor: t.GetWaitingFor(),
 		BatchMembers: t.GetBatchMembers(), BlockedBy: t.GetBlockedBy(), SupersededBy: t.GetSupersededBy(), Attempts: viewAttempts(t.GetAttempts()),
@@ -167,7 +171,12 @@ func printTask(a *cli.App, task *v1.Task) error {
 	t.Field("Runs at", cli.TimeText(v.RunAt))
 	t.Field("Leased until", cli.TimeText(v.LeaseDeadline))
 	t.Field("Worker", cli.Printable(v.Worker, 255))
-	t.Field("Last error", cli.Printable(v.LastError, 1000))
+	// A stack trace is of little use on one line.
+	label := "Last error"
+	for line := range strings.Lines(v.LastError) {
+		t.Row(label, cmp.Or(strings.ReplaceAll(strings.TrimRight(line, "\r\n"), "\t", "    "), " "))
+		label = ""
+	}
 	t.Field("Dead since", cli.TimeText(v.DeadAt))
 	if v.Priority != 0 && v.Priority != cli.UsualPriority {
 		t.Field("Priority", text.Count(v.Priority))
@@ -205,6 +214,14 @@ func viewAttempts(all []*v1.Attempt) (views []attemptView) {
 			strings.ToLower(strings.TrimPrefix(a.GetOutcome().String(), "OUTCOME_")), a.GetError()})
 	}
 	return views
+}
+
+// Headline returns what a list shows of a task's last error. Older servers do not send it.
+func Headline(t *v1.Task) string {
+	if line := t.GetErrorHeadline(); line != "" {
+		return line
+	}
+	return errorgroup.Headline(t.GetLastError())
 }
 
 // printAttempts prints the history of a task, if it has one.
