@@ -86,12 +86,12 @@ func (x *Explainer) ListQueueHistories(ctx context.Context, req *v1.ListQueueHis
 			state, err = x.stateOf(ctx, row)
 		}
 		// A queue that cannot be reached needs attention too.
-		rank := lag.Rank{Name: names[i], Behind: true}
+		rank := lag.Rank{Name: names[i], Unreached: true}
 		if err == nil {
 			x.addDetails(ctx, row, &state)
 			e := lag.Explain(state, minutes, lag.Options{LateAfter: req.GetLateAfter().AsDuration()})
 			entry.Explanation = explanationProto(row, &state, &e)
-			rank = lag.Rank{Name: names[i], Behind: e.Behind, Cause: e.Cause, Age: state.Age, Rate: e.AddRate + e.CompleteRate}
+			rank = lag.Rank{Name: names[i], Behind: e.Behind, Cause: e.Cause, Harm: lag.Harm(&state, &e), Dead: state.Dead > 0, Age: state.Age, Rate: e.AddRate + e.CompleteRate}
 		} else if ctx.Err() != nil {
 			entry.Error = "a partition did not answer in time"
 		} else {

@@ -187,9 +187,24 @@ func TestExplain_keepsItsPromisesInAnyState(t *testing.T) {
 	}
 }
 
+func TestHarm_weighsFailuresAgainstWaits(t *testing.T) {
+	late := func(ready int64, age time.Duration) int64 {
+		return Harm(&State{Ready: ready, Age: age}, &Explanation{Behind: true, Cause: NoWorkers})
+	}
+	failing := func(dead int64, rate float64) int64 {
+		return Harm(&State{Dead: dead}, &Explanation{Cause: Failures, FailRate: 0.79 * rate, CompleteRate: 0.21 * rate})
+	}
+	require.Greater(t, failing(0, 1.0/60), late(1, 24*time.Hour), "one attempt a minute against a single task")
+	require.Greater(t, late(50_000, 5*time.Minute), failing(100, 5))
+	require.Greater(t, failing(100, 5), failing(0, 5))
+	require.Greater(t, late(10, time.Hour), late(10, 2*time.Minute))
+	require.Zero(t, Harm(&State{Ready: 900, Dead: 900}, &Explanation{Cause: None, CompleteRate: 900}))
+}
+
 func TestCompare_putsTroubleFirst(t *testing.T) {
 	want := []Rank{
-		{Name: "latest", Behind: true, Age: time.Hour}, {Name: "late", Behind: true, Age: time.Minute, Rate: 9}, {Name: "failing", Cause: Failures},
+		{Name: "unreached", Unreached: true}, {Name: "failing", Cause: Failures, Harm: 9},
+		{Name: "latest", Behind: true, Harm: 3, Age: time.Hour}, {Name: "late", Behind: true, Harm: 3, Age: time.Minute, Rate: 9}, {Name: "dead", Dead: true},
 		{Name: "waiting", Cause: NoWorkers, Rate: 1}, {Name: "busy", Cause: None, Rate: 50}, {Name: "a", Cause: None}, {Name: "b"},
 	}
 	got := slices.Clone(want)

@@ -2,38 +2,75 @@ package lag
 
 import (
 	"cmp"
+	"math"
 	"time"
+
+	"github.com/switchyard-dev/switchyard/internal/diagnose/finding"
 )
+
+// harmTime is the time whose failed attempts count as harm, at their present rate.
+const harmTime = 10 * time.Minute
 
 // Rank is what decides the place of a queue on a list.
 type Rank struct {
-	Name   string
-	Behind bool
-	Cause  Cause
-	Age    time.Duration
+	Name string
+	// Unreached is true if nothing else is known.
+	Unreached bool
+	Behind    bool
+	Cause     Cause
+	// Harm is what the function Harm returns.
+	Harm int64
+	// Dead is true if the queue has dead tasks.
+	Dead bool
+	Age  time.Duration
 	// Rate is the sum of the tasks that are added and completed per second.
 	Rate float64
 }
 
-// Compare orders queues that are behind first, oldest backlog on top; then failing or stuck ones; then those with waiting
-// tasks; then the busiest.
+// Harm estimates how many tasks suffer in a queue, so that different troubles can be compared. It is 0 without trouble.
+//
+// A late task counts once, and once more for each tenfold of a minute that the oldest has waited. Failures count by the
+// share of the attempts that fail, because a retry makes up for a rare one. Dead tasks count only while failures go on.
+func Harm(s *State, e *Explanation) int64 {
+	harm := 0.0
+	switch {
+	case e.Behind:
+		harm = float64(max(s.Ready+s.Held, 1)) * (1 + math.Log10(max(s.Age.Minutes(), 1)))
+	case e.Cause == Stalled, e.Cause == Blocked, e.Cause == Expired:
+		harm = float64(max(s.Ready+s.Leased+s.Held+s.Expired, 1))
+	}
+	if e.Cause == Failures || finding.Has(e.Findings, finding.AttemptsFailing) {
+		share := 1.0 // In an outage, all tasks may be waiting for their retries.
+		if e.FailRate > 0 {
+			share = e.FailRate / (e.FailRate + e.CompleteRate)
+		}
+		harm += max(share*(e.FailRate*harmTime.Seconds()+float64(s.Retrying+s.Dead)), 1)
+	}
+	return int64(math.Round(harm))
+}
+
+// Compare orders queues that cannot be reached first; then those in trouble, by their harm; then those with dead tasks;
+// then those with waiting tasks; then the busiest.
 func Compare(a, b Rank) int {
 	class := func(r Rank) int {
 		switch {
-		case r.Behind:
+		case r.Unreached:
 			return 0
-		case r.Cause == Failures, r.Cause == Stalled, r.Cause == Blocked, r.Cause == Expired:
+		case r.Behind, r.Harm > 0:
 			return 1
-		case r.Cause > None:
+		case r.Dead:
 			return 2
+		case r.Cause > None:
+			return 3
 		}
-		return 3
+		return 4
 	}
-	if order := cmp.Compare(class(a), class(b)); order != 0 {
-		return order
+	late := func(r Rank) time.Duration {
+		if r.Behind {
+			return r.Age
+		}
+		return 0
 	}
-	if a.Behind && a.Age != b.Age {
-		return cmp.Compare(b.Age, a.Age)
-	}
-	return cmp.Or(cmp.Compare(b.Rate, a.Rate), cmp.Compare(a.Name, b.Name))
+	return cmp.Or(cmp.Compare(class(a), class(b)), cmp.Compare(b.Harm, a.Harm), cmp.Compare(late(b), late(a)),
+		cmp.Compare(b.Rate, a.Rate), cmp.Compare(a.Name, b.Name))
 }

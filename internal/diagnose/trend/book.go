@@ -78,6 +78,7 @@ type ring struct {
 
 	// The rest is only kept up to date on the history owner: the last count, the last verdict, and the last tick.
 	inUse                              bool // it has tasks or workers
+	harm                               number
 	count                              Count
 	cause                              lag.Cause
 	wanted                             int32
@@ -115,8 +116,7 @@ type Count struct {
 	Concurrency int32
 	Leased      int32
 	Paused      bool
-	// These are true if there are such tasks. Their counts do not affect the rank of a queue, and a ring has no room for
-	// them.
+	// These are true if there are such tasks. A ring has no room for their counts.
 	Held, Delayed, Dead bool
 	// DeadLetters is as in lag.State.
 	DeadLetters bool
@@ -299,6 +299,7 @@ func (b *book) enter(end time.Time, reports activities) {
 		minutes = b.appendMinutes(minutes[:0], r, now)
 		e := lag.Explain(state, minutes, lag.Options{})
 		r.cause, r.wanted, r.rate = e.Cause, int32(e.Wanted), float32(e.AddRate+e.CompleteRate)
+		r.harm = pack(lag.Harm(&state, &e))
 		if n := state.Silent.Tasks; n > 0 {
 			b.silent[name] = int32(min(n, math.MaxInt32))
 		}
@@ -343,7 +344,8 @@ func (b *book) ranking(namespace string, lateAfter time.Duration) []string {
 	for name, r := range b.rings {
 		if name.Namespace == namespace {
 			c := &r.count
-			all = append(all, lag.Rank{Name: name.Queue, Behind: c.Age > lateAfter && !c.Paused && r.cause != lag.DeadLetters, Cause: r.cause, Age: c.Age, Rate: float64(r.rate)})
+			all = append(all, lag.Rank{Name: name.Queue, Behind: c.Age > lateAfter && !c.Paused && r.cause != lag.DeadLetters, Cause: r.cause,
+				Harm: r.harm.value(), Dead: c.Dead, Age: c.Age, Rate: float64(r.rate)})
 		}
 	}
 	// Callers can name any namespace, so only those with queues may take room.
