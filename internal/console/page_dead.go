@@ -19,6 +19,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/console/show"
 	"github.com/switchyard-dev/switchyard/internal/console/taskquery"
 	"github.com/switchyard-dev/switchyard/internal/console/taskview"
+	"github.com/switchyard-dev/switchyard/internal/diagnose/errorgroup"
 	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
@@ -59,6 +60,8 @@ type errorRow struct {
 	Queue string
 	// Tasks is its number of tasks, and Share their percentage.
 	Tasks, Share int64
+	// AtLeast says that not all tasks were counted.
+	AtLeast bool
 	// Open says that its details are shown.
 	Open bool
 	// Toggle, See, Change and Trial are addresses.
@@ -230,12 +233,17 @@ func (r *request) arrangeErrors(l *errorList) {
 	}
 	l.Groups = l.Groups[:kept]
 
-	// All errors share one axis, which is an hour long if that shows all their tasks.
-	span, layout, history, period := time.Hour, "15:04", (*errorRow).GetLastHour, "hour"
+	// All errors share one axis, which goes back to their first failure, but no more than a day.
+	step, layout, history := errorgroup.HourStep, "15:04", (*errorRow).GetLastHour
 	if slices.ContainsFunc(l.Groups, func(g *errorRow) bool { return sumOf(g.GetLastHour().GetTasks()) < g.Tasks }) {
-		span, layout, history, period = 24*time.Hour, "Mon 15:04", (*errorRow).GetLastDay, "24 hours"
+		step, layout, history = errorgroup.DayStep, "Mon 15:04", (*errorRow).GetLastDay
 	}
-	l.Axis = [3]string{r.Now.Add(-span).Format(layout), r.Now.Add(-span / 2).Format("15:04"), "now"}
+	span := show.Fit(0)
+	for _, g := range l.Groups {
+		span = max(span, show.Fit(len(history(g).GetTasks())))
+	}
+	back := time.Duration(span-1) * step
+	l.Axis = [3]string{r.Now.Add(-back).Format(layout), r.Now.Add(-back / 2).Format("15:04"), "now"}
 
 	l.View = deadFilter(r.Query).Encode()
 	for i, g := range l.Groups {
@@ -246,7 +254,7 @@ func (r *request) arrangeErrors(l *errorList) {
 			l.Newest = at
 		}
 		g.Share = (100*g.Tasks + l.Tasks.N/2) / max(l.Tasks.N, 1)
-		g.Strip = failureStrip(history(g).GetTasks(), period, l.Retrying)
+		g.Strip = failureStrip(history(g).GetTasks(), span, step, l.Retrying)
 		key := g.Key()
 		g.Open = r.Query.Get("open") == key || i == 0 && !r.Query.Has("open")
 		if g.Toggle = r.Here("open", key); g.Open {
@@ -298,7 +306,7 @@ func sumOf(counts []int64) (sum int64) {
 }
 
 // failureStrip draws the history of an error. Each error has its own scale, so that a rare one has a shape too.
-func failureStrip(tasks []int64, period string, retrying bool) template.HTML {
+func failureStrip(tasks []int64, span show.Span, step time.Duration, retrying bool) template.HTML {
 	class, did := byte('d'), "died"
 	if retrying {
 		class, did = 'b', "last failed"
@@ -312,7 +320,7 @@ func failureStrip(tasks []int64, period string, retrying bool) template.HTML {
 			bars[len(bars)-len(tasks)+i] = show.Bar{Height: float64(n) / float64(most), Class: class}
 		}
 	}
-	return show.Strip(fmt.Sprintf("%s %s within the last %s", show.Plural(sumOf(tasks), "task"), did, period), bars[:])
+	return span.Strip(fmt.Sprintf("%s %s within the last %s", show.Plural(sumOf(tasks), "task"), did, show.Duration(time.Duration(span)*step)), &bars)
 }
 
 // struggleOf returns how long the sample of a group was retried, or 0 if its first attempt is forgotten.
@@ -426,7 +434,8 @@ type valueRow struct {
 // tasks that meet a further condition.
 func (g *errorRow) values(see func(name, value string) string) (tables []valueTable) {
 	varied := g.GetVaried()
-	if len(varied) == 0 {
+	// The row names a single kind already.
+	if len(varied) == 0 && len(g.GetKinds().GetTop()) > 1 {
 		varied = []*v1.ErrorGroup_Values{g.GetKinds()}
 	}
 	for i, v := range varied[:min(len(varied), 2)] {

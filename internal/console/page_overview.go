@@ -65,12 +65,13 @@ func overviewPage(r *request) (*view, error) {
 	if len(rows) == 0 && r.May("add", firstQueue) {
 		return redirect(r.URL("start")), nil
 	}
-	o := &overview{Rows: rows, More: more, Flow: flowOf(rows...), Fails: r.failing(rows)}
+	o := &overview{Rows: rows, More: more, Flow: flowOf(rows...)}
+	o.Fails = r.failing(rows, o.Flow.Span)
 	o.judge()
 	for _, q := range rows {
 		o.Dead += q.Counts.GetDead()
 	}
-	plot := show.Plot{Height: 130, Axis: true, Now: r.Now}
+	plot := show.Plot{Span: o.Flow.Span, Height: 130, Axis: true, Now: r.Now}
 	if len(rows) > 0 && rows[0].Behind() && !rows[0].Explanation.GetSinceOrEarlier() {
 		plot.Mark = rows[0].Explanation.GetSince().AsTime().In(r.Now.Location())
 		plot.MarkText = plot.Mark.Format("15:04")
@@ -89,23 +90,19 @@ func overviewPage(r *request) (*view, error) {
 	return page("overview", o.Heading, o), nil
 }
 
-// judge writes the verdict, which leads with the worst problem.
+// judge writes the verdict, which leads with the problem of the first row, because the server ranks them by harm.
 func (o *overview) judge() {
 	having := func(has func(queueRow) bool) []queueRow {
 		return slices.DeleteFunc(slices.Clone(o.Rows), func(q queueRow) bool { return !has(q) })
 	}
-	found, one, many := having(queueRow.Unreached), "cannot be reached", "cannot be reached"
-	if o.Unreached = len(found) > 0; !o.Unreached {
-		found, one, many = having(queueRow.Behind), "is behind", "are behind"
+	troubled := having(func(q queueRow) bool { return q.trouble() != "" })
+	found := having(queueRow.Unreached)
+	if o.Unreached = len(found) > 0; !o.Unreached && len(troubled) > 0 {
+		found = having(func(q queueRow) bool { return q.trouble() == troubled[0].trouble() })
 	}
-	if len(found) == 0 {
-		found, one, many = having(queueRow.Stuck), "is stuck", "are stuck"
-	}
-	if len(found) == 0 {
-		found, one, many = having(queueRow.Failing), "is failing", "are failing"
-	}
-	if len(found) == 0 {
-		found, one, many = having(queueRow.Losing), "is losing tasks", "are losing tasks"
+	one, many := "cannot be reached", "cannot be reached"
+	if !o.Unreached && len(found) > 0 {
+		one, many = "is "+found[0].trouble(), "are "+found[0].trouble()
 	}
 	n, all := len(found), len(o.Rows)
 	if n == 1 {
@@ -136,13 +133,12 @@ func (o *overview) judge() {
 	o.Heading = capital(o.Heading)
 	// Smaller problems are mentioned too.
 	if !o.Unreached {
-		for _, state := range []string{"Stuck", "Failing", "Losing tasks"} {
-			if also := having(func(q queueRow) bool { return q.State() == state }); len(also) > 0 && found[0].State() != state {
-				o.Heading += ", " + word(len(also)) + map[bool]string{true: " is ", false: " are "}[len(also) == 1] + strings.ToLower(state)
-				found = append(found, also...)
+		for _, trouble := range []string{"behind", "stuck", "failing", "losing tasks"} {
+			if also := having(func(q queueRow) bool { return q.trouble() == trouble }); len(also) > 0 && found[0].trouble() != trouble {
+				o.Heading += ", " + word(len(also)) + map[bool]string{true: " is ", false: " are "}[len(also) == 1] + trouble
 			}
 		}
-		n = len(found)
+		found, n = troubled, len(troubled)
 	}
 	o.Named = found[:min(n, namedQueues)]
 	others := having(func(q queueRow) bool { return q.Level() == "" && !q.Paused() })
@@ -159,6 +155,17 @@ func (o *overview) judge() {
 	}
 }
 
+// trouble returns what the verdict calls the queue's problem, or "" if it has none.
+func (q queueRow) trouble() string {
+	switch {
+	case q.Level() == "":
+		return ""
+	case q.Behind() && !q.MostlyFailing():
+		return "behind"
+	}
+	return strings.ToLower(q.State())
+}
+
 // word spells out a small number.
 func word(n int) string {
 	if words := strings.Fields("no one two three four five six seven eight nine ten"); n < len(words) {
@@ -168,7 +175,7 @@ func word(n int) string {
 }
 
 // failing returns the queues with the largest shares of failed attempts.
-func (r *request) failing(rows []queueRow) (fails []failingQueue) {
+func (r *request) failing(rows []queueRow, span show.Span) (fails []failingQueue) {
 	for _, q := range rows {
 		var failed, completed, most int64
 		for _, m := range q.hour {
@@ -188,7 +195,7 @@ func (r *request) failing(rows []queueRow) (fails []failingQueue) {
 				bars[i] = show.Bar{Height: float64(m.GetFailed()) / float64(most), Class: class}
 			}
 		}
-		f.Strip = show.Strip("Failed attempts per minute over the last hour, at most "+show.Count(most), bars[:])
+		f.Strip = span.Strip("Failed attempts per minute over the last "+span.String()+", at most "+show.Count(most), &bars)
 		fails = append(fails, f)
 	}
 	slices.SortStableFunc(fails, func(a, b failingQueue) int { return cmp.Compare(b.Share, a.Share) })

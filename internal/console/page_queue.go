@@ -17,7 +17,11 @@ const (
 	shownKeys       = 10
 	shownPartitions = 32
 	shownChanges    = 3
+	shownErrors     = 3
 )
+
+// rankedFailures is how many failed tasks are read to find the top errors.
+const rankedFailures = 2000
 
 // awaitedTasks is the longest backlog whose fairness keys are counted before the page is sent.
 const awaitedTasks = 500
@@ -26,9 +30,11 @@ const awaitedTasks = 500
 type oneQueue struct {
 	queueRow
 	*v1.DescribeQueueResponse
-	Tally                   []stateCount
-	Flow                    *flow
-	Rates, Waiting, Present show.Plot
+	Tally                             []stateCount
+	Flow                              *flow
+	Rates, Failures, Waiting, Present show.Plot
+	// Errors are the most frequent ones of the dead and retrying tasks.
+	Errors []*errorRow
 	// The lists of the description, cut to what is shown. MorePollers and its like count what is left out.
 	ShownPollers                          []*v1.Poller
 	ShownKeys                             []fairnessRow
@@ -82,13 +88,18 @@ func queuePage(r *request) (*view, error) {
 	q.Tally = append(q.Tally, stateCount{"Dead", "dead", "x", r.URL("dead", "queue", name), counts.GetDead()})
 
 	q.Flow = flowOf(q.queueRow)
+	if q.Flow.HasFailures() || counts.GetDead()+counts.GetRetrying() > 0 {
+		q.Errors = r.topErrors(name)
+	}
+	span := q.Flow.Span
 	var since time.Time
 	if q.Behind() && !q.Explanation.GetSinceOrEarlier() {
 		since = q.Explanation.GetSince().AsTime().In(r.Now.Location())
 	}
-	q.Rates = q.Flow.ratesPlot(show.Plot{Height: 110, Now: r.Now, Mark: since, MarkText: since.Format("15:04") + " " + q.onset()})
-	q.Waiting = q.Flow.agePlot(show.Plot{Height: 80, Now: r.Now, Mark: since})
-	q.Present = q.Flow.workersPlot(show.Plot{Height: 56, Now: r.Now, Mark: since, Axis: true})
+	q.Rates = q.Flow.ratesPlot(show.Plot{Span: span, Height: 110, Now: r.Now, Mark: since, MarkText: since.Format("15:04") + " " + q.onset()})
+	q.Failures = q.Flow.failuresPlot(show.Plot{Span: span, Height: 80, Now: r.Now, Mark: since})
+	q.Waiting = q.Flow.agePlot(show.Plot{Span: span, Height: 80, Now: r.Now, Mark: since})
+	q.Present = q.Flow.workersPlot(show.Plot{Span: span, Height: 56, Now: r.Now, Mark: since, Axis: true})
 
 	// The workers come by name, so rows do not jump with every poll. Those that are gone share one row.
 	var present []*v1.Poller
@@ -107,6 +118,26 @@ func queuePage(r *request) (*view, error) {
 	q.HasNodes = slices.ContainsFunc(d.GetPartitions(), func(p *v1.PartitionDescription) bool { return p.GetNode() != "" })
 	q.ShownPartitions, q.MorePartitions = firstOf(d.GetPartitions(), shownPartitions)
 	return page("queue", name, q), nil
+}
+
+// topErrors returns the first error groups of a queue, or none if there is no answer soon.
+func (r *request) topErrors(queue string) (rows []*errorRow) {
+	ctx, cancel := r.briefly()
+	defer cancel()
+	list, _ := r.queues.ListErrorGroups(ctx, &v1.ListErrorGroupsRequest{Namespace: r.Namespace, Queue: queue, MaxGroups: shownErrors, MaxTasks: rankedFailures}, r.seldom())
+	for _, g := range list.GetGroups() {
+		row := &errorRow{ErrorGroup: g, Queue: queue, AtLeast: list.GetStoppedEarly()}
+		if row.See = r.URL("dead", "queue", queue, "open", row.Key()); g.GetDead() == 0 {
+			row.See += "&state=retrying"
+		}
+		rows = append(rows, row)
+	}
+	return rows
+}
+
+// ComparesPartitions reports whether a table of the partitions would say more than the rest of the page.
+func (q *oneQueue) ComparesPartitions() bool {
+	return len(q.ShownPartitions) > 1 || slices.ContainsFunc(q.ShownPartitions, func(p *v1.PartitionDescription) bool { return p.GetFailure() != "" })
 }
 
 // firstOf returns up to n items, and the number of the others.
@@ -209,13 +240,16 @@ type flow struct {
 	// Ready leaves out paused queues, unless it is that of a single one.
 	Ready            int64
 	Added, Completed float64
+	// Failed is in attempts per minute.
+	Failed float64
+	Span   show.Span
 
-	ready, added, completed, age, workers show.Values
+	ready, added, completed, failed, age, workers show.Values
 }
 
 func flowOf(rows ...queueRow) *flow {
 	none := show.Unknown()
-	f := &flow{ready: none, added: none, completed: none, age: none, workers: none}
+	f := &flow{Span: spanOf(rows...), failed: none, ready: none, added: none, completed: none, age: none, workers: none}
 	const last = show.Minutes - 1
 	for _, q := range rows {
 		waits := !q.Paused() || len(rows) == 1
@@ -229,6 +263,7 @@ func flowOf(rows ...queueRow) *flow {
 			}
 			f.added.Add(i, float64(m.GetAdded())/seconds)
 			f.completed.Add(i, float64(m.GetCompleted())/seconds)
+			f.failed.Add(i, 60*float64(m.GetFailed())/seconds)
 			f.age.Add(i, m.GetBacklogAge().AsDuration().Seconds())
 			f.workers.Add(i, float64(m.GetWorkers()))
 		}
@@ -239,11 +274,17 @@ func flowOf(rows ...queueRow) *flow {
 		}
 		f.Added += e.GetAddRate()
 		f.Completed += e.GetCompleteRate()
+		f.Failed += 60 * e.GetFailRate()
 		f.age.Add(last, q.Age().Seconds())
 		f.workers.Add(last, float64(e.GetWorkers().GetPresent()))
 	}
-	f.ready[last], f.added[last], f.completed[last] = float64(f.Ready), f.Added, f.Completed
+	f.ready[last], f.added[last], f.completed[last], f.failed[last] = float64(f.Ready), f.Added, f.Completed, f.Failed
 	return f
+}
+
+// HasFailures reports whether any attempt has failed within the span.
+func (f *flow) HasFailures() bool {
+	return slices.ContainsFunc(f.failed[:], func(x float64) bool { return x > 0 })
 }
 
 // Gap returns how many more tasks a second are added than completed. They pile up, or they die.
@@ -252,14 +293,20 @@ func (f *flow) Gap() float64 { return max(0, f.Added-f.Completed) }
 // The plots are made from one that has the time, the mark and the axis.
 
 func (f *flow) readyPlot(p show.Plot) show.Plot {
-	p.Label = "Ready tasks over the last hour, " + show.Count(f.Ready) + " now"
+	p.Label = "Ready tasks over the last " + f.Span.String() + ", " + show.Count(f.Ready) + " now"
 	p.Series = []show.Series{{Name: "Ready", Style: "ink", Values: f.ready}}
 	return p
 }
 
 func (f *flow) ratesPlot(p show.Plot) show.Plot {
-	p.Label = fmt.Sprintf("Tasks per second over the last hour: %s added, %s completed now", show.Rate(f.Added), show.Rate(f.Completed))
+	p.Label = fmt.Sprintf("Tasks per second over the last %s: %s added, %s completed now", f.Span, show.Rate(f.Added), show.Rate(f.Completed))
 	p.Series = []show.Series{{Name: "Added", Style: "in", Values: f.added}, {Name: "Completed", Style: "out", Values: f.completed}}
+	return p
+}
+
+func (f *flow) failuresPlot(p show.Plot) show.Plot {
+	p.Label = fmt.Sprintf("Failed attempts per minute over the last %s, %s now", f.Span, show.Rate(f.Failed))
+	p.Series = []show.Series{{Name: "Failed", Style: "age", Values: f.failed}}
 	return p
 }
 
@@ -284,13 +331,13 @@ func (f *flow) agePlot(p show.Plot) show.Plot {
 	if longest > show.Late.Seconds() {
 		s.Style = "age"
 	}
-	p.Label = "How long the oldest ready task has waited, over the last hour; at most " + show.Duration(time.Duration(longest)*time.Second)
+	p.Label = "How long the oldest ready task has waited, over the last " + f.Span.String() + "; at most " + show.Duration(time.Duration(longest)*time.Second)
 	p.Series = []show.Series{s}
 	return p
 }
 
 func (f *flow) workersPlot(p show.Plot) show.Plot {
-	p.Label = fmt.Sprintf("Workers over the last hour, %.0f now", f.workers[show.Minutes-1])
+	p.Label = fmt.Sprintf("Workers over the last %s, %.0f now", f.Span, f.workers[show.Minutes-1])
 	p.Steps, p.Series = true, []show.Series{{Name: "Workers", Style: "ink", Values: f.workers}}
 	return p
 }

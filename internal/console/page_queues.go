@@ -25,6 +25,7 @@ const (
 // queueList is the data of the list of queues.
 type queueList struct {
 	Rows    []queueRow
+	Span    show.Span
 	Filters []link
 	Columns []column
 	// Sum has the totals of the rows.
@@ -72,7 +73,7 @@ var queueColumns = []struct {
 	{"name", "Name", "", nil},
 	{"", "State", "state", nil},
 	{"age", "Oldest", "num", func(q queueRow) float64 { return q.Age().Seconds() }},
-	{"-", "Last hour", "sp c2", nil},
+	{"-", "History", "sp c2", nil},
 	{"ready", "Ready", "num c1", func(q queueRow) float64 { return float64(q.Counts.GetReady()) }},
 	{"delayed", "Delayed", "num c3", func(q queueRow) float64 { return float64(q.Counts.GetDelayed()) }},
 	{"retrying", "Retrying", "num c3", func(q queueRow) float64 { return float64(q.Counts.GetRetrying()) }},
@@ -97,6 +98,7 @@ func queuesPage(r *request) (*view, error) {
 	}
 	// Each filter shows its count, so all of them are applied and not just the chosen one.
 	all := list.Rows
+	list.Span = spanOf(all...)
 	for _, f := range queueFilters {
 		rows := slices.DeleteFunc(slices.Clone(all), func(q queueRow) bool { return !f.has(q) })
 		current := r.Query.Get("show") == f.key
@@ -241,6 +243,17 @@ func hourOf(minutes []*v1.QueueMinute, now time.Time) (h hour) {
 	return h
 }
 
+// spanOf returns the time axis that fits what is recorded of some queues.
+func spanOf(rows ...queueRow) show.Span {
+	steps := 0
+	for _, q := range rows {
+		if i := slices.IndexFunc(q.hour[:], func(m *v1.QueueMinute) bool { return m != nil }); i >= 0 {
+			steps = max(steps, len(q.hour)-i)
+		}
+	}
+	return show.Fit(steps)
+}
+
 // queueRow is what lists know about a queue.
 type queueRow struct {
 	Name string
@@ -303,7 +316,7 @@ func (q queueRow) Level() string {
 	switch {
 	case q.Unreached():
 		return "red"
-	case q.Behind() && q.Age() > show.VeryLate:
+	case q.Behind() && q.Age() > show.VeryLate, q.MostlyFailing():
 		return "orange"
 	case q.Behind(), q.Failing(), q.Stuck(), q.Losing():
 		return "yellow"
@@ -318,6 +331,8 @@ func (q queueRow) State() string {
 		return "Unreachable"
 	case q.Paused():
 		return "Paused"
+	case q.MostlyFailing():
+		return "Failing"
 	case q.Behind() && q.because(v1.QueueExplanation_CAUSE_RATE_LIMIT):
 		return "Rate limited"
 	case q.Behind():
@@ -399,14 +414,19 @@ func (q queueRow) Failing() bool {
 		slices.ContainsFunc(q.Explanation.GetFindings(), func(f *v1.Finding) bool { return f.GetCause() == string(diagnosis.AttemptsFailing) })
 }
 
-// Strip draws the age over the last hour.
-func (q queueRow) Strip() template.HTML {
+// MostlyFailing reports whether more attempts fail than succeed.
+func (q queueRow) MostlyFailing() bool { return q.Failing() && q.FailShare() > 0.5 }
+
+// Strip draws the age, and marks the minutes in which most attempts failed.
+func (q queueRow) Strip(span show.Span) template.HTML {
 	var bars [show.Minutes]show.Bar
 	for i, m := range q.hour {
 		switch {
 		case m == nil:
 		case q.Paused() && m.GetStart().AsTime().Add(time.Minute).After(q.Record.GetPausedAt().AsTime()):
 			bars[i] = show.Bar{Height: 1, Class: 'p'}
+		case m.GetFailed() > m.GetCompleted() && m.GetBacklogAge().AsDuration() <= show.Late:
+			bars[i] = failureBar(float64(m.GetFailed()) / float64(m.GetFailed()+m.GetCompleted()))
 		case m.GetReady()+m.GetAdded()+m.GetCompleted()+m.GetFailed() > 0:
 			bars[i] = show.AgeBar(m.GetBacklogAge().AsDuration())
 		}
@@ -414,8 +434,12 @@ func (q queueRow) Strip() template.HTML {
 	// The history lags by some seconds, and the newest bar must agree with the number beside it.
 	if e := q.Explanation; q.Paused() {
 		bars[len(bars)-1] = show.Bar{Height: 1, Class: 'p'}
+	} else if q.MostlyFailing() && q.Age() <= show.Late {
+		bars[len(bars)-1] = failureBar(q.FailShare())
 	} else if e.GetReady() > 0 || e.GetAddRate()+e.GetCompleteRate() > 0 {
 		bars[len(bars)-1] = show.AgeBar(q.Age())
 	}
-	return show.Strip("Oldest wait over the last hour, now "+show.Duration(q.Age()), bars[:])
+	return span.Strip("Oldest wait over the last "+span.String()+", now "+show.Duration(q.Age()), &bars)
 }
+
+func failureBar(share float64) show.Bar { return show.Bar{Height: share, Class: 'd'} }

@@ -79,7 +79,7 @@ func taskPage(r *request) (*view, error) {
 		return nil, err
 	}
 	d := &taskDetail{
-		Task: t, Status: taskState(t.GetState()), Track: taskview.Track(t.GetAttempts(), r.Now), Group: taskview.Group(t.GetLastError()),
+		Task: t, Status: taskState(t.GetState()), Track: taskview.Track(t.GetAttempts(), r.Now), Group: t.GetErrorGroup(),
 		Command: "switchyard task get " + text.ShellWord(t.GetQueue()) + " " + t.GetId(),
 	}
 	if r.Namespace != defaultNamespace {

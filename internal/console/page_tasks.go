@@ -55,7 +55,7 @@ type taskRow struct {
 
 // Status, Error, Header, Head and Tail are the columns.
 func (t taskRow) Status() taskState       { return taskState(t.GetState()) }
-func (t taskRow) Error() []taskview.Piece { return taskview.Error(t.GetLastError()) }
+func (t taskRow) Error() []taskview.Piece { return taskview.Error(t.GetErrorHeadline()) }
 func (t taskRow) Head() string            { return t.GetId()[:min(len(t.GetId()), 13)] }
 func (t taskRow) Tail() string            { return t.GetId()[len(t.Head()):] }
 

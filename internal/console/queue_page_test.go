@@ -96,7 +96,7 @@ func TestDead_drawsWhenTheTasksOfAnErrorDied(t *testing.T) {
 	}
 	p := n.Browser().Get("dead")
 	require.Contains(t, p.Text(), "3 dead tasks, one error")
-	require.Regexp(t, `aria-label="3 tasks died within the last hour"><path class="base"[^>]*><path class="d" d="M0 24m3[3-5]\d 0v-`, p.HTML, "the bar is at the right end")
+	require.Regexp(t, `aria-label="3 tasks died within the last 5 min"><path class="base"[^>]*><path class="d" d="M0 24m(216|288) 0v-`, p.HTML, "the bar is at the right end")
 }
 
 func TestTask_saysWhichSettingsAreItsQueues(t *testing.T) {
@@ -117,5 +117,5 @@ func TestQueue_showsWhatItsWorkersHold(t *testing.T) {
 	fill(t, n, "mail", 1)
 	_, err := n.Tasks.PollTasks(t.Context(), &v1.PollTasksRequest{Queue: "mail", Identity: "mailer", MaxTasks: 1, Wait: durationpb.New(10 * time.Second)})
 	require.NoError(t, err)
-	require.Contains(t, n.Browser().Get("queue?queue=mail").Text(), "Worker Leased Last poll mailer 1 ")
+	require.Contains(t, n.Browser().Get("queue?queue=mail").Text(), "mailer holds 1 task and ")
 }

@@ -344,6 +344,3 @@ func (r *request) writeTime(t any, write func(t, now time.Time) template.HTML) t
 	}
 	return "–"
 }
-
-// Ticks returns the labels of the time axis that strips share.
-func (r *request) Ticks() []string { return show.Ticks(r.Now) }

@@ -13,7 +13,7 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/access"
 	"github.com/switchyard-dev/switchyard/internal/console/consoletest"
-	"github.com/switchyard-dev/switchyard/internal/console/taskview"
+	"github.com/switchyard-dev/switchyard/internal/diagnose/errorgroup"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
 )
 
@@ -146,7 +146,7 @@ func TestDead_redrivesOnlyTheTasksOfOneError(t *testing.T) {
 	require.Equal(t, []int64{40, 5}, []int64{counts.GetReady(), counts.GetDead()})
 
 	require.Contains(t, b.Submit(p.Find(`action="/console/(dead/mark[^"]*)"`), "mark", "ignore").Text(), "The error is hidden")
-	b.Submit("dead/mark?queue=hooks&id="+taskview.Group("status 410 Gone"), "mark", "resolve")
+	b.Submit("dead/mark?queue=hooks&id="+errorgroup.Parse("status 410 Gone").ID(), "mark", "resolve")
 	awaitText(t, b, "dead", "Show 1 resolved or ignored")
 }
 

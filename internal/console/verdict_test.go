@@ -23,6 +23,7 @@ func TestOverview_beginsWithTheWorstThatIsTheCase(t *testing.T) {
 		"Both queues are behind: ":                                       {Rows: []queueRow{behind, behind}},
 		"The queue is behind: ":                                          {Rows: []queueRow{behind}},
 		"Two of six queues are behind, one is failing: Two are on time.": {Rows: []queueRow{behind, behind, failing, fine, fine, paused}},
+		"One of three queues is failing, two are behind: ":               {Rows: []queueRow{failing, behind, behind}},
 		"One of two queues is failing: One is on time.":                  {Rows: []queueRow{failing, fine}},
 		"The queue is losing tasks: ":                                    {Rows: []queueRow{{Explanation: &v1.QueueExplanation{Cause: v1.QueueExplanation_CAUSE_EXPIRED}}}},
 		"The queue is failing: ":                                         {Rows: []queueRow{flaky}},

@@ -50,8 +50,9 @@ type Series struct {
 	Values Values `json:"values"`
 }
 
-// Plot is a chart of the last hour, from 0 upwards.
+// Plot is a chart of the last minutes, from 0 upwards.
 type Plot struct {
+	Span Span `json:"-"`
 	// Label says in a sentence what it shows.
 	Label string `json:"-"`
 	// Height is that of the area for the lines, in pixels.
@@ -63,7 +64,7 @@ type Plot struct {
 	Steps bool `json:"steps"`
 	// Axis writes the times below the plot.
 	Axis bool `json:"axis"`
-	// Mark is the time of a dotted line, if it is within the hour, and MarkText what is written beside it.
+	// Mark is the time of a dotted line, if it is within the span, and MarkText what is written beside it.
 	Mark     time.Time `json:"-"`
 	MarkText string    `json:"markText"`
 	Now      time.Time `json:"-"`
@@ -74,8 +75,9 @@ const plotTop = 14
 
 // HTML draws the plot as SVG. It also has the data from which the script makes a chart with a cursor.
 func (p Plot) HTML() template.HTML {
-	grid, mark := p.grid(), -1.0
-	if ago := p.Now.Sub(p.Mark).Minutes(); !p.Mark.IsZero() && ago >= 0 && ago < Minutes-1 {
+	grid, mark, first := p.grid(), -1.0, p.Span.first()
+	width := Minutes - 1 - first
+	if ago := p.Now.Sub(p.Mark).Minutes(); !p.Mark.IsZero() && ago >= 0 && ago < float64(width) {
 		mark = Minutes - 1 - math.Floor(ago)
 	}
 	top, bottom := grid[len(grid)-1], plotTop+p.Height
@@ -94,8 +96,9 @@ func (p Plot) HTML() template.HTML {
 		Grid   []float64 `json:"grid"`
 		Labels []string  `json:"labels"`
 		Mark   float64   `json:"mark"`
+		First  int       `json:"first"`
 		End    int64     `json:"end"`
-	}{p, grid, labels, mark, p.Now.Truncate(time.Minute).Unix()})
+	}{p, grid, labels, mark, first, p.Now.Truncate(time.Minute).Unix()})
 
 	var b strings.Builder
 	escape := template.HTMLEscapeString
@@ -108,7 +111,7 @@ func (p Plot) HTML() template.HTML {
 	for _, x := range grid {
 		fmt.Fprintf(&b, `<line class="grid" x1="0" x2="100%%" y1="%.0f" y2="%.0[1]f"/>`, plotTop+y(x))
 	}
-	fmt.Fprintf(&b, `<svg y="%d" width="100%%" height="%d" viewBox="0 0 %d %[2]d" preserveAspectRatio="none">`, plotTop, p.Height, Minutes-1)
+	fmt.Fprintf(&b, `<svg y="%d" width="100%%" height="%d" viewBox="%d 0 %d %[2]d" preserveAspectRatio="none">`, plotTop, p.Height, first, width)
 	// The area of what is completed covers that of what is added, and so leaves what piles up.
 	lines := ""
 	for _, s := range p.Series {
@@ -122,7 +125,7 @@ func (p Plot) HTML() template.HTML {
 	}
 	b.WriteString(lines + "</svg>")
 	if mark >= 0 {
-		at, side := 100*mark/(Minutes-1), `dx="6"`
+		at, side := 100*(mark-float64(first))/float64(width), `dx="6"`
 		if at > 50 {
 			side = `dx="-6" text-anchor="end"`
 		}
@@ -131,7 +134,7 @@ func (p Plot) HTML() template.HTML {
 	}
 	if p.Axis {
 		anchors := []string{"start", "middle", "middle", "middle", "end"}
-		for i, tick := range Ticks(p.Now) {
+		for i, tick := range p.Span.Ticks(p.Now) {
 			fmt.Fprintf(&b, `<text x="%d%%" y="%d" text-anchor="%s">%s</text>`, 25*i, height-4, anchors[i], tick)
 		}
 	}
@@ -141,12 +144,12 @@ func (p Plot) HTML() template.HTML {
 
 // paths returns a line and the area below it. Both have gaps where nothing is known.
 func (p Plot) paths(v Values, y func(float64) float64) (line, area string) {
-	for i := 0; i < len(v); i++ {
+	for i := p.Span.first(); i < len(v); i++ {
 		if math.IsNaN(v[i]) {
 			continue
 		}
 		// A run begins half a minute early, so that a single value can be seen.
-		begin := max(0, float64(i)-0.5)
+		begin := max(float64(p.Span.first()), float64(i)-0.5)
 		run := fmt.Appendf(nil, "M%g %.1f", begin, y(v[i]))
 		for ; i < len(v) && !math.IsNaN(v[i]); i++ {
 			first, second := byte('L'), byte(' ')

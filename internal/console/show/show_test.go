@@ -60,3 +60,12 @@ func TestSpans_rewritesOnlyDurations(t *testing.T) {
 	require.Equal(t, `vm:5s is silent for 2 min 43 s (59 min), 0 fail: "after 30s". In 1.5 s.`,
 		Spans(`vm:5s is silent for 2m43s (59m16s), 0 fail: "after 30s". In 1.5s.`))
 }
+
+func TestSpan_fitsTheData(t *testing.T) {
+	now := time.Date(2026, 12, 17, 14, 32, 0, 0, time.UTC)
+	require.Equal(t, []string{"14:24", "14:26", "14:28", "14:30", "now"}, Fit(7).Ticks(now))
+	require.Equal(t, []string{"13:33", "13:47", "14:02", "14:17", "now"}, Fit(50).Ticks(now))
+	require.Equal(t, "5 minutes, hour", Fit(0).String()+", "+Fit(900).String())
+	require.Contains(t, Plot{Span: Fit(7), Height: 100, Now: now}.HTML(), `viewBox="51 0 8 100"`)
+	require.Contains(t, Fit(5).Strip("", &[Minutes]Bar{Minutes - 1: {Height: 1, Class: 'a'}}), `d="M0 24m288 0v-24.0h71V24z"`)
+}

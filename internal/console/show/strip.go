@@ -1,14 +1,50 @@
 package show
 
 import (
+	"cmp"
 	"html/template"
 	"math"
 	"strconv"
 	"time"
 )
 
-// Minutes is the number of bars in a strip, and of points in a plot.
+// Minutes is the highest number of bars in a strip, and of points in a plot.
 const Minutes = 60
+
+// Span is the number of steps on a time axis, the last of which is the present.
+type Span int
+
+// Fit returns the shortest span for data that goes back some steps. There are only a few, so that an axis seldom changes
+// and its labels are evenly spaced.
+func Fit(steps int) Span {
+	for _, span := range []Span{5, 9, 13, 21, 29, 41} {
+		if steps <= int(span) {
+			return span
+		}
+	}
+	return Minutes
+}
+
+// first returns the index at which the span begins among Minutes steps. The zero value has them all.
+func (s Span) first() int { return Minutes - int(cmp.Or(s, Minutes)) }
+
+// String names a span of minutes, to follow "the last".
+func (s Span) String() string {
+	if s.first() == 0 {
+		return "hour"
+	}
+	return strconv.Itoa(int(s)) + " minutes"
+}
+
+// Ticks returns the five labels of a span of minutes that ends now.
+func (s Span) Ticks(now time.Time) []string {
+	ticks := make([]string, 0, 5)
+	for quarters := 4; quarters > 0; quarters-- {
+		ago := ((Minutes-1-s.first())*quarters + 3) / 4
+		ticks = append(ticks, now.Add(-time.Duration(ago)*time.Minute).Format("15:04"))
+	}
+	return append(ticks, "now")
+}
 
 // The ages at which a queue is late and very late, and that fills a bar.
 const (
@@ -36,12 +72,18 @@ func AgeBar(age time.Duration) Bar {
 	return bar
 }
 
-// Strip draws up to 60 bars, the oldest first. The label says the same in words.
-func Strip(label string, bars []Bar) template.HTML {
+// Strip draws the bars within the span, the oldest first. The label says the same in words.
+func (s Span) Strip(label string, all *[Minutes]Bar) template.HTML {
+	bars := all[s.first():]
+	// The gap between bars stays the same, however wide they are.
+	pitch := 360 / len(bars)
+	width := strconv.Itoa(pitch - 1)
 	b := make([]byte, 0, 1536)
-	b = append(b, `<svg class="strip" viewBox="0 0 359 24" preserveAspectRatio="none" role="img" aria-label="`...)
+	b = append(b, `<svg class="strip" viewBox="0 0 `...)
+	b = append(strconv.AppendInt(b, int64(pitch*len(bars)-1), 10), ` 24" preserveAspectRatio="none" role="img" aria-label="`...)
 	b = append(b, template.HTMLEscapeString(Plain(label))...)
-	b = append(b, `"><path class="base" d="M0 24H360"/>`...)
+	b = append(b, `"><path class="base" d="M0 24H`...)
+	b = append(strconv.AppendInt(b, int64(pitch*len(bars)), 10), `"/>`...)
 	for _, class := range []byte("abcdp") {
 		// Each bar moves on from the one before, so equal bars are equal text, which compresses well.
 		last := -1
@@ -54,22 +96,13 @@ func Strip(label string, bars []Bar) template.HTML {
 				last = 0
 			}
 			tenths := int64(min(max(240*bar.Height, 15), 240))
-			b = append(strconv.AppendInt(append(b, 'm'), int64(6*(i-last)), 10), " 0v-"...)
+			b = append(strconv.AppendInt(append(b, 'm'), int64(pitch*(i-last)), 10), " 0v-"...)
 			b = append(strconv.AppendInt(b, tenths/10, 10), '.', byte('0'+tenths%10))
-			b, last = append(b, "h5V24z"...), i
+			b, last = append(append(append(b, 'h'), width...), "V24z"...), i
 		}
 		if last >= 0 {
 			b = append(b, `"/>`...)
 		}
 	}
 	return template.HTML(append(b, "</svg>"...))
-}
-
-// Ticks returns the five labels of the hour that ends now.
-func Ticks(now time.Time) []string {
-	ticks := make([]string, 0, 5)
-	for ago := time.Hour; ago > 0; ago -= 15 * time.Minute {
-		ticks = append(ticks, now.Add(-ago).Format("15:04"))
-	}
-	return append(ticks, "now")
 }

@@ -17,8 +17,8 @@
     return colours.get(token);
   }
 
-  const clock = (plot, minute) => minute >= LAST ? "now" : new Date(1000 * (plot.end - 60 * (minute ? LAST - minute : LAST + 1))).toTimeString().slice(0, 5);
-  const dataOf = plot => [Array.from({length: LAST + 1}, (_, i) => i), ...plot.series.map(s => s.values)];
+  const clock = (plot, minute) => minute >= LAST ? "now" : new Date(1000 * (plot.end - 60 * (LAST - minute))).toTimeString().slice(0, 5);
+  const dataOf = plot => [Array.from({length: LAST + 1}, (_, i) => i), ...plot.series.map(s => s.values)].map(all => all.slice(plot.first));
 
   // The times and the mark are drawn here, since uPlot would centre the first and the last label beyond the edge.
   function annotate(u, plot) {
@@ -50,8 +50,8 @@
   function create(holder, plot) {
     const chart = {plot}, readout = document.createElement("span");
     const say = u => {
-      const i = u.cursor.idx, p = chart.plot;
-      readout.textContent = i == null ? "" : [clock(p, i), ...p.series.map(s => `${s.name} ${s.values[i]?.toLocaleString("en") ?? "–"}${p.unit}`)].join("  ·  ");
+      const p = chart.plot, i = p.first + u.cursor.idx;
+      readout.textContent = u.cursor.idx == null ? "" : [clock(p, i), ...p.series.map(s => `${s.name} ${s.values[i]?.toLocaleString("en") ?? "–"}${p.unit}`)].join("  ·  ");
     };
     chart.u = new uPlot({
       width: holder.parentElement.clientWidth,
@@ -106,8 +106,8 @@
       if (!charts.has(holder)) charts.set(holder, Object.assign(create(holder, JSON.parse(text)), {text}));
       const chart = charts.get(holder), {u} = chart;
       if (chart.text !== text) {
+        const zoomed = u.scales.x.min > chart.plot.first || u.scales.x.max < LAST;
         Object.assign(chart, {text, plot: JSON.parse(text)});
-        const zoomed = u.scales.x.min > 0 || u.scales.x.max < LAST;
         u.setData(dataOf(chart.plot), !zoomed);
         if (zoomed) u.redraw(true, true);
       }

@@ -50,7 +50,7 @@ func Error(text string) []Piece {
 	var pieces []Piece
 	for i, part := range strings.Split(p.Shape, "\x00") {
 		if i > 0 {
-			pieces = append(pieces, Piece{p.Values[i-1].Text, true})
+			pieces = append(pieces, Piece{p.Values[i-1].Text, p.Values[i-1].Role != errorgroup.Identifier})
 		}
 		pieces = append(pieces, Piece{Text: part})
 	}
@@ -136,6 +136,3 @@ func foldShort(indented string) string {
 
 // Pattern returns an error with placeholders for its values, which is true of all errors of its group.
 func Pattern(text string) string { return errorgroup.Parse(text).String() }
-
-// Group returns the ID of the group of an error.
-func Group(text string) string { return errorgroup.Parse(text).ID() }

@@ -19,3 +19,25 @@ func TestSettings_lastChangeIsUndone(t *testing.T) {
 		t.Fatalf("after the undo, the queue is %s", out)
 	}
 }
+
+func TestFailingQueue_leadsFromTheOverviewToAWholeTraceback(t *testing.T) {
+	s := start(t)
+	s.add("audit", Object{"kind": "log", "delay": "3600s"}, 1)
+	frames := strings.Repeat("  File \"/app/mail/render.py\", line 7, in render\n    return render(part, customer)\n", 150)
+	s.kill("emails", Object{"kind": "send"}, 100, "Traceback (most recent call last):\n"+frames+"KeyError: 'email'")
+	s.Open("/")
+	if row := s.Eval(`document.querySelector(".board tbody tr").innerText`); !strings.Contains(row, "emails") || s.Eval(`document.querySelector(".board td.dd").innerText`) != "100" {
+		t.Errorf("the first row is %q", row)
+	}
+	s.PressIn("emails", "emails")
+	s.See("Failed attempts per minute")
+	s.Press("KeyError: 'email'")
+	s.See("Most recent task")
+	for _, width := range []int64{1280, 360} {
+		s.Look(width, "light")
+		if s.Eval(`{ const e = document.querySelector(".trace pre")
+			String(e.innerText.endsWith("KeyError: 'email'") && e.scrollHeight <= e.clientHeight && e.clientWidth > .7 * innerWidth) }`) != "true" {
+			t.Errorf("at %d pixels, the traceback is cut off or narrow", width)
+		}
+	}
+}
