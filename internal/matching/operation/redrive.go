@@ -102,8 +102,18 @@ func (svc *Service) RedrivePartition(ctx context.Context, preq *v1.RedrivePartit
 	var found chunk
 	switch {
 	case len(ids) > 0:
-		found, err = c.once(ctx, byID)
-		c.changed += int64(len(found.revived))
+		var absent []string
+		for len(ids) > 0 && err == nil {
+			found, err = c.once(ctx, byID)
+			c.changed, absent, ids = c.changed+int64(len(found.revived)), append(absent, found.absent...), nil
+			// A dependent may have been revived since it was found.
+			for _, t := range found.tasks {
+				if t.Changed && t.Ties.Has(rows.TieWaits) {
+					ids = append(ids, t.ID)
+				}
+			}
+		}
+		found.absent = absent
 	case req.GetLimit() > 0:
 		err = c.redriveLongest(ctx, req.GetLimit())
 	case req.GetAll():

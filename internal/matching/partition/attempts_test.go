@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition/partitiontest"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
@@ -71,7 +72,7 @@ func TestAttempts_theStartSurvivesExtensionsAndAChangeOfOwner(t *testing.T) {
 }
 
 func TestAttempts_longErrorsKeepBothEnds(t *testing.T) {
-	short := rows.CutError("first"+strings.Repeat("é", 2000)+"last", rows.MaxAttemptError)
+	short := api.CutError("first"+strings.Repeat("é", 2000)+"last", rows.MaxAttemptError)
 	require.LessOrEqual(t, len(short), rows.MaxAttemptError)
 	require.Regexp(t, `^firsté+ \[…\] é+last$`, short)
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
@@ -148,7 +149,7 @@ func (c *Partition) complete(l *heldLease) {
 
 // failAttempt ends a lease with a failure. It returns nil if the task is dead or held.
 func (c *Partition) failAttempt(l *heldLease, it *settleItem) *upcomingTask {
-	text := rows.CutError(it.ErrorText, maxErrorText)
+	text := api.CutError(it.ErrorText, maxErrorText)
 	b := c.open()
 	c.endLease(b, l)
 	c.noteAttempt(b, l, text, false)

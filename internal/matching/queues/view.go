@@ -132,7 +132,7 @@ func AttemptsProto(v rows.View, uid uint64, f *rows.Found, c search.Clock) ([]*v
 	var all []*v1.Attempt
 	for _, a := range history {
 		// The history has only short forms, but the task's state has the last error in full.
-		if a.Number == f.EndedAttempts() && a.Error == rows.CutError(f.LastError, rows.MaxAttemptError) {
+		if a.Number == f.EndedAttempts() && a.ShortFor(f.LastError) {
 			a.Error = f.LastError
 		}
 		outcome := v1.Attempt_OUTCOME_FAILED

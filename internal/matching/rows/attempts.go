@@ -26,23 +26,17 @@ type Attempt struct {
 	StartedAt, EndedAt int64 // unix nanoseconds
 	Expired            bool  // the lease ran out; otherwise the worker reported the failure
 	Worker             string
-	Error              string // see CutError
+	Error              string // at most MaxAttemptError bytes
 }
 
 func (a *Attempt) Fields() []any {
 	return []any{&a.Number, &a.StartedAt, &a.EndedAt, &a.Expired, &a.Worker, &a.Error}
 }
 
-// CutError cuts a text to a number of bytes. It takes out the middle, because some languages put the message
-// before the stack trace and others after it.
-func CutError(text string, limit int) string {
-	const gap = " […] "
-	if len(text) <= limit {
-		return text
-	}
-	tail := limit * 3 / 8
-	// Either cut may fall within a character.
-	return strings.ToValidUTF8(text[:limit-len(gap)-tail]+gap+text[len(text)-tail:], "")
+// ShortFor reports whether the attempt's error is a text with its middle cut out. Releases differ in where they cut.
+func (a *Attempt) ShortFor(text string) bool {
+	head, _, cut := strings.Cut(a.Error, " […] ")
+	return cut && strings.HasPrefix(strings.ToValidUTF8(text, ""), head)
 }
 
 func appendAttemptKey(b []byte, uid, seq uint64, number int32) []byte {
