@@ -7,7 +7,8 @@ const (
 	HeaderOriginQueue = "switchyard-origin-queue"
 	// HeaderOriginID is its id there. It differs from the present one only if another task here had that id.
 	HeaderOriginID = "switchyard-origin-id"
-	// HeaderOriginUnique records its unique value there, which applies again if the task is moved back. Its form may change.
+	// HeaderOriginUnique records its unique value there, which applies again wherever the task is redriven or moved to.
+	// Its form may change.
 	HeaderOriginUnique = "switchyard-origin-unique"
 	// HeaderAttempts is how many attempts it had there.
 	HeaderAttempts = "switchyard-attempts"

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -12,6 +13,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/internal/input"
 )
 
@@ -54,6 +56,9 @@ func respell(f protoreflect.FieldDescriptor, text string) (clean string, typed b
 func wholeFor[T input.Integer](f protoreflect.FieldDescriptor, text string) (T, error) {
 	if strings.HasSuffix(string(f.Name()), "bytes") {
 		return input.Size[T](text)
+	}
+	if f.Name() == "max_attempts" && strings.EqualFold(strings.TrimSpace(text), "unlimited") {
+		text = strconv.Itoa(api.UnlimitedAttempts)
 	}
 	return input.Int[T](text)
 }

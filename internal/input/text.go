@@ -64,7 +64,7 @@ func (l *Lines) Next() ([]byte, error) {
 		return nil, err
 	}
 	if !l.raw {
-		if l.number == 0 && seemsUTF16(line) {
+		if l.number == 0 && (seemsUTF16(line) || !last && l.wideLineEnd(line)) {
 			return nil, errUTF16
 		}
 		// Files that were joined have a mark each, and line ends that were converted twice have two returns.
@@ -78,6 +78,16 @@ func (l *Lines) Next() ([]byte, error) {
 	}
 	l.number++
 	return line, nil
+}
+
+// wideLineEnd reports whether the line feed after a line was half of a character of UTF-16. In other scripts than Latin,
+// the letters do not show that encoding.
+func (l *Lines) wideLineEnd(line []byte) bool {
+	if len(line)%2 == 1 {
+		return line[len(line)-1] == 0
+	}
+	next, _ := l.in.Peek(min(l.in.Buffered(), 1))
+	return len(next) == 1 && next[0] == 0
 }
 
 func (l *Lines) chooseEncoding() error {

@@ -156,11 +156,14 @@ func (e *Engine) encodeItems(a *partition.Add, tasks []*v1.TaskSpec, now int64, 
 		if it.Arrival != nil && it.Arrival.Moved && t.GetUnique() != nil {
 			convert.Returned(&b, t)
 		}
+		it.QueueTTL = ttl > 0 && t.GetTimeToLive() == nil
+		if it.QueueTTL && convert.Waits(t) {
+			b.ExpiresAt = max(b.RunAt, now) + int64(ttl)
+		}
 		if b.ExpiresAt != 0 {
 			b.ExpiresAt += max(e.Monotonic()-now, 0) // the wall clock is behind, perhaps for a while
 		}
 		it.RunAt, it.Ties, it.Rule = b.RunAt, b.Ties, convert.Rule(t)
-		it.QueueTTL = ttl > 0 && t.GetTimeToLive() == nil
 		at := len(buf)
 		buf = b.Append(buf)
 		it.Body = buf[at:len(buf):len(buf)]
@@ -212,6 +215,10 @@ func neverStarted(tasks []*v1.TaskSpec, now int64, ttl time.Duration) (refused [
 		live := ttl
 		if t.GetTimeToLive() != nil {
 			live = t.GetTimeToLive().AsDuration()
+		}
+		// The queue's time to live of a dependent starts at its own time, at the earliest.
+		if t.GetTimeToLive() == nil && convert.Waits(t) && field != "unique.debounce" {
+			continue
 		}
 		if live <= 0 || start.Before(time.Unix(0, now).Add(live)) {
 			continue

@@ -72,6 +72,32 @@ func TestMaxDependents_leavesRoomForMembers(t *testing.T) {
 	})
 }
 
+func TestMaxLength_leavesRoomForAMember_whenAGroupIsHeldBehindItsFinalTask(t *testing.T) {
+	for _, partitions := range []int32{1, 4} {
+		withEnds(t, &v1.QueueConfig{Partitions: partitions, MaxLength: 2, Ordered: true}, func(f *fixture) {
+			group := tasksOfKeys("k", "k", "k")
+			group[0].BatchSize = 1
+			f.add("q", group...)
+			time.Sleep(time.Second)
+			require.Equal(f, reason.QueueFull, f.add("q", spec(""))[0].GetError().GetReason())
+			require.Nil(f, f.add("q", memberOf(group[0], spec("member")))[0].GetError())
+		})
+	}
+}
+
+func TestTimeToLive_ofTheQueueAllowsADependentAnyStartTime(t *testing.T) {
+	withEnds(t, &v1.QueueConfig{Partitions: 1, TimeToLive: durationpb.New(time.Minute)}, func(f *fixture) {
+		parent := spec("parent")
+		early, late := after(spec(""), parent), after(spec(""), parent)
+		early.Delay, late.Delay = durationpb.New(time.Hour), durationpb.New(time.Hour)
+		f.add("q", parent, early)
+		f.complete("q", f.only("parent"))
+		f.add("q", late)
+		time.Sleep(time.Hour + time.Second)
+		require.Len(f, f.poll("q", 2, time.Second, 0), 2)
+	})
+}
+
 func TestMaxDependents_countsThoseStoredBelowTheFeatureLevel(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		gate := &feature.Gate{}

@@ -58,6 +58,9 @@ func TestCancel_keepsTheSlotUntilTheWorkHasStopped(t *testing.T) {
 					f.unloadAll("q", 1)
 					f.add("q", tasks[1])
 					f.requireNothingStarts()
+					if limit != "queue" {
+						require.Equal(f, tasks[0].GetId(), f.get("q", tasks[1].GetId()).GetBlockedBy())
+					}
 
 					worker.stop(f, got.GetTasks()[0])
 					stopped := time.Now()

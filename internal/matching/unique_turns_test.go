@@ -219,6 +219,85 @@ func TestRedrive_runsOnlyTheNewestTaskOfAValue(t *testing.T) {
 	})
 }
 
+func TestUnique_completedContentSupersedesOlderDeadTasks_andTheirDependentsRun(t *testing.T) {
+	inEachMode(t, func(f *fixture, version func(string) *v1.TaskSpec) {
+		for i := range 40 {
+			s := version(fmt.Sprint(i))
+			if f.add("q", s); i == 0 {
+				f.add("q", after(spec("dependent"), s))
+			}
+			f.bury(f.only(fmt.Sprint(i)))
+		}
+		f.add("q", version("new"))
+		f.complete("q", f.only("new"))
+		f.only("dependent")
+		time.Sleep(time.Second)
+		require.Zero(f, f.describe("q").GetCounts().GetDead())
+	})
+}
+
+func TestDebounce_neverStartsBeforeTheTimeOfAnyAdd(t *testing.T) {
+	withEnds(t, nil, func(f *fixture) {
+		for _, delay := range []time.Duration{0, time.Hour, 0} {
+			s := uniqueSpec("x", v1.Unique_MODE_DEBOUNCE)
+			s.Unique.Debounce, s.Unique.MaxDelay, s.Delay = durationpb.New(time.Second), durationpb.New(2*time.Second), durationpb.New(delay)
+			f.add("q", s)
+		}
+		f.requireNothingStarts()
+		time.Sleep(time.Hour)
+		f.only("x")
+	})
+}
+
+func TestUnique_newerContentDoesNotDieOfAnOlderParent(t *testing.T) {
+	inEachMode(t, func(f *fixture, version func(string) *v1.TaskSpec) {
+		parent := finalSpec(1)
+		f.add("q", parent, after(version("old"), parent), version("new"))
+		f.requireNothingStarts()
+		f.cancelTask(parent)
+		f.only("new")
+	})
+}
+
+func TestMaxLength_admitsAnAddThatSupersedes_andDropsByTheAgeOfContent(t *testing.T) {
+	withEnds(t, &v1.QueueConfig{Partitions: 1, MaxLength: 1}, func(f *fixture) {
+		f.add("q", uniqueSpec("old", v1.Unique_MODE_REPLACE))
+		f.fail("q", &v1.FailTasksRequest_Failure{LeaseToken: f.only("old").GetLeaseToken(), RetryDelay: durationpb.New(time.Hour)})
+		f.add("q", uniqueSpec("new", v1.Unique_MODE_REPLACE))
+		f.only("new")
+	})
+	withEnds(t, &v1.QueueConfig{Partitions: 1, MaxLength: 2, DropOldest: true}, func(f *fixture) {
+		other := spec("other")
+		for _, s := range []*v1.TaskSpec{uniqueSpec("old", v1.Unique_MODE_REPLACE), other, uniqueSpec("new", v1.Unique_MODE_REPLACE), spec("third")} {
+			f.add("q", s)
+		}
+		require.Equal(f, v1.TaskState_TASK_STATE_CANCELLED, f.state(other))
+	})
+}
+
+func TestMerge_withAnotherFairnessKeySupersedes(t *testing.T) {
+	inEachMode(t, func(f *fixture, version func(string) *v1.TaskSpec) {
+		newer := version("new")
+		newer.FairnessKey = "b"
+		f.add("q", version("old"), newer)
+		require.Equal(f, "b", f.only("new").GetFairnessKey())
+	})
+}
+
+func TestRedrive_toAnotherQueueKeepsTheUniqueValue(t *testing.T) {
+	inEachMode(t, func(f *fixture, version func(string) *v1.TaskSpec) {
+		old := version("old")
+		f.add("other", old)
+		f.fail("other", &v1.FailTasksRequest_Failure{LeaseToken: f.poll("other", 1, time.Minute, 0)[0].GetLeaseToken(), NotRetryable: true})
+		f.add("q", version("new"))
+		f.only("new")
+		_, err := f.RedriveDeadTasks(f.ctx, &v1.RedriveDeadTasksRequest{Namespace: "default", Queue: "other", All: true, ToQueue: "q"})
+		require.NoError(f, err)
+		f.requireNothingStarts()
+		require.Equal(f, v1.TaskState_TASK_STATE_SUPERSEDED, f.state(old))
+	})
+}
+
 func TestDeadLetters_thatAreSentBackFollowTheRulesOfTheirValue(t *testing.T) {
 	inEachMode(t, func(f *fixture, version func(string) *v1.TaskSpec) {
 		f.createWith("letters", &v1.QueueConfig{Partitions: 4})

@@ -2016,7 +2016,8 @@ type Task struct {
 	WaitingFor int64 `protobuf:"varint,25,opt,name=waiting_for,json=waitingFor,proto3" json:"waiting_for,omitempty"`
 	// For the final task of a batch: the number of members that have joined, ended or not.
 	BatchMembers int64 `protobuf:"varint,26,opt,name=batch_members,json=batchMembers,proto3" json:"batch_members,omitempty"`
-	// For a task that is held by its group: the ID of the group's first task. Only GetTask sets it.
+	// For a task that is held by its group: the ID of the group's first task. For one that is held by its
+	// key or unique value: that of a cancelled task which is still stopping. Only GetTask sets it.
 	BlockedBy string `protobuf:"bytes,27,opt,name=blocked_by,json=blockedBy,proto3" json:"blocked_by,omitempty"`
 	// The last 10 attempts, the oldest first. Only GetTask sets it. Attempts that were released are not
 	// listed. The list is emptied when the task ends, is redriven or moves to another queue.
@@ -2037,9 +2038,11 @@ type Task struct {
 	// traceback, the exception. Lists show this.
 	ErrorHeadline string `protobuf:"bytes,35,opt,name=error_headline,json=errorHeadline,proto3" json:"error_headline,omitempty"`
 	// The ID of the error group of last_error. Only GetTask sets it.
-	ErrorGroup    string `protobuf:"bytes,36,opt,name=error_group,json=errorGroup,proto3" json:"error_group,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	ErrorGroup string `protobuf:"bytes,36,opt,name=error_group,json=errorGroup,proto3" json:"error_group,omitempty"`
+	// Its unique value was added with MODE_REPLACE, MODE_DEBOUNCE or MODE_RUN_AGAIN.
+	UniqueReplaces bool `protobuf:"varint,37,opt,name=unique_replaces,json=uniqueReplaces,proto3" json:"unique_replaces,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Task) Reset() {
@@ -2322,6 +2325,13 @@ func (x *Task) GetErrorGroup() string {
 		return x.ErrorGroup
 	}
 	return ""
+}
+
+func (x *Task) GetUniqueReplaces() bool {
+	if x != nil {
+		return x.UniqueReplaces
+	}
+	return false
 }
 
 // Death says where and why a task died.
@@ -3912,7 +3922,7 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\x13OUTCOME_UNSPECIFIED\x10\x00\x12\x13\n" +
 	"\x0fOUTCOME_RUNNING\x10\x01\x12\x12\n" +
 	"\x0eOUTCOME_FAILED\x10\x02\x12\x19\n" +
-	"\x15OUTCOME_LEASE_EXPIRED\x10\x03\"\x9e\f\n" +
+	"\x15OUTCOME_LEASE_EXPIRED\x10\x03\"\xc7\f\n" +
 	"\x04Task\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x14\n" +
@@ -3956,7 +3966,8 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\rsuperseded_by\x18\" \x01(\tR\fsupersededBy\x12%\n" +
 	"\x0eerror_headline\x18# \x01(\tR\rerrorHeadline\x12\x1f\n" +
 	"\verror_group\x18$ \x01(\tR\n" +
-	"errorGroup\x1a:\n" +
+	"errorGroup\x12'\n" +
+	"\x0funique_replaces\x18% \x01(\bR\x0euniqueReplaces\x1a:\n" +
 	"\fHeadersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x11\n" +

@@ -27,7 +27,9 @@ var (
 	subjects = []string{"keyerror:", "keyerror(", "key not found:", "array key", "attribute", "argument", "argument:", "nameerror: name", "import name",
 		"module named", "variable", "method", "property", "(reading", "(setting", "field", "column", "column:", "relation", "table", "constraint"}
 	// spelling matches one part of a name in snake case or camel case.
-	spelling       = regexp.MustCompile(`^(?:[A-Z]*|[A-Z]?[a-z]+|[A-Z]?[a-z]{2,}(?:[A-Z][a-z]{2,})*(?:Id|ID|At|By|To|Of|URL)?)$`)
+	spelling = regexp.MustCompile(`^(?:[A-Z]*|[A-Z]?[a-z]+|[A-Z]?[a-z]{2,}(?:[A-Z][a-z]{2,})*(?:Id|ID|At|By|To|Of|URL)?)$`)
+	// phrase matches names of other habits: address1, Content-Type and "first name".
+	phrase         = regexp.MustCompile(`^(?:[a-z_]{3,}\d|[A-Z][a-z]*(?:-[A-Z][a-z]+)+|[a-z]+(?: [a-z]+){1,2})$`)
 	unpronounced   = regexp.MustCompile(`(?i)[b-df-hj-np-tv-xz]{6}`)
 	longestSubject = len(slices.MaxFunc(subjects, func(a, b string) int { return len(a) - len(b) }))
 )
@@ -47,13 +49,13 @@ func roleOf(previous, content string) Role {
 	return Subject
 }
 
-// isIdentifier reports whether a programmer may have typed a name. Digits, dots and hyphens rule it out, because they are
+// isIdentifier reports whether a programmer may have typed a name. Numbers, dots and most hyphens rule it out, because they are
 // what IDs, addresses and file names have.
 func isIdentifier(name string) bool {
 	if name == "" || len(name) > 64 || isValue(name) || len(name) >= 4 && only(name, hexDigits) || unpronounced.MatchString(name) {
 		return false
 	}
-	return !slices.ContainsFunc(strings.Split(name, "_"), func(part string) bool { return !spelling.MatchString(part) })
+	return phrase.MatchString(name) || !slices.ContainsFunc(strings.Split(name, "_"), func(part string) bool { return !spelling.MatchString(part) })
 }
 
 // shown returns what stands for the value in the pattern of its group.

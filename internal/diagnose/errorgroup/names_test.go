@@ -19,7 +19,7 @@ func TestParse_identifiersSplitAGroupAndDataDoesNot(t *testing.T) {
 		parse := func(name string) Pattern { return Parse(fmt.Sprintf(format, name)) }
 		data, ids := parse("17"), map[string]bool{}
 		for _, value := range []string{"order-17", "u42", "ann@example.com", "10.0.0.1", "report.pdf", "/tmp/a", "cus_NffrFeUf", "xKqPzmWb", "deadbeef",
-			"6f1c2a9e-52b1-4c11-9a0e-0d7f3b6c1a55", "Ann Lee", "my-first-post", ""} {
+			"6f1c2a9e-52b1-4c11-9a0e-0d7f3b6c1a55", "Ann Lee", "my-first-post", "user42", ""} {
 			require.Equal(t, data.ID(), parse(value).ID(), "%s with %s", format, value)
 		}
 		for _, name := range []string{"email", "customer_id", "customerId", "DATABASE_URL", "__init__", "17"} {

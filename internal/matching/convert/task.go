@@ -107,7 +107,7 @@ func Describe(b *rows.Body, t *v1.Task) {
 	t.Kind, t.Payload, t.PayloadFormat, t.Headers = b.Kind, b.Payload, formatProto(b.Format), headerMap(b.Headers)
 	t.Key, t.Unique, t.Sequence = b.Ties.GetKey(), b.Ties.GetUnique(), b.Ties.GetSequence()
 	t.Priority, t.FairnessKey, t.FairnessWeight = int32(cmp.Or(b.Priority, rows.DefaultPriority)), b.FairKey, cmp.Or(b.Weight, 1)
-	t.MaxAttempts = b.MaxAttempts
+	t.MaxAttempts, t.UniqueReplaces = b.MaxAttempts, b.Ties.Has(rows.TieLatest)
 }
 
 // Leased is like Describe for the fields that a worker gets.
@@ -134,8 +134,8 @@ func DescribeOwnSettings(b *rows.Body, t *v1.Task) {
 	}
 }
 
-// MovedSpec returns a task as another queue gets it. Its times, unique value and dependencies only had a meaning in
-// the queue that it leaves; see ReturnUnique.
+// MovedSpec returns a task as another queue gets it. Its times and dependencies only had a meaning in the queue that
+// it leaves. For its unique value, see ReturnUnique.
 func MovedSpec(f *rows.Found, origin string, deadLetter bool) *v1.TaskSpec {
 	b := &f.Body
 	s := &v1.TaskSpec{
@@ -147,8 +147,8 @@ func MovedSpec(f *rows.Found, origin string, deadLetter bool) *v1.TaskSpec {
 	letter := b.IsLetter()
 	if kept := !deadLetter && (letter || !f.Failed()); !kept || s.Headers[api.HeaderOriginQueue] == "" || s.Headers[api.HeaderOriginID] == "" {
 		s.Headers[api.HeaderOriginQueue], s.Headers[api.HeaderOriginID] = origin, f.ID.String()
-		noteUnique(s.Headers, f)
 	}
+	noteUnique(s.Headers, f)
 	if delete(s.Headers, api.HeaderDeadLetter); deadLetter {
 		s.Headers[api.HeaderDeadLetter] = "true"
 	}

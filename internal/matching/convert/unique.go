@@ -11,13 +11,13 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
 
-// A task that leaves its queue takes its unique value along in a header, and has it again when it comes back. So sending
-// back dead letters follows the same rules as a redrive. The header has the flags of the value, the time of the first add,
-// and the value, separated by spaces.
+// A task that leaves its queue takes its unique value along in a header. The value does not apply while the task is a dead
+// letter, but does in any queue that it is redriven or moved to. The header has the flags of the value, the time of the first
+// add, and the value, separated by spaces.
 
-// noteUnique writes or removes the header for a task whose origin is the queue that it leaves.
+// noteUnique writes the header, if the task has a unique value.
 func noteUnique(headers map[string]string, f *rows.Found) {
-	if delete(headers, api.HeaderOriginUnique); f.Ties.GetUnique() != "" {
+	if f.Ties.GetUnique() != "" {
 		flags := f.Ties.Flags & (rows.TieLatest | rows.TieFirst)
 		headers[api.HeaderOriginUnique] = fmt.Sprintf("%d %d %s", flags, cmp.Or(f.Ties.Origin, f.AddedAt), f.Ties.Unique)
 	}
@@ -40,12 +40,8 @@ func originUnique(headers map[string]string) (u *v1.Unique, addedAt int64) {
 	return u, addedAt
 }
 
-// ReturnUnique gives a task from MovedSpec its unique value again if it goes to its origin. That needs feature.Superseding.
-func ReturnUnique(s *v1.TaskSpec, to string) {
-	if s.Headers[api.HeaderOriginQueue] == to && s.Headers[api.HeaderDeadLetter] == "" {
-		s.Unique, _ = originUnique(s.Headers)
-	}
-}
+// ReturnUnique gives a task from MovedSpec its unique value again. That needs feature.Superseding.
+func ReturnUnique(s *v1.TaskSpec) { s.Unique, _ = originUnique(s.Headers) }
 
 // Returned completes the body of a task that ReturnUnique has prepared.
 func Returned(b *rows.Body, s *v1.TaskSpec) {

@@ -251,6 +251,11 @@ func DescribeWait(v rows.View, uid uint64, f *rows.Found, t *v1.Task) (err error
 			return err
 		}
 	}
+	if t.BlockedBy == "" && f.State == rows.StoredHeld && !f.Blocked() {
+		if t.BlockedBy, err = rows.StoppingAhead(v, uid, f); err != nil {
+			return err
+		}
+	}
 	if !f.Ties.Has(rows.TieWaits) {
 		return nil
 	}

@@ -28,10 +28,10 @@ import (
 const moveTime = 10 * time.Second
 
 // movedSpec returns a task as it goes from one queue to another.
-func (svc *Service) movedSpec(f *rows.Found, from, to string, deadLetter bool) *v1.TaskSpec {
+func (svc *Service) movedSpec(f *rows.Found, from string, deadLetter bool) *v1.TaskSpec {
 	s := convert.MovedSpec(f, from, deadLetter)
-	if svc.Level.Level() >= feature.ExtensibleRows {
-		convert.ReturnUnique(s, to)
+	if !deadLetter && svc.Level.Level() >= feature.ExtensibleRows {
+		convert.ReturnUnique(s)
 	}
 	return s
 }
@@ -64,7 +64,7 @@ func (svc *Service) movePage(ctx context.Context, p job.Partition, tasks []rows.
 			} else if linked {
 				continue
 			}
-			spec, err := proto.Marshal(svc.movedSpec(&f, p.ID().Queue, queue, deadLetters))
+			spec, err := proto.Marshal(svc.movedSpec(&f, p.ID().Queue, deadLetters))
 			if err != nil {
 				return nil, err
 			}

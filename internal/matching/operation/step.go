@@ -135,7 +135,7 @@ func (svc *Service) step(ctx context.Context, p job.Partition, req *v1.StepOpera
 					u.Forget, refusal = svc.beginPart(ctx, p.ID().Sibling(0), l.Part.Number, l.others)
 				}
 				if refusal = cmp.Or(refusal, waitError(&l.Page, p.ID())); plan.Action == bulk.Move && refusal == nil {
-					u.Specs, refusal = svc.movedSpecs(&plan, l.Tasks, p.ID().Queue, to)
+					u.Specs, refusal = svc.movedSpecs(&plan, l.Tasks, p.ID().Queue)
 				}
 				if refusal != nil || l.stored != nil && l.stored.Done {
 					return nil
@@ -204,11 +204,11 @@ func planOf(op *v1.Operation) (*bulk.Plan, error) {
 
 // movedSpecs returns the messages for tasks that an operation moves. Unlike dead letters, they may still have a time to
 // wait for and a time to live.
-func (svc *Service) movedSpecs(p *bulk.Plan, tasks []rows.Found, from, to string) (specs [][]byte, err error) {
+func (svc *Service) movedSpecs(p *bulk.Plan, tasks []rows.Found, from string) (specs [][]byte, err error) {
 	specs = make([][]byte, len(tasks))
 	for i := range tasks {
 		f := &tasks[i]
-		s, start := svc.movedSpec(f, from, to, false), p.Start(f)
+		s, start := svc.movedSpec(f, from, false), p.Start(f)
 		s.RunAt = queues.Timestamp(start)
 		if f.Body.ExpiresAt != 0 && !f.Started() {
 			// The destination refuses a task that can never start, and would do so for ever.

@@ -18,6 +18,8 @@ type Add struct {
 	Reserved int64
 	// ReservedDependents is the same for Bounds.Dependents.
 	ReservedDependents int64
+	// HeldElsewhere is the part of Reserved that is held tasks.
+	HeldElsewhere int64
 	// Results: an item is Full because of the queue's length, or because of Bounds.Dependents.
 	Refused, Crowded bool
 	Overflowed       bool // result: the partition has more tasks than Bounds.DropAbove

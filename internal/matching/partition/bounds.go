@@ -80,7 +80,12 @@ func (c *Partition) refuses(a *Add, it *AddItem) bool {
 			limit += min(limit, math.MaxInt64-limit)
 		}
 		a.Crowded = limit != 0 && c.m.Blocked >= limit-a.ReservedDependents
+	case c.takesPlace(it):
 	default:
+		// The tasks of a group may all be held behind the final task that waits for this member.
+		if it.Dependencies != nil && it.Dependencies.Needs.Batch != nil && c.queue.Ordered {
+			limit += min(limit, c.m.Counts.Held-c.m.Dependents()+a.HeldElsewhere)
+		}
 		a.Refused = limit != 0 && c.m.Length() >= limit-a.Reserved
 	}
 	if !a.Refused && !a.Crowded {

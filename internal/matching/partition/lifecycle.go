@@ -71,6 +71,11 @@ func (c *Partition) onRedriven(b *Batch, t taskRef, addedAt int64, r *depend.Rev
 func (c *Partition) onEnded(b *Batch, t taskRef, how rows.Ending) {
 	c.leaveKey(b, t)
 	c.releaseValue(b, t, how == rows.EndingNone)
+	if how == rows.EndingNone {
+		c.outliveDead(b, t)
+	} else if how == rows.EndingSuperseded {
+		how = rows.EndingNone // It still has dependents only if its heir is completed.
+	}
 	c.noteOutcome(b, t, how.Outcome())
 }
 

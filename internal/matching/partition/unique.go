@@ -2,6 +2,7 @@ package partition
 
 import (
 	"encoding/binary"
+	"slices"
 
 	"github.com/switchyard-dev/switchyard/internal/matching/depend"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
@@ -28,7 +29,7 @@ func (c *Partition) merge(it *AddItem) (decided, sure bool) {
 	v, rule := c.unique.round.values[it.Ties.UniqueName()], it.rule()
 	claim := rule.Original(v.claims, c.uniqueNow())
 	// The parents of a task never change, so an add that has its own becomes a task, and supersedes the other one.
-	// Nor is a task merged that comes back from another queue: like a redriven one, it has old content.
+	// Nor is a task merged that comes from another queue: like a redriven one, it has old content.
 	if claim == nil || it.Ties.Origin != 0 || it.blocked() && rule.Mode != unique.KeepFirst {
 		return false, !v.outdated()
 	}
@@ -38,6 +39,11 @@ func (c *Partition) merge(it *AddItem) (decided, sure bool) {
 		if t == nil {
 			// The task has changed since it was read, so its body may no longer be where the round would write it.
 			return false, false
+		}
+		// Newer content must not die of parents that it has not named, so it waits behind them as a task of its own. And the place
+		// in the backlog belongs to the fairness key.
+		if _, key, _ := rows.BodyShare(it.Body); t.Blocked() || len(key) > 0 && string(key) != t.Body.FairKey {
+			return false, true
 		}
 		if !c.replace(b, t, it) {
 			it.Result, it.Into = StartsTooLate, &into
@@ -62,6 +68,16 @@ func (c *Partition) rememberMerged(b *Batch, it *AddItem) {
 	b.PutID(c.m.UID, it.ID, &row)
 	c.ids.add(it.ID, row.AddedAt)
 	b.ended = binary.BigEndian.AppendUint64(append(b.ended, it.ID[:]...), row.Seq)
+}
+
+// takesPlace reports whether an item that was not merged will supersede a waiting task, and so needs no room.
+func (c *Partition) takesPlace(it *AddItem) bool {
+	if !it.Ties.Has(rows.TieLatest) || it.Ties.Origin != 0 || !c.m.Tagged {
+		return false
+	}
+	return slices.ContainsFunc(c.unique.round.values[it.Ties.UniqueName()].claims.Live(c.uniqueNow()), func(claim rows.Claim) bool {
+		return c.leases.bySeq[claim.Seq] == nil
+	})
 }
 
 // addUnique adds an item that was not merged.
@@ -205,6 +221,9 @@ func (c *Partition) finishLapses(lapses []rows.Lapse) {
 	for _, l := range lapses {
 		if l.Kind == rows.ClaimLive {
 			byName[l.Name] = append(byName[l.Name], l)
+			continue
+		} else if l.Kind == rows.ClaimCompleted {
+			c.supersedeDead(l)
 			continue
 		}
 		b := c.open()

@@ -85,13 +85,15 @@ type foundValues struct {
 	values    map[rows.UniqueName]*uniqueValue
 	waiting   map[uint64]*waitingTask
 	lapses    []rows.Lapse
+	dead      map[rows.UniqueName][]rows.StoredTask // for the lapses of completed tasks
 	nextLapse int64
 }
 
 func (e foundValues) step(c *Partition) { c.gotValues(e) }
 
 func noValues() foundValues {
-	return foundValues{values: map[rows.UniqueName]*uniqueValue{}, waiting: map[uint64]*waitingTask{}, nextLapse: math.MaxInt64}
+	return foundValues{values: map[rows.UniqueName]*uniqueValue{}, waiting: map[uint64]*waitingTask{},
+		dead: map[rows.UniqueName][]rows.StoredTask{}, nextLapse: math.MaxInt64}
 }
 
 func (it *AddItem) needsValue() bool { return it.Ties.GetUnique() != "" && it.Result == NeedsLookup }
@@ -217,6 +219,11 @@ func (r readValues) Run(v rows.View, uid uint64) (_ Event, err error) {
 		if l.Kind == rows.ClaimLive {
 			names[l.Name] = true
 		}
+		if _, read := out.dead[l.Name]; l.Kind == rows.ClaimCompleted && !read {
+			if out.dead[l.Name], err = rows.DeadOfValue(v, uid, l.Name, valueClaims); err != nil {
+				return out, err
+			}
+		}
 	}
 	for name, withTasks := range names {
 		claims, more, err := rows.ReadClaims(v, uid, name, r.now, valueClaims)
@@ -253,6 +260,7 @@ func (c *Partition) gotValues(found foundValues) {
 	u, r := &c.unique, c.unique.round
 	maps.Copy(r.values, found.values)
 	maps.Copy(r.waiting, found.waiting)
+	maps.Copy(r.dead, found.dead)
 	r.lapses = append(r.lapses, found.lapses...)
 	u.lapses.Next = min(u.lapses.Next, found.nextLapse)
 	if r.reads--; r.reads > 0 {

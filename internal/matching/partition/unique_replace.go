@@ -22,13 +22,14 @@ func (c *Partition) replace(b *Batch, t *waitingTask, it *AddItem) bool {
 		// This process has just encoded it, so the cause is a bug and not the user's input.
 		panic("matching: the body of an add cannot be read in " + c.id.String())
 	}
-	was, at := max(t.At, t.Held.At, c.wall), int64(0)
+	was, at, runAt := max(t.At, t.Held.At, c.wall), int64(0), t.Body.RunAt
 	switch rule := it.rule(); rule.Mode {
 	case unique.Replace:
-		at, t.Body.RunAt = max(newer.RunAt, c.wall), newer.RunAt
+		at, runAt = max(newer.RunAt, c.wall), newer.RunAt
 	case unique.Debounce:
-		// The quiet time never makes a task start before its own run_at.
-		at = max(rule.Start(t.AddedAt, c.wall), t.Body.RunAt, c.wall)
+		// The quiet time never makes a task start before the run_at of any of its adds.
+		runAt = max(runAt, newer.RunAt)
+		at = max(rule.Start(t.AddedAt, c.wall), runAt, c.wall)
 	default:
 		at = was
 	}
@@ -43,6 +44,7 @@ func (c *Partition) replace(b *Batch, t *waitingTask, it *AddItem) bool {
 			c.expires(b, newer.ExpiresAt, t.ID, t.Seq)
 		}
 	}
+	t.Body.RunAt = runAt
 	c.takeContent(b, t, &newer)
 	// A task that is due, and stays so, keeps its place.
 	if at != was {

@@ -75,6 +75,31 @@ func (c *Partition) giveTurn(b *Batch, t *waitingTask) {
 	c.unhold(b, &t.StoredTask, rows.HeldByValue)
 }
 
+// outliveDead has the dead tasks superseded whose content is older than that of a completed task. Nothing is remembered of
+// that task later, so a redrive would let them win.
+func (c *Partition) outliveDead(b *Batch, t taskRef) {
+	if t.ties.Has(rows.TieLatest) && c.m.Counts.Dead > 0 && c.m.Tagged {
+		c.putLapse(b, rows.Lapse{At: c.time(), ClaimRef: claimOf(t, rows.ClaimCompleted).ClaimRef, Heir: t.id, Age: unique.Age(t.seq, t.ties)})
+	}
+}
+
+// supersedeDead carries out such a lapse. It stays until a read finds nothing left to do.
+func (c *Partition) supersedeDead(l rows.Lapse) {
+	r, again := c.unique.round, false
+	for _, t := range r.dead[l.Name] {
+		if unique.Age(t.Seq, t.Ties) < l.Age {
+			if again = true; !c.changedSince(r.look, t.Seq) {
+				c.supersede(c.open(), &t, l.Heir)
+			}
+		}
+	}
+	if again {
+		c.unique.lapses.Next = min(c.unique.lapses.Next, l.At)
+	} else {
+		c.open().DeleteLapse(c.m.UID, l)
+	}
+}
+
 // outdate marks a lease, so that its task is held if it comes back.
 func (c *Partition) outdate(b *Batch, l *heldLease) {
 	if !l.Ties.Has(rows.TieOutdated) {
@@ -85,7 +110,7 @@ func (c *Partition) outdate(b *Batch, l *heldLease) {
 	}
 }
 
-// supersede ends a waiting task that has no dependents.
+// supersede ends a waiting task that has no dependents, or a dead one whose heir is completed.
 func (c *Partition) supersede(b *Batch, t *rows.StoredTask, heir routing.TaskID) {
 	c.endStoredIn(b, t, rows.EndingSuperseded)
 	b.PutID(c.m.UID, t.ID, &rows.IDRow{Seq: t.Seq, AddedAt: t.AddedAt, Loc: t.Loc, Ending: rows.EndingSuperseded, Into: heir, Sequence: t.Ties.Sequence})

@@ -126,6 +126,9 @@ var writes = map[string]func(*Batch){
 		b.PutClaim(1, c)
 		b.PutLapse(1, c.WindowLapse())
 	},
+	"lapse of a completed task": func(b *Batch) {
+		b.PutLapse(1, Lapse{At: 2, ClaimRef: ClaimRef{UniqueName{Value: "value"}, ClaimCompleted, 3}, Heir: sampleID, Age: 4})
+	},
 	"outbox": func(b *Batch) {
 		b.PutLane(1, TaskLane("queue"), 2)
 		b.PutMessage(1, NoteLane("queue", 3), &Message{Number: 4, Kind: MessageMove, ID: sampleID, Body: []byte("body")})

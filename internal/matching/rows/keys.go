@@ -362,6 +362,18 @@ func Holds(v View, uid uint64, key string) (holds bool, err error) {
 	return holds, err
 }
 
+// StoppingAhead returns the id of a cancelled task that may still be running, and has the key or the unique value for which
+// f is held, or "".
+func StoppingAhead(v View, uid uint64, f *Found) (id string, err error) {
+	stopping, err := readLeases(v, SpaceStopping, uid)
+	for _, l := range stopping {
+		if l.Ties != nil && l.Ties.Key == f.Ties.GetKey() && (f.Held.Reasons == HeldByKey || l.Ties.Unique == f.Ties.GetUnique()) {
+			return l.ID.String(), err
+		}
+	}
+	return "", err
+}
+
 // stoppingValues calls fn for the unique values without a key whose cancelled tasks may still be running.
 func stoppingValues(v View, uid uint64, fn func(value string) bool) error {
 	stopping, err := readLeases(v, SpaceStopping, uid)

@@ -27,6 +27,26 @@ func OldestWaiting(v View, m *Meta, limit int) ([]StoredTask, error) {
 // oldestFrom leaves out the held and scheduled tasks below a sequence number. Of the fresh ones it considers only the front
 // of each priority, which has the oldest unless fairness or a key has reordered them.
 func oldestFrom(v View, m *Meta, from uint64, limit int) (tasks []StoredTask, err error) {
+	replaced := func(t StoredTask) bool { return t.Ties.GetUnique() != "" && t.Ties.Replaced != 0 }
+	if tasks, err = firstFrom(v, m, from, limit); err != nil || !slices.ContainsFunc(tasks, replaced) {
+		return tasks, err
+	}
+	// A task is as old as its content, so some behind the first may be older.
+	tasks, err = firstFrom(v, m, from, limit+replacedAhead)
+	age := func(t StoredTask) uint64 {
+		if replaced(t) {
+			return t.Ties.Replaced
+		}
+		return t.Seq
+	}
+	slices.SortStableFunc(tasks, func(a, b StoredTask) int { return cmp.Compare(age(a), age(b)) })
+	return tasks[:min(len(tasks), limit)], err
+}
+
+// replacedAhead is how many tasks with newer content a drop looks past.
+const replacedAhead = 32
+
+func firstFrom(v View, m *Meta, from uint64, limit int) (tasks []StoredTask, err error) {
 	// No index orders all waiting tasks by age. Any priority or state may have all of the oldest, so each is read up to
 	// the limit and the results are merged.
 	read := func(m *Meta, sources Sources) {

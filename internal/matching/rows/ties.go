@@ -20,7 +20,7 @@ type Ties struct {
 	Lane uint8
 	// Replaced is the sequence number of the last add that replaced the task's content, or 0.
 	Replaced uint64
-	// Origin is set if the task has come back from another queue: when it was first added here, in unix nanoseconds. It
+	// Origin is set if the task was moved here from another queue: when it was first added, in unix nanoseconds. It
 	// needs feature.Superseding.
 	Origin int64
 }

@@ -32,6 +32,8 @@ const (
 	ClaimWindow
 	// ClaimDead never counts. It keeps the value at this partition, where a redrive would make it count again.
 	ClaimDead
+	// ClaimCompleted occurs only in lapses.
+	ClaimCompleted
 )
 
 // ClaimRef identifies a row of the space claims.
@@ -81,7 +83,7 @@ func (c *ClaimRef) read(r *Reader) {
 	c.Name.Key = string(r.Bytes(int(r.Byte())))
 	c.Name.Value = string(r.Bytes(int(r.Byte())))
 	c.Kind, c.Seq = ClaimKind(r.Byte()), r.U64()
-	r.Bad = r.Bad || c.Kind > ClaimDead
+	r.Bad = r.Bad || c.Kind > ClaimCompleted
 }
 
 func (c ClaimRef) key(uid uint64) []byte {
@@ -144,6 +146,25 @@ func ReadClaims(v View, uid uint64, name UniqueName, now int64, limit int) (clai
 	return claims, more, cmp.Or(err, bad)
 }
 
+// DeadOfValue returns up to limit of the oldest dead tasks with a value.
+func DeadOfValue(v View, uid uint64, name UniqueName, limit int) (dead []StoredTask, err error) {
+	var claims []Claim
+	var bad error
+	err = v.Scan(SpaceClaims, ClaimRef{name, ClaimDead, 0}.key(uid), ClaimRef{name, ClaimDead, SeqEnd}.key(uid), false, func(key, value []byte) bool {
+		var c Claim
+		bad = c.decode(key, value)
+		claims = append(claims, c)
+		return bad == nil && len(claims) < limit
+	})
+	for err = cmp.Or(err, bad); err == nil && len(claims) > 0; claims = claims[1:] {
+		var f Found
+		if f, _, err = FindTask(v, uid, claims[0].Task.ID); f.State == StoredDead && f.Seq == claims[0].Seq {
+			dead = append(dead, f.StoredTask)
+		}
+	}
+	return dead, err
+}
+
 // HoldsClaims reports whether a partition has tasks or windows with any unique value of a key or, if key is empty,
 // with a value that has no key.
 func HoldsClaims(v View, uid uint64, key, value string) (bool, error) {
@@ -164,10 +185,14 @@ func ClaimedName(key []byte) UniqueName {
 }
 
 // Lapse is a row of the space lapses: work that the end of a claim leaves to do. A window has to be deleted, and a live
-// task may have others of its value that are held for it.
+// task may have others of its value that are held for it. With ClaimCompleted, which needs feature.Superseding, a task
+// was completed, and supersedes the dead ones that have older content.
 type Lapse struct {
 	At int64 // on the partition's clock
 	ClaimRef
+	// Heir and Age are those of the completed task.
+	Heir routing.TaskID
+	Age  uint64
 }
 
 // RunAgainMark is a lapse that never comes due. It records that the partition has held a task to run again. Without
@@ -175,7 +200,9 @@ type Lapse struct {
 var RunAgainMark = Lapse{At: math.MaxInt64}
 
 // WindowLapse returns the lapse of a window. The windows that close within one second are deleted together.
-func (c *Claim) WindowLapse() Lapse { return Lapse{c.Until - c.Until%1e9 + 1e9, c.ClaimRef} }
+func (c *Claim) WindowLapse() Lapse {
+	return Lapse{At: c.Until - c.Until%1e9 + 1e9, ClaimRef: c.ClaimRef}
+}
 
 // WindowBytes returns about how much the two rows of a window take. They are part of Meta.Bytes for as long as the lapse
 // is stored, which is until the window closes, however its task has ended.
@@ -185,8 +212,12 @@ func (l Lapse) key(uid uint64) []byte { return l.append(appendSeqKey(nil, uid, u
 
 // PutLapse writes a lapse.
 func (b *Batch) PutLapse(uid uint64, l Lapse) {
-	// The key says everything, but a change without a value would be a deletion.
-	b.Change(Change{SpaceLapses, l.key(uid), []byte{FormatV1}})
+	// Mostly the key says everything, but a change without a value would be a deletion.
+	value := []byte{FormatV1}
+	if l.Kind == ClaimCompleted {
+		value = Original{l.Heir, l.Age}.append(value)
+	}
+	b.Change(Change{SpaceLapses, l.key(uid), value})
 }
 
 // DeleteLapse deletes a lapse.
@@ -198,9 +229,14 @@ func DueLapses(v View, uid uint64, from, now int64, limit int) (due []Lapse, nex
 	next = math.MaxInt64
 	var bad error
 	err = v.Scan(SpaceLapses, appendSeqKey(nil, uid, uint64(from)), UIDEnd(uid), false, func(key, value []byte) bool {
-		r := Reader{Rest: key[8:], Bad: !bytes.Equal(value, []byte{FormatV1})}
-		l := Lapse{At: int64(r.U64())}
-		l.read(&r)
+		r, in := Reader{Rest: key[8:]}, Reader{Rest: value}
+		l, version := Lapse{At: int64(r.U64())}, in.Byte()
+		if l.read(&r); l.Kind == ClaimCompleted {
+			var heir Original
+			heir.read(&in)
+			l.Heir, l.Age = heir.ID, heir.Sequence
+		}
+		r.Bad = r.Bad || version != FormatV1 || in.end("lapse") != nil
 		// The scan reads one row past the limit, so that the caller knows when to come back.
 		if bad = r.end("lapse"); bad != nil || l.At > now || len(due) == limit {
 			next = l.At
@@ -272,7 +308,7 @@ func (c *checker) claimed(id routing.TaskID) {
 		c.needLapse(RunAgainMark, "nothing records that a task waits to run again")
 		if !f.Blocked() && !c.awaited(want.ClaimRef) {
 			// A lapse at time 0 is due at once, so the next owner releases the task in the usual way.
-			c.needLapse(Lapse{0, want.ClaimRef}, fmt.Sprintf("task %v waits to run again after a task that has ended", id))
+			c.needLapse(Lapse{ClaimRef: want.ClaimRef}, fmt.Sprintf("task %v waits to run again after a task that has ended", id))
 		}
 	}
 }

@@ -47,6 +47,10 @@ func Doubts(spec *v1.ScheduleSpec) (all []Doubt) {
 			"to run them one at a time, give the task a key in an ordered queue instead")
 	}
 	u := spec.GetTask().GetUnique()
+	if u != nil && spec.Missed == v1.ScheduleSpec_MISSED_ALL {
+		doubt("missed", &v1.ScheduleSpec{Task: &v1.TaskSpec{Unique: u}}, `missed "all" adds the missed tasks at once, so their unique value would merge them into one; `+
+			"to run them one at a time, give the task a key in an ordered queue instead")
+	}
 	if u.GetWindow() == nil && u.GetDebounce() == nil {
 		return all
 	}
@@ -54,11 +58,13 @@ func Doubts(spec *v1.ScheduleSpec) (all []Doubt) {
 	if t.cron != nil {
 		gap = t.cron.ShortestGap()
 	}
-	settings := &v1.ScheduleSpec{Cron: spec.Cron, Every: spec.Every, Task: &v1.TaskSpec{Unique: u, TimeToLive: ttl}}
+	// With jitter, a late fire can be followed by an early one.
+	gap -= min(spec.Jitter.AsDuration(), gap)
+	settings := &v1.ScheduleSpec{Cron: spec.Cron, Every: spec.Every, Jitter: spec.Jitter, Task: &v1.TaskSpec{Unique: u, TimeToLive: ttl}}
 	switch window, quiet := u.Window.AsDuration(), u.Debounce.AsDuration(); {
-	case window >= gap:
-		doubt("task", settings, "the task's unique window of %v would swallow fires that are %v apart; shorten it, or fire less often", window, gap)
-	case quiet >= gap && u.MaxDelay == nil:
+	case window > 0 && window >= gap:
+		doubt("task", settings, "the task's unique window of %v would swallow fires that can be %v apart; shorten it or the jitter, or fire less often", window, gap)
+	case quiet > 0 && quiet >= gap && u.MaxDelay == nil:
 		doubt("task", settings, "fires that are %v apart keep putting off a task with a debounce of %v; shorten that, or set its max_delay", gap, quiet)
 	case ttl != nil && ttl.AsDuration() <= min(quiet, cmp.Or(u.MaxDelay.AsDuration(), quiet)):
 		doubt("task", settings, "the task's time to live of %v ends before its debounce of %v lets it start", ttl.AsDuration(), quiet)

@@ -38,7 +38,7 @@ type length struct {
 type census struct {
 	counts                  map[int32]rows.Meta
 	limit, others, withheld int64
-	blocked                 int64 // in the other partitions
+	blocked, held           int64 // in the other partitions
 	expires                 int64 // monotonic clock
 }
 
@@ -53,7 +53,7 @@ func (svc *Service) Reserve(ctx context.Context, p job.Partition, a *partition.A
 		limit = bounds.RefusesAt(&a.Items[i])
 	}
 	dependents := bounds.Dependents > 0 && slices.ContainsFunc(a.Items, func(it partition.AddItem) bool { return it.Dependencies != nil })
-	if a.Reserved, a.ReservedDependents = 0, 0; limit == 0 && !dependents || p.ID().Sticky != "" || p.Counts().GetRead() <= 1 {
+	if a.Reserved, a.ReservedDependents, a.HeldElsewhere = 0, 0, 0; limit == 0 && !dependents || p.ID().Sticky != "" || p.Counts().GetRead() <= 1 {
 		return nil, nil
 	}
 	err = job.State[length](p).Do(ctx, func() error {
@@ -61,7 +61,7 @@ func (svc *Service) Reserve(ctx context.Context, p job.Partition, a *partition.A
 			c = svc.takeCensus(p, limit, c)
 			job.State[length](p).last = c
 		}
-		a.Reserved, a.ReservedDependents = c.others+c.withheld, c.blocked
+		a.Reserved, a.ReservedDependents, a.HeldElsewhere = c.others+c.withheld, c.blocked, c.held
 		return nil
 	})
 	return c, err
@@ -76,7 +76,7 @@ func (svc *Service) takeCensus(p job.Partition, limit int64, last *census) *cens
 			counts[n] = last.counts[n]
 		}
 		if m := counts[n]; n != p.ID().Number {
-			c.others, c.blocked = c.others+m.Length(), c.blocked+m.Blocked
+			c.others, c.blocked, c.held = c.others+m.Length(), c.blocked+m.Blocked, c.held+m.Counts.Held-m.Blocked
 		}
 	}
 	if own := counts[p.ID().Number]; err == nil {

@@ -21,7 +21,7 @@ type Task struct {
 	Watched  bool // it has dependents
 }
 
-// Age returns a number that is higher for newer content. Tasks that were sent back from another queue have lost their sequence
+// Age returns a number that is higher for newer content. Tasks that were moved from another queue have lost their sequence
 // numbers, so they go by time, and count as older than all others.
 func Age(seq uint64, t *rows.Ties) uint64 {
 	if t.Origin != 0 {

@@ -171,13 +171,17 @@ func (t *trial) added(j, final *job, result *v1.AddTasksResponse_Result) {
 	if result.Error == nil {
 		t.adds = append(t.adds, pastAdd{j.site, proto.CloneOf(j.TaskSpec), result})
 	}
-	if standIns := t.standIns(j); len(standIns) > 0 {
+	standIns := t.standIns(j)
+	apart := func(o *job) bool {
+		return replaces(j.Unique) && (o.blocked() || j.FairnessKey != "" && o.FairnessKey != j.FairnessKey)
+	}
+	if len(standIns) > 0 && (result.Merged || result.GetError().GetReason() == reason.InvalidTime || !slices.ContainsFunc(standIns, apart)) {
 		if result.GetError().GetReason() == reason.InvalidTime {
 			t.require(slices.ContainsFunc(standIns, func(o *job) bool { return o.tooLateFor(j) }), "%v could honour the deadline of %v", standIns, j)
 			return
 		}
 		i := slices.IndexFunc(standIns, func(o *job) bool { return o.Id == result.GetId() })
-		t.require(result.GetMerged() && i >= 0, "%v should be merged into one of %v", j, standIns)
+		t.require(result.GetMerged() && i >= 0 && !apart(standIns[i]), "%v should be merged into one of %v", j, standIns)
 		t.merge(standIns[i], j)
 		return
 	}
@@ -186,6 +190,8 @@ func (t *trial) added(j, final *job, result *v1.AddTasksResponse_Result) {
 		full, fullAt = t.crowded(j.site, j.Batch != nil), j.site.crowdAt
 		t.reached["dependents have a limit of their own"] = t.reached["dependents have a limit of their own"] || full != t.full(j.site)
 	}
+	takesPlace := replaces(j.Unique) && len(t.twins(j, func(o *job) bool { return o.state == waiting })) > 0
+	heldGroups := j.Batch != nil && j.site.Ordered
 	// Several partitions learn of each other's lengths with a delay.
 	if result.GetError().GetReason() == reason.QueueFull && (full || j.site.Partitions > 1 && time.Since(fullAt) < margin) {
 		if final != nil && t.shaken() {
@@ -194,7 +200,7 @@ func (t *trial) added(j, final *job, result *v1.AddTasksResponse_Result) {
 		return
 	}
 	t.require(result.GetId() == j.Id && result.Error == nil && (!result.AlreadyAdded || t.shaken()), "%v should be added", j)
-	t.require(!full || j.site.Partitions > 1, "%v is added to a full queue", j)
+	t.require(!full || takesPlace || heldGroups || j.site.Partitions > 1, "%v is added to a full queue", j)
 	j.sequence = result.Sequence
 	for _, o := range t.where(func(o *job) bool { return o.site == j.site && o.Key == j.Key && j.Key != "" }) {
 		t.require(o.sequence < j.sequence, "the sequence of %v is not above that of %v", j, o)

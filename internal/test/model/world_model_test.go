@@ -180,7 +180,9 @@ func (w *world) end(j *job, how state) {
 	wasDead := j.state == dead
 	j.orphan, j.mayRevive, j.mustRevive = j.doomed && how == dead, false, false
 	j.state, j.died, j.doomed, j.abandoned = how, time.Now(), false, false
-	j.failed = j.failed || how != completed
+	if j.failed = j.failed || how != completed; how == completed {
+		w.outlive(j)
+	}
 	for _, o := range w.dependents(j) {
 		if wasDead && how == completed {
 			o.expect(j)
@@ -254,7 +256,7 @@ func (w *world) follow(j *job, shown *v1.Task) bool {
 		w.retry(j, time.Time{})
 	case seen == expired && j.overdue(), seen == cancelled && j.stored() && (j.purged || j.surplus):
 		w.end(j, seen)
-	case seen == superseded && j.state == waiting:
+	case seen == superseded && (j.state == waiting || j.state == dead && j.outlived):
 		return w.supersede(j, shown.SupersededBy)
 	case j.mayRevive && j.state == dead && seen != moved:
 		w.revive(j)
@@ -287,7 +289,7 @@ func (w *world) owed(j *job) string {
 		return "die of its parent"
 	case j.mustRevive:
 		return "come back with its parent"
-	case w.mustYield(j):
+	case w.mustYield(j), j.state == dead && j.outlived:
 		return "give way to newer content"
 	case j.state == waiting && j.purged, w.overLimit(j) && !w.maySpare(j):
 		return "be removed"

@@ -20,7 +20,7 @@ var worldFeatures = []string{
 // rules are the situations that the programs have to reach, because a rule of the model makes a difference there.
 var rules = []string{
 	"a merge moves the deadline", "a merge moves the start", "a retry is superseded", "a redriven task is superseded",
-	"an heir gets dependents", "newer content waits for a running attempt",
+	"an heir gets dependents", "completed content supersedes a dead task", "newer content waits for a running attempt",
 	"the time to live starts after the wait", "dependents have a limit of their own", "a redrive revives a dependent",
 	"a cancelled task keeps its slot",
 	"a schedule is edited before its fire", "a schedule is edited while its fire waits for the jitter", "a schedule is edited after its fire",

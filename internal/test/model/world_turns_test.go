@@ -19,23 +19,29 @@ type turns struct {
 	// excused says that it has had dependents which its heirs could not take over, so it may run after all.
 	excused bool
 	heir    *job
-	// origin is its stay in the queue whose unique value it has taken along, and born when it was first added there.
-	origin *job
-	born   time.Time
-	letter bool
+	// carried is the stay whose unique value it has taken along, and born when it was first added.
+	carried *job
+	born    time.Time
+	// outlived says that it is dead, and that newer content has been completed.
+	outlived bool
 }
 
-// follows gives a job that moves what it keeps of its last stay. Back in its origin, it has its unique value again, and is
-// older than the tasks that have never left.
+// follows gives a job that moves what it keeps of its last stay. Unless it is a dead letter, its unique value applies, and it
+// is older than the tasks that were added there.
 func (j *job) follows(last *job) {
-	o := last.origin
-	if o == nil || !j.sent || !last.letter {
-		o = last
+	if j.carried = last.carried; last.Unique != nil {
+		j.carried = last
 	}
-	j.letter = !j.sent
-	if j.origin = o; o.site == j.site && j.sent && o.Unique != nil {
+	if o := j.carried; o != nil && j.sent {
 		j.Unique, j.latest, j.redriven, j.born = o.Unique, o.latest, true, cmp.Or(o.born, o.added)
 		j.age = int(j.born.UnixNano()) - math.MaxInt
+	}
+}
+
+// outlive notes that a job is completed, so that older content which is dead cannot be redriven any more.
+func (w *world) outlive(j *job) {
+	for _, o := range w.twins(j, func(o *job) bool { return j.latest && o.state == dead && o.age < j.age }) {
+		o.outlived = true
 	}
 }
 
@@ -80,10 +86,7 @@ func (j *job) startWith(newer *job) time.Time {
 		return newer.runAt
 	case v1.Unique_MODE_DEBOUNCE:
 		due := j.added.Add(min(newer.added.Sub(j.added)+u.Debounce.AsDuration(), u.MaxDelay.AsDuration()))
-		if due.Before(j.runAt) {
-			return j.runAt
-		}
-		return due
+		return slices.MaxFunc([]time.Time{due, j.runAt, newer.runAt}, time.Time.Compare)
 	}
 	return j.due
 }
@@ -106,6 +109,8 @@ func (w *world) merge(j, newer *job) {
 	w.reached["a merge moves the deadline"] = w.reached["a merge moves the deadline"] || !j.deadline.Equal(newer.deadline)
 	if newer.Unique.Mode == v1.Unique_MODE_REPLACE {
 		w.reached["a merge moves the start"] = w.reached["a merge moves the start"] || !j.runAt.Equal(newer.runAt)
+		j.runAt = newer.runAt
+	} else if newer.Unique.Mode == v1.Unique_MODE_DEBOUNCE && newer.runAt.After(j.runAt) {
 		j.runAt = newer.runAt
 	}
 	w.ages++
@@ -137,14 +142,18 @@ func (w *world) mustYield(j *job) bool {
 // supersede ends a job in favour of the one with an ID, if the rules allow that.
 func (w *world) supersede(j *job, id string) bool {
 	// The heir may have ended in the same step.
-	heir := cmp.Or(w.twins(j, func(o *job) bool { return o.Id == id && !o.gone })...)
-	if heir == nil || j.blocked() || !w.mayInherit(j, heir) || !(heir.latest && heir.age > j.age || j.keepsFirst() && (j.redriven || j.started && j.attempt == 0)) {
+	heir := cmp.Or(w.twins(j, func(o *job) bool { return o.Id == id && (!o.gone || j.outlived) })...)
+	if heir == nil || j.blocked() || !w.mayInherit(j, heir) && !j.outlived || !(heir.latest && heir.age > j.age || j.keepsFirst() && (j.redriven || j.started && j.attempt == 0)) {
 		return false
 	}
 	w.reached["a retry is superseded"] = w.reached["a retry is superseded"] || j.attempt > 0
 	w.reached["a redriven task is superseded"] = w.reached["a redriven task is superseded"] || j.redriven
-	j.state, j.heir = superseded, heir
+	w.reached["completed content supersedes a dead task"] = w.reached["completed content supersedes a dead task"] || j.outlived
+	j.state, j.heir, j.mustRevive = superseded, heir, false
 	for _, o := range w.dependents(j) {
+		if j.outlived {
+			o.expect(j)
+		}
 		w.reached["an heir gets dependents"] = true
 		o.parents = slices.DeleteFunc(o.parents, func(p *job) bool { return p == j || p == heir.standIn() })
 		if o.parents = append(o.parents, heir.standIn()); !heir.standIn().live() {

@@ -152,12 +152,12 @@ func (a *App) Connect(ctx context.Context, opts ...switchyard.DialOption) (*swit
 	return client, nil
 }
 
-// ConnectWorker returns a client once anybody has answered. A worker retries forever, so it reports a wrong address at its
-// start. But it waits for a server behind a proxy, or for its store.
-func (a *App) ConnectWorker(ctx context.Context) (*switchyard.Client, error) {
+// ConnectWorker returns the client of a worker, which waits for its server. A batch job reports a wrong address at its start
+// instead, unless anybody has answered: that may be a proxy, or a server that waits for its store.
+func (a *App) ConnectWorker(ctx context.Context, batch bool) (*switchyard.Client, error) {
 	client, err := a.dial()
-	if err != nil {
-		return nil, err
+	if err != nil || !batch {
+		return client, err
 	}
 	var answered peer.Peer
 	call, cancel := context.WithTimeout(ctx, a.Timeout)

@@ -34,6 +34,7 @@ type taskLine struct {
 	FairnessWeight float32           `json:"fairness_weight,omitempty"`
 	Key            string            `json:"key,omitempty"`
 	Unique         string            `json:"unique,omitempty"`
+	UniqueMode     string            `json:"unique_mode,omitempty"`
 	Backoff        string            `json:"backoff,omitempty"`
 	MaxBackoff     string            `json:"max_backoff,omitempty"`
 	Multiplier     float64           `json:"backoff_multiplier,omitempty"`
@@ -54,6 +55,9 @@ func lineOf(t *v1.Task) taskLine {
 		MaxAttempts: t.GetMaxAttempts(), LeaseTime: span(t.GetLeaseTime()), Priority: t.GetPriority(),
 		FairnessKey: t.GetFairnessKey(), FairnessWeight: t.GetFairnessWeight(), Key: t.GetKey(), Unique: t.GetUnique(),
 		Backoff: span(retry.InitialBackoff), MaxBackoff: span(retry.MaxBackoff), Multiplier: retry.Multiplier, Jitter: retry.Jitter, NoBackoff: retry.NoBackoff,
+	}
+	if t.GetUniqueReplaces() {
+		l.UniqueMode = "run-again" // The other modes differ only in the start time, which the line has.
 	}
 	if t.GetMaxAttempts() < 0 {
 		l.MaxAttempts = cli.UnlimitedAttempts
@@ -112,7 +116,7 @@ func (l losses) count(t *v1.Task) bool {
 	for what, lost := range map[string]bool{
 		"left out because they have ended":                          ended,
 		"written without what they wait for":                        t.GetWaitingFor() != 0,
-		"written without the mode of their unique value":            t.GetUnique() != "",
+		"written without the mode of their unique value":            t.GetUnique() != "" && !t.GetUniqueReplaces(),
 		"written without the mark of their payload as text or JSON": t.GetPayloadFormat() != v1.PayloadFormat_PAYLOAD_FORMAT_UNSPECIFIED,
 	} {
 		if lost {

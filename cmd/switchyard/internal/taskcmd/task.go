@@ -49,6 +49,9 @@ func newTaskGetCommand(a *cli.App) *cobra.Command {
 				if resp.GetTask().GetState() == v1.TaskState_TASK_STATE_MOVED && !a.JSON() {
 					defer hints.Moved(ctx, a, conn, args[0], args[1])
 				}
+				if t := resp.GetTask(); t.GetState() == v1.TaskState_TASK_STATE_DEAD && t.GetDeath().GetDependency() != nil && !a.JSON() {
+					defer fmt.Fprintln(a.Stderr, "It comes back when a dead dependency is redriven. If that is gone, run it with:", a.Command("queue redrive", args[0], t.GetId()))
+				}
 				switch {
 				case payload:
 					return a.PrintPayload(resp.GetTask().GetPayload())

@@ -146,7 +146,7 @@ func (f *workFlags) check(c *cobra.Command) error {
 func work(parent context.Context, a *cli.App, queue string, command []string, f workFlags) error {
 	ctx, now, stop := cli.Interrupts(parent)
 	defer stop()
-	client, err := a.ConnectWorker(ctx)
+	client, err := a.ConnectWorker(ctx, f.exitWhenEmpty)
 	if err != nil {
 		return err
 	}

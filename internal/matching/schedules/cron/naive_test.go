@@ -216,7 +216,7 @@ func (l *naiveLine) fires(days []date, zone *time.Location, from int64, n int, m
 						add(wall-late, "")
 					default:
 						add(wall-early, "skipped")
-						if shown := wall - early + late; !l.repeatsIn(h) && l.firesOn(days[shown/86400]) && slices.Contains(l.hours, int(shown%86400/3600)) &&
+						if shown := wall - early + late; len(l.hours) < 24 && l.firesOn(days[shown/86400]) && slices.Contains(l.hours, int(shown%86400/3600)) &&
 							slices.Contains(l.minutes, int(shown%3600/60)) {
 							add(wall-early+1, "")
 						}

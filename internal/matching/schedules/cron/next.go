@@ -12,12 +12,13 @@ const (
 	never = math.MaxInt64 / 2
 	// searchYears covers the rarest dates: the fifth Monday of February can be 40 years away.
 	searchYears = 41
+	everyHour   = set(1<<24 - 1)
 )
 
 // Next returns the first fire time after at, by the clocks of at's location, or the zero time if there is none.
 //
 // A time that the clocks skip fires when it would have come without the change: 2:30 becomes 3:30. If the line has
-// that time too, the second fire follows a second later, unless both are part of a rhythm. A time that they
+// that time too, the second fire follows a second later, unless it fires in every hour. A time that they
 // repeat fires the first time, and again if it is part of a rhythm.
 func (l *Line) Next(at time.Time) time.Time {
 	zone, after := at.Location(), at.Unix()
@@ -32,7 +33,7 @@ func (l *Line) Next(at time.Time) time.Time {
 			return time.Time{}
 		}
 		if after < settled && offset > before {
-			if after >= start && next(after-1, before, l.hours&^l.rhythmicHours()) == after && next(after-1, offset, l.hours) == after {
+			if after >= start && l.hours != everyHour && next(after-1, before, l.hours) == after && next(after-1, offset, l.hours) == after {
 				return time.Unix(after+1, 0).In(zone)
 			}
 			if skipped := next(after, before, l.hours); skipped < settled {
@@ -80,7 +81,7 @@ func (l *Line) rhythmicHours() set {
 	if longest <= 30 {
 		return l.hours
 	}
-	turn := func(s set, n int) set { return (s<<n | s>>(24-n)) & (1<<24 - 1) }
+	turn := func(s set, n int) set { return (s<<n | s>>(24-n)) & everyHour }
 	thirds := l.hours & turn(l.hours, 1) & turn(l.hours, 2)
 	return thirds | turn(thirds, 23) | turn(thirds, 22)
 }
