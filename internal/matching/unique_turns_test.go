@@ -138,6 +138,26 @@ func TestUnique_aChainOfOneValueRunsInOrder(t *testing.T) {
 	})
 }
 
+func TestUnique_dependentsAreNotPassedToATaskThatWaitsForThem(t *testing.T) {
+	inEachMode(t, func(f *fixture, version func(string) *v1.TaskSpec) {
+		first := version("first")
+		f.add("q", first, after(version("second"), first), version("third"))
+		f.complete("q", f.only("first"))
+		f.complete("q", f.only("third"))
+
+		first = version("first")
+		f.add("q", first, after(version("second"), first))
+		f.bury(f.only("first"))
+		time.Sleep(time.Second)
+		third := version("third")
+		f.add("q", third)
+		f.bury(f.only("third"))
+		f.redriveTasks(first, third)
+		f.complete("q", f.only("third"))
+		f.requireNothingStarts()
+	})
+}
+
 func TestUnique_aRetryIsSuperseded_andPassesOnItsDependents(t *testing.T) {
 	inEachMode(t, func(f *fixture, version func(string) *v1.TaskSpec) {
 		old, newer := version("old"), version("new")

@@ -111,7 +111,7 @@ func (p *planner) release(e *Effect) {
 	if !e.held() || e.Revival != nil {
 		return
 	}
-	if e.Release = true; !p.Expires || t.Started() || t.Held.Reasons != rows.HeldByDependency || p.find(t.ID).Body.ExpiresAt != 0 {
+	if e.Release = true; !p.Expires || t.Started() || t.Held.Reasons&rows.HeldByValue != 0 || p.find(t.ID).Body.ExpiresAt != 0 {
 		return
 	}
 	if e.Later = p.bytes >= planBytes; !e.Later {

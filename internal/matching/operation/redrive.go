@@ -171,14 +171,10 @@ func (svc *Service) longestDead(ctx context.Context, id routing.Partition, limit
 func withoutRevived(v rows.View, uid uint64, ids []routing.TaskID, look bool) (rest, revived []routing.TaskID, err error) {
 	for _, id := range ids {
 		f, ok, err := rows.FindTask(v, uid, id)
-		w := &rows.Wait{Seq: f.Seq}
-		if err == nil && f.Blocked() {
-			_, err = rows.Get(v, uid, w)
-		}
 		if err != nil {
 			return nil, nil, err
 		}
-		if ok && f.State != rows.StoredDead && (w.Dead.Queue != "" || !look && f.Ties.Has(rows.TieWaits)) {
+		if ok && f.State != rows.StoredDead && (f.Held.Reasons&rows.HeldRevived != 0 || !look && f.Ties.Has(rows.TieWaits)) {
 			revived = append(revived, id)
 		} else {
 			rest = append(rest, id)

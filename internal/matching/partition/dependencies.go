@@ -212,7 +212,7 @@ func (c *Partition) unblock(b *Batch, t *rows.StoredTask, body []byte) {
 		c.reconsider(b, refOf(t))
 	}
 	c.spareUnblocked(t)
-	c.unhold(b, t, rows.HeldByDependency)
+	c.unhold(b, t, rows.HeldByDependency|rows.HeldRevived)
 	c.stats.count(c.now, StatDependenciesMet, 1)
 }
 

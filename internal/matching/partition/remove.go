@@ -191,7 +191,7 @@ func (c *Partition) revive(b *Batch, t *rows.StoredTask, r *depend.Revival) (u *
 	c.countBytes(-t.ErrorSize)
 	h := rows.Held{At: c.time() + rows.OwnTime}
 	if r != nil {
-		if h.At = r.RunAt; r.ExpiresAt != 0 {
+		if h.At, h.Reasons = r.RunAt, rows.HeldRevived; r.ExpiresAt != 0 {
 			c.expires(b, r.ExpiresAt, t.ID, t.Seq)
 		}
 	}

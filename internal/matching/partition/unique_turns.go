@@ -34,7 +34,7 @@ func (c *Partition) takeTurns(b *Batch, ref taskRef, lapsed bool) {
 		ids[seq], stored[seq] = claims[i].Task.ID, &t
 		v.Tasks = append(v.Tasks, unique.Task{
 			Seq: seq, Age: unique.Age(seq, t.Ties), Latest: t.Ties.Has(rows.TieLatest), First: t.Ties.Has(rows.TieFirst),
-			Running: t.State == rows.StoredLeased, Started: t.Started(), Returned: t.Attempt == 0 && (t.Started() || t.Ties.Origin != 0),
+			Running: t.State == rows.StoredLeased, Started: t.Started(), Returned: t.Attempt == 0 && (t.Started() || t.Ties.Origin != 0 || t.Held.Reasons&rows.HeldRevived != 0),
 			Held:    t.Held.Reasons&rows.HeldByValue != 0,
 			Blocked: t.Blocked(), Watched: c.watches.bySeq[seq] > 0,
 		})
@@ -46,10 +46,8 @@ func (c *Partition) takeTurns(b *Batch, ref taskRef, lapsed bool) {
 		case unique.Supersede:
 			c.supersede(b, t, ids[step.Heir])
 		case unique.HandOver:
-			// For a task that is held already, the job is under way, and ends with a lapse.
-			if c.holdForValue(b, t) || lapsed {
-				c.putOutcome(b, &rows.OutcomeRow{Seq: t.Seq, ID: t.ID, Outcome: rows.OutcomeOutdated, Heir: ids[step.Heir]})
-			}
+			c.holdForValue(b, t)
+			c.putOutcome(b, &rows.OutcomeRow{Seq: t.Seq, ID: t.ID, Outcome: rows.OutcomeOutdated, Heir: ids[step.Heir]})
 		case unique.Hold:
 			c.holdForValue(b, t)
 		case unique.Release:
@@ -117,10 +115,10 @@ func (c *Partition) supersede(b *Batch, t *rows.StoredTask, heir routing.TaskID)
 	c.stats.count(c.now, StatSuperseded, 1)
 }
 
-// holdForValue holds a waiting task, and reports whether it was not held for its value before. It keeps its time and attempts.
-func (c *Partition) holdForValue(b *Batch, t *rows.StoredTask) bool {
+// holdForValue holds a waiting task, which keeps its time and attempts.
+func (c *Partition) holdForValue(b *Batch, t *rows.StoredTask) {
 	if t.Held.Reasons&rows.HeldByValue != 0 {
-		return false
+		return
 	}
 	h := rows.Held{Reasons: t.Held.Reasons&^rows.HeldByKey | rows.HeldByValue, At: t.At, Attempt: t.Attempt}
 	if h.LastError = c.unique.round.waiting[t.Seq].LastError; t.State == rows.StoredHeld {
@@ -129,5 +127,4 @@ func (c *Partition) holdForValue(b *Batch, t *rows.StoredTask) bool {
 	c.leaveState(b, t)
 	c.deferBody(b, t)
 	c.hold(b, t.Seq, &h)
-	return true
 }

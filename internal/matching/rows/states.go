@@ -239,6 +239,8 @@ const (
 	HeldByKey HoldReasons = 1 << iota
 	HeldByDependency
 	HeldByValue // for other tasks with its unique value
+	// HeldRevived goes with HeldByDependency, and says that the task has come back with a parent. It needs feature.Superseding.
+	HeldRevived
 )
 
 // Held is a row of the space held: a task that waits for other tasks. Its body is deferred.

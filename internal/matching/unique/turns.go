@@ -15,7 +15,7 @@ type Task struct {
 
 	Running  bool
 	Started  bool // a worker has had it, or it was redriven
-	Returned bool // it was redriven or sent back, and has had no attempt since
+	Returned bool // it was redriven, revived or moved here, and has had no attempt since
 	Held     bool // for its value
 	Blocked  bool // it waits for parents
 	Watched  bool // it has dependents
@@ -39,22 +39,31 @@ type Value struct {
 	Grouped bool
 }
 
-// heir returns the task that supersedes t, or nil. A task is not superseded before its parents have ended: the heir waits
-// for it, and so for them.
+// heir returns the task that supersedes t, or nil. A task that binds others is not superseded: the heir waits
+// for it, and so for its parents.
 func (v *Value) heir(t *Task) (heir *Task) {
 	// Dependents must not be passed to a task that may be waiting for them, as a dependent or in a group.
-	if t.Blocked || t.Watched && v.Grouped {
+	if t.binds() || t.Watched && v.Grouped {
 		return nil
 	}
 	for i := range v.Tasks {
 		o := &v.Tasks[i]
 		newer := o.Latest && o.Age > t.Age
 		original := t.First && t.returned() && o.Seq != t.Seq && (!o.returned() || o.Seq < t.Seq)
-		if (newer || original) && !(t.Watched && o.Blocked) && (heir == nil || o.Age > heir.Age) {
+		if (newer || original) && !(t.Watched && v.awaitsParents(o)) && (heir == nil || o.Age > heir.Age) {
 			heir = o
 		}
 	}
 	return heir
+}
+
+// binds reports whether newer tasks have to wait for the parents of t. One that has been dead may have inherited a newer one
+// as its parent.
+func (t *Task) binds() bool { return t.Blocked && !t.Returned }
+
+// awaitsParents reports whether t waits for parents: its own, or those of an older task.
+func (v *Value) awaitsParents(t *Task) bool {
+	return t.Blocked || slices.ContainsFunc(v.Tasks, func(o Task) bool { return o.Seq < t.Seq && o.binds() })
 }
 
 // returned reports whether a task has come back, and has yet to learn whether it may run.
@@ -68,7 +77,7 @@ func (v *Value) outdated(t *Task) bool {
 // waits reports whether t has to let another task go first: an older one, or one that has been given its turn.
 func (v *Value) waits(t *Task) bool {
 	return v.Stopping || slices.ContainsFunc(v.Tasks, func(o Task) bool {
-		return o.Seq < t.Seq || o.Seq > t.Seq && !o.Held && !o.Blocked && !v.Grouped
+		return o.Seq < t.Seq && (!o.Blocked || o.binds()) || o.Seq > t.Seq && !o.Held && !o.Blocked && !v.Grouped
 	})
 }
 
@@ -113,6 +122,9 @@ func (v Value) Steps(supersede bool) (steps []Step) {
 	for i := range left.Tasks {
 		switch t := &left.Tasks[i]; {
 		case handing[t.Seq]:
+		case t.Blocked && !t.Held && left.outdated(t) && supersede:
+			// It has to be looked at again when its parents have ended.
+			steps = append(steps, Step{Hold, t.Seq, 0})
 		case left.waits(t):
 			// An add has given newer content to a task that was free to run beside the others.
 			if t.Latest && !t.Held && !t.Started && supersede {

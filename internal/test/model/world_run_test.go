@@ -130,6 +130,7 @@ func (t *trial) look() error {
 }
 
 func (t *trial) noteLimits() {
+	t.where(t.mustYield) // It notes excuses, which may be gone again when the step is over.
 	for _, j := range t.where(t.overLimit) {
 		j.surplus = true
 	}

@@ -133,7 +133,8 @@ func (w *world) mayInherit(j, heir *job) bool {
 func (w *world) mustYield(j *job) bool {
 	if newer := w.newer(j); j.state != waiting || j.blocked() || len(newer) == 0 {
 		return false
-	} else if !slices.ContainsFunc(newer, func(heir *job) bool { return w.mayInherit(j, heir) }) {
+	} else if !slices.ContainsFunc(newer, func(heir *job) bool { return w.mayInherit(j, heir) }) ||
+		len(w.dependents(j)) > 0 && len(w.twins(j, (*job).blocked)) > 0 {
 		j.excused = true
 	}
 	return !j.excused
@@ -143,13 +144,13 @@ func (w *world) mustYield(j *job) bool {
 func (w *world) supersede(j *job, id string) bool {
 	// The heir may have ended in the same step.
 	heir := cmp.Or(w.twins(j, func(o *job) bool { return o.Id == id && (!o.gone || j.outlived) })...)
-	if heir == nil || j.blocked() || !w.mayInherit(j, heir) && !j.outlived || !(heir.latest && heir.age > j.age || j.keepsFirst() && (j.redriven || j.started && j.attempt == 0)) {
+	if heir == nil || j.blocked() && !j.redriven || !w.mayInherit(j, heir) && !j.outlived || !(heir.latest && heir.age > j.age || j.keepsFirst() && (j.redriven || j.started && j.attempt == 0)) {
 		return false
 	}
 	w.reached["a retry is superseded"] = w.reached["a retry is superseded"] || j.attempt > 0
 	w.reached["a redriven task is superseded"] = w.reached["a redriven task is superseded"] || j.redriven
 	w.reached["completed content supersedes a dead task"] = w.reached["completed content supersedes a dead task"] || j.outlived
-	j.state, j.heir, j.mustRevive = superseded, heir, false
+	j.state, j.heir, j.mustRevive, j.doomed = superseded, heir, false, false
 	for _, o := range w.dependents(j) {
 		if j.outlived {
 			o.expect(j)
