@@ -31,13 +31,13 @@ var durationUnits = func() map[string]time.Duration {
 var (
 	durationPart  = regexp.MustCompile(`^(\d+\.?\d*|\.\d+)[\s\pZ]*(\pL*),?[\s\pZ]*(?:and )?`)
 	isoDuration   = regexp.MustCompile(`(?i)^P((?:[\d.,]+[YMWD])*)(?:T((?:[\d.,]+[HMS])+))?$`)
-	clockDuration = regexp.MustCompile(`^(\d+):([0-5]\d):([0-5]\d(?:\.\d+)?)$`)
+	clockDuration = regexp.MustCompile(`(?i)^(\d+ ?(?:d|days?),? )?(\d+):([0-5]\d):([0-5]\d(?:\.\d+)?)$`)
 	calendarUnit  = regexp.MustCompile(`^(mos?|months?|y|yrs?|years?)$`)
 	digitComma    = regexp.MustCompile(`\d,\d`)
 )
 
-// Duration reads a length of time: "1h30m", "1d", "1 h 30 min", "2 weeks", "PT5M", "01:30:00". A day has 24 hours. All that
-// time.ParseDuration accepts keeps its value, so the result can be negative.
+// Duration reads a length of time: "1h30m", "1d", "1 h 30 min", "2 weeks", "PT5M", "01:30:00", "1 day, 2:03:04".
+// A day has 24 hours. All that time.ParseDuration accepts keeps its value, so the result can be negative.
 func Duration(text string) (time.Duration, error) {
 	if d, err := time.ParseDuration(text); err == nil {
 		return d, nil
@@ -47,6 +47,10 @@ func Duration(text string) (time.Duration, error) {
 		s = strings.TrimPrefix(s, "+")
 	}
 	n, cause := nanoseconds(s)
+	if m := clockDuration.FindStringSubmatch(s); negative && m != nil && m[1] != "" {
+		// Python prints minus one hour as "-1 day, 23:00:00".
+		n, cause = nil, "the minus could apply to the days or to all of it"
+	}
 	if n != nil && negative {
 		n.Neg(n)
 	}
@@ -62,7 +66,7 @@ func nanoseconds(s string) (sum *big.Int, cause string) {
 	if m := isoDuration.FindStringSubmatch(strings.ToLower(s)); m != nil {
 		s = strings.ReplaceAll(m[1], "m", "mo") + m[2]
 	}
-	s = clockDuration.ReplaceAllString(s, "${1}h${2}m${3}s")
+	s = clockDuration.ReplaceAllString(s, "${1}${2}h${3}m${4}s")
 	switch {
 	case s == "0":
 		return new(big.Int), ""

@@ -11,10 +11,14 @@ import (
 
 var (
 	// A time is a date, then perhaps a time of day, then perhaps a zone. Letters are in upper case by now.
-	timeParts = regexp.MustCompile(`^(?:(?:MON|TUE|WED|THU|FRI|SAT|SUN)[A-Z]*,? )?` +
-		`(\d{4}[-/.]\d\d?[-/.]\d\d?|\d{8}|\d\d? [A-Z]+ \d{4}|[A-Z]+ \d\d?,? \d{4})` +
+	timeParts = regexp.MustCompile(`^(\d{4}[-/.]\d\d?[-/.]\d\d?|\d{8}|\d\d? [A-Z]+ \d{4}|[A-Z]+ \d\d?,? \d{4})` +
 		`(?:(?:T|,? )(\d\d?:\d\d(?::\d\d(?:[.,]\d+)?)?(?: ?[AP]M)?|\d\d? ?[AP]M|\d{4}(?:\d\d)?))? ?(.*)$`)
-	yearLast = regexp.MustCompile(`^\d\d?[-/.]\d\d?[-/.]\d\d`)
+	weekdayFirst = regexp.MustCompile(`^(MON|TUE|WED|THU|FRI|SAT|SUN)[A-Z]*,? `)
+	// date, ctime and git put the year after the time of day, and the zone before or after the year.
+	yearAfterClock = regexp.MustCompile(`^([A-Z]+ \d\d?|\d\d? [A-Z]+) (\d\d?:[\d:.]+(?: [AP]M)?)( \S+)? (\d{4})( \S+)?$`)
+	unixSeconds    = regexp.MustCompile(`^@(\d{1,11})(?:\.(\d{1,9}))?$`)
+	longNumber     = regexp.MustCompile(`^\d{9,}(?:\.\d+)?$`)
+	yearLast       = regexp.MustCompile(`^\d\d?[-/.]\d\d?[-/.]\d\d`)
 	// Go and JavaScript print the zone's name after its offset.
 	zoneOffset = regexp.MustCompile(`^(?:UTC|GMT)?([+-])([01]?\d|2[0-3])(?::?([0-5]\d))?(?: [A-Z]+| \([A-Z ]+\))?$`)
 
@@ -23,6 +27,7 @@ var (
 )
 
 // Time reads a moment: "2030-01-02T15:04:05Z", "2030-01-02 15:04 +01:00", "2 Jan 2030 3pm UTC", or a date for its midnight.
+// It also reads what date prints, a zone such as Europe/Berlin, and Unix seconds after an @.
 // A text without a zone is in local. It is an error if local is nil, or if its clocks skip that time or show it twice.
 func Time(text string, local *time.Location) (time.Time, error) {
 	if at, err := time.Parse(time.RFC3339, text); err == nil {
@@ -35,8 +40,19 @@ func Time(text string, local *time.Location) (time.Time, error) {
 		return fail("")
 	}
 	s := strings.ToUpper(strings.Join(strings.Fields(text), " "))
-	m := timeParts.FindStringSubmatch(s)
+	if m := unixSeconds.FindStringSubmatch(s); m != nil {
+		seconds, _ := strconv.ParseInt(m[1], 10, 64)
+		nanos, _ := strconv.ParseInt((m[2] + "000000000")[:9], 10, 64)
+		return time.Unix(seconds, nanos).UTC(), nil
+	}
+	weekday := ""
+	if m := weekdayFirst.FindStringSubmatch(s); m != nil {
+		weekday, s = m[1], s[len(m[0]):]
+	}
+	m := timeParts.FindStringSubmatch(yearAfterClock.ReplaceAllString(s, "$1 $4 $2$3$5"))
 	switch {
+	case longNumber.MatchString(s):
+		return fail("digits alone could be a Unix timestamp in seconds or milliseconds, or a date: write Unix seconds after an @, as in @1893596645")
 	case m == nil && yearLast.MatchString(s):
 		return fail("the order of day and month is ambiguous: begin with the year")
 	case m == nil:
@@ -45,6 +61,9 @@ func Time(text string, local *time.Location) (time.Time, error) {
 	date, ok := parseAny(dateLayouts, strings.ReplaceAll(m[1], ",", ""))
 	if !ok {
 		return fail("there is no such date")
+	}
+	if actual := date.Weekday().String(); weekday != "" && !strings.EqualFold(weekday, actual[:3]) {
+		return fail(date.Format("2 January 2006") + " is a " + actual + ": correct the date or the weekday")
 	}
 	clock, ok := parseAny(clockLayouts, strings.ReplaceAll(cmp.Or(m[2], "0:00"), " ", ""))
 	if !ok {
@@ -59,10 +78,15 @@ func Time(text string, local *time.Location) (time.Time, error) {
 		hours, _ := strconv.Atoi(offset[1] + offset[2])
 		minutes, _ := strconv.Atoi(offset[1] + cmp.Or(offset[3], "0"))
 		return withOffset(wall, hours*3600+minutes*60), nil
+	case placeName.MatchString(zone):
+		var err error
+		if local, err = Zone(zone); err != nil {
+			return fail("there is no such time zone")
+		}
 	case zone != "" && m[2] == "":
 		return fail("")
 	case zone != "":
-		return fail("write the zone as Z, UTC or an offset such as +01:00; names such as CST are ambiguous")
+		return fail("write the zone as Z, UTC, an offset such as +01:00 or a place such as Europe/Berlin; abbreviations such as CST are ambiguous")
 	case local == nil:
 		return fail("it has no zone: add Z for UTC, or an offset such as +01:00")
 	}

@@ -117,6 +117,29 @@ func TestTime_refusesWhatIsAmbiguous(t *testing.T) {
 	refuses(t, inUTC(nil), map[string]string{"2027-01-05T09:00:00": "no zone", "2027-01-05": "no zone"})
 }
 
+func TestTime_readsWhatProgramsPrint(t *testing.T) {
+	want := map[string]string{"@1798761600.25": "2027-01-01T00:00:00.25Z", "2027-01-02 America/New_York": "2027-01-02T05:00:00Z"}
+	for _, text := range []string{
+		"Sat Jan  2 15:04:05 UTC 2027", "Sat Jan  2 03:04:05 PM UTC 2027", "Sat  2 Jan 15:04:05 GMT 2027", "Sat Jan 2 16:04:05 2027 +0100",
+		"Sat Jan  2 18:04:05 +03 2027", "Sun Jan  3 00:04:05 2027", "Saturday, 02 Jan 2027 15:04:05 GMT", "@1798902245",
+		"2027-01-02 16:04:05 Europe/Berlin", "2027-01-02 10:04:05 am america/new york",
+	} {
+		want[text] = "2027-01-02T15:04:05Z"
+	}
+	reads(t, inUTC(zone(t, "Asia/Tokyo")), want)
+	refuses(t, inUTC(nil), map[string]string{
+		"1798761600": "Unix timestamp", "1798761600000": "Unix timestamp", "Mon, 02 Jan 2027 15:04:05 GMT": "2 January 2027 is a Saturday",
+		"Sat Jan  2 15:04:05 CST 2027": "abbreviations", "2027-01-02 15:04 Europe/Bonn": "no such time zone", "2027-10-31 02:30 Europe/Berlin": "twice",
+	})
+}
+
+func TestDuration_readsPythonsTimedelta(t *testing.T) {
+	reads(t, Duration, map[string]time.Duration{
+		"1 day, 2:03:04": day + 7384*time.Second, "2 days, 0:00:00.500000": 2*day + time.Second/2, "1 day 02:00:00": 26 * time.Hour, "-1:00:00": -time.Hour,
+	})
+	refuses(t, Duration, map[string]string{"-1 day, 23:00:00": "the minus could apply"})
+}
+
 func TestTime_aDateIsItsFirstMomentEvenIfTheClocksChangeAtMidnight(t *testing.T) {
 	reads(t, inUTC(zone(t, "America/Havana")), map[string]string{"2024-03-10": "2024-03-10T05:00:00Z", "2024-11-03": "2024-11-03T04:00:00Z"})
 }

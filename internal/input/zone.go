@@ -3,6 +3,7 @@ package input
 import (
 	"regexp"
 	"strings"
+	"time"
 )
 
 // zoneWords are the words of IANA's names that are not a capital followed by small letters. Go offers no list of the names.
@@ -26,3 +27,9 @@ func ZoneName(text string) string {
 		return strings.ToUpper(word[:1]) + strings.ToLower(word[1:])
 	})
 }
+
+// placeName matches IANA's names for places, in upper case. Unlike an abbreviation, each has one meaning.
+var placeName = regexp.MustCompile(`^[A-Z]+(/[A-Z][\w +-]*)+$`)
+
+// Zone returns the time zone with an IANA name, which can be written in any case.
+func Zone(text string) (*time.Location, error) { return time.LoadLocation(ZoneName(text)) }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -49,13 +50,52 @@ var shorthands = map[string]string{
 
 // Parse reads a line of five fields, or of six with the second first, or a shorthand such as "@daily".
 func Parse(text string) (*Line, error) {
+	l, err := parse(text)
+	if err != nil {
+		return nil, cmp.Or(trailingText(strings.Fields(text)), err)
+	}
+	return l, nil
+}
+
+var (
+	zoneWord = regexp.MustCompile(`^(UTC|GMT|[A-Z][a-z]+/[A-Z][\w/+-]+)$`)
+	// A command begins like a path or with a word. weekdayWord tells it from a sixth field with a mistake.
+	commandWord = regexp.MustCompile(`^([/~.$"'(]+[{/]?[A-Za-z]|[A-Za-z]{2})`)
+	weekdayWord = regexp.MustCompile(`(?i)^((sun|mon|tue|wed|thu|fri|sat)[a-z]*|su|mo|tu|we|th|fr|sa)([-,/#\d].*)?$`)
+)
+
+// trailingText says what else was copied from a crontab, if the fields begin with a whole line. It returns nil otherwise.
+func trailingText(fields []string) error {
+	for _, n := range []int{7, 6, 5, 1} {
+		if n >= len(fields) {
+			continue
+		}
+		line := strings.Join(fields[:n], " ")
+		if _, err := parse(line); err != nil {
+			continue
+		}
+		switch next := fields[n]; {
+		case next[0] == '#':
+			return fmt.Errorf("it ends with a comment; write only %.80q", line)
+		case zoneWord.MatchString(next):
+			return errZoneInLine
+		case commandWord.MatchString(next) && !weekdayWord.MatchString(next):
+			return fmt.Errorf("%.40q looks like the command of a crontab line; write only %.80q, because a schedule adds a task and a worker runs the command", next, line)
+		}
+	}
+	return nil
+}
+
+var errZoneInLine = errors.New("the time zone belongs in time_zone")
+
+func parse(text string) (*Line, error) {
 	l := &Line{}
 	word := strings.ToLower(strings.TrimSpace(text))
 	switch long, known := shorthands[word]; {
 	case known:
 		l.Recent, text = word != text, long
 	case strings.Contains(word, "tz="):
-		return nil, errors.New("the time zone belongs in time_zone")
+		return nil, errZoneInLine
 	case strings.HasPrefix(word, "@every"):
 		return nil, errors.New("an interval belongs in every")
 	case strings.HasPrefix(word, "@"):

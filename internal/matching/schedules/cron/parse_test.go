@@ -35,7 +35,9 @@ func TestParse_saysWhyItRefuses(t *testing.T) {
 		"0 0 */31 * *": "only the first value", "0 24 * * *": `hour "24": must be a number from 0 to 23`, "0 0 * * Mo": "a name such as MON",
 		"0 0 * * L": "needs a weekday", "0 0 * * MON#6": "from 1 to 5", "0 9 * * MON - FRI": "without blanks", ", * * * *": "incomplete",
 		"0 18 ? * MON-FRI *": "drop the year", "0 0 0 * * ? 2030": "start_at", "TZ=UTC @daily": "time_zone", "@every 5m": "belongs in every",
-		"@reboot": "the shorthands are",
+		"@reboot": "the shorthands are", "0 0 9 * * Mo": "a name such as MON", "0 9 * * * Europe/Berlin": "time_zone",
+		"0 9 * * * /usr/bin/job": `command of a crontab line; write only "0 9 * * *"`, "0 9 * * 1 root cd /srv && ./job": "crontab",
+		"@daily backup.sh": "crontab", "0 9 * * * # daily": `comment; write only "0 9 * * *"`, "0 0 9 * * FRI#3 #x": `only "0 0 9 * * FRI#3"`,
 	} {
 		_, err := Parse(text)
 		require.ErrorContains(t, err, why, text)
