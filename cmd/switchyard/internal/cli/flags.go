@@ -69,6 +69,38 @@ func (f TimeFlag) String() string {
 	return f.At.Format(time.RFC3339Nano)
 }
 
+// ZonedTimeFlag is a flag for a time that is read after all flags, because another one can name its zone.
+type ZonedTimeFlag struct{ text *string }
+
+func (f *ZonedTimeFlag) Type() string { return "time" }
+
+func (f *ZonedTimeFlag) Set(text string) error {
+	f.text = &text
+	return nil
+}
+
+func (f *ZonedTimeFlag) String() string {
+	if f.text == nil {
+		return ""
+	}
+	return *f.text
+}
+
+// In reads the time in the zone with that name, or like ParseTime if the name is empty. It is zero if the flag was not given.
+func (f *ZonedTimeFlag) In(zone string) (time.Time, error) {
+	switch {
+	case f.text == nil:
+		return time.Time{}, nil
+	case zone == "":
+		return ParseTime(*f.text)
+	}
+	local, err := input.Zone(zone)
+	if err != nil {
+		return time.Time{}, fmt.Errorf("cannot be read in the unknown time zone %.64q; use an IANA name such as Europe/Berlin", zone)
+	}
+	return input.Time(*f.text, local)
+}
+
 // Choice is a flag that takes one of a few words.
 type Choice struct {
 	Value   *string

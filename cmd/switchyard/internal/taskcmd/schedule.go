@@ -93,6 +93,7 @@ var onlyForAdd = []string{
 func newSchedulePutCommand(a *cli.App) *cobra.Command {
 	var s switchyard.Schedule
 	var missed, overlap string
+	var start, end cli.ZonedTimeFlag
 	var task addFlags
 	add := task.command(a)
 	c := &cobra.Command{
@@ -122,6 +123,12 @@ every deployment. The output has the schedule in words and its next runs.`,
 			if err != nil {
 				return cli.UsageOf(c, err)
 			}
+			if s.StartAt, err = start.In(s.TimeZone); err != nil {
+				return cli.UsageOf(c, fmt.Errorf("--start-at %w", err))
+			}
+			if s.EndAt, err = end.In(s.TimeZone); err != nil {
+				return cli.UsageOf(c, fmt.Errorf("--end-at %w", err))
+			}
 			s.Task.Payload = []byte(strings.Join(args[2:], ""))
 			return withSchedules(c.Context(), a, func(ctx context.Context, schedules switchyard.Schedules) error {
 				info, err := schedules.Put(ctx, args[0], args[1], s)
@@ -134,10 +141,10 @@ every deployment. The output has the schedule in words and its next runs.`,
 	}
 	fs := c.Flags()
 	fs.StringVar(&s.Cron, "cron", "", "cron `EXPRESSION`: five fields, six with the seconds first, or a name such as @daily")
-	fs.StringVar(&s.TimeZone, "time-zone", "", "`ZONE` of --cron, such as Europe/Berlin (default: UTC)")
+	fs.StringVar(&s.TimeZone, "time-zone", "", "`ZONE` of --cron, --start-at and --end-at, such as Europe/Berlin (default: UTC for --cron, local for the times)")
 	fs.DurationVar(&s.Every, "every", 0, "run at this interval, at least 1s")
-	fs.Var(cli.TimeFlag{At: &s.StartAt}, "start-at", "earliest run `TIME` (RFC 3339); intervals count from it")
-	fs.Var(cli.TimeFlag{At: &s.EndAt}, "end-at", "latest run `TIME` (RFC 3339)")
+	fs.Var(&start, "start-at", "earliest run `TIME` (RFC 3339); intervals count from it")
+	fs.Var(&end, "end-at", "latest run `TIME` (RFC 3339)")
 	fs.DurationVar(&s.Jitter, "jitter", 0, "delay each run by a random time up to this")
 	fs.StringVar(&missed, "missed", "one", "missed runs to catch up on: one, skip (none) or all")
 	fs.DurationVar(&s.Grace, "grace", 0, "how late a run can be before it counts as missed (default: 1m)")
