@@ -94,6 +94,9 @@ type Config struct {
 	Rebalancer RebalancerConfig `yaml:"rebalancer"`
 	// Limits limits requests and work in progress.
 	Limits api.Limits `yaml:"limits"`
+
+	// tildeDataDir is set if the file says "data_dir: ~", which is null in YAML, and the default applies for that reason.
+	tildeDataDir bool
 }
 
 // ConnectionsConfig limits the connections of clients. When a limit is reached, new connections

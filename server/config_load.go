@@ -43,6 +43,9 @@ func Settings() []Setting {
 	walk = func(t reflect.Type, prefix string, index []int) {
 		for i := range t.NumField() {
 			f := t.Field(i)
+			if !f.IsExported() {
+				continue
+			}
 			name := prefix + f.Tag.Get("yaml")
 			at := append(append([]int(nil), index...), i)
 			if f.Type.Kind() == reflect.Struct {
@@ -73,7 +76,7 @@ func written(v reflect.Value) string {
 // LoadConfig returns the configuration. It starts with the defaults. The YAML
 // file at path overrides them, unless path is empty, and the environment
 // overrides both. The environment has the format of os.Environ. The result has
-// been validated, and a ~ at the start of a path has been expanded. Errors name the file, the line and the setting.
+// been validated, and a ~ or $HOME at the start of a path has been expanded. Errors name the file, the line and the setting.
 func LoadConfig(path string, environ []string) (Config, error) {
 	c := DefaultConfig()
 	if path != "" {
@@ -105,6 +108,11 @@ func (c *Config) parse(text string) error {
 	}
 	if root.Kind != yaml.MappingNode {
 		return fmt.Errorf("line %d: expected settings with values, such as listen: 127.0.0.1:7480", root.Line)
+	}
+	for i := 0; i+1 < len(root.Content); i += 2 {
+		if value := root.Content[i+1]; root.Content[i].Value == "data_dir" {
+			c.tildeDataDir = value.Tag == "!!null" && value.Value == "~"
+		}
 	}
 	return decode(root, reflect.ValueOf(c).Elem(), "", map[string]int{})
 }
@@ -175,7 +183,7 @@ func decodeGroup(node *yaml.Node, group reflect.Value, groupName string, lines m
 // fieldNamed returns the zero Value if v has no field with that name in YAML.
 func fieldNamed(v reflect.Value, name string) reflect.Value {
 	for i := 0; v.Kind() == reflect.Struct && i < v.NumField(); i++ {
-		if v.Type().Field(i).Tag.Get("yaml") == name {
+		if f := v.Type().Field(i); f.IsExported() && f.Tag.Get("yaml") == name {
 			return v.Field(i)
 		}
 	}
@@ -239,6 +247,7 @@ func (c *Config) override(environ []string) error {
 	v := reflect.ValueOf(c).Elem()
 	for _, s := range Settings() {
 		if text, ok := env[s.Env]; ok {
+			c.tildeDataDir = c.tildeDataDir && s.Name != "data_dir"
 			if err := set(v.FieldByIndex(s.index), s.Name, text); err != nil {
 				return fmt.Errorf("%s %w", s.Env, err)
 			}

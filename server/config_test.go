@@ -88,6 +88,42 @@ func TestLoadConfig_expandsTheHomeDirectoryUnlessDataLiesInALiteralOne(t *testin
 	require.Contains(t, c.Warnings(nil)[0], "data_dir is ~/data in the working directory")
 }
 
+func TestLoadConfig_keepsDataInADirectoryThatIsNamedAfterAVariable(t *testing.T) {
+	t.Chdir(t.TempDir())
+	t.Setenv("HOME", "/home/ann")
+	c, err := load(t, "data_dir: ${HOME}/data")
+	require.NoError(t, err)
+	require.Equal(t, "/home/ann/data", c.DataDir)
+	_, err = load(t, "data_dir: $STATE/data")
+	require.ErrorContains(t, err, "data_dir: $STATE is not expanded")
+
+	for _, dir := range []string{"${HOME}/data", "$STATE/data"} {
+		require.NoError(t, os.MkdirAll(dir+"/raft", 0o700))
+		c, err = load(t, "data_dir: "+dir)
+		require.NoError(t, err)
+		require.Equal(t, dir, c.DataDir)
+		require.Contains(t, c.Warnings(nil)[0], "data_dir is "+dir+" in the working directory")
+		c.DataDir = "./" + dir
+		require.Empty(t, c.Warnings(nil))
+	}
+}
+
+func TestLoadConfig_refusesABareTildeUnlessTheDefaultHoldsData(t *testing.T) {
+	t.Chdir(t.TempDir())
+	_, err := load(t, "data_dir: ~")
+	require.ErrorContains(t, err, "YAML reads as no value")
+	_, err = load(t, "data_dir: ~", "SWITCHYARD_DATA_DIR=data")
+	require.NoError(t, err)
+	_, err = load(t, "data_dir: ~\nmemory: true\ntls.cert: ~")
+	require.NoError(t, err)
+
+	require.NoError(t, os.MkdirAll("switchyard-data/raft", 0o700))
+	c, err := load(t, "data_dir: ~")
+	require.NoError(t, err)
+	require.Equal(t, DefaultConfig().DataDir, c.DataDir)
+	require.Contains(t, c.Warnings(nil)[0], "the data is in ./switchyard-data")
+}
+
 func TestWarnings_nameWhatIsIgnoredOrInvisible(t *testing.T) {
 	c := DefaultConfig()
 	c.Cluster.Secret = "secret\n"

@@ -2,6 +2,7 @@ package server
 
 import (
 	"fmt"
+	"path/filepath"
 	"reflect"
 	"regexp"
 	"slices"
@@ -15,8 +16,14 @@ func (s Setting) isPath() bool {
 	return slices.ContainsFunc([]string{"_dir", "_file", ".cert", ".key", ".ca"}, func(end string) bool { return strings.HasSuffix(s.Name, end) })
 }
 
-// expandPaths expands ~ in the settings that are paths.
+const bareTilde = "data_dir is a bare ~, which YAML reads as no value, not as the home directory"
+
+// expandPaths expands ~ and $HOME in the settings that are paths.
 func (c *Config) expandPaths() error {
+	// No other path can be the home directory, so there a bare ~ can only mean null.
+	if c.tildeDataDir = c.tildeDataDir && !c.Memory; c.tildeDataDir && !textfile.InUse(c.DataDir) {
+		return fmt.Errorf("%s; write a path such as ~/switchyard-data, or remove the line to use %s", bareTilde, c.DataDir)
+	}
 	for _, s := range Settings() {
 		if v := reflect.ValueOf(c).Elem().FieldByIndex(s.index); s.isPath() {
 			path, err := textfile.ExpandHome(v.String())
@@ -37,11 +44,16 @@ var otherVariable = regexp.MustCompile(`^` + envPrefix + `((ADMIN_)?ADDRESS|API_
 // Warnings returns what probably does not do what was meant, in a configuration and in the environment from which it was loaded.
 // They never contain the value of a secret.
 func (c Config) Warnings(environ []string) (warnings []string) {
+	if c.tildeDataDir {
+		warnings = append(warnings, fmt.Sprintf("%s; the data is in %s, so write that", bareTilde, c.DataDir))
+	}
 	all := Settings()
 	for _, s := range all {
 		switch text, _ := reflect.ValueOf(c).FieldByIndex(s.index).Interface().(string); {
-		case s.isPath() && strings.HasPrefix(text, "~"):
-			warnings = append(warnings, fmt.Sprintf("%s is %s in the working directory, not in the home directory; "+
+		case s.isPath() && textfile.Unexpanded(text) && filepath.IsAbs(text):
+			warnings = append(warnings, fmt.Sprintf("%s is %s as it is written, because variables are not expanded; move it and write the full path", s.Name, text))
+		case s.isPath() && textfile.Unexpanded(text):
+			warnings = append(warnings, fmt.Sprintf("%s is %s in the working directory, because it exists there as it is written; "+
 				"move it and write the full path, or write ./%[2]s to keep it there", s.Name, text))
 		case text != strings.TrimSpace(text):
 			warnings = append(warnings, s.Name+" begins or ends with a space or a line break, which counts as a part of its value")

@@ -55,3 +55,24 @@ func TestExpandHome_leavesAPathThatHoldsDataAsItIsWritten(t *testing.T) {
 	_, err = ExpandHome("~/new")
 	require.ErrorContains(t, err, "cannot expand ~")
 }
+
+func TestExpandHome_createsNothingThatIsNamedAfterAVariable(t *testing.T) {
+	t.Chdir(t.TempDir())
+	t.Setenv("HOME", "/home/ann")
+	require.NoError(t, os.MkdirAll("$HOME/used/raft", 0o700))
+	require.NoError(t, os.MkdirAll("$OLD/raft", 0o700))
+	for path, want := range map[string]string{
+		"$HOME/new": "/home/ann/new", "${HOME}/new": "/home/ann/new", "$HOME": "$HOME", "$HOME/used": "$HOME/used", "./$HOME/new": "./$HOME/new",
+		"$OLD": "$OLD", "c$/a$b": "c$/a$b",
+	} {
+		got, err := ExpandHome(path)
+		require.NoError(t, err)
+		require.Equal(t, want, got)
+	}
+	for path, name := range map[string]string{
+		"$STATE/data": "$STATE", "a/${USER}/b": "${USER}", "~/data-$HOSTNAME": "$HOSTNAME", "a/$dir": "$dir", "$(POD)": "$(POD)", "%APPDATA%/a": "%APPDATA%",
+	} {
+		_, err := ExpandHome(path)
+		require.ErrorContains(t, err, name+" is not expanded")
+	}
+}
