@@ -47,3 +47,12 @@ func ReturnUnique(s *v1.TaskSpec) { s.Unique, _ = originUnique(s.Headers) }
 func Returned(b *rows.Body, s *v1.TaskSpec) {
 	_, b.Ties.Origin = originUnique(s.GetHeaders())
 }
+
+// ShowUnique moves the unique value of a dead letter from its header to the fields in which other tasks have it. It leaves
+// other tasks, and nil, as they are.
+func ShowUnique(t *v1.Task) {
+	if u, _ := originUnique(t.GetHeaders()); u != nil && t.Unique == "" && t.Headers[api.HeaderDeadLetter] == "true" {
+		t.Unique, t.UniqueReplaces = u.Value, u.Mode == v1.Unique_MODE_RUN_AGAIN
+		delete(t.Headers, api.HeaderOriginUnique)
+	}
+}

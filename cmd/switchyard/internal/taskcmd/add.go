@@ -29,7 +29,7 @@ const (
 
 type addFlags struct {
 	files, null, progress bool
-	raw, jsonl            bool
+	raw, jsonl, newIDs    bool
 	kind, id, runAt       string
 	headers               []string
 	delay, ttl, leaseTime time.Duration
@@ -49,6 +49,7 @@ func NewAddCommand(a *cli.App) *cobra.Command {
 	c := f.command(a)
 	c.Flags().BoolVar(&f.raw, "raw", false, "keep the bytes of each line of standard input, including a carriage return or a byte order mark")
 	c.Flags().BoolVar(&f.jsonl, "jsonl", false, "read one task with its options per line of standard input, as JSON")
+	c.Flags().BoolVar(&f.newIDs, "new-ids", false, "with --jsonl: ignore the IDs in the lines, to add tasks again that the queue has had")
 	return c
 }
 
@@ -72,7 +73,8 @@ its bytes through untouched.
 
 With --jsonl, each line is a JSON object with "payload", "headers" and any of the
 flags for a task, such as {"payload": "a", "delay": "5m"}. Flags on the command
-line are the defaults. "task list --jsonl" writes this format.
+line are the defaults. "task list --jsonl" writes this format. A line whose "id"
+the queue has had in the last 10 minutes adds nothing, unless you give --new-ids.
 
 If TRACEPARENT is set, the tasks continue that trace.`,
 		Example: `  switchyard add mails '{"to":"ann@example.com"}' --kind welcome --header tenant=acme
@@ -200,7 +202,7 @@ func (f *addFlags) task(c *cobra.Command) (switchyard.Task, error) {
 			t.Retry.Jitter = switchyard.NoJitter
 		}
 	}
-	err = f.unique.apply(c, &t)
+	err = f.unique.apply(c, &t, f.jsonl)
 	return t, err
 }
 
@@ -208,6 +210,8 @@ func (f *addFlags) task(c *cobra.Command) (switchyard.Task, error) {
 func (f *addFlags) source(a *cli.App, args []string) (bulkadd.Source, error) {
 	stdin := len(args) == 1 && args[0] == "-"
 	switch {
+	case f.newIDs && !f.jsonl:
+		return nil, errors.New("--new-ids applies to --jsonl only")
 	case f.jsonl && (f.files || f.null || f.raw):
 		return nil, errors.New("--jsonl cannot be combined with --files, --null or --raw")
 	case f.jsonl && len(args) > 0 && !stdin:

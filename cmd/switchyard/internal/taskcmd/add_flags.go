@@ -40,7 +40,8 @@ var uniqueModes = map[string]func(string) switchyard.Unique{
 
 var uniqueModeWords = slices.Collect(maps.Keys(uniqueModes))
 
-func (f *uniqueFlags) apply(c *cobra.Command, t *switchyard.Task) error {
+// apply sets the task's unique value. If the flags are only defaults, lines can still supply what they need.
+func (f *uniqueFlags) apply(c *cobra.Command, t *switchyard.Task, defaults bool) error {
 	given := c.Flags().Changed
 	mode := uniqueModes[input.Respell(f.mode, uniqueModeWords...)]
 	var modes []string
@@ -50,11 +51,11 @@ func (f *uniqueFlags) apply(c *cobra.Command, t *switchyard.Task) error {
 		}
 	}
 	switch {
-	case given("debounce-max") && !given("debounce"):
+	case given("debounce-max") && !given("debounce") && !defaults:
 		return errors.New("--debounce-max needs --debounce")
 	case len(modes) > 1:
 		return fmt.Errorf("use --%s or --%s, not both", modes[0], modes[1])
-	case len(modes) > 0 && !given("unique"):
+	case len(modes) > 0 && !given("unique") && !defaults:
 		return fmt.Errorf("--%s needs --unique VALUE", modes[0])
 	case mode == nil:
 		return fmt.Errorf("--unique-mode %q is not a mode; use %s, or the flag --debounce", f.mode, uniqueModeNames)

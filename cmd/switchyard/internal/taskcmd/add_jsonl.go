@@ -26,6 +26,13 @@ var contentFields = []string{"payload", "payload_base64", "headers", "expires_at
 // streamFlags are the flags of addFlags.command that are not about a task.
 var streamFlags = []string{"files", "null", "progress", "batch", "in-flight"}
 
+// rivals are flags that exclude each other. A line that chooses one side overrides the defaults of the others.
+var rivals = [][][]string{
+	{{"delay"}, {"run-at"}},
+	{{"unique-mode"}, {"unique-for"}, {"debounce", "debounce-max"}},
+	{{"no-backoff"}, {"backoff", "max-backoff", "backoff-multiplier", "jitter"}},
+}
+
 // lineReader turns lines into tasks. It is not safe for concurrent use.
 type lineReader struct {
 	// The flags on the command line apply to each line that does not set them itself.
@@ -55,6 +62,7 @@ func (r *lineReader) task(line []byte, now time.Time) (t switchyard.Task, err er
 		return t, err
 	}
 	r.flags = *r.defaults
+	r.flags.jsonl = false // Nothing can complete a line, so all checks apply.
 	r.command.Flags().VisitAll(func(f *pflag.Flag) { f.Changed = r.given(f.Name) })
 	for _, name := range r.fields[len(contentFields):] {
 		if value := fields[name]; value != nil {
@@ -63,11 +71,47 @@ func (r *lineReader) task(line []byte, now time.Time) (t switchyard.Task, err er
 			}
 		}
 	}
+	if err := r.dropDefaults(fields); err != nil {
+		return t, err
+	}
 	if t, err = r.flags.task(r.command); err != nil {
 		return t, err
 	}
+	if r.defaults.newIDs {
+		if t.ID = ""; fields["after"] != nil || fields["member_of"] != nil {
+			return t, errors.New("with --new-ids, a line cannot have after or member_of, which could name a replaced ID")
+		}
+	}
 	err = setContent(&t, fields, now)
 	return t, err
+}
+
+// dropDefaults unsets the flags of the command line that contradict a line, or that need something which it lacks.
+func (r *lineReader) dropDefaults(fields map[string]json.RawMessage) (err error) {
+	flags := r.command.Flags()
+	inLine := func(flag string) bool { return fields[strings.ReplaceAll(flag, "-", "_")] != nil }
+	chosen := func(flag string) bool { return inLine(flag) && flags.Lookup(flag).Value.String() != "false" }
+	drop := func(names ...string) {
+		for _, name := range names {
+			if f := flags.Lookup(name); f.Changed && !inLine(name) {
+				f.Changed, err = false, cmp.Or(err, f.Value.Set(f.DefValue))
+			}
+		}
+	}
+	for _, sides := range rivals {
+		for i, side := range sides {
+			if slices.ContainsFunc(side, chosen) {
+				drop(slices.Concat(slices.Concat(sides[:i], sides[i+1:])...)...)
+			}
+		}
+	}
+	if !flags.Changed("unique") {
+		drop("unique-mode", "unique-for", "debounce")
+	}
+	if !flags.Changed("debounce") {
+		drop("debounce-max")
+	}
+	return err
 }
 
 // fieldsOf returns the fields of a line that are not null, by the names in r.fields.

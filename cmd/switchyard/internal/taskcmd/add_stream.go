@@ -88,6 +88,10 @@ func addStream(parent context.Context, a *cli.App, queue string, newReader func(
 	if printErr := printAddSummary(a, v, took); printErr != nil {
 		return printErr
 	}
+	if f.jsonl && !f.newIDs && s.AlreadyAdded > 0 {
+		fmt.Fprintf(a.Stderr, "warning: %s nothing, because the queue remembers an ID until 10 minutes after its add, even if the task is gone; "+
+			"to add such lines as new tasks, use --new-ids\n", text.Counted(s.AlreadyAdded, "line added", "lines added"))
+	}
 	_, unreadable := errors.AsType[input.EncodingError](err)
 	switch {
 	case errors.Is(err, context.Canceled):

@@ -16,6 +16,7 @@ import (
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/cli"
+	"github.com/switchyard-dev/switchyard/internal/matching/convert"
 )
 
 // taskLine is what "task list --jsonl" writes.
@@ -97,7 +98,7 @@ func complete(ctx context.Context, a *cli.App, conn *cli.Conn, queue string, tas
 
 func writeLines(out io.Writer, tasks []*v1.Task, lost losses) error {
 	for _, t := range tasks {
-		if !lost.count(t) {
+		if convert.ShowUnique(t); !lost.count(t) {
 			continue
 		}
 		if err := cli.WriteJSONLine(out, lineOf(t)); err != nil {
