@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"regexp"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -80,7 +81,9 @@ func (a *App) Explain(err error) (code int, text string) {
 		return ExitFailed, err.Error()
 	}
 	e := reason.From(err)
-	switch {
+	switch answer := proxyAnswer(e); {
+	case answer != "":
+		return CodeOf(e.Code()), fmt.Sprintf("a proxy or another web server at %s answered in place of Switchyard, with HTTP %s; %s", a.Address, answer, proxyHint(answer))
 	case unreachable(e):
 		text = fmt.Sprintf("cannot reach a server at %s: %s", a.Address, cmp.Or(a.certificateProblem(), dialProblem(e.Message())))
 		if a.Getenv("SWITCHYARD_ADDRESS") == "" && a.Address == server.DefaultListen { // probably a first run
@@ -174,6 +177,30 @@ func unreachable(e *reason.Error) bool {
 	return false
 }
 
+// httpStatus finds the status of an answer that is not gRPC. gRPC exposes it only in its message, followed by the whole page.
+var httpStatus = regexp.MustCompile(`unexpected HTTP status code received from server: (\d{3} \([^)]*\))`)
+
+// proxyAnswer returns a status such as "502 (Bad Gateway)" if something other than a node has answered.
+func proxyAnswer(e *reason.Error) string {
+	switch m := httpStatus.FindStringSubmatch(e.Message()); e.Reason() {
+	case reason.NotReady, reason.Internal, reason.UnknownMethod: // what an error without a reason gets
+		if m != nil {
+			return m[1]
+		}
+	}
+	return ""
+}
+
+func proxyHint(answer string) string {
+	switch answer[:3] {
+	case "502", "503", "504":
+		return "check that a node runs behind it, and that it passes gRPC on"
+	case "401", "403", "413", "429":
+		return "check its rules and limits"
+	}
+	return "check the address, and that it passes gRPC on (in nginx, with grpc_pass)"
+}
+
 // dialProblem cuts gRPC's nested connection errors down to their cause.
 func dialProblem(text string) string {
 	for _, before := range []string{"desc = ", "while dialing: ", "connect: ", "lookup "} {
@@ -182,7 +209,10 @@ func dialProblem(text string) string {
 		}
 	}
 	if strings.Contains(text, "error reading server preface") {
-		return "it closed the connection (if it uses TLS, use https:// or --ca)"
+		return "it closed the connection (if it uses TLS, use https:// or --ca; if it is a proxy, it must pass gRPC on, in nginx with http2 and grpc_pass)"
+	}
+	if strings.Contains(text, "no application protocol") || strings.Contains(text, "missing selected ALPN property") {
+		return "it does not offer HTTP/2 (if it is a proxy, it must pass gRPC on, in nginx with http2 and grpc_pass)"
 	}
 	return strings.Trim(text, `"`)
 }
