@@ -141,7 +141,7 @@ func (o *overview) judge() {
 		found, n = troubled, len(troubled)
 	}
 	o.Named = found[:min(n, namedQueues)]
-	others := having(func(q queueRow) bool { return q.Level() == "" && !q.Paused() })
+	others := having(func(q queueRow) bool { return q.Level() == "" && !q.Paused() && !q.OnlyDead() })
 	switch {
 	case n > len(o.Named):
 		o.Rest = "See the list for more."

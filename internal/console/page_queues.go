@@ -296,8 +296,21 @@ func (q queueRow) Stuck() bool {
 	return q.because(v1.QueueExplanation_CAUSE_STALLED) || q.because(v1.QueueExplanation_CAUSE_BLOCKED)
 }
 
-// Losing reports whether tasks have lately expired in a queue that would otherwise seem to be on time.
-func (q queueRow) Losing() bool { return q.because(v1.QueueExplanation_CAUSE_EXPIRED) }
+// Losing reports whether tasks have lately expired or died in a queue that would otherwise seem to be on time.
+func (q queueRow) Losing() bool { return q.because(v1.QueueExplanation_CAUSE_EXPIRED) || q.Died() }
+
+// Died reports whether failures that have stopped have left dead tasks.
+func (q queueRow) Died() bool { return q.found(diagnosis.RecentFailures) }
+
+// OnlyDead reports whether the queue has nothing but dead tasks.
+func (q queueRow) OnlyDead() bool {
+	all := q.Explanation.GetFindings()
+	return len(all) > 0 && all[0].GetCause() == string(diagnosis.TasksDead)
+}
+
+func (q queueRow) found(cause diagnosis.Cause) bool {
+	return slices.ContainsFunc(q.Explanation.GetFindings(), func(f *v1.Finding) bool { return f.GetCause() == string(cause) })
+}
 
 // Unreached reports whether a partition of the queue has not answered.
 func (q queueRow) Unreached() bool { return q.Explanation == nil }
@@ -347,6 +360,8 @@ func (q queueRow) State() string {
 		return "No workers"
 	case q.because(v1.QueueExplanation_CAUSE_DEAD_LETTERS):
 		return "Dead letters"
+	case q.OnlyDead():
+		return "Dead tasks"
 	}
 	return "On time"
 }
@@ -410,8 +425,7 @@ func (q queueRow) FailsOften() bool { return q.FailShare() >= failingShare }
 
 // Failing reports whether the server has found failing attempts, even if no task waits because of them.
 func (q queueRow) Failing() bool {
-	return q.because(v1.QueueExplanation_CAUSE_FAILURES) ||
-		slices.ContainsFunc(q.Explanation.GetFindings(), func(f *v1.Finding) bool { return f.GetCause() == string(diagnosis.AttemptsFailing) })
+	return q.because(v1.QueueExplanation_CAUSE_FAILURES) || q.found(diagnosis.AttemptsFailing)
 }
 
 // MostlyFailing reports whether more attempts fail than succeed.

@@ -18,6 +18,8 @@ func TestOverview_beginsWithTheWorstThatIsTheCase(t *testing.T) {
 	blocked := queueRow{Explanation: &v1.QueueExplanation{Cause: v1.QueueExplanation_CAUSE_BLOCKED}}
 	flaky := queueRow{Explanation: &v1.QueueExplanation{Cause: v1.QueueExplanation_CAUSE_NONE, Summary: "keeping up; 8% of attempts are failing", Findings: []*v1.Finding{{Cause: "keeping_up"}, {Cause: "attempts_failing"}}}}
 	require.Equal(t, "Failing: Keeping up; 8% of attempts are failing", flaky.State()+": "+flaky.Cause())
+	dead := queueRow{Explanation: &v1.QueueExplanation{Cause: v1.QueueExplanation_CAUSE_NONE, Findings: []*v1.Finding{{Cause: "tasks_dead"}}}}
+	died := queueRow{Explanation: &v1.QueueExplanation{Cause: v1.QueueExplanation_CAUSE_NONE, Findings: []*v1.Finding{{Cause: "tasks_dead"}, {Cause: "recent_failures"}}}}
 	for want, o := range map[string]overview{
 		"Overview: No queues are behind.":                                {Rows: []queueRow{fine, paused}},
 		"Both queues are behind: ":                                       {Rows: []queueRow{behind, behind}},
@@ -26,6 +28,8 @@ func TestOverview_beginsWithTheWorstThatIsTheCase(t *testing.T) {
 		"One of three queues is failing, two are behind: ":               {Rows: []queueRow{failing, behind, behind}},
 		"One of two queues is failing: One is on time.":                  {Rows: []queueRow{failing, fine}},
 		"The queue is losing tasks: ":                                    {Rows: []queueRow{{Explanation: &v1.QueueExplanation{Cause: v1.QueueExplanation_CAUSE_EXPIRED}}}},
+		"One of two queues is losing tasks, one is behind: ":             {Rows: []queueRow{died, behind}},
+		"One of two queues is behind: ":                                  {Rows: []queueRow{behind, dead}},
 		"The queue is failing: ":                                         {Rows: []queueRow{flaky}},
 		"One of two queues is stuck: One is on time.":                    {Rows: []queueRow{blocked, fine}},
 		"One of two queues cannot be reached: ":                          {Rows: []queueRow{{}, behind}},

@@ -91,7 +91,7 @@ func (x *Explainer) ListQueueHistories(ctx context.Context, req *v1.ListQueueHis
 			x.addDetails(ctx, row, &state)
 			e := lag.Explain(state, minutes, lag.Options{LateAfter: req.GetLateAfter().AsDuration()})
 			entry.Explanation = explanationProto(row, &state, &e)
-			rank = lag.Rank{Name: names[i], Behind: e.Behind, Cause: e.Cause, Harm: lag.Harm(&state, &e), Dead: state.Dead > 0, Age: state.Age, Rate: e.AddRate + e.CompleteRate}
+			rank = lag.Rank{Name: names[i], Behind: e.Behind, Cause: e.Cause, Harm: lag.Harm(&state, &e), Dead: state.Dead, Age: state.Age, Rate: e.AddRate + e.CompleteRate}
 		} else if ctx.Err() != nil {
 			entry.Error = "a partition did not answer in time"
 		} else {

@@ -62,6 +62,7 @@ const (
 	KeysStopped       Cause = "keys_stopped"
 	TasksDelayed      Cause = "tasks_delayed"
 	TasksDead         Cause = "tasks_dead"
+	RecentFailures    Cause = "recent_failures"
 	TasksOutgoing     Cause = "tasks_outgoing"
 	DeadLetters       Cause = "dead_letters"
 	TasksExpired      Cause = "tasks_expired"

@@ -87,6 +87,8 @@ func (f Finding) Text() string {
 		return tasksAre + " delayed or retrying"
 	case TasksDead:
 		return tasksAre + " dead"
+	case RecentFailures:
+		return "attempts have failed in the last hour"
 	case TasksOutgoing:
 		return tasksAre + " waiting to enter another queue"
 	case DeadLetters:

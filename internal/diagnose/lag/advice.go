@@ -50,9 +50,32 @@ func (q *queue) advise() {
 	if q.Dead > 0 && quiet && !finding.Has(q.Findings, finding.TasksDead) {
 		q.report(finding.Finding{Cause: finding.TasksDead, Tasks: q.Dead}, finding.Remedy{Action: finding.ShowErrors})
 	}
+	q.judgeDeaths()
 	// Silent workers use up concurrency and the slots of their keys, and raising those limits would not help.
 	if first := &q.Findings[0]; q.Silent.Tasks == 0 || q.Cause != ConcurrencyLimit && q.Cause != Held && (q.Cause != Stalled || q.Leased > 0) {
 		first.Remedies = append(first.Remedies, q.remedies(first.Cause)...)
+	}
+}
+
+// NotableFailures counts the failed attempts of some minutes. Minutes in which failures were rare are left out, or old
+// dead tasks would keep a healthy queue in trouble forever.
+func NotableFailures(minutes []Minute) (failed int64) {
+	for i := range minutes {
+		if m := &minutes[i]; m.Failed >= notableShare*attempts(m.Work) {
+			failed += int64(m.Failed)
+		}
+	}
+	return failed
+}
+
+// judgeDeaths keeps a queue in trouble after its failures have stopped, as long as their tasks are dead. The times of the
+// deaths are unknown, so the failed attempts of the last hour stand for them.
+func (q *queue) judgeDeaths() {
+	if q.Paused {
+		return
+	}
+	if q.Died = min(q.Dead, NotableFailures(q.minutes)); q.Died > 0 && q.Cause != Failures && !finding.Has(q.Findings, finding.AttemptsFailing) {
+		q.report(finding.Finding{Cause: finding.RecentFailures})
 	}
 }
 

@@ -64,6 +64,8 @@ type Explanation struct {
 	Standstill, PutBack bool
 	// Mute is set if workers hold tasks and report nothing. Hung and dead workers look alike until their leases expire.
 	Mute bool
+	// Died estimates how many of the dead tasks have died within the last hour.
+	Died int64
 	// DoneIn is the time until the backlog is drained at these rates, or 0 if there is none or it never drains.
 	DoneIn time.Duration
 	Demand

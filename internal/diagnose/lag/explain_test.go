@@ -204,7 +204,8 @@ func TestHarm_weighsFailuresAgainstWaits(t *testing.T) {
 func TestCompare_putsTroubleFirst(t *testing.T) {
 	want := []Rank{
 		{Name: "unreached", Unreached: true}, {Name: "failing", Cause: Failures, Harm: 9},
-		{Name: "latest", Behind: true, Harm: 3, Age: time.Hour}, {Name: "late", Behind: true, Harm: 3, Age: time.Minute, Rate: 9}, {Name: "dead", Dead: true},
+		{Name: "latest", Behind: true, Harm: 3, Age: time.Hour}, {Name: "late", Behind: true, Harm: 3, Age: time.Minute, Rate: 9},
+		{Name: "many dead", Dead: 26}, {Name: "dead", Dead: 1, Rate: 9},
 		{Name: "waiting", Cause: NoWorkers, Rate: 1}, {Name: "busy", Cause: None, Rate: 50}, {Name: "a", Cause: None}, {Name: "b"},
 	}
 	got := slices.Clone(want)

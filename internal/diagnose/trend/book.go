@@ -297,6 +297,8 @@ func (b *book) enter(end time.Time, reports activities) {
 			s.raiseWorkers(int64(state.Workers))
 		}
 		minutes = b.appendMinutes(minutes[:0], r, now)
+		// The number of dead tasks is unknown. An upper bound gets the queue onto a list, which is then sorted by exact counts.
+		state.Dead *= max(lag.NotableFailures(minutes), 1)
 		e := lag.Explain(state, minutes, lag.Options{})
 		r.cause, r.wanted, r.rate = e.Cause, int32(e.Wanted), float32(e.AddRate+e.CompleteRate)
 		r.harm = pack(lag.Harm(&state, &e))
@@ -345,7 +347,7 @@ func (b *book) ranking(namespace string, lateAfter time.Duration) []string {
 		if name.Namespace == namespace {
 			c := &r.count
 			all = append(all, lag.Rank{Name: name.Queue, Behind: c.Age > lateAfter && !c.Paused && r.cause != lag.DeadLetters, Cause: r.cause,
-				Harm: r.harm.value(), Dead: c.Dead, Age: c.Age, Rate: float64(r.rate)})
+				Harm: r.harm.value(), Dead: one(c.Dead), Age: c.Age, Rate: float64(r.rate)})
 		}
 	}
 	// Callers can name any namespace, so only those with queues may take room.

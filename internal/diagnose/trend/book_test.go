@@ -224,3 +224,22 @@ func BenchmarkTick(b *testing.B) {
 		m++
 	}
 }
+
+func TestBook_ranksFreshDeadTasksByTheirNumberAfterTheFailuresHaveStopped(t *testing.T) {
+	b, reports := newBook(10), activities{}
+	for queue, n := range map[string]int64{"boom": 26, "a-single": 1} {
+		reports.add(&v1.QueueActivity{Namespace: "default", Queue: queue, Added: n, Failed: n})
+	}
+	// Its dead tasks are old, and retries make up for its few failures.
+	reports.add(&v1.QueueActivity{Namespace: "default", Queue: "busy", Added: 5000, Completed: 5000, Failed: 50})
+	b.enter(at(0), reports)
+	for m := 1; m < 20; m++ {
+		b.setCounts(at(m), maps.All(map[Name]Count{
+			{"default", "boom"}: {Dead: true}, {"default", "a-single"}: {Dead: true}, {"default", "busy"}: {Dead: true},
+			{"default", "late"}: {Ready: 2, Age: 2 * time.Minute},
+		}))
+		b.enter(at(m), activities{})
+		b.enter(at(m).Add(tick), activities{})
+		require.Equal(t, []string{"boom", "late", "a-single", "busy"}, b.ranking("default", time.Minute), "minute %d", m)
+	}
+}
