@@ -177,6 +177,11 @@ func trouble(e *v1.QueueExplanation) string {
 	case v1.QueueExplanation_CAUSE_EXPIRED:
 		return "losing tasks"
 	}
+	for _, f := range e.GetFindings() {
+		if f.GetCause() == string(finding.RecentFailures) {
+			return "losing tasks"
+		}
+	}
 	return ""
 }
 

@@ -69,3 +69,8 @@ func TestPerMinute_makesNoRateOfABurst(t *testing.T) {
 	whole := &v1.QueueMinute{Added: 130_000, Recorded: durationpb.New(time.Minute)}
 	require.EqualValues(t, 120_000, perMinute([]*v1.QueueMinute{whole, burst}, (*v1.QueueMinute).GetAdded)(burst))
 }
+
+func TestHeadline_countsAQueueWithFreshDeadTasks(t *testing.T) {
+	e := &v1.QueueExplanation{Cause: v1.QueueExplanation_CAUSE_NONE, Findings: []*v1.Finding{{Cause: "tasks_dead"}, {Cause: "recent_failures"}}}
+	require.Contains(t, headline(&v1.ListQueueHistoriesResponse{Queues: []*v1.ListQueueHistoriesResponse_Entry{{Explanation: e}}}), "1 losing tasks")
+}
