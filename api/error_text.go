@@ -1,6 +1,7 @@
 package api
 
 import (
+	"regexp"
 	"strings"
 	"unicode/utf8"
 )
@@ -29,22 +30,39 @@ func CutError(text string, limit int) string {
 // the exception of a Python traceback, the root cause of a Java exception, or else the last line. The last frame of a
 // traceback is included if it has at most maxFrame bytes.
 func conclusion(text string, maxFrame int) int {
-	if frame := strings.LastIndex(text, "\n  File \""); frame >= 0 {
-		at := frame
-		for line := range strings.Lines(text[frame+1:]) {
-			if strings.IndexByte(" \t\r\n", line[0]) < 0 {
-				if at-frame <= maxFrame {
-					return frame
-				}
-				return at
-			}
-			at += len(line)
+	frame, found, at := -1, -1, -1
+	for line := range strings.Lines(text) {
+		switch plain := undecorated(line); {
+		case at >= 0 && strings.HasPrefix(plain, `  File "`), strings.Contains(plain, "+-+---------------- 1 -"):
+			frame, found = at, -1
+		case frame >= 0 && found < 0 && plain != "" && strings.IndexByte(" \t\r\n", plain[0]) < 0:
+			found = at
 		}
+		at += len(line)
+	}
+	if found >= 0 && found-frame <= maxFrame {
+		return frame
+	} else if found >= 0 {
+		return found
 	}
 	if at := strings.LastIndex(text, "\nCaused by: "); at >= 0 {
 		return at
 	}
 	return strings.LastIndexByte(strings.TrimRight(text, " \t\r\n"), '\n')
+}
+
+// colour matches the escape sequences with which programs colour their output.
+var colour = regexp.MustCompile(`\x1b\[[0-9;:]*[mK]`)
+
+// undecorated returns a line without colours, and without the bar that Python draws beside an ExceptionGroup.
+func undecorated(line string) string {
+	if strings.Contains(line, "\x1b[") {
+		line = colour.ReplaceAllString(line, "")
+	}
+	if rest, boxed := strings.CutPrefix(strings.TrimLeft(line, " "), "| "); boxed && strings.HasPrefix(line, "  ") {
+		return rest
+	}
+	return line
 }
 
 func cutMiddle(text string, limit int) string {

@@ -7,6 +7,7 @@ import (
 
 const (
 	pythonTraceback = "Traceback (most recent call last):"
+	boxBottom       = "------------------------------------"
 	javaCause       = "\nCaused by: "
 )
 
@@ -15,22 +16,43 @@ const maxHeadline = 400
 
 // Headline returns what lists show of an error: the part that decides its group, on one line.
 func Headline(text string) string {
-	line := strings.Join(strings.Fields(message(unboxed(strings.ToValidUTF8(text, "\uFFFD")))), " ")
+	line := strings.Join(strings.Fields(message(undecorated(strings.ToValidUTF8(text, "\uFFFD")))), " ")
 	if len(line) > maxHeadline {
 		return cut(line, maxHeadline-len("…")) + "…"
 	}
 	return line
 }
 
-// box matches what Python draws around the tracebacks of an ExceptionGroup.
-var box = regexp.MustCompile(`(?m)^ +(?:\| ?|\+-.*)`)
+var (
+	// colour matches the escape sequences with which programs colour their output.
+	colour = regexp.MustCompile(`\x1b\[[0-9;:]*[mK]`)
+	// box matches what Python draws around the tracebacks of an ExceptionGroup.
+	box = regexp.MustCompile(`(?m)^ +(?:\| ?|\+-.*)`)
+	// member matches what comes before an exception of a group. Its traceback may be missing, or may have been cut out.
+	member = regexp.MustCompile(`(?m)\(\d+ sub-exceptions?\)\r?$|^ +\+[-+]+ \d+ -+\r?$`)
+)
 
-// unboxed turns the tracebacks of an ExceptionGroup into ordinary ones, so that the last of its exceptions counts.
-func unboxed(text string) string {
-	if !strings.Contains(text, "+ Exception Group "+pythonTraceback) {
+// Uncoloured returns an error without the escape sequences that colour it in a terminal.
+func Uncoloured(text string) string {
+	if !strings.Contains(text, "\x1b[") {
 		return text
 	}
-	return box.ReplaceAllString(text, "")
+	return colour.ReplaceAllString(text, "")
+}
+
+// undecorated removes colours, and turns the tracebacks of an ExceptionGroup into ordinary ones, so that the last of its
+// exceptions counts.
+func undecorated(text string) string {
+	text = Uncoloured(text)
+	// The beginning of a box is lost if much output came before it.
+	if !strings.Contains(text, "+ Exception Group "+pythonTraceback) && !strings.Contains(text, "\n    +"+boxBottom) {
+		return text
+	}
+	// If a cut has taken out the group's own exception, the next one is that of a member.
+	if head, tail, ok := strings.Cut(text, " […] "); ok && !strings.Contains(head, " sub-exception") {
+		text = head + strings.Replace(tail, "\n", "\n"+pythonTraceback+"\n", 1)
+	}
+	return box.ReplaceAllString(member.ReplaceAllString(text, "$0\n"+pythonTraceback), "")
 }
 
 // message returns an error without its stack trace, which changes with every release and every caller.

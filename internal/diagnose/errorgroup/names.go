@@ -69,9 +69,6 @@ func (v Value) shown() string {
 // key is the same for the errors of one group.
 func (p Pattern) key() string {
 	key := p.Shape
-	if p.boxed != nil {
-		key += "\t" + p.boxed.Shape
-	}
 	for _, v := range p.Values {
 		switch v.Role {
 		case Subject:
@@ -83,13 +80,13 @@ func (p Pattern) key() string {
 	return key
 }
 
-// BroadID returns the ID of the group that the error is in if identifiers count as data. Release 1c08e9f6 knows only these
-// groups, so stored marks and filters have their IDs.
-func (p Pattern) BroadID() string { return digest(cmp.Or(p.boxed, &p).Shape) }
+// BroadID returns the ID of the group that the error is in if identifiers count as data, and colours and boxes as
+// text. Release 1c08e9f6 knows only these groups, so stored marks and filters have their IDs.
+func (p Pattern) BroadID() string { return digest(cmp.Or(p.printed, &p).Shape) }
 
 // broad returns the pattern of the broad group.
 func (p Pattern) broad() Pattern {
-	p = *cmp.Or(p.boxed, &p)
+	p = *cmp.Or(p.printed, &p)
 	p.Values = slices.Clone(p.Values)
 	for i := range p.Values {
 		p.Values[i].Role = Data
@@ -101,6 +98,7 @@ func (p Pattern) broad() Pattern {
 func (p Pattern) In(id string) bool { return id == p.BroadID() || id == p.ID() }
 
 // Akin reports whether one of two IDs may be that of the other's broad group.
+// It does not recognise the broad groups of errors with colours or boxes.
 func Akin(a, b string) bool {
 	return len(a) == IDLength && strings.HasPrefix(b, a[:kinLength])
 }

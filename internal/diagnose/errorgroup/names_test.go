@@ -2,6 +2,7 @@ package errorgroup
 
 import (
 	"fmt"
+	"os"
 	"strings"
 	"testing"
 
@@ -66,4 +67,32 @@ func TestHeadline_ofAnExceptionGroupIsItsLastException(t *testing.T) {
 	require.Equal(t, "KeyError: 'email'", Parse(text).String())
 	require.Equal(t, digest("+ Exception Group Traceback (most recent call last): | File \x00, line \x00, in main"), Parse(text).BroadID())
 	require.Equal(t, Parse(text).BroadID(), Parse(text).broad().ID())
+}
+
+// The files are the output of Python 3.11.
+func TestParse_tellsExceptionGroupsApartByTheirCausesWhereverTheyAreCut(t *testing.T) {
+	const key, connection = "KeyError: 'email'", "ConnectionError: mail server is down"
+	for name, want := range map[string]string{"key": key, "bare": key, "connection": connection, "long": connection} {
+		output, err := os.ReadFile("testdata/group_" + name + ".txt")
+		require.NoError(t, err)
+		for _, before := range []string{"", strings.Repeat("sending a mail\n", 400)} {
+			for limit := 512; limit < 5000; limit += 37 {
+				text := api.CutError("exit status 1: "+strings.TrimSpace(before+string(output)), limit)
+				require.Equal(t, want, Headline(text), text)
+				require.Equal(t, Parse(want).ID(), Parse(text).ID(), text)
+			}
+		}
+	}
+}
+
+func TestParse_ignoresColoursButKeepsTheBroadIDOfARelease(t *testing.T) {
+	const frame = "  File \x1b[35m\"/app/worker.py\"\x1b[0m, line \x1b[35m4\x1b[0m, in \x1b[35msend\x1b[0m\n    \x1b[31morder\x1b[0m\x1b[1;31m[\"email\"]\x1b[0m\n"
+	const exception = "\x1b[1;35mKeyError\x1b[0m: \x1b[35m'email'\x1b[0m"
+	text := pythonTraceback + "\n" + strings.Repeat(frame, 90) + exception + "\n" + strings.Repeat("cleaning up\n", 500)
+	for _, limit := range []int{512, 4096, 1 << 20} {
+		cut := api.CutError(text, limit)
+		require.Equal(t, "KeyError: 'email'", Headline(cut))
+		require.Equal(t, Parse("KeyError: 'email'").ID(), Parse(cut).ID())
+		require.Equal(t, digest(parse(exception).Shape), Parse(cut).BroadID())
+	}
 }

@@ -50,13 +50,13 @@ type Pattern struct {
 	Shape  string
 	Values []Value
 
-	// boxed is the pattern of an ExceptionGroup as it was printed, which decides its broad group.
-	boxed *Pattern
+	// printed is the pattern of an error with its colours or its box, if it has any. It decides the broad group.
+	printed *Pattern
 }
 
 // ID returns the ID of the pattern's group, which is the same in all queues.
 func (p Pattern) ID() string {
-	return p.BroadID()[:kinLength] + digest(p.key())[kinLength:]
+	return digest(p.Shape)[:kinLength] + digest(p.key())[kinLength:]
 }
 
 func digest(s string) string {
@@ -91,10 +91,10 @@ func ValidID(id string) bool {
 // Parse returns the pattern of an error. It accepts any bytes.
 func Parse(text string) Pattern {
 	text = strings.ToValidUTF8(text, "\uFFFD")
-	plain := unboxed(text)
+	plain := undecorated(text)
 	p := parse(plain)
 	if plain != text {
-		p.boxed = new(parse(text))
+		p.printed = new(parse(text))
 	}
 	return p
 }

@@ -15,6 +15,8 @@ const (
 	// keptValues is the number of values that are counted for one place of a pattern.
 	keptValues    = 8
 	maxValueBytes = 80
+	// keptBroadIDs bounds Group.BroadIDs.
+	keptBroadIDs = 16
 )
 
 // Failure is a task whose last attempt has failed, or that is dead.
@@ -29,7 +31,9 @@ type Failure[T any] struct {
 
 // Group describes the tasks whose last errors have one shape.
 type Group[T any] struct {
-	ID, BroadID    string
+	ID string
+	// BroadIDs are the broad groups of its errors. There are several if these differ in their colours or boxes.
+	BroadIDs       []string
 	Retrying, Dead int64
 	// Newest is the task that has failed last, and Oldest the one that was added first.
 	Newest Failure[T]
@@ -117,17 +121,22 @@ type Tally[T any] struct {
 // Add counts a failure.
 func (t *Tally[T]) Add(f Failure[T]) {
 	p := Parse(f.Error)
-	if p.key() != p.Shape && t.Broad != nil && t.Broad(p.BroadID()) {
+	if (p.key() != p.Shape || p.printed != nil) && t.Broad != nil && t.Broad(p.BroadID()) {
 		p = p.broad()
 	}
 	g := t.byKey[p.key()]
 	if g == nil {
-		g = &Group[T]{ID: p.ID(), BroadID: p.BroadID(), Newest: f, Oldest: f.Task, Earliest: f.At, shape: p.Shape, key: p.key(), oldestAdded: f.AddedAt}
+		g = &Group[T]{ID: p.ID(), BroadIDs: []string{digest(p.Shape)}, Newest: f, Oldest: f.Task, Earliest: f.At, shape: p.Shape, key: p.key(), oldestAdded: f.AddedAt}
 		g.Hour, g.Day = historyUntil(t.Now, HourStep), historyUntil(t.Now, DayStep)
 		for _, v := range p.Values {
 			g.Variables = append(g.Variables, Variable{Class: v.Class, shown: strings.Clone(v.shown())})
 		}
 		t.insert(g)
+	}
+	if p.printed != nil && len(g.BroadIDs) < keptBroadIDs {
+		if id := p.BroadID(); !slices.Contains(g.BroadIDs, id) {
+			g.BroadIDs = append(g.BroadIDs, id)
+		}
 	}
 	if f.Dead {
 		g.Dead++

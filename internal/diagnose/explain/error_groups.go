@@ -254,11 +254,11 @@ func valuesProto(name string, c *errorgroup.Counter) *v1.ErrorGroup_Values {
 	return p
 }
 
-// markOf returns the latest mark of a group or of its broad group. The marks are in the order in which they were made.
+// markOf returns the latest mark of a group or of its broad groups. The marks are in the order in which they were made.
 func markOf(row *v1.StoredQueue, g *errorGroup) errorgroup.Mark {
 	for _, m := range slices.Backward(row.GetErrorMarks()) {
 		switch {
-		case m.GetGroup() != g.ID && m.GetGroup() != g.BroadID:
+		case m.GetGroup() != g.ID && !slices.Contains(g.BroadIDs, m.GetGroup()):
 		case m.GetIgnored():
 			return errorgroup.Mark{Status: errorgroup.Ignored, At: m.GetAt()}
 		case m.GetAt() == 0:
@@ -273,14 +273,33 @@ func markOf(row *v1.StoredQueue, g *errorGroup) errorgroup.Mark {
 // UpdateErrorGroup resolves, ignores or reopens a group. The marks are in the row of the queue, so they
 // last exactly as long as it does.
 func (x *Explainer) UpdateErrorGroup(ctx context.Context, req *v1.UpdateErrorGroupRequest) (*v1.UpdateErrorGroupResponse, error) {
-	_, err := x.queues.ChangeRow(ctx, req.GetNamespace(), req.GetQueue(), func(row *v1.StoredQueue) error {
+	hiding, err := x.mark(ctx, req, errorgroup.Akin)
+	if err == nil && hiding && req.GetAction() == v1.UpdateErrorGroupRequest_ACTION_REOPEN {
+		// Only its errors show whether the mark of a coloured or boxed form still hides the group. In doubt, one does.
+		list, listErr := x.ListErrorGroups(ctx, &v1.ListErrorGroupsRequest{
+			Namespace: req.GetNamespace(), Queue: req.GetQueue(), MaxGroups: 1, Filter: &v1.TaskFilter{ErrorGroup: req.GetId()},
+		})
+		if listErr != nil || list.GetHiddenGroups() > 0 {
+			_, err = x.mark(ctx, req, func(_, _ string) bool { return true })
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	return &v1.UpdateErrorGroupResponse{}, nil
+}
+
+// mark changes the mark of a group, and reports whether any marks that hide groups remain. covers reports whether the mark
+// of one group may apply to another.
+func (x *Explainer) mark(ctx context.Context, req *v1.UpdateErrorGroupRequest, covers func(marked, group string) bool) (hiding bool, err error) {
+	_, err = x.queues.ChangeRow(ctx, req.GetNamespace(), req.GetQueue(), func(row *v1.StoredQueue) error {
 		marks := slices.DeleteFunc(row.GetErrorMarks(), func(m *v1.StoredErrorMark) bool { return m.GetGroup() == req.GetId() })
 		mark := &v1.StoredErrorMark{Group: req.GetId(), Ignored: req.GetAction() == v1.UpdateErrorGroupRequest_ACTION_IGNORE}
 		if req.GetAction() != v1.UpdateErrorGroupRequest_ACTION_REOPEN {
 			mark.At = x.queues.Now()
 		}
 		// A mark without a time reopens a group that another mark would still hide, such as that of its broad group.
-		if mark.At != 0 || slices.ContainsFunc(marks, func(m *v1.StoredErrorMark) bool { return m.GetAt() != 0 && errorgroup.Akin(m.GetGroup(), mark.Group) }) {
+		if mark.At != 0 || slices.ContainsFunc(marks, func(m *v1.StoredErrorMark) bool { return m.GetAt() != 0 && covers(m.GetGroup(), mark.Group) }) {
 			// Nobody removes the marks of groups that are long gone, so a full list must not refuse new ones. The oldest
 			// resolved group goes first, because it is the least likely to still have tasks.
 			if len(marks) >= api.MaxErrorMarks {
@@ -290,10 +309,8 @@ func (x *Explainer) UpdateErrorGroup(ctx context.Context, req *v1.UpdateErrorGro
 			marks = append(marks, mark)
 		}
 		row.ErrorMarks = marks
+		hiding = slices.ContainsFunc(marks, func(m *v1.StoredErrorMark) bool { return m.GetAt() != 0 })
 		return nil
 	})
-	if err != nil {
-		return nil, err
-	}
-	return &v1.UpdateErrorGroupResponse{}, nil
+	return hiding, err
 }
