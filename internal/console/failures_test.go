@@ -85,3 +85,32 @@ func TestQueue_hasNoTableWithOneRow(t *testing.T) {
 	require.NoError(t, err)
 	require.Contains(t, b.Get("queue?queue=mail").Text(), "By priority")
 }
+
+const colouredKeyError = "\x1b[1;35mKeyError\x1b[0m: \x1b[35m'email'\x1b[0m"
+
+func TestErrorGroups_keepTheMarkOfAColouredError(t *testing.T) {
+	n := consoletest.Start(t)
+	killWith(t, n, "mail", "KeyError: 'email'", colouredKeyError)
+	after := func(id string, action v1.UpdateErrorGroupRequest_Action) []*v1.ErrorGroup {
+		_, err := n.Queues.UpdateErrorGroup(t.Context(), &v1.UpdateErrorGroupRequest{Queue: "mail", Id: id, Action: action})
+		require.NoError(t, err)
+		resp, err := n.Queues.ListErrorGroups(t.Context(), &v1.ListErrorGroupsRequest{Queue: "mail"})
+		require.NoError(t, err)
+		return resp.GetGroups()
+	}
+	p := errorgroup.Parse(colouredKeyError)
+	require.Empty(t, after(p.BroadID(), v1.UpdateErrorGroupRequest_ACTION_IGNORE))
+	groups := after(p.ID(), v1.UpdateErrorGroupRequest_ACTION_REOPEN)
+	require.Len(t, groups, 1)
+	require.EqualValues(t, 2, groups[0].GetDead())
+}
+
+func TestTask_showsItsHeadlineBeforeItsTraceback(t *testing.T) {
+	n := consoletest.Start(t)
+	killWith(t, n, "mail", colouredKeyError)
+	dead, err := n.Queues.ListDeadTasks(t.Context(), &v1.ListDeadTasksRequest{Queue: "mail"})
+	require.NoError(t, err)
+	text := n.Browser().Get("task?queue=mail&id=" + dead.GetTasks()[0].GetId()).Text()
+	require.Regexp(t, `(?s)KeyError: 'email'.*Traceback.*KeyError: 'email'`, text)
+	require.NotContains(t, text, "[0m")
+}

@@ -20,6 +20,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/switchyard-dev/switchyard/internal/console/show"
+	"github.com/switchyard-dev/switchyard/internal/diagnose/errorgroup"
 )
 
 //go:embed templates
@@ -83,7 +84,7 @@ func (v *view) Theme() string {
 // parseTemplates returns a set of templates for each page, with those of the frame in it.
 func (c *Console) parseTemplates() (map[string]*template.Template, error) {
 	frame, err := template.New("").Funcs(template.FuncMap{
-		"text": show.Text, "lines": show.Lines, "plain": show.Plain, "icon": show.Icon, "signal": show.Signal,
+		"text": show.Text, "lines": show.Lines, "uncoloured": errorgroup.Uncoloured, "plain": show.Plain, "icon": show.Icon, "signal": show.Signal,
 		"rate": show.Rate, "percent": show.Percent, "sentence": sentence, "spans": show.Spans,
 		"count":        func(n any) string { return show.Count(integer(n)) },
 		"plural":       func(n any, noun string) string { return show.Plural(integer(n), noun) },
