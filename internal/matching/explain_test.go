@@ -266,3 +266,35 @@ func TestPoll_kindsAreShownAndDoNotSteer(t *testing.T) {
 		require.Empty(t, f.describe("q").GetPollers()[0].GetKinds())
 	})
 }
+
+func TestExplain_namesACancelledTaskThatIsStillStopping(t *testing.T) {
+	for cause, config := range map[v1.WaitCause]*v1.QueueConfig{
+		v1.WaitCause_WAIT_CAUSE_KEY_CONCURRENCY: {KeyConcurrency: new(int32(1))},
+		v1.WaitCause_WAIT_CAUSE_GROUP:           {Ordered: true},
+		v1.WaitCause_WAIT_CAUSE_RUN_AGAIN:       {},
+	} {
+		toExplain(t, config, func(f *fixture) {
+			running, next := spec(""), spec("")
+			for _, s := range []*v1.TaskSpec{running, next} {
+				if cause == v1.WaitCause_WAIT_CAUSE_RUN_AGAIN {
+					s.Unique = &v1.Unique{Value: "v", Mode: v1.Unique_MODE_RUN_AGAIN}
+				} else {
+					s.Key = "k"
+				}
+			}
+			f.add("q", running)
+			require.Len(t, f.poll("q", 5, 0, time.Hour), 1)
+			_, err := f.CancelTask(f.ctx, &v1.CancelTaskRequest{Namespace: "default", Queue: "q", Id: running.Id})
+			require.NoError(t, err)
+			f.add("q", next)
+			e := f.explain(next.Id, nil)
+			i := slices.IndexFunc(e.GetReasons(), func(r *v1.WaitReason) bool { return r.GetCause() == cause })
+			require.GreaterOrEqual(t, i, 0, "%v", e)
+			r := e.GetReasons()[i]
+			require.Contains(t, r.GetText(), "cancelled task "+running.Id+" is still stopping")
+			require.NotRegexp(t, "ahead|behind", r.GetText())
+			require.Equal(t, running.Id, r.GetTaskId())
+			require.Empty(t, r.GetRemedies())
+		})
+	}
+}

@@ -128,6 +128,8 @@ func (f Finding) Text() string {
 		return fmt.Sprintf("its key %q is limited to %s at a time", f.Name, tasks)
 	case BehindGroup:
 		return fmt.Sprintf("it is behind %s in group %q%s", tasks, f.Name, when(f.Task != "", ", starting with %s", f.Task))
+	case NextInGroup:
+		return fmt.Sprintf("it is next in group %q", f.Name)
 	case GroupHeadDead:
 		return fmt.Sprintf("group %q is blocked by dead task %s", f.Name, f.Task)
 	case MemberDelayed:
@@ -147,6 +149,8 @@ func (f Finding) Text() string {
 		return "it depended on " + other + ", which failed or was cancelled"
 	case DuplicateRunning:
 		return "another task with the same unique value goes first"
+	case StillStopping:
+		return "cancelled task " + f.Task + " is still stopping"
 	case TasksAhead:
 		if f.Tasks == 0 {
 			return "other tasks are ahead of it"

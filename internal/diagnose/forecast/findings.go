@@ -1,6 +1,7 @@
 package forecast
 
 import (
+	"cmp"
 	"math"
 	"slices"
 	"time"
@@ -74,8 +75,16 @@ func (sc *Scene) reason(cause Cause, start Estimate) Reason {
 		try(finding.Remedy{Action: finding.RemoveConcurrency}, removed)
 	case KeyConcurrency:
 		r.report(finding.Finding{Cause: finding.KeyConcurrency, Name: t.Key, Tasks: int64(t.Line.Slots)})
-		if ahead := t.Line.Admitted + t.Line.Before; ahead > 0 {
+		ahead := t.Line.Admitted + t.Line.Before
+		if sc.reportStopping(&r) {
+			ahead--
+		}
+		if ahead > 0 {
 			r.report(finding.Finding{Cause: finding.TasksAhead, Tasks: ahead, AtLeast: t.Line.Cut})
+		}
+		// The slot is about to be free, and a higher limit would only run the task beside the one that is stopping.
+		if t.Stopping != "" && t.Line.Slots > 0 && ahead < int64(t.Line.Slots) {
+			break
 		}
 		if _, has := sc.Limits.KeyOverrides[t.Key]; has || len(sc.Limits.KeyOverrides) < api.MaxKeyOverrides {
 			// With far more slots than the workers can fill, the key's whole line would get ahead of all other keys.
@@ -85,6 +94,7 @@ func (sc *Scene) reason(cause Cause, start Estimate) Reason {
 		}
 	case Group:
 		sc.explainGroup(&r, try)
+		sc.reportStopping(&r)
 	case Dependency:
 		sc.explainDependencies(&r, start)
 	case Failures:
@@ -105,6 +115,7 @@ func (sc *Scene) reason(cause Cause, start Estimate) Reason {
 		try(finding.Remedy{Action: finding.ReleaseSilent}, removed)
 	case RunAgain:
 		r.report(finding.Finding{Cause: finding.DuplicateRunning})
+		sc.reportStopping(&r)
 	case Backlog:
 		r.report(finding.Finding{
 			Cause: finding.TasksAhead, Tasks: int64(math.Round(t.Ahead)), About: t.AheadEstimated, AtLeast: sc.surveys[0].Partial, Partitions: sc.Limits.Partitions,
@@ -138,10 +149,24 @@ func (sc *Scene) reason(cause Cause, start Estimate) Reason {
 	return r
 }
 
+// reportStopping names the cancelled task that the task waits for, and reports whether there is one.
+func (sc *Scene) reportStopping(r *Reason) bool {
+	id := sc.task.Stopping
+	if id != "" {
+		r.report(finding.Finding{Cause: finding.StillStopping, Task: id})
+		r.TaskID = cmp.Or(r.TaskID, id)
+	}
+	return id != ""
+}
+
 // explainGroup fills in the reason of a task that waits for earlier tasks of its group.
 func (sc *Scene) explainGroup(r *Reason, try func(finding.Remedy, change)) {
 	l, key := sc.task.Line, sc.task.Key
 	f := finding.Finding{Cause: finding.BehindGroup, Name: key, Tasks: l.Admitted + l.Before, AtLeast: l.Cut, Task: l.Head}
+	if l.Head == "" && sc.task.Stopping != "" {
+		r.report(finding.Finding{Cause: finding.NextInGroup, Name: key})
+		return
+	}
 	if l.Head == "" {
 		// The task is first in its group, but a worker still holds later ones that it leased together with it.
 		r.report(f)

@@ -180,6 +180,12 @@ func (r *reader) readTask() error {
 			return err
 		}
 	}
+	if f.State == rows.StoredHeld && !f.Blocked() {
+		var err error
+		if t.Stopping, err = rows.StoppingAhead(r.View, r.Meta.UID, f); err != nil {
+			return err
+		}
+	}
 	err := r.readLine(t)
 	t.Ready = t.Due == 0 && t.Line == nil && f.State != rows.StoredHeld
 	return err

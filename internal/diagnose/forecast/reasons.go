@@ -115,7 +115,7 @@ func (sc *Scene) gates() (all []Cause) {
 	case l == nil:
 	case sc.Limits.Ordered:
 		// The limit of a group's key matters only if it is 0, and blocks has that.
-		if l.Head != "" || l.Admitted+l.Before > 0 {
+		if l.Head != "" || t.Stopping != "" || l.Admitted+l.Before > 0 {
 			all = append(all, Group)
 		}
 	case l.Admitted+l.Before >= int64(l.Slots):

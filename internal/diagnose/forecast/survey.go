@@ -190,6 +190,8 @@ type Task struct {
 	Open     int64
 	Parents  []Parent
 	RunAgain bool
+	// Stopping is a cancelled task that keeps the key or the unique value of this one until its worker has stopped.
+	Stopping string `json:",omitempty"`
 }
 
 // Parent is a task that another one depends on.
