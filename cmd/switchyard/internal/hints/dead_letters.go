@@ -44,15 +44,27 @@ func lettersCommand(ctx context.Context, a *cli.App, conn *cli.Conn, queue, comm
 	return to, a.Command(command, slices.Concat([]string{to}, args, []string{"--header", api.HeaderOriginQueue + "=" + queue})...)
 }
 
-// DeadTasksCommand returns a command line that lists the tasks that have died in a queue, wherever they go.
+// DeadTasksCommand returns a command line that lists the tasks that have died in a queue, wherever they go. It returns two
+// if some have stayed and others have left.
 func DeadTasksCommand(ctx context.Context, a *cli.App, queue string) string {
 	line := a.Command("queue dead", queue)
 	// A worker that has been told to stop must not wait long for a server that is gone.
 	ctx, cancel := context.WithTimeout(ctx, 5*hintTime)
 	defer cancel()
 	Lookup(ctx, a, func(ctx context.Context, conn *cli.Conn) {
-		if to, letters := lettersCommand(ctx, a, conn, queue, "task list", "--state", "dead"); to != "" {
+		to, letters := lettersCommand(ctx, a, conn, queue, "task list", "--state", "dead")
+		if to == "" {
+			return
+		}
+		// A dead task that has dependents stays in its queue. Leaving tasks are counted before the letters are looked
+		// for, so that none is missed on its way.
+		d, _ := conn.Queues.DescribeQueue(ctx, &v1.DescribeQueueRequest{Namespace: a.Namespace, Queue: queue, IncludeOutgoing: true})
+		there := Selection{Queue: to, Filter: &v1.TaskFilter{Headers: map[string]string{api.HeaderOriginQueue: queue}}}
+		switch {
+		case d.GetCounts().GetDead() == 0:
 			line = letters
+		case d.GetOutgoing()[to] > 0 || len(FindDeadLetters(ctx, a, conn, there)) > 0:
+			line += "; and: " + letters
 		}
 	})
 	return line
