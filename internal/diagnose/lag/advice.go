@@ -74,7 +74,9 @@ func (q *queue) judgeDeaths() {
 	if q.Paused {
 		return
 	}
-	if q.Died = min(q.Dead, NotableFailures(q.minutes)); q.Died > 0 && q.Cause != Failures && !finding.Has(q.Findings, finding.AttemptsFailing) {
+	q.Died = min(q.Dead, NotableFailures(q.minutes))
+	known := q.Cause == Failures || q.Cause == Blocked || finding.Has(q.Findings, finding.AttemptsFailing) || finding.Has(q.Findings, finding.Redriving)
+	if q.Died > 0 && !known {
 		q.report(finding.Finding{Cause: finding.RecentFailures})
 	}
 }
