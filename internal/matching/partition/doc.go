@@ -81,8 +81,8 @@
 //	     failed │  └ Redrive ─┤                                              │
 //	            └─────────▶ dead ◀──────────── last attempt failed ──────────┘
 //
-// A task can also be cancelled or moved to another queue, and it can expire until its first lease. A ready task is held
-// again if its key's limit allows no further lease. All paths go through the hooks in lifecycle.go.
+// A task can also be cancelled, superseded or moved to another queue, and it can expire until its first lease. A ready task is
+// held again if its key's limit allows no further lease. All paths go through the hooks in lifecycle.go.
 //
 // match.go grants leases, and settle.go extends, ends and expires them; leases.go is only their index in memory.
 // lease_takeover.go decides how long they last after a change of owner.

@@ -12,7 +12,8 @@
 // of a write. Much of this happens in the background, so after each step the model follows the changes that
 // the server shows, as far as they have a cause, and waits for those that are owed. A poll has to get a task
 // whenever one may start. In the end the rows have to be consistent, and empty queues must leave none behind.
-// The test counts how often each two features have met.
+// The test counts how often each two features have met, and goes on until each rule for merges, waits, slots and schedules has
+// made a difference.
 //
 // Most operations are chosen by their own seeds from what is there. A program that fails can
 // therefore be made smaller by leaving out operations. The test prints what is left, with all
