@@ -61,6 +61,19 @@ func TestDropOldest_takesNoDependent_whileItWaitsOrWhenItIsReleased(t *testing.T
 	})
 }
 
+func TestMaxLength_neitherCountsNorDropsContentThatWaitsForItsTurn(t *testing.T) {
+	for _, drop := range []bool{false, true} {
+		withEnds(t, &v1.QueueConfig{Partitions: 1, MaxLength: 1, MaxDependents: 5, DropOldest: drop}, func(f *fixture) {
+			final := finalSpec(1)
+			f.add("q", final, after(uniqueSpec("old", v1.Unique_MODE_REPLACE), final), uniqueSpec("new", v1.Unique_MODE_REPLACE))
+			require.Nil(f, f.add("q", memberOf(final, spec("member")))[0].GetError())
+			f.complete("q", f.only("member"))
+			f.complete("q", f.only(""))
+			f.only("new")
+		})
+	}
+}
+
 func TestMaxDependents_leavesRoomForMembers(t *testing.T) {
 	withEnds(t, &v1.QueueConfig{Partitions: 1, MaxLength: 2}, func(f *fixture) {
 		final, member := finalSpec(2), spec("member")

@@ -45,7 +45,7 @@ func (c *Partition) spareReturned(seq uint64) {
 	}
 }
 
-// spareUnblocked does the same for a task whose parents have ended, or it would be the oldest at once. Nobody has asked for
+// spareUnblocked does the same for a task that was held aside, or it would be the oldest at once. Nobody has asked for
 // each of these, so their number is limited.
 func (c *Partition) spareUnblocked(t *rows.StoredTask) {
 	if c.m.Tagged && (t.Started() || c.m.Spared.Returned < c.bounds.Dependents) {
@@ -55,7 +55,7 @@ func (c *Partition) spareUnblocked(t *rows.StoredTask) {
 
 // unspare must be called for a task that a lookup has found, before it dies or ends.
 func (c *Partition) unspare(t *rows.StoredTask) {
-	if t.State != rows.StoredLeased && t.State != rows.StoredDead && !(c.m.Tagged && t.Blocked()) {
+	if t.State != rows.StoredLeased && t.State != rows.StoredDead && !(c.m.Tagged && t.Held.Aside()) {
 		c.m.Spared.Leave(t.Seq)
 	}
 }

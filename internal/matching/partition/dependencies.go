@@ -211,7 +211,6 @@ func (c *Partition) unblock(b *Batch, t *rows.StoredTask, body []byte) {
 	if t.Held.Reasons&rows.HeldByValue != 0 {
 		c.reconsider(b, refOf(t))
 	}
-	c.spareUnblocked(t)
 	c.unhold(b, t, rows.HeldByDependency|rows.HeldRevived)
 	c.stats.count(c.now, StatDependenciesMet, 1)
 }

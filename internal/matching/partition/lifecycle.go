@@ -107,7 +107,7 @@ func (c *Partition) leaveState(b *Batch, t *rows.StoredTask) {
 		c.endLease(b, l)
 	case rows.StoredHeld:
 		b.DeleteRow(rows.SpaceHeld, c.m.UID, t.Seq)
-		if c.m.Counts.Held--; t.Blocked() {
+		if c.m.Counts.Held--; t.Held.Aside() {
 			c.m.Blocked = max(c.m.Blocked-1, 0)
 		}
 	case rows.StoredDead:
@@ -138,7 +138,7 @@ func (c *Partition) schedule(b *Batch, seq uint64, at int64, row rows.Scheduled)
 // hold lets a task without a state wait for other tasks. Its body must be deferred.
 func (c *Partition) hold(b *Batch, seq uint64, row *rows.Held) {
 	b.PutRow(rows.SpaceHeld, c.m.UID, seq, row)
-	if c.m.Counts.Held++; row.Blocked() {
+	if c.m.Counts.Held++; row.Aside() {
 		c.m.Blocked++
 	}
 	// The mark is stored so that later owners, too, look for held tasks when one of their value ends.
@@ -160,6 +160,7 @@ func (c *Partition) unhold(b *Batch, t *rows.StoredTask, reason rows.HoldReasons
 		c.hold(b, t.Seq, &h)
 		return
 	}
+	c.spareUnblocked(t)
 	// The time for which it was held does not count towards the age of the backlog.
 	at := max(h.At, c.timerNow(c.timersOf(h.At)))
 	// Even a task that is due goes through the timer index, which reads its body and takes it to its key.

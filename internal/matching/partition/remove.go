@@ -209,7 +209,7 @@ func (c *Partition) revive(b *Batch, t *rows.StoredTask, r *depend.Revival) (u *
 		// bodies of due tasks is what timers do.
 		u = c.schedule(b, t.Seq, h.At, rows.Scheduled{})
 	}
-	if !h.Blocked() || !c.m.Tagged {
+	if !h.Aside() || !c.m.Tagged {
 		c.spareReturned(t.Seq)
 	}
 	c.onRedriven(b, refOf(t), t.AddedAt, r)

@@ -181,14 +181,14 @@ func (c *Partition) markDead(b *Batch, l *heldLease, text string) {
 func (c *Partition) reschedule(b *Batch, l *heldLease, attempts int32, at int64, text string) *upcomingTask {
 	c.moveBody(b, l)
 	c.countBytes(len(text) - len(l.LastError))
-	if l.spared {
-		c.spareReturned(l.seq)
-	}
 	// Newer content has waited for this attempt. Unless that is gone by now, the next round ends the task.
 	if l.Ties.Has(rows.TieOutdated) {
 		c.hold(b, l.seq, &rows.Held{Reasons: rows.HeldByValue, At: at + rows.OwnTime, Attempt: attempts, LastError: text})
 		c.reconsider(b, l.ref())
 		return nil
+	}
+	if l.spared {
+		c.spareReturned(l.seq)
 	}
 	released := attempts < l.Attempt && at <= c.time()
 	admitted := released && c.regainKeySlot(l.Ties)

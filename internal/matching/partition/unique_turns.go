@@ -124,6 +124,7 @@ func (c *Partition) holdForValue(b *Batch, t *rows.StoredTask) {
 	if h.LastError = c.unique.round.waiting[t.Seq].LastError; t.State == rows.StoredHeld {
 		h.At = t.Held.At
 	}
+	c.unspare(t)
 	c.leaveState(b, t)
 	c.deferBody(b, t)
 	c.hold(b, t.Seq, &h)

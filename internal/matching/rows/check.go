@@ -241,7 +241,7 @@ func (c *Census) Correct(key string, stored []byte, now int64) (m Meta, findings
 	} else if m.Counts != c.Counts {
 		report("it counts %v, but the rows have %v", m.Counts, c.Counts)
 	} else if m.Tagged && m.Blocked != c.Blocked {
-		report("it counts %d tasks that wait for parents or members, but there are %d", m.Blocked, c.Blocked)
+		report("it counts %d tasks that wait for other tasks, but there are %d", m.Blocked, c.Blocked)
 	} else if m.Bytes != c.Bytes {
 		report("it counts %d bytes, but the rows have %d", m.Bytes, c.Bytes)
 	} else if !m.Timers.Unknown && !m.Timers.plausible(c.Counts.Scheduled, c.Retries) {

@@ -161,7 +161,7 @@ func (c *checker) countTask(id routing.TaskID, loc Location, seq uint64, size in
 	}
 	var h Held
 	if h.decode(c.get(SpaceHeld, c.seqKey(seq))) == nil && loc.Deferred {
-		if h.Blocked() {
+		if h.Aside() {
 			c.Census.Blocked++
 		}
 		return keep(SpaceHeld, "held", &counts.Held, h.LastError)

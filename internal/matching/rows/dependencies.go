@@ -194,14 +194,14 @@ func readDependencies(v View, uid uint64) (l Dependencies, err error) {
 	return l, err
 }
 
-// countBlocked counts the tasks that wait for parents or members.
-func countBlocked(v View, uid uint64) (n int64, err error) {
-	// Without dependents, the held tasks need not be read. There may be millions that wait for their keys.
-	if some, err := anyRow(v, SpaceWaits, waitsKey(uid, kindWait, 0), waitsKey(uid, kindEdge, 0)); !some || err != nil {
+// countBlocked counts the tasks that are held Aside.
+func countBlocked(v View, uid uint64, lapses Lapses) (n int64, err error) {
+	// Without dependents or turns, the held tasks need not be read. There may be millions that wait for their keys.
+	if some, err := anyRow(v, SpaceWaits, waitsKey(uid, kindWait, 0), waitsKey(uid, kindEdge, 0)); !some && !lapses.RunAgain || err != nil {
 		return 0, err
 	}
 	err = v.Scan(SpaceHeld, appendSeqKey(nil, uid, 0), UIDEnd(uid), false, func(_, value []byte) bool {
-		if h := (Held{}); h.decode(value) == nil && h.Blocked() {
+		if h := (Held{}); h.decode(value) == nil && h.Aside() {
 			n++
 		}
 		return true

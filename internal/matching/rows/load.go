@@ -57,11 +57,6 @@ func Load(v View, m Meta) (Loaded, error) {
 	if l.Stopping, err = readLeases(v, SpaceStopping, uid); err != nil {
 		return l, err
 	}
-	if !m.Tagged && m.Counts.Held > 0 {
-		if l.Meta.Blocked, err = countBlocked(v, uid); err != nil {
-			return l, err
-		}
-	}
 	// The partition treats an id above this one as new, without a lookup. Ids are usually ordered by time, so that
 	// is nearly every id.
 	if l.LastID, err = HighestID(v, uid); err != nil {
@@ -76,6 +71,11 @@ func Load(v View, m Meta) (Loaded, error) {
 	}
 	if l.Lapses, err = readLapses(v, uid); err != nil {
 		return l, err
+	}
+	if !m.Tagged && m.Counts.Held > 0 {
+		if l.Meta.Blocked, err = countBlocked(v, uid, l.Lapses); err != nil {
+			return l, err
+		}
 	}
 	if l.Dependencies, err = readDependencies(v, uid); err != nil {
 		return l, err

@@ -40,7 +40,7 @@ type Meta struct {
 	// a worker has taken any other task it is Never, which is later than any time.
 	WorkedAt int64
 	Spared   Spared
-	// Blocked is how many of the held tasks wait for parents or members. It is stored only if Tagged is set; otherwise each
+	// Blocked is how many of the held tasks are Aside. It is stored only if Tagged is set; otherwise each
 	// owner counts them, and they have no limit of their own.
 	Blocked int64
 	// Tagged says that the row is stored in its last version, which needs feature.ExtensibleRows. Only that version

@@ -7,7 +7,7 @@ import (
 )
 
 // OldestWaiting returns up to limit waiting tasks in the order in which they are dropped: the oldest first, but those that
-// may be Spared.Returned last. Tasks that wait for parents or members are left out if m counts them. m is the meta row in
+// may be Spared.Returned last. Tasks that are held Aside are left out if m counts them. m is the meta row in
 // the same view.
 func OldestWaiting(v View, m *Meta, limit int) ([]StoredTask, error) {
 	if limit = int(min(int64(limit), m.Droppable())); limit == 0 {

@@ -150,7 +150,7 @@ type Selection struct {
 	Limit        int
 	// BodyBytes, unless it is 0, asks for the Body of the tasks that are not fresh. The page ends once it has that many bytes.
 	BodyBytes int
-	// SkipBlocked leaves out the tasks that wait for parents or members.
+	// SkipBlocked leaves out the tasks that are held Aside.
 	SkipBlocked bool
 }
 
@@ -168,7 +168,7 @@ func (s Selection) Read(v View, m *Meta) (tasks []Found, next uint64, err error)
 			next = e.Seq
 			return false, nil
 		}
-		if ok, err := e.ReadState(); !ok || err != nil || s.SkipBlocked && e.Blocked() {
+		if ok, err := e.ReadState(); !ok || err != nil || s.SkipBlocked && e.Held.Aside() {
 			return true, err
 		}
 		if e.State == StoredFresh {

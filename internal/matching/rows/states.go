@@ -257,6 +257,10 @@ type Held struct {
 // Blocked reports whether the task waits for parents or members.
 func (h *Held) Blocked() bool { return h.Reasons&HeldByDependency != 0 }
 
+// Aside reports whether the task waits for parents, members or another task with its value. It then counts towards its queue's
+// max_dependents instead of max_length, and is not dropped.
+func (h *Held) Aside() bool { return h.Reasons&(HeldByDependency|HeldByValue) != 0 }
+
 // Append appends the stored form of h.
 func (h *Held) Append(b []byte) []byte {
 	b = append(b, FormatV1, byte(h.Reasons), h.Place.Priority)

@@ -226,7 +226,7 @@ func (w *world) maySpare(j *job) bool {
 func (w *world) overLimit(j *job) bool {
 	s := j.site
 	if j.state == waiting {
-		return s.DropOldest && !j.blocked() && w.length(s) > int(s.MaxLength)
+		return s.DropOldest && !j.blocked() && !j.aside && w.length(s) > int(s.MaxLength)
 	}
 	if j.state != dead || s.DeadLetterQueue != "" {
 		return false

@@ -108,6 +108,13 @@ func (t *trial) look() error {
 				t.require(err == nil || reason.Of(err) == reason.TaskNotFound, "get %v: %v", j, err)
 				seen[j] = resp.GetTask()
 				j.sequence = cmp.Or(j.sequence, seen[j].GetSequence())
+				// Turns can be so short that no look sees them.
+				aside := seen[j].GetHeldBy() == v1.HoldReason_HOLD_REASON_RUN_AGAIN
+				if j.aside && !aside || !j.looked && j.Unique != nil {
+					j.site.spared++
+				}
+				j.aside, j.looked = aside, true
+				t.noteLimits()
 			}
 			if t.follow(j, seen[j]) {
 				t.note("%v is now %v", j, j.state)

@@ -16,6 +16,8 @@ type waits struct {
 	// clockFrom is when the queue's time to live started at the earliest. The server's time is then taken over.
 	clockFrom time.Time
 
+	aside                 bool // the server shows it held for its unique value
+	looked                bool
 	orphan                bool // it is dead because of a parent
 	lost                  bool // one of those is gone for good
 	mayRevive, mustRevive bool
@@ -35,7 +37,7 @@ func (w *world) dependents(j *job) []*job {
 
 // length is the number of jobs that count towards max_length.
 func (w *world) length(s *site) int {
-	return len(w.where(func(j *job) bool { return j.site == s && j.state == waiting && !j.blocked() }))
+	return len(w.where(func(j *job) bool { return j.site == s && j.state == waiting && !j.blocked() && !j.aside }))
 }
 
 // crowded reports whether a queue refuses dependents. Members get twice the room.

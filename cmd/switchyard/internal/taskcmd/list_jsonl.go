@@ -115,10 +115,11 @@ type losses map[string]int
 func (l losses) count(t *v1.Task) bool {
 	ended := t.GetMaxAttempts() == 0
 	for what, lost := range map[string]bool{
-		"left out because they have ended":                          ended,
-		"written without what they wait for":                        t.GetWaitingFor() != 0,
-		"written without the mode of their unique value":            t.GetUnique() != "" && !t.GetUniqueReplaces(),
-		"written without the mark of their payload as text or JSON": t.GetPayloadFormat() != v1.PayloadFormat_PAYLOAD_FORMAT_UNSPECIFIED,
+		"left out because they have ended":                             ended,
+		"written without what they wait for":                           t.GetWaitingFor() != 0,
+		"written without the mode of their unique value":               t.GetUnique() != "" && !t.GetUniqueReplaces(),
+		"written as run-again, though they may be replace or debounce": t.GetUniqueReplaces(),
+		"written without the mark of their payload as text or JSON":    t.GetPayloadFormat() != v1.PayloadFormat_PAYLOAD_FORMAT_UNSPECIFIED,
 	} {
 		if lost {
 			l[what]++
