@@ -318,6 +318,20 @@ func TestRedrive_toAnotherQueueKeepsTheUniqueValue(t *testing.T) {
 	})
 }
 
+func TestRedrive_toAnotherQueueSupersedesOlderContentThere(t *testing.T) {
+	inEachMode(t, func(f *fixture, version func(string) *v1.TaskSpec) {
+		f.add("q", version("old"))
+		time.Sleep(time.Second)
+		f.add("other", version("new"))
+		f.fail("other", &v1.FailTasksRequest_Failure{LeaseToken: f.poll("other", 1, time.Minute, 0)[0].GetLeaseToken(), NotRetryable: true})
+		_, err := f.RedriveDeadTasks(f.ctx, &v1.RedriveDeadTasksRequest{Namespace: "default", Queue: "other", All: true, ToQueue: "q"})
+		require.NoError(f, err)
+		time.Sleep(time.Second)
+		f.complete("q", f.only("new"))
+		f.requireNothingStarts()
+	})
+}
+
 func TestDeadLetters_thatAreSentBackFollowTheRulesOfTheirValue(t *testing.T) {
 	inEachMode(t, func(f *fixture, version func(string) *v1.TaskSpec) {
 		f.createWith("letters", &v1.QueueConfig{Partitions: 4})

@@ -52,10 +52,13 @@ func roleOf(previous, content string) Role {
 // isIdentifier reports whether a programmer may have typed a name. Numbers, dots and most hyphens rule it out, because they are
 // what IDs, addresses and file names have.
 func isIdentifier(name string) bool {
+	if len(name) <= 64 && phrase.MatchString(name) && !unpronounced.MatchString(name) && !only(name, hexDigits) {
+		return true
+	}
 	if name == "" || len(name) > 64 || isValue(name) || len(name) >= 4 && only(name, hexDigits) || unpronounced.MatchString(name) {
 		return false
 	}
-	return phrase.MatchString(name) || !slices.ContainsFunc(strings.Split(name, "_"), func(part string) bool { return !spelling.MatchString(part) })
+	return !slices.ContainsFunc(strings.Split(name, "_"), func(part string) bool { return !spelling.MatchString(part) })
 }
 
 // shown returns what stands for the value in the pattern of its group.

@@ -96,3 +96,11 @@ func TestParse_ignoresColoursButKeepsTheBroadIDOfARelease(t *testing.T) {
 		require.Equal(t, digest(parse(exception).Shape), Parse(cut).BroadID())
 	}
 }
+
+func TestParse_keepsNamesWithADigitAHyphenOrASpace(t *testing.T) {
+	ids := map[string]bool{}
+	for _, name := range []string{"address1", "address2", "Content-Type", "first name", "17"} {
+		ids[Parse("KeyError: '"+name+"'").ID()] = true
+	}
+	require.Len(t, ids, 5)
+}

@@ -19,11 +19,12 @@ func (c *Partition) takeTurns(b *Batch, ref taskRef, lapsed bool) {
 		return
 	}
 	ids, stored := map[uint64]routing.TaskID{}, map[uint64]*rows.StoredTask{}
+	var all []rows.StoredTask
 	for i := range claims {
 		seq := claims[i].Seq
 		t := rows.StoredTask{Seq: seq, State: rows.StoredLeased}
 		if l := c.leases.bySeq[seq]; l != nil {
-			t.Ties = l.Ties
+			t.Ties, t.AddedAt = l.Ties, l.AddedAt
 		} else if found := c.waitingTask(&claims[i]); found != nil {
 			t = found.StoredTask
 		} else {
@@ -31,13 +32,17 @@ func (c *Partition) takeTurns(b *Batch, ref taskRef, lapsed bool) {
 			c.putLapse(b, rows.Lapse{At: c.time(), ClaimRef: claims[i].ClaimRef})
 			return
 		}
-		ids[seq], stored[seq] = claims[i].Task.ID, &t
+		ids[seq], stored[seq], all = claims[i].Task.ID, &t, append(all, t)
 		v.Tasks = append(v.Tasks, unique.Task{
-			Seq: seq, Age: unique.Age(seq, t.Ties), Latest: t.Ties.Has(rows.TieLatest), First: t.Ties.Has(rows.TieFirst),
+			Seq: seq, Latest: t.Ties.Has(rows.TieLatest), First: t.Ties.Has(rows.TieFirst),
 			Running: t.State == rows.StoredLeased, Started: t.Started(), Returned: t.Attempt == 0 && (t.Started() || t.Ties.Origin != 0 || t.Held.Reasons&rows.HeldRevived != 0),
 			Held:    t.Held.Reasons&rows.HeldByValue != 0,
 			Blocked: t.Blocked(), Watched: c.watches.bySeq[seq] > 0,
 		})
+	}
+	ranks := unique.Rank(all)
+	for i := range v.Tasks {
+		v.Tasks[i].Age = ranks[v.Tasks[i].Seq]
 	}
 	for _, step := range v.Steps(c.m.Tagged) {
 		switch t := stored[step.Seq]; step.Action {

@@ -1,6 +1,7 @@
 package unique
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
@@ -9,7 +10,7 @@ import (
 // Task is a live task of a value, as far as that decides when it may run.
 type Task struct {
 	Seq uint64
-	Age uint64 // see Age
+	Age uint64 // see Rank
 	// Latest says that it supersedes older content, and First that it is a duplicate of any other live task.
 	Latest, First bool
 
@@ -28,6 +29,30 @@ func Age(seq uint64, t *rows.Ties) uint64 {
 		return uint64(t.Origin)
 	}
 	return 1<<63 + max(seq, t.Replaced)
+}
+
+// Rank numbers tasks like Age, by their sequence numbers, but places moved ones among the others by their times. The time of a
+// replacement is not stored, so replaced content is newer than all that was moved.
+func Rank(tasks []rows.StoredTask) map[uint64]uint64 {
+	order := slices.Clone(tasks)
+	slices.SortFunc(order, func(a, b rows.StoredTask) int { return cmp.Compare(Age(a.Seq, a.Ties), Age(b.Seq, b.Ties)) })
+	// The times of the others must not contradict their order, whatever the clocks have done.
+	var latest int64
+	for i := range order {
+		if t := &order[i]; t.Ties.Origin != 0 {
+			t.AddedAt = t.Ties.Origin
+		} else if t.AddedAt = max(t.AddedAt, latest); t.Ties.Replaced != 0 {
+			t.AddedAt, latest = rows.Never, rows.Never
+		} else {
+			latest = t.AddedAt
+		}
+	}
+	slices.SortStableFunc(order, func(a, b rows.StoredTask) int { return cmp.Compare(a.AddedAt, b.AddedAt) })
+	ranks := map[uint64]uint64{}
+	for i, t := range order {
+		ranks[t.Seq] = uint64(i)
+	}
+	return ranks
 }
 
 // Value is everything that decides the order of the tasks with one unique value.

@@ -27,7 +27,7 @@ type turns struct {
 }
 
 // follows gives a job that moves what it keeps of its last stay. Unless it is a dead letter, its unique value applies, and it
-// is older than the tasks that were added there.
+// keeps its age.
 func (j *job) follows(last *job) {
 	if j.carried = last.carried; last.Unique != nil {
 		j.carried = last
@@ -119,9 +119,13 @@ func (w *world) merge(j, newer *job) {
 	j.startClock()
 }
 
+// closeCall reports whether two jobs are compared by the server's times, which the model does not know exactly, because one
+// of them was moved.
+func (j *job) closeCall(o *job) bool { return !j.born.IsZero() || !o.born.IsZero() }
+
 // newer returns the live jobs whose content supersedes that of j.
 func (w *world) newer(j *job) []*job {
-	return w.twins(j, func(o *job) bool { return o.live() && o.latest && o.age > j.age })
+	return w.twins(j, func(o *job) bool { return o.live() && o.latest && o.age > j.age && !j.closeCall(o) })
 }
 
 // mayInherit reports whether the dependents of j can be passed to an heir without the risk of a cycle.
@@ -144,7 +148,7 @@ func (w *world) mustYield(j *job) bool {
 func (w *world) supersede(j *job, id string) bool {
 	// The heir may have ended in the same step.
 	heir := cmp.Or(w.twins(j, func(o *job) bool { return o.Id == id && (!o.gone || j.outlived) })...)
-	if heir == nil || j.blocked() && !j.redriven || !w.mayInherit(j, heir) && !j.outlived || !(heir.latest && heir.age > j.age || j.keepsFirst() && (j.redriven || j.started && j.attempt == 0)) {
+	if heir == nil || j.blocked() && !j.redriven || !w.mayInherit(j, heir) && !j.outlived || !(heir.latest && (heir.age > j.age || j.closeCall(heir)) || j.keepsFirst() && (j.redriven || j.started && j.attempt == 0)) {
 		return false
 	}
 	w.reached["a retry is superseded"] = w.reached["a retry is superseded"] || j.attempt > 0

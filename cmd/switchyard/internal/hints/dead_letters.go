@@ -11,6 +11,7 @@ import (
 	"github.com/switchyard-dev/switchyard/api"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/cli"
+	"github.com/switchyard-dev/switchyard/internal/matching/convert"
 	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/text"
 )
@@ -150,6 +151,19 @@ func NowDeadLetters(ctx context.Context, a *cli.App, conn *cli.Conn, queue strin
 // FindDeadLetters returns the first dead letters of a selection.
 func FindDeadLetters(ctx context.Context, a *cli.App, conn *cli.Conn, s Selection) []*v1.Task {
 	return slices.DeleteFunc(deadOf(ctx, a, conn, s), func(t *v1.Task) bool { return t.GetState() == v1.TaskState_TASK_STATE_DEAD })
+}
+
+// WarnOfOldContent warns before dead letters are moved whose unique value may have got newer content. Their queue does not
+// remember the tasks that it has completed.
+func WarnOfOldContent(ctx context.Context, a *cli.App, s Selection) {
+	Lookup(ctx, a, func(ctx context.Context, conn *cli.Conn) {
+		for _, t := range FindDeadLetters(ctx, a, conn, s) {
+			if convert.ShowUnique(t); t.GetUniqueReplaces() {
+				fmt.Fprintf(a.Stderr, "warning: dead letter %s has a unique value; such tasks run even if newer content has been completed since\n", t.GetId())
+				return
+			}
+		}
+	})
 }
 
 // deadOf returns the first dead tasks and dead letters of a selection.

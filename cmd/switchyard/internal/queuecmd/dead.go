@@ -136,6 +136,9 @@ To filter the tasks or limit the rate, use "task update --redrive".`,
 					return err
 				}
 			}
+			if to != "" && to != args[0] {
+				hints.WarnOfOldContent(c.Context(), a, hints.Selection{Queue: args[0], IDs: args[1:]})
+			}
 			hints.WarnOfFailedDependents(c.Context(), a, hints.Selection{Queue: args[0], IDs: args[1:]}, to != "" && to != args[0])
 			redriven, err := redrive(c.Context(), a, &v1.RedriveDeadTasksRequest{Namespace: a.Namespace, Queue: args[0], Ids: args[1:], All: all, Limit: limit, ToQueue: to})
 			if err != nil {

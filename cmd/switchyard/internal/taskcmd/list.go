@@ -96,13 +96,14 @@ func (l *taskList) run(ctx context.Context, a *cli.App, conn *cli.Conn, req *v1.
 	out := p.Beside(a.Stdout)
 	array := &cli.ArrayWriter{Out: out}
 	hidden, failed, lost := false, false, losses{}
+	lines := &lineWriter{lost: lost, newest: map[[2]string]time.Time{}}
 	err := l.eachPage(ctx, a, conn, req, func(tasks []*v1.Task) error {
 		hidden = hidden || l.payloads && slices.ContainsFunc(tasks, func(t *v1.Task) bool { return mayBeHidden(a, t) })
 		if l.jsonl {
 			if err := complete(ctx, a, conn, req.GetQueue(), tasks); err != nil {
 				return err
 			}
-			return writeLines(out, tasks, lost)
+			return lines.write(out, tasks)
 		}
 		if !a.JSON() {
 			failed = failed || slices.ContainsFunc(tasks, func(t *v1.Task) bool { return t.GetLastError() != "" })

@@ -96,10 +96,36 @@ func complete(ctx context.Context, a *cli.App, conn *cli.Conn, queue string, tas
 	return g.Wait()
 }
 
-func writeLines(out io.Writer, tasks []*v1.Task, lost losses) error {
+// lineWriter writes tasks in the order of a list, which is not that of their adds. A later line replaces an earlier one with
+// its unique value, and goes behind it in its group.
+type lineWriter struct {
+	lost losses
+	// newest has, for up to maxRemembered keys and unique values, when the newest task that was written was added.
+	newest map[[2]string]time.Time
+}
+
+const maxRemembered = 1_000_000
+
+// overtaken reports whether a newer task has been written under a name.
+func (w *lineWriter) overtaken(name [2]string, t *v1.Task) bool {
+	at, known := w.newest[name]
+	if added := t.GetAddedAt().AsTime(); !added.Before(at) && (known || len(w.newest) < maxRemembered) {
+		w.newest[name] = added
+	}
+	return t.GetAddedAt().AsTime().Before(at)
+}
+
+func (w *lineWriter) write(out io.Writer, tasks []*v1.Task) error {
 	for _, t := range tasks {
-		if convert.ShowUnique(t); !lost.count(t) {
+		if convert.ShowUnique(t); t.GetUniqueReplaces() && w.overtaken([2]string{t.GetKey(), t.GetUnique()}, t) {
+			w.lost["left out because newer content has their unique value"]++
 			continue
+		}
+		if !w.lost.count(t) {
+			continue
+		}
+		if t.GetKey() != "" && w.overtaken([2]string{t.GetKey()}, t) {
+			w.lost["written behind a newer task of their key"]++
 		}
 		if err := cli.WriteJSONLine(out, lineOf(t)); err != nil {
 			return err

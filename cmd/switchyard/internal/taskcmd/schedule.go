@@ -141,7 +141,7 @@ every deployment. The output has the schedule in words and its next runs.`,
 	}
 	fs := c.Flags()
 	fs.StringVar(&s.Cron, "cron", "", "cron `EXPRESSION`: five fields, six with the seconds first, or a name such as @daily")
-	fs.StringVar(&s.TimeZone, "time-zone", "", "`ZONE` of --cron, --start-at and --end-at, such as Europe/Berlin (default: UTC for --cron, local for the times)")
+	fs.StringVar(&s.TimeZone, "time-zone", "", "`ZONE` of --cron, and of its --start-at and --end-at, such as Europe/Berlin (default: UTC for --cron, local for the times)")
 	fs.DurationVar(&s.Every, "every", 0, "run at this interval, at least 1s")
 	fs.Var(&start, "start-at", "earliest run `TIME` (RFC 3339); intervals count from it")
 	fs.Var(&end, "end-at", "latest run `TIME` (RFC 3339)")

@@ -162,6 +162,9 @@ func updateTasks(a *cli.App, c *cobra.Command, args []string, f *updateFlags, re
 		return err
 	}
 	if req.Action == v1.TaskAction_TASK_ACTION_REDRIVE || req.ToQueue != "" && req.IncludeFailedDependents == nil {
+		if req.ToQueue != "" {
+			hints.WarnOfOldContent(c.Context(), a, s)
+		}
 		hints.WarnOfFailedDependents(c.Context(), a, s, req.ToQueue != "")
 	}
 	if f.noWait {
