@@ -46,7 +46,7 @@ func FuzzTaskLine(f *testing.F) {
 		_, _ = read(data, time.Time{}) // It must not panic, nor change how the next line is read.
 
 		var line bytes.Buffer
-		require.NoError(t, writeLines(&line, []*v1.Task{{Id: "i", Kind: "k", MaxAttempts: 1, Payload: data}}, losses{}))
+		require.NoError(t, (&lineWriter{lost: losses{}}).write(&line, []*v1.Task{{Id: "i", Kind: "k", MaxAttempts: 1, Payload: data}}))
 		got, err := read(line.Bytes(), time.Time{})
 		require.NoError(t, err)
 		require.Equal(t, string(data), string(got.Payload))
