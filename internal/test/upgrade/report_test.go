@@ -52,6 +52,9 @@ type task struct {
 // withZeros writes the fields that have no value too, so that a 0 that becomes a 1 is a change and not an addition.
 var withZeros = protojson.MarshalOptions{EmitDefaultValues: true}
 
+// laterFields are those that no release has. Its answers are written with today's messages, and so get zeros for them.
+var laterFields = map[string]bool{"dependents": true, "description": true, "errorGroup": true, "errorHeadline": true}
+
 // ask returns the answer to an exchange. That of a call which fails is its code.
 func (n *node) ask(e exchange, format protojson.MarshalOptions) any {
 	n.t.Helper()
@@ -131,6 +134,9 @@ func changes(path string, was, is any) (list []string) {
 			return list
 		}
 	default:
+		if (was == "" || was == "0") && laterFields[path[strings.LastIndexByte(path, '.')+1:]] {
+			return nil
+		}
 		// The time in which no server ran does not count towards a lease.
 		if was == is || strings.HasSuffix(path, ".leaseDeadline") && is != nil && fmt.Sprint(is) > fmt.Sprint(was) {
 			return nil
