@@ -49,6 +49,7 @@ func Time(text string, local *time.Location) (time.Time, error) {
 	if m := weekdayFirst.FindStringSubmatch(s); m != nil {
 		weekday, s = m[1], s[len(m[0]):]
 	}
+	// The date command prints the year last, so that is moved first. m has the date, the time of day and the zone.
 	m := timeParts.FindStringSubmatch(yearAfterClock.ReplaceAllString(s, "$1 $4 $2$3$5"))
 	switch {
 	case longNumber.MatchString(s):
@@ -69,6 +70,7 @@ func Time(text string, local *time.Location) (time.Time, error) {
 	if !ok {
 		return fail("there is no such time of day")
 	}
+	// UTC only carries what the clock shows; the zone is applied below.
 	wall := time.Date(date.Year(), date.Month(), date.Day(), clock.Hour(), clock.Minute(), clock.Second(), clock.Nanosecond(), time.UTC)
 
 	switch zone, offset := m[3], zoneOffset.FindStringSubmatch(m[3]); {
@@ -90,6 +92,7 @@ func Time(text string, local *time.Location) (time.Time, error) {
 	case local == nil:
 		return fail("it has no zone: add Z for UTC, or an offset such as +01:00")
 	}
+	// Around a change of the clocks, a zone shows a time twice or never. A date alone still has one beginning.
 	switch at := showing(wall, local); {
 	case len(at) == 1, len(at) == 2 && m[2] == "":
 		return at[0], nil

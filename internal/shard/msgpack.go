@@ -33,6 +33,7 @@ func appendValue(dst []byte, v any, depth int) (_ []byte, raw []byte, err error)
 	case []byte:
 		return appendStr(dst, v), nil, nil
 	case float64:
+		// A whole number is encoded as an integer, and stored keys depend on that. Double keeps the other form.
 		return appendNumber(dst, v), nil, nil
 	case Double:
 		return appendDouble(dst, float64(v)), nil, nil

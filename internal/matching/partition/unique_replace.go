@@ -22,6 +22,7 @@ func (c *Partition) replace(b *Batch, t *waitingTask, it *AddItem) bool {
 		// This process has just encoded it, so the cause is a bug and not the user's input.
 		panic("matching: the body of an add cannot be read in " + c.id.String())
 	}
+	// The task could start at was, and will start at at. runAt is the earliest start that its adds have asked for.
 	was, at, runAt := max(t.At, t.Held.At, c.wall), int64(0), t.Body.RunAt
 	switch rule := it.rule(); rule.Mode {
 	case unique.Replace:

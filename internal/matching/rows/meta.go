@@ -41,7 +41,7 @@ type Meta struct {
 	WorkedAt int64
 	Spared   Spared
 	// Blocked is how many of the held tasks are Aside. It is stored only if Tagged is set; otherwise each
-	// owner counts them, and they have no limit of their own.
+	// owner counts them, and they count towards max_length.
 	Blocked int64
 	// Tagged says that the row is stored in its last version, which needs feature.ExtensibleRows. Only that version
 	// has Extensions: those of its tagged fields that have no field here.

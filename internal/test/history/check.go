@@ -237,6 +237,7 @@ func (c *checker) checkFate(t *task) {
 	if len(t.left) > 0 {
 		c.report.Left++
 	}
+	// A task is lost only if nothing can explain its absence. A request without an answer may have taken effect.
 	switch {
 	case acknowledged == nil || firstComplete != math.MaxInt64 || cancelled || len(t.left) > 0 || c.mayBeRemoved(t) || t.outdated != 0:
 	case c.mayHaveExpired(t):
