@@ -79,6 +79,12 @@ var Switchyard = Rules{
 		"internal/legacy":  5,
 		"internal/upgrade": 5,
 
+		// Backups: how they are kept, and how a cluster makes and takes one.
+		"internal/backup":         5,
+		"internal/backup/archive": 1,
+		// What `switchyard doctor` makes of the facts of a cluster.
+		"internal/doctor": 1,
+
 		"internal/method":   5,
 		"internal/frontend": 5,
 		"internal/admin":    5,
@@ -147,6 +153,10 @@ var Switchyard = Rules{
 		"internal/test/oldclients": 7,
 		"internal/test/proxies":    7,
 		"internal/test/sdk":        7,
+		// What is shipped: packages and the image, the Helm chart, and the commands of docs/deploy.md.
+		"internal/test/packages":   7,
+		"internal/test/kubernetes": 7,
+		"internal/test/deploy":     7,
 
 		// The client stack in virtual time, for tests, docs and `switchyard simulate`.
 		"internal/measure/simulate":        2,
