@@ -48,6 +48,8 @@ type Config struct {
 	Advertise string `yaml:"advertise"`
 	// Admin has the settings of the address for operators.
 	Admin AdminConfig `yaml:"admin"`
+	// Health has the settings of the address for health checks.
+	Health HealthConfig `yaml:"health"`
 	// Console has the settings of the web console.
 	Console ConsoleConfig `yaml:"console"`
 	// Roles determines what the node runs. A single node runs all three roles.
@@ -261,7 +263,7 @@ func (c Config) Validate() error {
 			return fmt.Errorf("roles: %q is not a role; use frontend, matching and storage", r)
 		}
 	}
-	if err := cmp.Or(c.Admin.validate(), c.Console.validate(), c.validateAccess(), c.validateCluster(), c.Tracing.validate()); err != nil {
+	if err := cmp.Or(c.Admin.validate(), c.Health.validate(), c.Console.validate(), c.validateAccess(), c.validateCluster(), c.Tracing.validate()); err != nil {
 		return err
 	}
 	if t := c.TLS; t != (TLSConfig{}) && (t.Cert == "" || t.Key == "") {

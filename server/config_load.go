@@ -78,6 +78,21 @@ func written(v reflect.Value) string {
 // overrides both. The environment has the format of os.Environ. The result has
 // been validated, and a ~ or $HOME at the start of a path has been expanded. Errors name the file, the line and the setting.
 func LoadConfig(path string, environ []string) (Config, error) {
+	c, err := readConfig(path, environ)
+	if err != nil {
+		return Config{}, err
+	}
+	if err := c.expandPaths(); err != nil {
+		return Config{}, fmt.Errorf("configuration: %w", err)
+	}
+	if err := c.Validate(); err != nil {
+		return Config{}, fmt.Errorf("configuration: %w", err)
+	}
+	return c, nil
+}
+
+// readConfig overrides the defaults with the file and the environment.
+func readConfig(path string, environ []string) (Config, error) {
 	c := DefaultConfig()
 	if path != "" {
 		text, err := textfile.Read(path)
@@ -90,12 +105,6 @@ func LoadConfig(path string, environ []string) (Config, error) {
 	}
 	if err := c.override(environ); err != nil {
 		return Config{}, fmt.Errorf("configuration from the environment: %w", err)
-	}
-	if err := c.expandPaths(); err != nil {
-		return Config{}, fmt.Errorf("configuration: %w", err)
-	}
-	if err := c.Validate(); err != nil {
-		return Config{}, fmt.Errorf("configuration: %w", err)
 	}
 	return c, nil
 }

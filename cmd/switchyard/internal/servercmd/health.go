@@ -1,0 +1,98 @@
+package servercmd
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/cli"
+	"github.com/switchyard-dev/switchyard/server"
+)
+
+// maxHealthAnswer bounds how much of an answer is read.
+const maxHealthAnswer = 4 << 10
+
+type healthView struct {
+	Address string `json:"address"`
+	Healthy bool   `json:"healthy"`
+	Status  string `json:"status"`
+}
+
+func NewHealthCommand(a *cli.App) *cobra.Command {
+	var config string
+	var live bool
+	c := &cobra.Command{
+		Use:   "health",
+		Short: "Check that the local node is ready",
+		Long: `Check that the node on this machine is ready. Exits with 0 if it is, and with 1
+if it is not, as the health check of a container must. It needs no credentials.
+
+It asks over plain HTTP, at the node's health.listen or else its listen. It reads
+these settings from --config and the environment, as "switchyard server" does.
+A node with TLS needs health.listen. Use --address to ask somewhere else.`,
+		Example: `  switchyard health
+  switchyard health --live
+  switchyard health --config /etc/switchyard/switchyard.yaml`,
+		Args: cli.ExactArgs(),
+		RunE: func(c *cobra.Command, _ []string) error {
+			address, err := a.Address, error(nil)
+			if !c.Flags().Changed("address") {
+				address, err = server.HealthAddress(config, os.Environ())
+			} else if _, _, bad := net.SplitHostPort(address); bad != nil || strings.ContainsAny(address, "/,") {
+				err = fmt.Errorf("--address must be one HOST:PORT, such as the node's health.listen, not %q", address)
+			}
+			if err != nil {
+				return cli.UsageOf(c, err)
+			}
+			path := "/readyz"
+			if live {
+				path = "/healthz"
+			}
+			ctx, cancel := context.WithTimeout(c.Context(), a.Timeout)
+			defer cancel()
+			return printHealth(a, probe(ctx, address, path))
+		},
+	}
+	c.Flags().StringVar(&config, "config", "", "the node's configuration `FILE`")
+	c.Flags().BoolVar(&live, "live", false, "check only that the node is alive")
+	return c
+}
+
+func probe(ctx context.Context, address, path string) healthView {
+	v := healthView{Address: address}
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+address+path, nil)
+	var resp *http.Response
+	if err == nil {
+		// A bare transport follows no redirect and ignores HTTP_PROXY, which is meant for other machines.
+		resp, err = (&http.Transport{DisableKeepAlives: true}).RoundTrip(req)
+	}
+	if err != nil {
+		v.Status = fmt.Sprintf("no answer from %s: %v; if the node runs, pass its --config, and set health.listen if it has TLS", address, err)
+		return v
+	}
+	defer resp.Body.Close()
+	text, _ := io.ReadAll(io.LimitReader(resp.Body, maxHealthAnswer)) // The status code decides.
+	v.Healthy, v.Status = resp.StatusCode == http.StatusOK, cmp.Or(strings.TrimSpace(string(text)), resp.Status)
+	return v
+}
+
+func printHealth(a *cli.App, v healthView) error {
+	if a.JSON() {
+		if err := a.PrintJSON(v); err != nil {
+			return err
+		}
+	} else if v.Healthy {
+		fmt.Fprintln(a.Stdout, cli.Printable(v.Status, cli.Unlimited))
+	}
+	if !v.Healthy {
+		return cli.Exitf(cli.ExitFailed, "%s", v.Status)
+	}
+	return nil
+}
