@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net"
@@ -53,6 +54,8 @@ type ClusterConfig struct {
 	Secret string `yaml:"secret"`
 	// ReplicaSet is the replica set of a node with the role storage.
 	ReplicaSet string `yaml:"replica_set"`
+	// Bootstrap, if set, replaces `switchyard cluster bootstrap` and `add-set`.
+	Bootstrap BootstrapConfig `yaml:"bootstrap"`
 	// TLS enables mutual TLS for gRPC between nodes. Without it, connections
 	// are not encrypted.
 	TLS TLSConfig `yaml:"tls"`
@@ -183,7 +186,7 @@ func (c Config) validateCluster() error {
 		return err
 	}
 	cl := c.Cluster
-	if err := cl.validateAddresses(); err != nil {
+	if err := cmp.Or(cl.validateAddresses(), c.validateBootstrap()); err != nil {
 		return err
 	}
 	if n := len(cl.Secret); n > 0 && n < membership.MinSecret {

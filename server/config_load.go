@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"os"
 	"reflect"
 	"strings"
 	"time"
@@ -85,6 +86,8 @@ func LoadConfig(path string, environ []string) (Config, error) {
 	if err := c.expandPaths(); err != nil {
 		return Config{}, fmt.Errorf("configuration: %w", err)
 	}
+	host, _ := os.Hostname() // Without one, Validate says what is missing.
+	c.nameAfterHost(host)
 	if err := c.Validate(); err != nil {
 		return Config{}, fmt.Errorf("configuration: %w", err)
 	}

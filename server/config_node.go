@@ -3,6 +3,7 @@ package server
 import (
 	"cmp"
 
+	"github.com/switchyard-dev/switchyard/internal/admin"
 	"github.com/switchyard-dev/switchyard/internal/certs"
 	"github.com/switchyard-dev/switchyard/internal/matching"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
@@ -16,7 +17,7 @@ import (
 func (c Config) nodeOptions() (o node.Options, err error) {
 	cl, conns := c.Cluster, c.descriptors()
 	o = node.Options{
-		ClusterID: cl.ID, ReplicaSet: cl.ReplicaSet, Name: c.Node.Name, Zone: c.Node.Zone, Roles: c.roles(),
+		ClusterID: cl.ID, ReplicaSet: cl.ReplicaSet, Name: c.Node.Name, Zone: c.Node.Zone, Roles: c.roles(), Shape: admin.Shape(cl.Bootstrap),
 		PublicAddress: cmp.Or(c.Advertise, c.Listen), Listen: cl.Listen, Advertise: cl.Advertise,
 		TLS: certs.Files(cl.TLS), MaxConns: conns.cluster, MemoryBytes: c.Connections.MemoryBytes, Settings: c.nodeSettings(),
 		Gossip: membership.Options{

@@ -4,8 +4,15 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net"
+	"net/http"
 	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/switchyard-dev/switchyard/internal/port"
 )
 
 // HealthConfig has the settings of the address for health checks.
@@ -49,3 +56,69 @@ func HealthAddress(path string, environ []string) (string, error) {
 	}
 	return address, nil
 }
+
+// The limits of the address for health checks.
+const (
+	healthConns   = 16
+	healthTimeout = 5 * time.Second
+)
+
+// probes serves the address for health checks. It answers while the store is being opened, which can take minutes,
+// and until the node has stopped.
+type probes struct {
+	address string
+	node    atomic.Pointer[Server] // nil until it runs
+	close   func()
+}
+
+// openProbes serves nothing if the address is empty.
+func openProbes(address string, logger *slog.Logger) (*probes, error) {
+	p := &probes{close: func() {}}
+	if address == "" {
+		return p, nil
+	}
+	l, err := net.Listen("tcp", address)
+	if err != nil {
+		return nil, fmt.Errorf("health.listen: cannot listen on %s: %w", address, err)
+	}
+	// With Distrust, new connections replace old ones, so that those who linger cannot make a probe fail.
+	conns, err := port.New(port.Options{
+		Listener: l, HelloTimeout: healthTimeout, MaxConns: healthConns, MaxConnsPerAddress: healthConns, Distrust: true,
+		Logger: logger.With("listener", "health.listen"),
+	})
+	if err != nil {
+		return nil, errors.Join(err, l.Close())
+	}
+	conns.HTTP2().Close()
+	conns.Link().Close()
+	mux := http.NewServeMux()
+	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) { writeText(w, http.StatusOK, "alive\n") })
+	mux.HandleFunc("GET /readyz", p.serveReady)
+	web := &http.Server{
+		Handler: mux, ReadTimeout: healthTimeout, WriteTimeout: healthTimeout, MaxHeaderBytes: 16 << 10,
+		ErrorLog: slog.NewLogLogger(logger.Handler(), slog.LevelDebug),
+	}
+	var serving sync.WaitGroup
+	serving.Go(func() { _ = web.Serve(conns.HTTP1()) }) // It ends only when it is closed.
+	p.address = l.Addr().String()
+	p.close = func() {
+		_, _ = web.Close(), conns.Close() // Nothing is lost with a probe.
+		serving.Wait()
+	}
+	return p, nil
+}
+
+func (p *probes) serveReady(w http.ResponseWriter, _ *http.Request) {
+	err := errors.New("the node is opening its store")
+	if s := p.node.Load(); s != nil {
+		err = s.Ready()
+	}
+	if err != nil {
+		writeText(w, http.StatusServiceUnavailable, "not ready: "+err.Error()+"\n")
+		return
+	}
+	writeText(w, http.StatusOK, "ready\n")
+}
+
+// HealthAddr returns the address for health checks, which is empty unless health.listen is set.
+func (s *Server) HealthAddr() string { return s.probes.address }

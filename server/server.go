@@ -52,6 +52,7 @@ type Server struct {
 	registry prometheus.Registerer
 	spans    *node.Spans // nil without tracing
 	expiry   expiryWatch
+	probes   *probes
 
 	listeners []*gateway.Listener // the public one, then the admin one and that of the console if they are separate
 
@@ -115,6 +116,15 @@ func newServer(config Config, logger *slog.Logger, open opener) (_ *Server, err 
 			closeAll(listeners)
 		}
 	}()
+	probes, err := openProbes(config.Health.Listen, logger)
+	if err != nil {
+		return nil, err
+	}
+	defer func() {
+		if err != nil {
+			probes.close()
+		}
+	}()
 	spans, err := node.OpenSpans(config.Tracing.Endpoint, config.Node.Name, logger)
 	if err != nil {
 		return nil, err
@@ -153,7 +163,7 @@ func newServer(config Config, logger *slog.Logger, open opener) (_ *Server, err 
 	}
 	s := &Server{
 		config: config, logger: logger, core: core, listeners: listeners, tls: secure, registry: registry, spans: spans,
-		health: health.NewServer(), failedStopLimit: failedStopLimit,
+		health: health.NewServer(), probes: probes, failedStopLimit: failedStopLimit,
 	}
 	s.current.Store(&config)
 	if s.expiry, err = newExpiryWatch(config, registry); err != nil {
@@ -235,6 +245,7 @@ func (s *Server) Close() error {
 	if s.started.Swap(true) {
 		return nil
 	}
+	defer s.probes.close()
 	defer s.spans.Close()
 	return errors.Join(closeAll(s.listeners), stopCore(s.core, s.config.ShutdownTimeout))
 }
@@ -254,6 +265,7 @@ func (s *Server) Run(ctx context.Context) error {
 	if s.started.Swap(true) {
 		return errors.New("server: Run was called twice, or after Close")
 	}
+	defer s.probes.close()
 	memory, stopWatching := s.watchMemory()
 	defer stopWatching()
 	ports, err := s.openPorts(memory)
@@ -278,6 +290,7 @@ func (s *Server) Run(ctx context.Context) error {
 		go func() { ended <- serveLink(p.Link()) }()
 		go func() { ended <- s.http.Serve(p.HTTP1()) }()
 	}
+	s.probes.node.Store(s)
 	s.logger.Info("serving", "addr", s.Addr(), "admin", s.AdminAddr(), "durability", s.config.Durability, "memory", s.config.Memory)
 	if address := s.ConsoleURL(); address != "" {
 		s.logger.Info("serving the console", "url", address)

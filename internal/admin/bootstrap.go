@@ -59,8 +59,7 @@ func (s *Service) BootstrapCluster(ctx context.Context, req *v1.BootstrapCluster
 			if err := s.make(ctx, p, setNames{listed: names}); err != nil {
 				return nil, fmt.Errorf("replica set %s was not created; run the same command again to continue: %w", p.Name, err)
 			}
-			s.journal.changed("Replica set %s was created", p.Name)
-			s.log.Info("replica set created", "replica_set", p.Name, "members", len(p.Members), "buckets", len(p.Buckets), "weight", p.Weight)
+			s.noteCreated(p)
 		}
 		// Data that was there before may have to go back to the version that wrote it.
 		if empty && s.created != nil {
@@ -68,6 +67,11 @@ func (s *Service) BootstrapCluster(ctx context.Context, req *v1.BootstrapCluster
 		}
 		return resp, nil
 	})
+}
+
+func (s *Service) noteCreated(p Planned) {
+	s.journal.changed("Replica set %s was created", p.Name)
+	s.log.Info("replica set created", "replica_set", p.Name, "members", len(p.Members), "buckets", len(p.Buckets), "weight", p.Weight)
 }
 
 // plan finds out what is to be made of the nodes that are there. empty says that none of them has buckets yet.
@@ -113,6 +117,7 @@ func (s *Service) find(ctx context.Context, name string, nodes []membership.Node
 	if taken != nil {
 		return f, taken
 	}
+	f.Master = from
 	if info := said[from]; info.GetClusterId() != "" {
 		f.ClusterID, f.Known, f.Weight = info.GetClusterId(), info.GetKnownReplicaSets(), info.GetWeight()
 	}

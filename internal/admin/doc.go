@@ -17,6 +17,9 @@
 // that all planned ones are present, and continues with the rest. It only distributes buckets that
 // no replica set has.
 //
+// With cluster.bootstrap, the nodes do this themselves (Form). Each one asks all storage nodes, and
+// Shape.nextStep decides from the answers what it does for its own replica set.
+//
 // # Checking
 //
 // Masters report which buckets they have. During a move, a bucket may seem to have no owner or two,

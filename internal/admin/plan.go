@@ -27,6 +27,8 @@ type Wanted struct {
 type Found struct {
 	// Members are the nodes that are set up for it.
 	Members []membership.Node
+	// Master is empty before they have formed a group.
+	Master string
 	// ClusterID is that for which it was made, empty before.
 	ClusterID string
 	// Known are the replica sets that it knows.

@@ -11,6 +11,7 @@ import (
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/access/keys"
+	"github.com/switchyard-dev/switchyard/internal/admin"
 	"github.com/switchyard-dev/switchyard/internal/certs"
 	"github.com/switchyard-dev/switchyard/internal/crud"
 	"github.com/switchyard-dev/switchyard/internal/frontend"
@@ -58,6 +59,8 @@ type Options struct {
 	// ClusterID is empty for a single node.
 	ClusterID, ReplicaSet, Name, Zone string
 	Roles                             membership.Role
+	// Shape is the cluster that the nodes form by themselves, if any.
+	Shape admin.Shape
 	// PublicAddress is for clients. Listen is for other nodes, which use Advertise if it is set.
 	PublicAddress, Listen, Advertise string
 	// TLS, MaxConns and MemoryBytes secure and limit the traffic with other nodes.

@@ -65,6 +65,7 @@ type Member struct {
 	// With the role storage.
 	raft    *raftrpc.Transport
 	Storage *storage.Storage
+	Group   engine.Group // the engine of Storage
 	server  *storagerpc.Server
 	// Of the rebalancer.
 	rebalancer      *routed.Node
@@ -83,6 +84,7 @@ type Member struct {
 	opened   atomic.Bool           // it has once seen a bucket
 	// What the node waits for, if it does.
 	outlook     atomic.Pointer[outlook]
+	formation   atomic.Pointer[string]
 	looking     sync.WaitGroup
 	stopLooking context.CancelFunc
 	// For Ready: the master of its own replica set, and of any.
@@ -176,6 +178,7 @@ func openMember(p Prepared, reg prometheus.Registerer) (_ Core, err error) {
 	// ctx ends when the start is over, but these go on until the node stops.
 	look, stop := context.WithCancel(context.Background())
 	n.stopLooking = stop
+	n.form(look, operators)
 	n.looking.Go(func() { n.lookAround(look) })
 	n.looking.Go(func() { operators.Watch(look) })
 	n.looking.Go(func() { n.watchMajorities(look) })
@@ -243,7 +246,9 @@ func (n *Member) openStorage(ctx context.Context, p Prepared, link storage.Link,
 		CopyRate:    c.CopyRate,
 		CompareRate: cmp.Or(c.CompareRate, -1), // 0 would select the default
 		OpenEngine: func(ctx context.Context, m engine.Machine) (engine.Engine, error) {
-			return p.openEngine(ctx, m, tr, reg)
+			e, err := p.openEngine(ctx, m, tr, reg)
+			n.Group, _ = e.(engine.Group)
+			return e, err
 		},
 	})
 	if err != nil {

@@ -58,6 +58,9 @@ func (n *Member) reachStatus() error {
 	if err := n.unfit.Load(); err != nil {
 		return reason.New(codes.Unavailable, reason.NotReady, nil, "%v", *err)
 	}
+	if err := n.forming(); err != nil {
+		return err
+	}
 	return reason.New(codes.Unavailable, reason.NotReady, nil, "the node does not know where the buckets are yet: %s", n.outlook.Load().waits)
 }
 
@@ -81,7 +84,7 @@ func (n *Member) storageStatus() error {
 	case engine.Damaged:
 		return n.damaged()
 	default:
-		return reason.New(codes.Unavailable, reason.NotReady, nil, "the member of replica set %s is %v", n.config.ReplicaSet, s.State)
+		return cmp.Or[error](n.forming(), reason.New(codes.Unavailable, reason.NotReady, nil, "the member of replica set %s is %v", n.config.ReplicaSet, s.State))
 	}
 }
 
@@ -90,6 +93,9 @@ func (n *Member) storageStatus() error {
 func (n *Member) Ready(now time.Time) error {
 	if err := n.Members.Waits(); err != nil {
 		return reason.New(codes.Unavailable, reason.NotReady, nil, "%v", err)
+	}
+	if err := n.forming(); err != nil {
+		return err
 	}
 	set := n.config.ReplicaSet
 	if n.Storage != nil {
