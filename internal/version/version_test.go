@@ -19,3 +19,15 @@ func TestVersion_isTheTagOrElseTheCommit(t *testing.T) {
 		assert.Equal(t, want, of(&info))
 	}
 }
+
+func TestCommit_isSwitchyardsOwnAlsoWithoutARepository(t *testing.T) {
+	own := debug.Module{Path: "example.com/own", Version: "v9.0.0"}
+	recorded := []debug.BuildSetting{{Key: "vcs.revision", Value: "0123456789ab"}}
+	for want, info := range map[string]debug.BuildInfo{
+		"0123456789ab": {Main: debug.Module{Path: module, Version: "v1.2.3"}, Settings: recorded},
+		"1c08e9f6abcd": {Main: debug.Module{Path: module, Version: "v0.0.0-20261226095617-1c08e9f6abcd"}},
+		"":             {Main: own, Settings: recorded, Deps: []*debug.Module{{Path: module, Version: "v1.0.0"}}},
+	} {
+		assert.Equal(t, want, commitOf(&info))
+	}
+}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"runtime"
 	"runtime/debug"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -50,6 +51,7 @@ func NewVersionCommand(a *cli.App) *cobra.Command {
 
 func buildVersion() versionView {
 	v := versionView{Version: version.String(), NewestLevel: feature.Newest, Go: runtime.Version(), Platform: runtime.GOOS + "/" + runtime.GOARCH}
+	v.Revision, v.Modified = version.Commit(), strings.HasSuffix(v.Version, "+dirty")
 	info, ok := debug.ReadBuildInfo()
 	if !ok {
 		return v
@@ -59,8 +61,6 @@ func buildVersion() versionView {
 	}
 	for _, s := range info.Settings {
 		switch s.Key {
-		case "vcs.revision":
-			v.Revision = s.Value[:min(12, len(s.Value))]
 		case "vcs.time":
 			v.Time = s.Value
 		case "vcs.modified":
