@@ -79,7 +79,7 @@ func (g *Guard) start() (*exec.Cmd, error) {
 	cmd.Env = slices.DeleteFunc(os.Environ(), func(e string) bool { return strings.HasPrefix(e, runVariable+"=") })
 	// What ends this process must not reach the guard: the terminal's signals, or a kill of this process's group.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
-	if err := cmd.Start(); err != nil {
+	if err := startChild(cmd); err != nil {
 		write.Close()
 		return nil, err
 	}
@@ -103,7 +103,7 @@ func (g *Guard) keep(cmd *exec.Cmd) {
 	started := time.Now()
 	for {
 		if cmd != nil {
-			_ = cmd.Wait() // however it ended
+			_ = waitChild(cmd) // however it ended
 		}
 		select {
 		case <-g.stop:

@@ -2,7 +2,9 @@ package subprocess
 
 import (
 	"bytes"
+	"cmp"
 	"io"
+	"math"
 	"os"
 	"strings"
 	"sync"
@@ -13,47 +15,77 @@ import (
 // spillBytes limits the output kept in memory per command. The rest goes to a temporary file.
 const spillBytes = 1 << 20
 
-// spill holds the output of one command until it can be written in one piece.
+// spill holds the output of one command until it can be written in one piece. If it cannot, for lack of a temporary
+// directory or of space in it, it writes the output in parts: a task must not fail for that.
 type spill struct {
-	dir  string
-	mem  bytes.Buffer
-	file *os.File
+	dir    string
+	to     io.Writer   // nil drops the output
+	mu     *sync.Mutex // guards to among commands
+	noFile func(error)
+
+	file    *os.File // the older part of the output
+	mem     bytes.Buffer
+	inParts bool
+	err     error // the first error of writing to `to`
 }
 
+// Write never fails, because the command would then die of a broken pipe, which hides the cause. finish reports it.
 func (s *spill) Write(p []byte) (int, error) {
-	if s.file == nil && s.mem.Len()+len(p) <= spillBytes {
-		return s.mem.Write(p)
+	if s.to == nil {
+		return len(p), nil
 	}
-	if s.file == nil {
-		f, err := os.CreateTemp(s.dir, "switchyard-output-*")
-		if err != nil {
-			return 0, err
+	s.mem.Write(p)
+	if s.mem.Len() > spillBytes && !s.inParts {
+		if err := s.moveToFile(); err != nil {
+			s.inParts = true
+			s.noFile(err)
 		}
-		s.file = f
 	}
-	return s.file.Write(p)
+	if s.inParts && (s.file != nil || s.mem.Len() > spillBytes) {
+		// Lines stay whole if they fit.
+		s.pass(cmp.Or(bytes.LastIndexByte(s.mem.Bytes(), '\n')+1, s.mem.Len()))
+	}
+	return len(p), nil
 }
 
-func (s *spill) writeTo(w io.Writer) error {
-	if s.mem.Len() > 0 {
-		if _, err := w.Write(s.mem.Bytes()); err != nil {
+// moveToFile empties the memory. What the file does not take stays there.
+func (s *spill) moveToFile() (err error) {
+	if s.file == nil {
+		if s.file, err = os.CreateTemp(s.dir, "switchyard-output-*"); err != nil {
 			return err
 		}
 	}
-	if s.file == nil {
-		return nil
-	}
-	if _, err := s.file.Seek(0, io.SeekStart); err != nil {
-		return err
-	}
-	_, err := io.Copy(w, s.file)
+	_, err = s.mem.WriteTo(s.file)
 	return err
+}
+
+// pass writes the file and the first n bytes of the memory in one piece, and forgets them.
+func (s *spill) pass(n int) {
+	defer s.close()
+	var part io.Reader = bytes.NewReader(s.mem.Next(n))
+	if s.file != nil {
+		part = io.MultiReader(io.NewSectionReader(s.file, 0, math.MaxInt64), part)
+	}
+	if s.err == nil {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		_, s.err = io.Copy(s.to, part)
+	}
+}
+
+// finish writes what is left of the output.
+func (s *spill) finish() error {
+	if s.to != nil {
+		s.pass(s.mem.Len())
+	}
+	return s.err
 }
 
 func (s *spill) close() {
 	if s.file != nil {
 		s.file.Close()
 		os.Remove(s.file.Name())
+		s.file = nil
 	}
 }
 

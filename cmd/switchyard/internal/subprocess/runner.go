@@ -46,11 +46,15 @@ type Runner struct {
 	KillDelay time.Duration
 	// TempDir holds outputs too large for memory; empty means the system's.
 	TempDir string
+	// OnNoTempFile, if set, is called the first time that TempDir cannot hold an output.
+	// Such an output is written in parts while its command runs.
+	OnNoTempFile func(error)
 	// Guard kills the commands when this process is killed. Nil: on Linux the
 	// kernel kills the programs themselves, but not what they have started.
 	Guard *Guard
 
 	outMu, errMu sync.Mutex
+	noTempFile   sync.Once
 	killOnce     sync.Once
 	killInit     sync.Once
 	killed       chan struct{}
@@ -88,7 +92,7 @@ func (r *Runner) Run(ctx context.Context, t Task, stdout io.Writer) error {
 		delay = DefaultKillDelay
 	}
 
-	out := &spill{dir: r.TempDir}
+	out := &spill{dir: r.TempDir, to: stdout, mu: &r.outMu, noFile: r.reportNoTempFile}
 	defer out.close()
 	tail := &tailWriter{lines: r.Stderr, mu: &r.errMu}
 
@@ -127,20 +131,18 @@ func (r *Runner) Run(ctx context.Context, t Task, stdout io.Writer) error {
 	cmd.WaitDelay = delay + time.Second
 
 	release := holdThread()
-	err := cmd.Start()
+	err := startChild(cmd)
 	if err == nil {
 		r.Guard.began(run, cmd.Process.Pid)
-		err = cmd.Wait()
+		err = waitChild(cmd)
 	}
 	release()
 	close(ended)
 	killer.Wait()
 	r.Guard.end(run)
 	tail.flush()
-	if stdout != nil {
-		if copyErr := r.copyOut(out, stdout); copyErr != nil && err == nil {
-			return &Failure{Text: fmt.Sprintf("write the command's output: %v", copyErr)}
-		}
+	if copyErr := out.finish(); copyErr != nil && err == nil {
+		return &Failure{Text: fmt.Sprintf("write the command's output: %v", copyErr)}
 	}
 	switch {
 	case errors.Is(context.Cause(limited), errTimeout):
@@ -151,7 +153,8 @@ func (r *Runner) Run(ctx context.Context, t Task, stdout io.Writer) error {
 	case err == nil:
 		return nil
 	}
-	if errors.Is(err, exec.ErrWaitDelay) && cmd.ProcessState != nil && cmd.ProcessState.Success() {
+	// With an output in parts, the delay may instead have run out on a slow reader, and the end of the output be lost.
+	if errors.Is(err, exec.ErrWaitDelay) && cmd.ProcessState != nil && cmd.ProcessState.Success() && !out.inParts {
 		return nil // a child that it left behind held the output open
 	}
 	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
@@ -159,7 +162,7 @@ func (r *Runner) Run(ctx context.Context, t Task, stdout io.Writer) error {
 		return &Failure{Text: withTail(text, tail), Status: text, Permanent: r.DeadExitCode >= 0 && exit.ExitCode() == r.DeadExitCode,
 			Temporary: exit.ExitCode() == TempFailExitCode}
 	}
-	if cmd.ProcessState != nil { // it ran: no room for its output, say
+	if cmd.ProcessState != nil { // it ran
 		return &Failure{Text: withTail(fmt.Sprintf("copy the input or output of %s: %v", r.Args[0], err), tail)}
 	}
 	return &Failure{Text: withTail(fmt.Sprintf("cannot run %s: %v", r.Args[0], err), tail)}
@@ -178,10 +181,10 @@ func (r *Runner) killChan() chan struct{} {
 	return r.killed
 }
 
-func (r *Runner) copyOut(out *spill, stdout io.Writer) error {
-	r.outMu.Lock()
-	defer r.outMu.Unlock()
-	return out.writeTo(stdout)
+func (r *Runner) reportNoTempFile(err error) {
+	if r.OnNoTempFile != nil {
+		r.noTempFile.Do(func() { r.OnNoTempFile(err) })
+	}
 }
 
 // withTail appends the end of the command's standard error.

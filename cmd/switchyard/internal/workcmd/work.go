@@ -104,7 +104,7 @@ attempts failed whose tasks still wait for a retry.`, subprocess.DefaultDeadExit
 		},
 	}
 	fs := c.Flags()
-	fs.IntVarP(&f.concurrency, "concurrency", "c", runtime.NumCPU(), "number of commands to run at a time")
+	fs.IntVarP(&f.concurrency, "concurrency", "c", runtime.GOMAXPROCS(0), "number of commands to run at a time; the default follows the CPUs, or a container's CPU limit")
 	fs.BoolVar(&f.exitWhenEmpty, "exit-when-empty", false, `exit when no task is ready or leased; needs the "read" right`)
 	fs.BoolVar(&f.waitForRetries, "wait-for-retries", false, "with --exit-when-empty: also wait for delayed tasks and retries")
 	fs.DurationVar(&f.leaseTime, "lease-time", 0, "lease time; leases are extended while the command runs (default: the task's own)")
@@ -154,6 +154,7 @@ func work(parent context.Context, a *cli.App, queue string, command []string, f 
 	ctx, finish := context.WithCancel(ctx)
 	defer finish()
 
+	defer subprocess.ReapOrphans()()
 	guard, err := subprocess.StartGuard(guardCommand)
 	if err != nil {
 		return err
@@ -167,6 +168,10 @@ func work(parent context.Context, a *cli.App, queue string, command []string, f 
 	h.runner = &subprocess.Runner{
 		Args: command, Env: append(os.Environ(), "SWITCHYARD_ADDRESS="+a.Address, "SWITCHYARD_PROFILE="+a.Profile),
 		Stderr: p.Relay(a.Stderr), Timeout: f.taskTimeout, DeadExitCode: f.deadExitCode, Guard: guard,
+		OnNoTempFile: func(err error) {
+			fmt.Fprintf(p.Beside(a.Stderr), "switchyard: outputs over 1 MiB are printed in parts, which may mix with other outputs: %s; set TMPDIR to a writable directory\n",
+				cli.Printable(err.Error(), cli.Unlimited))
+		},
 	}
 	traced, flush, err := a.StartTracing("switchyard-work", p.Beside(a.Stderr))
 	if err != nil {
