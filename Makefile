@@ -5,6 +5,7 @@
 GO     ?= go
 TOOL   := $(GO) tool -modfile=tools/go.mod
 BIN    := bin
+DIST   := dist
 SHELL  := /bin/bash
 .SHELLFLAGS := -euo pipefail -c
 
@@ -27,8 +28,9 @@ SEQUENTIAL_TESTS := ^Test(Members|P2C|Panic|PeakEWMA|Ring|WeightClasses|Window)_
 SLOW_PACKAGES := ./examples/... ./internal/test/chaos ./internal/test/crashtest ./internal/test/upgrade ./internal/measure/... \
 	./internal/shard/engine/raftengine/grouptest ./internal/shard/storage/transferrpc ./internal/shard/rebalancer/routed
 
-# The version that a node announces, in case Go does not record it.
-STAMP = -ldflags '-X github.com/switchyard-dev/switchyard/internal/version.stamp=$(shell git describe --always --abbrev=8 --dirty=+dirty 2>/dev/null)'
+# The version that a node announces, and its commit, in case Go does not record them.
+STAMP = -ldflags '-X github.com/switchyard-dev/switchyard/internal/version.stamp=$(shell git describe --always --abbrev=8 --dirty=+dirty 2>/dev/null) \
+	-X github.com/switchyard-dev/switchyard/internal/version.commit=$(shell git rev-parse HEAD 2>/dev/null)'
 
 all-but = $$($(GO) list ./... | grep -v -F -x -f <($(GO) list $(1)))
 
@@ -56,6 +58,10 @@ build: ## Build bin/switchyard
 .PHONY: install
 install: ## Install switchyard into GOBIN
 	$(GO) install $(STAMP) ./cmd/switchyard
+
+.PHONY: release
+release: ## Archives, packages, images, SBOMs and checksums in dist/: make release PLATFORMS=linux/amd64
+	$(GO) run -C tools/release . -out '$(DIST)' -platforms '$(PLATFORMS)'
 
 # ---- tests -----------------------------------------------------------------
 
@@ -170,6 +176,19 @@ upgrades: ## The releases, built from git history: their data, their clients, an
 proxies: ## Producers and workers through nginx, HAProxy and Caddy, which must be installed, as docs/proxies.md configures them
 	$(GO) test -count=1 -timeout 30m ./internal/test/proxies -proxies
 
+.PHONY: packages
+packages: ## The packages, archive, image and compose files, installed and run; needs root and the programs in its doc.go
+	cd tools/release && $(GO) vet . && $(GO) test .
+	$(GO) test -count=1 -timeout 60m ./internal/test/packages -packages
+
+.PHONY: kubernetes
+kubernetes: ## The Helm chart against a real API server, and its pods as processes
+	$(GO) test -count=1 -timeout 30m ./internal/test/kubernetes -kubernetes
+
+.PHONY: deployment
+deployment: ## The commands of docs/deploy.md, from the package to a secure cluster with backups
+	$(GO) test -count=1 -timeout 30m ./internal/test/deploy -deploy
+
 .PHONY: attacks
 attacks: ## Hostile clients against a real process: its resident memory must stay within the budget
 	$(GO) test -count=1 -v -run TestAttacks ./internal/test/crashtest -attacks
@@ -195,7 +214,7 @@ screenshots: build ## The console's pictures in docs/img, after a company has wo
 	cd $(BROWSER_MODULE) && $(GO) run ./screenshots -binary $(abspath $(BIN)/switchyard) -out $(abspath docs/img) -time $(or $(WORK),1h)
 
 .PHONY: verify
-verify: deep attacks proxies browser chaos model mutants schedules upgrades ## What takes too long for make test: make verify RUNS=5 BESIDE=2
+verify: deep attacks proxies browser chaos model mutants schedules upgrades packages kubernetes deployment ## What takes too long for make test: make verify RUNS=5 BESIDE=2
 
 .PHONY: fuzz
 fuzz: ## Run every fuzz test for FUZZTIME
@@ -258,4 +277,4 @@ tidy: ## Tidy go.mod
 
 .PHONY: clean
 clean: ## Remove what was built
-	rm -rf $(BIN)
+	rm -rf $(BIN) dist

@@ -1,0 +1,5 @@
+// Release builds what is shipped: archives, deb and rpm packages, container images, SBOMs and checksums. `make release`
+// runs it. It needs only Go and git, and the same commit and Go version give the same bytes.
+//
+// It is a module of its own, so that its libraries are not among Switchyard's dependencies.
+package main
