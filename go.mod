@@ -39,7 +39,12 @@ require (
 	google.golang.org/protobuf v1.36.12
 )
 
-require golang.org/x/term v0.47.0
+require (
+	github.com/KimMachineGun/automemlimit v1.0.2
+	golang.org/x/term v0.47.0
+)
+
+require github.com/pbnjay/memory v0.0.0-20210728143218-7b4eea64cf58 // indirect
 
 require (
 	github.com/DataDog/zstd v1.5.7 // indirect

@@ -74,8 +74,8 @@ func written(v reflect.Value) string {
 	return fmt.Sprint(v.Interface())
 }
 
-// LoadConfig returns the configuration. It starts with the defaults. The YAML
-// file at path overrides them, unless path is empty, and the environment
+// LoadConfig returns the configuration. It starts with the defaults, whose sizes shrink to fit a small
+// [MemoryLimit]. The YAML file at path overrides them, unless path is empty, and the environment
 // overrides both. The environment has the format of os.Environ. The result has
 // been validated, and a ~ or $HOME at the start of a path has been expanded. Errors name the file, the line and the setting.
 func LoadConfig(path string, environ []string) (Config, error) {
@@ -97,6 +97,7 @@ func LoadConfig(path string, environ []string) (Config, error) {
 // readConfig overrides the defaults with the file and the environment.
 func readConfig(path string, environ []string) (Config, error) {
 	c := DefaultConfig()
+	c.fitMemory(memoryLimit())
 	if path != "" {
 		text, err := textfile.Read(path)
 		if err != nil {

@@ -150,13 +150,15 @@ func FuzzConfigFile(f *testing.F) {
 }
 
 func TestLoadConfig_emptyIsTheDefault(t *testing.T) {
+	want := DefaultConfig()
+	want.fitMemory(MemoryLimit())
 	for _, text := range []string{"", "# nothing\n", "---\n", "log:\n"} {
 		c, err := load(t, text)
-		if err != nil || !reflect.DeepEqual(c, DefaultConfig()) {
+		if err != nil || !reflect.DeepEqual(c, want) {
 			t.Errorf("%q: %v", text, err)
 		}
 	}
-	if c, err := LoadConfig("", nil); err != nil || !reflect.DeepEqual(c, DefaultConfig()) {
+	if c, err := LoadConfig("", nil); err != nil || !reflect.DeepEqual(c, want) {
 		t.Errorf("no file: %v", err)
 	}
 }

@@ -141,6 +141,7 @@ func serve(parent context.Context, a *cli.App, cfg server.Config, configFile, ad
 	for _, warning := range cfg.Warnings(os.Environ()) {
 		logger.Warn(warning)
 	}
+	limitHeap(cfg, logger)
 	ctx, now, stop := cli.Interrupts(parent)
 	defer stop()
 	// A SIGHUP during the start waits here. Without a file, the signal keeps its usual meaning.
