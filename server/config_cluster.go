@@ -43,7 +43,7 @@ type ClusterConfig struct {
 	Advertise string `yaml:"advertise"`
 	// Gossip is the address for gossip over UDP and TCP, "host:port".
 	// GossipAdvertise is the address that other nodes use, if it differs from
-	// Gossip. Host names are looked up when the node starts.
+	// Gossip. A starting node waits up to 35 s for a host name to lead to its machine.
 	Gossip          string `yaml:"gossip"`
 	GossipAdvertise string `yaml:"gossip_advertise"`
 	// Seeds are the gossip addresses of some nodes of the cluster. The list can

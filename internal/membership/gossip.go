@@ -10,7 +10,6 @@ import (
 	"log/slog"
 	"net"
 	"net/netip"
-	"slices"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -20,7 +19,6 @@ import (
 
 	"github.com/switchyard-dev/switchyard/internal/feature"
 	"github.com/switchyard-dev/switchyard/internal/logthrottle"
-	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
 // Options configure gossip.
@@ -31,7 +29,7 @@ type Options struct {
 	// chooses one. Default 127.0.0.1:0.
 	Listen string
 	// Advertise is the address at which others reach it, if it is another; host:port. A name
-	// is looked up once, by Start.
+	// is looked up by Start, which gives it time to lead to this machine.
 	Advertise string
 	// Seeds are addresses for gossip of nodes that are asked for the others; host:port.
 	// This node may be among them. Without seeds it waits to be found.
@@ -68,6 +66,8 @@ type Options struct {
 	wrap func(*memberlist.NetTransport) memberlist.NodeAwareTransport
 	// wall is this node's wall clock, in tests.
 	wall func() time.Time
+	// lookup replaces DNS, in tests.
+	lookup func(ctx context.Context, host string) ([]netip.Addr, error)
 }
 
 const (
@@ -92,6 +92,7 @@ type gossip struct {
 	m      *Membership
 	list   *memberlist.Memberlist
 	self   string // own address
+	names  resolver
 	rejoin time.Duration
 	wall   func() time.Time
 	queue  memberlist.TransmitLimitedQueue
@@ -102,6 +103,7 @@ type gossip struct {
 	moved chan struct{}
 	// clockStatus is never nil.
 	clockStatus atomic.Pointer[clockStatus]
+	misplaced   atomic.Pointer[error]
 
 	updating sync.Mutex // see updateSelf
 
@@ -138,7 +140,7 @@ func Start(ctx context.Context, o Options) (*Membership, error) {
 	m := newMembership(o.Self, o.Logger)
 	m.gate = o.Level
 	g := &gossip{
-		m: m, heard: make(chan struct{}, 1), moved: make(chan struct{}, 1), seeds: o.Seeds, rejoin: o.Rejoin,
+		m: m, heard: make(chan struct{}, 1), moved: make(chan struct{}, 1), seeds: o.Seeds, rejoin: o.Rejoin, names: o.resolver(o.Logger),
 		address: map[string]string{}, vanished: map[string]vanished{}, seen: map[string]time.Time{}, told: map[string]toldTime{},
 	}
 	for _, a := range o.Known[:min(len(o.Known), maxVanished)] {
@@ -173,6 +175,7 @@ func Start(ctx context.Context, o Options) (*Membership, error) {
 	first := make(chan error, 1)
 	g.work.Go(func() { g.keepJoining(loop, first) })
 	g.work.Go(func() { g.keepTime(loop, o.Align, o.Check) })
+	g.work.Go(func() { g.watchName(loop, o.Advertise) })
 	if o.Remember != nil {
 		g.work.Go(func() { g.remember(loop, o.Remember) })
 	}
@@ -193,7 +196,7 @@ func (o Options) config(ctx context.Context, g *gossip) (*memberlist.Config, err
 	if listen == "" {
 		listen = "127.0.0.1:0"
 	}
-	host, port, err := resolve(ctx, listen, o.Logger)
+	host, port, err := g.names.own(ctx, listen)
 	if err != nil {
 		return nil, err
 	}
@@ -240,7 +243,7 @@ func (o Options) config(ctx context.Context, g *gossip) (*memberlist.Config, err
 	c.BindAddr, c.BindPort = host, t.GetAutoBindPort()
 	c.AdvertisePort = c.BindPort
 	if o.Advertise != "" {
-		if c.AdvertiseAddr, c.AdvertisePort, err = resolve(ctx, o.Advertise, o.Logger); err != nil {
+		if c.AdvertiseAddr, c.AdvertisePort, err = g.names.own(ctx, o.Advertise); err != nil {
 			_ = t.Shutdown()
 			return nil, err
 		}
@@ -262,45 +265,6 @@ func secretKey(secret string) []byte {
 	}
 	key := sha256.Sum256([]byte(secret))
 	return key[:]
-}
-
-// resolveTime is how long Start waits for a name to get an address. The name of a container may get one only after the
-// container has started.
-const resolveTime = 30 * time.Second
-
-// resolve splits an address and looks up its host if that is a name, because gossip tells others an IP address. A host
-// that changes its address gets a new one by a restart.
-func resolve(ctx context.Context, address string, logger *slog.Logger) (ip string, port int, err error) {
-	host, p, err := net.SplitHostPort(address)
-	if err != nil {
-		return "", 0, fmt.Errorf("membership: %q is not a host:port address: %w", address, err)
-	}
-	n, err := strconv.ParseUint(p, 10, 16)
-	if err != nil {
-		return "", 0, fmt.Errorf("membership: the port in address %q must be a number from 0 to 65535", address)
-	}
-	if host == "" {
-		host = "0.0.0.0"
-	}
-	if net.ParseIP(host) != nil {
-		return host, int(n), nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, resolveTime)
-	defer cancel()
-	for told := false; ; told = true {
-		all, err := net.DefaultResolver.LookupNetIP(ctx, "ip", host)
-		if err == nil {
-			// All nodes must come to the same kind of address where a host has both, and every network has IPv4.
-			i := max(slices.IndexFunc(all, func(a netip.Addr) bool { return a.Unmap().Is4() }), 0)
-			return all[i].Unmap().String(), int(n), nil
-		}
-		if !told {
-			logger.Warn("gossip is waiting for a host name to resolve", "host", host, "err", err)
-		}
-		if !pace.Sleep(ctx, 500*time.Millisecond) {
-			return "", 0, fmt.Errorf("membership: the host of address %q has no IP address: %w", address, err)
-		}
-	}
 }
 
 // Address returns the address of this node's gossip, for the seeds of others; empty

@@ -53,7 +53,7 @@ func TestNode_that_leaves_is_gone_and_not_looked_for(t *testing.T) {
 	require.NoError(t, b.Leave(ctx))
 	require.NoError(t, b.Leave(ctx), "a second Leave does nothing")
 	sees(t, a, "a")
-	require.Empty(t, a.gossip.missing())
+	require.Empty(t, a.gossip.missing(a.gossip.seeds))
 	require.NoError(t, b.Close())
 	require.ErrorIs(t, b.Leave(ctx), ErrClosed)
 	require.ErrorIs(t, b.Publish("k", nil, 1), ErrClosed)

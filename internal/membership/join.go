@@ -38,7 +38,7 @@ func (g *gossip) keepJoining(ctx context.Context, first chan<- error) {
 	backoff := retry.Doubling(firstPause, g.rejoin)
 	pause := backoff.Base(1)
 	for round := 0; ; round++ {
-		err := g.joinOnce()
+		err := g.joinOnce(ctx)
 		var refused *RefusedError
 		errors.As(err, &refused)
 		if round == 0 {
@@ -66,12 +66,13 @@ func (g *gossip) keepJoining(ctx context.Context, first chan<- error) {
 
 // joinOnce asks everybody who is missing, all at the same time. It returns an error if
 // somebody refused, or this node does not know anybody though it should.
-func (g *gossip) joinOnce() error {
-	targets := g.missing()
+func (g *gossip) joinOnce(ctx context.Context) error {
+	seeds, unresolved := g.resolveSeeds(ctx)
+	targets := g.missing(seeds)
 	errs := make([]error, len(targets))
 	var wg sync.WaitGroup
 	for i, t := range targets {
-		wg.Go(func() { errs[i] = g.join(t) })
+		wg.Go(func() { errs[i] = g.join(t, slices.Contains(seeds, t)) })
 	}
 	wg.Wait()
 	for _, err := range errs {
@@ -80,19 +81,34 @@ func (g *gossip) joinOnce() error {
 			return err
 		}
 	}
-	reached := len(targets) == 0 || slices.Contains(errs, nil)
+	reached := len(targets) == 0 && unresolved == nil || slices.Contains(errs, nil)
 	g.m.mu.Lock()
 	defer g.m.mu.Unlock()
 	if reached {
 		g.m.enter()
 	}
 	if !g.m.isIn {
-		return errors.Join(errs...)
+		return errors.Join(append(errs, unresolved)...)
 	}
 	return nil
 }
 
-func (g *gossip) join(address string) error {
+// resolveSeeds returns the IP addresses of the seeds. Given a name, memberlist would hide the refusals of all its
+// addresses behind a single success, even that of this node itself.
+func (g *gossip) resolveSeeds(ctx context.Context) ([]string, error) {
+	g.mu.Lock()
+	seeds := g.seeds
+	g.mu.Unlock()
+	addresses, errs := make([][]string, len(seeds)), make([]error, len(seeds))
+	var wg sync.WaitGroup
+	for i, seed := range seeds {
+		wg.Go(func() { addresses[i], errs[i] = g.names.all(ctx, seed, g.self) })
+	}
+	wg.Wait()
+	return slices.Concat(addresses...), errors.Join(errs...)
+}
+
+func (g *gossip) join(address string, isSeed bool) error {
 	_, err := g.list.Join([]string{address})
 	if err == nil {
 		return nil
@@ -104,7 +120,7 @@ func (g *gossip) join(address string) error {
 	if refused == nil || !strings.Contains(err.Error(), refused.Error()) {
 		return err
 	}
-	if refused.Cause == WrongCluster && !slices.Contains(g.seeds, address) {
+	if refused.Cause == WrongCluster && !isSeed {
 		// An address that is only remembered may belong to another cluster by now. That says nothing
 		// about this node, which must not be kept out by it.
 		g.refusal = nil
@@ -116,7 +132,7 @@ func (g *gossip) join(address string) error {
 }
 
 // missing are the addresses of seeds and vanished nodes that are not in view.
-func (g *gossip) missing() []string {
+func (g *gossip) missing(seeds []string) []string {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	here := map[string]bool{g.self: true}
@@ -124,7 +140,7 @@ func (g *gossip) missing() []string {
 		here[a] = true
 	}
 	var out []string
-	look := slices.Clone(g.seeds)
+	look := slices.Clone(seeds)
 	for name, v := range g.vanished {
 		if time.Since(v.at) > maxVanishedFor {
 			delete(g.vanished, name)

@@ -25,7 +25,7 @@ const peekTime = 2 * time.Second
 // once it has found a node that is enough. It also finds nodes that do not have o.Secret yet.
 func Peek(ctx context.Context, o Options, enough func(Node) bool) ([]Node, error) {
 	logger := cmp.Or(o.Logger, slog.Default())
-	host, port, err := resolve(ctx, cmp.Or(o.Listen, "127.0.0.1:0"), logger)
+	host, port, err := o.resolver(logger).own(ctx, cmp.Or(o.Listen, "127.0.0.1:0"))
 	if err != nil {
 		return nil, err
 	}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -102,6 +103,10 @@ func openMember(p Prepared, reg prometheus.Registerer) (_ Core, err error) {
 	if err != nil {
 		return nil, err
 	}
+	places := &locator{hosts: map[string]*location{}}
+	if c.followsGossip() {
+		security.dial = slices.Concat(security.dial, []grpc.DialOption{grpc.WithContextDialer(places.dial)})
+	}
 	n := &Member{config: c, logger: logger, quotas: quotas}
 	n.outlook.Store(&outlook{waits: "this node has just started"})
 	defer func() {
@@ -179,6 +184,7 @@ func openMember(p Prepared, reg prometheus.Registerer) (_ Core, err error) {
 	look, stop := context.WithCancel(context.Background())
 	n.stopLooking = stop
 	n.form(look, operators)
+	n.looking.Go(func() { places.follow(look, n.Members) })
 	n.looking.Go(func() { n.lookAround(look) })
 	n.looking.Go(func() { operators.Watch(look) })
 	n.looking.Go(func() { n.watchMajorities(look) })

@@ -22,6 +22,9 @@ func (n *Member) reachStatus() error {
 	if err := n.deaf.Load(); err != nil {
 		return *err
 	}
+	if err := n.Members.Misplaced(); err != nil {
+		return reason.New(codes.Internal, reason.Internal, nil, "%v", err)
+	}
 	if n.Storage != nil {
 		if s := n.Storage.Status(); s.State == engine.Failed {
 			return s.Err

@@ -1,0 +1,97 @@
+package node
+
+import (
+	"context"
+	"net"
+	"sync"
+	"time"
+
+	"github.com/switchyard-dev/switchyard/internal/admin"
+	"github.com/switchyard-dev/switchyard/internal/membership"
+	"github.com/switchyard-dev/switchyard/internal/port"
+)
+
+// locatedDialTime is how long a node's gossip address gets before its name is tried.
+const locatedDialTime = time.Second
+
+// locator connects to nodes that advertise a host name at the IP address from which they gossip. When a node moves,
+// gossip knows at once, while DNS may lead nowhere, or to another node, for as long as it caches.
+type locator struct {
+	mu    sync.Mutex
+	hosts map[string]*location // by advertised address
+}
+
+// location is where a node was last seen, with the connections that were made meanwhile.
+type location struct {
+	ip    string // empty until gossip has told it
+	stays context.Context
+	moved context.CancelFunc
+}
+
+// followsGossip reports whether nodes can be expected to serve on the host from which they gossip. Others may keep
+// the two on separate networks.
+func (o Options) followsGossip() bool {
+	return o.Shape != admin.Shape{} || o.Advertise != "" && port.Host(o.Advertise) == port.Host(o.Gossip.Advertise)
+}
+
+// locate returns the location of a node, which it first replaces if ip is news.
+func (l *locator) locate(address, ip string) *location {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	at := l.hosts[address]
+	if at != nil && (ip == "" || ip == at.ip) {
+		return at
+	}
+	if at != nil {
+		at.moved()
+	}
+	at = &location{ip: ip}
+	at.stays, at.moved = context.WithCancel(context.Background())
+	l.hosts[address] = at
+	return at
+}
+
+// follow keeps the locations up to date until ctx ends.
+func (l *locator) follow(ctx context.Context, members *membership.Membership) {
+	changes := members.Subscribe(0)
+	defer changes.Close()
+	for {
+		select {
+		case <-changes.C():
+		case <-ctx.Done():
+			return
+		}
+		for _, n := range members.View().Nodes() {
+			if net.ParseIP(port.Host(n.InternalAddress)) == nil {
+				l.locate(n.InternalAddress, port.Host(members.GossipAddress(n.Name)))
+			}
+		}
+	}
+}
+
+// dial connects to a node. The attempt, or the connection, ends when the node turns up elsewhere.
+func (l *locator) dial(ctx context.Context, address string) (conn net.Conn, err error) {
+	at := l.locate(address, "")
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(at.stays, cancel)()
+	if _, number, _ := net.SplitHostPort(address); at.ip != "" {
+		conn, _ = (&net.Dialer{Timeout: locatedDialTime}).DialContext(ctx, "tcp", net.JoinHostPort(at.ip, number))
+	}
+	if conn == nil {
+		if conn, err = new(net.Dialer).DialContext(ctx, "tcp", address); err != nil {
+			return nil, err
+		}
+	}
+	return locatedConn{conn, context.AfterFunc(at.stays, func() { conn.Close() })}, nil
+}
+
+type locatedConn struct {
+	net.Conn
+	forget func() bool
+}
+
+func (c locatedConn) Close() error {
+	c.forget()
+	return c.Conn.Close()
+}
