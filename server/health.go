@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/switchyard-dev/switchyard/internal/node"
 	"github.com/switchyard-dev/switchyard/internal/port"
 )
 
@@ -94,6 +95,7 @@ func openProbes(address string, logger *slog.Logger) (*probes, error) {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) { writeText(w, http.StatusOK, "alive\n") })
 	mux.HandleFunc("GET /readyz", p.serveReady)
+	mux.HandleFunc("GET /healthz/can-stop", p.serveCanStop)
 	web := &http.Server{
 		Handler: mux, ReadTimeout: healthTimeout, WriteTimeout: healthTimeout, MaxHeaderBytes: 16 << 10,
 		ErrorLog: slog.NewLogLogger(logger.Handler(), slog.LevelDebug),
@@ -118,6 +120,18 @@ func (p *probes) serveReady(w http.ResponseWriter, _ *http.Request) {
 		return
 	}
 	writeText(w, http.StatusOK, "ready\n")
+}
+
+func (p *probes) serveCanStop(w http.ResponseWriter, _ *http.Request) {
+	if s := p.node.Load(); s != nil {
+		if member, ok := s.core.(*node.Member); ok {
+			if err := member.CanStop(); err != nil {
+				writeText(w, http.StatusServiceUnavailable, "its replica set needs this node: "+err.Error()+"\n")
+				return
+			}
+		}
+	}
+	writeText(w, http.StatusOK, "can stop\n")
 }
 
 // HealthAddr returns the address for health checks, which is empty unless health.listen is set.

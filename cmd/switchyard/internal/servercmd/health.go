@@ -3,21 +3,27 @@ package servercmd
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net"
 	"net/http"
 	"os"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/cli"
+	"github.com/switchyard-dev/switchyard/retry/pace"
 	"github.com/switchyard-dev/switchyard/server"
 )
 
-// maxHealthAnswer bounds how much of an answer is read.
-const maxHealthAnswer = 4 << 10
+const (
+	// maxHealthAnswer bounds how much of an answer is read.
+	maxHealthAnswer = 4 << 10
+	healthPause     = 250 * time.Millisecond
+)
 
 type healthView struct {
 	Address string `json:"address"`
@@ -27,7 +33,8 @@ type healthView struct {
 
 func NewHealthCommand(a *cli.App) *cobra.Command {
 	var config string
-	var live bool
+	var live, canStop bool
+	var wait, pause time.Duration
 	c := &cobra.Command{
 		Use:   "health",
 		Short: "Check that the local node is ready",
@@ -38,7 +45,8 @@ It asks over plain HTTP, at the node's health.listen or else its listen. It read
 these settings from --config and the environment, as "switchyard server" does.
 A node with TLS needs health.listen. Use --address to ask somewhere else.`,
 		Example: `  switchyard health
-  switchyard health --live
+  switchyard health --wait 1m
+  switchyard health --can-stop --wait 5m && systemctl restart switchyard
   switchyard health --config /etc/switchyard/switchyard.yaml`,
 		Args: cli.ExactArgs(),
 		RunE: func(c *cobra.Command, _ []string) error {
@@ -52,17 +60,38 @@ A node with TLS needs health.listen. Use --address to ask somewhere else.`,
 				return cli.UsageOf(c, err)
 			}
 			path := "/readyz"
-			if live {
+			switch {
+			case live && canStop:
+				return cli.UsageOf(c, errors.New("use --live or --can-stop, not both"))
+			case live:
 				path = "/healthz"
+			case canStop:
+				path = "/healthz/can-stop"
 			}
-			ctx, cancel := context.WithTimeout(c.Context(), a.Timeout)
-			defer cancel()
-			return printHealth(a, probe(ctx, address, path))
+			v := awaitHealth(c.Context(), address, path, a.Timeout, wait)
+			pace.Sleep(c.Context(), pause)
+			return printHealth(a, v)
 		},
 	}
-	c.Flags().StringVar(&config, "config", "", "the node's configuration `FILE`")
-	c.Flags().BoolVar(&live, "live", false, "check only that the node is alive")
+	f := c.Flags()
+	f.StringVar(&config, "config", "", "the node's configuration `FILE`")
+	f.BoolVar(&live, "live", false, "check only that the node is alive")
+	f.BoolVar(&canStop, "can-stop", false, "check that no other member of its replica set is down; needs health.listen")
+	f.DurationVar(&wait, "wait", 0, "keep checking for this long until it succeeds")
+	f.DurationVar(&pause, "then-pause", 0, "pause before exiting, so that a preStop hook lets load balancers catch up")
 	return c
+}
+
+// awaitHealth probes at least once, and until the node is healthy or wait is over.
+func awaitHealth(ctx context.Context, address, path string, timeout, wait time.Duration) healthView {
+	for end := time.Now().Add(wait); ; {
+		attempt, cancel := context.WithTimeout(ctx, timeout)
+		v := probe(attempt, address, path)
+		cancel()
+		if v.Healthy || !time.Now().Before(end) || !pace.Sleep(ctx, healthPause) {
+			return v
+		}
+	}
 }
 
 func probe(ctx context.Context, address, path string) healthView {

@@ -1,0 +1,46 @@
+package servercmd
+
+import (
+	"bytes"
+	"context"
+	"testing"
+
+	"github.com/spf13/cobra"
+	"github.com/stretchr/testify/require"
+
+	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/cli"
+	"github.com/switchyard-dev/switchyard/server"
+)
+
+func TestHealth_exitsWithOneUntilTheNodeIsReady(t *testing.T) {
+	config := server.DefaultConfig()
+	config.Listen, config.Health.Listen, config.Memory, config.BucketCount = "127.0.0.1:0", "127.0.0.1:0", true, 4
+	s, err := server.New(config, nil)
+	require.NoError(t, err)
+	t.Setenv("SWITCHYARD_HEALTH_LISTEN", s.HealthAddr())
+	t.Setenv("SWITCHYARD_PROFILES_FILE", t.TempDir()+"/none")
+	expect := func(code int, text string, args ...string) {
+		t.Helper()
+		var out bytes.Buffer
+		a, root := &cli.App{Stdout: &out, Stderr: &out, Getenv: func(string) string { return "" }}, &cobra.Command{SilenceErrors: true, SilenceUsage: true}
+		a.Bind(root)
+		root.AddCommand(NewHealthCommand(a))
+		root.SetArgs(append([]string{"health"}, args...))
+		require.Equal(t, code, a.Finish(root.Execute()), out.String())
+		require.Contains(t, out.String(), text)
+	}
+
+	expect(1, "not ready")
+	expect(0, "alive", "--live")
+	expect(2, "HOST:PORT", "--address", "https://localhost:7480")
+	ctx, stop := context.WithCancel(t.Context())
+	done := make(chan error)
+	go func() { done <- s.Run(ctx) }()
+	expect(0, "ready", "--wait", "1m")
+	expect(0, "can stop", "--can-stop")
+	expect(1, "", "--can-stop", "--address", s.Addr())
+	expect(0, `"healthy"`, "-o", "json")
+	stop()
+	require.NoError(t, <-done)
+	expect(1, "no answer", "--live")
+}

@@ -1,0 +1,39 @@
+package node
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/switchyard-dev/switchyard/internal/feature"
+	"github.com/switchyard-dev/switchyard/internal/membership"
+	"github.com/switchyard-dev/switchyard/internal/shard/engine"
+)
+
+func TestCanStop_onlyWhileTheOtherMembersServe(t *testing.T) {
+	type nodes = []membership.Node
+	for name, c := range map[string]struct {
+		change func(*engine.Status, nodes)
+		want   string
+	}{
+		"all serve":          {func(*engine.Status, nodes) {}, ""},
+		"one is gone":        {func(_ *engine.Status, n nodes) { n[2].Name = "other" }, "c is down"},
+		"one is leaving":     {func(_ *engine.Status, n nodes) { n[2].Stop = 1 }, "c is down"},
+		"one lost its data":  {func(_ *engine.Status, n nodes) { n[2].Levels.Stored = 0 }, "c is down"},
+		"one is catching up": {func(s *engine.Status, _ nodes) { s.Members[2].Voter = false }, "2 of 3"},
+		"this has no vote":   {func(s *engine.Status, n nodes) { s.Members[0].Voter, n[2].Stop = false, 1 }, ""},
+		"there is no master": {func(s *engine.Status, n nodes) { s.Master, n[2].Stop = "", 1 }, ""},
+	} {
+		s, view := engine.Status{Member: "a", Master: "b"}, nodes{}
+		for _, id := range []string{"a", "b", "c"} {
+			s.Members = append(s.Members, engine.Member{ID: id, Voter: true})
+			view = append(view, membership.Node{Name: id, Levels: membership.Levels{Stored: feature.Newest}})
+		}
+		c.change(&s, view)
+		if err := canStop(s, view, 3); c.want == "" {
+			require.NoError(t, err, name)
+		} else {
+			require.ErrorContains(t, err, c.want, name)
+		}
+	}
+}
