@@ -52,6 +52,15 @@ func OpenAuthority(certFile, keyFile string) (*Authority, error) {
 	if err != nil {
 		return nil, err
 	}
+	return parseAuthority(certPEM, keyPEM, certFile, keyFile)
+}
+
+// Authority returns the authority that NewAuthority has made.
+func (p PEM) Authority() (*Authority, error) {
+	return parseAuthority(p.Cert, p.Key, "the certificate", "the key")
+}
+
+func parseAuthority(certPEM, keyPEM []byte, certFile, keyFile string) (*Authority, error) {
 	block, _ := pem.Decode(certPEM)
 	if block == nil {
 		return nil, fmt.Errorf("%s contains no certificate", certFile)
@@ -77,6 +86,14 @@ func OpenAuthority(certFile, keyFile string) (*Authority, error) {
 	}
 	return &Authority{cert: cert, key: key}, nil
 }
+
+// Cert returns the authority's certificate as a PEM file has it.
+func (a *Authority) Cert() []byte {
+	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: a.cert.Raw})
+}
+
+// Expires returns when the authority expires, and with it all that it has signed.
+func (a *Authority) Expires() time.Time { return a.cert.NotAfter }
 
 // Request says what a certificate is for.
 type Request struct {

@@ -115,6 +115,23 @@ func (s *Source) Leaf() (*x509.Certificate, error) {
 	return x509.ParseCertificate(s.current().cert.Certificate[0])
 }
 
+// Verify returns why a peer that trusts the same authorities would reject the certificate for a use. It judges by a time
+// at which the certificate is valid, and so says nothing of its expiry.
+func (s *Source) Verify(use x509.ExtKeyUsage) error {
+	p := s.current()
+	o := x509.VerifyOptions{Roots: p.roots, Intermediates: x509.NewCertPool(), KeyUsages: []x509.ExtKeyUsage{use}, CurrentTime: p.firstToExpire.NotAfter}
+	var leaf *x509.Certificate
+	for _, der := range slices.Backward(p.cert.Certificate) {
+		var err error
+		if leaf, err = x509.ParseCertificate(der); err != nil {
+			return err
+		}
+		o.Intermediates.AddCert(leaf)
+	}
+	_, err := leaf.Verify(o)
+	return err
+}
+
 // FirstToExpire returns the certificate whose end makes the files unusable: one of the chain, or the authority that lasts
 // longest, since an old one may stay in the file while it is being replaced. The Source must have a certificate.
 func (s *Source) FirstToExpire() *x509.Certificate { return s.current().firstToExpire }

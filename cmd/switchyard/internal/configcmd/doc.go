@@ -1,0 +1,2 @@
+// Package configcmd has the command that checks a configuration file.
+package configcmd
