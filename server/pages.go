@@ -10,10 +10,11 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"github.com/switchyard-dev/switchyard/internal/access"
+	"github.com/switchyard-dev/switchyard/internal/doctor"
 	"github.com/switchyard-dev/switchyard/internal/gateway"
 )
 
-// pages returns the HTTP routes outside the API: its description, health, metrics and profiles.
+// pages returns the HTTP routes outside the API: its description, health, metrics, facts and profiles.
 func (s *Server) pages(o gateway.Options, registry *prometheus.Registry) *http.ServeMux {
 	mux, admin := http.NewServeMux(), s.config.Admin
 	mux.HandleFunc("/openapi.json", gateway.ServeOpenAPI)
@@ -30,6 +31,7 @@ func (s *Server) pages(o gateway.Options, registry *prometheus.Registry) *http.S
 	})
 	metrics := promhttp.HandlerFor(registry, promhttp.HandlerOpts{Registry: registry, ErrorLog: promLog{o.Logger}})
 	handle("/metrics", admin.Metrics, access.Operate, metrics.ServeHTTP)
+	handle(doctor.NodePath, admin.Metrics, access.Operate, s.factsPage(o.Gate, registry))
 	if s.config.Pprof {
 		for name, page := range map[string]http.HandlerFunc{
 			"": pprof.Index, "cmdline": pprof.Cmdline, "profile": pprof.Profile, "symbol": pprof.Symbol, "trace": pprof.Trace,

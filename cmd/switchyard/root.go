@@ -7,6 +7,8 @@ import (
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/benchcmd"
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/cli"
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/clustercmd"
+	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/configcmd"
+	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/doctorcmd"
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/explaincmd"
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/queuecmd"
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/servercmd"
@@ -46,6 +48,7 @@ failure; 8 failed tasks are waiting for a retry; 130 interrupted.`,
 			servercmd.NewDevCommand(a), servercmd.NewServerCommand(a), servercmd.NewInfoCommand(a), servercmd.NewReloadCommand(a),
 			servercmd.NewHealthCommand(a),
 			servercmd.NewCheckCommand(a), servercmd.NewRecoverCommand(a), accesscmd.NewCertCommand(a), accesscmd.NewAccessCommand(a),
+			configcmd.NewConfigCommand(a), doctorcmd.NewDoctorCommand(a),
 		},
 		"tasks": {
 			taskcmd.NewAddCommand(a), workcmd.NewWorkCommand(a), taskcmd.NewCallCommand(a), taskcmd.NewTaskCommand(a),

@@ -19,6 +19,12 @@ import (
 
 // withAdmin opens a connection to the admin address.
 func (a *App) withAdmin(fn func(grpc.ClientConnInterface) error) error {
+	return a.WithAdminNode(func(conn grpc.ClientConnInterface, _ Endpoint) error { return fn(conn) })
+}
+
+// WithAdminNode opens a connection to the admin address, and says where that is.
+func (a *App) WithAdminNode(fn func(grpc.ClientConnInterface, Endpoint) error) error {
+	var authority string
 	opts := []grpc.DialOption{FailFast, grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(maxAnswer))}
 	if err := a.applyProfileTLS(); err != nil {
 		return err
@@ -39,7 +45,8 @@ func (a *App) withAdmin(fn func(grpc.ClientConnInterface) error) error {
 		}
 		if address != public {
 			// The node's certificate names its public host, not the loopback address.
-			opts = append(opts, grpc.WithAuthority(strings.TrimPrefix(public, "https://")))
+			authority = strings.TrimPrefix(public, "https://")
+			opts = append(opts, grpc.WithAuthority(authority))
 		}
 	}
 	client, err := a.dialAt(address, switchyard.WithGRPC(opts...))
@@ -47,7 +54,8 @@ func (a *App) withAdmin(fn func(grpc.ClientConnInterface) error) error {
 		return err
 	}
 	defer client.Close()
-	err = fn(client.Conn())
+	first, _, _ := strings.Cut(address, ",")
+	err = fn(client.Conn(), Endpoint{Address: strings.TrimSpace(strings.TrimPrefix(first, "https://")), Authority: authority})
 	if err != nil && address != public && fromServer(err) && unreachable(reason.From(err)) {
 		return &ExitError{Code: ExitUnavailable, Err: fmt.Errorf(
 			"cannot reach the admin address %s: %s; %s", address, dialProblem(reason.From(err).Message()), advice)}

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"cmp"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
@@ -15,6 +16,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/switchyard-dev/switchyard/internal/input"
+	"github.com/switchyard-dev/switchyard/internal/text"
 	"github.com/switchyard-dev/switchyard/internal/textfile"
 )
 
@@ -32,6 +34,8 @@ var (
 )
 
 const profileKey = "api-key"
+
+var errNoHome = Usagef("no home directory found; set SWITCHYARD_PROFILES_FILE")
 
 // loadProfiles reads the file of profiles, which need not exist.
 func (a *App) loadProfiles() (*profiles, error) {
@@ -94,7 +98,7 @@ func (p *profiles) parse(text string, warnings io.Writer) error {
 
 func (p *profiles) save() error {
 	if p.file == "" {
-		return Usagef("no home directory found; set SWITCHYARD_PROFILES_FILE")
+		return errNoHome
 	}
 	data, err := yaml.Marshal(p)
 	if err = cmp.Or(err, os.MkdirAll(filepath.Dir(p.file), 0o700)); err != nil {
@@ -108,6 +112,32 @@ func (p *profiles) check(name string) error {
 		return Exitf(ExitNotFound, "profile %q not found; see: switchyard profile list", name)
 	}
 	return nil
+}
+
+// AddProfile saves a new profile, and makes it the current one if there is none. It keeps its own copy of the CA's
+// certificate, so that the original can be put away.
+func (a *App) AddProfile(name, address, apiKey string, ca []byte) (current bool, err error) {
+	p, err := a.loadProfiles()
+	if err != nil {
+		return false, err
+	}
+	if _, taken := p.Profiles[name]; taken {
+		return false, Exitf(ExitRefused, "profile %q already exists; choose another name, or remove it with: switchyard profile delete %s", name, text.ShellWord(name))
+	}
+	if p.file == "" {
+		return false, errNoHome
+	}
+	sum := sha256.Sum256(ca)
+	caFile, err := filepath.Abs(filepath.Join(filepath.Dir(p.file), fmt.Sprintf("ca-%x.pem", sum[:8])))
+	if err = cmp.Or(err, os.MkdirAll(filepath.Dir(p.file), 0o700)); err != nil {
+		return false, err
+	}
+	if err := WriteWhole(caFile, string(ca), 0o644); err != nil {
+		return false, err
+	}
+	p.Profiles[name] = map[string]string{"address": address, "ca": caFile, profileKey: apiKey}
+	p.Current = cmp.Or(p.Current, name)
+	return p.Current == name, p.save()
 }
 
 // given reports whether a global flag or its environment variable is set.

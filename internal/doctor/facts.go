@@ -1,0 +1,100 @@
+package doctor
+
+import "time"
+
+// NodePath is the page at which a node serves its Node as JSON.
+const NodePath = "/debug/node"
+
+// Node is what a node says about itself. It has no secrets. Commands of other versions read it, so fields may only be added.
+type Node struct {
+	Name      string    `json:"name"`
+	ClusterID string    `json:"cluster_id"`
+	Host      string    `json:"host"`
+	Version   string    `json:"version"`
+	Platform  string    `json:"platform"`
+	CPUs      int       `json:"cpus"`
+	Time      time.Time `json:"time"`
+	// ClockAheadSeconds compares its clock with the cluster's.
+	ClockAheadSeconds float64 `json:"clock_ahead_seconds"`
+	// NotReady is why the node is not ready, or empty.
+	NotReady string `json:"not_ready,omitempty"`
+	// Durability is "fsync", "interval" or "memory", and empty for a node without storage.
+	Durability string `json:"durability,omitempty"`
+	// Disk is nil for a node that stores nothing on one.
+	Disk *Disk `json:"disk,omitempty"`
+	// Files counts file descriptors, and Memory resident bytes.
+	Files  Usage `json:"files"`
+	Memory Usage `json:"memory"`
+	// MemoryBudget is the sum of the settings that let the node use memory.
+	MemoryBudget uint64        `json:"memory_budget_bytes"`
+	Certificates []Certificate `json:"certificates,omitempty"`
+	// LastBackup is in seconds since 1970. It is 0 if there has never been one, and nil until the node has reached the store.
+	LastBackup *int64 `json:"last_backup_timestamp_seconds,omitempty"`
+	// Exposed says that other machines can reach it. Anonymous says that it asks for no credentials, and Plaintext that
+	// clients have no TLS. InsecurePeers says that other machines can join its cluster.
+	Exposed       bool `json:"exposed"`
+	Anonymous     bool `json:"anonymous"`
+	Plaintext     bool `json:"plaintext"`
+	InsecurePeers bool `json:"insecure_peers"`
+	// Settings has the values in effect, by name.
+	Settings map[string]string `json:"settings"`
+}
+
+// Usage is how much of something a node uses. Zeros are unknown.
+type Usage struct {
+	Used  uint64 `json:"used"`
+	Limit uint64 `json:"limit"`
+}
+
+// Disk describes the file system of a data directory. Bytes is 0 if the sizes are unknown.
+type Disk struct {
+	Bytes     uint64 `json:"bytes"`
+	FreeBytes uint64 `json:"free_bytes"`
+	// Full says that adds are refused.
+	Full bool `json:"full"`
+	// WaitingSeconds is the age of the write in progress, and Stalls counts those since the start that took too long.
+	WaitingSeconds float64 `json:"waiting_seconds"`
+	Stalls         int     `json:"stalls"`
+}
+
+// Certificate is the one that expires first among the files of a setting.
+type Certificate struct {
+	Setting string    `json:"setting"`
+	Name    string    `json:"name"`
+	RenewAt time.Time `json:"renew_at"`
+	Expires time.Time `json:"expires"`
+}
+
+// Facts is all that was found out.
+type Facts struct {
+	Now time.Time
+	// Unreachable is why no node has described the cluster. There are then no other facts.
+	Unreachable string
+	// Level is the feature level of the cluster.
+	Level   uint32
+	Members []Member
+	// Alerts are those of the store, unless StoreError says why they are unknown.
+	Alerts     []Alert
+	StoreError string
+}
+
+// Member is a node as the cluster sees it.
+type Member struct {
+	Name, Version string
+	MaxLevel      uint32
+	// Gone says that the cluster has lost it.
+	Gone bool
+	// SyncTime is the recent average time of a sync of its log, or 0.
+	SyncTime time.Duration
+	// Node is nil if it did not answer, and Error says why. It was asked between Asked and Answered.
+	Node            *Node
+	Error           string
+	Asked, Answered time.Time
+}
+
+// Alert is a problem that the store has found. Its text has the remedy if the store knows one.
+type Alert struct {
+	// Mild says that the store works as usual for now.
+	Mild                     bool
+	ReplicaSet, Member, Text string
+}

@@ -1,0 +1,125 @@
+package server
+
+import (
+	"encoding/json"
+	"maps"
+	"net/http"
+	"net/url"
+	"os"
+	"reflect"
+	"regexp"
+	"runtime"
+	"slices"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/procfs"
+
+	"github.com/switchyard-dev/switchyard/internal/doctor"
+	"github.com/switchyard-dev/switchyard/internal/gateway"
+	"github.com/switchyard-dev/switchyard/internal/redact"
+	"github.com/switchyard-dev/switchyard/internal/safejson"
+	"github.com/switchyard-dev/switchyard/internal/text"
+	"github.com/switchyard-dev/switchyard/internal/version"
+)
+
+// factsPage serves what `switchyard doctor` needs to know of this node. It never asks the store or another node, so it
+// answers when they do not.
+func (s *Server) factsPage(gate gateway.Gate, registry prometheus.Gatherer) http.HandlerFunc {
+	return func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Content-Type", "application/json")
+		_ = json.NewEncoder(safejson.Writer{To: w}).Encode(s.facts(gate, registry)) // It fails only if the client has gone.
+	}
+}
+
+func (s *Server) facts(gate gateway.Gate, registry prometheus.Gatherer) doctor.Node {
+	c, metric := *s.current.Load(), firstValues(registry)
+	host, _ := os.Hostname()
+	n := doctor.Node{
+		Name: c.Node.Name, ClusterID: c.Cluster.ID, Host: host, Version: version.String(), Time: time.Now().UTC(),
+		Platform: runtime.GOOS + "/" + runtime.GOARCH, CPUs: runtime.GOMAXPROCS(0),
+		ClockAheadSeconds: metric["switchyard_cluster_clock_ahead_seconds"],
+
+		Files:        doctor.Usage{Used: uint64(metric["process_open_fds"]), Limit: min(descriptorLimit(), 1<<30)},
+		Memory:       doctor.Usage{Used: uint64(metric["process_resident_memory_bytes"]), Limit: availableMemory()},
+		MemoryBudget: uint64(c.Connections.MemoryBytes),
+
+		Exposed:   slices.ContainsFunc(s.listeners, func(l *gateway.Listener) bool { return !IsLoopback(l.Addr().String()) }),
+		Anonymous: gate.Open() && c.Access.AllowAnonymous, Plaintext: s.tls == nil,
+		Settings: c.withoutSecrets(),
+	}
+	if cl := c.Cluster; c.clustered() {
+		cl.AllowInsecure = false
+		n.InsecurePeers = cl.validateSecurity() != nil
+	}
+	if at, ok := metric["switchyard_backup_last_success_timestamp_seconds"]; ok {
+		n.LastBackup = new(int64(at))
+	}
+	if err := s.Ready(); err != nil {
+		n.NotReady = err.Error()
+	}
+	for _, setting := range slices.Sorted(maps.Keys(s.expiry)) {
+		first := s.expiry[setting].FirstToExpire()
+		n.Certificates = append(n.Certificates, doctor.Certificate{
+			Setting: setting, Name: first.Subject.CommonName, RenewAt: first.NotAfter.Add(-expiryNotice(first)), Expires: first.NotAfter,
+		})
+	}
+	if !c.has(RoleStorage) {
+		return n
+	}
+	n.MemoryBudget += uint64(c.Storage.BlockCacheBytes + c.Storage.MemtableBytes + c.Storage.InFlightBytes)
+	if n.Durability = "memory"; !c.Memory {
+		usage, _ := vfs.Default.GetDiskUsage(c.DataDir) // Zeros stand for unknown.
+		n.Durability, n.Disk = c.Durability, &doctor.Disk{
+			Bytes: usage.TotalBytes, FreeBytes: usage.AvailBytes, Full: metric["switchyard_store_disk_full"] > 0,
+			WaitingSeconds: metric["switchyard_store_disk_waiting_seconds"], Stalls: int(metric["switchyard_store_disk_hangs_total"]),
+		}
+	}
+	return n
+}
+
+// availableMemory returns the memory of the machine or of the process's cgroup, whichever is less, or 0 if it is unknown.
+func availableMemory() uint64 {
+	limit := uint64(MemoryLimit())
+	if proc, err := procfs.NewDefaultFS(); err == nil {
+		if m, err := proc.Meminfo(); err == nil && m.MemTotalBytes != nil && (limit == 0 || *m.MemTotalBytes < limit) {
+			return *m.MemTotalBytes
+		}
+	}
+	return limit
+}
+
+// firstValues returns the value of the first series of each gauge and counter.
+func firstValues(registry prometheus.Gatherer) map[string]float64 {
+	families, _ := registry.Gather() // It returns what it can.
+	values := map[string]float64{}
+	for _, f := range families {
+		m := f.GetMetric()[0]
+		values[f.GetName()] = m.GetGauge().GetValue() + m.GetCounter().GetValue()
+	}
+	return values
+}
+
+// secretName also matches the settings that later versions may add.
+var secretName = regexp.MustCompile(`secret|password|token|credential|key$`)
+
+// withoutSecrets returns the settings as they are written in a file, in a form that can be shown to others.
+func (c Config) withoutSecrets() map[string]string {
+	all := map[string]string{}
+	for _, s := range Settings() {
+		v := reflect.ValueOf(c).FieldByIndex(s.index)
+		value := written(v)
+		switch u, err := url.Parse(value); {
+		case s.Name == "access.rules":
+			value = text.Plural(v.Len(), "rule") // They name people.
+		case value == "" || s.isPath():
+		case secretName.MatchString(s.Name):
+			value = "REDACTED"
+		case err == nil && u.Host != "":
+			value = u.Scheme + "://" + u.Host // Any other part of a URL may be a credential.
+		}
+		all[s.Name] = redact.String(value)
+	}
+	return all
+}
