@@ -1,21 +1,20 @@
 package clustercmd
 
 import (
+	"cmp"
 	"crypto/rand"
 	"errors"
 	"fmt"
-	"io/fs"
-	"net"
-	"os"
+	"io"
 	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
+	"unicode"
 
 	"github.com/google/uuid"
 	"github.com/spf13/cobra"
-	"go.yaml.in/yaml/v3"
 
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/accesscmd"
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/cli"
@@ -23,245 +22,293 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/certs"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftengine"
+	"github.com/switchyard-dev/switchyard/internal/text"
 	"github.com/switchyard-dev/switchyard/server"
 )
 
-// A node uses its port for clients and some of the following ones.
-const (
-	clusterPortOffset = 1
-	gossipPortOffset  = 2
-	portsPerNode      = 6 // the last one is for operators
-)
+const defaultDir = "switchyard-cluster"
+
+// initOptions are the flags of `cluster init` that are not part of the layout.
+type initOptions struct {
+	replicaSets    int
+	profile        string
+	backupLocation string
+}
 
 func newClusterInitCommand(a *cli.App) *cobra.Command {
 	var l layout
+	var o initOptions
 	c := &cobra.Command{
-		Use:   "init [HOST:PORT...]",
+		Use:   "init [HOST[:PORT]...]",
 		Short: "Generate the configuration for a new cluster",
-		Long: `Write a directory for each node of a new cluster with one replica set. Each
-argument is a node's client address; the node also uses the five ports
-above it. Without arguments, the cluster has three nodes on one machine: at
---address, and 10 and 20 ports above it.
+		Long: `Write the files for each node of a new cluster into a new directory. Each
+argument is a node's IP address or DNS name, with port 7480 by default; the node
+also uses the five ports above it. Without arguments, the cluster has three
+nodes on one machine: at --address, and 10 and 20 ports above it.
+
+The nodes get certificates and a secret for their traffic with each other. If
+other machines can reach them, they also get a root key for clients.
+
+With --secure, clients need TLS and a key too, the nodes create their store by
+themselves, and you get a profile to connect with. --package does the same for
+machines with the deb or the rpm: it writes HOST.tar, to unpack in
+/etc/switchyard.
 
 With --from, the first node takes over the data directory of a single server,
 such as "switchyard dev". That server can keep running meanwhile: this command
 does not change its directory.
 
-The nodes get certificates and a secret for their traffic with each other. If
-other machines can reach them, they also get a root key for clients.`,
-		Example: `  switchyard cluster init --from switchyard-data
+Keep the directory private. It has the key of the certificate authority, which
+"cluster init-node" and "cluster renew" need.`,
+		Example: `  switchyard cluster init --secure
+  switchyard cluster init --package n1.example.com n2.example.com n3.example.com
+  switchyard cluster init --from switchyard-data
   switchyard cluster init --dir /srv/switchyard 10.0.0.1:7480 10.0.0.2:7480 10.0.0.3:7480`,
 		Args: cobra.ArbitraryArgs,
 		RunE: func(c *cobra.Command, args []string) error {
-			if len(args) == 0 {
+			if len(args) == 0 && !l.Package {
 				args = threeFrom(a.Address)
 			}
-			if err := l.addNodes(args); err != nil {
+			if err := l.plan(args, &o, a.Getenv); err != nil {
 				return cli.UsageOf(c, err)
 			}
-			if err := l.write(); err != nil {
+			v, err := l.write(a, o.profile)
+			if err != nil {
 				return err
 			}
-			return printLayout(a, &l)
+			if a.JSON() {
+				return a.PrintJSON(v)
+			}
+			l.printSteps(a.Stdout, v)
+			return nil
 		},
 	}
-	c.Flags().StringVar(&l.dir, "dir", "switchyard-cluster", "`DIR` to create")
-	c.Flags().StringVar(&l.from, "from", "", "data `DIR` of a single server to convert into the first node")
+	f := c.Flags()
+	f.StringVar(&l.dir, "dir", defaultDir, "`DIR` to create")
+	f.StringVar(&l.From, "from", "", "data `DIR` of a single server to convert into the first node")
+	f.BoolVar(&l.Secure, "secure", false, "also set up TLS and a key for clients, and save a profile")
+	f.BoolVar(&l.Package, "package", false, "like --secure, for machines with the deb or the rpm")
+	f.IntVar(&o.replicaSets, "replica-sets", 1, "number of replica sets to divide the nodes into, in their order")
+	f.StringSliceVar(&l.Hosts, "also-host", nil, "further `HOSTS` by which clients reach the nodes, such as a load balancer")
+	f.StringVar(&o.profile, "save-profile", "", "`NAME` of the profile, or none (default: the name of --dir)")
+	f.StringVar(&o.backupLocation, "backup-location", "", "with --package: s3://bucket/prefix, which gets this shell's AWS_ variables, or a directory (default "+packageBackupDir+")")
 	return c
-}
-
-// layout describes the files of a new cluster.
-type layout struct {
-	dir, from string
-	nodes     []nodeAddress
-	exposed   bool // other machines can reach the nodes
-
-	id, secret string
-	buckets    uint32
-}
-
-type nodeAddress struct {
-	host string
-	port int
-}
-
-func (n nodeAddress) plus(offset int) string {
-	return net.JoinHostPort(n.host, strconv.Itoa(n.port+offset))
-}
-
-// parseNodeAddress returns no host or no port for an invalid address.
-func parseNodeAddress(address string) nodeAddress {
-	host, text, _ := net.SplitHostPort(address)
-	port, _ := strconv.Atoi(text)
-	return nodeAddress{host, port}
 }
 
 func threeFrom(address string) []string {
 	// It may come from a profile, which can have a scheme and several nodes.
 	address, _, _ = strings.Cut(strings.TrimPrefix(address, "https://"), ",")
-	first := parseNodeAddress(address)
+	first := parseNode(address)
 	return []string{address, first.plus(10), first.plus(20)}
 }
 
-func nodeName(i int) string { return "n" + strconv.Itoa(i+1) }
-
-func (l *layout) path(i int, name string) string { return filepath.Join(l.dir, nodeName(i), name) }
-
-func (l *layout) configPath(i int) string { return l.path(i, "switchyard.yaml") }
-
-func (l *layout) addNodes(addresses []string) error {
-	if len(addresses) > engine.MaxMembers {
+// plan checks the arguments, and derives the nodes and the defaults from them.
+func (l *layout) plan(addresses []string, o *initOptions, getenv func(string) string) (err error) {
+	l.Secure = l.Secure || l.Package
+	switch sets := o.replicaSets; {
+	case len(addresses) == 0:
+		return errors.New("--package needs the hosts of the nodes")
+	case sets < 1 || len(addresses)%sets != 0:
+		return fmt.Errorf("%s cannot be divided into %d replica sets of the same size", text.Plural(len(addresses), "node"), sets)
+	case len(addresses)/sets > engine.MaxMembers:
 		return fmt.Errorf("a replica set can have at most %d members", engine.MaxMembers)
+	case sets > 1 && l.From != "":
+		return errors.New("--from makes one replica set; add others afterwards")
+	case o.backupLocation != "" && !l.Package:
+		return errors.New("--backup-location needs --package")
+	case o.profile != "" && !l.Secure:
+		return errors.New("--save-profile needs --secure or --package")
 	}
-	l.exposed = !server.IsLoopback(addresses[0])
-	for _, address := range addresses {
-		node := parseNodeAddress(address)
-		host, port := node.host, node.port
-		overlaps := func(n nodeAddress) bool { return n.host == host && max(n.port-port, port-n.port) < portsPerNode }
-		switch {
-		case host == "" || net.ParseIP(host).IsUnspecified() || port < 1 || port > 1<<16-portsPerNode:
-			return fmt.Errorf("%q is not a node address such as 10.0.0.1:7480", address)
-		case server.IsLoopback(address) == l.exposed:
-			return errors.New("other machines cannot reach a loopback address; use loopback for all nodes or for none")
-		case slices.ContainsFunc(l.nodes, overlaps):
-			return fmt.Errorf("%s is too close to another node on its host; each node needs %d ports", address, portsPerNode)
+	members := len(addresses) / o.replicaSets
+	for i, address := range addresses {
+		if err := l.addNode(address, "s"+strconv.Itoa(1+i/members)); err != nil {
+			return err
 		}
-		l.nodes = append(l.nodes, node)
 	}
-	return nil
-}
-
-func (l *layout) write() (err error) {
+	for _, host := range l.Hosts {
+		if !validHost(strings.TrimPrefix(host, "*.")) {
+			return fmt.Errorf("--also-host: %q is not an IP address or a DNS name", host)
+		}
+	}
 	// With relative paths, a node that is started elsewhere would silently begin without its data.
 	if l.dir, err = filepath.Abs(l.dir); err != nil {
 		return err
 	}
-	l.id, l.secret, l.buckets = uuid.NewString(), rand.Text(), uint32(server.DefaultConfig().BucketCount)
-	if l.from != "" {
-		if l.from, err = filepath.Abs(l.from); err != nil {
-			return err
+	// Nodes never bootstrap themselves around data that exists.
+	if l.Secure && l.From == "" {
+		l.Bootstrap = server.BootstrapConfig{ReplicaSets: o.replicaSets, Members: members}
+	}
+	if o.profile == cli.None {
+		o.profile = ""
+	} else if l.Secure {
+		o.profile = cmp.Or(o.profile, filepath.Base(l.dir))
+	}
+	if l.Package {
+		l.Backup, err = backupVariables(cmp.Or(o.backupLocation, packageBackupDir), getenv)
+	}
+	return err
+}
+
+// awsVariables are copied for S3. A session token is not among them, since it would have expired by the first night.
+var awsVariables = []string{"AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_REGION", "AWS_ENDPOINT_URL"}
+
+func backupVariables(location string, lookUp func(string) string) (map[string]string, error) {
+	env := map[string]string{"SWITCHYARD_BACKUP_LOCATION": location}
+	if bucket, ok := strings.CutPrefix(location, "s3://"); ok && bucket != "" {
+		if lookUp("AWS_SESSION_TOKEN") != "" {
+			return nil, errors.New("the AWS credentials of this shell are temporary, so nightly backups cannot use them; set lasting ones, or none")
+		}
+		for _, name := range awsVariables {
+			if value := lookUp(name); value != "" {
+				env[name] = value
+			}
+		}
+	} else if !strings.HasPrefix(location, "/") {
+		return nil, fmt.Errorf("--backup-location must be s3://bucket/prefix or an absolute path, not %q", location)
+	}
+	for name, value := range env {
+		if strings.ContainsFunc(value, unicode.IsControl) {
+			return nil, fmt.Errorf("%s contains a control character", name)
+		}
+	}
+	return env, nil
+}
+
+type initView struct {
+	ClusterID string `json:"cluster_id"`
+	// Configs is empty with --package, and Archives without it.
+	Configs  []string `json:"configs"`
+	Archives []string `json:"archives,omitempty"`
+	Address  string   `json:"address"`
+	Profile  string   `json:"profile,omitempty"`
+
+	current bool // the profile is the current one
+}
+
+// view lists the files of some nodes.
+func (l *layout) view(nodes []node) initView {
+	v := initView{ClusterID: l.ID, Configs: []string{}, Address: l.address(l.Nodes[0])}
+	for _, n := range nodes {
+		if l.Package {
+			v.Archives = append(v.Archives, filepath.Join(l.dir, l.entry(n)))
+		} else {
+			v.Configs = append(v.Configs, l.path(n, configFile))
+		}
+	}
+	return v
+}
+
+// write creates the secrets, the directory and the profile: all of them, or none.
+func (l *layout) write(a *cli.App, profile string) (v initView, err error) {
+	l.ID, l.Secret, l.Buckets = uuid.NewString(), rand.Text(), uint32(server.DefaultConfig().BucketCount)
+	if l.From != "" {
+		if l.From, err = filepath.Abs(l.From); err != nil {
+			return v, err
 		}
 		// The cluster takes the directory's id, not the other way round. So a single server, which owns every
 		// bucket, can never join a cluster that has buckets of its own.
-		if l.id, l.buckets, err = raftengine.DescribeSingle(l.from); err != nil {
-			return &cli.ExitError{Code: cli.ExitRefused, Err: err}
+		if l.ID, l.Buckets, err = raftengine.DescribeSingle(l.From); err != nil {
+			return v, &cli.ExitError{Code: cli.ExitRefused, Err: err}
 		}
 	}
-	if _, err := os.Lstat(l.dir); !errors.Is(err, fs.ErrNotExist) {
-		return cli.Exitf(cli.ExitRefused, "%s already exists or cannot be read; choose another --dir", l.dir)
-	}
-	files := map[string][]byte{}
-	for i := range l.nodes {
-		if files[l.configPath(i)], err = yaml.Marshal(l.config(i)); err != nil {
-			return err
+	if l.Secure || l.Nodes[0].exposed() {
+		if _, l.RootKey, err = access.NewKey(rand.Reader); err != nil {
+			return v, err
 		}
 	}
-	if err := writePrivate(files); err != nil {
-		return err
-	}
-	return l.writeCredentials()
-}
-
-// config returns a node's settings.
-func (l *layout) config(i int) map[string]any {
-	n := l.nodes[i]
-	var seeds []string
-	for _, other := range l.nodes {
-		seeds = append(seeds, other.plus(gossipPortOffset))
-	}
-	data := l.path(i, "data")
-	if l.from != "" && i == 0 {
-		data = l.from
-	} else if l.from != "" {
-		// The empty nodes find each other only through the one with the data, so they cannot be bootstrapped
-		// without it. Afterwards they remember each other.
-		seeds = seeds[:1]
-	}
-	cluster := map[string]any{"id": l.id, "listen": n.plus(clusterPortOffset), "gossip": n.plus(gossipPortOffset), "seeds": seeds}
-	config := map[string]any{
-		"listen": n.plus(0), "data_dir": data, "bucket_count": l.buckets, "node": map[string]any{"name": nodeName(i)}, "cluster": cluster,
-	}
-	// Even on loopback, because any user of the machine could otherwise join the cluster and bypass its keys.
-	cluster["secret"] = l.secret
-	cluster["tls"] = server.TLSConfig{Cert: l.path(i, "node.pem"), Key: l.path(i, "node-key.pem"), CA: l.path(i, accesscmd.CAFile)}
-	if l.exposed {
-		config["access"] = map[string]any{"root_key_file": l.path(i, "root.key")}
-	}
-	return config
-}
-
-// writeCredentials writes each node's certificates and keys. The CA key stays outside their directories.
-func (l *layout) writeCredentials() error {
-	ca, err := certs.NewAuthority("Switchyard CA", time.Now(), accesscmd.CADays*accesscmd.Day)
+	made, err := certs.NewAuthority("Switchyard CA", time.Now(), accesscmd.CADays*accesscmd.Day)
 	if err != nil {
-		return err
+		return v, err
 	}
-	certPath, keyPath := filepath.Join(l.dir, accesscmd.CAFile), filepath.Join(l.dir, accesscmd.CAKeyFile)
-	if err := writePrivate(map[string][]byte{certPath: ca.Cert, keyPath: ca.Key}); err != nil {
-		return err
-	}
-	authority, err := certs.OpenAuthority(certPath, keyPath)
+	ca, err := made.Authority()
 	if err != nil {
-		return err
+		return v, err
 	}
-	_, rootKey, err := access.NewKey(rand.Reader)
+	all, err := l.forEach(l.Nodes, func(n node) (files, error) { return l.nodeFiles(ca, n) })
 	if err != nil {
+		return v, err
+	}
+	all[accesscmd.CAFile], all[accesscmd.CAKeyFile], all[layoutFile] = made.Cert, made.Key, l.encode()
+	if l.Secure {
+		all[rootKeyFile] = []byte(l.RootKey + "\n")
+	}
+	v = l.view(l.Nodes)
+	err = all.createDir(l.dir, func() (err error) {
+		if v.Profile = profile; profile != "" {
+			v.current, err = a.AddProfile(profile, v.Address, l.RootKey, made.Cert)
+		}
 		return err
-	}
-	files := map[string][]byte{}
-	for i, n := range l.nodes {
-		request := certs.Request{Name: nodeName(i), Hosts: []string{n.host}, URI: certs.NodeURI(server.DefaultConfig().Roles...), Valid: accesscmd.CertDays * accesscmd.Day}
-		made, err := authority.Issue(request, time.Now())
-		if err != nil {
-			return err
-		}
-		files[l.path(i, "node.pem")], files[l.path(i, "node-key.pem")] = made.Cert, made.Key
-		files[l.path(i, accesscmd.CAFile)] = ca.Cert
-		if l.exposed {
-			files[l.path(i, "root.key")] = []byte(rootKey + "\n")
-		}
-	}
-	return writePrivate(files)
+	})
+	return v, err
 }
 
-// writePrivate writes files, by their paths, that only their owner can read.
-func writePrivate(files map[string][]byte) error {
-	for path, data := range files {
-		if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
-			return err
+// printSteps says what to do next.
+func (l *layout) printSteps(w io.Writer, v initView) {
+	first, word := l.Nodes[0], text.ShellWord
+	if l.Secure {
+		fmt.Fprintf(w, "All traffic is encrypted, and clients need a key. Keep %s private: it has the CA's key and the root key.\n", l.dir)
+		fmt.Fprintf(w, "The certificates expire in %d days; renew them with: switchyard cluster renew --dir %s\n", accesscmd.CertDays, word(l.dir))
+	} else {
+		fmt.Fprintf(w, "Traffic between the nodes is encrypted; their certificates expire in %d days.\n", accesscmd.CertDays)
+	}
+	if !l.Secure && first.exposed() {
+		fmt.Fprintln(w, "Clients need an API key. Their traffic is NOT encrypted; for that, start again with --secure.")
+	}
+	if l.From != "" {
+		fmt.Fprintln(w, "Stored API keys carry over, but settings do NOT. If access.* or tls.* protect the server, add them to every node's file first.")
+		fmt.Fprintf(w, "Stop the server that uses %s just before you start n1, which listens only on %s.\n", l.From, first.plus(0))
+	}
+	l.printStart(w, l.Nodes)
+
+	program, login := "switchyard", ""
+	switch {
+	case v.Profile != "" && v.current:
+		fmt.Fprintf(w, "\nThen, with your new current profile %s:\n\n", v.Profile)
+	case v.Profile != "":
+		program += " --profile " + word(v.Profile)
+		fmt.Fprint(w, "\nThen:\n\n")
+	case l.Secure:
+		program += " --address " + word(v.Address) + " --ca " + word(filepath.Join(l.dir, accesscmd.CAFile))
+		login = filepath.Join(l.dir, rootKeyFile)
+		fmt.Fprint(w, "\nThen:\n\n")
+	default:
+		if program += " --address " + word(first.plus(0)); first.exposed() {
+			login = l.path(first, rootKeyFile)
 		}
-		if err := os.WriteFile(path, data, 0o600); err != nil {
-			return err
+		fmt.Fprint(w, "\nThen, on the machine of n1:\n\n")
+	}
+	if login != "" {
+		fmt.Fprintf(w, "  export SWITCHYARD_API_KEY=$(cat %s)\n", word(login))
+	}
+	if l.Bootstrap == (server.BootstrapConfig{}) {
+		members := len(slices.DeleteFunc(slices.Clone(l.Nodes), func(n node) bool { return n.ReplicaSet != first.ReplicaSet }))
+		fmt.Fprintf(w, "  %s cluster bootstrap --replica-sets %d --members %d\n", program, len(l.Nodes)/members, members)
+	}
+	if l.Secure {
+		fmt.Fprintf(w, "  %s doctor --wait 2m\n", program)
+	}
+	if l.Package {
+		fmt.Fprintf(w, "  ssh root@%s systemctl enable --now switchyard-backup.timer\n", first.Host)
+		if location := l.Backup["SWITCHYARD_BACKUP_LOCATION"]; strings.HasPrefix(location, "/") && location != packageBackupDir {
+			fmt.Fprintf(w, "\nLet the backups write to %s: add ReadWritePaths= with systemctl edit switchyard-backup.\n", location)
 		}
 	}
-	return nil
 }
 
-func printLayout(a *cli.App, l *layout) error {
-	var configs []string
-	for i := range l.nodes {
-		configs = append(configs, l.configPath(i))
+// printStart says how to start some nodes. The first one comes last, since it may have to take over from a single server.
+func (l *layout) printStart(w io.Writer, nodes []node) {
+	if l.Package {
+		fmt.Fprint(w, "Install the package on each machine. Then configure and start the nodes:\n\n")
+	} else if nodes[0].exposed() {
+		fmt.Fprintf(w, "Copy each node's directory in %s to the same path on its machine.\nStart the nodes:\n\n", l.dir)
+	} else {
+		fmt.Fprint(w, "Start the nodes:\n\n")
 	}
-	if a.JSON() {
-		return a.PrintJSON(map[string]any{"cluster_id": l.id, "configs": configs})
+	for _, n := range slices.Backward(nodes) {
+		if l.Package {
+			fmt.Fprintf(w, "  ssh root@%s 'tar -xC %s && systemctl enable --now switchyard' < %s\n", n.Host, packageConfigDir, text.ShellWord(filepath.Join(l.dir, l.entry(n))))
+		} else {
+			fmt.Fprintf(w, "  switchyard server --config %s\n", text.ShellWord(l.path(n, configFile)))
+		}
 	}
-	fmt.Fprintf(a.Stdout, "Traffic between the nodes is encrypted; their certificates expire in %d days.\n", accesscmd.CertDays)
-	if l.exposed {
-		fmt.Fprintf(a.Stdout, "Copy each node's directory in %s to the same path on its machine.\n", l.dir)
-		fmt.Fprintln(a.Stdout, "Clients need an API key. Their traffic is NOT encrypted until you set tls.cert and tls.key to node.pem and node-key.pem.")
-	}
-	if l.from != "" {
-		fmt.Fprintln(a.Stdout, "Stored API keys carry over, but settings do NOT. If access.* or tls.* protect the server, add them to every node's file first.")
-		fmt.Fprintf(a.Stdout, "Stop the server that uses %s just before you start n1, which listens only on %s.\n", l.from, l.nodes[0].plus(0))
-	}
-	fmt.Fprint(a.Stdout, "Start the nodes:\n\n")
-	for _, config := range slices.Backward(configs) {
-		fmt.Fprintf(a.Stdout, "  switchyard server --config %s\n", config)
-	}
-	fmt.Fprint(a.Stdout, "\nThen, on the machine of n1:\n\n")
-	if l.exposed {
-		fmt.Fprintf(a.Stdout, "  export SWITCHYARD_API_KEY=$(cat %s)\n", l.path(0, "root.key"))
-	}
-	fmt.Fprintf(a.Stdout, "  switchyard --address %s cluster bootstrap --replica-sets 1 --members %d\n", l.nodes[0].plus(0), len(l.nodes))
-	return nil
 }

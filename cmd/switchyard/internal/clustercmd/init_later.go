@@ -1,0 +1,141 @@
+package clustercmd
+
+import (
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/accesscmd"
+	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/cli"
+	"github.com/switchyard-dev/switchyard/internal/text"
+	"github.com/switchyard-dev/switchyard/server"
+)
+
+// These commands continue from the directory of `cluster init`. They call no node.
+
+func newClusterInitNodeCommand(a *cli.App) *cobra.Command {
+	var dir, set string
+	c := &cobra.Command{
+		Use:   "init-node HOST[:PORT]...",
+		Short: "Generate the configuration for further nodes",
+		Long: `Write the files for further nodes into the directory from "cluster init". Once
+they run, add them to their replica set with "shard add-member", or make a new
+one of them with "cluster add-set".`,
+		Example: `  switchyard cluster init-node 10.0.0.4
+  switchyard cluster init-node --replica-set s2 10.0.0.4 10.0.0.5 10.0.0.6`,
+		Args: cli.AtLeast("HOST"),
+		RunE: func(c *cobra.Command, args []string) error {
+			l, ca, err := openLayout(dir)
+			if err != nil {
+				return err
+			}
+			if err := checkSetName(set); err != nil {
+				return cli.UsageOf(c, err)
+			}
+			old := len(l.Nodes)
+			for _, address := range args {
+				if err := l.addNode(address, set); err != nil {
+					return cli.UsageOf(c, err)
+				}
+			}
+			l.From = "" // That node has its files, and the new ones may use all seeds.
+			added := l.Nodes[old:]
+			all, err := l.forEach(added, func(n node) (files, error) { return l.nodeFiles(ca, n) })
+			if err != nil {
+				return err
+			}
+			if err := all.create(l.dir, func() error { return cli.WriteWhole(filepath.Join(l.dir, layoutFile), string(l.encode()), 0o600) }); err != nil {
+				return err
+			}
+			if a.JSON() {
+				return a.PrintJSON(l.view(added))
+			}
+			l.printStart(a.Stdout, added)
+			fmt.Fprint(a.Stdout, "\nThen:\n\n")
+			if !slices.ContainsFunc(l.Nodes[:old], func(n node) bool { return n.ReplicaSet == set }) {
+				fmt.Fprintf(a.Stdout, "  %s --members %d\n", a.ServerCommand("cluster add-set", set), len(added))
+				return nil
+			}
+			for _, n := range added {
+				fmt.Fprintf(a.Stdout, "  %s\n", a.ServerCommand("shard add-member", set, n.Name))
+			}
+			return nil
+		},
+	}
+	c.Flags().StringVar(&dir, "dir", defaultDir, "`DIR` from cluster init")
+	c.Flags().StringVar(&set, "replica-set", "s1", "`NAME` of the nodes' replica set")
+	return c
+}
+
+// checkSetName applies the rule of the server.
+func checkSetName(name string) error {
+	c := server.DefaultConfig()
+	c.Cluster.ID, c.Node.Name, c.Cluster.ReplicaSet = "any", "any", name
+	return c.Validate()
+}
+
+type renewedView struct {
+	// Files has an archive or a directory for each node.
+	Files   []string  `json:"files"`
+	Expires time.Time `json:"expires"`
+}
+
+func newClusterRenewCommand(a *cli.App) *cobra.Command {
+	var dir string
+	var days int
+	c := &cobra.Command{
+		Use:   "renew",
+		Short: "Generate new certificates for all nodes",
+		Long: `Write a new certificate and key for each node from "cluster init", into a new
+directory inside --dir. Copy them over the old ones; the nodes use them without
+a restart. The authority stays the same, so clients need no change.`,
+		Example: `  switchyard cluster renew --dir switchyard-cluster`,
+		Args:    cli.ExactArgs(),
+		RunE: func(*cobra.Command, []string) error {
+			if days < 1 || days > accesscmd.CADays {
+				return cli.Usagef("--days must be between 1 and %d, not %d", accesscmd.CADays, days)
+			}
+			l, ca, err := openLayout(dir)
+			if err != nil {
+				return err
+			}
+			now := time.Now().UTC()
+			v := renewedView{Expires: slices.MinFunc([]time.Time{now.Add(time.Duration(days) * accesscmd.Day).Truncate(time.Second), ca.Expires()}, time.Time.Compare)}
+			if v.Expires.Before(now) {
+				return cli.Exitf(cli.ExitRefused, "the certificate authority has expired; replace it as docs/security.md describes")
+			}
+			all, err := l.forEach(l.Nodes, func(n node) (files, error) { return l.certificate(ca, n, days) })
+			if err != nil {
+				return err
+			}
+			out := filepath.Join(l.dir, "renewed-"+now.Format("20060102-150405"))
+			if err := all.createDir(out, func() error { return nil }); err != nil {
+				return err
+			}
+			v.Files = cli.Map(l.Nodes, func(n node) string { return filepath.Join(out, l.entry(n)) })
+			if a.JSON() {
+				return a.PrintJSON(v)
+			}
+			fmt.Fprintf(a.Stdout, "The new certificates expire on %s. Install them; no restart is needed:\n\n", v.Expires.Format(time.DateOnly))
+			for i, n := range l.Nodes {
+				switch from, to := text.ShellWord(v.Files[i]), text.ShellWord(l.path(n, "")); {
+				case l.Package:
+					fmt.Fprintf(a.Stdout, "  ssh root@%s tar -xC %s < %s\n", n.Host, to, from)
+				case n.exposed():
+					fmt.Fprintf(a.Stdout, "  scp %s/* %s\n", from, text.ShellWord(strings.TrimSuffix(n.plus(0), strconv.Itoa(n.Port))+l.path(n, "")))
+				default:
+					fmt.Fprintf(a.Stdout, "  cp %s/* %s\n", from, to)
+				}
+			}
+			return nil
+		},
+	}
+	c.Flags().StringVar(&dir, "dir", defaultDir, "`DIR` from cluster init")
+	c.Flags().IntVar(&days, "days", accesscmd.CertDays, "days until the certificates expire")
+	return c
+}
