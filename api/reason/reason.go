@@ -25,6 +25,9 @@ const (
 	// UpgradeBlocked: the feature level was not raised, because a node may not
 	// support the new one.
 	UpgradeBlocked = "UPGRADE_BLOCKED"
+	// RestoreRefused: the backup does not fit the store, the store is not
+	// empty, or another restore is in the way.
+	RestoreRefused = "RESTORE_REFUSED"
 )
 
 // Errors between nodes.
@@ -305,6 +308,7 @@ var table = []struct {
 	{FeatureNotEnabled, codes.FailedPrecondition},
 	{UnknownFeature, codes.Unimplemented},
 	{UpgradeBlocked, codes.FailedPrecondition},
+	{RestoreRefused, codes.FailedPrecondition},
 	{NamespaceNotFound, codes.NotFound},
 	{NamespaceAlreadyExists, codes.AlreadyExists},
 	{NamespaceNotEmpty, codes.FailedPrecondition},

@@ -4215,6 +4215,492 @@ func (*FinishSplitResponse) Descriptor() ([]byte, []int) {
 	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{64}
 }
 
+type BeginCutRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Id    uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
+	// How long writes may be held back, at most 2,000.
+	HoldMilliseconds uint32 `protobuf:"varint,2,opt,name=hold_milliseconds,json=holdMilliseconds,proto3" json:"hold_milliseconds,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
+}
+
+func (x *BeginCutRequest) Reset() {
+	*x = BeginCutRequest{}
+	mi := &file_switchyard_v1_storage_proto_msgTypes[65]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BeginCutRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BeginCutRequest) ProtoMessage() {}
+
+func (x *BeginCutRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_storage_proto_msgTypes[65]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BeginCutRequest.ProtoReflect.Descriptor instead.
+func (*BeginCutRequest) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{65}
+}
+
+func (x *BeginCutRequest) GetId() uint64 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *BeginCutRequest) GetHoldMilliseconds() uint32 {
+	if x != nil {
+		return x.HoldMilliseconds
+	}
+	return 0
+}
+
+type BeginCutResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The member that has the snapshot.
+	Member        string                     `protobuf:"bytes,1,opt,name=member,proto3" json:"member,omitempty"`
+	Buckets       []*BeginCutResponse_Bucket `protobuf:"bytes,2,rep,name=buckets,proto3" json:"buckets,omitempty"`
+	BucketCount   uint32                     `protobuf:"varint,3,opt,name=bucket_count,json=bucketCount,proto3" json:"bucket_count,omitempty"`
+	FeatureLevel  uint32                     `protobuf:"varint,4,opt,name=feature_level,json=featureLevel,proto3" json:"feature_level,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BeginCutResponse) Reset() {
+	*x = BeginCutResponse{}
+	mi := &file_switchyard_v1_storage_proto_msgTypes[66]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BeginCutResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BeginCutResponse) ProtoMessage() {}
+
+func (x *BeginCutResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_storage_proto_msgTypes[66]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BeginCutResponse.ProtoReflect.Descriptor instead.
+func (*BeginCutResponse) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{66}
+}
+
+func (x *BeginCutResponse) GetMember() string {
+	if x != nil {
+		return x.Member
+	}
+	return ""
+}
+
+func (x *BeginCutResponse) GetBuckets() []*BeginCutResponse_Bucket {
+	if x != nil {
+		return x.Buckets
+	}
+	return nil
+}
+
+func (x *BeginCutResponse) GetBucketCount() uint32 {
+	if x != nil {
+		return x.BucketCount
+	}
+	return 0
+}
+
+func (x *BeginCutResponse) GetFeatureLevel() uint32 {
+	if x != nil {
+		return x.FeatureLevel
+	}
+	return 0
+}
+
+type ConfirmCutRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ConfirmCutRequest) Reset() {
+	*x = ConfirmCutRequest{}
+	mi := &file_switchyard_v1_storage_proto_msgTypes[67]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ConfirmCutRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ConfirmCutRequest) ProtoMessage() {}
+
+func (x *ConfirmCutRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_storage_proto_msgTypes[67]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ConfirmCutRequest.ProtoReflect.Descriptor instead.
+func (*ConfirmCutRequest) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{67}
+}
+
+func (x *ConfirmCutRequest) GetId() uint64 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+type ConfirmCutResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ConfirmCutResponse) Reset() {
+	*x = ConfirmCutResponse{}
+	mi := &file_switchyard_v1_storage_proto_msgTypes[68]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ConfirmCutResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ConfirmCutResponse) ProtoMessage() {}
+
+func (x *ConfirmCutResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_storage_proto_msgTypes[68]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ConfirmCutResponse.ProtoReflect.Descriptor instead.
+func (*ConfirmCutResponse) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{68}
+}
+
+type ReadCutRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Id    uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
+	// The key of the first record, and the one before which to stop. Without them, nothing is read.
+	From          []byte `protobuf:"bytes,2,opt,name=from,proto3" json:"from,omitempty"`
+	To            []byte `protobuf:"bytes,3,opt,name=to,proto3" json:"to,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReadCutRequest) Reset() {
+	*x = ReadCutRequest{}
+	mi := &file_switchyard_v1_storage_proto_msgTypes[69]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReadCutRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReadCutRequest) ProtoMessage() {}
+
+func (x *ReadCutRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_storage_proto_msgTypes[69]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReadCutRequest.ProtoReflect.Descriptor instead.
+func (*ReadCutRequest) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{69}
+}
+
+func (x *ReadCutRequest) GetId() uint64 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *ReadCutRequest) GetFrom() []byte {
+	if x != nil {
+		return x.From
+	}
+	return nil
+}
+
+func (x *ReadCutRequest) GetTo() []byte {
+	if x != nil {
+		return x.To
+	}
+	return nil
+}
+
+type ReadCutResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// About 256 KiB of records; see docs/backups.md.
+	Rows []byte `protobuf:"bytes,1,opt,name=rows,proto3" json:"rows,omitempty"`
+	// Where to go on; empty at the end.
+	Next          []byte `protobuf:"bytes,2,opt,name=next,proto3" json:"next,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReadCutResponse) Reset() {
+	*x = ReadCutResponse{}
+	mi := &file_switchyard_v1_storage_proto_msgTypes[70]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReadCutResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReadCutResponse) ProtoMessage() {}
+
+func (x *ReadCutResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_storage_proto_msgTypes[70]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReadCutResponse.ProtoReflect.Descriptor instead.
+func (*ReadCutResponse) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{70}
+}
+
+func (x *ReadCutResponse) GetRows() []byte {
+	if x != nil {
+		return x.Rows
+	}
+	return nil
+}
+
+func (x *ReadCutResponse) GetNext() []byte {
+	if x != nil {
+		return x.Next
+	}
+	return nil
+}
+
+type EndCutRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *EndCutRequest) Reset() {
+	*x = EndCutRequest{}
+	mi := &file_switchyard_v1_storage_proto_msgTypes[71]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *EndCutRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*EndCutRequest) ProtoMessage() {}
+
+func (x *EndCutRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_storage_proto_msgTypes[71]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use EndCutRequest.ProtoReflect.Descriptor instead.
+func (*EndCutRequest) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{71}
+}
+
+func (x *EndCutRequest) GetId() uint64 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+type EndCutResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *EndCutResponse) Reset() {
+	*x = EndCutResponse{}
+	mi := &file_switchyard_v1_storage_proto_msgTypes[72]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *EndCutResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*EndCutResponse) ProtoMessage() {}
+
+func (x *EndCutResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_storage_proto_msgTypes[72]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use EndCutResponse.ProtoReflect.Descriptor instead.
+func (*EndCutResponse) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{72}
+}
+
+type SetRestoreRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// A request has no effect after one with a higher attempt, or after this attempt was opened.
+	Attempt       uint64 `protobuf:"varint,1,opt,name=attempt,proto3" json:"attempt,omitempty"`
+	Open          bool   `protobuf:"varint,2,opt,name=open,proto3" json:"open,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetRestoreRequest) Reset() {
+	*x = SetRestoreRequest{}
+	mi := &file_switchyard_v1_storage_proto_msgTypes[73]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetRestoreRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetRestoreRequest) ProtoMessage() {}
+
+func (x *SetRestoreRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_storage_proto_msgTypes[73]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetRestoreRequest.ProtoReflect.Descriptor instead.
+func (*SetRestoreRequest) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{73}
+}
+
+func (x *SetRestoreRequest) GetAttempt() uint64 {
+	if x != nil {
+		return x.Attempt
+	}
+	return 0
+}
+
+func (x *SetRestoreRequest) GetOpen() bool {
+	if x != nil {
+		return x.Open
+	}
+	return false
+}
+
+type SetRestoreResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetRestoreResponse) Reset() {
+	*x = SetRestoreResponse{}
+	mi := &file_switchyard_v1_storage_proto_msgTypes[74]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetRestoreResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetRestoreResponse) ProtoMessage() {}
+
+func (x *SetRestoreResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_storage_proto_msgTypes[74]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetRestoreResponse.ProtoReflect.Descriptor instead.
+func (*SetRestoreResponse) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{74}
+}
+
 type ViewRequest_Open struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Bucket uint32                 `protobuf:"varint,1,opt,name=bucket,proto3" json:"bucket,omitempty"`
@@ -4226,7 +4712,7 @@ type ViewRequest_Open struct {
 
 func (x *ViewRequest_Open) Reset() {
 	*x = ViewRequest_Open{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[65]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4238,7 +4724,7 @@ func (x *ViewRequest_Open) String() string {
 func (*ViewRequest_Open) ProtoMessage() {}
 
 func (x *ViewRequest_Open) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[65]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4282,7 +4768,7 @@ type ViewRequest_Scan struct {
 
 func (x *ViewRequest_Scan) Reset() {
 	*x = ViewRequest_Scan{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[66]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4294,7 +4780,7 @@ func (x *ViewRequest_Scan) String() string {
 func (*ViewRequest_Scan) ProtoMessage() {}
 
 func (x *ViewRequest_Scan) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[66]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4355,7 +4841,7 @@ type ViewResponse_Value struct {
 
 func (x *ViewResponse_Value) Reset() {
 	*x = ViewResponse_Value{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[67]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4367,7 +4853,7 @@ func (x *ViewResponse_Value) String() string {
 func (*ViewResponse_Value) ProtoMessage() {}
 
 func (x *ViewResponse_Value) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[67]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4407,7 +4893,7 @@ type ViewResponse_Row struct {
 
 func (x *ViewResponse_Row) Reset() {
 	*x = ViewResponse_Row{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[68]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4419,7 +4905,7 @@ func (x *ViewResponse_Row) String() string {
 func (*ViewResponse_Row) ProtoMessage() {}
 
 func (x *ViewResponse_Row) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[68]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4463,7 +4949,7 @@ type ListBucketsResponse_Bucket struct {
 
 func (x *ListBucketsResponse_Bucket) Reset() {
 	*x = ListBucketsResponse_Bucket{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[72]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4475,7 +4961,7 @@ func (x *ListBucketsResponse_Bucket) String() string {
 func (*ListBucketsResponse_Bucket) ProtoMessage() {}
 
 func (x *ListBucketsResponse_Bucket) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[72]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4541,7 +5027,7 @@ type CheckBucketsResponse_Bucket struct {
 
 func (x *CheckBucketsResponse_Bucket) Reset() {
 	*x = CheckBucketsResponse_Bucket{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[73]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4553,7 +5039,7 @@ func (x *CheckBucketsResponse_Bucket) String() string {
 func (*CheckBucketsResponse_Bucket) ProtoMessage() {}
 
 func (x *CheckBucketsResponse_Bucket) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[73]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4630,7 +5116,7 @@ type SumRowsResponse_Part struct {
 
 func (x *SumRowsResponse_Part) Reset() {
 	*x = SumRowsResponse_Part{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[74]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4642,7 +5128,7 @@ func (x *SumRowsResponse_Part) String() string {
 func (*SumRowsResponse_Part) ProtoMessage() {}
 
 func (x *SumRowsResponse_Part) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[74]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4682,6 +5168,69 @@ func (x *SumRowsResponse_Part) GetBytes() uint64 {
 func (x *SumRowsResponse_Part) GetSum() uint64 {
 	if x != nil {
 		return x.Sum
+	}
+	return 0
+}
+
+// Bucket is one that has rows in the snapshot, or may have.
+type BeginCutResponse_Bucket struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Id    uint32                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
+	// The number of a state of package shard.
+	State uint32 `protobuf:"varint,2,opt,name=state,proto3" json:"state,omitempty"`
+	// The number of its last move.
+	Transfer      uint64 `protobuf:"varint,3,opt,name=transfer,proto3" json:"transfer,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BeginCutResponse_Bucket) Reset() {
+	*x = BeginCutResponse_Bucket{}
+	mi := &file_switchyard_v1_storage_proto_msgTypes[86]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BeginCutResponse_Bucket) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BeginCutResponse_Bucket) ProtoMessage() {}
+
+func (x *BeginCutResponse_Bucket) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_storage_proto_msgTypes[86]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BeginCutResponse_Bucket.ProtoReflect.Descriptor instead.
+func (*BeginCutResponse_Bucket) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{66, 0}
+}
+
+func (x *BeginCutResponse_Bucket) GetId() uint32 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *BeginCutResponse_Bucket) GetState() uint32 {
+	if x != nil {
+		return x.State
+	}
+	return 0
+}
+
+func (x *BeginCutResponse_Bucket) GetTransfer() uint64 {
+	if x != nil {
+		return x.Transfer
 	}
 	return 0
 }
@@ -5028,7 +5577,36 @@ const file_switchyard_v1_storage_proto_rawDesc = "" +
 	"\x12FinishSplitRequest\x12!\n" +
 	"\fbucket_count\x18\x01 \x01(\rR\vbucketCount\x12+\n" +
 	"\x11despite_misplaced\x18\x02 \x01(\bR\x10despiteMisplaced\"\x15\n" +
-	"\x13FinishSplitResponse*\xb0\x01\n" +
+	"\x13FinishSplitResponse\"N\n" +
+	"\x0fBeginCutRequest\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\x04R\x02id\x12+\n" +
+	"\x11hold_milliseconds\x18\x02 \x01(\rR\x10holdMilliseconds\"\x80\x02\n" +
+	"\x10BeginCutResponse\x12\x16\n" +
+	"\x06member\x18\x01 \x01(\tR\x06member\x12@\n" +
+	"\abuckets\x18\x02 \x03(\v2&.switchyard.v1.BeginCutResponse.BucketR\abuckets\x12!\n" +
+	"\fbucket_count\x18\x03 \x01(\rR\vbucketCount\x12#\n" +
+	"\rfeature_level\x18\x04 \x01(\rR\ffeatureLevel\x1aJ\n" +
+	"\x06Bucket\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\rR\x02id\x12\x14\n" +
+	"\x05state\x18\x02 \x01(\rR\x05state\x12\x1a\n" +
+	"\btransfer\x18\x03 \x01(\x04R\btransfer\"#\n" +
+	"\x11ConfirmCutRequest\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\x04R\x02id\"\x14\n" +
+	"\x12ConfirmCutResponse\"D\n" +
+	"\x0eReadCutRequest\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
+	"\x04from\x18\x02 \x01(\fR\x04from\x12\x0e\n" +
+	"\x02to\x18\x03 \x01(\fR\x02to\"9\n" +
+	"\x0fReadCutResponse\x12\x12\n" +
+	"\x04rows\x18\x01 \x01(\fR\x04rows\x12\x12\n" +
+	"\x04next\x18\x02 \x01(\fR\x04next\"\x1f\n" +
+	"\rEndCutRequest\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\x04R\x02id\"\x10\n" +
+	"\x0eEndCutResponse\"A\n" +
+	"\x11SetRestoreRequest\x12\x18\n" +
+	"\aattempt\x18\x01 \x01(\x04R\aattempt\x12\x12\n" +
+	"\x04open\x18\x02 \x01(\bR\x04open\"\x14\n" +
+	"\x12SetRestoreResponse*\xb0\x01\n" +
 	"\x0fStorageCallKind\x12!\n" +
 	"\x1dSTORAGE_CALL_KIND_UNSPECIFIED\x10\x00\x12\x1b\n" +
 	"\x17STORAGE_CALL_KIND_WRITE\x10\x01\x12\x1a\n" +
@@ -5047,7 +5625,7 @@ const file_switchyard_v1_storage_proto_rawDesc = "" +
 	"\x16SPLIT_STEP_UNSPECIFIED\x10\x00\x12\x13\n" +
 	"\x0fSPLIT_STEP_HOLD\x10\x01\x12\x16\n" +
 	"\x12SPLIT_STEP_RELEASE\x10\x02\x12\x14\n" +
-	"\x10SPLIT_STEP_BEGIN\x10\x032\xb1\x12\n" +
+	"\x10SPLIT_STEP_BEGIN\x10\x032\xb5\x15\n" +
 	"\x0eStorageService\x12F\n" +
 	"\x05Calls\x12\x1b.switchyard.v1.CallsRequest\x1a\x1c.switchyard.v1.CallsResponse(\x010\x01\x12C\n" +
 	"\x04View\x12\x1a.switchyard.v1.ViewRequest\x1a\x1b.switchyard.v1.ViewResponse(\x010\x01\x12M\n" +
@@ -5077,7 +5655,14 @@ const file_switchyard_v1_storage_proto_rawDesc = "" +
 	"\n" +
 	"StartSplit\x12 .switchyard.v1.StartSplitRequest\x1a!.switchyard.v1.StartSplitResponse\x12T\n" +
 	"\vSplitStatus\x12!.switchyard.v1.SplitStatusRequest\x1a\".switchyard.v1.SplitStatusResponse\x12T\n" +
-	"\vFinishSplit\x12!.switchyard.v1.FinishSplitRequest\x1a\".switchyard.v1.FinishSplitResponseBEZCgithub.com/switchyard-dev/switchyard/api/switchyard/v1;switchyardv1b\x06proto3"
+	"\vFinishSplit\x12!.switchyard.v1.FinishSplitRequest\x1a\".switchyard.v1.FinishSplitResponse\x12K\n" +
+	"\bBeginCut\x12\x1e.switchyard.v1.BeginCutRequest\x1a\x1f.switchyard.v1.BeginCutResponse\x12Q\n" +
+	"\n" +
+	"ConfirmCut\x12 .switchyard.v1.ConfirmCutRequest\x1a!.switchyard.v1.ConfirmCutResponse\x12H\n" +
+	"\aReadCut\x12\x1d.switchyard.v1.ReadCutRequest\x1a\x1e.switchyard.v1.ReadCutResponse\x12E\n" +
+	"\x06EndCut\x12\x1c.switchyard.v1.EndCutRequest\x1a\x1d.switchyard.v1.EndCutResponse\x12Q\n" +
+	"\n" +
+	"SetRestore\x12 .switchyard.v1.SetRestoreRequest\x1a!.switchyard.v1.SetRestoreResponseBEZCgithub.com/switchyard-dev/switchyard/api/switchyard/v1;switchyardv1b\x06proto3"
 
 var (
 	file_switchyard_v1_storage_proto_rawDescOnce sync.Once
@@ -5092,7 +5677,7 @@ func file_switchyard_v1_storage_proto_rawDescGZIP() []byte {
 }
 
 var file_switchyard_v1_storage_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_switchyard_v1_storage_proto_msgTypes = make([]protoimpl.MessageInfo, 76)
+var file_switchyard_v1_storage_proto_msgTypes = make([]protoimpl.MessageInfo, 87)
 var file_switchyard_v1_storage_proto_goTypes = []any{
 	(StorageCallKind)(0),                // 0: switchyard.v1.StorageCallKind
 	(BucketChange)(0),                   // 1: switchyard.v1.BucketChange
@@ -5162,18 +5747,29 @@ var file_switchyard_v1_storage_proto_goTypes = []any{
 	(*SplitStatusResponse)(nil),         // 65: switchyard.v1.SplitStatusResponse
 	(*FinishSplitRequest)(nil),          // 66: switchyard.v1.FinishSplitRequest
 	(*FinishSplitResponse)(nil),         // 67: switchyard.v1.FinishSplitResponse
-	(*ViewRequest_Open)(nil),            // 68: switchyard.v1.ViewRequest.Open
-	(*ViewRequest_Scan)(nil),            // 69: switchyard.v1.ViewRequest.Scan
-	(*ViewResponse_Value)(nil),          // 70: switchyard.v1.ViewResponse.Value
-	(*ViewResponse_Row)(nil),            // 71: switchyard.v1.ViewResponse.Row
-	nil,                                 // 72: switchyard.v1.StorageInfoResponse.BucketsEntry
-	nil,                                 // 73: switchyard.v1.StorageInfoResponse.GenerationsEntry
-	nil,                                 // 74: switchyard.v1.MapCallRequest.BucketArgsEntry
-	(*ListBucketsResponse_Bucket)(nil),  // 75: switchyard.v1.ListBucketsResponse.Bucket
-	(*CheckBucketsResponse_Bucket)(nil), // 76: switchyard.v1.CheckBucketsResponse.Bucket
-	(*SumRowsResponse_Part)(nil),        // 77: switchyard.v1.SumRowsResponse.Part
-	nil,                                 // 78: switchyard.v1.BootstrapStorageRequest.GenerationsEntry
-	(*durationpb.Duration)(nil),         // 79: google.protobuf.Duration
+	(*BeginCutRequest)(nil),             // 68: switchyard.v1.BeginCutRequest
+	(*BeginCutResponse)(nil),            // 69: switchyard.v1.BeginCutResponse
+	(*ConfirmCutRequest)(nil),           // 70: switchyard.v1.ConfirmCutRequest
+	(*ConfirmCutResponse)(nil),          // 71: switchyard.v1.ConfirmCutResponse
+	(*ReadCutRequest)(nil),              // 72: switchyard.v1.ReadCutRequest
+	(*ReadCutResponse)(nil),             // 73: switchyard.v1.ReadCutResponse
+	(*EndCutRequest)(nil),               // 74: switchyard.v1.EndCutRequest
+	(*EndCutResponse)(nil),              // 75: switchyard.v1.EndCutResponse
+	(*SetRestoreRequest)(nil),           // 76: switchyard.v1.SetRestoreRequest
+	(*SetRestoreResponse)(nil),          // 77: switchyard.v1.SetRestoreResponse
+	(*ViewRequest_Open)(nil),            // 78: switchyard.v1.ViewRequest.Open
+	(*ViewRequest_Scan)(nil),            // 79: switchyard.v1.ViewRequest.Scan
+	(*ViewResponse_Value)(nil),          // 80: switchyard.v1.ViewResponse.Value
+	(*ViewResponse_Row)(nil),            // 81: switchyard.v1.ViewResponse.Row
+	nil,                                 // 82: switchyard.v1.StorageInfoResponse.BucketsEntry
+	nil,                                 // 83: switchyard.v1.StorageInfoResponse.GenerationsEntry
+	nil,                                 // 84: switchyard.v1.MapCallRequest.BucketArgsEntry
+	(*ListBucketsResponse_Bucket)(nil),  // 85: switchyard.v1.ListBucketsResponse.Bucket
+	(*CheckBucketsResponse_Bucket)(nil), // 86: switchyard.v1.CheckBucketsResponse.Bucket
+	(*SumRowsResponse_Part)(nil),        // 87: switchyard.v1.SumRowsResponse.Part
+	nil,                                 // 88: switchyard.v1.BootstrapStorageRequest.GenerationsEntry
+	(*BeginCutResponse_Bucket)(nil),     // 89: switchyard.v1.BeginCutResponse.Bucket
+	(*durationpb.Duration)(nil),         // 90: google.protobuf.Duration
 }
 var file_switchyard_v1_storage_proto_depIdxs = []int32{
 	3,  // 0: switchyard.v1.StorageError.cause:type_name -> switchyard.v1.StorageError
@@ -5181,104 +5777,115 @@ var file_switchyard_v1_storage_proto_depIdxs = []int32{
 	3,  // 2: switchyard.v1.StorageResult.error:type_name -> switchyard.v1.StorageError
 	4,  // 3: switchyard.v1.CallsRequest.calls:type_name -> switchyard.v1.StorageCall
 	5,  // 4: switchyard.v1.CallsResponse.results:type_name -> switchyard.v1.StorageResult
-	68, // 5: switchyard.v1.ViewRequest.open:type_name -> switchyard.v1.ViewRequest.Open
-	69, // 6: switchyard.v1.ViewRequest.scan:type_name -> switchyard.v1.ViewRequest.Scan
+	78, // 5: switchyard.v1.ViewRequest.open:type_name -> switchyard.v1.ViewRequest.Open
+	79, // 6: switchyard.v1.ViewRequest.scan:type_name -> switchyard.v1.ViewRequest.Scan
 	3,  // 7: switchyard.v1.ViewResponse.error:type_name -> switchyard.v1.StorageError
-	70, // 8: switchyard.v1.ViewResponse.values:type_name -> switchyard.v1.ViewResponse.Value
-	71, // 9: switchyard.v1.ViewResponse.rows:type_name -> switchyard.v1.ViewResponse.Row
+	80, // 8: switchyard.v1.ViewResponse.values:type_name -> switchyard.v1.ViewResponse.Value
+	81, // 9: switchyard.v1.ViewResponse.rows:type_name -> switchyard.v1.ViewResponse.Row
 	11, // 10: switchyard.v1.DiscoverResponse.ranges:type_name -> switchyard.v1.BucketRange
-	79, // 11: switchyard.v1.StorageMember.silent:type_name -> google.protobuf.Duration
-	79, // 12: switchyard.v1.BucketMove.age:type_name -> google.protobuf.Duration
+	90, // 11: switchyard.v1.StorageMember.silent:type_name -> google.protobuf.Duration
+	90, // 12: switchyard.v1.BucketMove.age:type_name -> google.protobuf.Duration
 	14, // 13: switchyard.v1.StorageInfoResponse.members:type_name -> switchyard.v1.StorageMember
-	72, // 14: switchyard.v1.StorageInfoResponse.buckets:type_name -> switchyard.v1.StorageInfoResponse.BucketsEntry
+	82, // 14: switchyard.v1.StorageInfoResponse.buckets:type_name -> switchyard.v1.StorageInfoResponse.BucketsEntry
 	15, // 15: switchyard.v1.StorageInfoResponse.moves:type_name -> switchyard.v1.BucketMove
 	18, // 16: switchyard.v1.StorageInfoResponse.alerts:type_name -> switchyard.v1.StorageAlert
-	73, // 17: switchyard.v1.StorageInfoResponse.generations:type_name -> switchyard.v1.StorageInfoResponse.GenerationsEntry
+	83, // 17: switchyard.v1.StorageInfoResponse.generations:type_name -> switchyard.v1.StorageInfoResponse.GenerationsEntry
 	17, // 18: switchyard.v1.StorageInfoResponse.history:type_name -> switchyard.v1.AppliedMark
-	79, // 19: switchyard.v1.StorageInfoResponse.uptime:type_name -> google.protobuf.Duration
-	79, // 20: switchyard.v1.StorageInfoResponse.sync_time:type_name -> google.protobuf.Duration
-	79, // 21: switchyard.v1.StorageInfoResponse.elected:type_name -> google.protobuf.Duration
-	79, // 22: switchyard.v1.AppliedMark.age:type_name -> google.protobuf.Duration
-	79, // 23: switchyard.v1.RefRequest.timeout:type_name -> google.protobuf.Duration
+	90, // 19: switchyard.v1.StorageInfoResponse.uptime:type_name -> google.protobuf.Duration
+	90, // 20: switchyard.v1.StorageInfoResponse.sync_time:type_name -> google.protobuf.Duration
+	90, // 21: switchyard.v1.StorageInfoResponse.elected:type_name -> google.protobuf.Duration
+	90, // 22: switchyard.v1.AppliedMark.age:type_name -> google.protobuf.Duration
+	90, // 23: switchyard.v1.RefRequest.timeout:type_name -> google.protobuf.Duration
 	0,  // 24: switchyard.v1.MapCallRequest.kind:type_name -> switchyard.v1.StorageCallKind
 	11, // 25: switchyard.v1.MapCallRequest.buckets:type_name -> switchyard.v1.BucketRange
-	74, // 26: switchyard.v1.MapCallRequest.bucket_args:type_name -> switchyard.v1.MapCallRequest.BucketArgsEntry
+	84, // 26: switchyard.v1.MapCallRequest.bucket_args:type_name -> switchyard.v1.MapCallRequest.BucketArgsEntry
 	5,  // 27: switchyard.v1.MapCallResponse.results:type_name -> switchyard.v1.StorageResult
 	5,  // 28: switchyard.v1.SendBucketsResponse.failed:type_name -> switchyard.v1.StorageResult
 	1,  // 29: switchyard.v1.ChangeBucketsRequest.change:type_name -> switchyard.v1.BucketChange
-	75, // 30: switchyard.v1.ListBucketsResponse.buckets:type_name -> switchyard.v1.ListBucketsResponse.Bucket
-	76, // 31: switchyard.v1.CheckBucketsResponse.buckets:type_name -> switchyard.v1.CheckBucketsResponse.Bucket
+	85, // 30: switchyard.v1.ListBucketsResponse.buckets:type_name -> switchyard.v1.ListBucketsResponse.Bucket
+	86, // 31: switchyard.v1.CheckBucketsResponse.buckets:type_name -> switchyard.v1.CheckBucketsResponse.Bucket
 	37, // 32: switchyard.v1.CompareRowsResponse.differences:type_name -> switchyard.v1.RowDifference
-	77, // 33: switchyard.v1.SumRowsResponse.parts:type_name -> switchyard.v1.SumRowsResponse.Part
+	87, // 33: switchyard.v1.SumRowsResponse.parts:type_name -> switchyard.v1.SumRowsResponse.Part
 	11, // 34: switchyard.v1.BootstrapStorageRequest.buckets:type_name -> switchyard.v1.BucketRange
 	14, // 35: switchyard.v1.BootstrapStorageRequest.members:type_name -> switchyard.v1.StorageMember
-	78, // 36: switchyard.v1.BootstrapStorageRequest.generations:type_name -> switchyard.v1.BootstrapStorageRequest.GenerationsEntry
+	88, // 36: switchyard.v1.BootstrapStorageRequest.generations:type_name -> switchyard.v1.BootstrapStorageRequest.GenerationsEntry
 	14, // 37: switchyard.v1.AddMemberRequest.member:type_name -> switchyard.v1.StorageMember
-	79, // 38: switchyard.v1.RebalancerStatusResponse.eta:type_name -> google.protobuf.Duration
-	79, // 39: switchyard.v1.RebalancerStatusResponse.took:type_name -> google.protobuf.Duration
+	90, // 38: switchyard.v1.RebalancerStatusResponse.eta:type_name -> google.protobuf.Duration
+	90, // 39: switchyard.v1.RebalancerStatusResponse.took:type_name -> google.protobuf.Duration
 	2,  // 40: switchyard.v1.StartSplitRequest.step:type_name -> switchyard.v1.SplitStep
-	0,  // 41: switchyard.v1.ViewRequest.Open.kind:type_name -> switchyard.v1.StorageCallKind
-	6,  // 42: switchyard.v1.StorageService.Calls:input_type -> switchyard.v1.CallsRequest
-	8,  // 43: switchyard.v1.StorageService.View:input_type -> switchyard.v1.ViewRequest
-	10, // 44: switchyard.v1.StorageService.Discover:input_type -> switchyard.v1.DiscoverRequest
-	13, // 45: switchyard.v1.StorageService.StorageInfo:input_type -> switchyard.v1.StorageInfoRequest
-	19, // 46: switchyard.v1.StorageService.Ref:input_type -> switchyard.v1.RefRequest
-	21, // 47: switchyard.v1.StorageService.Unref:input_type -> switchyard.v1.UnrefRequest
-	23, // 48: switchyard.v1.StorageService.MapCall:input_type -> switchyard.v1.MapCallRequest
-	25, // 49: switchyard.v1.StorageService.SendBuckets:input_type -> switchyard.v1.SendBucketsRequest
-	27, // 50: switchyard.v1.StorageService.CancelSends:input_type -> switchyard.v1.CancelSendsRequest
-	29, // 51: switchyard.v1.StorageService.ChangeBuckets:input_type -> switchyard.v1.ChangeBucketsRequest
-	31, // 52: switchyard.v1.StorageService.ListBuckets:input_type -> switchyard.v1.ListBucketsRequest
-	33, // 53: switchyard.v1.StorageService.CheckBuckets:input_type -> switchyard.v1.CheckBucketsRequest
-	35, // 54: switchyard.v1.StorageService.CompareRows:input_type -> switchyard.v1.CompareRowsRequest
-	38, // 55: switchyard.v1.StorageService.SumRows:input_type -> switchyard.v1.SumRowsRequest
-	40, // 56: switchyard.v1.StorageService.DiscardRows:input_type -> switchyard.v1.DiscardRowsRequest
-	42, // 57: switchyard.v1.StorageService.VerifyFiles:input_type -> switchyard.v1.VerifyFilesRequest
-	44, // 58: switchyard.v1.StorageService.BootstrapStorage:input_type -> switchyard.v1.BootstrapStorageRequest
-	46, // 59: switchyard.v1.StorageService.SetWeight:input_type -> switchyard.v1.SetWeightRequest
-	48, // 60: switchyard.v1.StorageService.SetLock:input_type -> switchyard.v1.SetLockRequest
-	50, // 61: switchyard.v1.StorageService.ForgetReplicaSet:input_type -> switchyard.v1.ForgetReplicaSetRequest
-	52, // 62: switchyard.v1.StorageService.AddMember:input_type -> switchyard.v1.AddMemberRequest
-	54, // 63: switchyard.v1.StorageService.RemoveMember:input_type -> switchyard.v1.RemoveMemberRequest
-	56, // 64: switchyard.v1.StorageService.HandOver:input_type -> switchyard.v1.HandOverRequest
-	58, // 65: switchyard.v1.StorageService.RebalancerStatus:input_type -> switchyard.v1.RebalancerStatusRequest
-	60, // 66: switchyard.v1.StorageService.SetRebalancer:input_type -> switchyard.v1.SetRebalancerRequest
-	62, // 67: switchyard.v1.StorageService.StartSplit:input_type -> switchyard.v1.StartSplitRequest
-	64, // 68: switchyard.v1.StorageService.SplitStatus:input_type -> switchyard.v1.SplitStatusRequest
-	66, // 69: switchyard.v1.StorageService.FinishSplit:input_type -> switchyard.v1.FinishSplitRequest
-	7,  // 70: switchyard.v1.StorageService.Calls:output_type -> switchyard.v1.CallsResponse
-	9,  // 71: switchyard.v1.StorageService.View:output_type -> switchyard.v1.ViewResponse
-	12, // 72: switchyard.v1.StorageService.Discover:output_type -> switchyard.v1.DiscoverResponse
-	16, // 73: switchyard.v1.StorageService.StorageInfo:output_type -> switchyard.v1.StorageInfoResponse
-	20, // 74: switchyard.v1.StorageService.Ref:output_type -> switchyard.v1.RefResponse
-	22, // 75: switchyard.v1.StorageService.Unref:output_type -> switchyard.v1.UnrefResponse
-	24, // 76: switchyard.v1.StorageService.MapCall:output_type -> switchyard.v1.MapCallResponse
-	26, // 77: switchyard.v1.StorageService.SendBuckets:output_type -> switchyard.v1.SendBucketsResponse
-	28, // 78: switchyard.v1.StorageService.CancelSends:output_type -> switchyard.v1.CancelSendsResponse
-	30, // 79: switchyard.v1.StorageService.ChangeBuckets:output_type -> switchyard.v1.ChangeBucketsResponse
-	32, // 80: switchyard.v1.StorageService.ListBuckets:output_type -> switchyard.v1.ListBucketsResponse
-	34, // 81: switchyard.v1.StorageService.CheckBuckets:output_type -> switchyard.v1.CheckBucketsResponse
-	36, // 82: switchyard.v1.StorageService.CompareRows:output_type -> switchyard.v1.CompareRowsResponse
-	39, // 83: switchyard.v1.StorageService.SumRows:output_type -> switchyard.v1.SumRowsResponse
-	41, // 84: switchyard.v1.StorageService.DiscardRows:output_type -> switchyard.v1.DiscardRowsResponse
-	43, // 85: switchyard.v1.StorageService.VerifyFiles:output_type -> switchyard.v1.VerifyFilesResponse
-	45, // 86: switchyard.v1.StorageService.BootstrapStorage:output_type -> switchyard.v1.BootstrapStorageResponse
-	47, // 87: switchyard.v1.StorageService.SetWeight:output_type -> switchyard.v1.SetWeightResponse
-	49, // 88: switchyard.v1.StorageService.SetLock:output_type -> switchyard.v1.SetLockResponse
-	51, // 89: switchyard.v1.StorageService.ForgetReplicaSet:output_type -> switchyard.v1.ForgetReplicaSetResponse
-	53, // 90: switchyard.v1.StorageService.AddMember:output_type -> switchyard.v1.AddMemberResponse
-	55, // 91: switchyard.v1.StorageService.RemoveMember:output_type -> switchyard.v1.RemoveMemberResponse
-	57, // 92: switchyard.v1.StorageService.HandOver:output_type -> switchyard.v1.HandOverResponse
-	59, // 93: switchyard.v1.StorageService.RebalancerStatus:output_type -> switchyard.v1.RebalancerStatusResponse
-	61, // 94: switchyard.v1.StorageService.SetRebalancer:output_type -> switchyard.v1.SetRebalancerResponse
-	63, // 95: switchyard.v1.StorageService.StartSplit:output_type -> switchyard.v1.StartSplitResponse
-	65, // 96: switchyard.v1.StorageService.SplitStatus:output_type -> switchyard.v1.SplitStatusResponse
-	67, // 97: switchyard.v1.StorageService.FinishSplit:output_type -> switchyard.v1.FinishSplitResponse
-	70, // [70:98] is the sub-list for method output_type
-	42, // [42:70] is the sub-list for method input_type
-	42, // [42:42] is the sub-list for extension type_name
-	42, // [42:42] is the sub-list for extension extendee
-	0,  // [0:42] is the sub-list for field type_name
+	89, // 41: switchyard.v1.BeginCutResponse.buckets:type_name -> switchyard.v1.BeginCutResponse.Bucket
+	0,  // 42: switchyard.v1.ViewRequest.Open.kind:type_name -> switchyard.v1.StorageCallKind
+	6,  // 43: switchyard.v1.StorageService.Calls:input_type -> switchyard.v1.CallsRequest
+	8,  // 44: switchyard.v1.StorageService.View:input_type -> switchyard.v1.ViewRequest
+	10, // 45: switchyard.v1.StorageService.Discover:input_type -> switchyard.v1.DiscoverRequest
+	13, // 46: switchyard.v1.StorageService.StorageInfo:input_type -> switchyard.v1.StorageInfoRequest
+	19, // 47: switchyard.v1.StorageService.Ref:input_type -> switchyard.v1.RefRequest
+	21, // 48: switchyard.v1.StorageService.Unref:input_type -> switchyard.v1.UnrefRequest
+	23, // 49: switchyard.v1.StorageService.MapCall:input_type -> switchyard.v1.MapCallRequest
+	25, // 50: switchyard.v1.StorageService.SendBuckets:input_type -> switchyard.v1.SendBucketsRequest
+	27, // 51: switchyard.v1.StorageService.CancelSends:input_type -> switchyard.v1.CancelSendsRequest
+	29, // 52: switchyard.v1.StorageService.ChangeBuckets:input_type -> switchyard.v1.ChangeBucketsRequest
+	31, // 53: switchyard.v1.StorageService.ListBuckets:input_type -> switchyard.v1.ListBucketsRequest
+	33, // 54: switchyard.v1.StorageService.CheckBuckets:input_type -> switchyard.v1.CheckBucketsRequest
+	35, // 55: switchyard.v1.StorageService.CompareRows:input_type -> switchyard.v1.CompareRowsRequest
+	38, // 56: switchyard.v1.StorageService.SumRows:input_type -> switchyard.v1.SumRowsRequest
+	40, // 57: switchyard.v1.StorageService.DiscardRows:input_type -> switchyard.v1.DiscardRowsRequest
+	42, // 58: switchyard.v1.StorageService.VerifyFiles:input_type -> switchyard.v1.VerifyFilesRequest
+	44, // 59: switchyard.v1.StorageService.BootstrapStorage:input_type -> switchyard.v1.BootstrapStorageRequest
+	46, // 60: switchyard.v1.StorageService.SetWeight:input_type -> switchyard.v1.SetWeightRequest
+	48, // 61: switchyard.v1.StorageService.SetLock:input_type -> switchyard.v1.SetLockRequest
+	50, // 62: switchyard.v1.StorageService.ForgetReplicaSet:input_type -> switchyard.v1.ForgetReplicaSetRequest
+	52, // 63: switchyard.v1.StorageService.AddMember:input_type -> switchyard.v1.AddMemberRequest
+	54, // 64: switchyard.v1.StorageService.RemoveMember:input_type -> switchyard.v1.RemoveMemberRequest
+	56, // 65: switchyard.v1.StorageService.HandOver:input_type -> switchyard.v1.HandOverRequest
+	58, // 66: switchyard.v1.StorageService.RebalancerStatus:input_type -> switchyard.v1.RebalancerStatusRequest
+	60, // 67: switchyard.v1.StorageService.SetRebalancer:input_type -> switchyard.v1.SetRebalancerRequest
+	62, // 68: switchyard.v1.StorageService.StartSplit:input_type -> switchyard.v1.StartSplitRequest
+	64, // 69: switchyard.v1.StorageService.SplitStatus:input_type -> switchyard.v1.SplitStatusRequest
+	66, // 70: switchyard.v1.StorageService.FinishSplit:input_type -> switchyard.v1.FinishSplitRequest
+	68, // 71: switchyard.v1.StorageService.BeginCut:input_type -> switchyard.v1.BeginCutRequest
+	70, // 72: switchyard.v1.StorageService.ConfirmCut:input_type -> switchyard.v1.ConfirmCutRequest
+	72, // 73: switchyard.v1.StorageService.ReadCut:input_type -> switchyard.v1.ReadCutRequest
+	74, // 74: switchyard.v1.StorageService.EndCut:input_type -> switchyard.v1.EndCutRequest
+	76, // 75: switchyard.v1.StorageService.SetRestore:input_type -> switchyard.v1.SetRestoreRequest
+	7,  // 76: switchyard.v1.StorageService.Calls:output_type -> switchyard.v1.CallsResponse
+	9,  // 77: switchyard.v1.StorageService.View:output_type -> switchyard.v1.ViewResponse
+	12, // 78: switchyard.v1.StorageService.Discover:output_type -> switchyard.v1.DiscoverResponse
+	16, // 79: switchyard.v1.StorageService.StorageInfo:output_type -> switchyard.v1.StorageInfoResponse
+	20, // 80: switchyard.v1.StorageService.Ref:output_type -> switchyard.v1.RefResponse
+	22, // 81: switchyard.v1.StorageService.Unref:output_type -> switchyard.v1.UnrefResponse
+	24, // 82: switchyard.v1.StorageService.MapCall:output_type -> switchyard.v1.MapCallResponse
+	26, // 83: switchyard.v1.StorageService.SendBuckets:output_type -> switchyard.v1.SendBucketsResponse
+	28, // 84: switchyard.v1.StorageService.CancelSends:output_type -> switchyard.v1.CancelSendsResponse
+	30, // 85: switchyard.v1.StorageService.ChangeBuckets:output_type -> switchyard.v1.ChangeBucketsResponse
+	32, // 86: switchyard.v1.StorageService.ListBuckets:output_type -> switchyard.v1.ListBucketsResponse
+	34, // 87: switchyard.v1.StorageService.CheckBuckets:output_type -> switchyard.v1.CheckBucketsResponse
+	36, // 88: switchyard.v1.StorageService.CompareRows:output_type -> switchyard.v1.CompareRowsResponse
+	39, // 89: switchyard.v1.StorageService.SumRows:output_type -> switchyard.v1.SumRowsResponse
+	41, // 90: switchyard.v1.StorageService.DiscardRows:output_type -> switchyard.v1.DiscardRowsResponse
+	43, // 91: switchyard.v1.StorageService.VerifyFiles:output_type -> switchyard.v1.VerifyFilesResponse
+	45, // 92: switchyard.v1.StorageService.BootstrapStorage:output_type -> switchyard.v1.BootstrapStorageResponse
+	47, // 93: switchyard.v1.StorageService.SetWeight:output_type -> switchyard.v1.SetWeightResponse
+	49, // 94: switchyard.v1.StorageService.SetLock:output_type -> switchyard.v1.SetLockResponse
+	51, // 95: switchyard.v1.StorageService.ForgetReplicaSet:output_type -> switchyard.v1.ForgetReplicaSetResponse
+	53, // 96: switchyard.v1.StorageService.AddMember:output_type -> switchyard.v1.AddMemberResponse
+	55, // 97: switchyard.v1.StorageService.RemoveMember:output_type -> switchyard.v1.RemoveMemberResponse
+	57, // 98: switchyard.v1.StorageService.HandOver:output_type -> switchyard.v1.HandOverResponse
+	59, // 99: switchyard.v1.StorageService.RebalancerStatus:output_type -> switchyard.v1.RebalancerStatusResponse
+	61, // 100: switchyard.v1.StorageService.SetRebalancer:output_type -> switchyard.v1.SetRebalancerResponse
+	63, // 101: switchyard.v1.StorageService.StartSplit:output_type -> switchyard.v1.StartSplitResponse
+	65, // 102: switchyard.v1.StorageService.SplitStatus:output_type -> switchyard.v1.SplitStatusResponse
+	67, // 103: switchyard.v1.StorageService.FinishSplit:output_type -> switchyard.v1.FinishSplitResponse
+	69, // 104: switchyard.v1.StorageService.BeginCut:output_type -> switchyard.v1.BeginCutResponse
+	71, // 105: switchyard.v1.StorageService.ConfirmCut:output_type -> switchyard.v1.ConfirmCutResponse
+	73, // 106: switchyard.v1.StorageService.ReadCut:output_type -> switchyard.v1.ReadCutResponse
+	75, // 107: switchyard.v1.StorageService.EndCut:output_type -> switchyard.v1.EndCutResponse
+	77, // 108: switchyard.v1.StorageService.SetRestore:output_type -> switchyard.v1.SetRestoreResponse
+	76, // [76:109] is the sub-list for method output_type
+	43, // [43:76] is the sub-list for method input_type
+	43, // [43:43] is the sub-list for extension type_name
+	43, // [43:43] is the sub-list for extension extendee
+	0,  // [0:43] is the sub-list for field type_name
 }
 
 func init() { file_switchyard_v1_storage_proto_init() }
@@ -5292,7 +5899,7 @@ func file_switchyard_v1_storage_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_switchyard_v1_storage_proto_rawDesc), len(file_switchyard_v1_storage_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   76,
+			NumMessages:   87,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -47,6 +47,11 @@ const (
 	StorageService_StartSplit_FullMethodName       = "/switchyard.v1.StorageService/StartSplit"
 	StorageService_SplitStatus_FullMethodName      = "/switchyard.v1.StorageService/SplitStatus"
 	StorageService_FinishSplit_FullMethodName      = "/switchyard.v1.StorageService/FinishSplit"
+	StorageService_BeginCut_FullMethodName         = "/switchyard.v1.StorageService/BeginCut"
+	StorageService_ConfirmCut_FullMethodName       = "/switchyard.v1.StorageService/ConfirmCut"
+	StorageService_ReadCut_FullMethodName          = "/switchyard.v1.StorageService/ReadCut"
+	StorageService_EndCut_FullMethodName           = "/switchyard.v1.StorageService/EndCut"
+	StorageService_SetRestore_FullMethodName       = "/switchyard.v1.StorageService/SetRestore"
 )
 
 // StorageServiceClient is the client API for StorageService service.
@@ -131,6 +136,16 @@ type StorageServiceClient interface {
 	// FinishSplit ends the split: callers with the old bucket_count are refused from then
 	// on. SPLIT_IS_IN_PROGRESS while a bucket is not split.
 	FinishSplit(ctx context.Context, in *FinishSplitRequest, opts ...grpc.CallOption) (*FinishSplitResponse, error)
+	// BeginCut makes the master hold back writes, and take a snapshot of its rows.
+	BeginCut(ctx context.Context, in *BeginCutRequest, opts ...grpc.CallOption) (*BeginCutResponse, error)
+	// ConfirmCut lets the writes go on. It fails if the rows have changed since BeginCut.
+	ConfirmCut(ctx context.Context, in *ConfirmCutRequest, opts ...grpc.CallOption) (*ConfirmCutResponse, error)
+	// ReadCut returns rows of the snapshot, and keeps it for another minute.
+	ReadCut(ctx context.Context, in *ReadCutRequest, opts ...grpc.CallOption) (*ReadCutResponse, error)
+	// EndCut releases the snapshot.
+	EndCut(ctx context.Context, in *EndCutRequest, opts ...grpc.CallOption) (*EndCutResponse, error)
+	// SetRestore closes the replica set to all writes but those of a restore, or opens it again.
+	SetRestore(ctx context.Context, in *SetRestoreRequest, opts ...grpc.CallOption) (*SetRestoreResponse, error)
 }
 
 type storageServiceClient struct {
@@ -463,6 +478,56 @@ func (c *storageServiceClient) FinishSplit(ctx context.Context, in *FinishSplitR
 	return out, nil
 }
 
+func (c *storageServiceClient) BeginCut(ctx context.Context, in *BeginCutRequest, opts ...grpc.CallOption) (*BeginCutResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(BeginCutResponse)
+	err := c.cc.Invoke(ctx, StorageService_BeginCut_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *storageServiceClient) ConfirmCut(ctx context.Context, in *ConfirmCutRequest, opts ...grpc.CallOption) (*ConfirmCutResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ConfirmCutResponse)
+	err := c.cc.Invoke(ctx, StorageService_ConfirmCut_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *storageServiceClient) ReadCut(ctx context.Context, in *ReadCutRequest, opts ...grpc.CallOption) (*ReadCutResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ReadCutResponse)
+	err := c.cc.Invoke(ctx, StorageService_ReadCut_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *storageServiceClient) EndCut(ctx context.Context, in *EndCutRequest, opts ...grpc.CallOption) (*EndCutResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(EndCutResponse)
+	err := c.cc.Invoke(ctx, StorageService_EndCut_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *storageServiceClient) SetRestore(ctx context.Context, in *SetRestoreRequest, opts ...grpc.CallOption) (*SetRestoreResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(SetRestoreResponse)
+	err := c.cc.Invoke(ctx, StorageService_SetRestore_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // StorageServiceServer is the server API for StorageService service.
 // All implementations must embed UnimplementedStorageServiceServer
 // for forward compatibility.
@@ -545,6 +610,16 @@ type StorageServiceServer interface {
 	// FinishSplit ends the split: callers with the old bucket_count are refused from then
 	// on. SPLIT_IS_IN_PROGRESS while a bucket is not split.
 	FinishSplit(context.Context, *FinishSplitRequest) (*FinishSplitResponse, error)
+	// BeginCut makes the master hold back writes, and take a snapshot of its rows.
+	BeginCut(context.Context, *BeginCutRequest) (*BeginCutResponse, error)
+	// ConfirmCut lets the writes go on. It fails if the rows have changed since BeginCut.
+	ConfirmCut(context.Context, *ConfirmCutRequest) (*ConfirmCutResponse, error)
+	// ReadCut returns rows of the snapshot, and keeps it for another minute.
+	ReadCut(context.Context, *ReadCutRequest) (*ReadCutResponse, error)
+	// EndCut releases the snapshot.
+	EndCut(context.Context, *EndCutRequest) (*EndCutResponse, error)
+	// SetRestore closes the replica set to all writes but those of a restore, or opens it again.
+	SetRestore(context.Context, *SetRestoreRequest) (*SetRestoreResponse, error)
 	mustEmbedUnimplementedStorageServiceServer()
 }
 
@@ -638,6 +713,21 @@ func (UnimplementedStorageServiceServer) SplitStatus(context.Context, *SplitStat
 }
 func (UnimplementedStorageServiceServer) FinishSplit(context.Context, *FinishSplitRequest) (*FinishSplitResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method FinishSplit not implemented")
+}
+func (UnimplementedStorageServiceServer) BeginCut(context.Context, *BeginCutRequest) (*BeginCutResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method BeginCut not implemented")
+}
+func (UnimplementedStorageServiceServer) ConfirmCut(context.Context, *ConfirmCutRequest) (*ConfirmCutResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ConfirmCut not implemented")
+}
+func (UnimplementedStorageServiceServer) ReadCut(context.Context, *ReadCutRequest) (*ReadCutResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ReadCut not implemented")
+}
+func (UnimplementedStorageServiceServer) EndCut(context.Context, *EndCutRequest) (*EndCutResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method EndCut not implemented")
+}
+func (UnimplementedStorageServiceServer) SetRestore(context.Context, *SetRestoreRequest) (*SetRestoreResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method SetRestore not implemented")
 }
 func (UnimplementedStorageServiceServer) mustEmbedUnimplementedStorageServiceServer() {}
 func (UnimplementedStorageServiceServer) testEmbeddedByValue()                        {}
@@ -1114,6 +1204,96 @@ func _StorageService_FinishSplit_Handler(srv interface{}, ctx context.Context, d
 	return interceptor(ctx, in, info, handler)
 }
 
+func _StorageService_BeginCut_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(BeginCutRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(StorageServiceServer).BeginCut(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: StorageService_BeginCut_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(StorageServiceServer).BeginCut(ctx, req.(*BeginCutRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _StorageService_ConfirmCut_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ConfirmCutRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(StorageServiceServer).ConfirmCut(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: StorageService_ConfirmCut_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(StorageServiceServer).ConfirmCut(ctx, req.(*ConfirmCutRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _StorageService_ReadCut_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ReadCutRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(StorageServiceServer).ReadCut(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: StorageService_ReadCut_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(StorageServiceServer).ReadCut(ctx, req.(*ReadCutRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _StorageService_EndCut_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(EndCutRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(StorageServiceServer).EndCut(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: StorageService_EndCut_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(StorageServiceServer).EndCut(ctx, req.(*EndCutRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _StorageService_SetRestore_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(SetRestoreRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(StorageServiceServer).SetRestore(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: StorageService_SetRestore_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(StorageServiceServer).SetRestore(ctx, req.(*SetRestoreRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // StorageService_ServiceDesc is the grpc.ServiceDesc for StorageService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -1208,6 +1388,26 @@ var StorageService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "FinishSplit",
 			Handler:    _StorageService_FinishSplit_Handler,
+		},
+		{
+			MethodName: "BeginCut",
+			Handler:    _StorageService_BeginCut_Handler,
+		},
+		{
+			MethodName: "ConfirmCut",
+			Handler:    _StorageService_ConfirmCut_Handler,
+		},
+		{
+			MethodName: "ReadCut",
+			Handler:    _StorageService_ReadCut_Handler,
+		},
+		{
+			MethodName: "EndCut",
+			Handler:    _StorageService_EndCut_Handler,
+		},
+		{
+			MethodName: "SetRestore",
+			Handler:    _StorageService_SetRestore_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{

@@ -382,7 +382,7 @@ func (s *Storage) system(ctx context.Context, fn string, args []byte) ([]byte, e
 		return nil, err
 	}
 	return wait(ctx, func(done func([]byte, error)) {
-		s.eng.Propose(engine.Command{Function: fn, Args: args}, done)
+		s.submit(engine.Command{Function: fn, Args: args}, done)
 	})
 }
 

@@ -41,6 +41,7 @@
 //	split*.go                           doubling the number of buckets
 //	inherited.go                        rows that both halves of a split bucket keep
 //	compare*.go, differences.go         comparing the rows of the members
+//	cut.go, write_gate.go, restore.go   snapshots for a backup; closing the replica set for a restore
 //	refs.go                             keeping a bucket where it is
 //	mapcall.go                          calls on many buckets
 //	requests.go                         applying a write once, however often it is sent

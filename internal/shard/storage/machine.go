@@ -23,6 +23,7 @@ func (m machine) Reset(r engine.Reader) error {
 	// The rows may come from another member, whose writes were not captured here. A move that went
 	// on would miss them, so every move that relies on a capture has to start again.
 	m.s.captures.lose()
+	m.s.cuts.changes.Add(1)
 	if err := m.s.metadata.read(r); err != nil {
 		return err
 	}
@@ -44,6 +45,9 @@ func (machine) Splits() {}
 // at the moment; the engine handles its own errors. A panic is an outcome like an error, because it
 // happens on all replicas.
 func (m machine) Apply(etx engine.Tx, cmd *engine.Command) ([]byte, error) {
+	if cmd.Bucket != 0 || cmd.Function != fnNothing {
+		m.s.cuts.changes.Add(1)
+	}
 	if cmd.Bucket == 0 {
 		return m.s.callSystem(etx, cmd)
 	}
@@ -125,6 +129,9 @@ func (s *Storage) callWrite(etx engine.Tx, cmd *engine.Command) (result []byte, 
 func (s *Storage) enter(tx *Tx, etx engine.Tx, cmd *engine.Command) error {
 	tx.tx, tx.r, tx.bucket, tx.time, tx.pair, tx.written = etx, etx, cmd.Bucket, cmd.Time, nil, 0
 	tx.splitting = false
+	if tx.restore = s.metadata.restore.Load(); tx.restore != 0 && !s.writes[cmd.Function].restore {
+		return ErrRestoring
+	}
 	// Most stores have never been doubled, and pay only for this test.
 	if split := s.splits.logged(); split != nil || cmd.View != 0 {
 		if err := s.aimTx(tx, split, cmd); err != nil {

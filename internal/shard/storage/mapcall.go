@@ -156,7 +156,7 @@ func (s *Storage) WriteSet(ctx context.Context, m *Map, report Report) error {
 		return err
 	}
 	out, err := wait(ctx, func(done func([]byte, error)) {
-		s.eng.Propose(engine.Command{Function: fnSetCall, View: view, Args: m.encode()}, done)
+		s.submit(engine.Command{Function: fnSetCall, View: view, Args: m.encode()}, done)
 	})
 	// The command may still be applied, so this must not be reported as the function's outcome.
 	if err != nil && ctx.Err() != nil {

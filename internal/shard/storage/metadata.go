@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
@@ -30,6 +31,8 @@ const (
 	metaUnfenced = "unfenced"
 	// the bucket_count of recovered data that has missed a doubling, until the recovery is complete
 	metaSplitAlone = "split_alone"
+	// twice the attempt of the last restore, plus one once it is over; the highest number counts
+	metaRestore = "restore"
 )
 
 // The longest name and text of metadata, in bytes.
@@ -46,6 +49,8 @@ type metadata struct {
 	mu   sync.Mutex
 	text map[string]string
 	sum  uint64 // of the hashes of all rows; see MetadataSum
+	// restore is the attempt for which the replica set is closed, or 0. Every write looks at it.
+	restore atomic.Uint64
 }
 
 func metadataHash(name, text string) uint64 { return rowHash([]byte(name), []byte(text)) }
@@ -69,6 +74,7 @@ func (f *metadata) set(name, text string) {
 		f.text[name] = text
 		f.sum += metadataHash(name, text)
 	}
+	f.restore.Store(closedFor(f.text[metaRestore]))
 }
 
 func (f *metadata) read(r engine.Reader) error {
@@ -82,6 +88,7 @@ func (f *metadata) read(r engine.Reader) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.text, f.sum = all, 0
+	f.restore.Store(closedFor(all[metaRestore]))
 	for name, text := range all {
 		f.sum += metadataHash(name, text)
 	}
@@ -104,6 +111,9 @@ func (s *Storage) applyMetadata(tx *Tx, args []byte) error {
 		if _, v := parseRebalance(text); v <= old {
 			return nil // a newer request has been here
 		}
+	}
+	if name == metaRestore && restoreStep(text) <= restoreStep(s.metadata.get(name)) {
+		return nil
 	}
 	// Requests may be repeated or arrive late, and must neither undo a removal nor remove a later generation.
 	if strings.HasPrefix(name, metaSet) && text != "" && parseSetRecord(text).before(parseSetRecord(s.metadata.get(name))) {

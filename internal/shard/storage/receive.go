@@ -156,7 +156,7 @@ func (s *Storage) receiveChunks(ctx context.Context, req *v1.TransferRequest) ([
 		// a chunk waits here for its predecessors, which costs less than sending it again.
 		err = s.recovery.reorder.enter(ctx, b, transfer, seq, func() shard.Row { return s.table.row(b) }, func() {
 			group.Add(1)
-			s.eng.Propose(cmd, func(result []byte, err error) {
+			s.submit(cmd, func(result []byte, err error) {
 				defer group.Done()
 				if err == nil {
 					var one []stepOutcome

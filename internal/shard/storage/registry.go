@@ -40,6 +40,8 @@ type writeFunc struct {
 	user bool
 	// migration is set if it may write to a READONLY bucket.
 	migration bool
+	// restore is set if it may write while the replica set is closed for a restore.
+	restore bool
 }
 
 // Registry holds functions by name. The built-in kv functions are in every one.
@@ -105,6 +107,14 @@ func (r *Registry) RegisterMigration(name string, fn WriteFunc, known func(args 
 	defer r.mu.Unlock()
 	r.claim(name, fn == nil)
 	r.writes[name] = writeFunc{call: fn, known: known, migration: true}
+}
+
+// RegisterRestore is RegisterVersioned for a function that also runs while the replica set is closed for a restore.
+func (r *Registry) RegisterRestore(name string, fn WriteFunc, known func(args []byte) error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.claim(name, fn == nil)
+	r.writes[name] = writeFunc{call: fn, known: known, restore: true}
 }
 
 // RegisterRead adds a read function; see Register.

@@ -127,7 +127,8 @@ type Tx struct {
 	written int      // bytes of keys and values so far
 	first   *Tx      // of a command on many buckets: the one that counts for all
 
-	splitting bool // bucket_count is being doubled
+	splitting bool   // bucket_count is being doubled
+	restore   uint64 // see RestoreOf
 }
 
 // maxWritten limits the bytes of rows that one command may write. Without a common limit, a command

@@ -81,6 +81,7 @@ type Storage struct {
 	splits   splits
 	alerts   alerts
 	looks    looks
+	cuts     cuts
 	// comparing is a semaphore: as master, this member runs one comparison at a time. compared is
 	// when all rows were last compared, in Unix seconds.
 	comparing chan struct{}
@@ -222,6 +223,7 @@ func (s *Storage) Close(ctx context.Context) error {
 	// A look holds a snapshot of the rows, and the engine closes only after all
 	// snapshots are released.
 	s.looks.close()
+	s.cuts.close()
 	return s.eng.Close(ctx)
 }
 
@@ -275,7 +277,7 @@ func (s *Storage) writeAsync(count uint32, bucket shard.BucketID, fn string, arg
 	}
 	// The command carries the caller's view, because bucket_count may be doubled before the command
 	// is applied. Only its place in the log decides what Bucket stands for.
-	s.eng.Propose(engine.Command{Function: fn, Bucket: bucket, View: view, Args: args}, done)
+	s.submit(engine.Command{Function: fn, Bucket: bucket, View: view, Args: args}, done)
 }
 
 // checkCall returns nil if a call can be logged. An unknown function must never get that far: every

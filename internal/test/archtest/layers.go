@@ -81,7 +81,8 @@ var Switchyard = Rules{
 
 		// Backups: how they are kept, and how a cluster makes and takes one.
 		"internal/backup":         5,
-		"internal/backup/archive": 1,
+		"internal/backup/archive": 2,
+		"internal/backup/record":  0,
 		// What `switchyard doctor` makes of the facts of a cluster.
 		"internal/doctor": 1,
 
@@ -186,6 +187,7 @@ var Switchyard = Rules{
 		"internal/membership":       {"internal/membership", "internal/port"},
 		"internal/frontend":         {"internal/method"},
 		"internal/console":          {"internal/method"},
+		"internal/backup":           {"internal/admin", "internal/frontend"},
 		"internal/upgrade":          {"internal/legacy"},
 		"internal/namespaces":       {"internal/frontend"},
 		"internal/test/grpctest":    {"internal/certs"},
@@ -202,7 +204,7 @@ var Switchyard = Rules{
 		"cmd":                       {"cmd"},
 	},
 	Pure: []string{
-		"balance", "internal/access", "internal/diagnose/errorgroup", "internal/diagnose/finding", "internal/diagnose/forecast",
+		"balance", "internal/access", "internal/backup/record", "internal/diagnose/errorgroup", "internal/diagnose/finding", "internal/diagnose/forecast",
 		"internal/diagnose/lag", "internal/feature", "internal/matching/allowance", "internal/matching/bound",
 		"internal/matching/bulk", "internal/matching/delivery", "internal/matching/depend", "internal/matching/keygate",
 		"internal/matching/keyhome", "internal/matching/meter", "internal/matching/partition", "internal/matching/routing",

@@ -2,6 +2,7 @@ package storagerpc
 
 import (
 	"context"
+	"time"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/shard"
@@ -98,6 +99,13 @@ type Storage interface {
 	SumRows(ctx context.Context, look uint64) (*v1.SumRowsResponse, error)
 	VerifyFiles(ctx context.Context, from, rate uint64) (engine.Verified, error)
 	DiscardRows(ctx context.Context, reason string) error
+
+	// Backups and restores.
+	BeginCut(ctx context.Context, id uint64, hold time.Duration) (*v1.BeginCutResponse, error)
+	ConfirmCut(ctx context.Context, id uint64) error
+	ReadCut(id uint64, from, to []byte) (rows, next []byte, err error)
+	EndCut(id uint64)
+	SetRestore(ctx context.Context, attempt uint64, open bool) error
 
 	// Doubling bucket_count, in this replica set.
 	HoldMoves(ctx context.Context, count uint32) error
