@@ -1,0 +1,165 @@
+package archive
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+)
+
+// Retention says which backups a prune removes.
+type Retention struct {
+	// Remove are the IDs of backups to remove in any case.
+	Remove []string
+	// If Last is positive, all others are removed too, except the last so many of each cluster and those made after Since.
+	Last  int
+	Since time.Time
+}
+
+// split returns the backups to keep and to remove. Each cluster counts by itself, so that the nightly backups of a new,
+// empty cluster cannot push out those that are waiting to be restored.
+func (r Retention) split(all []Entry) (keep, remove []Entry) {
+	later := map[string]int{}
+	for _, e := range slices.Backward(all) {
+		removed := slices.Contains(r.Remove, e.ID)
+		if m := e.Manifest; m != nil && !removed {
+			later[m.Cluster]++
+			removed = r.Last > 0 && later[m.Cluster] > r.Last && (r.Since.IsZero() || !m.Time.After(r.Since))
+		}
+		if removed {
+			remove = append(remove, e)
+		} else {
+			keep = append(keep, e)
+		}
+	}
+	slices.Reverse(keep)
+	slices.Reverse(remove)
+	return keep, remove
+}
+
+// Pruned is the outcome of a prune.
+type Pruned struct {
+	Kept, Removed []Entry
+	// Files and Bytes count the files that no backup needed any more.
+	Files, Bytes int64
+}
+
+// Prune removes backups, and then the files that no other backup needs. With dryRun, it only reports them.
+func (a *Archive) Prune(ctx context.Context, r Retention, dryRun bool) (p Pruned, err error) {
+	prune := func(ctx context.Context, held func() error) error {
+		all, err := a.List(ctx)
+		if err != nil {
+			return err
+		}
+		for _, id := range r.Remove {
+			if !slices.ContainsFunc(all, func(e Entry) bool { return e.ID == id }) {
+				return errorOf(ErrNotFound, "%s has no backup %.80q", a.Location, id)
+			}
+		}
+		p.Kept, p.Removed = r.split(all)
+		garbage, err := a.garbage(ctx, p.Kept)
+		if err != nil {
+			return err
+		}
+		// Manifests go first, so that an interrupted prune leaves no backup without its files.
+		var names []string
+		for _, e := range p.Removed {
+			names = append(names, manifestPath(e.ID))
+		}
+		for _, o := range garbage {
+			names, p.Files, p.Bytes = append(names, o.Name), p.Files+1, p.Bytes+o.Size
+		}
+		for _, name := range names {
+			if err = held(); err == nil && !dryRun {
+				err = a.Location.Delete(ctx, name)
+			}
+			if err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+	if dryRun {
+		err = prune(ctx, func() error { return nil })
+	} else {
+		err = a.locked(ctx, pruning, prune)
+	}
+	return p, err
+}
+
+// dataFile matches what this package writes below dataDir, and nothing that a user may have put there. Its group is the key's ID.
+var dataFile = regexp.MustCompile(`^data/(plain|[0-9a-f]{16})/[0-9a-f]{2}/[0-9a-f]{64}(\.\d+\.tmp)?$`)
+
+// garbage returns the files that none of some backups needs. It fails if one of those is incomplete, because a backup that
+// would be removed may then be the last good one.
+func (a *Archive) garbage(ctx context.Context, kept []Entry) (garbage []Object, err error) {
+	files := map[string]int64{}
+	err = a.Location.List(ctx, dataDir, func(o Object) error {
+		if dataFile.MatchString(o.Name) {
+			files[o.Name] = o.Size
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	needed, unreadable := map[string]bool{}, map[string]bool{}
+	var broken []string
+	var firstDamage error
+	for _, e := range kept {
+		err := e.Err
+		switch m := e.Manifest; {
+		case err != nil:
+		case !m.Encrypted():
+			err = a.mark(ctx, nil, m, files, needed)
+		case m.Key == a.Key.ID():
+			err = a.mark(ctx, a.Key, m, files, needed)
+		case !unreadable[m.Key]:
+			unreadable[m.Key] = true
+			a.notify("the files of key %.16s stay until all its backups are removed, or a prune has that key", m.Key)
+		}
+		if errors.Is(err, ErrDamaged) {
+			broken, firstDamage = append(broken, e.ID), cmp.Or(firstDamage, err)
+		} else if err != nil {
+			return nil, err
+		}
+	}
+	if len(broken) > 0 {
+		return nil, fmt.Errorf("nothing was removed, because %w; to remove what is damaged, add to this command: %s", firstDamage, strings.Join(broken, " "))
+	}
+	for name, size := range files {
+		if !needed[name] && !unreadable[dataFile.FindStringSubmatch(name)[1]] {
+			garbage = append(garbage, Object{Name: name, Size: size})
+		}
+	}
+	return garbage, nil
+}
+
+// mark adds the files of a backup to needed, and checks that they exist.
+func (a *Archive) mark(ctx context.Context, key *Key, m *Manifest, files map[string]int64, needed map[string]bool) error {
+	if err := authenticate(m, key); err != nil {
+		return err
+	}
+	need := func(blobs []Blob) error {
+		for _, b := range blobs {
+			if !b.valid() {
+				return errorOf(ErrDamaged, "it refers to a file in an invalid way")
+			}
+			if _, ok := files[b.path(key)]; !ok {
+				return errorOf(ErrDamaged, "%s is missing", b.path(key))
+			}
+			needed[b.path(key)] = true
+		}
+		return nil
+	}
+	for p, err := range a.parts(ctx, key, m) {
+		if err := cmp.Or(err, need(p.Blobs)); err != nil {
+			return damaged(m.ID, err)
+		}
+	}
+	return damaged(m.ID, need(m.Index))
+}
