@@ -15,6 +15,7 @@ import (
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/access/keys"
+	"github.com/switchyard-dev/switchyard/internal/backup"
 	"github.com/switchyard-dev/switchyard/internal/frontend"
 	"github.com/switchyard-dev/switchyard/internal/gateway"
 	"github.com/switchyard-dev/switchyard/internal/namespaces"
@@ -58,6 +59,8 @@ func newTinyCore() *tinyCore {
 func (c *tinyCore) Cluster() v1.ClusterServiceServer { return nil }
 
 func (c *tinyCore) Keys() *keys.Service { return nil }
+
+func (c *tinyCore) Backups() *backup.Service { return nil }
 
 func (c *tinyCore) Upgrades() *upgrade.Service { return nil }
 

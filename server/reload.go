@@ -157,6 +157,9 @@ func (s *Server) registerOperators(r grpc.ServiceRegistrar) {
 	if upgrades := s.core.Upgrades(); upgrades != nil {
 		v1.RegisterUpgradeServiceServer(r, upgrades)
 	}
+	if backups := s.core.Backups(); backups != nil {
+		v1.RegisterBackupServiceServer(r, backups)
+	}
 }
 
 func (o operators) ReloadConfig(context.Context, *v1.ReloadConfigRequest) (*v1.ReloadConfigResponse, error) {

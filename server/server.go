@@ -185,6 +185,9 @@ func newServer(config Config, logger *slog.Logger, open opener) (_ *Server, err 
 		front.Level = upgrades.Gate()
 		registry.MustRegister(upgrades.Collectors()...)
 	}
+	if backups := core.Backups(); backups != nil {
+		registry.MustRegister(backups)
+	}
 	front.Reserved = func(ctx context.Context) bool { return gateway.OriginOf(ctx).Listener.Reserved }
 	if quotas := core.Namespaces(); quotas != nil {
 		front.Namespaces = quotas

@@ -4,6 +4,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/accesscmd"
+	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/backupcmd"
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/benchcmd"
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/cli"
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/clustercmd"
@@ -49,6 +50,7 @@ failure; 8 failed tasks are waiting for a retry; 130 interrupted.`,
 			servercmd.NewHealthCommand(a),
 			servercmd.NewCheckCommand(a), servercmd.NewRecoverCommand(a), accesscmd.NewCertCommand(a), accesscmd.NewAccessCommand(a),
 			configcmd.NewConfigCommand(a), doctorcmd.NewDoctorCommand(a),
+			backupcmd.NewBackupCommand(a), backupcmd.NewRestoreCommand(a),
 		},
 		"tasks": {
 			taskcmd.NewAddCommand(a), workcmd.NewWorkCommand(a), taskcmd.NewCallCommand(a), taskcmd.NewTaskCommand(a),

@@ -64,6 +64,9 @@ func userError(err error) error {
 	return reason.New(code, e.Code.String(), meta, "%s", text(err, e))
 }
 
+// UserError is userError for the operator calls of other packages.
+func UserError(err error) error { return userError(err) }
+
 // text is the sentence of an error without the name of its code, which is beside it.
 func text(err error, e *shard.Error) string {
 	return strings.TrimSuffix(err.Error(), " ("+e.Code.String()+")")

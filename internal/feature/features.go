@@ -16,6 +16,9 @@ const CronSpellings = "cron_spellings"
 // NarrowErrorGroups is the feature that tells error groups apart by the names of keys, attributes and columns.
 const NarrowErrorGroups = "narrow_error_groups"
 
+// Restores is the feature that fills an empty store from a backup, and records when the last backup was made.
+const Restores = "restores"
+
 // Feature is something that a client can ask a server about.
 type Feature struct {
 	// Name is how GetServerInfo lists it. Clients compare it, so it never changes.
@@ -47,6 +50,7 @@ var All = []Feature{
 	{Superseding, ExtensibleRows},
 	{CronSpellings, ExtensibleRows},
 	{NarrowErrorGroups, ExtensibleRows},
+	{Restores, ExtensibleRows},
 	{"skip_reasons", ExtensibleRows},
 	// This version honours the field at any level, but a client can rely on that only once no older node can answer it.
 	{"keep_dead_letters", ExtensibleRows},

@@ -18,13 +18,16 @@ const maxRequired = 100
 
 // require returns an error unless a feature can be used. A check of a request calls it for every field that an earlier
 // feature level cannot store or pass on.
-func (f *Frontend) require(name string) error {
+func (f *Frontend) require(name string) error { return Require(f.level, name) }
+
+// Require returns an error unless a feature can be used at the level of a gate.
+func Require(gate *feature.Gate, name string) error {
 	wanted, ok := feature.Named(name)
 	if !ok {
 		return reason.New(codes.Unimplemented, reason.UnknownFeature, nil,
 			"version %s of the server has no feature %.100q; it may be older than the client", version.String(), name)
 	}
-	if level := f.level.Level(); level < wanted.Level {
+	if level := gate.Level(); level < wanted.Level {
 		return reason.New(codes.FailedPrecondition, reason.FeatureNotEnabled,
 			map[string]string{"feature": name, "level": strconv.Itoa(int(wanted.Level))},
 			"the feature %s needs feature level %d, but the cluster is at %d; once all nodes are upgraded, run: %s", name, wanted.Level, level, feature.FinishCommand)

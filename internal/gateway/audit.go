@@ -41,13 +41,15 @@ func auditedUnary(ended callEnded) grpc.UnaryServerInterceptor {
 	}
 }
 
-// auditedStream remembers the request of a streaming call.
+// auditedStream remembers the first request of a streaming call.
 type auditedStream struct {
 	grpc.ServerStream
 	request any
 }
 
 func (s *auditedStream) RecvMsg(m any) error {
-	s.request = m
+	if s.request == nil {
+		s.request = m
+	}
 	return s.ServerStream.RecvMsg(m)
 }

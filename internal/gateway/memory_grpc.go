@@ -74,7 +74,7 @@ func meterUnary(handler grpc.MethodHandler) grpc.StreamHandler {
 // meterStreaming does the same for calls with many responses.
 func meterStreaming(limits api.Limits, g Gate) grpc.StreamServerInterceptor {
 	return func(srv any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
-		if info.IsClientStream { // Only reflection, which is for operators, and unknown methods, which read nothing.
+		if info.IsClientStream { // Only reflection and restores, which are for operators, and unknown methods, which read nothing.
 			return handler(srv, stream)
 		}
 		from := OriginOf(stream.Context())

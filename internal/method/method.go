@@ -89,7 +89,8 @@ func (m *Method) Is(t Trait) bool { return m.Traits&t != 0 }
 // InFrontend reports whether the frontend serves the method. The others are for operators.
 func (m *Method) InFrontend() bool {
 	switch path.Dir(m.Name)[1:] {
-	case v1.ClusterService_ServiceDesc.ServiceName, v1.UpgradeService_ServiceDesc.ServiceName, v1.AccessService_ServiceDesc.ServiceName:
+	case v1.ClusterService_ServiceDesc.ServiceName, v1.UpgradeService_ServiceDesc.ServiceName, v1.AccessService_ServiceDesc.ServiceName,
+		v1.BackupService_ServiceDesc.ServiceName:
 		return false
 	}
 	return true

@@ -97,6 +97,13 @@ var All = []*Method{
 	{Name: v1.UpgradeService_DescribeUpgrade_FullMethodName, Right: access.Operate, Scope: ToCluster, Redact: None},
 	{Name: v1.UpgradeService_FinishUpgrade_FullMethodName, Right: access.Admin, Scope: ToCluster, Redact: None, Action: "finish the upgrade"},
 
+	{Name: v1.BackupService_DescribeBackups_FullMethodName, Right: access.Operate, Scope: ToCluster, Redact: None},
+	// A backup has all payloads, and the hashes of all keys.
+	{Name: v1.BackupService_CreateBackup_FullMethodName, Right: access.Admin, Scope: ToCluster, Traits: Streams | NeedsKeys, Redact: None, Action: "make a backup"},
+	{Name: v1.BackupService_RecordBackup_FullMethodName, Right: access.Admin, Scope: ToCluster, Redact: None, Action: "record a backup"},
+	{Name: v1.BackupService_RestoreBackup_FullMethodName, Right: access.Admin, Scope: ToCluster, Traits: Streams | NeedsKeys, Redact: None, Action: "restore a backup"},
+	{Name: v1.BackupService_AbortRestore_FullMethodName, Right: access.Admin, Scope: ToCluster, Redact: None, Action: "abort a restore"},
+
 	// The former names of the methods that split buckets.
 	{Name: v1.ClusterService_DescribeDoubling_FullMethodName, Right: access.Operate, Scope: ToCluster, Redact: None},
 	{Name: v1.ClusterService_StartDoubling_FullMethodName, Right: access.Admin, Scope: ToCluster, Redact: None, Action: "start the bucket split"},

@@ -12,6 +12,7 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/access/keys"
 	"github.com/switchyard-dev/switchyard/internal/admin"
+	"github.com/switchyard-dev/switchyard/internal/backup"
 	"github.com/switchyard-dev/switchyard/internal/certs"
 	"github.com/switchyard-dev/switchyard/internal/crud"
 	"github.com/switchyard-dev/switchyard/internal/frontend"
@@ -43,6 +44,8 @@ type Core interface {
 	Cluster() v1.ClusterServiceServer
 	// Upgrades has the feature level; nil for a core that is always at the newest.
 	Upgrades() *upgrade.Service
+	// Backups serves operators. It may be nil.
+	Backups() *backup.Service
 	// Keys decide who may do what; nil lets everybody do everything.
 	Keys() *keys.Service
 	// Namespaces has the quotas; nil for none.
@@ -130,6 +133,7 @@ func Functions(quotas *namespaces.Service, register []func(*store.Functions)) *s
 	matching.RegisterFunctions(r)
 	legacy.RegisterFunctions(r)
 	keys.Register(r)
+	backup.Register(r)
 	quotas.Register(r)
 	own := storehook.Functions(r).(*store.Functions)
 	crud.Register(own)

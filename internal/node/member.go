@@ -19,6 +19,7 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/access/keys"
 	"github.com/switchyard-dev/switchyard/internal/admin"
+	"github.com/switchyard-dev/switchyard/internal/backup"
 	"github.com/switchyard-dev/switchyard/internal/diagnose/explain"
 	"github.com/switchyard-dev/switchyard/internal/feature"
 	"github.com/switchyard-dev/switchyard/internal/frontend"
@@ -80,6 +81,7 @@ type Member struct {
 	quotas   *namespaces.Service
 	level    feature.Gate
 	upgrades *upgrade.Service
+	backups  *backup.Service
 	deaf     atomic.Pointer[error] // why other nodes cannot reach this one any more
 	unfit    atomic.Pointer[error] // why it cannot work with the other nodes, before it becomes active
 	opened   atomic.Bool           // it has once seen a bucket
@@ -175,6 +177,9 @@ func openMember(p Prepared, reg prometheus.Registerer) (_ Core, err error) {
 		return nil, err
 	}
 	n.keys.follow()
+	n.backups = backup.New(backup.Options{
+		Router: n.Router, Cluster: c.ClusterID, Level: &n.level, Migrating: n.upgrades.Ready, Restored: n.restored, Logger: logger,
+	})
 	if n.Storage != nil {
 		if err := n.rebalance(reg); err != nil {
 			return nil, err
@@ -348,6 +353,15 @@ func (n *Member) Cluster() v1.ClusterServiceServer { return n.cluster }
 
 func (n *Member) Upgrades() *upgrade.Service { return n.upgrades }
 
+func (n *Member) Backups() *backup.Service { return n.backups }
+
+// restored makes the node look for partitions that have work to do.
+func (n *Member) restored() {
+	if n.engine != nil {
+		n.engine.OwnershipChanged()
+	}
+}
+
 func (n *Member) Keys() *keys.Service { return n.keys.Service }
 
 func (n *Member) Namespaces() *namespaces.Service { return n.quotas }
@@ -391,6 +405,9 @@ func (n *Member) close(ctx context.Context) error {
 	add := func(err error) { errs = append(errs, err) }
 	// The parts stop in an order in which each still has what it needs. The queues come first: they write
 	// through the store until the end. Then the node gives up its duties, while others can still reach it.
+	if n.backups != nil {
+		n.backups.Stop()
+	}
 	if n.engine != nil {
 		add(n.engine.Stop(ctx))
 	}

@@ -15,8 +15,10 @@ import (
 	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
-// Status is nil once the node knows the cluster and the store's buckets, and no migration is running.
-func (n *Member) Status() error { return cmp.Or(n.reachStatus(), n.upgrades.Ready()) }
+// Status is nil once the node knows the cluster and the store's buckets, and no migration or restore is running.
+func (n *Member) Status() error {
+	return cmp.Or(n.reachStatus(), n.upgrades.Ready(), n.backups.Ready())
+}
 
 func (n *Member) reachStatus() error {
 	if err := n.deaf.Load(); err != nil {

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,6 +14,7 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/access/keys"
 	"github.com/switchyard-dev/switchyard/internal/admin"
+	"github.com/switchyard-dev/switchyard/internal/backup"
 	"github.com/switchyard-dev/switchyard/internal/feature"
 	"github.com/switchyard-dev/switchyard/internal/frontend"
 	"github.com/switchyard-dev/switchyard/internal/matching"
@@ -36,6 +38,7 @@ type Single struct {
 	keys     *followedKeys
 	quotas   *namespaces.Service
 	upgrades *upgrade.Service
+	backups  *backup.Service
 }
 
 // openSingle opens the store, or makes it, and starts the queues over it.
@@ -89,7 +92,11 @@ func openSingle(p Prepared, reg prometheus.Registerer) (_ Core, err error) {
 	access.follow()
 	quotas.Start(r, queues.Queues)
 	upgrades := upgrade.New(upgrade.Options{Gate: level, Storage: store, Router: r, Logger: logger})
-	return &Single{Engine: queues, Storage: store, cluster: operators, keys: access, quotas: quotas, upgrades: upgrades}, nil
+	backups := backup.New(backup.Options{
+		Router: r, Cluster: fmt.Sprintf("%s%.8s", backup.SinglePrefix, store.Status().Member), Level: level,
+		Migrating: upgrades.Ready, Restored: queues.OwnershipChanged, Logger: logger,
+	})
+	return &Single{Engine: queues, Storage: store, cluster: operators, keys: access, quotas: quotas, upgrades: upgrades, backups: backups}, nil
 }
 
 // createStore makes the buckets of a single node at its first start, at the newest feature level.
@@ -110,6 +117,8 @@ func (n *Single) Cluster() v1.ClusterServiceServer { return n.cluster }
 
 func (n *Single) Upgrades() *upgrade.Service { return n.upgrades }
 
+func (n *Single) Backups() *backup.Service { return n.backups }
+
 func (n *Single) Keys() *keys.Service { return n.keys.Service }
 
 func (n *Single) Namespaces() *namespaces.Service { return n.quotas }
@@ -118,7 +127,7 @@ func (n *Single) Status() error {
 	s := n.Storage.Status()
 	switch s.State {
 	case engine.Master:
-		return n.upgrades.Ready()
+		return cmp.Or(n.upgrades.Ready(), n.backups.Ready())
 	case engine.Failed:
 		return s.Err
 	case engine.Closed:
@@ -138,6 +147,7 @@ func stalled(s engine.Status) error {
 }
 
 func (n *Single) Stop(ctx context.Context) error {
+	n.backups.Stop()
 	n.upgrades.Stop()
 	n.keys.stop()
 	n.quotas.Stop()

@@ -23,6 +23,13 @@ const space shard.Space = 0x20
 // hash is the sharding hash of all keys, which lie in one bucket.
 const hash uint32 = 0x61636373
 
+// The spaces of the keys, of their last uses, and of the marks, for backups.
+const (
+	SpaceKeys  = space
+	SpaceUses  = useSpace
+	SpaceMarks = markSpace
+)
+
 // The functions in the store. What they do with given arguments must never change.
 const (
 	fnCreate = "access.key.create"

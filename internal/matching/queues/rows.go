@@ -39,6 +39,16 @@ func DecodeRow(row []byte) (*v1.StoredQueue, error) {
 	return q, nil
 }
 
+// PausedRow returns the row of a queue that has been paused, unless it was already.
+func PausedRow(row []byte, by string, at time.Time) ([]byte, error) {
+	q, err := DecodeRow(row)
+	if err != nil || q.GetPaused() {
+		return row, err
+	}
+	q.Paused, q.PausedAt, q.PausedBy = true, timestamppb.New(at), by
+	return encodeQueue(q)
+}
+
 // NamespaceBucket is the bucket that has the rows of a namespace's queues.
 func (q *Queues) NamespaceBucket(namespace string) shard.BucketID {
 	return shard.BucketOf(namespaceHash(namespace), q.router.BucketCount())

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+	"github.com/switchyard-dev/switchyard/internal/shard/keyspace"
 )
 
 // The small rows beside a body that record the state of a task which is no longer fresh.
@@ -306,6 +307,21 @@ type Late uint64
 
 // Append appends the stored form of l.
 func (l Late) Append(b []byte) []byte { return binary.BigEndian.AppendUint64(b, uint64(l)) }
+
+// WithNonce returns a row with another nonce, so that the token of its lease is no longer accepted. It returns nil for a
+// row that has none, or cannot be read.
+func WithNonce(space keyspace.Space, row []byte, nonce func() uint64) []byte {
+	switch space {
+	case SpaceLate:
+		return Late(nonce()).Append(nil)
+	case SpaceLeases, SpaceStopping:
+		if l := new(Lease); l.decode(row) == nil {
+			l.Nonce = nonce()
+			return l.Append(nil)
+		}
+	}
+	return nil
+}
 
 // FindLate returns the task of a token, if its lease has expired and was the last one.
 func FindLate(v View, t routing.Token) (task StoredTask, ok bool, err error) {

@@ -104,6 +104,11 @@ func (a *App) WithCluster(fn func(v1.ClusterServiceClient) error) error {
 	return a.withAdmin(func(conn grpc.ClientConnInterface) error { return fn(v1.NewClusterServiceClient(conn)) })
 }
 
+// WithBackups opens a connection to the backup service.
+func (a *App) WithBackups(fn func(v1.BackupServiceClient) error) error {
+	return a.withAdmin(func(conn grpc.ClientConnInterface) error { return fn(v1.NewBackupServiceClient(conn)) })
+}
+
 // CallAdmin makes one call to a service at the admin address, limited by --timeout.
 func CallAdmin[S any](parent context.Context, a *App, service func(grpc.ClientConnInterface) S, fn func(context.Context, S) error) error {
 	ctx, cancel := context.WithTimeout(parent, a.Timeout)

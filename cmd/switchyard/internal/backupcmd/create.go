@@ -1,0 +1,148 @@
+package backupcmd
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/switchyard-dev/switchyard/api/reason"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/cli"
+	"github.com/switchyard-dev/switchyard/internal/backup/archive"
+	"github.com/switchyard-dev/switchyard/internal/text"
+	"github.com/switchyard-dev/switchyard/retry/pace"
+)
+
+const (
+	// attempts is how often a backup begins if nodes stop while it runs.
+	attempts = 4
+	// maxSilence is how long a node may take for its next message. It gives up sooner by itself, unless it is frozen.
+	maxSilence = 2 * time.Minute
+)
+
+var errSilent = cli.Exitf(cli.ExitUnavailable, "the node has not answered for %v", maxSilence)
+
+func newCreateCommand(a *cli.App) *cobra.Command {
+	p := &place{a: a}
+	var rate string
+	var full bool
+	c := p.bind(&cobra.Command{
+		Use:   "create [LOCATION]",
+		Short: "Make a backup",
+		Long: `Make a backup that has everything acknowledged before the command began.
+
+It reads all rows, compares them with the previous backup in LOCATION, and
+stores only what has changed. If it is interrupted, earlier backups are
+unaffected. It needs the admin right.`,
+		Example: `  switchyard backup create /var/backups/switchyard
+  switchyard backup create s3://backups/switchyard --key-file backup.key`,
+		RunE: func(c *cobra.Command, args []string) error {
+			return p.run(c, args, func(ctx context.Context, ar *archive.Archive, extra []string) error {
+				limit, err := parseRate(rate)
+				if err := cmp.Or(noMore(extra), err); err != nil {
+					return err
+				}
+				return p.create(ctx, ar, full, &limit)
+			})
+		},
+	})
+	c.Flags().StringVar(&rate, "rate", "32MiB", "read at most this `SIZE` per second, or unlimited")
+	c.Flags().BoolVar(&full, "full", false, "store all rows again, without reading the previous backup")
+	return c
+}
+
+func (p *place) create(ctx context.Context, ar *archive.Archive, full bool, limit *throttle) error {
+	a, began := p.a, time.Now()
+	// A wrong address or credential is reported before the location is touched.
+	if _, err := v1.NewBackupServiceClient(a.Admin()).DescribeBackups(ctx, &v1.DescribeBackupsRequest{}); err != nil {
+		return explain(a, err)
+	}
+	var m *archive.Manifest
+	for attempt, pause := 1, pace.Doubling(2*time.Second, 10*time.Second); ; attempt++ {
+		end := p.showProgress("backing up", ar, 0)
+		var err error
+		var begun bool
+		m, err = ar.Create(ctx, full, func(ctx context.Context, add func([]byte) error) (s archive.Source, n archive.Counts, err error) {
+			err = a.WithBackups(func(client v1.BackupServiceClient) error {
+				err := fetch(ctx, client, &s, &n, func(rows []byte) error { return cmp.Or(add(rows), limit.wait(ctx, len(rows))) })
+				begun = status.Code(err) == codes.Unavailable && !s.Time.IsZero() || errors.Is(err, errSilent)
+				return err
+			})
+			return s, n, err
+		})
+		if end(); err == nil {
+			break
+		}
+		// The node has tried for long enough to take the snapshots. Only their loss is worth a new start.
+		if _, why := a.Explain(err); attempt < attempts && (begun || attempt > 1 && status.Code(err) == codes.Unavailable) {
+			ar.Notify("starting again: " + why)
+		} else {
+			return err
+		}
+		if !pause.Sleep(ctx) {
+			return ctx.Err()
+		}
+	}
+	err := a.Done(viewOf(m), "created backup %s: %s, %s; wrote %s to %s in %s",
+		m.ID, contents(m), size(m.Bytes), size(m.Added), cli.Printable(ar.Location.String(), cli.Unlimited), text.Duration(time.Since(began).Round(100*time.Millisecond)))
+	return cmp.Or(err, record(ctx, a, ar, m))
+}
+
+// fetch receives a backup.
+func fetch(ctx context.Context, client v1.BackupServiceClient, s *archive.Source, n *archive.Counts, add func([]byte) error) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	silence := time.AfterFunc(maxSilence, func() { cancel(errSilent) })
+	defer silence.Stop()
+	stream, err := client.CreateBackup(ctx, &v1.CreateBackupRequest{})
+	if err != nil {
+		return err
+	}
+	var counts *v1.BackupCounts
+	err = cli.EachOf(stream, func(resp *v1.CreateBackupResponse) error {
+		silence.Stop()
+		defer silence.Reset(maxSilence)
+		if from := resp.GetSource(); from != nil {
+			*s = archive.Source{Time: from.GetTime().AsTime(), Cluster: from.GetCluster(), BucketCount: from.GetBucketCount(), FeatureLevel: from.GetFeatureLevel(), Version: from.GetVersion()}
+		}
+		counts = resp.GetCounts()
+		return add(resp.GetRows())
+	})
+	if err == nil && counts == nil {
+		err = errors.New("the node ended the backup early")
+	}
+	*n = archive.Counts{Rows: counts.GetRows(), Tasks: counts.GetTasks(), Queues: counts.GetQueues(), APIKeys: counts.GetApiKeys()}
+	return cmp.Or(context.Cause(ctx), err)
+}
+
+// record tells the cluster of a backup, for its metrics.
+func record(ctx context.Context, a *cli.App, ar *archive.Archive, m *archive.Manifest) error {
+	_, err := v1.NewBackupServiceClient(a.Admin()).RecordBackup(ctx, &v1.RecordBackupRequest{Backup: &v1.RecordedBackup{
+		Id: m.ID, Time: timestamppb.New(m.Time), Location: fmt.Sprintf("%.250s", strings.ToValidUTF8(ar.Location.String(), "?")), Bytes: m.Bytes,
+	}})
+	if err == nil {
+		return nil
+	}
+	_, why := a.Explain(err)
+	if why = "the backup is complete, but the metrics do not show it: " + why; reason.Of(err) == reason.FeatureNotEnabled {
+		ar.Notify(why)
+		return nil
+	}
+	return cli.Exitf(cli.ExitPartly, "%s", why)
+}
+
+// explain says what it means that a node lacks the service.
+func explain(a *cli.App, err error) error {
+	if reason.Of(err) == reason.UnknownMethod {
+		return cli.Exitf(cli.ExitRefused, "the node at %s runs a version without backups; upgrade it, or stop it and copy its data directory", a.Address)
+	}
+	return err
+}

@@ -1,0 +1,10 @@
+// Package backup is a node's part in backups and restores: it implements v1.BackupService. The command line keeps the rows,
+// with package archive; package record has their form.
+//
+// A backup is the state of all replica sets at one moment, so whatever survives a power failure of the whole cluster also
+// survives a restore. cut.go takes the snapshots and chooses a copy of each bucket, and create.go sends them.
+//
+// A restore writes rows through the router, so the new cluster may have any replica sets and any engine. One row says how far
+// it has come (state.go). While it runs, the replica sets refuse all other writes, and the nodes refuse clients. restore.go has
+// the steps, load.go adapts and writes the rows, and functions.go has what runs in the store.
+package backup

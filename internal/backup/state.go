@@ -1,0 +1,100 @@
+package backup
+
+import (
+	"context"
+	"errors"
+
+	"google.golang.org/protobuf/proto"
+
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/shard"
+	"github.com/switchyard-dev/switchyard/internal/shard/router"
+	"github.com/switchyard-dev/switchyard/internal/shard/storage"
+)
+
+// The rows of this package, which are in one bucket. They describe a store, so a restore leaves them out.
+const (
+	stateSpace shard.Space = 0x29
+	stateHash  uint32      = 0x626b7570
+
+	keyLast    = 'l' // format | v1.RecordedBackup
+	keyRestore = 'r' // format | v1.StoredRestore
+)
+
+// state is what the rows say. Both may be missing.
+type state struct {
+	last    *v1.RecordedBackup
+	restore *v1.StoredRestore
+}
+
+func (st *state) restoring() bool {
+	return st != nil && st.restore.GetPhase() != v1.StoredRestore_PHASE_UNSPECIFIED
+}
+
+// before reports whether the restore has come less far than in another state.
+func (st *state) before(other *state) bool {
+	a, b := st.restore.GetAttempt(), other.restore.GetAttempt()
+	return a < b || a == b && st.restoring() && !other.restoring()
+}
+
+func (s *Service) stateBucket() shard.BucketID {
+	return shard.BucketOf(stateHash, s.o.Router.BucketCount())
+}
+
+func (s *Service) read(ctx context.Context, mode router.Mode) (st *state, err error) {
+	ctx, cancel := context.WithTimeout(ctx, callTime)
+	defer cancel()
+	err = s.o.Router.View(ctx, s.stateBucket(), mode, func(v *storage.View) error {
+		st = &state{}
+		var bad error
+		err := v.Scan(stateSpace, nil, nil, false, func(key, row []byte) bool {
+			switch string(key) {
+			case string(keyLast):
+				st.last = &v1.RecordedBackup{}
+				bad = decode(row, st.last)
+			case string(keyRestore):
+				st.restore = &v1.StoredRestore{}
+				bad = decode(row, st.restore)
+			}
+			return bad == nil
+		})
+		return errors.Join(err, bad)
+	})
+	return st, err
+}
+
+func decode(row []byte, m proto.Message) error {
+	if len(row) == 0 || row[0] != format {
+		return errors.New("the state of backups is damaged, or was written by a newer version")
+	}
+	return proto.Unmarshal(row[1:], m)
+}
+
+// put replaces a row.
+func (s *Service) put(ctx context.Context, key byte, m proto.Message) error {
+	args, err := proto.MarshalOptions{}.MarshalAppend([]byte{format, key}, m)
+	if err == nil {
+		_, err = s.call(ctx, s.stateBucket(), fnPut, args)
+	}
+	return err
+}
+
+// advance stores a later state of the restore. It fails with errTakenOver if that does not follow from the stored one.
+func (s *Service) advance(ctx context.Context, from, to *v1.StoredRestore) error {
+	old, err := proto.Marshal(from)
+	if err != nil {
+		return err
+	}
+	args, err := proto.MarshalOptions{}.MarshalAppend(appendSized([]byte{format}, old), to)
+	if err == nil {
+		_, err = s.call(ctx, s.stateBucket(), fnAdvance, args)
+	}
+	return err
+}
+
+// call runs a function of this package, all of which may be repeated.
+func (s *Service) call(ctx context.Context, b shard.BucketID, fn string, args []byte) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, callTime)
+	defer cancel()
+	return s.o.Router.CallIdempotent(ctx, b, fn, args)
+}
