@@ -21,7 +21,7 @@ type locator struct {
 	hosts map[string]*location // by advertised address
 }
 
-// location is where a node was last seen, with the connections that were made meanwhile.
+// location is where a node was last seen. stays ends when it is seen elsewhere.
 type location struct {
 	ip    string // empty until gossip has told it
 	stays context.Context
@@ -69,29 +69,56 @@ func (l *locator) follow(ctx context.Context, members *membership.Membership) {
 	}
 }
 
-// dial connects to a node. The attempt, or the connection, ends when the node turns up elsewhere.
-func (l *locator) dial(ctx context.Context, address string) (conn net.Conn, err error) {
-	at := l.locate(address, "")
+// dial connects to a node. It starts over when the node turns up elsewhere.
+func (l *locator) dial(ctx context.Context, address string) (net.Conn, error) {
+	for {
+		at := l.locate(address, "")
+		conn, err := at.dial(ctx, address)
+		if err == nil {
+			open, closed := context.WithCancel(context.Background())
+			go l.closeWhenMoved(open, conn, address, at)
+			return locatedConn{conn, closed}, nil
+		}
+		if at.stays.Err() == nil || ctx.Err() != nil {
+			return nil, err
+		}
+	}
+}
+
+func (at *location) dial(ctx context.Context, address string) (net.Conn, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(at.stays, cancel)()
 	if _, number, _ := net.SplitHostPort(address); at.ip != "" {
-		conn, _ = (&net.Dialer{Timeout: locatedDialTime}).DialContext(ctx, "tcp", net.JoinHostPort(at.ip, number))
-	}
-	if conn == nil {
-		if conn, err = new(net.Dialer).DialContext(ctx, "tcp", address); err != nil {
-			return nil, err
+		if conn, err := (&net.Dialer{Timeout: locatedDialTime}).DialContext(ctx, "tcp", net.JoinHostPort(at.ip, number)); err == nil {
+			return conn, nil
 		}
 	}
-	return locatedConn{conn, context.AfterFunc(at.stays, func() { conn.Close() })}, nil
+	return new(net.Dialer).DialContext(ctx, "tcp", address)
+}
+
+// closeWhenMoved closes a connection once gossip has its node at another IP address.
+func (l *locator) closeWhenMoved(open context.Context, conn net.Conn, address string, at *location) {
+	for {
+		select {
+		case <-open.Done():
+			return
+		case <-at.stays.Done():
+		}
+		// The name may have led to the new place before gossip did.
+		if at = l.locate(address, ""); at.ip != port.Host(conn.RemoteAddr().String()) {
+			conn.Close()
+			return
+		}
+	}
 }
 
 type locatedConn struct {
 	net.Conn
-	forget func() bool
+	closed context.CancelFunc
 }
 
 func (c locatedConn) Close() error {
-	c.forget()
+	c.closed()
 	return c.Conn.Close()
 }
