@@ -1,0 +1,116 @@
+{{- $name := include "switchyard.name" . }}
+{{- $domain := include "switchyard.domain" . }}
+{{- if or (gt (len $name) 40) (gt (len (printf "%s-s1000-0.%s:7481" $name $domain)) 100) }}
+{{- fail "the pods' names would be too long; set a shorter nameOverride" }}
+{{- end }}
+{{- range $i := until (int .Values.replicaSets) }}
+{{- $set := printf "s%d" (add1 $i) }}
+{{- $members := set (include "switchyard.nodeLabels" $ | fromYaml) "switchyard/replica-set" $set }}
+{{- $selector := dict "matchLabels" $members | toJson }}
+{{- with $ }}
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  {{- include "switchyard.metadata" (list . (print "-" $set)) | nindent 2 }}
+spec:
+  maxUnavailable: 1
+  selector: {{ $selector }}
+---
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  {{- include "switchyard.metadata" (list . (print "-" $set)) | nindent 2 }}
+spec:
+  serviceName: {{ $name }}-nodes
+  replicas: {{ .Values.members }}
+  # The nodes of a new or stopped cluster only become ready together. Updates still replace one pod at a time.
+  podManagementPolicy: Parallel
+  minReadySeconds: 5
+  selector: {{ $selector }}
+  template:
+    metadata:
+      labels: {{ merge (dict) $members .Values.podLabels | toJson }}
+      # Only a starting node needs cluster.bootstrap, so growing restarts nobody.
+      annotations: {{ merge (dict "checksum/config" (include "switchyard.config" . | sha256sum)) .Values.podAnnotations | toJson }}
+    spec:
+      {{- include "switchyard.pod" . | nindent 6 }}
+      terminationGracePeriodSeconds: {{ add .Values.preStop.waitSeconds .Values.preStop.pauseSeconds 40 }}
+      affinity:
+        podAntiAffinity:
+          {{- if eq .Values.antiAffinity "required" }}
+          requiredDuringSchedulingIgnoredDuringExecution:
+            - {topologyKey: kubernetes.io/hostname, labelSelector: {{ $selector }}}
+          {{- end }}
+          preferredDuringSchedulingIgnoredDuringExecution:
+            {{- range list "kubernetes.io/hostname" "topology.kubernetes.io/zone" }}
+            - {weight: 100, podAffinityTerm: {topologyKey: {{ . }}, labelSelector: {{ $selector }}}}
+            {{- end }}
+      containers:
+        - name: switchyard
+          {{- include "switchyard.container" . | nindent 10 }}
+          args: [server, --config, /config/switchyard.yaml]
+          env:
+            - {name: POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
+            - {name: SWITCHYARD_NODE_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
+            - {name: SWITCHYARD_CLUSTER_REPLICA_SET, value: {{ $set }}}
+            - {name: SWITCHYARD_ADVERTISE, value: "$(SWITCHYARD_NODE_NAME).{{ $domain }}:7480"}
+            - {name: SWITCHYARD_CLUSTER_ADVERTISE, value: "$(SWITCHYARD_NODE_NAME).{{ $domain }}:7481"}
+            - {name: SWITCHYARD_CLUSTER_GOSSIP_ADVERTISE, value: "[$(POD_IP)]:7482"}
+            - {name: SWITCHYARD_CLUSTER_SECRET, valueFrom: {secretKeyRef: {name: {{ include "switchyard.secret" . | quote }}, key: cluster-secret}}}
+            - {name: SWITCHYARD_HEALTH_LISTEN, value: ":7483"}
+            # The rest is for commands that run in the pod.
+            - {name: SWITCHYARD_ADDRESS, value: "localhost:7480"}
+            - {name: SWITCHYARD_API_KEY, valueFrom: {secretKeyRef: {{ include "switchyard.rootKeyRef" . }}}}
+            {{- include "switchyard.tlsEnv" . | nindent 12 }}
+            {{- range .Values.extraEnv }}
+            - {{ toJson . }}
+            {{- end }}
+          ports:
+            - {name: client, containerPort: 7480}
+            - {name: cluster, containerPort: 7481}
+            - {name: gossip, containerPort: 7482}
+            - {name: gossip-udp, containerPort: 7482, protocol: UDP}
+            - {name: health, containerPort: 7483}
+            - {name: admin, containerPort: 7485}
+          # A node that hangs does not get the long grace period, which its preStop hook would use up.
+          startupProbe: {httpGet: {path: /healthz, port: health}, periodSeconds: 2, timeoutSeconds: 2, failureThreshold: 150, terminationGracePeriodSeconds: 30}
+          livenessProbe: {httpGet: {path: /healthz, port: health}, periodSeconds: 10, timeoutSeconds: 5, failureThreshold: 6, terminationGracePeriodSeconds: 30}
+          readinessProbe: {httpGet: {path: /readyz, port: health}, periodSeconds: 2, timeoutSeconds: 2, failureThreshold: 2}
+          lifecycle:
+            # An update ignores the disruption budget, so it could stop this pod while another is being drained.
+            preStop:
+              exec:
+                command: [/switchyard, health, --can-stop, --wait, {{ int .Values.preStop.waitSeconds }}s, --then-pause, {{ int .Values.preStop.pauseSeconds }}s]
+          resources: {{ toJson .Values.resources }}
+          volumeMounts:
+            - {name: data, mountPath: /data}
+            - {name: config, mountPath: /config, readOnly: true}
+            - {name: secrets, mountPath: /secrets, readOnly: true}
+            {{- if .Values.tls.enabled }}
+            - {name: tls, mountPath: /tls, readOnly: true}
+            {{- end }}
+            {{- range .Values.extraVolumeMounts }}
+            - {{ toJson . }}
+            {{- end }}
+      volumes:
+        - {name: config, configMap: {name: {{ quote $name }}}}
+        - {name: secrets, secret: {secretName: {{ include "switchyard.secret" . | quote }}, defaultMode: 288}}
+        {{- if .Values.tls.enabled }}
+        - {name: tls, secret: {secretName: {{ include "switchyard.nodeSecret" . | quote }}, defaultMode: 288}}
+        {{- end }}
+        {{- range .Values.extraVolumes }}
+        - {{ toJson . }}
+        {{- end }}
+  volumeClaimTemplates:
+    - apiVersion: v1
+      kind: PersistentVolumeClaim
+      metadata: {name: data}
+      spec:
+        accessModes: [ReadWriteOnce]
+        resources: {requests: {storage: {{ quote .Values.persistence.size }}}}
+        {{- with .Values.persistence.storageClass }}
+        storageClassName: {{ quote . }}
+        {{- end }}
+{{- end }}
+{{- end }}

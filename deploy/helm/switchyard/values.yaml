@@ -1,0 +1,107 @@
+image:
+  # Push the image to your registry, and name it here.
+  repository: switchyard
+  # Defaults to the chart's appVersion.
+  tag: ""
+  pullPolicy: IfNotPresent
+  pullSecrets: []
+
+# Begins the names of all resources. Defaults to the release's name.
+nameOverride: ""
+
+# Fixed for the life of the volumes. A restore needs one that the backup's cluster did not have.
+# Defaults to the name of the resources.
+clusterId: ""
+# Each replica set is a StatefulSet. Raise either number to grow; see docs/kubernetes.md before you lower one.
+replicaSets: 1
+members: 3
+
+# A Secret with the keys cluster-secret and root-key. Without one, the chart generates it and keeps it across upgrades.
+# Tools that only render the chart, such as Argo CD, need it.
+existingSecret: ""
+
+# Further settings, as in docs/configuration.md. The chart's own take precedence.
+config: {}
+
+persistence:
+  size: 20Gi
+  storageClass: ""
+
+# The node sizes its buffers and caches by the memory limit.
+resources:
+  requests: {cpu: 500m, memory: 2Gi}
+  limits: {memory: 2Gi}
+
+# "required" gives each member of a replica set its own machine. "preferred" is for trials on fewer machines.
+antiAffinity: required
+nodeSelector: {}
+tolerations: []
+priorityClassName: ""
+podAnnotations: {}
+podLabels: {}
+extraEnv: []
+extraVolumes: []
+extraVolumeMounts: []
+
+preStop:
+  # How long a pod that is told to stop stays while another member of its replica set is down.
+  waitSeconds: 300
+  # How long it then keeps serving, until the services have stopped sending it traffic.
+  pauseSeconds: 5
+
+service:
+  type: ClusterIP
+  annotations: {}
+
+# Lets only the nodes reach the ports between nodes. Without TLS, nothing else protects those.
+networkPolicy:
+  enabled: true
+
+tls:
+  # Encrypts the traffic of clients, and that between nodes with mutual TLS.
+  enabled: false
+  requireClientCertificates: false
+  # Secrets with tls.crt, tls.key and ca.crt: one for the nodes, and one for backups and Prometheus.
+  # They default to NAME-tls and NAME-client-tls.
+  nodeSecret: ""
+  clientSecret: ""
+  certManager:
+    # Has cert-manager fill both Secrets.
+    enabled: false
+    # An issuer that signs URIs and provides ca.crt, such as {kind: ClusterIssuer, name: internal}.
+    # By default, the chart creates an authority.
+    issuerRef: {}
+    extraDnsNames: []
+
+serviceMonitor:
+  enabled: false
+  interval: 15s
+  labels: {}
+  # An API key with the right "operate", as {name: SECRET, key: KEY}. Defaults to the root key.
+  apiKey: {}
+
+backup:
+  enabled: false
+  schedule: "0 3 * * *"
+  # s3://bucket/prefix. If empty, backups go to a volume.
+  location: ""
+  # A Secret with AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_REGION and AWS_ENDPOINT_URL, as far as needed.
+  envSecret: ""
+  # For web identity instead of keys.
+  serviceAccountName: ""
+  persistence:
+    existingClaim: ""
+    size: 50Gi
+    storageClass: ""
+  # The key that encrypts backups, as {name: SECRET, key: KEY}.
+  encryptionKey: {}
+  # An API key with the right "admin", in the same form. Defaults to the root key.
+  apiKey: {}
+  keepLast: 7
+  # Further arguments, such as [--rate, 32MiB], [--keep-within, 720h] and [ID, --paused].
+  createArgs: []
+  pruneArgs: []
+  restoreArgs: []
+  resources:
+    requests: {cpu: 100m, memory: 384Mi}
+    limits: {memory: 384Mi}
