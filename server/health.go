@@ -18,7 +18,7 @@ import (
 
 // HealthConfig has the settings of the address for health checks.
 type HealthConfig struct {
-	// Listen is an address, "host:port", that serves only /healthz and /readyz, over plain HTTP and without
+	// Listen is an address, "host:port", that serves only the health checks, over plain HTTP and without
 	// credentials. It is for probes that cannot show a client certificate.
 	Listen string `yaml:"listen"`
 }
