@@ -18,6 +18,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/internal/doctor"
 	"github.com/switchyard-dev/switchyard/internal/gateway"
+	"github.com/switchyard-dev/switchyard/internal/node"
 	"github.com/switchyard-dev/switchyard/internal/redact"
 	"github.com/switchyard-dev/switchyard/internal/safejson"
 	"github.com/switchyard-dev/switchyard/internal/text"
@@ -52,6 +53,9 @@ func (s *Server) facts(gate gateway.Gate, registry prometheus.Gatherer) doctor.N
 	if cl := c.Cluster; c.clustered() {
 		cl.AllowInsecure = false
 		n.InsecurePeers = cl.validateSecurity() != nil
+	}
+	if m, ok := s.core.(*node.Member); ok && IsLoopback(m.Members.Address()) && !IsLoopback(m.Address()) && anyHost(c.Cluster.Gossip) {
+		n.LoopbackGossip = m.Members.Address()
 	}
 	if at, ok := metric["switchyard_backup_last_success_timestamp_seconds"]; ok {
 		n.LastBackup = new(int64(at))

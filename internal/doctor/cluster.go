@@ -21,6 +21,9 @@ func judgeNodes(r *report, f Facts) string {
 			r.add(Error, m.Name, `read the end of its log and start it, or see "When a node is lost" in docs/recovery.md`, "the cluster has lost contact with it")
 		case m.Node == nil:
 			r.add(Warning, m.Name, "run switchyard doctor on its machine", "it is in the cluster, but was not checked: %s", m.Error)
+		case m.Node.LoopbackGossip != "":
+			r.add(Error, m.Name, "remove its name from the loopback line of its /etc/hosts, or set cluster.gossip_advertise to its IP address; then restart it",
+				"it tells other nodes to reach it at %s", m.Node.LoopbackGossip)
 		case m.Node.NotReady != "":
 			r.add(Error, m.Name, "if it has just started, wait; otherwise read its log", "it is not ready: %s", m.Node.NotReady)
 		}
@@ -63,11 +66,15 @@ func judgeVersions(r *report, f Facts) string {
 			groups = append(groups, v+" on "+strings.Join(byVersion[v], ", "))
 		}
 		r.add(Warning, "", "upgrade the other nodes; see docs/upgrading.md", "the nodes differ: %s", strings.Join(groups, "; "))
-	} else if newest := slices.Min(supported); f.Level != 0 && f.Level < newest {
+	} else if newest := slices.Min(supported); f.Level < newest && !slices.ContainsFunc(f.Members, Member.troubled) {
 		r.add(Warning, "", "once you no longer need to go back, run "+feature.FinishCommand, "the feature level is %d, but all running nodes support %d", f.Level, newest)
 	}
 	return when(true, "version %s, feature level %d", versions[0], f.Level)
 }
+
+// troubled reports whether a node is in no state for an upgrade. That includes those of a cluster that has yet to be
+// bootstrapped, and will then begin at the newest level.
+func (m Member) troubled() bool { return m.Gone || m.Node != nil && m.Node.NotReady != "" }
 
 func judgeBackup(r *report, f Facts) string {
 	last := int64(-1)

@@ -18,6 +18,9 @@ type Node struct {
 	ClockAheadSeconds float64 `json:"clock_ahead_seconds"`
 	// NotReady is why the node is not ready, or empty.
 	NotReady string `json:"not_ready,omitempty"`
+	// LoopbackGossip is the address that it gives other nodes for gossip, if only its own machine can reach that one
+	// although it has an address for other machines.
+	LoopbackGossip string `json:"loopback_gossip,omitempty"`
 	// Durability is "fsync", "interval" or "memory", and empty for a node without storage.
 	Durability string `json:"durability,omitempty"`
 	// Disk is nil for a node that stores nothing on one.
