@@ -1,4 +1,5 @@
-# Alert rules for Switchyard. docs/monitoring.md explains them, and alerts_test.yaml shows when each one fires.
+# Alert rules for Switchyard. docs/monitoring.md lists them, docs/runbooks.md says what to do, and alerts_test.yaml
+# shows when each one fires.
 # The thresholds suit queues whose tasks should start within minutes. Each cluster is expected to be a job of its own.
 groups:
   - name: switchyard-queues
@@ -27,6 +28,7 @@ groups:
         annotations:
           summary: Tasks wait in {{ $labels.namespace }}/{{ $labels.queue }}, and no worker takes any.
           description: See whether its workers run and reach the server. `switchyard queue describe` lists those that polled lately.
+          runbook_url: https://github.com/switchyard-dev/switchyard/blob/main/docs/runbooks.md#no-workers
 
       # Short leases expire before this fires.
       - alert: SwitchyardSilentWorkers
@@ -36,6 +38,7 @@ groups:
         annotations:
           summary: Workers that give no sign of life hold tasks of {{ $labels.namespace }}/{{ $labels.queue }}.
           description: '`switchyard explain` names them. If they have died, `switchyard task update --silent --release` takes the tasks back.'
+          runbook_url: https://github.com/switchyard-dev/switchyard/blob/main/docs/runbooks.md#silent-workers
 
       - alert: SwitchyardBacklogOld
         expr: |
@@ -48,6 +51,7 @@ groups:
         annotations:
           summary: A task of {{ $labels.namespace }}/{{ $labels.queue }} has been ready for {{ $value | humanizeDuration }}.
           description: The workers do not keep up, or none of them handles its kind.
+          runbook_url: https://github.com/switchyard-dev/switchyard/blob/main/docs/runbooks.md#old-backlog
 
       - alert: SwitchyardRateLimitTooLow
         expr: |
@@ -58,6 +62,7 @@ groups:
         annotations:
           summary: A rate limit has kept a task of {{ $labels.namespace }}/{{ $labels.queue }} waiting for {{ $value | humanizeDuration }}.
           description: More workers would not help. Raise the limit, or add fewer tasks.
+          runbook_url: https://github.com/switchyard-dev/switchyard/blob/main/docs/runbooks.md#rate-limit-too-low
 
       # The one task of a key that may run is ready only for moments. If ready tasks stay old too, the rules above name the cause.
       - alert: SwitchyardKeyBacklogOld
@@ -71,6 +76,7 @@ groups:
         annotations:
           summary: A task of {{ $labels.namespace }}/{{ $labels.queue }} has waited for its key for {{ $value | humanizeDuration }}.
           description: A key gets more tasks than its limit lets run, or a group is stuck. `switchyard task list --state held` shows the tasks.
+          runbook_url: https://github.com/switchyard-dev/switchyard/blob/main/docs/runbooks.md#a-key-is-behind
 
       # The second condition keeps a single failure in a quiet queue from being "100 %".
       - alert: SwitchyardTasksFailing
@@ -83,6 +89,7 @@ groups:
         annotations:
           summary: '{{ $value | humanizePercentage }} of the attempts in {{ $labels.namespace }}/{{ $labels.queue }} fail.'
           description: The dashboard shows which kinds fail. Expired leases mean that workers crash or hang.
+          runbook_url: https://github.com/switchyard-dev/switchyard/blob/main/docs/runbooks.md#tasks-fail
 
       # The events include tasks that went to a dead-letter queue. increase cannot see the value with which a series
       # begins, so deaths before the first scrape are found by comparing with the time before. The series of an empty queue
@@ -104,6 +111,7 @@ groups:
         annotations:
           summary: Tasks of {{ $labels.namespace }}/{{ $labels.queue }} have failed for good.
           description: '`switchyard queue dead` lists them, unless the queue has a dead-letter queue.'
+          runbook_url: https://github.com/switchyard-dev/switchyard/blob/main/docs/runbooks.md#tasks-died
 
       - alert: SwitchyardQueueFull
         expr: sum by (job, namespace, queue) (rate(switchyard_matching_tasks_total{event="queue_full"}[2m])) > 0
@@ -112,6 +120,7 @@ groups:
         annotations:
           summary: '{{ $labels.namespace }}/{{ $labels.queue }} has reached its max_length and refuses tasks.'
           description: Add workers, or raise the limit.
+          runbook_url: https://github.com/switchyard-dev/switchyard/blob/main/docs/runbooks.md#queue-full
 
       # As with deaths, the series may begin with the event. Leave out the queues whose tasks are meant to expire.
       - alert: SwitchyardTasksExpired
@@ -126,6 +135,7 @@ groups:
         annotations:
           summary: Tasks of {{ $labels.namespace }}/{{ $labels.queue }} have expired before they started.
           description: '`switchyard explain` says why tasks wait. Add workers, or raise the time to live.'
+          runbook_url: https://github.com/switchyard-dev/switchyard/blob/main/docs/runbooks.md#tasks-expired
 
       # As with deaths, the series may begin with the event.
       - alert: SwitchyardScheduleMissed
@@ -140,6 +150,7 @@ groups:
         annotations:
           summary: A schedule of {{ $labels.namespace }}/{{ $labels.queue }} has dropped fires.
           description: '`switchyard schedule list` shows the schedules.'
+          runbook_url: https://github.com/switchyard-dev/switchyard/blob/main/docs/runbooks.md#schedule-missed
 
       # Without the count, the rules above that look at the backlog are blind.
       - alert: SwitchyardTasksNotCounted
@@ -151,6 +162,7 @@ groups:
         annotations:
           summary: No node of {{ $labels.job }} reports how many tasks there are.
           description: A part of the store may be unavailable, or the node that counts is not scraped.
+          runbook_url: https://github.com/switchyard-dev/switchyard/blob/main/docs/runbooks.md#tasks-not-counted
 
   - name: switchyard-nodes
     rules:
@@ -162,6 +174,7 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} does not answer.'
           description: The end of its log says why it has stopped.
+          runbook_url: https://github.com/switchyard-dev/switchyard/blob/main/docs/runbooks.md#node-down
 
       - alert: SwitchyardRequestsFailing
         expr: |
@@ -172,6 +185,7 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} fails {{ $value | humanizePercentage }} of its requests.'
           description: The label reason of the requests says why; docs/errors.md explains each one.
+          runbook_url: https://github.com/switchyard-dev/switchyard/blob/main/docs/runbooks.md#requests-fail
 
       - alert: SwitchyardDiskFull
         expr: switchyard_store_disk_full > 0
@@ -179,6 +193,7 @@ groups:
         annotations:
           summary: The disk of {{ $labels.instance }} is full, and adds are refused.
           description: See "The disk is full" in docs/recovery.md.
+          runbook_url: https://github.com/switchyard-dev/switchyard/blob/main/docs/runbooks.md#disk-full
 
       - alert: SwitchyardDiskStalled
         expr: switchyard_store_disk_waiting_seconds > 5
@@ -187,6 +202,7 @@ groups:
         annotations:
           summary: A write on {{ $labels.instance }} has been waiting for the disk for {{ $value | humanizeDuration }}.
           description: Check the disk. The node acknowledges nothing that it has not written.
+          runbook_url: https://github.com/switchyard-dev/switchyard/blob/main/docs/runbooks.md#disk-stalled
 
       - alert: SwitchyardSnapshotsFailing
         expr: increase(switchyard_store_snapshot_failures_total[30m]) > 0
@@ -194,6 +210,7 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} could not take a snapshot.'
           description: Its log grows until it can.
+          runbook_url: https://github.com/switchyard-dev/switchyard/blob/main/docs/runbooks.md#snapshots-fail
 
       - alert: SwitchyardMembersDiffer
         expr: switchyard_store_rows_differ > 0
@@ -201,6 +218,7 @@ groups:
         annotations:
           summary: The members of the replica set of {{ $labels.instance }} have different rows.
           description: See "Members that differ" in docs/recovery.md.
+          runbook_url: https://github.com/switchyard-dev/switchyard/blob/main/docs/runbooks.md#members-differ
 
       - alert: SwitchyardMemberHoldsForgottenData
         expr: switchyard_store_member_holds_forgotten > 0
@@ -208,6 +226,7 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} has committed tasks that the other members lack.'
           description: Keep its data directory. See "Data that nobody may use" in docs/recovery.md.
+          runbook_url: https://github.com/switchyard-dev/switchyard/blob/main/docs/runbooks.md#forgotten-data
 
       # The series begins with the first panic, and increase does not see the value with which a series begins.
       - alert: SwitchyardPartitionPanicked
@@ -222,6 +241,7 @@ groups:
         annotations:
           summary: A partition of {{ $labels.namespace }}/{{ $labels.queue }} has hit a bug on {{ $labels.instance }}.
           description: Run `switchyard queue repair`, and report the bug with the node's log.
+          runbook_url: https://github.com/switchyard-dev/switchyard/blob/main/docs/runbooks.md#partition-panicked
 
       - alert: SwitchyardOutboxStuck
         expr: switchyard_matching_outbox_stuck > 0
@@ -230,6 +250,7 @@ groups:
         annotations:
           summary: Partitions on {{ $labels.instance }} cannot pass tasks or messages on.
           description: The log names the destinations. A dead-letter queue may be missing or full.
+          runbook_url: https://github.com/switchyard-dev/switchyard/blob/main/docs/runbooks.md#outbox-stuck
 
       - alert: SwitchyardClockWrong
         expr: abs(switchyard_cluster_clock_ahead_seconds) > 1
@@ -238,6 +259,7 @@ groups:
         annotations:
           summary: The clock of {{ $labels.instance }} differs from the cluster's by {{ $value | humanizeDuration }}.
           description: Delayed tasks and schedules start at the wrong time.
+          runbook_url: https://github.com/switchyard-dev/switchyard/blob/main/docs/runbooks.md#clock-wrong
 
       - alert: SwitchyardSpreadDiffers
         expr: switchyard_cluster_spread_differs > 0
@@ -246,3 +268,38 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} places partitions differently than other nodes.'
           description: Set the same matching.spread on all nodes.
+          runbook_url: https://github.com/switchyard-dev/switchyard/blob/main/docs/runbooks.md#spread-differs
+
+      # Certificates that are renewed at least daily, as short-lived ones are, raise no alert.
+      - alert: SwitchyardCertificateExpiring
+        expr: |
+          switchyard_certificate_expiry_timestamp_seconds - time() < 14 * 86400
+            and changes(switchyard_certificate_expiry_timestamp_seconds[1d]) == 0
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: The certificate in {{ $labels.setting }} of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}.
+          description: Open connections outlive it, so the failure may show only at the next restart.
+          runbook_url: https://github.com/switchyard-dev/switchyard/blob/main/docs/runbooks.md#certificate-expiring
+
+  - name: switchyard-backups
+    rules:
+      # This leaves a nightly backup two hours to vary. The newest value counts, since a node may not know it yet.
+      - alert: SwitchyardBackupOld
+        expr: time() - (max by (job) (switchyard_backup_last_success_timestamp_seconds) != 0) > 26 * 3600
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: The last backup of {{ $labels.job }} is {{ $value | humanizeDuration }} old.
+          description: The job that makes backups has failed, or has not run.
+          runbook_url: https://github.com/switchyard-dev/switchyard/blob/main/docs/runbooks.md#backup-old
+
+      # 0 stands for never. Remove this rule if yours needs no backups.
+      - alert: SwitchyardNoBackup
+        expr: max by (job) (switchyard_backup_last_success_timestamp_seconds) == 0
+        for: 2h
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.job }} has never been backed up.'
+          description: Replicas do not protect against a mistake or the loss of all machines.
+          runbook_url: https://github.com/switchyard-dev/switchyard/blob/main/docs/runbooks.md#no-backup

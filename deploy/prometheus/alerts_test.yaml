@@ -22,6 +22,7 @@ tests:
             exp_annotations:
               summary: Tasks wait in shop/mails, and no worker takes any.
               description: See whether its workers run and reach the server. `switchyard queue describe` lists those that polled lately.
+              runbook_url: https://github.com/switchyard-dev/switchyard/blob/main/docs/runbooks.md#no-workers
 
   - name: workers with long leases died at noon, all of them or some
     interval: 15s
@@ -206,3 +207,29 @@ tests:
           - {labels: '{alertname="SwitchyardOutboxStuck"}', value: 1}
           - {labels: '{alertname="SwitchyardClockWrong"}', value: 1}
           - {labels: '{alertname="SwitchyardSpreadDiffers"}', value: 1}
+
+  # Tests begin at time 0, so -90000 is 25 hours before.
+  - name: nightly backups, ones that have stopped, and none at all
+    interval: 5m
+    input_series:
+      - {series: 'switchyard_backup_last_success_timestamp_seconds{job="nightly",instance="n1"}', values: -90000x9 3000x20}
+      - {series: 'switchyard_backup_last_success_timestamp_seconds{job="nightly",instance="just-started"}', values: _x11 0x18}
+      - {series: 'switchyard_backup_last_success_timestamp_seconds{job="stopped"}', values: -90000x30}
+      - {series: 'switchyard_backup_last_success_timestamp_seconds{job="never"}', values: 0x30}
+    promql_expr_test:
+      - {expr: &jobs 'count by (alertname, job) (ALERTS{alertstate="firing"})', eval_time: 65m}
+      - {expr: *jobs, eval_time: 75m, exp_samples: [{labels: '{alertname="SwitchyardBackupOld",job="stopped"}', value: 1}]}
+      - expr: *jobs
+        eval_time: 2h
+        exp_samples:
+          - {labels: '{alertname="SwitchyardBackupOld",job="stopped"}', value: 1}
+          - {labels: '{alertname="SwitchyardNoBackup",job="never"}', value: 1}
+
+  - name: a certificate that nobody renews, and one that lasts only hours
+    interval: 5m
+    input_series:
+      - {series: 'switchyard_certificate_expiry_timestamp_seconds{job="forgotten"}', values: 1213200x30} # 14 days and an hour
+      - {series: 'switchyard_certificate_expiry_timestamp_seconds{job="renewed"}', values: 7200x5 9000x5 10800x20}
+    promql_expr_test:
+      - {expr: *jobs, eval_time: 115m}
+      - {expr: *jobs, eval_time: 125m, exp_samples: [{labels: '{alertname="SwitchyardCertificateExpiring",job="forgotten"}', value: 1}]}
