@@ -37,13 +37,19 @@ func newExpiryWatch(c Config, registry prometheus.Registerer) (expiryWatch, erro
 			return nil, fmt.Errorf("%s: %w", setting, err)
 		}
 		w[setting] = source
-		registry.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-			Name:        "switchyard_certificate_expiry_timestamp_seconds",
-			Help:        "When the node's certificate or its authority expires, whichever is first.",
-			ConstLabels: prometheus.Labels{"setting": setting},
-		}, func() float64 { return float64(source.FirstToExpire().NotAfter.Unix()) }))
 	}
-	return w, nil
+	return w, registry.Register(w)
+}
+
+var expiryDesc = prometheus.NewDesc("switchyard_certificate_expiry_timestamp_seconds",
+	"When the node's certificate or its authority expires, whichever is first.", []string{"setting"}, nil)
+
+func (w expiryWatch) Describe(ch chan<- *prometheus.Desc) { ch <- expiryDesc }
+
+func (w expiryWatch) Collect(ch chan<- prometheus.Metric) {
+	for setting, source := range w {
+		ch <- prometheus.MustNewConstMetric(expiryDesc, prometheus.GaugeValue, float64(source.FirstToExpire().NotAfter.Unix()), setting)
+	}
 }
 
 // check logs the certificates that have expired, or soon will.
