@@ -143,3 +143,14 @@ func TestCheckConfig_agreesWithAStartAboutTheDataOfARunningNode(t *testing.T) {
 		require.ErrorContains(t, err, want)
 	}
 }
+
+func TestCheckConfig_findsDataThatAStartRefuses(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "data")
+	_, stop := startReal(t, func(c *Config) { c.DataDir = dir })
+	require.NoError(t, stop())
+	marker := filepath.Join(dir, "do-not-start")
+	require.NoError(t, os.WriteFile(marker, []byte("the reason"), 0o600))
+	requireEach(t, checked(t, "data_dir: "+dir, time.Now()).Errors, "the reason")
+	require.NoError(t, errors.Join(os.Remove(marker), os.Remove(filepath.Join(dir, "meta.json"))))
+	requireEach(t, checked(t, "data_dir: "+dir, time.Now()).Errors, "meta.json is missing")
+}

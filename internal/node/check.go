@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/switchyard-dev/switchyard/internal/certs"
+	"github.com/switchyard-dev/switchyard/internal/legacy"
 	"github.com/switchyard-dev/switchyard/internal/membership"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftengine"
@@ -34,8 +35,13 @@ func CheckDirectory(dir, clusterID, name string, buckets uint32) (errs []error) 
 	if err != nil {
 		return []error{err}
 	}
-	if !ok {
-		return nil
+	// The first release had another meta.json, which the start migrates.
+	_, old := legacy.Describe(dir)
+	if err := raftengine.CheckStart(dir, clusterID == "" && !old); err != nil {
+		errs = append(errs, err)
+	}
+	if !ok || old {
+		return errs
 	}
 	refuse := func(format string, args ...any) {
 		errs = append(errs, fmt.Errorf("%s %s", dir, fmt.Sprintf(format, args...)))
