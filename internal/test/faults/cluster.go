@@ -23,6 +23,7 @@ import (
 
 // cluster is a set of nodes on loopback addresses of their own.
 type cluster struct {
+	id      string
 	dir     string
 	program string
 	nodes   []*node
@@ -43,7 +44,7 @@ const (
 // newCluster prepares nodes, the first of which are members of one replica set, s1. The others are
 // spare: they belong to s1 as well and are no members of it yet.
 func newCluster(dir, program string, nodes int) (*cluster, error) {
-	c := &cluster{dir: dir, program: program, wires: newWires(), buckets: 60}
+	c := &cluster{id: "faults", dir: dir, program: program, wires: newWires(), buckets: 60}
 	for range 100 {
 		// Every cluster has a network of its own, so that several can run side by side.
 		network := fmt.Sprintf("127.%d.%d.", 1+rand.IntN(254), rand.IntN(255))
@@ -110,14 +111,14 @@ bucket_count: %d
 node:
   name: %s
 cluster:
-  id: faults
+  id: %s
   listen: %s
   advertise: %s
   gossip: %s
   gossip_advertise: %s
   seeds: [%s]
   replica_set: %s
-`, n.addr, data, c.buckets, name, n.internal, n.at(internalFront), n.at(gossipPort), n.at(gossipFront), strings.Join(seeds, ", "), n.set), 0o600)
+`, n.addr, data, c.buckets, name, c.id, n.internal, n.at(internalFront), n.at(gossipPort), n.at(gossipFront), strings.Join(seeds, ", "), n.set), 0o600)
 }
 
 func (n *node) at(port int) string {

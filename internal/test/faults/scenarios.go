@@ -76,6 +76,7 @@ var scenarios = []scenario{
 	{name: "queues", what: "a queue grows from 1 to 16 partitions and back, changes its settings, is paused and resumed, tasks expire and are redriven, while nodes are killed", mortal: true, do: changes},
 	{name: "remove", what: "tasks are purged, cancelled and redriven, some expire, and the queue is deleted and recreated, while nodes are killed", mortal: true, do: removals},
 	{name: "ties", what: "concurrency limits, ordered groups, unique values, schedules, dependencies and dead letters, through 4, 16 and 2 partitions, while nodes are killed", rate: 30, do: ties},
+	{name: "backup", what: "the queues of `ties` are backed up while buckets move between three replica sets, and restored into one node or three; both commands and their nodes are killed", variants: []string{"three", "one"}, spares: 2, rate: 30, before: newSets, do: backups},
 	{name: "operations", what: "operations redrive, move, reprioritise and cancel thousands of tasks, while masters and owners are killed", rate: 30, do: operations},
 	{name: "reload", what: "the master is lost while partitions with many leases are loaded", do: reloads},
 	{name: "lease", what: "the owner of a partition is killed again and again, and an abandoned task must be redelivered", do: abandoned},

@@ -41,6 +41,19 @@ type tied struct {
 
 	adding, working    atomic.Bool
 	producers, workers sync.WaitGroup
+
+	// holding makes workers keep the tasks that they receive.
+	holding  atomic.Bool
+	families []*family // guarded by mu
+	// lenient accepts a history that is too short to have reached a limit or merged an add.
+	lenient bool
+}
+
+// family is a task for the queue joined, and those of limited that it waits for.
+type family struct {
+	parts       []*v1.TaskSpec
+	last        *v1.TaskSpec
+	began, done int64 // when it was being added
 }
 
 // The scenario is paced by its progress, so that a slow machine neither tests less nor is left with a long backlog.
@@ -257,25 +270,37 @@ func (t *tied) fanOut(limited, joined *client) {
 	ref := func(q *tiedQueue, task *v1.TaskSpec) *v1.TaskRef {
 		return &v1.TaskRef{Queue: q.name, Id: task.Id, Key: []string{"", task.Key}[rnd.IntN(2)]}
 	}
-	if rnd.IntN(2) == 0 {
-		for _, part := range parts {
+	batch := rnd.IntN(2) == 0
+	for _, part := range parts {
+		if batch {
+			last.BatchSize++
+			part.Batch = ref(t.joined, last)
+		} else {
 			last.After = append(last.After, ref(t.limited, part))
 		}
-		t.add(limited, parts...)
-		t.add(joined, last)
-		return
 	}
-	for _, part := range parts {
-		last.BatchSize++
-		part.Batch = ref(t.joined, last)
+	f := &family{parts: parts, last: last, began: t.recorder.Now()}
+	t.addFamily(f, limited, joined)
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	f.done, t.families = t.recorder.Now(), append(t.families, f)
+}
+
+func (t *tied) addFamily(f *family, limited, joined *client) {
+	if f.last.GetBatchSize() > 0 {
+		t.add(joined, f.last)
+		t.add(limited, f.parts...)
+	} else {
+		t.add(limited, f.parts...)
+		t.add(joined, f.last)
 	}
-	t.add(joined, last)
-	t.add(limited, parts...)
 }
 
 func (t *tied) work(q *tiedQueue, c *client) {
 	for t.working.Load() && t.ctx.Err() == nil {
 		tasks := c.poll(t.ctx, 6, time.Second)
+		for t.holding.Load() && recorded.Pause(t.ctx, 5*time.Millisecond) {
+		}
 		// Only leases that last for a while can be seen to overlap.
 		recorded.Pause(t.ctx, time.Duration(20+c.rnd.IntN(100))*time.Millisecond)
 		work := recorded.Work{Complete: tasks}
@@ -368,7 +393,7 @@ func (t *tied) judge() {
 		}
 		report, records := t.check(q)
 		t.say("%s: %d times at a limit, %d merged, %d deliveries of dependents; %v", q.name, report.AtLimit, report.Merged, report.Dependent, report)
-		if q == t.limited && report.AtLimit == 0 || q == t.unique && report.Merged == 0 || q == t.joined && report.Dependent == 0 {
+		if !t.lenient && (q == t.limited && report.AtLimit == 0 || q == t.unique && report.Merged == 0) || q == t.joined && report.Dependent == 0 {
 			t.fault("queue %s has not used its feature, so the run proves little", q.name)
 		}
 		t.violations = append(t.violations, report.Violations...)
