@@ -167,6 +167,8 @@ var Switchyard = Rules{
 		"internal/measure/simulate/queue": 5,
 		// Measurements of the store: its speed, moves of buckets, rebalancing.
 		"internal/measure/storebench": 5,
+		// `make bench-backup`.
+		"internal/measure/backupbench": 7,
 		// `make cost`, and its load.
 		"internal/measure/cost": 7,
 		// Load generation for `switchyard bench`, on top of the SDK.

@@ -21,10 +21,7 @@ func TestDirectories_ofEveryReleaseOpenWholeAndDrain(t *testing.T) {
 	if testing.Short() {
 		t.Skip("left out by -short: starts real processes")
 	}
-	program := filepath.Join(t.TempDir(), "switchyard")
-	out, err := exec.Command("go", "build", "-o", program, "../../../cmd/switchyard").CombinedOutput()
-	require.NoError(t, err, "%s", out)
-
+	program := build(t)
 	for _, commit := range releases.Commits() {
 		t.Run(commit, func(t *testing.T) {
 			openStored := func(t *testing.T) upgraded {
@@ -33,6 +30,7 @@ func TestDirectories_ofEveryReleaseOpenWholeAndDrain(t *testing.T) {
 			}
 			t.Run("as it is", func(t *testing.T) { openStored(t).verify() })
 			t.Run("finished", func(t *testing.T) { openStored(t).finish().verify() })
+			t.Run("from a backup", func(t *testing.T) { restoreStored(t, program, commit) })
 			t.Run("just written", func(t *testing.T) {
 				if !*fromHistory {
 					t.Skip("needs -releases")
@@ -46,6 +44,13 @@ func TestDirectories_ofEveryReleaseOpenWholeAndDrain(t *testing.T) {
 			})
 		})
 	}
+}
+
+func build(t *testing.T) (program string) {
+	program = filepath.Join(t.TempDir(), "switchyard")
+	out, err := exec.Command("go", "build", "-o", program, "../../../cmd/switchyard").CombinedOutput()
+	require.NoError(t, err, "%s", out)
+	return program
 }
 
 // upgraded is today's program on the directory of a release.
@@ -80,8 +85,12 @@ func (u upgraded) finish() upgraded {
 	return u
 }
 
-func (u upgraded) verify() {
+// compare asks some of the questions that the release has answered.
+func (u upgraded) compare(wanted func(exchange) bool) {
 	for _, e := range u.Answers {
+		if !wanted(e) {
+			continue
+		}
 		answer := u.ask(e, withZeros)
 		if e.Fleeting && changes("", refusal(codes.NotFound), answer) == nil {
 			continue
@@ -91,6 +100,10 @@ func (u upgraded) verify() {
 		}
 		assert.Empty(u.t, changes("", lasting(e.Answer), answer), "%s%s %s", e.Command, e.Method, e.Request)
 	}
+}
+
+func (u upgraded) verify() {
+	u.compare(func(exchange) bool { return true })
 	for _, e := range u.Steps {
 		require.Empty(u.t, changes("", e.Answer, u.ask(e, withZeros)), "%s%s %s", e.Command, e.Method, e.Request)
 	}
