@@ -27,6 +27,8 @@ type task struct {
 	orphans []*Record // under a token that was not delivered
 	// outdated is the earliest moment at which it can have been superseded, or 0.
 	outdated int64
+	// replacers are the adds of other tasks that may have given it their start time.
+	replacers []*Record
 }
 
 type checker struct {
@@ -184,7 +186,8 @@ func (c *checker) checkOrigin(t *task) {
 			c.violate(Invented, t.id, "%s; nobody had added it", c.tell(l.Record))
 			continue
 		}
-		if added := find(t.adds, func(a *Record) bool { return a.Deadline > l.End+c.slack }); added != nil {
+		advanced := find(t.replacers, func(a *Record) bool { return a.Start <= l.End && a.Deadline <= l.End+c.slack }) != nil
+		if added := find(t.adds, func(a *Record) bool { return a.Deadline > l.End+c.slack }); added != nil && !advanced {
 			c.violate(Early, t.id, "%s; it was added for %s", c.tell(l.Record), c.at(added.Deadline))
 		}
 		if l.Sum == 0 {

@@ -101,6 +101,11 @@ func TestCheck_onlyANewerTaskExcusesOneThatIsGone(t *testing.T) {
 	replace := Record{Unique: "v", Mode: UntilStarted, Replaces: true}
 	judged(t, right, Options{}, added("a", 0, replace), added("b", 30, replace), ran("b", 40, 50))
 	judged(t, Lost, Options{}, added("a", 0, replace), ran("a", 10, 20), added("b", 30, replace))
+
+	later, merged := replace, replace
+	later.Deadline, merged.Into = ms(1000), "a"
+	judged(t, Early, Options{}, added("a", 0, later), ran("a", 40, 50))
+	judged(t, right, Options{}, added("a", 0, later), added("b", 30, merged), ran("a", 40, 50))
 }
 
 func TestCheck_eachFireAddsOneTask(t *testing.T) {

@@ -46,11 +46,16 @@ func (c *checker) checkUnique(tasks []*task) {
 	}
 }
 
-// noteHeirs finds the tasks that newer ones may have superseded.
+// noteHeirs finds the tasks that newer ones may have replaced or superseded.
 func (c *checker) noteHeirs(tasks []*task) {
 	for _, group := range groupBy(tasks, uniqueName) {
 		for _, t := range group {
 			for _, add := range group {
+				for _, a := range add.adds {
+					if add != t && a.Replaces && a.Mode == UntilStarted && (a.Outcome == Merged && a.Into == t.id || a.Outcome == Unknown) {
+						t.replacers = append(t.replacers, a)
+					}
+				}
 				s := add.spec()
 				// An add without an answer may have become a task too, and a merged one has not.
 				if add != t && s.Replaces && s.Outcome != Merged && add.existed() > t.spec().Start {
