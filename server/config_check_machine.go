@@ -87,7 +87,7 @@ func (k *configCheck) checkPeers() {
 		remote = slices.ContainsFunc(resolve("cluster.seeds", seed), func(ip net.IP) bool { return !ip.IsLoopback() }) || remote
 	}
 	own := cmp.Or(cl.GossipAdvertise, cl.Gossip)
-	if ips := resolve("cluster.gossip_advertise", own); remote && slices.ContainsFunc(ips, net.IP.IsLoopback) {
+	if ips := resolve("cluster.gossip_advertise", own); remote && !anyHost(cl.Gossip) && slices.ContainsFunc(ips, net.IP.IsLoopback) {
 		k.warnf("cluster.gossip_advertise: here %s is a loopback address, which other machines cannot reach; use an IP address, or correct /etc/hosts", own)
 	}
 }

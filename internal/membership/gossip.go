@@ -247,6 +247,10 @@ func (o Options) config(ctx context.Context, g *gossip) (*memberlist.Config, err
 			_ = t.Shutdown()
 			return nil, err
 		}
+		// Debian maps a machine's own name to 127.0.1.1.
+		if name, _, _ := net.SplitHostPort(o.Advertise); net.ParseIP(name) == nil && net.ParseIP(c.AdvertiseAddr).IsLoopback() && net.ParseIP(host).IsUnspecified() {
+			c.AdvertiseAddr = cmp.Or(g.names.towards(ctx, o.Seeds), c.AdvertiseAddr)
+		}
 		if c.AdvertisePort == 0 {
 			c.AdvertisePort = c.BindPort
 		}

@@ -78,6 +78,24 @@ func (r resolver) own(ctx context.Context, address string) (ip string, port int,
 	}
 }
 
+// towards returns the address from which this machine would reach the first seed that is not on loopback, or "".
+func (r resolver) towards(ctx context.Context, seeds []string) string {
+	for _, seed := range seeds {
+		addresses, _ := r.all(ctx, seed, "0.0.0.0:0") // The next seed may do.
+		for _, address := range addresses {
+			c, err := net.Dial("udp", address) // This sends nothing.
+			if err != nil {
+				continue
+			}
+			c.Close()
+			if from := c.LocalAddr().(*net.UDPAddr).IP; !from.IsLoopback() {
+				return from.String()
+			}
+		}
+	}
+	return ""
+}
+
 // preferred picks from a host's addresses. All nodes must come to the same kind, and every network has IPv4.
 func preferred(all []netip.Addr) netip.Addr {
 	return all[max(slices.IndexFunc(all, func(a netip.Addr) bool { return a.Unmap().Is4() }), 0)].Unmap()

@@ -63,16 +63,8 @@ func TestPage_leadsToASecureClusterWithNightlyBackups(t *testing.T) {
 	})
 	t.Run("with names", func(t *testing.T) {
 		desk, nodes := newSite(t, root, deb, 3)
-		for i, n := range nodes {
-			n.run(fmt.Sprintf("sed -i s/127.0.1.1/10.0.0.%d/ /etc/hosts", i+1))
-		}
 		desk.runAs(operator, strings.ReplaceAll(commands(t), "10.0.0.", "node"))
 		checkCluster(t, desk, nodes)
-
-		// The page warns of this.
-		nodes[0].run("sed -i s/10.0.0.1/127.0.1.1/ /etc/hosts; systemctl restart switchyard")
-		require.Contains(t, nodes[0].run("switchyard config check /etc/switchyard/switchyard.yaml"), "is a loopback address")
-		desk.await("{ runuser --login " + operator + " --command 'switchyard doctor' || true; } | grep 'n1: it tells other nodes to reach it at 127.0.1.1'")
 	})
 }
 
