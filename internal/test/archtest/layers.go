@@ -206,7 +206,7 @@ var Switchyard = Rules{
 		"cmd":                       {"cmd"},
 	},
 	Pure: []string{
-		"balance", "internal/access", "internal/backup/record", "internal/diagnose/errorgroup", "internal/diagnose/finding", "internal/diagnose/forecast",
+		"balance", "internal/access", "internal/backup/record", "internal/doctor", "internal/diagnose/errorgroup", "internal/diagnose/finding", "internal/diagnose/forecast",
 		"internal/diagnose/lag", "internal/feature", "internal/matching/allowance", "internal/matching/bound",
 		"internal/matching/bulk", "internal/matching/delivery", "internal/matching/depend", "internal/matching/keygate",
 		"internal/matching/keyhome", "internal/matching/meter", "internal/matching/partition", "internal/matching/routing",

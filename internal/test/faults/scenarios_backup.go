@@ -41,14 +41,7 @@ func backups(r *run) {
 	t.schedule("tick")
 	r.end = r.end.Add(time.Since(time.Unix(0, r.harmed)))
 
-	moving, stopMoving := context.WithCancel(r.ctx)
-	var mover sync.WaitGroup
-	rnd := r.fork()
-	mover.Go(func() {
-		for recorded.Pause(moving, time.Duration(rnd.IntN(1000))*time.Millisecond) {
-			r.send(fmt.Sprint("s", 1+rnd.IntN(3)))
-		}
-	})
+	stopMoving := r.keepMoving()
 	var all []taken
 	for (r.more() || len(all) < leastBackups) && r.ctx.Err() == nil {
 		recorded.Pause(r.ctx, time.Duration(200+r.rnd.IntN(800))*time.Millisecond)
@@ -56,12 +49,11 @@ func backups(r *run) {
 			all = append(all, b)
 		}
 	}
-	stopMoving()
 	t.adding.Store(false)
 	t.producers.Wait()
 	t.working.Store(false)
 	t.workers.Wait()
-	mover.Wait()
+	stopMoving()
 
 	// Whatever is listed must be whole, including what a killed command has left.
 	if _, err := r.switchyard(r.ctx, r.nodes[0], "backup", "verify", "--all"); err != nil || len(all) == 0 {
@@ -70,6 +62,22 @@ func backups(r *run) {
 	}
 	if err := t.restore(all[r.rnd.IntN(len(all))]); err != nil {
 		r.fault("%v", err)
+	}
+}
+
+// keepMoving sends all buckets to one of three replica sets after another, until stop is called.
+func (r *run) keepMoving() (stop func()) {
+	ctx, cancel := context.WithCancel(r.ctx)
+	var mover sync.WaitGroup
+	rnd := r.fork()
+	mover.Go(func() {
+		for to := rnd.IntN(3); recorded.Pause(ctx, time.Duration(rnd.IntN(1000))*time.Millisecond); to = (to + 1 + rnd.IntN(2)) % 3 {
+			r.send(fmt.Sprint("s", 1+to))
+		}
+	})
+	return func() {
+		cancel()
+		mover.Wait()
 	}
 }
 
@@ -224,6 +232,10 @@ func (r *run) startTarget(dir, program string, three bool) (err error) {
 // restoreInto runs "restore" until it is through. At first it kills the command or a node, ever later. The target must then be
 // empty, refuse clients, or have everything, which the histories show afterwards.
 func (t *tied) restoreInto(target *run, b taken) error {
+	// A cluster that has bootstrapped itself begins by rebalancing.
+	if len(target.nodes) > 1 {
+		defer target.keepMoving()()
+	}
 	for after := 20 * time.Millisecond; t.ctx.Err() == nil; after += after / 2 {
 		ctx, kill := context.WithCancel(t.ctx)
 		var harm sync.WaitGroup
