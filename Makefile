@@ -189,6 +189,10 @@ kubernetes: ## The Helm chart against a real API server, and its pods as process
 deployment: ## The commands of docs/deploy.md, from the package to a secure cluster with backups
 	$(GO) test -count=1 -timeout 30m ./internal/test/deploy -deploy
 
+.PHONY: backups
+backups: ## Backups in S3, against SeaweedFS, whose program weed must be on PATH
+	$(GO) test -count=1 ./internal/backup/archive -run S3 -s3
+
 .PHONY: attacks
 attacks: ## Hostile clients against a real process: its resident memory must stay within the budget
 	$(GO) test -count=1 -v -run TestAttacks ./internal/test/crashtest -attacks
@@ -214,7 +218,7 @@ screenshots: build ## The console's pictures in docs/img, after a company has wo
 	cd $(BROWSER_MODULE) && $(GO) run ./screenshots -binary $(abspath $(BIN)/switchyard) -out $(abspath docs/img) -time $(or $(WORK),1h)
 
 .PHONY: verify
-verify: deep attacks proxies browser chaos model mutants schedules upgrades packages kubernetes deployment ## What takes too long for make test: make verify RUNS=5 BESIDE=2
+verify: deep attacks backups proxies browser chaos model mutants schedules upgrades packages kubernetes deployment ## What takes too long for make test: make verify RUNS=5 BESIDE=2
 
 .PHONY: fuzz
 fuzz: ## Run every fuzz test for FUZZTIME
@@ -245,6 +249,10 @@ bench-rebalance: ## How long an added replica set takes to fill, and what traffi
 	$(GO) run ./internal/measure/storebench rebalance
 	$(GO) run ./internal/measure/storebench rebalance -members 3
 	$(GO) run ./internal/measure/storebench rebalance -rows 10 -load
+
+.PHONY: bench-backup
+bench-backup: build ## What a backup of 5 million tasks costs producers, the size of the next one, and restores
+	$(GO) run ./internal/measure/backupbench -program $(abspath $(BIN)/switchyard)
 
 .PHONY: check-bench
 check-bench: ## Build and vet the comparison with others (a module of its own, many dependencies)

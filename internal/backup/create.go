@@ -25,7 +25,11 @@ import (
 // maxStall is how long snapshots are kept for a caller that takes no rows.
 const maxStall = 10 * time.Minute
 
-func (s *Service) CreateBackup(_ *v1.CreateBackupRequest, stream v1.BackupService_CreateBackupServer) error {
+func (s *Service) CreateBackup(req *v1.CreateBackupRequest, stream v1.BackupService_CreateBackupServer) error {
+	limit := Throttle{BytesPerSecond: req.GetBytesPerSecond()}
+	if limit.BytesPerSecond != 0 && limit.BytesPerSecond < MinRate {
+		return invalid("bytes_per_second must be 0 or at least %d", MinRate)
+	}
 	ctx, cancel := context.WithCancel(stream.Context())
 	defer cancel()
 	if st, err := s.refresh(ctx, router.CallMR); err != nil {
@@ -64,6 +68,9 @@ func (s *Service) CreateBackup(_ *v1.CreateBackupRequest, stream v1.BackupServic
 				}
 			}
 			moved.Store(true)
+			if err := limit.Wait(ctx, len(page.GetRows())); err != nil {
+				return admin.UserError(err)
+			}
 		}
 	}
 	return stream.Send(&v1.CreateBackupResponse{Counts: counts})

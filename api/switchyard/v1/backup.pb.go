@@ -229,9 +229,11 @@ func (x *BackupCounts) GetApiKeys() int64 {
 }
 
 type CreateBackupRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// How fast the rows are read, at least 65,536; 0 for no limit.
+	BytesPerSecond int64 `protobuf:"varint,1,opt,name=bytes_per_second,json=bytesPerSecond,proto3" json:"bytes_per_second,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *CreateBackupRequest) Reset() {
@@ -262,6 +264,13 @@ func (x *CreateBackupRequest) ProtoReflect() protoreflect.Message {
 // Deprecated: Use CreateBackupRequest.ProtoReflect.Descriptor instead.
 func (*CreateBackupRequest) Descriptor() ([]byte, []int) {
 	return file_switchyard_v1_backup_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *CreateBackupRequest) GetBytesPerSecond() int64 {
+	if x != nil {
+		return x.BytesPerSecond
+	}
+	return 0
 }
 
 type CreateBackupResponse struct {
@@ -933,8 +942,9 @@ const file_switchyard_v1_backup_proto_rawDesc = "" +
 	"\x04rows\x18\x01 \x01(\x03R\x04rows\x12\x14\n" +
 	"\x05tasks\x18\x02 \x01(\x03R\x05tasks\x12\x16\n" +
 	"\x06queues\x18\x03 \x01(\x03R\x06queues\x12\x19\n" +
-	"\bapi_keys\x18\x04 \x01(\x03R\aapiKeys\"\x15\n" +
-	"\x13CreateBackupRequest\"\x94\x01\n" +
+	"\bapi_keys\x18\x04 \x01(\x03R\aapiKeys\"?\n" +
+	"\x13CreateBackupRequest\x12(\n" +
+	"\x10bytes_per_second\x18\x01 \x01(\x03R\x0ebytesPerSecond\"\x94\x01\n" +
 	"\x14CreateBackupResponse\x123\n" +
 	"\x06source\x18\x01 \x01(\v2\x1b.switchyard.v1.BackupSourceR\x06source\x12\x12\n" +
 	"\x04rows\x18\x02 \x01(\fR\x04rows\x123\n" +

@@ -11,7 +11,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/cli"
+	"github.com/switchyard-dev/switchyard/internal/backup"
 	"github.com/switchyard-dev/switchyard/internal/backup/archive"
+	"github.com/switchyard-dev/switchyard/internal/input"
 	"github.com/switchyard-dev/switchyard/internal/text"
 	"github.com/switchyard-dev/switchyard/internal/textfile"
 )
@@ -115,6 +117,18 @@ func (p *place) showProgress(verb string, ar *archive.Archive, total int64) (end
 		}
 		return fmt.Sprintf("%s, %s/s", line, size(int64(float64(done)/time.Since(began).Seconds())))
 	}).End
+}
+
+// parseRate reads the value of --rate, in bytes per second. 0 means no limit.
+func parseRate(text string) (int64, error) {
+	if input.Is(text, "unlimited") {
+		return 0, nil
+	}
+	rate, err := input.Size[int64](strings.TrimSuffix(strings.TrimSpace(text), "/s"))
+	if err != nil || rate != 0 && rate < backup.MinRate {
+		return 0, cli.Usagef("--rate is %.40q; use a size per second of at least 64KiB, such as 32MiB, or unlimited", text)
+	}
+	return rate, nil
 }
 
 func size(n int64) string { return cli.BytesText(uint64(max(n, 0))) }

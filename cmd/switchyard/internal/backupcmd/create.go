@@ -50,20 +50,23 @@ unaffected. It needs the admin right.`,
 				if err := cmp.Or(noMore(extra), err); err != nil {
 					return err
 				}
-				return p.create(ctx, ar, full, &limit)
+				return p.create(ctx, ar, full, limit)
 			})
 		},
 	})
-	c.Flags().StringVar(&rate, "rate", "32MiB", "read at most this `SIZE` per second, or unlimited")
+	c.Flags().StringVar(&rate, "rate", "16MiB", "read at most this `SIZE` per second, or unlimited")
 	c.Flags().BoolVar(&full, "full", false, "store all rows again, without reading the previous backup")
 	return c
 }
 
-func (p *place) create(ctx context.Context, ar *archive.Archive, full bool, limit *throttle) error {
+func (p *place) create(ctx context.Context, ar *archive.Archive, full bool, rate int64) error {
 	a, began := p.a, time.Now()
 	// A wrong address or credential is reported before the location is touched.
 	if _, err := v1.NewBackupServiceClient(a.Admin()).DescribeBackups(ctx, &v1.DescribeBackupsRequest{}); err != nil {
 		return explain(a, err)
+	}
+	if rate > 0 {
+		yield()
 	}
 	var m *archive.Manifest
 	for attempt, pause := 1, pace.Doubling(2*time.Second, 10*time.Second); ; attempt++ {
@@ -72,7 +75,7 @@ func (p *place) create(ctx context.Context, ar *archive.Archive, full bool, limi
 		var begun bool
 		m, err = ar.Create(ctx, full, func(ctx context.Context, add func([]byte) error) (s archive.Source, n archive.Counts, err error) {
 			err = a.WithBackups(func(client v1.BackupServiceClient) error {
-				err := fetch(ctx, client, &s, &n, func(rows []byte) error { return cmp.Or(add(rows), limit.wait(ctx, len(rows))) })
+				err := fetch(ctx, client, rate, &s, &n, add)
 				begun = status.Code(err) == codes.Unavailable && !s.Time.IsZero() || errors.Is(err, errSilent)
 				return err
 			})
@@ -97,12 +100,12 @@ func (p *place) create(ctx context.Context, ar *archive.Archive, full bool, limi
 }
 
 // fetch receives a backup.
-func fetch(ctx context.Context, client v1.BackupServiceClient, s *archive.Source, n *archive.Counts, add func([]byte) error) error {
+func fetch(ctx context.Context, client v1.BackupServiceClient, rate int64, s *archive.Source, n *archive.Counts, add func([]byte) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	silence := time.AfterFunc(maxSilence, func() { cancel(errSilent) })
 	defer silence.Stop()
-	stream, err := client.CreateBackup(ctx, &v1.CreateBackupRequest{})
+	stream, err := client.CreateBackup(ctx, &v1.CreateBackupRequest{BytesPerSecond: rate})
 	if err != nil {
 		return err
 	}

@@ -15,6 +15,7 @@ import (
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/cli"
+	"github.com/switchyard-dev/switchyard/internal/backup"
 	"github.com/switchyard-dev/switchyard/internal/backup/archive"
 	"github.com/switchyard-dev/switchyard/internal/text"
 )
@@ -55,7 +56,7 @@ See docs/backups.md.`,
 				if err != nil {
 					return err
 				}
-				return p.restore(ctx, ar, m, paused, &limit)
+				return p.restore(ctx, ar, m, paused, &backup.Throttle{BytesPerSecond: limit})
 			})
 		},
 	})
@@ -90,7 +91,7 @@ type restoredView struct {
 	Paused bool `json:"paused"`
 }
 
-func (p *place) restore(ctx context.Context, ar *archive.Archive, m *archive.Manifest, paused bool, limit *throttle) error {
+func (p *place) restore(ctx context.Context, ar *archive.Archive, m *archive.Manifest, paused bool, limit *backup.Throttle) error {
 	a := p.a
 	begin := &v1.RestoreBackupRequest_Begin{Id: m.ID, Paused: paused, CheckOnly: true, Source: &v1.BackupSource{
 		Cluster: m.Cluster, BucketCount: m.BucketCount, FeatureLevel: m.FeatureLevel, Time: timestamppb.New(m.Time), Version: m.Version,
@@ -111,7 +112,7 @@ func (p *place) restore(ctx context.Context, ar *archive.Archive, m *archive.Man
 		defer p.showProgress("restoring "+m.ID, ar, m.Bytes)()
 		err := ar.Read(ctx, m, func(records []byte) error {
 			for rows := range slices.Chunk(records, requestBytes) {
-				if err := cmp.Or(c.send(&v1.RestoreBackupRequest{Step: &v1.RestoreBackupRequest_Rows{Rows: rows}}), limit.wait(ctx, len(rows))); err != nil {
+				if err := cmp.Or(c.send(&v1.RestoreBackupRequest{Step: &v1.RestoreBackupRequest_Rows{Rows: rows}}), limit.Wait(ctx, len(rows))); err != nil {
 					return err
 				}
 			}
