@@ -33,6 +33,7 @@ const (
 // The functions in the store. What they do with given arguments must never change.
 const (
 	fnCreate = "access.key.create"
+	fnBeside = "access.key.beside_root"
 	fnFirst  = "access.key.first"
 	fnRevoke = "access.key.revoke"
 	fnUse    = "access.key.use"
@@ -63,6 +64,7 @@ var (
 // Register adds the functions to a store's registry.
 func Register(r *storage.Registry) {
 	r.RegisterVersioned(fnCreate, create, known)
+	r.RegisterVersioned(fnBeside, createBesideRoot, known)
 	r.RegisterVersioned(fnFirst, createFirst, known)
 	r.RegisterVersioned(fnRevoke, revoke, known)
 	r.RegisterVersioned(fnUse, use, known)
@@ -81,7 +83,12 @@ func known(args []byte) error {
 const idBytes = 8
 
 // create adds a key. Its arguments are version | id | row.
-func create(tx *storage.Tx, args []byte) ([]byte, error) {
+func create(tx *storage.Tx, args []byte) ([]byte, error) { return add(tx, args, true) }
+
+// createBesideRoot is create for a node with a root key, through which keys can always be managed.
+func createBesideRoot(tx *storage.Tx, args []byte) ([]byte, error) { return add(tx, args, false) }
+
+func add(tx *storage.Tx, args []byte, needsAdmin bool) ([]byte, error) {
 	if len(args) < 1+idBytes+rowHead {
 		return nil, errors.New("access: the arguments are too short")
 	}
@@ -92,7 +99,7 @@ func create(tx *storage.Tx, args []byte) ([]byte, error) {
 		return nil, err
 	case count >= maxKeys:
 		return nil, errTooMany
-	case admins == 0 && row[1]&flagAdmin == 0:
+	case needsAdmin && admins == 0 && row[1]&flagAdmin == 0:
 		return nil, errFirst
 	}
 	return nil, tx.Put(space, hash, id, row)

@@ -19,6 +19,7 @@ import (
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/access"
+	"github.com/switchyard-dev/switchyard/internal/feature"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/router"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
@@ -47,6 +48,8 @@ type Options struct {
 	File string
 	// Root is a key that is always valid, with all rights; empty for none.
 	Root string
+	// Level is the feature level; nil for the newest.
+	Level *feature.Gate
 	// Logger gets what goes wrong. Required.
 	Logger *slog.Logger
 }
@@ -205,6 +208,9 @@ func (s *Service) list(ctx context.Context) (found []stored, m marks, err error)
 }
 
 func (s *Service) CreateKey(ctx context.Context, req *v1.CreateKeyRequest) (*v1.CreateKeyResponse, error) {
+	if s.root != nil && s.opts.Level.Level() >= feature.ExtensibleRows {
+		return s.createWith(ctx, fnBeside, req)
+	}
 	return s.createWith(ctx, fnCreate, req)
 }
 
