@@ -32,13 +32,18 @@ func (s *Service) CreateBackup(req *v1.CreateBackupRequest, stream v1.BackupServ
 	}
 	ctx, cancel := context.WithCancel(stream.Context())
 	defer cancel()
-	if st, err := s.refresh(ctx, router.CallMR); err != nil {
+	st, err := s.refresh(ctx, router.CallMR)
+	if err != nil {
 		return admin.UserError(err)
 	} else if st.restoring() {
 		return refused("a backup is being restored here; finish the restore, or give up with: switchyard restore --abort")
 	}
 	if err := s.o.Migrating(); err != nil {
 		return err
+	}
+	store, err := s.identify(ctx, st)
+	if err != nil {
+		return admin.UserError(err)
 	}
 	c, err := s.takeCut(ctx)
 	if err != nil {
@@ -48,7 +53,7 @@ func (s *Service) CreateBackup(req *v1.CreateBackupRequest, stream v1.BackupServ
 	var moved atomic.Bool
 	go s.keepCut(ctx, c, &moved)
 
-	source := &v1.BackupSource{Cluster: s.o.Cluster, Time: timestamppb.New(c.time), Version: version.String(), FeatureLevel: uint32(s.o.Level.Level())}
+	source := &v1.BackupSource{Cluster: s.o.Cluster, Store: store, Time: timestamppb.New(c.time), Version: version.String(), FeatureLevel: uint32(s.o.Level.Level())}
 	for _, set := range c.sets {
 		source.BucketCount, source.FeatureLevel = set.GetBucketCount(), max(source.GetFeatureLevel(), set.GetFeatureLevel())
 	}

@@ -20,16 +20,18 @@ const format = 1
 
 // The functions in the store, with the rest of their arguments. What they do with given arguments must never change.
 const (
-	fnPut     = "backup.put"     // key 1 | message
-	fnAdvance = "backup.advance" // length 4 | old v1.StoredRestore | new one
-	fnLoad    = "backup.load"    // attempt 8 | records
-	fnWipe    = "backup.wipe"    // attempt 8 | spaces
-	fnUsed    = "backup.used"    // a read without arguments; returns the spaces that keep a store from being empty
+	fnPut      = "backup.put"      // key 1 | message
+	fnIdentify = "backup.identify" // an ID, unless the store has one; returns the store's
+	fnAdvance  = "backup.advance"  // length 4 | old v1.StoredRestore | new one
+	fnLoad     = "backup.load"     // attempt 8 | records
+	fnWipe     = "backup.wipe"     // attempt 8 | spaces
+	fnUsed     = "backup.used"     // a read without arguments; returns the spaces that keep a store from being empty
 )
 
 // Register adds the functions of this package to a store's registry.
 func Register(r *storage.Registry) {
 	r.RegisterVersioned(fnPut, put, known)
+	r.RegisterVersioned(fnIdentify, identify, known)
 	r.RegisterRestore(fnAdvance, advance, known)
 	r.RegisterRestore(fnLoad, load, known)
 	r.RegisterRestore(fnWipe, wipe, known)
@@ -54,6 +56,16 @@ func put(tx *storage.Tx, args []byte) ([]byte, error) {
 		return nil, errArguments
 	}
 	return nil, tx.Put(stateSpace, stateHash, args[1:2], append([]byte{format}, args[2:]...))
+}
+
+func identify(tx *storage.Tx, args []byte) ([]byte, error) {
+	if len(args) < 2 {
+		return nil, errArguments
+	}
+	if row, _, err := tx.Get(stateSpace, []byte{keyStore}); err != nil || len(row) > 1 {
+		return bytes.Clone(bytes.TrimPrefix(row, []byte{format})), err
+	}
+	return bytes.Clone(args[1:]), tx.Put(stateSpace, stateHash, []byte{keyStore}, args)
 }
 
 func appendSized(b, field []byte) []byte {

@@ -26,8 +26,6 @@ const (
 	callsAtOnce = 8
 	// maxKeyBytes limits the API keys of a backup, which stay in memory until its end.
 	maxKeyBytes = 512 << 20
-	// PausedBy is who has paused the queues of a restore.
-	PausedBy = "restore"
 )
 
 // loader writes the rows of one attempt.
@@ -91,6 +89,9 @@ func (l *loader) adapt(r record.Record) error {
 	case stateSpace, keys.SpaceMarks:
 		return nil
 	case keys.SpaceKeys, keys.SpaceUses:
+		if l.begin.GetWithoutApiKeys() {
+			return nil
+		}
 		if l.keys = r.Append(l.keys); len(l.keys) > maxKeyBytes {
 			return invalid("the API keys have more than %d bytes", maxKeyBytes)
 		}
@@ -98,7 +99,7 @@ func (l *loader) adapt(r record.Record) error {
 	case rows.SpaceQueues:
 		// A damaged row stays as it is. No task of its queue is delivered either way.
 		if l.begin.GetPaused() {
-			if paused, err := queues.PausedRow(value, PausedBy, time.Now()); err == nil {
+			if paused, err := queues.PausedRow(value, pausedBy, time.Now()); err == nil {
 				r = r.WithRow(paused)
 			}
 		}

@@ -3,6 +3,7 @@ package backup
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"math/rand/v2"
 	"slices"
@@ -30,9 +31,6 @@ const noticeTime = 4 * readEveryRestoring
 func refused(format string, args ...any) error {
 	return reason.New(codes.FailedPrecondition, reason.RestoreRefused, nil, format, args...)
 }
-
-var errNotEmpty = refused("the store is not empty, and a restore overwrites nothing; " +
-	"restore into nodes with new data directories, and keep producers and workers away until it is done")
 
 func (s *Service) RestoreBackup(stream v1.BackupService_RestoreBackupServer) error {
 	return admin.UserError(s.restore(stream))
@@ -122,10 +120,15 @@ func (s *Service) settled(ctx context.Context) (*v1.StoredRestore, error) {
 
 func (s *Service) checkEmpty(ctx context.Context) error {
 	used, err := s.used(ctx)
-	if err == nil && len(used) > 0 {
-		return errNotEmpty
+	if err != nil || len(used) == 0 {
+		return err
 	}
-	return err
+	some, _ := s.queuesIn(ctx, used, 1, func(*v1.StoredQueue) bool { return true }) // It is only for the message.
+	what := "it has namespaces or other rows; restore into nodes with new data directories"
+	for _, q := range some {
+		what = fmt.Sprintf("it has queue %q in namespace %q; stop its producers and workers, and delete all queues or use nodes with new data directories", q.GetQueue(), q.GetNamespace())
+	}
+	return refused("the store is not empty, and a restore overwrites nothing: %s", what)
 }
 
 // used returns the buckets that have rows, with the spaces of these.

@@ -186,7 +186,7 @@ func TestRestore_keepsTheRowOfAClientThatCameAfterTheCheck(t *testing.T) {
 	require.NoError(t, x.put(1))
 	own := x.rows()
 	_, err := x.begin(t.Context(), nil, "id")
-	require.ErrorIs(t, err, errNotEmpty)
+	require.ErrorContains(t, err, "not empty")
 	assert.Equal(t, own, x.rows())
 
 	// The same if the node stops while it closes the replica sets, and an operator gives up.

@@ -15,6 +15,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/admin"
 	"github.com/switchyard-dev/switchyard/internal/feature"
 	"github.com/switchyard-dev/switchyard/internal/frontend"
+	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/shard/router"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 	"github.com/switchyard-dev/switchyard/retry/pace"
@@ -32,6 +33,7 @@ const (
 // Options of New. All are required.
 type Options struct {
 	Router *router.Router
+	Queues *queues.Queues
 	// Cluster names the store; see v1.BackupSource.
 	Cluster string
 	Level   *feature.Gate

@@ -3,10 +3,14 @@ package backup
 import (
 	"context"
 	"errors"
+	"fmt"
+	"math/rand/v2"
 
 	"google.golang.org/protobuf/proto"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/feature"
+	"github.com/switchyard-dev/switchyard/internal/frontend"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/router"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
@@ -19,12 +23,14 @@ const (
 
 	keyLast    = 'l' // format | v1.RecordedBackup
 	keyRestore = 'r' // format | v1.StoredRestore
+	keyStore   = 's' // format | the store's random ID, from its first backup on
 )
 
-// state is what the rows say. Both may be missing.
+// state is what the rows say. Each may be missing.
 type state struct {
 	last    *v1.RecordedBackup
 	restore *v1.StoredRestore
+	store   string
 }
 
 func (st *state) restoring() bool {
@@ -52,6 +58,8 @@ func (s *Service) read(ctx context.Context, mode router.Mode) (st *state, err er
 			case string(keyLast):
 				st.last = &v1.RecordedBackup{}
 				bad = decode(row, st.last)
+			case string(keyStore):
+				st.store = string(row[min(1, len(row)):])
 			case string(keyRestore):
 				st.restore = &v1.StoredRestore{}
 				bad = decode(row, st.restore)
@@ -77,6 +85,15 @@ func (s *Service) put(ctx context.Context, key byte, m proto.Message) error {
 		_, err = s.call(ctx, s.stateBucket(), fnPut, args)
 	}
 	return err
+}
+
+// identify returns the ID of the store, after giving it one if it can.
+func (s *Service) identify(ctx context.Context, st *state) (string, error) {
+	if st.store != "" || frontend.Require(s.o.Level, feature.Restores) != nil {
+		return st.store, nil
+	}
+	id, err := s.call(ctx, s.stateBucket(), fnIdentify, fmt.Appendf([]byte{format}, "%08x", rand.Uint32()))
+	return string(id), err
 }
 
 // advance stores a later state of the restore. It fails with errTakenOver if that does not follow from the stored one.

@@ -25,7 +25,7 @@ func judgeNodes(r *report, f Facts) string {
 			r.add(Error, m.Name, "remove its name from the loopback line of its /etc/hosts, or set cluster.gossip_advertise to its IP address; then restart it",
 				"it tells other nodes to reach it at %s", m.Node.LoopbackGossip)
 		case m.Node.NotReady != "":
-			r.add(Error, m.Name, "if it has just started, wait; otherwise read its log", "it is not ready: %s", m.Node.NotReady)
+			r.add(Error, m.Name, "do what it says, or read its log; a node that has just started may only need time", "it is not ready: %s", m.Node.NotReady)
 		}
 	}
 	return when(true, "%s ready", text.Counted(len(f.Members), "node is", "nodes are"))

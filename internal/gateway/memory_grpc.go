@@ -17,6 +17,7 @@ import (
 	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/api/reason"
 	"github.com/switchyard-dev/switchyard/internal/budget"
+	"github.com/switchyard-dev/switchyard/internal/method"
 	"github.com/switchyard-dev/switchyard/internal/port"
 )
 
@@ -88,7 +89,8 @@ func meterStreaming(limits api.Limits, g Gate) grpc.StreamServerInterceptor {
 			return reason.New(codes.ResourceExhausted, reason.Overloaded, nil,
 				"this connection has reached its limit of %d streaming calls; close one, or use another connection", limit)
 		}
-		s := &meteredStream{stream, received{cost: costOf(info.FullMethod, limits), account: from.Account}}
+		m := method.Named(info.FullMethod)
+		s := &meteredStream{stream, received{cost: costOf(info.FullMethod, limits), account: from.Account}, m != nil && m.Is(method.Paced)}
 		defer s.in.release()
 		if ctx := stream.Context(); !isHealth(info.FullMethod) && !g.knows(ctx) && g.mayWait(ctx) {
 			if err := s.RecvMsg(nil); err != nil {
@@ -102,14 +104,20 @@ func meterStreaming(limits api.Limits, g Gate) grpc.StreamServerInterceptor {
 // meteredStream is a call with one request and many responses.
 type meteredStream struct {
 	grpc.ServerStream
-	in received
+	in    received
+	paced bool
 }
 
 func (s *meteredStream) RecvMsg(m any) error {
 	return s.in.read(m, func(any) error { return receive(s.ServerStream, &s.in) })
 }
 
-func (s *meteredStream) SendMsg(m any) error { return send(s.ServerStream, m) }
+func (s *meteredStream) SendMsg(m any) error {
+	if s.paced {
+		return s.ServerStream.SendMsg(m)
+	}
+	return send(s.ServerStream, m)
+}
 
 // rawStream is implemented by the streams of gRPC's transport. Despite its name, the method fills a slice of any length.
 type rawStream interface{ ReadMessageHeader([]byte) error }

@@ -68,6 +68,9 @@ const (
 	NeedsKeys
 	// Streams marks methods whose responses cannot be withheld if keys turn up during the call.
 	Streams
+	// Paced methods let an administrator read for as long as it takes. Their responses do not count against the memory budget,
+	// which would close the connection; gRPC's flow control allows only about two at a time.
+	Paced
 )
 
 // byName has each method under its full and its short name.

@@ -99,10 +99,11 @@ var All = []*Method{
 
 	{Name: v1.BackupService_DescribeBackups_FullMethodName, Right: access.Operate, Scope: ToCluster, Redact: None},
 	// A backup has all payloads, and the hashes of all keys.
-	{Name: v1.BackupService_CreateBackup_FullMethodName, Right: access.Admin, Scope: ToCluster, Traits: Streams | NeedsKeys, Redact: None, Action: "make a backup"},
+	{Name: v1.BackupService_CreateBackup_FullMethodName, Right: access.Admin, Scope: ToCluster, Traits: Streams | NeedsKeys | Paced, Redact: None, Action: "make a backup"},
 	{Name: v1.BackupService_RecordBackup_FullMethodName, Right: access.Admin, Scope: ToCluster, Redact: None, Action: "record a backup"},
 	{Name: v1.BackupService_RestoreBackup_FullMethodName, Right: access.Admin, Scope: ToCluster, Traits: Streams | NeedsKeys, Redact: None, Action: "restore a backup"},
 	{Name: v1.BackupService_AbortRestore_FullMethodName, Right: access.Admin, Scope: ToCluster, Redact: None, Action: "abort a restore"},
+	{Name: v1.BackupService_ResumeRestored_FullMethodName, Right: access.Admin, Scope: ToCluster, Redact: None, Action: "resume the restored queues"},
 
 	// The former names of the methods that split buckets.
 	{Name: v1.ClusterService_DescribeDoubling_FullMethodName, Right: access.Operate, Scope: ToCluster, Redact: None},

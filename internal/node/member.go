@@ -173,12 +173,12 @@ func openMember(p Prepared, reg prometheus.Registerer) (_ Core, err error) {
 	}
 	n.cluster = operators
 	v1.RegisterClusterServiceServer(n.grpc, n.cluster)
-	if n.keys, err = openKeys(c, n.Router, logger); err != nil {
+	if n.keys, err = openKeys(c, n.Router, &n.level, logger); err != nil {
 		return nil, err
 	}
 	n.keys.follow()
 	n.backups = backup.New(backup.Options{
-		Router: n.Router, Cluster: c.ClusterID, Level: &n.level, Migrating: n.upgrades.Ready, Restored: n.restored, Logger: logger,
+		Router: n.Router, Queues: n.Queues, Cluster: c.ClusterID, Level: &n.level, Migrating: n.upgrades.Ready, Restored: n.restored, Logger: logger,
 	})
 	if n.Storage != nil {
 		if err := n.rebalance(reg); err != nil {

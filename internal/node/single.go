@@ -82,7 +82,7 @@ func openSingle(p Prepared, reg prometheus.Registerer) (_ Core, err error) {
 	if err != nil {
 		return nil, errors.Join(err, queues.Stop(ctx))
 	}
-	access, err := openKeys(c, r, logger)
+	access, err := openKeys(c, r, level, logger)
 	if err == nil {
 		err = access.Read(ctx) // nobody is let in before it is known who may come
 	}
@@ -93,7 +93,7 @@ func openSingle(p Prepared, reg prometheus.Registerer) (_ Core, err error) {
 	quotas.Start(r, queues.Queues)
 	upgrades := upgrade.New(upgrade.Options{Gate: level, Storage: store, Router: r, Logger: logger})
 	backups := backup.New(backup.Options{
-		Router: r, Cluster: fmt.Sprintf("%s%.8s", backup.SinglePrefix, store.Status().Member), Level: level,
+		Router: r, Queues: queues.Queues, Cluster: fmt.Sprintf("%s%.8s", backup.SinglePrefix, store.Status().Member), Level: level,
 		Migrating: upgrades.Ready, Restored: queues.OwnershipChanged, Logger: logger,
 	})
 	return &Single{Engine: queues, Storage: store, cluster: operators, keys: access, quotas: quotas, upgrades: upgrades, backups: backups}, nil

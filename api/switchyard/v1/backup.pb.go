@@ -75,7 +75,7 @@ func (x StoredRestore_Phase) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use StoredRestore_Phase.Descriptor instead.
 func (StoredRestore_Phase) EnumDescriptor() ([]byte, []int) {
-	return file_switchyard_v1_backup_proto_rawDescGZIP(), []int{13, 0}
+	return file_switchyard_v1_backup_proto_rawDescGZIP(), []int{16, 0}
 }
 
 // BackupSource says where rows are from.
@@ -88,7 +88,9 @@ type BackupSource struct {
 	// The moment of the rows.
 	Time *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=time,proto3" json:"time,omitempty"`
 	// Of the node that sent them.
-	Version       string `protobuf:"bytes,5,opt,name=version,proto3" json:"version,omitempty"`
+	Version string `protobuf:"bytes,5,opt,name=version,proto3" json:"version,omitempty"`
+	// Tells apart stores that were created under the same cluster ID. Empty below feature level 3.
+	Store         string `protobuf:"bytes,6,opt,name=store,proto3" json:"store,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -154,6 +156,13 @@ func (x *BackupSource) GetTime() *timestamppb.Timestamp {
 func (x *BackupSource) GetVersion() string {
 	if x != nil {
 		return x.Version
+	}
+	return ""
+}
+
+func (x *BackupSource) GetStore() string {
+	if x != nil {
+		return x.Store
 	}
 	return ""
 }
@@ -795,6 +804,139 @@ func (x *AbortRestoreResponse) GetId() string {
 	return ""
 }
 
+type ResumeRestoredRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ResumeRestoredRequest) Reset() {
+	*x = ResumeRestoredRequest{}
+	mi := &file_switchyard_v1_backup_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ResumeRestoredRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ResumeRestoredRequest) ProtoMessage() {}
+
+func (x *ResumeRestoredRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_backup_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ResumeRestoredRequest.ProtoReflect.Descriptor instead.
+func (*ResumeRestoredRequest) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_backup_proto_rawDescGZIP(), []int{13}
+}
+
+type ResumeRestoredResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Queues        []*QueueName           `protobuf:"bytes,1,rep,name=queues,proto3" json:"queues,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ResumeRestoredResponse) Reset() {
+	*x = ResumeRestoredResponse{}
+	mi := &file_switchyard_v1_backup_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ResumeRestoredResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ResumeRestoredResponse) ProtoMessage() {}
+
+func (x *ResumeRestoredResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_backup_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ResumeRestoredResponse.ProtoReflect.Descriptor instead.
+func (*ResumeRestoredResponse) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_backup_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *ResumeRestoredResponse) GetQueues() []*QueueName {
+	if x != nil {
+		return x.Queues
+	}
+	return nil
+}
+
+// QueueName names a queue.
+type QueueName struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Namespace     string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Queue         string                 `protobuf:"bytes,2,opt,name=queue,proto3" json:"queue,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *QueueName) Reset() {
+	*x = QueueName{}
+	mi := &file_switchyard_v1_backup_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *QueueName) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*QueueName) ProtoMessage() {}
+
+func (x *QueueName) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_backup_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use QueueName.ProtoReflect.Descriptor instead.
+func (*QueueName) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_backup_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *QueueName) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *QueueName) GetQueue() string {
+	if x != nil {
+		return x.Queue
+	}
+	return ""
+}
+
 // StoredRestore is the row that says how far the last restore has come.
 type StoredRestore struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -808,7 +950,7 @@ type StoredRestore struct {
 
 func (x *StoredRestore) Reset() {
 	*x = StoredRestore{}
-	mi := &file_switchyard_v1_backup_proto_msgTypes[13]
+	mi := &file_switchyard_v1_backup_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -820,7 +962,7 @@ func (x *StoredRestore) String() string {
 func (*StoredRestore) ProtoMessage() {}
 
 func (x *StoredRestore) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_backup_proto_msgTypes[13]
+	mi := &file_switchyard_v1_backup_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -833,7 +975,7 @@ func (x *StoredRestore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoredRestore.ProtoReflect.Descriptor instead.
 func (*StoredRestore) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_backup_proto_rawDescGZIP(), []int{13}
+	return file_switchyard_v1_backup_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *StoredRestore) GetAttempt() uint64 {
@@ -864,14 +1006,16 @@ type RestoreBackupRequest_Begin struct {
 	// Pauses all queues.
 	Paused bool `protobuf:"varint,3,opt,name=paused,proto3" json:"paused,omitempty"`
 	// Ends the call after the checks, and changes nothing.
-	CheckOnly     bool `protobuf:"varint,4,opt,name=check_only,json=checkOnly,proto3" json:"check_only,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	CheckOnly bool `protobuf:"varint,4,opt,name=check_only,json=checkOnly,proto3" json:"check_only,omitempty"`
+	// Leaves out the backup's API keys.
+	WithoutApiKeys bool `protobuf:"varint,5,opt,name=without_api_keys,json=withoutApiKeys,proto3" json:"without_api_keys,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *RestoreBackupRequest_Begin) Reset() {
 	*x = RestoreBackupRequest_Begin{}
-	mi := &file_switchyard_v1_backup_proto_msgTypes[14]
+	mi := &file_switchyard_v1_backup_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -883,7 +1027,7 @@ func (x *RestoreBackupRequest_Begin) String() string {
 func (*RestoreBackupRequest_Begin) ProtoMessage() {}
 
 func (x *RestoreBackupRequest_Begin) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_backup_proto_msgTypes[14]
+	mi := &file_switchyard_v1_backup_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -927,17 +1071,25 @@ func (x *RestoreBackupRequest_Begin) GetCheckOnly() bool {
 	return false
 }
 
+func (x *RestoreBackupRequest_Begin) GetWithoutApiKeys() bool {
+	if x != nil {
+		return x.WithoutApiKeys
+	}
+	return false
+}
+
 var File_switchyard_v1_backup_proto protoreflect.FileDescriptor
 
 const file_switchyard_v1_backup_proto_rawDesc = "" +
 	"\n" +
-	"\x1aswitchyard/v1/backup.proto\x12\rswitchyard.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xba\x01\n" +
+	"\x1aswitchyard/v1/backup.proto\x12\rswitchyard.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xd0\x01\n" +
 	"\fBackupSource\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12!\n" +
 	"\fbucket_count\x18\x02 \x01(\rR\vbucketCount\x12#\n" +
 	"\rfeature_level\x18\x03 \x01(\rR\ffeatureLevel\x12.\n" +
 	"\x04time\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12\x18\n" +
-	"\aversion\x18\x05 \x01(\tR\aversion\"k\n" +
+	"\aversion\x18\x05 \x01(\tR\aversion\x12\x14\n" +
+	"\x05store\x18\x06 \x01(\tR\x05store\"k\n" +
 	"\fBackupCounts\x12\x12\n" +
 	"\x04rows\x18\x01 \x01(\x03R\x04rows\x12\x14\n" +
 	"\x05tasks\x18\x02 \x01(\x03R\x05tasks\x12\x16\n" +
@@ -960,22 +1112,29 @@ const file_switchyard_v1_backup_proto_rawDesc = "" +
 	"\x16DescribeBackupsRequest\"j\n" +
 	"\x17DescribeBackupsResponse\x121\n" +
 	"\x04last\x18\x01 \x01(\v2\x1d.switchyard.v1.RecordedBackupR\x04last\x12\x1c\n" +
-	"\trestoring\x18\x02 \x01(\tR\trestoring\"\xae\x02\n" +
+	"\trestoring\x18\x02 \x01(\tR\trestoring\"\xd8\x02\n" +
 	"\x14RestoreBackupRequest\x12A\n" +
 	"\x05begin\x18\x01 \x01(\v2).switchyard.v1.RestoreBackupRequest.BeginH\x00R\x05begin\x12\x14\n" +
 	"\x04rows\x18\x02 \x01(\fH\x00R\x04rows\x12/\n" +
-	"\x03end\x18\x03 \x01(\v2\x1b.switchyard.v1.BackupCountsH\x00R\x03end\x1a\x83\x01\n" +
+	"\x03end\x18\x03 \x01(\v2\x1b.switchyard.v1.BackupCountsH\x00R\x03end\x1a\xad\x01\n" +
 	"\x05Begin\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x123\n" +
 	"\x06source\x18\x02 \x01(\v2\x1b.switchyard.v1.BackupSourceR\x06source\x12\x16\n" +
 	"\x06paused\x18\x03 \x01(\bR\x06paused\x12\x1d\n" +
 	"\n" +
-	"check_only\x18\x04 \x01(\bR\tcheckOnlyB\x06\n" +
+	"check_only\x18\x04 \x01(\bR\tcheckOnly\x12(\n" +
+	"\x10without_api_keys\x18\x05 \x01(\bR\x0ewithoutApiKeysB\x06\n" +
 	"\x04step\"\x17\n" +
 	"\x15RestoreBackupResponse\"\x15\n" +
 	"\x13AbortRestoreRequest\"&\n" +
 	"\x14AbortRestoreResponse\x12\x0e\n" +
-	"\x02id\x18\x01 \x01(\tR\x02id\"\xd4\x01\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\"\x17\n" +
+	"\x15ResumeRestoredRequest\"J\n" +
+	"\x16ResumeRestoredResponse\x120\n" +
+	"\x06queues\x18\x01 \x03(\v2\x18.switchyard.v1.QueueNameR\x06queues\"?\n" +
+	"\tQueueName\x12\x1c\n" +
+	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
+	"\x05queue\x18\x02 \x01(\tR\x05queue\"\xd4\x01\n" +
 	"\rStoredRestore\x12\x18\n" +
 	"\aattempt\x18\x01 \x01(\x04R\aattempt\x128\n" +
 	"\x05phase\x18\x02 \x01(\x0e2\".switchyard.v1.StoredRestore.PhaseR\x05phase\x12\x16\n" +
@@ -984,13 +1143,14 @@ const file_switchyard_v1_backup_proto_rawDesc = "" +
 	"\x11PHASE_UNSPECIFIED\x10\x00\x12\x11\n" +
 	"\rPHASE_CLOSING\x10\x01\x12\x11\n" +
 	"\rPHASE_LOADING\x10\x02\x12\x11\n" +
-	"\rPHASE_OPENING\x10\x032\xde\x03\n" +
+	"\rPHASE_OPENING\x10\x032\xbd\x04\n" +
 	"\rBackupService\x12Y\n" +
 	"\fCreateBackup\x12\".switchyard.v1.CreateBackupRequest\x1a#.switchyard.v1.CreateBackupResponse0\x01\x12W\n" +
 	"\fRecordBackup\x12\".switchyard.v1.RecordBackupRequest\x1a#.switchyard.v1.RecordBackupResponse\x12`\n" +
 	"\x0fDescribeBackups\x12%.switchyard.v1.DescribeBackupsRequest\x1a&.switchyard.v1.DescribeBackupsResponse\x12^\n" +
 	"\rRestoreBackup\x12#.switchyard.v1.RestoreBackupRequest\x1a$.switchyard.v1.RestoreBackupResponse(\x010\x01\x12W\n" +
-	"\fAbortRestore\x12\".switchyard.v1.AbortRestoreRequest\x1a#.switchyard.v1.AbortRestoreResponseBEZCgithub.com/switchyard-dev/switchyard/api/switchyard/v1;switchyardv1b\x06proto3"
+	"\fAbortRestore\x12\".switchyard.v1.AbortRestoreRequest\x1a#.switchyard.v1.AbortRestoreResponse\x12]\n" +
+	"\x0eResumeRestored\x12$.switchyard.v1.ResumeRestoredRequest\x1a%.switchyard.v1.ResumeRestoredResponseBEZCgithub.com/switchyard-dev/switchyard/api/switchyard/v1;switchyardv1b\x06proto3"
 
 var (
 	file_switchyard_v1_backup_proto_rawDescOnce sync.Once
@@ -1005,7 +1165,7 @@ func file_switchyard_v1_backup_proto_rawDescGZIP() []byte {
 }
 
 var file_switchyard_v1_backup_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_switchyard_v1_backup_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
+var file_switchyard_v1_backup_proto_msgTypes = make([]protoimpl.MessageInfo, 18)
 var file_switchyard_v1_backup_proto_goTypes = []any{
 	(StoredRestore_Phase)(0),           // 0: switchyard.v1.StoredRestore.Phase
 	(*BackupSource)(nil),               // 1: switchyard.v1.BackupSource
@@ -1021,36 +1181,42 @@ var file_switchyard_v1_backup_proto_goTypes = []any{
 	(*RestoreBackupResponse)(nil),      // 11: switchyard.v1.RestoreBackupResponse
 	(*AbortRestoreRequest)(nil),        // 12: switchyard.v1.AbortRestoreRequest
 	(*AbortRestoreResponse)(nil),       // 13: switchyard.v1.AbortRestoreResponse
-	(*StoredRestore)(nil),              // 14: switchyard.v1.StoredRestore
-	(*RestoreBackupRequest_Begin)(nil), // 15: switchyard.v1.RestoreBackupRequest.Begin
-	(*timestamppb.Timestamp)(nil),      // 16: google.protobuf.Timestamp
+	(*ResumeRestoredRequest)(nil),      // 14: switchyard.v1.ResumeRestoredRequest
+	(*ResumeRestoredResponse)(nil),     // 15: switchyard.v1.ResumeRestoredResponse
+	(*QueueName)(nil),                  // 16: switchyard.v1.QueueName
+	(*StoredRestore)(nil),              // 17: switchyard.v1.StoredRestore
+	(*RestoreBackupRequest_Begin)(nil), // 18: switchyard.v1.RestoreBackupRequest.Begin
+	(*timestamppb.Timestamp)(nil),      // 19: google.protobuf.Timestamp
 }
 var file_switchyard_v1_backup_proto_depIdxs = []int32{
-	16, // 0: switchyard.v1.BackupSource.time:type_name -> google.protobuf.Timestamp
+	19, // 0: switchyard.v1.BackupSource.time:type_name -> google.protobuf.Timestamp
 	1,  // 1: switchyard.v1.CreateBackupResponse.source:type_name -> switchyard.v1.BackupSource
 	2,  // 2: switchyard.v1.CreateBackupResponse.counts:type_name -> switchyard.v1.BackupCounts
-	16, // 3: switchyard.v1.RecordedBackup.time:type_name -> google.protobuf.Timestamp
+	19, // 3: switchyard.v1.RecordedBackup.time:type_name -> google.protobuf.Timestamp
 	5,  // 4: switchyard.v1.RecordBackupRequest.backup:type_name -> switchyard.v1.RecordedBackup
 	5,  // 5: switchyard.v1.DescribeBackupsResponse.last:type_name -> switchyard.v1.RecordedBackup
-	15, // 6: switchyard.v1.RestoreBackupRequest.begin:type_name -> switchyard.v1.RestoreBackupRequest.Begin
+	18, // 6: switchyard.v1.RestoreBackupRequest.begin:type_name -> switchyard.v1.RestoreBackupRequest.Begin
 	2,  // 7: switchyard.v1.RestoreBackupRequest.end:type_name -> switchyard.v1.BackupCounts
-	0,  // 8: switchyard.v1.StoredRestore.phase:type_name -> switchyard.v1.StoredRestore.Phase
-	1,  // 9: switchyard.v1.RestoreBackupRequest.Begin.source:type_name -> switchyard.v1.BackupSource
-	3,  // 10: switchyard.v1.BackupService.CreateBackup:input_type -> switchyard.v1.CreateBackupRequest
-	6,  // 11: switchyard.v1.BackupService.RecordBackup:input_type -> switchyard.v1.RecordBackupRequest
-	8,  // 12: switchyard.v1.BackupService.DescribeBackups:input_type -> switchyard.v1.DescribeBackupsRequest
-	10, // 13: switchyard.v1.BackupService.RestoreBackup:input_type -> switchyard.v1.RestoreBackupRequest
-	12, // 14: switchyard.v1.BackupService.AbortRestore:input_type -> switchyard.v1.AbortRestoreRequest
-	4,  // 15: switchyard.v1.BackupService.CreateBackup:output_type -> switchyard.v1.CreateBackupResponse
-	7,  // 16: switchyard.v1.BackupService.RecordBackup:output_type -> switchyard.v1.RecordBackupResponse
-	9,  // 17: switchyard.v1.BackupService.DescribeBackups:output_type -> switchyard.v1.DescribeBackupsResponse
-	11, // 18: switchyard.v1.BackupService.RestoreBackup:output_type -> switchyard.v1.RestoreBackupResponse
-	13, // 19: switchyard.v1.BackupService.AbortRestore:output_type -> switchyard.v1.AbortRestoreResponse
-	15, // [15:20] is the sub-list for method output_type
-	10, // [10:15] is the sub-list for method input_type
-	10, // [10:10] is the sub-list for extension type_name
-	10, // [10:10] is the sub-list for extension extendee
-	0,  // [0:10] is the sub-list for field type_name
+	16, // 8: switchyard.v1.ResumeRestoredResponse.queues:type_name -> switchyard.v1.QueueName
+	0,  // 9: switchyard.v1.StoredRestore.phase:type_name -> switchyard.v1.StoredRestore.Phase
+	1,  // 10: switchyard.v1.RestoreBackupRequest.Begin.source:type_name -> switchyard.v1.BackupSource
+	3,  // 11: switchyard.v1.BackupService.CreateBackup:input_type -> switchyard.v1.CreateBackupRequest
+	6,  // 12: switchyard.v1.BackupService.RecordBackup:input_type -> switchyard.v1.RecordBackupRequest
+	8,  // 13: switchyard.v1.BackupService.DescribeBackups:input_type -> switchyard.v1.DescribeBackupsRequest
+	10, // 14: switchyard.v1.BackupService.RestoreBackup:input_type -> switchyard.v1.RestoreBackupRequest
+	12, // 15: switchyard.v1.BackupService.AbortRestore:input_type -> switchyard.v1.AbortRestoreRequest
+	14, // 16: switchyard.v1.BackupService.ResumeRestored:input_type -> switchyard.v1.ResumeRestoredRequest
+	4,  // 17: switchyard.v1.BackupService.CreateBackup:output_type -> switchyard.v1.CreateBackupResponse
+	7,  // 18: switchyard.v1.BackupService.RecordBackup:output_type -> switchyard.v1.RecordBackupResponse
+	9,  // 19: switchyard.v1.BackupService.DescribeBackups:output_type -> switchyard.v1.DescribeBackupsResponse
+	11, // 20: switchyard.v1.BackupService.RestoreBackup:output_type -> switchyard.v1.RestoreBackupResponse
+	13, // 21: switchyard.v1.BackupService.AbortRestore:output_type -> switchyard.v1.AbortRestoreResponse
+	15, // 22: switchyard.v1.BackupService.ResumeRestored:output_type -> switchyard.v1.ResumeRestoredResponse
+	17, // [17:23] is the sub-list for method output_type
+	11, // [11:17] is the sub-list for method input_type
+	11, // [11:11] is the sub-list for extension type_name
+	11, // [11:11] is the sub-list for extension extendee
+	0,  // [0:11] is the sub-list for field type_name
 }
 
 func init() { file_switchyard_v1_backup_proto_init() }
@@ -1069,7 +1235,7 @@ func file_switchyard_v1_backup_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_switchyard_v1_backup_proto_rawDesc), len(file_switchyard_v1_backup_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   15,
+			NumMessages:   18,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

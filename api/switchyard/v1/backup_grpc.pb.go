@@ -24,6 +24,7 @@ const (
 	BackupService_DescribeBackups_FullMethodName = "/switchyard.v1.BackupService/DescribeBackups"
 	BackupService_RestoreBackup_FullMethodName   = "/switchyard.v1.BackupService/RestoreBackup"
 	BackupService_AbortRestore_FullMethodName    = "/switchyard.v1.BackupService/AbortRestore"
+	BackupService_ResumeRestored_FullMethodName  = "/switchyard.v1.BackupService/ResumeRestored"
 )
 
 // BackupServiceClient is the client API for BackupService service.
@@ -46,6 +47,8 @@ type BackupServiceClient interface {
 	RestoreBackup(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[RestoreBackupRequest, RestoreBackupResponse], error)
 	// AbortRestore deletes the rows of an unfinished restore, and opens the store.
 	AbortRestore(ctx context.Context, in *AbortRestoreRequest, opts ...grpc.CallOption) (*AbortRestoreResponse, error)
+	// ResumeRestored resumes some of the queues that a restore has paused, in all namespaces. Call it until it returns none.
+	ResumeRestored(ctx context.Context, in *ResumeRestoredRequest, opts ...grpc.CallOption) (*ResumeRestoredResponse, error)
 }
 
 type backupServiceClient struct {
@@ -118,6 +121,16 @@ func (c *backupServiceClient) AbortRestore(ctx context.Context, in *AbortRestore
 	return out, nil
 }
 
+func (c *backupServiceClient) ResumeRestored(ctx context.Context, in *ResumeRestoredRequest, opts ...grpc.CallOption) (*ResumeRestoredResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ResumeRestoredResponse)
+	err := c.cc.Invoke(ctx, BackupService_ResumeRestored_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // BackupServiceServer is the server API for BackupService service.
 // All implementations must embed UnimplementedBackupServiceServer
 // for forward compatibility.
@@ -138,6 +151,8 @@ type BackupServiceServer interface {
 	RestoreBackup(grpc.BidiStreamingServer[RestoreBackupRequest, RestoreBackupResponse]) error
 	// AbortRestore deletes the rows of an unfinished restore, and opens the store.
 	AbortRestore(context.Context, *AbortRestoreRequest) (*AbortRestoreResponse, error)
+	// ResumeRestored resumes some of the queues that a restore has paused, in all namespaces. Call it until it returns none.
+	ResumeRestored(context.Context, *ResumeRestoredRequest) (*ResumeRestoredResponse, error)
 	mustEmbedUnimplementedBackupServiceServer()
 }
 
@@ -162,6 +177,9 @@ func (UnimplementedBackupServiceServer) RestoreBackup(grpc.BidiStreamingServer[R
 }
 func (UnimplementedBackupServiceServer) AbortRestore(context.Context, *AbortRestoreRequest) (*AbortRestoreResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method AbortRestore not implemented")
+}
+func (UnimplementedBackupServiceServer) ResumeRestored(context.Context, *ResumeRestoredRequest) (*ResumeRestoredResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ResumeRestored not implemented")
 }
 func (UnimplementedBackupServiceServer) mustEmbedUnimplementedBackupServiceServer() {}
 func (UnimplementedBackupServiceServer) testEmbeddedByValue()                       {}
@@ -256,6 +274,24 @@ func _BackupService_AbortRestore_Handler(srv interface{}, ctx context.Context, d
 	return interceptor(ctx, in, info, handler)
 }
 
+func _BackupService_ResumeRestored_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ResumeRestoredRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(BackupServiceServer).ResumeRestored(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: BackupService_ResumeRestored_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(BackupServiceServer).ResumeRestored(ctx, req.(*ResumeRestoredRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // BackupService_ServiceDesc is the grpc.ServiceDesc for BackupService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -274,6 +310,10 @@ var BackupService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "AbortRestore",
 			Handler:    _BackupService_AbortRestore_Handler,
+		},
+		{
+			MethodName: "ResumeRestored",
+			Handler:    _BackupService_ResumeRestored_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{

@@ -360,12 +360,12 @@ func TestCreate_failsIfItsLockHasLapsed(t *testing.T) {
 	})
 }
 
-func TestRetention_countsEachClusterByItself(t *testing.T) {
+func TestRetention_countsEachStoreByItself(t *testing.T) {
 	var all []Entry
 	for i, cluster := range []string{"old", "old", "old", "new", "", "new", "new"} {
 		e := Entry{ID: fmt.Sprint(i)}
 		if cluster != "" {
-			e.Manifest = &Manifest{Source: Source{Cluster: cluster, Time: time.Unix(int64(i), 0)}}
+			e.Manifest = &Manifest{Source: Source{Cluster: "same", Store: cluster, Time: time.Unix(int64(i), 0)}}
 		}
 		all = append(all, e)
 	}
@@ -381,21 +381,30 @@ func TestRetention_countsEachClusterByItself(t *testing.T) {
 	}
 }
 
-func TestPrune_removesNothingWhileABackupThatStaysIsIncomplete(t *testing.T) {
-	a, files := inMemory(nil)
-	tb := newTable(1, 100)
-	good := tb.backUp(t, a)
-	tb.put(1)
-	bad := tb.backUp(t, a)
-	delete(files.objects, bad.Index[0].path(nil))
-	before := len(files.all())
-	_, err := a.Prune(t.Context(), Retention{Last: 1}, false)
-	require.ErrorIs(t, err, ErrDamaged)
-	assert.Len(t, files.all(), before)
+func TestPrune_removesNothingWhileTheNewestBackupIsDamaged(t *testing.T) {
+	for _, missing := range []bool{true, false} {
+		a, files := inMemory(nil)
+		tb := newTable(1, 100)
+		good := tb.backUp(t, a)
+		old := files.all()
+		tb.put(1)
+		bad := tb.backUp(t, a)
+		for name := range files.all() {
+			if _, ok := old[name]; !ok && name != manifestPath(bad.ID) && name != bad.Index[0].path(nil) {
+				if files.objects[name] = (stored{data: []byte("rot")}); missing {
+					delete(files.objects, name)
+				}
+			}
+		}
+		before := len(files.all())
+		_, err := a.Prune(t.Context(), Retention{Last: 1}, false)
+		require.ErrorIs(t, err, ErrDamaged)
+		assert.Len(t, files.all(), before)
 
-	p, err := a.Prune(t.Context(), Retention{Last: 1, Remove: []string{bad.ID}}, false)
-	require.NoError(t, err)
-	assert.Equal(t, good.ID, p.Kept[0].ID)
+		p, err := a.Prune(t.Context(), Retention{Last: 1, Remove: []string{bad.ID}}, false)
+		require.NoError(t, err)
+		assert.Equal(t, good.ID, p.Kept[0].ID)
+	}
 }
 
 func TestPrune_inADirectorySparesOtherKeysAndOtherFiles(t *testing.T) {

@@ -16,7 +16,7 @@ type Location interface {
 	Put(ctx context.Context, name string, data []byte) error
 	// Get returns the first limit bytes of an object, or fs.ErrNotExist.
 	Get(ctx context.Context, name string, limit int64) ([]byte, error)
-	// List calls fn with the objects below a directory, which need not exist, in any order.
+	// List calls fn with the objects below a directory, which need not exist, in any order. The location itself must.
 	List(ctx context.Context, dir string, fn func(Object) error) error
 	// Delete removes an object, if it exists.
 	Delete(ctx context.Context, name string) error

@@ -91,6 +91,9 @@ func (d directory) Get(_ context.Context, name string, limit int64) ([]byte, err
 }
 
 func (d directory) List(ctx context.Context, dir string, fn func(Object) error) error {
+	if _, err := os.Stat(string(d)); errors.Is(err, fs.ErrNotExist) {
+		return errorOf(ErrNotFound, "directory %s does not exist", d)
+	}
 	// The final separator makes the walk follow a directory that is a symbolic link.
 	return filepath.WalkDir(d.path(dir)+string(filepath.Separator), func(path string, e fs.DirEntry, err error) error {
 		var info fs.FileInfo

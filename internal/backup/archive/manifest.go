@@ -43,10 +43,14 @@ type Manifest struct {
 type Source struct {
 	Time         time.Time `json:"time"`
 	Cluster      string    `json:"cluster"`
+	Store        string    `json:"store,omitempty"`
 	BucketCount  uint32    `json:"bucket_count"`
 	FeatureLevel uint32    `json:"feature_level"`
 	Version      string    `json:"version"`
 }
+
+// Origin names the store that the rows are from. A cluster that has lost its data and started again is another one.
+func (s Source) Origin() string { return strings.TrimSuffix(s.Cluster+"/"+s.Store, "/") }
 
 // Counts counts what a backup contains.
 type Counts struct {

@@ -15,20 +15,20 @@ import (
 type Retention struct {
 	// Remove are the IDs of backups to remove in any case.
 	Remove []string
-	// If Last is positive, all others are removed too, except the last so many of each cluster and those made after Since.
+	// If Last is positive, all others are removed too, except the last so many of each origin and those made after Since.
 	Last  int
 	Since time.Time
 }
 
-// split returns the backups to keep and to remove. Each cluster counts by itself, so that the nightly backups of a new,
+// split returns the backups to keep and to remove. Each origin counts by itself, so that the nightly backups of a new,
 // empty cluster cannot push out those that are waiting to be restored.
 func (r Retention) split(all []Entry) (keep, remove []Entry) {
 	later := map[string]int{}
 	for _, e := range slices.Backward(all) {
 		removed := slices.Contains(r.Remove, e.ID)
 		if m := e.Manifest; m != nil && !removed {
-			later[m.Cluster]++
-			removed = r.Last > 0 && later[m.Cluster] > r.Last && (r.Since.IsZero() || !m.Time.After(r.Since))
+			later[m.Origin()]++
+			removed = r.Last > 0 && later[m.Origin()] > r.Last && (r.Since.IsZero() || !m.Time.After(r.Since))
 		}
 		if removed {
 			remove = append(remove, e)
@@ -62,6 +62,9 @@ func (a *Archive) Prune(ctx context.Context, r Retention, dryRun bool) (p Pruned
 		}
 		p.Kept, p.Removed = r.split(all)
 		garbage, err := a.garbage(ctx, p.Kept)
+		if err == nil {
+			err = a.verifySuccessors(ctx, r, p)
+		}
 		if err != nil {
 			return err
 		}
@@ -83,12 +86,46 @@ func (a *Archive) Prune(ctx context.Context, r Retention, dryRun bool) (p Pruned
 		}
 		return nil
 	}
+	// A lock would create a directory whose name was mistyped.
+	if _, err = a.List(ctx); err != nil {
+		return p, err
+	}
 	if dryRun {
 		err = prune(ctx, func() error { return nil })
 	} else {
 		err = a.locked(ctx, pruning, prune)
 	}
 	return p, err
+}
+
+// verifySuccessors reads the newest backup of each origin that loses others to the retention rules.
+func (a *Archive) verifySuccessors(ctx context.Context, r Retention, p Pruned) error {
+	losing := map[string]bool{}
+	for _, e := range p.Removed {
+		if !slices.Contains(r.Remove, e.ID) {
+			losing[e.Manifest.Origin()] = true
+		}
+	}
+	for _, e := range slices.Backward(p.Kept) {
+		if !losing[e.Manifest.Origin()] {
+			continue
+		}
+		delete(losing, e.Manifest.Origin())
+		key := a.Key
+		if !e.Manifest.Encrypted() {
+			key = nil
+		}
+		if err := a.read(ctx, key, e.Manifest, func([]byte) error { return nil }); errors.Is(err, ErrDamaged) {
+			return keptDamaged(err, e.ID)
+		} else if err != nil {
+			return fmt.Errorf("nothing was removed, because the newest backup cannot be verified: %w", err)
+		}
+	}
+	return nil
+}
+
+func keptDamaged(err error, ids ...string) error {
+	return fmt.Errorf("nothing was removed, because %w; to remove what is damaged, add to this command: %s", err, strings.Join(ids, " "))
 }
 
 // dataFile matches what this package writes below dataDir, and nothing that a user may have put there. Its group is the key's ID.
@@ -129,7 +166,7 @@ func (a *Archive) garbage(ctx context.Context, kept []Entry) (garbage []Object, 
 		}
 	}
 	if len(broken) > 0 {
-		return nil, fmt.Errorf("nothing was removed, because %w; to remove what is damaged, add to this command: %s", firstDamage, strings.Join(broken, " "))
+		return nil, keptDamaged(firstDamage, broken...)
 	}
 	for name, size := range files {
 		if !needed[name] && !unreadable[dataFile.FindStringSubmatch(name)[1]] {

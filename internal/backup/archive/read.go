@@ -40,13 +40,13 @@ func (a *Archive) parts(ctx context.Context, key *Key, m *Manifest) iter.Seq2[pa
 }
 
 // rowsOf returns the records of a part.
-func (a *Archive) rowsOf(ctx context.Context, p part) (_ []byte, err error) {
+func (a *Archive) rowsOf(ctx context.Context, key *Key, p part) (_ []byte, err error) {
 	if len(p.Blobs) == 0 {
 		return nil, errorOf(ErrDamaged, "its index has an empty part")
 	}
 	lists := make([][]byte, len(p.Blobs))
 	for i, b := range p.Blobs {
-		if lists[i], err = a.load(ctx, a.Key, b); err != nil {
+		if lists[i], err = a.load(ctx, key, b); err != nil {
 			return nil, err
 		}
 	}
@@ -60,16 +60,20 @@ func (a *Archive) rowsOf(ctx context.Context, p part) (_ []byte, err error) {
 // Read calls fn with the records of a backup, a few MiB at a time. It checks everything, but may have called fn before it
 // finds damage.
 func (a *Archive) Read(ctx context.Context, m *Manifest, fn func(records []byte) error) error {
-	if err := authenticate(m, a.Key); err != nil {
+	return a.read(ctx, a.Key, m, fn)
+}
+
+func (a *Archive) read(ctx context.Context, key *Key, m *Manifest, fn func(records []byte) error) error {
+	if err := authenticate(m, key); err != nil {
 		return err
 	}
 	a.Progress.Store(0)
 	var count int64
 	var last []byte
-	for p, err := range a.parts(ctx, a.Key, m) {
+	for p, err := range a.parts(ctx, key, m) {
 		var rows []byte
 		if err == nil {
-			rows, err = a.rowsOf(ctx, p)
+			rows, err = a.rowsOf(ctx, key, p)
 		}
 		if err != nil {
 			return damaged(m.ID, err)

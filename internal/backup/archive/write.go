@@ -174,7 +174,7 @@ func (w *writer) settle() error {
 	// A backup that is the only part has no neighbours to join.
 	if alone := w.following == nil && len(w.fresh)+len(w.index)+len(w.m.Index) == 0; len(rows) >= w.partBytes/64 || alone && len(rows) > 0 {
 		// Reading the old rows also proves that their files are intact.
-		before, err := w.a.rowsOf(w.ctx, *old)
+		before, err := w.a.rowsOf(w.ctx, w.a.Key, *old)
 		var changes []byte
 		if err == nil {
 			changes, err = record.Diff(before, rows)

@@ -35,7 +35,7 @@ func TestChart_passesLint(t *testing.T) {
 func TestChart_refusesBadValues(t *testing.T) {
 	needFlag(t)
 	for values, want := range map[string]string{
-		"replicaSet=2": "replicaSet", "replicaSets=0": "replicaSets", "members=8": "members", "clusterId=a b": "clusterId",
+		"replicaSet=2": "replicaSet", "replicaSets=0": "replicaSets", "members=2": "members", "clusterId=a b": "clusterId",
 		"backup.location=/mnt": "location", "backup.apiKey.name=x": "apiKey", "tls.certManager.enabled=true": "need tls.enabled",
 		"nameOverride=" + strings.Repeat("a", 40): "too long",
 	} {

@@ -138,6 +138,7 @@ type backupView struct {
 	ID           string     `json:"id"`
 	Time         *time.Time `json:"time"`
 	Cluster      string     `json:"cluster"`
+	Store        string     `json:"store"`
 	Version      string     `json:"version"`
 	FeatureLevel uint32     `json:"feature_level"`
 	BucketCount  uint32     `json:"bucket_count"`
@@ -154,7 +155,7 @@ type backupView struct {
 
 func viewOf(m *archive.Manifest) backupView {
 	return backupView{
-		ID: m.ID, Time: &m.Time, Cluster: m.Cluster, Version: m.Version, FeatureLevel: m.FeatureLevel, BucketCount: m.BucketCount, Encrypted: m.Encrypted(),
+		ID: m.ID, Time: &m.Time, Cluster: m.Cluster, Store: m.Store, Version: m.Version, FeatureLevel: m.FeatureLevel, BucketCount: m.BucketCount, Encrypted: m.Encrypted(),
 		Tasks: m.Tasks, Queues: m.Queues, APIKeys: m.APIKeys, Rows: m.Rows, Bytes: m.Bytes, StoredBytes: m.Stored, AddedBytes: m.Added,
 	}
 }

@@ -63,7 +63,21 @@ func (p *place) create(ctx context.Context, ar *archive.Archive, full bool, rate
 	a, began := p.a, time.Now()
 	// A wrong address or credential is reported before the location is touched.
 	if _, err := v1.NewBackupServiceClient(a.Admin()).DescribeBackups(ctx, &v1.DescribeBackupsRequest{}); err != nil {
+		if reason.Of(err) == reason.AccessDenied {
+			return cli.Exitf(cli.ExitRefused, "a backup needs the \"admin\" right, which this credential does not have")
+		}
 		return explain(a, err)
+	}
+	earlier, err := ar.List(ctx)
+	if err != nil && !errors.Is(err, archive.ErrNotFound) {
+		return err
+	}
+	var previous *archive.Manifest
+	for _, e := range earlier {
+		previous = cmp.Or(e.Manifest, previous)
+	}
+	if previous != nil && previous.Encrypted() && ar.Key == nil && !p.c.Flags().Changed("key-file") {
+		return cli.Exitf(cli.ExitRefused, "the last backup in %s is encrypted; pass its key with --key-file, or --key-file '' to stop encrypting", ar.Location)
 	}
 	if rate > 0 {
 		yield()
@@ -94,7 +108,10 @@ func (p *place) create(ctx context.Context, ar *archive.Archive, full bool, rate
 			return ctx.Err()
 		}
 	}
-	err := a.Done(viewOf(m), "created backup %s: %s, %s; wrote %s to %s in %s",
+	if previous != nil && previous.Origin() != m.Origin() {
+		ar.Notify(fmt.Sprintf("the previous backup, with %s, is of another store (%s); prune keeps the backups of each", contents(previous), previous.Origin()))
+	}
+	err = a.Done(viewOf(m), "created backup %s: %s, %s; wrote %s to %s in %s",
 		m.ID, contents(m), size(m.Bytes), size(m.Added), cli.Printable(ar.Location.String(), cli.Unlimited), text.Duration(time.Since(began).Round(100*time.Millisecond)))
 	return cmp.Or(err, record(ctx, a, ar, m))
 }
@@ -114,7 +131,8 @@ func fetch(ctx context.Context, client v1.BackupServiceClient, rate int64, s *ar
 		silence.Stop()
 		defer silence.Reset(maxSilence)
 		if from := resp.GetSource(); from != nil {
-			*s = archive.Source{Time: from.GetTime().AsTime(), Cluster: from.GetCluster(), BucketCount: from.GetBucketCount(), FeatureLevel: from.GetFeatureLevel(), Version: from.GetVersion()}
+			*s = archive.Source{Time: from.GetTime().AsTime(), Cluster: from.GetCluster(), Store: from.GetStore(),
+				BucketCount: from.GetBucketCount(), FeatureLevel: from.GetFeatureLevel(), Version: from.GetVersion()}
 		}
 		counts = resp.GetCounts()
 		return add(resp.GetRows())

@@ -41,10 +41,10 @@ func printList(a *cli.App, ar *archive.Archive, all []archive.Entry) error {
 	if a.JSON() || len(all) == 0 {
 		return a.Done(append([]backupView{}, cli.Map(all, viewEntry)...), "%s has no backups", cli.Printable(ar.Location.String(), cli.Unlimited))
 	}
-	t := a.NewTable("ID", "TIME", "CLUSTER", "QUEUES", "TASKS", "SIZE", "ADDED", "ENCRYPTED")
+	t := a.NewTable("ID", "TIME", "CLUSTER/STORE", "QUEUES", "TASKS", "SIZE", "ADDED", "ENCRYPTED")
 	for _, e := range all {
 		if m := e.Manifest; m != nil {
-			t.Row(m.ID, cli.TimeText(&m.Time), cli.Printable(m.Cluster, 60), text.Count(m.Queues), text.Count(m.Tasks), size(m.Bytes), size(m.Added),
+			t.Row(m.ID, cli.TimeText(&m.Time), cli.Printable(m.Origin(), 80), text.Count(m.Queues), text.Count(m.Tasks), size(m.Bytes), size(m.Added),
 				map[bool]string{true: "yes", false: "no"}[m.Encrypted()])
 		} else {
 			t.Row(e.ID, "-", "-", "-", "-", "-", "-", "-")

@@ -31,8 +31,9 @@ func newPruneCommand(a *cli.App) *cobra.Command {
 keeps. Then delete the files that no backup needs, including those of
 interrupted ones.
 
-The backups of each cluster count separately, and its newest is removed only by
-name. Nothing is removed if a backup that would stay lacks files.`,
+The backups of each store count separately, and its newest is removed only by
+name. A cluster that starts again without its data is another store. Nothing is
+removed if the newest backup is damaged, or another that would stay lacks files.`,
 		Example: `  switchyard backup prune /var/backups/switchyard --keep-last 7
   switchyard backup prune s3://backups/switchyard --keep-within 30d --dry-run`,
 		RunE: func(c *cobra.Command, args []string) error {
@@ -46,8 +47,9 @@ name. Nothing is removed if a backup that would stay lacks files.`,
 				case last == 0 && len(ids) == 0:
 					return cli.Usagef("say what to keep with --keep-last or --keep-within, or name the backups to remove")
 				}
+				end := p.showProgress("verifying the newest backup", ar, 0)
 				pruned, err := ar.Prune(ctx, r, dryRun)
-				if err != nil {
+				if end(); err != nil {
 					return err
 				}
 				return printPruned(a, pruned, dryRun)

@@ -27,7 +27,8 @@ const requestBytes = 512 << 10
 func NewRestoreCommand(a *cli.App) *cobra.Command {
 	p := &place{a: a}
 	var rate string
-	var paused, abort bool
+	var abort, resume bool
+	begin := &v1.RestoreBackupRequest_Begin{}
 	c := p.bind(&cobra.Command{
 		Use:   "restore [LOCATION] [ID]",
 		Short: "Fill a new, empty server or cluster from a backup",
@@ -36,16 +37,23 @@ or cluster that has no queues yet. It may have any number of nodes. A cluster
 needs another cluster.id than the one in the backup.
 
 Tasks added since the backup are lost, and tasks completed since then run again.
-Lease tokens from before are refused.
+Lease tokens from before are refused. If the backup has API keys, a server that
+was open needs one of them afterwards.
 
 The whole backup is verified before anything is changed. If the restore is
 interrupted, the nodes refuse clients until you run it again or --abort it.
 See docs/backups.md.`,
 		Example: `  switchyard dev --data restored                in another terminal
-  switchyard restore /var/backups/switchyard --paused`,
+  switchyard restore /var/backups/switchyard --paused --without-api-keys
+  switchyard restore --resume-queues`,
 		RunE: func(c *cobra.Command, args []string) error {
-			if abort {
+			switch {
+			case abort && resume:
+				return cli.Usagef("pass either --abort or --resume-queues")
+			case abort:
 				return abortRestore(c.Context(), a)
+			case resume:
+				return resumeQueues(c.Context(), a)
 			}
 			return p.run(c, args, func(ctx context.Context, ar *archive.Archive, ids []string) error {
 				limit, err := parseRate(rate)
@@ -56,11 +64,13 @@ See docs/backups.md.`,
 				if err != nil {
 					return err
 				}
-				return p.restore(ctx, ar, m, paused, &backup.Throttle{BytesPerSecond: limit})
+				return p.restore(ctx, ar, m, begin, &backup.Throttle{BytesPerSecond: limit})
 			})
 		},
 	})
-	c.Flags().BoolVar(&paused, "paused", false, "pause all queues, so that no task runs before you resume them")
+	c.Flags().BoolVar(&begin.Paused, "paused", false, "pause all queues, so that no task runs before you resume them")
+	c.Flags().BoolVar(&resume, "resume-queues", false, "resume the queues that --paused has paused, and do nothing else")
+	c.Flags().BoolVar(&begin.WithoutApiKeys, "without-api-keys", false, "leave out the backup's API keys")
 	c.Flags().StringVar(&rate, "rate", "unlimited", "send at most this `SIZE` per second")
 	c.Flags().BoolVar(&abort, "abort", false, "delete the rows of an interrupted restore, and let clients in")
 	return c
@@ -73,13 +83,13 @@ func chooseOne(ctx context.Context, ar *archive.Archive, ids []string) (*archive
 	}
 	var clusters []string
 	for _, e := range entries {
-		if m := e.Manifest; m != nil && !slices.Contains(clusters, m.Cluster) {
-			clusters = append(clusters, m.Cluster)
+		if m := e.Manifest; m != nil && !slices.Contains(clusters, m.Origin()) {
+			clusters = append(clusters, m.Origin())
 		}
 	}
 	// The newest could be a nightly backup of the new, empty cluster.
 	if len(clusters) > 1 {
-		return nil, cli.Exitf(cli.ExitRefused, "%s has backups of several clusters (%s); add the ID of one from: switchyard backup list %s",
+		return nil, cli.Exitf(cli.ExitRefused, "%s has backups of several stores (%s); add the ID of one from: switchyard backup list %s",
 			ar.Location, strings.Join(clusters, ", "), text.ShellWord(ar.Location.String()))
 	}
 	newest := entries[len(entries)-1]
@@ -91,11 +101,11 @@ type restoredView struct {
 	Paused bool `json:"paused"`
 }
 
-func (p *place) restore(ctx context.Context, ar *archive.Archive, m *archive.Manifest, paused bool, limit *backup.Throttle) error {
+func (p *place) restore(ctx context.Context, ar *archive.Archive, m *archive.Manifest, begin *v1.RestoreBackupRequest_Begin, limit *backup.Throttle) error {
 	a := p.a
-	begin := &v1.RestoreBackupRequest_Begin{Id: m.ID, Paused: paused, CheckOnly: true, Source: &v1.BackupSource{
+	begin.Id, begin.CheckOnly, begin.Source = m.ID, true, &v1.BackupSource{
 		Cluster: m.Cluster, BucketCount: m.BucketCount, FeatureLevel: m.FeatureLevel, Time: timestamppb.New(m.Time), Version: m.Version,
-	}}
+	}
 	// The nodes refuse at once, and verifying takes long.
 	if err := talk(ctx, a, begin, func(*conversation) error { return nil }); err != nil {
 		return explain(a, err)
@@ -128,21 +138,22 @@ func (p *place) restore(ctx context.Context, ar *archive.Archive, m *archive.Man
 	} else if err != nil {
 		return err
 	}
-	return printRestored(a, m, paused)
+	return printRestored(a, m, begin)
 }
 
-func printRestored(a *cli.App, m *archive.Manifest, paused bool) error {
+func printRestored(a *cli.App, m *archive.Manifest, begin *v1.RestoreBackupRequest_Begin) error {
 	notes := fmt.Sprintf("Tasks added since %s are lost, and tasks completed since then will run again.", cli.TimeText(&m.Time))
-	if m.APIKeys > 0 {
-		notes += fmt.Sprintf("\nClients can use the backup's %s. Revoke again any that you have revoked since.", text.Plural(m.APIKeys, "API key"))
+	if m.APIKeys > 0 && !begin.GetWithoutApiKeys() {
+		notes += fmt.Sprintf("\nEvery call now needs a credential, such as one of the backup's %s or that of access.root_key_file."+
+			"\nRevoke again any key that you have revoked since.", text.Plural(m.APIKeys, "API key"))
 	}
-	if paused {
-		notes += "\nAll queues are paused. Resume each with: " + a.ServerCommand("queue resume QUEUE")
+	if begin.GetPaused() {
+		notes += "\nAll queues are paused. Resume those that were running with: " + a.ServerCommand("restore --resume-queues")
 	}
 	if a.JSON() {
 		fmt.Fprintln(a.Stderr, notes)
 	}
-	return a.Done(restoredView{viewOf(m), paused}, "restored backup %s: %s\n%s", m.ID, contents(m), notes)
+	return a.Done(restoredView{viewOf(m), begin.GetPaused()}, "restored backup %s: %s\n%s", m.ID, contents(m), notes)
 }
 
 // conversation is a call of RestoreBackup.
@@ -205,4 +216,28 @@ func abortRestore(ctx context.Context, a *cli.App) error {
 			return a.Done(v, "aborted the restore of backup %s, and deleted its rows", cli.Printable(resp.GetId(), 80))
 		}
 	}))
+}
+
+func resumeQueues(ctx context.Context, a *cli.App) error {
+	type name struct {
+		Namespace string `json:"namespace"`
+		Queue     string `json:"queue"`
+	}
+	resumed := []name{}
+	err := a.WithBackups(func(client v1.BackupServiceClient) error {
+		for {
+			call, cancel := context.WithTimeout(ctx, maxSilence)
+			resp, err := client.ResumeRestored(call, &v1.ResumeRestoredRequest{})
+			if cancel(); err != nil || len(resp.GetQueues()) == 0 {
+				return err
+			}
+			for _, q := range resp.GetQueues() {
+				resumed = append(resumed, name{q.GetNamespace(), q.GetQueue()})
+			}
+		}
+	})
+	if err != nil {
+		return explain(a, err)
+	}
+	return a.Done(map[string][]name{"resumed": resumed}, "resumed %s; any that were paused before the backup stay so", text.Plural(len(resumed), "queue"))
 }

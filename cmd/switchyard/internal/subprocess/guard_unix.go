@@ -64,7 +64,7 @@ func (g *Guard) start() (*exec.Cmd, error) {
 	program := "/proc/self/exe" // is right even after an upgrade has replaced the file
 	if _, err := os.Stat(program); err != nil {
 		if program, err = os.Executable(); err != nil {
-			return nil, err
+			program = os.Args[0] // Linux needs /proc for that too.
 		}
 	}
 	read, write, err := os.Pipe()
