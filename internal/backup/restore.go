@@ -75,6 +75,12 @@ func (s *Service) restore(stream v1.BackupService_RestoreBackupServer) error {
 	if err := s.conclude(ctx, at); err != nil {
 		return err
 	}
+	// An earlier backup of this store has none of these rows, and must not quieten the alert.
+	if s.known.Load().last != nil {
+		if err := s.put(ctx, keyLast, &v1.RecordedBackup{}); err != nil {
+			s.o.Logger.Warn("cannot forget the last backup, which is from before the restore", "err", err)
+		}
+	}
 	s.o.Logger.Info("restored a backup", "backup", begin.GetId(), "rows", req.GetEnd().GetRows())
 	return stream.Send(&v1.RestoreBackupResponse{})
 }
@@ -89,7 +95,7 @@ func (s *Service) check(ctx context.Context, begin *v1.RestoreBackupRequest_Begi
 		return nil, refused("the backup has feature level %d, and this node supports only %d; restore it with version %.100s or later", from.GetFeatureLevel(), feature.Newest, from.GetVersion())
 	// Nodes know each other by this ID alone. One with the old data would bring back its buckets.
 	case from.GetCluster() == s.o.Cluster && !strings.HasPrefix(s.o.Cluster, SinglePrefix):
-		return nil, refused("the backup is of cluster %q, and so is this node; start new nodes with another cluster.id, which keeps out the nodes from before", s.o.Cluster)
+		return nil, refused("the backup is of cluster %q, and so is this node; start new nodes with another cluster.id, which keeps out the nodes from before; see: switchyard cluster reinit --help", s.o.Cluster)
 	case from.GetBucketCount() != s.o.Router.BucketCount():
 		return nil, refused("the backup has %d buckets, and this store %d; start new nodes with bucket_count %[1]d", from.GetBucketCount(), s.o.Router.BucketCount())
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
@@ -146,6 +147,8 @@ func (x *target) awaitRows() {
 
 func TestRestore_thatTakesOverLeavesNothingOfTheFirst(t *testing.T) {
 	x := newTarget(t)
+	_, err := x.RecordBackup(t.Context(), &v1.RecordBackupRequest{Backup: &v1.RecordedBackup{Id: "of nothing", Time: timestamppb.Now()}})
+	require.NoError(t, err)
 	first := x.mustStart()
 	sendRows(first, rowsWith("first"))
 	x.awaitRows()
@@ -162,6 +165,9 @@ func TestRestore_thatTakesOverLeavesNothingOfTheFirst(t *testing.T) {
 	assert.NoError(t, x.Ready())
 	assert.NoError(t, x.put(1))
 	assert.EqualValues(t, 1, x.restored.Load())
+	state, err := x.DescribeBackups(t.Context(), nil)
+	require.NoError(t, err)
+	assert.Nil(t, state.GetLast())
 }
 
 func TestRestore_refusesWhatDoesNotFitAndChangesNothing(t *testing.T) {

@@ -57,7 +57,9 @@ func (s *Service) read(ctx context.Context, mode router.Mode) (st *state, err er
 			switch string(key) {
 			case string(keyLast):
 				st.last = &v1.RecordedBackup{}
-				bad = decode(row, st.last)
+				if bad = decode(row, st.last); st.last.GetId() == "" {
+					st.last = nil
+				}
 			case string(keyStore):
 				st.store = string(row[min(1, len(row)):])
 			case string(keyRestore):

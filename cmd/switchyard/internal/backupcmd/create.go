@@ -33,7 +33,7 @@ var errSilent = cli.Exitf(cli.ExitUnavailable, "the node has not answered for %v
 func newCreateCommand(a *cli.App) *cobra.Command {
 	p := &place{a: a}
 	var rate string
-	var full bool
+	var full, newKey bool
 	c := p.bind(&cobra.Command{
 		Use:   "create [LOCATION]",
 		Short: "Make a backup",
@@ -50,16 +50,17 @@ unaffected. It needs the admin right.`,
 				if err := cmp.Or(noMore(extra), err); err != nil {
 					return err
 				}
-				return p.create(ctx, ar, full, limit)
+				return p.create(ctx, ar, full, newKey, limit)
 			})
 		},
 	})
 	c.Flags().StringVar(&rate, "rate", "16MiB", "read at most this `SIZE` per second, or unlimited")
 	c.Flags().BoolVar(&full, "full", false, "store all rows again, without reading the previous backup")
+	c.Flags().BoolVar(&newKey, "new-key", false, "allow another key than that of the previous backup, or none")
 	return c
 }
 
-func (p *place) create(ctx context.Context, ar *archive.Archive, full bool, rate int64) error {
+func (p *place) create(ctx context.Context, ar *archive.Archive, full, newKey bool, rate int64) error {
 	a, began := p.a, time.Now()
 	// A wrong address or credential is reported before the location is touched.
 	if _, err := v1.NewBackupServiceClient(a.Admin()).DescribeBackups(ctx, &v1.DescribeBackupsRequest{}); err != nil {
@@ -76,8 +77,9 @@ func (p *place) create(ctx context.Context, ar *archive.Archive, full bool, rate
 	for _, e := range earlier {
 		previous = cmp.Or(e.Manifest, previous)
 	}
-	if previous != nil && previous.Encrypted() && ar.Key == nil && !p.c.Flags().Changed("key-file") {
-		return cli.Exitf(cli.ExitRefused, "the last backup in %s is encrypted; pass its key with --key-file, or --key-file '' to stop encrypting", ar.Location)
+	// Prunes would soon leave only backups that are not encrypted, or whose key nobody has kept.
+	if previous != nil && previous.Encrypted() && previous.Key != ar.Key.ID() && !newKey {
+		return cli.Exitf(cli.ExitRefused, "the last backup in %s is encrypted with a key that was not given; pass it with --key-file, or change it with --new-key", ar.Location)
 	}
 	if rate > 0 {
 		yield()

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -100,7 +101,13 @@ func choose(ctx context.Context, ar *archive.Archive, ids []string, all bool) (e
 	if err != nil || all {
 		return entries, err
 	}
-	return entries[len(entries)-1:], nil
+	newest := entries[len(entries)-1]
+	if slices.ContainsFunc(entries, func(e archive.Entry) bool {
+		return e.Manifest != nil && newest.Manifest != nil && e.Manifest.Origin() != newest.Manifest.Origin()
+	}) {
+		ar.Notify("there are also backups of other stores; see them with \"backup list\", and check them with --all")
+	}
+	return []archive.Entry{newest}, nil
 }
 
 func unusable(err error) bool {

@@ -43,9 +43,11 @@ was open needs one of them afterwards.
 The whole backup is verified before anything is changed. If the restore is
 interrupted, the nodes refuse clients until you run it again or --abort it.
 See docs/backups.md.`,
-		Example: `  switchyard dev --data restored                in another terminal
-  switchyard restore /var/backups/switchyard --paused --without-api-keys
-  switchyard restore --resume-queues`,
+		Example: `  switchyard restore /var/backups/switchyard --paused
+  switchyard restore --resume-queues
+
+  switchyard dev --data look --listen 127.0.0.1:7580      for a look, in another terminal
+  switchyard restore DIR --address 127.0.0.1:7580 --without-api-keys`,
 		RunE: func(c *cobra.Command, args []string) error {
 			switch {
 			case abort && resume:
@@ -110,6 +112,8 @@ func (p *place) restore(ctx context.Context, ar *archive.Archive, m *archive.Man
 	if err := talk(ctx, a, begin, func(*conversation) error { return nil }); err != nil {
 		return explain(a, err)
 	}
+	// A profile may lead elsewhere than the user thinks.
+	ar.Notify(fmt.Sprintf("verifying backup %s, then restoring it into %s", m.ID, a.Address))
 	end := p.showProgress("verifying "+m.ID, ar, m.Bytes)
 	err := ar.Verify(ctx, m)
 	if end(); err != nil {

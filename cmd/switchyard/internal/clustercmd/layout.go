@@ -40,11 +40,15 @@ const (
 	keyFile       = "node-key.pem"
 	rootKeyFile   = "root.key"
 	backupEnvFile = "backup.env"
+	// spareEnvFile takes its place where that must not be overwritten.
+	spareEnvFile = "backup.env.new"
 )
 
 // layout describes the files of a cluster. It is saved beside the CA's key, for the commands that add nodes and renew certificates.
 type layout struct {
 	dir string
+	// replaced are the hosts of a lost cluster, whose backup.env may have been edited.
+	replaced []string
 
 	ID      string `json:"cluster_id"`
 	Secret  string `json:"secret"`

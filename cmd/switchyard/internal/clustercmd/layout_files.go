@@ -90,7 +90,9 @@ func (l *layout) nodeFiles(ca *certs.Authority, n node) (files, error) {
 	if l.RootKey != "" {
 		own[rootKeyFile] = []byte(l.RootKey + "\n")
 	}
-	if l.Package {
+	if l.Package && slices.Contains(l.replaced, n.Host) {
+		own[spareEnvFile] = l.backupEnv(n)
+	} else if l.Package {
 		own[backupEnvFile] = l.backupEnv(n)
 	}
 	return own, nil
@@ -132,7 +134,7 @@ func (f files) archive() ([]byte, error) {
 		// tar warns of a time in the future, and the node's clock may be a little behind.
 		h := &tar.Header{Name: name, Size: int64(len(f[name])), Mode: 0o640, Uname: "root", Gname: packageGroup, ModTime: time.Now().Add(-time.Minute)}
 		switch name {
-		case backupEnvFile:
+		case backupEnvFile, spareEnvFile:
 			h.Mode, h.Gname = 0o600, "root"
 		case accesscmd.CAFile, certFile:
 			h.Mode = 0o644

@@ -35,6 +35,7 @@ not carried over.`,
 			if err != nil {
 				return err
 			}
+			l.replaced = cli.Map(l.Nodes, func(n node) string { return n.Host })
 			if len(args) > 1 {
 				l.Nodes = nil
 			}
@@ -49,8 +50,11 @@ not carried over.`,
 			if a.JSON() {
 				return a.PrintJSON(l.view(l.Nodes))
 			}
-			fmt.Fprintf(a.Stdout, "From now on, pass --dir %s to cluster init-node and cluster renew.\n\n", text.ShellWord(l.dir))
+			fmt.Fprintf(a.Stdout, "From now on, pass --dir %s to cluster init-node and cluster renew.\n", text.ShellWord(l.dir))
+			fmt.Fprintf(a.Stdout, "Repeat any changes that you made to the old nodes' %s.\n\n", configFile)
 			if l.Package {
+				fmt.Fprintf(a.Stdout, "Old machines keep their %s; if one was reinstalled, use %s. On a new one, set the\n", backupEnvFile, spareEnvFile)
+				fmt.Fprint(a.Stdout, "location and the key of the backups again.\n\n")
 				fmt.Fprintln(a.Stdout, "On each old machine, stop the node and set its data aside:")
 				fmt.Fprintf(a.Stdout, "\n  systemctl stop switchyard && mv -T %[1]s %[1]s.old\n\n", packageDataDir)
 			} else {
@@ -61,7 +65,7 @@ not carried over.`,
 			if l.Bootstrap == (server.BootstrapConfig{}) {
 				fmt.Fprintln(a.Stdout, "  switchyard cluster bootstrap --replica-sets N --members M")
 			}
-			_, err = fmt.Fprintln(a.Stdout, "  switchyard doctor --wait 2m\n  switchyard restore LOCATION")
+			_, err = fmt.Fprintln(a.Stdout, "  switchyard doctor --wait 2m\n  switchyard restore LOCATION --paused   # with --key-file if it is encrypted")
 			return err
 		},
 	}
