@@ -64,6 +64,9 @@ func (s *Service) restore(stream v1.BackupService_RestoreBackupServer) error {
 		if err == nil {
 			err = l.take(req.GetRows())
 		}
+		if err == nil && req.GetEnd() == nil {
+			err = stream.Send(&v1.RestoreBackupResponse{})
+		}
 		if err != nil {
 			s.o.Logger.Warn("the restore broke off; the store refuses clients until it is repeated or aborted", "backup", begin.GetId(), "err", err)
 			return err

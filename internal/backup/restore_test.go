@@ -107,6 +107,7 @@ func rowsWith(key string) (list []byte) {
 func sendRows(stream restoreStream, list []byte) {
 	for i := range list {
 		_ = stream.Send(&v1.RestoreBackupRequest{Step: &v1.RestoreBackupRequest_Rows{Rows: list[i : i+1]}})
+		_, _ = stream.Recv()
 	}
 }
 

@@ -41,8 +41,9 @@ type BackupServiceClient interface {
 	RecordBackup(ctx context.Context, in *RecordBackupRequest, opts ...grpc.CallOption) (*RecordBackupResponse, error)
 	// DescribeBackups returns the last recorded backup, and the state of a restore.
 	DescribeBackups(ctx context.Context, in *DescribeBackupsRequest, opts ...grpc.CallOption) (*DescribeBackupsResponse, error)
-	// RestoreBackup fills an empty store. The caller sends begin and waits for a response, then sends the rows and
-	// end, and waits for another. If the call breaks off in between, the store refuses clients until a restore
+	// RestoreBackup fills an empty store. The caller sends begin, the rows, and end. Each request gets a response, and at
+	// most two may lack theirs; otherwise the node may close the connection for lack of memory.
+	// If the call breaks off in between, the store refuses clients until a restore
 	// completes or is aborted.
 	RestoreBackup(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[RestoreBackupRequest, RestoreBackupResponse], error)
 	// AbortRestore deletes the rows of an unfinished restore, and opens the store.
@@ -145,8 +146,9 @@ type BackupServiceServer interface {
 	RecordBackup(context.Context, *RecordBackupRequest) (*RecordBackupResponse, error)
 	// DescribeBackups returns the last recorded backup, and the state of a restore.
 	DescribeBackups(context.Context, *DescribeBackupsRequest) (*DescribeBackupsResponse, error)
-	// RestoreBackup fills an empty store. The caller sends begin and waits for a response, then sends the rows and
-	// end, and waits for another. If the call breaks off in between, the store refuses clients until a restore
+	// RestoreBackup fills an empty store. The caller sends begin, the rows, and end. Each request gets a response, and at
+	// most two may lack theirs; otherwise the node may close the connection for lack of memory.
+	// If the call breaks off in between, the store refuses clients until a restore
 	// completes or is aborted.
 	RestoreBackup(grpc.BidiStreamingServer[RestoreBackupRequest, RestoreBackupResponse]) error
 	// AbortRestore deletes the rows of an unfinished restore, and opens the store.

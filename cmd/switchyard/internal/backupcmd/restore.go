@@ -162,8 +162,9 @@ func printRestored(a *cli.App, m *archive.Manifest, begin *v1.RestoreBackupReque
 
 // conversation is a call of RestoreBackup.
 type conversation struct {
-	stream  v1.BackupService_RestoreBackupClient
-	silence *time.Timer
+	stream     v1.BackupService_RestoreBackupClient
+	silence    *time.Timer
+	unanswered int
 }
 
 // talk begins a restore, and calls fn once the node has accepted it.
@@ -187,22 +188,22 @@ func talk(ctx context.Context, a *cli.App, begin *v1.RestoreBackupRequest_Begin,
 	})
 }
 
-func (c *conversation) send(req *v1.RestoreBackupRequest) error {
+// send sends a request, and returns when no earlier one lacks its response. So the node never has many waiting.
+func (c *conversation) send(req *v1.RestoreBackupRequest) error { return c.exchange(req, 1) }
+
+// ask sends a request, and waits for its response.
+func (c *conversation) ask(req *v1.RestoreBackupRequest) error { return c.exchange(req, 0) }
+
+func (c *conversation) exchange(req *v1.RestoreBackupRequest, mayRemain int) error {
 	c.silence.Reset(maxSilence)
 	defer c.silence.Stop()
 	err := c.stream.Send(req)
-	if errors.Is(err, io.EOF) { // The node has ended the call, and says why.
+	if errors.Is(err, io.EOF) { // The node has ended the call, and says why after its responses.
+		err, mayRemain = nil, 0
+	}
+	for c.unanswered++; err == nil && c.unanswered > mayRemain; c.unanswered-- {
 		_, err = c.stream.Recv()
 	}
-	return err
-}
-
-func (c *conversation) ask(req *v1.RestoreBackupRequest) error {
-	if err := c.send(req); err != nil {
-		return err
-	}
-	c.silence.Reset(maxSilence)
-	_, err := c.stream.Recv()
 	return err
 }
 
