@@ -161,6 +161,13 @@ func TestAccess_everyMethodNeedsItsRightOverEveryProtocol(t *testing.T) {
 				ctx, cancel := context.WithTimeout(t.Context(), waitOf(c.want))
 				got, spoken := call(ctx)
 				cancel()
+				// HTTP/1.1 cannot carry a stream of requests, so there the method exists for nobody.
+				if protocol == "gRPC on HTTP/1.1" && rpcs.Descriptor(method).IsStreamingClient() {
+					if c.want != codes.OK && got != codes.Unimplemented { // The others may run out of their short time.
+						t.Errorf("%s over %s with %s: %v, want %v", method, protocol, name, got, codes.Unimplemented)
+					}
+					continue
+				}
 				if got != codes.Unauthenticated && got != codes.PermissionDenied {
 					got = codes.OK
 				}
@@ -169,6 +176,16 @@ func TestAccess_everyMethodNeedsItsRightOverEveryProtocol(t *testing.T) {
 				}
 			}
 		}
+	}
+}
+
+func TestBackup_passesAProxyThatSpeaksHTTP1(t *testing.T) {
+	s := startSmall(t, func(*Config) {})
+	stream, err := v1.NewBackupServiceClient(connectThroughProxy(t, s.Addr(), nil)).CreateBackup(shortly(t), &v1.CreateBackupRequest{})
+	require.NoError(t, err)
+	for resp := new(v1.CreateBackupResponse); resp.GetCounts() == nil; {
+		resp, err = stream.Recv()
+		require.NoError(t, err)
 	}
 }
 
@@ -340,7 +357,7 @@ func TestAccess_keysOutliveARestartWithoutTheStore(t *testing.T) {
 	_, err = v1.NewAccessServiceClient(connect(t, s)).CreateKey(withKey(shortly(t), root), &v1.CreateKeyRequest{
 		Name: "first", Grants: []*v1.Grant{{Rights: access.Add.Proto(), Namespace: "*"}},
 	})
-	require.Equal(t, reason.AccessNeedsAdmin, reason.Of(err))
+	require.NoError(t, err, "the root key can manage keys, so the first need not")
 	_, admin := addKey(t, s, root, "", access.Admin)
 	await.True(t, "the file has the key", func() bool { return s.core.Keys().Directory().ByKey(admin) != nil })
 	require.NoError(t, stop())
@@ -358,6 +375,6 @@ func TestAccess_keysOutliveARestartWithoutTheStore(t *testing.T) {
 	require.Equal(t, reason.Unauthenticated, reason.Of(err), "the root key is gone with the setting")
 	keys, err := v1.NewAccessServiceClient(connect(t, s)).ListKeys(withKey(shortly(t), admin), &v1.ListKeysRequest{})
 	require.NoError(t, err)
-	require.Len(t, keys.GetKeys(), 1)
+	require.Len(t, keys.GetKeys(), 2)
 	require.NoError(t, stop())
 }

@@ -114,7 +114,7 @@ func (s *meteredStream) RecvMsg(m any) error {
 
 func (s *meteredStream) SendMsg(m any) error {
 	if s.paced {
-		return s.ServerStream.SendMsg(m)
+		return sendOn(s.ServerStream, nil, m)
 	}
 	return send(s.ServerStream, m)
 }
@@ -196,7 +196,12 @@ func (r *response) release() {
 }
 
 // send queues a response, which counts against the account until it has been written.
-func send(stream grpc.ServerStream, resp any) (err error) {
+func send(stream grpc.ServerStream, resp any) error {
+	return sendOn(stream, OriginOf(stream.Context()).Account, resp)
+}
+
+// sendOn is send with another account, or none.
+func sendOn(stream grpc.ServerStream, account *budget.Account, resp any) (err error) {
 	a, large := resp.(*answer)
 	if large {
 		resp = a.message
@@ -212,7 +217,7 @@ func send(stream grpc.ServerStream, resp any) (err error) {
 	if err != nil {
 		return reason.New(codes.Internal, reason.Internal, nil, "cannot encode the response: %v", err)
 	}
-	OriginOf(stream.Context()).Account.Charge(&r.hold, cap(*data)+queuedBytes)
+	account.Charge(&r.hold, cap(*data)+queuedBytes)
 	r.data[0] = mem.NewBuffer(data, r)
 	if err = stream.SendMsg(r); err != nil || stream.Context().Err() != nil {
 		// gRPC drops the response to a call that has just been cancelled without returning its buffer.

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/cli"
 	"github.com/switchyard-dev/switchyard/internal/backup"
@@ -109,8 +110,10 @@ func (p *place) restore(ctx context.Context, ar *archive.Archive, m *archive.Man
 		Cluster: m.Cluster, BucketCount: m.BucketCount, FeatureLevel: m.FeatureLevel, Time: timestamppb.New(m.Time), Version: m.Version,
 	}
 	// The nodes refuse at once, and verifying takes long.
-	if err := talk(ctx, a, begin, func(*conversation) error { return nil }); err != nil {
-		return explain(a, err)
+	if err := talk(ctx, a, begin, func(*conversation) error { return nil }); reason.Of(err) == reason.UnknownMethod {
+		return cli.Exitf(cli.ExitRefused, "the node at %s runs a version without restores, or a proxy reaches it over HTTP/1.1; upgrade it, or connect directly", a.Address)
+	} else if err != nil {
+		return err
 	}
 	// A profile may lead elsewhere than the user thinks.
 	ar.Notify(fmt.Sprintf("verifying backup %s, then restoring it into %s", m.ID, a.Address))
