@@ -92,8 +92,10 @@ func reportOf(info *v1.StorageInfoResponse) report {
 	for _, m := range info.GetMembers() {
 		r.members = append(r.members, m.GetId())
 	}
-	for _, owned := range []shard.State{shard.Active, shard.Pinned, shard.Sending} {
-		r.buckets += int(info.GetBuckets()[uint32(owned)])
+	for state, n := range info.GetBuckets() {
+		if shard.State(state).CanRead() {
+			r.buckets += int(n)
+		}
 	}
 	return r
 }
