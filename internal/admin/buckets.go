@@ -177,7 +177,7 @@ type sending struct {
 }
 
 func (s *Service) MoveBuckets(req *v1.MoveBucketsRequest, stream grpc.ServerStreamingServer[v1.MoveBucketsResponse]) error {
-	return userError(s.moveBuckets(stream.Context(), req, stream.Send))
+	return UserError(s.moveBuckets(stream.Context(), req, stream.Send))
 }
 
 func (s *Service) moveBuckets(ctx context.Context, req *v1.MoveBucketsRequest, tell func(*v1.MoveBucketsResponse) error) error {

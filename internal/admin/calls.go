@@ -76,7 +76,7 @@ func (s *Service) checkHash(function string, args []byte, bucket shard.BucketID)
 }
 
 func (s *Service) MapFunction(req *v1.MapFunctionRequest, stream grpc.ServerStreamingServer[v1.MapFunctionResponse]) error {
-	return userError(s.mapFunction(stream.Context(), req, stream.Send))
+	return UserError(s.mapFunction(stream.Context(), req, stream.Send))
 }
 
 func (s *Service) mapFunction(ctx context.Context, req *v1.MapFunctionRequest, send func(*v1.MapFunctionResponse) error) error {

@@ -59,7 +59,7 @@ type check struct {
 }
 
 func (s *Service) CheckStore(req *v1.CheckStoreRequest, stream grpc.ServerStreamingServer[v1.CheckStoreResponse]) error {
-	return userError(s.checkStore(stream.Context(), req, stream.Send))
+	return UserError(s.checkStore(stream.Context(), req, stream.Send))
 }
 
 // askAgain is the pause before members that did not answer are asked once more.

@@ -43,8 +43,8 @@ func codeOf(e *shard.Error) codes.Code {
 	return codes.Internal
 }
 
-// userError puts an error into the form that users get: one of the store keeps its name as the reason.
-func userError(err error) error {
+// UserError puts an error into the form that users get: one of the store keeps its name as the reason.
+func UserError(err error) error {
 	e, ok := errors.AsType[*shard.Error](err)
 	if !ok {
 		if err == nil {
@@ -63,9 +63,6 @@ func userError(err error) error {
 	}
 	return reason.New(code, e.Code.String(), meta, "%s", text(err, e))
 }
-
-// UserError is userError for the operator calls of other packages.
-func UserError(err error) error { return userError(err) }
 
 // text is the sentence of an error without the name of its code, which is beside it.
 func text(err error, e *shard.Error) string {

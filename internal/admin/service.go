@@ -92,7 +92,7 @@ func (s *Service) RepairQueue(req *v1.RepairQueueRequest, stream grpc.ServerStre
 	if s.repair == nil {
 		return s.UnimplementedClusterServiceServer.RepairQueue(req, stream)
 	}
-	return userError(s.repair(stream.Context(), req, stream.Send))
+	return UserError(s.repair(stream.Context(), req, stream.Send))
 }
 
 // within returns a context that ends soon enough for the answer to reach the caller.
@@ -111,7 +111,7 @@ func unary[Resp any](ctx context.Context, do func(context.Context) (*Resp, error
 	defer cancel()
 	resp, err := do(ctx)
 	if err != nil {
-		return nil, userError(err)
+		return nil, UserError(err)
 	}
 	return resp, nil
 }

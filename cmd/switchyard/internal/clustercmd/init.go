@@ -224,13 +224,9 @@ func (l *layout) write(a *cli.App, profile string) (v initView, err error) {
 	if err != nil {
 		return v, err
 	}
-	all, err := l.forEach(l.Nodes, func(n node) (files, error) { return l.nodeFiles(ca, n) })
+	all, err := l.allFiles(ca, made.Key)
 	if err != nil {
 		return v, err
-	}
-	all[accesscmd.CAFile], all[accesscmd.CAKeyFile], all[layoutFile] = made.Cert, made.Key, l.encode()
-	if l.Secure {
-		all[rootKeyFile] = []byte(l.RootKey + "\n")
 	}
 	v = l.view(l.Nodes)
 	err = all.createDir(l.dir, func() (err error) {

@@ -98,6 +98,19 @@ func (l *layout) nodeFiles(ca *certs.Authority, n node) (files, error) {
 	return own, nil
 }
 
+// allFiles returns the whole directory of a new cluster.
+func (l *layout) allFiles(ca *certs.Authority, caKey []byte) (files, error) {
+	all, err := l.forEach(l.Nodes, func(n node) (files, error) { return l.nodeFiles(ca, n) })
+	if err != nil {
+		return nil, err
+	}
+	all[accesscmd.CAFile], all[accesscmd.CAKeyFile], all[layoutFile] = ca.Cert(), caKey, l.encode()
+	if l.Secure {
+		all[rootKeyFile] = []byte(l.RootKey + "\n")
+	}
+	return all, nil
+}
+
 // entry returns the name of the directory or the archive with a node's files.
 func (l *layout) entry(n node) string {
 	if l.Package {

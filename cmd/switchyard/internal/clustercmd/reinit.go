@@ -83,13 +83,9 @@ func (l *layout) rewrite(ca *certs.Authority, dir string) (err error) {
 		return err
 	}
 	l.ID, l.Secret, l.From, l.Bootstrap = uuid.NewString(), rand.Text(), "", l.regular()
-	all, err := l.forEach(l.Nodes, func(n node) (files, error) { return l.nodeFiles(ca, n) })
+	all, err := l.allFiles(ca, caKey)
 	if err != nil {
 		return err
-	}
-	all[accesscmd.CAFile], all[accesscmd.CAKeyFile], all[layoutFile] = ca.Cert(), caKey, l.encode()
-	if l.Secure {
-		all[rootKeyFile] = []byte(l.RootKey + "\n")
 	}
 	return all.createDir(l.dir, func() error { return nil })
 }
