@@ -32,6 +32,7 @@ func (s *Service) CreateBackup(req *v1.CreateBackupRequest, stream v1.BackupServ
 	}
 	ctx, cancel := context.WithCancel(stream.Context())
 	defer cancel()
+	// The replica sets refuse a cut during a restore too, but takeCut would keep trying for half a minute.
 	st, err := s.refresh(ctx, router.CallMR)
 	if err != nil {
 		return admin.UserError(err)
@@ -54,6 +55,7 @@ func (s *Service) CreateBackup(req *v1.CreateBackupRequest, stream v1.BackupServ
 	go s.keepCut(ctx, c, &moved)
 
 	source := &v1.BackupSource{Cluster: s.o.Cluster, Store: store, Time: timestamppb.New(c.time), Version: version.String(), FeatureLevel: uint32(s.o.Level.Level())}
+	// While an upgrade is being finished, a replica set can be ahead of this node. A restore must support the highest level.
 	for _, set := range c.sets {
 		source.BucketCount, source.FeatureLevel = set.GetBucketCount(), max(source.GetFeatureLevel(), set.GetFeatureLevel())
 	}
@@ -61,6 +63,7 @@ func (s *Service) CreateBackup(req *v1.CreateBackupRequest, stream v1.BackupServ
 		return err
 	}
 	counts := &v1.BackupCounts{}
+	// The spans are in the order of their buckets, so the records are sorted, which an incremental backup relies on.
 	for _, span := range c.spans {
 		for from := record.Start(span.first); len(from) > 0; {
 			page, err := s.readCut(ctx, c, span.set, from, record.Start(span.last+1))

@@ -92,6 +92,7 @@ func openSingle(p Prepared, reg prometheus.Registerer) (_ Core, err error) {
 	access.follow()
 	quotas.Start(r, queues.Queues)
 	upgrades := upgrade.New(upgrade.Options{Gate: level, Storage: store, Router: r, Logger: logger})
+	// A single node has no cluster ID, so its backups are named after its member's, which is random.
 	backups := backup.New(backup.Options{
 		Router: r, Queues: queues.Queues, Cluster: fmt.Sprintf("%s%.8s", backup.SinglePrefix, store.Status().Member), Level: level,
 		Migrating: upgrades.Ready, Restored: queues.OwnershipChanged, Logger: logger,

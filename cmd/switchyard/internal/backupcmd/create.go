@@ -88,11 +88,11 @@ func (p *place) create(ctx context.Context, ar *archive.Archive, full, newKey bo
 	for attempt, pause := 1, pace.Doubling(2*time.Second, 10*time.Second); ; attempt++ {
 		end := p.showProgress("backing up", ar, 0)
 		var err error
-		var begun bool
+		var brokeOff bool
 		m, err = ar.Create(ctx, full, func(ctx context.Context, add func([]byte) error) (s archive.Source, n archive.Counts, err error) {
 			err = a.WithBackups(func(client v1.BackupServiceClient) error {
 				err := fetch(ctx, client, rate, &s, &n, add)
-				begun = status.Code(err) == codes.Unavailable && !s.Time.IsZero() || errors.Is(err, errSilent)
+				brokeOff = status.Code(err) == codes.Unavailable && !s.Time.IsZero() || errors.Is(err, errSilent)
 				return err
 			})
 			return s, n, err
@@ -100,8 +100,9 @@ func (p *place) create(ctx context.Context, ar *archive.Archive, full, newKey bo
 		if end(); err == nil {
 			break
 		}
-		// The node has tried for long enough to take the snapshots. Only their loss is worth a new start.
-		if _, why := a.Explain(err); attempt < attempts && (begun || attempt > 1 && status.Code(err) == codes.Unavailable) {
+		// The node has tried for long enough to take the snapshots. Only their loss is worth a new start, and the node
+		// that lost them may still be down at the next one.
+		if _, why := a.Explain(err); attempt < attempts && (brokeOff || attempt > 1 && status.Code(err) == codes.Unavailable) {
 			ar.Notify("starting again: " + why)
 		} else {
 			return err

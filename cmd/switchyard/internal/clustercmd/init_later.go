@@ -104,6 +104,7 @@ a restart. The authority stays the same, so clients need no change.`,
 			if err != nil {
 				return err
 			}
+			// A certificate is of no use beyond the end of its authority.
 			now := time.Now().UTC()
 			v := renewedView{Expires: slices.MinFunc([]time.Time{now.Add(time.Duration(days) * accesscmd.Day).Truncate(time.Second), ca.Expires()}, time.Time.Compare)}
 			if v.Expires.Before(now) {

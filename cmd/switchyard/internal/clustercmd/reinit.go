@@ -35,6 +35,7 @@ not carried over.`,
 			if err != nil {
 				return err
 			}
+			// This comes before the nodes are replaced, because some of the new addresses may be old ones.
 			l.replaced = cli.Map(l.Nodes, func(n node) string { return n.Host })
 			if len(args) > 1 {
 				l.Nodes = nil

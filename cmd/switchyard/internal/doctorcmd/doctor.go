@@ -53,6 +53,7 @@ payloads, headers or secrets, but does name hosts, queues and kinds of tasks.`,
 			for {
 				e = examine(c.Context(), a)
 				v = judge(e.facts)
+				// Any other failure, even refused credentials, may pass once a new cluster has started.
 				if v.passes(strict) || e.code == cli.ExitUsage || !time.Now().Before(end) {
 					break
 				}
