@@ -172,7 +172,8 @@ func (st *callStream) take(call *v1.StorageCall, now time.Time) bool {
 	for !st.closing && st.calls > 0 && (st.calls >= st.s.opts.MaxCalls || st.bytes+f.bytes > st.s.opts.MaxBytes) {
 		st.room.Wait()
 	}
-	if st.closing {
+	// The sender sets closing when it hears of a drain, but that may be long after the drain began.
+	if st.closing || st.s.isDraining() {
 		st.mu.Unlock()
 		return false
 	}

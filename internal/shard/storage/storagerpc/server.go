@@ -92,6 +92,15 @@ func (s *Server) Drain(ctx context.Context) error {
 	}
 }
 
+func (s *Server) isDraining() bool {
+	select {
+	case <-s.drained:
+		return true
+	default:
+		return false
+	}
+}
+
 // Close ends all streams at once and waits for their handlers.
 func (s *Server) Close() {
 	s.mu.Lock()
