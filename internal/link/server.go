@@ -18,6 +18,8 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/switchyard-dev/switchyard/internal/stack"
 )
 
 // ServerOptions configure a Server.
@@ -246,6 +248,7 @@ func (c *serverConn) watch() {
 // read reads frames until a request comes; then another goroutine goes on reading,
 // and this one runs the request's handler: it is awake already.
 func (c *serverConn) read() {
+	stack.Grow()
 	for {
 		f, err := c.nextFrame()
 		if err != nil {

@@ -29,7 +29,7 @@ func (e *Engine) newRecorder() *trend.Recorder {
 	return trend.New(o)
 }
 
-// unreported is what a partition has not reported yet. Except for turned, it belongs to the partition's goroutine.
+// unreported is what a partition has not reported yet. Except for turned, it belongs to the partition's turns.
 type unreported struct {
 	// turned says that the partition has had a turn since its last report. Idle ones are not woken for the next.
 	turned atomic.Bool

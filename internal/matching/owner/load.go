@@ -124,7 +124,7 @@ func (t *Table) entry(id routing.Partition, why Purpose) (e *entry, fresh bool, 
 	return e, true, nil
 }
 
-// load takes a partition and starts its goroutine. It serves everyone who waits for it, so it has a deadline of its own.
+// load takes a partition and starts its runner. It serves everyone who waits for it, so it has a deadline of its own.
 func (t *Table) load(e *entry, why Purpose) {
 	ctx, cancel := context.WithTimeout(context.Background(), job.StoreTimeout)
 	defer cancel()
@@ -136,15 +136,15 @@ func (t *Table) load(e *entry, why Purpose) {
 		close(e.loaded)
 		return
 	}
-	go func() {
-		if fault := e.Run(c); fault != nil && reason.Of(fault) != reason.StorageFailed {
+	e.Start(c, func(fault error) {
+		if fault != nil && reason.Of(fault) != reason.StorageFailed {
 			t.Log.Info("partition unloaded", "partition", e.ID().String(), "cause", fault)
 		}
 		t.forget(e.Runner)
 		if at := e.Status.DueAt.Load(); at != 0 {
 			t.alarms.Set(rows.Alarm{At: at, Partition: e.ID()})
 		}
-	}()
+	})
 	close(e.loaded)
 	if why != ToDrop {
 		t.loadSiblings(e.Runner)

@@ -26,7 +26,7 @@ type AnyRequest interface {
 
 type answerable interface{ Base() *Request }
 
-// Visit runs a function of the runner on the partition's goroutine, even after a failure.
+// Visit runs a function of the runner in a turn of the partition, even after a failure.
 type Visit func(*Partition)
 
 func (v Visit) step(c *Partition) { v(c) }

@@ -69,7 +69,7 @@ func (c *Partition) joinKey(b *Batch, it *AddItem, priority uint8, couldStart bo
 		epoch--
 	}
 	k := c.keys.Add(it.Ties, it.Seq, epoch)
-	// The caller has encoded the body, off the partition's goroutine, before the number was known.
+	// The caller has encoded the body, outside the partition's turn, before the number was known.
 	rows.NumberBody(it.Body, it.Ties)
 	// Even a task that cannot start yet takes its place now, or later ones would overtake it.
 	c.joinGroup(b, taskRef{it.Seq, it.ID, it.Ties})

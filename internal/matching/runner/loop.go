@@ -11,7 +11,18 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/job"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
 	"github.com/switchyard-dev/switchyard/internal/matching/queues"
+	"github.com/switchyard-dev/switchyard/internal/stack"
 )
+
+// loop is what turns are taken with. Only the goroutine that takes a turn uses it.
+type loop struct {
+	partition *partition.Partition
+	turn      turn
+	abandoned bool        // the partition has panicked
+	timer     *time.Timer // nil until the partition has something to wait for
+	wake      int64       // when the timer fires
+	ended     func(fault error)
+}
 
 // turn holds one iteration's events and work.
 type turn struct {
@@ -19,68 +30,108 @@ type turn struct {
 	work           partition.Work    // of the last turn, without what has been started
 }
 
-// Run runs the partition until it has stopped or failed, and all its work has ended. It returns the failure.
-func (r *Runner) Run(c *partition.Partition) error {
-	defer r.Discard()
-	t := &turn{}
-	if p := r.turns(c, t); p != nil {
-		r.abandon(c, t, p)
-	}
-	r.env.partitions.Dec()
-	r.Metrics.Leave()
-	return r.fault
+// Start takes the first turn of a partition. When the partition has stopped or failed, and all its work has ended, ended gets the failure.
+func (r *Runner) Start(c *partition.Partition, ended func(fault error)) {
+	r.loop = loop{partition: c, wake: math.MaxInt64, ended: ended}
+	r.takeOneTurn()
 }
 
-func (r *Runner) turns(c *partition.Partition, t *turn) (panicked *queues.PanicError) {
-	defer func() {
-		if v := recover(); v != nil {
-			panicked = queues.Caught(v)
-		}
-	}()
-	timer := time.NewTimer(time.Hour)
-	defer timer.Stop()
-	wake := int64(math.MaxInt64) // when the timer fires
-	for {
+// takeOneTurn is for a caller who would otherwise only wait. It saves the way to another goroutine, but leaves further turns to one.
+func (r *Runner) takeOneTurn() {
+	if r.takeTurn() {
+		go r.takeTurns()
+	}
+}
+
+// takeTurns is the partition's goroutine, which exists only while there are events.
+func (r *Runner) takeTurns() {
+	stack.Grow()
+	for t := &r.loop.turn; ; {
 		// When several events came at once, more are about to, and a turn for all of them costs little more than a turn for one.
 		if len(t.results)+len(t.calls) > 1 {
 			runtime.Gosched()
 		}
-		r.mu.Lock()
-		t.results, r.results = r.results, t.results[:0]
-		// While too much is waiting to be written, calls wait too.
-		if t.calls = t.calls[:0]; !t.work.Full {
-			t.calls, r.calls = r.calls, t.calls
-		}
-		stopped := r.stopped
-		r.mu.Unlock()
-
-		r.turn(c, t)
-		if (stopped || t.work.Failure != nil) && t.work.Idle && r.exit() {
-			r.Host.Leave(c)
-			return nil
-		}
-		// The timer is reset only if it would fire too late.
-		if t.work.Wake < wake {
-			wake = t.work.Wake
-			timer.Reset(time.Duration(max(wake-r.env.Monotonic(), 0)))
-		}
-		r.mu.Lock()
-		idle := len(r.results) == 0 && (len(r.calls) == 0 || t.work.Full)
-		r.mu.Unlock()
-		if !idle {
-			continue
-		}
-		select {
-		case <-r.signal: // Its event has often been taken already.
-			continue
-		default:
-		}
-		select {
-		case <-r.signal:
-		case <-timer.C:
-			wake = math.MaxInt64
+		if !r.takeTurn() {
+			return
 		}
 	}
+}
+
+// takeTurn takes a turn with the events that wait, and reports whether another one must follow. If not, the next event finds the
+// runner resting.
+func (r *Runner) takeTurn() (more bool) {
+	l, t := &r.loop, &r.loop.turn
+	r.mu.Lock()
+	t.results, r.results = r.results, t.results[:0]
+	// While too much is waiting to be written, calls wait too.
+	if t.calls = t.calls[:0]; !t.work.Full || l.abandoned {
+		t.calls, r.calls = r.calls, t.calls
+	}
+	if r.rung {
+		r.rung, l.wake = false, math.MaxInt64
+	}
+	stopped := r.stopped
+	r.mu.Unlock()
+
+	if r.guardedTurn(stopped) {
+		go r.end()
+		return false
+	}
+	// The timer is reset only if it would fire too late.
+	if t.work.Wake < l.wake && !l.abandoned {
+		l.wake = t.work.Wake
+		if d := time.Duration(max(l.wake-r.env.Monotonic(), 0)); l.timer == nil {
+			l.timer = time.AfterFunc(d, r.ring)
+		} else {
+			l.timer.Reset(d)
+		}
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.resting = len(r.results) == 0 && (len(r.calls) == 0 || t.work.Full && !l.abandoned) && !r.rung
+	return !r.resting
+}
+
+// guardedTurn takes a turn and survives its panic. It reports whether it was the last one.
+func (r *Runner) guardedTurn(stopped bool) (last bool) {
+	c, t := r.loop.partition, &r.loop.turn
+	if r.loop.abandoned {
+		return r.windDown(c, t)
+	}
+	defer func() {
+		if v := recover(); v != nil {
+			last = r.abandon(c, t, queues.Caught(v))
+		}
+	}()
+	r.turn(c, t)
+	if last = (stopped || t.work.Failure != nil) && t.work.Idle && r.exit(); last {
+		r.Host.Leave(c)
+	}
+	return last
+}
+
+// ring is called by the timer.
+func (r *Runner) ring() {
+	r.mu.Lock()
+	r.rung = true
+	woken := r.rouse()
+	r.mu.Unlock()
+	if woken {
+		r.takeTurns()
+	}
+}
+
+// end follows the last turn.
+func (r *Runner) end() {
+	ended := r.loop.ended
+	if r.loop.timer != nil {
+		r.loop.timer.Stop()
+	}
+	r.loop = loop{} // Whoever still refers to the runner must not keep the partition in memory.
+	r.env.partitions.Dec()
+	r.Metrics.Leave()
+	r.Discard()
+	ended(r.fault)
 }
 
 // turn passes the events in, starts the resulting work, and publishes the partition's status.
@@ -145,7 +196,7 @@ func (r *Runner) explain(err error) error {
 	return err
 }
 
-// exit reports whether the goroutine may end, which it may not if an event has arrived meanwhile.
+// exit reports whether the runner may end, which it may not if an event has arrived meanwhile.
 func (r *Runner) exit() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -156,7 +207,7 @@ func (r *Runner) exit() bool {
 	return true
 }
 
-// fail refuses new calls, and breaks off those to other partitions, so that the goroutine ends soon and the partition
+// fail refuses new calls, and breaks off those to other partitions, so that the runner ends soon and the partition
 // can be loaded again.
 func (r *Runner) fail(err error) {
 	r.fault = err
@@ -172,6 +223,8 @@ func (r *Runner) Stop() {
 	if !r.stopped {
 		r.stopped = true
 		r.results = append(r.results, partition.Visit(func(*partition.Partition) { r.endServing() }), partition.Close{})
-		r.ring()
+		if r.rouse() {
+			go r.takeTurns()
+		}
 	}
 }

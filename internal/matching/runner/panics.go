@@ -126,28 +126,25 @@ func (env *Env) Suspended(id routing.Partition) error {
 	return nil
 }
 
-// abandon ends a partition that has panicked, and takes the ends of its work until none is left.
-func (r *Runner) abandon(c *partition.Partition, t *turn, p *queues.PanicError) {
+// abandon gives up a partition that has panicked. It reports whether all its work has ended.
+func (r *Runner) abandon(c *partition.Partition, t *turn, p *queues.PanicError) (over bool) {
+	r.loop.abandoned = true
 	r.fail(r.env.panicked(r.id, p))
 	c.Abandon(r.fault, &t.work, append(t.results, t.calls...))
-	for {
-		c.Ready(&t.work)
-		r.start(&t.work)
-		r.mu.Lock()
-		events := append(r.results, r.calls...)
-		r.results, r.calls = nil, nil
-		r.mu.Unlock()
-		for _, ev := range events {
-			c.Step(ev)
-		}
-		if len(events) > 0 {
-			continue
-		}
-		if t.work.Idle && r.exit() {
-			return
-		}
-		<-r.signal
+	t.results, t.calls = nil, nil
+	c.Ready(&t.work)
+	r.start(&t.work)
+	return t.work.Idle && r.exit()
+}
+
+// windDown is the turn of an abandoned partition, which only takes the ends of its work.
+func (r *Runner) windDown(c *partition.Partition, t *turn) (over bool) {
+	for _, ev := range append(t.results, t.calls...) {
+		c.Step(ev)
 	}
+	c.Ready(&t.work)
+	r.start(&t.work)
+	return t.work.Idle && r.exit()
 }
 
 // Go runs work of the partition on another goroutine, and posts the event that ends it. If the work panics, failed

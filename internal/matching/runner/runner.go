@@ -64,7 +64,7 @@ func NewEnv(n *job.Node) *Env {
 	}
 }
 
-// Host is a partition's link to the features. Except for Place and Scale, its methods run on the partition's goroutine and
+// Host is a partition's link to the features. Except for Place and Scale, its methods run in the partition's turn and
 // must not block.
 type Host interface {
 	partition.Forwarder
@@ -93,12 +93,13 @@ type Runner struct {
 	claim
 	config
 	mailbox
+	loop   loop
 	states sync.Map
 
 	alive, serving       context.Context
 	endAlive, endServing context.CancelFunc
 	exited               chan struct{}
-	fault                error // why the partition ends early; only the goroutine uses it
+	fault                error // why the partition ends early; only turns use it
 }
 
 // Status is the partition's condition after its last turn, for other goroutines.
@@ -113,10 +114,10 @@ type Status struct {
 	PolledAt atomic.Int64
 }
 
-// New returns a runner that accepts events, and takes them after Load and Run. Its calls to other partitions end with ctx.
+// New returns a runner that accepts events, and takes them after Load and Start. Its calls to other partitions end with ctx.
 func New(ctx context.Context, env *Env, id routing.Partition) *Runner {
 	r := &Runner{env: env, id: id, key: id.Key(), bucket: env.BucketOf(id), exited: make(chan struct{})}
-	r.signal, r.lastUsed = make(chan struct{}, 1), env.Monotonic()
+	r.lastUsed = env.Monotonic()
 	r.alive, r.endAlive = context.WithCancel(ctx)
 	r.serving, r.endServing = context.WithCancel(r.alive)
 	r.Host = env.NewHost(r)
@@ -161,7 +162,7 @@ func (r *Runner) Serving() context.Context { return r.serving }
 func (r *Runner) Alive() context.Context   { return r.alive }
 func (r *Runner) States() *sync.Map        { return &r.states }
 
-// Exited is closed when the goroutine has ended.
+// Exited is closed after the last turn.
 func (r *Runner) Exited() <-chan struct{} { return r.exited }
 
 func (r *Runner) Clock(now int64) search.Clock {

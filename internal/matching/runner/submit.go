@@ -19,57 +19,59 @@ type mailbox struct {
 	results  []partition.Event // of work that the goroutine has started
 	stopped  bool              // calls are refused
 	lastUsed int64             // the last call that counts as use, on the monotonic clock
-	signal   chan struct{}
+	rung     bool              // the timer has fired
+	resting  bool              // no goroutine takes turns, and the next event has to find one
 }
 
-// Submit hands over an event of a caller. Unless use is set, it does not keep the partition from becoming idle.
+// rouse reports whether its caller, who holds the lock, must see to the next turn.
+func (m *mailbox) rouse() bool {
+	was := m.resting
+	m.resting = false
+	return was
+}
+
+// Submit hands over an event of a caller. Unless use is set, it does not keep the partition from becoming idle. If the
+// runner is resting, the caller takes the turn.
 func (r *Runner) Submit(ev partition.Event, use bool) error {
 	limit := r.env.Limits.PendingCalls
 	switch ev.(type) {
 	case partition.CancelPoll, partition.WithdrawOffer: // They make room.
 		limit = math.MaxInt
 	}
-	return r.submit(ev, use, limit)
+	woken, err := r.submit(ev, use, limit)
+	if woken {
+		r.takeOneTurn()
+	}
+	return err
 }
 
-func (r *Runner) submit(ev partition.Event, use bool, limit int) error {
+// submit queues an event. If woken is set, its caller must see to the next turn.
+func (r *Runner) submit(ev partition.Event, use bool, limit int) (woken bool, err error) {
 	expect(ev)
 	r.mu.Lock()
+	defer r.mu.Unlock()
 	if r.stopped {
-		r.mu.Unlock()
-		return job.ErrUnloaded
+		return false, job.ErrUnloaded
 	}
 	if len(r.calls) >= limit {
-		r.mu.Unlock()
-		return reason.New(codes.ResourceExhausted, reason.Overloaded, map[string]string{"queue": r.id.Queue},
+		return false, reason.New(codes.ResourceExhausted, reason.Overloaded, map[string]string{"queue": r.id.Queue},
 			"queue %q has %d calls waiting, which is its limit; retry later with fewer concurrent calls", r.id.Queue, limit)
 	}
 	if use {
 		r.lastUsed = r.env.Monotonic()
 	}
 	r.calls = append(r.calls, ev)
-	first := len(r.calls) == 1
-	r.mu.Unlock()
-	if first {
-		r.ring()
-	}
-	return nil
+	return r.rouse(), nil
 }
 
+// Post never takes a turn itself, so it may be called under any lock, and on the store's goroutines.
 func (r *Runner) Post(ev partition.Event) {
 	r.mu.Lock()
 	r.results = append(r.results, ev)
-	first := len(r.results) == 1
+	woken := r.rouse()
 	r.mu.Unlock()
-	if first {
-		r.ring()
-	}
-}
-
-func (r *Runner) ring() {
-	select {
-	case r.signal <- struct{}{}:
-	default:
+	if woken {
+		go r.takeTurns()
 	}
 }
 
@@ -86,8 +88,12 @@ func (r *Runner) Call(ctx context.Context, req partition.AnyRequest, use bool) e
 }
 
 func (r *Runner) Request(req partition.AnyRequest) error {
-	if err := r.submit(req, false, math.MaxInt); err != nil {
+	woken, err := r.submit(req, false, math.MaxInt)
+	if err != nil {
 		return err
+	}
+	if woken {
+		r.takeOneTurn()
 	}
 	<-Answered(req) // bounded by the timeout of a write
 	return req.Base().Err

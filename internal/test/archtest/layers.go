@@ -10,6 +10,8 @@ var Switchyard = Rules{
 	Layers: map[string]int{
 		"api":           0,
 		"internal/link": 0,
+		// Stacks for new goroutines.
+		"internal/stack": 0,
 		// Texts without credentials.
 		"internal/redact": 0,
 		// Logs that clients cannot flood.
