@@ -33,13 +33,22 @@ var scenarios = []scenario{
 	{"workers", "8 producers, 64 workers", 10_000},
 	{"batches", "batches of 1,000", 400_000},
 	{"drain", "drain", 100_000},
+	{"queues", "20,000 queues", 20_000},
+	{"grpc", "gRPC, 64 adders", 20_000},
+	{"http", "HTTP, 64 adders", 20_000},
+	{"http-batches", "HTTP, batches of 1,000", 200_000},
+	{"http-drain", "HTTP, drain in batches of 100", 100_000},
 }
 
 func main() {
 	log.SetFlags(0)
 	base := flag.String("base", "HEAD", "the commit to compare with")
 	pairs := flag.Int("pairs", 5, "pairs of runs for each scenario")
-	only := flag.String("only", "", "comma-separated scenarios: caller, adders, workers, batches, drain (default all)")
+	var names []string
+	for _, s := range scenarios {
+		names = append(names, s.name)
+	}
+	only := flag.String("only", "", "comma-separated scenarios: "+strings.Join(names, ", ")+" (default all)")
 	tolerance := flag.Float64("tolerance", 0.03, "the rise that every pair must exceed to count")
 	asJSON := flag.Bool("json", false, "print JSON")
 	flag.Parse()

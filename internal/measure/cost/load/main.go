@@ -9,17 +9,27 @@ package main
 
 import (
 	"bufio"
+	"bytes"
 	"context"
+	"encoding/base64"
+	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"log"
+	"net/http"
 	"os"
+	"slices"
 	"strconv"
+	"strings"
 	"sync/atomic"
 
 	"golang.org/x/sync/errgroup"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials/insecure"
 
 	"github.com/switchyard-dev/switchyard"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 )
 
 const (
@@ -34,6 +44,9 @@ type scenario struct {
 	adders, batch        int
 	workers, concurrency int
 	backlog              bool // The tasks are added beforehand.
+	spread               bool // Each task goes to a queue of its own.
+	// dial connects an adder or a worker without the SDK. Such a worker polls and completes batch tasks at a time.
+	dial func(address string) (caller, error)
 }
 
 var scenarios = map[string]scenario{
@@ -42,6 +55,12 @@ var scenarios = map[string]scenario{
 	"workers": {adders: 8, batch: 1, workers: 64, concurrency: 1},
 	"batches": {adders: 1, batch: batchSize},
 	"drain":   {workers: 1, concurrency: 64, backlog: true},
+	"queues":  {adders: 64, batch: 1, spread: true},
+
+	"grpc":         {adders: 64, batch: 1, dial: dialGRPC},
+	"http":         {adders: 64, batch: 1, dial: dialHTTP},
+	"http-batches": {adders: 1, batch: batchSize, dial: dialHTTP},
+	"http-drain":   {workers: 4, batch: 100, backlog: true, dial: dialHTTP},
 }
 
 func main() {
@@ -61,20 +80,29 @@ func main() {
 
 func (s scenario) run(address string, tasks int64) error {
 	ctx := context.Background()
-	clients := make([]*switchyard.Client, s.adders+s.workers)
-	for i := range clients {
-		client, err := switchyard.Dial(address)
-		if err != nil {
+	// The SDK waits for the server to start.
+	first, err := dialSDK(address)
+	if err != nil {
+		return err
+	}
+	if err := first.add(ctx, "connect", 1); err != nil {
+		return err
+	}
+	dial := s.dial
+	if dial == nil {
+		dial = dialSDK
+	}
+	callers := make([]caller, s.adders+s.workers)
+	for i := range callers {
+		if callers[i], err = dial(address); err != nil {
 			return err
 		}
-		defer client.Close()
-		if _, err := client.Add(ctx, "connect", task); err != nil {
+		if err := callers[i].add(ctx, "connect", 1); err != nil {
 			return err
 		}
-		clients[i] = client
 	}
 	if s.backlog {
-		if err := add(ctx, clients[0], batchSize, counter(tasks)); err != nil {
+		if err := (scenario{batch: batchSize}).add(ctx, first, counter(tasks)); err != nil {
 			return err
 		}
 	}
@@ -86,27 +114,24 @@ func (s scenario) run(address string, tasks int64) error {
 
 	group, ctx := errgroup.WithContext(ctx)
 	toAdd, toComplete := counter(tasks), counter(tasks)
-	for _, client := range clients[:s.adders] {
-		group.Go(func() error { return add(ctx, client, s.batch, toAdd) })
+	for _, c := range callers[:s.adders] {
+		group.Go(func() error { return s.add(ctx, c, toAdd) })
 	}
 	working, stop := context.WithCancel(ctx)
 	defer stop()
-	mux := switchyard.NewMux()
-	mux.HandleFunc(task.Kind, func(context.Context, *switchyard.Job) error {
-		if toComplete.Add(-1) == 0 {
+	completed := func(n int) {
+		if toComplete.Add(-int64(n)) == 0 {
 			stop()
 		}
-		return nil
-	})
-	for _, client := range clients[s.adders:] {
-		worker := switchyard.NewWorker(client, queue, mux, switchyard.WorkerOptions{Concurrency: s.concurrency})
-		group.Go(func() error { return worker.Run(working) })
+	}
+	for _, c := range callers[s.adders:] {
+		group.Go(func() error { return c.(worker).work(working, s, completed) })
 	}
 	if err := group.Wait(); err != nil {
 		return err
 	}
 	fmt.Println("done")
-	_, err := io.Copy(io.Discard, input)
+	_, err = io.Copy(io.Discard, input)
 	return err
 }
 
@@ -117,17 +142,140 @@ func counter(n int64) *atomic.Int64 {
 }
 
 // add adds tasks until none are left.
-func add(ctx context.Context, client *switchyard.Client, batch int, left *atomic.Int64) (err error) {
-	tasks := make([]switchyard.Task, batch)
-	for err == nil && left.Add(-int64(batch)) >= 0 {
-		if batch == 1 {
-			_, err = client.Add(ctx, queue, task)
-			continue
+func (s scenario) add(ctx context.Context, c caller, left *atomic.Int64) error {
+	for {
+		n, to := left.Add(-int64(s.batch)), queue
+		if n < 0 {
+			return nil
 		}
-		for i := range tasks {
-			tasks[i] = task
+		if s.spread {
+			to += strconv.FormatInt(n, 10)
 		}
-		_, err = client.AddMany(ctx, queue, tasks)
+		if err := c.add(ctx, to, s.batch); err != nil {
+			return err
+		}
+	}
+}
+
+// caller is a connection in one of the protocols. It lasts until the program ends.
+type caller interface {
+	add(ctx context.Context, queue string, tasks int) error
+}
+
+// worker is a caller that can also complete tasks, until ctx ends.
+type worker interface {
+	work(ctx context.Context, s scenario, completed func(tasks int)) error
+}
+
+type sdkCaller struct {
+	client *switchyard.Client
+	tasks  []switchyard.Task
+}
+
+func dialSDK(address string) (caller, error) {
+	client, err := switchyard.Dial(address)
+	return &sdkCaller{client: client}, err
+}
+
+func (c *sdkCaller) add(ctx context.Context, queue string, tasks int) (err error) {
+	if tasks == 1 {
+		_, err = c.client.Add(ctx, queue, task)
+		return err
+	}
+	for c.tasks = c.tasks[:0]; len(c.tasks) < tasks; {
+		c.tasks = append(c.tasks, task)
+	}
+	_, err = c.client.AddMany(ctx, queue, c.tasks)
+	return err
+}
+
+func (c *sdkCaller) work(ctx context.Context, s scenario, completed func(int)) error {
+	mux := switchyard.NewMux()
+	mux.HandleFunc(task.Kind, func(context.Context, *switchyard.Job) error {
+		completed(1)
+		return nil
+	})
+	return switchyard.NewWorker(c.client, queue, mux, switchyard.WorkerOptions{Concurrency: s.concurrency}).Run(ctx)
+}
+
+type grpcCaller struct{ v1.TaskServiceClient }
+
+func dialGRPC(address string) (caller, error) {
+	conn, err := grpc.NewClient(address, grpc.WithTransportCredentials(insecure.NewCredentials()))
+	return grpcCaller{v1.NewTaskServiceClient(conn)}, err
+}
+
+func (c grpcCaller) add(ctx context.Context, queue string, tasks int) error {
+	specs := slices.Repeat([]*v1.TaskSpec{{Kind: task.Kind, Payload: task.Payload}}, tasks)
+	resp, err := c.AddTasks(ctx, &v1.AddTasksRequest{Queue: queue, Tasks: specs})
+	for _, result := range resp.GetResults() {
+		if result.Error != nil {
+			return errors.New(result.Error.Message)
+		}
 	}
 	return err
+}
+
+type httpCaller struct {
+	client http.Client
+	queues string // their URL
+	answer bytes.Buffer
+}
+
+func dialHTTP(address string) (caller, error) {
+	return &httpCaller{client: http.Client{Transport: &http.Transport{}}, queues: "http://" + address + "/v1/namespaces/default/queues/"}, nil
+}
+
+// post leaves the response in c.answer. It fails if any item has failed.
+func (c *httpCaller) post(ctx context.Context, queue, verb, body string) error {
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, c.queues+queue+"/tasks:"+verb, strings.NewReader(body))
+	if err != nil {
+		return err
+	}
+	req.Header.Set("Content-Type", "application/json")
+	resp, err := c.client.Do(req)
+	if err != nil {
+		return err
+	}
+	defer resp.Body.Close()
+	c.answer.Reset()
+	if _, err := c.answer.ReadFrom(resp.Body); err != nil {
+		return err
+	}
+	if resp.StatusCode != http.StatusOK || bytes.Contains(c.answer.Bytes(), []byte(`"error":{`)) {
+		return fmt.Errorf("%s: %s: %.300s", verb, resp.Status, c.answer.Bytes())
+	}
+	return nil
+}
+
+var taskJSON = fmt.Sprintf(`{"kind":%q,"payload":%q}`, task.Kind, base64.StdEncoding.EncodeToString(task.Payload))
+
+func (c *httpCaller) add(ctx context.Context, queue string, tasks int) error {
+	return c.post(ctx, queue, "add", `{"tasks":[`+strings.Repeat(taskJSON+",", tasks-1)+taskJSON+"]}")
+}
+
+func (c *httpCaller) work(ctx context.Context, s scenario, completed func(int)) error {
+	poll := fmt.Sprintf(`{"identity":"cost","maxTasks":%d}`, s.batch)
+	for {
+		if err := c.post(ctx, queue, "poll", poll); ctx.Err() != nil {
+			return nil
+		} else if err != nil {
+			return err
+		}
+		var polled struct{ Tasks []struct{ LeaseToken string } }
+		if err := json.Unmarshal(c.answer.Bytes(), &polled); err != nil {
+			return err
+		}
+		var tokens []string
+		for _, t := range polled.Tasks {
+			tokens = append(tokens, t.LeaseToken)
+		}
+		if len(tokens) == 0 {
+			continue
+		}
+		if err := c.post(ctx, queue, "complete", `{"leaseTokens":["`+strings.Join(tokens, `","`)+`"]}`); err != nil {
+			return err
+		}
+		completed(len(tokens))
+	}
 }
