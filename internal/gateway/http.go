@@ -20,6 +20,7 @@ import (
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/budget/weigh"
@@ -70,12 +71,13 @@ func NewHTTPServer(o Options, mux *http.ServeMux) (*http.Server, error) {
 	); err != nil {
 		return nil, err
 	}
-	mux.Handle("/v1/", guardHTTP(routes, o))
+	calls := &apiHandler{Options: o, limits: o.Frontend.Limits(), generated: routes}
+	mux.Handle("/v1/", calls)
 	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
 		writeRoutingError(w, r, o.Logger, http.StatusNotFound)
 	})
 	return &http.Server{
-		Handler:           guardBrowsers(withConsole(mux, o), o),
+		Handler:           guardBrowsers(withConsole(withDirect(mux, calls), o), o),
 		ConnContext:       withOrigin,
 		ReadHeaderTimeout: httpHeaderTimeout,
 		ReadTimeout:       o.TransferTimeout,
@@ -90,37 +92,47 @@ func NewHTTPServer(o Options, mux *http.ServeMux) (*http.Server, error) {
 	}, nil
 }
 
-// guardHTTP reads the whole body, within a size limit and a deadline, before calling next. Only then can net/http
+// apiHandler serves the JSON API.
+type apiHandler struct {
+	Options
+	limits    api.Limits
+	generated http.Handler
+}
+
+func (h *apiHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) { h.serve(w, r, directRoute{}) }
+
+// serve reads the whole body, within a size limit and a deadline, before it makes the call. Only then can net/http
 // notice that the client has disconnected, which ends a waiting poll.
-func guardHTTP(next http.Handler, o Options) http.Handler {
-	limits, logger := o.Frontend.Limits(), o.Logger
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if err := o.Gate.screen(withAuthorization(r), r.Method+" "+r.URL.Path); err != nil {
-			writeError(w, r, logger, err)
-			return
+func (h *apiHandler) serve(w http.ResponseWriter, r *http.Request, route directRoute) {
+	ctx := withAuthorization(r)
+	if err := h.Gate.screen(ctx, r.Method+" "+r.URL.Path); err != nil {
+		writeError(w, r, h.Logger, err)
+		return
+	}
+	body, work, err := admitBody(w, r, &h.limits)
+	from := OriginOf(ctx)
+	from.bodyBytes.Store(int64(len(body)))
+	defer from.bodyBytes.Store(0)
+	if err != nil {
+		writeError(w, r, h.Logger, err)
+		return
+	}
+	defer work.Release()
+	keepHeaders(r)
+	if from != unknownOrigin {
+		from.writer.ResponseWriter, w = w, &from.writer
+		defer from.writer.finish()
+	}
+	defer func() {
+		if p := recover(); p != nil {
+			writeError(w, r, h.Logger, panicked(h.Logger, r.URL.Path, p))
 		}
-		body, work, err := admitBody(w, r, &limits)
-		from := OriginOf(r.Context())
-		from.bodyBytes.Store(int64(len(body)))
-		defer from.bodyBytes.Store(0)
-		if err != nil {
-			writeError(w, r, logger, err)
-			return
-		}
-		defer work.Release()
-		keepHeaders(r)
-		if from != unknownOrigin {
-			from.writer.ResponseWriter, w = w, &from.writer
-			defer from.writer.finish()
-		}
-		r.Body = io.NopCloser(bytes.NewReader(bytes.TrimPrefix(body, []byte(input.BOM))))
-		defer func() {
-			if p := recover(); p != nil {
-				writeError(w, r, logger, panicked(logger, r.URL.Path, p))
-			}
-		}()
-		next.ServeHTTP(w, r)
-	})
+	}()
+	body = bytes.TrimPrefix(body, []byte(input.BOM))
+	if route.call == nil || !h.serveDirect(ctx, w, r, route, body) {
+		r.Body = io.NopCloser(bytes.NewReader(body))
+		h.generated.ServeHTTP(w, r)
+	}
 }
 
 func requestTooLarge(limit int) error {

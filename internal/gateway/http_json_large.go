@@ -15,6 +15,7 @@ import (
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/safejson"
+	"github.com/switchyard-dev/switchyard/internal/taskjson"
 )
 
 // largeEncodings has an element for each large response that is being encoded as JSON. That takes long and costs the client only a
@@ -29,6 +30,9 @@ func marshalLarge(ctx context.Context, m proto.Message) ([]byte, error) {
 		defer func() { <-largeEncodings }()
 	case <-ctx.Done():
 		return nil, ctx.Err()
+	}
+	if data, ok := taskjson.Append(make([]byte, 0, jsonBytes(m)), m); ok {
+		return data, nil
 	}
 	// Nobody can put the mark into a task, because it is random. Its length makes it valid base64.
 	p := payloads{mark: rand.Text()[:24]}

@@ -35,10 +35,12 @@ func TestHTTP_responsesCannotControlATerminal(t *testing.T) {
 
 func TestHTTP_largeResponsesHaveTheSameJSONAsSmallOnes(t *testing.T) {
 	polled := &v1.PollTasksResponse{Tasks: []*v1.LeasedTask{{}, {Payload: []byte{0xff}, Headers: map[string]string{"payload": "x"}}}}
-	all := []proto.Message{polled}
+	listed := &v1.ListTasksResponse{Tasks: []*v1.Task{{}}}
+	all := []proto.Message{polled, listed}
 	for n := range v1.PayloadFormat_name {
 		payload, format := []byte("{ \"a\":\n\"<é\u202e\x7f\\n\" }"), v1.PayloadFormat(n).Enum()
 		polled.Tasks = append(polled.Tasks, &v1.LeasedTask{Payload: payload, PayloadFormat: format})
+		listed.Tasks = append(listed.Tasks, &v1.Task{Payload: payload, PayloadFormat: format})
 		all = append(all, &v1.CallResponse{Payload: payload, PayloadFormat: format})
 	}
 	for _, m := range all {

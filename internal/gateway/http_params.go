@@ -47,7 +47,7 @@ func useAll(next runtime.HandlerFunc, logger *slog.Logger) runtime.HandlerFunc {
 			next(w, r, path)
 			return
 		}
-		body, err := io.ReadAll(r.Body) // guardHTTP has it in memory
+		body, err := io.ReadAll(r.Body) // apiHandler has it in memory
 		if body = bytes.TrimSpace(body); err != nil || len(body) > 0 && !bytes.Equal(body, []byte("{}")) {
 			writeError(w, r, logger, unusable("body", "%s requests have no body; put the parameters into the URL", r.Method))
 			return

@@ -22,7 +22,7 @@ func JSON(data []byte, l *api.Limits) Weight {
 		batch     bool // the value at depth 2 is a list
 		last      byte // the last punctuation mark
 	)
-	for i := 0; i < len(data) && !w.tooHeavy(); i++ {
+	for i := 0; i < len(data); i++ {
 		c := data[i]
 		switch c {
 		case '"':
@@ -31,6 +31,9 @@ func JSON(data []byte, l *api.Limits) Weight {
 			if depth == 1 && last == ':' && !isPayload(key) {
 				// A field mask is a string that is decoded into a list. Its commas may be escaped.
 				w.parts += bytes.Count(text, []byte(",")) + bytes.Count(text, []byte(`\u`))
+				if w.tooHeavy() {
+					return w
+				}
 			}
 		case ':':
 			key = text
@@ -60,6 +63,9 @@ func JSON(data []byte, l *api.Limits) Weight {
 			default:
 				w.parts++
 			}
+			if w.tooHeavy() {
+				return w
+			}
 		default:
 			continue
 		}
@@ -72,13 +78,18 @@ func isPayload(key []byte) bool { return string(key) == "text" || string(key) ==
 
 // stringAt returns data up to the first quotation mark that is not escaped.
 func stringAt(data []byte) []byte {
-	for i := 0; i < len(data); i++ {
-		switch data[i] {
-		case '\\':
-			i++
-		case '"':
-			return data[:i]
+	for end := 0; ; end++ {
+		n := bytes.IndexByte(data[end:], '"')
+		if n < 0 {
+			return data
+		}
+		end += n
+		start := end
+		for start > 0 && data[start-1] == '\\' {
+			start--
+		}
+		if (end-start)%2 == 0 {
+			return data[:end]
 		}
 	}
-	return data
 }

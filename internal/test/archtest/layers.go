@@ -23,6 +23,8 @@ var Switchyard = Rules{
 		"internal/textfile": 1,
 		// JSON for terminals.
 		"internal/safejson": 0,
+		// The JSON of the most frequent calls.
+		"internal/taskjson": 1,
 		// Certificates from files, and an authority for a start.
 		"internal/certs": 0,
 		// What the spans of clients and nodes share, and their way to a collector.

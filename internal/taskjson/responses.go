@@ -1,0 +1,122 @@
+package taskjson
+
+import (
+	"google.golang.org/protobuf/proto"
+
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/safejson"
+)
+
+// Append appends a response and a newline to out. It returns false if it declines the response.
+func Append(out []byte, response proto.Message) ([]byte, bool) {
+	w := &writer{out: out}
+	switch m := response.(type) {
+	case *v1.AddTasksResponse:
+		w.added(m)
+	case *v1.PollTasksResponse:
+		w.polled(m)
+	case *v1.CompleteTasksResponse:
+		w.itemResults(`{"results":`, m.GetResults())
+	case *v1.ExtendLeasesResponse:
+		w.extended(m)
+	default:
+		return out, false
+	}
+	w.raw("}\n")
+	if w.declined {
+		return out, false
+	}
+	if w.unsafe {
+		w.out = append(w.out[:len(out)], safejson.Escape(w.out[len(out):])...)
+	}
+	return w.out, true
+}
+
+func (w *writer) added(m *v1.AddTasksResponse) {
+	w.raw(`{"results":[`)
+	for i, r := range m.GetResults() {
+		w.comma(i)
+		w.string(`{"id":`, r.GetId())
+		w.bool(`,"alreadyAdded":`, r.GetAlreadyAdded())
+		w.itemError(`,"error":`, r.GetError())
+		w.bool(`,"merged":`, r.GetMerged())
+		w.uint64(`,"sequence":`, r.GetSequence())
+		w.raw("}")
+	}
+	w.raw("]")
+}
+
+func (w *writer) polled(m *v1.PollTasksResponse) {
+	w.raw(`{"tasks":[`)
+	for i, t := range m.GetTasks() {
+		w.comma(i)
+		w.task(t)
+	}
+	w.raw("]")
+	w.timestamp(`,"serverTime":`, m.GetServerTime())
+}
+
+func (w *writer) task(t *v1.LeasedTask) {
+	w.string(`{"id":`, t.GetId())
+	w.string(`,"kind":`, t.GetKind())
+	switch t.GetPayloadFormat() {
+	case v1.PayloadFormat_PAYLOAD_FORMAT_TEXT:
+		writeText(w, `,"text":`, t.GetPayload())
+	case v1.PayloadFormat_PAYLOAD_FORMAT_JSON:
+		w.value(`,"json":`, t.GetPayload())
+	default:
+		w.bytes(`,"payload":`, t.GetPayload())
+	}
+	w.stringMap(`,"headers":`, t.GetHeaders())
+	w.int32(`,"attempt":`, t.GetAttempt())
+	w.int32(`,"maxAttempts":`, t.GetMaxAttempts())
+	w.timestamp(`,"addedAt":`, t.GetAddedAt())
+	w.timestamp(`,"leaseDeadline":`, t.GetLeaseDeadline())
+	w.bytes(`,"leaseToken":`, t.GetLeaseToken())
+	w.string(`,"lastError":`, t.GetLastError())
+	w.int32(`,"priority":`, t.GetPriority())
+	w.string(`,"fairnessKey":`, t.GetFairnessKey())
+	w.string(`,"key":`, t.GetKey())
+	w.uint64(`,"sequence":`, t.GetSequence())
+	w.raw("}")
+}
+
+func (w *writer) itemResults(before string, results []*v1.ItemResult) {
+	w.raw(before)
+	w.raw("[")
+	for i, r := range results {
+		w.comma(i)
+		w.raw("{")
+		w.itemError(`"error":`, r.GetError())
+		w.raw("}")
+	}
+	w.raw("]")
+}
+
+func (w *writer) extended(m *v1.ExtendLeasesResponse) {
+	w.raw(`{"results":[`)
+	for i, r := range m.GetResults() {
+		w.comma(i)
+		w.raw("{")
+		w.timestamp(`"leaseDeadline":`, r.GetLeaseDeadline())
+		if r.GetLeaseDeadline() != nil && r.GetError() != nil {
+			w.raw(",")
+		}
+		w.itemError(`"error":`, r.GetError())
+		w.raw("}")
+	}
+	w.raw("]")
+}
+
+// itemError writes nothing for nil.
+func (w *writer) itemError(before string, e *v1.ItemError) {
+	if e == nil {
+		return
+	}
+	w.raw(before)
+	w.int32(`{"code":`, e.Code)
+	w.string(`,"reason":`, e.Reason)
+	w.string(`,"message":`, e.Message)
+	w.duration(`,"retryAfter":`, e.RetryAfter)
+	w.raw("}")
+}
