@@ -13,6 +13,7 @@ import (
 	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/link"
 )
 
 // Add adds a task to a queue. When it returns without an error, the task is
@@ -237,9 +238,9 @@ func (a *adder) weight(call *addCall) int {
 // sendOwn sends a call alone, under its caller's context.
 func (a *adder) sendOwn(ctx context.Context, call *addCall) error {
 	if _, ok := ctx.Deadline(); !ok {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithDeadline(ctx, call.deadline)
-		defer cancel()
+		timed := link.WithDeadline(ctx, call.deadline)
+		defer timed.Release()
+		ctx = timed
 	}
 	return a.invoke(ctx, []*addCall{call})
 }

@@ -16,6 +16,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/link"
 )
 
 // The most results in one request, and their size.
@@ -212,11 +213,11 @@ func (r *results) send(q *resultQueue, acks []ack) {
 	left := acks
 	tries := r.worker.client.attempts(q.op)
 	for try := 1; len(left) > 0; try++ {
-		ctx, cancel := context.WithTimeout(r.ctx, r.worker.client.opts.timeout)
 		start := time.Now()
+		ctx := link.WithDeadline(r.ctx, start.Add(r.worker.client.opts.timeout))
 		errs, err := q.call(ctx, left)
 		took := time.Since(start)
-		cancel()
+		ctx.Release()
 
 		open := left
 		switch {

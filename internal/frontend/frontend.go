@@ -64,6 +64,8 @@ type Frontend struct {
 	reserved   func(context.Context) bool
 
 	backend  Backend
+	laner    Laner // nil if the backend is none
+	lanes    lanes
 	identify func(context.Context) (*access.Identity, error)
 	audit    func(context.Context, *access.Identity, string, any) func(error)
 	limits   atomic.Pointer[limits]
@@ -98,6 +100,8 @@ func New(o Options) (*Frontend, error) {
 		o.Registerer = prometheus.NewRegistry()
 	}
 	f := &Frontend{backend: o.Backend, level: o.Level, identify: o.Identify, adminOnly: o.AdminOnly, reserved: o.Reserved, audit: o.Audit, logger: o.Logger}
+	f.laner, _ = o.Backend.(Laner)
+	f.lanes.waiting = map[laneKey][]*rider{}
 	f.SetLimits(o.Limits)
 	if f.namespaces = o.Namespaces; f.namespaces == nil {
 		f.namespaces = v1.UnimplementedNamespaceServiceServer{}
@@ -162,30 +166,10 @@ type call struct {
 // their wait.
 func (f *Frontend) begin(ctx context.Context, m *method.Method, req any) (context.Context, call, error) {
 	c := call{f: f, method: m, start: time.Now()}
-	var err error
-	c.identity, err = f.authorize(ctx, m, req)
-	if f.audit != nil && (audit.Refusal(err) || err == nil && m.Changes()) {
-		c.audit = f.audit(ctx, c.identity, m.Short, req)
-	}
-	if err != nil {
+	if err := c.admit(ctx, req); err != nil {
 		return ctx, c, err
 	}
-	if e := f.unavailable.Load(); e != nil {
-		return ctx, c, e
-	}
-	if err := ctx.Err(); err != nil {
-		return ctx, c, ended(err)
-	}
-	counter, limit, what := &f.requests, int64(f.limits.Load().InFlightRequests), "requests"
 	waits := m.Is(method.Waits)
-	if waits {
-		counter, limit, what = &f.polls, int64(f.limits.Load().InFlightPolls), "polls"
-	}
-	if n := counter.Add(1); n > limit && n > limit+f.reserve(ctx) {
-		counter.Add(-1)
-		return ctx, c, overloaded("in_flight_"+what, limit, "the node has reached its limit of %d %s in progress; retry later", limit, what)
-	}
-	c.counter = counter
 	if waits && c.identity.Valid != nil {
 		// Who is revoked gets no more tasks, not even from a poll that is waiting.
 		var cancel context.CancelFunc
@@ -201,6 +185,34 @@ func (f *Frontend) begin(ctx context.Context, m *method.Method, req any) (contex
 		}
 	}
 	return ctx, c, nil
+}
+
+// admit checks the caller's rights, and counts the call as in progress if there is room.
+func (c *call) admit(ctx context.Context, req any) (err error) {
+	f, m := c.f, c.method
+	c.identity, err = f.authorize(ctx, m, req)
+	if f.audit != nil && (audit.Refusal(err) || err == nil && m.Changes()) {
+		c.audit = f.audit(ctx, c.identity, m.Short, req)
+	}
+	if err != nil {
+		return err
+	}
+	if e := f.unavailable.Load(); e != nil {
+		return e
+	}
+	if err := ctx.Err(); err != nil {
+		return ended(err)
+	}
+	counter, limit, what := &f.requests, int64(f.limits.Load().InFlightRequests), "requests"
+	if m.Is(method.Waits) {
+		counter, limit, what = &f.polls, int64(f.limits.Load().InFlightPolls), "polls"
+	}
+	if n := counter.Add(1); n > limit && n > limit+f.reserve(ctx) {
+		counter.Add(-1)
+		return overloaded("in_flight_"+what, limit, "the node has reached its limit of %d %s in progress; retry later", limit, what)
+	}
+	c.counter = counter
+	return nil
 }
 
 // reservedCalls is how far operators may exceed the limits on calls in progress.
@@ -228,8 +240,7 @@ func (c *call) hold(n int64) error {
 // panic in the call becomes an INTERNAL error.
 func (c *call) end(err *error) {
 	if p := recover(); p != nil {
-		c.f.logger.Error("call panicked", "method", c.method.Short, "panic", p, "stack", string(debug.Stack()))
-		*err = reason.New(codes.Internal, reason.Internal, nil, "internal error in %s; see the server's log", c.method.Short)
+		*err = c.f.panicked(c.method, p)
 	}
 	if c.cancel != nil {
 		c.cancel()
@@ -254,6 +265,11 @@ func (c *call) end(err *error) {
 	}
 	c.f.metrics.observe(c.method, took, e.Code(), e.Reason())
 	*err = e
+}
+
+func (f *Frontend) panicked(m *method.Method, p any) error {
+	f.logger.Error("call panicked", "method", m.Short, "panic", p, "stack", string(debug.Stack()))
+	return reason.New(codes.Internal, reason.Internal, nil, "internal error in %s; see the server's log", m.Short)
 }
 
 // serve checks a request, passes it to the backend and redacts the response. Polls and batches have their own paths.

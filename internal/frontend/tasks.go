@@ -41,12 +41,8 @@ func (f *Frontend) AddTasks(ctx context.Context, req *v1.AddTasksRequest) (resp 
 			bad.add(i, len(req.Tasks), err)
 			continue
 		}
-		if t.Id == "" {
-			id, err := uuid.NewV7()
-			if err != nil {
-				return nil, reason.New(codes.Internal, reason.Internal, nil, "cannot generate a task ID: %v", err)
-			}
-			t.Id = id.String()
+		if err := giveID(t); err != nil {
+			return nil, err
 		}
 		size += taskBytes(t)
 		dependencies += len(t.After)
@@ -66,13 +62,26 @@ func (f *Frontend) AddTasks(ctx context.Context, req *v1.AddTasksRequest) (resp 
 		return nil, err
 	}
 	all := req.Tasks
-	results, err := fulfil(ctx, f, &c, req, &req.Tasks, bad, f.backend.AddTasks, func(i int, err error) *v1.AddTasksResponse_Result {
+	results, err := fulfil(ctx, f, &c, req, &req.Tasks, bad, f.addTasks, func(i int, err error) *v1.AddTasksResponse_Result {
 		return &v1.AddTasksResponse_Result{Id: cut(all[i].GetId(), echoedIDBytes), Error: reason.Item(err)}
 	})
 	if err != nil {
 		return nil, err
 	}
 	return &v1.AddTasksResponse{Results: results}, nil
+}
+
+// giveID gives an ID to a task that has none.
+func giveID(t *v1.TaskSpec) error {
+	if t.Id != "" {
+		return nil
+	}
+	id, err := uuid.NewV7()
+	if err != nil {
+		return reason.New(codes.Internal, reason.Internal, nil, "cannot generate a task ID: %v", err)
+	}
+	t.Id = id.String()
+	return nil
 }
 
 // checkAdd checks a task of a request. A missing right fails only this task, since clients put the tasks of

@@ -93,9 +93,13 @@ func registerAll(s meteredServer, o Options) {
 
 // NewLinkServer returns a server with the API for the SDK's own transport.
 func NewLinkServer(o Options) *link.Server {
+	adds := costOf(v1.TaskService_AddTasks_FullMethodName, o.Frontend.Limits())
 	s := link.NewServer(link.ServerOptions{
 		Codec: newCodec(), MaxMessage: receiveBytes(o.Frontend.Limits()), Unknown: unknownMethodError, Logger: o.Logger,
 		ConnContext: withOrigin, Meter: o.Gate.meterLink,
+		Starter: func(ctx context.Context) link.Starter {
+			return &addStarter{gate: o.Gate, frontend: o.Frontend, cost: adds, account: OriginOf(ctx).Account}
+		},
 	})
 	registerAPI(s, o)
 	return s

@@ -192,18 +192,23 @@ type clientConn struct {
 	c     *Client
 	ended chan struct{}
 
-	authorized atomic.Pointer[string] // what the server knows
+	authorized atomic.Pointer[string]      // what the server knows
+	ready      atomic.Pointer[pendingCall] // one that has ended, to be used again
 
 	cmu   sync.Mutex
 	next  uint64
 	calls map[uint64]*pendingCall
 	err   error // why it ended
+
+	expiry    *time.Timer // see Deadline
+	expiresAt time.Time   // when it fires; zero if it does not
 }
 
 // pendingCall is a call that waits for its answer. done receives once.
 type pendingCall struct {
-	reply any
-	done  chan error
+	reply    any
+	done     chan error
+	deadline time.Time // zero unless the connection has to watch it
 }
 
 // AwaitAnswer is an option for calls whose answer must not get lost, such as one that brings
@@ -230,7 +235,12 @@ func (c *Client) Invoke(ctx context.Context, method string, args, reply any, opt
 	if len(method) > maxMethod {
 		return gstatus.Errorf(codes.Internal, "link: the method's name has %d bytes", len(method))
 	}
-	if err := ctx.Err(); err != nil {
+	// caller is the context to watch, and until the deadline that is not part of it.
+	caller, until := ctx, time.Time{}
+	if d, ok := ctx.(*Deadline); ok {
+		caller, until = d.parent, d.at
+	}
+	if err := caller.Err(); err != nil {
 		return gstatus.FromContextError(err).Err()
 	}
 	x, err := c.connection(ctx)
@@ -252,8 +262,7 @@ func (c *Client) Invoke(ctx context.Context, method string, args, reply any, opt
 	if deadline, ok := ctx.Deadline(); ok {
 		timeout = max(time.Until(deadline), time.Millisecond)
 	}
-	p := &pendingCall{reply: reply, done: make(chan error, 1)}
-	id, err := x.begin(p)
+	id, p, err := x.begin(reply, until)
 	if err != nil {
 		data.Free()
 		return err
@@ -269,8 +278,9 @@ func (c *Client) Invoke(ctx context.Context, method string, args, reply any, opt
 	data.Free()
 	select {
 	case err = <-p.done:
+		x.recycle(p)
 		return err
-	case <-ctx.Done():
+	case <-caller.Done():
 	}
 	// The server may have done the work already. A caller for whom that matters waits for the answer; see
 	// AwaitAnswer.
@@ -328,15 +338,28 @@ func (x *clientConn) authorize(ctx context.Context) error {
 	return nil
 }
 
-func (x *clientConn) begin(p *pendingCall) (uint64, error) {
+func (x *clientConn) begin(reply any, deadline time.Time) (uint64, *pendingCall, error) {
 	x.cmu.Lock()
 	defer x.cmu.Unlock()
 	if x.err != nil {
-		return 0, x.err
+		return 0, nil, x.err
+	}
+	p := x.ready.Swap(nil)
+	if p == nil {
+		p = &pendingCall{done: make(chan error, 1)}
+	}
+	if p.reply, p.deadline = reply, deadline; !deadline.IsZero() {
+		x.watchDeadline(deadline)
 	}
 	x.next++
 	x.calls[x.next] = p
-	return x.next, nil
+	return x.next, p, nil
+}
+
+// recycle takes a call whose answer has been received.
+func (x *clientConn) recycle(p *pendingCall) {
+	p.reply = nil
+	x.ready.Store(p)
 }
 
 // take ends the wait of a call; nil if its answer is on its way to the caller, or
@@ -417,6 +440,9 @@ func (x *clientConn) end(err error) {
 	x.err = lost
 	calls := x.calls
 	x.calls = map[uint64]*pendingCall{}
+	if x.expiry != nil {
+		x.expiry.Stop()
+	}
 	x.cmu.Unlock()
 	for _, p := range calls {
 		p.done <- lost

@@ -161,6 +161,34 @@ func (c *conn) grow(n int) {
 // send writes a frame made of parts. If another goroutine is writing, send leaves the frame to that
 // goroutine and returns. After an error, the connection cannot be used any more.
 func (c *conn) send(k kind, call uint64, parts ...[]byte) error {
+	if mine, err := c.enqueue(k, call, parts); !mine {
+		return err
+	}
+	return c.flush()
+}
+
+// post is send for a goroutine that must not wait for the peer. What cannot be written at once is left to another goroutine.
+func (c *conn) post(k kind, call uint64, parts ...[]byte) {
+	if mine, _ := c.enqueue(k, call, parts); !mine {
+		return
+	}
+	if c.full == nil && c.lent == nil {
+		if c.unsent = c.unsent[:copy(c.unsent, c.unsent[c.meter.WriteNow(c.unsent):])]; len(c.unsent) == 0 {
+			c.waiting = 0
+			c.mu.Unlock()
+			return
+		}
+	}
+	c.writing = true
+	c.mu.Unlock()
+	go func() {
+		c.mu.Lock()
+		_ = c.flush()
+	}()
+}
+
+// enqueue adds a frame to those that wait. If nobody is writing, it returns true and keeps the lock, and its caller has to write them.
+func (c *conn) enqueue(k kind, call uint64, parts [][]byte) (mine bool, err error) {
 	n := frameHead - 4
 	for _, p := range parts {
 		n += len(p)
@@ -175,13 +203,13 @@ func (c *conn) send(k kind, call uint64, parts ...[]byte) error {
 	c.mu.Lock()
 	if c.werr != nil {
 		defer c.mu.Unlock()
-		return c.werr
+		return false, c.werr
 	}
 	if c.waiting += n; c.waiting > maxUnsent {
 		c.werr = errSlowPeer
 		c.mu.Unlock()
-		c.Close()
-		return errSlowPeer
+		go c.Close() // With TLS, that writes too.
+		return false, errSlowPeer
 	}
 	if len(c.unsent)+4+n > cap(c.unsent) {
 		c.grow(4 + n)
@@ -196,8 +224,13 @@ func (c *conn) send(k kind, call uint64, parts ...[]byte) error {
 	if c.writing {
 		c.mu.Unlock()
 		c.meter.Queued(uncounted)
-		return nil
+		return false, nil
 	}
+	return true, nil
+}
+
+// flush writes all that waits. It is called with the lock, and releases it.
+func (c *conn) flush() error {
 	// Frames that arrive during a write go out together with the next one. So a busy connection needs far
 	// fewer system calls than it has frames.
 	c.writing = true

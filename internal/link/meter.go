@@ -23,6 +23,8 @@ type Meter interface {
 	Queued(n int)
 	// WriteAll writes buffers to the connection, and counts that as one write.
 	WriteAll(buffers ...[]byte) (int, error)
+	// WriteNow writes as much of p as it can without waiting.
+	WriteNow(p []byte) int
 }
 
 // unmetered is the Meter without limits.
@@ -32,6 +34,7 @@ func (unmetered) Receive(context.Context, string, int) (func(), error) { return 
 func (unmetered) Keep(int) func()                                      { return func() {} }
 func (unmetered) Waste(int)                                            {}
 func (unmetered) Pace() error                                          { return nil }
+func (unmetered) WriteNow([]byte) int                                  { return 0 }
 func (unmetered) Queued(int)                                           {}
 
 func (u unmetered) WriteAll(buffers ...[]byte) (int, error) {
@@ -64,7 +67,7 @@ func (c *chatter) excess(k kind, now int64) bool {
 	return false
 }
 
-// nextFrame returns the next frame that the meter admits, and answers the requests that it refuses.
+// nextFrame returns the next frame that the meter admits and the Starter does not take, and answers the requests that the meter refuses.
 func (c *serverConn) nextFrame() (frame, error) {
 	for {
 		f, n, err := c.readHead()
@@ -83,17 +86,23 @@ func (c *serverConn) nextFrame() (frame, error) {
 		}
 		if n <= bufferSize {
 			// A small frame takes no memory of its own until all of it has arrived.
-			if _, err := c.in.Peek(n); err != nil {
+			body, err := c.in.Peek(n)
+			if err != nil {
 				return f, err
 			}
-			return c.readBody(f, n)
+			if f.kind != kindRequest || !c.start(f.call, body) {
+				return c.readBody(f, n)
+			}
+			_, _ = c.in.Discard(n)
+			c.noteRead()
+			continue
 		}
 		head, err := c.in.Peek(requestHead + maxMethod)
 		if err != nil {
 			return f, err
 		}
 		_, method, _, _ := parseRequest(head) // It is long enough for any method.
-		done, refusal := c.meter.Receive(c.authorized(c.ctx), string(method), max(n, maxPooled))
+		done, refusal := c.meter.Receive(c.authorized, string(method), max(n, maxPooled))
 		if refusal == nil {
 			f, err = c.readBody(f, n)
 			done()

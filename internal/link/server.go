@@ -35,6 +35,8 @@ type ServerOptions struct {
 	Unknown func(ctx context.Context, method string) error
 	// Meter returns the meter of a new connection. Optional.
 	Meter func(net.Conn) Meter
+	// Starter returns the Starter of a new connection, given its context. Optional.
+	Starter func(context.Context) Starter
 	// Logger takes what goes wrong on connections, at debug level, and panics.
 	// Default: nothing.
 	Logger *slog.Logger
@@ -51,7 +53,7 @@ type Server struct {
 	draining bool
 	stopped  bool
 	idle     chan struct{} // made by GracefulStop, closed when no call is left
-	calls    int
+	calls    atomic.Int64
 	wg       sync.WaitGroup // connections
 }
 
@@ -101,10 +103,13 @@ func (s *Server) Serve(l net.Listener) error {
 		if s.opts.ConnContext != nil {
 			ctx = s.opts.ConnContext(ctx, nc)
 		}
-		c := &serverConn{conn: newConn(nc, s.opts.MaxMessage+requestHead+maxMethod), s: s, ctx: ctx, cancel: cancel, calls: map[uint64]context.CancelFunc{}}
+		c := &serverConn{conn: newConn(nc, s.opts.MaxMessage+requestHead+maxMethod), s: s, ctx: ctx, authorized: ctx, cancel: cancel, calls: map[uint64]context.CancelFunc{}}
 		c.chatter.earned = 1 // The ping of the greeting must not make the first credential count as a flood.
 		if s.opts.Meter != nil {
 			c.meter = s.opts.Meter(nc)
+		}
+		if s.opts.Starter != nil {
+			c.starter = s.opts.Starter(ctx)
 		}
 		s.mu.Lock()
 		if s.draining || s.stopped {
@@ -128,7 +133,7 @@ func (s *Server) GracefulStop() {
 	s.draining = true
 	if s.idle == nil {
 		s.idle = make(chan struct{})
-		if s.calls == 0 {
+		if s.calls.Load() == 0 {
 			close(s.idle)
 		}
 	}
@@ -168,23 +173,26 @@ func (s *Server) list() []*serverConn {
 	return conns
 }
 
-func (s *Server) callBegins() {
-	s.mu.Lock()
-	s.calls++
-	s.mu.Unlock()
+func (c *serverConn) callBegins() {
+	c.running.Add(1)
+	c.s.calls.Add(1)
 }
 
-func (s *Server) callEnds() {
+func (c *serverConn) callEnds() {
+	defer c.running.Done()
+	s := c.s
+	if s.calls.Add(-1) > 0 {
+		return
+	}
 	s.mu.Lock()
-	s.calls--
-	if s.calls == 0 && s.idle != nil {
+	defer s.mu.Unlock()
+	if s.idle != nil && s.calls.Load() == 0 {
 		select {
 		case <-s.idle:
 		default:
 			close(s.idle)
 		}
 	}
-	s.mu.Unlock()
 }
 
 // freeAuthBytes is part of the fixed cost of a call. The rest of a credential counts, because each call may have its own.
@@ -197,10 +205,11 @@ type serverConn struct {
 	ctx    context.Context // ends with the connection
 	cancel context.CancelFunc
 
-	// auth is what the client says about itself, in the form of gRPC; nil for nothing.
-	auth      atomic.Pointer[metadata.MD]
-	authBytes int     // its length; only for the goroutine that reads
-	chatter   chatter // only for that goroutine too
+	// Only the goroutine that reads uses these.
+	authorized context.Context // ctx with what the client says about itself, in the form of gRPC
+	authBytes  int             // the length of that
+	chatter    chatter
+	starter    Starter
 
 	cmu     sync.Mutex
 	calls   map[uint64]context.CancelFunc
@@ -248,7 +257,6 @@ func (c *serverConn) watch() {
 // read reads frames until a request comes; then another goroutine goes on reading,
 // and this one runs the request's handler: it is awake already.
 func (c *serverConn) read() {
-	stack.Grow()
 	for {
 		f, err := c.nextFrame()
 		if err != nil {
@@ -266,9 +274,9 @@ func (c *serverConn) read() {
 			var ctx context.Context
 			var cancel context.CancelFunc
 			if timeout > 0 {
-				ctx, cancel = context.WithTimeout(c.ctx, timeout)
+				ctx, cancel = context.WithTimeout(c.authorized, timeout)
 			} else {
-				ctx, cancel = context.WithCancel(c.ctx)
+				ctx, cancel = context.WithCancel(c.authorized)
 			}
 			c.cmu.Lock()
 			_, dup := c.calls[f.call]
@@ -281,7 +289,7 @@ func (c *serverConn) read() {
 				c.end(errBadRequest)
 				return
 			}
-			ctx = c.authorized(ctx)
+			c.callBegins()
 			m, ok := c.s.methods[string(name)]
 			if !ok {
 				m.name = string(name)
@@ -289,10 +297,9 @@ func (c *serverConn) read() {
 			if c.authBytes > freeAuthBytes {
 				context.AfterFunc(ctx, c.meter.Keep(c.authBytes-freeAuthBytes))
 			}
-			c.running.Add(1)
-			c.s.callBegins()
 			// The call stays on this goroutine and the reading moves on, so the call need not wait to be scheduled.
 			go c.read()
+			stack.Grow()
 			c.handle(ctx, cancel, f, m, message)
 			return
 		case kindCancel:
@@ -303,7 +310,7 @@ func (c *serverConn) read() {
 			c.cmu.Unlock()
 		case kindAuth:
 			md := metadata.Pairs("authorization", string(f.body.ReadOnlyData()))
-			c.auth.Store(&md)
+			c.authorized = metadata.NewIncomingContext(c.ctx, md)
 			c.authBytes = f.body.Len()
 		case kindPing:
 			_ = c.send(kindPong, f.call)
@@ -314,22 +321,13 @@ func (c *serverConn) read() {
 	}
 }
 
-// authorized adds what the client has said about itself to ctx.
-func (c *serverConn) authorized(ctx context.Context) context.Context {
-	if auth := c.auth.Load(); auth != nil {
-		return metadata.NewIncomingContext(ctx, *auth)
-	}
-	return ctx
-}
-
 func (c *serverConn) handle(ctx context.Context, cancel context.CancelFunc, f frame, m method, message []byte) {
 	defer func() {
 		c.cmu.Lock()
 		delete(c.calls, f.call)
 		c.cmu.Unlock()
 		cancel()
-		c.s.callEnds()
-		c.running.Done()
+		c.callEnds()
 	}()
 	resp, err := c.call(ctx, f, m, message)
 	if err == nil {
@@ -347,12 +345,14 @@ func (c *serverConn) handle(ctx context.Context, cancel context.CancelFunc, f fr
 	c.sendError(f.call, err)
 }
 
-func (c *serverConn) sendError(call uint64, err error) {
+func (c *serverConn) sendError(call uint64, err error) { _ = c.send(kindError, call, encodeError(err)) }
+
+func encodeError(err error) []byte {
 	b, merr := proto.Marshal(status.Convert(statusOf(err)).Proto())
 	if merr != nil {
-		b = nil
+		return nil
 	}
-	_ = c.send(kindError, call, b)
+	return b
 }
 
 // statusOf makes a status of a context's error, as gRPC does.

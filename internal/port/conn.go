@@ -27,6 +27,7 @@ type Conn struct {
 	account *budget.Account
 	headers headers
 	calls   calls
+	now     nowWriter
 	frames  *frames // nil unless it speaks HTTP/2 to a port with Distrust
 
 	unauthenticated atomic.Bool   // It gives way even while it is at work.

@@ -68,3 +68,6 @@ func (w *Weight) Check() error {
 	}
 	return nil
 }
+
+// Items returns the number of elements in the request's own lists.
+func (w *Weight) Items() int { return w.items }

@@ -66,6 +66,16 @@ func (q *Queues) AddTasks(ctx context.Context, req *v1.AddTasksRequest) (*v1.Add
 	return q.addTogether(ctx, req)
 }
 
+// Lane implements frontend.Laner. A task has a lane once the counts of its queue are known.
+func (q *Queues) Lane(namespace, queue, taskID string) (int32, bool) {
+	k := q.table.get(QueueName{namespace, queue}).known.Load()
+	if k == nil || k.counts.GetWrite() <= 1 {
+		return 0, k != nil
+	}
+	id, err := ParseUUID(taskID)
+	return k.writeTo(id), err == nil
+}
+
 // addTogether adds tasks to all their partitions at the same time.
 func (q *Queues) addTogether(ctx context.Context, req *v1.AddTasksRequest) (*v1.AddTasksResponse, error) {
 	// What some partitions have taken is not offered again when the others refuse.
