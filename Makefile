@@ -15,10 +15,11 @@ test quick check unit sequential process deep: export GOGC ?= 400
 # These packages run without the race detector, because they test the shipped binary.
 PROCESS_PACKAGES := ./internal/test/crashtest/... ./internal/test/faults/... ./internal/test/upgrade/...
 
-# So do these, which have much to compute and take one step at a time: simulators, pure rules and models.
+# So do these, which have much to compute and take one step at a time: simulators, pure rules and models. Package hotpath
+# counts allocations, which the race detector adds to.
 SEQUENTIAL_PACKAGES := ./internal/test/model/... ./internal/test/history ./internal/measure/simulate/... \
 	./internal/matching/partition/... ./internal/matching/scaling ./internal/matching/keyhome ./internal/matching/slots ./internal/shard \
-	./internal/test/baseline/...
+	./internal/test/baseline/... ./internal/test/hotpath
 
 # So do the tests that match SEQUENTIAL_TESTS in MIXED_PACKAGES. All their other tests keep the race detector.
 MIXED_PACKAGES   := ./balance ./internal/shard/engine/raftengine

@@ -38,7 +38,7 @@ func (f *Frontend) addTasks(ctx context.Context, req *v1.AddTasksRequest) (*v1.A
 		return nil, ctx.Err()
 	}
 	if w.err != nil {
-		return nil, w.err
+		return nil, cmp.Or(ctx.Err(), w.err) // The request is cancelled when its callers leave, for whatever reason.
 	}
 	w.resp.Results = w.results[:]
 	return &w.resp, nil

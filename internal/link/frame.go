@@ -167,24 +167,15 @@ func (c *conn) send(k kind, call uint64, parts ...[]byte) error {
 	return c.flush()
 }
 
-// post is send for a goroutine that must not wait for the peer. What cannot be written at once is left to another goroutine.
-func (c *conn) post(k kind, call uint64, parts ...[]byte) {
-	if mine, _ := c.enqueue(k, call, parts); !mine {
-		return
-	}
+// writeNow is flush without waiting. If it returns false, its caller is still the writer, and has to flush the rest.
+func (c *conn) writeNow() bool {
+	defer c.mu.Unlock()
 	if c.full == nil && c.lent == nil {
-		if c.unsent = c.unsent[:copy(c.unsent, c.unsent[c.meter.WriteNow(c.unsent):])]; len(c.unsent) == 0 {
-			c.waiting = 0
-			c.mu.Unlock()
-			return
-		}
+		n := c.meter.WriteNow(c.unsent)
+		c.unsent, c.waiting = c.unsent[:copy(c.unsent, c.unsent[n:])], max(c.waiting-n, 0)
 	}
-	c.writing = true
-	c.mu.Unlock()
-	go func() {
-		c.mu.Lock()
-		_ = c.flush()
-	}()
+	c.writing = len(c.unsent) > 0
+	return !c.writing
 }
 
 // enqueue adds a frame to those that wait. If nobody is writing, it returns true and keeps the lock, and its caller has to write them.

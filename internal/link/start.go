@@ -25,8 +25,16 @@ func (r Reply) Send(message []byte, err error) {
 	if err != nil {
 		k, message = kindError, encodeError(err)
 	}
-	r.conn.post(k, r.call, message)
-	r.conn.callEnds()
+	c := r.conn
+	if mine, _ := c.enqueue(k, r.call, [][]byte{message}); !mine || c.writeNow() {
+		c.callEnds()
+		return
+	}
+	go func() {
+		defer c.callEnds()
+		c.mu.Lock()
+		_ = c.flush()
+	}()
 }
 
 // start offers the body of a request to the Starter, and reports whether that has taken it.

@@ -158,6 +158,7 @@ var Switchyard = Rules{
 		"internal/test/oldclients": 7,
 		"internal/test/proxies":    7,
 		"internal/test/sdk":        7,
+		"internal/test/hotpath":    7,
 		// What is shipped: packages and the image, the Helm chart, and the commands of docs/deploy.md.
 		"internal/test/packages":   7,
 		"internal/test/kubernetes": 7,
@@ -180,7 +181,7 @@ var Switchyard = Rules{
 	},
 	// Neighbours on one layer that may see each other: from → to.
 	Sideways: map[string][]string{
-		"internal/link":                      {"internal/test/await"}, // in tests only
+		"internal/link":                      {"internal/stack", "internal/test/await"}, // await in tests only
 		"api":                                {"api", "internal/redact"},
 		"internal/shard":                     {"internal/shard"},
 		"internal/shard/engine":              {"internal/shard/engine"},
@@ -223,7 +224,7 @@ var Switchyard = Rules{
 		"golang.org/x/sys", "google.golang.org/grpc", "google.golang.org/protobuf",
 	},
 	Client:        ".",
-	ClientImports: []string{"api", "internal/certs", "internal/link", "internal/redact", "balance", "retry", "clientmetrics"},
+	ClientImports: []string{"api", "internal/certs", "internal/link", "internal/stack", "internal/redact", "balance", "retry", "clientmetrics"},
 	MaxFiles:      30,
 	Large: map[string]string{
 		".":                                "the SDK is one import",
