@@ -2,13 +2,15 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"time"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/switchyard-dev/switchyard/bench/internal/report"
 	"github.com/switchyard-dev/switchyard/bench/internal/scenario"
@@ -16,48 +18,154 @@ import (
 	"github.com/switchyard-dev/switchyard/bench/internal/system"
 )
 
-const startTimeout = 60 * time.Second
+// syncDelay is how much slower a sync is in the rows that slow it.
+const syncDelay = time.Millisecond
 
-// campaign measures one system after the other and gathers the results.
+// campaign makes one measurement after the other and gathers the results.
 type campaign struct {
-	flags  *flags
-	file   report.File
-	failed int // scenarios
+	*flags
+	file *report.File
+	live *liveServer // kept from the step before, or nil
 }
 
-func (s *campaign) begin(ctx context.Context) error {
-	s.file = report.File{Started: time.Now(), Options: s.flags.options}
-	var err error
-	if s.file.Machine, err = report.DescribeMachine(s.flags.dir); err != nil {
+// open reads the results that are to be updated, or begins new ones.
+func (c *campaign) open() (err error) {
+	if c.update {
+		c.file, err = report.Read(c.out)
+		if err == nil && c.file.Settings == nil {
+			err = fmt.Errorf("%s is not a file of results", c.out)
+		}
 		return err
 	}
-	if s.file.Disk, err = report.MeasureDisk(s.flags.dir); err != nil {
+	if _, err := os.Stat(c.out); err == nil {
+		return fmt.Errorf("%s exists: remove it, or replace some of its rows with --update", c.out)
+	}
+	c.file = &report.File{Started: time.Now(), Options: c.options, Settings: map[string]string{}}
+	if c.file.Machine, err = report.DescribeMachine(c.dir); err != nil {
+		return err
+	}
+	if c.file.Disk, err = report.MeasureDisk(c.dir); err != nil {
 		return fmt.Errorf("measure the disk: %w", err)
 	}
-	if s.flags.slow <= 0 {
+	if c.out == "" {
 		return nil
 	}
-	dir, err := os.MkdirTemp(s.flags.dir, "bench-disk-")
-	if err != nil {
+	return os.MkdirAll(filepath.Dir(c.out), 0o755)
+}
+
+// run goes through the steps, and saves after each. One that fails is noted in the results.
+func (c *campaign) run(ctx context.Context, steps []step) error {
+	if err := c.open(); err != nil {
 		return err
 	}
-	defer os.RemoveAll(dir)
-	command, state, err := supervisor(dir)
-	if err != nil {
-		return err
+	defer c.stop()
+	began, failed := time.Now(), 0
+	for i, s := range steps {
+		if c.budget > 0 && time.Since(began) > c.budget {
+			fmt.Fprintf(os.Stderr, "The budget is used up. Not measured:\n%s", leftOut(steps[i:]))
+			break
+		}
+		fmt.Fprintf(os.Stderr, "%3d/%d %4.0fs  %-12s %-17s ", i+1, len(steps), time.Since(began).Seconds(), s.row.Name, s.sys.Name)
+		m := c.measure(ctx, s, i)
+		if ctx.Err() != nil {
+			return errors.New("interrupted")
+		}
+		fmt.Fprintln(os.Stderr, progress(m.Result))
+		if m.Error != "" {
+			failed++
+		}
+		if m.Error != "" || !s.sys.SlowStart {
+			c.stop()
+		}
+		c.file.Add(m, began)
+		c.file.Settings[s.sys.Name] = s.sys.Settings
+		if c.out != "" {
+			if err := c.file.Write(c.out); err != nil {
+				return err
+			}
+		}
 	}
-	state.SetDelay(s.flags.slow)
-	slowed, err := report.MeasureSupervised(ctx, append(command, os.Args[0], "disk", s.flags.dir)...)
-	if err != nil {
-		return fmt.Errorf("measure the slowed disk: %w", err)
+	c.file.Tables(os.Stdout)
+	if failed > 0 {
+		return fmt.Errorf("%d measurements failed", failed)
 	}
-	s.file.SlowedDisk, s.file.SlowSync = &slowed, s.flags.slow.String()
 	return nil
 }
 
+func (c *campaign) measure(ctx context.Context, s step, number int) report.Measurement {
+	m := report.Measurement{Row: s.row.Name, System: s.sys.Name, At: time.Now(), Load: report.LoadAverage()}
+	if c.live != nil && (c.live.setup != setupOf(s) || s.row.Fresh) {
+		c.stop()
+	}
+	if c.live == nil {
+		if err := c.start(ctx, s); err != nil {
+			m.Error = "start: " + err.Error()
+			return m
+		}
+	}
+	runtime.GC() // what the last system's clients left is not this one's cost
+	m.Version = c.live.server.Version()
+	m.Result = s.row.Run(ctx, c.live.server, fmt.Sprint("bench-", number), c.options, c.live.syncs, s.sys.SlowStart)
+	return m
+}
+
+// setup is what a server must have in common with a step to serve it.
+type setup struct {
+	system             string
+	slow, tls, relaxed bool
+}
+
+func setupOf(s step) setup { return setup{s.sys.Name, s.row.SlowSync, s.row.TLS, s.row.Relaxed} }
+
+// liveServer is a running server with its directory.
+type liveServer struct {
+	setup  setup
+	dir    string
+	server system.Server
+	syncs  func() int64 // nil unless it is supervised
+}
+
+func (c *campaign) start(ctx context.Context, s step) (err error) {
+	l := &liveServer{setup: setupOf(s)}
+	if l.dir, err = os.MkdirTemp(c.dir, "bench-"+s.sys.Name+"-"); err != nil {
+		return err
+	}
+	defer func() {
+		if err != nil {
+			os.RemoveAll(l.dir)
+		}
+	}()
+	env := system.Env{Dir: filepath.Join(l.dir, "data"), Durability: system.Fsync, Programs: c.programs}
+	// Some servers run as another user.
+	if err := errors.Join(os.Chmod(l.dir, 0o755), os.Mkdir(env.Dir, 0o755)); err != nil {
+		return err
+	}
+	if s.row.Relaxed {
+		env.Durability = system.Relaxed
+	}
+	if s.row.TLS {
+		if env.TLS, err = system.NewCertificate(l.dir); err != nil {
+			return err
+		}
+	}
+	if s.row.SlowSync {
+		var state *slowsync.State
+		if env.Supervise, state, err = c.supervisor(ctx, l.dir); err != nil {
+			return err
+		}
+		state.SetDelay(0) // while it starts
+		defer state.SetDelay(syncDelay)
+		l.syncs = state.Syncs
+	}
+	if l.server, err = s.sys.Start(ctx, env); err == nil {
+		c.live = l
+	}
+	return err
+}
+
 // supervisor returns the command that slows the syncs of the one that follows it,
-// and the state that steers it.
-func supervisor(dir string) ([]string, *slowsync.State, error) {
+// and the state that steers it. The first time, it measures what it does to the disk.
+func (c *campaign) supervisor(ctx context.Context, dir string) ([]string, *slowsync.State, error) {
 	self, err := os.Executable()
 	if err != nil {
 		return nil, nil, err
@@ -67,174 +175,68 @@ func supervisor(dir string) ([]string, *slowsync.State, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	return []string{self, slowsync.SuperviseArg, path}, state, nil
-}
-
-// run runs the scenarios on one system. A scenario that fails is reported in the
-// results; only what keeps everything from running is an error.
-func (s *campaign) run(ctx context.Context, name, mode string, round int) error {
-	sys, err := system.Get(name)
-	if err != nil {
-		return err
-	}
-	durability, slow, err := parseMode(mode)
-	if err != nil {
-		return err
-	}
-	run := report.Run{System: name, Settings: sys.Settings(durability), Mode: mode, Round: round, LoadBefore: report.LoadAverage()}
-	fmt.Fprintf(os.Stderr, "== %s, %s, round %d\n", name, mode, round)
-	var live *liveServer
-	defer func() {
-		if live != nil {
-			live.stop()
-		}
-	}()
-	for _, sc := range strings.Split(s.flags.scenarios, ",") {
-		if ctx.Err() != nil {
-			return errors.New("interrupted")
-		}
-		if live == nil {
-			if live, err = s.start(ctx, sys, durability, slow); err != nil {
-				return fmt.Errorf("%s: %w", name, err)
-			}
-			run.Version = live.server.Version()
-		}
-		result := scenario.Run(ctx, live.server, sc, s.flags.options, live.sync(s.flags.slow))
-		if ctx.Err() != nil {
-			return errors.New("interrupted")
-		}
-		fmt.Fprintln(os.Stderr, "  "+line(result))
-		if result.Error != "" {
-			s.failed++
-		}
-		run.Results = append(run.Results, result)
-		// Fresh data for each scenario where a start is cheap, and after trouble.
-		if freshEachTime(sys) || result.Error != "" {
-			live.stop()
-			live = nil
-		}
-	}
-	s.file.Runs = append(s.file.Runs, run)
-	return nil
-}
-
-func freshEachTime(sys system.System) bool {
-	slow, ok := sys.(interface{ SlowStart() bool })
-	return !ok || !slow.SlowStart()
-}
-
-func parseMode(mode string) (system.Durability, bool, error) {
-	base, slow := strings.CutSuffix(mode, "-slow")
-	switch d := system.Durability(base); d {
-	case system.Fsync, system.Relaxed:
-		return d, slow, nil
-	}
-	return "", false, fmt.Errorf("mode %q; there are: fsync, fsync-slow, relaxed", mode)
-}
-
-// liveServer is a running server with its directory.
-type liveServer struct {
-	server system.Server
-	dir    string
-	state  *slowsync.State
-}
-
-func (s *campaign) start(ctx context.Context, sys system.System, d system.Durability, slow bool) (*liveServer, error) {
-	dir, err := os.MkdirTemp(s.flags.dir, "bench-"+sys.Name()+"-")
-	if err != nil {
-		return nil, err
-	}
-	if err := os.Chmod(dir, 0o755); err != nil { // servers that run as another user
-		return nil, err
-	}
-	l := &liveServer{dir: dir}
-	env := system.Env{Dir: filepath.Join(dir, "data"), Durability: d, StartTimeout: startTimeout}
-	if err := os.Mkdir(env.Dir, 0o755); err != nil {
-		return nil, err
-	}
-	if slow {
-		if env.Supervise, l.state, err = supervisor(dir); err != nil {
-			return nil, err
-		}
-		if err := os.Chmod(filepath.Join(dir, "slowsync.state"), 0o666); err != nil {
-			return nil, err
-		}
-	}
-	if l.server, err = sys.Start(ctx, env); err != nil {
-		os.RemoveAll(dir)
-		return nil, err
-	}
-	return l, nil
-}
-
-func (l *liveServer) sync(delay time.Duration) scenario.Sync {
-	if l.state == nil {
-		return scenario.Sync{}
-	}
-	return scenario.Sync{
-		Slow: func(on bool) {
-			if on {
-				l.state.SetDelay(delay)
-			} else {
-				l.state.SetDelay(0)
-			}
-		},
-		Count: l.state.Syncs,
-	}
-}
-
-func (l *liveServer) stop() {
-	if err := l.server.Stop(); err != nil {
-		fmt.Fprintln(os.Stderr, "  stop:", err)
-	}
-	if err := os.RemoveAll(l.dir); err != nil {
-		fmt.Fprintln(os.Stderr, "  remove:", err)
-	}
-}
-
-func line(r scenario.Result) string {
-	b := fmt.Sprintf("%-11s", r.Scenario)
-	if r.Error != "" {
-		return b + "FAILED: " + r.Error
-	}
-	if r.P50 > 0 {
-		b += fmt.Sprintf(" p50 %8.0f µs  p99 %8.0f µs ", r.P50, r.P99)
-	}
-	if r.Rate > 0 {
-		b += fmt.Sprintf(" %9.0f/s", r.Rate)
-	}
-	if r.AddRate > 0 {
-		b += fmt.Sprintf("  (meanwhile added %.0f/s, completed %.0f/s)", r.AddRate, r.CompletedWhileAdding)
-	}
-	b += fmt.Sprintf("  %d tasks in %.1f s", r.Tasks, r.Seconds)
-	if r.Syncs > 0 {
-		b += fmt.Sprintf(", %d syncs", r.Syncs)
-	}
-	if r.Duplicates > 0 {
-		b += fmt.Sprintf(", %d handled again", r.Duplicates)
-	}
-	if r.Note != "" {
-		b += ", " + r.Note
-	}
-	return b
-}
-
-// finish writes the results and prints the tables.
-func (s *campaign) finish(out string) error {
-	s.file.Finished = time.Now()
-	if out == "" {
-		b, err := json.MarshalIndent(&s.file, "", "  ")
+	if c.file.SlowedDisk == nil {
+		state.SetDelay(syncDelay)
+		disk, err := report.MeasureSupervised(ctx, self, slowsync.SuperviseArg, path, self, "disk", c.dir)
 		if err != nil {
-			return err
+			return nil, nil, fmt.Errorf("measure the slowed disk: %w", err)
 		}
-		fmt.Println(string(b))
-		fmt.Println()
-	} else if err := s.file.Write(out); err != nil {
+		c.file.SlowedDisk = &disk
+	}
+	return []string{self, slowsync.SuperviseArg, path}, state, os.Chmod(path, 0o666)
+}
+
+func (c *campaign) stop() {
+	if c.live == nil {
+		return
+	}
+	if err := errors.Join(c.live.server.Stop(), os.RemoveAll(c.live.dir), settle(c.dir)); err != nil {
+		fmt.Fprintf(os.Stderr, "stop %s: %v\n", c.live.setup.system, err)
+	}
+	c.live = nil
+}
+
+// settle syncs the file system, so that the next server does not pay for the deletions.
+func settle(dir string) error {
+	f, err := os.Open(dir)
+	if err != nil {
 		return err
 	}
-	s.file.Table(os.Stdout)
-	if s.failed > 0 {
-		return fmt.Errorf("%d scenarios failed", s.failed)
+	defer f.Close()
+	return unix.Syncfs(int(f.Fd()))
+}
+
+func progress(r scenario.Result) string {
+	if r.Error != "" {
+		return "FAILED: " + r.Error
 	}
-	return nil
+	var b strings.Builder
+	for _, f := range []struct {
+		figure scenario.Figure
+		label  string
+	}{
+		{scenario.Rate, ""}, {scenario.P50, "p50 "}, {scenario.P99, "p99 "}, {scenario.ServerCPU, "server "}, {scenario.ClientCPU, "client "},
+		{scenario.TasksPerSync, "per sync "}, {scenario.ResidentMB, ""}, {scenario.IdleCPU, "idle "}, {scenario.ListPage, "list "},
+		{scenario.ConsolePage, "console "}, {scenario.RestartSmall, "small "}, {scenario.RestartLarge, "large "}, {scenario.Duplicates, "duplicates "},
+	} {
+		if v, ok := r.Figures[f.figure]; ok {
+			b.WriteString(f.label + report.Format(f.figure, v) + "  ")
+		}
+	}
+	return strings.TrimSpace(b.String() + r.Note)
+}
+
+// leftOut lists steps as the flags that measure them.
+func leftOut(steps []step) string {
+	rows := map[string][]string{}
+	for _, s := range steps {
+		rows[s.sys.Name] = append(rows[s.sys.Name], s.row.Name)
+	}
+	var b strings.Builder
+	for _, name := range system.Names() {
+		if rows[name] != nil {
+			fmt.Fprintf(&b, "  --systems %s --rows %s\n", name, strings.Join(rows[name], ","))
+		}
+	}
+	return b.String()
 }

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Installs the servers that Switchyard is compared with: Debian packages, and the
-# NATS server from the Go module that go.mod names, into bin/.
+# Installs the servers that Switchyard is compared with: Debian packages, and into
+# bin/ Valkey and RabbitMQ from conda-forge and the NATS server that go.mod names.
 set -euo pipefail
 cd "$(dirname "$0")"
 
@@ -10,7 +10,6 @@ need() { # need PROGRAM PACKAGE
 }
 need redis-server redis-server
 need beanstalkd beanstalkd
-compgen -G '/usr/lib/rabbitmq/lib/rabbitmq_server-*' >/dev/null || missing+=(rabbitmq-server)
 compgen -G '/usr/lib/postgresql/*/bin/postgres' >/dev/null || command -v postgres >/dev/null || missing+=(postgresql)
 
 if ((${#missing[@]})); then
@@ -21,4 +20,8 @@ if ((${#missing[@]})); then
 fi
 mkdir -p bin
 go build -o bin/ github.com/nats-io/nats-server/v2
-echo "installed: redis-server, beanstalkd, rabbitmq-server, postgres, bin/nats-server"
+if [[ ! -x bin/conda/bin/valkey-server || ! -x bin/conda/bin/rabbitmq-server ]]; then
+	command -v micromamba >/dev/null || { echo "Valkey and RabbitMQ need micromamba: install it, and run this again" >&2; exit 1; }
+	micromamba create -y -q -p "$PWD/bin/conda" -c conda-forge valkey-server 'rabbitmq-server>=4,<5'
+fi
+echo "installed: Redis, Valkey, beanstalkd, NATS, RabbitMQ, PostgreSQL"

@@ -3,6 +3,7 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"flag"
@@ -12,7 +13,6 @@ import (
 	"runtime/debug"
 	"strings"
 	"syscall"
-	"time"
 
 	"github.com/switchyard-dev/switchyard/bench/internal/report"
 	"github.com/switchyard-dev/switchyard/bench/internal/scenario"
@@ -22,15 +22,14 @@ import (
 
 const usage = `usage: bench COMMAND [FLAGS]
 
-  run SYSTEM     run the scenarios on one system
-  all            run them on all systems, in turns
-  table FILE     print the tables of a result file, or write them --into another
+  run            measure everything, or some --rows on some --systems
+  table FILE     print the tables of a file of results, or publish them --into a page
   disk [DIR]     measure fdatasync: p50 and p99 in microseconds
 
-systems:   %s
-scenarios: %s
+systems: %s
+rows:    %s
 
-bench run -h and bench all -h list the flags.
+bench run -h and bench table -h list the flags.
 `
 
 func main() {
@@ -58,9 +57,7 @@ func command(ctx context.Context, args []string) error {
 	}
 	switch args[0] {
 	case "run":
-		return runOne(ctx, args[1:])
-	case "all":
-		return runAll(ctx, args[1:])
+		return run(ctx, args[1:])
 	case "table":
 		return table(args[1:])
 	case "disk":
@@ -82,7 +79,8 @@ func command(ctx context.Context, args []string) error {
 
 func table(args []string) error {
 	f := flag.NewFlagSet("bench table FILE", flag.ContinueOnError)
-	into := f.String("into", "", "replace what stands between the marks in this `file` instead of printing")
+	into := f.String("into", "", "put a summary between the marks of this `page`, the plot into img beside it, and all tables beside FILE")
+	plot := f.String("plot", "", "write the plot to this SVG `file`")
 	if err := f.Parse(args); err != nil {
 		return err
 	}
@@ -93,11 +91,18 @@ func table(args []string) error {
 	if err != nil {
 		return err
 	}
+	if *plot != "" {
+		var b bytes.Buffer
+		results.Plot(&b)
+		if err := os.WriteFile(*plot, b.Bytes(), 0o644); err != nil {
+			return err
+		}
+	}
 	if *into == "" {
-		results.Table(os.Stdout)
+		results.Tables(os.Stdout)
 		return nil
 	}
-	return results.WriteInto(*into)
+	return results.Publish(*into, strings.TrimSuffix(f.Arg(0), ".json")+".md")
 }
 
 // dataDir is where servers keep their data: on a disk, unlike /tmp at times.
@@ -106,113 +111,4 @@ func dataDir() string {
 		return dir
 	}
 	return "/var/tmp"
-}
-
-// flags are those that run and all share.
-type flags struct {
-	*flag.FlagSet
-	options   scenario.Options
-	dir       string
-	slow      time.Duration
-	scenarios string
-	out       string
-}
-
-func newFlags(name string) *flags {
-	f := &flags{FlagSet: flag.NewFlagSet("bench "+name, flag.ContinueOnError), options: scenario.Defaults()}
-	o := &f.options
-	f.DurationVar(&o.Duration, "duration", o.Duration, "length of each timed scenario")
-	f.DurationVar(&o.LatencyDuration, "latency-duration", o.LatencyDuration, "length of the latency scenario")
-	f.IntVar(&o.LatencyRate, "latency-rate", o.LatencyRate, "adds per second of the latency scenario")
-	f.IntVar(&o.Adders, "adders", o.Adders, "concurrent adders")
-	f.IntVar(&o.Workers, "workers", o.Workers, "workers")
-	f.IntVar(&o.Batch, "batch", o.Batch, "tasks of a batch")
-	f.IntVar(&o.Drain, "drain", o.Drain, "tasks of the drain")
-	f.DurationVar(&o.DrainLimit, "drain-limit", o.DrainLimit, "cut the drain short after this")
-	f.DurationVar(&o.WarmUp, "warm-up", o.WarmUp, "warm-up before each scenario")
-	f.StringVar(&f.dir, "dir", dataDir(), "directory on the disk to measure; data goes into temporary directories there")
-	f.StringVar(&f.scenarios, "scenarios", strings.Join(scenario.Names(), ","), "which scenarios")
-	f.StringVar(&f.out, "out", "", "write the results to this file as JSON (run: standard output when empty)")
-	return f
-}
-
-// parse accepts flags on both sides of the other arguments.
-func (f *flags) parse(args []string) ([]string, error) {
-	var rest []string
-	for {
-		if err := f.Parse(args); err != nil {
-			return nil, err
-		}
-		if f.NArg() == 0 {
-			break
-		}
-		rest, args = append(rest, f.Arg(0)), f.Args()[1:]
-	}
-	for _, n := range []int{f.options.Adders, f.options.Workers, f.options.Batch, f.options.Drain, f.options.LatencyRate} {
-		if n < 1 {
-			return nil, errors.New("counts must be at least 1")
-		}
-	}
-	return rest, nil
-}
-
-func runOne(ctx context.Context, args []string) error {
-	f := newFlags("run SYSTEM")
-	sync := f.String("sync", "fsync", "fsync: acknowledge after the sync; relaxed: the system's usual interval")
-	f.DurationVar(&f.slow, "slow-sync", 0, "make each sync of the server slower by this")
-	rest, err := f.parse(args)
-	if err != nil {
-		return err
-	}
-	if len(rest) != 1 {
-		return fmt.Errorf("run takes one system: %s", strings.Join(system.Names(), ", "))
-	}
-	mode := *sync
-	if f.slow > 0 {
-		mode += "-slow"
-	}
-	s := &campaign{flags: f}
-	if err := s.begin(ctx); err != nil {
-		return err
-	}
-	if err := s.run(ctx, rest[0], mode, 1); err != nil {
-		return err
-	}
-	return s.finish(f.out)
-}
-
-func runAll(ctx context.Context, args []string) error {
-	f := newFlags("all")
-	rounds := f.Int("rounds", 1, "rounds; each starts with another system, tables show medians")
-	modes := f.String("modes", "fsync,fsync-slow,relaxed", "which modes")
-	systems := f.String("systems", strings.Join(system.Names(), ","), "which systems")
-	f.DurationVar(&f.slow, "slow-sync", time.Millisecond, "how much slower a sync is in the mode fsync-slow")
-	rest, err := f.parse(args)
-	if err != nil {
-		return err
-	}
-	if len(rest) > 0 {
-		return fmt.Errorf("unexpected %q", rest[0])
-	}
-	if f.out == "" {
-		return errors.New("all needs --out FILE")
-	}
-	s := &campaign{flags: f}
-	if err := s.begin(ctx); err != nil {
-		return err
-	}
-	names := strings.Split(*systems, ",")
-	for round := range *rounds {
-		for _, mode := range strings.Split(*modes, ",") {
-			for i := range names {
-				if err := s.run(ctx, names[(i+round)%len(names)], mode, round+1); err != nil {
-					return err
-				}
-				if err := s.file.Write(f.out); err != nil {
-					return err
-				}
-			}
-		}
-	}
-	return s.finish(f.out)
 }

@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
-# Runs the scenarios on one system and prints JSON and tables:
-#   ./run.sh SYSTEM [--sync fsync|relaxed] [--slow-sync 1ms] [MORE FLAGS]
+# Builds, and then measures everything, or some rows on some systems:
+#   ./run.sh --out results/DATE.json
+#   ./run.sh --rows add-64 --systems switchyard,asynq
 # ./run.sh -h lists the flags.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 "$here/build.sh"
-export PATH=$here/bin:$PATH
 exec "$here/bin/bench" run "$@"

@@ -1,9 +1,9 @@
 // Command growth shows that a large backlog costs no more than a small one: it
 // measures a server's memory, its add rate and its drain rate with few and with many
-// waiting tasks, and the rates of a queue that is filled and drained again and
-// again.
+// waiting tasks, the time from a restart to the first add, and the rates of a queue
+// that is filled and drained again and again.
 //
-//	go run ./growth -server ../bin/switchyard -many 5000000
+//	go run ./growth -server bin/switchyard -few 500000 -many 5000000
 package main
 
 import (
@@ -185,6 +185,27 @@ func run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	defer func() { c.Close() }()
+	// restart stops the server, and returns the time from its start to the first acknowledged add.
+	restart := func(s os.Signal, queue string) (down, up time.Duration, err error) {
+		c.Close()
+		if down, err = n.stop(s); err != nil {
+			return 0, 0, err
+		}
+		began := time.Now()
+		next, _, err := start(ctx)
+		if err != nil {
+			return 0, 0, err
+		}
+		n = next
+		client, err := switchyard.Dial(n.addr)
+		if err != nil {
+			return 0, 0, err
+		}
+		c = client
+		_, err = add(ctx, c, queue, 1)
+		return down.Round(time.Millisecond), time.Since(began).Round(time.Millisecond), err
+	}
 	measure := func(backlog int, queue string) (rss, addRate, drainRate float64, err error) {
 		if _, err = add(ctx, c, queue, backlog); err != nil {
 			return
@@ -196,34 +217,24 @@ func run(ctx context.Context) error {
 		drainRate, err = drain(ctx, c, queue, *sample)
 		return
 	}
+	var queue string
 	for _, backlog := range []int{*few, *many} {
-		rss, a, d, err := measure(backlog, fmt.Sprintf("backlog-%d", backlog))
+		queue = fmt.Sprintf("backlog-%d", backlog)
+		rss, a, d, err := measure(backlog, queue)
 		if err != nil {
 			return err
 		}
-		fmt.Printf("%9d waiting tasks     resident %4.0f MiB, add %7.0f/s, drain %7.0f/s\n", backlog, rss, a, d)
+		_, up, err := restart(os.Kill, queue)
+		if err != nil {
+			return err
+		}
+		fmt.Printf("%9d waiting tasks     resident %4.0f MiB, add %7.0f/s, drain %7.0f/s, first add after kill -9 %v\n", backlog, rss, a, d, up)
 	}
-	c.Close()
-	if _, err := n.stop(os.Kill); err != nil {
-		return err
-	}
-	if n, up, err = start(ctx); err != nil {
-		return err
-	}
-	fmt.Printf("start after kill -9         %v\n", up.Round(time.Millisecond))
-	down, err := n.stop(os.Interrupt)
+	down, up, err := restart(os.Interrupt, queue)
 	if err != nil {
 		return err
 	}
-	fmt.Printf("stop                        %v\n", down.Round(time.Millisecond))
-	if n, up, err = start(ctx); err != nil {
-		return err
-	}
-	fmt.Printf("start after a clean stop    %v\n", up.Round(time.Millisecond))
-	if c, err = switchyard.Dial(n.addr); err != nil {
-		return err
-	}
-	defer c.Close()
+	fmt.Printf("clean stop                  %v, first add after it %v\n", down, up)
 	for i := range *rounds {
 		a, err := add(ctx, c, "again", *sample)
 		if err != nil {

@@ -1,2 +1,2 @@
-// Package report describes the machine, keeps results as JSON and prints tables.
+// Package report describes the machine, keeps results as JSON, and makes the tables and the plot.
 package report

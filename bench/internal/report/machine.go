@@ -108,7 +108,7 @@ func MeasureDisk(dir string) (Disk, error) {
 	}
 	defer os.Remove(f.Name())
 	defer f.Close()
-	const syncs = 2000
+	const syncs = 500
 	took := make([]time.Duration, syncs)
 	block := bytes.Repeat([]byte{'x'}, 256)
 	for i := range took {

@@ -4,35 +4,60 @@ import (
 	"encoding/json"
 	"fmt"
 	"os"
+	"slices"
 	"time"
 
 	"github.com/switchyard-dev/switchyard/bench/internal/scenario"
 )
 
-// Run is one system's run through the scenarios in one mode.
-type Run struct {
-	System   string   `json:"system"`
-	Version  string   `json:"version"`
-	Settings []string `json:"settings"`
-	Mode     string   `json:"mode"`
-	Round    int      `json:"round"`
-	// One-minute load average before the run: near zero on a quiet machine for a
-	// first run, else left by the runs before.
-	LoadBefore float64           `json:"load_before"`
-	Results    []scenario.Result `json:"results"`
+// Measurement is one row on one system, once.
+type Measurement struct {
+	Row     string    `json:"row"`
+	System  string    `json:"system"`
+	Version string    `json:"version,omitempty"`
+	At      time.Time `json:"at"`
+	// The one-minute load average before it, mostly left by the measurements before.
+	Load float64 `json:"load_before"`
+	scenario.Result
 }
 
-// File is everything of one campaign of measurements.
+// File is everything that was measured on one machine.
 type File struct {
-	Started  time.Time `json:"started"`
-	Finished time.Time `json:"finished"`
-	Machine  Machine   `json:"machine"`
-	Disk     Disk      `json:"disk"`
+	Started time.Time `json:"started"`
+	Machine Machine   `json:"machine"`
+	Disk    Disk      `json:"disk"`
 	// The disk as a process sees it whose syncs are slowed, when that was used.
-	SlowedDisk *Disk            `json:"slowed_disk,omitempty"`
-	SlowSync   string           `json:"slow_sync,omitempty"`
-	Options    scenario.Options `json:"options"`
-	Runs       []Run            `json:"runs"`
+	SlowedDisk *Disk `json:"slowed_disk,omitempty"`
+	// Options are those of the first run, if some rows were measured again.
+	Options      scenario.Options  `json:"options"`
+	Settings     map[string]string `json:"settings"` // by system
+	Measurements []Measurement     `json:"measurements"`
+}
+
+// Add adds a measurement. It replaces those of the same row and system from before since.
+func (f *File) Add(m Measurement, since time.Time) {
+	f.Measurements = append(slices.DeleteFunc(f.Measurements, func(old Measurement) bool {
+		return old.Row == m.Row && old.System == m.System && old.At.Before(since)
+	}), m)
+}
+
+// median returns a figure's median over the rounds. There is none if a round has failed.
+func (f *File) median(row, system string, figure scenario.Figure) (float64, bool) {
+	var values []float64
+	for _, m := range f.Measurements {
+		if v, ok := m.Figures[figure]; ok && m.Row == row && m.System == system {
+			values = append(values, v)
+		}
+	}
+	if len(values) == 0 || f.failed(row, system) {
+		return 0, false
+	}
+	slices.Sort(values)
+	return (values[(len(values)-1)/2] + values[len(values)/2]) / 2, true
+}
+
+func (f *File) failed(row, system string) bool {
+	return slices.ContainsFunc(f.Measurements, func(m Measurement) bool { return m.Row == row && m.System == system && m.Error != "" })
 }
 
 // Write writes the file, whole or not at all.

@@ -1,10 +1,8 @@
 package report
 
 import (
-	"bytes"
 	"fmt"
 	"io"
-	"os"
 	"slices"
 	"strings"
 
@@ -12,248 +10,158 @@ import (
 	"github.com/switchyard-dev/switchyard/bench/internal/system"
 )
 
-// Modes in the order of the tables, with their titles.
-var modes = []struct{ name, title string }{
-	{"fsync", "Synced before it is acknowledged"},
-	{"fsync-slow", "The same, each sync slower"},
-	{"relaxed", "Relaxed"},
-}
+const nothing = "–"
 
-// median of the rounds' values, 0 for none.
-func median(values []float64) float64 {
-	if len(values) == 0 {
-		return 0
-	}
-	slices.Sort(values)
-	n := len(values)
-	if n%2 == 1 {
-		return values[n/2]
-	}
-	return (values[n/2-1] + values[n/2]) / 2
-}
-
-// cell is the median of one system's rounds in one mode and scenario.
-type cell struct {
-	rate, p50, p99 float64
-	rounds         int
-	failed         string
-	cut            bool
-}
-
-func (f *File) cell(mode, name, sys string) cell {
-	var c cell
-	var rates, p50s, p99s []float64
-	for _, run := range f.Runs {
-		if run.Mode != mode || run.System != sys {
-			continue
-		}
-		for _, r := range run.Results {
-			if r.Scenario != name {
-				continue
-			}
-			if r.Error != "" {
-				c.failed = r.Error
-				continue
-			}
-			c.rounds++
-			c.cut = c.cut || r.Note != ""
-			rates, p50s, p99s = append(rates, r.Rate), append(p50s, r.P50), append(p99s, r.P99)
-		}
-	}
-	c.rate, c.p50, c.p99 = median(rates), median(p50s), median(p99s)
-	return c
-}
-
-func isLatency(name string) bool { return name == "serial" || name == "latency" }
-
-func (c cell) text(name string) string {
-	switch {
-	case c.rounds == 0 && c.failed != "":
+// text writes the medians of some figures.
+func (f *File) text(row, sys string, figures ...scenario.Figure) string {
+	if f.failed(row, sys) {
 		return "failed"
-	case c.rounds == 0:
-		return "–"
-	case isLatency(name):
-		return fmt.Sprintf("%s / %s", duration(c.p50), duration(c.p99))
 	}
-	s := rate(c.rate)
-	if c.cut {
-		s += " (cut)"
+	var parts []string
+	for _, figure := range figures {
+		if v, ok := f.median(row, sys, figure); ok {
+			parts = append(parts, Format(figure, v))
+		}
 	}
-	return s
+	if parts == nil {
+		return nothing
+	}
+	return strings.Join(parts, " / ")
 }
 
-func rate(v float64) string {
-	switch {
-	case v >= 10_000:
-		v = float64(int(v/100+0.5)) * 100
-	case v >= 1000:
-		v = float64(int(v/10+0.5)) * 10
-	}
-	s := fmt.Sprintf("%.0f", v)
-	for i := len(s) - 3; i > 0; i -= 3 {
-		s = s[:i] + "," + s[i:]
-	}
-	return s + "/s"
-}
-
-func duration(us float64) string {
-	switch {
-	case us >= 10_000:
-		return fmt.Sprintf("%.0f ms", us/1000)
-	case us >= 1000:
-		return fmt.Sprintf("%.1f ms", us/1000)
-	}
-	return fmt.Sprintf("%.0f µs", us)
-}
-
-// confirms tells whether a system confirms completions.
-func confirms(sys string) bool { return sys != "rabbitmq" }
-
-// ratio compares Switchyard with the best of the others: for rates its multiple of
-// theirs, for latencies its share of theirs, p50 and p99. Where completions are
-// measured, the best is first that of those that confirm them.
-func (f *File) ratio(mode, name string, peers []string) string {
-	own := f.cell(mode, name, "switchyard")
-	if own.rounds == 0 {
-		return "–"
-	}
-	best := func(value func(cell) float64, higher bool, use func(string) bool) float64 {
-		var b float64
-		for _, p := range peers {
-			if c := f.cell(mode, name, p); c.rounds > 0 && use(p) {
-				if v := value(c); b == 0 || (v > b) == higher {
-					b = v
-				}
+// peers returns the peers that have the figure, the best first.
+func (f *File) peers(row string, figure scenario.Figure) (names []string) {
+	values := map[string]float64{}
+	for _, s := range system.All() {
+		if v, ok := f.median(row, s.Name, figure); ok && s.Peer {
+			values[s.Name] = v
+			at := slices.IndexFunc(names, func(other string) bool { return better(figure, v, values[other]) })
+			if at < 0 {
+				at = len(names)
 			}
+			names = slices.Insert(names, at, s.Name)
 		}
-		return b
 	}
-	all := func(string) bool { return true }
-	times := func(v, of float64) string {
-		if of == 0 {
-			return "–"
-		}
-		return fmt.Sprintf("%.2f×", v/of)
-	}
-	if isLatency(name) {
-		return times(own.p50, best(func(c cell) float64 { return c.p50 }, false, all)) + " / " +
-			times(own.p99, best(func(c cell) float64 { return c.p99 }, false, all))
-	}
-	byRate := func(c cell) float64 { return c.rate }
-	if name == "drain" || name == "together" {
-		return times(own.rate, best(byRate, true, confirms)) + " (" + times(own.rate, best(byRate, true, all)) + " with RabbitMQ)"
-	}
-	return times(own.rate, best(byRate, true, all))
+	return names
 }
 
-// The marks between which WriteInto puts the tables.
-const (
-	beginMark = "<!-- results begin -->\n"
-	endMark   = "<!-- results end -->"
-)
-
-// WriteInto replaces what stands between the marks in a file by the tables.
-func (f *File) WriteInto(path string) error {
-	old, err := os.ReadFile(path)
-	if err != nil {
-		return err
-	}
-	head, rest, ok := bytes.Cut(old, []byte(beginMark))
-	_, tail, ok2 := bytes.Cut(rest, []byte(endMark))
-	if !ok || !ok2 {
-		return fmt.Errorf("%s lacks the marks %q and %q", path, strings.TrimSpace(beginMark), endMark)
-	}
-	var b bytes.Buffer
-	b.Write(head)
-	b.WriteString(beginMark + "\n")
-	f.Table(&b)
-	b.WriteString("\n" + endMark)
-	b.Write(tail)
-	return os.WriteFile(path, b.Bytes(), 0o644)
+// ahead reports whether a peer beats Switchyard in any figure of the row.
+func (f *File) ahead(row scenario.Row, peer string) bool {
+	return slices.ContainsFunc(row.Figures, func(figure scenario.Figure) bool {
+		own, ok := f.median(row.Name, system.Switchyard, figure)
+		other, ok2 := f.median(row.Name, peer, figure)
+		return ok && ok2 && better(figure, other, own)
+	})
 }
 
-// Table writes all as Markdown.
-func (f *File) Table(w io.Writer) {
-	fmt.Fprintf(w, "%s: %s, %d cores, %.0f GB, Linux %s, %s, %s. fdatasync p50 %s, p99 %s",
-		f.Started.UTC().Format("2006-01-02"), f.Machine.CPU, f.Machine.Cores, f.Machine.MemoryGB, f.Machine.Kernel, f.Machine.Disk, f.Machine.Go,
-		duration(f.Disk.P50), duration(f.Disk.P99))
+// systems returns those that were measured.
+func (f *File) systems() []system.System {
+	return slices.DeleteFunc(system.All(), func(s system.System) bool {
+		return !slices.ContainsFunc(f.Measurements, func(m Measurement) bool { return m.System == s.Name })
+	})
+}
+
+// Tables writes all that the file has, as Markdown.
+func (f *File) Tables(w io.Writer) {
+	m := f.Machine
+	fmt.Fprintf(w, "# Results of %s\n\n%s, %d cores, %.0f GB, Linux %s, %s, %s. fdatasync p50 %s, p99 %s",
+		f.Started.UTC().Format("2006-01-02"), m.CPU, m.Cores, m.MemoryGB, m.Kernel, m.Disk, m.Go, duration(f.Disk.P50), duration(f.Disk.P99))
 	if f.SlowedDisk != nil {
-		fmt.Fprintf(w, "; slowed by %s: p50 %s, p99 %s", f.SlowSync, duration(f.SlowedDisk.P50), duration(f.SlowedDisk.P99))
+		fmt.Fprintf(w, "; slowed: p50 %s, p99 %s", duration(f.SlowedDisk.P50), duration(f.SlowedDisk.P99))
 	}
-	fmt.Fprintf(w, ". Medians of the rounds.\n")
-	for _, mode := range modes {
-		var present []string
-		for _, name := range system.Names() {
-			if slices.ContainsFunc(f.Runs, func(r Run) bool { return r.Mode == mode.name && r.System == name }) {
-				present = append(present, name)
-			}
+	fmt.Fprint(w, ". Medians of the rounds.\n\n## Targets\n")
+	f.targets(w)
+	fmt.Fprint(w, "\n## All systems\n\nA peer is bold where it is ahead of Switchyard. RabbitMQ does not confirm completions.\n")
+	f.grid(w, func(row scenario.Row, s system.System) string {
+		text := f.text(row.Name, s.Name, row.Figures...)
+		if s.Peer && f.ahead(row, s.Name) {
+			return "**" + text + "**"
 		}
-		if len(present) == 0 {
-			continue
+		return text
+	})
+	fmt.Fprint(w, "\n## CPU time per task, server / client\n")
+	f.grid(w, func(row scenario.Row, s system.System) string {
+		if _, ok := f.median(row.Name, s.Name, scenario.ServerCPU); !ok {
+			return nothing
 		}
-		peers := slices.DeleteFunc(slices.Clone(present), func(s string) bool { return s == "switchyard" })
-		own := len(peers) < len(present)
-		fmt.Fprintf(w, "\n### %s\n\n| scenario | %s |", mode.title, strings.Join(present, " | "))
-		if own {
-			fmt.Fprint(w, " Switchyard to the best |")
-		}
-		fmt.Fprintf(w, "\n|---|%s\n", strings.Repeat("---|", len(present)+btoi(own)))
-		for _, name := range scenario.Names() {
-			fmt.Fprintf(w, "| %s |", scenario.Title(name, f.Options))
-			for _, s := range present {
-				fmt.Fprintf(w, " %s |", f.cell(mode.name, name, s).text(name))
-			}
-			if own {
-				fmt.Fprintf(w, " %s |", f.ratio(mode.name, name, peers))
-			}
-			fmt.Fprintln(w)
-		}
-	}
-	f.systems(w)
-	f.problems(w)
+		return f.text(row.Name, s.Name, scenario.ServerCPU, scenario.ClientCPU)
+	})
+	fmt.Fprint(w, "\n## Growth\n")
+	f.growth(w, []string{"queues", "more-queues"}, []string{"queues", "new queues", "memory", "idle CPU", "first page of the list", "of the console"},
+		scenario.Size, scenario.Rate, scenario.ResidentMB, scenario.IdleCPU, scenario.ListPage, scenario.ConsolePage)
+	f.growth(w, []string{"restart"}, []string{"tasks", "restart to first add", "with a tenth of the tasks"},
+		scenario.Size, scenario.RestartLarge, scenario.RestartSmall)
+	fmt.Fprint(w, "\n## Versions and settings\n")
+	f.versions(w)
+	f.notes(w)
 }
 
-func btoi(b bool) int {
-	if b {
-		return 1
+// grid writes a table of the rows and systems that have something to show.
+func (f *File) grid(w io.Writer, cell func(scenario.Row, system.System) string) {
+	header, systems := []string{""}, f.systems()
+	for _, s := range systems {
+		header = append(header, s.Name)
 	}
-	return 0
+	var lines [][]string
+	for _, row := range scenario.Rows() {
+		line := []string{row.Title}
+		for _, s := range systems {
+			line = append(line, cell(row, s))
+		}
+		if row.Compares() && slices.ContainsFunc(line[1:], func(s string) bool { return s != nothing }) {
+			lines = append(lines, line)
+		}
+	}
+	markdown(w, header, lines)
 }
 
-func (f *File) systems(w io.Writer) {
-	fmt.Fprintf(w, "\n### Versions and settings\n\n| system | version | mode | settings |\n|---|---|---|---|\n")
-	for _, name := range system.Names() {
-		for _, mode := range modes {
-			i := slices.IndexFunc(f.Runs, func(r Run) bool { return r.Mode == mode.name && r.System == name })
-			if i >= 0 && mode.name != "fsync-slow" { // the same as fsync
-				fmt.Fprintf(w, "| %s | %s | %s | %s |\n", name, f.Runs[i].Version, mode.name, strings.Join(f.Runs[i].Settings, "; "))
+func (f *File) growth(w io.Writer, rows, header []string, figures ...scenario.Figure) {
+	var lines [][]string
+	for _, row := range rows {
+		for _, s := range f.systems() {
+			line := []string{s.Name}
+			for _, figure := range figures {
+				line = append(line, f.text(row, s.Name, figure))
+			}
+			if line[1] != nothing {
+				lines = append(lines, line)
 			}
 		}
 	}
+	markdown(w, append([]string{""}, header...), lines)
 }
 
-func (f *File) problems(w io.Writer) {
-	first := true
-	for _, run := range f.Runs {
-		for _, r := range run.Results {
-			var what []string
-			if r.Error != "" {
-				what = append(what, "failed: "+r.Error)
+func (f *File) versions(w io.Writer) {
+	var lines [][]string
+	for _, s := range f.systems() {
+		var versions []string
+		for _, m := range f.Measurements {
+			if m.System == s.Name && m.Version != "" && !slices.Contains(versions, m.Version) {
+				versions = append(versions, m.Version)
 			}
-			if r.Note != "" {
-				what = append(what, r.Note)
-			}
-			if r.Duplicates > 0 {
-				what = append(what, fmt.Sprintf("%d tasks were handled again", r.Duplicates))
-			}
-			if len(what) == 0 {
-				continue
-			}
-			if first {
-				fmt.Fprintf(w, "\n### Notes\n\n")
-				first = false
-			}
-			fmt.Fprintf(w, "- %s, %s, %s, round %d: %s\n", run.System, run.Mode, r.Scenario, run.Round, strings.Join(what, "; "))
 		}
+		lines = append(lines, []string{s.Name, strings.Join(versions, "; "), f.Settings[s.Name]})
+	}
+	markdown(w, []string{"", "version", "settings"}, lines)
+}
+
+func (f *File) notes(w io.Writer) {
+	var notes []string
+	for _, m := range f.Measurements {
+		note := func(text string) {
+			notes = append(notes, fmt.Sprintf("- %s, %s: %s\n", m.Row, m.System, strings.Join(strings.Fields(text), " ")))
+		}
+		if m.Error != "" {
+			note("failed: " + m.Error)
+		}
+		if m.Note != "" {
+			note(m.Note)
+		}
+		if n := m.Figures[scenario.Duplicates]; n > 0 {
+			note(count(n) + " tasks were handled again")
+		}
+	}
+	if slices.Sort(notes); notes != nil {
+		fmt.Fprint(w, "\n## Notes\n\n", strings.Join(slices.Compact(notes), ""))
 	}
 }

@@ -1,69 +1,143 @@
 package report
 
 import (
+	"encoding/xml"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/switchyard-dev/switchyard/bench/internal/scenario"
+	"github.com/switchyard-dev/switchyard/bench/internal/system"
 )
 
-func results(sys string, round int, drain float64, p50 float64) Run {
-	return Run{System: sys, Mode: "fsync", Round: round, Version: "1", Results: []scenario.Result{
-		{Scenario: "drain", Rate: drain}, {Scenario: "serial", P50: p50, P99: 2 * p50},
-	}}
+type figures = map[scenario.Figure]float64
+
+func measured(row, sys string, f figures) Measurement {
+	return Measurement{Row: row, System: sys, Result: scenario.Result{Figures: f}}
 }
 
-func TestTable_showsMediansAndRatios(t *testing.T) {
-	f := &File{Runs: []Run{
-		results("switchyard", 1, 50_000, 90), results("switchyard", 2, 70_000, 110), results("switchyard", 3, 60_000, 100),
-		results("nats", 1, 10_000, 200), results("rabbitmq", 1, 40_000, 400),
-	}}
+func rate(row, sys string, v float64) Measurement {
+	return measured(row, sys, figures{scenario.Rate: v})
+}
+
+func expect(t *testing.T, f *File, lines ...string) {
+	t.Helper()
 	var b strings.Builder
-	f.Table(&b)
-	for _, want := range []string{
-		"| 60,000/s | 10,000/s | 40,000/s | 6.00× (1.50× with RabbitMQ) |",
-		"| 100 µs / 200 µs | 200 µs / 400 µs | 400 µs / 800 µs | 0.50× / 0.50× |",
-	} {
+	f.Tables(&b)
+	f.summary(&b, "all.md")
+	for _, want := range lines {
 		if !strings.Contains(b.String(), want) {
-			t.Errorf("no %q in\n%s", want, b.String())
+			t.Errorf("no %q in\n%s", want, &b)
 		}
 	}
 }
 
-func TestTable_showsFailures(t *testing.T) {
-	f := &File{Runs: []Run{{System: "nats", Mode: "fsync", Round: 1, Results: []scenario.Result{{Scenario: "drain", Error: "lost work"}}}}}
-	var b strings.Builder
-	f.Table(&b)
-	if !strings.Contains(b.String(), "| failed |") || !strings.Contains(b.String(), "failed: lost work") {
-		t.Errorf("the failure does not show in\n%s", b.String())
-	}
+func TestTargets_areJudgedByTheMedians(t *testing.T) {
+	expect(t, &File{Measurements: []Measurement{
+		rate("add-64", "switchyard", 10_000), rate("add-64", "switchyard", 70_000), rate("add-64", "switchyard", 60_000),
+		rate("add-64", "asynq", 40_000), rate("add-64", "switchyard-http", 30_000),
+		measured("add-1", "switchyard", figures{scenario.P50: 120, scenario.P99: 900}),
+		measured("add-1", "beanstalkd", figures{scenario.P50: 100, scenario.P99: 300}),
+		measured("memory", "switchyard", figures{scenario.Size: 1000, scenario.ResidentMB: 20}),
+	}},
+		"| ≥1.5× | 1.50× | met |",
+		"| ≥0.75× | **0.50×**, – | **missed** |",
+		"| ≤1.3×, ≤2× | 1.20×, **3.00×** | **missed** |",
+		"| ≥2.5× | – | unmeasured |",
+		"| ≤80 MB | – | unmeasured |", // too few tasks
+	)
 }
 
-func TestWriteInto_replacesOnlyWhatIsBetweenTheMarks(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "doc.md")
-	if err := os.WriteFile(path, []byte("before\n"+beginMark+"old\n"+endMark+"\nafter\n"), 0o644); err != nil {
+func TestTables_sayWhereAPeerIsAhead(t *testing.T) {
+	expect(t, &File{Measurements: []Measurement{
+		rate("add-8", "switchyard", 20_000), rate("add-8", "floor", 90_000), rate("add-8", "asynq", 10_000), rate("add-8", "nats", 30_000),
+		rate("add-64", "switchyard", 50_000), rate("add-64", "asynq", 40_000),
+		measured("add-1", "switchyard", figures{scenario.P50: 100, scenario.P99: 500}),
+		measured("add-1", "asynq", figures{scenario.P50: 110, scenario.P99: 600}),
+		measured("add-1", "nats", figures{scenario.P50: 120, scenario.P99: 400}),
+	}},
+		"| 8 connections | 20,000/s | 90,000/s | 10,000/s | **30,000/s** |",
+		"| 8 connections | 20,000/s | **nats 30,000/s** |",
+		"| 64 connections | 50,000/s | asynq 40,000/s |",
+		"| 100/500 µs | **nats 120/400 µs** |",
+	)
+}
+
+func TestTables_doNotHideAFailedRound(t *testing.T) {
+	expect(t, &File{Measurements: []Measurement{
+		rate("add-64", "switchyard", 90_000), rate("add-64", "asynq", 10_000),
+		{Row: "add-64", System: "switchyard", Result: scenario.Result{Error: "lost work"}},
+	}}, "| failed | 10,000/s |", "failed: lost work", "to asynq | ≥1.5× | – | unmeasured |")
+}
+
+func TestAdd_replacesOnlyTheSameCellOfAnEarlierRun(t *testing.T) {
+	f := &File{Measurements: []Measurement{rate("add-8", "switchyard", 1), rate("add-8", "asynq", 2), rate("batch", "switchyard", 3)}}
+	since := time.Unix(100, 0)
+	for _, v := range []float64{10, 20} {
+		m := rate("add-8", "switchyard", v)
+		m.At = since
+		f.Add(m, since)
+	}
+	expect(t, f, "| 8 connections | 15/s | 2/s |", "| batches of 1,000 | 3/s | – |")
+}
+
+func TestPublish_writesAShortSummaryBetweenTheMarks(t *testing.T) {
+	f := &File{}
+	for _, row := range scenario.Rows() {
+		for _, s := range system.All() {
+			// The wordiest case: no two latencies have the same unit.
+			all := figures{scenario.Size: 5e6, scenario.Rate: 1000, scenario.P50: 500, scenario.P99: 5000, scenario.ServerCPU: 1, scenario.ClientCPU: 1}
+			for _, figure := range row.Figures {
+				all[figure]++
+			}
+			if row.Fits(s) {
+				f.Measurements = append(f.Measurements, measured(row.Name, s.Name, all))
+			}
+		}
+	}
+	dir := t.TempDir()
+	read := func(name string) string {
+		b, err := os.ReadFile(filepath.Join(dir, name))
+		if err != nil {
+			t.Fatal(err)
+		}
+		return string(b)
+	}
+	page, tables := filepath.Join(dir, "doc.md"), filepath.Join(dir, "all.md")
+	if err := os.WriteFile(page, []byte("before\n"+beginMark+"stale\n"+endMark+"\nafter\n"), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	f := &File{Runs: []Run{results("nats", 1, 10_000, 200)}}
 	for range 2 { // writing again changes nothing more
-		if err := f.WriteInto(path); err != nil {
+		if err := f.Publish(page, tables); err != nil {
 			t.Fatal(err)
 		}
 	}
-	b, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	s := string(b)
-	if strings.Contains(s, "old") || !strings.HasPrefix(s, "before\n") || !strings.HasSuffix(s, "\nafter\n") || strings.Count(s, "10,000/s") != 1 {
+	s := read("doc.md")
+	if strings.Contains(s, "stale") || !strings.HasPrefix(s, "before\n") || !strings.HasSuffix(s, "\nafter\n") || strings.Count(s, "(all.md)") != 1 {
 		t.Errorf("wrote\n%s", s)
 	}
-	if err := os.WriteFile(path, []byte("no marks"), 0o644); err != nil {
+	if n := len(strings.Fields(s)); n > 600 {
+		t.Errorf("the summary has %d words:\n%s", n, s)
+	}
+	var plot struct {
+		Curves []struct {
+			Name string `xml:"text"`
+		} `xml:"g"`
+	}
+	if err := xml.Unmarshal([]byte(read(plotFile)), &plot); err != nil {
 		t.Fatal(err)
 	}
-	if err := f.WriteInto(path); err == nil {
-		t.Error("a file without marks was accepted")
+	if len(plot.Curves) != len(system.All()) {
+		t.Errorf("the plot has the curves %v", plot.Curves)
+	}
+	for _, c := range plot.Curves {
+		if _, ok := looks[c.Name]; !ok {
+			t.Errorf("%s has no colour", c.Name)
+		}
+	}
+	if err := f.Publish(tables, page); err == nil {
+		t.Error("a page without marks was accepted")
 	}
 }

@@ -2,119 +2,190 @@ package scenario
 
 import (
 	"context"
-	"errors"
-	"fmt"
-	"sync"
-	"sync/atomic"
+	"slices"
 	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/switchyard-dev/switchyard/bench/internal/system"
 )
 
-func serialAdd(ctx context.Context, r *run) (Result, error) {
-	a, err := r.q.Adder(ctx)
-	if err != nil {
-		return Result{}, err
-	}
-	defer a.Close()
-	took := make([]time.Duration, 0, 1<<17)
-	start := time.Now()
-	for now := start; now.Sub(start) < r.o.Duration; {
-		if err := a.Add(ctx, r.l.Payload()); err != nil {
-			return Result{}, err
-		}
-		end := time.Now()
-		took = append(took, end.Sub(now))
-		now = end
-	}
-	result := Result{Tasks: int64(len(took)), Seconds: time.Since(start).Seconds(), Syncs: r.sync.count() - r.startSyncs}
-	sortDurations(took)
-	result.P50, result.P99 = quantile(took, 0.50), quantile(took, 0.99)
-	result.Rate = float64(result.Tasks) / result.Seconds
-	return result, r.checkWaiting(ctx, result.Tasks)
-}
+// callers are adders that are connected.
+type callers []system.Adder
 
-func concurrentAdd(ctx context.Context, r *run) (Result, error) {
-	start := time.Now()
-	added, took, err := r.add(ctx, start.Add(r.o.Duration))
-	result := Result{Tasks: added, Seconds: took.Seconds(), Syncs: r.sync.count() - r.startSyncs}
-	if err != nil {
-		return result, err
-	}
-	result.Rate = float64(added) / result.Seconds
-	return result, r.checkWaiting(ctx, added)
-}
-
-func batchAdd(ctx context.Context, r *run) (Result, error) {
-	a, err := r.q.Adder(ctx)
-	if err != nil {
-		return Result{}, err
-	}
-	defer a.Close()
-	start := time.Now()
-	var n int64
-	for time.Since(start) < r.o.Duration {
-		if err := a.AddBatch(ctx, r.l.Batch(r.o.Batch)); err != nil {
-			return Result{}, err
-		}
-		n += int64(r.o.Batch)
-	}
-	result := Result{Tasks: n, Seconds: time.Since(start).Seconds(), Syncs: r.sync.count() - r.startSyncs}
-	result.Rate = float64(n) / result.Seconds
-	return result, r.checkWaiting(ctx, n)
-}
-
-// add runs the adders until a moment and returns how many adds were acknowledged
-// and the time that the adders took, their start left out.
-func (r *run) add(ctx context.Context, until time.Time) (int64, time.Duration, error) {
-	var (
-		wg     sync.WaitGroup
-		total  atomic.Int64
-		errs   = make([]error, r.o.Adders)
-		ready  sync.WaitGroup
-		begin  = make(chan struct{})
-		length = time.Until(until)
-		end    time.Time
-	)
-	ready.Add(r.o.Adders)
-	for i := range r.o.Adders {
-		wg.Go(func() {
+// connect makes n adders. Each adds a task, since some clients connect only then.
+func (r *run) connect(ctx context.Context, n int) (callers, error) {
+	all := make(callers, n)
+	var g errgroup.Group
+	g.SetLimit(32) // within every server's listen backlog
+	for i := range all {
+		g.Go(func() error {
 			a, err := r.q.Adder(ctx)
-			ready.Done()
 			if err != nil {
-				errs[i] = err
-				return
+				return err
 			}
-			defer a.Close()
-			<-begin
-			for time.Now().Before(end) {
-				if err := a.Add(ctx, r.l.Payload()); err != nil {
-					errs[i] = err
-					return
-				}
-				total.Add(1)
-			}
+			all[i] = a
+			return a.Add(ctx, r.l.Payload())
 		})
 	}
-	ready.Wait()
-	start := time.Now()
-	end = start.Add(length)
-	close(begin)
-	wg.Wait()
-	return total.Load(), time.Since(start), errors.Join(errs...)
+	if err := g.Wait(); err != nil {
+		all.close()
+		return nil, err
+	}
+	return all, nil
 }
 
-// checkWaiting checks that all that was acknowledged waits in the queue.
-func (r *run) checkWaiting(ctx context.Context, added int64) error {
-	var remaining int64
-	// Some systems count a moment later.
-	for end := time.Now().Add(10 * time.Second); ; {
-		var err error
-		if remaining, err = r.q.Remaining(ctx); err != nil {
-			return fmt.Errorf("count what waits: %w", err)
+func (c callers) close() {
+	var g errgroup.Group
+	for _, a := range c {
+		if a != nil {
+			g.Go(a.Close)
 		}
-		if remaining >= added || time.Now().After(end) {
-			break
-		}
-		time.Sleep(50 * time.Millisecond)
 	}
-	return r.l.Check(added, remaining)
+	_ = g.Wait() // every add has been answered
+}
+
+// each runs f for all callers at once, and returns all times that they noted.
+func (c callers) each(f func(a system.Adder, took *[]time.Duration) error) ([]time.Duration, error) {
+	all := make([][]time.Duration, len(c))
+	var g errgroup.Group
+	for i, a := range c {
+		g.Go(func() error { return f(a, &all[i]) })
+	}
+	err := g.Wait()
+	return slices.Concat(all...), err
+}
+
+// add lets each caller add one task after the other, and returns how long each add took.
+func (r *run) add(ctx context.Context, c callers, length time.Duration) ([]time.Duration, error) {
+	end := time.Now().Add(length)
+	return c.each(func(a system.Adder, took *[]time.Duration) error {
+		for now := time.Now(); now.Before(end); {
+			if err := a.Add(ctx, r.l.Payload()); err != nil {
+				return err
+			}
+			began := now
+			now = time.Now()
+			*took = append(*took, now.Sub(began))
+		}
+		return nil
+	})
+}
+
+// capacity warms up, and then measures callers that add as fast as they can.
+func (r *run) capacity(ctx context.Context, c callers, length time.Duration) error {
+	if _, err := r.add(ctx, c, r.o.WarmUp); err != nil {
+		return err
+	}
+	record := r.meter()
+	took, err := r.add(ctx, c, length)
+	if err == nil {
+		err = record(int64(len(took)))
+	}
+	r.recordLatencies(took)
+	return err
+}
+
+func closedLoop(n int) func(context.Context, *run) error {
+	return func(ctx context.Context, r *run) error {
+		c, err := r.connect(ctx, n)
+		if err != nil {
+			return err
+		}
+		defer c.close()
+		if err := r.capacity(ctx, c, r.o.Duration); err != nil {
+			return err
+		}
+		return r.check(ctx)
+	}
+}
+
+// openLoop adds on a schedule that does not wait for the system. An add is timed
+// from when it was due, so a stall counts for all the adds that it holds up.
+func openLoop(ctx context.Context, r *run) error {
+	c, err := r.connect(ctx, adders)
+	if err != nil {
+		return err
+	}
+	defer c.close()
+	if err := r.capacity(ctx, c, r.o.Duration/2); err != nil {
+		return err
+	}
+	rate := openLoad * r.Figures[Rate]
+	r.Figures[Offered] = rate
+	record := r.meter()
+	due, err := schedule(rate, r.o.Duration, func(at time.Time) time.Time { return at })
+	if err != nil {
+		return err
+	}
+	took, err := c.each(func(a system.Adder, took *[]time.Duration) error {
+		for at := range due {
+			if err := a.Add(ctx, r.l.Payload()); err != nil {
+				return err
+			}
+			*took = append(*took, time.Since(at))
+		}
+		return nil
+	})
+	if err == nil {
+		err = record(int64(len(took)))
+	}
+	if err != nil {
+		return err
+	}
+	r.recordLatencies(took)
+	return r.check(ctx)
+}
+
+// fill adds batches until it has added so many tasks or the time is over, but at least one batch.
+func (r *run) fill(ctx context.Context, tasks int, limit time.Duration) (added int64, err error) {
+	a, err := r.q.Adder(ctx)
+	if err != nil {
+		return 0, err
+	}
+	defer a.Close()
+	return r.addBatches(ctx, a, tasks, limit)
+}
+
+func (r *run) addBatches(ctx context.Context, a system.Adder, tasks int, limit time.Duration) (int64, error) {
+	for added, start := 0, time.Now(); ; {
+		n := min(batchSize, tasks-added)
+		if err := a.AddBatch(ctx, r.l.Batch(n)); err != nil {
+			return 0, err
+		}
+		if added += n; added == tasks || time.Since(start) >= limit {
+			return int64(added), nil
+		}
+	}
+}
+
+func batchAdd(ctx context.Context, r *run) error {
+	const unlimited = 20_000_000
+	c, err := r.connect(ctx, 1)
+	if err != nil {
+		return err
+	}
+	defer c.close()
+	if _, err := r.addBatches(ctx, c[0], unlimited, r.o.WarmUp); err != nil {
+		return err
+	}
+	record := r.meter()
+	added, err := r.addBatches(ctx, c[0], unlimited, r.o.Duration)
+	if err == nil {
+		err = record(added)
+	}
+	if err != nil {
+		return err
+	}
+	return r.check(ctx)
+}
+
+func memory(ctx context.Context, r *run) error {
+	added, err := r.fill(ctx, r.o.Waiting, r.o.Limit)
+	if err != nil {
+		return err
+	}
+	time.Sleep(r.o.Duration / 2)
+	r.Figures[Size], r.Figures[ResidentMB] = float64(added), r.server.Usage().ResidentMB()
+	return r.check(ctx)
 }

@@ -2,190 +2,155 @@ package scenario
 
 import (
 	"context"
+	"errors"
 	"fmt"
-	"sort"
-	"strings"
+	"slices"
 	"time"
 
 	"github.com/switchyard-dev/switchyard/bench/internal/load"
 	"github.com/switchyard-dev/switchyard/bench/internal/system"
 )
 
-// Options size the scenarios.
+// Options size the rows.
 type Options struct {
-	Duration        time.Duration // of each timed scenario
-	LatencyDuration time.Duration
-	LatencyRate     int // adds per second
-	Adders          int
-	Workers         int
-	Batch           int
-	Drain           int           // tasks to drain
-	DrainLimit      time.Duration // the drain is cut short after this
-	WarmUp          time.Duration
+	Duration   time.Duration // of what is measured
+	WarmUp     time.Duration
+	Drain      int // most tasks of a backlog that is drained
+	Waiting    int // tasks of the row memory
+	Queues     int
+	MoreQueues int
+	Idle       time.Duration // how long a server with many queues is watched
+	Restart    int           // tasks of the large backlog; the small one has a tenth
+	Limit      time.Duration // for making queues or a backlog
 }
 
-// Defaults are the sizes that the tables are made with.
+// Defaults are the sizes that the published tables are made with.
 func Defaults() Options {
 	return Options{
-		Duration: 5 * time.Second, LatencyDuration: 10 * time.Second, LatencyRate: 500, Adders: 64, Workers: 64,
-		Batch: 1000, Drain: 100_000, DrainLimit: 30 * time.Second, WarmUp: 500 * time.Millisecond,
+		Duration: 2 * time.Second, WarmUp: 250 * time.Millisecond, Drain: 500_000, Waiting: 100_000,
+		Queues: 200_000, MoreQueues: 1_000_000, Idle: 10 * time.Second, Restart: 5_000_000, Limit: 2 * time.Minute,
 	}
 }
 
-// Result is what one scenario measured.
+// Figure names something that is measured, with its unit.
+type Figure string
+
+// The figures. Times are in microseconds.
+const (
+	Size         Figure = "size" // tasks or queues that the other figures are of
+	Rate         Figure = "per_second"
+	Offered      Figure = "offered_per_second"
+	P50          Figure = "p50_us"
+	P99          Figure = "p99_us"
+	ServerCPU    Figure = "server_cpu_us" // per task
+	ClientCPU    Figure = "client_cpu_us"
+	TasksPerSync Figure = "tasks_per_sync"
+	ResidentMB   Figure = "resident_mb"
+	IdleCPU      Figure = "idle_cpu_percent" // of one core
+	ListPage     Figure = "list_page_us"
+	ConsolePage  Figure = "console_page_us"
+	RestartSmall Figure = "restart_small_us"
+	RestartLarge Figure = "restart_large_us"
+	Duplicates   Figure = "duplicates"
+)
+
+// Result is what one row measured on one system. With an Error, its figures do not count.
 type Result struct {
-	Scenario string  `json:"scenario"`
-	Tasks    int64   `json:"tasks"`
-	Seconds  float64 `json:"seconds"`
-	// Tasks per second, where the rate is the point.
-	Rate float64 `json:"rate,omitempty"`
-	// Microseconds, where the latency is the point.
-	P50 float64 `json:"p50_us,omitempty"`
-	P99 float64 `json:"p99_us,omitempty"`
-	// Per second while adders and workers ran at the same time.
-	AddRate              float64 `json:"add_rate,omitempty"`
-	CompletedWhileAdding float64 `json:"completed_while_adding,omitempty"`
-
-	Duplicates int64 `json:"duplicates"`
-	// Syncs of the server during the scenario, when they were counted.
-	Syncs int64  `json:"syncs,omitempty"`
-	Note  string `json:"note,omitempty"`
-	Error string `json:"error,omitempty"`
-}
-
-// Sync slows and counts the server's syncs; its zero value does neither.
-type Sync struct {
-	// Slow switches the delay on or off; nil when there is none.
-	Slow func(on bool)
-	// Count returns the syncs so far; nil when they are not counted.
-	Count func() int64
-}
-
-func (s Sync) slow(on bool) {
-	if s.Slow != nil {
-		s.Slow(on)
-	}
-}
-
-func (s Sync) count() int64 {
-	if s.Count == nil {
-		return 0
-	}
-	return s.Count()
+	Figures map[Figure]float64 `json:"figures,omitempty"`
+	Note    string             `json:"note,omitempty"`
+	Error   string             `json:"error,omitempty"`
 }
 
 type run struct {
-	o    Options
-	q    system.Queue
-	l    *load.Ledger
-	sync Sync
-	// startSyncs is set by scenarios that measure only a part of their time.
-	startSyncs int64
+	Result
+	o      Options
+	server system.Server
+	q      system.Queue
+	l      *load.Ledger
+	syncs  func() int64
 }
 
-var scenarios = map[string]func(context.Context, *run) (Result, error){
-	"serial":     serialAdd,
-	"concurrent": concurrentAdd,
-	"batch":      batchAdd,
-	"drain":      drain,
-	"together":   together,
-	"latency":    addToHandler,
-}
-
-var order = []string{"serial", "concurrent", "batch", "drain", "together", "latency"}
-
-// Names returns the scenarios in the order in which they run.
-func Names() []string { return append([]string(nil), order...) }
-
-// Title says what a scenario of that size measures.
-func Title(name string, o Options) string {
-	switch name {
-	case "serial":
-		return "serial add, p50 / p99"
-	case "concurrent":
-		return fmt.Sprintf("%d concurrent adders", o.Adders)
-	case "batch":
-		return fmt.Sprintf("batches of %d", o.Batch)
-	case "drain":
-		return fmt.Sprintf("drain %d with %d workers", o.Drain, o.Workers)
-	case "together":
-		return fmt.Sprintf("%d adders and %d workers together, completed", o.Adders, o.Workers)
-	case "latency":
-		return fmt.Sprintf("add to handler at %d/s, p50 / p99", o.LatencyRate)
+// Run does the row's work on a new queue of the server. syncs counts the server's
+// syncs; it is nil unless the server is supervised. With reuse, the queue is deleted afterwards.
+func (row Row) Run(ctx context.Context, server system.Server, queue string, o Options, syncs func() int64, reuse bool) Result {
+	// A system that hangs must not cost the others their time.
+	limit := 30*time.Second + 10*o.Duration
+	if row.switchyardOnly || row.Fresh {
+		limit += o.Limit + 2*o.Idle
 	}
-	return name
-}
-
-// Run runs one scenario on a new queue of the server.
-func Run(ctx context.Context, server system.Server, name string, o Options, s Sync) Result {
-	f := scenarios[name]
-	if f == nil {
-		return Result{Scenario: name, Error: fmt.Sprintf("no such scenario; there are: %s", strings.Join(order, ", "))}
-	}
-	ctx, cancel := context.WithTimeout(ctx, o.Duration+o.LatencyDuration+2*o.DrainLimit+2*time.Minute)
+	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	fail := func(err error) Result { return Result{Scenario: name, Error: err.Error()} }
-	s.slow(false)
-	if err := warmUp(ctx, server, o, name); err != nil {
-		return fail(fmt.Errorf("warm-up: %w", err))
-	}
-	q, err := server.Queue(ctx, "bench-"+name)
+	q, err := server.Queue(ctx, queue, row.shared)
 	if err != nil {
-		return fail(err)
+		return Result{Error: err.Error()}
 	}
-	r := &run{o: o, q: q, l: load.NewLedger(), sync: s}
-	s.slow(true)
-	r.startSyncs = s.count()
-	result, err := f(ctx, r)
-	result.Scenario = name
-	result.Duplicates = r.l.Duplicates()
-	s.slow(false)
+	r := &run{Result: Result{Figures: map[Figure]float64{}}, o: o, server: server, q: q, l: load.NewLedger(), syncs: syncs}
+	done := make(chan error, 1)
+	go func() {
+		err := row.run(ctx, r)
+		if err == nil && reuse {
+			err = q.Close(ctx)
+		}
+		done <- err
+	}()
+	select {
+	case err = <-done:
+	case <-ctx.Done(): // not every client library heeds its context
+		return Result{Error: fmt.Sprintf("not finished within %v", limit)}
+	}
 	if err != nil {
-		result.Error = err.Error()
+		r.Error = fmt.Sprintf("%.500s", err)
 	}
-	if err := q.Close(ctx); err != nil && result.Error == "" {
-		result.Error = fmt.Sprintf("close the queue: %v", err)
+	if n := r.l.Duplicates(); n > 0 {
+		r.Figures[Duplicates] = float64(n)
 	}
-	return result
+	return r.Result
 }
 
-// warmUp brings connections and caches up on a queue of its own.
-func warmUp(ctx context.Context, server system.Server, o Options, name string) error {
-	if o.WarmUp <= 0 {
+// meter starts to measure. What it returns records the rate and the cost of so many tasks.
+func (r *run) meter() func(tasks int64) error {
+	server, client := r.server.Usage().CPU(), system.OwnUsage().CPU()
+	var syncs int64
+	if r.syncs != nil {
+		syncs = r.syncs()
+	}
+	start := time.Now()
+	return func(tasks int64) error {
+		if tasks == 0 {
+			return errors.New("no task got through in the time")
+		}
+		n := float64(tasks)
+		r.Figures[Size], r.Figures[Rate] = n, n/time.Since(start).Seconds()
+		r.Figures[ClientCPU] = micros(client()) / n
+		if r.syncs == nil {
+			r.Figures[ServerCPU] = micros(server()) / n
+		} else { // the server's CPU time would include the supervisor's
+			r.Figures[TasksPerSync] = n / float64(max(r.syncs()-syncs, 1))
+		}
 		return nil
 	}
-	q, err := server.Queue(ctx, "warm-up-"+name)
-	if err != nil {
-		return err
-	}
-	o.Adders = 16
-	r := &run{o: o, q: q, l: load.NewLedger()}
-	workers, err := q.Work(ctx, 16, func(p []byte) { r.l.Handle(p) })
-	if err != nil {
-		return err
-	}
-	added, _, err := r.add(ctx, time.Now().Add(o.WarmUp))
-	if err == nil {
-		err = r.drained(ctx, workers, added, time.Now().Add(o.DrainLimit))
-	}
-	if stopErr := workers.Stop(ctx); err == nil {
-		err = stopErr
-	}
-	if closeErr := q.Close(ctx); err == nil {
-		err = closeErr
-	}
-	return err
 }
 
-// quantile of sorted durations, in microseconds.
-func quantile(sorted []time.Duration, q float64) float64 {
-	if len(sorted) == 0 {
-		return 0
+func (r *run) recordLatencies(took []time.Duration) {
+	slices.Sort(took)
+	if len(took) > 0 {
+		r.Figures[P50], r.Figures[P99] = micros(took[len(took)/2]), micros(took[len(took)*99/100])
 	}
-	i := int(q * float64(len(sorted)))
-	return float64(sorted[min(i, len(sorted)-1)]) / float64(time.Microsecond)
 }
 
-func sortDurations(d []time.Duration) {
-	sort.Slice(d, func(i, j int) bool { return d[i] < d[j] })
+func micros(d time.Duration) float64 { return float64(d) / float64(time.Microsecond) }
+
+// check checks that each task that was made has been handled or waits in the queue.
+// All were acknowledged, or the row has failed before.
+func (r *run) check(ctx context.Context) error {
+	// Some systems count a moment later.
+	for end := time.Now().Add(10 * time.Second); ; time.Sleep(20 * time.Millisecond) {
+		remaining, err := r.q.Remaining(ctx)
+		if err != nil {
+			return fmt.Errorf("count what remains: %w", err)
+		}
+		if err = r.l.Check(r.l.Made(), remaining); err == nil || time.Now().After(end) {
+			return err
+		}
+	}
 }

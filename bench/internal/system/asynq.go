@@ -10,37 +10,38 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"github.com/hibiken/asynq"
 	"github.com/redis/go-redis/v9"
 )
 
-func init() { register("asynq", func() System { return asynqRedis{} }) }
-
-// asynqRedis is asynq on a Redis server.
-type asynqRedis struct{}
-
 const (
-	asynqServers       = 8
-	asynqCheckInterval = 2 * time.Millisecond
+	// Workers poll. This is their pause for each client that there is, so that
+	// together they ask an empty queue 4,000 times a second.
+	asynqCheckInterval = 250 * time.Microsecond
 	asynqFanOut        = 64
+	asynqSettings      = `appendonly yes, appendfsync always, no rewrites, save ""; TaskCheckInterval 0.25 ms times the number of ` +
+		"asynq servers; there is no batch call, so 64 goroutines add a batch"
 )
 
-func (asynqRedis) Name() string { return "asynq" }
-
-func (asynqRedis) Settings(d Durability) []string {
-	s := []string{"Redis with appendonly yes, save \"\"", "workers: 8 asynq servers of 8", "TaskCheckInterval 2 ms",
-		"batches: no batch call, so 64 goroutines of the one caller"}
-	if d == Fsync {
-		return append(s, "appendfsync always")
+var (
+	redisSystem = System{
+		Name: Asynq, Peer: true, Workers: true, TLS: true, SharedClient: true, Settings: asynqSettings,
+		Start: func(ctx context.Context, env Env) (Server, error) {
+			return startAsynq(ctx, env, "Redis", "redis-server")
+		},
 	}
-	return append(s, "appendfsync everysec (default)")
-}
+	valkeySystem = System{
+		Name: "asynq-valkey", Peer: true, Workers: true, TLS: true, SharedClient: true, Settings: asynqSettings,
+		Start: func(ctx context.Context, env Env) (Server, error) {
+			return startAsynq(ctx, env, "Valkey", filepath.Join(env.Programs.Dir, "conda", "bin", "valkey-server"))
+		},
+	}
+)
 
-func (asynqRedis) Start(ctx context.Context, env Env) (Server, error) {
-	version, err := output(ctx, "redis-server", "--version")
+func startAsynq(ctx context.Context, env Env, product, program string) (Server, error) {
+	version, err := output(ctx, program, "--version")
 	if err != nil {
 		return nil, err
 	}
@@ -53,11 +54,17 @@ func (asynqRedis) Start(ctx context.Context, env Env) (Server, error) {
 		policy = "always"
 	}
 	config := filepath.Join(env.Dir, "redis.conf")
-	lines := []string{"bind 127.0.0.1", "port " + strconv.Itoa(ports[0]), "dir " + env.Dir, "appendonly yes", "appendfsync " + policy, `save ""`}
+	port := strconv.Itoa(ports[0])
+	lines := []string{"bind 127.0.0.1", "dir " + env.Dir, "appendonly yes", "appendfsync " + policy, "auto-aof-rewrite-percentage 0", `save ""`}
+	if env.TLS == nil {
+		lines = append(lines, "port "+port)
+	} else {
+		lines = append(lines, "port 0", "tls-port "+port, "tls-cert-file "+env.TLS.Cert, "tls-key-file "+env.TLS.Key, "tls-auth-clients no")
+	}
 	if err := os.WriteFile(config, []byte(strings.Join(lines, "\n")+"\n"), 0o644); err != nil {
 		return nil, err
 	}
-	p, err := startProcess(env, nil, nil, "redis-server", config)
+	p, err := startProcess(env, nil, nil, program, config)
 	if err != nil {
 		return nil, err
 	}
@@ -67,11 +74,12 @@ func (asynqRedis) Start(ctx context.Context, env Env) (Server, error) {
 			redisVersion = v
 		}
 	}
-	s := &asynqServer{process: p, version: fmt.Sprintf("%s on Redis %s", moduleVersion("github.com/hibiken/asynq"), redisVersion)}
-	s.redis = redis.NewClient(&redis.Options{Addr: loopback(ports[0]), PoolSize: 2 * asynqFanOut, MinIdleConns: asynqFanOut})
+	s := &asynqServer{process: p, addr: loopback(ports[0]), cert: env.TLS,
+		version: fmt.Sprintf("%s on %s %s", moduleVersion("github.com/hibiken/asynq"), product, redisVersion)}
+	s.redis = s.connect()
 	s.client = asynq.NewClientFromRedisClient(s.redis)
 	s.inspector = asynq.NewInspectorFromRedisClient(s.redis)
-	if err := p.waitFor(ctx, env.StartTimeout, func(ctx context.Context) error { return s.redis.Ping(ctx).Err() }); err != nil {
+	if err := p.waitFor(ctx, probeTCP(s.addr)); err != nil {
 		_ = s.Stop()
 		return nil, err
 	}
@@ -79,30 +87,41 @@ func (asynqRedis) Start(ctx context.Context, env Env) (Server, error) {
 }
 
 type asynqServer struct {
-	process   *process
+	*process
+	addr      string
+	cert      *Certificate
 	version   string
 	redis     *redis.Client
 	client    *asynq.Client
 	inspector *asynq.Inspector
 }
 
-func (s *asynqServer) Version() string { return s.version }
-
-func (s *asynqServer) Stop() error {
-	s.redis.Close()
-	return s.process.stop(syscall.SIGTERM, 20*time.Second)
+// connect returns a client that opens connections as its callers need them: one for one caller.
+func (s *asynqServer) connect() *redis.Client {
+	return redis.NewClient(&redis.Options{Addr: s.addr, TLSConfig: s.cert.client(), PoolSize: 2 * asynqFanOut})
 }
 
-func (s *asynqServer) Queue(_ context.Context, name string) (Queue, error) {
-	return &asynqQueue{server: s, name: name}, nil
+func (s *asynqServer) Version() string { return s.version }
+
+func (s *asynqServer) Stop() error { return errors.Join(s.redis.Close(), s.kill()) }
+
+func (s *asynqServer) Queue(_ context.Context, name string, shared bool) (Queue, error) {
+	return &asynqQueue{server: s, name: name, shared: shared}, nil
 }
 
 type asynqQueue struct {
 	server *asynqServer
 	name   string
+	shared bool
 }
 
-func (q *asynqQueue) Adder(context.Context) (Adder, error) { return asynqAdder{q}, nil }
+func (q *asynqQueue) Adder(ctx context.Context) (Adder, error) {
+	if q.shared {
+		return asynqAdder{queue: q.name, client: q.server.client}, nil
+	}
+	own := q.server.connect()
+	return asynqAdder{queue: q.name, client: asynq.NewClientFromRedisClient(own), own: own}, own.Ping(ctx).Err()
+}
 
 func (q *asynqQueue) Remaining(context.Context) (int64, error) {
 	info, err := q.server.inspector.GetQueueInfo(q.name)
@@ -123,12 +142,16 @@ func (q *asynqQueue) Close(context.Context) error {
 	return err
 }
 
-type asynqAdder struct{ q *asynqQueue }
+type asynqAdder struct {
+	queue  string
+	client *asynq.Client
+	own    *redis.Client // nil if shared
+}
 
 const asynqKind = "bench"
 
 func (a asynqAdder) Add(ctx context.Context, payload []byte) error {
-	_, err := a.q.server.client.EnqueueContext(ctx, asynq.NewTask(asynqKind, payload), asynq.Queue(a.q.name))
+	_, err := a.client.EnqueueContext(ctx, asynq.NewTask(asynqKind, payload), asynq.Queue(a.queue))
 	return err
 }
 
@@ -157,7 +180,12 @@ func (a asynqAdder) AddBatch(ctx context.Context, payloads [][]byte) error {
 	return all
 }
 
-func (asynqAdder) Close() error { return nil }
+func (a asynqAdder) Close() error {
+	if a.own == nil {
+		return nil
+	}
+	return a.own.Close()
+}
 
 func (q *asynqQueue) Work(_ context.Context, workers int, handle func([]byte)) (Workers, error) {
 	w := &asynqWorkers{}
@@ -166,15 +194,17 @@ func (q *asynqQueue) Work(_ context.Context, workers int, handle func([]byte)) (
 		w.handled.Add(1)
 		return nil
 	})
-	for i := range min(asynqServers, workers) {
-		n := workers / asynqServers
-		if i < workers%asynqServers {
-			n++
+	clients := clientsFor(workers, q.shared)
+	for i := range clients {
+		c := q.server.redis
+		if !q.shared {
+			c = q.server.connect()
+			w.own = append(w.own, c)
 		}
-		s := asynq.NewServerFromRedisClient(q.server.redis, asynq.Config{
-			Concurrency:       n,
+		s := asynq.NewServerFromRedisClient(c, asynq.Config{
+			Concurrency:       share(workers, clients, i),
 			Queues:            map[string]int{q.name: 1},
-			TaskCheckInterval: asynqCheckInterval,
+			TaskCheckInterval: time.Duration(clients) * asynqCheckInterval,
 			LogLevel:          asynq.FatalLevel,
 			ShutdownTimeout:   5 * time.Second,
 		})
@@ -189,6 +219,7 @@ func (q *asynqQueue) Work(_ context.Context, workers int, handle func([]byte)) (
 
 type asynqWorkers struct {
 	servers []*asynq.Server
+	own     []*redis.Client
 	handled atomic.Int64
 }
 
@@ -203,5 +234,8 @@ func (w *asynqWorkers) Stop(context.Context) error {
 		wg.Go(s.Shutdown)
 	}
 	wg.Wait()
+	for _, c := range w.own {
+		c.Close()
+	}
 	return nil
 }

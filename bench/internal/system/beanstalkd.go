@@ -12,28 +12,16 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
-	"syscall"
-	"time"
 )
-
-func init() { register("beanstalkd", func() System { return beanstalkd{} }) }
 
 // beanstalkd is spoken to directly: its protocol is a few text lines, and a
 // client of our own can pipeline.
-type beanstalkd struct{}
-
-func (beanstalkd) Name() string { return "beanstalkd" }
-
-func (beanstalkd) Settings(d Durability) []string {
-	s := []string{"binlog on (-b)", "a connection per adder and worker", "batches: pipelined puts on one connection",
-		"workers: delete and the next reserve in one packet"}
-	if d == Fsync {
-		return append(s, "-f 0 (fsync at each write)")
-	}
-	return append(s, "fsync every 50 ms (default)")
+var beanstalkdSystem = System{
+	Name: Beanstalkd, Peer: true, Workers: true, Start: startBeanstalkd,
+	Settings: "binlog, -f 0; batches are pipelined puts; workers send delete and the next reserve in one packet",
 }
 
-func (beanstalkd) Start(ctx context.Context, env Env) (Server, error) {
+func startBeanstalkd(ctx context.Context, env Env) (Server, error) {
 	version, err := output(ctx, "beanstalkd", "-v")
 	if err != nil {
 		return nil, err
@@ -51,7 +39,7 @@ func (beanstalkd) Start(ctx context.Context, env Env) (Server, error) {
 		return nil, err
 	}
 	s := &beanstalkdServer{process: p, addr: loopback(ports[0]), version: strings.TrimPrefix(version, "beanstalkd ")}
-	if err := p.waitFor(ctx, env.StartTimeout, probeTCP(s.addr)); err != nil {
+	if err := p.waitFor(ctx, probeTCP(s.addr)); err != nil {
 		_ = s.Stop()
 		return nil, err
 	}
@@ -59,16 +47,16 @@ func (beanstalkd) Start(ctx context.Context, env Env) (Server, error) {
 }
 
 type beanstalkdServer struct {
-	process *process
+	*process
 	addr    string
 	version string
 }
 
 func (s *beanstalkdServer) Version() string { return s.version }
 
-func (s *beanstalkdServer) Stop() error { return s.process.stop(syscall.SIGTERM, 10*time.Second) }
+func (s *beanstalkdServer) Stop() error { return s.kill() }
 
-func (s *beanstalkdServer) Queue(_ context.Context, name string) (Queue, error) {
+func (s *beanstalkdServer) Queue(_ context.Context, name string, _ bool) (Queue, error) {
 	return &beanstalkdQueue{addr: s.addr, tube: name}, nil
 }
 
@@ -79,7 +67,7 @@ func (q *beanstalkdQueue) Adder(ctx context.Context) (Adder, error) {
 	if err != nil {
 		return nil, err
 	}
-	if _, err := c.call(ctx, "use "+q.tube, "USING"); err != nil {
+	if _, err := c.call("use "+q.tube, "USING"); err != nil {
 		c.Close()
 		return nil, err
 	}
@@ -92,10 +80,10 @@ func (q *beanstalkdQueue) Remaining(ctx context.Context) (int64, error) {
 		return 0, err
 	}
 	defer c.Close()
-	if _, err := c.call(ctx, "use "+q.tube, "USING"); err != nil {
+	if _, err := c.call("use "+q.tube, "USING"); err != nil {
 		return 0, err
 	}
-	fields, err := c.call(ctx, "stats-tube "+q.tube, "OK")
+	fields, err := c.call("stats-tube "+q.tube, "OK")
 	if err != nil {
 		return 0, err
 	}
@@ -126,15 +114,13 @@ type beanstalkdAdder struct{ c *beanstalkdConn }
 
 func (a beanstalkdAdder) Close() error { return a.c.Close() }
 
-func (a beanstalkdAdder) Add(ctx context.Context, payload []byte) error {
-	a.c.deadline(ctx)
+func (a beanstalkdAdder) Add(_ context.Context, payload []byte) error {
 	a.c.writePut(payload)
 	_, err := a.c.reply("INSERTED")
 	return err
 }
 
-func (a beanstalkdAdder) AddBatch(ctx context.Context, payloads [][]byte) error {
-	a.c.deadline(ctx)
+func (a beanstalkdAdder) AddBatch(_ context.Context, payloads [][]byte) error {
 	// Writing and reading at the same time, else both buffers could fill up.
 	sent := make(chan error, 1)
 	go func() {
@@ -158,10 +144,10 @@ func (q *beanstalkdQueue) Work(ctx context.Context, workers int, handle func([]b
 	for range workers {
 		c, err := dialBeanstalkd(ctx, q.addr)
 		if err == nil {
-			_, err = c.call(ctx, "watch "+q.tube, "WATCHING")
+			_, err = c.call("watch "+q.tube, "WATCHING")
 		}
 		if err == nil {
-			_, err = c.call(ctx, "ignore default", "WATCHING")
+			_, err = c.call("ignore default", "WATCHING")
 		}
 		if err != nil {
 			_ = w.Stop(ctx)
@@ -238,29 +224,16 @@ func (w *beanstalkdWorkers) Stop(context.Context) error {
 
 type beanstalkdConn struct {
 	net.Conn
-	forget func() bool // stops watching the context that the connection was made with
-	r      *bufio.Reader
-	w      *bufio.Writer
+	r *bufio.Reader
+	w *bufio.Writer
 }
 
 func dialBeanstalkd(ctx context.Context, addr string) (*beanstalkdConn, error) {
-	var d net.Dialer
-	c, err := d.DialContext(ctx, "tcp", addr)
+	c, err := dial(ctx, addr, nil)
 	if err != nil {
 		return nil, err
 	}
-	forget := context.AfterFunc(ctx, func() { c.Close() })
-	return &beanstalkdConn{Conn: c, forget: forget, r: bufio.NewReaderSize(c, 64<<10), w: bufio.NewWriterSize(c, 64<<10)}, nil
-}
-
-func (c *beanstalkdConn) Close() error {
-	c.forget()
-	return c.Conn.Close()
-}
-
-func (c *beanstalkdConn) deadline(ctx context.Context) {
-	t, _ := ctx.Deadline() // the zero time means none
-	_ = c.SetDeadline(t)
+	return &beanstalkdConn{Conn: c, r: bufio.NewReader(c), w: bufio.NewWriterSize(c, 16<<10)}, nil
 }
 
 func (c *beanstalkdConn) writePut(payload []byte) {
@@ -272,8 +245,7 @@ func (c *beanstalkdConn) writePut(payload []byte) {
 	c.w.WriteString("\r\n")
 }
 
-func (c *beanstalkdConn) call(ctx context.Context, line, want string) ([]string, error) {
-	c.deadline(ctx)
+func (c *beanstalkdConn) call(line, want string) ([]string, error) {
 	c.w.WriteString(line + "\r\n")
 	return c.reply(want)
 }

@@ -6,13 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -20,34 +18,20 @@ import (
 	"github.com/nats-io/nuid"
 )
 
-func init() { register("nats", func() System { return natsJetStream{} }) }
-
-// natsJetStream is a NATS server with JetStream.
-type natsJetStream struct{}
+var natsSystem = System{
+	Name: "nats", Peer: true, Workers: true, TLS: true, SharedClient: true, Start: startNATS,
+	Settings: "JetStream work queue in files, sync_interval always; batches are atomic batch publishes; " +
+		"workers share a pull consumer, fetch 512 messages ahead in all, and await each ack",
+}
 
 const (
-	natsConns    = 8
 	natsBatchMax = 1000 // the server's default limit
 	natsPull     = 512
 	natsConsumer = "workers"
 )
 
-func (natsJetStream) Name() string { return "nats" }
-
-func (natsJetStream) Settings(d Durability) []string {
-	s := []string{"file storage, work queue retention, 1 replica", strconv.Itoa(natsConns) + " connections",
-		"batches: atomic batch publish of 1000", "workers: pull consumer, " + strconv.Itoa(natsPull) + " messages ahead, double ack (awaited)"}
-	if d == Fsync {
-		return append(s, "sync_interval always")
-	}
-	return append(s, "sync_interval 2m (default)")
-}
-
-func (natsJetStream) Start(ctx context.Context, env Env) (Server, error) {
-	binary, err := exec.LookPath("nats-server")
-	if err != nil {
-		return nil, err
-	}
+func startNATS(ctx context.Context, env Env) (Server, error) {
+	binary := filepath.Join(env.Programs.Dir, "nats-server")
 	version, err := output(ctx, binary, "--version")
 	if err != nil {
 		return nil, err
@@ -62,6 +46,9 @@ func (natsJetStream) Start(ctx context.Context, env Env) (Server, error) {
 		sync = "sync_interval: always"
 	}
 	config := fmt.Sprintf("listen: \"%s\"\njetstream {\n store_dir: %q\n max_file_store: 20GB\n %s\n}\n", loopback(ports[0]), store, sync)
+	if env.TLS != nil {
+		config += fmt.Sprintf("tls {\n cert_file: %q\n key_file: %q\n}\n", env.TLS.Cert, env.TLS.Key)
+	}
 	configPath := filepath.Join(env.Dir, "nats.conf")
 	if err := os.WriteFile(configPath, []byte(config), 0o644); err != nil {
 		return nil, err
@@ -70,12 +57,12 @@ func (natsJetStream) Start(ctx context.Context, env Env) (Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &natsServer{process: p, version: strings.TrimPrefix(version, "nats-server: ")}
-	err = p.waitFor(ctx, env.StartTimeout, probeTCP(loopback(ports[0])))
-	for i := 0; err == nil && i < natsConns; i++ {
-		var c *nats.Conn
-		if c, err = nats.Connect("nats://"+loopback(ports[0]), nats.MaxReconnects(0)); err == nil {
-			s.conns = append(s.conns, c)
+	s := &natsServer{process: p, addr: loopback(ports[0]), cert: env.TLS, version: strings.TrimPrefix(version, "nats-server: ")}
+	err = p.waitFor(ctx, probeTCP(s.addr))
+	for err == nil && len(s.clients) < sharedClients {
+		var js jetstream.JetStream
+		if js, err = s.connect(); err == nil {
+			s.clients = append(s.clients, js)
 		}
 	}
 	if err != nil {
@@ -86,29 +73,36 @@ func (natsJetStream) Start(ctx context.Context, env Env) (Server, error) {
 }
 
 type natsServer struct {
-	process *process
+	*process
+	addr    string
+	cert    *Certificate
 	version string
-	conns   []*nats.Conn
+	clients []jetstream.JetStream // the shared ones
+}
+
+func (s *natsServer) connect() (jetstream.JetStream, error) {
+	options := []nats.Option{nats.NoReconnect(), nats.Timeout(startTimeout)}
+	if s.cert != nil {
+		options = append(options, nats.Secure(s.cert.client()))
+	}
+	c, err := nats.Connect("nats://"+s.addr, options...)
+	if err != nil {
+		return nil, err
+	}
+	return jetstream.New(c)
 }
 
 func (s *natsServer) Version() string { return s.version }
 
 func (s *natsServer) Stop() error {
-	for _, c := range s.conns {
-		c.Close()
+	for _, js := range s.clients {
+		js.Conn().Close()
 	}
-	return s.process.stop(syscall.SIGTERM, 20*time.Second)
+	return s.kill()
 }
 
-func (s *natsServer) Queue(ctx context.Context, name string) (Queue, error) {
-	q := &natsQueue{server: s, name: name}
-	for _, c := range s.conns {
-		js, err := jetstream.New(c)
-		if err != nil {
-			return nil, err
-		}
-		q.js = append(q.js, js)
-	}
+func (s *natsServer) Queue(ctx context.Context, name string, shared bool) (Queue, error) {
+	q := &natsQueue{server: s, name: name, shared: shared, js: s.clients}
 	_, err := q.js[0].CreateStream(ctx, jetstream.StreamConfig{
 		Name: name, Subjects: []string{name}, Retention: jetstream.WorkQueuePolicy, Storage: jetstream.FileStorage,
 		Replicas: 1, AllowAtomicPublish: true, Discard: jetstream.DiscardNew,
@@ -120,12 +114,19 @@ type natsQueue struct {
 	server *natsServer
 	name   string
 	js     []jetstream.JetStream
+	shared bool
 	adders atomic.Int64
 }
 
 func (q *natsQueue) Adder(context.Context) (Adder, error) {
-	i := int(q.adders.Add(1)) % natsConns
-	return &natsAdder{q: q, conn: q.server.conns[i], js: q.js[i]}, nil
+	js := q.js[int(q.adders.Add(1))%len(q.js)]
+	if !q.shared {
+		var err error
+		if js, err = q.server.connect(); err != nil {
+			return nil, err
+		}
+	}
+	return &natsAdder{q: q, conn: js.Conn(), js: js}, nil
 }
 
 func (q *natsQueue) Remaining(ctx context.Context) (int64, error) {
@@ -197,7 +198,12 @@ func (a *natsAdder) publishAtomic(ctx context.Context, payloads [][]byte) error 
 	return nil
 }
 
-func (*natsAdder) Close() error { return nil }
+func (a *natsAdder) Close() error {
+	if !a.q.shared {
+		a.conn.Close()
+	}
+	return nil
+}
 
 func (q *natsQueue) Work(ctx context.Context, workers int, handle func([]byte)) (Workers, error) {
 	_, err := q.js[0].CreateOrUpdateConsumer(ctx, q.name, jetstream.ConsumerConfig{
@@ -208,20 +214,24 @@ func (q *natsQueue) Work(ctx context.Context, workers int, handle func([]byte)) 
 	}
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	w := &natsWorkers{cancel: cancel, errs: make(chan error, workers)}
-	n := min(natsConns, workers)
+	n := clientsFor(workers, q.shared)
 	for i := range n {
-		consumer, err := q.js[i].Consumer(ctx, q.name, natsConsumer)
+		js := q.js[i%len(q.js)]
+		if !q.shared {
+			if js, err = q.server.connect(); err != nil {
+				_ = w.Stop(ctx)
+				return nil, err
+			}
+			w.own = append(w.own, js.Conn())
+		}
+		consumer, err := js.Consumer(ctx, q.name, natsConsumer)
 		if err != nil {
 			_ = w.Stop(ctx)
 			return nil, err
 		}
 		// Unbuffered beyond the pull's own buffer: Consume's callback waits for a free worker.
 		messages := make(chan jetstream.Msg)
-		share := workers / n
-		if i < workers%n {
-			share++
-		}
-		for range share {
+		for range share(workers, n, i) {
 			w.wg.Go(func() { w.run(ctx, messages, handle) })
 		}
 		c, err := consumer.Consume(func(m jetstream.Msg) {
@@ -229,7 +239,7 @@ func (q *natsQueue) Work(ctx context.Context, workers int, handle func([]byte)) 
 			case messages <- m:
 			case <-ctx.Done():
 			}
-		}, jetstream.PullMaxMessages(natsPull/n))
+		}, jetstream.PullMaxMessages(max(natsPull/n, 1)))
 		if err != nil {
 			_ = w.Stop(ctx)
 			return nil, err
@@ -242,6 +252,7 @@ func (q *natsQueue) Work(ctx context.Context, workers int, handle func([]byte)) 
 type natsWorkers struct {
 	wg        sync.WaitGroup
 	consumes  []jetstream.ConsumeContext
+	own       []*nats.Conn
 	cancel    context.CancelFunc
 	completed atomic.Int64
 	errs      chan error
@@ -280,5 +291,8 @@ func (w *natsWorkers) Stop(context.Context) error {
 	}
 	w.cancel()
 	w.wg.Wait()
+	for _, c := range w.own {
+		c.Close()
+	}
 	return nil
 }

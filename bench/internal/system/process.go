@@ -3,6 +3,7 @@ package system
 import (
 	"bytes"
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"net"
@@ -69,8 +70,8 @@ func credentialOf(who *user.User) (*syscall.Credential, error) {
 }
 
 // waitFor calls probe until it succeeds, the process ends or the time is over.
-func (p *process) waitFor(ctx context.Context, timeout time.Duration, probe func(context.Context) error) error {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
+func (p *process) waitFor(ctx context.Context, probe func(context.Context) error) error {
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	for {
 		err := probe(ctx)
@@ -81,8 +82,8 @@ func (p *process) waitFor(ctx context.Context, timeout time.Duration, probe func
 		case <-p.done:
 			return fmt.Errorf("the server ended (%v): %s", p.err, p.tail())
 		case <-ctx.Done():
-			return fmt.Errorf("the server did not start within %v: %w: %s", timeout, err, p.tail())
-		case <-time.After(20 * time.Millisecond):
+			return fmt.Errorf("the server did not start within %v: %w: %s", startTimeout, err, p.tail())
+		case <-time.After(2 * time.Millisecond):
 		}
 	}
 }
@@ -97,6 +98,19 @@ func (p *process) tail() string {
 	}
 	return string(bytes.TrimSpace(b))
 }
+
+// kill ends the process and its group at once, since their data is not needed.
+func (p *process) kill() error {
+	err := syscall.Kill(-p.cmd.Process.Pid, syscall.SIGKILL)
+	<-p.done
+	if errors.Is(err, syscall.ESRCH) {
+		return fmt.Errorf("the server had ended (%v): %s", p.err, p.tail())
+	}
+	return err
+}
+
+// Usage is that of the process and its descendants.
+func (p *process) Usage() Usage { return usageOf(p) }
 
 // stop asks the process to end and kills its group when it takes too long.
 func (p *process) stop(sig syscall.Signal, timeout time.Duration) error {
@@ -141,6 +155,21 @@ func probeTCP(addr string) func(context.Context) error {
 		}
 		return c.Close()
 	}
+}
+
+// dial connects, with TLS if there is a certificate. The connection is closed when
+// ctx ends, so that no call on it waits for ever.
+func dial(ctx context.Context, addr string, cert *Certificate) (net.Conn, error) {
+	var d net.Dialer
+	c, err := d.DialContext(ctx, "tcp", addr)
+	if err != nil {
+		return nil, err
+	}
+	context.AfterFunc(ctx, func() { c.Close() })
+	if cert != nil {
+		return tls.Client(c, cert.client()), nil
+	}
+	return c, nil
 }
 
 // output runs a command and returns its trimmed first output line.

@@ -10,56 +10,34 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
-	"syscall"
-	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
-func init() { register("rabbitmq", func() System { return rabbitMQ{} }) }
-
-// rabbitMQ is a RabbitMQ server with quorum queues.
-type rabbitMQ struct{}
-
-const (
-	rabbitConns    = 8
-	rabbitPrefetch = 256 // per channel, one channel per connection
-)
-
-func (rabbitMQ) Name() string { return "rabbitmq" }
-
-func (rabbitMQ) Settings(d Durability) []string {
-	s := []string{"quorum queue, publisher confirms", strconv.Itoa(rabbitConns) + " connections, a channel per adder",
-		"batches: 1000 in flight", "workers: prefetch " + strconv.Itoa(rabbitConns*rabbitPrefetch) + ", acks are not awaited (the protocol has no answer to them)",
-		"no busy waiting of the schedulers (+sbwt none)"}
-	if d == Fsync {
-		return append(s, "Raft log synced (default)")
-	}
-	return append(s, "wal_sync_method none")
+var rabbitSystem = System{
+	Name: RabbitMQ, Peer: true, Workers: true, TLS: true, SharedClient: true, SlowStart: true, Start: startRabbitMQ,
+	Settings: "quorum queue, publisher confirms, schedulers that do not busy-wait; a batch is in flight at once; " +
+		"workers prefetch 2,048 in all, and the protocol does not confirm their acks",
 }
 
-func rabbitHome() (string, error) {
-	found, err := filepath.Glob("/usr/lib/rabbitmq/lib/rabbitmq_server-*")
-	if err != nil {
-		return "", err
-	}
-	if len(found) == 0 {
-		return "", errors.New("no RabbitMQ under /usr/lib/rabbitmq")
-	}
-	return found[len(found)-1], nil
-}
+const rabbitPrefetch = 2048 // of all workers together
 
-func (rabbitMQ) Start(ctx context.Context, env Env) (Server, error) {
-	home, err := rabbitHome()
-	if err != nil {
-		return nil, err
-	}
+func startRabbitMQ(ctx context.Context, env Env) (Server, error) {
+	bin := filepath.Join(env.Programs.Dir, "conda", "bin")
 	ports, err := freePorts(3)
 	if err != nil {
 		return nil, err
 	}
 	config := filepath.Join(env.Dir, "rabbitmq.conf")
-	lines := []string{"listeners.tcp.1 = " + loopback(ports[0]), "log.file.level = error", "log.console = false", "disk_free_limit.absolute = 50MB"}
+	url := "amqp://guest:guest@" + loopback(ports[0]) + "/"
+	lines := []string{"log.file.level = error", "log.console = false", "disk_free_limit.absolute = 50MB"}
+	if env.TLS == nil {
+		lines = append(lines, "listeners.tcp.1 = "+loopback(ports[0]))
+	} else {
+		url = strings.Replace(url, "amqp", "amqps", 1)
+		lines = append(lines, "listeners.tcp = none", "listeners.ssl.1 = "+loopback(ports[0]), "ssl_options.verify = verify_none",
+			"ssl_options.certfile = "+env.TLS.Cert, "ssl_options.keyfile = "+env.TLS.Key)
+	}
 	if err := os.WriteFile(config, []byte(strings.Join(lines, "\n")+"\n"), 0o644); err != nil {
 		return nil, err
 	}
@@ -72,6 +50,7 @@ func (rabbitMQ) Start(ctx context.Context, env Env) (Server, error) {
 		return nil, err
 	}
 	environ := []string{
+		"PATH=" + bin + string(filepath.ListSeparator) + os.Getenv("PATH"),
 		"HOME=" + env.Dir,
 		"RABBITMQ_NODENAME=bench@localhost",
 		"RABBITMQ_BASE=" + env.Dir,
@@ -87,25 +66,26 @@ func (rabbitMQ) Start(ctx context.Context, env Env) (Server, error) {
 		"ERL_EPMD_PORT=" + strconv.Itoa(ports[2]),
 		"ERL_EPMD_ADDRESS=127.0.0.1",
 	}
-	p, err := startProcess(env, nil, environ, filepath.Join(home, "sbin", "rabbitmq-server"))
+	// The server would start Erlang's port mapper as a daemon, which outlives it.
+	epmd, err := startProcess(Env{Dir: env.Dir}, nil, environ, filepath.Join(bin, "epmd"))
 	if err != nil {
 		return nil, err
 	}
-	version := strings.TrimPrefix(filepath.Base(home), "rabbitmq_server-")
-	s := &rabbitServer{process: p, version: version, epmdPort: ports[2]}
-	err = p.waitFor(ctx, env.StartTimeout, func(context.Context) error {
-		c, err := amqp.Dial("amqp://guest:guest@" + loopback(ports[0]) + "/")
-		if err == nil {
-			s.conns = append(s.conns, c)
-		}
-		return err
-	})
-	for err == nil && len(s.conns) < rabbitConns {
-		var c *amqp.Connection
-		if c, err = amqp.Dial("amqp://guest:guest@" + loopback(ports[0]) + "/"); err == nil {
-			s.conns = append(s.conns, c)
-		}
+	p, err := startProcess(env, nil, environ, filepath.Join(bin, "..", "lib", "rabbitmq", "sbin", "rabbitmq-server"))
+	if err != nil {
+		return nil, errors.Join(err, epmd.kill())
 	}
+	s := &rabbitServer{process: p, epmd: epmd, url: url, cert: env.TLS}
+	err = p.waitFor(ctx, func(context.Context) error {
+		for len(s.conns) < sharedClients {
+			c, err := s.connect()
+			if err != nil {
+				return err
+			}
+			s.conns = append(s.conns, c)
+		}
+		return nil
+	})
 	if err != nil {
 		_ = s.Stop()
 		return nil, err
@@ -114,27 +94,23 @@ func (rabbitMQ) Start(ctx context.Context, env Env) (Server, error) {
 }
 
 type rabbitServer struct {
-	process  *process
-	version  string
-	epmdPort int
-	conns    []*amqp.Connection
+	*process
+	epmd  *process
+	url   string
+	cert  *Certificate
+	conns []*amqp.Connection // the shared ones
 }
 
-func (s *rabbitServer) Version() string { return s.version }
-
-func (s *rabbitServer) Stop() error {
-	for _, c := range s.conns {
-		c.Close()
-	}
-	err := s.process.stop(syscall.SIGTERM, 30*time.Second)
-	// The server started Erlang's port mapper, which outlives it.
-	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
-	defer cancel()
-	_, epmdErr := output(ctx, "epmd", "-port", strconv.Itoa(s.epmdPort), "-kill")
-	return errors.Join(err, epmdErr)
+func (s *rabbitServer) connect() (*amqp.Connection, error) {
+	return amqp.DialTLS(s.url, s.cert.client())
 }
 
-func (s *rabbitServer) Queue(_ context.Context, name string) (Queue, error) {
+func (s *rabbitServer) Version() string { return fmt.Sprint(s.conns[0].Properties["version"]) }
+
+// Stop leaves it to the connections to notice that the server is gone.
+func (s *rabbitServer) Stop() error { return errors.Join(s.kill(), s.epmd.kill()) }
+
+func (s *rabbitServer) Queue(_ context.Context, name string, shared bool) (Queue, error) {
 	ch, err := s.conns[0].Channel()
 	if err != nil {
 		return nil, err
@@ -143,25 +119,48 @@ func (s *rabbitServer) Queue(_ context.Context, name string) (Queue, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &rabbitQueue{server: s, name: name, control: ch}, nil
+	return &rabbitQueue{server: s, name: name, shared: shared, control: ch}, nil
 }
 
 type rabbitQueue struct {
 	server  *rabbitServer
 	name    string
 	control *amqp.Channel
-	adders  atomic.Int64
+	shared  bool
+	opened  atomic.Int64
+}
+
+// rabbitChannel is a channel, and its connection unless that is shared.
+type rabbitChannel struct {
+	*amqp.Channel
+	own *amqp.Connection
+}
+
+func (c rabbitChannel) Close() error {
+	if c.own == nil {
+		return c.Channel.Close()
+	}
+	return errors.Join(c.Channel.Close(), c.own.Close())
+}
+
+func (q *rabbitQueue) channel() (c rabbitChannel, err error) {
+	conn := q.server.conns[int(q.opened.Add(1))%len(q.server.conns)]
+	if !q.shared {
+		if conn, err = q.server.connect(); err != nil {
+			return c, err
+		}
+		c.own = conn
+	}
+	c.Channel, err = conn.Channel()
+	return c, err
 }
 
 func (q *rabbitQueue) Adder(context.Context) (Adder, error) {
-	ch, err := q.server.conns[int(q.adders.Add(1))%rabbitConns].Channel()
+	ch, err := q.channel()
 	if err != nil {
 		return nil, err
 	}
-	if err := ch.Confirm(false); err != nil {
-		return nil, err
-	}
-	return &rabbitAdder{ch: ch, queue: q.name}, nil
+	return &rabbitAdder{ch: ch, queue: q.name}, ch.Confirm(false)
 }
 
 // Remaining does not see messages that a worker holds; they are ready again when
@@ -177,7 +176,7 @@ func (q *rabbitQueue) Close(context.Context) error {
 }
 
 type rabbitAdder struct {
-	ch    *amqp.Channel
+	ch    rabbitChannel
 	queue string
 }
 
@@ -222,12 +221,12 @@ func (a *rabbitAdder) Close() error { return a.ch.Close() }
 
 func (q *rabbitQueue) Work(_ context.Context, workers int, handle func([]byte)) (Workers, error) {
 	w := &rabbitWorkers{errs: make(chan error, workers)}
-	n := min(rabbitConns, workers)
+	n := clientsFor(workers, q.shared)
 	for i := range n {
-		ch, err := q.server.conns[i].Channel()
+		ch, err := q.channel()
 		if err == nil {
 			w.channels = append(w.channels, ch)
-			err = ch.Qos(rabbitPrefetch, 0, false)
+			err = ch.Qos(max(rabbitPrefetch/n, 1), 0, false)
 		}
 		var deliveries <-chan amqp.Delivery
 		if err == nil {
@@ -237,11 +236,7 @@ func (q *rabbitQueue) Work(_ context.Context, workers int, handle func([]byte)) 
 			_ = w.Stop(context.Background())
 			return nil, err
 		}
-		share := workers / n
-		if i < workers%n {
-			share++
-		}
-		for range share {
+		for range share(workers, n, i) {
 			w.wg.Go(func() {
 				for d := range deliveries {
 					if w.stopping.Load() {
@@ -264,7 +259,7 @@ func (q *rabbitQueue) Work(_ context.Context, workers int, handle func([]byte)) 
 
 type rabbitWorkers struct {
 	wg       sync.WaitGroup
-	channels []*amqp.Channel
+	channels []rabbitChannel
 	stopping atomic.Bool
 	acked    atomic.Int64
 	errs     chan error
@@ -289,6 +284,3 @@ func (w *rabbitWorkers) Stop(context.Context) error {
 	w.wg.Wait()
 	return all
 }
-
-// SlowStart keeps one server for all scenarios; queues are deleted between them.
-func (rabbitMQ) SlowStart() bool { return true }

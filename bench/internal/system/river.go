@@ -2,6 +2,7 @@ package system
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"os"
@@ -10,6 +11,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 
@@ -20,30 +22,20 @@ import (
 	"github.com/riverqueue/river/rivermigrate"
 )
 
-func init() { register("river", func() System { return riverPostgres{} }) }
-
-// riverPostgres is River on a PostgreSQL server.
-type riverPostgres struct{}
+var riverSystem = System{
+	Name: "river", Peer: true, Workers: true, SharedClient: true, SlowStart: true, Start: startRiver,
+	Settings: "PostgreSQL with shared_buffers 1 GB and max_wal_size 8 GB; FetchCooldown 1 ms; PollOnly, " +
+		"every 2 ms times the number of clients; batches use InsertManyFast (COPY)",
+}
 
 const (
 	riverFetchCooldown = time.Millisecond
 	riverFetchPoll     = 2 * time.Millisecond
-	riverConns         = 80
+	riverConns         = 80 // of the shared pool
 	// Notifications serialise commits: at one per millisecond they halve River's
 	// rates, and polling this often makes up for them.
 	riverPollOnly = true
 )
-
-func (riverPostgres) Name() string { return "river" }
-
-func (riverPostgres) Settings(d Durability) []string {
-	s := []string{"PostgreSQL with shared_buffers 1 GB, max_wal_size 8 GB, " + strconv.Itoa(riverConns) + " connections",
-		"FetchCooldown 1 ms, FetchPollInterval 2 ms, PollOnly", "batches: InsertManyFast (COPY)"}
-	if d == Fsync {
-		return append(s, "synchronous_commit on")
-	}
-	return append(s, "synchronous_commit off")
-}
 
 // postgresBinary finds a PostgreSQL program, which Debian keeps out of the path.
 func postgresBinary(name string) (string, error) {
@@ -54,7 +46,7 @@ func postgresBinary(name string) (string, error) {
 	return exec.LookPath(name)
 }
 
-func (riverPostgres) Start(ctx context.Context, env Env) (Server, error) {
+func startRiver(ctx context.Context, env Env) (Server, error) {
 	postgres, err := postgresBinary("postgres")
 	if err != nil {
 		return nil, err
@@ -89,9 +81,9 @@ func (riverPostgres) Start(ctx context.Context, env Env) (Server, error) {
 	}
 	select {
 	case <-p.done:
-	case <-time.After(env.StartTimeout):
+	case <-time.After(startTimeout):
 		_ = p.stop(syscall.SIGKILL, time.Second)
-		return nil, fmt.Errorf("initdb took longer than %v", env.StartTimeout)
+		return nil, fmt.Errorf("initdb took longer than %v", startTimeout)
 	}
 	if p.err != nil {
 		return nil, fmt.Errorf("initdb: %w: %s", p.err, p.tail())
@@ -105,7 +97,7 @@ func (riverPostgres) Start(ctx context.Context, env Env) (Server, error) {
 		commit = "on"
 	}
 	args := []string{postgres, "-D", data, "-p", strconv.Itoa(ports[0]), "-h", "127.0.0.1"}
-	for _, set := range []string{"unix_socket_directories=", "shared_buffers=1GB", "max_wal_size=8GB", "max_connections=200",
+	for _, set := range []string{"unix_socket_directories=", "shared_buffers=1GB", "max_wal_size=8GB", "max_connections=1200",
 		"checkpoint_timeout=30min", "wal_buffers=64MB", "synchronous_commit=" + commit, "logging_collector=off"} {
 		args = append(args, "-c", set)
 	}
@@ -115,7 +107,7 @@ func (riverPostgres) Start(ctx context.Context, env Env) (Server, error) {
 	}
 	s := &riverServer{process: p, version: fmt.Sprintf("%s on %s", moduleVersion("github.com/riverqueue/river"), shortPostgresVersion(version))}
 	s.url = fmt.Sprintf("postgres://bench@%s/postgres?sslmode=disable", loopback(ports[0]))
-	err = p.waitFor(ctx, env.StartTimeout, func(ctx context.Context) error {
+	err = p.waitFor(ctx, func(ctx context.Context) error {
 		c, err := pgx.Connect(ctx, s.url)
 		if err != nil {
 			return err
@@ -142,7 +134,7 @@ func shortPostgresVersion(line string) string {
 }
 
 type riverServer struct {
-	process *process
+	*process
 	version string
 	url     string
 	pool    *pgxpool.Pool
@@ -150,12 +142,8 @@ type riverServer struct {
 }
 
 func (s *riverServer) connect(ctx context.Context) error {
-	config, err := pgxpool.ParseConfig(s.url)
-	if err != nil {
-		return err
-	}
-	config.MaxConns, config.MinConns = riverConns, riverConns
-	if s.pool, err = pgxpool.NewWithConfig(ctx, config); err != nil {
+	var err error
+	if s.pool, err = s.newPool(ctx, riverConns); err != nil {
 		return err
 	}
 	driver := riverpgxv5.New(s.pool)
@@ -166,8 +154,25 @@ func (s *riverServer) connect(ctx context.Context) error {
 	if _, err := migrator.Migrate(ctx, rivermigrate.DirectionUp, nil); err != nil {
 		return err
 	}
-	s.insert, err = river.NewClient(driver, &river.Config{FetchCooldown: riverFetchCooldown, FetchPollInterval: riverFetchPoll, PollOnly: riverPollOnly, Logger: quietLogger()})
+	s.insert, err = riverInserter(s.pool)
 	return err
+}
+
+// newPool returns a pool that has one connection, and opens more when callers wait.
+func (s *riverServer) newPool(ctx context.Context, most int) (*pgxpool.Pool, error) {
+	pool, err := pgxpool.New(context.WithoutCancel(ctx), s.url+"&pool_max_conns="+strconv.Itoa(most))
+	if err != nil {
+		return nil, err
+	}
+	if err := pool.Ping(ctx); err != nil {
+		pool.Close()
+		return nil, err
+	}
+	return pool, nil
+}
+
+func riverInserter(pool *pgxpool.Pool) (*river.Client[pgx.Tx], error) {
+	return river.NewClient(riverpgxv5.New(pool), &river.Config{PollOnly: riverPollOnly, Logger: quietLogger()})
 }
 
 func quietLogger() *slog.Logger {
@@ -180,16 +185,17 @@ func (s *riverServer) Stop() error {
 	if s.pool != nil {
 		s.pool.Close()
 	}
-	return s.process.stop(syscall.SIGINT, 30*time.Second) // fast shutdown
+	return s.stop(syscall.SIGQUIT, 30*time.Second) // immediate, but it frees its shared memory
 }
 
-func (s *riverServer) Queue(_ context.Context, name string) (Queue, error) {
-	return &riverQueue{server: s, name: name}, nil
+func (s *riverServer) Queue(_ context.Context, name string, shared bool) (Queue, error) {
+	return &riverQueue{server: s, name: name, shared: shared}, nil
 }
 
 type riverQueue struct {
 	server *riverServer
 	name   string
+	shared bool
 }
 
 type riverArgs struct {
@@ -198,12 +204,26 @@ type riverArgs struct {
 
 func (riverArgs) Kind() string { return "bench" }
 
-func (q *riverQueue) Adder(context.Context) (Adder, error) { return riverAdder{q}, nil }
+func (q *riverQueue) Adder(ctx context.Context) (Adder, error) {
+	if q.shared {
+		return riverAdder{q: q, client: q.server.insert}, nil
+	}
+	own, err := q.server.newPool(ctx, 1)
+	if err != nil {
+		return nil, err
+	}
+	client, err := riverInserter(own)
+	return riverAdder{q: q, client: client, own: own}, err
+}
 
-type riverAdder struct{ q *riverQueue }
+type riverAdder struct {
+	q      *riverQueue
+	client *river.Client[pgx.Tx]
+	own    *pgxpool.Pool // nil if shared
+}
 
 func (a riverAdder) Add(ctx context.Context, payload []byte) error {
-	_, err := a.q.server.insert.Insert(ctx, riverArgs{string(payload)}, &river.InsertOpts{Queue: a.q.name})
+	_, err := a.client.Insert(ctx, riverArgs{string(payload)}, &river.InsertOpts{Queue: a.q.name})
 	return err
 }
 
@@ -213,14 +233,19 @@ func (a riverAdder) AddBatch(ctx context.Context, payloads [][]byte) error {
 	for i, p := range payloads {
 		params[i] = river.InsertManyParams{Args: riverArgs{string(p)}, InsertOpts: opts}
 	}
-	n, err := a.q.server.insert.InsertManyFast(ctx, params)
+	n, err := a.client.InsertManyFast(ctx, params)
 	if err == nil && n != len(payloads) {
 		err = fmt.Errorf("river: %d of %d inserted", n, len(payloads))
 	}
 	return err
 }
 
-func (riverAdder) Close() error { return nil }
+func (a riverAdder) Close() error {
+	if a.own != nil {
+		a.own.Close()
+	}
+	return nil
+}
 
 func (q *riverQueue) count(ctx context.Context, states string) (int64, error) {
 	var n int64
@@ -254,27 +279,50 @@ func (q *riverQueue) Work(ctx context.Context, workers int, handle func([]byte))
 	if err := river.AddWorkerSafely(set, &riverWorker{handle: handle}); err != nil {
 		return nil, err
 	}
-	c, err := river.NewClient(riverpgxv5.New(q.server.pool), &river.Config{
+	w := &riverWorkers{q: q}
+	clients := workers
+	if q.shared {
+		clients = 1
+	}
+	for range clients {
+		if err := w.start(ctx, set, clients, workers/clients); err != nil {
+			return nil, errors.Join(err, w.Stop(ctx))
+		}
+	}
+	return w, nil
+}
+
+type riverWorkers struct {
+	q       *riverQueue
+	clients []*river.Client[pgx.Tx]
+	own     []*pgxpool.Pool
+}
+
+// start starts one of so many clients.
+func (w *riverWorkers) start(ctx context.Context, set *river.Workers, clients, workers int) (err error) {
+	pool := w.q.server.pool
+	if !w.q.shared {
+		// A client fetches, completes and maintains at the same time.
+		if pool, err = w.q.server.newPool(ctx, 3); err != nil {
+			return err
+		}
+		w.own = append(w.own, pool)
+	}
+	c, err := river.NewClient(riverpgxv5.New(pool), &river.Config{
+		ID:                "worker-" + strconv.Itoa(len(w.clients)),
 		FetchCooldown:     riverFetchCooldown,
-		FetchPollInterval: riverFetchPoll,
+		FetchPollInterval: riverFetchPoll * time.Duration(clients),
 		PollOnly:          riverPollOnly,
-		Queues:            map[string]river.QueueConfig{q.name: {MaxWorkers: workers}},
+		Queues:            map[string]river.QueueConfig{w.q.name: {MaxWorkers: workers}},
 		Workers:           set,
 		JobTimeout:        -1,
 		Logger:            quietLogger(),
 	})
 	if err != nil {
-		return nil, err
+		return err
 	}
-	if err := c.Start(context.WithoutCancel(ctx)); err != nil {
-		return nil, err
-	}
-	return &riverWorkers{q: q, client: c}, nil
-}
-
-type riverWorkers struct {
-	q      *riverQueue
-	client *river.Client[pgx.Tx]
+	w.clients = append(w.clients, c)
+	return c.Start(context.WithoutCancel(ctx))
 }
 
 // Completed asks the database: River completes in the background, in batches.
@@ -282,7 +330,15 @@ func (w *riverWorkers) Completed(ctx context.Context) (int64, error) {
 	return w.q.count(ctx, "'completed'")
 }
 
-func (w *riverWorkers) Stop(ctx context.Context) error { return w.client.Stop(ctx) }
-
-// SlowStart keeps one server for all scenarios; the table is emptied between them.
-func (riverPostgres) SlowStart() bool { return true }
+func (w *riverWorkers) Stop(ctx context.Context) error {
+	var wg sync.WaitGroup
+	errs := make([]error, len(w.clients))
+	for i, c := range w.clients {
+		wg.Go(func() { errs[i] = c.Stop(ctx) })
+	}
+	wg.Wait()
+	for _, pool := range w.own {
+		pool.Close()
+	}
+	return errors.Join(errs...)
+}

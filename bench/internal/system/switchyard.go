@@ -8,157 +8,179 @@ import (
 	"path/filepath"
 	"strings"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"github.com/switchyard-dev/switchyard"
 )
 
-func init() { register("switchyard", func() System { return switchyardSystem{} }) }
-
-// switchyardSystem is this project: the server as users run it and its Go SDK.
-type switchyardSystem struct{}
-
-const switchyardKind = "bench"
-
-func (switchyardSystem) Name() string { return "switchyard" }
-
-func (switchyardSystem) Settings(d Durability) []string {
-	s := []string{"defaults of server and SDK", "one client for all adders", "batches: AddMany", "one worker of 64 handlers"}
-	if d == Fsync {
-		return append(s, "--durability fsync (default)")
+// switchyardSystems are this project's server as users run it, reached in each way that it offers.
+func switchyardSystems() []System {
+	form := func(name, settings string) System {
+		return System{
+			Name: name, Settings: settings, Workers: true, TLS: name != Replicas, SharedClient: name != HTTP, SlowStart: name == Replicas,
+			Start: func(ctx context.Context, env Env) (Server, error) { return startSwitchyard(ctx, env, name) },
+		}
 	}
-	return append(s, "--durability interval (every 100 ms)")
+	return []System{
+		form(Switchyard, "the defaults of server and Go SDK"),
+		form(GRPC, "the Go SDK with WithGRPCOnly"),
+		form(HTTP, "HTTP/JSON with a lean keep-alive HTTP/1.1 client; a separate worker polls for up to 32 tasks, "+
+			"and one process polls for 500 on each of 4 connections"),
+		form(Replicas, "one replica set of three nodes on the same cores and disk, with the defaults; clients are spread over the nodes"),
+		form(Before, "an older server, with the present Go SDK"),
+	}
 }
 
-func (switchyardSystem) Start(ctx context.Context, env Env) (Server, error) {
-	version, err := output(ctx, "switchyard", "version")
+// SwitchyardServer is one node or three.
+type SwitchyardServer struct {
+	form, program, version string
+	env                    Env
+	nodes                  []*process
+	addrs                  []string
+	client                 *switchyard.Client
+	dialled                atomic.Int64
+}
+
+func startSwitchyard(ctx context.Context, env Env, form string) (Server, error) {
+	s := &SwitchyardServer{form: form, program: env.Programs.Switchyard, env: env}
+	if form == Before {
+		s.program = env.Programs.Before
+	}
+	version, err := output(ctx, s.program, "version")
 	if err != nil {
 		return nil, err
 	}
-	durability := "fsync"
-	if env.Durability == Relaxed {
-		durability = "interval"
-	}
-	addressFile := filepath.Join(env.Dir, "address")
-	p, err := startProcess(env, nil, nil, "switchyard", "dev", "--data", filepath.Join(env.Dir, "store"),
-		"--listen", "127.0.0.1:0", "--address-file", addressFile, "--durability", durability)
-	if err != nil {
-		return nil, err
-	}
-	s := &switchyardServer{process: p, version: strings.TrimPrefix(version, "switchyard ")}
-	var address []byte
-	err = p.waitFor(ctx, env.StartTimeout, func(context.Context) (err error) {
-		address, err = os.ReadFile(addressFile)
-		return err
-	})
-	if err == nil {
-		s.client, err = switchyard.Dial(strings.TrimSpace(string(address)))
-	}
-	if err != nil {
+	s.version = strings.TrimPrefix(version, "switchyard ")
+	if err := s.start(ctx); err != nil {
 		_ = s.Stop()
 		return nil, err
 	}
 	return s, nil
 }
 
-type switchyardServer struct {
-	process *process
-	version string
-	client  *switchyard.Client
+func (s *SwitchyardServer) start(ctx context.Context) error {
+	durability := "fsync"
+	if s.env.Durability == Relaxed {
+		durability = "interval"
+	}
+	nodes := 1
+	if s.form == Replicas {
+		nodes = 3
+	}
+	ports, err := freePorts(3 * nodes)
+	if err != nil {
+		return err
+	}
+	addressFile := func(i int) string { return filepath.Join(s.env.Dir, fmt.Sprint("address-", i)) }
+	for i := range nodes {
+		if err := os.RemoveAll(addressFile(i)); err != nil {
+			return err
+		}
+		data, addr := filepath.Join(s.env.Dir, fmt.Sprint("node-", i)), loopback(ports[3*i])
+		args := []string{"dev", "--data", data, "--listen", addr, "--durability", durability}
+		var settings []string
+		if nodes > 1 {
+			args = []string{"server"}
+			settings = []string{
+				"DATA_DIR=" + data, "LISTEN=" + addr, "ADMIN_LISTEN=127.0.0.1:0", "DURABILITY=" + durability, "LOG_LEVEL=warn",
+				fmt.Sprint("NODE_NAME=n", i), "CLUSTER_ID=bench", "CLUSTER_BOOTSTRAP_REPLICA_SETS=1", "CLUSTER_BOOTSTRAP_MEMBERS=3",
+				"CLUSTER_LISTEN=" + loopback(ports[3*i+1]), "CLUSTER_GOSSIP=" + loopback(ports[3*i+2]),
+				"CLUSTER_SEEDS=" + loopback(ports[2]) + "," + loopback(ports[5]) + "," + loopback(ports[8]),
+			}
+		}
+		if cert := s.env.TLS; cert != nil {
+			settings = append(settings, "TLS_CERT="+cert.Cert, "TLS_KEY="+cert.Key)
+		}
+		for j := range settings {
+			settings[j] = "SWITCHYARD_" + settings[j]
+		}
+		p, err := startProcess(s.env, nil, settings, append(append([]string{s.program}, args...), "--address-file", addressFile(i))...)
+		if err != nil {
+			return err
+		}
+		s.nodes, s.addrs = append(s.nodes, p), append(s.addrs, addr)
+	}
+	for i, p := range s.nodes {
+		err := p.waitFor(ctx, func(ctx context.Context) error {
+			if _, err := os.Stat(addressFile(i)); err != nil {
+				return err
+			}
+			return s.get(ctx, s.addrs[i], "/readyz")
+		})
+		if err != nil {
+			return err
+		}
+	}
+	if nodes > 1 {
+		time.Sleep(2 * time.Second) // partitions change owners for cluster.align_changes after the last node has joined
+	}
+	s.client, err = s.NewClient()
+	return err
 }
 
-func (s *switchyardServer) Version() string { return s.version }
+// address returns the nodes' addresses in turn.
+func (s *SwitchyardServer) address() string { return s.addrs[int(s.dialled.Add(1))%len(s.addrs)] }
 
-func (s *switchyardServer) Stop() error {
-	var err error
+// NewClient returns another client, which the caller must close.
+func (s *SwitchyardServer) NewClient() (*switchyard.Client, error) {
+	// Separate processes would have different names too.
+	options := []switchyard.DialOption{switchyard.WithIdentity(fmt.Sprint("bench-", s.dialled.Load()))}
+	if s.form == GRPC {
+		options = append(options, switchyard.WithGRPCOnly())
+	}
+	if s.env.TLS != nil {
+		options = append(options, switchyard.WithTLS(s.env.TLS.client()))
+	}
+	return switchyard.Dial(s.address(), options...)
+}
+
+// Version implements Server.
+func (s *SwitchyardServer) Version() string { return s.version }
+
+// Usage implements Server.
+func (s *SwitchyardServer) Usage() Usage { return usageOf(s.nodes...) }
+
+// Stop implements Server.
+func (s *SwitchyardServer) Stop() (err error) {
 	if s.client != nil {
 		err = s.client.Close()
 	}
-	return errors.Join(err, s.process.stop(syscall.SIGTERM, 20*time.Second))
+	for _, p := range s.nodes {
+		err = errors.Join(err, p.kill())
+	}
+	s.client, s.nodes, s.addrs = nil, nil, nil
+	return err
 }
 
-func (s *switchyardServer) Queue(ctx context.Context, name string) (Queue, error) {
-	_, err := s.client.Queues().Create(ctx, name, switchyard.QueueConfig{})
-	return &switchyardQueue{client: s.client, name: name}, err
+// Resume starts a stopped server on the data that it has left.
+func (s *SwitchyardServer) Resume(ctx context.Context) error { return s.start(ctx) }
+
+// Client returns the client that a shared queue uses.
+func (s *SwitchyardServer) Client() *switchyard.Client { return s.client }
+
+// Get reads a page to its end.
+func (s *SwitchyardServer) Get(ctx context.Context, path string) error {
+	return s.get(ctx, s.addrs[0], path)
 }
 
-type switchyardQueue struct {
-	client *switchyard.Client
-	name   string
-}
-
-func (q *switchyardQueue) Remaining(ctx context.Context) (int64, error) {
-	d, err := q.client.Queues().Describe(ctx, q.name)
+func (s *SwitchyardServer) get(ctx context.Context, addr, path string) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	c, err := dialHTTP(ctx, addr, s.env.TLS)
 	if err != nil {
-		return 0, err
-	}
-	if d.Counts.Dead > 0 {
-		return 0, fmt.Errorf("switchyard: %d tasks are dead", d.Counts.Dead)
-	}
-	return d.Counts.Ready + d.Counts.Delayed + d.Counts.Retrying + d.Counts.Leased, nil
-}
-
-func (q *switchyardQueue) Close(ctx context.Context) error {
-	return q.client.Queues().Delete(ctx, q.name, true)
-}
-
-func (q *switchyardQueue) Adder(context.Context) (Adder, error) { return switchyardAdder{q}, nil }
-
-type switchyardAdder struct{ q *switchyardQueue }
-
-func (a switchyardAdder) Add(ctx context.Context, payload []byte) error {
-	_, err := a.q.client.Add(ctx, a.q.name, switchyard.Task{Kind: switchyardKind, Payload: payload})
-	return err
-}
-
-func (a switchyardAdder) AddBatch(ctx context.Context, payloads [][]byte) error {
-	tasks := make([]switchyard.Task, len(payloads))
-	for i, p := range payloads {
-		tasks[i] = switchyard.Task{Kind: switchyardKind, Payload: p}
-	}
-	_, err := a.q.client.AddMany(ctx, a.q.name, tasks)
-	return err
-}
-
-func (switchyardAdder) Close() error { return nil }
-
-func (q *switchyardQueue) Work(ctx context.Context, workers int, handle func([]byte)) (Workers, error) {
-	w := &switchyardWorkers{done: make(chan error, 1)}
-	handler := switchyard.HandlerFunc(func(_ context.Context, job *switchyard.Job) error {
-		handle(job.Payload)
-		return nil
-	})
-	w.worker = switchyard.NewWorker(q.client, q.name, handler, switchyard.WorkerOptions{
-		Concurrency: workers,
-		OnError:     func(e switchyard.TaskError) { w.failed.CompareAndSwap(nil, &e) },
-	})
-	ctx, w.cancel = context.WithCancel(context.WithoutCancel(ctx))
-	go func() { w.done <- w.worker.Run(ctx) }()
-	return w, nil
-}
-
-type switchyardWorkers struct {
-	worker *switchyard.Worker
-	cancel context.CancelFunc
-	done   chan error
-	failed atomic.Pointer[switchyard.TaskError]
-}
-
-// Completed counts what the server has confirmed.
-func (w *switchyardWorkers) Completed(context.Context) (int64, error) {
-	if e := w.failed.Load(); e != nil {
-		return 0, *e
-	}
-	return w.worker.Stats().Completed, nil
-}
-
-func (w *switchyardWorkers) Stop(ctx context.Context) error {
-	w.cancel()
-	select {
-	case err := <-w.done:
 		return err
-	case <-ctx.Done():
-		return context.Cause(ctx)
 	}
+	defer c.Close()
+	_, err = c.do("GET", path, nil)
+	return err
+}
+
+// Queue implements Server.
+func (s *SwitchyardServer) Queue(ctx context.Context, name string, shared bool) (Queue, error) {
+	_, err := s.client.Queues().Create(ctx, name, switchyard.QueueConfig{})
+	q := &switchyardQueue{server: s, name: name, shared: shared}
+	if s.form == HTTP {
+		return httpQueue{q}, err
+	}
+	return q, err
 }

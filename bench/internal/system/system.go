@@ -3,7 +3,6 @@ package system
 import (
 	"context"
 	"fmt"
-	"sort"
 	"strings"
 	"time"
 )
@@ -19,21 +18,31 @@ const (
 )
 
 // System is one of the systems under comparison.
-type System interface {
-	Name() string
-	// Settings tells what was set apart from defaults, for the report.
-	Settings(Durability) []string
+type System struct {
+	Name string
+	// Peer is false for the floor and for all forms of Switchyard.
+	Peer bool
+	// What it has: workers, TLS, and a client that goroutines can share.
+	Workers, TLS, SharedClient bool
+	// SlowStart keeps a server for the next row, which gets an empty queue.
+	SlowStart bool
+	// Settings tells what differs from the defaults, for the results file.
+	Settings string
 	// Start starts a server with fresh data and waits until it serves.
-	Start(ctx context.Context, env Env) (Server, error)
+	Start func(ctx context.Context, env Env) (Server, error)
 }
 
-// Server is a running server and the client to it.
+// Server is a running server.
 type Server interface {
 	// Version of the server, and of the client library where that matters.
 	Version() string
-	// Queue makes an empty queue.
-	Queue(ctx context.Context, name string) (Queue, error)
-	// Stop ends the server and the client.
+	// Queue makes an empty queue. Each of its adders and workers has a client
+	// and a connection of its own, unless shared is set: then they share what
+	// the goroutines of one process would.
+	Queue(ctx context.Context, name string, shared bool) (Queue, error)
+	// Usage returns what the server's processes use.
+	Usage() Usage
+	// Stop kills the server.
 	Stop() error
 }
 
@@ -73,43 +82,69 @@ type Env struct {
 	// Dir is an empty directory on the disk that is measured.
 	Dir        string
 	Durability Durability
+	// TLS, when set, is what the server must be reached with.
+	TLS *Certificate
 	// Supervise, when set, is put before the server's command, to slow its syncs.
 	Supervise []string
-	// StartTimeout bounds the start.
-	StartTimeout time.Duration
+	Programs  Programs
 }
 
-var systems = map[string]func() System{}
+// Programs says where the servers are that do not come from the path.
+type Programs struct {
+	// Dir is where build.sh and install.sh have put theirs.
+	Dir string
+	// Switchyard is the server to measure, and Before an older one.
+	Switchyard, Before string
+}
 
-func register(name string, make func() System) { systems[name] = make }
+const startTimeout = time.Minute
 
-// Order of the tables: ours first.
-var order = []string{"switchyard", "nats", "asynq", "river", "beanstalkd", "rabbitmq"}
+// The systems that reports refer to.
+const (
+	Switchyard = "switchyard"
+	GRPC       = "switchyard-grpc"
+	HTTP       = "switchyard-http"
+	Replicas   = "switchyard-3"
+	Before     = "switchyard-before"
+	Floor      = "floor"
+	Asynq      = "asynq"
+	Beanstalkd = "beanstalkd"
+	RabbitMQ   = "rabbitmq"
+)
 
-// Names returns the names of all systems in the order of the tables.
-func Names() []string {
-	names := make([]string, 0, len(systems))
-	for name := range systems {
-		names = append(names, name)
+// All returns the systems in the order of the tables.
+func All() []System {
+	return append(switchyardSystems(), floorSystem, redisSystem, valkeySystem, beanstalkdSystem, natsSystem, rabbitSystem, riverSystem)
+}
+
+// Names returns the names of All.
+func Names() (names []string) {
+	for _, s := range All() {
+		names = append(names, s.Name)
 	}
-	sort.Slice(names, func(i, j int) bool { return rank(names[i]) < rank(names[j]) })
 	return names
-}
-
-func rank(name string) int {
-	for i, n := range order {
-		if n == name {
-			return i
-		}
-	}
-	return len(order)
 }
 
 // Get returns the system of that name.
 func Get(name string) (System, error) {
-	f := systems[name]
-	if f == nil {
-		return nil, fmt.Errorf("no system %q; there are: %s", name, strings.Join(Names(), ", "))
+	for _, s := range All() {
+		if s.Name == name {
+			return s, nil
+		}
 	}
-	return f(), nil
+	return System{}, fmt.Errorf("no system %q; there are: %s", name, strings.Join(Names(), ", "))
 }
+
+// clientsFor returns how many clients serve so many workers of a peer. Within one
+// process, eight do better than one.
+func clientsFor(workers int, shared bool) int {
+	if shared {
+		return min(sharedClients, workers)
+	}
+	return workers
+}
+
+const sharedClients = 8
+
+// share returns the part of total that the i-th of n gets.
+func share(total, n, i int) int { return (total + n - 1 - i) / n }

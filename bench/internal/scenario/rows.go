@@ -1,0 +1,102 @@
+package scenario
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/switchyard-dev/switchyard/bench/internal/system"
+)
+
+// The sizes of the rows, which their titles state.
+const (
+	adders      = 64
+	producers   = 8
+	workers     = 64
+	batchSize   = 1000
+	handlerRate = 500 // adds per second
+	openLoad    = 0.8 // of the capacity
+)
+
+// Row is one kind of work, a line of the tables.
+type Row struct {
+	Name, Title string
+	// Figures are those that the row is about. The first ranks the systems.
+	Figures []Figure
+	// Connections is set in the rows that differ in nothing else.
+	Connections int
+	// How the server must be started. Fresh forbids one that has been used.
+	SlowSync, TLS, Relaxed, Fresh bool
+	// Workers is set if tasks are completed.
+	Workers bool
+
+	shared         bool
+	switchyardOnly bool
+	run            func(context.Context, *run) error
+}
+
+// Rows returns all rows in the order of the tables.
+func Rows() []Row {
+	rate, latency := []Figure{Rate}, []Figure{P50, P99}
+	queues := []Figure{Rate, ResidentMB, IdleCPU, ListPage, ConsolePage}
+	return []Row{
+		{Name: "add-1", Title: "one caller, p50 / p99", Figures: latency, Connections: 1, run: closedLoop(1)},
+		{Name: "add-8", Title: "8 connections", Figures: rate, Connections: 8, run: closedLoop(8)},
+		{Name: "add-64", Title: "64 connections", Figures: rate, Connections: adders, run: closedLoop(adders)},
+		{Name: "add-1000", Title: "1,000 connections", Figures: rate, Connections: 1000, run: closedLoop(1000)},
+		{Name: "slow", Title: "64, syncs 1 ms slower", Figures: rate, SlowSync: true, run: closedLoop(adders)},
+		{Name: "tls", Title: "64, TLS", Figures: rate, TLS: true, run: closedLoop(adders)},
+		{Name: "relaxed", Title: "64, synced later", Figures: rate, Relaxed: true, run: closedLoop(adders)},
+		{Name: "open-loop", Title: "p99 at 80 % load", Figures: []Figure{P99}, run: openLoop},
+		{Name: "together", Title: "8 producers, 64 workers", Figures: rate, Workers: true, run: together},
+		{Name: "handler", Title: "add to handler, p50 / p99", Figures: latency, Workers: true, run: addToHandler},
+		{Name: "batch", Title: "batches of 1,000", Figures: rate, run: batchAdd},
+		{Name: "drain", Title: "drain, 64 workers", Figures: rate, Workers: true, run: drain},
+		{Name: "drain-shared", Title: "drain, one shared client", Figures: rate, Workers: true, shared: true, run: drain},
+		{Name: "add-shared", Title: "64 callers, one shared client", Figures: rate, shared: true, run: closedLoop(adders)},
+		{Name: "memory", Title: "memory with waiting tasks", Figures: []Figure{ResidentMB}, Fresh: true, run: memory},
+		{Name: "queues", Title: "many queues", Figures: queues, switchyardOnly: true,
+			run: func(ctx context.Context, r *run) error { return manyQueues(ctx, r, r.o.Queues) }},
+		{Name: "more-queues", Title: "more queues", Figures: queues, switchyardOnly: true,
+			run: func(ctx context.Context, r *run) error { return manyQueues(ctx, r, r.o.MoreQueues) }},
+		{Name: "restart", Title: "restart to first add", Figures: []Figure{RestartLarge, RestartSmall}, switchyardOnly: true, run: restart},
+	}
+}
+
+// Names returns the names of Rows.
+func Names() (names []string) {
+	for _, r := range Rows() {
+		names = append(names, r.Name)
+	}
+	return names
+}
+
+// Get returns the row of that name.
+func Get(name string) (Row, error) {
+	for _, r := range Rows() {
+		if r.Name == name {
+			return r, nil
+		}
+	}
+	return Row{}, fmt.Errorf("no row %q; there are: %s", name, strings.Join(Names(), ", "))
+}
+
+// Compares reports whether the row is for other systems than Switchyard too.
+func (row Row) Compares() bool { return !row.switchyardOnly }
+
+// Fits reports whether a system can do the row's work.
+func (row Row) Fits(s system.System) bool {
+	switch {
+	case row.switchyardOnly:
+		return s.Name == system.Switchyard || s.Name == system.Before
+	case row.Workers:
+		return s.Workers
+	case row.shared:
+		return s.SharedClient
+	case row.TLS:
+		return s.TLS
+	case row.Fresh:
+		return s.Workers // the floor keeps no tasks
+	}
+	return true
+}

@@ -1,0 +1,76 @@
+package main
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/switchyard-dev/switchyard/bench/internal/report"
+	"github.com/switchyard-dev/switchyard/bench/internal/scenario"
+	"github.com/switchyard-dev/switchyard/bench/internal/system"
+)
+
+// step is one measurement to make.
+type step struct {
+	row scenario.Row
+	sys system.System
+}
+
+func (s step) cell() report.Cell { return report.Cell{Row: s.row.Name, System: s.sys.Name} }
+
+// interleave repeats each row for all systems that it fits and that want takes.
+// Each round begins with another system.
+func interleave(rows []scenario.Row, systems []system.System, rounds int, want func(step) bool) (steps []step) {
+	for round := range rounds {
+		for _, row := range rows {
+			var turn []step
+			for _, sys := range systems {
+				if s := (step{row, sys}); row.Fits(sys) && want(s) {
+					turn = append(turn, s)
+				}
+			}
+			for i := range turn {
+				steps = append(steps, turn[(i+round)%len(turn)])
+			}
+		}
+	}
+	return steps
+}
+
+// chosenPlan is for rows or systems that were asked for by name.
+func chosenPlan(rows []scenario.Row, systems []system.System, rounds int) ([]step, error) {
+	steps := interleave(rows, systems, rounds, func(step) bool { return true })
+	if len(steps) == 0 {
+		return nil, errors.New("none of these systems can do any of these rows")
+	}
+	return steps, nil
+}
+
+// fullPlan has everything, the most important first, so that a budget cuts off the least.
+func fullPlan(systems []system.System, rounds int) []step {
+	targets := append(report.TargetCells(), report.Cell{Row: "add-64", System: system.Floor}, report.Cell{Row: "add-64", System: "asynq-valkey"})
+	steps := interleave(scenario.Rows(), systems, rounds, func(s step) bool { return s.row.Compares() && slices.Contains(targets, s.cell()) })
+	// once goes system by system, so that a server that is slow to start starts seldom.
+	once := func(take func(system.System) bool, names ...string) {
+		for _, sys := range systems {
+			for _, name := range names {
+				row, _ := scenario.Get(name) // a test checks that each row is in the plan
+				s := step{row, sys}
+				if take(sys) && row.Fits(sys) && !slices.ContainsFunc(steps, func(other step) bool { return other.cell() == s.cell() }) {
+					steps = append(steps, s)
+				}
+			}
+		}
+	}
+	own := func(s system.System) bool { return s.Name == system.Switchyard }
+	current := func(s system.System) bool { return s.Name != system.Before }
+	nearest := func(s system.System) bool { return own(s) || s.Name == system.Asynq }
+	peers := func(s system.System) bool { return s.Peer }
+	once(current, "add-1", "add-8", "add-64", "together", "add-1000")
+	once(own, "queues", "restart")
+	once(nearest, "tls", "open-loop", "add-shared", "drain", "drain-shared", "batch", "handler", "memory")
+	once(own, "more-queues")
+	once(peers, "open-loop", "handler", "batch", "drain", "slow")
+	once(peers, "add-shared", "drain-shared", "tls", "memory")
+	once(current, scenario.Names()...)
+	return steps
+}
