@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
-	"net/http"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -29,6 +28,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/link"
 	"github.com/switchyard-dev/switchyard/internal/logthrottle"
 	"github.com/switchyard-dev/switchyard/internal/node"
+	"github.com/switchyard-dev/switchyard/internal/plainhttp"
 	"github.com/switchyard-dev/switchyard/internal/port"
 	"github.com/switchyard-dev/switchyard/store"
 )
@@ -47,7 +47,7 @@ type Server struct {
 	health   *health.Server
 	grpc     *grpc.Server
 	link     *link.Server
-	http     *http.Server
+	http     *plainhttp.Server
 	tls      *tls.Config // nil when clients' connections are not encrypted
 	registry prometheus.Registerer
 	spans    *node.Spans // nil without tracing
@@ -202,17 +202,17 @@ func newServer(config Config, logger *slog.Logger, open opener) (_ *Server, err 
 		Frontend: s.frontend, Gate: gate, Logger: logger, Operators: s.registerOperators, Health: s.health,
 		Hosts: config.hosts(), TransferTimeout: config.Connections.TransferTimeout, ConsoleOnAdmin: config.Console.Shared,
 	}
-	s.grpc, s.link = gateway.NewGRPCServer(o), gateway.NewLinkServer(o)
 	if o.Console, err = s.newConsole(o); err != nil {
 		return nil, err
 	}
 	if s.http, err = gateway.NewHTTPServer(o, s.pages(o, registry)); err != nil {
 		return nil, err
 	}
-	s.http.Handler = gateway.WithGRPC(s.http.Handler, o)
 	if o.Console != nil {
 		s.http.RegisterOnShutdown(o.Console.Close)
 	}
+	// Nothing may fail after this, because the gRPC server has goroutines from the start.
+	s.grpc, s.link = gateway.NewGRPCServer(o), gateway.NewLinkServer(o)
 	s.look()
 	return s, nil
 }
@@ -250,6 +250,7 @@ func (s *Server) Close() error {
 	}
 	defer s.probes.close()
 	defer s.spans.Close()
+	s.grpc.Stop()
 	return errors.Join(closeAll(s.listeners), stopCore(s.core, s.config.ShutdownTimeout))
 }
 
@@ -273,6 +274,7 @@ func (s *Server) Run(ctx context.Context) error {
 	defer stopWatching()
 	ports, err := s.openPorts(memory)
 	if err != nil {
+		s.grpc.Stop()
 		return fmt.Errorf("server: %w", err)
 	}
 	if s.tokens != nil {

@@ -27,8 +27,8 @@ const grpcMedia = "application/grpc"
 // maxTrailerMessage limits the message of an error, which the trailers have twice. Go's proxies read 4 KiB of them.
 const maxTrailerMessage = 600
 
-// WithGRPC returns a handler that serves gRPC calls over HTTP/1.1, with the guards of NewGRPCServer, and leaves the rest to next.
-func WithGRPC(next http.Handler, o Options) http.Handler {
+// withGRPC returns a handler that serves gRPC calls over HTTP/1.1, with the guards of NewGRPCServer, and leaves the rest to next.
+func withGRPC(next http.Handler, o Options) http.Handler {
 	s := &http1Server{methods: map[string]http1Method{}, interceptors: streamInterceptors(o), drain: int64(receiveBytes(o.Frontend.Limits()))}
 	registerAll(meteredServer{s}, o)
 	calls := guardBrowsers(s, o)

@@ -25,6 +25,7 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/budget/weigh"
 	"github.com/switchyard-dev/switchyard/internal/input"
+	"github.com/switchyard-dev/switchyard/internal/plainhttp"
 	"github.com/switchyard-dev/switchyard/internal/port"
 	"github.com/switchyard-dev/switchyard/internal/redact"
 	"github.com/switchyard-dev/switchyard/internal/safejson"
@@ -40,8 +41,8 @@ const (
 // process read, so a second node must not set it again.
 var useStrictQuery = sync.OnceFunc(func() { runtime.NewServeMux(runtime.SetQueryParameterParser(strictQuery{})) })
 
-// NewHTTPServer returns a server for the JSON API, the console, and the pages that mux already has.
-func NewHTTPServer(o Options, mux *http.ServeMux) (*http.Server, error) {
+// NewHTTPServer returns a server for the JSON API, gRPC over HTTP/1.1, the console, and the pages that mux already has.
+func NewHTTPServer(o Options, mux *http.ServeMux) (*plainhttp.Server, error) {
 	useStrictQuery()
 	routes := runtime.NewServeMux(
 		runtime.WithMarshalerOption(runtime.MIMEWildcard, jsonMarshaler{}),
@@ -76,8 +77,8 @@ func NewHTTPServer(o Options, mux *http.ServeMux) (*http.Server, error) {
 	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
 		writeRoutingError(w, r, o.Logger, http.StatusNotFound)
 	})
-	return &http.Server{
-		Handler:           guardBrowsers(withConsole(withDirect(mux, calls), o), o),
+	return plainhttp.New(&http.Server{
+		Handler:           withGRPC(guardBrowsers(withConsole(withDirect(mux, calls), o), o), o),
 		ConnContext:       withOrigin,
 		ReadHeaderTimeout: httpHeaderTimeout,
 		ReadTimeout:       o.TransferTimeout,
@@ -89,7 +90,7 @@ func NewHTTPServer(o Options, mux *http.ServeMux) (*http.Server, error) {
 				p.SetHTTPState(state)
 			}
 		},
-	}, nil
+	}, calls.plainKind), nil
 }
 
 // apiHandler serves the JSON API.

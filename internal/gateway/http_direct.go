@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/plainhttp"
 	"github.com/switchyard-dev/switchyard/internal/taskjson"
 )
 
@@ -78,6 +79,25 @@ func queueAction(r *http.Request) (namespace, queue, action string) {
 		return "", "", ""
 	}
 	return namespace, queue, action
+}
+
+// plainKind lets package plainhttp serve all that producers and workers usually send.
+func (h *apiHandler) plainKind(r *http.Request) plainhttp.Kind {
+	// The console and gRPC write their responses in pieces.
+	if OriginOf(r.Context()).Listener.Console || strings.HasPrefix(r.Header.Get("Content-Type"), grpcMedia) {
+		return plainhttp.Other
+	}
+	_, _, action := queueAction(r)
+	if limit, _ := bodyLimit(action == "tasks:poll", &h.limits); r.ContentLength > limit {
+		return plainhttp.Other
+	}
+	switch action {
+	case "tasks:poll":
+		return plainhttp.Waiting
+	case "tasks:add", "tasks:complete", "tasks:extend", "tasks:fail", "tasks:release":
+		return plainhttp.Brief
+	}
+	return plainhttp.Other
 }
 
 func isPrintable(s string) bool {

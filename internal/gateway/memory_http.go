@@ -24,14 +24,8 @@ import (
 
 // admitBody reads the body of a request if there is room for it, and holds the memory that its call needs.
 func admitBody(w http.ResponseWriter, r *http.Request, limits *api.Limits) (body []byte, work budget.Hold, err error) {
-	// Bytes in JSON are base64, 4 for 3.
-	most := limits.RequestBytes
-	limit := int64(most)/3*4 + 64<<10
 	m := methodAt(r)
-	if m.Is(method.Poll) {
-		most = pollBytes(limits)
-		limit = int64(most)
-	}
+	limit, most := bodyLimit(m.Is(method.Poll), limits)
 	account, source := OriginOf(r.Context()).Account, http.MaxBytesReader(w, r.Body, limit)
 	refuse := func(err error) ([]byte, budget.Hold, error) {
 		// Many clients read the response only after they have sent the whole request.
@@ -67,6 +61,15 @@ func admitBody(w http.ResponseWriter, r *http.Request, limits *api.Limits) (body
 	}
 	work, err = admitWork(account, weigh.JSON(body, limits), jsonResponseCopies*m.ResponseBytes(limits))
 	return body, work, err
+}
+
+// bodyLimit returns the size of the largest body, and the limit that an error names.
+func bodyLimit(poll bool, limits *api.Limits) (limit int64, most int) {
+	if poll {
+		return int64(pollBytes(limits)), pollBytes(limits)
+	}
+	// Bytes in JSON are base64, 4 for 3.
+	return int64(limits.RequestBytes)/3*4 + 64<<10, limits.RequestBytes
 }
 
 // keepHeaders ends the transfer of a request that has arrived whole, so that a long call is not taken for a slow client.

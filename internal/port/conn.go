@@ -111,7 +111,9 @@ func (c *Conn) Read(p []byte) (int, error) {
 func (c *Conn) read(p []byte) (int, error) {
 	if len(c.first) > 0 {
 		n := copy(p, c.first)
-		c.first = c.first[n:]
+		if c.first = c.first[n:]; len(c.first) == 0 {
+			c.first = nil // An idle connection would keep the whole of it.
+		}
 		return n, nil
 	}
 	_ = c.Pause() // The read fails too.
@@ -136,6 +138,12 @@ func (c *Conn) readPart(p []byte, take func([]byte) int) (int, error) {
 	}
 	return end, err
 }
+
+// Unread makes the next reads return p, which is what was read last. No read may be in progress.
+func (c *Conn) Unread(p []byte) { c.first = slices.Concat(p, c.first) }
+
+// ReturnToHTTP1 lets Port.HTTP1 accept a hijacked connection again, or closes it if the port is closed.
+func (c *Conn) ReturnToHTTP1() { c.port.http1.hand(c) }
 
 // Pause holds back a client that causes too many refusals. What it sends meanwhile stays in the
 // kernel, and TCP stops it from sending more. It returns an error if the connection is closed.

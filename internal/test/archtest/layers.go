@@ -66,6 +66,8 @@ var Switchyard = Rules{
 
 		// Connections of clients: TLS, limits, and which protocol each speaks.
 		"internal/port": 2,
+		// HTTP/1.1 for busy connections.
+		"internal/plainhttp": 3,
 		// The memory that clients can make a node use.
 		"internal/budget": 1,
 
