@@ -49,6 +49,10 @@ const (
 	// MinUnauthenticated is how many connections without a credential a port allows, however small its budget is.
 	MinUnauthenticated = 512
 
+	// streamWorkers are goroutines that keep their stacks from one call to the next. While they are all busy, such as with polls,
+	// further calls get a new goroutine each.
+	streamWorkers = 64
+
 	// clientReadBuffer is small, because each of thousands of connections keeps one outside the budget. It holds a TLS record.
 	clientReadBuffer = 16 << 10
 )
@@ -66,6 +70,7 @@ func NewGRPCServer(o Options) *grpc.Server {
 		grpc.ForceServerCodecV2(newCodec()),
 		grpc.MaxSendMsgSize(math.MaxInt32),
 		grpc.MaxConcurrentStreams(maxStreams),
+		grpc.NumStreamWorkers(streamWorkers),
 		grpc.MaxHeaderListSize(maxHeaderList),
 		grpc.ConnectionTimeout(HelloTimeout),
 		// A worker's machine that vanished is found out, and its polls end.

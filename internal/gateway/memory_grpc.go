@@ -19,6 +19,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/budget"
 	"github.com/switchyard-dev/switchyard/internal/method"
 	"github.com/switchyard-dev/switchyard/internal/port"
+	"github.com/switchyard-dev/switchyard/internal/stack"
 )
 
 // gRPC buffers a whole request before it shows it to anybody, and queues responses without a limit. So the server reads requests
@@ -62,6 +63,7 @@ func (s meteredServer) RegisterService(desc *grpc.ServiceDesc, impl any) {
 
 func meterUnary(handler grpc.MethodHandler) grpc.StreamHandler {
 	return func(srv any, stream grpc.ServerStream) error {
+		stack.Grow()
 		ctx := stream.Context()
 		resp, err := handler(srv, ctx, func(in any) error { return receive(stream, in.(*received)) }, nil)
 		if err != nil {
