@@ -30,7 +30,7 @@ type rows struct {
 func (e *Engine) openRows(dir string) (*rows, error) {
 	r := &rows{dir: dir, gone: make(chan struct{})}
 	var err error
-	r.db, err = pebble.Open(dir, e.pebbleOptions(compactionFS{e.fs, e.room}, r))
+	r.db, err = openPebble(dir, e.pebbleOptions(compactionFS{e.fs, e.room}, r))
 	if err != nil {
 		return nil, &shard.Error{Code: shard.StoreFailed, Reason: "the rows in " + dir + " cannot be opened", Err: rowsDamage(e.fs, dir, err)}
 	}

@@ -1,0 +1,29 @@
+package raftengine
+
+import (
+	"strings"
+
+	"github.com/cockroachdb/pebble/v2"
+)
+
+// emptyPebbleLog is the size of a write-ahead log of Pebble that was closed without a record.
+const emptyPebbleLog = 11
+
+// openPebble is pebble.Open in a time that does not depend on the number of rows.
+//
+// Pebble leaves an empty write-ahead log even though that is disabled. When it finds one, it flushes, which begins any
+// compaction that is due, and then waits for that to end. After a crash under load, this takes seconds.
+func openPebble(dir string, o *pebble.Options) (*pebble.DB, error) {
+	// An error here only makes the start slower, or else Pebble meets it too.
+	names, _ := o.FS.List(dir)
+	for _, name := range names {
+		if !strings.HasSuffix(name, ".log") {
+			continue
+		}
+		path := o.FS.PathJoin(dir, name)
+		if info, err := o.FS.Stat(path); err == nil && info.Size() <= emptyPebbleLog {
+			_ = o.FS.Remove(path)
+		}
+	}
+	return pebble.Open(dir, o)
+}
