@@ -82,6 +82,10 @@ func listQueues(ctx context.Context, a *cli.App, conn *cli.Conn) error {
 		if token = resp.GetNextPageToken(); token == "" {
 			break
 		}
+		// A long list is aligned page by page, so that it begins at once.
+		if err := t.Flush(); err != nil {
+			return err
+		}
 	}
 	if a.JSON() {
 		return array.Close()
