@@ -142,6 +142,9 @@ type MatchingConfig struct {
 	IdleTime time.Duration `yaml:"idle_time"`
 	// MaxPartitions is the maximum number of partitions in memory.
 	MaxPartitions int `yaml:"max_partitions"`
+	// MemoryBytes is the memory of all partitions, beyond which those that are
+	// not in use are unloaded early.
+	MemoryBytes int64 `yaml:"memory_bytes"`
 	// MetricQueues is the number of queues that have counters and histograms of
 	// their own: the busiest ones. The others are summed up.
 	MetricQueues int `yaml:"metric_queues"`
@@ -215,6 +218,7 @@ func DefaultConfig() Config {
 			Spread:        SpreadConfig{Size: routing.DefaultBatchSize},
 			IdleTime:      5 * time.Minute,
 			MaxPartitions: 100_000,
+			MemoryBytes:   256 << 20,
 			MetricQueues:  1000,
 			HistoryQueues: 10_000,
 			Leases:        100_000,
@@ -316,6 +320,7 @@ func (c Config) validateRanges() error {
 		between("matching.idle_time", c.Matching.IdleTime, time.Second, 24*time.Hour),
 		between("matching.partitions", c.Matching.Partitions, 0, routing.MaxPartitions),
 		between("matching.max_partitions", c.Matching.MaxPartitions, 1, 10_000_000),
+		between("matching.memory_bytes", c.Matching.MemoryBytes, 1<<20, 1<<40),
 		between("matching.metric_queues", c.Matching.MetricQueues, 0, 1_000_000),
 		between("matching.metric_backlogs", c.Matching.MetricBacklogs, 0, 1_000_000),
 		between("matching.history_queues", c.Matching.HistoryQueues, 0, 200_000),

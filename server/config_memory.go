@@ -34,6 +34,7 @@ func (c *Config) fitMemory(limit int64) {
 	shrink(&c.Storage.InFlightBytes, limit, 32<<20)
 	shrink(&c.Storage.BlockCacheBytes, limit, 4<<20)
 	shrink(&c.Storage.MemtableBytes, limit, 4<<20)
+	shrink(&c.Matching.MemoryBytes, limit, 16<<20)
 	shrink(&c.Matching.WindowBytes, limit, 2<<20)
 	shrink(&c.Matching.PendingBytes, limit, 4<<20)
 }

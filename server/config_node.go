@@ -31,6 +31,7 @@ func (c Config) nodeOptions() (o node.Options, err error) {
 			Partitions:     c.Matching.Partitions,
 			IdleTime:       c.Matching.IdleTime,
 			MaxPartitions:  c.Matching.MaxPartitions,
+			MemoryBytes:    c.Matching.MemoryBytes,
 			Limits: partition.Limits{
 				Leases:        c.Matching.Leases,
 				Keys:          c.Matching.Keys,

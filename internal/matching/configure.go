@@ -18,6 +18,7 @@ func (e *Engine) ConfigurePartition(ctx context.Context, req *v1.ConfigurePartit
 		return nil, err
 	}
 	e.Panics.Forget(id) // An operator is attending to the queue.
+	e.RowChanged()      // before Present, so that a partition that is not found there reads the row
 	var owners []*runner.Runner
 	if r := e.Present(id); r != nil {
 		owners = append(owners, r)

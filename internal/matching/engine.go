@@ -12,6 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/diagnose/depth"
 	"github.com/switchyard-dev/switchyard/internal/diagnose/explain"
 	"github.com/switchyard-dev/switchyard/internal/diagnose/trend"
 	"github.com/switchyard-dev/switchyard/internal/feature"
@@ -86,6 +87,8 @@ type Options struct {
 	IdleTime time.Duration
 	// MaxPartitions is the most partitions in memory. Default 100,000.
 	MaxPartitions int
+	// MemoryBytes is the memory of all partitions, beyond which those that are not in use are unloaded. Default 256 MiB.
+	MemoryBytes int64
 	// Level is the feature level whose rows the partitions may write; nil for the newest.
 	Level *feature.Gate
 	// Limits of each partition.
@@ -98,6 +101,7 @@ func (o Options) withDefaults() Options {
 	o.IdleTime, o.RefreshTime = positive(o.IdleTime, 5*time.Minute), positive(o.RefreshTime, time.Minute)
 	o.OwnershipDelay = positive(o.OwnershipDelay, 500*time.Millisecond)
 	o.MaxPartitions = cmp.Or(max(o.MaxPartitions, 0), 100_000)
+	o.MemoryBytes = cmp.Or(max(o.MemoryBytes, 0), 256<<20)
 	o.Partitions = cmp.Or(o.Partitions, routing.DefaultPartitions)
 	o.MetricQueues, o.MetricBacklogs = max(cmp.Or(o.MetricQueues, 1000), 0), max(cmp.Or(o.MetricBacklogs, 20_000), 0)
 	o.Limits, o.Forwarding = o.Limits.WithDefaults(), o.Forwarding.WithDefaults()
@@ -138,6 +142,7 @@ type Engine struct {
 	options   Options
 	polls     pollTable
 	scaler    *scaler.Service
+	depths    *depth.Monitor
 	trends    *trend.Recorder
 	fireDelay prometheus.Histogram
 	noRoom    prometheus.Counter
@@ -164,7 +169,7 @@ func New(o Options) (*Engine, error) {
 	}
 	e.Explainer = explain.New(e.Inspector())
 	e.wire()
-	depths := e.observe()
+	e.depths = e.observe()
 	for _, c := range e.Collectors {
 		if o.Registerer == nil {
 			break
@@ -174,7 +179,7 @@ func New(o Options) (*Engine, error) {
 		}
 	}
 	e.Start()
-	e.Background(depths.Run)
+	e.Background(e.depths.Run)
 	e.Background(e.trends.Run)
 	return e, nil
 }
@@ -191,7 +196,7 @@ func (e *Engine) wire() {
 	env.NewHost = func(r *runner.Runner) runner.Host { return &host{Runner: r, e: e} }
 	e.Table = owner.New(env, owner.Options{
 		Owns: o.Owns, OwnershipDelay: o.OwnershipDelay, IdleTime: o.IdleTime, RefreshTime: o.RefreshTime,
-		MaxPartitions: o.MaxPartitions, NoForceLoad: o.NoForceLoad, Maintain: e.maintain, Disowned: e.DropNotOwned,
+		MaxPartitions: o.MaxPartitions, MemoryBytes: o.MemoryBytes, NoForceLoad: o.NoForceLoad, Maintain: e.maintain, Disowned: e.DropNotOwned,
 	})
 	n.Owner = e.Table
 
@@ -210,6 +215,13 @@ func (e *Engine) wire() {
 	e.homeService = homes.New(e.Table, e.addTo)
 	e.limitService = limits.New(e.Table)
 	e.scaler = scaler.New(n, scaler.Options{Scaling: o.Scaling, Partitions: o.Partitions, DropStored: e.dropStored})
+}
+
+// OwnershipChanged reports that Options.Owns may answer differently now, or that the store has been restored.
+func (e *Engine) OwnershipChanged() {
+	e.RowChanged()
+	e.depths.Recount()
+	e.Table.OwnershipChanged()
 }
 
 // Stop ends waiting polls, refuses new calls, finishes the writes in progress and unloads all partitions. Leases stay in

@@ -14,10 +14,10 @@ const FunctionPrefix = "matching."
 
 // RegisterFunctions adds the functions that queues need to a store's registry.
 func RegisterFunctions(reg *storage.Registry) {
-	queues.RegisterFunctions(reg)
-	depth.RegisterFunctions(reg)
+	written := depth.RegisterFunctions(reg)
+	queues.RegisterFunctions(reg, written)
 	alarm.RegisterFunctions(reg)
-	fence.Register(reg)
+	fence.Register(reg, written)
 	reg.RegisterRead(fnCheck, func(v *storage.View, args []byte) ([]byte, error) { return repair.ReadPage(v, args) })
 }
 

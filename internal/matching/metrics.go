@@ -35,6 +35,8 @@ var statNames = [partition.NumStats]string{
 func (e *Engine) observe() *depth.Monitor {
 	n := e.Node
 	n.Activity = job.Metric(n, activity.New(activity.Options{Queues: e.options.MetricQueues, Events: statNames, Now: n.Monotonic, Hidden: e.scaler.Hide}))
+	job.Metric(n, prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "switchyard_matching_loaded_bytes",
+		Help: "Estimated memory of the partitions in memory."}, func() float64 { return float64(n.Activity.Bytes()) }))
 	e.trends = job.Metric(n, e.newRecorder())
 	e.fireDelay = job.Metric(n, prometheus.NewHistogram(prometheus.HistogramOpts{Name: "switchyard_matching_schedule_delay_seconds",
 		Help: "How late schedules fire, beyond their jitter.", Buckets: prometheus.ExponentialBuckets(0.01, 4, 9)}))

@@ -3,7 +3,6 @@ package matching
 import (
 	"cmp"
 	"context"
-	"iter"
 	"maps"
 	"math"
 	"slices"
@@ -93,7 +92,7 @@ func (h *host) report(c *partition.Partition, leaving bool) {
 	released := events[partition.StatSnoozed] + events[partition.StatReleased]
 	r.Released, a.released = released-a.released, released
 	if r.Added+r.Completed+r.Failed+r.Released > 0 || r.LeaseSeconds > 0 || len(r.Workers) > 0 || r.Silent != nil || r.Throttled > 0 {
-		h.e.trends.Add(r)
+		h.e.trends.Add(r, leaving)
 	}
 }
 
@@ -118,17 +117,25 @@ func workersProto(w partition.Workers) *v1.QueueActivity {
 }
 
 // tasksCounted passes a count of all queues on to the recorder.
-func (e *Engine) tasksCounted(began time.Time, all iter.Seq[depth.Count]) {
-	e.trends.Counted(began, func(yield func(trend.Name, trend.Count) bool) {
-		for c := range all {
-			count := trend.Count{Ready: c.Ready, Leased: int32(min(c.Leased, math.MaxInt32)), Age: c.Age, Paused: c.Paused, RateLimit: c.RateLimit, Concurrency: c.Concurrency}
-			count.Held, count.Delayed, count.Dead = c.Held > 0, c.Delayed > 0, c.Dead > 0
-			count.DeadLetters = c.DeadLetters
-			if !yield(trend.Name{Namespace: c.Namespace, Queue: c.Queue}, count) {
+func (e *Engine) tasksCounted(counts depth.Counts) {
+	of := func(name trend.Name) (trend.Count, bool) {
+		c, ok := counts.Of(name.Namespace, name.Queue)
+		return trendCount(c), ok
+	}
+	e.trends.Counted(counts.Began, of, func(yield func(trend.Name, trend.Count) bool) {
+		for c := range counts.All() {
+			if !yield(trend.Name{Namespace: c.Namespace, Queue: c.Queue}, trendCount(c)) {
 				return
 			}
 		}
 	})
+}
+
+func trendCount(c depth.Count) trend.Count {
+	return trend.Count{
+		Ready: c.Ready, Leased: int32(min(c.Leased, math.MaxInt32)), Age: c.Age, Paused: c.Paused, RateLimit: c.RateLimit, Concurrency: c.Concurrency,
+		Held: c.Held > 0, Delayed: c.Delayed > 0, Dead: c.Dead > 0, DeadLetters: c.DeadLetters,
+	}
 }
 
 func (e *Engine) ReportActivity(ctx context.Context, req *v1.ReportActivityRequest) (*v1.ReportActivityResponse, error) {

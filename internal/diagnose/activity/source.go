@@ -2,11 +2,12 @@ package activity
 
 import (
 	"sync"
+	"sync/atomic"
 
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
 )
 
-// Source reports what one partition does. Only Polled may be called from other goroutines than the partition's.
+// Source reports what one partition does. Only Polled and Bytes may be called from other goroutines than the partition's.
 type Source struct {
 	q *queue
 	// What the queue has been told.
@@ -14,6 +15,7 @@ type Source struct {
 	polls   int
 	limited bool
 	working bool
+	bytes   atomic.Int64
 }
 
 // Enter returns the source of a partition that was loaded. Call its Leave at the end.
@@ -28,14 +30,31 @@ func (t *Table) Enter(name Name) Source {
 // Leave takes the partition's share out of the gauges.
 func (s *Source) Leave() {
 	s.set(0, false, false)
+	s.setBytes(0)
 	s.q.table.mu.Lock()
 	defer s.q.table.mu.Unlock()
-	s.q.partitions--
+	if s.q.partitions--; s.q.partitions == 0 && s.q.own.Load() == nil {
+		delete(s.q.table.queues, s.q.name)
+	}
+}
+
+// Bytes returns the estimated memory of the partition.
+func (s *Source) Bytes() int64 { return s.bytes.Load() }
+
+// Bytes returns the estimated memory of all partitions.
+func (t *Table) Bytes() int64 { return t.bytes.Load() }
+
+func (s *Source) setBytes(n int64) {
+	// Whole KiB spare most turns the counter that all partitions share.
+	if n &^= 1<<10 - 1; n != s.bytes.Load() {
+		s.q.table.bytes.Add(n - s.bytes.Swap(n))
+	}
 }
 
 // Update reports what has changed since the last call, and empties the partition's measures.
 func (s *Source) Update(now *partition.Observation) {
 	s.set(now.Polls, now.RateLimited, now.Working)
+	s.setBytes(now.Bytes)
 	// Each measure comes with an event, so turns without one take no lock.
 	if *now.Events == s.events {
 		return

@@ -49,6 +49,7 @@ type Table struct {
 	o     Options
 	other series
 	room  atomic.Int64 // how many more queues can be shown; changed under mu
+	bytes atomic.Int64 // of all partitions
 
 	mu       sync.Mutex
 	queues   map[Name]*queue // those that are shown or have partitions here

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
 
@@ -42,18 +43,35 @@ func appendLimits(b []byte, c *v1.QueueConfig) []byte {
 
 func readLimits(r *rows.Reader) Limits { return Limits{math.Float64frombits(r.U64()), int32(r.U32())} }
 
-// counts returns all queues that exist, in no order.
-func (c *census) counts(began time.Time) iter.Seq[Count] {
+// Counts are the queues that a measurement has found. They are valid only during the call that gets them.
+type Counts struct {
+	// Began is when the measurement began.
+	Began  time.Time
+	census *census
+}
+
+// All returns all queues that exist, in no order.
+func (c Counts) All() iter.Seq[Count] {
 	return func(yield func(Count) bool) {
-		for _, q := range c.queues {
-			n := Count{Namespace: q.namespace, Queue: q.name, Ready: q.ready, Leased: q.leased, Held: q.held, Delayed: q.delayed + q.retrying, Dead: q.dead, Paused: q.paused, Limits: q.limits}
-			n.DeadLetters = q.use.OnlyLetters()
-			if q.oldest != 0 {
-				n.Age = time.Duration(max(began.UnixNano()-q.oldest, 0))
-			}
-			if q.exists && !yield(n) {
+		for q := range c.census.all() {
+			if q.exists && !yield(c.count(q)) {
 				return
 			}
 		}
 	}
+}
+
+// Of returns one queue, if it exists.
+func (c Counts) Of(namespace, name string) (Count, bool) {
+	q := c.census.get(keyOf(routing.Root(namespace, name)))
+	return c.count(&q), q.exists
+}
+
+func (c Counts) count(q *queue) Count {
+	n := Count{Namespace: q.namespace, Queue: q.name, Ready: q.ready, Leased: q.leased, Held: q.held, Delayed: q.delayed + q.retrying, Dead: q.dead, Paused: q.paused, Limits: q.limits}
+	n.DeadLetters = q.use.OnlyLetters()
+	if q.oldest != 0 {
+		n.Age = time.Duration(max(c.Began.UnixNano()-q.oldest, 0))
+	}
+	return n
 }

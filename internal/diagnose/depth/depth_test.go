@@ -49,8 +49,8 @@ func TestRead_pages_of_any_size_have_all_queues_once(t *testing.T) {
 		require.Len(t, c.queues, 150)
 		for i := range 150 {
 			name := fmt.Sprintf("q%03d", i)
-			require.Equal(t, &queue{namespace: "n", name: name, exists: true, paused: i%2 == 0, dead: int64(i) + 1,
-				polled: 1, known: 1, withTasks: 2, withIDs: 2, limits: Limits{-1, -1}}, c.queues["n\x00"+name])
+			require.Equal(t, queue{namespace: "n", name: name, exists: true, paused: i%2 == 0, dead: int64(i) + 1,
+				polled: 1, known: 1, withTasks: 2, withIDs: 2, limits: Limits{-1, -1}}, c.get("n\x00"+name))
 		}
 	}
 }
@@ -83,7 +83,7 @@ func TestSummary_shows_the_queues_with_the_most_tasks_and_sums_up_the_others(t *
 			{name: "paused", exists: true, paused: true, ready: 1, oldest: 5},
 			{name: "deleted", ready: 1000, oldest: 1},
 		} {
-			*c.of("n", q.name) = q
+			c.put("n\x00"+q.name, &q)
 		}
 		return c
 	}
@@ -94,7 +94,7 @@ func TestSummary_shows_the_queues_with_the_most_tasks_and_sums_up_the_others(t *
 		return names
 	}
 	s := all().summary(2)
-	require.Equal(t, []string{"most", "some"}, names(s))
+	require.ElementsMatch(t, []string{"most", "some"}, names(s))
 	require.Equal(t, 2, s.left)
 	require.Equal(t, queue{namespace: OtherQueues, name: OtherQueues, ready: 2, delayed: 1, oldest: 10}, s.others)
 	s = all().summary(0)
@@ -105,4 +105,41 @@ func TestSummary_shows_the_queues_with_the_most_tasks_and_sums_up_the_others(t *
 	require.Zero(t, s.left)
 	s = (&census{}).summary(5)
 	require.Empty(t, s.queues)
+}
+
+func TestJournal_names_what_was_written_or_says_that_it_cannot(t *testing.T) {
+	j := newJournal()
+	since := func(c cursor) (keys []string, complete bool) {
+		result, err := j.changes(c.append([]byte{readVersion}))
+		require.NoError(t, err)
+		r := rows.Reader{Rest: result[17:]}
+		for complete = r.Byte() == 1; len(r.Rest) > 0; {
+			keys = append(keys, string(r.Bytes(int(r.U16()))))
+		}
+		return keys, complete
+	}
+	j.note([]byte("early"))
+	start := j.last
+	for i := range 2*journalKeys - 1 {
+		j.note(fmt.Append(nil, i))
+	}
+	keys, complete := since(start)
+	require.True(t, complete)
+	require.Len(t, keys, 2*journalKeys-1)
+
+	recent := j.last
+	j.note([]byte("late"))
+	j.note([]byte("late"))
+	keys, complete = since(recent)
+	require.True(t, complete)
+	require.Equal(t, []string{"late"}, keys)
+	_, complete = since(start)
+	require.False(t, complete, "too long ago")
+	_, complete = since(cursor{recent.journal + 1, recent.write})
+	require.False(t, complete, "another member")
+}
+
+func TestCensus_keeps_every_field_of_a_queue(t *testing.T) {
+	q := queue{"n", "q", true, true, 1, 2, 3, 4, 5, 6, 1 << 62, -8, 9, 10, 11, 12, rows.Use{Letters: true, Worked: true}, Limits{0.5, 0}}
+	require.Equal(t, q, unpack("n\x00q", q.pack()))
 }

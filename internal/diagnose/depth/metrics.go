@@ -58,8 +58,8 @@ func (m *Monitor) Collect(ch chan<- prometheus.Metric) {
 			gauge(pausedOf, 1, q.namespace, q.name)
 		}
 	}
-	for i := range last.queues {
-		show(&last.queues[i])
+	for _, q := range last.queues {
+		show(q)
 	}
 	if last.left > 0 {
 		show(&last.others)

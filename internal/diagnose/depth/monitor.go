@@ -2,7 +2,6 @@ package depth
 
 import (
 	"context"
-	"iter"
 	"log/slog"
 	"sync/atomic"
 	"time"
@@ -25,12 +24,14 @@ type Options struct {
 	// Reclaim is called with the last partition of each queue whose row does not seem to know it. Buckets are read at
 	// different times, so it has to look again. Required.
 	Reclaim func(context.Context, []routing.Partition)
-	// Counted is called after each measurement, with when it began and all queues. Optional.
-	Counted func(time.Time, iter.Seq[Count])
+	// Counted is called after each measurement. Optional.
+	Counted func(Counts)
 	// Queues is how many queues with tasks are shown by name. The others, those with the fewest tasks, are summed up.
 	Queues int
 	// Pause is about the time between two measurements, shorter at first. Default 30 seconds.
 	Pause time.Duration
+	// Many is the number of queues from which on only those that have changed are read. Default 2000.
+	Many int
 	// Logger; default slog.Default().
 	Logger *slog.Logger
 }
@@ -41,6 +42,14 @@ type Monitor struct {
 	o Options
 	// last is the last measurement, or nil if there is none or another node measures.
 	last atomic.Pointer[measurement]
+	// recount says that the next measurement must read everything.
+	recount atomic.Bool
+
+	// These belong to Run. census is nil unless there are many queues, and countedAt is when all of them were last read.
+	census    *census
+	countedAt time.Time
+	journals  map[string]followed // by replica set
+	unpaid    int                 // the cost since the last pause
 }
 
 type measurement struct {
@@ -53,16 +62,22 @@ func New(o Options) *Monitor {
 	if o.Pause <= 0 {
 		o.Pause = 30 * time.Second
 	}
+	if o.Many <= 0 {
+		o.Many = manyQueues
+	}
 	if o.Logger == nil {
 		o.Logger = slog.Default()
 	}
 	return &Monitor{o: o}
 }
 
+// Recount says that the store may have rows that no node has written.
+func (m *Monitor) Recount() { m.recount.Store(true) }
+
 const (
 	// costPerSecond bounds the work: with more queues, a measurement takes longer, but not more of the processor. The
 	// unit is a row that is read.
-	costPerSecond = 20_000
+	costPerSecond = 100_000
 	// costOfBucket is what a bucket costs besides its rows.
 	costOfBucket = 10
 	// costOfPage bounds the work of one call.
@@ -81,23 +96,12 @@ func (m *Monitor) Run(ctx context.Context) {
 	for ctx.Err() == nil {
 		if !m.o.Chosen() {
 			m.last.Store(nil)
+			m.census = nil
 			pause.Reset()
 			pace.Sleep(ctx, first)
 			continue
 		}
-		began := time.Now()
-		if c, err := m.measure(ctx, began); err == nil {
-			if ids := c.stranded(); len(ids) > 0 {
-				m.o.Reclaim(ctx, ids)
-			}
-			m.last.Store(&measurement{c.summary(m.o.Queues), began})
-			if m.o.Counted != nil {
-				m.o.Counted(began, c.counts(began))
-			}
-			if len(c.ownerless) > 0 {
-				m.o.Load(ctx, c.ownerless)
-			}
-		} else if ctx.Err() == nil {
+		if err := m.Measure(ctx); err != nil && ctx.Err() == nil {
 			// The last measurement stays, and the metrics show that it is old.
 			m.o.Logger.Debug("cannot count the tasks of all queues", "err", err)
 			// The missing buckets may come back from a backup, which should be noticed soon.
@@ -121,30 +125,68 @@ func (m *Monitor) endOf(pause time.Duration) time.Time {
 	return now.Add(pause)
 }
 
-// measure reads all buckets.
-func (m *Monitor) measure(ctx context.Context, now time.Time) (*census, error) {
-	c := &census{}
-	cost := 0
+// Measure makes one measurement. It must not be called while another one is under way.
+func (m *Monitor) Measure(ctx context.Context) error {
+	began := time.Now()
+	c, err := m.update(ctx, began)
+	if err != nil {
+		return err
+	}
+	if len(c.queues) >= m.o.Many {
+		m.census = c
+	}
+	if last := m.last.Load(); last != nil && !c.changed {
+		m.last.Store(&measurement{last.summary, began})
+	} else {
+		m.last.Store(&measurement{c.summary(m.o.Queues), began})
+	}
+	if m.o.Counted != nil {
+		m.o.Counted(Counts{began, c})
+	}
+	if len(c.ownerless) > 0 {
+		m.o.Load(ctx, c.ownerless)
+	}
+	return nil
+}
+
+// update returns the last census with what has changed since, or a new one.
+func (m *Monitor) update(ctx context.Context, now time.Time) (*census, error) {
+	c := m.census
+	m.census = nil // After an error it is incomplete.
+	// This comes before any row is read, so that the next call names all writes that the reads may miss.
+	keys, known := m.changed(ctx)
+	if recount := m.recount.Swap(false); c != nil && known && !recount && now.Sub(m.countedAt) < recountEvery {
+		if ok, err := m.follow(ctx, c, keys, now); ok || err != nil {
+			return c, err
+		}
+	}
+	c, m.countedAt = &census{changed: true}, now
 	for b := shard.BucketID(1); b <= shard.BucketID(m.o.Router.BucketCount()); b++ {
-		cost += costOfBucket
-		for start := []byte(nil); ; {
+		for start, first := []byte(nil), true; first || len(start) > 0; first = false {
+			var err error
 			// A replica may be a moment behind, but it does not have to ask the others whether it is the master.
-			result, err := m.o.Router.Call(ctx, b, router.CallRE, fnRead, readArgs(now.UnixNano(), costOfPage, start))
-			if err != nil {
+			if start, err = m.page(ctx, c, b, router.CallRE, readArgs(now.UnixNano(), costOfPage, start), costOfBucket); err != nil {
 				return nil, err
-			}
-			more, next, err := c.page(result)
-			if err != nil {
-				return nil, err
-			}
-			if cost += more; cost >= costOfTurn {
-				pace.Sleep(ctx, time.Duration(cost)*time.Second/costPerSecond)
-				cost = 0
-			}
-			if start = next; len(start) == 0 {
-				break
 			}
 		}
 	}
+	if ids := c.stranded(); len(ids) > 0 {
+		m.o.Reclaim(ctx, ids)
+		m.Recount() // to see whether that has worked
+	}
 	return c, ctx.Err()
+}
+
+// page adds a page to a census, and returns where the next one begins. cost is that of the call without its rows.
+func (m *Monitor) page(ctx context.Context, c *census, b shard.BucketID, mode router.Mode, args []byte, cost int) (next []byte, err error) {
+	result, err := m.o.Router.Call(ctx, b, mode, fnRead, args)
+	if err != nil {
+		return nil, err
+	}
+	rows, next, err := c.page(result)
+	if m.unpaid += cost + rows; m.unpaid >= costOfTurn {
+		pace.Sleep(ctx, time.Duration(m.unpaid)*time.Second/costPerSecond)
+		m.unpaid = 0
+	}
+	return next, err
 }

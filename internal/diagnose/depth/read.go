@@ -2,6 +2,7 @@ package depth
 
 import (
 	"encoding/binary"
+	"slices"
 	"time"
 
 	"github.com/switchyard-dev/switchyard/internal/matching/queues"
@@ -15,18 +16,19 @@ import (
 //	arguments   version 1 | wall clock in unix nanoseconds 8 | highest cost 4 | start
 //	result      version 1 | cost 4 | length of next 2 | next | items
 //	item        length of key 2 | key | flags 1 | polled partitions 2 | known partitions 2 | rate limit 8 | concurrency 4, for a queue
-//	            length of key 2 | key | flags 1 | ready 8 | delayed 8 | retrying 8 | leased 8 | dead 8 | held 8 | oldest 8 | held since 8, for a partition
+//	            length of key 2 | key | flags 1 | until 8 | ready 8 | delayed 8 | retrying 8 | leased 8 | dead 8 | held 8 | oldest 8 | held since 8, for a partition
 //
 // start is where the page begins: a space and a key, or nothing for the beginning of the bucket. next is where the next
 // page does, or nothing if this is the last one. The cost is about how many rows were read. Partitions without tasks or
-// recent ids are left out, or have only their flags if workers have used them.
+// recent ids are left out, or have only their flags and until if workers have used them. until is when the item may change
+// without a write. With a highest cost of oneRow, the page has only the row at start.
 //
 // The two kinds of items differ in their keys, which are those of the rows: only a queue's has a NUL.
 const fnRead = "matching.depth"
 
 // readVersion is that of arguments and result. Nodes of another version are refused; they are there only during an
 // upgrade.
-const readVersion = 8
+const readVersion = 9
 
 const (
 	flagPaused     = 1  // of a queue
@@ -36,9 +38,15 @@ const (
 	flagBare       = 16 // of a partition without tasks or ids, whose item ends here
 )
 
-// RegisterFunctions adds the functions of this package to a store's registry.
-func RegisterFunctions(reg *storage.Registry) {
+const oneRow = 1<<31 - 1
+
+// RegisterFunctions adds the functions of this package to a store's registry. The functions that write the row of a queue
+// or the meta row of a partition must call written with its key.
+func RegisterFunctions(reg *storage.Registry) (written func(key []byte)) {
+	j := newJournal()
+	reg.RegisterRead(fnChanges, func(_ *storage.View, args []byte) ([]byte, error) { return j.changes(args) })
 	reg.RegisterRead(fnRead, func(v *storage.View, args []byte) ([]byte, error) { return read(v, args, time.Now().UnixNano()) })
+	return j.note
 }
 
 func readArgs(wall int64, limit int, start []byte) []byte {
@@ -55,13 +63,16 @@ func read(v rows.View, args []byte, now int64) ([]byte, error) {
 	if r.Bad || version != readVersion {
 		return nil, rows.Corrupt("arguments of " + fnRead)
 	}
-	p := pager{view: v, wall: max(wall, now), limit: limit}
+	p := pager{view: v, wall: max(wall, now), limit: limit, end: []byte{0xff}}
 	if len(start) == 0 {
 		start = []byte{byte(rows.SpaceQueues)}
 	}
+	if limit == oneRow {
+		p.end = append(slices.Clone(start[1:]), 0)
+	}
 	var err error
 	if shard.Space(start[0]) == rows.SpaceQueues {
-		if err = p.queues(start[1:]); err == nil && p.next == nil {
+		if err = p.queues(start[1:]); err == nil && p.next == nil && limit != oneRow {
 			err = p.partitions(nil)
 		}
 	} else {
@@ -80,6 +91,7 @@ type pager struct {
 	wall  int64
 	limit int // of the cost
 	cost  int
+	end   []byte // of the keys; those of both spaces begin with a namespace
 	next  []byte
 	items []byte
 }
@@ -87,9 +99,6 @@ type pager struct {
 func appendKey(b, key []byte) []byte {
 	return append(binary.BigEndian.AppendUint16(b, uint16(len(key))), key...)
 }
-
-// end sorts after all keys of both spaces, which begin with a namespace.
-var end = []byte{0xff}
 
 // full reports whether the page ends before a row.
 func (p *pager) full(space shard.Space, key []byte) bool {
@@ -103,7 +112,7 @@ func (p *pager) full(space shard.Space, key []byte) bool {
 
 func (p *pager) queues(from []byte) error {
 	var bad error
-	err := p.view.Scan(rows.SpaceQueues, from, end, false, func(key, value []byte) bool {
+	err := p.view.Scan(rows.SpaceQueues, from, p.end, false, func(key, value []byte) bool {
 		if p.full(rows.SpaceQueues, key) {
 			return false
 		}
@@ -141,7 +150,7 @@ func (p *pager) partitions(from []byte) error {
 		more = false
 		var batch []found
 		var bad error
-		err := p.view.Scan(rows.SpaceMeta, from, end, false, func(key, value []byte) bool {
+		err := p.view.Scan(rows.SpaceMeta, from, p.end, false, func(key, value []byte) bool {
 			if len(batch) == metasAtOnce {
 				more, from = true, append([]byte(nil), key...)
 				return false
@@ -157,10 +166,10 @@ func (p *pager) partitions(from []byte) error {
 			if m.Counts.Tasks() > 0 {
 				batch = append(batch, found{append([]byte(nil), key...), m})
 			} else if m.Young(p.wall) {
-				p.partition(key, rows.Tally{}, 0, m.Use(p.wall))
+				p.partition(key, &m, rows.Tally{Until: rows.Never}, 0)
 			} else if m.Use(p.wall).Worked {
 				// The other partitions of its queue may never have seen a worker.
-				p.items = append(appendKey(p.items, key), flagWorked|flagBare)
+				p.items = binary.BigEndian.AppendUint64(append(appendKey(p.items, key), flagWorked|flagBare), uint64(m.UseUntil(p.wall)))
 			}
 			return true
 		})
@@ -180,14 +189,15 @@ func (p *pager) partitions(from []byte) error {
 				return err
 			}
 			p.cost += cost
-			p.partition(batch[i].key, t, heldSince, batch[i].meta.Use(p.wall))
+			p.partition(batch[i].key, &batch[i].meta, t, heldSince)
 		}
 	}
 	return nil
 }
 
 // partition adds the item of a partition.
-func (p *pager) partition(key []byte, t rows.Tally, heldSince int64, u rows.Use) {
+func (p *pager) partition(key []byte, m *rows.Meta, t rows.Tally, heldSince int64) {
+	u := m.Use(p.wall)
 	p.cost += t.Cost
 	var flags byte
 	if t.NeedsOwner || t.Overdue {
@@ -200,7 +210,7 @@ func (p *pager) partition(key []byte, t rows.Tally, heldSince int64, u rows.Use)
 		flags |= flagWorked
 	}
 	p.items = append(appendKey(p.items, key), flags)
-	for _, n := range [...]int64{t.Ready, t.Delayed, t.Retrying, t.Leased, t.Dead, t.Held, t.Oldest, heldSince} {
+	for _, n := range [...]int64{min(t.Until, m.UseUntil(p.wall)), t.Ready, t.Delayed, t.Retrying, t.Leased, t.Dead, t.Held, t.Oldest, heldSince} {
 		p.items = binary.BigEndian.AppendUint64(p.items, uint64(n))
 	}
 }

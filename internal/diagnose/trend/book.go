@@ -81,7 +81,8 @@ type ring struct {
 	harm                               number
 	count                              Count
 	cause                              lag.Cause
-	wanted                             int32
+	quiet                              uint8 // counts ticks without news; see rests
+	wanted                             number
 	rate                               float32
 	added, completed, failed, released number
 }
@@ -104,6 +105,26 @@ func (r *ring) get(m minute) slot {
 		return slot{}
 	}
 	return r.slots[m.index()]
+}
+
+// Among manyRings or more, a queue that has had no news for quietTicks is judged only once in as many. Nothing but its age
+// can change the verdict, and judging is most of the work of a tick.
+const (
+	manyRings  = 1000
+	quietTicks = 8
+)
+
+// rests counts a tick without news, and reports whether the last verdict stands. nth spreads the queues over the ticks.
+func (r *ring) rests(nth uint8) bool {
+	switch r.quiet++; r.quiet {
+	case quietTicks:
+		r.quiet += nth % quietTicks
+	case 2 * quietTicks:
+		r.quiet = quietTicks
+	default:
+		return r.quiet > quietTicks
+	}
+	return false
 }
 
 // Count is what the store says about a queue.
@@ -219,10 +240,7 @@ func (b *book) setCounts(began time.Time, all func(yield func(Name, Count) bool)
 	// other waits for its tick: package lag can tell a growing backlog only by a count that is some seconds old.
 	before := began.Add(-time.Second)
 	late := b.entered.After(before)
-	const gone = -1
-	for _, r := range b.rings {
-		r.count.Ready = gone
-	}
+	found := make(map[*ring]bool, len(b.rings))
 	for name, c := range all {
 		r := b.rings[name]
 		if c.hasWork() {
@@ -231,7 +249,10 @@ func (b *book) setCounts(began time.Time, all func(yield func(Name, Count) bool)
 		if r == nil {
 			continue
 		}
-		r.count = c
+		if r.count.Age = c.Age; r.count != c {
+			r.quiet = 0
+		}
+		r.count, found[r] = c, true
 		if !late {
 			continue
 		}
@@ -241,8 +262,8 @@ func (b *book) setCounts(began time.Time, all func(yield func(Name, Count) bool)
 	}
 	for name, r := range b.rings {
 		// The queue has been deleted, or else it was created while the count was under way.
-		if r.count.Ready == gone {
-			if r.count = uncounted; r.active < now {
+		if !found[r] {
+			if r.count, r.quiet = uncounted, 0; r.active < now {
 				delete(b.rings, name)
 			}
 		}
@@ -259,6 +280,7 @@ func (b *book) enter(end time.Time, reports activities) {
 		b.open(name, now)
 	}
 	var minutes []lag.Minute
+	var nth uint8
 	b.silent = map[Name]int32{}
 	for name, r := range b.rings {
 		s := r.at(now)
@@ -271,6 +293,11 @@ func (b *book) enter(end time.Time, reports activities) {
 			r.active = max(r.active, now)
 		}
 		s.count(c)
+		if nth++; reports[name] != nil || len(b.rings) < manyRings {
+			r.quiet = 0
+		} else if r.rests(nth) {
+			continue
+		}
 		state := lag.State{Now: end, Paused: c.Paused, RateLimit: c.RateLimit, Concurrency: int64(c.Concurrency), Ready: c.Ready, Leased: int64(c.Leased), Age: c.Age}
 		state.Held, state.Delayed, state.Dead = one(c.Held), one(c.Delayed), one(c.Dead)
 		state.Retrying = state.Delayed // A count does not tell them apart.
@@ -300,7 +327,7 @@ func (b *book) enter(end time.Time, reports activities) {
 		// The number of dead tasks is unknown. An upper bound gets the queue onto a list, which is then sorted by exact counts.
 		state.Dead *= max(lag.NotableFailures(minutes), 1)
 		e := lag.Explain(state, minutes, lag.Options{})
-		r.cause, r.wanted, r.rate = e.Cause, int32(e.Wanted), float32(e.AddRate+e.CompleteRate)
+		r.cause, r.wanted, r.rate = e.Cause, pack(int64(e.Wanted)), float32(e.AddRate+e.CompleteRate)
 		r.harm = pack(lag.Harm(&state, &e))
 		if n := state.Silent.Tasks; n > 0 {
 			b.silent[name] = int32(min(n, math.MaxInt32))

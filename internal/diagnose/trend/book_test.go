@@ -197,7 +197,8 @@ func TestRecorder_copiesAllPagesAndCopyingTwiceChangesNothing(t *testing.T) {
 
 func TestMetric_namesTheQueuesThatWantMostAndSumsUpTheOthers(t *testing.T) {
 	r := newRecorder(Options{MetricQueues: 1, Other: "_other"})
-	r.Counted(noon, maps.All(map[Name]Count{{"default", "a"}: {Leased: 1}, {"default", "b"}: {Leased: 1}, {"default", "c"}: {Leased: 1}, {"default", "idle"}: {}}))
+	counts := map[Name]Count{{"default", "a"}: {Leased: 1}, {"default", "b"}: {Leased: 1}, {"default", "c"}: {Leased: 1}, {"default", "idle"}: {}}
+	r.Counted(noon, func(name Name) (Count, bool) { c, ok := counts[name]; return c, ok }, maps.All(counts))
 	r.book.rings[Name{"default", "b"}].count = uncounted
 	r.reports.add(&v1.QueueActivity{Namespace: "default", Queue: "b", Workers: []uint32{1, 2, 3}, Leased: 3})
 	r.enter(t.Context(), at(0))
@@ -242,4 +243,40 @@ func TestBook_ranksFreshDeadTasksByTheirNumberAfterTheFailuresHaveStopped(t *tes
 		b.enter(at(m).Add(tick), activities{})
 		require.Equal(t, []string{"boom", "late", "a-single", "busy"}, b.ranking("default", time.Minute), "minute %d", m)
 	}
+}
+
+func TestBook_judgesManyQuietQueuesSeldomButNewsAtOnce(t *testing.T) {
+	b, counts := newBook(manyRings), map[Name]Count{}
+	for _, q := range manyQueues(manyRings) {
+		counts[Name{"default", q}] = Count{Ready: 1, RateLimit: lag.NoLimit, Concurrency: lag.NoLimit}
+	}
+	now := noon
+	// judged enters a tick, and returns how many queues got a verdict.
+	judged := func() (n int) {
+		now = now.Add(tick)
+		b.setCounts(now, maps.All(counts))
+		for _, r := range b.rings {
+			r.inUse = false
+		}
+		b.enter(now, nil)
+		for _, r := range b.rings {
+			n += int(one(r.inUse))
+		}
+		return n
+	}
+	for range quietTicks {
+		require.Equal(t, manyRings, judged())
+	}
+	sum := 0
+	for range quietTicks {
+		sum += judged()
+	}
+	require.Equal(t, manyRings, sum, "each once")
+	require.EqualValues(t, 1, b.read(manyQueues(1)[0], now.Add(-tick))[3].Ready, "the history goes on")
+
+	for name, c := range counts {
+		c.Ready++
+		counts[name] = c
+	}
+	require.Equal(t, manyRings, judged())
 }

@@ -2,6 +2,7 @@ package trend
 
 import (
 	"cmp"
+	"math"
 	"slices"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -34,7 +35,7 @@ func (r *Recorder) Collect(ch chan<- prometheus.Metric) {
 			// A queue that is newer than the last tick has no verdict yet. One that still has workers needs its 0, or
 			// an autoscaler might keep them.
 			if ring.inUse {
-				wanted = append(wanted, sample{name, ring.wanted})
+				wanted = append(wanted, sample{name, int32(min(ring.wanted.value(), math.MaxInt32))})
 			}
 			if n := r.book.silent[name]; n > 0 {
 				silent = append(silent, sample{name, n})

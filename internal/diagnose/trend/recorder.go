@@ -110,14 +110,17 @@ func (r *Recorder) Run(ctx context.Context) {
 
 func (r *Recorder) ask(context.Context, time.Time) { r.o.Ask() }
 
-// Add takes the activity of a partition of this node since its last call.
-func (r *Recorder) Add(a *v1.QueueActivity) {
+// Add takes the activity of a partition of this node since its last call. leaving says that it is being unloaded.
+func (r *Recorder) Add(a *v1.QueueActivity, leaving bool) {
 	if r.o.Queues == 0 {
 		return
 	}
 	r.ownMu.Lock()
 	defer r.ownMu.Unlock()
-	r.own.add(a)
+	// Far more queues can pass through memory in a tick than can have a history.
+	if !leaving || len(r.own) < r.o.Queues || r.own[Name{a.GetNamespace(), a.GetQueue()}] != nil {
+		r.own.add(a)
+	}
 }
 
 // send reports the activity of this node's partitions to the history owner.
@@ -163,14 +166,34 @@ func (r *Recorder) ReportActivity(_ context.Context, req *v1.ReportActivityReque
 	return &v1.ReportActivityResponse{}, nil
 }
 
-// Counted takes a count of the tasks of all queues that began at some time. It must have every queue that exists.
-func (r *Recorder) Counted(began time.Time, all iter.Seq2[Name, Count]) {
+// Counted takes a count of the tasks of all queues that began at some time. all has every queue that exists, and of finds one.
+func (r *Recorder) Counted(began time.Time, of func(Name) (Count, bool), all iter.Seq2[Name, Count]) {
 	if r.o.Queues == 0 {
 		return
 	}
+	// There may be a million queues, and only those that have a ring or could get one matter.
+	r.mu.Lock()
+	names := slices.Collect(maps.Keys(r.book.rings))
+	r.mu.Unlock()
+	counts := make(map[Name]Count, len(names))
+	for _, name := range names {
+		if c, ok := of(name); ok {
+			counts[name] = c
+		}
+	}
+	working := 0
+	for name, c := range all {
+		if !c.hasWork() {
+			continue
+		}
+		// One too many tells the book that it is incomplete.
+		if counts[name], working = c, working+1; working > r.o.Queues {
+			break
+		}
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.book.setCounts(began, all)
+	r.book.setCounts(began, maps.All(counts))
 	r.counted = time.Now()
 }
 

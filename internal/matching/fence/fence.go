@@ -24,11 +24,11 @@ const (
 	fnDrop = "matching.drop"
 )
 
-// Register adds the functions to a store's registry.
-func Register(reg *storage.Registry) {
+// Register adds the functions to a store's registry. Those that change a partition's tasks call written with its key.
+func Register(reg *storage.Registry, written func(key []byte)) {
 	reg.RegisterVersioned(fnTake, take, queues.KnownArgs)
-	reg.RegisterVersioned(Write, write, knownWrite)
-	reg.RegisterVersioned(fnDrop, drop, knownWrite)
+	reg.RegisterVersioned(Write, func(tx *storage.Tx, args []byte) ([]byte, error) { return write(tx, args, written) }, knownWrite)
+	reg.RegisterVersioned(fnDrop, func(tx *storage.Tx, args []byte) ([]byte, error) { return drop(tx, args, written) }, knownWrite)
 }
 
 // Take fences the previous owner of a partition, and returns its meta row. It creates a partition that does not exist.
@@ -146,7 +146,7 @@ func checkRange(tx *storage.Tx, w *rows.Write) (batch uint64, err error) {
 //
 // Both promises of a queue rest on these two checks: docs/how-a-task-survives.md and docs/one-owner.md go
 // through what would go wrong without them.
-func write(tx *storage.Tx, args []byte) ([]byte, error) {
+func write(tx *storage.Tx, args []byte, written func([]byte)) ([]byte, error) {
 	var w rows.Write
 	if err := w.Decode(args); err != nil {
 		return nil, err
@@ -161,6 +161,7 @@ func write(tx *storage.Tx, args []byte) ([]byte, error) {
 	if err := tx.Put(rows.SpaceMeta, w.Hash, w.Key, w.Meta); err != nil {
 		return nil, err
 	}
+	written(w.Key)
 	return nil, w.Apply(txRows{tx, w.Hash})
 }
 
@@ -176,7 +177,7 @@ func (t txRows) Put(space storage.Space, key, value []byte) error {
 
 // drop deletes a partition with all its rows if the range id is the newest. Its
 // argument is a batch; only the head counts.
-func drop(tx *storage.Tx, args []byte) ([]byte, error) {
+func drop(tx *storage.Tx, args []byte, written func([]byte)) ([]byte, error) {
 	var w rows.Write
 	if err := w.Decode(args); err != nil {
 		return nil, err
@@ -191,5 +192,6 @@ func drop(tx *storage.Tx, args []byte) ([]byte, error) {
 			return nil, err
 		}
 	}
+	written(w.Key)
 	return nil, tx.Delete(rows.SpaceMeta, w.Key)
 }

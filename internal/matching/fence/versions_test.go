@@ -49,7 +49,7 @@ func TestFunctions_stop_a_member_at_a_partition_of_another_version(t *testing.T)
 	} {
 		t.Run(name, func(t *testing.T) {
 			reg := storage.NewRegistry()
-			Register(reg)
+			Register(reg, func([]byte) {})
 			reg.Register("upgrade", func(tx *storage.Tx, key []byte) ([]byte, error) {
 				m := rows.NewMeta(7)
 				row := m.Append(nil)

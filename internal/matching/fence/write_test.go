@@ -89,8 +89,8 @@ func TestMove_of_a_body_sees_the_writes_before_it(t *testing.T) {
 
 func registry() *storage.Registry {
 	reg := storage.NewRegistry()
-	Register(reg)
-	queues.RegisterFunctions(reg)
+	Register(reg, func([]byte) {})
+	queues.RegisterFunctions(reg, func([]byte) {})
 	return reg
 }
 

@@ -58,17 +58,28 @@ func (t *Table) makeRoom(wanted routing.Partition) bool {
 		if e.evicted {
 			continue
 		}
-		r := resident{id: id}
-		// A partition below the root offers its tasks only while it is in memory.
-		if !e.Needed() && (id.Number == 0 || !e.Status.Working.Load()) {
-			r.unused = time.Duration(now - max(e.LastUsed(), e.Status.PolledAt.Load()))
-		}
-		sample = append(sample, r)
+		sample = append(sample, resident{id, e.unused(now)})
 	}
 	id, ok := chooseEviction(sample, wanted)
 	if ok {
-		t.entries[id].evicted = true
-		t.entries[id].unload()
+		t.evict(t.entries[id])
 	}
 	return ok
+}
+
+// unused returns how long a partition has been unused, or 0 while polls or tasks depend on it.
+func (e *entry) unused(now int64) time.Duration {
+	// A partition below the root offers its tasks only while it is in memory.
+	if e.Needed() || e.ID().Number != 0 && e.Status.Working.Load() {
+		return 0
+	}
+	return time.Duration(now - max(e.LastUsed(), e.Status.PolledAt.Load()))
+}
+
+// evict begins to unload a partition. Its caller holds the lock.
+func (t *Table) evict(e *entry) {
+	e.evicted = true
+	t.endTrial(e)
+	t.evictions.Inc()
+	e.unload()
 }

@@ -26,6 +26,7 @@ func (t *Table) janitor() {
 		case <-ticker.C:
 			_ = t.Guarded(func() error { // A panic is logged.
 				t.UnloadIdle()
+				t.Shed()
 				t.unloadNotOwned() // in case a change was not reported
 				t.maintain()
 				t.refreshRows()

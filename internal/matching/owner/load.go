@@ -119,8 +119,9 @@ func (t *Table) entry(id routing.Partition, why Purpose) (e *entry, fresh bool, 
 			"the node has %d partitions in memory, which is its limit; use fewer queues at a time, or raise matching.max_partitions", t.options.MaxPartitions)
 	}
 	e = &entry{Runner: runner.New(t.ctx, t.Env, id), loaded: make(chan struct{})}
+	t.admit(e)
 	t.entries[id] = e
-	go t.load(e, why)
+	t.startLoad(loadRequest{e, why})
 	return e, true, nil
 }
 
@@ -158,8 +159,15 @@ func (t *Table) take(ctx context.Context, e *entry, why Purpose) (_ *partition.P
 		}
 	}()
 	id := e.ID()
-	if _, err := t.QueueToLoad(ctx, id, why); err != nil {
-		return nil, err
+	// Only a single node is certain to hear of each change of a row.
+	var q *v1.StoredQueue
+	if t.options.Owns == nil && id.IsRoot() && why != ToDrop {
+		q = t.NewRow(id.Namespace, id.Queue)
+	}
+	if q == nil {
+		if _, err := t.QueueToLoad(ctx, id, why); err != nil {
+			return nil, err
+		}
 	}
 	// This comes first, so that a sticky queue beyond the quota leaves no rows.
 	if id.Sticky != "" && why != ToDrop {
@@ -173,14 +181,16 @@ func (t *Table) take(ctx context.Context, e *entry, why Purpose) (_ *partition.P
 		return nil, err
 	}
 	// If the queue was deleted just before, nobody would ever delete the row that taking the partition has made.
-	q, err := t.QueueToLoad(ctx, id, why)
-	if err != nil {
-		return nil, err
+	if q == nil {
+		if q, err = t.QueueToLoad(ctx, id, why); err != nil {
+			return nil, err
+		}
 	}
 	c, err := e.Load(ctx, m, q)
 	if err == nil && why != ToDrop {
 		e.Host.Scale(q)
 	}
+	e.loadedAt = t.Monotonic()
 	return c, err
 }
 

@@ -1,6 +1,7 @@
 package owner
 
 import (
+	"container/list"
 	"context"
 	"fmt"
 	"maps"
@@ -23,6 +24,7 @@ type Options struct {
 	Owns                                  func(routing.Partition) bool
 	OwnershipDelay, IdleTime, RefreshTime time.Duration
 	MaxPartitions                         int
+	MemoryBytes                           int64
 	NoForceLoad                           bool
 	// Maintain does the upkeep of a queue whose root is in memory, twice per IdleTime. It must not block.
 	Maintain func(root *runner.Runner)
@@ -33,9 +35,10 @@ type Options struct {
 // Table is the partitions of a node. All methods may be called from any goroutine.
 type Table struct {
 	*runner.Env
-	options Options
-	alarms  *alarm.Clock
-	forces  *prometheus.CounterVec
+	options   Options
+	alarms    *alarm.Clock
+	forces    *prometheus.CounterVec
+	evictions prometheus.Counter
 
 	ctx     context.Context // ends when the table has stopped
 	cancel  context.CancelFunc
@@ -46,6 +49,11 @@ type Table struct {
 	deleting map[routing.Partition]bool
 	fixing   map[routing.Partition]bool
 	stopping bool
+	// trials has the entries that are on trial, the oldest first; see memory.go.
+	trials    list.List
+	dismissed dismissed
+
+	loads chan loadRequest // to goroutines that wait for one
 
 	changed                  chan struct{} // ownership may have changed
 	janitorStop, janitorDone chan struct{}
@@ -54,10 +62,14 @@ type Table struct {
 type entry struct {
 	*runner.Runner
 	// loaded is closed when the partition runs, or loading has failed with err.
-	loaded chan struct{}
-	err    error
+	loaded   chan struct{}
+	err      error
+	loadedAt int64 // on the monotonic clock
 
-	evicted               bool  // guarded by the table's lock
+	// These are guarded by the table's lock.
+	evicted bool
+	trial   *list.Element
+
 	maintained, refreshed int64 // on the monotonic clock; only the janitor uses them
 }
 
@@ -68,6 +80,9 @@ func New(env *runner.Env, o Options) *Table {
 		entries: map[routing.Partition]*entry{}, deleting: map[routing.Partition]bool{}, fixing: map[routing.Partition]bool{},
 		forces: job.Metric(env.Node, prometheus.NewCounterVec(prometheus.CounterOpts{Name: "switchyard_matching_force_loads_total",
 			Help: "Partitions that a root asked to load, by result: loaded, unnecessary (already in memory), empty (not loaded), failed."}, []string{"result"})),
+		evictions: job.Metric(env.Node, prometheus.NewCounter(prometheus.CounterOpts{Name: "switchyard_matching_partition_evictions_total",
+			Help: "Partitions unloaded to make room for others."})),
+		loads: make(chan loadRequest),
 	}
 	t.ctx, t.cancel = context.WithCancel(context.Background())
 	t.alarms = alarm.New(alarm.Options{Router: env.Router, Logger: env.Log, Owns: t.Owns, Load: t.wakeUp})
@@ -193,6 +208,7 @@ func (t *Table) forget(r *runner.Runner) {
 	defer t.mu.Unlock()
 	if e := t.entries[r.ID()]; e != nil && e.Runner == r {
 		delete(t.entries, r.ID())
+		t.endTrial(e)
 	}
 }
 

@@ -178,6 +178,8 @@ type Observation struct {
 	Measures *Measures
 	// RateLimited says that a rate limit keeps ready tasks from workers.
 	RateLimited bool
+	// Bytes is an estimate of the partition's memory.
+	Bytes int64
 }
 
 // Observe returns the present condition. It is cheap, and unlike a Describe it does not wait until the counts are
@@ -186,7 +188,7 @@ func (c *Partition) Observe() Observation {
 	return Observation{
 		Counts: c.stateCounts(c.knownDue(), 0), Polls: c.pollers.n, Away: c.fwd.away.n,
 		Working: c.m.Counts.Tasks() > c.m.Counts.Dead,
-		Events:  &c.stats.total, Measures: &c.measures, RateLimited: c.rateLimited(),
+		Events:  &c.stats.total, Measures: &c.measures, RateLimited: c.rateLimited(), Bytes: c.bytes(),
 	}
 }
 

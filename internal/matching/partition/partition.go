@@ -130,6 +130,9 @@ func New(now, wall int64, id routing.Partition, q Settings, limits Limits, f For
 		ahead: from.Time.At(wall, now) - now, noted: from.Time,
 	}
 	c.drift = Drift(c.wall, c.time())
+	if c.m.RangeID%sweepLoads == sweepLoads-1 {
+		c.nextSweep = now
+	}
 	c.limitStored = from.Limit
 	c.loadPendingWork(from.PendingWork)
 	c.loadDependencies(from.Dependencies)

@@ -15,6 +15,9 @@ import (
 const (
 	// sweepEvery is the time between two sweeps, in nanoseconds.
 	sweepEvery = int64(time.Minute)
+	// sweepLoads is how many loads of a partition make one that begins with a sweep. A node with many queues may never
+	// keep it in memory for sweepEvery.
+	sweepLoads = 64
 	// sweepRows bounds how many ids one read of a sweep covers, give or take the last list.
 	sweepRows = 4096
 )

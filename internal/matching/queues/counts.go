@@ -133,7 +133,8 @@ type QueueName struct{ Namespace, Queue string }
 
 // queueEntry is what is remembered of a queue to choose partitions.
 type queueEntry struct {
-	known     atomic.Pointer[known] // nil when nothing is
+	known     atomic.Pointer[known]  // nil when nothing is
+	created   atomic.Pointer[newRow] // until NewRow takes it
 	polls     pollCounts
 	callPolls pollCounts
 	random    *routing.Sequence // for polls by backlog
@@ -176,7 +177,7 @@ func (k *known) asHeader() *v1.PartitionCounts {
 }
 
 // queueTable remembers queues as long as they are used. An entry that is not used
-// for one to two hours is forgotten.
+// for one to two hours is forgotten, or earlier if many others are used.
 type queueTable struct {
 	mu      sync.Mutex
 	now     map[QueueName]*queueEntry // used in this turn
@@ -184,12 +185,16 @@ type queueTable struct {
 	turnsAt time.Time
 }
 
-const queueTurn = time.Hour
+// A turn ends after so much time, or so many queues.
+const (
+	queueTurn     = time.Hour
+	queuesPerTurn = 10_000
+)
 
 func (t *queueTable) get(n QueueName) *queueEntry {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if now := time.Now(); now.After(t.turnsAt) {
+	if now := time.Now(); now.After(t.turnsAt) || len(t.now) > queuesPerTurn {
 		t.before, t.now, t.turnsAt = t.now, map[QueueName]*queueEntry{}, now.Add(queueTurn)
 	}
 	e := t.now[n]
@@ -218,10 +223,7 @@ func (q *Queues) partitionsOf(ctx context.Context, namespace, queue string, crea
 		e.known.Store(k)
 		return e, k, nil
 	}
-	row, err := q.GetRow(ctx, namespace, queue)
-	if reason.Of(err) == reason.QueueNotFound && create && q.AutoCreate() {
-		row, err = q.CreateOnUse(ctx, namespace, queue)
-	}
+	row, err := q.rowToUse(ctx, e, namespace, queue, create)
 	if err != nil {
 		return nil, nil, err
 	}

@@ -60,6 +60,8 @@ type Queues struct {
 	now        func() int64 // wall clock, unix nanoseconds
 	table      queueTable
 	searches   searchPacer
+	// created counts the unknown queues in a row that were new, and changes the calls of RowChanged.
+	created, changes atomic.Uint64
 
 	ownerRetrier, countsRetrier *retry.Retrier
 }

@@ -117,6 +117,59 @@ func (q *Queues) CreateOnUse(ctx context.Context, namespace, queue string) (*v1.
 	return row, err
 }
 
+// createdInARow is after how many new queues in a row the next unknown one is created without looking for it first.
+const createdInARow = 32
+
+// newRow is the row of a queue that this process has created, and what Queues.changes was before.
+type newRow struct {
+	*v1.StoredQueue
+	changes uint64
+}
+
+// rowToUse returns the row of a queue. With create, it may create the queue, and then leaves the row in e.
+func (q *Queues) rowToUse(ctx context.Context, e *queueEntry, namespace, queue string, create bool) (row *v1.StoredQueue, err error) {
+	create = create && q.AutoCreate()
+	if !create || q.created.Load() < createdInARow {
+		if row, err = q.GetRow(ctx, namespace, queue); !create || reason.Of(err) != reason.QueueNotFound {
+			q.created.Store(0)
+			return row, err
+		}
+	}
+	changes := q.changes.Load()
+	if q.router.NoRoom(q.NamespaceBucket(namespace)) {
+		err = ErrNoRoom(queue)
+	} else if row, err = q.CreateRow(ctx, namespace, queue, nil); err == nil {
+		q.created.Add(1)
+		e.created.Store(&newRow{row, changes})
+		return row, nil
+	}
+	// What refuses a new queue must not refuse one that exists.
+	q.created.Store(0)
+	row, readErr := q.GetRow(ctx, namespace, queue)
+	if readErr != nil && reason.Of(err) != reason.QueueAlreadyExists {
+		return nil, err
+	}
+	return row, readErr
+}
+
+// NewRow returns the row of a queue that this process has just created, once. It returns nil if RowChanged was called since.
+func (q *Queues) NewRow(namespace, queue string) *v1.StoredQueue {
+	q.table.mu.Lock()
+	e := q.table.now[QueueName{namespace, queue}]
+	q.table.mu.Unlock()
+	if e == nil {
+		return nil
+	}
+	row := e.created.Swap(nil)
+	if row == nil || row.changes != q.changes.Load() || q.now()-row.GetCreatedAt().AsTime().UnixNano() > int64(time.Second) {
+		return nil
+	}
+	return row.StoredQueue
+}
+
+// RowChanged says that the row of some queue has been changed.
+func (q *Queues) RowChanged() { q.changes.Add(1) }
+
 // ErrNoRoom refuses what would fill the disks of the store.
 func ErrNoRoom(queue string) error {
 	return reason.New(codes.ResourceExhausted, reason.DiskFull, map[string]string{"queue": queue},
@@ -245,12 +298,21 @@ const (
 	FnStickyForget      = "matching.sticky.forget"
 )
 
-// RegisterFunctions adds the functions on the rows of queues to a store's registry.
-func RegisterFunctions(reg *storage.Registry) {
-	reg.RegisterVersioned(FnQueueCreate, createQueueRow, KnownArgs)
-	reg.RegisterVersioned(FnQueueCreateWithin, queueRows.putWithin, KnownArgs)
-	reg.RegisterVersioned(FnQueueSwap, swapQueueRow, KnownArgs)
-	reg.RegisterVersioned(FnQueueDelete, deleteQueueRow, KnownArgs)
+// RegisterFunctions adds the functions on the rows of queues to a store's registry. They call written with the key
+// of a queue that they may have changed.
+func RegisterFunctions(reg *storage.Registry, written func(key []byte)) {
+	noted := func(fn func(*storage.Tx, []byte) ([]byte, error)) func(*storage.Tx, []byte) ([]byte, error) {
+		return func(tx *storage.Tx, args []byte) ([]byte, error) {
+			if _, key, _, err := splitQueueArgs(args); err == nil {
+				written(key)
+			}
+			return fn(tx, args)
+		}
+	}
+	reg.RegisterVersioned(FnQueueCreate, noted(createQueueRow), KnownArgs)
+	reg.RegisterVersioned(FnQueueCreateWithin, noted(queueRows.putWithin), KnownArgs)
+	reg.RegisterVersioned(FnQueueSwap, noted(swapQueueRow), KnownArgs)
+	reg.RegisterVersioned(FnQueueDelete, noted(deleteQueueRow), KnownArgs)
 	reg.RegisterVersioned(FnStickyUse, useSticky, KnownArgs)
 	reg.RegisterVersioned(FnStickyUseWithin, stickyRows.putWithin, KnownArgs)
 	reg.RegisterVersioned(FnStickyForget, forgetStickyRow, KnownArgs)

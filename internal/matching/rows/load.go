@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"math"
 
+	"github.com/switchyard-dev/switchyard/internal/matching/allowance"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/shard/keyspace"
 )
@@ -38,6 +39,11 @@ type Loaded struct {
 type StoredLease struct {
 	Seq uint64
 	Lease
+}
+
+// Empty is what Load finds of a partition that has no rows but its meta row.
+func Empty(m Meta) Loaded {
+	return Loaded{Meta: m, NoTimers: true, FirstExpiry: Never, Lapses: Lapses{Next: Never}, Limit: Allowances{Report: allowance.Report{UID: m.UID}}}
 }
 
 // Load reads what an owner needs besides the meta row m, which it received when it took the partition. v must be newer

@@ -72,6 +72,14 @@ func (m *Meta) Use(now int64) Use {
 	return u
 }
 
+// UseUntil returns when Use next changes by itself, or Never.
+func (m *Meta) UseUntil(now int64) int64 {
+	if m.FirstLetter != 0 && m.WorkedAt > now-lettersWorkedFor {
+		return m.WorkedAt + lettersWorkedFor
+	}
+	return Never
+}
+
 // NoteLetter records that a dead letter has arrived.
 func (m *Meta) NoteLetter(seq uint64) {
 	if m.FirstLetter != 0 {

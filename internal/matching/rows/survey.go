@@ -108,6 +108,8 @@ type Tally struct {
 	// Overdue says that the numbers are estimates until an owner has caught up with the time. Either a time to live has
 	// ended, and only the tasks at the ends of the backlog are read. Or more tasks have come due than can be counted here.
 	Overdue bool
+	// Until is when the numbers may change without a write, in unix nanoseconds, or Never.
+	Until int64
 	// Cost is the effort spent, in units of one scanned row.
 	Cost int
 }
@@ -132,7 +134,7 @@ const (
 // nanoseconds.
 func TallyTasks(v View, m *Meta, wall int64) (Tally, error) {
 	c := m.Counts
-	t := tally{Tally: Tally{Ready: c.Fresh, Leased: c.Leased, Dead: c.Dead, Held: c.Held, Dependents: m.Dependents()}, v: v, m: m, wall: wall}
+	t := tally{Tally: Tally{Ready: c.Fresh, Leased: c.Leased, Dead: c.Dead, Held: c.Held, Dependents: m.Dependents(), Until: Never}, v: v, m: m, wall: wall}
 	var err error
 	if c.Leased+c.Scheduled > 0 {
 		var note TimeNote
@@ -147,7 +149,7 @@ func TallyTasks(v View, m *Meta, wall int64) (Tally, error) {
 	if err == nil && c.Fresh+c.Scheduled+c.Held > 0 {
 		var at int64
 		at, err = firstExpiry(v, m.UID)
-		t.Overdue = at <= wall
+		t.Overdue, t.Until = at <= wall, at
 		t.Cost += seekCost
 	}
 	if err == nil && c.Scheduled > 0 {
@@ -157,6 +159,10 @@ func TallyTasks(v View, m *Meta, wall int64) (Tally, error) {
 		if m.Priorities[priority].Fresh > 0 {
 			err = t.fresh(priority)
 		}
+	}
+	// Leases can lose their owner at any time.
+	if c.Leased > 0 || t.Overdue {
+		t.Until = wall
 	}
 	return t.Tally, err
 }
@@ -188,6 +194,9 @@ func (t *tally) schedule() error {
 		to, next, err := t.advance(from, now[i])
 		if err != nil {
 			return err
+		}
+		if next != Never {
+			t.Until = min(t.Until, t.wall+min(next-now[i]&^OwnTime, Never-t.wall))
 		}
 		due[i], complete = to, complete && next > now[i]&^OwnTime
 	}

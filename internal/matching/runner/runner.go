@@ -3,6 +3,7 @@ package runner
 import (
 	"context"
 	crand "crypto/rand"
+	"log/slog"
 	"math/rand/v2"
 	"sync"
 	"sync/atomic"
@@ -128,11 +129,17 @@ func New(ctx context.Context, env *Env, id routing.Partition) *Runner {
 func (r *Runner) Load(ctx context.Context, m rows.Meta, q *v1.StoredQueue) (*partition.Partition, error) {
 	env := r.env
 	r.uid, r.rangeID = m.UID, m.RangeID
-	from, err := job.View(ctx, r, func(v *storage.View) (rows.Loaded, error) { return rows.Load(v, m) })
-	if err != nil {
-		return nil, err
+	from := rows.Empty(m)
+	// The first owner has made the partition by taking it, under a new uid.
+	if m.RangeID > 1 || m.NextSeq > 1 {
+		var err error
+		if from, err = job.View(ctx, r, func(v *storage.View) (rows.Loaded, error) { return rows.Load(v, m) }); err != nil {
+			return nil, err
+		}
 	}
-	env.Log.Debug("partition loaded", "partition", r.id.String(), "range_id", r.rangeID)
+	if env.Log.Enabled(ctx, slog.LevelDebug) {
+		env.Log.Debug("partition loaded", "partition", r.id.String(), "range_id", r.rangeID)
+	}
 	settings := r.takeRow(q)
 	c := partition.New(env.Monotonic(), env.Now(), r.id, settings, env.Limits, env.Forwarding, unpredictable(), from)
 	r.ahead = c.TimeAhead()
