@@ -141,6 +141,14 @@ func TestHTTP_directResponsesHaveEveryField(t *testing.T) {
 	}
 }
 
+func TestHTTP_responsesFullOfControlCharactersAreNotWrittenDirectly(t *testing.T) {
+	for _, c := range []byte{1, 0x7f} {
+		task := &v1.LeasedTask{Payload: bytes.Repeat([]byte{c}, 1000), PayloadFormat: v1.PayloadFormat_PAYLOAD_FORMAT_TEXT.Enum()}
+		require.True(t, writesAlike(t, &v1.PollTasksResponse{Tasks: []*v1.LeasedTask{task}}))
+		require.False(t, writesAlike(t, &v1.PollTasksResponse{Tasks: []*v1.LeasedTask{task, task}}))
+	}
+}
+
 func FuzzHTTPDirectResponses(f *testing.F) {
 	add := func(m proto.Message) {
 		data, err := proto.Marshal(m)

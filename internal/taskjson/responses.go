@@ -1,6 +1,8 @@
 package taskjson
 
 import (
+	"bytes"
+
 	"google.golang.org/protobuf/proto"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
@@ -23,11 +25,12 @@ func Append(out []byte, response proto.Message) ([]byte, bool) {
 		return out, false
 	}
 	w.raw("}\n")
-	if w.declined {
+	written := w.out[len(out):]
+	if w.declined || w.unsafe && bytes.Count(written, []byte("\x7f")) > maxControls {
 		return out, false
 	}
 	if w.unsafe {
-		w.out = append(w.out[:len(out)], safejson.Escape(w.out[len(out):])...)
+		w.out = append(w.out[:len(out)], safejson.Escape(written)...)
 	}
 	return w.out, true
 }
@@ -50,7 +53,9 @@ func (w *writer) polled(m *v1.PollTasksResponse) {
 	w.raw(`{"tasks":[`)
 	for i, t := range m.GetTasks() {
 		w.comma(i)
-		w.task(t)
+		if w.task(t); w.declined {
+			return
+		}
 	}
 	w.raw("]")
 	w.timestamp(`,"serverTime":`, m.GetServerTime())

@@ -16,7 +16,11 @@ type writer struct {
 	out      []byte
 	declined bool
 	unsafe   bool // There may be characters that safejson escapes.
+	controls int  // characters that take six bytes each
 }
+
+// maxControls limits how far a document can outgrow the caller's estimate. Growing a large one leaves several copies of it as garbage.
+const maxControls = 1024
 
 func (w *writer) raw(text string) { w.out = append(w.out, text...) }
 
@@ -60,6 +64,10 @@ func writeText[T string | []byte](w *writer, before string, v T) {
 		case shortEscapes[c] != 0:
 			out, from = append(append(out, v[from:i]...), '\\', shortEscapes[c]), i+1
 		default:
+			if w.controls++; w.controls > maxControls {
+				w.declined = true
+				return
+			}
 			out, from = append(append(out, v[from:i]...), '\\', 'u', '0', '0', hex[c>>4], hex[c&15]), i+1
 		}
 	}
