@@ -25,6 +25,8 @@ import (
 // inBubble runs a test in virtual time. The timers and channels in the engine's pools must not enter or leave the
 // bubble, and two collections empty a sync.Pool.
 func inBubble(t *testing.T, test func(*testing.T)) {
+	// The race detector keeps one state for all timers of a bubble, and crashes when two threads fire them at once.
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	emptyPools := func() { runtime.GC(); runtime.GC() }
 	emptyPools()
 	defer emptyPools()
