@@ -41,14 +41,7 @@ func (e *Engine) PartitionPollTasks(ctx context.Context, preq *v1.PartitionPollT
 	}
 	counts, err := e.enter(ctx, h, id, op, func(to *runner.Runner) error {
 		r = to
-		if err := e.polls.begin(preq.GetPollId(), r, p); err != nil {
-			return err
-		}
-		err := r.Submit(p, h.GetForward() != v1.Forward_FORWARD_TO_CHILD)
-		if err != nil {
-			e.polls.end(preq.GetPollId(), p)
-		}
-		return err
+		return e.polls.enter(preq.GetPollId(), r, p, func() error { return r.Submit(p, h.GetForward() != v1.Forward_FORWARD_TO_CHILD) })
 	})
 	if err != nil {
 		return nil, err

@@ -29,7 +29,12 @@ type pollTable struct {
 type waitingPoll struct {
 	runner *runner.Runner
 	poll   *partition.Poll
+	// cancelled is for a cancellation that may have reached the partition before the poll.
+	cancelled bool
 }
+
+// cancel ends the poll if it is at its partition. An owner that is stopping refuses this, and answers all polls.
+func (w waitingPoll) cancel() { _ = w.runner.Submit(partition.CancelPoll{Poll: w.poll}, false) }
 
 const (
 	// earlyTime is how long a cancellation waits for its poll.
@@ -54,6 +59,29 @@ func (t *pollTable) newID() string {
 	return t.prefix + strconv.FormatUint(n, 36)
 }
 
+// enter lists a poll while submit hands it to its partition. A cancellation ends the poll whether it comes before, during or after that.
+// Unless enter fails, its caller must call end.
+func (t *pollTable) enter(id string, r *runner.Runner, p *partition.Poll, submit func() error) error {
+	if err := t.begin(id, r, p); err != nil {
+		return err
+	}
+	err := submit()
+	if id == "" {
+		return err
+	}
+	t.mu.Lock()
+	w := t.byID[id]
+	if err != nil && w.poll == p {
+		delete(t.byID, id)
+		p.NoWait = p.NoWait || w.cancelled // It may be submitted again.
+	}
+	t.mu.Unlock()
+	if err == nil && w.poll == p && w.cancelled {
+		w.cancel()
+	}
+	return err
+}
+
 func (t *pollTable) begin(id string, r *runner.Runner, p *partition.Poll) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -67,7 +95,7 @@ func (t *pollTable) begin(id string, r *runner.Runner, p *partition.Poll) error 
 		delete(t.early, id)
 		p.NoWait = true
 	}
-	t.byID[id] = waitingPoll{r, p}
+	t.byID[id] = waitingPoll{runner: r, poll: p}
 	return nil
 }
 
@@ -104,7 +132,10 @@ func (t *pollTable) cancel(id string) (waitingPoll, bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	w, ok := t.byID[id]
-	if !ok {
+	if ok {
+		w.cancelled = true
+		t.byID[id] = w
+	} else {
 		sweep(t.early, tableLimit)
 		t.early[id] = time.Now().Add(earlyTime)
 	}
@@ -133,7 +164,7 @@ func (e *Engine) CancelPoll(_ context.Context, req *v1.CancelPollRequest) (*v1.C
 	}
 	w, ok := e.polls.cancel(req.GetPollId())
 	if ok {
-		_ = w.runner.Submit(partition.CancelPoll{Poll: w.poll}, false) // an owner that is stopping answers all polls
+		w.cancel()
 	}
 	return &v1.CancelPollResponse{Found: ok}, nil
 }

@@ -1,0 +1,44 @@
+package matching
+
+import (
+	"math"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/job"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition"
+	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+	"github.com/switchyard-dev/switchyard/internal/matching/runner"
+)
+
+func TestCancelPoll_endsAPollThatItOvertakes(t *testing.T) {
+	for name, refused := range map[string]bool{"on its way to the partition": false, "that has to be submitted again": true} {
+		t.Run(name, func(t *testing.T) {
+			f := newFixture(t, newStore(t, ""), nil)
+			f.makeQueue("q", 1)
+			_, err := f.PollTasks(f.ctx, pollRequest("q", 1, 0))
+			require.NoError(t, err)
+			r := f.Present(routing.Root("default", "q"))
+			p := &newPoll(partition.Poll{Max: 1}).Poll
+			p.Until = math.MaxInt64
+			submit := func() error { return r.Submit(p, true) }
+
+			err = f.polls.enter("p", r, p, func() error {
+				_, err := f.Engine.CancelPoll(f.ctx, &v1.CancelPollRequest{PollId: "p"})
+				require.NoError(t, err)
+				if refused {
+					return job.ErrUnloaded
+				}
+				return submit()
+			})
+			if refused {
+				require.ErrorIs(t, err, job.ErrUnloaded)
+				err = f.polls.enter("p", r, p, submit)
+			}
+			require.NoError(t, err)
+			require.NoError(t, runner.Wait(f.ctx, p))
+		})
+	}
+}
