@@ -101,7 +101,7 @@ func New(o Options) (*Frontend, error) {
 	}
 	f := &Frontend{backend: o.Backend, level: o.Level, identify: o.Identify, adminOnly: o.AdminOnly, reserved: o.Reserved, audit: o.Audit, logger: o.Logger}
 	f.laner, _ = o.Backend.(Laner)
-	f.lanes.waiting = map[laneKey][]*rider{}
+	f.lanes.busy = map[laneKey]*lane{}
 	f.SetLimits(o.Limits)
 	if f.namespaces = o.Namespaces; f.namespaces == nil {
 		f.namespaces = v1.UnimplementedNamespaceServiceServer{}

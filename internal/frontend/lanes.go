@@ -14,7 +14,7 @@ import (
 
 // Separate clients add one task per request. What arrives for a partition while the backend is busy with it goes there together, in
 // the next request: the tasks then share all the work from the choice of the partition to the sync, and in a cluster the calls between
-// nodes. Nothing waits for a timer. An add that finds its lane empty leaves at once.
+// nodes. Nothing waits for a timer. While the node carries only a few tasks, an add leaves at once.
 
 // Laner is implemented by backends that let the tasks of different callers share a request.
 type Laner interface {
@@ -25,6 +25,11 @@ type Laner interface {
 const (
 	// patience is how long a request holds up its lane, and ignores that its callers have left.
 	patience = 25 * time.Millisecond
+	// Requests hold up their lane once all lanes carry fewTasks between them. Below that, waiting would cost more than sharing saves.
+	fewTasks = 8
+	// A request with more than manyTasks, or that takes longer than slowStore, lets the next one go before its callers are answered.
+	manyTasks = 128
+	slowStore = 1200 * time.Microsecond
 	// sharedTaskBytes is the size from which on a task gains nothing from sharing, and sharedBytes that of a full request.
 	sharedTaskBytes = 16 << 10
 	sharedBytes     = 256 << 10
@@ -38,7 +43,16 @@ type laneKey struct {
 // lanes has a lane for each partition with a request in progress.
 type lanes struct {
 	mu      sync.Mutex
-	waiting map[laneKey][]*rider
+	busy    map[laneKey]*lane
+	carried int // the sum of all lanes
+}
+
+// lane is guarded by the lock of all lanes.
+type lane struct {
+	key      laneKey
+	waiting  []*rider
+	boarding bool // A goroutine is about to take them.
+	carried  int  // tasks in the requests that hold up the lane
 }
 
 // rider is a checked task on its way through a lane.
@@ -65,45 +79,59 @@ func (f *Frontend) laneOf(req *v1.AddTasksRequest) (laneKey, bool) {
 // join puts a task into its lane.
 func (f *Frontend) join(key laneKey, r *rider) {
 	f.lanes.mu.Lock()
-	waiting, busy := f.lanes.waiting[key]
-	f.lanes.waiting[key] = append(waiting, r)
-	f.lanes.mu.Unlock()
-	if !busy {
-		go f.carry(key)
+	defer f.lanes.mu.Unlock()
+	l := f.lanes.busy[key]
+	if l == nil {
+		l = &lane{key: key}
+		f.lanes.busy[key] = l
 	}
+	l.waiting = append(l.waiting, r)
+	f.advance(l)
 }
 
-// leave lets the next request of a lane go, or ends the lane.
-func (f *Frontend) leave(key laneKey) {
+// leave says that a request with n tasks no longer holds up its lane.
+func (f *Frontend) leave(l *lane, n int) {
 	f.lanes.mu.Lock()
 	defer f.lanes.mu.Unlock()
-	if len(f.lanes.waiting[key]) == 0 {
-		delete(f.lanes.waiting, key)
-	} else {
-		go f.carry(key)
+	l.carried -= n
+	f.lanes.carried -= n
+	f.advance(l)
+}
+
+// advance lets the next request of a lane go if it may, or ends the lane. Its caller holds the lock.
+func (f *Frontend) advance(l *lane) {
+	switch {
+	case l.boarding:
+	case len(l.waiting) == 0 && l.carried == 0:
+		delete(f.lanes.busy, l.key)
+	case len(l.waiting) > 0 && (l.carried == 0 || f.lanes.carried < fewTasks):
+		l.boarding = true
+		go f.carry(l)
 	}
 }
 
 // board takes the tasks of the next request out of a lane. full says that more are waiting.
-func (f *Frontend) board(key laneKey) (riders []*rider, full bool) {
-	l := f.limits.Load()
+func (f *Frontend) board(l *lane) (riders []*rider, full bool) {
+	limits := f.limits.Load()
 	f.lanes.mu.Lock()
 	defer f.lanes.mu.Unlock()
-	waiting := f.lanes.waiting[key]
-	n, room := 1, int64(min(sharedBytes, l.RequestBytes))-waiting[0].bytes
-	for ; n < min(len(waiting), l.BatchItems) && waiting[n].bytes <= room; n++ {
+	waiting := l.waiting
+	n, room := 1, int64(min(sharedBytes, limits.RequestBytes))-waiting[0].bytes
+	for ; n < min(len(waiting), limits.BatchItems) && waiting[n].bytes <= room; n++ {
 		room -= waiting[n].bytes
 	}
-	f.lanes.waiting[key] = waiting[n:]
+	l.waiting, l.boarding, l.carried = waiting[n:], false, l.carried+n
+	f.lanes.carried += n
 	return waiting[:n:n], n < len(waiting)
 }
 
 // carry takes one request of a lane to the backend, and answers its callers.
-func (f *Frontend) carry(key laneKey) {
+func (f *Frontend) carry(l *lane) {
 	stack.Grow()
 	runtime.Gosched() // Requests that have arrived together are read first.
-	riders, full := f.board(key)
-	leave := sync.OnceFunc(func() { f.leave(key) })
+	riders, full := f.board(l)
+	n := len(riders)
+	leave := sync.OnceFunc(func() { f.leave(l, n) })
 	if full {
 		leave()
 	}
@@ -118,8 +146,13 @@ func (f *Frontend) carry(key laneKey) {
 		}
 		return err != nil
 	})
-	results, err := f.addTogether(key, riders, leave)
-	leave() // The disk works on the next request while the callers of this one are answered.
+	results, err := f.addTogether(l.key, riders, leave)
+	defer leave()
+	// A slow store must not stand idle while the callers are answered. With a fast one the CPU is the limit, and those who come back
+	// meanwhile make the next request larger.
+	if len(riders) > manyTasks || time.Since(now) > slowStore {
+		leave()
+	}
 	for i, r := range riders {
 		if err != nil {
 			r.arrived.arrive(nil, err)

@@ -73,14 +73,17 @@ func (p *pendingAdd) Added(r *v1.AddTasksResponse_Result, err error) {
 
 type beginAdd func(ctx context.Context, queue string, task *v1.TaskSpec) *pendingAdd
 
-// withLanes runs a test for both ways to add.
+// ahead is how many adds go to the backend at once without holding up their lane.
+const ahead = 7
+
+// withLanes runs a test for both ways to add. The lane of the queue "q" is so busy that one more request holds it up.
 func withLanes(t *testing.T, limits func(*api.Limits), test func(*testing.T, *turnstile, beginAdd)) {
 	for name, start := range map[string]bool{"AddTasks": false, "StartAdd": true} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				b := &turnstile{requests: make(chan *heldAdd, 100)}
 				f := newFrontend(t, b, limits)
-				test(t, b, func(ctx context.Context, queue string, task *v1.TaskSpec) *pendingAdd {
+				add := func(ctx context.Context, queue string, task *v1.TaskSpec) *pendingAdd {
 					defer synctest.Wait()
 					p := &pendingAdd{task: task, done: make(chan struct{})}
 					a := &frontend.Add{Request: v1.AddTasksRequest{Queue: queue, Tasks: []*v1.TaskSpec{task}}, Caller: p}
@@ -94,7 +97,15 @@ func withLanes(t *testing.T, limits func(*api.Limits), test func(*testing.T, *tu
 						}()
 					}
 					return p
-				})
+				}
+				ctx, leave := context.WithCancel(t.Context())
+				for range ahead {
+					add(ctx, "q", plain())
+				}
+				require.Len(t, b.arrived(), ahead, "a few adds do not wait for each other")
+				test(t, b, add)
+				leave()
+				time.Sleep(time.Second)
 				synctest.Wait()
 				require.Zero(t, f.InFlight())
 			})
@@ -197,7 +208,7 @@ func TestLanes_aStuckRequestGivesWayAndEndsWithItsLastCaller(t *testing.T) {
 }
 
 func TestLanes_callsInProgressStayLimited(t *testing.T) {
-	withLanes(t, func(l *api.Limits) { l.InFlightRequests = 2 }, func(t *testing.T, b *turnstile, add beginAdd) {
+	withLanes(t, func(l *api.Limits) { l.InFlightRequests = ahead + 2 }, func(t *testing.T, b *turnstile, add beginAdd) {
 		add(t.Context(), "q", plain())
 		add(t.Context(), "q", plain())
 		require.Equal(t, reason.Overloaded, reason.Of(add(t.Context(), "q", plain()).err))
