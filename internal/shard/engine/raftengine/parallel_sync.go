@@ -38,6 +38,9 @@ func (t *timedLog) store(logs []*raft.Log) error {
 	}
 	start, n := time.Now(), len(logs)
 	if !t.syncsInParallel(logs) {
+		if !t.several.Load() {
+			t.e.queue.beginSync()
+		}
 		defer func() { t.e.metrics.append(n, time.Since(start)) }()
 		return t.logStore.StoreLogs(logs)
 	}

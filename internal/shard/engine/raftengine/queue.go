@@ -59,6 +59,8 @@ type queue struct {
 	settled chan struct{}
 	// holds counts the calls of hold without a release.
 	holds atomic.Int32
+	// syncing says that a sole voter has begun to store proposals; see beginSync.
+	syncing atomic.Bool
 	// idle is closed when nothing is in flight any more; Close waits for it.
 	idle chan struct{}
 }
@@ -121,7 +123,7 @@ func (q *queue) live() int { return q.count - q.gaps + q.taken }
 
 // pump hands waiting proposals to Raft while the window has room.
 func (q *queue) pump() {
-	if q.paused || q.holds.Load() > 0 {
+	if q.paused || q.holds.Load() > 0 || q.syncing.Load() && q.sent > q.gaps {
 		return
 	}
 	// Proposals beyond the window stay here, where they can still be failed with the certainty that nothing was done.
@@ -153,6 +155,9 @@ func (q *queue) match(logs []*raft.Log, out []*proposal) []*proposal {
 		}
 		out = append(out, p)
 	}
+	// The next sync overlaps with applying these.
+	q.syncing.Store(false)
+	q.pump()
 	return out
 }
 
@@ -269,6 +274,10 @@ func (q *queue) resume() {
 // that pump sends to.
 func (q *queue) hold() { q.holds.Add(1) }
 
+// beginSync keeps further proposals from Raft until those that it is storing reach the fsm. They then share the next sync. Raft itself
+// would choose at random between committing these entries and storing the next ones, and so make callers wait for a sync that is not theirs.
+func (q *queue) beginSync() { q.syncing.Store(true) }
+
 func (q *queue) release() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -342,6 +351,7 @@ func (q *queue) lose(s sentProposal, err error) {
 			found = true
 			q.bytes -= int64(len(p.args))
 			q.punch(i)
+			q.pump()
 			break
 		}
 	}
