@@ -35,7 +35,7 @@ func (d Durability) String() string {
 
 // Defaults and limits of Options.
 const (
-	DefaultSegmentBytes     = 64 << 20
+	DefaultSegmentBytes     = 16 << 20
 	MinSegmentBytes         = 4 << 10
 	MaxSegmentBytes         = 1 << 30
 	DefaultSyncInterval     = 100 * time.Millisecond

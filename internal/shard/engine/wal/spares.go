@@ -15,7 +15,7 @@ const (
 	fillSync  = 1 << 20
 	// wantSpares are kept ready; maxSpares is how many recycled files may wait.
 	wantSpares = 1
-	maxSpares  = 2
+	maxSpares  = 8
 	// retrySpare is how long a failed preparation waits for the next try.
 	retrySpare = time.Second
 )
