@@ -50,6 +50,9 @@ func (c codec) Marshal(v any) (mem.BufferSlice, error) {
 		return c.generated.Marshal(v)
 	}
 	size := request.wireSize()
+	if mem.IsBelowBufferPoolingThreshold(size) { // gRPC would not return such a buffer to its pool.
+		return mem.BufferSlice{mem.SliceBuffer(request.appendWire(make([]byte, 0, size)))}, nil
+	}
 	pool := mem.DefaultBufferPool()
 	buf := pool.Get(size)
 	out := request.appendWire((*buf)[:0])

@@ -96,13 +96,23 @@ func newConn(c net.Conn, maxBody int) *conn {
 	return x
 }
 
-// readFrame reads the next frame. Only one goroutine at a time may call it.
+// readFrame reads the next frame, which is valid until the next call. Only one goroutine at a time may call it.
 func (c *conn) readFrame() (frame, error) {
 	f, n, err := c.readHead()
 	if err != nil {
 		return f, err
 	}
-	return c.readBody(f, n)
+	if n > bufferSize {
+		return c.readBody(f, n)
+	}
+	body, err := c.in.Peek(n)
+	if err != nil {
+		return f, err
+	}
+	_, _ = c.in.Discard(n)
+	f.body = mem.SliceBuffer(body)
+	c.noteRead()
+	return f, nil
 }
 
 // readHead reads a frame up to its body, and returns the length of the body.
