@@ -122,6 +122,28 @@ func TestDispatch_prefetchFollowsThePace(t *testing.T) {
 	}
 }
 
+func TestDispatch_aFastHandlerThatGetsOneTaskAtATimeAsksForMore(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := newDispatch(WorkerOptions{Concurrency: 1, Polls: 1})
+		go func() {
+			for done := false; d.next(done, func(*Job) {}) != nil; done = true {
+				time.Sleep(time.Microsecond)
+			}
+		}()
+		defer d.stop()
+		var asked int
+		for range 100 {
+			asked = d.reserve()
+			time.Sleep(5 * time.Millisecond)
+			d.observe(5 * time.Millisecond)
+			d.deliver(asked, batchOf(1), time.Now())
+		}
+		if asked < 16 {
+			t.Errorf("asks for %d tasks", asked)
+		}
+	})
+}
+
 func TestDispatch_doesNotStartWhatHasNoTimeLeft(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newDispatch(WorkerOptions{Concurrency: 1, Polls: 1, Prefetch: 10})

@@ -28,10 +28,10 @@ type WorkerOptions struct {
 	// most. Polls wait less while a proxy keeps cutting them off.
 	PollWait time.Duration
 	// Prefetch is the maximum number of tasks that wait in the worker for a
-	// handler. By default, the worker fetches as many as it processes within
-	// two round trips, but at most 32 per handler and 1000 in total. Slow
-	// handlers therefore do not keep tasks from other workers. A negative
-	// number turns prefetching off.
+	// handler. By default, the worker fetches as many as its handlers could
+	// process within two round trips, but at most 32 per handler and 1000 in
+	// total. Slow handlers therefore do not keep tasks from other workers. A
+	// negative number turns prefetching off.
 	Prefetch int
 	// MaxUnacknowledged is the maximum number of results that the server has
 	// not acknowledged yet. Handlers wait when it is reached. The default is

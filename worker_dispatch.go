@@ -38,6 +38,9 @@ type dispatch struct {
 	paceAt     time.Time
 	paceCount  int64
 	roundTrips int
+	// busy is the time that handlers have spent until busyAt, in seconds, and handled the tasks that they have finished in it.
+	busy, handled float64
+	busyAt        time.Time
 }
 
 type jobBatch struct {
@@ -85,7 +88,9 @@ func (d *dispatch) next(finished bool, late func(*Job)) *Job {
 func (d *dispatch) await(finished bool) (job *Job, late []*Job) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	now := time.Now()
 	if finished {
+		d.countBusy(now, 1)
 		d.running--
 		d.finished++
 	}
@@ -93,7 +98,7 @@ func (d *dispatch) await(finished bool) (job *Job, late []*Job) {
 		if d.stopping {
 			return nil, nil
 		}
-		if job, late = d.take(); job != nil {
+		if job, late = d.take(now); job != nil {
 			break
 		}
 		if len(late) > 0 {
@@ -106,7 +111,9 @@ func (d *dispatch) await(finished bool) (job *Job, late []*Job) {
 		d.work.Wait()
 		d.idle--
 		d.waking = false
+		now = time.Now()
 	}
+	d.countBusy(now, 0)
 	d.running++
 	d.wakeHandler()
 	if d.idlePollers > 0 && d.ask() > 0 {
@@ -122,11 +129,7 @@ func (d *dispatch) wakeHandler() {
 	}
 }
 
-func (d *dispatch) take() (job *Job, late []*Job) {
-	if d.waiting == 0 {
-		return nil, nil
-	}
-	now := time.Now()
+func (d *dispatch) take(now time.Time) (job *Job, late []*Job) {
 	for len(d.batches) > 0 {
 		batch := &d.batches[0]
 		job := &batch.jobs[0]
@@ -244,9 +247,29 @@ func (d *dispatch) setPace(now time.Time) {
 		} else {
 			d.rate += (rate - d.rate) * -math.Expm1(-passed.Seconds()/paceTime.Seconds())
 		}
-		d.prefetch = min(int(2*d.rate*d.roundTrip+0.5), d.maxPrefetch)
+		d.countBusy(now, 0)
+		d.prefetch = min(int(max(2*d.rate*d.roundTrip+0.5, d.capacity())), d.maxPrefetch)
 	}
 	d.paceAt, d.paceCount = now, d.finished
+}
+
+// rememberedTasks is about how many tasks the handlers' mean time covers. It is many, so that a rare slow task is not forgotten.
+const rememberedTasks = 4096
+
+// countBusy counts the time of the running handlers, before their number changes.
+func (d *dispatch) countBusy(now time.Time, finished float64) {
+	if now.After(d.busyAt) {
+		d.busy, d.busyAt = d.busy+float64(d.running)*now.Sub(d.busyAt).Seconds(), now
+	}
+	if d.handled += finished; d.handled > rememberedTasks {
+		d.busy, d.handled = d.busy/2, d.handled/2
+	}
+}
+
+// capacity returns how many tasks the handlers could process in two round trips if they never had to wait, but no more than they have
+// processed. The rate alone would keep a worker that gets few tasks at a time from ever asking for more.
+func (d *dispatch) capacity() float64 {
+	return d.handled * min(1, 2*d.roundTrip*float64(d.concurrency)/max(d.busy, 1e-9))
 }
 
 // paceTime is how long it takes until the pace is known to be lower.
