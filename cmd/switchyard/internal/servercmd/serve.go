@@ -142,6 +142,7 @@ func serve(parent context.Context, a *cli.App, cfg server.Config, configFile, ad
 		logger.Warn(warning)
 	}
 	limitHeap(cfg, logger)
+	paceCollections()
 	ctx, now, stop := cli.Interrupts(parent)
 	defer stop()
 	// A SIGHUP during the start waits here. Without a file, the signal keeps its usual meaning.
