@@ -8,22 +8,28 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/test/await"
 )
 
-func TestCollections_waitForASmallHeapToGrowButLetALargeOneOnlyDouble(t *testing.T) {
+func TestCollections_comeSoonerAsTheHeapFillsWithCaches(t *testing.T) {
 	t.Setenv("GOGC", "")
 	paceCollections()
-	percent := func() uint64 {
+	cache := make([]byte, 2*ampleGrowth)
+	await.True(t, "a lower percentage", func() bool {
 		runtime.GC()
 		sample := []metrics.Sample{{Name: "/gc/gogc:percent"}}
 		metrics.Read(sample)
-		return sample[0].Value.Uint64()
-	}
-	large := make([]byte, leastHeap)
-	await.True(t, "Go's own pace", func() bool { return percent() == 100 })
-	runtime.KeepAlive(large)
+		return sample[0].Value.Uint64() <= 50
+	})
+	runtime.KeepAlive(cache)
+}
 
-	for live, want := range map[uint64]int{0: 700, 4 << 20: 700, 8 << 20: 300, 16 << 20: 100, 1 << 40: 100} {
-		if got := gcPercent(live); got != want {
-			t.Errorf("%d live bytes may grow by %d %%, want %d", live, got, want)
+func TestGCPercent_followsTheWorkOfACollection(t *testing.T) {
+	for _, c := range []struct {
+		liveMiB, scannedMiB int64
+		want                int
+	}{
+		{0, 0, 700}, {8, 8, 300}, {16, 1, 100}, {64, 1, 100}, {256, 10, 25}, {256, 128, 50}, {256, 300, 100}, {1 << 20, 1, 10},
+	} {
+		if got := gcPercent(c.liveMiB<<20, c.scannedMiB<<20); got != c.want {
+			t.Errorf("%+v: got %d", c, got)
 		}
 	}
 }
