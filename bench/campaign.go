@@ -66,7 +66,7 @@ func (c *campaign) run(ctx context.Context, steps []step) error {
 			break
 		}
 		fmt.Fprintf(os.Stderr, "%3d/%d %4.0fs  %-12s %-17s ", i+1, len(steps), time.Since(began).Seconds(), s.row.Name, s.sys.Name)
-		m := c.measure(ctx, s, i)
+		m := c.measureUndisturbed(ctx, s, i)
 		if ctx.Err() != nil {
 			return errors.New("interrupted")
 		}
@@ -92,7 +92,22 @@ func (c *campaign) run(ctx context.Context, steps []step) error {
 	return nil
 }
 
-func (c *campaign) measure(ctx context.Context, s step, number int) report.Measurement {
+// measureUndisturbed repeats a comparison while the host disturbs it, and returns the least disturbed. The figures play no part in that.
+func (c *campaign) measureUndisturbed(ctx context.Context, s step, number int) report.Measurement {
+	best := c.measure(ctx, s, fmt.Sprint("bench-", number))
+	for try := 1; try < c.tries && s.row.Compares() && best.Disturbed() && best.Error == ""; try++ {
+		fmt.Fprintf(os.Stderr, "(%.0f %% stolen) ", best.Stolen)
+		if !s.sys.SlowStart {
+			c.stop()
+		}
+		if m := c.measure(ctx, s, fmt.Sprint("bench-", number, "-", try)); m.Error != "" || m.Stolen < best.Stolen {
+			best = m
+		}
+	}
+	return best
+}
+
+func (c *campaign) measure(ctx context.Context, s step, queue string) report.Measurement {
 	m := report.Measurement{Row: s.row.Name, System: s.sys.Name, At: time.Now(), Load: report.LoadAverage()}
 	if c.live != nil && (c.live.setup != setupOf(s) || s.row.Fresh) {
 		c.stop()
@@ -105,7 +120,9 @@ func (c *campaign) measure(ctx context.Context, s step, number int) report.Measu
 	}
 	runtime.GC() // what the last system's clients left is not this one's cost
 	m.Version = c.live.server.Version()
-	m.Result = s.row.Run(ctx, c.live.server, fmt.Sprint("bench-", number), c.options, c.live.syncs, s.sys.SlowStart)
+	stolen := report.WatchHost()
+	m.Result = s.row.Run(ctx, c.live.server, queue, c.options, c.live.syncs, s.sys.SlowStart)
+	m.Stolen = stolen()
 	return m
 }
 

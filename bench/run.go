@@ -22,7 +22,7 @@ type flags struct {
 	options       scenario.Options
 	programs      system.Programs
 	rows, systems string
-	rounds        int
+	rounds, tries int
 	budget        time.Duration
 	dir, out      string
 	update        bool
@@ -39,6 +39,7 @@ func parseFlags(args []string) (*flags, error) {
 	s.StringVar(&f.rows, "rows", "", "some of "+strings.Join(scenario.Names(), ","))
 	s.StringVar(&f.systems, "systems", "", "some of "+strings.Join(system.Names(), ","))
 	s.IntVar(&f.rounds, "rounds", 3, "rounds of the chosen rows, or else of those with targets")
+	s.IntVar(&f.tries, "tries", 5, "most tries of a comparison that the host of a virtual machine disturbs")
 	s.DurationVar(&f.budget, "budget", 0, "begin no measurement after this time (default: no limit)")
 	s.StringVar(&f.out, "out", "", "save the results in this JSON `file`")
 	s.BoolVar(&f.update, "update", false, "keep what --out has, except for what is measured again")
@@ -61,7 +62,7 @@ func parseFlags(args []string) (*flags, error) {
 	switch {
 	case s.NArg() > 0:
 		return nil, fmt.Errorf("unexpected %q: choose with --rows and --systems", s.Arg(0))
-	case min(f.rounds, o.Drain, o.Waiting, o.Queues, o.MoreQueues, o.Restart) < 1:
+	case min(f.rounds, f.tries, o.Drain, o.Waiting, o.Queues, o.MoreQueues, o.Restart) < 1:
 		return nil, errors.New("counts must be at least 1")
 	case min(o.Duration, o.WarmUp, o.Idle, o.Limit) <= 0:
 		return nil, errors.New("durations must be positive")

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -92,6 +93,32 @@ func LoadAverage() float64 {
 	first, _, _ := strings.Cut(string(b), " ")
 	load, _ := strconv.ParseFloat(first, 64)
 	return load
+}
+
+// WatchHost returns a function that tells which percentage of the CPU time has been stolen from this machine since.
+func WatchHost() func() float64 {
+	read := func() (stolen, all float64) {
+		b, _ := os.ReadFile("/proc/stat")
+		return cpuTimes(string(b))
+	}
+	stolenBefore, allBefore := read()
+	return func() float64 {
+		stolen, all := read()
+		return math.Round(1000*(stolen-stolenBefore)/max(all-allBefore, 1)) / 10
+	}
+}
+
+// cpuTimes reads the first line of /proc/stat. Stolen time is the eighth number, and those after it are included in earlier ones.
+func cpuTimes(stat string) (stolen, all float64) {
+	fields := strings.Fields(stat)
+	if len(fields) < 9 {
+		return 0, 0
+	}
+	for _, field := range fields[1:9] {
+		stolen, _ = strconv.ParseFloat(field, 64)
+		all += stolen
+	}
+	return stolen, all
 }
 
 // Disk is how long a sync of 256 appended bytes takes, in microseconds.

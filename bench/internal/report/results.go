@@ -18,8 +18,13 @@ type Measurement struct {
 	At      time.Time `json:"at"`
 	// The one-minute load average before it, mostly left by the measurements before.
 	Load float64 `json:"load_before"`
+	// Stolen is the percentage of the CPU time that the host of a virtual machine gave to others meanwhile.
+	Stolen float64 `json:"stolen_percent"`
 	scenario.Result
 }
+
+// Disturbed reports whether the measurement says more about the host than about the system.
+func (m Measurement) Disturbed() bool { return m.Stolen > 2 }
 
 // File is everything that was measured on one machine.
 type File struct {

@@ -157,6 +157,9 @@ func (f *File) notes(w io.Writer) {
 		if m.Note != "" {
 			note(m.Note)
 		}
+		if m.Disturbed() {
+			note(fmt.Sprintf("the host took %.0f %% of the CPU time", m.Stolen))
+		}
 		if n := m.Figures[scenario.Duplicates]; n > 0 {
 			note(count(n) + " tasks were handled again")
 		}

@@ -22,7 +22,7 @@ func manyQueues(ctx context.Context, r *run, n int) error {
 	if err != nil {
 		return err
 	}
-	time.Sleep(r.o.Idle / 2) // flushes and compactions are not idleness
+	time.Sleep(2 * r.o.Idle) // Flushes, compactions and counting the new queues are not idleness.
 	cpu, start := s.Usage().CPU(), time.Now()
 	time.Sleep(r.o.Idle)
 	r.Figures[IdleCPU] = 100 * cpu().Seconds() / time.Since(start).Seconds()

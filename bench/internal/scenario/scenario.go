@@ -28,7 +28,7 @@ type Options struct {
 func Defaults() Options {
 	return Options{
 		Duration: 2 * time.Second, WarmUp: 250 * time.Millisecond, Drain: 500_000, Waiting: 100_000,
-		Queues: 200_000, MoreQueues: 1_000_000, Idle: 10 * time.Second, Restart: 5_000_000, Limit: 2 * time.Minute,
+		Queues: 200_000, MoreQueues: 1_000_000, Idle: 30 * time.Second, Restart: 5_000_000, Limit: 10 * time.Minute,
 	}
 }
 
@@ -76,7 +76,7 @@ func (row Row) Run(ctx context.Context, server system.Server, queue string, o Op
 	// A system that hangs must not cost the others their time.
 	limit := 30*time.Second + 10*o.Duration
 	if row.switchyardOnly || row.Fresh {
-		limit += o.Limit + 2*o.Idle
+		limit += o.Limit + 4*o.Idle
 	}
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
