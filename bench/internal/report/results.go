@@ -46,11 +46,18 @@ func (f *File) Add(m Measurement, since time.Time) {
 	}), m)
 }
 
-// median returns a figure's median over the rounds. There is none if a round has failed.
+// counts reports whether a measurement goes into the tables. A disturbed one does only if all rounds were disturbed.
+func (f *File) counts(m Measurement) bool {
+	return !m.Disturbed() || !slices.ContainsFunc(f.Measurements, func(other Measurement) bool {
+		return other.Row == m.Row && other.System == m.System && !other.Disturbed()
+	})
+}
+
+// median returns a figure's median over the rounds that count. There is none if a round has failed.
 func (f *File) median(row, system string, figure scenario.Figure) (float64, bool) {
 	var values []float64
 	for _, m := range f.Measurements {
-		if v, ok := m.Figures[figure]; ok && m.Row == row && m.System == system {
+		if v, ok := m.Figures[figure]; ok && m.Row == row && m.System == system && f.counts(m) {
 			values = append(values, v)
 		}
 	}

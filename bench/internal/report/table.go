@@ -157,7 +157,7 @@ func (f *File) notes(w io.Writer) {
 		if m.Note != "" {
 			note(m.Note)
 		}
-		if m.Disturbed() {
+		if m.Disturbed() && f.counts(m) {
 			note(fmt.Sprintf("the host took %.0f %% of the CPU time", m.Stolen))
 		}
 		if n := m.Figures[scenario.Duplicates]; n > 0 {
