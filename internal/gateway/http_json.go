@@ -10,6 +10,7 @@ import (
 	"regexp"
 	"slices"
 	"sync"
+	"unicode/utf8"
 
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/reflect/protoreflect"
@@ -186,6 +187,9 @@ func readPayload(all []jsonField) ([]jsonField, error) {
 		if m.key != "payload" && m.key != "text" && m.key != "json" {
 			continue
 		}
+		if used == m.key {
+			return nil, &fieldError{m.key, errors.New("appears twice")}
+		}
 		if used != "" {
 			return nil, &fieldError{m.key, fmt.Errorf("%s is also set; use only one of payload, text and json", used)}
 		}
@@ -203,6 +207,9 @@ func readPayload(all []jsonField) ([]jsonField, error) {
 			}
 			payload, format = []byte(text.GetValue()), v1.PayloadFormat_PAYLOAD_FORMAT_TEXT
 		case "json":
+			if !utf8.Valid(m.value) {
+				return nil, &fieldError{m.key, errors.New("is not in UTF-8")}
+			}
 			var compact bytes.Buffer
 			if err := json.Compact(&compact, m.value); err != nil {
 				return nil, &fieldError{m.key, err}
@@ -251,7 +258,7 @@ func quoted(s string) json.RawMessage { return json.RawMessage(`"` + s + `"`) }
 
 // These searches are the only cost for requests that use the payload field.
 func mayHaveText(data []byte) bool {
-	return bytes.Contains(data, []byte(`"text"`)) || bytes.Contains(data, []byte(`"json"`))
+	return bytes.Contains(data, []byte(`"text"`)) || bytes.Contains(data, []byte(`"json"`)) || bytes.Contains(data, []byte(`\u00`)) // in a name
 }
 
 func mayHaveFormat(data []byte) bool { return bytes.Contains(data, []byte(`"payloadFormat"`)) }

@@ -54,12 +54,15 @@ func TestHTTP_largeResponsesHaveTheSameJSONAsSmallOnes(t *testing.T) {
 
 func TestHTTP_invalidValuesAreExplainedWithoutProtobufTerms(t *testing.T) {
 	for task, want := range map[string]string{
-		`{"delay":90}`:            `tasks[0].delay: must be a duration such as 30s, 1h30m or 7d, not "90"; each number needs a unit`,
-		`{"runAt":"tomorrow"}`:    `tasks[0].runAt: must be a time such as 2030-01-02T15:04:05Z, not "tomorrow"`,
-		`{"payload":"a b"}`:       `tasks[0].payload: must be a string in base64; send plain text as "text", and JSON as "json"`,
-		"{\n\"text\":\"a\",}":     `invalid JSON at line 2, column 11: remove the comma before }`,
-		`{"text":"a"}]} {"x":[{}`: `invalid JSON at line 1, column 26: unexpected text after the end of the document`,
-		`{"kind":5}`:              `tasks[0].kind: invalid value for string field kind: 5`,
+		`{"delay":90}`:                 `tasks[0].delay: must be a duration such as 30s, 1h30m or 7d, not "90"; each number needs a unit`,
+		`{"runAt":"tomorrow"}`:         `tasks[0].runAt: must be a time such as 2030-01-02T15:04:05Z, not "tomorrow"`,
+		`{"payload":"a b"}`:            `tasks[0].payload: must be a string in base64; send plain text as "text", and JSON as "json"`,
+		"{\n\"text\":\"a\",}":          `invalid JSON at line 2, column 11: remove the comma before }`,
+		`{"text":"a"}]} {"x":[{}`:      `invalid JSON at line 1, column 26: unexpected text after the end of the document`,
+		"{\"json\":\"Jos\xe9\"}":       `invalid JSON at line 1, column 23: the text is not in UTF-8`,
+		`{"text":"a","t\u0065xt":"b"}`: `tasks[0].text: appears twice`,
+		`{"t\u0065xt":"a","kind":5}`:   `tasks[0].kind: invalid value for string field kind: 5`,
+		`{"kind":5}`:                   `tasks[0].kind: invalid value for string field kind: 5`,
 	} {
 		require.EqualError(t, jsonMarshaler{}.Unmarshal([]byte(`{"tasks":[`+task+`]}`), &v1.AddTasksRequest{}), want)
 	}
