@@ -117,8 +117,8 @@ func (o *overview) judge() {
 		return
 	case all == 1:
 		o.Heading = "The queue " + one
-	case o.More && n == all:
-		o.Heading = fmt.Sprintf("At least %d queues %s", n, many)
+	case o.More && (n == all || len(troubled) == all): // Only a queue without trouble shows that the ranking has no more with it.
+		o.Heading = fmt.Sprintf("At least %d %s %s", n, map[bool]string{true: "queue", false: "queues"}[n == 1], many)
 	case n == all && n == 2:
 		o.Heading = "Both queues " + many
 	case n == all:

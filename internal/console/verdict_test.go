@@ -34,6 +34,7 @@ func TestOverview_beginsWithTheWorstThatIsTheCase(t *testing.T) {
 		"One of two queues is stuck: One is on time.":                    {Rows: []queueRow{blocked, fine}},
 		"One of two queues cannot be reached: ":                          {Rows: []queueRow{{}, behind}},
 		"One queue is behind: ":                                          {Rows: []queueRow{behind, fine}, More: true},
+		"At least 2 queues are behind, one is failing: ":                 {Rows: []queueRow{behind, behind, failing}, More: true},
 		"At least 4 queues are behind: See the list for more.":           {Rows: []queueRow{behind, behind, behind, behind}, More: true},
 	} {
 		o.judge()

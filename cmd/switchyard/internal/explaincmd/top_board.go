@@ -135,7 +135,8 @@ func headline(list *v1.ListQueueHistoriesResponse) string {
 	case behind == 0:
 		line = "No queues are behind"
 	}
-	if behind+unreachable == len(list.GetQueues()) && behind > 0 && list.GetMore() {
+	// Only a queue without trouble shows that the ranking has no more with it.
+	if troubled[""] == 0 && behind > 0 && list.GetMore() {
 		line = "At least " + line
 	}
 	for _, word := range []string{"failing", "stalled", "blocked", "losing tasks"} {
