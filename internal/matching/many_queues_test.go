@@ -64,7 +64,7 @@ func TestIdleQueues_stayWithinTheirBudgets(t *testing.T) {
 		loaded            int
 	}{
 		"in memory": {1 << 30, 15 << 10, queues},
-		"unloaded":  {1, 2 << 10, 0},
+		"unloaded":  {1, 1500, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := newFixture(t, newStore(t, ""), func(o *Options) { o.MemoryBytes, o.MetricQueues, o.HistoryQueues = c.memory, -1, -1 })

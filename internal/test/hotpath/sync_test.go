@@ -5,7 +5,9 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"net"
 	"net/http"
+	"path"
 	"strings"
 	"sync"
 	"testing"
@@ -13,8 +15,15 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/encoding"
+	"google.golang.org/protobuf/encoding/protojson"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/switchyard-dev/switchyard"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/link"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/wal"
 )
 
@@ -136,26 +145,70 @@ func TestAdd_isAcknowledgedOnlyAfterItsSync(t *testing.T) {
 	callers.Wait()
 }
 
-func TestLeasesAndCompletions_areAcknowledgedOnlyAfterTheirSyncs(t *testing.T) {
-	disk := watchDisk(t)
-	address := startNode(t)
-	client := dial(t, address, "q")
-	_, err := client.AddMany(context.Background(), "q", []switchyard.Task{{Kind: "k"}, {Kind: "k"}, {Kind: "k"}, {Kind: "k"}})
-	require.NoError(t, err)
-	defer http.DefaultClient.CloseIdleConnections()
-	call := func(path, body string, response any) {
-		require.True(t, disk.syncsDuring(func() {
-			require.NoError(t, post(http.DefaultClient, "http://"+address+"/v1/namespaces/default/queues/q/tasks:"+path, body, response))
-		}), "%s was answered before its sync", path)
+// overHTTP makes the calls of TaskService on the queue at a URL, over one connection.
+type overHTTP struct {
+	grpc.ClientConnInterface
+	client *http.Client
+	url    string
+}
+
+func (h overHTTP) Invoke(_ context.Context, method string, request, response any, _ ...grpc.CallOption) error {
+	verb := strings.ToLower(strings.TrimSuffix(strings.TrimSuffix(path.Base(method), "Tasks"), "Leases"))
+	body, err := protojson.Marshal(request.(proto.Message))
+	if err != nil {
+		return err
 	}
-	for range 5 {
-		var polled struct {
-			Tasks []struct {
-				Token string `json:"leaseToken"`
-			}
+	var answer json.RawMessage
+	if err := post(h.client, h.url+"/tasks:"+verb, string(body), &answer); err != nil {
+		return err
+	}
+	return protojson.Unmarshal(answer, response.(proto.Message))
+}
+
+func TestWorkersCalls_areAcknowledgedOnlyAfterTheirSyncs(t *testing.T) {
+	disk := watchDisk(t)
+	address, ctx, web := startNode(t), t.Context(), &http.Client{Transport: &http.Transport{}}
+	defer web.CloseIdleConnections()
+	sdk := link.NewClient(link.ClientOptions{Codec: encoding.GetCodecV2("proto"), MaxMessage: 1 << 20, Dial: func(ctx context.Context) (net.Conn, error) {
+		return new(net.Dialer).DialContext(ctx, "tcp", address)
+	}})
+	defer sdk.Close()
+	for queue, tasks := range map[string]v1.TaskServiceClient{
+		"link": v1.NewTaskServiceClient(sdk),
+		"grpc": dial(t, address, "grpc", switchyard.WithGRPCOnly()).TaskService(),
+		"http": v1.NewTaskServiceClient(overHTTP{client: web, url: "http://" + address + "/v1/namespaces/default/queues/http"}),
+	} {
+		// Nothing else writes meanwhile, so the sync is that of the call.
+		synced := func(verb string, call func() error) {
+			require.True(t, disk.syncsDuring(func() { require.NoError(t, call()) }), "%s: %s was answered before its sync", queue, verb)
 		}
-		call("poll", `{}`, &polled)
-		require.Len(t, polled.Tasks, 1)
-		call("complete", `{"lease_tokens":["`+polled.Tasks[0].Token+`"]}`, new(any))
+		var tokens [][]byte
+		poll := func() error {
+			resp, err := tasks.PollTasks(ctx, &v1.PollTasksRequest{Queue: queue, MaxTasks: 1})
+			require.Len(t, resp.GetTasks(), 1, err)
+			tokens = [][]byte{resp.Tasks[0].LeaseToken}
+			return err
+		}
+		// By the later rounds, the HTTP connection counts as busy.
+		for range 4 {
+			_, err := tasks.AddTasks(ctx, &v1.AddTasksRequest{Queue: queue, Tasks: []*v1.TaskSpec{{Kind: "k"}, {Kind: "k"}}})
+			require.NoError(t, err)
+			synced("poll", poll)
+			synced("extend", func() error {
+				extension := &v1.ExtendLeasesRequest_Extension{LeaseToken: tokens[0], LeaseTime: durationpb.New(time.Hour)}
+				_, err := tasks.ExtendLeases(ctx, &v1.ExtendLeasesRequest{Queue: queue, Extensions: []*v1.ExtendLeasesRequest_Extension{extension}})
+				return err
+			})
+			synced("complete", func() error {
+				_, err := tasks.CompleteTasks(ctx, &v1.CompleteTasksRequest{Queue: queue, LeaseTokens: tokens})
+				return err
+			})
+			synced("poll", poll)
+			synced("fail", func() error {
+				failure := &v1.FailTasksRequest_Failure{LeaseToken: tokens[0], Error: "no", NotRetryable: true}
+				_, err := tasks.FailTasks(ctx, &v1.FailTasksRequest{Queue: queue, Failures: []*v1.FailTasksRequest_Failure{failure}})
+				return err
+			})
+		}
 	}
 }
