@@ -19,7 +19,8 @@ func NewBenchCommand(a *cli.App) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "bench SCENARIO",
 		Short: "Benchmark a server",
-		Long: `Generate load with the Go client and measure throughput and latency. The
+		Long: `Generate load and measure throughput and latency. All goroutines share one Go
+client, which combines their requests; separate clients are slower. The
 command creates a temporary queue and deletes it afterwards. Scenarios:
 
   add      goroutines add single tasks
