@@ -325,10 +325,10 @@ func TestLog_deletedEntriesFreeAndReuseFiles(t *testing.T) {
 		require.NoError(t, l.DeleteRange(0, last-5))
 		st := l.Status()
 		require.LessOrEqual(t, st.Segments, 3)
-		require.LessOrEqual(t, st.SpareBytes, int64(3*MinSegmentBytes))
+		require.LessOrEqual(t, st.SpareBytes, int64((maxSpares+wantSpares)*MinSegmentBytes))
 	}
 	fs.mu.Lock()
-	require.LessOrEqual(t, len(fs.names), 7)
+	require.LessOrEqual(t, len(fs.names), maxSpares+5)
 	fs.mu.Unlock()
 	requireEntries(t, l, last-4, last)
 	require.NoError(t, l.Close())
