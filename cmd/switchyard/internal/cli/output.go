@@ -76,7 +76,11 @@ func (w *ArrayWriter) Close() error {
 }
 
 // Table aligns columns.
-type Table struct{ w *tabwriter.Writer }
+type Table struct {
+	w      *tabwriter.Writer
+	widths []int // of the widest cell of each column so far
+	paged  bool
+}
 
 func (a *App) NewTable(head ...string) *Table {
 	t := &Table{w: tabwriter.NewWriter(a.Stdout, 0, 0, 2, ' ', 0)}
@@ -91,11 +95,24 @@ func (t *Table) Row(cells ...string) {
 	safe := make([]string, len(cells))
 	for i, cell := range cells {
 		safe[i] = Printable(cell, Unlimited)
+		if i == len(t.widths) {
+			t.widths = append(t.widths, 0)
+		}
+		t.widths[i] = max(t.widths[i], utf8.RuneCountInString(safe[i]))
+		if t.paged && i < len(cells)-1 {
+			safe[i] = fmt.Sprintf("%-*s", t.widths[i], safe[i])
+		}
 	}
 	fmt.Fprintln(t.w, strings.TrimRight(strings.Join(safe, "\t"), "\t"))
 }
 
 func (t *Table) Flush() error { return t.w.Flush() }
+
+// EndPage writes the rows so far. The columns of later rows are at least as wide.
+func (t *Table) EndPage() error {
+	t.paged = true
+	return t.Flush()
+}
 
 // Field writes "name  value", and nothing when the value is empty.
 func (t *Table) Field(name, value string) {

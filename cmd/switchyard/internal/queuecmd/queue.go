@@ -82,8 +82,8 @@ func listQueues(ctx context.Context, a *cli.App, conn *cli.Conn) error {
 		if token = resp.GetNextPageToken(); token == "" {
 			break
 		}
-		// A long list is aligned page by page, so that it begins at once.
-		if err := t.Flush(); err != nil {
+		// A long list is written page by page, so that it begins at once.
+		if err := t.EndPage(); err != nil {
 			return err
 		}
 	}
