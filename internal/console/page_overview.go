@@ -10,6 +10,7 @@ import (
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/console/show"
+	"github.com/switchyard-dev/switchyard/internal/text"
 )
 
 const (
@@ -118,7 +119,7 @@ func (o *overview) judge() {
 	case all == 1:
 		o.Heading = "The queue " + one
 	case o.More && (n == all || len(troubled) == all): // Only a queue without trouble shows that the ranking has no more with it.
-		o.Heading = fmt.Sprintf("At least %d %s %s", n, map[bool]string{true: "queue", false: "queues"}[n == 1], many)
+		o.Heading = "At least " + text.Counted(n, "queue "+one, "queues "+many)
 	case n == all && n == 2:
 		o.Heading = "Both queues " + many
 	case n == all:
