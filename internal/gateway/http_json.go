@@ -112,7 +112,7 @@ func editPayloads(m protoreflect.MessageDescriptor, data []byte, edit func([]jso
 	}
 	all, err := membersOf(data)
 	if err != nil {
-		return data, nil
+		return data, nil // The parser that follows gives the better error.
 	}
 	for i := range all {
 		f := fieldOf(m, all[i].key)
@@ -256,9 +256,9 @@ func writePayload(all []jsonField) ([]jsonField, error) {
 // quoted is the JSON of a text without special characters.
 func quoted(s string) json.RawMessage { return json.RawMessage(`"` + s + `"`) }
 
-// These searches are the only cost for requests that use the payload field.
+// These searches are the only cost for requests that use the payload field. A name can be spelled with escapes.
 func mayHaveText(data []byte) bool {
-	return bytes.Contains(data, []byte(`"text"`)) || bytes.Contains(data, []byte(`"json"`)) || bytes.Contains(data, []byte(`\u00`)) // in a name
+	return bytes.Contains(data, []byte(`"text"`)) || bytes.Contains(data, []byte(`"json"`)) || bytes.Contains(data, []byte(`\u00`))
 }
 
 func mayHaveFormat(data []byte) bool { return bytes.Contains(data, []byte(`"payloadFormat"`)) }
@@ -270,6 +270,7 @@ func findError(t protoreflect.MessageType, data []byte, err error) error {
 	if bad != nil {
 		return &fieldError{"", plainError(err)}
 	}
+	// protojson names no path, so each field is parsed alone, and then each item of the list that fails.
 	reads := func(key string, value json.RawMessage) error {
 		return jsonIn.Unmarshal(appendObject(nil, []jsonField{{key, value}}), t.New().Interface())
 	}
@@ -304,6 +305,7 @@ func findError(t protoreflect.MessageType, data []byte, err error) error {
 		if f.Message() == nil || f.IsMap() || f.Message().ParentFile().Package() != t.Descriptor().ParentFile().Package() {
 			return &fieldError{path, plainError(err)}
 		}
+		// The fault is inside a message of the API, whose fields can be named too.
 		inner := t.New().NewField(f)
 		if f.IsList() {
 			inner = inner.List().NewElement()

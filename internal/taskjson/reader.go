@@ -168,7 +168,7 @@ func escape(s []byte) (c rune, n int) {
 	return c, 12
 }
 
-// codeUnit returns the value of the \uXXXX with which s starts, or -1.
+// codeUnit returns the value of the escape, such as \u00e9, with which s starts, or -1.
 func codeUnit(s []byte) rune {
 	if len(s) >= 6 && s[0] == '\\' && s[1] == 'u' {
 		if n, err := strconv.ParseUint(string(s[2:6]), 16, 16); err == nil {

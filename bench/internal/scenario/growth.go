@@ -87,6 +87,7 @@ func (r *run) makeQueues(ctx context.Context, s *system.SwitchyardServer, n int)
 				if _, err := c.Add(ctx, queueName(i), switchyard.Task{Kind: "bench", Payload: []byte("a small task")}); err != nil {
 					return fmt.Errorf("queue %d: %w", i, err)
 				}
+				// Reading /proc for every queue would slow the clients.
 				if made.Add(1)%1000 == 0 && usage.ResidentMB() > mostMB {
 					full.Store(true)
 				}
