@@ -17,6 +17,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/test/ports"
 )
 
 // fakeServer is a small server of the wire with its tasks in memory. It is
@@ -88,7 +89,7 @@ func startFake(t testing.TB, change ...func(*fakeServer)) *fakeServer {
 	for _, c := range change {
 		c(f)
 	}
-	f.listen(t, "127.0.0.1:0")
+	f.listen(t, ports.Address(t))
 	t.Cleanup(func() { f.server.Stop() })
 	return f
 }

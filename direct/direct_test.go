@@ -28,6 +28,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftengine"
 	"github.com/switchyard-dev/switchyard/internal/shard/router"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
+	"github.com/switchyard-dev/switchyard/internal/test/ports"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -65,7 +66,7 @@ func cluster(t *testing.T, names ...string) ([]*matchingNode, []direct.Node) {
 	listeners := make([]net.Listener, len(names))
 	nodes, same := make([]direct.Node, len(names)), make([]peers.Node, len(names))
 	for i, name := range names {
-		listeners[i], err = net.Listen("tcp", "127.0.0.1:0")
+		listeners[i], err = net.Listen("tcp", ports.Address(t))
 		require.NoError(t, err)
 		nodes[i] = direct.Node{Name: name, Address: listeners[i].Addr().String()}
 		same[i] = peers.Node(nodes[i])

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/switchyard-dev/switchyard/internal/test/ports"
 	"github.com/switchyard-dev/switchyard/retry"
 )
 
@@ -35,7 +36,7 @@ func TestTransport_aRestartedServerIsUsedAgainWithinSeconds(t *testing.T) {
 		go s.Serve(l)
 		return s
 	}
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	l, err := net.Listen("tcp", ports.Address(t))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -71,7 +72,7 @@ func TestTransport_aRestartedServerIsUsedAgainWithinSeconds(t *testing.T) {
 		round().Wait()
 	}
 	if l, err = net.Listen("tcp", address); err != nil {
-		t.Skip("another program has taken the port: ", err)
+		t.Fatal(err)
 	}
 	defer serve(l).Close()
 	served.Store(0)

@@ -31,6 +31,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/shard/router"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
 	"github.com/switchyard-dev/switchyard/internal/test/grpctest"
+	"github.com/switchyard-dev/switchyard/internal/test/ports"
 	"github.com/switchyard-dev/switchyard/store"
 )
 
@@ -59,14 +60,14 @@ type testNode struct {
 func (c *testCluster) add(name, set string, roles ...string) *testNode {
 	c.t.Helper()
 	config := DefaultConfig()
-	config.Listen, config.Admin.Shared = "127.0.0.1:0", true
+	config.Listen, config.Admin.Shared = ports.Address(c.t), true
 	config.Node.Name = name
 	config.DataDir = filepath.Join(c.t.TempDir(), "data")
 	config.BucketCount = 32
 	config.Roles = roles
 	config.Cluster.ID = "test"
 	config.Cluster.ReplicaSet = set
-	config.Cluster.Listen, config.Cluster.Gossip = "127.0.0.1:0", "127.0.0.1:0"
+	config.Cluster.Listen, config.Cluster.Gossip = ports.Address(c.t), ports.Address(c.t)
 	config.Cluster.AlignChanges = 0
 	config.Cluster.Detection = 3 * time.Second
 	for _, n := range c.nodes {

@@ -16,6 +16,7 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
 	"github.com/switchyard-dev/switchyard/internal/test/grpctest"
+	"github.com/switchyard-dev/switchyard/internal/test/ports"
 	"github.com/switchyard-dev/switchyard/server"
 	"github.com/switchyard-dev/switchyard/store"
 )
@@ -142,7 +143,7 @@ func TestDial_saysWhatIsWrong(t *testing.T) {
 		{"no address", store.Options{}, store.InvalidOptions, "address"},
 		{"an address without a port", store.Options{Addresses: []string{"localhost"}}, store.InvalidOptions, "localhost"},
 		{"a negative timeout", store.Options{Addresses: []string{"localhost:1"}, Timeout: -1}, store.InvalidOptions, "negative"},
-		{"nobody there", store.Options{Addresses: freeAddresses(t, 1), Timeout: 1}, store.Unavailable, "127.0.0.1"},
+		{"nobody there", store.Options{Addresses: []string{ports.Address(t)}, Timeout: 1}, store.Unavailable, "127.0.0.1"},
 		{"a single node", store.Options{Addresses: []string{node.AdminAddr()}}, store.InvalidOptions, "cluster.id"},
 	} {
 		client, err := store.Dial(context.Background(), test.options)

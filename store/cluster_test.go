@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"net"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -19,6 +18,7 @@ import (
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
+	"github.com/switchyard-dev/switchyard/internal/test/ports"
 	"github.com/switchyard-dev/switchyard/server"
 	"github.com/switchyard-dev/switchyard/store"
 )
@@ -54,8 +54,7 @@ func newCluster(t testing.TB) *cluster {
 func (c *cluster) add(name string, change ...func(*server.Config)) {
 	c.t.Helper()
 	config := server.DefaultConfig()
-	free := freeAddresses(c.t, 3)
-	config.Listen, config.Cluster.Listen, config.Cluster.Gossip = free[0], free[1], free[2]
+	config.Listen, config.Cluster.Listen, config.Cluster.Gossip = ports.Address(c.t), ports.Address(c.t), ports.Address(c.t)
 	config.DataDir = filepath.Join(c.t.TempDir(), "data")
 	config.BucketCount = 24
 	config.Admin.Shared = true
@@ -147,20 +146,6 @@ func (c *cluster) dial(o store.Options) *store.Client {
 	}
 	c.t.Cleanup(func() { _ = client.Close() })
 	return client
-}
-
-func freeAddresses(t testing.TB, n int) []string {
-	t.Helper()
-	all := make([]string, n)
-	for i := range all {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer l.Close()
-		all[i] = l.Addr().String()
-	}
-	return all
 }
 
 const (

@@ -3,7 +3,6 @@ package grpcbalance
 import (
 	"context"
 	"fmt"
-	"net"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -20,6 +19,7 @@ import (
 	"github.com/switchyard-dev/switchyard/balance"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
 	"github.com/switchyard-dev/switchyard/internal/test/grpctest"
+	"github.com/switchyard-dev/switchyard/internal/test/ports"
 	"github.com/switchyard-dev/switchyard/retry"
 )
 
@@ -273,12 +273,7 @@ func TestUnresolved_isAClearError(t *testing.T) {
 }
 
 func TestNobodyListens_isAClearError(t *testing.T) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	addr := l.Addr().String()
-	l.Close()
+	addr := ports.Address(t)
 	for _, k := range kinds {
 		conn := grpctest.Dial(t, grpctest.Resolver(addr), config(k.name, `{}`))
 		err := grpctest.Check(t.Context(), conn, "")

@@ -19,6 +19,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/cli"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
+	"github.com/switchyard-dev/switchyard/internal/test/ports"
 )
 
 func TestMain(m *testing.M) {
@@ -44,6 +45,7 @@ func TestScripts(t *testing.T) {
 			"readenv": cmdReadEnv,
 			"until":   cmdUntil,
 			"flip":    cmdFlip,
+			"reserve": cmdReserve,
 		},
 	})
 }
@@ -54,6 +56,17 @@ func setUpScript(env *testscript.Env) error {
 	env.Setenv("GORACE", "atexit_sleep_ms=0 "+os.Getenv("GORACE"))
 	env.Setenv("GOGC", os.Getenv("GOGC"))
 	return nil
+}
+
+// reserve NAME sets a variable to an address that is the script's own, also while nobody listens there.
+func cmdReserve(ts *testscript.TestScript, neg bool, args []string) {
+	if neg || len(args) != 1 {
+		ts.Fatalf("usage: reserve NAME")
+	}
+	address, release, err := ports.Reserve()
+	ts.Check(err)
+	ts.Defer(release)
+	ts.Setenv(args[0], address)
 }
 
 // exits CODE PROGRAM ARGS... runs a program that must end with the exit code.

@@ -9,8 +9,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"math/rand/v2"
-	"net"
 	"os"
 	"path/filepath"
 	"strings"
@@ -22,6 +20,7 @@ import (
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/cli"
 	"github.com/switchyard-dev/switchyard/internal/doctor"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
+	"github.com/switchyard-dev/switchyard/internal/test/ports"
 	"github.com/switchyard-dev/switchyard/server"
 )
 
@@ -37,22 +36,6 @@ func decoded[T any](t *testing.T, text string) (v T) {
 	t.Helper()
 	require.NoError(t, json.Unmarshal([]byte(text), &v), text)
 	return v
-}
-
-// freePorts returns the first of n free ports, below those that the system hands out.
-func freePorts(n int) int {
-search:
-	for {
-		first := 20000 + rand.N(10000)
-		for port := first; port < first+n; port++ {
-			l, err := net.Listen("tcp", fmt.Sprint("127.0.0.1:", port))
-			if err != nil {
-				continue search
-			}
-			l.Close()
-		}
-		return first
-	}
 }
 
 func startNode(t *testing.T, file string, environ ...string) (stop func()) {
@@ -106,7 +89,7 @@ func TestSecureCluster_worksFromInitToItsSupportFile(t *testing.T) {
 	}
 	t.Chdir(t.TempDir())
 	t.Setenv("SWITCHYARD_PROFILES_FILE", "home/profiles.yaml")
-	base := freePorts(40)
+	base := ports.Range(t, 40)
 	address := func(node int) string { return fmt.Sprint("localhost:", base+10*node) }
 	type written struct{ Configs []string }
 	configs := decoded[written](t, exiting(t, 0, "cluster", "init", "--secure", "--dir", "c", "--address", address(0), "-o", "json")).Configs

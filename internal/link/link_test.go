@@ -23,6 +23,7 @@ import (
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
 	"github.com/switchyard-dev/switchyard/internal/test/await"
+	"github.com/switchyard-dev/switchyard/internal/test/ports"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -80,7 +81,7 @@ type fixture struct {
 func start(t *testing.T) *fixture {
 	t.Helper()
 	f := &fixture{service: &service{began: make(chan struct{}, 100)}}
-	f.listen(t, "127.0.0.1:0")
+	f.listen(t, ports.Address(t))
 	f.Client = dialTo(f.addr)
 	t.Cleanup(func() {
 		require.NoError(t, f.Close())

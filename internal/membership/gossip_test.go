@@ -9,6 +9,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/switchyard-dev/switchyard/internal/test/ports"
 )
 
 func list(nodes ...*Membership) []*Membership { return nodes }
@@ -33,9 +35,7 @@ func TestNodes_find_each_other_through_one_seed(t *testing.T) {
 }
 
 func TestNode_waits_for_a_seed_that_comes_later(t *testing.T) {
-	probe := mustStart(t, "probe", nil)
-	address := probe.Address()
-	require.NoError(t, probe.Close())
+	address := ports.Address(t)
 	a := mustStart(t, "a", nil, func(o *Options) { o.Seeds = []string{address} })
 	require.False(t, isClosed(a.Joined()), "nobody was reached")
 	b := mustStart(t, "b", nil, func(o *Options) { o.Listen = address })

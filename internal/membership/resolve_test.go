@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/switchyard-dev/switchyard/internal/test/ports"
 )
 
 func TestResolve_takesNamesAndAddresses(t *testing.T) {
@@ -65,7 +67,7 @@ func TestWatchName_noticesAnAnswerThatWasStaleForLonger(t *testing.T) {
 }
 
 func TestStart_reportsARefusalBehindANameThatAlsoLeadsToItself(t *testing.T) {
-	other := mustStart(t, "a", nil)
+	other := mustStart(t, "a", nil, func(o *Options) { o.Listen = ports.Address(t) })
 	_, port, _ := strings.Cut(other.Address(), ":")
 	_, err := start(t, "b", nil, func(o *Options) {
 		o.Self.ClusterID, o.Listen, o.Seeds, o.lookup = "wrong", "127.0.0.2:"+port, []string{"service:" + port}, answers("127.0.0.2 127.0.0.1")

@@ -5,10 +5,12 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/switchyard-dev/switchyard/internal/test/ports"
 )
 
 func TestLocator_followsGossipWhileTheNameIsStale(t *testing.T) {
-	old, err := net.Listen("tcp", "127.0.0.1:0")
+	old, err := net.Listen("tcp", ports.Address(t))
 	require.NoError(t, err)
 	defer old.Close()
 	_, number, _ := net.SplitHostPort(old.Addr().String())

@@ -3,7 +3,6 @@ package archive
 import (
 	"flag"
 	"fmt"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -14,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/switchyard-dev/switchyard/internal/test/await"
+	"github.com/switchyard-dev/switchyard/internal/test/ports"
 )
 
 var withS3 = flag.Bool("s3", false, "test S3 against SeaweedFS, whose program weed must be on PATH")
@@ -24,20 +24,16 @@ func startS3(t *testing.T) map[string]string {
 	config := filepath.Join(dir, "s3.json")
 	require.NoError(t, os.WriteFile(config, []byte(`{"identities":[{"name":"test","credentials":[{"accessKey":"id","secretKey":"secret"}],"actions":["Admin"]}]}`), 0o600))
 	args := []string{"server", "-dir", dir, "-ip", "127.0.0.1", "-master.volumeSizeLimitMB", "64", "-master.telemetry=false", "-s3", "-s3.config", config, "-s3.port.iceberg", "0"}
-	var ports []net.Listener
-	for _, name := range []string{"s3.port", "s3.port.grpc", "master.port", "master.port.grpc", "volume.port", "volume.port.grpc", "filer.port", "filer.port.grpc"} {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		require.NoError(t, err)
-		ports, args = append(ports, l), append(args, "-"+name, fmt.Sprint(l.Addr().(*net.TCPAddr).Port))
-	}
-	for _, l := range ports {
-		require.NoError(t, l.Close())
+	names := []string{"s3.port", "s3.port.grpc", "master.port", "master.port.grpc", "volume.port", "volume.port.grpc", "filer.port", "filer.port.grpc"}
+	first := ports.Range(t, len(names))
+	for i, name := range names {
+		args = append(args, "-"+name, fmt.Sprint(first+i))
 	}
 	weed := exec.CommandContext(t.Context(), "weed", args...)
 	require.NoError(t, weed.Start())
 	t.Cleanup(func() { _ = weed.Wait() })
 
-	env := map[string]string{"AWS_ENDPOINT_URL": "http://" + ports[0].Addr().String(), "AWS_ACCESS_KEY_ID": "id", "AWS_SECRET_ACCESS_KEY": "secret"}
+	env := map[string]string{"AWS_ENDPOINT_URL": fmt.Sprint("http://127.0.0.1:", first), "AWS_ACCESS_KEY_ID": "id", "AWS_SECRET_ACCESS_KEY": "secret"}
 	b := inS3(t, "s3://backups", env).Location.(*bucket)
 	await.NoError(t, "SeaweedFS serves", func() error {
 		_ = b.client.MakeBucket(t.Context(), b.name, minio.MakeBucketOptions{}) // It may exist.

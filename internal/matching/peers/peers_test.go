@@ -31,6 +31,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/shard/router"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
+	"github.com/switchyard-dev/switchyard/internal/test/ports"
 )
 
 const waitLimit = 60 * time.Second
@@ -223,7 +224,7 @@ func newStore(t *testing.T, ctx context.Context) *router.Router {
 
 func startMember(t *testing.T, ctx context.Context, store *router.Router, name string, seeds ...string) *member {
 	quiet := slog.New(slog.DiscardHandler)
-	lis, err := net.Listen("tcp", "127.0.0.1:0")
+	lis, err := net.Listen("tcp", ports.Address(t))
 	require.NoError(t, err)
 	m := &member{}
 	m.members, err = membership.Start(ctx, membership.Options{
@@ -368,7 +369,7 @@ func TestPeers_nodes_that_place_partitions_differently_are_counted(t *testing.T)
 }
 
 func TestSetSilent_ends_calls_to_a_frozen_node_until_it_is_back(t *testing.T) {
-	frozen, err := net.Listen("tcp", "127.0.0.1:0")
+	frozen, err := net.Listen("tcp", ports.Address(t))
 	require.NoError(t, err)
 	defer frozen.Close()
 	p := newPeers(t, Options{}, node("1", func(n *membership.Node) { n.Roles = membership.Frontend }),

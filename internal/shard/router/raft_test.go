@@ -21,6 +21,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage/storagerpc"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
+	"github.com/switchyard-dev/switchyard/internal/test/ports"
 )
 
 // raftNode is a member of a real replica set: a directory and an address that outlive its process.
@@ -42,7 +43,7 @@ func (n *raftNode) start() {
 	n.t.Helper()
 	at := n.address
 	if at == "" {
-		at = "127.0.0.1:0"
+		at = ports.Address(n.t)
 	}
 	l, err := net.Listen("tcp", at)
 	if err != nil {

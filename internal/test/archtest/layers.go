@@ -138,6 +138,7 @@ var Switchyard = Rules{
 		"internal/test/grpctest": 0,
 		"internal/test/await":    0,
 		"internal/test/otlptest": 0,
+		"internal/test/ports":    0,
 		// What the releases offered to programs, which must stay.
 		"internal/test/baseline": 0,
 		"internal/test/releases": 0,
@@ -183,7 +184,7 @@ var Switchyard = Rules{
 	},
 	// Neighbours on one layer that may see each other: from → to.
 	Sideways: map[string][]string{
-		"internal/link":                      {"internal/stack", "internal/test/await"}, // await in tests only
+		"internal/link":                      {"internal/stack", "internal/test/await", "internal/test/ports"}, // the last two in tests only
 		"api":                                {"api", "internal/redact"},
 		"internal/shard":                     {"internal/shard"},
 		"internal/shard/engine":              {"internal/shard/engine"},
@@ -199,7 +200,7 @@ var Switchyard = Rules{
 		"internal/backup":           {"internal/admin", "internal/frontend"},
 		"internal/upgrade":          {"internal/legacy"},
 		"internal/namespaces":       {"internal/frontend"},
-		"internal/test/grpctest":    {"internal/certs"},
+		"internal/test/grpctest":    {"internal/certs", "internal/test/ports"},
 		"internal/measure/loadgen":  {"."},
 		"tracing":                   {"."},
 		"server":                    {"store", "internal/gateway", "internal/node"},

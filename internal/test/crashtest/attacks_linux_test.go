@@ -23,6 +23,7 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
 	"github.com/switchyard-dev/switchyard/internal/test/hostile"
+	"github.com/switchyard-dev/switchyard/internal/test/ports"
 )
 
 var attacks = flag.Bool("attacks", false, "attack real processes, and measure their memory")
@@ -47,7 +48,7 @@ func newVictim(t *testing.T, env ...string) victim {
 		t.Skip("runs with -attacks: make attacks")
 	}
 	n := newNode(t, t.TempDir())
-	admin := freeAddress(t)
+	admin := ports.Address(t)
 	n.env = append(env, "SWITCHYARD_ADMIN_LISTEN="+admin, fmt.Sprint("SWITCHYARD_CONNECTIONS_MEMORY_BYTES=", budgetMiB<<20))
 	n.start()
 	conn, err := grpc.NewClient(n.addr, grpc.WithTransportCredentials(insecure.NewCredentials()))

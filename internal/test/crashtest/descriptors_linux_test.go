@@ -10,6 +10,7 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
 	"github.com/switchyard-dev/switchyard/internal/test/hostile"
+	"github.com/switchyard-dev/switchyard/internal/test/ports"
 )
 
 // limitDescriptors starts the servers of a test with ulimit -n.
@@ -26,7 +27,7 @@ func TestAttacks_clusterPortsLeaveDescriptorsAndLetNodesIn(t *testing.T) {
 	}
 	const limit = 256
 	limitDescriptors(t, limit)
-	n, cluster, gossip := newNode(t, t.TempDir()), freeAddress(t), freeAddress(t)
+	n, cluster, gossip := newNode(t, t.TempDir()), ports.Address(t), ports.Address(t)
 	n.env = []string{
 		"SWITCHYARD_LISTEN=" + n.addr, "SWITCHYARD_DATA_DIR=" + n.data, "SWITCHYARD_NODE_NAME=n1",
 		"SWITCHYARD_CLUSTER_ID=c", "SWITCHYARD_CLUSTER_LISTEN=" + cluster, "SWITCHYARD_CLUSTER_GOSSIP=" + gossip,

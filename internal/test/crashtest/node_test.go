@@ -6,8 +6,6 @@ import (
 	"errors"
 	"flag"
 	"fmt"
-	"math/rand/v2"
-	"net"
 	"net/http"
 	"os"
 	"os/exec"
@@ -21,6 +19,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/switchyard-dev/switchyard/internal/test/await"
+	"github.com/switchyard-dev/switchyard/internal/test/ports"
 	"github.com/switchyard-dev/switchyard/internal/test/recorded"
 )
 
@@ -85,7 +84,7 @@ type node struct {
 // test ends.
 func newNode(t *testing.T, data string, args ...string) *node {
 	t.Helper()
-	n := &node{t: t, data: data, addr: freeAddress(t), args: args}
+	n := &node{t: t, data: data, addr: ports.Address(t), args: args}
 	t.Cleanup(func() {
 		n.kill()
 		if t.Failed() && n.output != nil {
@@ -93,22 +92,6 @@ func newNode(t *testing.T, data string, args ...string) *node {
 		}
 	})
 	return n
-}
-
-// freeAddress finds a loopback port outside the range that the kernel gives to
-// outgoing connections, so that it stays free between two runs of a server.
-func freeAddress(t *testing.T) string {
-	t.Helper()
-	for range 100 {
-		addr := fmt.Sprintf("127.0.0.1:%d", 20000+rand.IntN(10000))
-		l, err := net.Listen("tcp", addr)
-		if err == nil {
-			l.Close()
-			return addr
-		}
-	}
-	t.Fatal("no free port found between 20000 and 30000")
-	return ""
 }
 
 // launch starts the server and does not wait for it.

@@ -12,6 +12,8 @@ import (
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/resolver"
 	"google.golang.org/grpc/resolver/manual"
+
+	"github.com/switchyard-dev/switchyard/internal/test/ports"
 )
 
 // Handler answers a call. service is what the caller sent.
@@ -76,7 +78,7 @@ func (s *Server) Stop() {
 
 // Start runs a server until the end of the test.
 func Start(t testing.TB, h Handler, options ...grpc.ServerOption) *Server {
-	return StartAt(t, "127.0.0.1:0", h, options...)
+	return StartAt(t, ports.Address(t), h, options...)
 }
 
 // StartAt is Start on a given address.

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"net"
 	"path/filepath"
 	"time"
 
@@ -16,6 +15,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/shard/router"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage/storagerpc"
+	"github.com/switchyard-dev/switchyard/internal/test/ports"
 )
 
 // ClusterID is that of every cluster made here.
@@ -107,10 +107,9 @@ func (c *Cluster) place(name string) (err error) {
 	for i := range c.opts.Members {
 		m := &Member{c: c, Set: name, ID: fmt.Sprintf("%s%d", name, i+1)}
 		m.dir = filepath.Join(c.opts.Dir, m.ID)
-		if m.listener, err = net.Listen("tcp", "127.0.0.1:0"); err != nil {
+		if m.Address, m.release, err = ports.Reserve(); err != nil {
 			return err
 		}
-		m.Address = m.listener.Addr().String()
 		c.members = append(c.members, m)
 		set.Members = append(set.Members, router.Member{ID: m.ID, Address: m.Address})
 	}
@@ -217,8 +216,6 @@ func (c *Cluster) Router() (*router.Router, error) {
 func (c *Cluster) Close() {
 	for _, m := range c.members {
 		m.Kill()
-		if m.listener != nil {
-			_ = m.listener.Close()
-		}
+		m.release()
 	}
 }

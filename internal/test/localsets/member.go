@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net"
 	"os"
-	"time"
 
 	"google.golang.org/grpc"
 
@@ -29,11 +28,11 @@ type Member struct {
 	Server  *storagerpc.Server
 	Router  *router.Router
 
-	c        *Cluster
-	dir      string
-	listener net.Listener // before Start
-	grpc     *grpc.Server
-	served   chan struct{}
+	c       *Cluster
+	dir     string
+	release func() // gives up Address
+	grpc    *grpc.Server
+	served  chan struct{}
 }
 
 // Alive tells whether the member runs.
@@ -49,11 +48,6 @@ func (m *Member) Start(ctx context.Context) (err error) {
 			m.Kill()
 		}
 	}()
-	if m.listener == nil {
-		if m.listener, err = m.listen(ctx); err != nil {
-			return err
-		}
-	}
 	tr, err := raftrpc.New(raftrpc.Options{ID: m.ID, ReplicaSet: m.Set, Address: m.Address, Logger: m.c.opts.Logger})
 	if err != nil {
 		return err
@@ -83,6 +77,10 @@ func (m *Member) Start(ctx context.Context) (err error) {
 		return err
 	}
 	link.Attach(m.Router)
+	l, err := net.Listen("tcp", m.Address)
+	if err != nil {
+		return err
+	}
 	// The windows are those of a real node, because moves are measured with these members.
 	m.grpc = grpc.NewServer(grpc.StaticStreamWindowSize(4<<20), grpc.StaticConnWindowSize(32<<20),
 		grpc.MaxRecvMsgSize(raftrpc.DefaultMaxRequestBytes+1<<20), grpc.MaxSendMsgSize(storagerpc.MaxMessage))
@@ -90,28 +88,12 @@ func (m *Member) Start(ctx context.Context) (err error) {
 	tr.Register(m.grpc)
 	transferrpc.Register(m.grpc, m.Storage, m.c.opts.Logger)
 	m.served = make(chan struct{})
-	l, server, served := m.listener, m.grpc, m.served
-	m.listener = nil
+	server, served := m.grpc, m.served
 	go func() {
 		defer close(served)
 		_ = server.Serve(l) // ends with Stop
 	}()
 	return nil
-}
-
-// listen takes the member's address again, which the system may need a moment for.
-func (m *Member) listen(ctx context.Context) (net.Listener, error) {
-	for {
-		l, err := net.Listen("tcp", m.Address)
-		if err == nil {
-			return l, nil
-		}
-		select {
-		case <-ctx.Done():
-			return nil, errors.Join(ctx.Err(), err)
-		case <-time.After(50 * time.Millisecond):
-		}
-	}
 }
 
 // Kill ends the member without warning. It may be started again.

@@ -119,24 +119,3 @@ func (p *process) awaitListening(address string) {
 		return err == nil && c.Close() == nil
 	})
 }
-
-// freeAddress returns an address that stays its test's own while a server restarts. The system never picks its port for others.
-func freeAddress(t *testing.T) string {
-	ports.Lock()
-	defer ports.Unlock()
-	for range 1000 {
-		ports.last++
-		address := fmt.Sprintf("127.0.0.1:%d", 20_000+(os.Getpid()*100+ports.last)%10_000)
-		if l, err := net.Listen("tcp", address); err == nil {
-			require.NoError(t, l.Close())
-			return address
-		}
-	}
-	t.Fatal("no port is free")
-	return ""
-}
-
-var ports struct {
-	sync.Mutex
-	last int
-}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard"
 	"github.com/switchyard-dev/switchyard/internal/certs"
+	"github.com/switchyard-dev/switchyard/internal/test/ports"
 )
 
 // proxy is how to run the configuration that the page has for a program.
@@ -74,7 +75,7 @@ type site struct {
 }
 
 func newSite(t *testing.T, program string) *site {
-	s := &site{t: t, dir: t.TempDir(), program: program, back: freeAddress(t), front: freeAddress(t)}
+	s := &site{t: t, dir: t.TempDir(), program: program, back: ports.Address(t), front: ports.Address(t)}
 	s.env = []string{"SWITCHYARD_LISTEN=" + s.back, "SWITCHYARD_ADMIN_LISTEN=127.0.0.1:0", "SWITCHYARD_BUCKET_COUNT=4"}
 	return s
 }

@@ -5,7 +5,6 @@ import (
 	"encoding/binary"
 	"fmt"
 	"math/rand/v2"
-	"net"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -15,6 +14,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/test/ports"
 	"github.com/switchyard-dev/switchyard/server"
 )
 
@@ -51,7 +51,7 @@ func startNodes(b *testing.B, n int, disk bool) string {
 			c.BucketCount = 30
 			c.Node.Name = fmt.Sprint("n", i)
 			c.Cluster.ID, c.Cluster.ReplicaSet, c.Cluster.AlignChanges = "bench", "s", 0
-			c.Cluster.Listen, c.Cluster.Gossip = "127.0.0.1:0", freeAddress(b)
+			c.Cluster.Listen, c.Cluster.Gossip = "127.0.0.1:0", ports.Address(b)
 			if gossip = c.Cluster.Gossip; seed != "" {
 				c.Cluster.Seeds = []string{seed}
 			}
@@ -91,16 +91,6 @@ func startNodes(b *testing.B, n int, disk bool) string {
 			b.Fatal(err)
 		}
 	}
-}
-
-// freeAddress is an address that nobody listens at.
-func freeAddress(b *testing.B) string {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		b.Fatal(err)
-	}
-	defer l.Close()
-	return l.Addr().String()
 }
 
 func benchDelivery(b *testing.B, nodes int, disk bool, rate, polls int) {

@@ -21,6 +21,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftengine"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftrpc"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
+	"github.com/switchyard-dev/switchyard/internal/test/ports"
 )
 
 func TestMain(m *testing.M) {
@@ -133,7 +134,7 @@ func (m *member) start() {
 	m.t.Helper()
 	at := m.address
 	if at == "" {
-		at = "127.0.0.1:0"
+		at = ports.Address(m.t)
 	}
 	l, err := net.Listen("tcp", at)
 	if err != nil {

@@ -23,6 +23,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftengine"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftrpc"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
+	"github.com/switchyard-dev/switchyard/internal/test/ports"
 )
 
 // processEnv makes the test binary a member: its directory, id and address.
@@ -131,7 +132,7 @@ func (p *process) start() {
 	p.t.Helper()
 	at := p.address
 	if at == "" {
-		at = "127.0.0.1:0"
+		at = ports.Address(p.t)
 	}
 	p.cmd = exec.Command(os.Args[0])
 	p.cmd.Env = append(os.Environ(), processEnv+"="+strings.Join([]string{p.dir, p.id, at}, "\n"))
