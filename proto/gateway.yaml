@@ -10,6 +10,11 @@ http:
     - {selector: switchyard.v1.TaskService.FailTasks, post: "/v1/namespaces/{namespace}/queues/{queue}/tasks:fail", body: "*"}
     - {selector: switchyard.v1.TaskService.ExtendLeases, post: "/v1/namespaces/{namespace}/queues/{queue}/tasks:extend", body: "*"}
     - {selector: switchyard.v1.TaskService.ReleaseTasks, post: "/v1/namespaces/{namespace}/queues/{queue}/tasks:release", body: "*"}
+    - {selector: switchyard.v1.TaskService.ReportProgress, post: "/v1/namespaces/{namespace}/queues/{queue}/tasks:progress", body: "*"}
+    - {selector: switchyard.v1.TaskService.WatchLeases, post: "/v1/namespaces/{namespace}/queues/{queue}/tasks:watch", body: "*"}
+    - {selector: switchyard.v1.TaskService.AwaitTasks, post: "/v1/namespaces/{namespace}/queues/{queue}/tasks:await", body: "*"}
+    - {selector: switchyard.v1.TaskService.AddAndAwait, post: "/v1/namespaces/{namespace}/queues/{queue}/tasks:addAndAwait", body: "*"}
+    - {selector: switchyard.v1.TaskService.RerunTask, post: "/v1/namespaces/{namespace}/queues/{queue}/tasks/{id}:rerun", body: "*"}
     - {selector: switchyard.v1.TaskService.RescheduleTask, post: "/v1/namespaces/{namespace}/queues/{queue}/tasks/{id}:reschedule", body: "*"}
     - {selector: switchyard.v1.TaskService.GetTask, get: "/v1/namespaces/{namespace}/queues/{queue}/tasks/{id}"}
     - {selector: switchyard.v1.TaskService.ListTasks, get: "/v1/namespaces/{namespace}/queues/{queue}/tasks"}
@@ -52,3 +57,4 @@ http:
     - {selector: switchyard.v1.NamespaceService.ListNamespaces, get: "/v1/namespaces"}
     - {selector: switchyard.v1.NamespaceService.DeleteNamespace, delete: "/v1/namespaces/{namespace}"}
     - {selector: switchyard.v1.ServerService.GetServerInfo, get: "/v1/server"}
+    - {selector: switchyard.v1.ServerService.AdvanceClock, post: "/v1/clock:advance", body: "*"}

@@ -62,6 +62,14 @@ const (
 	TaskSuperseded = "TASK_SUPERSEDED"
 	// TaskExpired: the task was dropped because its time to live ended.
 	TaskExpired = "TASK_EXPIRED"
+	// ResultTooLarge: the result is over the limit, so the task is dead.
+	ResultTooLarge = "RESULT_TOO_LARGE"
+	// InvalidResult: the result is not valid in its format, so the task is dead.
+	InvalidResult = "INVALID_RESULT"
+	// CheckpointTooLarge: the checkpoint is over the limit, and the last one stays.
+	CheckpointTooLarge = "CHECKPOINT_TOO_LARGE"
+	// TaskNotKept: the task is not a completed one that is kept whole.
+	TaskNotKept = "TASK_NOT_KEPT"
 	// TaskLeased: a worker holds the task.
 	TaskLeased = "TASK_LEASED"
 	// TaskMoved: the task was moved to another queue.
@@ -268,6 +276,10 @@ var table = []struct {
 	{TaskCancelled, codes.FailedPrecondition},
 	{TaskExpired, codes.FailedPrecondition},
 	{TaskSuperseded, codes.FailedPrecondition},
+	{ResultTooLarge, codes.InvalidArgument},
+	{InvalidResult, codes.InvalidArgument},
+	{CheckpointTooLarge, codes.InvalidArgument},
+	{TaskNotKept, codes.FailedPrecondition},
 	{TaskLeased, codes.FailedPrecondition},
 	{TaskMoved, codes.FailedPrecondition},
 	{BatchClosed, codes.FailedPrecondition},

@@ -19,6 +19,28 @@ const NarrowErrorGroups = "narrow_error_groups"
 // Restores is the feature that fills an empty store from a backup, and records when the last backup was made.
 const Restores = "restores"
 
+// The features of a task's way back to its producer, and of its worker's deploys.
+const (
+	// Results stores what handlers return, and lets callers wait for it.
+	Results = "results"
+	// KeepCompleted keeps completed tasks whole, and searches payloads.
+	KeepCompleted = "keep_completed"
+	// Progress takes progress and checkpoints from workers.
+	Progress = "progress"
+	// WatchLeases tells workers at once that a lease is over.
+	WatchLeases = "watch_leases"
+	// Timeouts limits the time of each attempt.
+	Timeouts = "timeouts"
+	// ErrorParts stores the type, stack and details of errors, and the versions of workers.
+	ErrorParts = "error_parts"
+	// OnlyKinds gives a poll only the kinds that it names.
+	OnlyKinds = "only_kinds"
+	// ScheduleOwners prunes the schedules that a program no longer declares.
+	ScheduleOwners = "schedule_owners"
+	// JSONBytes marks a payload as JSON without taking it from those who read it as bytes.
+	JSONBytes = "json_bytes"
+)
+
 // Feature is something that a client can ask a server about.
 type Feature struct {
 	// Name is how GetServerInfo lists it. Clients compare it, so it never changes.
@@ -54,6 +76,15 @@ var All = []Feature{
 	{"skip_reasons", ExtensibleRows},
 	// This version honours the field at any level, but a client can rely on that only once no older node can answer it.
 	{"keep_dead_letters", ExtensibleRows},
+	{Results, ExtensibleRows},
+	{KeepCompleted, ExtensibleRows},
+	{Progress, ExtensibleRows},
+	{WatchLeases, ExtensibleRows},
+	{Timeouts, ExtensibleRows},
+	{ErrorParts, ExtensibleRows},
+	{OnlyKinds, ExtensibleRows},
+	{ScheduleOwners, ExtensibleRows},
+	{JSONBytes, ExtensibleRows},
 }
 
 // Named returns the feature of a name, if this program has it.

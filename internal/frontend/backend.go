@@ -1,6 +1,11 @@
 package frontend
 
-import v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+import (
+	"context"
+	"errors"
+
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+)
 
 // Backend implements the API. Requests that reach it have been checked: names, IDs, durations and sizes are within
 // the limits; batches are neither empty nor too large, and have no nil items; the namespace is set; task IDs are set
@@ -17,11 +22,36 @@ type Backend interface {
 	v1.ScheduleServiceServer
 }
 
-// Services supplies the unexported methods of Backend, and no others. Embed it next to an
+// Services supplies the methods of Backend that the frontend never calls. Embed it next to an
 // implementation, and the compiler reports every rpc that the implementation lacks.
 type Services struct {
 	v1.UnsafeTaskServiceServer
 	v1.UnsafeCallServiceServer
 	v1.UnsafeQueueServiceServer
 	v1.UnsafeScheduleServiceServer
+}
+
+// AddAndAwait is not called, because the frontend makes it of other calls.
+func (Services) AddAndAwait(context.Context, *v1.AddAndAwaitRequest) (*v1.AddAndAwaitResponse, error) {
+	return nil, errors.ErrUnsupported
+}
+
+// RerunTask is not called, because the frontend makes it of other calls.
+func (Services) RerunTask(context.Context, *v1.RerunTaskRequest) (*v1.RerunTaskResponse, error) {
+	return nil, errors.ErrUnsupported
+}
+
+// ReportProgress is not called, because the frontend makes it of other calls.
+func (Services) ReportProgress(context.Context, *v1.ReportProgressRequest) (*v1.ReportProgressResponse, error) {
+	return nil, errors.ErrUnsupported
+}
+
+// WatchLeases is not called, because the frontend makes it of other calls.
+func (Services) WatchLeases(context.Context, *v1.WatchLeasesRequest) (*v1.WatchLeasesResponse, error) {
+	return nil, errors.ErrUnsupported
+}
+
+// AwaitTasks is not called, because the frontend makes it of other calls.
+func (Services) AwaitTasks(context.Context, *v1.AwaitTasksRequest) (*v1.AwaitTasksResponse, error) {
+	return nil, errors.ErrUnsupported
 }

@@ -13,6 +13,12 @@ var All = []*Method{
 	{Name: v1.TaskService_FailTasks_FullMethodName, Right: access.Work, Traits: Batch, Redact: None},
 	{Name: v1.TaskService_ExtendLeases_FullMethodName, Right: access.Work, Traits: Batch, Redact: None},
 	{Name: v1.TaskService_ReleaseTasks_FullMethodName, Right: access.Work, Traits: Batch, Redact: None},
+	{Name: v1.TaskService_ReportProgress_FullMethodName, Right: access.Work, Traits: Batch, Redact: None},
+	{Name: v1.TaskService_WatchLeases_FullMethodName, Right: access.Work, Traits: Batch | Waits, Redact: None},
+	// The frontend also accepts Add for AwaitTasks.
+	{Name: v1.TaskService_AwaitTasks_FullMethodName, Right: access.Read, Traits: Batch | Waits, Redact: taskContent},
+	{Name: v1.TaskService_AddAndAwait_FullMethodName, Right: access.Add, Traits: Waits, Redact: taskContent, Action: "add a task to %s"},
+	{Name: v1.TaskService_RerunTask_FullMethodName, Right: access.Manage, Reserve: onePayload, Redact: None, Action: "run a task again in %s"},
 	{Name: v1.TaskService_GetTask_FullMethodName, Right: access.Read, Reserve: onePayload, Redact: taskContent},
 	{Name: v1.TaskService_ListTasks_FullMethodName, Right: access.Read, Traits: NotDirect, Reserve: taskPage, Redact: taskContent},
 	{Name: v1.TaskService_ExplainTask_FullMethodName, Right: access.Read, Traits: Viewer, Reserve: taskForecast, Redact: errorsOnly},
@@ -93,6 +99,7 @@ var All = []*Method{
 	{Name: v1.ClusterService_MapFunction_FullMethodName, Right: access.Admin, Scope: ToCluster, Redact: None},
 
 	{Name: v1.ServerService_GetServerInfo_FullMethodName, Scope: ToNothing, Redact: None},
+	{Name: v1.ServerService_AdvanceClock_FullMethodName, Right: access.Admin, Scope: ToCluster, Redact: None, Action: "advance the test clock"},
 
 	{Name: v1.UpgradeService_DescribeUpgrade_FullMethodName, Right: access.Operate, Scope: ToCluster, Redact: None},
 	{Name: v1.UpgradeService_FinishUpgrade_FullMethodName, Right: access.Admin, Scope: ToCluster, Redact: None, Action: "finish the upgrade"},

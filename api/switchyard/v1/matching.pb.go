@@ -995,6 +995,294 @@ func (x *PartitionGetTaskResponse) GetResponse() *GetTaskResponse {
 	return nil
 }
 
+type PartitionReportProgressRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Header        *PartitionHeader       `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
+	Request       *ReportProgressRequest `protobuf:"bytes,2,opt,name=request,proto3" json:"request,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PartitionReportProgressRequest) Reset() {
+	*x = PartitionReportProgressRequest{}
+	mi := &file_switchyard_v1_matching_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PartitionReportProgressRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PartitionReportProgressRequest) ProtoMessage() {}
+
+func (x *PartitionReportProgressRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_matching_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PartitionReportProgressRequest.ProtoReflect.Descriptor instead.
+func (*PartitionReportProgressRequest) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *PartitionReportProgressRequest) GetHeader() *PartitionHeader {
+	if x != nil {
+		return x.Header
+	}
+	return nil
+}
+
+func (x *PartitionReportProgressRequest) GetRequest() *ReportProgressRequest {
+	if x != nil {
+		return x.Request
+	}
+	return nil
+}
+
+type PartitionReportProgressResponse struct {
+	state         protoimpl.MessageState  `protogen:"open.v1"`
+	Response      *ReportProgressResponse `protobuf:"bytes,1,opt,name=response,proto3" json:"response,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PartitionReportProgressResponse) Reset() {
+	*x = PartitionReportProgressResponse{}
+	mi := &file_switchyard_v1_matching_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PartitionReportProgressResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PartitionReportProgressResponse) ProtoMessage() {}
+
+func (x *PartitionReportProgressResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_matching_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PartitionReportProgressResponse.ProtoReflect.Descriptor instead.
+func (*PartitionReportProgressResponse) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{17}
+}
+
+func (x *PartitionReportProgressResponse) GetResponse() *ReportProgressResponse {
+	if x != nil {
+		return x.Response
+	}
+	return nil
+}
+
+type PartitionWatchLeasesRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Header        *PartitionHeader       `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
+	Request       *WatchLeasesRequest    `protobuf:"bytes,2,opt,name=request,proto3" json:"request,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PartitionWatchLeasesRequest) Reset() {
+	*x = PartitionWatchLeasesRequest{}
+	mi := &file_switchyard_v1_matching_proto_msgTypes[18]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PartitionWatchLeasesRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PartitionWatchLeasesRequest) ProtoMessage() {}
+
+func (x *PartitionWatchLeasesRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_matching_proto_msgTypes[18]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PartitionWatchLeasesRequest.ProtoReflect.Descriptor instead.
+func (*PartitionWatchLeasesRequest) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{18}
+}
+
+func (x *PartitionWatchLeasesRequest) GetHeader() *PartitionHeader {
+	if x != nil {
+		return x.Header
+	}
+	return nil
+}
+
+func (x *PartitionWatchLeasesRequest) GetRequest() *WatchLeasesRequest {
+	if x != nil {
+		return x.Request
+	}
+	return nil
+}
+
+type PartitionWatchLeasesResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Response      *WatchLeasesResponse   `protobuf:"bytes,1,opt,name=response,proto3" json:"response,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PartitionWatchLeasesResponse) Reset() {
+	*x = PartitionWatchLeasesResponse{}
+	mi := &file_switchyard_v1_matching_proto_msgTypes[19]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PartitionWatchLeasesResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PartitionWatchLeasesResponse) ProtoMessage() {}
+
+func (x *PartitionWatchLeasesResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_matching_proto_msgTypes[19]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PartitionWatchLeasesResponse.ProtoReflect.Descriptor instead.
+func (*PartitionWatchLeasesResponse) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{19}
+}
+
+func (x *PartitionWatchLeasesResponse) GetResponse() *WatchLeasesResponse {
+	if x != nil {
+		return x.Response
+	}
+	return nil
+}
+
+type PartitionAwaitTasksRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Header        *PartitionHeader       `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
+	Request       *AwaitTasksRequest     `protobuf:"bytes,2,opt,name=request,proto3" json:"request,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PartitionAwaitTasksRequest) Reset() {
+	*x = PartitionAwaitTasksRequest{}
+	mi := &file_switchyard_v1_matching_proto_msgTypes[20]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PartitionAwaitTasksRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PartitionAwaitTasksRequest) ProtoMessage() {}
+
+func (x *PartitionAwaitTasksRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_matching_proto_msgTypes[20]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PartitionAwaitTasksRequest.ProtoReflect.Descriptor instead.
+func (*PartitionAwaitTasksRequest) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{20}
+}
+
+func (x *PartitionAwaitTasksRequest) GetHeader() *PartitionHeader {
+	if x != nil {
+		return x.Header
+	}
+	return nil
+}
+
+func (x *PartitionAwaitTasksRequest) GetRequest() *AwaitTasksRequest {
+	if x != nil {
+		return x.Request
+	}
+	return nil
+}
+
+type PartitionAwaitTasksResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Response      *AwaitTasksResponse    `protobuf:"bytes,1,opt,name=response,proto3" json:"response,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PartitionAwaitTasksResponse) Reset() {
+	*x = PartitionAwaitTasksResponse{}
+	mi := &file_switchyard_v1_matching_proto_msgTypes[21]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PartitionAwaitTasksResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PartitionAwaitTasksResponse) ProtoMessage() {}
+
+func (x *PartitionAwaitTasksResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_matching_proto_msgTypes[21]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PartitionAwaitTasksResponse.ProtoReflect.Descriptor instead.
+func (*PartitionAwaitTasksResponse) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{21}
+}
+
+func (x *PartitionAwaitTasksResponse) GetResponse() *AwaitTasksResponse {
+	if x != nil {
+		return x.Response
+	}
+	return nil
+}
+
 type LinkTasksRequest struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Namespace string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
@@ -1008,7 +1296,7 @@ type LinkTasksRequest struct {
 
 func (x *LinkTasksRequest) Reset() {
 	*x = LinkTasksRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[16]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1020,7 +1308,7 @@ func (x *LinkTasksRequest) String() string {
 func (*LinkTasksRequest) ProtoMessage() {}
 
 func (x *LinkTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[16]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1033,7 +1321,7 @@ func (x *LinkTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LinkTasksRequest.ProtoReflect.Descriptor instead.
 func (*LinkTasksRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{16}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *LinkTasksRequest) GetNamespace() string {
@@ -1074,7 +1362,7 @@ type LinkTasksResponse struct {
 
 func (x *LinkTasksResponse) Reset() {
 	*x = LinkTasksResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[17]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1086,7 +1374,7 @@ func (x *LinkTasksResponse) String() string {
 func (*LinkTasksResponse) ProtoMessage() {}
 
 func (x *LinkTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[17]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1099,7 +1387,7 @@ func (x *LinkTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LinkTasksResponse.ProtoReflect.Descriptor instead.
 func (*LinkTasksResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{17}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *LinkTasksResponse) GetReplies() [][]byte {
@@ -1125,7 +1413,7 @@ type TrimPartitionRequest struct {
 
 func (x *TrimPartitionRequest) Reset() {
 	*x = TrimPartitionRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[18]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1137,7 +1425,7 @@ func (x *TrimPartitionRequest) String() string {
 func (*TrimPartitionRequest) ProtoMessage() {}
 
 func (x *TrimPartitionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[18]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1150,7 +1438,7 @@ func (x *TrimPartitionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrimPartitionRequest.ProtoReflect.Descriptor instead.
 func (*TrimPartitionRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{18}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *TrimPartitionRequest) GetNamespace() string {
@@ -1203,7 +1491,7 @@ type TrimPartitionResponse struct {
 
 func (x *TrimPartitionResponse) Reset() {
 	*x = TrimPartitionResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[19]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1215,7 +1503,7 @@ func (x *TrimPartitionResponse) String() string {
 func (*TrimPartitionResponse) ProtoMessage() {}
 
 func (x *TrimPartitionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[19]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1228,7 +1516,7 @@ func (x *TrimPartitionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrimPartitionResponse.ProtoReflect.Descriptor instead.
 func (*TrimPartitionResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{19}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{25}
 }
 
 type PartitionRescheduleTaskRequest struct {
@@ -1241,7 +1529,7 @@ type PartitionRescheduleTaskRequest struct {
 
 func (x *PartitionRescheduleTaskRequest) Reset() {
 	*x = PartitionRescheduleTaskRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[20]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1253,7 +1541,7 @@ func (x *PartitionRescheduleTaskRequest) String() string {
 func (*PartitionRescheduleTaskRequest) ProtoMessage() {}
 
 func (x *PartitionRescheduleTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[20]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1266,7 +1554,7 @@ func (x *PartitionRescheduleTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionRescheduleTaskRequest.ProtoReflect.Descriptor instead.
 func (*PartitionRescheduleTaskRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{20}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *PartitionRescheduleTaskRequest) GetHeader() *PartitionHeader {
@@ -1292,7 +1580,7 @@ type PartitionRescheduleTaskResponse struct {
 
 func (x *PartitionRescheduleTaskResponse) Reset() {
 	*x = PartitionRescheduleTaskResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[21]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1304,7 +1592,7 @@ func (x *PartitionRescheduleTaskResponse) String() string {
 func (*PartitionRescheduleTaskResponse) ProtoMessage() {}
 
 func (x *PartitionRescheduleTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[21]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1317,7 +1605,7 @@ func (x *PartitionRescheduleTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionRescheduleTaskResponse.ProtoReflect.Descriptor instead.
 func (*PartitionRescheduleTaskResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{21}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *PartitionRescheduleTaskResponse) GetResponse() *RescheduleTaskResponse {
@@ -1337,7 +1625,7 @@ type PartitionCancelTaskRequest struct {
 
 func (x *PartitionCancelTaskRequest) Reset() {
 	*x = PartitionCancelTaskRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[22]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1349,7 +1637,7 @@ func (x *PartitionCancelTaskRequest) String() string {
 func (*PartitionCancelTaskRequest) ProtoMessage() {}
 
 func (x *PartitionCancelTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[22]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1362,7 +1650,7 @@ func (x *PartitionCancelTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionCancelTaskRequest.ProtoReflect.Descriptor instead.
 func (*PartitionCancelTaskRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{22}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *PartitionCancelTaskRequest) GetHeader() *PartitionHeader {
@@ -1388,7 +1676,7 @@ type PartitionCancelTaskResponse struct {
 
 func (x *PartitionCancelTaskResponse) Reset() {
 	*x = PartitionCancelTaskResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[23]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1400,7 +1688,7 @@ func (x *PartitionCancelTaskResponse) String() string {
 func (*PartitionCancelTaskResponse) ProtoMessage() {}
 
 func (x *PartitionCancelTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[23]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1413,7 +1701,7 @@ func (x *PartitionCancelTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionCancelTaskResponse.ProtoReflect.Descriptor instead.
 func (*PartitionCancelTaskResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{23}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *PartitionCancelTaskResponse) GetResponse() *CancelTaskResponse {
@@ -1444,7 +1732,7 @@ type OfferTasksRequest struct {
 
 func (x *OfferTasksRequest) Reset() {
 	*x = OfferTasksRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[24]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1456,7 +1744,7 @@ func (x *OfferTasksRequest) String() string {
 func (*OfferTasksRequest) ProtoMessage() {}
 
 func (x *OfferTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[24]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1469,7 +1757,7 @@ func (x *OfferTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferTasksRequest.ProtoReflect.Descriptor instead.
 func (*OfferTasksRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{24}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *OfferTasksRequest) GetNamespace() string {
@@ -1538,7 +1826,7 @@ type OfferTasksResponse struct {
 
 func (x *OfferTasksResponse) Reset() {
 	*x = OfferTasksResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[25]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1550,7 +1838,7 @@ func (x *OfferTasksResponse) String() string {
 func (*OfferTasksResponse) ProtoMessage() {}
 
 func (x *OfferTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[25]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1563,7 +1851,7 @@ func (x *OfferTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferTasksResponse.ProtoReflect.Descriptor instead.
 func (*OfferTasksResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{25}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *OfferTasksResponse) GetTaken() bool {
@@ -1587,7 +1875,7 @@ type AllowanceReport struct {
 
 func (x *AllowanceReport) Reset() {
 	*x = AllowanceReport{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[26]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1599,7 +1887,7 @@ func (x *AllowanceReport) String() string {
 func (*AllowanceReport) ProtoMessage() {}
 
 func (x *AllowanceReport) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[26]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1612,7 +1900,7 @@ func (x *AllowanceReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllowanceReport.ProtoReflect.Descriptor instead.
 func (*AllowanceReport) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{26}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *AllowanceReport) GetUid() uint64 {
@@ -1657,7 +1945,7 @@ type TakeAllowanceRequest struct {
 
 func (x *TakeAllowanceRequest) Reset() {
 	*x = TakeAllowanceRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[27]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1669,7 +1957,7 @@ func (x *TakeAllowanceRequest) String() string {
 func (*TakeAllowanceRequest) ProtoMessage() {}
 
 func (x *TakeAllowanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[27]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1682,7 +1970,7 @@ func (x *TakeAllowanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeAllowanceRequest.ProtoReflect.Descriptor instead.
 func (*TakeAllowanceRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{27}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *TakeAllowanceRequest) GetNamespace() string {
@@ -1757,7 +2045,7 @@ type TakeAllowanceResponse struct {
 
 func (x *TakeAllowanceResponse) Reset() {
 	*x = TakeAllowanceResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[28]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1769,7 +2057,7 @@ func (x *TakeAllowanceResponse) String() string {
 func (*TakeAllowanceResponse) ProtoMessage() {}
 
 func (x *TakeAllowanceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[28]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1782,7 +2070,7 @@ func (x *TakeAllowanceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeAllowanceResponse.ProtoReflect.Descriptor instead.
 func (*TakeAllowanceResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{28}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *TakeAllowanceResponse) GetGranted() uint64 {
@@ -1826,7 +2114,7 @@ type ReturnAllowanceRequest struct {
 
 func (x *ReturnAllowanceRequest) Reset() {
 	*x = ReturnAllowanceRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[29]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1838,7 +2126,7 @@ func (x *ReturnAllowanceRequest) String() string {
 func (*ReturnAllowanceRequest) ProtoMessage() {}
 
 func (x *ReturnAllowanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[29]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1851,7 +2139,7 @@ func (x *ReturnAllowanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReturnAllowanceRequest.ProtoReflect.Descriptor instead.
 func (*ReturnAllowanceRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{29}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ReturnAllowanceRequest) GetNamespace() string {
@@ -1891,7 +2179,7 @@ type ReturnAllowanceResponse struct {
 
 func (x *ReturnAllowanceResponse) Reset() {
 	*x = ReturnAllowanceResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[30]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1903,7 +2191,7 @@ func (x *ReturnAllowanceResponse) String() string {
 func (*ReturnAllowanceResponse) ProtoMessage() {}
 
 func (x *ReturnAllowanceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[30]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1916,7 +2204,7 @@ func (x *ReturnAllowanceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReturnAllowanceResponse.ProtoReflect.Descriptor instead.
 func (*ReturnAllowanceResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{30}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ReturnAllowanceResponse) GetReport() *AllowanceReport {
@@ -1944,7 +2232,7 @@ type LendTokensRequest struct {
 
 func (x *LendTokensRequest) Reset() {
 	*x = LendTokensRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[31]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1956,7 +2244,7 @@ func (x *LendTokensRequest) String() string {
 func (*LendTokensRequest) ProtoMessage() {}
 
 func (x *LendTokensRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[31]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1969,7 +2257,7 @@ func (x *LendTokensRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LendTokensRequest.ProtoReflect.Descriptor instead.
 func (*LendTokensRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{31}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *LendTokensRequest) GetNamespace() string {
@@ -2033,7 +2321,7 @@ type LendTokensResponse struct {
 
 func (x *LendTokensResponse) Reset() {
 	*x = LendTokensResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[32]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2045,7 +2333,7 @@ func (x *LendTokensResponse) String() string {
 func (*LendTokensResponse) ProtoMessage() {}
 
 func (x *LendTokensResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[32]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2058,7 +2346,7 @@ func (x *LendTokensResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LendTokensResponse.ProtoReflect.Descriptor instead.
 func (*LendTokensResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{32}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *LendTokensResponse) GetLoans() []*LendTokensResponse_Loan {
@@ -2093,7 +2381,7 @@ type ChangeScheduleRequest struct {
 
 func (x *ChangeScheduleRequest) Reset() {
 	*x = ChangeScheduleRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[33]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2105,7 +2393,7 @@ func (x *ChangeScheduleRequest) String() string {
 func (*ChangeScheduleRequest) ProtoMessage() {}
 
 func (x *ChangeScheduleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[33]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2118,7 +2406,7 @@ func (x *ChangeScheduleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeScheduleRequest.ProtoReflect.Descriptor instead.
 func (*ChangeScheduleRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{33}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *ChangeScheduleRequest) GetNamespace() string {
@@ -2225,7 +2513,7 @@ type ChangeScheduleResponse struct {
 
 func (x *ChangeScheduleResponse) Reset() {
 	*x = ChangeScheduleResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[34]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2237,7 +2525,7 @@ func (x *ChangeScheduleResponse) String() string {
 func (*ChangeScheduleResponse) ProtoMessage() {}
 
 func (x *ChangeScheduleResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[34]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2250,7 +2538,7 @@ func (x *ChangeScheduleResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeScheduleResponse.ProtoReflect.Descriptor instead.
 func (*ChangeScheduleResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{34}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ChangeScheduleResponse) GetSchedule() *Schedule {
@@ -2286,7 +2574,7 @@ type DeliverMessagesRequest struct {
 
 func (x *DeliverMessagesRequest) Reset() {
 	*x = DeliverMessagesRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[35]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2298,7 +2586,7 @@ func (x *DeliverMessagesRequest) String() string {
 func (*DeliverMessagesRequest) ProtoMessage() {}
 
 func (x *DeliverMessagesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[35]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2311,7 +2599,7 @@ func (x *DeliverMessagesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeliverMessagesRequest.ProtoReflect.Descriptor instead.
 func (*DeliverMessagesRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{35}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *DeliverMessagesRequest) GetNamespace() string {
@@ -2384,7 +2672,7 @@ type DeliverMessagesResponse struct {
 
 func (x *DeliverMessagesResponse) Reset() {
 	*x = DeliverMessagesResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[36]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2396,7 +2684,7 @@ func (x *DeliverMessagesResponse) String() string {
 func (*DeliverMessagesResponse) ProtoMessage() {}
 
 func (x *DeliverMessagesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[36]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2409,7 +2697,7 @@ func (x *DeliverMessagesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeliverMessagesResponse.ProtoReflect.Descriptor instead.
 func (*DeliverMessagesResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{36}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *DeliverMessagesResponse) GetTicket() uint64 {
@@ -2447,7 +2735,7 @@ type ShareSlotsRequest struct {
 
 func (x *ShareSlotsRequest) Reset() {
 	*x = ShareSlotsRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[37]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2459,7 +2747,7 @@ func (x *ShareSlotsRequest) String() string {
 func (*ShareSlotsRequest) ProtoMessage() {}
 
 func (x *ShareSlotsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[37]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2472,7 +2760,7 @@ func (x *ShareSlotsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShareSlotsRequest.ProtoReflect.Descriptor instead.
 func (*ShareSlotsRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{37}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *ShareSlotsRequest) GetNamespace() string {
@@ -2511,7 +2799,7 @@ type ShareSlotsResponse struct {
 
 func (x *ShareSlotsResponse) Reset() {
 	*x = ShareSlotsResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[38]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2523,7 +2811,7 @@ func (x *ShareSlotsResponse) String() string {
 func (*ShareSlotsResponse) ProtoMessage() {}
 
 func (x *ShareSlotsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[38]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2536,7 +2824,7 @@ func (x *ShareSlotsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShareSlotsResponse.ProtoReflect.Descriptor instead.
 func (*ShareSlotsResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{38}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{44}
 }
 
 type CollectSlotsRequest struct {
@@ -2552,7 +2840,7 @@ type CollectSlotsRequest struct {
 
 func (x *CollectSlotsRequest) Reset() {
 	*x = CollectSlotsRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[39]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2564,7 +2852,7 @@ func (x *CollectSlotsRequest) String() string {
 func (*CollectSlotsRequest) ProtoMessage() {}
 
 func (x *CollectSlotsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[39]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2577,7 +2865,7 @@ func (x *CollectSlotsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CollectSlotsRequest.ProtoReflect.Descriptor instead.
 func (*CollectSlotsRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{39}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *CollectSlotsRequest) GetNamespace() string {
@@ -2625,7 +2913,7 @@ type CollectSlotsResponse struct {
 
 func (x *CollectSlotsResponse) Reset() {
 	*x = CollectSlotsResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[40]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2637,7 +2925,7 @@ func (x *CollectSlotsResponse) String() string {
 func (*CollectSlotsResponse) ProtoMessage() {}
 
 func (x *CollectSlotsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[40]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2650,7 +2938,7 @@ func (x *CollectSlotsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CollectSlotsResponse.ProtoReflect.Descriptor instead.
 func (*CollectSlotsResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{40}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *CollectSlotsResponse) GetTicket() uint64 {
@@ -2706,7 +2994,7 @@ type GrantSlotsRequest struct {
 
 func (x *GrantSlotsRequest) Reset() {
 	*x = GrantSlotsRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[41]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2718,7 +3006,7 @@ func (x *GrantSlotsRequest) String() string {
 func (*GrantSlotsRequest) ProtoMessage() {}
 
 func (x *GrantSlotsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[41]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2731,7 +3019,7 @@ func (x *GrantSlotsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GrantSlotsRequest.ProtoReflect.Descriptor instead.
 func (*GrantSlotsRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{41}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *GrantSlotsRequest) GetNamespace() string {
@@ -2793,7 +3081,7 @@ type GrantSlotsResponse struct {
 
 func (x *GrantSlotsResponse) Reset() {
 	*x = GrantSlotsResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[42]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2805,7 +3093,7 @@ func (x *GrantSlotsResponse) String() string {
 func (*GrantSlotsResponse) ProtoMessage() {}
 
 func (x *GrantSlotsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[42]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2818,7 +3106,7 @@ func (x *GrantSlotsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GrantSlotsResponse.ProtoReflect.Descriptor instead.
 func (*GrantSlotsResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{42}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *GrantSlotsResponse) GetAccepted() bool {
@@ -2841,7 +3129,7 @@ type CancelPollRequest struct {
 
 func (x *CancelPollRequest) Reset() {
 	*x = CancelPollRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[43]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2853,7 +3141,7 @@ func (x *CancelPollRequest) String() string {
 func (*CancelPollRequest) ProtoMessage() {}
 
 func (x *CancelPollRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[43]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2866,7 +3154,7 @@ func (x *CancelPollRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelPollRequest.ProtoReflect.Descriptor instead.
 func (*CancelPollRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{43}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *CancelPollRequest) GetNamespace() string {
@@ -2906,7 +3194,7 @@ type CancelPollResponse struct {
 
 func (x *CancelPollResponse) Reset() {
 	*x = CancelPollResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[44]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2918,7 +3206,7 @@ func (x *CancelPollResponse) String() string {
 func (*CancelPollResponse) ProtoMessage() {}
 
 func (x *CancelPollResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[44]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2931,7 +3219,7 @@ func (x *CancelPollResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelPollResponse.ProtoReflect.Descriptor instead.
 func (*CancelPollResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{44}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *CancelPollResponse) GetFound() bool {
@@ -2956,7 +3244,7 @@ type CancelWorkerPollsRequest struct {
 
 func (x *CancelWorkerPollsRequest) Reset() {
 	*x = CancelWorkerPollsRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[45]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2968,7 +3256,7 @@ func (x *CancelWorkerPollsRequest) String() string {
 func (*CancelWorkerPollsRequest) ProtoMessage() {}
 
 func (x *CancelWorkerPollsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[45]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2981,7 +3269,7 @@ func (x *CancelWorkerPollsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelWorkerPollsRequest.ProtoReflect.Descriptor instead.
 func (*CancelWorkerPollsRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{45}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *CancelWorkerPollsRequest) GetNamespace() string {
@@ -3029,7 +3317,7 @@ type CancelWorkerPollsResponse struct {
 
 func (x *CancelWorkerPollsResponse) Reset() {
 	*x = CancelWorkerPollsResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[46]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3041,7 +3329,7 @@ func (x *CancelWorkerPollsResponse) String() string {
 func (*CancelWorkerPollsResponse) ProtoMessage() {}
 
 func (x *CancelWorkerPollsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[46]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3054,7 +3342,7 @@ func (x *CancelWorkerPollsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelWorkerPollsResponse.ProtoReflect.Descriptor instead.
 func (*CancelWorkerPollsResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{46}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *CancelWorkerPollsResponse) GetCancelled() int32 {
@@ -3075,7 +3363,7 @@ type ForceLoadPartitionRequest struct {
 
 func (x *ForceLoadPartitionRequest) Reset() {
 	*x = ForceLoadPartitionRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[47]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3087,7 +3375,7 @@ func (x *ForceLoadPartitionRequest) String() string {
 func (*ForceLoadPartitionRequest) ProtoMessage() {}
 
 func (x *ForceLoadPartitionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[47]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3100,7 +3388,7 @@ func (x *ForceLoadPartitionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForceLoadPartitionRequest.ProtoReflect.Descriptor instead.
 func (*ForceLoadPartitionRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{47}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *ForceLoadPartitionRequest) GetNamespace() string {
@@ -3136,7 +3424,7 @@ type ForceLoadPartitionResponse struct {
 
 func (x *ForceLoadPartitionResponse) Reset() {
 	*x = ForceLoadPartitionResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[48]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3148,7 +3436,7 @@ func (x *ForceLoadPartitionResponse) String() string {
 func (*ForceLoadPartitionResponse) ProtoMessage() {}
 
 func (x *ForceLoadPartitionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[48]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3161,7 +3449,7 @@ func (x *ForceLoadPartitionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForceLoadPartitionResponse.ProtoReflect.Descriptor instead.
 func (*ForceLoadPartitionResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{48}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *ForceLoadPartitionResponse) GetWasLoaded() bool {
@@ -3190,7 +3478,7 @@ type ForceUnloadPartitionRequest struct {
 
 func (x *ForceUnloadPartitionRequest) Reset() {
 	*x = ForceUnloadPartitionRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[49]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3202,7 +3490,7 @@ func (x *ForceUnloadPartitionRequest) String() string {
 func (*ForceUnloadPartitionRequest) ProtoMessage() {}
 
 func (x *ForceUnloadPartitionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[49]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3215,7 +3503,7 @@ func (x *ForceUnloadPartitionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForceUnloadPartitionRequest.ProtoReflect.Descriptor instead.
 func (*ForceUnloadPartitionRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{49}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *ForceUnloadPartitionRequest) GetNamespace() string {
@@ -3255,7 +3543,7 @@ type ForceUnloadPartitionResponse struct {
 
 func (x *ForceUnloadPartitionResponse) Reset() {
 	*x = ForceUnloadPartitionResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[50]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3267,7 +3555,7 @@ func (x *ForceUnloadPartitionResponse) String() string {
 func (*ForceUnloadPartitionResponse) ProtoMessage() {}
 
 func (x *ForceUnloadPartitionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[50]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3280,7 +3568,7 @@ func (x *ForceUnloadPartitionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForceUnloadPartitionResponse.ProtoReflect.Descriptor instead.
 func (*ForceUnloadPartitionResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{50}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *ForceUnloadPartitionResponse) GetWasLoaded() bool {
@@ -3301,7 +3589,7 @@ type ConfigurePartitionRequest struct {
 
 func (x *ConfigurePartitionRequest) Reset() {
 	*x = ConfigurePartitionRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[51]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3313,7 +3601,7 @@ func (x *ConfigurePartitionRequest) String() string {
 func (*ConfigurePartitionRequest) ProtoMessage() {}
 
 func (x *ConfigurePartitionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[51]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3326,7 +3614,7 @@ func (x *ConfigurePartitionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigurePartitionRequest.ProtoReflect.Descriptor instead.
 func (*ConfigurePartitionRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{51}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *ConfigurePartitionRequest) GetNamespace() string {
@@ -3358,7 +3646,7 @@ type ConfigurePartitionResponse struct {
 
 func (x *ConfigurePartitionResponse) Reset() {
 	*x = ConfigurePartitionResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[52]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3370,7 +3658,7 @@ func (x *ConfigurePartitionResponse) String() string {
 func (*ConfigurePartitionResponse) ProtoMessage() {}
 
 func (x *ConfigurePartitionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[52]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3383,7 +3671,7 @@ func (x *ConfigurePartitionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigurePartitionResponse.ProtoReflect.Descriptor instead.
 func (*ConfigurePartitionResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{52}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{58}
 }
 
 type ConfirmPlacementRequest struct {
@@ -3399,7 +3687,7 @@ type ConfirmPlacementRequest struct {
 
 func (x *ConfirmPlacementRequest) Reset() {
 	*x = ConfirmPlacementRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[53]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3411,7 +3699,7 @@ func (x *ConfirmPlacementRequest) String() string {
 func (*ConfirmPlacementRequest) ProtoMessage() {}
 
 func (x *ConfirmPlacementRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[53]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3424,7 +3712,7 @@ func (x *ConfirmPlacementRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmPlacementRequest.ProtoReflect.Descriptor instead.
 func (*ConfirmPlacementRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{53}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *ConfirmPlacementRequest) GetNamespace() string {
@@ -3465,7 +3753,7 @@ type ConfirmPlacementResponse struct {
 
 func (x *ConfirmPlacementResponse) Reset() {
 	*x = ConfirmPlacementResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[54]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3477,7 +3765,7 @@ func (x *ConfirmPlacementResponse) String() string {
 func (*ConfirmPlacementResponse) ProtoMessage() {}
 
 func (x *ConfirmPlacementResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[54]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3490,7 +3778,7 @@ func (x *ConfirmPlacementResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmPlacementResponse.ProtoReflect.Descriptor instead.
 func (*ConfirmPlacementResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{54}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *ConfirmPlacementResponse) GetHighestId() []byte {
@@ -3517,7 +3805,7 @@ type FindKeysRequest struct {
 
 func (x *FindKeysRequest) Reset() {
 	*x = FindKeysRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[55]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3529,7 +3817,7 @@ func (x *FindKeysRequest) String() string {
 func (*FindKeysRequest) ProtoMessage() {}
 
 func (x *FindKeysRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[55]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3542,7 +3830,7 @@ func (x *FindKeysRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindKeysRequest.ProtoReflect.Descriptor instead.
 func (*FindKeysRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{55}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *FindKeysRequest) GetNamespace() string {
@@ -3602,7 +3890,7 @@ type FindKeysResponse struct {
 
 func (x *FindKeysResponse) Reset() {
 	*x = FindKeysResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[56]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3614,7 +3902,7 @@ func (x *FindKeysResponse) String() string {
 func (*FindKeysResponse) ProtoMessage() {}
 
 func (x *FindKeysResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[56]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3627,7 +3915,7 @@ func (x *FindKeysResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindKeysResponse.ProtoReflect.Descriptor instead.
 func (*FindKeysResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{56}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *FindKeysResponse) GetHeld() []string {
@@ -3670,7 +3958,7 @@ type PublishCountsRequest struct {
 
 func (x *PublishCountsRequest) Reset() {
 	*x = PublishCountsRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[57]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3682,7 +3970,7 @@ func (x *PublishCountsRequest) String() string {
 func (*PublishCountsRequest) ProtoMessage() {}
 
 func (x *PublishCountsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[57]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3695,7 +3983,7 @@ func (x *PublishCountsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PublishCountsRequest.ProtoReflect.Descriptor instead.
 func (*PublishCountsRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{57}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *PublishCountsRequest) GetNamespace() string {
@@ -3742,7 +4030,7 @@ type PublishCountsResponse struct {
 
 func (x *PublishCountsResponse) Reset() {
 	*x = PublishCountsResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[58]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3754,7 +4042,7 @@ func (x *PublishCountsResponse) String() string {
 func (*PublishCountsResponse) ProtoMessage() {}
 
 func (x *PublishCountsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[58]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3767,7 +4055,7 @@ func (x *PublishCountsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PublishCountsResponse.ProtoReflect.Descriptor instead.
 func (*PublishCountsResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{58}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *PublishCountsResponse) GetWasLoaded() bool {
@@ -3815,7 +4103,7 @@ type DropPartitionRequest struct {
 
 func (x *DropPartitionRequest) Reset() {
 	*x = DropPartitionRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[59]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3827,7 +4115,7 @@ func (x *DropPartitionRequest) String() string {
 func (*DropPartitionRequest) ProtoMessage() {}
 
 func (x *DropPartitionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[59]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3840,7 +4128,7 @@ func (x *DropPartitionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropPartitionRequest.ProtoReflect.Descriptor instead.
 func (*DropPartitionRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{59}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *DropPartitionRequest) GetNamespace() string {
@@ -3895,7 +4183,7 @@ type DropPartitionResponse struct {
 
 func (x *DropPartitionResponse) Reset() {
 	*x = DropPartitionResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[60]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3907,7 +4195,7 @@ func (x *DropPartitionResponse) String() string {
 func (*DropPartitionResponse) ProtoMessage() {}
 
 func (x *DropPartitionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[60]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3920,7 +4208,7 @@ func (x *DropPartitionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropPartitionResponse.ProtoReflect.Descriptor instead.
 func (*DropPartitionResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{60}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *DropPartitionResponse) GetTasks() int64 {
@@ -3950,7 +4238,7 @@ type DescribePartitionRequest struct {
 
 func (x *DescribePartitionRequest) Reset() {
 	*x = DescribePartitionRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[61]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3962,7 +4250,7 @@ func (x *DescribePartitionRequest) String() string {
 func (*DescribePartitionRequest) ProtoMessage() {}
 
 func (x *DescribePartitionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[61]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3975,7 +4263,7 @@ func (x *DescribePartitionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribePartitionRequest.ProtoReflect.Descriptor instead.
 func (*DescribePartitionRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{61}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *DescribePartitionRequest) GetNamespace() string {
@@ -4067,7 +4355,7 @@ type DescribePartitionResponse struct {
 
 func (x *DescribePartitionResponse) Reset() {
 	*x = DescribePartitionResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[62]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4079,7 +4367,7 @@ func (x *DescribePartitionResponse) String() string {
 func (*DescribePartitionResponse) ProtoMessage() {}
 
 func (x *DescribePartitionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[62]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4092,7 +4380,7 @@ func (x *DescribePartitionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribePartitionResponse.ProtoReflect.Descriptor instead.
 func (*DescribePartitionResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{62}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *DescribePartitionResponse) GetLoaded() bool {
@@ -4242,7 +4530,7 @@ type QueueActivity struct {
 
 func (x *QueueActivity) Reset() {
 	*x = QueueActivity{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[63]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4254,7 +4542,7 @@ func (x *QueueActivity) String() string {
 func (*QueueActivity) ProtoMessage() {}
 
 func (x *QueueActivity) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[63]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4267,7 +4555,7 @@ func (x *QueueActivity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueActivity.ProtoReflect.Descriptor instead.
 func (*QueueActivity) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{63}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *QueueActivity) GetNamespace() string {
@@ -4426,7 +4714,7 @@ type SilentActivity struct {
 
 func (x *SilentActivity) Reset() {
 	*x = SilentActivity{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[64]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4438,7 +4726,7 @@ func (x *SilentActivity) String() string {
 func (*SilentActivity) ProtoMessage() {}
 
 func (x *SilentActivity) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[64]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4451,7 +4739,7 @@ func (x *SilentActivity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SilentActivity.ProtoReflect.Descriptor instead.
 func (*SilentActivity) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{64}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *SilentActivity) GetTasks() int64 {
@@ -4498,7 +4786,7 @@ type ReportActivityRequest struct {
 
 func (x *ReportActivityRequest) Reset() {
 	*x = ReportActivityRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[65]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4510,7 +4798,7 @@ func (x *ReportActivityRequest) String() string {
 func (*ReportActivityRequest) ProtoMessage() {}
 
 func (x *ReportActivityRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[65]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4523,7 +4811,7 @@ func (x *ReportActivityRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportActivityRequest.ProtoReflect.Descriptor instead.
 func (*ReportActivityRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{65}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *ReportActivityRequest) GetQueues() []*QueueActivity {
@@ -4541,7 +4829,7 @@ type ReportActivityResponse struct {
 
 func (x *ReportActivityResponse) Reset() {
 	*x = ReportActivityResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[66]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4553,7 +4841,7 @@ func (x *ReportActivityResponse) String() string {
 func (*ReportActivityResponse) ProtoMessage() {}
 
 func (x *ReportActivityResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[66]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4566,7 +4854,7 @@ func (x *ReportActivityResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportActivityResponse.ProtoReflect.Descriptor instead.
 func (*ReportActivityResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{66}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{72}
 }
 
 type RankQueuesRequest struct {
@@ -4583,7 +4871,7 @@ type RankQueuesRequest struct {
 
 func (x *RankQueuesRequest) Reset() {
 	*x = RankQueuesRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[67]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4595,7 +4883,7 @@ func (x *RankQueuesRequest) String() string {
 func (*RankQueuesRequest) ProtoMessage() {}
 
 func (x *RankQueuesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[67]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4608,7 +4896,7 @@ func (x *RankQueuesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RankQueuesRequest.ProtoReflect.Descriptor instead.
 func (*RankQueuesRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{67}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *RankQueuesRequest) GetNamespace() string {
@@ -4656,7 +4944,7 @@ type RankQueuesResponse struct {
 
 func (x *RankQueuesResponse) Reset() {
 	*x = RankQueuesResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[68]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4668,7 +4956,7 @@ func (x *RankQueuesResponse) String() string {
 func (*RankQueuesResponse) ProtoMessage() {}
 
 func (x *RankQueuesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[68]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4681,7 +4969,7 @@ func (x *RankQueuesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RankQueuesResponse.ProtoReflect.Descriptor instead.
 func (*RankQueuesResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{68}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *RankQueuesResponse) GetQueues() []string {
@@ -4716,7 +5004,7 @@ type ReadTrendsRequest struct {
 
 func (x *ReadTrendsRequest) Reset() {
 	*x = ReadTrendsRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[69]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4728,7 +5016,7 @@ func (x *ReadTrendsRequest) String() string {
 func (*ReadTrendsRequest) ProtoMessage() {}
 
 func (x *ReadTrendsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[69]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4741,7 +5029,7 @@ func (x *ReadTrendsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadTrendsRequest.ProtoReflect.Descriptor instead.
 func (*ReadTrendsRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{69}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *ReadTrendsRequest) GetMinutes() int32 {
@@ -4804,7 +5092,7 @@ type ReadTrendsResponse struct {
 
 func (x *ReadTrendsResponse) Reset() {
 	*x = ReadTrendsResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[70]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4816,7 +5104,7 @@ func (x *ReadTrendsResponse) String() string {
 func (*ReadTrendsResponse) ProtoMessage() {}
 
 func (x *ReadTrendsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[70]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4829,7 +5117,7 @@ func (x *ReadTrendsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadTrendsResponse.ProtoReflect.Descriptor instead.
 func (*ReadTrendsResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{70}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *ReadTrendsResponse) GetFirstMinute() int32 {
@@ -4890,7 +5178,7 @@ type QueueTrend struct {
 
 func (x *QueueTrend) Reset() {
 	*x = QueueTrend{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[71]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4902,7 +5190,7 @@ func (x *QueueTrend) String() string {
 func (*QueueTrend) ProtoMessage() {}
 
 func (x *QueueTrend) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[71]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4915,7 +5203,7 @@ func (x *QueueTrend) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueTrend.ProtoReflect.Descriptor instead.
 func (*QueueTrend) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{71}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *QueueTrend) GetNamespace() string {
@@ -4970,7 +5258,7 @@ type SurveyPartitionRequest struct {
 
 func (x *SurveyPartitionRequest) Reset() {
 	*x = SurveyPartitionRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[72]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4982,7 +5270,7 @@ func (x *SurveyPartitionRequest) String() string {
 func (*SurveyPartitionRequest) ProtoMessage() {}
 
 func (x *SurveyPartitionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[72]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4995,7 +5283,7 @@ func (x *SurveyPartitionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SurveyPartitionRequest.ProtoReflect.Descriptor instead.
 func (*SurveyPartitionRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{72}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *SurveyPartitionRequest) GetNamespace() string {
@@ -5050,7 +5338,7 @@ type SurveyPartitionResponse struct {
 
 func (x *SurveyPartitionResponse) Reset() {
 	*x = SurveyPartitionResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[73]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5062,7 +5350,7 @@ func (x *SurveyPartitionResponse) String() string {
 func (*SurveyPartitionResponse) ProtoMessage() {}
 
 func (x *SurveyPartitionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[73]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5075,7 +5363,7 @@ func (x *SurveyPartitionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SurveyPartitionResponse.ProtoReflect.Descriptor instead.
 func (*SurveyPartitionResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{73}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *SurveyPartitionResponse) GetSurvey() []byte {
@@ -5098,7 +5386,7 @@ type PurgePartitionRequest struct {
 
 func (x *PurgePartitionRequest) Reset() {
 	*x = PurgePartitionRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[74]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5110,7 +5398,7 @@ func (x *PurgePartitionRequest) String() string {
 func (*PurgePartitionRequest) ProtoMessage() {}
 
 func (x *PurgePartitionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[74]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5123,7 +5411,7 @@ func (x *PurgePartitionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgePartitionRequest.ProtoReflect.Descriptor instead.
 func (*PurgePartitionRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{74}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *PurgePartitionRequest) GetNamespace() string {
@@ -5170,7 +5458,7 @@ type PurgePartitionResponse struct {
 
 func (x *PurgePartitionResponse) Reset() {
 	*x = PurgePartitionResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[75]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5182,7 +5470,7 @@ func (x *PurgePartitionResponse) String() string {
 func (*PurgePartitionResponse) ProtoMessage() {}
 
 func (x *PurgePartitionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[75]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5195,7 +5483,7 @@ func (x *PurgePartitionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgePartitionResponse.ProtoReflect.Descriptor instead.
 func (*PurgePartitionResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{75}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *PurgePartitionResponse) GetPurged() int64 {
@@ -5216,7 +5504,7 @@ type ListPartitionDeadTasksRequest struct {
 
 func (x *ListPartitionDeadTasksRequest) Reset() {
 	*x = ListPartitionDeadTasksRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[76]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5228,7 +5516,7 @@ func (x *ListPartitionDeadTasksRequest) String() string {
 func (*ListPartitionDeadTasksRequest) ProtoMessage() {}
 
 func (x *ListPartitionDeadTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[76]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5241,7 +5529,7 @@ func (x *ListPartitionDeadTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListPartitionDeadTasksRequest.ProtoReflect.Descriptor instead.
 func (*ListPartitionDeadTasksRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{76}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *ListPartitionDeadTasksRequest) GetPartition() int32 {
@@ -5267,7 +5555,7 @@ type ListPartitionDeadTasksResponse struct {
 
 func (x *ListPartitionDeadTasksResponse) Reset() {
 	*x = ListPartitionDeadTasksResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[77]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5279,7 +5567,7 @@ func (x *ListPartitionDeadTasksResponse) String() string {
 func (*ListPartitionDeadTasksResponse) ProtoMessage() {}
 
 func (x *ListPartitionDeadTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[77]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5292,7 +5580,7 @@ func (x *ListPartitionDeadTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListPartitionDeadTasksResponse.ProtoReflect.Descriptor instead.
 func (*ListPartitionDeadTasksResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{77}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *ListPartitionDeadTasksResponse) GetResponse() *ListDeadTasksResponse {
@@ -5315,7 +5603,7 @@ type RedrivePartitionRequest struct {
 
 func (x *RedrivePartitionRequest) Reset() {
 	*x = RedrivePartitionRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[78]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5327,7 +5615,7 @@ func (x *RedrivePartitionRequest) String() string {
 func (*RedrivePartitionRequest) ProtoMessage() {}
 
 func (x *RedrivePartitionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[78]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5340,7 +5628,7 @@ func (x *RedrivePartitionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RedrivePartitionRequest.ProtoReflect.Descriptor instead.
 func (*RedrivePartitionRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{78}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *RedrivePartitionRequest) GetPartition() int32 {
@@ -5381,7 +5669,7 @@ type RedrivePartitionResponse struct {
 
 func (x *RedrivePartitionResponse) Reset() {
 	*x = RedrivePartitionResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[79]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5393,7 +5681,7 @@ func (x *RedrivePartitionResponse) String() string {
 func (*RedrivePartitionResponse) ProtoMessage() {}
 
 func (x *RedrivePartitionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[79]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5406,7 +5694,7 @@ func (x *RedrivePartitionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RedrivePartitionResponse.ProtoReflect.Descriptor instead.
 func (*RedrivePartitionResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{79}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *RedrivePartitionResponse) GetRedriven() int64 {
@@ -5447,7 +5735,7 @@ type PartitionCallRequest struct {
 
 func (x *PartitionCallRequest) Reset() {
 	*x = PartitionCallRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[80]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5459,7 +5747,7 @@ func (x *PartitionCallRequest) String() string {
 func (*PartitionCallRequest) ProtoMessage() {}
 
 func (x *PartitionCallRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[80]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5472,7 +5760,7 @@ func (x *PartitionCallRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionCallRequest.ProtoReflect.Descriptor instead.
 func (*PartitionCallRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{80}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *PartitionCallRequest) GetHeader() *PartitionHeader {
@@ -5499,7 +5787,7 @@ type PartitionCallResponse struct {
 
 func (x *PartitionCallResponse) Reset() {
 	*x = PartitionCallResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[81]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5511,7 +5799,7 @@ func (x *PartitionCallResponse) String() string {
 func (*PartitionCallResponse) ProtoMessage() {}
 
 func (x *PartitionCallResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[81]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5524,7 +5812,7 @@ func (x *PartitionCallResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionCallResponse.ProtoReflect.Descriptor instead.
 func (*PartitionCallResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{81}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *PartitionCallResponse) GetResponse() *CallResponse {
@@ -5552,7 +5840,7 @@ type PartitionPollCallsRequest struct {
 
 func (x *PartitionPollCallsRequest) Reset() {
 	*x = PartitionPollCallsRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[82]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5564,7 +5852,7 @@ func (x *PartitionPollCallsRequest) String() string {
 func (*PartitionPollCallsRequest) ProtoMessage() {}
 
 func (x *PartitionPollCallsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[82]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5577,7 +5865,7 @@ func (x *PartitionPollCallsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionPollCallsRequest.ProtoReflect.Descriptor instead.
 func (*PartitionPollCallsRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{82}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *PartitionPollCallsRequest) GetHeader() *PartitionHeader {
@@ -5611,7 +5899,7 @@ type PartitionPollCallsResponse struct {
 
 func (x *PartitionPollCallsResponse) Reset() {
 	*x = PartitionPollCallsResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[83]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5623,7 +5911,7 @@ func (x *PartitionPollCallsResponse) String() string {
 func (*PartitionPollCallsResponse) ProtoMessage() {}
 
 func (x *PartitionPollCallsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[83]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5636,7 +5924,7 @@ func (x *PartitionPollCallsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionPollCallsResponse.ProtoReflect.Descriptor instead.
 func (*PartitionPollCallsResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{83}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *PartitionPollCallsResponse) GetResponse() *PollCallsResponse {
@@ -5663,7 +5951,7 @@ type PartitionAnswerCallsRequest struct {
 
 func (x *PartitionAnswerCallsRequest) Reset() {
 	*x = PartitionAnswerCallsRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[84]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5675,7 +5963,7 @@ func (x *PartitionAnswerCallsRequest) String() string {
 func (*PartitionAnswerCallsRequest) ProtoMessage() {}
 
 func (x *PartitionAnswerCallsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[84]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5688,7 +5976,7 @@ func (x *PartitionAnswerCallsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionAnswerCallsRequest.ProtoReflect.Descriptor instead.
 func (*PartitionAnswerCallsRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{84}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *PartitionAnswerCallsRequest) GetHeader() *PartitionHeader {
@@ -5714,7 +6002,7 @@ type PartitionAnswerCallsResponse struct {
 
 func (x *PartitionAnswerCallsResponse) Reset() {
 	*x = PartitionAnswerCallsResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[85]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5726,7 +6014,7 @@ func (x *PartitionAnswerCallsResponse) String() string {
 func (*PartitionAnswerCallsResponse) ProtoMessage() {}
 
 func (x *PartitionAnswerCallsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[85]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5739,7 +6027,7 @@ func (x *PartitionAnswerCallsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionAnswerCallsResponse.ProtoReflect.Descriptor instead.
 func (*PartitionAnswerCallsResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{85}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *PartitionAnswerCallsResponse) GetResponse() *AnswerCallsResponse {
@@ -5788,7 +6076,7 @@ type StoredQueue struct {
 
 func (x *StoredQueue) Reset() {
 	*x = StoredQueue{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[86]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5800,7 +6088,7 @@ func (x *StoredQueue) String() string {
 func (*StoredQueue) ProtoMessage() {}
 
 func (x *StoredQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[86]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5813,7 +6101,7 @@ func (x *StoredQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoredQueue.ProtoReflect.Descriptor instead.
 func (*StoredQueue) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{86}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *StoredQueue) GetNamespace() string {
@@ -5962,7 +6250,7 @@ type StoredErrorMark struct {
 
 func (x *StoredErrorMark) Reset() {
 	*x = StoredErrorMark{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[87]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5974,7 +6262,7 @@ func (x *StoredErrorMark) String() string {
 func (*StoredErrorMark) ProtoMessage() {}
 
 func (x *StoredErrorMark) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[87]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5987,7 +6275,7 @@ func (x *StoredErrorMark) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoredErrorMark.ProtoReflect.Descriptor instead.
 func (*StoredErrorMark) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{87}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *StoredErrorMark) GetGroup() string {
@@ -6025,7 +6313,7 @@ type StoredPlacement struct {
 
 func (x *StoredPlacement) Reset() {
 	*x = StoredPlacement{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[88]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6037,7 +6325,7 @@ func (x *StoredPlacement) String() string {
 func (*StoredPlacement) ProtoMessage() {}
 
 func (x *StoredPlacement) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[88]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6050,7 +6338,7 @@ func (x *StoredPlacement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoredPlacement.ProtoReflect.Descriptor instead.
 func (*StoredPlacement) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{88}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *StoredPlacement) GetVersion() int64 {
@@ -6092,7 +6380,7 @@ type StoredKeyPlacement struct {
 
 func (x *StoredKeyPlacement) Reset() {
 	*x = StoredKeyPlacement{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[89]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6104,7 +6392,7 @@ func (x *StoredKeyPlacement) String() string {
 func (*StoredKeyPlacement) ProtoMessage() {}
 
 func (x *StoredKeyPlacement) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[89]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6117,7 +6405,7 @@ func (x *StoredKeyPlacement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoredKeyPlacement.ProtoReflect.Descriptor instead.
 func (*StoredKeyPlacement) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{89}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *StoredKeyPlacement) GetVersion() int64 {
@@ -6169,7 +6457,7 @@ type PastPartitions struct {
 
 func (x *PastPartitions) Reset() {
 	*x = PastPartitions{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[90]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6181,7 +6469,7 @@ func (x *PastPartitions) String() string {
 func (*PastPartitions) ProtoMessage() {}
 
 func (x *PastPartitions) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[90]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6194,7 +6482,7 @@ func (x *PastPartitions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PastPartitions.ProtoReflect.Descriptor instead.
 func (*PastPartitions) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{90}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *PastPartitions) GetWritePartitions() int32 {
@@ -6231,7 +6519,7 @@ type RepairPartitionRequest struct {
 
 func (x *RepairPartitionRequest) Reset() {
 	*x = RepairPartitionRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[91]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6243,7 +6531,7 @@ func (x *RepairPartitionRequest) String() string {
 func (*RepairPartitionRequest) ProtoMessage() {}
 
 func (x *RepairPartitionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[91]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6256,7 +6544,7 @@ func (x *RepairPartitionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RepairPartitionRequest.ProtoReflect.Descriptor instead.
 func (*RepairPartitionRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{91}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *RepairPartitionRequest) GetNamespace() string {
@@ -6303,7 +6591,7 @@ type RepairPartitionResponse struct {
 
 func (x *RepairPartitionResponse) Reset() {
 	*x = RepairPartitionResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[92]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6315,7 +6603,7 @@ func (x *RepairPartitionResponse) String() string {
 func (*RepairPartitionResponse) ProtoMessage() {}
 
 func (x *RepairPartitionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[92]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6328,7 +6616,7 @@ func (x *RepairPartitionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RepairPartitionResponse.ProtoReflect.Descriptor instead.
 func (*RepairPartitionResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{92}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *RepairPartitionResponse) GetReport() *RepairReport {
@@ -6355,7 +6643,7 @@ type StoredOperation struct {
 
 func (x *StoredOperation) Reset() {
 	*x = StoredOperation{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[93]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6367,7 +6655,7 @@ func (x *StoredOperation) String() string {
 func (*StoredOperation) ProtoMessage() {}
 
 func (x *StoredOperation) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[93]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6380,7 +6668,7 @@ func (x *StoredOperation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoredOperation.ProtoReflect.Descriptor instead.
 func (*StoredOperation) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{93}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *StoredOperation) GetOperation() *Operation {
@@ -6432,7 +6720,7 @@ type OperationPart struct {
 
 func (x *OperationPart) Reset() {
 	*x = OperationPart{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[94]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6444,7 +6732,7 @@ func (x *OperationPart) String() string {
 func (*OperationPart) ProtoMessage() {}
 
 func (x *OperationPart) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[94]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6457,7 +6745,7 @@ func (x *OperationPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OperationPart.ProtoReflect.Descriptor instead.
 func (*OperationPart) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{94}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *OperationPart) GetPartition() int32 {
@@ -6538,7 +6826,7 @@ type ChangeOperationRequest struct {
 
 func (x *ChangeOperationRequest) Reset() {
 	*x = ChangeOperationRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[95]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6550,7 +6838,7 @@ func (x *ChangeOperationRequest) String() string {
 func (*ChangeOperationRequest) ProtoMessage() {}
 
 func (x *ChangeOperationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[95]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6563,7 +6851,7 @@ func (x *ChangeOperationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeOperationRequest.ProtoReflect.Descriptor instead.
 func (*ChangeOperationRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{95}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *ChangeOperationRequest) GetChange() isChangeOperationRequest_Change {
@@ -6623,7 +6911,7 @@ type ChangeOperationResponse struct {
 
 func (x *ChangeOperationResponse) Reset() {
 	*x = ChangeOperationResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[96]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6635,7 +6923,7 @@ func (x *ChangeOperationResponse) String() string {
 func (*ChangeOperationResponse) ProtoMessage() {}
 
 func (x *ChangeOperationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[96]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6648,7 +6936,7 @@ func (x *ChangeOperationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeOperationResponse.ProtoReflect.Descriptor instead.
 func (*ChangeOperationResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{96}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *ChangeOperationResponse) GetOperation() *Operation {
@@ -6674,7 +6962,7 @@ type StepOperationRequest struct {
 
 func (x *StepOperationRequest) Reset() {
 	*x = StepOperationRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[97]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6686,7 +6974,7 @@ func (x *StepOperationRequest) String() string {
 func (*StepOperationRequest) ProtoMessage() {}
 
 func (x *StepOperationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[97]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6699,7 +6987,7 @@ func (x *StepOperationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepOperationRequest.ProtoReflect.Descriptor instead.
 func (*StepOperationRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{97}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *StepOperationRequest) GetOperation() *Operation {
@@ -6746,7 +7034,7 @@ type StepOperationResponse struct {
 
 func (x *StepOperationResponse) Reset() {
 	*x = StepOperationResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[98]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6758,7 +7046,7 @@ func (x *StepOperationResponse) String() string {
 func (*StepOperationResponse) ProtoMessage() {}
 
 func (x *StepOperationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[98]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6771,7 +7059,7 @@ func (x *StepOperationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepOperationResponse.ProtoReflect.Descriptor instead.
 func (*StepOperationResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{98}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *StepOperationResponse) GetPart() *OperationPart {
@@ -6794,7 +7082,7 @@ type LendTokensRequest_Want struct {
 
 func (x *LendTokensRequest_Want) Reset() {
 	*x = LendTokensRequest_Want{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[99]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6806,7 +7094,7 @@ func (x *LendTokensRequest_Want) String() string {
 func (*LendTokensRequest_Want) ProtoMessage() {}
 
 func (x *LendTokensRequest_Want) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[99]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6819,7 +7107,7 @@ func (x *LendTokensRequest_Want) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LendTokensRequest_Want.ProtoReflect.Descriptor instead.
 func (*LendTokensRequest_Want) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{31, 0}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{37, 0}
 }
 
 func (x *LendTokensRequest_Want) GetKey() []byte {
@@ -6855,7 +7143,7 @@ type LendTokensRequest_Repayment struct {
 
 func (x *LendTokensRequest_Repayment) Reset() {
 	*x = LendTokensRequest_Repayment{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[100]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6867,7 +7155,7 @@ func (x *LendTokensRequest_Repayment) String() string {
 func (*LendTokensRequest_Repayment) ProtoMessage() {}
 
 func (x *LendTokensRequest_Repayment) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[100]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6880,7 +7168,7 @@ func (x *LendTokensRequest_Repayment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LendTokensRequest_Repayment.ProtoReflect.Descriptor instead.
 func (*LendTokensRequest_Repayment) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{31, 1}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{37, 1}
 }
 
 func (x *LendTokensRequest_Repayment) GetKey() []byte {
@@ -6916,7 +7204,7 @@ type LendTokensResponse_Loan struct {
 
 func (x *LendTokensResponse_Loan) Reset() {
 	*x = LendTokensResponse_Loan{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[101]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6928,7 +7216,7 @@ func (x *LendTokensResponse_Loan) String() string {
 func (*LendTokensResponse_Loan) ProtoMessage() {}
 
 func (x *LendTokensResponse_Loan) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[101]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6941,7 +7229,7 @@ func (x *LendTokensResponse_Loan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LendTokensResponse_Loan.ProtoReflect.Descriptor instead.
 func (*LendTokensResponse_Loan) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{32, 0}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{38, 0}
 }
 
 func (x *LendTokensResponse_Loan) GetTokens() int32 {
@@ -6970,7 +7258,7 @@ type DeliverMessagesRequest_Message struct {
 
 func (x *DeliverMessagesRequest_Message) Reset() {
 	*x = DeliverMessagesRequest_Message{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[102]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6982,7 +7270,7 @@ func (x *DeliverMessagesRequest_Message) String() string {
 func (*DeliverMessagesRequest_Message) ProtoMessage() {}
 
 func (x *DeliverMessagesRequest_Message) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[102]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6995,7 +7283,7 @@ func (x *DeliverMessagesRequest_Message) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeliverMessagesRequest_Message.ProtoReflect.Descriptor instead.
 func (*DeliverMessagesRequest_Message) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{35, 0}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{41, 0}
 }
 
 func (x *DeliverMessagesRequest_Message) GetNumber() uint64 {
@@ -7026,7 +7314,7 @@ type DeliverMessagesResponse_Refusal struct {
 
 func (x *DeliverMessagesResponse_Refusal) Reset() {
 	*x = DeliverMessagesResponse_Refusal{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[103]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7038,7 +7326,7 @@ func (x *DeliverMessagesResponse_Refusal) String() string {
 func (*DeliverMessagesResponse_Refusal) ProtoMessage() {}
 
 func (x *DeliverMessagesResponse_Refusal) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[103]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7051,7 +7339,7 @@ func (x *DeliverMessagesResponse_Refusal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeliverMessagesResponse_Refusal.ProtoReflect.Descriptor instead.
 func (*DeliverMessagesResponse_Refusal) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{36, 0}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{42, 0}
 }
 
 func (x *DeliverMessagesResponse_Refusal) GetNumber() uint64 {
@@ -7144,7 +7432,22 @@ const file_switchyard_v1_matching_proto_rawDesc = "" +
 	"\x06header\x18\x01 \x01(\v2\x1e.switchyard.v1.PartitionHeaderR\x06header\x127\n" +
 	"\arequest\x18\x02 \x01(\v2\x1d.switchyard.v1.GetTaskRequestR\arequest\"V\n" +
 	"\x18PartitionGetTaskResponse\x12:\n" +
-	"\bresponse\x18\x01 \x01(\v2\x1e.switchyard.v1.GetTaskResponseR\bresponse\"z\n" +
+	"\bresponse\x18\x01 \x01(\v2\x1e.switchyard.v1.GetTaskResponseR\bresponse\"\x98\x01\n" +
+	"\x1ePartitionReportProgressRequest\x126\n" +
+	"\x06header\x18\x01 \x01(\v2\x1e.switchyard.v1.PartitionHeaderR\x06header\x12>\n" +
+	"\arequest\x18\x02 \x01(\v2$.switchyard.v1.ReportProgressRequestR\arequest\"d\n" +
+	"\x1fPartitionReportProgressResponse\x12A\n" +
+	"\bresponse\x18\x01 \x01(\v2%.switchyard.v1.ReportProgressResponseR\bresponse\"\x92\x01\n" +
+	"\x1bPartitionWatchLeasesRequest\x126\n" +
+	"\x06header\x18\x01 \x01(\v2\x1e.switchyard.v1.PartitionHeaderR\x06header\x12;\n" +
+	"\arequest\x18\x02 \x01(\v2!.switchyard.v1.WatchLeasesRequestR\arequest\"^\n" +
+	"\x1cPartitionWatchLeasesResponse\x12>\n" +
+	"\bresponse\x18\x01 \x01(\v2\".switchyard.v1.WatchLeasesResponseR\bresponse\"\x90\x01\n" +
+	"\x1aPartitionAwaitTasksRequest\x126\n" +
+	"\x06header\x18\x01 \x01(\v2\x1e.switchyard.v1.PartitionHeaderR\x06header\x12:\n" +
+	"\arequest\x18\x02 \x01(\v2 .switchyard.v1.AwaitTasksRequestR\arequest\"\\\n" +
+	"\x1bPartitionAwaitTasksResponse\x12=\n" +
+	"\bresponse\x18\x01 \x01(\v2!.switchyard.v1.AwaitTasksResponseR\bresponse\"z\n" +
 	"\x10LinkTasksRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x1c\n" +
@@ -7601,7 +7904,7 @@ const file_switchyard_v1_matching_proto_rawDesc = "" +
 	"\aForward\x12\x17\n" +
 	"\x13FORWARD_UNSPECIFIED\x10\x00\x12\x15\n" +
 	"\x11FORWARD_TO_PARENT\x10\x01\x12\x14\n" +
-	"\x10FORWARD_TO_CHILD\x10\x022\x99!\n" +
+	"\x10FORWARD_TO_CHILD\x10\x022\xf2#\n" +
 	"\x0fMatchingService\x12f\n" +
 	"\x11PartitionAddTasks\x12'.switchyard.v1.PartitionAddTasksRequest\x1a(.switchyard.v1.PartitionAddTasksResponse\x12i\n" +
 	"\x12PartitionPollTasks\x12(.switchyard.v1.PartitionPollTasksRequest\x1a).switchyard.v1.PartitionPollTasksResponse\x12u\n" +
@@ -7611,7 +7914,10 @@ const file_switchyard_v1_matching_proto_rawDesc = "" +
 	"\x15PartitionReleaseTasks\x12+.switchyard.v1.PartitionReleaseTasksRequest\x1a,.switchyard.v1.PartitionReleaseTasksResponse\x12c\n" +
 	"\x10PartitionGetTask\x12&.switchyard.v1.PartitionGetTaskRequest\x1a'.switchyard.v1.PartitionGetTaskResponse\x12x\n" +
 	"\x17PartitionRescheduleTask\x12-.switchyard.v1.PartitionRescheduleTaskRequest\x1a..switchyard.v1.PartitionRescheduleTaskResponse\x12l\n" +
-	"\x13PartitionCancelTask\x12).switchyard.v1.PartitionCancelTaskRequest\x1a*.switchyard.v1.PartitionCancelTaskResponse\x12N\n" +
+	"\x13PartitionCancelTask\x12).switchyard.v1.PartitionCancelTaskRequest\x1a*.switchyard.v1.PartitionCancelTaskResponse\x12x\n" +
+	"\x17PartitionReportProgress\x12-.switchyard.v1.PartitionReportProgressRequest\x1a..switchyard.v1.PartitionReportProgressResponse\x12o\n" +
+	"\x14PartitionWatchLeases\x12*.switchyard.v1.PartitionWatchLeasesRequest\x1a+.switchyard.v1.PartitionWatchLeasesResponse\x12l\n" +
+	"\x13PartitionAwaitTasks\x12).switchyard.v1.PartitionAwaitTasksRequest\x1a*.switchyard.v1.PartitionAwaitTasksResponse\x12N\n" +
 	"\tLinkTasks\x12\x1f.switchyard.v1.LinkTasksRequest\x1a .switchyard.v1.LinkTasksResponse\x12Q\n" +
 	"\n" +
 	"OfferTasks\x12 .switchyard.v1.OfferTasksRequest\x1a!.switchyard.v1.OfferTasksResponse\x12Z\n" +
@@ -7667,7 +7973,7 @@ func file_switchyard_v1_matching_proto_rawDescGZIP() []byte {
 }
 
 var file_switchyard_v1_matching_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_switchyard_v1_matching_proto_msgTypes = make([]protoimpl.MessageInfo, 104)
+var file_switchyard_v1_matching_proto_msgTypes = make([]protoimpl.MessageInfo, 110)
 var file_switchyard_v1_matching_proto_goTypes = []any{
 	(Forward)(0),                            // 0: switchyard.v1.Forward
 	(*PartitionCounts)(nil),                 // 1: switchyard.v1.PartitionCounts
@@ -7686,320 +7992,347 @@ var file_switchyard_v1_matching_proto_goTypes = []any{
 	(*PartitionReleaseTasksResponse)(nil),   // 14: switchyard.v1.PartitionReleaseTasksResponse
 	(*PartitionGetTaskRequest)(nil),         // 15: switchyard.v1.PartitionGetTaskRequest
 	(*PartitionGetTaskResponse)(nil),        // 16: switchyard.v1.PartitionGetTaskResponse
-	(*LinkTasksRequest)(nil),                // 17: switchyard.v1.LinkTasksRequest
-	(*LinkTasksResponse)(nil),               // 18: switchyard.v1.LinkTasksResponse
-	(*TrimPartitionRequest)(nil),            // 19: switchyard.v1.TrimPartitionRequest
-	(*TrimPartitionResponse)(nil),           // 20: switchyard.v1.TrimPartitionResponse
-	(*PartitionRescheduleTaskRequest)(nil),  // 21: switchyard.v1.PartitionRescheduleTaskRequest
-	(*PartitionRescheduleTaskResponse)(nil), // 22: switchyard.v1.PartitionRescheduleTaskResponse
-	(*PartitionCancelTaskRequest)(nil),      // 23: switchyard.v1.PartitionCancelTaskRequest
-	(*PartitionCancelTaskResponse)(nil),     // 24: switchyard.v1.PartitionCancelTaskResponse
-	(*OfferTasksRequest)(nil),               // 25: switchyard.v1.OfferTasksRequest
-	(*OfferTasksResponse)(nil),              // 26: switchyard.v1.OfferTasksResponse
-	(*AllowanceReport)(nil),                 // 27: switchyard.v1.AllowanceReport
-	(*TakeAllowanceRequest)(nil),            // 28: switchyard.v1.TakeAllowanceRequest
-	(*TakeAllowanceResponse)(nil),           // 29: switchyard.v1.TakeAllowanceResponse
-	(*ReturnAllowanceRequest)(nil),          // 30: switchyard.v1.ReturnAllowanceRequest
-	(*ReturnAllowanceResponse)(nil),         // 31: switchyard.v1.ReturnAllowanceResponse
-	(*LendTokensRequest)(nil),               // 32: switchyard.v1.LendTokensRequest
-	(*LendTokensResponse)(nil),              // 33: switchyard.v1.LendTokensResponse
-	(*ChangeScheduleRequest)(nil),           // 34: switchyard.v1.ChangeScheduleRequest
-	(*ChangeScheduleResponse)(nil),          // 35: switchyard.v1.ChangeScheduleResponse
-	(*DeliverMessagesRequest)(nil),          // 36: switchyard.v1.DeliverMessagesRequest
-	(*DeliverMessagesResponse)(nil),         // 37: switchyard.v1.DeliverMessagesResponse
-	(*ShareSlotsRequest)(nil),               // 38: switchyard.v1.ShareSlotsRequest
-	(*ShareSlotsResponse)(nil),              // 39: switchyard.v1.ShareSlotsResponse
-	(*CollectSlotsRequest)(nil),             // 40: switchyard.v1.CollectSlotsRequest
-	(*CollectSlotsResponse)(nil),            // 41: switchyard.v1.CollectSlotsResponse
-	(*GrantSlotsRequest)(nil),               // 42: switchyard.v1.GrantSlotsRequest
-	(*GrantSlotsResponse)(nil),              // 43: switchyard.v1.GrantSlotsResponse
-	(*CancelPollRequest)(nil),               // 44: switchyard.v1.CancelPollRequest
-	(*CancelPollResponse)(nil),              // 45: switchyard.v1.CancelPollResponse
-	(*CancelWorkerPollsRequest)(nil),        // 46: switchyard.v1.CancelWorkerPollsRequest
-	(*CancelWorkerPollsResponse)(nil),       // 47: switchyard.v1.CancelWorkerPollsResponse
-	(*ForceLoadPartitionRequest)(nil),       // 48: switchyard.v1.ForceLoadPartitionRequest
-	(*ForceLoadPartitionResponse)(nil),      // 49: switchyard.v1.ForceLoadPartitionResponse
-	(*ForceUnloadPartitionRequest)(nil),     // 50: switchyard.v1.ForceUnloadPartitionRequest
-	(*ForceUnloadPartitionResponse)(nil),    // 51: switchyard.v1.ForceUnloadPartitionResponse
-	(*ConfigurePartitionRequest)(nil),       // 52: switchyard.v1.ConfigurePartitionRequest
-	(*ConfigurePartitionResponse)(nil),      // 53: switchyard.v1.ConfigurePartitionResponse
-	(*ConfirmPlacementRequest)(nil),         // 54: switchyard.v1.ConfirmPlacementRequest
-	(*ConfirmPlacementResponse)(nil),        // 55: switchyard.v1.ConfirmPlacementResponse
-	(*FindKeysRequest)(nil),                 // 56: switchyard.v1.FindKeysRequest
-	(*FindKeysResponse)(nil),                // 57: switchyard.v1.FindKeysResponse
-	(*PublishCountsRequest)(nil),            // 58: switchyard.v1.PublishCountsRequest
-	(*PublishCountsResponse)(nil),           // 59: switchyard.v1.PublishCountsResponse
-	(*DropPartitionRequest)(nil),            // 60: switchyard.v1.DropPartitionRequest
-	(*DropPartitionResponse)(nil),           // 61: switchyard.v1.DropPartitionResponse
-	(*DescribePartitionRequest)(nil),        // 62: switchyard.v1.DescribePartitionRequest
-	(*DescribePartitionResponse)(nil),       // 63: switchyard.v1.DescribePartitionResponse
-	(*QueueActivity)(nil),                   // 64: switchyard.v1.QueueActivity
-	(*SilentActivity)(nil),                  // 65: switchyard.v1.SilentActivity
-	(*ReportActivityRequest)(nil),           // 66: switchyard.v1.ReportActivityRequest
-	(*ReportActivityResponse)(nil),          // 67: switchyard.v1.ReportActivityResponse
-	(*RankQueuesRequest)(nil),               // 68: switchyard.v1.RankQueuesRequest
-	(*RankQueuesResponse)(nil),              // 69: switchyard.v1.RankQueuesResponse
-	(*ReadTrendsRequest)(nil),               // 70: switchyard.v1.ReadTrendsRequest
-	(*ReadTrendsResponse)(nil),              // 71: switchyard.v1.ReadTrendsResponse
-	(*QueueTrend)(nil),                      // 72: switchyard.v1.QueueTrend
-	(*SurveyPartitionRequest)(nil),          // 73: switchyard.v1.SurveyPartitionRequest
-	(*SurveyPartitionResponse)(nil),         // 74: switchyard.v1.SurveyPartitionResponse
-	(*PurgePartitionRequest)(nil),           // 75: switchyard.v1.PurgePartitionRequest
-	(*PurgePartitionResponse)(nil),          // 76: switchyard.v1.PurgePartitionResponse
-	(*ListPartitionDeadTasksRequest)(nil),   // 77: switchyard.v1.ListPartitionDeadTasksRequest
-	(*ListPartitionDeadTasksResponse)(nil),  // 78: switchyard.v1.ListPartitionDeadTasksResponse
-	(*RedrivePartitionRequest)(nil),         // 79: switchyard.v1.RedrivePartitionRequest
-	(*RedrivePartitionResponse)(nil),        // 80: switchyard.v1.RedrivePartitionResponse
-	(*PartitionCallRequest)(nil),            // 81: switchyard.v1.PartitionCallRequest
-	(*PartitionCallResponse)(nil),           // 82: switchyard.v1.PartitionCallResponse
-	(*PartitionPollCallsRequest)(nil),       // 83: switchyard.v1.PartitionPollCallsRequest
-	(*PartitionPollCallsResponse)(nil),      // 84: switchyard.v1.PartitionPollCallsResponse
-	(*PartitionAnswerCallsRequest)(nil),     // 85: switchyard.v1.PartitionAnswerCallsRequest
-	(*PartitionAnswerCallsResponse)(nil),    // 86: switchyard.v1.PartitionAnswerCallsResponse
-	(*StoredQueue)(nil),                     // 87: switchyard.v1.StoredQueue
-	(*StoredErrorMark)(nil),                 // 88: switchyard.v1.StoredErrorMark
-	(*StoredPlacement)(nil),                 // 89: switchyard.v1.StoredPlacement
-	(*StoredKeyPlacement)(nil),              // 90: switchyard.v1.StoredKeyPlacement
-	(*PastPartitions)(nil),                  // 91: switchyard.v1.PastPartitions
-	(*RepairPartitionRequest)(nil),          // 92: switchyard.v1.RepairPartitionRequest
-	(*RepairPartitionResponse)(nil),         // 93: switchyard.v1.RepairPartitionResponse
-	(*StoredOperation)(nil),                 // 94: switchyard.v1.StoredOperation
-	(*OperationPart)(nil),                   // 95: switchyard.v1.OperationPart
-	(*ChangeOperationRequest)(nil),          // 96: switchyard.v1.ChangeOperationRequest
-	(*ChangeOperationResponse)(nil),         // 97: switchyard.v1.ChangeOperationResponse
-	(*StepOperationRequest)(nil),            // 98: switchyard.v1.StepOperationRequest
-	(*StepOperationResponse)(nil),           // 99: switchyard.v1.StepOperationResponse
-	(*LendTokensRequest_Want)(nil),          // 100: switchyard.v1.LendTokensRequest.Want
-	(*LendTokensRequest_Repayment)(nil),     // 101: switchyard.v1.LendTokensRequest.Repayment
-	(*LendTokensResponse_Loan)(nil),         // 102: switchyard.v1.LendTokensResponse.Loan
-	(*DeliverMessagesRequest_Message)(nil),  // 103: switchyard.v1.DeliverMessagesRequest.Message
-	(*DeliverMessagesResponse_Refusal)(nil), // 104: switchyard.v1.DeliverMessagesResponse.Refusal
-	(*AddTasksRequest)(nil),                 // 105: switchyard.v1.AddTasksRequest
-	(*AddTasksResponse)(nil),                // 106: switchyard.v1.AddTasksResponse
-	(*PollTasksRequest)(nil),                // 107: switchyard.v1.PollTasksRequest
-	(*PollTasksResponse)(nil),               // 108: switchyard.v1.PollTasksResponse
-	(*CompleteTasksRequest)(nil),            // 109: switchyard.v1.CompleteTasksRequest
-	(*CompleteTasksResponse)(nil),           // 110: switchyard.v1.CompleteTasksResponse
-	(*FailTasksRequest)(nil),                // 111: switchyard.v1.FailTasksRequest
-	(*FailTasksResponse)(nil),               // 112: switchyard.v1.FailTasksResponse
-	(*ExtendLeasesRequest)(nil),             // 113: switchyard.v1.ExtendLeasesRequest
-	(*ExtendLeasesResponse)(nil),            // 114: switchyard.v1.ExtendLeasesResponse
-	(*ReleaseTasksRequest)(nil),             // 115: switchyard.v1.ReleaseTasksRequest
-	(*ReleaseTasksResponse)(nil),            // 116: switchyard.v1.ReleaseTasksResponse
-	(*GetTaskRequest)(nil),                  // 117: switchyard.v1.GetTaskRequest
-	(*GetTaskResponse)(nil),                 // 118: switchyard.v1.GetTaskResponse
-	(*RescheduleTaskRequest)(nil),           // 119: switchyard.v1.RescheduleTaskRequest
-	(*RescheduleTaskResponse)(nil),          // 120: switchyard.v1.RescheduleTaskResponse
-	(*CancelTaskRequest)(nil),               // 121: switchyard.v1.CancelTaskRequest
-	(*CancelTaskResponse)(nil),              // 122: switchyard.v1.CancelTaskResponse
-	(*durationpb.Duration)(nil),             // 123: google.protobuf.Duration
-	(*ScheduleSpec)(nil),                    // 124: switchyard.v1.ScheduleSpec
-	(*Schedule)(nil),                        // 125: switchyard.v1.Schedule
-	(*PartitionDescription)(nil),            // 126: switchyard.v1.PartitionDescription
-	(*QueueStats)(nil),                      // 127: switchyard.v1.QueueStats
-	(*Poller)(nil),                          // 128: switchyard.v1.Poller
-	(*QueueScalingStatus)(nil),              // 129: switchyard.v1.QueueScalingStatus
-	(*ListDeadTasksRequest)(nil),            // 130: switchyard.v1.ListDeadTasksRequest
-	(*ListDeadTasksResponse)(nil),           // 131: switchyard.v1.ListDeadTasksResponse
-	(*RedriveDeadTasksRequest)(nil),         // 132: switchyard.v1.RedriveDeadTasksRequest
-	(*CallRequest)(nil),                     // 133: switchyard.v1.CallRequest
-	(*CallResponse)(nil),                    // 134: switchyard.v1.CallResponse
-	(*PollCallsRequest)(nil),                // 135: switchyard.v1.PollCallsRequest
-	(*PollCallsResponse)(nil),               // 136: switchyard.v1.PollCallsResponse
-	(*AnswerCallsRequest)(nil),              // 137: switchyard.v1.AnswerCallsRequest
-	(*AnswerCallsResponse)(nil),             // 138: switchyard.v1.AnswerCallsResponse
-	(*QueueConfig)(nil),                     // 139: switchyard.v1.QueueConfig
-	(*timestamppb.Timestamp)(nil),           // 140: google.protobuf.Timestamp
-	(*SettingsChange)(nil),                  // 141: switchyard.v1.SettingsChange
-	(*RepairReport)(nil),                    // 142: switchyard.v1.RepairReport
-	(*Operation)(nil),                       // 143: switchyard.v1.Operation
-	(*UpdateTasksRequest)(nil),              // 144: switchyard.v1.UpdateTasksRequest
-	(*StopOperationRequest)(nil),            // 145: switchyard.v1.StopOperationRequest
-	(*ItemError)(nil),                       // 146: switchyard.v1.ItemError
+	(*PartitionReportProgressRequest)(nil),  // 17: switchyard.v1.PartitionReportProgressRequest
+	(*PartitionReportProgressResponse)(nil), // 18: switchyard.v1.PartitionReportProgressResponse
+	(*PartitionWatchLeasesRequest)(nil),     // 19: switchyard.v1.PartitionWatchLeasesRequest
+	(*PartitionWatchLeasesResponse)(nil),    // 20: switchyard.v1.PartitionWatchLeasesResponse
+	(*PartitionAwaitTasksRequest)(nil),      // 21: switchyard.v1.PartitionAwaitTasksRequest
+	(*PartitionAwaitTasksResponse)(nil),     // 22: switchyard.v1.PartitionAwaitTasksResponse
+	(*LinkTasksRequest)(nil),                // 23: switchyard.v1.LinkTasksRequest
+	(*LinkTasksResponse)(nil),               // 24: switchyard.v1.LinkTasksResponse
+	(*TrimPartitionRequest)(nil),            // 25: switchyard.v1.TrimPartitionRequest
+	(*TrimPartitionResponse)(nil),           // 26: switchyard.v1.TrimPartitionResponse
+	(*PartitionRescheduleTaskRequest)(nil),  // 27: switchyard.v1.PartitionRescheduleTaskRequest
+	(*PartitionRescheduleTaskResponse)(nil), // 28: switchyard.v1.PartitionRescheduleTaskResponse
+	(*PartitionCancelTaskRequest)(nil),      // 29: switchyard.v1.PartitionCancelTaskRequest
+	(*PartitionCancelTaskResponse)(nil),     // 30: switchyard.v1.PartitionCancelTaskResponse
+	(*OfferTasksRequest)(nil),               // 31: switchyard.v1.OfferTasksRequest
+	(*OfferTasksResponse)(nil),              // 32: switchyard.v1.OfferTasksResponse
+	(*AllowanceReport)(nil),                 // 33: switchyard.v1.AllowanceReport
+	(*TakeAllowanceRequest)(nil),            // 34: switchyard.v1.TakeAllowanceRequest
+	(*TakeAllowanceResponse)(nil),           // 35: switchyard.v1.TakeAllowanceResponse
+	(*ReturnAllowanceRequest)(nil),          // 36: switchyard.v1.ReturnAllowanceRequest
+	(*ReturnAllowanceResponse)(nil),         // 37: switchyard.v1.ReturnAllowanceResponse
+	(*LendTokensRequest)(nil),               // 38: switchyard.v1.LendTokensRequest
+	(*LendTokensResponse)(nil),              // 39: switchyard.v1.LendTokensResponse
+	(*ChangeScheduleRequest)(nil),           // 40: switchyard.v1.ChangeScheduleRequest
+	(*ChangeScheduleResponse)(nil),          // 41: switchyard.v1.ChangeScheduleResponse
+	(*DeliverMessagesRequest)(nil),          // 42: switchyard.v1.DeliverMessagesRequest
+	(*DeliverMessagesResponse)(nil),         // 43: switchyard.v1.DeliverMessagesResponse
+	(*ShareSlotsRequest)(nil),               // 44: switchyard.v1.ShareSlotsRequest
+	(*ShareSlotsResponse)(nil),              // 45: switchyard.v1.ShareSlotsResponse
+	(*CollectSlotsRequest)(nil),             // 46: switchyard.v1.CollectSlotsRequest
+	(*CollectSlotsResponse)(nil),            // 47: switchyard.v1.CollectSlotsResponse
+	(*GrantSlotsRequest)(nil),               // 48: switchyard.v1.GrantSlotsRequest
+	(*GrantSlotsResponse)(nil),              // 49: switchyard.v1.GrantSlotsResponse
+	(*CancelPollRequest)(nil),               // 50: switchyard.v1.CancelPollRequest
+	(*CancelPollResponse)(nil),              // 51: switchyard.v1.CancelPollResponse
+	(*CancelWorkerPollsRequest)(nil),        // 52: switchyard.v1.CancelWorkerPollsRequest
+	(*CancelWorkerPollsResponse)(nil),       // 53: switchyard.v1.CancelWorkerPollsResponse
+	(*ForceLoadPartitionRequest)(nil),       // 54: switchyard.v1.ForceLoadPartitionRequest
+	(*ForceLoadPartitionResponse)(nil),      // 55: switchyard.v1.ForceLoadPartitionResponse
+	(*ForceUnloadPartitionRequest)(nil),     // 56: switchyard.v1.ForceUnloadPartitionRequest
+	(*ForceUnloadPartitionResponse)(nil),    // 57: switchyard.v1.ForceUnloadPartitionResponse
+	(*ConfigurePartitionRequest)(nil),       // 58: switchyard.v1.ConfigurePartitionRequest
+	(*ConfigurePartitionResponse)(nil),      // 59: switchyard.v1.ConfigurePartitionResponse
+	(*ConfirmPlacementRequest)(nil),         // 60: switchyard.v1.ConfirmPlacementRequest
+	(*ConfirmPlacementResponse)(nil),        // 61: switchyard.v1.ConfirmPlacementResponse
+	(*FindKeysRequest)(nil),                 // 62: switchyard.v1.FindKeysRequest
+	(*FindKeysResponse)(nil),                // 63: switchyard.v1.FindKeysResponse
+	(*PublishCountsRequest)(nil),            // 64: switchyard.v1.PublishCountsRequest
+	(*PublishCountsResponse)(nil),           // 65: switchyard.v1.PublishCountsResponse
+	(*DropPartitionRequest)(nil),            // 66: switchyard.v1.DropPartitionRequest
+	(*DropPartitionResponse)(nil),           // 67: switchyard.v1.DropPartitionResponse
+	(*DescribePartitionRequest)(nil),        // 68: switchyard.v1.DescribePartitionRequest
+	(*DescribePartitionResponse)(nil),       // 69: switchyard.v1.DescribePartitionResponse
+	(*QueueActivity)(nil),                   // 70: switchyard.v1.QueueActivity
+	(*SilentActivity)(nil),                  // 71: switchyard.v1.SilentActivity
+	(*ReportActivityRequest)(nil),           // 72: switchyard.v1.ReportActivityRequest
+	(*ReportActivityResponse)(nil),          // 73: switchyard.v1.ReportActivityResponse
+	(*RankQueuesRequest)(nil),               // 74: switchyard.v1.RankQueuesRequest
+	(*RankQueuesResponse)(nil),              // 75: switchyard.v1.RankQueuesResponse
+	(*ReadTrendsRequest)(nil),               // 76: switchyard.v1.ReadTrendsRequest
+	(*ReadTrendsResponse)(nil),              // 77: switchyard.v1.ReadTrendsResponse
+	(*QueueTrend)(nil),                      // 78: switchyard.v1.QueueTrend
+	(*SurveyPartitionRequest)(nil),          // 79: switchyard.v1.SurveyPartitionRequest
+	(*SurveyPartitionResponse)(nil),         // 80: switchyard.v1.SurveyPartitionResponse
+	(*PurgePartitionRequest)(nil),           // 81: switchyard.v1.PurgePartitionRequest
+	(*PurgePartitionResponse)(nil),          // 82: switchyard.v1.PurgePartitionResponse
+	(*ListPartitionDeadTasksRequest)(nil),   // 83: switchyard.v1.ListPartitionDeadTasksRequest
+	(*ListPartitionDeadTasksResponse)(nil),  // 84: switchyard.v1.ListPartitionDeadTasksResponse
+	(*RedrivePartitionRequest)(nil),         // 85: switchyard.v1.RedrivePartitionRequest
+	(*RedrivePartitionResponse)(nil),        // 86: switchyard.v1.RedrivePartitionResponse
+	(*PartitionCallRequest)(nil),            // 87: switchyard.v1.PartitionCallRequest
+	(*PartitionCallResponse)(nil),           // 88: switchyard.v1.PartitionCallResponse
+	(*PartitionPollCallsRequest)(nil),       // 89: switchyard.v1.PartitionPollCallsRequest
+	(*PartitionPollCallsResponse)(nil),      // 90: switchyard.v1.PartitionPollCallsResponse
+	(*PartitionAnswerCallsRequest)(nil),     // 91: switchyard.v1.PartitionAnswerCallsRequest
+	(*PartitionAnswerCallsResponse)(nil),    // 92: switchyard.v1.PartitionAnswerCallsResponse
+	(*StoredQueue)(nil),                     // 93: switchyard.v1.StoredQueue
+	(*StoredErrorMark)(nil),                 // 94: switchyard.v1.StoredErrorMark
+	(*StoredPlacement)(nil),                 // 95: switchyard.v1.StoredPlacement
+	(*StoredKeyPlacement)(nil),              // 96: switchyard.v1.StoredKeyPlacement
+	(*PastPartitions)(nil),                  // 97: switchyard.v1.PastPartitions
+	(*RepairPartitionRequest)(nil),          // 98: switchyard.v1.RepairPartitionRequest
+	(*RepairPartitionResponse)(nil),         // 99: switchyard.v1.RepairPartitionResponse
+	(*StoredOperation)(nil),                 // 100: switchyard.v1.StoredOperation
+	(*OperationPart)(nil),                   // 101: switchyard.v1.OperationPart
+	(*ChangeOperationRequest)(nil),          // 102: switchyard.v1.ChangeOperationRequest
+	(*ChangeOperationResponse)(nil),         // 103: switchyard.v1.ChangeOperationResponse
+	(*StepOperationRequest)(nil),            // 104: switchyard.v1.StepOperationRequest
+	(*StepOperationResponse)(nil),           // 105: switchyard.v1.StepOperationResponse
+	(*LendTokensRequest_Want)(nil),          // 106: switchyard.v1.LendTokensRequest.Want
+	(*LendTokensRequest_Repayment)(nil),     // 107: switchyard.v1.LendTokensRequest.Repayment
+	(*LendTokensResponse_Loan)(nil),         // 108: switchyard.v1.LendTokensResponse.Loan
+	(*DeliverMessagesRequest_Message)(nil),  // 109: switchyard.v1.DeliverMessagesRequest.Message
+	(*DeliverMessagesResponse_Refusal)(nil), // 110: switchyard.v1.DeliverMessagesResponse.Refusal
+	(*AddTasksRequest)(nil),                 // 111: switchyard.v1.AddTasksRequest
+	(*AddTasksResponse)(nil),                // 112: switchyard.v1.AddTasksResponse
+	(*PollTasksRequest)(nil),                // 113: switchyard.v1.PollTasksRequest
+	(*PollTasksResponse)(nil),               // 114: switchyard.v1.PollTasksResponse
+	(*CompleteTasksRequest)(nil),            // 115: switchyard.v1.CompleteTasksRequest
+	(*CompleteTasksResponse)(nil),           // 116: switchyard.v1.CompleteTasksResponse
+	(*FailTasksRequest)(nil),                // 117: switchyard.v1.FailTasksRequest
+	(*FailTasksResponse)(nil),               // 118: switchyard.v1.FailTasksResponse
+	(*ExtendLeasesRequest)(nil),             // 119: switchyard.v1.ExtendLeasesRequest
+	(*ExtendLeasesResponse)(nil),            // 120: switchyard.v1.ExtendLeasesResponse
+	(*ReleaseTasksRequest)(nil),             // 121: switchyard.v1.ReleaseTasksRequest
+	(*ReleaseTasksResponse)(nil),            // 122: switchyard.v1.ReleaseTasksResponse
+	(*GetTaskRequest)(nil),                  // 123: switchyard.v1.GetTaskRequest
+	(*GetTaskResponse)(nil),                 // 124: switchyard.v1.GetTaskResponse
+	(*ReportProgressRequest)(nil),           // 125: switchyard.v1.ReportProgressRequest
+	(*ReportProgressResponse)(nil),          // 126: switchyard.v1.ReportProgressResponse
+	(*WatchLeasesRequest)(nil),              // 127: switchyard.v1.WatchLeasesRequest
+	(*WatchLeasesResponse)(nil),             // 128: switchyard.v1.WatchLeasesResponse
+	(*AwaitTasksRequest)(nil),               // 129: switchyard.v1.AwaitTasksRequest
+	(*AwaitTasksResponse)(nil),              // 130: switchyard.v1.AwaitTasksResponse
+	(*RescheduleTaskRequest)(nil),           // 131: switchyard.v1.RescheduleTaskRequest
+	(*RescheduleTaskResponse)(nil),          // 132: switchyard.v1.RescheduleTaskResponse
+	(*CancelTaskRequest)(nil),               // 133: switchyard.v1.CancelTaskRequest
+	(*CancelTaskResponse)(nil),              // 134: switchyard.v1.CancelTaskResponse
+	(*durationpb.Duration)(nil),             // 135: google.protobuf.Duration
+	(*ScheduleSpec)(nil),                    // 136: switchyard.v1.ScheduleSpec
+	(*Schedule)(nil),                        // 137: switchyard.v1.Schedule
+	(*PartitionDescription)(nil),            // 138: switchyard.v1.PartitionDescription
+	(*QueueStats)(nil),                      // 139: switchyard.v1.QueueStats
+	(*Poller)(nil),                          // 140: switchyard.v1.Poller
+	(*QueueScalingStatus)(nil),              // 141: switchyard.v1.QueueScalingStatus
+	(*ListDeadTasksRequest)(nil),            // 142: switchyard.v1.ListDeadTasksRequest
+	(*ListDeadTasksResponse)(nil),           // 143: switchyard.v1.ListDeadTasksResponse
+	(*RedriveDeadTasksRequest)(nil),         // 144: switchyard.v1.RedriveDeadTasksRequest
+	(*CallRequest)(nil),                     // 145: switchyard.v1.CallRequest
+	(*CallResponse)(nil),                    // 146: switchyard.v1.CallResponse
+	(*PollCallsRequest)(nil),                // 147: switchyard.v1.PollCallsRequest
+	(*PollCallsResponse)(nil),               // 148: switchyard.v1.PollCallsResponse
+	(*AnswerCallsRequest)(nil),              // 149: switchyard.v1.AnswerCallsRequest
+	(*AnswerCallsResponse)(nil),             // 150: switchyard.v1.AnswerCallsResponse
+	(*QueueConfig)(nil),                     // 151: switchyard.v1.QueueConfig
+	(*timestamppb.Timestamp)(nil),           // 152: google.protobuf.Timestamp
+	(*SettingsChange)(nil),                  // 153: switchyard.v1.SettingsChange
+	(*RepairReport)(nil),                    // 154: switchyard.v1.RepairReport
+	(*Operation)(nil),                       // 155: switchyard.v1.Operation
+	(*UpdateTasksRequest)(nil),              // 156: switchyard.v1.UpdateTasksRequest
+	(*StopOperationRequest)(nil),            // 157: switchyard.v1.StopOperationRequest
+	(*ItemError)(nil),                       // 158: switchyard.v1.ItemError
 }
 var file_switchyard_v1_matching_proto_depIdxs = []int32{
 	1,   // 0: switchyard.v1.PartitionHeader.counts:type_name -> switchyard.v1.PartitionCounts
 	0,   // 1: switchyard.v1.PartitionHeader.forward:type_name -> switchyard.v1.Forward
 	2,   // 2: switchyard.v1.PartitionAddTasksRequest.header:type_name -> switchyard.v1.PartitionHeader
-	105, // 3: switchyard.v1.PartitionAddTasksRequest.request:type_name -> switchyard.v1.AddTasksRequest
-	106, // 4: switchyard.v1.PartitionAddTasksResponse.response:type_name -> switchyard.v1.AddTasksResponse
+	111, // 3: switchyard.v1.PartitionAddTasksRequest.request:type_name -> switchyard.v1.AddTasksRequest
+	112, // 4: switchyard.v1.PartitionAddTasksResponse.response:type_name -> switchyard.v1.AddTasksResponse
 	1,   // 5: switchyard.v1.PartitionAddTasksResponse.counts:type_name -> switchyard.v1.PartitionCounts
 	2,   // 6: switchyard.v1.PartitionPollTasksRequest.header:type_name -> switchyard.v1.PartitionHeader
-	107, // 7: switchyard.v1.PartitionPollTasksRequest.request:type_name -> switchyard.v1.PollTasksRequest
-	108, // 8: switchyard.v1.PartitionPollTasksResponse.response:type_name -> switchyard.v1.PollTasksResponse
+	113, // 7: switchyard.v1.PartitionPollTasksRequest.request:type_name -> switchyard.v1.PollTasksRequest
+	114, // 8: switchyard.v1.PartitionPollTasksResponse.response:type_name -> switchyard.v1.PollTasksResponse
 	1,   // 9: switchyard.v1.PartitionPollTasksResponse.counts:type_name -> switchyard.v1.PartitionCounts
 	2,   // 10: switchyard.v1.PartitionCompleteTasksRequest.header:type_name -> switchyard.v1.PartitionHeader
-	109, // 11: switchyard.v1.PartitionCompleteTasksRequest.request:type_name -> switchyard.v1.CompleteTasksRequest
-	110, // 12: switchyard.v1.PartitionCompleteTasksResponse.response:type_name -> switchyard.v1.CompleteTasksResponse
+	115, // 11: switchyard.v1.PartitionCompleteTasksRequest.request:type_name -> switchyard.v1.CompleteTasksRequest
+	116, // 12: switchyard.v1.PartitionCompleteTasksResponse.response:type_name -> switchyard.v1.CompleteTasksResponse
 	2,   // 13: switchyard.v1.PartitionFailTasksRequest.header:type_name -> switchyard.v1.PartitionHeader
-	111, // 14: switchyard.v1.PartitionFailTasksRequest.request:type_name -> switchyard.v1.FailTasksRequest
-	112, // 15: switchyard.v1.PartitionFailTasksResponse.response:type_name -> switchyard.v1.FailTasksResponse
+	117, // 14: switchyard.v1.PartitionFailTasksRequest.request:type_name -> switchyard.v1.FailTasksRequest
+	118, // 15: switchyard.v1.PartitionFailTasksResponse.response:type_name -> switchyard.v1.FailTasksResponse
 	2,   // 16: switchyard.v1.PartitionExtendLeasesRequest.header:type_name -> switchyard.v1.PartitionHeader
-	113, // 17: switchyard.v1.PartitionExtendLeasesRequest.request:type_name -> switchyard.v1.ExtendLeasesRequest
-	114, // 18: switchyard.v1.PartitionExtendLeasesResponse.response:type_name -> switchyard.v1.ExtendLeasesResponse
+	119, // 17: switchyard.v1.PartitionExtendLeasesRequest.request:type_name -> switchyard.v1.ExtendLeasesRequest
+	120, // 18: switchyard.v1.PartitionExtendLeasesResponse.response:type_name -> switchyard.v1.ExtendLeasesResponse
 	2,   // 19: switchyard.v1.PartitionReleaseTasksRequest.header:type_name -> switchyard.v1.PartitionHeader
-	115, // 20: switchyard.v1.PartitionReleaseTasksRequest.request:type_name -> switchyard.v1.ReleaseTasksRequest
-	116, // 21: switchyard.v1.PartitionReleaseTasksResponse.response:type_name -> switchyard.v1.ReleaseTasksResponse
+	121, // 20: switchyard.v1.PartitionReleaseTasksRequest.request:type_name -> switchyard.v1.ReleaseTasksRequest
+	122, // 21: switchyard.v1.PartitionReleaseTasksResponse.response:type_name -> switchyard.v1.ReleaseTasksResponse
 	2,   // 22: switchyard.v1.PartitionGetTaskRequest.header:type_name -> switchyard.v1.PartitionHeader
-	117, // 23: switchyard.v1.PartitionGetTaskRequest.request:type_name -> switchyard.v1.GetTaskRequest
-	118, // 24: switchyard.v1.PartitionGetTaskResponse.response:type_name -> switchyard.v1.GetTaskResponse
-	2,   // 25: switchyard.v1.PartitionRescheduleTaskRequest.header:type_name -> switchyard.v1.PartitionHeader
-	119, // 26: switchyard.v1.PartitionRescheduleTaskRequest.request:type_name -> switchyard.v1.RescheduleTaskRequest
-	120, // 27: switchyard.v1.PartitionRescheduleTaskResponse.response:type_name -> switchyard.v1.RescheduleTaskResponse
-	2,   // 28: switchyard.v1.PartitionCancelTaskRequest.header:type_name -> switchyard.v1.PartitionHeader
-	121, // 29: switchyard.v1.PartitionCancelTaskRequest.request:type_name -> switchyard.v1.CancelTaskRequest
-	122, // 30: switchyard.v1.PartitionCancelTaskResponse.response:type_name -> switchyard.v1.CancelTaskResponse
-	123, // 31: switchyard.v1.OfferTasksRequest.age:type_name -> google.protobuf.Duration
-	123, // 32: switchyard.v1.OfferTasksRequest.hold:type_name -> google.protobuf.Duration
-	27,  // 33: switchyard.v1.TakeAllowanceRequest.report:type_name -> switchyard.v1.AllowanceReport
-	123, // 34: switchyard.v1.TakeAllowanceResponse.wait:type_name -> google.protobuf.Duration
-	27,  // 35: switchyard.v1.ReturnAllowanceResponse.report:type_name -> switchyard.v1.AllowanceReport
-	101, // 36: switchyard.v1.LendTokensRequest.repayments:type_name -> switchyard.v1.LendTokensRequest.Repayment
-	100, // 37: switchyard.v1.LendTokensRequest.wants:type_name -> switchyard.v1.LendTokensRequest.Want
-	102, // 38: switchyard.v1.LendTokensResponse.loans:type_name -> switchyard.v1.LendTokensResponse.Loan
-	124, // 39: switchyard.v1.ChangeScheduleRequest.put:type_name -> switchyard.v1.ScheduleSpec
-	125, // 40: switchyard.v1.ChangeScheduleResponse.schedule:type_name -> switchyard.v1.Schedule
-	103, // 41: switchyard.v1.DeliverMessagesRequest.messages:type_name -> switchyard.v1.DeliverMessagesRequest.Message
-	104, // 42: switchyard.v1.DeliverMessagesResponse.refusals:type_name -> switchyard.v1.DeliverMessagesResponse.Refusal
-	1,   // 43: switchyard.v1.PublishCountsRequest.counts:type_name -> switchyard.v1.PartitionCounts
-	126, // 44: switchyard.v1.DescribePartitionResponse.partition:type_name -> switchyard.v1.PartitionDescription
-	127, // 45: switchyard.v1.DescribePartitionResponse.stats:type_name -> switchyard.v1.QueueStats
-	128, // 46: switchyard.v1.DescribePartitionResponse.pollers:type_name -> switchyard.v1.Poller
-	1,   // 47: switchyard.v1.DescribePartitionResponse.counts:type_name -> switchyard.v1.PartitionCounts
-	129, // 48: switchyard.v1.DescribePartitionResponse.scaling:type_name -> switchyard.v1.QueueScalingStatus
-	64,  // 49: switchyard.v1.DescribePartitionResponse.activity:type_name -> switchyard.v1.QueueActivity
-	65,  // 50: switchyard.v1.QueueActivity.silent:type_name -> switchyard.v1.SilentActivity
-	64,  // 51: switchyard.v1.ReportActivityRequest.queues:type_name -> switchyard.v1.QueueActivity
-	123, // 52: switchyard.v1.RankQueuesRequest.late_after:type_name -> google.protobuf.Duration
-	72,  // 53: switchyard.v1.ReadTrendsResponse.queues:type_name -> switchyard.v1.QueueTrend
-	130, // 54: switchyard.v1.ListPartitionDeadTasksRequest.request:type_name -> switchyard.v1.ListDeadTasksRequest
-	131, // 55: switchyard.v1.ListPartitionDeadTasksResponse.response:type_name -> switchyard.v1.ListDeadTasksResponse
-	132, // 56: switchyard.v1.RedrivePartitionRequest.request:type_name -> switchyard.v1.RedriveDeadTasksRequest
-	2,   // 57: switchyard.v1.PartitionCallRequest.header:type_name -> switchyard.v1.PartitionHeader
-	133, // 58: switchyard.v1.PartitionCallRequest.request:type_name -> switchyard.v1.CallRequest
-	134, // 59: switchyard.v1.PartitionCallResponse.response:type_name -> switchyard.v1.CallResponse
-	1,   // 60: switchyard.v1.PartitionCallResponse.counts:type_name -> switchyard.v1.PartitionCounts
-	2,   // 61: switchyard.v1.PartitionPollCallsRequest.header:type_name -> switchyard.v1.PartitionHeader
-	135, // 62: switchyard.v1.PartitionPollCallsRequest.request:type_name -> switchyard.v1.PollCallsRequest
-	136, // 63: switchyard.v1.PartitionPollCallsResponse.response:type_name -> switchyard.v1.PollCallsResponse
-	1,   // 64: switchyard.v1.PartitionPollCallsResponse.counts:type_name -> switchyard.v1.PartitionCounts
-	2,   // 65: switchyard.v1.PartitionAnswerCallsRequest.header:type_name -> switchyard.v1.PartitionHeader
-	137, // 66: switchyard.v1.PartitionAnswerCallsRequest.request:type_name -> switchyard.v1.AnswerCallsRequest
-	138, // 67: switchyard.v1.PartitionAnswerCallsResponse.response:type_name -> switchyard.v1.AnswerCallsResponse
-	139, // 68: switchyard.v1.StoredQueue.config:type_name -> switchyard.v1.QueueConfig
-	140, // 69: switchyard.v1.StoredQueue.created_at:type_name -> google.protobuf.Timestamp
-	140, // 70: switchyard.v1.StoredQueue.updated_at:type_name -> google.protobuf.Timestamp
-	91,  // 71: switchyard.v1.StoredQueue.past_partitions:type_name -> switchyard.v1.PastPartitions
-	89,  // 72: switchyard.v1.StoredQueue.placement:type_name -> switchyard.v1.StoredPlacement
-	90,  // 73: switchyard.v1.StoredQueue.key_placement:type_name -> switchyard.v1.StoredKeyPlacement
-	88,  // 74: switchyard.v1.StoredQueue.error_marks:type_name -> switchyard.v1.StoredErrorMark
-	140, // 75: switchyard.v1.StoredQueue.paused_at:type_name -> google.protobuf.Timestamp
-	141, // 76: switchyard.v1.StoredQueue.last_change:type_name -> switchyard.v1.SettingsChange
-	140, // 77: switchyard.v1.StoredKeyPlacement.settled:type_name -> google.protobuf.Timestamp
-	140, // 78: switchyard.v1.PastPartitions.until:type_name -> google.protobuf.Timestamp
-	142, // 79: switchyard.v1.RepairPartitionResponse.report:type_name -> switchyard.v1.RepairReport
-	143, // 80: switchyard.v1.StoredOperation.operation:type_name -> switchyard.v1.Operation
-	95,  // 81: switchyard.v1.StoredOperation.parts:type_name -> switchyard.v1.OperationPart
-	144, // 82: switchyard.v1.ChangeOperationRequest.start:type_name -> switchyard.v1.UpdateTasksRequest
-	145, // 83: switchyard.v1.ChangeOperationRequest.stop:type_name -> switchyard.v1.StopOperationRequest
-	143, // 84: switchyard.v1.ChangeOperationResponse.operation:type_name -> switchyard.v1.Operation
-	143, // 85: switchyard.v1.StepOperationRequest.operation:type_name -> switchyard.v1.Operation
-	95,  // 86: switchyard.v1.StepOperationRequest.part:type_name -> switchyard.v1.OperationPart
-	123, // 87: switchyard.v1.StepOperationRequest.time_to_live:type_name -> google.protobuf.Duration
-	95,  // 88: switchyard.v1.StepOperationResponse.part:type_name -> switchyard.v1.OperationPart
-	123, // 89: switchyard.v1.LendTokensResponse.Loan.wait:type_name -> google.protobuf.Duration
-	146, // 90: switchyard.v1.DeliverMessagesResponse.Refusal.error:type_name -> switchyard.v1.ItemError
-	3,   // 91: switchyard.v1.MatchingService.PartitionAddTasks:input_type -> switchyard.v1.PartitionAddTasksRequest
-	5,   // 92: switchyard.v1.MatchingService.PartitionPollTasks:input_type -> switchyard.v1.PartitionPollTasksRequest
-	7,   // 93: switchyard.v1.MatchingService.PartitionCompleteTasks:input_type -> switchyard.v1.PartitionCompleteTasksRequest
-	9,   // 94: switchyard.v1.MatchingService.PartitionFailTasks:input_type -> switchyard.v1.PartitionFailTasksRequest
-	11,  // 95: switchyard.v1.MatchingService.PartitionExtendLeases:input_type -> switchyard.v1.PartitionExtendLeasesRequest
-	13,  // 96: switchyard.v1.MatchingService.PartitionReleaseTasks:input_type -> switchyard.v1.PartitionReleaseTasksRequest
-	15,  // 97: switchyard.v1.MatchingService.PartitionGetTask:input_type -> switchyard.v1.PartitionGetTaskRequest
-	21,  // 98: switchyard.v1.MatchingService.PartitionRescheduleTask:input_type -> switchyard.v1.PartitionRescheduleTaskRequest
-	23,  // 99: switchyard.v1.MatchingService.PartitionCancelTask:input_type -> switchyard.v1.PartitionCancelTaskRequest
-	17,  // 100: switchyard.v1.MatchingService.LinkTasks:input_type -> switchyard.v1.LinkTasksRequest
-	25,  // 101: switchyard.v1.MatchingService.OfferTasks:input_type -> switchyard.v1.OfferTasksRequest
-	28,  // 102: switchyard.v1.MatchingService.TakeAllowance:input_type -> switchyard.v1.TakeAllowanceRequest
-	30,  // 103: switchyard.v1.MatchingService.ReturnAllowance:input_type -> switchyard.v1.ReturnAllowanceRequest
-	32,  // 104: switchyard.v1.MatchingService.LendTokens:input_type -> switchyard.v1.LendTokensRequest
-	38,  // 105: switchyard.v1.MatchingService.ShareSlots:input_type -> switchyard.v1.ShareSlotsRequest
-	40,  // 106: switchyard.v1.MatchingService.CollectSlots:input_type -> switchyard.v1.CollectSlotsRequest
-	42,  // 107: switchyard.v1.MatchingService.GrantSlots:input_type -> switchyard.v1.GrantSlotsRequest
-	66,  // 108: switchyard.v1.MatchingService.ReportActivity:input_type -> switchyard.v1.ReportActivityRequest
-	68,  // 109: switchyard.v1.MatchingService.RankQueues:input_type -> switchyard.v1.RankQueuesRequest
-	70,  // 110: switchyard.v1.MatchingService.ReadTrends:input_type -> switchyard.v1.ReadTrendsRequest
-	34,  // 111: switchyard.v1.MatchingService.ChangeSchedule:input_type -> switchyard.v1.ChangeScheduleRequest
-	96,  // 112: switchyard.v1.MatchingService.ChangeOperation:input_type -> switchyard.v1.ChangeOperationRequest
-	98,  // 113: switchyard.v1.MatchingService.StepOperation:input_type -> switchyard.v1.StepOperationRequest
-	36,  // 114: switchyard.v1.MatchingService.DeliverMessages:input_type -> switchyard.v1.DeliverMessagesRequest
-	44,  // 115: switchyard.v1.MatchingService.CancelPoll:input_type -> switchyard.v1.CancelPollRequest
-	46,  // 116: switchyard.v1.MatchingService.CancelWorkerPolls:input_type -> switchyard.v1.CancelWorkerPollsRequest
-	48,  // 117: switchyard.v1.MatchingService.ForceLoadPartition:input_type -> switchyard.v1.ForceLoadPartitionRequest
-	50,  // 118: switchyard.v1.MatchingService.ForceUnloadPartition:input_type -> switchyard.v1.ForceUnloadPartitionRequest
-	52,  // 119: switchyard.v1.MatchingService.ConfigurePartition:input_type -> switchyard.v1.ConfigurePartitionRequest
-	54,  // 120: switchyard.v1.MatchingService.ConfirmPlacement:input_type -> switchyard.v1.ConfirmPlacementRequest
-	56,  // 121: switchyard.v1.MatchingService.FindKeys:input_type -> switchyard.v1.FindKeysRequest
-	58,  // 122: switchyard.v1.MatchingService.PublishCounts:input_type -> switchyard.v1.PublishCountsRequest
-	60,  // 123: switchyard.v1.MatchingService.DropPartition:input_type -> switchyard.v1.DropPartitionRequest
-	92,  // 124: switchyard.v1.MatchingService.RepairPartition:input_type -> switchyard.v1.RepairPartitionRequest
-	62,  // 125: switchyard.v1.MatchingService.DescribePartition:input_type -> switchyard.v1.DescribePartitionRequest
-	73,  // 126: switchyard.v1.MatchingService.SurveyPartition:input_type -> switchyard.v1.SurveyPartitionRequest
-	75,  // 127: switchyard.v1.MatchingService.PurgePartition:input_type -> switchyard.v1.PurgePartitionRequest
-	19,  // 128: switchyard.v1.MatchingService.TrimPartition:input_type -> switchyard.v1.TrimPartitionRequest
-	77,  // 129: switchyard.v1.MatchingService.ListPartitionDeadTasks:input_type -> switchyard.v1.ListPartitionDeadTasksRequest
-	79,  // 130: switchyard.v1.MatchingService.RedrivePartition:input_type -> switchyard.v1.RedrivePartitionRequest
-	81,  // 131: switchyard.v1.MatchingService.PartitionCall:input_type -> switchyard.v1.PartitionCallRequest
-	83,  // 132: switchyard.v1.MatchingService.PartitionPollCalls:input_type -> switchyard.v1.PartitionPollCallsRequest
-	85,  // 133: switchyard.v1.MatchingService.PartitionAnswerCalls:input_type -> switchyard.v1.PartitionAnswerCallsRequest
-	4,   // 134: switchyard.v1.MatchingService.PartitionAddTasks:output_type -> switchyard.v1.PartitionAddTasksResponse
-	6,   // 135: switchyard.v1.MatchingService.PartitionPollTasks:output_type -> switchyard.v1.PartitionPollTasksResponse
-	8,   // 136: switchyard.v1.MatchingService.PartitionCompleteTasks:output_type -> switchyard.v1.PartitionCompleteTasksResponse
-	10,  // 137: switchyard.v1.MatchingService.PartitionFailTasks:output_type -> switchyard.v1.PartitionFailTasksResponse
-	12,  // 138: switchyard.v1.MatchingService.PartitionExtendLeases:output_type -> switchyard.v1.PartitionExtendLeasesResponse
-	14,  // 139: switchyard.v1.MatchingService.PartitionReleaseTasks:output_type -> switchyard.v1.PartitionReleaseTasksResponse
-	16,  // 140: switchyard.v1.MatchingService.PartitionGetTask:output_type -> switchyard.v1.PartitionGetTaskResponse
-	22,  // 141: switchyard.v1.MatchingService.PartitionRescheduleTask:output_type -> switchyard.v1.PartitionRescheduleTaskResponse
-	24,  // 142: switchyard.v1.MatchingService.PartitionCancelTask:output_type -> switchyard.v1.PartitionCancelTaskResponse
-	18,  // 143: switchyard.v1.MatchingService.LinkTasks:output_type -> switchyard.v1.LinkTasksResponse
-	26,  // 144: switchyard.v1.MatchingService.OfferTasks:output_type -> switchyard.v1.OfferTasksResponse
-	29,  // 145: switchyard.v1.MatchingService.TakeAllowance:output_type -> switchyard.v1.TakeAllowanceResponse
-	31,  // 146: switchyard.v1.MatchingService.ReturnAllowance:output_type -> switchyard.v1.ReturnAllowanceResponse
-	33,  // 147: switchyard.v1.MatchingService.LendTokens:output_type -> switchyard.v1.LendTokensResponse
-	39,  // 148: switchyard.v1.MatchingService.ShareSlots:output_type -> switchyard.v1.ShareSlotsResponse
-	41,  // 149: switchyard.v1.MatchingService.CollectSlots:output_type -> switchyard.v1.CollectSlotsResponse
-	43,  // 150: switchyard.v1.MatchingService.GrantSlots:output_type -> switchyard.v1.GrantSlotsResponse
-	67,  // 151: switchyard.v1.MatchingService.ReportActivity:output_type -> switchyard.v1.ReportActivityResponse
-	69,  // 152: switchyard.v1.MatchingService.RankQueues:output_type -> switchyard.v1.RankQueuesResponse
-	71,  // 153: switchyard.v1.MatchingService.ReadTrends:output_type -> switchyard.v1.ReadTrendsResponse
-	35,  // 154: switchyard.v1.MatchingService.ChangeSchedule:output_type -> switchyard.v1.ChangeScheduleResponse
-	97,  // 155: switchyard.v1.MatchingService.ChangeOperation:output_type -> switchyard.v1.ChangeOperationResponse
-	99,  // 156: switchyard.v1.MatchingService.StepOperation:output_type -> switchyard.v1.StepOperationResponse
-	37,  // 157: switchyard.v1.MatchingService.DeliverMessages:output_type -> switchyard.v1.DeliverMessagesResponse
-	45,  // 158: switchyard.v1.MatchingService.CancelPoll:output_type -> switchyard.v1.CancelPollResponse
-	47,  // 159: switchyard.v1.MatchingService.CancelWorkerPolls:output_type -> switchyard.v1.CancelWorkerPollsResponse
-	49,  // 160: switchyard.v1.MatchingService.ForceLoadPartition:output_type -> switchyard.v1.ForceLoadPartitionResponse
-	51,  // 161: switchyard.v1.MatchingService.ForceUnloadPartition:output_type -> switchyard.v1.ForceUnloadPartitionResponse
-	53,  // 162: switchyard.v1.MatchingService.ConfigurePartition:output_type -> switchyard.v1.ConfigurePartitionResponse
-	55,  // 163: switchyard.v1.MatchingService.ConfirmPlacement:output_type -> switchyard.v1.ConfirmPlacementResponse
-	57,  // 164: switchyard.v1.MatchingService.FindKeys:output_type -> switchyard.v1.FindKeysResponse
-	59,  // 165: switchyard.v1.MatchingService.PublishCounts:output_type -> switchyard.v1.PublishCountsResponse
-	61,  // 166: switchyard.v1.MatchingService.DropPartition:output_type -> switchyard.v1.DropPartitionResponse
-	93,  // 167: switchyard.v1.MatchingService.RepairPartition:output_type -> switchyard.v1.RepairPartitionResponse
-	63,  // 168: switchyard.v1.MatchingService.DescribePartition:output_type -> switchyard.v1.DescribePartitionResponse
-	74,  // 169: switchyard.v1.MatchingService.SurveyPartition:output_type -> switchyard.v1.SurveyPartitionResponse
-	76,  // 170: switchyard.v1.MatchingService.PurgePartition:output_type -> switchyard.v1.PurgePartitionResponse
-	20,  // 171: switchyard.v1.MatchingService.TrimPartition:output_type -> switchyard.v1.TrimPartitionResponse
-	78,  // 172: switchyard.v1.MatchingService.ListPartitionDeadTasks:output_type -> switchyard.v1.ListPartitionDeadTasksResponse
-	80,  // 173: switchyard.v1.MatchingService.RedrivePartition:output_type -> switchyard.v1.RedrivePartitionResponse
-	82,  // 174: switchyard.v1.MatchingService.PartitionCall:output_type -> switchyard.v1.PartitionCallResponse
-	84,  // 175: switchyard.v1.MatchingService.PartitionPollCalls:output_type -> switchyard.v1.PartitionPollCallsResponse
-	86,  // 176: switchyard.v1.MatchingService.PartitionAnswerCalls:output_type -> switchyard.v1.PartitionAnswerCallsResponse
-	134, // [134:177] is the sub-list for method output_type
-	91,  // [91:134] is the sub-list for method input_type
-	91,  // [91:91] is the sub-list for extension type_name
-	91,  // [91:91] is the sub-list for extension extendee
-	0,   // [0:91] is the sub-list for field type_name
+	123, // 23: switchyard.v1.PartitionGetTaskRequest.request:type_name -> switchyard.v1.GetTaskRequest
+	124, // 24: switchyard.v1.PartitionGetTaskResponse.response:type_name -> switchyard.v1.GetTaskResponse
+	2,   // 25: switchyard.v1.PartitionReportProgressRequest.header:type_name -> switchyard.v1.PartitionHeader
+	125, // 26: switchyard.v1.PartitionReportProgressRequest.request:type_name -> switchyard.v1.ReportProgressRequest
+	126, // 27: switchyard.v1.PartitionReportProgressResponse.response:type_name -> switchyard.v1.ReportProgressResponse
+	2,   // 28: switchyard.v1.PartitionWatchLeasesRequest.header:type_name -> switchyard.v1.PartitionHeader
+	127, // 29: switchyard.v1.PartitionWatchLeasesRequest.request:type_name -> switchyard.v1.WatchLeasesRequest
+	128, // 30: switchyard.v1.PartitionWatchLeasesResponse.response:type_name -> switchyard.v1.WatchLeasesResponse
+	2,   // 31: switchyard.v1.PartitionAwaitTasksRequest.header:type_name -> switchyard.v1.PartitionHeader
+	129, // 32: switchyard.v1.PartitionAwaitTasksRequest.request:type_name -> switchyard.v1.AwaitTasksRequest
+	130, // 33: switchyard.v1.PartitionAwaitTasksResponse.response:type_name -> switchyard.v1.AwaitTasksResponse
+	2,   // 34: switchyard.v1.PartitionRescheduleTaskRequest.header:type_name -> switchyard.v1.PartitionHeader
+	131, // 35: switchyard.v1.PartitionRescheduleTaskRequest.request:type_name -> switchyard.v1.RescheduleTaskRequest
+	132, // 36: switchyard.v1.PartitionRescheduleTaskResponse.response:type_name -> switchyard.v1.RescheduleTaskResponse
+	2,   // 37: switchyard.v1.PartitionCancelTaskRequest.header:type_name -> switchyard.v1.PartitionHeader
+	133, // 38: switchyard.v1.PartitionCancelTaskRequest.request:type_name -> switchyard.v1.CancelTaskRequest
+	134, // 39: switchyard.v1.PartitionCancelTaskResponse.response:type_name -> switchyard.v1.CancelTaskResponse
+	135, // 40: switchyard.v1.OfferTasksRequest.age:type_name -> google.protobuf.Duration
+	135, // 41: switchyard.v1.OfferTasksRequest.hold:type_name -> google.protobuf.Duration
+	33,  // 42: switchyard.v1.TakeAllowanceRequest.report:type_name -> switchyard.v1.AllowanceReport
+	135, // 43: switchyard.v1.TakeAllowanceResponse.wait:type_name -> google.protobuf.Duration
+	33,  // 44: switchyard.v1.ReturnAllowanceResponse.report:type_name -> switchyard.v1.AllowanceReport
+	107, // 45: switchyard.v1.LendTokensRequest.repayments:type_name -> switchyard.v1.LendTokensRequest.Repayment
+	106, // 46: switchyard.v1.LendTokensRequest.wants:type_name -> switchyard.v1.LendTokensRequest.Want
+	108, // 47: switchyard.v1.LendTokensResponse.loans:type_name -> switchyard.v1.LendTokensResponse.Loan
+	136, // 48: switchyard.v1.ChangeScheduleRequest.put:type_name -> switchyard.v1.ScheduleSpec
+	137, // 49: switchyard.v1.ChangeScheduleResponse.schedule:type_name -> switchyard.v1.Schedule
+	109, // 50: switchyard.v1.DeliverMessagesRequest.messages:type_name -> switchyard.v1.DeliverMessagesRequest.Message
+	110, // 51: switchyard.v1.DeliverMessagesResponse.refusals:type_name -> switchyard.v1.DeliverMessagesResponse.Refusal
+	1,   // 52: switchyard.v1.PublishCountsRequest.counts:type_name -> switchyard.v1.PartitionCounts
+	138, // 53: switchyard.v1.DescribePartitionResponse.partition:type_name -> switchyard.v1.PartitionDescription
+	139, // 54: switchyard.v1.DescribePartitionResponse.stats:type_name -> switchyard.v1.QueueStats
+	140, // 55: switchyard.v1.DescribePartitionResponse.pollers:type_name -> switchyard.v1.Poller
+	1,   // 56: switchyard.v1.DescribePartitionResponse.counts:type_name -> switchyard.v1.PartitionCounts
+	141, // 57: switchyard.v1.DescribePartitionResponse.scaling:type_name -> switchyard.v1.QueueScalingStatus
+	70,  // 58: switchyard.v1.DescribePartitionResponse.activity:type_name -> switchyard.v1.QueueActivity
+	71,  // 59: switchyard.v1.QueueActivity.silent:type_name -> switchyard.v1.SilentActivity
+	70,  // 60: switchyard.v1.ReportActivityRequest.queues:type_name -> switchyard.v1.QueueActivity
+	135, // 61: switchyard.v1.RankQueuesRequest.late_after:type_name -> google.protobuf.Duration
+	78,  // 62: switchyard.v1.ReadTrendsResponse.queues:type_name -> switchyard.v1.QueueTrend
+	142, // 63: switchyard.v1.ListPartitionDeadTasksRequest.request:type_name -> switchyard.v1.ListDeadTasksRequest
+	143, // 64: switchyard.v1.ListPartitionDeadTasksResponse.response:type_name -> switchyard.v1.ListDeadTasksResponse
+	144, // 65: switchyard.v1.RedrivePartitionRequest.request:type_name -> switchyard.v1.RedriveDeadTasksRequest
+	2,   // 66: switchyard.v1.PartitionCallRequest.header:type_name -> switchyard.v1.PartitionHeader
+	145, // 67: switchyard.v1.PartitionCallRequest.request:type_name -> switchyard.v1.CallRequest
+	146, // 68: switchyard.v1.PartitionCallResponse.response:type_name -> switchyard.v1.CallResponse
+	1,   // 69: switchyard.v1.PartitionCallResponse.counts:type_name -> switchyard.v1.PartitionCounts
+	2,   // 70: switchyard.v1.PartitionPollCallsRequest.header:type_name -> switchyard.v1.PartitionHeader
+	147, // 71: switchyard.v1.PartitionPollCallsRequest.request:type_name -> switchyard.v1.PollCallsRequest
+	148, // 72: switchyard.v1.PartitionPollCallsResponse.response:type_name -> switchyard.v1.PollCallsResponse
+	1,   // 73: switchyard.v1.PartitionPollCallsResponse.counts:type_name -> switchyard.v1.PartitionCounts
+	2,   // 74: switchyard.v1.PartitionAnswerCallsRequest.header:type_name -> switchyard.v1.PartitionHeader
+	149, // 75: switchyard.v1.PartitionAnswerCallsRequest.request:type_name -> switchyard.v1.AnswerCallsRequest
+	150, // 76: switchyard.v1.PartitionAnswerCallsResponse.response:type_name -> switchyard.v1.AnswerCallsResponse
+	151, // 77: switchyard.v1.StoredQueue.config:type_name -> switchyard.v1.QueueConfig
+	152, // 78: switchyard.v1.StoredQueue.created_at:type_name -> google.protobuf.Timestamp
+	152, // 79: switchyard.v1.StoredQueue.updated_at:type_name -> google.protobuf.Timestamp
+	97,  // 80: switchyard.v1.StoredQueue.past_partitions:type_name -> switchyard.v1.PastPartitions
+	95,  // 81: switchyard.v1.StoredQueue.placement:type_name -> switchyard.v1.StoredPlacement
+	96,  // 82: switchyard.v1.StoredQueue.key_placement:type_name -> switchyard.v1.StoredKeyPlacement
+	94,  // 83: switchyard.v1.StoredQueue.error_marks:type_name -> switchyard.v1.StoredErrorMark
+	152, // 84: switchyard.v1.StoredQueue.paused_at:type_name -> google.protobuf.Timestamp
+	153, // 85: switchyard.v1.StoredQueue.last_change:type_name -> switchyard.v1.SettingsChange
+	152, // 86: switchyard.v1.StoredKeyPlacement.settled:type_name -> google.protobuf.Timestamp
+	152, // 87: switchyard.v1.PastPartitions.until:type_name -> google.protobuf.Timestamp
+	154, // 88: switchyard.v1.RepairPartitionResponse.report:type_name -> switchyard.v1.RepairReport
+	155, // 89: switchyard.v1.StoredOperation.operation:type_name -> switchyard.v1.Operation
+	101, // 90: switchyard.v1.StoredOperation.parts:type_name -> switchyard.v1.OperationPart
+	156, // 91: switchyard.v1.ChangeOperationRequest.start:type_name -> switchyard.v1.UpdateTasksRequest
+	157, // 92: switchyard.v1.ChangeOperationRequest.stop:type_name -> switchyard.v1.StopOperationRequest
+	155, // 93: switchyard.v1.ChangeOperationResponse.operation:type_name -> switchyard.v1.Operation
+	155, // 94: switchyard.v1.StepOperationRequest.operation:type_name -> switchyard.v1.Operation
+	101, // 95: switchyard.v1.StepOperationRequest.part:type_name -> switchyard.v1.OperationPart
+	135, // 96: switchyard.v1.StepOperationRequest.time_to_live:type_name -> google.protobuf.Duration
+	101, // 97: switchyard.v1.StepOperationResponse.part:type_name -> switchyard.v1.OperationPart
+	135, // 98: switchyard.v1.LendTokensResponse.Loan.wait:type_name -> google.protobuf.Duration
+	158, // 99: switchyard.v1.DeliverMessagesResponse.Refusal.error:type_name -> switchyard.v1.ItemError
+	3,   // 100: switchyard.v1.MatchingService.PartitionAddTasks:input_type -> switchyard.v1.PartitionAddTasksRequest
+	5,   // 101: switchyard.v1.MatchingService.PartitionPollTasks:input_type -> switchyard.v1.PartitionPollTasksRequest
+	7,   // 102: switchyard.v1.MatchingService.PartitionCompleteTasks:input_type -> switchyard.v1.PartitionCompleteTasksRequest
+	9,   // 103: switchyard.v1.MatchingService.PartitionFailTasks:input_type -> switchyard.v1.PartitionFailTasksRequest
+	11,  // 104: switchyard.v1.MatchingService.PartitionExtendLeases:input_type -> switchyard.v1.PartitionExtendLeasesRequest
+	13,  // 105: switchyard.v1.MatchingService.PartitionReleaseTasks:input_type -> switchyard.v1.PartitionReleaseTasksRequest
+	15,  // 106: switchyard.v1.MatchingService.PartitionGetTask:input_type -> switchyard.v1.PartitionGetTaskRequest
+	27,  // 107: switchyard.v1.MatchingService.PartitionRescheduleTask:input_type -> switchyard.v1.PartitionRescheduleTaskRequest
+	29,  // 108: switchyard.v1.MatchingService.PartitionCancelTask:input_type -> switchyard.v1.PartitionCancelTaskRequest
+	17,  // 109: switchyard.v1.MatchingService.PartitionReportProgress:input_type -> switchyard.v1.PartitionReportProgressRequest
+	19,  // 110: switchyard.v1.MatchingService.PartitionWatchLeases:input_type -> switchyard.v1.PartitionWatchLeasesRequest
+	21,  // 111: switchyard.v1.MatchingService.PartitionAwaitTasks:input_type -> switchyard.v1.PartitionAwaitTasksRequest
+	23,  // 112: switchyard.v1.MatchingService.LinkTasks:input_type -> switchyard.v1.LinkTasksRequest
+	31,  // 113: switchyard.v1.MatchingService.OfferTasks:input_type -> switchyard.v1.OfferTasksRequest
+	34,  // 114: switchyard.v1.MatchingService.TakeAllowance:input_type -> switchyard.v1.TakeAllowanceRequest
+	36,  // 115: switchyard.v1.MatchingService.ReturnAllowance:input_type -> switchyard.v1.ReturnAllowanceRequest
+	38,  // 116: switchyard.v1.MatchingService.LendTokens:input_type -> switchyard.v1.LendTokensRequest
+	44,  // 117: switchyard.v1.MatchingService.ShareSlots:input_type -> switchyard.v1.ShareSlotsRequest
+	46,  // 118: switchyard.v1.MatchingService.CollectSlots:input_type -> switchyard.v1.CollectSlotsRequest
+	48,  // 119: switchyard.v1.MatchingService.GrantSlots:input_type -> switchyard.v1.GrantSlotsRequest
+	72,  // 120: switchyard.v1.MatchingService.ReportActivity:input_type -> switchyard.v1.ReportActivityRequest
+	74,  // 121: switchyard.v1.MatchingService.RankQueues:input_type -> switchyard.v1.RankQueuesRequest
+	76,  // 122: switchyard.v1.MatchingService.ReadTrends:input_type -> switchyard.v1.ReadTrendsRequest
+	40,  // 123: switchyard.v1.MatchingService.ChangeSchedule:input_type -> switchyard.v1.ChangeScheduleRequest
+	102, // 124: switchyard.v1.MatchingService.ChangeOperation:input_type -> switchyard.v1.ChangeOperationRequest
+	104, // 125: switchyard.v1.MatchingService.StepOperation:input_type -> switchyard.v1.StepOperationRequest
+	42,  // 126: switchyard.v1.MatchingService.DeliverMessages:input_type -> switchyard.v1.DeliverMessagesRequest
+	50,  // 127: switchyard.v1.MatchingService.CancelPoll:input_type -> switchyard.v1.CancelPollRequest
+	52,  // 128: switchyard.v1.MatchingService.CancelWorkerPolls:input_type -> switchyard.v1.CancelWorkerPollsRequest
+	54,  // 129: switchyard.v1.MatchingService.ForceLoadPartition:input_type -> switchyard.v1.ForceLoadPartitionRequest
+	56,  // 130: switchyard.v1.MatchingService.ForceUnloadPartition:input_type -> switchyard.v1.ForceUnloadPartitionRequest
+	58,  // 131: switchyard.v1.MatchingService.ConfigurePartition:input_type -> switchyard.v1.ConfigurePartitionRequest
+	60,  // 132: switchyard.v1.MatchingService.ConfirmPlacement:input_type -> switchyard.v1.ConfirmPlacementRequest
+	62,  // 133: switchyard.v1.MatchingService.FindKeys:input_type -> switchyard.v1.FindKeysRequest
+	64,  // 134: switchyard.v1.MatchingService.PublishCounts:input_type -> switchyard.v1.PublishCountsRequest
+	66,  // 135: switchyard.v1.MatchingService.DropPartition:input_type -> switchyard.v1.DropPartitionRequest
+	98,  // 136: switchyard.v1.MatchingService.RepairPartition:input_type -> switchyard.v1.RepairPartitionRequest
+	68,  // 137: switchyard.v1.MatchingService.DescribePartition:input_type -> switchyard.v1.DescribePartitionRequest
+	79,  // 138: switchyard.v1.MatchingService.SurveyPartition:input_type -> switchyard.v1.SurveyPartitionRequest
+	81,  // 139: switchyard.v1.MatchingService.PurgePartition:input_type -> switchyard.v1.PurgePartitionRequest
+	25,  // 140: switchyard.v1.MatchingService.TrimPartition:input_type -> switchyard.v1.TrimPartitionRequest
+	83,  // 141: switchyard.v1.MatchingService.ListPartitionDeadTasks:input_type -> switchyard.v1.ListPartitionDeadTasksRequest
+	85,  // 142: switchyard.v1.MatchingService.RedrivePartition:input_type -> switchyard.v1.RedrivePartitionRequest
+	87,  // 143: switchyard.v1.MatchingService.PartitionCall:input_type -> switchyard.v1.PartitionCallRequest
+	89,  // 144: switchyard.v1.MatchingService.PartitionPollCalls:input_type -> switchyard.v1.PartitionPollCallsRequest
+	91,  // 145: switchyard.v1.MatchingService.PartitionAnswerCalls:input_type -> switchyard.v1.PartitionAnswerCallsRequest
+	4,   // 146: switchyard.v1.MatchingService.PartitionAddTasks:output_type -> switchyard.v1.PartitionAddTasksResponse
+	6,   // 147: switchyard.v1.MatchingService.PartitionPollTasks:output_type -> switchyard.v1.PartitionPollTasksResponse
+	8,   // 148: switchyard.v1.MatchingService.PartitionCompleteTasks:output_type -> switchyard.v1.PartitionCompleteTasksResponse
+	10,  // 149: switchyard.v1.MatchingService.PartitionFailTasks:output_type -> switchyard.v1.PartitionFailTasksResponse
+	12,  // 150: switchyard.v1.MatchingService.PartitionExtendLeases:output_type -> switchyard.v1.PartitionExtendLeasesResponse
+	14,  // 151: switchyard.v1.MatchingService.PartitionReleaseTasks:output_type -> switchyard.v1.PartitionReleaseTasksResponse
+	16,  // 152: switchyard.v1.MatchingService.PartitionGetTask:output_type -> switchyard.v1.PartitionGetTaskResponse
+	28,  // 153: switchyard.v1.MatchingService.PartitionRescheduleTask:output_type -> switchyard.v1.PartitionRescheduleTaskResponse
+	30,  // 154: switchyard.v1.MatchingService.PartitionCancelTask:output_type -> switchyard.v1.PartitionCancelTaskResponse
+	18,  // 155: switchyard.v1.MatchingService.PartitionReportProgress:output_type -> switchyard.v1.PartitionReportProgressResponse
+	20,  // 156: switchyard.v1.MatchingService.PartitionWatchLeases:output_type -> switchyard.v1.PartitionWatchLeasesResponse
+	22,  // 157: switchyard.v1.MatchingService.PartitionAwaitTasks:output_type -> switchyard.v1.PartitionAwaitTasksResponse
+	24,  // 158: switchyard.v1.MatchingService.LinkTasks:output_type -> switchyard.v1.LinkTasksResponse
+	32,  // 159: switchyard.v1.MatchingService.OfferTasks:output_type -> switchyard.v1.OfferTasksResponse
+	35,  // 160: switchyard.v1.MatchingService.TakeAllowance:output_type -> switchyard.v1.TakeAllowanceResponse
+	37,  // 161: switchyard.v1.MatchingService.ReturnAllowance:output_type -> switchyard.v1.ReturnAllowanceResponse
+	39,  // 162: switchyard.v1.MatchingService.LendTokens:output_type -> switchyard.v1.LendTokensResponse
+	45,  // 163: switchyard.v1.MatchingService.ShareSlots:output_type -> switchyard.v1.ShareSlotsResponse
+	47,  // 164: switchyard.v1.MatchingService.CollectSlots:output_type -> switchyard.v1.CollectSlotsResponse
+	49,  // 165: switchyard.v1.MatchingService.GrantSlots:output_type -> switchyard.v1.GrantSlotsResponse
+	73,  // 166: switchyard.v1.MatchingService.ReportActivity:output_type -> switchyard.v1.ReportActivityResponse
+	75,  // 167: switchyard.v1.MatchingService.RankQueues:output_type -> switchyard.v1.RankQueuesResponse
+	77,  // 168: switchyard.v1.MatchingService.ReadTrends:output_type -> switchyard.v1.ReadTrendsResponse
+	41,  // 169: switchyard.v1.MatchingService.ChangeSchedule:output_type -> switchyard.v1.ChangeScheduleResponse
+	103, // 170: switchyard.v1.MatchingService.ChangeOperation:output_type -> switchyard.v1.ChangeOperationResponse
+	105, // 171: switchyard.v1.MatchingService.StepOperation:output_type -> switchyard.v1.StepOperationResponse
+	43,  // 172: switchyard.v1.MatchingService.DeliverMessages:output_type -> switchyard.v1.DeliverMessagesResponse
+	51,  // 173: switchyard.v1.MatchingService.CancelPoll:output_type -> switchyard.v1.CancelPollResponse
+	53,  // 174: switchyard.v1.MatchingService.CancelWorkerPolls:output_type -> switchyard.v1.CancelWorkerPollsResponse
+	55,  // 175: switchyard.v1.MatchingService.ForceLoadPartition:output_type -> switchyard.v1.ForceLoadPartitionResponse
+	57,  // 176: switchyard.v1.MatchingService.ForceUnloadPartition:output_type -> switchyard.v1.ForceUnloadPartitionResponse
+	59,  // 177: switchyard.v1.MatchingService.ConfigurePartition:output_type -> switchyard.v1.ConfigurePartitionResponse
+	61,  // 178: switchyard.v1.MatchingService.ConfirmPlacement:output_type -> switchyard.v1.ConfirmPlacementResponse
+	63,  // 179: switchyard.v1.MatchingService.FindKeys:output_type -> switchyard.v1.FindKeysResponse
+	65,  // 180: switchyard.v1.MatchingService.PublishCounts:output_type -> switchyard.v1.PublishCountsResponse
+	67,  // 181: switchyard.v1.MatchingService.DropPartition:output_type -> switchyard.v1.DropPartitionResponse
+	99,  // 182: switchyard.v1.MatchingService.RepairPartition:output_type -> switchyard.v1.RepairPartitionResponse
+	69,  // 183: switchyard.v1.MatchingService.DescribePartition:output_type -> switchyard.v1.DescribePartitionResponse
+	80,  // 184: switchyard.v1.MatchingService.SurveyPartition:output_type -> switchyard.v1.SurveyPartitionResponse
+	82,  // 185: switchyard.v1.MatchingService.PurgePartition:output_type -> switchyard.v1.PurgePartitionResponse
+	26,  // 186: switchyard.v1.MatchingService.TrimPartition:output_type -> switchyard.v1.TrimPartitionResponse
+	84,  // 187: switchyard.v1.MatchingService.ListPartitionDeadTasks:output_type -> switchyard.v1.ListPartitionDeadTasksResponse
+	86,  // 188: switchyard.v1.MatchingService.RedrivePartition:output_type -> switchyard.v1.RedrivePartitionResponse
+	88,  // 189: switchyard.v1.MatchingService.PartitionCall:output_type -> switchyard.v1.PartitionCallResponse
+	90,  // 190: switchyard.v1.MatchingService.PartitionPollCalls:output_type -> switchyard.v1.PartitionPollCallsResponse
+	92,  // 191: switchyard.v1.MatchingService.PartitionAnswerCalls:output_type -> switchyard.v1.PartitionAnswerCallsResponse
+	146, // [146:192] is the sub-list for method output_type
+	100, // [100:146] is the sub-list for method input_type
+	100, // [100:100] is the sub-list for extension type_name
+	100, // [100:100] is the sub-list for extension extendee
+	0,   // [0:100] is the sub-list for field type_name
 }
 
 func init() { file_switchyard_v1_matching_proto_init() }
@@ -8013,25 +8346,25 @@ func file_switchyard_v1_matching_proto_init() {
 	file_switchyard_v1_repair_proto_init()
 	file_switchyard_v1_schedule_proto_init()
 	file_switchyard_v1_task_proto_init()
-	file_switchyard_v1_matching_proto_msgTypes[33].OneofWrappers = []any{
+	file_switchyard_v1_matching_proto_msgTypes[39].OneofWrappers = []any{
 		(*ChangeScheduleRequest_Put)(nil),
 		(*ChangeScheduleRequest_Paused)(nil),
 		(*ChangeScheduleRequest_Run)(nil),
 		(*ChangeScheduleRequest_Delete)(nil),
 	}
-	file_switchyard_v1_matching_proto_msgTypes[63].OneofWrappers = []any{}
-	file_switchyard_v1_matching_proto_msgTypes[95].OneofWrappers = []any{
+	file_switchyard_v1_matching_proto_msgTypes[69].OneofWrappers = []any{}
+	file_switchyard_v1_matching_proto_msgTypes[101].OneofWrappers = []any{
 		(*ChangeOperationRequest_Start)(nil),
 		(*ChangeOperationRequest_Stop)(nil),
 	}
-	file_switchyard_v1_matching_proto_msgTypes[103].OneofWrappers = []any{}
+	file_switchyard_v1_matching_proto_msgTypes[109].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_switchyard_v1_matching_proto_rawDesc), len(file_switchyard_v1_matching_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   104,
+			NumMessages:   110,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -28,6 +28,9 @@ const (
 	MatchingService_PartitionGetTask_FullMethodName        = "/switchyard.v1.MatchingService/PartitionGetTask"
 	MatchingService_PartitionRescheduleTask_FullMethodName = "/switchyard.v1.MatchingService/PartitionRescheduleTask"
 	MatchingService_PartitionCancelTask_FullMethodName     = "/switchyard.v1.MatchingService/PartitionCancelTask"
+	MatchingService_PartitionReportProgress_FullMethodName = "/switchyard.v1.MatchingService/PartitionReportProgress"
+	MatchingService_PartitionWatchLeases_FullMethodName    = "/switchyard.v1.MatchingService/PartitionWatchLeases"
+	MatchingService_PartitionAwaitTasks_FullMethodName     = "/switchyard.v1.MatchingService/PartitionAwaitTasks"
 	MatchingService_LinkTasks_FullMethodName               = "/switchyard.v1.MatchingService/LinkTasks"
 	MatchingService_OfferTasks_FullMethodName              = "/switchyard.v1.MatchingService/OfferTasks"
 	MatchingService_TakeAllowance_FullMethodName           = "/switchyard.v1.MatchingService/TakeAllowance"
@@ -85,6 +88,10 @@ type MatchingServiceClient interface {
 	PartitionGetTask(ctx context.Context, in *PartitionGetTaskRequest, opts ...grpc.CallOption) (*PartitionGetTaskResponse, error)
 	PartitionRescheduleTask(ctx context.Context, in *PartitionRescheduleTaskRequest, opts ...grpc.CallOption) (*PartitionRescheduleTaskResponse, error)
 	PartitionCancelTask(ctx context.Context, in *PartitionCancelTaskRequest, opts ...grpc.CallOption) (*PartitionCancelTaskResponse, error)
+	// These are called from feature level 3 on.
+	PartitionReportProgress(ctx context.Context, in *PartitionReportProgressRequest, opts ...grpc.CallOption) (*PartitionReportProgressResponse, error)
+	PartitionWatchLeases(ctx context.Context, in *PartitionWatchLeasesRequest, opts ...grpc.CallOption) (*PartitionWatchLeasesResponse, error)
+	PartitionAwaitTasks(ctx context.Context, in *PartitionAwaitTasksRequest, opts ...grpc.CallOption) (*PartitionAwaitTasksResponse, error)
 	// LinkTasks applies notes about dependencies and batches to the tasks of a partition.
 	LinkTasks(ctx context.Context, in *LinkTasksRequest, opts ...grpc.CallOption) (*LinkTasksResponse, error)
 	// OfferTasks comes from a child that has tasks and no poller. It is held until
@@ -248,6 +255,36 @@ func (c *matchingServiceClient) PartitionCancelTask(ctx context.Context, in *Par
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(PartitionCancelTaskResponse)
 	err := c.cc.Invoke(ctx, MatchingService_PartitionCancelTask_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *matchingServiceClient) PartitionReportProgress(ctx context.Context, in *PartitionReportProgressRequest, opts ...grpc.CallOption) (*PartitionReportProgressResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(PartitionReportProgressResponse)
+	err := c.cc.Invoke(ctx, MatchingService_PartitionReportProgress_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *matchingServiceClient) PartitionWatchLeases(ctx context.Context, in *PartitionWatchLeasesRequest, opts ...grpc.CallOption) (*PartitionWatchLeasesResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(PartitionWatchLeasesResponse)
+	err := c.cc.Invoke(ctx, MatchingService_PartitionWatchLeases_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *matchingServiceClient) PartitionAwaitTasks(ctx context.Context, in *PartitionAwaitTasksRequest, opts ...grpc.CallOption) (*PartitionAwaitTasksResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(PartitionAwaitTasksResponse)
+	err := c.cc.Invoke(ctx, MatchingService_PartitionAwaitTasks_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -615,6 +652,10 @@ type MatchingServiceServer interface {
 	PartitionGetTask(context.Context, *PartitionGetTaskRequest) (*PartitionGetTaskResponse, error)
 	PartitionRescheduleTask(context.Context, *PartitionRescheduleTaskRequest) (*PartitionRescheduleTaskResponse, error)
 	PartitionCancelTask(context.Context, *PartitionCancelTaskRequest) (*PartitionCancelTaskResponse, error)
+	// These are called from feature level 3 on.
+	PartitionReportProgress(context.Context, *PartitionReportProgressRequest) (*PartitionReportProgressResponse, error)
+	PartitionWatchLeases(context.Context, *PartitionWatchLeasesRequest) (*PartitionWatchLeasesResponse, error)
+	PartitionAwaitTasks(context.Context, *PartitionAwaitTasksRequest) (*PartitionAwaitTasksResponse, error)
 	// LinkTasks applies notes about dependencies and batches to the tasks of a partition.
 	LinkTasks(context.Context, *LinkTasksRequest) (*LinkTasksResponse, error)
 	// OfferTasks comes from a child that has tasks and no poller. It is held until
@@ -720,6 +761,15 @@ func (UnimplementedMatchingServiceServer) PartitionRescheduleTask(context.Contex
 }
 func (UnimplementedMatchingServiceServer) PartitionCancelTask(context.Context, *PartitionCancelTaskRequest) (*PartitionCancelTaskResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method PartitionCancelTask not implemented")
+}
+func (UnimplementedMatchingServiceServer) PartitionReportProgress(context.Context, *PartitionReportProgressRequest) (*PartitionReportProgressResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method PartitionReportProgress not implemented")
+}
+func (UnimplementedMatchingServiceServer) PartitionWatchLeases(context.Context, *PartitionWatchLeasesRequest) (*PartitionWatchLeasesResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method PartitionWatchLeases not implemented")
+}
+func (UnimplementedMatchingServiceServer) PartitionAwaitTasks(context.Context, *PartitionAwaitTasksRequest) (*PartitionAwaitTasksResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method PartitionAwaitTasks not implemented")
 }
 func (UnimplementedMatchingServiceServer) LinkTasks(context.Context, *LinkTasksRequest) (*LinkTasksResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method LinkTasks not implemented")
@@ -1002,6 +1052,60 @@ func _MatchingService_PartitionCancelTask_Handler(srv interface{}, ctx context.C
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(MatchingServiceServer).PartitionCancelTask(ctx, req.(*PartitionCancelTaskRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _MatchingService_PartitionReportProgress_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(PartitionReportProgressRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(MatchingServiceServer).PartitionReportProgress(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: MatchingService_PartitionReportProgress_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(MatchingServiceServer).PartitionReportProgress(ctx, req.(*PartitionReportProgressRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _MatchingService_PartitionWatchLeases_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(PartitionWatchLeasesRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(MatchingServiceServer).PartitionWatchLeases(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: MatchingService_PartitionWatchLeases_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(MatchingServiceServer).PartitionWatchLeases(ctx, req.(*PartitionWatchLeasesRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _MatchingService_PartitionAwaitTasks_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(PartitionAwaitTasksRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(MatchingServiceServer).PartitionAwaitTasks(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: MatchingService_PartitionAwaitTasks_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(MatchingServiceServer).PartitionAwaitTasks(ctx, req.(*PartitionAwaitTasksRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -1660,6 +1764,18 @@ var MatchingService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "PartitionCancelTask",
 			Handler:    _MatchingService_PartitionCancelTask_Handler,
+		},
+		{
+			MethodName: "PartitionReportProgress",
+			Handler:    _MatchingService_PartitionReportProgress_Handler,
+		},
+		{
+			MethodName: "PartitionWatchLeases",
+			Handler:    _MatchingService_PartitionWatchLeases_Handler,
+		},
+		{
+			MethodName: "PartitionAwaitTasks",
+			Handler:    _MatchingService_PartitionAwaitTasks_Handler,
 		},
 		{
 			MethodName: "LinkTasks",

@@ -132,8 +132,16 @@ type QueueConfig struct {
 	// Maximum number of tasks that wait for parents or members. They are never dropped; further ones
 	// fail with QUEUE_FULL. 0: the same as max_length.
 	MaxDependents int64 `protobuf:"varint,21,opt,name=max_dependents,json=maxDependents,proto3" json:"max_dependents,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// Limits each attempt; see TaskSpec. By default there is no limit.
+	Timeout *durationpb.Duration `protobuf:"bytes,22,opt,name=timeout,proto3" json:"timeout,omitempty"`
+	// How long results are kept. Default 1 h.
+	KeepResult *durationpb.Duration `protobuf:"bytes,23,opt,name=keep_result,json=keepResult,proto3" json:"keep_result,omitempty"`
+	// How long completed tasks are kept whole, with payload and attempts. By default they are not.
+	KeepCompleted *durationpb.Duration `protobuf:"bytes,24,opt,name=keep_completed,json=keepCompleted,proto3" json:"keep_completed,omitempty"`
+	// Above this size, the kept tasks that would go first are removed early. Their results stay. Default 1 GiB.
+	KeepCompletedBytes int64 `protobuf:"varint,25,opt,name=keep_completed_bytes,json=keepCompletedBytes,proto3" json:"keep_completed_bytes,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *QueueConfig) Reset() {
@@ -302,6 +310,34 @@ func (x *QueueConfig) GetDropOldest() bool {
 func (x *QueueConfig) GetMaxDependents() int64 {
 	if x != nil {
 		return x.MaxDependents
+	}
+	return 0
+}
+
+func (x *QueueConfig) GetTimeout() *durationpb.Duration {
+	if x != nil {
+		return x.Timeout
+	}
+	return nil
+}
+
+func (x *QueueConfig) GetKeepResult() *durationpb.Duration {
+	if x != nil {
+		return x.KeepResult
+	}
+	return nil
+}
+
+func (x *QueueConfig) GetKeepCompleted() *durationpb.Duration {
+	if x != nil {
+		return x.KeepCompleted
+	}
+	return nil
+}
+
+func (x *QueueConfig) GetKeepCompletedBytes() int64 {
+	if x != nil {
+		return x.KeepCompletedBytes
 	}
 	return 0
 }
@@ -1439,7 +1475,9 @@ type Poller struct {
 	// queue have named too many to list.
 	Kinds []string `protobuf:"bytes,4,rep,name=kinds,proto3" json:"kinds,omitempty"`
 	// Only with include_workers.
-	Load          *WorkerLoad `protobuf:"bytes,5,opt,name=load,proto3" json:"load,omitempty"`
+	Load *WorkerLoad `protobuf:"bytes,5,opt,name=load,proto3" json:"load,omitempty"`
+	// As in its last poll.
+	WorkerVersion string `protobuf:"bytes,6,opt,name=worker_version,json=workerVersion,proto3" json:"worker_version,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1507,6 +1545,13 @@ func (x *Poller) GetLoad() *WorkerLoad {
 		return x.Load
 	}
 	return nil
+}
+
+func (x *Poller) GetWorkerVersion() string {
+	if x != nil {
+		return x.WorkerVersion
+	}
+	return ""
 }
 
 // WorkerLoad says what a worker does in one queue.
@@ -3024,7 +3069,7 @@ var File_switchyard_v1_queue_proto protoreflect.FileDescriptor
 
 const file_switchyard_v1_queue_proto_rawDesc = "" +
 	"\n" +
-	"\x19switchyard/v1/queue.proto\x12\rswitchyard.v1\x1a\x1egoogle/protobuf/duration.proto\x1a google/protobuf/field_mask.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1fswitchyard/v1/error_group.proto\x1a\x1dswitchyard/v1/operation.proto\x1a\x18switchyard/v1/task.proto\x1a\x19switchyard/v1/trend.proto\"\xc9\a\n" +
+	"\x19switchyard/v1/queue.proto\x12\rswitchyard.v1\x1a\x1egoogle/protobuf/duration.proto\x1a google/protobuf/field_mask.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1fswitchyard/v1/error_group.proto\x1a\x1dswitchyard/v1/operation.proto\x1a\x18switchyard/v1/task.proto\x1a\x19switchyard/v1/trend.proto\"\xae\t\n" +
 	"\vQueueConfig\x128\n" +
 	"\n" +
 	"lease_time\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\tleaseTime\x12!\n" +
@@ -3054,7 +3099,12 @@ const file_switchyard_v1_queue_proto_rawDesc = "" +
 	"max_length\x18\x13 \x01(\x03R\tmaxLength\x12\x1f\n" +
 	"\vdrop_oldest\x18\x14 \x01(\bR\n" +
 	"dropOldest\x12%\n" +
-	"\x0emax_dependents\x18\x15 \x01(\x03R\rmaxDependentsB\r\n" +
+	"\x0emax_dependents\x18\x15 \x01(\x03R\rmaxDependents\x123\n" +
+	"\atimeout\x18\x16 \x01(\v2\x19.google.protobuf.DurationR\atimeout\x12:\n" +
+	"\vkeep_result\x18\x17 \x01(\v2\x19.google.protobuf.DurationR\n" +
+	"keepResult\x12@\n" +
+	"\x0ekeep_completed\x18\x18 \x01(\v2\x19.google.protobuf.DurationR\rkeepCompleted\x120\n" +
+	"\x14keep_completed_bytes\x18\x19 \x01(\x03R\x12keepCompletedBytesB\r\n" +
 	"\v_rate_limitB\x11\n" +
 	"\x0f_key_rate_limitB\x0e\n" +
 	"\f_concurrencyB\x12\n" +
@@ -3164,14 +3214,15 @@ const file_switchyard_v1_queue_proto_rawDesc = "" +
 	"\bretrying\x18\x06 \x01(\x03R\bretrying\x12\x1e\n" +
 	"\n" +
 	"dependents\x18\a \x01(\x03R\n" +
-	"dependents\"\xc1\x01\n" +
+	"dependents\"\xe8\x01\n" +
 	"\x06Poller\x12\x1a\n" +
 	"\bidentity\x18\x01 \x01(\tR\bidentity\x12<\n" +
 	"\flast_poll_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
 	"lastPollAt\x12\x18\n" +
 	"\awaiting\x18\x03 \x01(\x05R\awaiting\x12\x14\n" +
 	"\x05kinds\x18\x04 \x03(\tR\x05kinds\x12-\n" +
-	"\x04load\x18\x05 \x01(\v2\x19.switchyard.v1.WorkerLoadR\x04load\"\xed\x01\n" +
+	"\x04load\x18\x05 \x01(\v2\x19.switchyard.v1.WorkerLoadR\x04load\x12%\n" +
+	"\x0eworker_version\x18\x06 \x01(\tR\rworkerVersion\"\xed\x01\n" +
 	"\n" +
 	"WorkerLoad\x12\x12\n" +
 	"\x04held\x18\x01 \x01(\x05R\x04held\x12\x12\n" +
@@ -3406,92 +3457,95 @@ var file_switchyard_v1_queue_proto_depIdxs = []int32{
 	4,  // 4: switchyard.v1.QueueConfig.scaling:type_name -> switchyard.v1.QueueScaling
 	2,  // 5: switchyard.v1.QueueConfig.key_overrides:type_name -> switchyard.v1.KeyOverride
 	41, // 6: switchyard.v1.QueueConfig.dead_max_age:type_name -> google.protobuf.Duration
-	0,  // 7: switchyard.v1.QueueScaling.mode:type_name -> switchyard.v1.QueueScaling.Mode
-	37, // 8: switchyard.v1.QueueScaling.up:type_name -> switchyard.v1.QueueScaling.Rule
-	37, // 9: switchyard.v1.QueueScaling.down:type_name -> switchyard.v1.QueueScaling.Rule
-	1,  // 10: switchyard.v1.Queue.config:type_name -> switchyard.v1.QueueConfig
-	43, // 11: switchyard.v1.Queue.created_at:type_name -> google.protobuf.Timestamp
-	43, // 12: switchyard.v1.Queue.updated_at:type_name -> google.protobuf.Timestamp
-	43, // 13: switchyard.v1.Queue.paused_at:type_name -> google.protobuf.Timestamp
-	43, // 14: switchyard.v1.SettingsChange.changed_at:type_name -> google.protobuf.Timestamp
-	1,  // 15: switchyard.v1.SettingsChange.previous:type_name -> switchyard.v1.QueueConfig
-	38, // 16: switchyard.v1.FairnessKeyCounts.top:type_name -> switchyard.v1.FairnessKeyCounts.Count
-	1,  // 17: switchyard.v1.CreateQueueRequest.config:type_name -> switchyard.v1.QueueConfig
-	6,  // 18: switchyard.v1.CreateQueueResponse.queue:type_name -> switchyard.v1.Queue
-	1,  // 19: switchyard.v1.UpdateQueueRequest.config:type_name -> switchyard.v1.QueueConfig
-	44, // 20: switchyard.v1.UpdateQueueRequest.update_mask:type_name -> google.protobuf.FieldMask
-	6,  // 21: switchyard.v1.UpdateQueueResponse.queue:type_name -> switchyard.v1.Queue
-	39, // 22: switchyard.v1.ListQueuesResponse.queues:type_name -> switchyard.v1.ListQueuesResponse.Entry
-	43, // 23: switchyard.v1.Poller.last_poll_at:type_name -> google.protobuf.Timestamp
-	19, // 24: switchyard.v1.Poller.load:type_name -> switchyard.v1.WorkerLoad
-	17, // 25: switchyard.v1.PartitionDescription.counts:type_name -> switchyard.v1.QueueCounts
-	22, // 26: switchyard.v1.PartitionDescription.stats:type_name -> switchyard.v1.QueueStats
-	21, // 27: switchyard.v1.PartitionDescription.priorities:type_name -> switchyard.v1.PriorityStats
-	18, // 28: switchyard.v1.PartitionDescription.pollers:type_name -> switchyard.v1.Poller
-	41, // 29: switchyard.v1.PriorityStats.backlog_age:type_name -> google.protobuf.Duration
-	41, // 30: switchyard.v1.QueueStats.backlog_age:type_name -> google.protobuf.Duration
-	6,  // 31: switchyard.v1.DescribeQueueResponse.queue:type_name -> switchyard.v1.Queue
-	17, // 32: switchyard.v1.DescribeQueueResponse.counts:type_name -> switchyard.v1.QueueCounts
-	22, // 33: switchyard.v1.DescribeQueueResponse.stats:type_name -> switchyard.v1.QueueStats
-	18, // 34: switchyard.v1.DescribeQueueResponse.pollers:type_name -> switchyard.v1.Poller
-	20, // 35: switchyard.v1.DescribeQueueResponse.partitions:type_name -> switchyard.v1.PartitionDescription
-	21, // 36: switchyard.v1.DescribeQueueResponse.priorities:type_name -> switchyard.v1.PriorityStats
-	5,  // 37: switchyard.v1.DescribeQueueResponse.scaling:type_name -> switchyard.v1.QueueScalingStatus
-	1,  // 38: switchyard.v1.DescribeQueueResponse.settings:type_name -> switchyard.v1.QueueConfig
-	40, // 39: switchyard.v1.DescribeQueueResponse.outgoing:type_name -> switchyard.v1.DescribeQueueResponse.OutgoingEntry
-	7,  // 40: switchyard.v1.DescribeQueueResponse.last_change:type_name -> switchyard.v1.SettingsChange
-	8,  // 41: switchyard.v1.DescribeQueueResponse.fairness_keys:type_name -> switchyard.v1.FairnessKeyCounts
-	6,  // 42: switchyard.v1.PauseQueueResponse.queue:type_name -> switchyard.v1.Queue
-	6,  // 43: switchyard.v1.ResumeQueueResponse.queue:type_name -> switchyard.v1.Queue
-	45, // 44: switchyard.v1.ListDeadTasksResponse.tasks:type_name -> switchyard.v1.Task
-	41, // 45: switchyard.v1.QueueScaling.Rule.window:type_name -> google.protobuf.Duration
-	6,  // 46: switchyard.v1.ListQueuesResponse.Entry.queue:type_name -> switchyard.v1.Queue
-	17, // 47: switchyard.v1.ListQueuesResponse.Entry.counts:type_name -> switchyard.v1.QueueCounts
-	9,  // 48: switchyard.v1.QueueService.CreateQueue:input_type -> switchyard.v1.CreateQueueRequest
-	11, // 49: switchyard.v1.QueueService.UpdateQueue:input_type -> switchyard.v1.UpdateQueueRequest
-	13, // 50: switchyard.v1.QueueService.DeleteQueue:input_type -> switchyard.v1.DeleteQueueRequest
-	15, // 51: switchyard.v1.QueueService.ListQueues:input_type -> switchyard.v1.ListQueuesRequest
-	23, // 52: switchyard.v1.QueueService.DescribeQueue:input_type -> switchyard.v1.DescribeQueueRequest
-	46, // 53: switchyard.v1.QueueService.ExplainQueue:input_type -> switchyard.v1.ExplainQueueRequest
-	47, // 54: switchyard.v1.QueueService.GetQueueHistory:input_type -> switchyard.v1.GetQueueHistoryRequest
-	48, // 55: switchyard.v1.QueueService.ListQueueHistories:input_type -> switchyard.v1.ListQueueHistoriesRequest
-	25, // 56: switchyard.v1.QueueService.PauseQueue:input_type -> switchyard.v1.PauseQueueRequest
-	27, // 57: switchyard.v1.QueueService.ResumeQueue:input_type -> switchyard.v1.ResumeQueueRequest
-	29, // 58: switchyard.v1.QueueService.PurgeQueue:input_type -> switchyard.v1.PurgeQueueRequest
-	31, // 59: switchyard.v1.QueueService.ListDeadTasks:input_type -> switchyard.v1.ListDeadTasksRequest
-	33, // 60: switchyard.v1.QueueService.RedriveDeadTasks:input_type -> switchyard.v1.RedriveDeadTasksRequest
-	49, // 61: switchyard.v1.QueueService.UpdateTasks:input_type -> switchyard.v1.UpdateTasksRequest
-	50, // 62: switchyard.v1.QueueService.GetOperation:input_type -> switchyard.v1.GetOperationRequest
-	51, // 63: switchyard.v1.QueueService.ListOperations:input_type -> switchyard.v1.ListOperationsRequest
-	52, // 64: switchyard.v1.QueueService.StopOperation:input_type -> switchyard.v1.StopOperationRequest
-	53, // 65: switchyard.v1.QueueService.ListErrorGroups:input_type -> switchyard.v1.ListErrorGroupsRequest
-	54, // 66: switchyard.v1.QueueService.UpdateErrorGroup:input_type -> switchyard.v1.UpdateErrorGroupRequest
-	35, // 67: switchyard.v1.QueueService.EndWorkerPolls:input_type -> switchyard.v1.EndWorkerPollsRequest
-	10, // 68: switchyard.v1.QueueService.CreateQueue:output_type -> switchyard.v1.CreateQueueResponse
-	12, // 69: switchyard.v1.QueueService.UpdateQueue:output_type -> switchyard.v1.UpdateQueueResponse
-	14, // 70: switchyard.v1.QueueService.DeleteQueue:output_type -> switchyard.v1.DeleteQueueResponse
-	16, // 71: switchyard.v1.QueueService.ListQueues:output_type -> switchyard.v1.ListQueuesResponse
-	24, // 72: switchyard.v1.QueueService.DescribeQueue:output_type -> switchyard.v1.DescribeQueueResponse
-	55, // 73: switchyard.v1.QueueService.ExplainQueue:output_type -> switchyard.v1.ExplainQueueResponse
-	56, // 74: switchyard.v1.QueueService.GetQueueHistory:output_type -> switchyard.v1.GetQueueHistoryResponse
-	57, // 75: switchyard.v1.QueueService.ListQueueHistories:output_type -> switchyard.v1.ListQueueHistoriesResponse
-	26, // 76: switchyard.v1.QueueService.PauseQueue:output_type -> switchyard.v1.PauseQueueResponse
-	28, // 77: switchyard.v1.QueueService.ResumeQueue:output_type -> switchyard.v1.ResumeQueueResponse
-	30, // 78: switchyard.v1.QueueService.PurgeQueue:output_type -> switchyard.v1.PurgeQueueResponse
-	32, // 79: switchyard.v1.QueueService.ListDeadTasks:output_type -> switchyard.v1.ListDeadTasksResponse
-	34, // 80: switchyard.v1.QueueService.RedriveDeadTasks:output_type -> switchyard.v1.RedriveDeadTasksResponse
-	58, // 81: switchyard.v1.QueueService.UpdateTasks:output_type -> switchyard.v1.UpdateTasksResponse
-	59, // 82: switchyard.v1.QueueService.GetOperation:output_type -> switchyard.v1.GetOperationResponse
-	60, // 83: switchyard.v1.QueueService.ListOperations:output_type -> switchyard.v1.ListOperationsResponse
-	61, // 84: switchyard.v1.QueueService.StopOperation:output_type -> switchyard.v1.StopOperationResponse
-	62, // 85: switchyard.v1.QueueService.ListErrorGroups:output_type -> switchyard.v1.ListErrorGroupsResponse
-	63, // 86: switchyard.v1.QueueService.UpdateErrorGroup:output_type -> switchyard.v1.UpdateErrorGroupResponse
-	36, // 87: switchyard.v1.QueueService.EndWorkerPolls:output_type -> switchyard.v1.EndWorkerPollsResponse
-	68, // [68:88] is the sub-list for method output_type
-	48, // [48:68] is the sub-list for method input_type
-	48, // [48:48] is the sub-list for extension type_name
-	48, // [48:48] is the sub-list for extension extendee
-	0,  // [0:48] is the sub-list for field type_name
+	41, // 7: switchyard.v1.QueueConfig.timeout:type_name -> google.protobuf.Duration
+	41, // 8: switchyard.v1.QueueConfig.keep_result:type_name -> google.protobuf.Duration
+	41, // 9: switchyard.v1.QueueConfig.keep_completed:type_name -> google.protobuf.Duration
+	0,  // 10: switchyard.v1.QueueScaling.mode:type_name -> switchyard.v1.QueueScaling.Mode
+	37, // 11: switchyard.v1.QueueScaling.up:type_name -> switchyard.v1.QueueScaling.Rule
+	37, // 12: switchyard.v1.QueueScaling.down:type_name -> switchyard.v1.QueueScaling.Rule
+	1,  // 13: switchyard.v1.Queue.config:type_name -> switchyard.v1.QueueConfig
+	43, // 14: switchyard.v1.Queue.created_at:type_name -> google.protobuf.Timestamp
+	43, // 15: switchyard.v1.Queue.updated_at:type_name -> google.protobuf.Timestamp
+	43, // 16: switchyard.v1.Queue.paused_at:type_name -> google.protobuf.Timestamp
+	43, // 17: switchyard.v1.SettingsChange.changed_at:type_name -> google.protobuf.Timestamp
+	1,  // 18: switchyard.v1.SettingsChange.previous:type_name -> switchyard.v1.QueueConfig
+	38, // 19: switchyard.v1.FairnessKeyCounts.top:type_name -> switchyard.v1.FairnessKeyCounts.Count
+	1,  // 20: switchyard.v1.CreateQueueRequest.config:type_name -> switchyard.v1.QueueConfig
+	6,  // 21: switchyard.v1.CreateQueueResponse.queue:type_name -> switchyard.v1.Queue
+	1,  // 22: switchyard.v1.UpdateQueueRequest.config:type_name -> switchyard.v1.QueueConfig
+	44, // 23: switchyard.v1.UpdateQueueRequest.update_mask:type_name -> google.protobuf.FieldMask
+	6,  // 24: switchyard.v1.UpdateQueueResponse.queue:type_name -> switchyard.v1.Queue
+	39, // 25: switchyard.v1.ListQueuesResponse.queues:type_name -> switchyard.v1.ListQueuesResponse.Entry
+	43, // 26: switchyard.v1.Poller.last_poll_at:type_name -> google.protobuf.Timestamp
+	19, // 27: switchyard.v1.Poller.load:type_name -> switchyard.v1.WorkerLoad
+	17, // 28: switchyard.v1.PartitionDescription.counts:type_name -> switchyard.v1.QueueCounts
+	22, // 29: switchyard.v1.PartitionDescription.stats:type_name -> switchyard.v1.QueueStats
+	21, // 30: switchyard.v1.PartitionDescription.priorities:type_name -> switchyard.v1.PriorityStats
+	18, // 31: switchyard.v1.PartitionDescription.pollers:type_name -> switchyard.v1.Poller
+	41, // 32: switchyard.v1.PriorityStats.backlog_age:type_name -> google.protobuf.Duration
+	41, // 33: switchyard.v1.QueueStats.backlog_age:type_name -> google.protobuf.Duration
+	6,  // 34: switchyard.v1.DescribeQueueResponse.queue:type_name -> switchyard.v1.Queue
+	17, // 35: switchyard.v1.DescribeQueueResponse.counts:type_name -> switchyard.v1.QueueCounts
+	22, // 36: switchyard.v1.DescribeQueueResponse.stats:type_name -> switchyard.v1.QueueStats
+	18, // 37: switchyard.v1.DescribeQueueResponse.pollers:type_name -> switchyard.v1.Poller
+	20, // 38: switchyard.v1.DescribeQueueResponse.partitions:type_name -> switchyard.v1.PartitionDescription
+	21, // 39: switchyard.v1.DescribeQueueResponse.priorities:type_name -> switchyard.v1.PriorityStats
+	5,  // 40: switchyard.v1.DescribeQueueResponse.scaling:type_name -> switchyard.v1.QueueScalingStatus
+	1,  // 41: switchyard.v1.DescribeQueueResponse.settings:type_name -> switchyard.v1.QueueConfig
+	40, // 42: switchyard.v1.DescribeQueueResponse.outgoing:type_name -> switchyard.v1.DescribeQueueResponse.OutgoingEntry
+	7,  // 43: switchyard.v1.DescribeQueueResponse.last_change:type_name -> switchyard.v1.SettingsChange
+	8,  // 44: switchyard.v1.DescribeQueueResponse.fairness_keys:type_name -> switchyard.v1.FairnessKeyCounts
+	6,  // 45: switchyard.v1.PauseQueueResponse.queue:type_name -> switchyard.v1.Queue
+	6,  // 46: switchyard.v1.ResumeQueueResponse.queue:type_name -> switchyard.v1.Queue
+	45, // 47: switchyard.v1.ListDeadTasksResponse.tasks:type_name -> switchyard.v1.Task
+	41, // 48: switchyard.v1.QueueScaling.Rule.window:type_name -> google.protobuf.Duration
+	6,  // 49: switchyard.v1.ListQueuesResponse.Entry.queue:type_name -> switchyard.v1.Queue
+	17, // 50: switchyard.v1.ListQueuesResponse.Entry.counts:type_name -> switchyard.v1.QueueCounts
+	9,  // 51: switchyard.v1.QueueService.CreateQueue:input_type -> switchyard.v1.CreateQueueRequest
+	11, // 52: switchyard.v1.QueueService.UpdateQueue:input_type -> switchyard.v1.UpdateQueueRequest
+	13, // 53: switchyard.v1.QueueService.DeleteQueue:input_type -> switchyard.v1.DeleteQueueRequest
+	15, // 54: switchyard.v1.QueueService.ListQueues:input_type -> switchyard.v1.ListQueuesRequest
+	23, // 55: switchyard.v1.QueueService.DescribeQueue:input_type -> switchyard.v1.DescribeQueueRequest
+	46, // 56: switchyard.v1.QueueService.ExplainQueue:input_type -> switchyard.v1.ExplainQueueRequest
+	47, // 57: switchyard.v1.QueueService.GetQueueHistory:input_type -> switchyard.v1.GetQueueHistoryRequest
+	48, // 58: switchyard.v1.QueueService.ListQueueHistories:input_type -> switchyard.v1.ListQueueHistoriesRequest
+	25, // 59: switchyard.v1.QueueService.PauseQueue:input_type -> switchyard.v1.PauseQueueRequest
+	27, // 60: switchyard.v1.QueueService.ResumeQueue:input_type -> switchyard.v1.ResumeQueueRequest
+	29, // 61: switchyard.v1.QueueService.PurgeQueue:input_type -> switchyard.v1.PurgeQueueRequest
+	31, // 62: switchyard.v1.QueueService.ListDeadTasks:input_type -> switchyard.v1.ListDeadTasksRequest
+	33, // 63: switchyard.v1.QueueService.RedriveDeadTasks:input_type -> switchyard.v1.RedriveDeadTasksRequest
+	49, // 64: switchyard.v1.QueueService.UpdateTasks:input_type -> switchyard.v1.UpdateTasksRequest
+	50, // 65: switchyard.v1.QueueService.GetOperation:input_type -> switchyard.v1.GetOperationRequest
+	51, // 66: switchyard.v1.QueueService.ListOperations:input_type -> switchyard.v1.ListOperationsRequest
+	52, // 67: switchyard.v1.QueueService.StopOperation:input_type -> switchyard.v1.StopOperationRequest
+	53, // 68: switchyard.v1.QueueService.ListErrorGroups:input_type -> switchyard.v1.ListErrorGroupsRequest
+	54, // 69: switchyard.v1.QueueService.UpdateErrorGroup:input_type -> switchyard.v1.UpdateErrorGroupRequest
+	35, // 70: switchyard.v1.QueueService.EndWorkerPolls:input_type -> switchyard.v1.EndWorkerPollsRequest
+	10, // 71: switchyard.v1.QueueService.CreateQueue:output_type -> switchyard.v1.CreateQueueResponse
+	12, // 72: switchyard.v1.QueueService.UpdateQueue:output_type -> switchyard.v1.UpdateQueueResponse
+	14, // 73: switchyard.v1.QueueService.DeleteQueue:output_type -> switchyard.v1.DeleteQueueResponse
+	16, // 74: switchyard.v1.QueueService.ListQueues:output_type -> switchyard.v1.ListQueuesResponse
+	24, // 75: switchyard.v1.QueueService.DescribeQueue:output_type -> switchyard.v1.DescribeQueueResponse
+	55, // 76: switchyard.v1.QueueService.ExplainQueue:output_type -> switchyard.v1.ExplainQueueResponse
+	56, // 77: switchyard.v1.QueueService.GetQueueHistory:output_type -> switchyard.v1.GetQueueHistoryResponse
+	57, // 78: switchyard.v1.QueueService.ListQueueHistories:output_type -> switchyard.v1.ListQueueHistoriesResponse
+	26, // 79: switchyard.v1.QueueService.PauseQueue:output_type -> switchyard.v1.PauseQueueResponse
+	28, // 80: switchyard.v1.QueueService.ResumeQueue:output_type -> switchyard.v1.ResumeQueueResponse
+	30, // 81: switchyard.v1.QueueService.PurgeQueue:output_type -> switchyard.v1.PurgeQueueResponse
+	32, // 82: switchyard.v1.QueueService.ListDeadTasks:output_type -> switchyard.v1.ListDeadTasksResponse
+	34, // 83: switchyard.v1.QueueService.RedriveDeadTasks:output_type -> switchyard.v1.RedriveDeadTasksResponse
+	58, // 84: switchyard.v1.QueueService.UpdateTasks:output_type -> switchyard.v1.UpdateTasksResponse
+	59, // 85: switchyard.v1.QueueService.GetOperation:output_type -> switchyard.v1.GetOperationResponse
+	60, // 86: switchyard.v1.QueueService.ListOperations:output_type -> switchyard.v1.ListOperationsResponse
+	61, // 87: switchyard.v1.QueueService.StopOperation:output_type -> switchyard.v1.StopOperationResponse
+	62, // 88: switchyard.v1.QueueService.ListErrorGroups:output_type -> switchyard.v1.ListErrorGroupsResponse
+	63, // 89: switchyard.v1.QueueService.UpdateErrorGroup:output_type -> switchyard.v1.UpdateErrorGroupResponse
+	36, // 90: switchyard.v1.QueueService.EndWorkerPolls:output_type -> switchyard.v1.EndWorkerPollsResponse
+	71, // [71:91] is the sub-list for method output_type
+	51, // [51:71] is the sub-list for method input_type
+	51, // [51:51] is the sub-list for extension type_name
+	51, // [51:51] is the sub-list for extension extendee
+	0,  // [0:51] is the sub-list for field type_name
 }
 
 func init() { file_switchyard_v1_queue_proto_init() }

@@ -82,8 +82,12 @@ type GetServerInfoResponse struct {
 	// Names of those that the node has, but that need a higher level.
 	PendingFeatures []string      `protobuf:"bytes,5,rep,name=pending_features,json=pendingFeatures,proto3" json:"pending_features,omitempty"`
 	Limits          *ServerLimits `protobuf:"bytes,6,opt,name=limits,proto3" json:"limits,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// The time by which the node runs its tasks.
+	Now *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=now,proto3" json:"now,omitempty"`
+	// The server accepts AdvanceClock.
+	TestClock     bool `protobuf:"varint,8,opt,name=test_clock,json=testClock,proto3" json:"test_clock,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GetServerInfoResponse) Reset() {
@@ -158,33 +162,137 @@ func (x *GetServerInfoResponse) GetLimits() *ServerLimits {
 	return nil
 }
 
-// ServerLimits are the limits on a request. docs/configuration.md describes the settings of these names.
-type ServerLimits struct {
+func (x *GetServerInfoResponse) GetNow() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Now
+	}
+	return nil
+}
+
+func (x *GetServerInfoResponse) GetTestClock() bool {
+	if x != nil {
+		return x.TestClock
+	}
+	return false
+}
+
+type AdvanceClockRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	PayloadBytes  int32                  `protobuf:"varint,1,opt,name=payload_bytes,json=payloadBytes,proto3" json:"payload_bytes,omitempty"`
-	BatchItems    int32                  `protobuf:"varint,2,opt,name=batch_items,json=batchItems,proto3" json:"batch_items,omitempty"`
-	RequestBytes  int32                  `protobuf:"varint,3,opt,name=request_bytes,json=requestBytes,proto3" json:"request_bytes,omitempty"`
-	NameBytes     int32                  `protobuf:"varint,4,opt,name=name_bytes,json=nameBytes,proto3" json:"name_bytes,omitempty"`
-	KindBytes     int32                  `protobuf:"varint,5,opt,name=kind_bytes,json=kindBytes,proto3" json:"kind_bytes,omitempty"`
-	IdentityBytes int32                  `protobuf:"varint,6,opt,name=identity_bytes,json=identityBytes,proto3" json:"identity_bytes,omitempty"`
-	HeaderCount   int32                  `protobuf:"varint,7,opt,name=header_count,json=headerCount,proto3" json:"header_count,omitempty"`
-	HeaderBytes   int32                  `protobuf:"varint,8,opt,name=header_bytes,json=headerBytes,proto3" json:"header_bytes,omitempty"`
-	ErrorBytes    int32                  `protobuf:"varint,9,opt,name=error_bytes,json=errorBytes,proto3" json:"error_bytes,omitempty"`
-	PollTasks     int32                  `protobuf:"varint,10,opt,name=poll_tasks,json=pollTasks,proto3" json:"poll_tasks,omitempty"`
-	PollWait      *durationpb.Duration   `protobuf:"bytes,11,opt,name=poll_wait,json=pollWait,proto3" json:"poll_wait,omitempty"`
-	MinLeaseTime  *durationpb.Duration   `protobuf:"bytes,12,opt,name=min_lease_time,json=minLeaseTime,proto3" json:"min_lease_time,omitempty"`
-	MaxLeaseTime  *durationpb.Duration   `protobuf:"bytes,13,opt,name=max_lease_time,json=maxLeaseTime,proto3" json:"max_lease_time,omitempty"`
-	Delay         *durationpb.Duration   `protobuf:"bytes,14,opt,name=delay,proto3" json:"delay,omitempty"`
-	TimeToLive    *durationpb.Duration   `protobuf:"bytes,15,opt,name=time_to_live,json=timeToLive,proto3" json:"time_to_live,omitempty"`
-	MaxAttempts   int32                  `protobuf:"varint,16,opt,name=max_attempts,json=maxAttempts,proto3" json:"max_attempts,omitempty"`
-	PageSize      int32                  `protobuf:"varint,17,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
+	By            *durationpb.Duration   `protobuf:"bytes,1,opt,name=by,proto3" json:"by,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
+func (x *AdvanceClockRequest) Reset() {
+	*x = AdvanceClockRequest{}
+	mi := &file_switchyard_v1_server_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AdvanceClockRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AdvanceClockRequest) ProtoMessage() {}
+
+func (x *AdvanceClockRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_server_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AdvanceClockRequest.ProtoReflect.Descriptor instead.
+func (*AdvanceClockRequest) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_server_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *AdvanceClockRequest) GetBy() *durationpb.Duration {
+	if x != nil {
+		return x.By
+	}
+	return nil
+}
+
+type AdvanceClockResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Now           *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=now,proto3" json:"now,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AdvanceClockResponse) Reset() {
+	*x = AdvanceClockResponse{}
+	mi := &file_switchyard_v1_server_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AdvanceClockResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AdvanceClockResponse) ProtoMessage() {}
+
+func (x *AdvanceClockResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_server_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AdvanceClockResponse.ProtoReflect.Descriptor instead.
+func (*AdvanceClockResponse) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_server_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *AdvanceClockResponse) GetNow() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Now
+	}
+	return nil
+}
+
+// ServerLimits are the limits on a request. docs/configuration.md describes the settings of these names.
+type ServerLimits struct {
+	state           protoimpl.MessageState `protogen:"open.v1"`
+	PayloadBytes    int32                  `protobuf:"varint,1,opt,name=payload_bytes,json=payloadBytes,proto3" json:"payload_bytes,omitempty"`
+	BatchItems      int32                  `protobuf:"varint,2,opt,name=batch_items,json=batchItems,proto3" json:"batch_items,omitempty"`
+	RequestBytes    int32                  `protobuf:"varint,3,opt,name=request_bytes,json=requestBytes,proto3" json:"request_bytes,omitempty"`
+	NameBytes       int32                  `protobuf:"varint,4,opt,name=name_bytes,json=nameBytes,proto3" json:"name_bytes,omitempty"`
+	KindBytes       int32                  `protobuf:"varint,5,opt,name=kind_bytes,json=kindBytes,proto3" json:"kind_bytes,omitempty"`
+	IdentityBytes   int32                  `protobuf:"varint,6,opt,name=identity_bytes,json=identityBytes,proto3" json:"identity_bytes,omitempty"`
+	HeaderCount     int32                  `protobuf:"varint,7,opt,name=header_count,json=headerCount,proto3" json:"header_count,omitempty"`
+	HeaderBytes     int32                  `protobuf:"varint,8,opt,name=header_bytes,json=headerBytes,proto3" json:"header_bytes,omitempty"`
+	ErrorBytes      int32                  `protobuf:"varint,9,opt,name=error_bytes,json=errorBytes,proto3" json:"error_bytes,omitempty"`
+	PollTasks       int32                  `protobuf:"varint,10,opt,name=poll_tasks,json=pollTasks,proto3" json:"poll_tasks,omitempty"`
+	PollWait        *durationpb.Duration   `protobuf:"bytes,11,opt,name=poll_wait,json=pollWait,proto3" json:"poll_wait,omitempty"`
+	MinLeaseTime    *durationpb.Duration   `protobuf:"bytes,12,opt,name=min_lease_time,json=minLeaseTime,proto3" json:"min_lease_time,omitempty"`
+	MaxLeaseTime    *durationpb.Duration   `protobuf:"bytes,13,opt,name=max_lease_time,json=maxLeaseTime,proto3" json:"max_lease_time,omitempty"`
+	Delay           *durationpb.Duration   `protobuf:"bytes,14,opt,name=delay,proto3" json:"delay,omitempty"`
+	TimeToLive      *durationpb.Duration   `protobuf:"bytes,15,opt,name=time_to_live,json=timeToLive,proto3" json:"time_to_live,omitempty"`
+	MaxAttempts     int32                  `protobuf:"varint,16,opt,name=max_attempts,json=maxAttempts,proto3" json:"max_attempts,omitempty"`
+	PageSize        int32                  `protobuf:"varint,17,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
+	ResultBytes     int32                  `protobuf:"varint,18,opt,name=result_bytes,json=resultBytes,proto3" json:"result_bytes,omitempty"`
+	CheckpointBytes int32                  `protobuf:"varint,19,opt,name=checkpoint_bytes,json=checkpointBytes,proto3" json:"checkpoint_bytes,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
+}
+
 func (x *ServerLimits) Reset() {
 	*x = ServerLimits{}
-	mi := &file_switchyard_v1_server_proto_msgTypes[2]
+	mi := &file_switchyard_v1_server_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -196,7 +304,7 @@ func (x *ServerLimits) String() string {
 func (*ServerLimits) ProtoMessage() {}
 
 func (x *ServerLimits) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_server_proto_msgTypes[2]
+	mi := &file_switchyard_v1_server_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -209,7 +317,7 @@ func (x *ServerLimits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServerLimits.ProtoReflect.Descriptor instead.
 func (*ServerLimits) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_server_proto_rawDescGZIP(), []int{2}
+	return file_switchyard_v1_server_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *ServerLimits) GetPayloadBytes() int32 {
@@ -331,6 +439,20 @@ func (x *ServerLimits) GetPageSize() int32 {
 	return 0
 }
 
+func (x *ServerLimits) GetResultBytes() int32 {
+	if x != nil {
+		return x.ResultBytes
+	}
+	return 0
+}
+
+func (x *ServerLimits) GetCheckpointBytes() int32 {
+	if x != nil {
+		return x.CheckpointBytes
+	}
+	return 0
+}
+
 type DescribeUpgradeRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -339,7 +461,7 @@ type DescribeUpgradeRequest struct {
 
 func (x *DescribeUpgradeRequest) Reset() {
 	*x = DescribeUpgradeRequest{}
-	mi := &file_switchyard_v1_server_proto_msgTypes[3]
+	mi := &file_switchyard_v1_server_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -351,7 +473,7 @@ func (x *DescribeUpgradeRequest) String() string {
 func (*DescribeUpgradeRequest) ProtoMessage() {}
 
 func (x *DescribeUpgradeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_server_proto_msgTypes[3]
+	mi := &file_switchyard_v1_server_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -364,7 +486,7 @@ func (x *DescribeUpgradeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeUpgradeRequest.ProtoReflect.Descriptor instead.
 func (*DescribeUpgradeRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_server_proto_rawDescGZIP(), []int{3}
+	return file_switchyard_v1_server_proto_rawDescGZIP(), []int{5}
 }
 
 type DescribeUpgradeResponse struct {
@@ -383,7 +505,7 @@ type DescribeUpgradeResponse struct {
 
 func (x *DescribeUpgradeResponse) Reset() {
 	*x = DescribeUpgradeResponse{}
-	mi := &file_switchyard_v1_server_proto_msgTypes[4]
+	mi := &file_switchyard_v1_server_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -395,7 +517,7 @@ func (x *DescribeUpgradeResponse) String() string {
 func (*DescribeUpgradeResponse) ProtoMessage() {}
 
 func (x *DescribeUpgradeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_server_proto_msgTypes[4]
+	mi := &file_switchyard_v1_server_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -408,7 +530,7 @@ func (x *DescribeUpgradeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeUpgradeResponse.ProtoReflect.Descriptor instead.
 func (*DescribeUpgradeResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_server_proto_rawDescGZIP(), []int{4}
+	return file_switchyard_v1_server_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *DescribeUpgradeResponse) GetLevel() uint32 {
@@ -458,7 +580,7 @@ type NodeVersion struct {
 
 func (x *NodeVersion) Reset() {
 	*x = NodeVersion{}
-	mi := &file_switchyard_v1_server_proto_msgTypes[5]
+	mi := &file_switchyard_v1_server_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -470,7 +592,7 @@ func (x *NodeVersion) String() string {
 func (*NodeVersion) ProtoMessage() {}
 
 func (x *NodeVersion) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_server_proto_msgTypes[5]
+	mi := &file_switchyard_v1_server_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -483,7 +605,7 @@ func (x *NodeVersion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeVersion.ProtoReflect.Descriptor instead.
 func (*NodeVersion) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_server_proto_rawDescGZIP(), []int{5}
+	return file_switchyard_v1_server_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *NodeVersion) GetName() string {
@@ -540,7 +662,7 @@ type FinishUpgradeRequest struct {
 
 func (x *FinishUpgradeRequest) Reset() {
 	*x = FinishUpgradeRequest{}
-	mi := &file_switchyard_v1_server_proto_msgTypes[6]
+	mi := &file_switchyard_v1_server_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -552,7 +674,7 @@ func (x *FinishUpgradeRequest) String() string {
 func (*FinishUpgradeRequest) ProtoMessage() {}
 
 func (x *FinishUpgradeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_server_proto_msgTypes[6]
+	mi := &file_switchyard_v1_server_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -565,7 +687,7 @@ func (x *FinishUpgradeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishUpgradeRequest.ProtoReflect.Descriptor instead.
 func (*FinishUpgradeRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_server_proto_rawDescGZIP(), []int{6}
+	return file_switchyard_v1_server_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *FinishUpgradeRequest) GetWithout() []string {
@@ -593,7 +715,7 @@ type FinishUpgradeResponse struct {
 
 func (x *FinishUpgradeResponse) Reset() {
 	*x = FinishUpgradeResponse{}
-	mi := &file_switchyard_v1_server_proto_msgTypes[7]
+	mi := &file_switchyard_v1_server_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -605,7 +727,7 @@ func (x *FinishUpgradeResponse) String() string {
 func (*FinishUpgradeResponse) ProtoMessage() {}
 
 func (x *FinishUpgradeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_server_proto_msgTypes[7]
+	mi := &file_switchyard_v1_server_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -618,7 +740,7 @@ func (x *FinishUpgradeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishUpgradeResponse.ProtoReflect.Descriptor instead.
 func (*FinishUpgradeResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_server_proto_rawDescGZIP(), []int{7}
+	return file_switchyard_v1_server_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *FinishUpgradeResponse) GetPreviousLevel() uint32 {
@@ -641,14 +763,21 @@ const file_switchyard_v1_server_proto_rawDesc = "" +
 	"\n" +
 	"\x1aswitchyard/v1/server.proto\x12\rswitchyard.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"0\n" +
 	"\x14GetServerInfoRequest\x12\x18\n" +
-	"\arequire\x18\x01 \x03(\tR\arequire\"\xe6\x01\n" +
+	"\arequire\x18\x01 \x03(\tR\arequire\"\xb3\x02\n" +
 	"\x15GetServerInfoResponse\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\tR\aversion\x12\x14\n" +
 	"\x05level\x18\x02 \x01(\rR\x05level\x12!\n" +
 	"\fnewest_level\x18\x03 \x01(\rR\vnewestLevel\x12\x1a\n" +
 	"\bfeatures\x18\x04 \x03(\tR\bfeatures\x12)\n" +
 	"\x10pending_features\x18\x05 \x03(\tR\x0fpendingFeatures\x123\n" +
-	"\x06limits\x18\x06 \x01(\v2\x1b.switchyard.v1.ServerLimitsR\x06limits\"\xcc\x05\n" +
+	"\x06limits\x18\x06 \x01(\v2\x1b.switchyard.v1.ServerLimitsR\x06limits\x12,\n" +
+	"\x03now\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\x03now\x12\x1d\n" +
+	"\n" +
+	"test_clock\x18\b \x01(\bR\ttestClock\"@\n" +
+	"\x13AdvanceClockRequest\x12)\n" +
+	"\x02by\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\x02by\"D\n" +
+	"\x14AdvanceClockResponse\x12,\n" +
+	"\x03now\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x03now\"\x9a\x06\n" +
 	"\fServerLimits\x12#\n" +
 	"\rpayload_bytes\x18\x01 \x01(\x05R\fpayloadBytes\x12\x1f\n" +
 	"\vbatch_items\x18\x02 \x01(\x05R\n" +
@@ -673,7 +802,9 @@ const file_switchyard_v1_server_proto_rawDesc = "" +
 	"\ftime_to_live\x18\x0f \x01(\v2\x19.google.protobuf.DurationR\n" +
 	"timeToLive\x12!\n" +
 	"\fmax_attempts\x18\x10 \x01(\x05R\vmaxAttempts\x12\x1b\n" +
-	"\tpage_size\x18\x11 \x01(\x05R\bpageSize\"\x18\n" +
+	"\tpage_size\x18\x11 \x01(\x05R\bpageSize\x12!\n" +
+	"\fresult_bytes\x18\x12 \x01(\x05R\vresultBytes\x12)\n" +
+	"\x10checkpoint_bytes\x18\x13 \x01(\x05R\x0fcheckpointBytes\"\x18\n" +
 	"\x16DescribeUpgradeRequest\"\xa2\x01\n" +
 	"\x17DescribeUpgradeResponse\x12\x14\n" +
 	"\x05level\x18\x01 \x01(\rR\x05level\x12!\n" +
@@ -692,9 +823,10 @@ const file_switchyard_v1_server_proto_rawDesc = "" +
 	"\x05level\x18\x02 \x01(\rR\x05level\"T\n" +
 	"\x15FinishUpgradeResponse\x12%\n" +
 	"\x0eprevious_level\x18\x01 \x01(\rR\rpreviousLevel\x12\x14\n" +
-	"\x05level\x18\x02 \x01(\rR\x05level2k\n" +
+	"\x05level\x18\x02 \x01(\rR\x05level2\xc4\x01\n" +
 	"\rServerService\x12Z\n" +
-	"\rGetServerInfo\x12#.switchyard.v1.GetServerInfoRequest\x1a$.switchyard.v1.GetServerInfoResponse2\xce\x01\n" +
+	"\rGetServerInfo\x12#.switchyard.v1.GetServerInfoRequest\x1a$.switchyard.v1.GetServerInfoResponse\x12W\n" +
+	"\fAdvanceClock\x12\".switchyard.v1.AdvanceClockRequest\x1a#.switchyard.v1.AdvanceClockResponse2\xce\x01\n" +
 	"\x0eUpgradeService\x12`\n" +
 	"\x0fDescribeUpgrade\x12%.switchyard.v1.DescribeUpgradeRequest\x1a&.switchyard.v1.DescribeUpgradeResponse\x12Z\n" +
 	"\rFinishUpgrade\x12#.switchyard.v1.FinishUpgradeRequest\x1a$.switchyard.v1.FinishUpgradeResponseBEZCgithub.com/switchyard-dev/switchyard/api/switchyard/v1;switchyardv1b\x06proto3"
@@ -711,39 +843,46 @@ func file_switchyard_v1_server_proto_rawDescGZIP() []byte {
 	return file_switchyard_v1_server_proto_rawDescData
 }
 
-var file_switchyard_v1_server_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
+var file_switchyard_v1_server_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
 var file_switchyard_v1_server_proto_goTypes = []any{
 	(*GetServerInfoRequest)(nil),    // 0: switchyard.v1.GetServerInfoRequest
 	(*GetServerInfoResponse)(nil),   // 1: switchyard.v1.GetServerInfoResponse
-	(*ServerLimits)(nil),            // 2: switchyard.v1.ServerLimits
-	(*DescribeUpgradeRequest)(nil),  // 3: switchyard.v1.DescribeUpgradeRequest
-	(*DescribeUpgradeResponse)(nil), // 4: switchyard.v1.DescribeUpgradeResponse
-	(*NodeVersion)(nil),             // 5: switchyard.v1.NodeVersion
-	(*FinishUpgradeRequest)(nil),    // 6: switchyard.v1.FinishUpgradeRequest
-	(*FinishUpgradeResponse)(nil),   // 7: switchyard.v1.FinishUpgradeResponse
-	(*durationpb.Duration)(nil),     // 8: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil),   // 9: google.protobuf.Timestamp
+	(*AdvanceClockRequest)(nil),     // 2: switchyard.v1.AdvanceClockRequest
+	(*AdvanceClockResponse)(nil),    // 3: switchyard.v1.AdvanceClockResponse
+	(*ServerLimits)(nil),            // 4: switchyard.v1.ServerLimits
+	(*DescribeUpgradeRequest)(nil),  // 5: switchyard.v1.DescribeUpgradeRequest
+	(*DescribeUpgradeResponse)(nil), // 6: switchyard.v1.DescribeUpgradeResponse
+	(*NodeVersion)(nil),             // 7: switchyard.v1.NodeVersion
+	(*FinishUpgradeRequest)(nil),    // 8: switchyard.v1.FinishUpgradeRequest
+	(*FinishUpgradeResponse)(nil),   // 9: switchyard.v1.FinishUpgradeResponse
+	(*timestamppb.Timestamp)(nil),   // 10: google.protobuf.Timestamp
+	(*durationpb.Duration)(nil),     // 11: google.protobuf.Duration
 }
 var file_switchyard_v1_server_proto_depIdxs = []int32{
-	2,  // 0: switchyard.v1.GetServerInfoResponse.limits:type_name -> switchyard.v1.ServerLimits
-	8,  // 1: switchyard.v1.ServerLimits.poll_wait:type_name -> google.protobuf.Duration
-	8,  // 2: switchyard.v1.ServerLimits.min_lease_time:type_name -> google.protobuf.Duration
-	8,  // 3: switchyard.v1.ServerLimits.max_lease_time:type_name -> google.protobuf.Duration
-	8,  // 4: switchyard.v1.ServerLimits.delay:type_name -> google.protobuf.Duration
-	8,  // 5: switchyard.v1.ServerLimits.time_to_live:type_name -> google.protobuf.Duration
-	5,  // 6: switchyard.v1.DescribeUpgradeResponse.nodes:type_name -> switchyard.v1.NodeVersion
-	9,  // 7: switchyard.v1.NodeVersion.last_seen:type_name -> google.protobuf.Timestamp
-	0,  // 8: switchyard.v1.ServerService.GetServerInfo:input_type -> switchyard.v1.GetServerInfoRequest
-	3,  // 9: switchyard.v1.UpgradeService.DescribeUpgrade:input_type -> switchyard.v1.DescribeUpgradeRequest
-	6,  // 10: switchyard.v1.UpgradeService.FinishUpgrade:input_type -> switchyard.v1.FinishUpgradeRequest
-	1,  // 11: switchyard.v1.ServerService.GetServerInfo:output_type -> switchyard.v1.GetServerInfoResponse
-	4,  // 12: switchyard.v1.UpgradeService.DescribeUpgrade:output_type -> switchyard.v1.DescribeUpgradeResponse
-	7,  // 13: switchyard.v1.UpgradeService.FinishUpgrade:output_type -> switchyard.v1.FinishUpgradeResponse
-	11, // [11:14] is the sub-list for method output_type
-	8,  // [8:11] is the sub-list for method input_type
-	8,  // [8:8] is the sub-list for extension type_name
-	8,  // [8:8] is the sub-list for extension extendee
-	0,  // [0:8] is the sub-list for field type_name
+	4,  // 0: switchyard.v1.GetServerInfoResponse.limits:type_name -> switchyard.v1.ServerLimits
+	10, // 1: switchyard.v1.GetServerInfoResponse.now:type_name -> google.protobuf.Timestamp
+	11, // 2: switchyard.v1.AdvanceClockRequest.by:type_name -> google.protobuf.Duration
+	10, // 3: switchyard.v1.AdvanceClockResponse.now:type_name -> google.protobuf.Timestamp
+	11, // 4: switchyard.v1.ServerLimits.poll_wait:type_name -> google.protobuf.Duration
+	11, // 5: switchyard.v1.ServerLimits.min_lease_time:type_name -> google.protobuf.Duration
+	11, // 6: switchyard.v1.ServerLimits.max_lease_time:type_name -> google.protobuf.Duration
+	11, // 7: switchyard.v1.ServerLimits.delay:type_name -> google.protobuf.Duration
+	11, // 8: switchyard.v1.ServerLimits.time_to_live:type_name -> google.protobuf.Duration
+	7,  // 9: switchyard.v1.DescribeUpgradeResponse.nodes:type_name -> switchyard.v1.NodeVersion
+	10, // 10: switchyard.v1.NodeVersion.last_seen:type_name -> google.protobuf.Timestamp
+	0,  // 11: switchyard.v1.ServerService.GetServerInfo:input_type -> switchyard.v1.GetServerInfoRequest
+	2,  // 12: switchyard.v1.ServerService.AdvanceClock:input_type -> switchyard.v1.AdvanceClockRequest
+	5,  // 13: switchyard.v1.UpgradeService.DescribeUpgrade:input_type -> switchyard.v1.DescribeUpgradeRequest
+	8,  // 14: switchyard.v1.UpgradeService.FinishUpgrade:input_type -> switchyard.v1.FinishUpgradeRequest
+	1,  // 15: switchyard.v1.ServerService.GetServerInfo:output_type -> switchyard.v1.GetServerInfoResponse
+	3,  // 16: switchyard.v1.ServerService.AdvanceClock:output_type -> switchyard.v1.AdvanceClockResponse
+	6,  // 17: switchyard.v1.UpgradeService.DescribeUpgrade:output_type -> switchyard.v1.DescribeUpgradeResponse
+	9,  // 18: switchyard.v1.UpgradeService.FinishUpgrade:output_type -> switchyard.v1.FinishUpgradeResponse
+	15, // [15:19] is the sub-list for method output_type
+	11, // [11:15] is the sub-list for method input_type
+	11, // [11:11] is the sub-list for extension type_name
+	11, // [11:11] is the sub-list for extension extendee
+	0,  // [0:11] is the sub-list for field type_name
 }
 
 func init() { file_switchyard_v1_server_proto_init() }
@@ -757,7 +896,7 @@ func file_switchyard_v1_server_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_switchyard_v1_server_proto_rawDesc), len(file_switchyard_v1_server_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   8,
+			NumMessages:   10,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

@@ -80,6 +80,62 @@ func (PayloadFormat) EnumDescriptor() ([]byte, []int) {
 	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{0}
 }
 
+// ResultState says whether a completed task has a result.
+type ResultState int32
+
+const (
+	// The task is not completed, or its worker gave no result.
+	ResultState_RESULT_STATE_UNSPECIFIED ResultState = 0
+	ResultState_RESULT_STATE_KEPT        ResultState = 1
+	// Its keep_result is over.
+	ResultState_RESULT_STATE_EXPIRED ResultState = 2
+	// It is kept, but the caller lacks the right "payloads".
+	ResultState_RESULT_STATE_WITHHELD ResultState = 3
+)
+
+// Enum value maps for ResultState.
+var (
+	ResultState_name = map[int32]string{
+		0: "RESULT_STATE_UNSPECIFIED",
+		1: "RESULT_STATE_KEPT",
+		2: "RESULT_STATE_EXPIRED",
+		3: "RESULT_STATE_WITHHELD",
+	}
+	ResultState_value = map[string]int32{
+		"RESULT_STATE_UNSPECIFIED": 0,
+		"RESULT_STATE_KEPT":        1,
+		"RESULT_STATE_EXPIRED":     2,
+		"RESULT_STATE_WITHHELD":    3,
+	}
+)
+
+func (x ResultState) Enum() *ResultState {
+	p := new(ResultState)
+	*p = x
+	return p
+}
+
+func (x ResultState) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (ResultState) Descriptor() protoreflect.EnumDescriptor {
+	return file_switchyard_v1_task_proto_enumTypes[1].Descriptor()
+}
+
+func (ResultState) Type() protoreflect.EnumType {
+	return &file_switchyard_v1_task_proto_enumTypes[1]
+}
+
+func (x ResultState) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use ResultState.Descriptor instead.
+func (ResultState) EnumDescriptor() ([]byte, []int) {
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{1}
+}
+
 type TaskState int32
 
 const (
@@ -94,15 +150,15 @@ const (
 	TaskState_TASK_STATE_RETRYING TaskState = 4
 	// Failed permanently. Kept until it is redriven, purged or cancelled.
 	TaskState_TASK_STATE_DEAD TaskState = 5
-	// Completed. Remembered for 10 minutes after the task was added.
+	// Completed. Remembered for 10 minutes after its end, or for as long as the task or its result is kept.
 	TaskState_TASK_STATE_COMPLETED TaskState = 6
-	// Removed by CancelTask, PurgeQueue or a limit of its queue. Remembered as long as COMPLETED.
+	// Removed by CancelTask, PurgeQueue or a limit of its queue. Remembered for 10 minutes.
 	TaskState_TASK_STATE_CANCELLED TaskState = 7
-	// Dropped because its time to live ended. Remembered as long as COMPLETED.
+	// Dropped because its time to live ended. Remembered for 10 minutes.
 	TaskState_TASK_STATE_EXPIRED TaskState = 8
 	// Waiting for other tasks; see HoldReason.
 	TaskState_TASK_STATE_HELD TaskState = 9
-	// Moved to another queue. Remembered as long as COMPLETED.
+	// Moved to another queue. Remembered for 10 minutes.
 	TaskState_TASK_STATE_MOVED TaskState = 10
 	// Another task with its unique value does its work; see superseded_by. Remembered for 10 minutes.
 	TaskState_TASK_STATE_SUPERSEDED TaskState = 11
@@ -151,11 +207,11 @@ func (x TaskState) String() string {
 }
 
 func (TaskState) Descriptor() protoreflect.EnumDescriptor {
-	return file_switchyard_v1_task_proto_enumTypes[1].Descriptor()
+	return file_switchyard_v1_task_proto_enumTypes[2].Descriptor()
 }
 
 func (TaskState) Type() protoreflect.EnumType {
-	return &file_switchyard_v1_task_proto_enumTypes[1]
+	return &file_switchyard_v1_task_proto_enumTypes[2]
 }
 
 func (x TaskState) Number() protoreflect.EnumNumber {
@@ -164,7 +220,7 @@ func (x TaskState) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use TaskState.Descriptor instead.
 func (TaskState) EnumDescriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{1}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{2}
 }
 
 // HoldReason says what a held task is waiting for.
@@ -211,11 +267,11 @@ func (x HoldReason) String() string {
 }
 
 func (HoldReason) Descriptor() protoreflect.EnumDescriptor {
-	return file_switchyard_v1_task_proto_enumTypes[2].Descriptor()
+	return file_switchyard_v1_task_proto_enumTypes[3].Descriptor()
 }
 
 func (HoldReason) Type() protoreflect.EnumType {
-	return &file_switchyard_v1_task_proto_enumTypes[2]
+	return &file_switchyard_v1_task_proto_enumTypes[3]
 }
 
 func (x HoldReason) Number() protoreflect.EnumNumber {
@@ -224,7 +280,7 @@ func (x HoldReason) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use HoldReason.Descriptor instead.
 func (HoldReason) EnumDescriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{2}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{3}
 }
 
 // DeathCause classifies the death of a task.
@@ -263,11 +319,11 @@ func (x DeathCause) String() string {
 }
 
 func (DeathCause) Descriptor() protoreflect.EnumDescriptor {
-	return file_switchyard_v1_task_proto_enumTypes[3].Descriptor()
+	return file_switchyard_v1_task_proto_enumTypes[4].Descriptor()
 }
 
 func (DeathCause) Type() protoreflect.EnumType {
-	return &file_switchyard_v1_task_proto_enumTypes[3]
+	return &file_switchyard_v1_task_proto_enumTypes[4]
 }
 
 func (x DeathCause) Number() protoreflect.EnumNumber {
@@ -276,7 +332,7 @@ func (x DeathCause) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use DeathCause.Descriptor instead.
 func (DeathCause) EnumDescriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{3}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{4}
 }
 
 type Unique_Mode int32
@@ -325,11 +381,11 @@ func (x Unique_Mode) String() string {
 }
 
 func (Unique_Mode) Descriptor() protoreflect.EnumDescriptor {
-	return file_switchyard_v1_task_proto_enumTypes[4].Descriptor()
+	return file_switchyard_v1_task_proto_enumTypes[5].Descriptor()
 }
 
 func (Unique_Mode) Type() protoreflect.EnumType {
-	return &file_switchyard_v1_task_proto_enumTypes[4]
+	return &file_switchyard_v1_task_proto_enumTypes[5]
 }
 
 func (x Unique_Mode) Number() protoreflect.EnumNumber {
@@ -338,7 +394,7 @@ func (x Unique_Mode) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Unique_Mode.Descriptor instead.
 func (Unique_Mode) EnumDescriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{3, 0}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{6, 0}
 }
 
 type Attempt_Outcome int32
@@ -351,6 +407,8 @@ const (
 	Attempt_OUTCOME_FAILED Attempt_Outcome = 2
 	// The worker did not answer in time.
 	Attempt_OUTCOME_LEASE_EXPIRED Attempt_Outcome = 3
+	// The last attempt of a completed task that is kept.
+	Attempt_OUTCOME_COMPLETED Attempt_Outcome = 4
 )
 
 // Enum value maps for Attempt_Outcome.
@@ -360,12 +418,14 @@ var (
 		1: "OUTCOME_RUNNING",
 		2: "OUTCOME_FAILED",
 		3: "OUTCOME_LEASE_EXPIRED",
+		4: "OUTCOME_COMPLETED",
 	}
 	Attempt_Outcome_value = map[string]int32{
 		"OUTCOME_UNSPECIFIED":   0,
 		"OUTCOME_RUNNING":       1,
 		"OUTCOME_FAILED":        2,
 		"OUTCOME_LEASE_EXPIRED": 3,
+		"OUTCOME_COMPLETED":     4,
 	}
 )
 
@@ -380,11 +440,11 @@ func (x Attempt_Outcome) String() string {
 }
 
 func (Attempt_Outcome) Descriptor() protoreflect.EnumDescriptor {
-	return file_switchyard_v1_task_proto_enumTypes[5].Descriptor()
+	return file_switchyard_v1_task_proto_enumTypes[6].Descriptor()
 }
 
 func (Attempt_Outcome) Type() protoreflect.EnumType {
-	return &file_switchyard_v1_task_proto_enumTypes[5]
+	return &file_switchyard_v1_task_proto_enumTypes[6]
 }
 
 func (x Attempt_Outcome) Number() protoreflect.EnumNumber {
@@ -393,7 +453,7 @@ func (x Attempt_Outcome) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Attempt_Outcome.Descriptor instead.
 func (Attempt_Outcome) EnumDescriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{19, 0}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{32, 0}
 }
 
 // RetryPolicy determines how long a failed task waits for its next attempt. Before attempt n+1, the
@@ -481,6 +541,199 @@ func (x *RetryPolicy) GetNoBackoff() bool {
 	return false
 }
 
+// Value is a result or a checkpoint. Over HTTP/JSON it is {"json": …}, {"text": …} or {"payload": …},
+// like the payload of a task. One with neither field set stands for no value.
+type Value struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Payload []byte                 `protobuf:"bytes,1,opt,name=payload,proto3" json:"payload,omitempty"`
+	// The payload must be valid in this format.
+	PayloadFormat *PayloadFormat `protobuf:"varint,2,opt,name=payload_format,json=payloadFormat,proto3,enum=switchyard.v1.PayloadFormat,oneof" json:"payload_format,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Value) Reset() {
+	*x = Value{}
+	mi := &file_switchyard_v1_task_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Value) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Value) ProtoMessage() {}
+
+func (x *Value) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_task_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Value.ProtoReflect.Descriptor instead.
+func (*Value) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *Value) GetPayload() []byte {
+	if x != nil {
+		return x.Payload
+	}
+	return nil
+}
+
+func (x *Value) GetPayloadFormat() PayloadFormat {
+	if x != nil && x.PayloadFormat != nil {
+		return *x.PayloadFormat
+	}
+	return PayloadFormat_PAYLOAD_FORMAT_UNSPECIFIED
+}
+
+// Progress says how far an attempt has come. It is kept in memory only, and ends with the attempt.
+type Progress struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// 0 to 1. Unset if the worker cannot tell.
+	Fraction *float64 `protobuf:"fixed64,1,opt,name=fraction,proto3,oneof" json:"fraction,omitempty"`
+	// For people. A text of more than 256 bytes loses its middle.
+	Text string `protobuf:"bytes,2,opt,name=text,proto3" json:"text,omitempty"`
+	// Output only. It grows with every report.
+	UpdatedAt     *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=updated_at,json=updatedAt,proto3" json:"updated_at,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Progress) Reset() {
+	*x = Progress{}
+	mi := &file_switchyard_v1_task_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Progress) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Progress) ProtoMessage() {}
+
+func (x *Progress) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_task_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Progress.ProtoReflect.Descriptor instead.
+func (*Progress) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *Progress) GetFraction() float64 {
+	if x != nil && x.Fraction != nil {
+		return *x.Fraction
+	}
+	return 0
+}
+
+func (x *Progress) GetText() string {
+	if x != nil {
+		return x.Text
+	}
+	return ""
+}
+
+func (x *Progress) GetUpdatedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.UpdatedAt
+	}
+	return nil
+}
+
+// TaskError is the error of a failed attempt, in parts.
+type TaskError struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The class of the error, such as "ValueError"; at most 255 bytes. Errors of different types are in
+	// different error groups. Switchyard itself uses "InvalidPayload", "Timeout", "WorkerCrashed",
+	// "ResultTooLarge" and "InvalidResult".
+	Type    string `protobuf:"bytes,1,opt,name=type,proto3" json:"type,omitempty"`
+	Message string `protobuf:"bytes,2,opt,name=message,proto3" json:"message,omitempty"`
+	// In the form that is usual in the worker's language.
+	Stack string `protobuf:"bytes,3,opt,name=stack,proto3" json:"stack,omitempty"`
+	// At most 4 KiB. Reading them needs the right "payloads".
+	Details       *Value `protobuf:"bytes,4,opt,name=details,proto3" json:"details,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TaskError) Reset() {
+	*x = TaskError{}
+	mi := &file_switchyard_v1_task_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TaskError) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TaskError) ProtoMessage() {}
+
+func (x *TaskError) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_task_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TaskError.ProtoReflect.Descriptor instead.
+func (*TaskError) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *TaskError) GetType() string {
+	if x != nil {
+		return x.Type
+	}
+	return ""
+}
+
+func (x *TaskError) GetMessage() string {
+	if x != nil {
+		return x.Message
+	}
+	return ""
+}
+
+func (x *TaskError) GetStack() string {
+	if x != nil {
+		return x.Stack
+	}
+	return ""
+}
+
+func (x *TaskError) GetDetails() *Value {
+	if x != nil {
+		return x.Details
+	}
+	return nil
+}
+
 // TaskSpec is a task to add.
 type TaskSpec struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -535,13 +788,24 @@ type TaskSpec struct {
 	// By default, the task becomes dead if a task that it waits for becomes dead, is cancelled or
 	// expires. With this, such a task counts as completed.
 	IgnoreFailedDependencies bool `protobuf:"varint,20,opt,name=ignore_failed_dependencies,json=ignoreFailedDependencies,proto3" json:"ignore_failed_dependencies,omitempty"`
-	unknownFields            protoimpl.UnknownFields
-	sizeCache                protoimpl.SizeCache
+	// Limits each attempt, from the start of its lease. The server extends no lease beyond it, and the
+	// attempt then fails with the type "Timeout". Empty: the queue's setting, by default no limit.
+	Timeout *durationpb.Duration `protobuf:"bytes,21,opt,name=timeout,proto3" json:"timeout,omitempty"`
+	// How long the result is kept after the completion. Empty: the queue's setting, by default 1 h.
+	KeepResult *durationpb.Duration `protobuf:"bytes,22,opt,name=keep_result,json=keepResult,proto3" json:"keep_result,omitempty"`
+	// How long the whole task is kept after its completion. Empty: the queue's setting. Zero: not at all.
+	KeepCompleted *durationpb.Duration `protobuf:"bytes,23,opt,name=keep_completed,json=keepCompleted,proto3" json:"keep_completed,omitempty"`
+	// For a payload without a payload_format: its bytes are JSON. Readers get PAYLOAD_FORMAT_JSON, and
+	// over HTTP they find it in both "json" and "payload". The mark is ignored if the bytes are not JSON,
+	// and by a server without the feature "json_bytes".
+	JsonBytes     bool `protobuf:"varint,24,opt,name=json_bytes,json=jsonBytes,proto3" json:"json_bytes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *TaskSpec) Reset() {
 	*x = TaskSpec{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[1]
+	mi := &file_switchyard_v1_task_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -553,7 +817,7 @@ func (x *TaskSpec) String() string {
 func (*TaskSpec) ProtoMessage() {}
 
 func (x *TaskSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[1]
+	mi := &file_switchyard_v1_task_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -566,7 +830,7 @@ func (x *TaskSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskSpec.ProtoReflect.Descriptor instead.
 func (*TaskSpec) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{1}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *TaskSpec) GetId() string {
@@ -709,6 +973,34 @@ func (x *TaskSpec) GetIgnoreFailedDependencies() bool {
 	return false
 }
 
+func (x *TaskSpec) GetTimeout() *durationpb.Duration {
+	if x != nil {
+		return x.Timeout
+	}
+	return nil
+}
+
+func (x *TaskSpec) GetKeepResult() *durationpb.Duration {
+	if x != nil {
+		return x.KeepResult
+	}
+	return nil
+}
+
+func (x *TaskSpec) GetKeepCompleted() *durationpb.Duration {
+	if x != nil {
+		return x.KeepCompleted
+	}
+	return nil
+}
+
+func (x *TaskSpec) GetJsonBytes() bool {
+	if x != nil {
+		return x.JsonBytes
+	}
+	return false
+}
+
 // TaskRef names a task in the same namespace.
 type TaskRef struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -723,7 +1015,7 @@ type TaskRef struct {
 
 func (x *TaskRef) Reset() {
 	*x = TaskRef{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[2]
+	mi := &file_switchyard_v1_task_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -735,7 +1027,7 @@ func (x *TaskRef) String() string {
 func (*TaskRef) ProtoMessage() {}
 
 func (x *TaskRef) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[2]
+	mi := &file_switchyard_v1_task_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -748,7 +1040,7 @@ func (x *TaskRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskRef.ProtoReflect.Descriptor instead.
 func (*TaskRef) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{2}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *TaskRef) GetId() string {
@@ -794,7 +1086,7 @@ type Unique struct {
 
 func (x *Unique) Reset() {
 	*x = Unique{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[3]
+	mi := &file_switchyard_v1_task_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -806,7 +1098,7 @@ func (x *Unique) String() string {
 func (*Unique) ProtoMessage() {}
 
 func (x *Unique) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[3]
+	mi := &file_switchyard_v1_task_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -819,7 +1111,7 @@ func (x *Unique) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Unique.ProtoReflect.Descriptor instead.
 func (*Unique) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{3}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Unique) GetValue() string {
@@ -881,7 +1173,7 @@ type ItemError struct {
 
 func (x *ItemError) Reset() {
 	*x = ItemError{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[4]
+	mi := &file_switchyard_v1_task_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -893,7 +1185,7 @@ func (x *ItemError) String() string {
 func (*ItemError) ProtoMessage() {}
 
 func (x *ItemError) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[4]
+	mi := &file_switchyard_v1_task_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -906,7 +1198,7 @@ func (x *ItemError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ItemError.ProtoReflect.Descriptor instead.
 func (*ItemError) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{4}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *ItemError) GetCode() int32 {
@@ -951,7 +1243,7 @@ type AddTasksRequest struct {
 
 func (x *AddTasksRequest) Reset() {
 	*x = AddTasksRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[5]
+	mi := &file_switchyard_v1_task_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -963,7 +1255,7 @@ func (x *AddTasksRequest) String() string {
 func (*AddTasksRequest) ProtoMessage() {}
 
 func (x *AddTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[5]
+	mi := &file_switchyard_v1_task_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -976,7 +1268,7 @@ func (x *AddTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddTasksRequest.ProtoReflect.Descriptor instead.
 func (*AddTasksRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{5}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *AddTasksRequest) GetNamespace() string {
@@ -1016,7 +1308,7 @@ type AddTasksResponse struct {
 
 func (x *AddTasksResponse) Reset() {
 	*x = AddTasksResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[6]
+	mi := &file_switchyard_v1_task_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1028,7 +1320,7 @@ func (x *AddTasksResponse) String() string {
 func (*AddTasksResponse) ProtoMessage() {}
 
 func (x *AddTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[6]
+	mi := &file_switchyard_v1_task_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1041,7 +1333,7 @@ func (x *AddTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddTasksResponse.ProtoReflect.Descriptor instead.
 func (*AddTasksResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{6}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *AddTasksResponse) GetResults() []*AddTasksResponse_Result {
@@ -1072,7 +1364,7 @@ type PollTasksRequest struct {
 	// delivers nothing more until all of their leases have ended.
 	MaxTasksPerKey int32 `protobuf:"varint,9,opt,name=max_tasks_per_key,json=maxTasksPerKey,proto3" json:"max_tasks_per_key,omitempty"`
 	// The kinds that the worker has handlers for. They are shown by DescribeQueue and used by
-	// ExplainTask, and have no effect on which tasks the poll gets. A list of more than 100 kinds or
+	// ExplainTask. Without only_kinds, they have no effect on which tasks the poll gets. A list of more than 100 kinds or
 	// 2 KiB is ignored. Not every poll has to repeat them: they are forgotten when the worker has
 	// polled without them for 2 minutes.
 	Kinds []string `protobuf:"bytes,10,rep,name=kinds,proto3" json:"kinds,omitempty"`
@@ -1080,13 +1372,19 @@ type PollTasksRequest struct {
 	// at most 3600. After twice this time without an extension, the worker is taken to be silent; see
 	// SilentLeases. The leases stay valid all the same. 0 promises nothing.
 	HeartbeatSeconds int32 `protobuf:"varint,11,opt,name=heartbeat_seconds,json=heartbeatSeconds,proto3" json:"heartbeat_seconds,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// The poll gets only tasks of these kinds, which every such poll must list. Other tasks wait for a
+	// worker that takes them. Needs the feature "only_kinds".
+	OnlyKinds bool `protobuf:"varint,12,opt,name=only_kinds,json=onlyKinds,proto3" json:"only_kinds,omitempty"`
+	// The version of the worker's program, such as a tag or a commit; at most 64 bytes. It is shown with
+	// the worker, its attempts and its errors.
+	WorkerVersion string `protobuf:"bytes,13,opt,name=worker_version,json=workerVersion,proto3" json:"worker_version,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *PollTasksRequest) Reset() {
 	*x = PollTasksRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[7]
+	mi := &file_switchyard_v1_task_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1098,7 +1396,7 @@ func (x *PollTasksRequest) String() string {
 func (*PollTasksRequest) ProtoMessage() {}
 
 func (x *PollTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[7]
+	mi := &file_switchyard_v1_task_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1111,7 +1409,7 @@ func (x *PollTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PollTasksRequest.ProtoReflect.Descriptor instead.
 func (*PollTasksRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{7}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *PollTasksRequest) GetNamespace() string {
@@ -1191,6 +1489,20 @@ func (x *PollTasksRequest) GetHeartbeatSeconds() int32 {
 	return 0
 }
 
+func (x *PollTasksRequest) GetOnlyKinds() bool {
+	if x != nil {
+		return x.OnlyKinds
+	}
+	return false
+}
+
+func (x *PollTasksRequest) GetWorkerVersion() string {
+	if x != nil {
+		return x.WorkerVersion
+	}
+	return ""
+}
+
 // LeasedTask is a task that a worker holds until lease_deadline.
 type LeasedTask struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
@@ -1214,14 +1526,22 @@ type LeasedTask struct {
 	PayloadFormat *PayloadFormat `protobuf:"varint,13,opt,name=payload_format,json=payloadFormat,proto3,enum=switchyard.v1.PayloadFormat,oneof" json:"payload_format,omitempty"`
 	Key           string         `protobuf:"bytes,14,opt,name=key,proto3" json:"key,omitempty"`
 	// As in AddTasksResponse.
-	Sequence      uint64 `protobuf:"varint,15,opt,name=sequence,proto3" json:"sequence,omitempty"`
+	Sequence uint64 `protobuf:"varint,15,opt,name=sequence,proto3" json:"sequence,omitempty"`
+	// The limit of this attempt, from the start of its lease. Empty: none.
+	Timeout *durationpb.Duration `protobuf:"bytes,16,opt,name=timeout,proto3" json:"timeout,omitempty"`
+	// The last checkpoint of an earlier attempt.
+	Checkpoint *Value `protobuf:"bytes,17,opt,name=checkpoint,proto3" json:"checkpoint,omitempty"`
+	// The tasks that it has waited for. AwaitTasks returns their results.
+	After []*TaskRef `protobuf:"bytes,18,rep,name=after,proto3" json:"after,omitempty"`
+	// As it was added.
+	JsonBytes     *bool `protobuf:"varint,19,opt,name=json_bytes,json=jsonBytes,proto3,oneof" json:"json_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *LeasedTask) Reset() {
 	*x = LeasedTask{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[8]
+	mi := &file_switchyard_v1_task_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1233,7 +1553,7 @@ func (x *LeasedTask) String() string {
 func (*LeasedTask) ProtoMessage() {}
 
 func (x *LeasedTask) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[8]
+	mi := &file_switchyard_v1_task_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1246,7 +1566,7 @@ func (x *LeasedTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeasedTask.ProtoReflect.Descriptor instead.
 func (*LeasedTask) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{8}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *LeasedTask) GetId() string {
@@ -1354,6 +1674,34 @@ func (x *LeasedTask) GetSequence() uint64 {
 	return 0
 }
 
+func (x *LeasedTask) GetTimeout() *durationpb.Duration {
+	if x != nil {
+		return x.Timeout
+	}
+	return nil
+}
+
+func (x *LeasedTask) GetCheckpoint() *Value {
+	if x != nil {
+		return x.Checkpoint
+	}
+	return nil
+}
+
+func (x *LeasedTask) GetAfter() []*TaskRef {
+	if x != nil {
+		return x.After
+	}
+	return nil
+}
+
+func (x *LeasedTask) GetJsonBytes() bool {
+	if x != nil && x.JsonBytes != nil {
+		return *x.JsonBytes
+	}
+	return false
+}
+
 type PollTasksResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Tasks []*LeasedTask          `protobuf:"bytes,1,rep,name=tasks,proto3" json:"tasks,omitempty"`
@@ -1366,7 +1714,7 @@ type PollTasksResponse struct {
 
 func (x *PollTasksResponse) Reset() {
 	*x = PollTasksResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[9]
+	mi := &file_switchyard_v1_task_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1378,7 +1726,7 @@ func (x *PollTasksResponse) String() string {
 func (*PollTasksResponse) ProtoMessage() {}
 
 func (x *PollTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[9]
+	mi := &file_switchyard_v1_task_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1391,7 +1739,7 @@ func (x *PollTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PollTasksResponse.ProtoReflect.Descriptor instead.
 func (*PollTasksResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{9}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *PollTasksResponse) GetTasks() []*LeasedTask {
@@ -1418,7 +1766,7 @@ type ItemResult struct {
 
 func (x *ItemResult) Reset() {
 	*x = ItemResult{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[10]
+	mi := &file_switchyard_v1_task_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1430,7 +1778,7 @@ func (x *ItemResult) String() string {
 func (*ItemResult) ProtoMessage() {}
 
 func (x *ItemResult) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[10]
+	mi := &file_switchyard_v1_task_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1443,7 +1791,7 @@ func (x *ItemResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ItemResult.ProtoReflect.Descriptor instead.
 func (*ItemResult) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{10}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ItemResult) GetError() *ItemError {
@@ -1460,13 +1808,17 @@ type CompleteTasksRequest struct {
 	LeaseTokens [][]byte               `protobuf:"bytes,3,rep,name=lease_tokens,json=leaseTokens,proto3" json:"lease_tokens,omitempty"`
 	// Also completes a task whose lease has expired, unless it has been leased again since.
 	AcceptExpired bool `protobuf:"varint,4,opt,name=accept_expired,json=acceptExpired,proto3" json:"accept_expired,omitempty"`
+	// Empty, or one for each token; at most 1 MiB each by default. With a larger or an invalid one, the
+	// task becomes dead, and its item has the error RESULT_TOO_LARGE or INVALID_RESULT. Needs the feature
+	// "results".
+	Results       []*Value `protobuf:"bytes,5,rep,name=results,proto3" json:"results,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CompleteTasksRequest) Reset() {
 	*x = CompleteTasksRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[11]
+	mi := &file_switchyard_v1_task_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1478,7 +1830,7 @@ func (x *CompleteTasksRequest) String() string {
 func (*CompleteTasksRequest) ProtoMessage() {}
 
 func (x *CompleteTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[11]
+	mi := &file_switchyard_v1_task_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1491,7 +1843,7 @@ func (x *CompleteTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CompleteTasksRequest.ProtoReflect.Descriptor instead.
 func (*CompleteTasksRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{11}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *CompleteTasksRequest) GetNamespace() string {
@@ -1522,6 +1874,13 @@ func (x *CompleteTasksRequest) GetAcceptExpired() bool {
 	return false
 }
 
+func (x *CompleteTasksRequest) GetResults() []*Value {
+	if x != nil {
+		return x.Results
+	}
+	return nil
+}
+
 type CompleteTasksResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Results       []*ItemResult          `protobuf:"bytes,1,rep,name=results,proto3" json:"results,omitempty"`
@@ -1531,7 +1890,7 @@ type CompleteTasksResponse struct {
 
 func (x *CompleteTasksResponse) Reset() {
 	*x = CompleteTasksResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[12]
+	mi := &file_switchyard_v1_task_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1543,7 +1902,7 @@ func (x *CompleteTasksResponse) String() string {
 func (*CompleteTasksResponse) ProtoMessage() {}
 
 func (x *CompleteTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[12]
+	mi := &file_switchyard_v1_task_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1556,7 +1915,7 @@ func (x *CompleteTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CompleteTasksResponse.ProtoReflect.Descriptor instead.
 func (*CompleteTasksResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{12}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *CompleteTasksResponse) GetResults() []*ItemResult {
@@ -1577,7 +1936,7 @@ type FailTasksRequest struct {
 
 func (x *FailTasksRequest) Reset() {
 	*x = FailTasksRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[13]
+	mi := &file_switchyard_v1_task_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1589,7 +1948,7 @@ func (x *FailTasksRequest) String() string {
 func (*FailTasksRequest) ProtoMessage() {}
 
 func (x *FailTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[13]
+	mi := &file_switchyard_v1_task_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1602,7 +1961,7 @@ func (x *FailTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailTasksRequest.ProtoReflect.Descriptor instead.
 func (*FailTasksRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{13}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *FailTasksRequest) GetNamespace() string {
@@ -1635,7 +1994,7 @@ type FailTasksResponse struct {
 
 func (x *FailTasksResponse) Reset() {
 	*x = FailTasksResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[14]
+	mi := &file_switchyard_v1_task_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1647,7 +2006,7 @@ func (x *FailTasksResponse) String() string {
 func (*FailTasksResponse) ProtoMessage() {}
 
 func (x *FailTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[14]
+	mi := &file_switchyard_v1_task_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1660,7 +2019,7 @@ func (x *FailTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailTasksResponse.ProtoReflect.Descriptor instead.
 func (*FailTasksResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{14}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *FailTasksResponse) GetResults() []*FailTasksResponse_Result {
@@ -1681,7 +2040,7 @@ type ExtendLeasesRequest struct {
 
 func (x *ExtendLeasesRequest) Reset() {
 	*x = ExtendLeasesRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[15]
+	mi := &file_switchyard_v1_task_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1693,7 +2052,7 @@ func (x *ExtendLeasesRequest) String() string {
 func (*ExtendLeasesRequest) ProtoMessage() {}
 
 func (x *ExtendLeasesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[15]
+	mi := &file_switchyard_v1_task_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1706,7 +2065,7 @@ func (x *ExtendLeasesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExtendLeasesRequest.ProtoReflect.Descriptor instead.
 func (*ExtendLeasesRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{15}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ExtendLeasesRequest) GetNamespace() string {
@@ -1739,7 +2098,7 @@ type ExtendLeasesResponse struct {
 
 func (x *ExtendLeasesResponse) Reset() {
 	*x = ExtendLeasesResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[16]
+	mi := &file_switchyard_v1_task_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1751,7 +2110,7 @@ func (x *ExtendLeasesResponse) String() string {
 func (*ExtendLeasesResponse) ProtoMessage() {}
 
 func (x *ExtendLeasesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[16]
+	mi := &file_switchyard_v1_task_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1764,7 +2123,7 @@ func (x *ExtendLeasesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExtendLeasesResponse.ProtoReflect.Descriptor instead.
 func (*ExtendLeasesResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{16}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ExtendLeasesResponse) GetResults() []*ExtendLeasesResponse_Result {
@@ -1787,7 +2146,7 @@ type ReleaseTasksRequest struct {
 
 func (x *ReleaseTasksRequest) Reset() {
 	*x = ReleaseTasksRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[17]
+	mi := &file_switchyard_v1_task_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1799,7 +2158,7 @@ func (x *ReleaseTasksRequest) String() string {
 func (*ReleaseTasksRequest) ProtoMessage() {}
 
 func (x *ReleaseTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[17]
+	mi := &file_switchyard_v1_task_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1812,7 +2171,7 @@ func (x *ReleaseTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseTasksRequest.ProtoReflect.Descriptor instead.
 func (*ReleaseTasksRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{17}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ReleaseTasksRequest) GetNamespace() string {
@@ -1852,7 +2211,7 @@ type ReleaseTasksResponse struct {
 
 func (x *ReleaseTasksResponse) Reset() {
 	*x = ReleaseTasksResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[18]
+	mi := &file_switchyard_v1_task_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1864,7 +2223,7 @@ func (x *ReleaseTasksResponse) String() string {
 func (*ReleaseTasksResponse) ProtoMessage() {}
 
 func (x *ReleaseTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[18]
+	mi := &file_switchyard_v1_task_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1877,7 +2236,7 @@ func (x *ReleaseTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseTasksResponse.ProtoReflect.Descriptor instead.
 func (*ReleaseTasksResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{18}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ReleaseTasksResponse) GetResults() []*ItemResult {
@@ -1885,6 +2244,617 @@ func (x *ReleaseTasksResponse) GetResults() []*ItemResult {
 		return x.Results
 	}
 	return nil
+}
+
+type ReportProgressRequest struct {
+	state         protoimpl.MessageState          `protogen:"open.v1"`
+	Namespace     string                          `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Queue         string                          `protobuf:"bytes,2,opt,name=queue,proto3" json:"queue,omitempty"`
+	Reports       []*ReportProgressRequest_Report `protobuf:"bytes,3,rep,name=reports,proto3" json:"reports,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReportProgressRequest) Reset() {
+	*x = ReportProgressRequest{}
+	mi := &file_switchyard_v1_task_proto_msgTypes[22]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReportProgressRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReportProgressRequest) ProtoMessage() {}
+
+func (x *ReportProgressRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_task_proto_msgTypes[22]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReportProgressRequest.ProtoReflect.Descriptor instead.
+func (*ReportProgressRequest) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{22}
+}
+
+func (x *ReportProgressRequest) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *ReportProgressRequest) GetQueue() string {
+	if x != nil {
+		return x.Queue
+	}
+	return ""
+}
+
+func (x *ReportProgressRequest) GetReports() []*ReportProgressRequest_Report {
+	if x != nil {
+		return x.Reports
+	}
+	return nil
+}
+
+type ReportProgressResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Results       []*ItemResult          `protobuf:"bytes,1,rep,name=results,proto3" json:"results,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReportProgressResponse) Reset() {
+	*x = ReportProgressResponse{}
+	mi := &file_switchyard_v1_task_proto_msgTypes[23]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReportProgressResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReportProgressResponse) ProtoMessage() {}
+
+func (x *ReportProgressResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_task_proto_msgTypes[23]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReportProgressResponse.ProtoReflect.Descriptor instead.
+func (*ReportProgressResponse) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{23}
+}
+
+func (x *ReportProgressResponse) GetResults() []*ItemResult {
+	if x != nil {
+		return x.Results
+	}
+	return nil
+}
+
+type WatchLeasesRequest struct {
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	Namespace   string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Queue       string                 `protobuf:"bytes,2,opt,name=queue,proto3" json:"queue,omitempty"`
+	LeaseTokens [][]byte               `protobuf:"bytes,3,rep,name=lease_tokens,json=leaseTokens,proto3" json:"lease_tokens,omitempty"`
+	// At most 60 s. Empty means 20 s. Zero does not wait.
+	Wait          *durationpb.Duration `protobuf:"bytes,4,opt,name=wait,proto3" json:"wait,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WatchLeasesRequest) Reset() {
+	*x = WatchLeasesRequest{}
+	mi := &file_switchyard_v1_task_proto_msgTypes[24]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WatchLeasesRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WatchLeasesRequest) ProtoMessage() {}
+
+func (x *WatchLeasesRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_task_proto_msgTypes[24]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WatchLeasesRequest.ProtoReflect.Descriptor instead.
+func (*WatchLeasesRequest) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{24}
+}
+
+func (x *WatchLeasesRequest) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *WatchLeasesRequest) GetQueue() string {
+	if x != nil {
+		return x.Queue
+	}
+	return ""
+}
+
+func (x *WatchLeasesRequest) GetLeaseTokens() [][]byte {
+	if x != nil {
+		return x.LeaseTokens
+	}
+	return nil
+}
+
+func (x *WatchLeasesRequest) GetWait() *durationpb.Duration {
+	if x != nil {
+		return x.Wait
+	}
+	return nil
+}
+
+type WatchLeasesResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// A lease that is over has the error that ExtendLeases would give, such as TASK_CANCELLED.
+	Results       []*ItemResult `protobuf:"bytes,1,rep,name=results,proto3" json:"results,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WatchLeasesResponse) Reset() {
+	*x = WatchLeasesResponse{}
+	mi := &file_switchyard_v1_task_proto_msgTypes[25]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WatchLeasesResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WatchLeasesResponse) ProtoMessage() {}
+
+func (x *WatchLeasesResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_task_proto_msgTypes[25]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WatchLeasesResponse.ProtoReflect.Descriptor instead.
+func (*WatchLeasesResponse) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{25}
+}
+
+func (x *WatchLeasesResponse) GetResults() []*ItemResult {
+	if x != nil {
+		return x.Results
+	}
+	return nil
+}
+
+type AwaitTasksRequest struct {
+	state     protoimpl.MessageState    `protogen:"open.v1"`
+	Namespace string                    `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Queue     string                    `protobuf:"bytes,2,opt,name=queue,proto3" json:"queue,omitempty"`
+	Tasks     []*AwaitTasksRequest_Item `protobuf:"bytes,3,rep,name=tasks,proto3" json:"tasks,omitempty"`
+	// At most 60 s. Empty means 20 s. Zero does not wait.
+	Wait *durationpb.Duration `protobuf:"bytes,4,opt,name=wait,proto3" json:"wait,omitempty"`
+	// Waits for all of the tasks, instead of the first.
+	All bool `protobuf:"varint,5,opt,name=all,proto3" json:"all,omitempty"`
+	// Also returns when a task reports progress.
+	WithProgress  bool `protobuf:"varint,6,opt,name=with_progress,json=withProgress,proto3" json:"with_progress,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AwaitTasksRequest) Reset() {
+	*x = AwaitTasksRequest{}
+	mi := &file_switchyard_v1_task_proto_msgTypes[26]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AwaitTasksRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AwaitTasksRequest) ProtoMessage() {}
+
+func (x *AwaitTasksRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_task_proto_msgTypes[26]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AwaitTasksRequest.ProtoReflect.Descriptor instead.
+func (*AwaitTasksRequest) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{26}
+}
+
+func (x *AwaitTasksRequest) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *AwaitTasksRequest) GetQueue() string {
+	if x != nil {
+		return x.Queue
+	}
+	return ""
+}
+
+func (x *AwaitTasksRequest) GetTasks() []*AwaitTasksRequest_Item {
+	if x != nil {
+		return x.Tasks
+	}
+	return nil
+}
+
+func (x *AwaitTasksRequest) GetWait() *durationpb.Duration {
+	if x != nil {
+		return x.Wait
+	}
+	return nil
+}
+
+func (x *AwaitTasksRequest) GetAll() bool {
+	if x != nil {
+		return x.All
+	}
+	return false
+}
+
+func (x *AwaitTasksRequest) GetWithProgress() bool {
+	if x != nil {
+		return x.WithProgress
+	}
+	return false
+}
+
+type AwaitTasksResponse struct {
+	state         protoimpl.MessageState       `protogen:"open.v1"`
+	Results       []*AwaitTasksResponse_Result `protobuf:"bytes,1,rep,name=results,proto3" json:"results,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AwaitTasksResponse) Reset() {
+	*x = AwaitTasksResponse{}
+	mi := &file_switchyard_v1_task_proto_msgTypes[27]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AwaitTasksResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AwaitTasksResponse) ProtoMessage() {}
+
+func (x *AwaitTasksResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_task_proto_msgTypes[27]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AwaitTasksResponse.ProtoReflect.Descriptor instead.
+func (*AwaitTasksResponse) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{27}
+}
+
+func (x *AwaitTasksResponse) GetResults() []*AwaitTasksResponse_Result {
+	if x != nil {
+		return x.Results
+	}
+	return nil
+}
+
+type AddAndAwaitRequest struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Namespace string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Queue     string                 `protobuf:"bytes,2,opt,name=queue,proto3" json:"queue,omitempty"`
+	Task      *TaskSpec              `protobuf:"bytes,3,opt,name=task,proto3" json:"task,omitempty"`
+	// At most 60 s. Empty means 20 s. Continue with AwaitTasks if the task takes longer.
+	Wait          *durationpb.Duration `protobuf:"bytes,4,opt,name=wait,proto3" json:"wait,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AddAndAwaitRequest) Reset() {
+	*x = AddAndAwaitRequest{}
+	mi := &file_switchyard_v1_task_proto_msgTypes[28]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AddAndAwaitRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AddAndAwaitRequest) ProtoMessage() {}
+
+func (x *AddAndAwaitRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_task_proto_msgTypes[28]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AddAndAwaitRequest.ProtoReflect.Descriptor instead.
+func (*AddAndAwaitRequest) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{28}
+}
+
+func (x *AddAndAwaitRequest) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *AddAndAwaitRequest) GetQueue() string {
+	if x != nil {
+		return x.Queue
+	}
+	return ""
+}
+
+func (x *AddAndAwaitRequest) GetTask() *TaskSpec {
+	if x != nil {
+		return x.Task
+	}
+	return nil
+}
+
+func (x *AddAndAwaitRequest) GetWait() *durationpb.Duration {
+	if x != nil {
+		return x.Wait
+	}
+	return nil
+}
+
+type AddAndAwaitResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// As in AwaitTasksResponse. It has at least its ID.
+	Task *Task `protobuf:"bytes,1,opt,name=task,proto3" json:"task,omitempty"`
+	Done bool  `protobuf:"varint,2,opt,name=done,proto3" json:"done,omitempty"`
+	// As in AddTasksResponse.
+	AlreadyAdded  bool `protobuf:"varint,3,opt,name=already_added,json=alreadyAdded,proto3" json:"already_added,omitempty"`
+	Merged        bool `protobuf:"varint,4,opt,name=merged,proto3" json:"merged,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AddAndAwaitResponse) Reset() {
+	*x = AddAndAwaitResponse{}
+	mi := &file_switchyard_v1_task_proto_msgTypes[29]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AddAndAwaitResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AddAndAwaitResponse) ProtoMessage() {}
+
+func (x *AddAndAwaitResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_task_proto_msgTypes[29]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AddAndAwaitResponse.ProtoReflect.Descriptor instead.
+func (*AddAndAwaitResponse) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{29}
+}
+
+func (x *AddAndAwaitResponse) GetTask() *Task {
+	if x != nil {
+		return x.Task
+	}
+	return nil
+}
+
+func (x *AddAndAwaitResponse) GetDone() bool {
+	if x != nil {
+		return x.Done
+	}
+	return false
+}
+
+func (x *AddAndAwaitResponse) GetAlreadyAdded() bool {
+	if x != nil {
+		return x.AlreadyAdded
+	}
+	return false
+}
+
+func (x *AddAndAwaitResponse) GetMerged() bool {
+	if x != nil {
+		return x.Merged
+	}
+	return false
+}
+
+type RerunTaskRequest struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Namespace string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Queue     string                 `protobuf:"bytes,2,opt,name=queue,proto3" json:"queue,omitempty"`
+	Id        string                 `protobuf:"bytes,3,opt,name=id,proto3" json:"id,omitempty"`
+	// The task's key, if it has one. Optional; it saves a search in all partitions.
+	Key string `protobuf:"bytes,4,opt,name=key,proto3" json:"key,omitempty"`
+	// The ID of the copy, as in TaskSpec.
+	NewId         string `protobuf:"bytes,5,opt,name=new_id,json=newId,proto3" json:"new_id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RerunTaskRequest) Reset() {
+	*x = RerunTaskRequest{}
+	mi := &file_switchyard_v1_task_proto_msgTypes[30]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RerunTaskRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RerunTaskRequest) ProtoMessage() {}
+
+func (x *RerunTaskRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_task_proto_msgTypes[30]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RerunTaskRequest.ProtoReflect.Descriptor instead.
+func (*RerunTaskRequest) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{30}
+}
+
+func (x *RerunTaskRequest) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *RerunTaskRequest) GetQueue() string {
+	if x != nil {
+		return x.Queue
+	}
+	return ""
+}
+
+func (x *RerunTaskRequest) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *RerunTaskRequest) GetKey() string {
+	if x != nil {
+		return x.Key
+	}
+	return ""
+}
+
+func (x *RerunTaskRequest) GetNewId() string {
+	if x != nil {
+		return x.NewId
+	}
+	return ""
+}
+
+type RerunTaskResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The ID of the copy.
+	Id            string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RerunTaskResponse) Reset() {
+	*x = RerunTaskResponse{}
+	mi := &file_switchyard_v1_task_proto_msgTypes[31]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RerunTaskResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RerunTaskResponse) ProtoMessage() {}
+
+func (x *RerunTaskResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_task_proto_msgTypes[31]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RerunTaskResponse.ProtoReflect.Descriptor instead.
+func (*RerunTaskResponse) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{31}
+}
+
+func (x *RerunTaskResponse) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
 }
 
 // Attempt is one attempt of a worker at a task.
@@ -1898,14 +2868,18 @@ type Attempt struct {
 	WorkerIdentity string                 `protobuf:"bytes,4,opt,name=worker_identity,json=workerIdentity,proto3" json:"worker_identity,omitempty"`
 	Outcome        Attempt_Outcome        `protobuf:"varint,5,opt,name=outcome,proto3,enum=switchyard.v1.Attempt_Outcome" json:"outcome,omitempty"`
 	// Except for the last failure, a text of more than 512 bytes has lost its middle.
-	Error         string `protobuf:"bytes,6,opt,name=error,proto3" json:"error,omitempty"`
+	Error string `protobuf:"bytes,6,opt,name=error,proto3" json:"error,omitempty"`
+	// As in the worker's poll.
+	WorkerVersion string `protobuf:"bytes,7,opt,name=worker_version,json=workerVersion,proto3" json:"worker_version,omitempty"`
+	// As in TaskError.
+	ErrorType     string `protobuf:"bytes,8,opt,name=error_type,json=errorType,proto3" json:"error_type,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Attempt) Reset() {
 	*x = Attempt{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[19]
+	mi := &file_switchyard_v1_task_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1917,7 +2891,7 @@ func (x *Attempt) String() string {
 func (*Attempt) ProtoMessage() {}
 
 func (x *Attempt) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[19]
+	mi := &file_switchyard_v1_task_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1930,7 +2904,7 @@ func (x *Attempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attempt.ProtoReflect.Descriptor instead.
 func (*Attempt) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{19}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Attempt) GetNumber() int32 {
@@ -1971,6 +2945,20 @@ func (x *Attempt) GetOutcome() Attempt_Outcome {
 func (x *Attempt) GetError() string {
 	if x != nil {
 		return x.Error
+	}
+	return ""
+}
+
+func (x *Attempt) GetWorkerVersion() string {
+	if x != nil {
+		return x.WorkerVersion
+	}
+	return ""
+}
+
+func (x *Attempt) GetErrorType() string {
+	if x != nil {
+		return x.ErrorType
 	}
 	return ""
 }
@@ -2020,7 +3008,7 @@ type Task struct {
 	// key or unique value: that of a cancelled task which is still stopping. Only GetTask sets it.
 	BlockedBy string `protobuf:"bytes,27,opt,name=blocked_by,json=blockedBy,proto3" json:"blocked_by,omitempty"`
 	// The last 10 attempts, the oldest first. Only GetTask sets it. Attempts that were released are not
-	// listed. The list is emptied when the task ends, is redriven or moves to another queue.
+	// listed. The list is emptied when the task is redriven, moves to another queue, or ends without being kept.
 	Attempts []*Attempt `protobuf:"bytes,28,rep,name=attempts,proto3" json:"attempts,omitempty"`
 	// The task's own settings, as it was added. Empty fields stand for those of the queue. Only GetTask
 	// sets them.
@@ -2041,13 +3029,36 @@ type Task struct {
 	ErrorGroup string `protobuf:"bytes,36,opt,name=error_group,json=errorGroup,proto3" json:"error_group,omitempty"`
 	// Its unique value was added with MODE_REPLACE, MODE_DEBOUNCE or MODE_RUN_AGAIN.
 	UniqueReplaces bool `protobuf:"varint,37,opt,name=unique_replaces,json=uniqueReplaces,proto3" json:"unique_replaces,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// For COMPLETED. Lists have only result_state.
+	Result      *Value      `protobuf:"bytes,38,opt,name=result,proto3" json:"result,omitempty"`
+	ResultState ResultState `protobuf:"varint,39,opt,name=result_state,json=resultState,proto3,enum=switchyard.v1.ResultState" json:"result_state,omitempty"`
+	// For COMPLETED, if the task or a result was kept.
+	CompletedAt *timestamppb.Timestamp `protobuf:"bytes,40,opt,name=completed_at,json=completedAt,proto3" json:"completed_at,omitempty"`
+	// When the result goes, unless a dependent still needs it, and when a completed task that is kept
+	// whole goes. Empty if it is not kept.
+	ResultKeptUntil *timestamppb.Timestamp `protobuf:"bytes,41,opt,name=result_kept_until,json=resultKeptUntil,proto3" json:"result_kept_until,omitempty"`
+	KeptUntil       *timestamppb.Timestamp `protobuf:"bytes,42,opt,name=kept_until,json=keptUntil,proto3" json:"kept_until,omitempty"`
+	// For LEASED. Lists do not have it.
+	Progress *Progress `protobuf:"bytes,43,opt,name=progress,proto3" json:"progress,omitempty"`
+	// Only GetTask sets it, and needs the right "payloads" for it.
+	Checkpoint *Value `protobuf:"bytes,44,opt,name=checkpoint,proto3" json:"checkpoint,omitempty"`
+	// last_error in parts, if its worker reported it so. Only GetTask and AwaitTasks set it.
+	ErrorParts *TaskError `protobuf:"bytes,45,opt,name=error_parts,json=errorParts,proto3" json:"error_parts,omitempty"`
+	// For LEASED: as in the worker's poll.
+	WorkerVersion string `protobuf:"bytes,46,opt,name=worker_version,json=workerVersion,proto3" json:"worker_version,omitempty"`
+	// More of the task's own settings; see lease_time.
+	Timeout       *durationpb.Duration `protobuf:"bytes,47,opt,name=timeout,proto3" json:"timeout,omitempty"`
+	KeepResult    *durationpb.Duration `protobuf:"bytes,48,opt,name=keep_result,json=keepResult,proto3" json:"keep_result,omitempty"`
+	KeepCompleted *durationpb.Duration `protobuf:"bytes,49,opt,name=keep_completed,json=keepCompleted,proto3" json:"keep_completed,omitempty"`
+	// As it was added.
+	JsonBytes     *bool `protobuf:"varint,50,opt,name=json_bytes,json=jsonBytes,proto3,oneof" json:"json_bytes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Task) Reset() {
 	*x = Task{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[20]
+	mi := &file_switchyard_v1_task_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2059,7 +3070,7 @@ func (x *Task) String() string {
 func (*Task) ProtoMessage() {}
 
 func (x *Task) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[20]
+	mi := &file_switchyard_v1_task_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2072,7 +3083,7 @@ func (x *Task) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Task.ProtoReflect.Descriptor instead.
 func (*Task) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{20}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Task) GetId() string {
@@ -2334,6 +3345,97 @@ func (x *Task) GetUniqueReplaces() bool {
 	return false
 }
 
+func (x *Task) GetResult() *Value {
+	if x != nil {
+		return x.Result
+	}
+	return nil
+}
+
+func (x *Task) GetResultState() ResultState {
+	if x != nil {
+		return x.ResultState
+	}
+	return ResultState_RESULT_STATE_UNSPECIFIED
+}
+
+func (x *Task) GetCompletedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.CompletedAt
+	}
+	return nil
+}
+
+func (x *Task) GetResultKeptUntil() *timestamppb.Timestamp {
+	if x != nil {
+		return x.ResultKeptUntil
+	}
+	return nil
+}
+
+func (x *Task) GetKeptUntil() *timestamppb.Timestamp {
+	if x != nil {
+		return x.KeptUntil
+	}
+	return nil
+}
+
+func (x *Task) GetProgress() *Progress {
+	if x != nil {
+		return x.Progress
+	}
+	return nil
+}
+
+func (x *Task) GetCheckpoint() *Value {
+	if x != nil {
+		return x.Checkpoint
+	}
+	return nil
+}
+
+func (x *Task) GetErrorParts() *TaskError {
+	if x != nil {
+		return x.ErrorParts
+	}
+	return nil
+}
+
+func (x *Task) GetWorkerVersion() string {
+	if x != nil {
+		return x.WorkerVersion
+	}
+	return ""
+}
+
+func (x *Task) GetTimeout() *durationpb.Duration {
+	if x != nil {
+		return x.Timeout
+	}
+	return nil
+}
+
+func (x *Task) GetKeepResult() *durationpb.Duration {
+	if x != nil {
+		return x.KeepResult
+	}
+	return nil
+}
+
+func (x *Task) GetKeepCompleted() *durationpb.Duration {
+	if x != nil {
+		return x.KeepCompleted
+	}
+	return nil
+}
+
+func (x *Task) GetJsonBytes() bool {
+	if x != nil && x.JsonBytes != nil {
+		return *x.JsonBytes
+	}
+	return false
+}
+
 // Death says where and why a task died.
 type Death struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2352,7 +3454,7 @@ type Death struct {
 
 func (x *Death) Reset() {
 	*x = Death{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[21]
+	mi := &file_switchyard_v1_task_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2364,7 +3466,7 @@ func (x *Death) String() string {
 func (*Death) ProtoMessage() {}
 
 func (x *Death) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[21]
+	mi := &file_switchyard_v1_task_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2377,7 +3479,7 @@ func (x *Death) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Death.ProtoReflect.Descriptor instead.
 func (*Death) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{21}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Death) GetQueue() string {
@@ -2428,7 +3530,7 @@ type GetTaskRequest struct {
 
 func (x *GetTaskRequest) Reset() {
 	*x = GetTaskRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[22]
+	mi := &file_switchyard_v1_task_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2440,7 +3542,7 @@ func (x *GetTaskRequest) String() string {
 func (*GetTaskRequest) ProtoMessage() {}
 
 func (x *GetTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[22]
+	mi := &file_switchyard_v1_task_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2453,7 +3555,7 @@ func (x *GetTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetTaskRequest.ProtoReflect.Descriptor instead.
 func (*GetTaskRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{22}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *GetTaskRequest) GetNamespace() string {
@@ -2493,7 +3595,7 @@ type GetTaskResponse struct {
 
 func (x *GetTaskResponse) Reset() {
 	*x = GetTaskResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[23]
+	mi := &file_switchyard_v1_task_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2505,7 +3607,7 @@ func (x *GetTaskResponse) String() string {
 func (*GetTaskResponse) ProtoMessage() {}
 
 func (x *GetTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[23]
+	mi := &file_switchyard_v1_task_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2518,7 +3620,7 @@ func (x *GetTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetTaskResponse.ProtoReflect.Descriptor instead.
 func (*GetTaskResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{23}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *GetTaskResponse) GetTask() *Task {
@@ -2528,8 +3630,8 @@ func (x *GetTaskResponse) GetTask() *Task {
 	return nil
 }
 
-// TaskFilter selects tasks. A task must meet all conditions that are set. Of a task that has ended,
-// only the ID, the state and the time of the add are remembered, so it meets no other condition.
+// TaskFilter selects tasks. A task must meet all conditions that are set. Of a task that has ended and is not
+// kept, only the ID, the state and the time of the add are remembered, so it meets no other condition.
 type TaskFilter struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Any of these states. Empty: READY, DELAYED, RETRYING, HELD, LEASED and DEAD.
@@ -2561,14 +3663,17 @@ type TaskFilter struct {
 	// worker may be alive.
 	SilentFor *durationpb.Duration `protobuf:"bytes,13,opt,name=silent_for,json=silentFor,proto3" json:"silent_for,omitempty"`
 	// The task is leased, and its worker is silent; see QueueExplanation.silent.
-	Silent        bool `protobuf:"varint,14,opt,name=silent,proto3" json:"silent,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Silent bool `protobuf:"varint,14,opt,name=silent,proto3" json:"silent,omitempty"`
+	// The payload contains this text, in upper or lower case; at most 1024 bytes. Needs the right
+	// "payloads" and the feature "keep_completed".
+	PayloadContains string `protobuf:"bytes,15,opt,name=payload_contains,json=payloadContains,proto3" json:"payload_contains,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *TaskFilter) Reset() {
 	*x = TaskFilter{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[24]
+	mi := &file_switchyard_v1_task_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2580,7 +3685,7 @@ func (x *TaskFilter) String() string {
 func (*TaskFilter) ProtoMessage() {}
 
 func (x *TaskFilter) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[24]
+	mi := &file_switchyard_v1_task_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2593,7 +3698,7 @@ func (x *TaskFilter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskFilter.ProtoReflect.Descriptor instead.
 func (*TaskFilter) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{24}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *TaskFilter) GetStates() []TaskState {
@@ -2694,6 +3799,13 @@ func (x *TaskFilter) GetSilent() bool {
 	return false
 }
 
+func (x *TaskFilter) GetPayloadContains() string {
+	if x != nil {
+		return x.PayloadContains
+	}
+	return ""
+}
+
 type ListTasksRequest struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Namespace string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
@@ -2718,7 +3830,7 @@ type ListTasksRequest struct {
 
 func (x *ListTasksRequest) Reset() {
 	*x = ListTasksRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[25]
+	mi := &file_switchyard_v1_task_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2730,7 +3842,7 @@ func (x *ListTasksRequest) String() string {
 func (*ListTasksRequest) ProtoMessage() {}
 
 func (x *ListTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[25]
+	mi := &file_switchyard_v1_task_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2743,7 +3855,7 @@ func (x *ListTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTasksRequest.ProtoReflect.Descriptor instead.
 func (*ListTasksRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{25}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ListTasksRequest) GetNamespace() string {
@@ -2820,7 +3932,7 @@ type ListTasksResponse struct {
 
 func (x *ListTasksResponse) Reset() {
 	*x = ListTasksResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[26]
+	mi := &file_switchyard_v1_task_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2832,7 +3944,7 @@ func (x *ListTasksResponse) String() string {
 func (*ListTasksResponse) ProtoMessage() {}
 
 func (x *ListTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[26]
+	mi := &file_switchyard_v1_task_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2845,7 +3957,7 @@ func (x *ListTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTasksResponse.ProtoReflect.Descriptor instead.
 func (*ListTasksResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{26}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *ListTasksResponse) GetTasks() []*Task {
@@ -2898,7 +4010,7 @@ type ExplainTaskRequest struct {
 
 func (x *ExplainTaskRequest) Reset() {
 	*x = ExplainTaskRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[27]
+	mi := &file_switchyard_v1_task_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2910,7 +4022,7 @@ func (x *ExplainTaskRequest) String() string {
 func (*ExplainTaskRequest) ProtoMessage() {}
 
 func (x *ExplainTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[27]
+	mi := &file_switchyard_v1_task_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2923,7 +4035,7 @@ func (x *ExplainTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainTaskRequest.ProtoReflect.Descriptor instead.
 func (*ExplainTaskRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{27}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ExplainTaskRequest) GetNamespace() string {
@@ -2982,7 +4094,7 @@ type ExplainTaskResponse struct {
 
 func (x *ExplainTaskResponse) Reset() {
 	*x = ExplainTaskResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[28]
+	mi := &file_switchyard_v1_task_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2994,7 +4106,7 @@ func (x *ExplainTaskResponse) String() string {
 func (*ExplainTaskResponse) ProtoMessage() {}
 
 func (x *ExplainTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[28]
+	mi := &file_switchyard_v1_task_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3007,7 +4119,7 @@ func (x *ExplainTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainTaskResponse.ProtoReflect.Descriptor instead.
 func (*ExplainTaskResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{28}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *ExplainTaskResponse) GetState() TaskState {
@@ -3075,7 +4187,7 @@ type RescheduleTaskRequest struct {
 
 func (x *RescheduleTaskRequest) Reset() {
 	*x = RescheduleTaskRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[29]
+	mi := &file_switchyard_v1_task_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3087,7 +4199,7 @@ func (x *RescheduleTaskRequest) String() string {
 func (*RescheduleTaskRequest) ProtoMessage() {}
 
 func (x *RescheduleTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[29]
+	mi := &file_switchyard_v1_task_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3100,7 +4212,7 @@ func (x *RescheduleTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RescheduleTaskRequest.ProtoReflect.Descriptor instead.
 func (*RescheduleTaskRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{29}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *RescheduleTaskRequest) GetNamespace() string {
@@ -3155,7 +4267,7 @@ type RescheduleTaskResponse struct {
 
 func (x *RescheduleTaskResponse) Reset() {
 	*x = RescheduleTaskResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[30]
+	mi := &file_switchyard_v1_task_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3167,7 +4279,7 @@ func (x *RescheduleTaskResponse) String() string {
 func (*RescheduleTaskResponse) ProtoMessage() {}
 
 func (x *RescheduleTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[30]
+	mi := &file_switchyard_v1_task_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3180,7 +4292,7 @@ func (x *RescheduleTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RescheduleTaskResponse.ProtoReflect.Descriptor instead.
 func (*RescheduleTaskResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{30}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *RescheduleTaskResponse) GetState() TaskState {
@@ -3203,7 +4315,7 @@ type CancelTaskRequest struct {
 
 func (x *CancelTaskRequest) Reset() {
 	*x = CancelTaskRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[31]
+	mi := &file_switchyard_v1_task_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3215,7 +4327,7 @@ func (x *CancelTaskRequest) String() string {
 func (*CancelTaskRequest) ProtoMessage() {}
 
 func (x *CancelTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[31]
+	mi := &file_switchyard_v1_task_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3228,7 +4340,7 @@ func (x *CancelTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelTaskRequest.ProtoReflect.Descriptor instead.
 func (*CancelTaskRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{31}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *CancelTaskRequest) GetNamespace() string {
@@ -3269,7 +4381,7 @@ type CancelTaskResponse struct {
 
 func (x *CancelTaskResponse) Reset() {
 	*x = CancelTaskResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[32]
+	mi := &file_switchyard_v1_task_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3281,7 +4393,7 @@ func (x *CancelTaskResponse) String() string {
 func (*CancelTaskResponse) ProtoMessage() {}
 
 func (x *CancelTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[32]
+	mi := &file_switchyard_v1_task_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3294,7 +4406,7 @@ func (x *CancelTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelTaskResponse.ProtoReflect.Descriptor instead.
 func (*CancelTaskResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{32}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *CancelTaskResponse) GetState() TaskState {
@@ -3319,7 +4431,7 @@ type CloseBatchRequest struct {
 
 func (x *CloseBatchRequest) Reset() {
 	*x = CloseBatchRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[33]
+	mi := &file_switchyard_v1_task_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3331,7 +4443,7 @@ func (x *CloseBatchRequest) String() string {
 func (*CloseBatchRequest) ProtoMessage() {}
 
 func (x *CloseBatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[33]
+	mi := &file_switchyard_v1_task_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3344,7 +4456,7 @@ func (x *CloseBatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloseBatchRequest.ProtoReflect.Descriptor instead.
 func (*CloseBatchRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{33}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *CloseBatchRequest) GetNamespace() string {
@@ -3390,7 +4502,7 @@ type CloseBatchResponse struct {
 
 func (x *CloseBatchResponse) Reset() {
 	*x = CloseBatchResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[34]
+	mi := &file_switchyard_v1_task_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3402,7 +4514,7 @@ func (x *CloseBatchResponse) String() string {
 func (*CloseBatchResponse) ProtoMessage() {}
 
 func (x *CloseBatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[34]
+	mi := &file_switchyard_v1_task_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3415,7 +4527,7 @@ func (x *CloseBatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloseBatchResponse.ProtoReflect.Descriptor instead.
 func (*CloseBatchResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{34}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{47}
 }
 
 type AddTasksResponse_Result struct {
@@ -3435,7 +4547,7 @@ type AddTasksResponse_Result struct {
 
 func (x *AddTasksResponse_Result) Reset() {
 	*x = AddTasksResponse_Result{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[36]
+	mi := &file_switchyard_v1_task_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3447,7 +4559,7 @@ func (x *AddTasksResponse_Result) String() string {
 func (*AddTasksResponse_Result) ProtoMessage() {}
 
 func (x *AddTasksResponse_Result) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[36]
+	mi := &file_switchyard_v1_task_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3460,7 +4572,7 @@ func (x *AddTasksResponse_Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddTasksResponse_Result.ProtoReflect.Descriptor instead.
 func (*AddTasksResponse_Result) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{6, 0}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{9, 0}
 }
 
 func (x *AddTasksResponse_Result) GetId() string {
@@ -3507,14 +4619,16 @@ type FailTasksRequest_Failure struct {
 	// to a year, is replaced by the nearest one within it.
 	RetryDelay *durationpb.Duration `protobuf:"bytes,3,opt,name=retry_delay,json=retryDelay,proto3" json:"retry_delay,omitempty"`
 	// The task becomes dead, even if attempts are left.
-	NotRetryable  bool `protobuf:"varint,4,opt,name=not_retryable,json=notRetryable,proto3" json:"not_retryable,omitempty"`
+	NotRetryable bool `protobuf:"varint,4,opt,name=not_retryable,json=notRetryable,proto3" json:"not_retryable,omitempty"`
+	// The error in parts. If error is empty, it becomes "Type: message", followed by the stack.
+	ErrorParts    *TaskError `protobuf:"bytes,5,opt,name=error_parts,json=errorParts,proto3" json:"error_parts,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *FailTasksRequest_Failure) Reset() {
 	*x = FailTasksRequest_Failure{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[38]
+	mi := &file_switchyard_v1_task_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3526,7 +4640,7 @@ func (x *FailTasksRequest_Failure) String() string {
 func (*FailTasksRequest_Failure) ProtoMessage() {}
 
 func (x *FailTasksRequest_Failure) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[38]
+	mi := &file_switchyard_v1_task_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3539,7 +4653,7 @@ func (x *FailTasksRequest_Failure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailTasksRequest_Failure.ProtoReflect.Descriptor instead.
 func (*FailTasksRequest_Failure) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{13, 0}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{16, 0}
 }
 
 func (x *FailTasksRequest_Failure) GetLeaseToken() []byte {
@@ -3570,6 +4684,13 @@ func (x *FailTasksRequest_Failure) GetNotRetryable() bool {
 	return false
 }
 
+func (x *FailTasksRequest_Failure) GetErrorParts() *TaskError {
+	if x != nil {
+		return x.ErrorParts
+	}
+	return nil
+}
+
 type FailTasksResponse_Result struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// TASK_STATE_RETRYING, TASK_STATE_DEAD or TASK_STATE_SUPERSEDED.
@@ -3583,7 +4704,7 @@ type FailTasksResponse_Result struct {
 
 func (x *FailTasksResponse_Result) Reset() {
 	*x = FailTasksResponse_Result{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[39]
+	mi := &file_switchyard_v1_task_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3595,7 +4716,7 @@ func (x *FailTasksResponse_Result) String() string {
 func (*FailTasksResponse_Result) ProtoMessage() {}
 
 func (x *FailTasksResponse_Result) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[39]
+	mi := &file_switchyard_v1_task_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3608,7 +4729,7 @@ func (x *FailTasksResponse_Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailTasksResponse_Result.ProtoReflect.Descriptor instead.
 func (*FailTasksResponse_Result) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{14, 0}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{17, 0}
 }
 
 func (x *FailTasksResponse_Result) GetState() TaskState {
@@ -3643,7 +4764,7 @@ type ExtendLeasesRequest_Extension struct {
 
 func (x *ExtendLeasesRequest_Extension) Reset() {
 	*x = ExtendLeasesRequest_Extension{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[40]
+	mi := &file_switchyard_v1_task_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3655,7 +4776,7 @@ func (x *ExtendLeasesRequest_Extension) String() string {
 func (*ExtendLeasesRequest_Extension) ProtoMessage() {}
 
 func (x *ExtendLeasesRequest_Extension) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[40]
+	mi := &file_switchyard_v1_task_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3668,7 +4789,7 @@ func (x *ExtendLeasesRequest_Extension) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExtendLeasesRequest_Extension.ProtoReflect.Descriptor instead.
 func (*ExtendLeasesRequest_Extension) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{15, 0}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{18, 0}
 }
 
 func (x *ExtendLeasesRequest_Extension) GetLeaseToken() []byte {
@@ -3695,7 +4816,7 @@ type ExtendLeasesResponse_Result struct {
 
 func (x *ExtendLeasesResponse_Result) Reset() {
 	*x = ExtendLeasesResponse_Result{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[41]
+	mi := &file_switchyard_v1_task_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3707,7 +4828,7 @@ func (x *ExtendLeasesResponse_Result) String() string {
 func (*ExtendLeasesResponse_Result) ProtoMessage() {}
 
 func (x *ExtendLeasesResponse_Result) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[41]
+	mi := &file_switchyard_v1_task_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3720,7 +4841,7 @@ func (x *ExtendLeasesResponse_Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExtendLeasesResponse_Result.ProtoReflect.Descriptor instead.
 func (*ExtendLeasesResponse_Result) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{16, 0}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{19, 0}
 }
 
 func (x *ExtendLeasesResponse_Result) GetLeaseDeadline() *timestamppb.Timestamp {
@@ -3735,6 +4856,196 @@ func (x *ExtendLeasesResponse_Result) GetError() *ItemError {
 		return x.Error
 	}
 	return nil
+}
+
+type ReportProgressRequest_Report struct {
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	LeaseToken []byte                 `protobuf:"bytes,1,opt,name=lease_token,json=leaseToken,proto3" json:"lease_token,omitempty"`
+	// Replaces the last one. It costs no write.
+	Progress *Progress `protobuf:"bytes,2,opt,name=progress,proto3" json:"progress,omitempty"`
+	// Replaces the last one, and is durable when the call returns; at most 64 KiB by default. Later
+	// attempts receive it, also after a redrive within the queue.
+	Checkpoint    *Value `protobuf:"bytes,3,opt,name=checkpoint,proto3" json:"checkpoint,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReportProgressRequest_Report) Reset() {
+	*x = ReportProgressRequest_Report{}
+	mi := &file_switchyard_v1_task_proto_msgTypes[55]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReportProgressRequest_Report) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReportProgressRequest_Report) ProtoMessage() {}
+
+func (x *ReportProgressRequest_Report) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_task_proto_msgTypes[55]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReportProgressRequest_Report.ProtoReflect.Descriptor instead.
+func (*ReportProgressRequest_Report) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{22, 0}
+}
+
+func (x *ReportProgressRequest_Report) GetLeaseToken() []byte {
+	if x != nil {
+		return x.LeaseToken
+	}
+	return nil
+}
+
+func (x *ReportProgressRequest_Report) GetProgress() *Progress {
+	if x != nil {
+		return x.Progress
+	}
+	return nil
+}
+
+func (x *ReportProgressRequest_Report) GetCheckpoint() *Value {
+	if x != nil {
+		return x.Checkpoint
+	}
+	return nil
+}
+
+type AwaitTasksRequest_Item struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	// The task's key, if it has one. Optional; it saves a search in all partitions.
+	Key string `protobuf:"bytes,2,opt,name=key,proto3" json:"key,omitempty"`
+	// For with_progress: the updated_at of the last progress that the caller has seen.
+	ProgressAfter *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=progress_after,json=progressAfter,proto3" json:"progress_after,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AwaitTasksRequest_Item) Reset() {
+	*x = AwaitTasksRequest_Item{}
+	mi := &file_switchyard_v1_task_proto_msgTypes[56]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AwaitTasksRequest_Item) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AwaitTasksRequest_Item) ProtoMessage() {}
+
+func (x *AwaitTasksRequest_Item) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_task_proto_msgTypes[56]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AwaitTasksRequest_Item.ProtoReflect.Descriptor instead.
+func (*AwaitTasksRequest_Item) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{26, 0}
+}
+
+func (x *AwaitTasksRequest_Item) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *AwaitTasksRequest_Item) GetKey() string {
+	if x != nil {
+		return x.Key
+	}
+	return ""
+}
+
+func (x *AwaitTasksRequest_Item) GetProgressAfter() *timestamppb.Timestamp {
+	if x != nil {
+		return x.ProgressAfter
+	}
+	return nil
+}
+
+type AwaitTasksResponse_Result struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Without its payload, headers and checkpoint. For an add that was merged or superseded, it is the
+	// task that stands for it.
+	Task *Task `protobuf:"bytes,1,opt,name=task,proto3" json:"task,omitempty"`
+	// Such as TASK_NOT_FOUND. There is no point in waiting for this task again.
+	Error *ItemError `protobuf:"bytes,2,opt,name=error,proto3" json:"error,omitempty"`
+	// The task has ended or is dead. Results that would make the response exceed 2 MiB are left for the
+	// next call: such a task is COMPLETED, but not done.
+	Done          bool `protobuf:"varint,3,opt,name=done,proto3" json:"done,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AwaitTasksResponse_Result) Reset() {
+	*x = AwaitTasksResponse_Result{}
+	mi := &file_switchyard_v1_task_proto_msgTypes[57]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AwaitTasksResponse_Result) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AwaitTasksResponse_Result) ProtoMessage() {}
+
+func (x *AwaitTasksResponse_Result) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_task_proto_msgTypes[57]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AwaitTasksResponse_Result.ProtoReflect.Descriptor instead.
+func (*AwaitTasksResponse_Result) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{27, 0}
+}
+
+func (x *AwaitTasksResponse_Result) GetTask() *Task {
+	if x != nil {
+		return x.Task
+	}
+	return nil
+}
+
+func (x *AwaitTasksResponse_Result) GetError() *ItemError {
+	if x != nil {
+		return x.Error
+	}
+	return nil
+}
+
+func (x *AwaitTasksResponse_Result) GetDone() bool {
+	if x != nil {
+		return x.Done
+	}
+	return false
 }
 
 var File_switchyard_v1_task_proto protoreflect.FileDescriptor
@@ -3752,7 +5063,22 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\x06jitter\x18\x04 \x01(\x01H\x00R\x06jitter\x88\x01\x01\x12\x1d\n" +
 	"\n" +
 	"no_backoff\x18\x05 \x01(\bR\tnoBackoffB\t\n" +
-	"\a_jitter\"\xb3\a\n" +
+	"\a_jitter\"~\n" +
+	"\x05Value\x12\x18\n" +
+	"\apayload\x18\x01 \x01(\fR\apayload\x12H\n" +
+	"\x0epayload_format\x18\x02 \x01(\x0e2\x1c.switchyard.v1.PayloadFormatH\x00R\rpayloadFormat\x88\x01\x01B\x11\n" +
+	"\x0f_payload_format\"\x87\x01\n" +
+	"\bProgress\x12\x1f\n" +
+	"\bfraction\x18\x01 \x01(\x01H\x00R\bfraction\x88\x01\x01\x12\x12\n" +
+	"\x04text\x18\x02 \x01(\tR\x04text\x129\n" +
+	"\n" +
+	"updated_at\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\tupdatedAtB\v\n" +
+	"\t_fraction\"\x7f\n" +
+	"\tTaskError\x12\x12\n" +
+	"\x04type\x18\x01 \x01(\tR\x04type\x12\x18\n" +
+	"\amessage\x18\x02 \x01(\tR\amessage\x12\x14\n" +
+	"\x05stack\x18\x03 \x01(\tR\x05stack\x12.\n" +
+	"\adetails\x18\x04 \x01(\v2\x14.switchyard.v1.ValueR\adetails\"\x85\t\n" +
 	"\bTaskSpec\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x18\n" +
@@ -3777,7 +5103,13 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\n" +
 	"batch_size\x18\x12 \x01(\x03R\tbatchSize\x12,\n" +
 	"\x05batch\x18\x13 \x01(\v2\x16.switchyard.v1.TaskRefR\x05batch\x12<\n" +
-	"\x1aignore_failed_dependencies\x18\x14 \x01(\bR\x18ignoreFailedDependencies\x1a:\n" +
+	"\x1aignore_failed_dependencies\x18\x14 \x01(\bR\x18ignoreFailedDependencies\x123\n" +
+	"\atimeout\x18\x15 \x01(\v2\x19.google.protobuf.DurationR\atimeout\x12:\n" +
+	"\vkeep_result\x18\x16 \x01(\v2\x19.google.protobuf.DurationR\n" +
+	"keepResult\x12@\n" +
+	"\x0ekeep_completed\x18\x17 \x01(\v2\x19.google.protobuf.DurationR\rkeepCompleted\x12\x1d\n" +
+	"\n" +
+	"json_bytes\x18\x18 \x01(\bR\tjsonBytes\x1a:\n" +
 	"\fHeadersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x11\n" +
@@ -3817,7 +5149,7 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\ralready_added\x18\x02 \x01(\bR\falreadyAdded\x12.\n" +
 	"\x05error\x18\x03 \x01(\v2\x18.switchyard.v1.ItemErrorR\x05error\x12\x16\n" +
 	"\x06merged\x18\x04 \x01(\bR\x06merged\x12\x1a\n" +
-	"\bsequence\x18\x05 \x01(\x04R\bsequence\"\xa5\x03\n" +
+	"\bsequence\x18\x05 \x01(\x04R\bsequence\"\xeb\x03\n" +
 	"\x10PollTasksRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x1a\n" +
@@ -3831,7 +5163,10 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\x11max_tasks_per_key\x18\t \x01(\x05R\x0emaxTasksPerKey\x12\x14\n" +
 	"\x05kinds\x18\n" +
 	" \x03(\tR\x05kinds\x12+\n" +
-	"\x11heartbeat_seconds\x18\v \x01(\x05R\x10heartbeatSeconds\"\x89\x05\n" +
+	"\x11heartbeat_seconds\x18\v \x01(\x05R\x10heartbeatSeconds\x12\x1d\n" +
+	"\n" +
+	"only_kinds\x18\f \x01(\bR\tonlyKinds\x12%\n" +
+	"\x0eworker_version\x18\r \x01(\tR\rworkerVersion\"\xd5\x06\n" +
 	"\n" +
 	"LeasedTask\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
@@ -3851,36 +5186,47 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\ffairness_key\x18\f \x01(\tR\vfairnessKey\x12H\n" +
 	"\x0epayload_format\x18\r \x01(\x0e2\x1c.switchyard.v1.PayloadFormatH\x00R\rpayloadFormat\x88\x01\x01\x12\x10\n" +
 	"\x03key\x18\x0e \x01(\tR\x03key\x12\x1a\n" +
-	"\bsequence\x18\x0f \x01(\x04R\bsequence\x1a:\n" +
+	"\bsequence\x18\x0f \x01(\x04R\bsequence\x123\n" +
+	"\atimeout\x18\x10 \x01(\v2\x19.google.protobuf.DurationR\atimeout\x124\n" +
+	"\n" +
+	"checkpoint\x18\x11 \x01(\v2\x14.switchyard.v1.ValueR\n" +
+	"checkpoint\x12,\n" +
+	"\x05after\x18\x12 \x03(\v2\x16.switchyard.v1.TaskRefR\x05after\x12\"\n" +
+	"\n" +
+	"json_bytes\x18\x13 \x01(\bH\x01R\tjsonBytes\x88\x01\x01\x1a:\n" +
 	"\fHeadersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x11\n" +
-	"\x0f_payload_format\"\x81\x01\n" +
+	"\x0f_payload_formatB\r\n" +
+	"\v_json_bytes\"\x81\x01\n" +
 	"\x11PollTasksResponse\x12/\n" +
 	"\x05tasks\x18\x01 \x03(\v2\x19.switchyard.v1.LeasedTaskR\x05tasks\x12;\n" +
 	"\vserver_time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
 	"serverTime\"<\n" +
 	"\n" +
 	"ItemResult\x12.\n" +
-	"\x05error\x18\x01 \x01(\v2\x18.switchyard.v1.ItemErrorR\x05error\"\x94\x01\n" +
+	"\x05error\x18\x01 \x01(\v2\x18.switchyard.v1.ItemErrorR\x05error\"\xc4\x01\n" +
 	"\x14CompleteTasksRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12!\n" +
 	"\flease_tokens\x18\x03 \x03(\fR\vleaseTokens\x12%\n" +
-	"\x0eaccept_expired\x18\x04 \x01(\bR\racceptExpired\"L\n" +
+	"\x0eaccept_expired\x18\x04 \x01(\bR\racceptExpired\x12.\n" +
+	"\aresults\x18\x05 \x03(\v2\x14.switchyard.v1.ValueR\aresults\"L\n" +
 	"\x15CompleteTasksResponse\x123\n" +
-	"\aresults\x18\x01 \x03(\v2\x19.switchyard.v1.ItemResultR\aresults\"\xaf\x02\n" +
+	"\aresults\x18\x01 \x03(\v2\x19.switchyard.v1.ItemResultR\aresults\"\xea\x02\n" +
 	"\x10FailTasksRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12C\n" +
-	"\bfailures\x18\x03 \x03(\v2'.switchyard.v1.FailTasksRequest.FailureR\bfailures\x1a\xa1\x01\n" +
+	"\bfailures\x18\x03 \x03(\v2'.switchyard.v1.FailTasksRequest.FailureR\bfailures\x1a\xdc\x01\n" +
 	"\aFailure\x12\x1f\n" +
 	"\vlease_token\x18\x01 \x01(\fR\n" +
 	"leaseToken\x12\x14\n" +
 	"\x05error\x18\x02 \x01(\tR\x05error\x12:\n" +
 	"\vretry_delay\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\n" +
 	"retryDelay\x12#\n" +
-	"\rnot_retryable\x18\x04 \x01(\bR\fnotRetryable\"\xf8\x01\n" +
+	"\rnot_retryable\x18\x04 \x01(\bR\fnotRetryable\x129\n" +
+	"\verror_parts\x18\x05 \x01(\v2\x18.switchyard.v1.TaskErrorR\n" +
+	"errorParts\"\xf8\x01\n" +
 	"\x11FailTasksResponse\x12A\n" +
 	"\aresults\x18\x01 \x03(\v2'.switchyard.v1.FailTasksResponse.ResultR\aresults\x1a\x9f\x01\n" +
 	"\x06Result\x12.\n" +
@@ -3909,7 +5255,62 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\flease_tokens\x18\x03 \x03(\fR\vleaseTokens\x12/\n" +
 	"\x05delay\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\x05delay\"K\n" +
 	"\x14ReleaseTasksResponse\x123\n" +
-	"\aresults\x18\x01 \x03(\v2\x19.switchyard.v1.ItemResultR\aresults\"\xf4\x02\n" +
+	"\aresults\x18\x01 \x03(\v2\x19.switchyard.v1.ItemResultR\aresults\"\xa9\x02\n" +
+	"\x15ReportProgressRequest\x12\x1c\n" +
+	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
+	"\x05queue\x18\x02 \x01(\tR\x05queue\x12E\n" +
+	"\areports\x18\x03 \x03(\v2+.switchyard.v1.ReportProgressRequest.ReportR\areports\x1a\x94\x01\n" +
+	"\x06Report\x12\x1f\n" +
+	"\vlease_token\x18\x01 \x01(\fR\n" +
+	"leaseToken\x123\n" +
+	"\bprogress\x18\x02 \x01(\v2\x17.switchyard.v1.ProgressR\bprogress\x124\n" +
+	"\n" +
+	"checkpoint\x18\x03 \x01(\v2\x14.switchyard.v1.ValueR\n" +
+	"checkpoint\"M\n" +
+	"\x16ReportProgressResponse\x123\n" +
+	"\aresults\x18\x01 \x03(\v2\x19.switchyard.v1.ItemResultR\aresults\"\x9a\x01\n" +
+	"\x12WatchLeasesRequest\x12\x1c\n" +
+	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
+	"\x05queue\x18\x02 \x01(\tR\x05queue\x12!\n" +
+	"\flease_tokens\x18\x03 \x03(\fR\vleaseTokens\x12-\n" +
+	"\x04wait\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\x04wait\"J\n" +
+	"\x13WatchLeasesResponse\x123\n" +
+	"\aresults\x18\x01 \x03(\v2\x19.switchyard.v1.ItemResultR\aresults\"\xd7\x02\n" +
+	"\x11AwaitTasksRequest\x12\x1c\n" +
+	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
+	"\x05queue\x18\x02 \x01(\tR\x05queue\x12;\n" +
+	"\x05tasks\x18\x03 \x03(\v2%.switchyard.v1.AwaitTasksRequest.ItemR\x05tasks\x12-\n" +
+	"\x04wait\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\x04wait\x12\x10\n" +
+	"\x03all\x18\x05 \x01(\bR\x03all\x12#\n" +
+	"\rwith_progress\x18\x06 \x01(\bR\fwithProgress\x1ak\n" +
+	"\x04Item\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x10\n" +
+	"\x03key\x18\x02 \x01(\tR\x03key\x12A\n" +
+	"\x0eprogress_after\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\rprogressAfter\"\xcf\x01\n" +
+	"\x12AwaitTasksResponse\x12B\n" +
+	"\aresults\x18\x01 \x03(\v2(.switchyard.v1.AwaitTasksResponse.ResultR\aresults\x1au\n" +
+	"\x06Result\x12'\n" +
+	"\x04task\x18\x01 \x01(\v2\x13.switchyard.v1.TaskR\x04task\x12.\n" +
+	"\x05error\x18\x02 \x01(\v2\x18.switchyard.v1.ItemErrorR\x05error\x12\x12\n" +
+	"\x04done\x18\x03 \x01(\bR\x04done\"\xa4\x01\n" +
+	"\x12AddAndAwaitRequest\x12\x1c\n" +
+	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
+	"\x05queue\x18\x02 \x01(\tR\x05queue\x12+\n" +
+	"\x04task\x18\x03 \x01(\v2\x17.switchyard.v1.TaskSpecR\x04task\x12-\n" +
+	"\x04wait\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\x04wait\"\x8f\x01\n" +
+	"\x13AddAndAwaitResponse\x12'\n" +
+	"\x04task\x18\x01 \x01(\v2\x13.switchyard.v1.TaskR\x04task\x12\x12\n" +
+	"\x04done\x18\x02 \x01(\bR\x04done\x12#\n" +
+	"\ralready_added\x18\x03 \x01(\bR\falreadyAdded\x12\x16\n" +
+	"\x06merged\x18\x04 \x01(\bR\x06merged\"\x7f\n" +
+	"\x10RerunTaskRequest\x12\x1c\n" +
+	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
+	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x0e\n" +
+	"\x02id\x18\x03 \x01(\tR\x02id\x12\x10\n" +
+	"\x03key\x18\x04 \x01(\tR\x03key\x12\x15\n" +
+	"\x06new_id\x18\x05 \x01(\tR\x05newId\"#\n" +
+	"\x11RerunTaskResponse\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\"\xd1\x03\n" +
 	"\aAttempt\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x05R\x06number\x129\n" +
 	"\n" +
@@ -3917,12 +5318,16 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\bended_at\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\aendedAt\x12'\n" +
 	"\x0fworker_identity\x18\x04 \x01(\tR\x0eworkerIdentity\x128\n" +
 	"\aoutcome\x18\x05 \x01(\x0e2\x1e.switchyard.v1.Attempt.OutcomeR\aoutcome\x12\x14\n" +
-	"\x05error\x18\x06 \x01(\tR\x05error\"f\n" +
+	"\x05error\x18\x06 \x01(\tR\x05error\x12%\n" +
+	"\x0eworker_version\x18\a \x01(\tR\rworkerVersion\x12\x1d\n" +
+	"\n" +
+	"error_type\x18\b \x01(\tR\terrorType\"}\n" +
 	"\aOutcome\x12\x17\n" +
 	"\x13OUTCOME_UNSPECIFIED\x10\x00\x12\x13\n" +
 	"\x0fOUTCOME_RUNNING\x10\x01\x12\x12\n" +
 	"\x0eOUTCOME_FAILED\x10\x02\x12\x19\n" +
-	"\x15OUTCOME_LEASE_EXPIRED\x10\x03\"\xc7\f\n" +
+	"\x15OUTCOME_LEASE_EXPIRED\x10\x03\x12\x15\n" +
+	"\x11OUTCOME_COMPLETED\x10\x04\"\xa9\x12\n" +
 	"\x04Task\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x14\n" +
@@ -3967,11 +5372,31 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\x0eerror_headline\x18# \x01(\tR\rerrorHeadline\x12\x1f\n" +
 	"\verror_group\x18$ \x01(\tR\n" +
 	"errorGroup\x12'\n" +
-	"\x0funique_replaces\x18% \x01(\bR\x0euniqueReplaces\x1a:\n" +
+	"\x0funique_replaces\x18% \x01(\bR\x0euniqueReplaces\x12,\n" +
+	"\x06result\x18& \x01(\v2\x14.switchyard.v1.ValueR\x06result\x12=\n" +
+	"\fresult_state\x18' \x01(\x0e2\x1a.switchyard.v1.ResultStateR\vresultState\x12=\n" +
+	"\fcompleted_at\x18( \x01(\v2\x1a.google.protobuf.TimestampR\vcompletedAt\x12F\n" +
+	"\x11result_kept_until\x18) \x01(\v2\x1a.google.protobuf.TimestampR\x0fresultKeptUntil\x129\n" +
+	"\n" +
+	"kept_until\x18* \x01(\v2\x1a.google.protobuf.TimestampR\tkeptUntil\x123\n" +
+	"\bprogress\x18+ \x01(\v2\x17.switchyard.v1.ProgressR\bprogress\x124\n" +
+	"\n" +
+	"checkpoint\x18, \x01(\v2\x14.switchyard.v1.ValueR\n" +
+	"checkpoint\x129\n" +
+	"\verror_parts\x18- \x01(\v2\x18.switchyard.v1.TaskErrorR\n" +
+	"errorParts\x12%\n" +
+	"\x0eworker_version\x18. \x01(\tR\rworkerVersion\x123\n" +
+	"\atimeout\x18/ \x01(\v2\x19.google.protobuf.DurationR\atimeout\x12:\n" +
+	"\vkeep_result\x180 \x01(\v2\x19.google.protobuf.DurationR\n" +
+	"keepResult\x12@\n" +
+	"\x0ekeep_completed\x181 \x01(\v2\x19.google.protobuf.DurationR\rkeepCompleted\x12\"\n" +
+	"\n" +
+	"json_bytes\x182 \x01(\bH\x01R\tjsonBytes\x88\x01\x01\x1a:\n" +
 	"\fHeadersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x11\n" +
-	"\x0f_payload_format\"\xb8\x01\n" +
+	"\x0f_payload_formatB\r\n" +
+	"\v_json_bytes\"\xb8\x01\n" +
 	"\x05Death\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x12\x1a\n" +
 	"\battempts\x18\x02 \x01(\x05R\battempts\x12\x14\n" +
@@ -3986,7 +5411,7 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\x02id\x18\x03 \x01(\tR\x02id\x12\x10\n" +
 	"\x03key\x18\x04 \x01(\tR\x03key\":\n" +
 	"\x0fGetTaskResponse\x12'\n" +
-	"\x04task\x18\x01 \x01(\v2\x13.switchyard.v1.TaskR\x04task\"\x93\x05\n" +
+	"\x04task\x18\x01 \x01(\v2\x13.switchyard.v1.TaskR\x04task\"\xbe\x05\n" +
 	"\n" +
 	"TaskFilter\x120\n" +
 	"\x06states\x18\x01 \x03(\x0e2\x18.switchyard.v1.TaskStateR\x06states\x12\x14\n" +
@@ -4006,7 +5431,8 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\aworkers\x18\f \x03(\tR\aworkers\x128\n" +
 	"\n" +
 	"silent_for\x18\r \x01(\v2\x19.google.protobuf.DurationR\tsilentFor\x12\x16\n" +
-	"\x06silent\x18\x0e \x01(\bR\x06silent\x1a:\n" +
+	"\x06silent\x18\x0e \x01(\bR\x06silent\x12)\n" +
+	"\x10payload_contains\x18\x0f \x01(\tR\x0fpayloadContains\x1a:\n" +
 	"\fHeadersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x0f\n" +
@@ -4069,7 +5495,12 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\rPayloadFormat\x12\x1e\n" +
 	"\x1aPAYLOAD_FORMAT_UNSPECIFIED\x10\x00\x12\x17\n" +
 	"\x13PAYLOAD_FORMAT_TEXT\x10\x01\x12\x17\n" +
-	"\x13PAYLOAD_FORMAT_JSON\x10\x02*\xac\x02\n" +
+	"\x13PAYLOAD_FORMAT_JSON\x10\x02*w\n" +
+	"\vResultState\x12\x1c\n" +
+	"\x18RESULT_STATE_UNSPECIFIED\x10\x00\x12\x15\n" +
+	"\x11RESULT_STATE_KEPT\x10\x01\x12\x18\n" +
+	"\x14RESULT_STATE_EXPIRED\x10\x02\x12\x19\n" +
+	"\x15RESULT_STATE_WITHHELD\x10\x03*\xac\x02\n" +
 	"\tTaskState\x12\x1a\n" +
 	"\x16TASK_STATE_UNSPECIFIED\x10\x00\x12\x16\n" +
 	"\x12TASK_STATE_DELAYED\x10\x01\x12\x14\n" +
@@ -4095,14 +5526,20 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"DeathCause\x12\x1b\n" +
 	"\x17DEATH_CAUSE_UNSPECIFIED\x10\x00\x12\x16\n" +
 	"\x12DEATH_CAUSE_FAILED\x10\x01\x12!\n" +
-	"\x1dDEATH_CAUSE_DEPENDENCY_FAILED\x10\x022\xfd\a\n" +
+	"\x1dDEATH_CAUSE_DEPENDENCY_FAILED\x10\x022\xab\v\n" +
 	"\vTaskService\x12K\n" +
 	"\bAddTasks\x12\x1e.switchyard.v1.AddTasksRequest\x1a\x1f.switchyard.v1.AddTasksResponse\x12N\n" +
 	"\tPollTasks\x12\x1f.switchyard.v1.PollTasksRequest\x1a .switchyard.v1.PollTasksResponse\x12Z\n" +
 	"\rCompleteTasks\x12#.switchyard.v1.CompleteTasksRequest\x1a$.switchyard.v1.CompleteTasksResponse\x12N\n" +
 	"\tFailTasks\x12\x1f.switchyard.v1.FailTasksRequest\x1a .switchyard.v1.FailTasksResponse\x12W\n" +
 	"\fExtendLeases\x12\".switchyard.v1.ExtendLeasesRequest\x1a#.switchyard.v1.ExtendLeasesResponse\x12W\n" +
-	"\fReleaseTasks\x12\".switchyard.v1.ReleaseTasksRequest\x1a#.switchyard.v1.ReleaseTasksResponse\x12H\n" +
+	"\fReleaseTasks\x12\".switchyard.v1.ReleaseTasksRequest\x1a#.switchyard.v1.ReleaseTasksResponse\x12]\n" +
+	"\x0eReportProgress\x12$.switchyard.v1.ReportProgressRequest\x1a%.switchyard.v1.ReportProgressResponse\x12T\n" +
+	"\vWatchLeases\x12!.switchyard.v1.WatchLeasesRequest\x1a\".switchyard.v1.WatchLeasesResponse\x12Q\n" +
+	"\n" +
+	"AwaitTasks\x12 .switchyard.v1.AwaitTasksRequest\x1a!.switchyard.v1.AwaitTasksResponse\x12T\n" +
+	"\vAddAndAwait\x12!.switchyard.v1.AddAndAwaitRequest\x1a\".switchyard.v1.AddAndAwaitResponse\x12N\n" +
+	"\tRerunTask\x12\x1f.switchyard.v1.RerunTaskRequest\x1a .switchyard.v1.RerunTaskResponse\x12H\n" +
 	"\aGetTask\x12\x1d.switchyard.v1.GetTaskRequest\x1a\x1e.switchyard.v1.GetTaskResponse\x12N\n" +
 	"\tListTasks\x12\x1f.switchyard.v1.ListTasksRequest\x1a .switchyard.v1.ListTasksResponse\x12T\n" +
 	"\vExplainTask\x12!.switchyard.v1.ExplainTaskRequest\x1a\".switchyard.v1.ExplainTaskResponse\x12]\n" +
@@ -4124,177 +5561,241 @@ func file_switchyard_v1_task_proto_rawDescGZIP() []byte {
 	return file_switchyard_v1_task_proto_rawDescData
 }
 
-var file_switchyard_v1_task_proto_enumTypes = make([]protoimpl.EnumInfo, 6)
-var file_switchyard_v1_task_proto_msgTypes = make([]protoimpl.MessageInfo, 44)
+var file_switchyard_v1_task_proto_enumTypes = make([]protoimpl.EnumInfo, 7)
+var file_switchyard_v1_task_proto_msgTypes = make([]protoimpl.MessageInfo, 60)
 var file_switchyard_v1_task_proto_goTypes = []any{
 	(PayloadFormat)(0),                    // 0: switchyard.v1.PayloadFormat
-	(TaskState)(0),                        // 1: switchyard.v1.TaskState
-	(HoldReason)(0),                       // 2: switchyard.v1.HoldReason
-	(DeathCause)(0),                       // 3: switchyard.v1.DeathCause
-	(Unique_Mode)(0),                      // 4: switchyard.v1.Unique.Mode
-	(Attempt_Outcome)(0),                  // 5: switchyard.v1.Attempt.Outcome
-	(*RetryPolicy)(nil),                   // 6: switchyard.v1.RetryPolicy
-	(*TaskSpec)(nil),                      // 7: switchyard.v1.TaskSpec
-	(*TaskRef)(nil),                       // 8: switchyard.v1.TaskRef
-	(*Unique)(nil),                        // 9: switchyard.v1.Unique
-	(*ItemError)(nil),                     // 10: switchyard.v1.ItemError
-	(*AddTasksRequest)(nil),               // 11: switchyard.v1.AddTasksRequest
-	(*AddTasksResponse)(nil),              // 12: switchyard.v1.AddTasksResponse
-	(*PollTasksRequest)(nil),              // 13: switchyard.v1.PollTasksRequest
-	(*LeasedTask)(nil),                    // 14: switchyard.v1.LeasedTask
-	(*PollTasksResponse)(nil),             // 15: switchyard.v1.PollTasksResponse
-	(*ItemResult)(nil),                    // 16: switchyard.v1.ItemResult
-	(*CompleteTasksRequest)(nil),          // 17: switchyard.v1.CompleteTasksRequest
-	(*CompleteTasksResponse)(nil),         // 18: switchyard.v1.CompleteTasksResponse
-	(*FailTasksRequest)(nil),              // 19: switchyard.v1.FailTasksRequest
-	(*FailTasksResponse)(nil),             // 20: switchyard.v1.FailTasksResponse
-	(*ExtendLeasesRequest)(nil),           // 21: switchyard.v1.ExtendLeasesRequest
-	(*ExtendLeasesResponse)(nil),          // 22: switchyard.v1.ExtendLeasesResponse
-	(*ReleaseTasksRequest)(nil),           // 23: switchyard.v1.ReleaseTasksRequest
-	(*ReleaseTasksResponse)(nil),          // 24: switchyard.v1.ReleaseTasksResponse
-	(*Attempt)(nil),                       // 25: switchyard.v1.Attempt
-	(*Task)(nil),                          // 26: switchyard.v1.Task
-	(*Death)(nil),                         // 27: switchyard.v1.Death
-	(*GetTaskRequest)(nil),                // 28: switchyard.v1.GetTaskRequest
-	(*GetTaskResponse)(nil),               // 29: switchyard.v1.GetTaskResponse
-	(*TaskFilter)(nil),                    // 30: switchyard.v1.TaskFilter
-	(*ListTasksRequest)(nil),              // 31: switchyard.v1.ListTasksRequest
-	(*ListTasksResponse)(nil),             // 32: switchyard.v1.ListTasksResponse
-	(*ExplainTaskRequest)(nil),            // 33: switchyard.v1.ExplainTaskRequest
-	(*ExplainTaskResponse)(nil),           // 34: switchyard.v1.ExplainTaskResponse
-	(*RescheduleTaskRequest)(nil),         // 35: switchyard.v1.RescheduleTaskRequest
-	(*RescheduleTaskResponse)(nil),        // 36: switchyard.v1.RescheduleTaskResponse
-	(*CancelTaskRequest)(nil),             // 37: switchyard.v1.CancelTaskRequest
-	(*CancelTaskResponse)(nil),            // 38: switchyard.v1.CancelTaskResponse
-	(*CloseBatchRequest)(nil),             // 39: switchyard.v1.CloseBatchRequest
-	(*CloseBatchResponse)(nil),            // 40: switchyard.v1.CloseBatchResponse
-	nil,                                   // 41: switchyard.v1.TaskSpec.HeadersEntry
-	(*AddTasksResponse_Result)(nil),       // 42: switchyard.v1.AddTasksResponse.Result
-	nil,                                   // 43: switchyard.v1.LeasedTask.HeadersEntry
-	(*FailTasksRequest_Failure)(nil),      // 44: switchyard.v1.FailTasksRequest.Failure
-	(*FailTasksResponse_Result)(nil),      // 45: switchyard.v1.FailTasksResponse.Result
-	(*ExtendLeasesRequest_Extension)(nil), // 46: switchyard.v1.ExtendLeasesRequest.Extension
-	(*ExtendLeasesResponse_Result)(nil),   // 47: switchyard.v1.ExtendLeasesResponse.Result
-	nil,                                   // 48: switchyard.v1.Task.HeadersEntry
-	nil,                                   // 49: switchyard.v1.TaskFilter.HeadersEntry
-	(*durationpb.Duration)(nil),           // 50: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil),         // 51: google.protobuf.Timestamp
-	(*WhatIf)(nil),                        // 52: switchyard.v1.WhatIf
-	(*WaitReason)(nil),                    // 53: switchyard.v1.WaitReason
-	(*Estimate)(nil),                      // 54: switchyard.v1.Estimate
-	(*ForecastBasis)(nil),                 // 55: switchyard.v1.ForecastBasis
+	(ResultState)(0),                      // 1: switchyard.v1.ResultState
+	(TaskState)(0),                        // 2: switchyard.v1.TaskState
+	(HoldReason)(0),                       // 3: switchyard.v1.HoldReason
+	(DeathCause)(0),                       // 4: switchyard.v1.DeathCause
+	(Unique_Mode)(0),                      // 5: switchyard.v1.Unique.Mode
+	(Attempt_Outcome)(0),                  // 6: switchyard.v1.Attempt.Outcome
+	(*RetryPolicy)(nil),                   // 7: switchyard.v1.RetryPolicy
+	(*Value)(nil),                         // 8: switchyard.v1.Value
+	(*Progress)(nil),                      // 9: switchyard.v1.Progress
+	(*TaskError)(nil),                     // 10: switchyard.v1.TaskError
+	(*TaskSpec)(nil),                      // 11: switchyard.v1.TaskSpec
+	(*TaskRef)(nil),                       // 12: switchyard.v1.TaskRef
+	(*Unique)(nil),                        // 13: switchyard.v1.Unique
+	(*ItemError)(nil),                     // 14: switchyard.v1.ItemError
+	(*AddTasksRequest)(nil),               // 15: switchyard.v1.AddTasksRequest
+	(*AddTasksResponse)(nil),              // 16: switchyard.v1.AddTasksResponse
+	(*PollTasksRequest)(nil),              // 17: switchyard.v1.PollTasksRequest
+	(*LeasedTask)(nil),                    // 18: switchyard.v1.LeasedTask
+	(*PollTasksResponse)(nil),             // 19: switchyard.v1.PollTasksResponse
+	(*ItemResult)(nil),                    // 20: switchyard.v1.ItemResult
+	(*CompleteTasksRequest)(nil),          // 21: switchyard.v1.CompleteTasksRequest
+	(*CompleteTasksResponse)(nil),         // 22: switchyard.v1.CompleteTasksResponse
+	(*FailTasksRequest)(nil),              // 23: switchyard.v1.FailTasksRequest
+	(*FailTasksResponse)(nil),             // 24: switchyard.v1.FailTasksResponse
+	(*ExtendLeasesRequest)(nil),           // 25: switchyard.v1.ExtendLeasesRequest
+	(*ExtendLeasesResponse)(nil),          // 26: switchyard.v1.ExtendLeasesResponse
+	(*ReleaseTasksRequest)(nil),           // 27: switchyard.v1.ReleaseTasksRequest
+	(*ReleaseTasksResponse)(nil),          // 28: switchyard.v1.ReleaseTasksResponse
+	(*ReportProgressRequest)(nil),         // 29: switchyard.v1.ReportProgressRequest
+	(*ReportProgressResponse)(nil),        // 30: switchyard.v1.ReportProgressResponse
+	(*WatchLeasesRequest)(nil),            // 31: switchyard.v1.WatchLeasesRequest
+	(*WatchLeasesResponse)(nil),           // 32: switchyard.v1.WatchLeasesResponse
+	(*AwaitTasksRequest)(nil),             // 33: switchyard.v1.AwaitTasksRequest
+	(*AwaitTasksResponse)(nil),            // 34: switchyard.v1.AwaitTasksResponse
+	(*AddAndAwaitRequest)(nil),            // 35: switchyard.v1.AddAndAwaitRequest
+	(*AddAndAwaitResponse)(nil),           // 36: switchyard.v1.AddAndAwaitResponse
+	(*RerunTaskRequest)(nil),              // 37: switchyard.v1.RerunTaskRequest
+	(*RerunTaskResponse)(nil),             // 38: switchyard.v1.RerunTaskResponse
+	(*Attempt)(nil),                       // 39: switchyard.v1.Attempt
+	(*Task)(nil),                          // 40: switchyard.v1.Task
+	(*Death)(nil),                         // 41: switchyard.v1.Death
+	(*GetTaskRequest)(nil),                // 42: switchyard.v1.GetTaskRequest
+	(*GetTaskResponse)(nil),               // 43: switchyard.v1.GetTaskResponse
+	(*TaskFilter)(nil),                    // 44: switchyard.v1.TaskFilter
+	(*ListTasksRequest)(nil),              // 45: switchyard.v1.ListTasksRequest
+	(*ListTasksResponse)(nil),             // 46: switchyard.v1.ListTasksResponse
+	(*ExplainTaskRequest)(nil),            // 47: switchyard.v1.ExplainTaskRequest
+	(*ExplainTaskResponse)(nil),           // 48: switchyard.v1.ExplainTaskResponse
+	(*RescheduleTaskRequest)(nil),         // 49: switchyard.v1.RescheduleTaskRequest
+	(*RescheduleTaskResponse)(nil),        // 50: switchyard.v1.RescheduleTaskResponse
+	(*CancelTaskRequest)(nil),             // 51: switchyard.v1.CancelTaskRequest
+	(*CancelTaskResponse)(nil),            // 52: switchyard.v1.CancelTaskResponse
+	(*CloseBatchRequest)(nil),             // 53: switchyard.v1.CloseBatchRequest
+	(*CloseBatchResponse)(nil),            // 54: switchyard.v1.CloseBatchResponse
+	nil,                                   // 55: switchyard.v1.TaskSpec.HeadersEntry
+	(*AddTasksResponse_Result)(nil),       // 56: switchyard.v1.AddTasksResponse.Result
+	nil,                                   // 57: switchyard.v1.LeasedTask.HeadersEntry
+	(*FailTasksRequest_Failure)(nil),      // 58: switchyard.v1.FailTasksRequest.Failure
+	(*FailTasksResponse_Result)(nil),      // 59: switchyard.v1.FailTasksResponse.Result
+	(*ExtendLeasesRequest_Extension)(nil), // 60: switchyard.v1.ExtendLeasesRequest.Extension
+	(*ExtendLeasesResponse_Result)(nil),   // 61: switchyard.v1.ExtendLeasesResponse.Result
+	(*ReportProgressRequest_Report)(nil),  // 62: switchyard.v1.ReportProgressRequest.Report
+	(*AwaitTasksRequest_Item)(nil),        // 63: switchyard.v1.AwaitTasksRequest.Item
+	(*AwaitTasksResponse_Result)(nil),     // 64: switchyard.v1.AwaitTasksResponse.Result
+	nil,                                   // 65: switchyard.v1.Task.HeadersEntry
+	nil,                                   // 66: switchyard.v1.TaskFilter.HeadersEntry
+	(*durationpb.Duration)(nil),           // 67: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil),         // 68: google.protobuf.Timestamp
+	(*WhatIf)(nil),                        // 69: switchyard.v1.WhatIf
+	(*WaitReason)(nil),                    // 70: switchyard.v1.WaitReason
+	(*Estimate)(nil),                      // 71: switchyard.v1.Estimate
+	(*ForecastBasis)(nil),                 // 72: switchyard.v1.ForecastBasis
 }
 var file_switchyard_v1_task_proto_depIdxs = []int32{
-	50, // 0: switchyard.v1.RetryPolicy.initial_backoff:type_name -> google.protobuf.Duration
-	50, // 1: switchyard.v1.RetryPolicy.max_backoff:type_name -> google.protobuf.Duration
-	41, // 2: switchyard.v1.TaskSpec.headers:type_name -> switchyard.v1.TaskSpec.HeadersEntry
-	51, // 3: switchyard.v1.TaskSpec.run_at:type_name -> google.protobuf.Timestamp
-	50, // 4: switchyard.v1.TaskSpec.time_to_live:type_name -> google.protobuf.Duration
-	6,  // 5: switchyard.v1.TaskSpec.retry:type_name -> switchyard.v1.RetryPolicy
-	50, // 6: switchyard.v1.TaskSpec.lease_time:type_name -> google.protobuf.Duration
-	0,  // 7: switchyard.v1.TaskSpec.payload_format:type_name -> switchyard.v1.PayloadFormat
-	50, // 8: switchyard.v1.TaskSpec.delay:type_name -> google.protobuf.Duration
-	9,  // 9: switchyard.v1.TaskSpec.unique:type_name -> switchyard.v1.Unique
-	8,  // 10: switchyard.v1.TaskSpec.after:type_name -> switchyard.v1.TaskRef
-	8,  // 11: switchyard.v1.TaskSpec.batch:type_name -> switchyard.v1.TaskRef
-	4,  // 12: switchyard.v1.Unique.mode:type_name -> switchyard.v1.Unique.Mode
-	50, // 13: switchyard.v1.Unique.window:type_name -> google.protobuf.Duration
-	50, // 14: switchyard.v1.Unique.debounce:type_name -> google.protobuf.Duration
-	50, // 15: switchyard.v1.Unique.max_delay:type_name -> google.protobuf.Duration
-	50, // 16: switchyard.v1.ItemError.retry_after:type_name -> google.protobuf.Duration
-	7,  // 17: switchyard.v1.AddTasksRequest.tasks:type_name -> switchyard.v1.TaskSpec
-	42, // 18: switchyard.v1.AddTasksResponse.results:type_name -> switchyard.v1.AddTasksResponse.Result
-	50, // 19: switchyard.v1.PollTasksRequest.wait:type_name -> google.protobuf.Duration
-	50, // 20: switchyard.v1.PollTasksRequest.lease_time:type_name -> google.protobuf.Duration
-	43, // 21: switchyard.v1.LeasedTask.headers:type_name -> switchyard.v1.LeasedTask.HeadersEntry
-	51, // 22: switchyard.v1.LeasedTask.added_at:type_name -> google.protobuf.Timestamp
-	51, // 23: switchyard.v1.LeasedTask.lease_deadline:type_name -> google.protobuf.Timestamp
-	0,  // 24: switchyard.v1.LeasedTask.payload_format:type_name -> switchyard.v1.PayloadFormat
-	14, // 25: switchyard.v1.PollTasksResponse.tasks:type_name -> switchyard.v1.LeasedTask
-	51, // 26: switchyard.v1.PollTasksResponse.server_time:type_name -> google.protobuf.Timestamp
-	10, // 27: switchyard.v1.ItemResult.error:type_name -> switchyard.v1.ItemError
-	16, // 28: switchyard.v1.CompleteTasksResponse.results:type_name -> switchyard.v1.ItemResult
-	44, // 29: switchyard.v1.FailTasksRequest.failures:type_name -> switchyard.v1.FailTasksRequest.Failure
-	45, // 30: switchyard.v1.FailTasksResponse.results:type_name -> switchyard.v1.FailTasksResponse.Result
-	46, // 31: switchyard.v1.ExtendLeasesRequest.extensions:type_name -> switchyard.v1.ExtendLeasesRequest.Extension
-	47, // 32: switchyard.v1.ExtendLeasesResponse.results:type_name -> switchyard.v1.ExtendLeasesResponse.Result
-	50, // 33: switchyard.v1.ReleaseTasksRequest.delay:type_name -> google.protobuf.Duration
-	16, // 34: switchyard.v1.ReleaseTasksResponse.results:type_name -> switchyard.v1.ItemResult
-	51, // 35: switchyard.v1.Attempt.started_at:type_name -> google.protobuf.Timestamp
-	51, // 36: switchyard.v1.Attempt.ended_at:type_name -> google.protobuf.Timestamp
-	5,  // 37: switchyard.v1.Attempt.outcome:type_name -> switchyard.v1.Attempt.Outcome
-	48, // 38: switchyard.v1.Task.headers:type_name -> switchyard.v1.Task.HeadersEntry
-	1,  // 39: switchyard.v1.Task.state:type_name -> switchyard.v1.TaskState
-	51, // 40: switchyard.v1.Task.added_at:type_name -> google.protobuf.Timestamp
-	51, // 41: switchyard.v1.Task.run_at:type_name -> google.protobuf.Timestamp
-	51, // 42: switchyard.v1.Task.lease_deadline:type_name -> google.protobuf.Timestamp
-	51, // 43: switchyard.v1.Task.dead_at:type_name -> google.protobuf.Timestamp
-	51, // 44: switchyard.v1.Task.expires_at:type_name -> google.protobuf.Timestamp
-	0,  // 45: switchyard.v1.Task.payload_format:type_name -> switchyard.v1.PayloadFormat
-	2,  // 46: switchyard.v1.Task.held_by:type_name -> switchyard.v1.HoldReason
-	25, // 47: switchyard.v1.Task.attempts:type_name -> switchyard.v1.Attempt
-	50, // 48: switchyard.v1.Task.lease_time:type_name -> google.protobuf.Duration
-	6,  // 49: switchyard.v1.Task.retry:type_name -> switchyard.v1.RetryPolicy
-	51, // 50: switchyard.v1.Task.leased_at:type_name -> google.protobuf.Timestamp
-	51, // 51: switchyard.v1.Task.lease_renewed_at:type_name -> google.protobuf.Timestamp
-	27, // 52: switchyard.v1.Task.death:type_name -> switchyard.v1.Death
-	3,  // 53: switchyard.v1.Death.cause:type_name -> switchyard.v1.DeathCause
-	8,  // 54: switchyard.v1.Death.dependency:type_name -> switchyard.v1.TaskRef
-	26, // 55: switchyard.v1.GetTaskResponse.task:type_name -> switchyard.v1.Task
-	1,  // 56: switchyard.v1.TaskFilter.states:type_name -> switchyard.v1.TaskState
-	49, // 57: switchyard.v1.TaskFilter.headers:type_name -> switchyard.v1.TaskFilter.HeadersEntry
-	51, // 58: switchyard.v1.TaskFilter.added_after:type_name -> google.protobuf.Timestamp
-	51, // 59: switchyard.v1.TaskFilter.added_before:type_name -> google.protobuf.Timestamp
-	50, // 60: switchyard.v1.TaskFilter.silent_for:type_name -> google.protobuf.Duration
-	30, // 61: switchyard.v1.ListTasksRequest.filter:type_name -> switchyard.v1.TaskFilter
-	26, // 62: switchyard.v1.ListTasksResponse.tasks:type_name -> switchyard.v1.Task
-	52, // 63: switchyard.v1.ExplainTaskRequest.what_if:type_name -> switchyard.v1.WhatIf
-	1,  // 64: switchyard.v1.ExplainTaskResponse.state:type_name -> switchyard.v1.TaskState
-	53, // 65: switchyard.v1.ExplainTaskResponse.reasons:type_name -> switchyard.v1.WaitReason
-	54, // 66: switchyard.v1.ExplainTaskResponse.start:type_name -> switchyard.v1.Estimate
-	54, // 67: switchyard.v1.ExplainTaskResponse.what_if_start:type_name -> switchyard.v1.Estimate
-	55, // 68: switchyard.v1.ExplainTaskResponse.basis:type_name -> switchyard.v1.ForecastBasis
-	51, // 69: switchyard.v1.RescheduleTaskRequest.run_at:type_name -> google.protobuf.Timestamp
-	50, // 70: switchyard.v1.RescheduleTaskRequest.delay:type_name -> google.protobuf.Duration
-	1,  // 71: switchyard.v1.RescheduleTaskResponse.state:type_name -> switchyard.v1.TaskState
-	1,  // 72: switchyard.v1.CancelTaskResponse.state:type_name -> switchyard.v1.TaskState
-	10, // 73: switchyard.v1.AddTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
-	50, // 74: switchyard.v1.FailTasksRequest.Failure.retry_delay:type_name -> google.protobuf.Duration
-	1,  // 75: switchyard.v1.FailTasksResponse.Result.state:type_name -> switchyard.v1.TaskState
-	51, // 76: switchyard.v1.FailTasksResponse.Result.retry_at:type_name -> google.protobuf.Timestamp
-	10, // 77: switchyard.v1.FailTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
-	50, // 78: switchyard.v1.ExtendLeasesRequest.Extension.lease_time:type_name -> google.protobuf.Duration
-	51, // 79: switchyard.v1.ExtendLeasesResponse.Result.lease_deadline:type_name -> google.protobuf.Timestamp
-	10, // 80: switchyard.v1.ExtendLeasesResponse.Result.error:type_name -> switchyard.v1.ItemError
-	11, // 81: switchyard.v1.TaskService.AddTasks:input_type -> switchyard.v1.AddTasksRequest
-	13, // 82: switchyard.v1.TaskService.PollTasks:input_type -> switchyard.v1.PollTasksRequest
-	17, // 83: switchyard.v1.TaskService.CompleteTasks:input_type -> switchyard.v1.CompleteTasksRequest
-	19, // 84: switchyard.v1.TaskService.FailTasks:input_type -> switchyard.v1.FailTasksRequest
-	21, // 85: switchyard.v1.TaskService.ExtendLeases:input_type -> switchyard.v1.ExtendLeasesRequest
-	23, // 86: switchyard.v1.TaskService.ReleaseTasks:input_type -> switchyard.v1.ReleaseTasksRequest
-	28, // 87: switchyard.v1.TaskService.GetTask:input_type -> switchyard.v1.GetTaskRequest
-	31, // 88: switchyard.v1.TaskService.ListTasks:input_type -> switchyard.v1.ListTasksRequest
-	33, // 89: switchyard.v1.TaskService.ExplainTask:input_type -> switchyard.v1.ExplainTaskRequest
-	35, // 90: switchyard.v1.TaskService.RescheduleTask:input_type -> switchyard.v1.RescheduleTaskRequest
-	37, // 91: switchyard.v1.TaskService.CancelTask:input_type -> switchyard.v1.CancelTaskRequest
-	39, // 92: switchyard.v1.TaskService.CloseBatch:input_type -> switchyard.v1.CloseBatchRequest
-	12, // 93: switchyard.v1.TaskService.AddTasks:output_type -> switchyard.v1.AddTasksResponse
-	15, // 94: switchyard.v1.TaskService.PollTasks:output_type -> switchyard.v1.PollTasksResponse
-	18, // 95: switchyard.v1.TaskService.CompleteTasks:output_type -> switchyard.v1.CompleteTasksResponse
-	20, // 96: switchyard.v1.TaskService.FailTasks:output_type -> switchyard.v1.FailTasksResponse
-	22, // 97: switchyard.v1.TaskService.ExtendLeases:output_type -> switchyard.v1.ExtendLeasesResponse
-	24, // 98: switchyard.v1.TaskService.ReleaseTasks:output_type -> switchyard.v1.ReleaseTasksResponse
-	29, // 99: switchyard.v1.TaskService.GetTask:output_type -> switchyard.v1.GetTaskResponse
-	32, // 100: switchyard.v1.TaskService.ListTasks:output_type -> switchyard.v1.ListTasksResponse
-	34, // 101: switchyard.v1.TaskService.ExplainTask:output_type -> switchyard.v1.ExplainTaskResponse
-	36, // 102: switchyard.v1.TaskService.RescheduleTask:output_type -> switchyard.v1.RescheduleTaskResponse
-	38, // 103: switchyard.v1.TaskService.CancelTask:output_type -> switchyard.v1.CancelTaskResponse
-	40, // 104: switchyard.v1.TaskService.CloseBatch:output_type -> switchyard.v1.CloseBatchResponse
-	93, // [93:105] is the sub-list for method output_type
-	81, // [81:93] is the sub-list for method input_type
-	81, // [81:81] is the sub-list for extension type_name
-	81, // [81:81] is the sub-list for extension extendee
-	0,  // [0:81] is the sub-list for field type_name
+	67,  // 0: switchyard.v1.RetryPolicy.initial_backoff:type_name -> google.protobuf.Duration
+	67,  // 1: switchyard.v1.RetryPolicy.max_backoff:type_name -> google.protobuf.Duration
+	0,   // 2: switchyard.v1.Value.payload_format:type_name -> switchyard.v1.PayloadFormat
+	68,  // 3: switchyard.v1.Progress.updated_at:type_name -> google.protobuf.Timestamp
+	8,   // 4: switchyard.v1.TaskError.details:type_name -> switchyard.v1.Value
+	55,  // 5: switchyard.v1.TaskSpec.headers:type_name -> switchyard.v1.TaskSpec.HeadersEntry
+	68,  // 6: switchyard.v1.TaskSpec.run_at:type_name -> google.protobuf.Timestamp
+	67,  // 7: switchyard.v1.TaskSpec.time_to_live:type_name -> google.protobuf.Duration
+	7,   // 8: switchyard.v1.TaskSpec.retry:type_name -> switchyard.v1.RetryPolicy
+	67,  // 9: switchyard.v1.TaskSpec.lease_time:type_name -> google.protobuf.Duration
+	0,   // 10: switchyard.v1.TaskSpec.payload_format:type_name -> switchyard.v1.PayloadFormat
+	67,  // 11: switchyard.v1.TaskSpec.delay:type_name -> google.protobuf.Duration
+	13,  // 12: switchyard.v1.TaskSpec.unique:type_name -> switchyard.v1.Unique
+	12,  // 13: switchyard.v1.TaskSpec.after:type_name -> switchyard.v1.TaskRef
+	12,  // 14: switchyard.v1.TaskSpec.batch:type_name -> switchyard.v1.TaskRef
+	67,  // 15: switchyard.v1.TaskSpec.timeout:type_name -> google.protobuf.Duration
+	67,  // 16: switchyard.v1.TaskSpec.keep_result:type_name -> google.protobuf.Duration
+	67,  // 17: switchyard.v1.TaskSpec.keep_completed:type_name -> google.protobuf.Duration
+	5,   // 18: switchyard.v1.Unique.mode:type_name -> switchyard.v1.Unique.Mode
+	67,  // 19: switchyard.v1.Unique.window:type_name -> google.protobuf.Duration
+	67,  // 20: switchyard.v1.Unique.debounce:type_name -> google.protobuf.Duration
+	67,  // 21: switchyard.v1.Unique.max_delay:type_name -> google.protobuf.Duration
+	67,  // 22: switchyard.v1.ItemError.retry_after:type_name -> google.protobuf.Duration
+	11,  // 23: switchyard.v1.AddTasksRequest.tasks:type_name -> switchyard.v1.TaskSpec
+	56,  // 24: switchyard.v1.AddTasksResponse.results:type_name -> switchyard.v1.AddTasksResponse.Result
+	67,  // 25: switchyard.v1.PollTasksRequest.wait:type_name -> google.protobuf.Duration
+	67,  // 26: switchyard.v1.PollTasksRequest.lease_time:type_name -> google.protobuf.Duration
+	57,  // 27: switchyard.v1.LeasedTask.headers:type_name -> switchyard.v1.LeasedTask.HeadersEntry
+	68,  // 28: switchyard.v1.LeasedTask.added_at:type_name -> google.protobuf.Timestamp
+	68,  // 29: switchyard.v1.LeasedTask.lease_deadline:type_name -> google.protobuf.Timestamp
+	0,   // 30: switchyard.v1.LeasedTask.payload_format:type_name -> switchyard.v1.PayloadFormat
+	67,  // 31: switchyard.v1.LeasedTask.timeout:type_name -> google.protobuf.Duration
+	8,   // 32: switchyard.v1.LeasedTask.checkpoint:type_name -> switchyard.v1.Value
+	12,  // 33: switchyard.v1.LeasedTask.after:type_name -> switchyard.v1.TaskRef
+	18,  // 34: switchyard.v1.PollTasksResponse.tasks:type_name -> switchyard.v1.LeasedTask
+	68,  // 35: switchyard.v1.PollTasksResponse.server_time:type_name -> google.protobuf.Timestamp
+	14,  // 36: switchyard.v1.ItemResult.error:type_name -> switchyard.v1.ItemError
+	8,   // 37: switchyard.v1.CompleteTasksRequest.results:type_name -> switchyard.v1.Value
+	20,  // 38: switchyard.v1.CompleteTasksResponse.results:type_name -> switchyard.v1.ItemResult
+	58,  // 39: switchyard.v1.FailTasksRequest.failures:type_name -> switchyard.v1.FailTasksRequest.Failure
+	59,  // 40: switchyard.v1.FailTasksResponse.results:type_name -> switchyard.v1.FailTasksResponse.Result
+	60,  // 41: switchyard.v1.ExtendLeasesRequest.extensions:type_name -> switchyard.v1.ExtendLeasesRequest.Extension
+	61,  // 42: switchyard.v1.ExtendLeasesResponse.results:type_name -> switchyard.v1.ExtendLeasesResponse.Result
+	67,  // 43: switchyard.v1.ReleaseTasksRequest.delay:type_name -> google.protobuf.Duration
+	20,  // 44: switchyard.v1.ReleaseTasksResponse.results:type_name -> switchyard.v1.ItemResult
+	62,  // 45: switchyard.v1.ReportProgressRequest.reports:type_name -> switchyard.v1.ReportProgressRequest.Report
+	20,  // 46: switchyard.v1.ReportProgressResponse.results:type_name -> switchyard.v1.ItemResult
+	67,  // 47: switchyard.v1.WatchLeasesRequest.wait:type_name -> google.protobuf.Duration
+	20,  // 48: switchyard.v1.WatchLeasesResponse.results:type_name -> switchyard.v1.ItemResult
+	63,  // 49: switchyard.v1.AwaitTasksRequest.tasks:type_name -> switchyard.v1.AwaitTasksRequest.Item
+	67,  // 50: switchyard.v1.AwaitTasksRequest.wait:type_name -> google.protobuf.Duration
+	64,  // 51: switchyard.v1.AwaitTasksResponse.results:type_name -> switchyard.v1.AwaitTasksResponse.Result
+	11,  // 52: switchyard.v1.AddAndAwaitRequest.task:type_name -> switchyard.v1.TaskSpec
+	67,  // 53: switchyard.v1.AddAndAwaitRequest.wait:type_name -> google.protobuf.Duration
+	40,  // 54: switchyard.v1.AddAndAwaitResponse.task:type_name -> switchyard.v1.Task
+	68,  // 55: switchyard.v1.Attempt.started_at:type_name -> google.protobuf.Timestamp
+	68,  // 56: switchyard.v1.Attempt.ended_at:type_name -> google.protobuf.Timestamp
+	6,   // 57: switchyard.v1.Attempt.outcome:type_name -> switchyard.v1.Attempt.Outcome
+	65,  // 58: switchyard.v1.Task.headers:type_name -> switchyard.v1.Task.HeadersEntry
+	2,   // 59: switchyard.v1.Task.state:type_name -> switchyard.v1.TaskState
+	68,  // 60: switchyard.v1.Task.added_at:type_name -> google.protobuf.Timestamp
+	68,  // 61: switchyard.v1.Task.run_at:type_name -> google.protobuf.Timestamp
+	68,  // 62: switchyard.v1.Task.lease_deadline:type_name -> google.protobuf.Timestamp
+	68,  // 63: switchyard.v1.Task.dead_at:type_name -> google.protobuf.Timestamp
+	68,  // 64: switchyard.v1.Task.expires_at:type_name -> google.protobuf.Timestamp
+	0,   // 65: switchyard.v1.Task.payload_format:type_name -> switchyard.v1.PayloadFormat
+	3,   // 66: switchyard.v1.Task.held_by:type_name -> switchyard.v1.HoldReason
+	39,  // 67: switchyard.v1.Task.attempts:type_name -> switchyard.v1.Attempt
+	67,  // 68: switchyard.v1.Task.lease_time:type_name -> google.protobuf.Duration
+	7,   // 69: switchyard.v1.Task.retry:type_name -> switchyard.v1.RetryPolicy
+	68,  // 70: switchyard.v1.Task.leased_at:type_name -> google.protobuf.Timestamp
+	68,  // 71: switchyard.v1.Task.lease_renewed_at:type_name -> google.protobuf.Timestamp
+	41,  // 72: switchyard.v1.Task.death:type_name -> switchyard.v1.Death
+	8,   // 73: switchyard.v1.Task.result:type_name -> switchyard.v1.Value
+	1,   // 74: switchyard.v1.Task.result_state:type_name -> switchyard.v1.ResultState
+	68,  // 75: switchyard.v1.Task.completed_at:type_name -> google.protobuf.Timestamp
+	68,  // 76: switchyard.v1.Task.result_kept_until:type_name -> google.protobuf.Timestamp
+	68,  // 77: switchyard.v1.Task.kept_until:type_name -> google.protobuf.Timestamp
+	9,   // 78: switchyard.v1.Task.progress:type_name -> switchyard.v1.Progress
+	8,   // 79: switchyard.v1.Task.checkpoint:type_name -> switchyard.v1.Value
+	10,  // 80: switchyard.v1.Task.error_parts:type_name -> switchyard.v1.TaskError
+	67,  // 81: switchyard.v1.Task.timeout:type_name -> google.protobuf.Duration
+	67,  // 82: switchyard.v1.Task.keep_result:type_name -> google.protobuf.Duration
+	67,  // 83: switchyard.v1.Task.keep_completed:type_name -> google.protobuf.Duration
+	4,   // 84: switchyard.v1.Death.cause:type_name -> switchyard.v1.DeathCause
+	12,  // 85: switchyard.v1.Death.dependency:type_name -> switchyard.v1.TaskRef
+	40,  // 86: switchyard.v1.GetTaskResponse.task:type_name -> switchyard.v1.Task
+	2,   // 87: switchyard.v1.TaskFilter.states:type_name -> switchyard.v1.TaskState
+	66,  // 88: switchyard.v1.TaskFilter.headers:type_name -> switchyard.v1.TaskFilter.HeadersEntry
+	68,  // 89: switchyard.v1.TaskFilter.added_after:type_name -> google.protobuf.Timestamp
+	68,  // 90: switchyard.v1.TaskFilter.added_before:type_name -> google.protobuf.Timestamp
+	67,  // 91: switchyard.v1.TaskFilter.silent_for:type_name -> google.protobuf.Duration
+	44,  // 92: switchyard.v1.ListTasksRequest.filter:type_name -> switchyard.v1.TaskFilter
+	40,  // 93: switchyard.v1.ListTasksResponse.tasks:type_name -> switchyard.v1.Task
+	69,  // 94: switchyard.v1.ExplainTaskRequest.what_if:type_name -> switchyard.v1.WhatIf
+	2,   // 95: switchyard.v1.ExplainTaskResponse.state:type_name -> switchyard.v1.TaskState
+	70,  // 96: switchyard.v1.ExplainTaskResponse.reasons:type_name -> switchyard.v1.WaitReason
+	71,  // 97: switchyard.v1.ExplainTaskResponse.start:type_name -> switchyard.v1.Estimate
+	71,  // 98: switchyard.v1.ExplainTaskResponse.what_if_start:type_name -> switchyard.v1.Estimate
+	72,  // 99: switchyard.v1.ExplainTaskResponse.basis:type_name -> switchyard.v1.ForecastBasis
+	68,  // 100: switchyard.v1.RescheduleTaskRequest.run_at:type_name -> google.protobuf.Timestamp
+	67,  // 101: switchyard.v1.RescheduleTaskRequest.delay:type_name -> google.protobuf.Duration
+	2,   // 102: switchyard.v1.RescheduleTaskResponse.state:type_name -> switchyard.v1.TaskState
+	2,   // 103: switchyard.v1.CancelTaskResponse.state:type_name -> switchyard.v1.TaskState
+	14,  // 104: switchyard.v1.AddTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
+	67,  // 105: switchyard.v1.FailTasksRequest.Failure.retry_delay:type_name -> google.protobuf.Duration
+	10,  // 106: switchyard.v1.FailTasksRequest.Failure.error_parts:type_name -> switchyard.v1.TaskError
+	2,   // 107: switchyard.v1.FailTasksResponse.Result.state:type_name -> switchyard.v1.TaskState
+	68,  // 108: switchyard.v1.FailTasksResponse.Result.retry_at:type_name -> google.protobuf.Timestamp
+	14,  // 109: switchyard.v1.FailTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
+	67,  // 110: switchyard.v1.ExtendLeasesRequest.Extension.lease_time:type_name -> google.protobuf.Duration
+	68,  // 111: switchyard.v1.ExtendLeasesResponse.Result.lease_deadline:type_name -> google.protobuf.Timestamp
+	14,  // 112: switchyard.v1.ExtendLeasesResponse.Result.error:type_name -> switchyard.v1.ItemError
+	9,   // 113: switchyard.v1.ReportProgressRequest.Report.progress:type_name -> switchyard.v1.Progress
+	8,   // 114: switchyard.v1.ReportProgressRequest.Report.checkpoint:type_name -> switchyard.v1.Value
+	68,  // 115: switchyard.v1.AwaitTasksRequest.Item.progress_after:type_name -> google.protobuf.Timestamp
+	40,  // 116: switchyard.v1.AwaitTasksResponse.Result.task:type_name -> switchyard.v1.Task
+	14,  // 117: switchyard.v1.AwaitTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
+	15,  // 118: switchyard.v1.TaskService.AddTasks:input_type -> switchyard.v1.AddTasksRequest
+	17,  // 119: switchyard.v1.TaskService.PollTasks:input_type -> switchyard.v1.PollTasksRequest
+	21,  // 120: switchyard.v1.TaskService.CompleteTasks:input_type -> switchyard.v1.CompleteTasksRequest
+	23,  // 121: switchyard.v1.TaskService.FailTasks:input_type -> switchyard.v1.FailTasksRequest
+	25,  // 122: switchyard.v1.TaskService.ExtendLeases:input_type -> switchyard.v1.ExtendLeasesRequest
+	27,  // 123: switchyard.v1.TaskService.ReleaseTasks:input_type -> switchyard.v1.ReleaseTasksRequest
+	29,  // 124: switchyard.v1.TaskService.ReportProgress:input_type -> switchyard.v1.ReportProgressRequest
+	31,  // 125: switchyard.v1.TaskService.WatchLeases:input_type -> switchyard.v1.WatchLeasesRequest
+	33,  // 126: switchyard.v1.TaskService.AwaitTasks:input_type -> switchyard.v1.AwaitTasksRequest
+	35,  // 127: switchyard.v1.TaskService.AddAndAwait:input_type -> switchyard.v1.AddAndAwaitRequest
+	37,  // 128: switchyard.v1.TaskService.RerunTask:input_type -> switchyard.v1.RerunTaskRequest
+	42,  // 129: switchyard.v1.TaskService.GetTask:input_type -> switchyard.v1.GetTaskRequest
+	45,  // 130: switchyard.v1.TaskService.ListTasks:input_type -> switchyard.v1.ListTasksRequest
+	47,  // 131: switchyard.v1.TaskService.ExplainTask:input_type -> switchyard.v1.ExplainTaskRequest
+	49,  // 132: switchyard.v1.TaskService.RescheduleTask:input_type -> switchyard.v1.RescheduleTaskRequest
+	51,  // 133: switchyard.v1.TaskService.CancelTask:input_type -> switchyard.v1.CancelTaskRequest
+	53,  // 134: switchyard.v1.TaskService.CloseBatch:input_type -> switchyard.v1.CloseBatchRequest
+	16,  // 135: switchyard.v1.TaskService.AddTasks:output_type -> switchyard.v1.AddTasksResponse
+	19,  // 136: switchyard.v1.TaskService.PollTasks:output_type -> switchyard.v1.PollTasksResponse
+	22,  // 137: switchyard.v1.TaskService.CompleteTasks:output_type -> switchyard.v1.CompleteTasksResponse
+	24,  // 138: switchyard.v1.TaskService.FailTasks:output_type -> switchyard.v1.FailTasksResponse
+	26,  // 139: switchyard.v1.TaskService.ExtendLeases:output_type -> switchyard.v1.ExtendLeasesResponse
+	28,  // 140: switchyard.v1.TaskService.ReleaseTasks:output_type -> switchyard.v1.ReleaseTasksResponse
+	30,  // 141: switchyard.v1.TaskService.ReportProgress:output_type -> switchyard.v1.ReportProgressResponse
+	32,  // 142: switchyard.v1.TaskService.WatchLeases:output_type -> switchyard.v1.WatchLeasesResponse
+	34,  // 143: switchyard.v1.TaskService.AwaitTasks:output_type -> switchyard.v1.AwaitTasksResponse
+	36,  // 144: switchyard.v1.TaskService.AddAndAwait:output_type -> switchyard.v1.AddAndAwaitResponse
+	38,  // 145: switchyard.v1.TaskService.RerunTask:output_type -> switchyard.v1.RerunTaskResponse
+	43,  // 146: switchyard.v1.TaskService.GetTask:output_type -> switchyard.v1.GetTaskResponse
+	46,  // 147: switchyard.v1.TaskService.ListTasks:output_type -> switchyard.v1.ListTasksResponse
+	48,  // 148: switchyard.v1.TaskService.ExplainTask:output_type -> switchyard.v1.ExplainTaskResponse
+	50,  // 149: switchyard.v1.TaskService.RescheduleTask:output_type -> switchyard.v1.RescheduleTaskResponse
+	52,  // 150: switchyard.v1.TaskService.CancelTask:output_type -> switchyard.v1.CancelTaskResponse
+	54,  // 151: switchyard.v1.TaskService.CloseBatch:output_type -> switchyard.v1.CloseBatchResponse
+	135, // [135:152] is the sub-list for method output_type
+	118, // [118:135] is the sub-list for method input_type
+	118, // [118:118] is the sub-list for extension type_name
+	118, // [118:118] is the sub-list for extension extendee
+	0,   // [0:118] is the sub-list for field type_name
 }
 
 func init() { file_switchyard_v1_task_proto_init() }
@@ -4305,16 +5806,18 @@ func file_switchyard_v1_task_proto_init() {
 	file_switchyard_v1_forecast_proto_init()
 	file_switchyard_v1_task_proto_msgTypes[0].OneofWrappers = []any{}
 	file_switchyard_v1_task_proto_msgTypes[1].OneofWrappers = []any{}
-	file_switchyard_v1_task_proto_msgTypes[8].OneofWrappers = []any{}
-	file_switchyard_v1_task_proto_msgTypes[20].OneofWrappers = []any{}
-	file_switchyard_v1_task_proto_msgTypes[24].OneofWrappers = []any{}
+	file_switchyard_v1_task_proto_msgTypes[2].OneofWrappers = []any{}
+	file_switchyard_v1_task_proto_msgTypes[4].OneofWrappers = []any{}
+	file_switchyard_v1_task_proto_msgTypes[11].OneofWrappers = []any{}
+	file_switchyard_v1_task_proto_msgTypes[33].OneofWrappers = []any{}
+	file_switchyard_v1_task_proto_msgTypes[37].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_switchyard_v1_task_proto_rawDesc), len(file_switchyard_v1_task_proto_rawDesc)),
-			NumEnums:      6,
-			NumMessages:   44,
+			NumEnums:      7,
+			NumMessages:   60,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

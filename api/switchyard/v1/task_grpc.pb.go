@@ -25,6 +25,11 @@ const (
 	TaskService_FailTasks_FullMethodName      = "/switchyard.v1.TaskService/FailTasks"
 	TaskService_ExtendLeases_FullMethodName   = "/switchyard.v1.TaskService/ExtendLeases"
 	TaskService_ReleaseTasks_FullMethodName   = "/switchyard.v1.TaskService/ReleaseTasks"
+	TaskService_ReportProgress_FullMethodName = "/switchyard.v1.TaskService/ReportProgress"
+	TaskService_WatchLeases_FullMethodName    = "/switchyard.v1.TaskService/WatchLeases"
+	TaskService_AwaitTasks_FullMethodName     = "/switchyard.v1.TaskService/AwaitTasks"
+	TaskService_AddAndAwait_FullMethodName    = "/switchyard.v1.TaskService/AddAndAwait"
+	TaskService_RerunTask_FullMethodName      = "/switchyard.v1.TaskService/RerunTask"
 	TaskService_GetTask_FullMethodName        = "/switchyard.v1.TaskService/GetTask"
 	TaskService_ListTasks_FullMethodName      = "/switchyard.v1.TaskService/ListTasks"
 	TaskService_ExplainTask_FullMethodName    = "/switchyard.v1.TaskService/ExplainTask"
@@ -50,7 +55,8 @@ type TaskServiceClient interface {
 	// PollTasks leases up to max_tasks tasks. It returns as soon as there is at least one, or without
 	// tasks when the wait is over.
 	PollTasks(ctx context.Context, in *PollTasksRequest, opts ...grpc.CallOption) (*PollTasksResponse, error)
-	// CompleteTasks completes leased tasks. When it returns, they are deleted permanently.
+	// CompleteTasks completes leased tasks, and stores their results in the same write. When it returns,
+	// they are never delivered again.
 	CompleteTasks(ctx context.Context, in *CompleteTasksRequest, opts ...grpc.CallOption) (*CompleteTasksResponse, error)
 	// FailTasks reports failed attempts. A task is retried after its backoff. It becomes dead if no
 	// attempt is left or the failure is not retryable.
@@ -60,6 +66,21 @@ type TaskServiceClient interface {
 	// ReleaseTasks returns tasks without a result. They are ready again immediately, in their old
 	// position, and the attempt does not count.
 	ReleaseTasks(ctx context.Context, in *ReleaseTasksRequest, opts ...grpc.CallOption) (*ReleaseTasksResponse, error)
+	// ReportProgress says how far leased tasks have come, and stores their checkpoints. It extends no
+	// lease. Needs the feature "progress".
+	ReportProgress(ctx context.Context, in *ReportProgressRequest, opts ...grpc.CallOption) (*ReportProgressResponse, error)
+	// WatchLeases waits until one of the leases is over, for example because its task was cancelled.
+	// Needs the feature "watch_leases".
+	WatchLeases(ctx context.Context, in *WatchLeasesRequest, opts ...grpc.CallOption) (*WatchLeasesResponse, error)
+	// AwaitTasks waits until tasks have ended or are dead, and returns them with their results. When the
+	// wait is over, it returns them as they are. Needs the feature "results".
+	AwaitTasks(ctx context.Context, in *AwaitTasksRequest, opts ...grpc.CallOption) (*AwaitTasksResponse, error)
+	// AddAndAwait adds one task and waits for it, like AddTasks and AwaitTasks. If the task has an ID,
+	// the call can be repeated for 10 minutes. Needs the feature "results".
+	AddAndAwait(ctx context.Context, in *AddAndAwaitRequest, opts ...grpc.CallOption) (*AddAndAwaitResponse, error)
+	// RerunTask adds a copy of a completed task that is kept; see keep_completed. The copy is ready at
+	// once, and has neither dependencies nor a unique value.
+	RerunTask(ctx context.Context, in *RerunTaskRequest, opts ...grpc.CallOption) (*RerunTaskResponse, error)
 	// GetTask returns a task by its ID.
 	GetTask(ctx context.Context, in *GetTaskRequest, opts ...grpc.CallOption) (*GetTaskResponse, error)
 	// ListTasks returns the tasks of a queue that match a filter. One call looks at a limited number of
@@ -74,7 +95,7 @@ type TaskServiceClient interface {
 	// in its group, and still waits for its dependencies and its key.
 	RescheduleTask(ctx context.Context, in *RescheduleTaskRequest, opts ...grpc.CallOption) (*RescheduleTaskResponse, error)
 	// CancelTask removes a task that has not been completed, whatever its state. If a worker holds
-	// the task, it is notified when it completes, fails or extends it. The task keeps its slot until
+	// the task, it learns of this from WatchLeases, or when it next uses the lease. The task keeps its slot until
 	// the worker completes, fails or releases it, or for one heartbeat after each extension.
 	CancelTask(ctx context.Context, in *CancelTaskRequest, opts ...grpc.CallOption) (*CancelTaskResponse, error)
 	// CloseBatch sets the size of an open batch, or lowers the size of a closed one, but never below the
@@ -144,6 +165,56 @@ func (c *taskServiceClient) ReleaseTasks(ctx context.Context, in *ReleaseTasksRe
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(ReleaseTasksResponse)
 	err := c.cc.Invoke(ctx, TaskService_ReleaseTasks_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *taskServiceClient) ReportProgress(ctx context.Context, in *ReportProgressRequest, opts ...grpc.CallOption) (*ReportProgressResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ReportProgressResponse)
+	err := c.cc.Invoke(ctx, TaskService_ReportProgress_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *taskServiceClient) WatchLeases(ctx context.Context, in *WatchLeasesRequest, opts ...grpc.CallOption) (*WatchLeasesResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(WatchLeasesResponse)
+	err := c.cc.Invoke(ctx, TaskService_WatchLeases_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *taskServiceClient) AwaitTasks(ctx context.Context, in *AwaitTasksRequest, opts ...grpc.CallOption) (*AwaitTasksResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(AwaitTasksResponse)
+	err := c.cc.Invoke(ctx, TaskService_AwaitTasks_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *taskServiceClient) AddAndAwait(ctx context.Context, in *AddAndAwaitRequest, opts ...grpc.CallOption) (*AddAndAwaitResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(AddAndAwaitResponse)
+	err := c.cc.Invoke(ctx, TaskService_AddAndAwait_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *taskServiceClient) RerunTask(ctx context.Context, in *RerunTaskRequest, opts ...grpc.CallOption) (*RerunTaskResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(RerunTaskResponse)
+	err := c.cc.Invoke(ctx, TaskService_RerunTask_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -227,7 +298,8 @@ type TaskServiceServer interface {
 	// PollTasks leases up to max_tasks tasks. It returns as soon as there is at least one, or without
 	// tasks when the wait is over.
 	PollTasks(context.Context, *PollTasksRequest) (*PollTasksResponse, error)
-	// CompleteTasks completes leased tasks. When it returns, they are deleted permanently.
+	// CompleteTasks completes leased tasks, and stores their results in the same write. When it returns,
+	// they are never delivered again.
 	CompleteTasks(context.Context, *CompleteTasksRequest) (*CompleteTasksResponse, error)
 	// FailTasks reports failed attempts. A task is retried after its backoff. It becomes dead if no
 	// attempt is left or the failure is not retryable.
@@ -237,6 +309,21 @@ type TaskServiceServer interface {
 	// ReleaseTasks returns tasks without a result. They are ready again immediately, in their old
 	// position, and the attempt does not count.
 	ReleaseTasks(context.Context, *ReleaseTasksRequest) (*ReleaseTasksResponse, error)
+	// ReportProgress says how far leased tasks have come, and stores their checkpoints. It extends no
+	// lease. Needs the feature "progress".
+	ReportProgress(context.Context, *ReportProgressRequest) (*ReportProgressResponse, error)
+	// WatchLeases waits until one of the leases is over, for example because its task was cancelled.
+	// Needs the feature "watch_leases".
+	WatchLeases(context.Context, *WatchLeasesRequest) (*WatchLeasesResponse, error)
+	// AwaitTasks waits until tasks have ended or are dead, and returns them with their results. When the
+	// wait is over, it returns them as they are. Needs the feature "results".
+	AwaitTasks(context.Context, *AwaitTasksRequest) (*AwaitTasksResponse, error)
+	// AddAndAwait adds one task and waits for it, like AddTasks and AwaitTasks. If the task has an ID,
+	// the call can be repeated for 10 minutes. Needs the feature "results".
+	AddAndAwait(context.Context, *AddAndAwaitRequest) (*AddAndAwaitResponse, error)
+	// RerunTask adds a copy of a completed task that is kept; see keep_completed. The copy is ready at
+	// once, and has neither dependencies nor a unique value.
+	RerunTask(context.Context, *RerunTaskRequest) (*RerunTaskResponse, error)
 	// GetTask returns a task by its ID.
 	GetTask(context.Context, *GetTaskRequest) (*GetTaskResponse, error)
 	// ListTasks returns the tasks of a queue that match a filter. One call looks at a limited number of
@@ -251,7 +338,7 @@ type TaskServiceServer interface {
 	// in its group, and still waits for its dependencies and its key.
 	RescheduleTask(context.Context, *RescheduleTaskRequest) (*RescheduleTaskResponse, error)
 	// CancelTask removes a task that has not been completed, whatever its state. If a worker holds
-	// the task, it is notified when it completes, fails or extends it. The task keeps its slot until
+	// the task, it learns of this from WatchLeases, or when it next uses the lease. The task keeps its slot until
 	// the worker completes, fails or releases it, or for one heartbeat after each extension.
 	CancelTask(context.Context, *CancelTaskRequest) (*CancelTaskResponse, error)
 	// CloseBatch sets the size of an open batch, or lowers the size of a closed one, but never below the
@@ -284,6 +371,21 @@ func (UnimplementedTaskServiceServer) ExtendLeases(context.Context, *ExtendLease
 }
 func (UnimplementedTaskServiceServer) ReleaseTasks(context.Context, *ReleaseTasksRequest) (*ReleaseTasksResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ReleaseTasks not implemented")
+}
+func (UnimplementedTaskServiceServer) ReportProgress(context.Context, *ReportProgressRequest) (*ReportProgressResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ReportProgress not implemented")
+}
+func (UnimplementedTaskServiceServer) WatchLeases(context.Context, *WatchLeasesRequest) (*WatchLeasesResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method WatchLeases not implemented")
+}
+func (UnimplementedTaskServiceServer) AwaitTasks(context.Context, *AwaitTasksRequest) (*AwaitTasksResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method AwaitTasks not implemented")
+}
+func (UnimplementedTaskServiceServer) AddAndAwait(context.Context, *AddAndAwaitRequest) (*AddAndAwaitResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method AddAndAwait not implemented")
+}
+func (UnimplementedTaskServiceServer) RerunTask(context.Context, *RerunTaskRequest) (*RerunTaskResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method RerunTask not implemented")
 }
 func (UnimplementedTaskServiceServer) GetTask(context.Context, *GetTaskRequest) (*GetTaskResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method GetTask not implemented")
@@ -432,6 +534,96 @@ func _TaskService_ReleaseTasks_Handler(srv interface{}, ctx context.Context, dec
 	return interceptor(ctx, in, info, handler)
 }
 
+func _TaskService_ReportProgress_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ReportProgressRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(TaskServiceServer).ReportProgress(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: TaskService_ReportProgress_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(TaskServiceServer).ReportProgress(ctx, req.(*ReportProgressRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _TaskService_WatchLeases_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(WatchLeasesRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(TaskServiceServer).WatchLeases(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: TaskService_WatchLeases_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(TaskServiceServer).WatchLeases(ctx, req.(*WatchLeasesRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _TaskService_AwaitTasks_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(AwaitTasksRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(TaskServiceServer).AwaitTasks(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: TaskService_AwaitTasks_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(TaskServiceServer).AwaitTasks(ctx, req.(*AwaitTasksRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _TaskService_AddAndAwait_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(AddAndAwaitRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(TaskServiceServer).AddAndAwait(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: TaskService_AddAndAwait_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(TaskServiceServer).AddAndAwait(ctx, req.(*AddAndAwaitRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _TaskService_RerunTask_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(RerunTaskRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(TaskServiceServer).RerunTask(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: TaskService_RerunTask_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(TaskServiceServer).RerunTask(ctx, req.(*RerunTaskRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _TaskService_GetTask_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(GetTaskRequest)
 	if err := dec(in); err != nil {
@@ -570,6 +762,26 @@ var TaskService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ReleaseTasks",
 			Handler:    _TaskService_ReleaseTasks_Handler,
+		},
+		{
+			MethodName: "ReportProgress",
+			Handler:    _TaskService_ReportProgress_Handler,
+		},
+		{
+			MethodName: "WatchLeases",
+			Handler:    _TaskService_WatchLeases_Handler,
+		},
+		{
+			MethodName: "AwaitTasks",
+			Handler:    _TaskService_AwaitTasks_Handler,
+		},
+		{
+			MethodName: "AddAndAwait",
+			Handler:    _TaskService_AddAndAwait_Handler,
+		},
+		{
+			MethodName: "RerunTask",
+			Handler:    _TaskService_RerunTask_Handler,
 		},
 		{
 			MethodName: "GetTask",

@@ -44,6 +44,18 @@ func (c *Client) PartitionCancelTask(ctx context.Context, req *v1.PartitionCance
 	return invoke(ctx, "PartitionCancelTask", c.client.PartitionCancelTask, req)
 }
 
+func (c *Client) PartitionReportProgress(ctx context.Context, req *v1.PartitionReportProgressRequest) (*v1.PartitionReportProgressResponse, error) {
+	return invoke(ctx, "PartitionReportProgress", c.client.PartitionReportProgress, req)
+}
+
+func (c *Client) PartitionWatchLeases(ctx context.Context, req *v1.PartitionWatchLeasesRequest) (*v1.PartitionWatchLeasesResponse, error) {
+	return invoke(ctx, "PartitionWatchLeases", c.client.PartitionWatchLeases, req)
+}
+
+func (c *Client) PartitionAwaitTasks(ctx context.Context, req *v1.PartitionAwaitTasksRequest) (*v1.PartitionAwaitTasksResponse, error) {
+	return invoke(ctx, "PartitionAwaitTasks", c.client.PartitionAwaitTasks, req)
+}
+
 func (c *Client) LinkTasks(ctx context.Context, req *v1.LinkTasksRequest) (*v1.LinkTasksResponse, error) {
 	return invoke(ctx, "LinkTasks", c.client.LinkTasks, req)
 }
