@@ -33,6 +33,15 @@ const OpenBatch = -1
 // entries than were requested.
 const PageBytes = 1 << 20
 
+// MaxAwaitedTasks is the number of tasks that one call of AwaitTasks can wait for.
+const MaxAwaitedTasks = 1000
+
+// AwaitBytes is the size at which a response of AwaitTasks leaves further results for the next call.
+const AwaitBytes = 2 << 20
+
+// MaxProgressBytes is the length to which the text of a progress is shortened.
+const MaxProgressBytes = 256
+
 // MaxScanLimit is the number of tasks that one call of ListTasks can look at.
 const MaxScanLimit = 1_000_000
 
@@ -87,6 +96,10 @@ func PollKindsFit(kinds []string) bool {
 type Limits struct {
 	// PayloadBytes is the maximum size of a task's payload.
 	PayloadBytes int `yaml:"payload_bytes"`
+	// ResultBytes and CheckpointBytes are the maximum sizes of a result and of a checkpoint. Neither can exceed
+	// PayloadBytes, and 0 stands for that.
+	ResultBytes     int `yaml:"result_bytes"`
+	CheckpointBytes int `yaml:"checkpoint_bytes"`
 	// BatchItems is the maximum number of items in a request.
 	BatchItems int `yaml:"batch_items"`
 	// RequestBytes is the maximum size of a request, as protobuf.
@@ -143,6 +156,8 @@ type Limits struct {
 func DefaultLimits() Limits {
 	return Limits{
 		PayloadBytes:     1 << 20,
+		ResultBytes:      1 << 20,
+		CheckpointBytes:  64 << 10,
 		BatchItems:       10_000,
 		RequestBytes:     16 << 20,
 		NameBytes:        255,
@@ -176,6 +191,8 @@ func (l Limits) Validate() error {
 		value, low, high int64
 	}{
 		{"payload_bytes", int64(l.PayloadBytes), 1, 16 << 20},
+		{"result_bytes", int64(l.ResultBytes), 0, 16 << 20},
+		{"checkpoint_bytes", int64(l.CheckpointBytes), 0, 16 << 20},
 		{"batch_items", int64(l.BatchItems), 1, 1_000_000},
 		{"request_bytes", int64(l.RequestBytes), 1 << 10, 1 << 30},
 		{"name_bytes", int64(l.NameBytes), 1, 255},

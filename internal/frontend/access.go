@@ -58,6 +58,11 @@ func (f *Frontend) authorize(ctx context.Context, m *method.Method, req any) (*a
 		if id.May(access.Manage, namespace, queue) {
 			right = access.Manage
 		}
+	case *v1.AwaitTasksRequest:
+		// Whoever may add a task must be able to wait for it.
+		if id.May(access.Add, namespace, queue) {
+			right = access.Add
+		}
 	case *v1.PutScheduleRequest:
 		// A schedule decides what workers run, as a producer does.
 		if r.GetSpec() != nil && id.May(right, namespace, queue) {

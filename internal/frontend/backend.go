@@ -40,18 +40,3 @@ func (Services) AddAndAwait(context.Context, *v1.AddAndAwaitRequest) (*v1.AddAnd
 func (Services) RerunTask(context.Context, *v1.RerunTaskRequest) (*v1.RerunTaskResponse, error) {
 	return nil, errors.ErrUnsupported
 }
-
-// ReportProgress is not called, because the frontend makes it of other calls.
-func (Services) ReportProgress(context.Context, *v1.ReportProgressRequest) (*v1.ReportProgressResponse, error) {
-	return nil, errors.ErrUnsupported
-}
-
-// WatchLeases is not called, because the frontend makes it of other calls.
-func (Services) WatchLeases(context.Context, *v1.WatchLeasesRequest) (*v1.WatchLeasesResponse, error) {
-	return nil, errors.ErrUnsupported
-}
-
-// AwaitTasks is not called, because the frontend makes it of other calls.
-func (Services) AwaitTasks(context.Context, *v1.AwaitTasksRequest) (*v1.AwaitTasksResponse, error) {
-	return nil, errors.ErrUnsupported
-}

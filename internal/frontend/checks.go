@@ -11,6 +11,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/api/reason"
+	"github.com/switchyard-dev/switchyard/internal/feature"
 )
 
 // invalid makes an INVALID_ARGUMENT error about a field.
@@ -55,7 +56,10 @@ var charClass = func() (class [256]uint8) {
 const DefaultNamespace = "default"
 
 // limits checks requests against the limits in force.
-type limits struct{ api.Limits }
+type limits struct {
+	api.Limits
+	level *feature.Gate
+}
 
 // checkName checks a name that may be new.
 func (l *limits) checkName(r, field, name string) error {

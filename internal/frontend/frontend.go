@@ -119,7 +119,7 @@ func New(o Options) (*Frontend, error) {
 func (f *Frontend) Limits() api.Limits { return f.limits.Load().Limits }
 
 // SetLimits replaces the limits, which must be valid.
-func (f *Frontend) SetLimits(l api.Limits) { f.limits.Store(&limits{l}) }
+func (f *Frontend) SetLimits(l api.Limits) { f.limits.Store(&limits{l, f.level}) }
 
 // SetUnavailable makes every later call fail with err, nil takes calls again.
 // Calls in progress are not touched.
@@ -137,15 +137,19 @@ func (f *Frontend) InFlight() int64 { return f.requests.Load() + f.polls.Load() 
 
 // The methods of the hot path are looked up once.
 var (
-	mAddTasks      = method.Named(v1.TaskService_AddTasks_FullMethodName)
-	mPollTasks     = method.Named(v1.TaskService_PollTasks_FullMethodName)
-	mCompleteTasks = method.Named(v1.TaskService_CompleteTasks_FullMethodName)
-	mFailTasks     = method.Named(v1.TaskService_FailTasks_FullMethodName)
-	mExtendLeases  = method.Named(v1.TaskService_ExtendLeases_FullMethodName)
-	mReleaseTasks  = method.Named(v1.TaskService_ReleaseTasks_FullMethodName)
-	mPollCalls     = method.Named(v1.CallService_PollCalls_FullMethodName)
-	mAnswerCalls   = method.Named(v1.CallService_AnswerCalls_FullMethodName)
-	mCall          = method.Named(v1.CallService_Call_FullMethodName)
+	mAddTasks       = method.Named(v1.TaskService_AddTasks_FullMethodName)
+	mPollTasks      = method.Named(v1.TaskService_PollTasks_FullMethodName)
+	mCompleteTasks  = method.Named(v1.TaskService_CompleteTasks_FullMethodName)
+	mFailTasks      = method.Named(v1.TaskService_FailTasks_FullMethodName)
+	mExtendLeases   = method.Named(v1.TaskService_ExtendLeases_FullMethodName)
+	mReleaseTasks   = method.Named(v1.TaskService_ReleaseTasks_FullMethodName)
+	mReportProgress = method.Named(v1.TaskService_ReportProgress_FullMethodName)
+	mWatchLeases    = method.Named(v1.TaskService_WatchLeases_FullMethodName)
+	mAwaitTasks     = method.Named(v1.TaskService_AwaitTasks_FullMethodName)
+	mAddAndAwait    = method.Named(v1.TaskService_AddAndAwait_FullMethodName)
+	mPollCalls      = method.Named(v1.CallService_PollCalls_FullMethodName)
+	mAnswerCalls    = method.Named(v1.CallService_AnswerCalls_FullMethodName)
+	mCall           = method.Named(v1.CallService_Call_FullMethodName)
 )
 
 // call is one call in progress.

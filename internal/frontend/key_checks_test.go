@@ -83,7 +83,7 @@ func TestAdd_aProducerCannotMarkATaskAsADeadLetter(t *testing.T) {
 }
 
 func TestCheckConfig_concurrencyAndRetention(t *testing.T) {
-	l := limits{api.DefaultLimits()}
+	l := limits{Limits: api.DefaultLimits()}
 	for want, configs := range map[string][]string{
 		"": {`concurrency: 0 key_concurrency: 1 key_overrides {key: "a"} dead_max_age {seconds: 1} dead_letter_queue: "d"`},
 		reason.InvalidConcurrency: {

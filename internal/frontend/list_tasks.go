@@ -11,6 +11,7 @@ import (
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/access"
+	"github.com/switchyard-dev/switchyard/internal/feature"
 )
 
 func (f *Frontend) ListTasks(ctx context.Context, req *v1.ListTasksRequest) (*v1.ListTasksResponse, error) {
@@ -24,10 +25,13 @@ func (f *Frontend) ListTasks(ctx context.Context, req *v1.ListTasksRequest) (*v1
 }
 
 // mayFilter returns an error if a request selects tasks by something that its caller may not read. Otherwise, headers
-// could be guessed from which tasks match. It applies to every request that has a filter.
+// and payloads could be guessed from which tasks match. It applies to every request that has a filter.
 func mayFilter(id *access.Identity, namespace, queue string, req any) error {
-	if r, ok := req.(interface{ GetFilter() *v1.TaskFilter }); ok && len(r.GetFilter().GetHeaders()) > 0 {
+	switch r, ok := req.(interface{ GetFilter() *v1.TaskFilter }); {
+	case ok && len(r.GetFilter().GetHeaders()) > 0:
 		return needOn(id, access.Payloads, namespace, queue, "filter.headers")
+	case ok && r.GetFilter().GetPayloadContains() != "":
+		return needOn(id, access.Payloads, namespace, queue, "filter.payload_contains")
 	}
 	return nil
 }
@@ -85,9 +89,15 @@ func (l *limits) checkFilter(f *v1.TaskFilter) error {
 		{"key", "bytes", len(f.Key), api.MaxKeyBytes},
 		{"fairness_key", "bytes", len(f.FairnessKey), api.MaxKeyBytes},
 		{"error_contains", "bytes", len(f.ErrorContains), api.MaxFilterErrorBytes},
+		{"payload_contains", "bytes", len(f.PayloadContains), api.MaxFilterErrorBytes},
 	} {
 		if c.n > c.limit {
 			return tooLarge(reason.InvalidFilter, "filter."+c.field, c.limit, "filter.%s has %d %s, but at most %d are allowed", c.field, c.n, c.unit, c.limit)
+		}
+	}
+	if f.PayloadContains != "" {
+		if err := Require(l.level, feature.KeepCompleted); err != nil {
+			return err
 		}
 	}
 	if f.ErrorGroup != "" {

@@ -17,7 +17,7 @@ func (l *limits) checkConfig(c *v1.QueueConfig) error {
 	if c == nil {
 		return nil
 	}
-	if err := cmp.Or(checkFairness(c), checkConcurrency(c), l.checkRetention(c)); err != nil {
+	if err := cmp.Or(checkFairness(c), checkConcurrency(c), l.checkRetention(c), l.checkKeeping(c.Timeout, c.KeepResult, c.KeepCompleted), l.checkKeepBytes(c.KeepCompletedBytes)); err != nil {
 		return err
 	}
 	return l.checkOptions(c.LeaseTime, c.MaxAttempts, c.Retry, c.TimeToLive)

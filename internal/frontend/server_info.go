@@ -59,6 +59,7 @@ func (f *Frontend) serverInfo(context.Context, *v1.GetServerInfoRequest) (*v1.Ge
 		MinLeaseTime: durationpb.New(l.MinLeaseTime), MaxLeaseTime: durationpb.New(l.MaxLeaseTime),
 		Delay: durationpb.New(l.Delay), TimeToLive: durationpb.New(l.TimeToLive),
 		MaxAttempts: int32(l.MaxAttempts), PageSize: int32(l.PageSize),
+		ResultBytes: int32(valueBytes(l.ResultBytes, &l)), CheckpointBytes: int32(valueBytes(l.CheckpointBytes, &l)),
 	}}
 	for _, known := range feature.All {
 		if known.Level <= level {

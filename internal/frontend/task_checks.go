@@ -11,6 +11,7 @@ import (
 	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/feature"
 )
 
 // minBackoff is the shortest backoff of a retry policy.
@@ -41,6 +42,15 @@ func (l *limits) checkTask(t *v1.TaskSpec, now time.Time) error {
 	}
 	if t.PayloadFormat != nil {
 		if err := checkFormat(*t.PayloadFormat, t.Payload); err != nil {
+			return err
+		}
+	}
+	if t.JsonBytes {
+		// The mark only informs, so it is no reason to refuse a task.
+		t.JsonBytes = t.PayloadFormat == nil && l.level.Level() >= feature.ExtensibleRows && validJSON(t.Payload)
+	}
+	if t.Timeout != nil || t.KeepResult != nil || t.KeepCompleted != nil {
+		if err := l.checkKeeping(t.Timeout, t.KeepResult, t.KeepCompleted); err != nil {
 			return err
 		}
 	}

@@ -61,7 +61,7 @@ func someTasks(n int) []*v1.TaskSpec {
 }
 
 func TestCheckTask_rightTaskAllocatesNothing(t *testing.T) {
-	l, now, task := limits{api.DefaultLimits()}, time.Now(), someTasks(1)[0]
+	l, now, task := limits{Limits: api.DefaultLimits()}, time.Now(), someTasks(1)[0]
 	task.Headers = map[string]string{"a": "b"}
 	if n := testing.AllocsPerRun(100, func() {
 		if err := l.checkTask(task, now); err != nil {
@@ -73,7 +73,7 @@ func TestCheckTask_rightTaskAllocatesNothing(t *testing.T) {
 }
 
 func BenchmarkCheckTask(b *testing.B) {
-	l, now, tasks := limits{api.DefaultLimits()}, time.Now(), someTasks(1000)
+	l, now, tasks := limits{Limits: api.DefaultLimits()}, time.Now(), someTasks(1000)
 	b.ReportAllocs()
 	i := 0
 	for b.Loop() {
@@ -85,7 +85,7 @@ func BenchmarkCheckTask(b *testing.B) {
 }
 
 func TestCheckTask_priorityAndFairness(t *testing.T) {
-	l, now := limits{api.DefaultLimits()}, time.Now()
+	l, now := limits{Limits: api.DefaultLimits()}, time.Now()
 	for name, c := range map[string]struct {
 		change func(*v1.TaskSpec)
 		want   string
@@ -108,7 +108,7 @@ func TestCheckTask_priorityAndFairness(t *testing.T) {
 }
 
 func TestCheckConfig_ratesAndFairnessKeys(t *testing.T) {
-	l := limits{api.DefaultLimits()}
+	l := limits{Limits: api.DefaultLimits()}
 	rate := func(r float64) *float64 { return &r }
 	many := make([]*v1.FairnessKey, 1001)
 	for i := range many {
@@ -134,7 +134,7 @@ func TestCheckConfig_ratesAndFairnessKeys(t *testing.T) {
 }
 
 func TestFail_delayOutOfRangeIsTheNearestWithin(t *testing.T) {
-	l := limits{api.DefaultLimits()}
+	l := limits{Limits: api.DefaultLimits()}
 	for _, c := range []struct{ asked, want time.Duration }{
 		{-time.Second, 0}, {0, 0}, {time.Minute, time.Minute}, {math.MaxInt64, l.Delay},
 	} {
@@ -153,7 +153,7 @@ func TestFail_delayOutOfRangeIsTheNearestWithin(t *testing.T) {
 }
 
 func TestCheckTask_thePayloadHasItsFormat(t *testing.T) {
-	l := limits{api.DefaultLimits()}
+	l := limits{Limits: api.DefaultLimits()}
 	for _, c := range []struct {
 		format  v1.PayloadFormat
 		payload string

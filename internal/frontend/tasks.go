@@ -227,7 +227,13 @@ func (f *Frontend) CompleteTasks(ctx context.Context, req *v1.CompleteTasksReque
 	if err := f.batch(&c, &req.Namespace, req.Queue, "lease_tokens", len(req.LeaseTokens)); err != nil {
 		return nil, err
 	}
-	results, err := fulfil(ctx, f, &c, req, &req.LeaseTokens, checkTokens(req.LeaseTokens), f.backend.CompleteTasks, failedItem)
+	bad := checkTokens(req.LeaseTokens)
+	if len(req.Results) > 0 {
+		if bad, err = f.checkResults(ctx, &c, req, bad); err != nil {
+			return nil, err
+		}
+	}
+	results, err := fulfil(ctx, f, &c, req, &req.LeaseTokens, bad, f.backend.CompleteTasks, failedItem)
 	if err != nil {
 		return nil, err
 	}

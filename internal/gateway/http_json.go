@@ -222,11 +222,13 @@ func readPayload(all []jsonField) ([]jsonField, error) {
 	return all, nil
 }
 
-// writePayload turns a payload with a format into text or json.
+// writePayload turns a payload with a format into text or json. JSON that was added as bytes stays in payload too.
 func writePayload(all []jsonField) ([]jsonField, error) {
-	payload, format := -1, -1
+	payload, format, both := -1, -1, false
 	for i, m := range all {
 		switch m.key {
+		case "jsonBytes":
+			both = string(m.value) == "true"
 		case "payload":
 			payload = i
 		case "payloadFormat":
@@ -248,6 +250,10 @@ func writePayload(all []jsonField) ([]jsonField, error) {
 		}
 		all[payload] = jsonField{"text", text}
 	case `"PAYLOAD_FORMAT_JSON"`:
+		if both {
+			all = slices.Insert(all, payload, all[payload])
+			payload, format = payload+1, format+1
+		}
 		all[payload] = jsonField{"json", bytes}
 	}
 	return append(all[:format:format], all[format+1:]...), nil

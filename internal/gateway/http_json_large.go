@@ -64,6 +64,8 @@ func (p *payloads) extract(m protoreflect.Message) (err error) {
 	for i := 0; i < fields.Len() && err == nil; i++ {
 		switch f := fields.Get(i); {
 		case !m.Has(f) || f.IsMap():
+		case f.Name() == "payload" && fields.ByName("json_bytes") != nil && m.Has(fields.ByName("json_bytes")):
+			// It is written twice, which one mark cannot stand for.
 		case f.Name() == "payload" && fields.ByName(payloadFormat) != nil:
 			var mark []byte
 			mark, err = p.add(m.Get(f).Bytes(), v1.PayloadFormat(m.Get(fields.ByName(payloadFormat)).Enum()))

@@ -74,6 +74,9 @@ func (a *startedAdd) Added(result *v1.AddTasksResponse_Result, err error) {
 	a.reply.Send(message, err)
 }
 
+// jsonBytesMark is the field json_bytes of a task, which encoders write last.
+var jsonBytesMark = protowire.AppendVarint(protowire.AppendTag(nil, 24, protowire.VarintType), 1)
+
 // decode decodes a request with one task into a, and reports whether it is well formed.
 func (s *addStarter) decode(data []byte, a *startedAdd) bool {
 	req, t := &a.Request, &a.task
@@ -85,6 +88,8 @@ func (s *addStarter) decode(data []byte, a *startedAdd) bool {
 			return reuse(&req.Queue, &s.queue, value)
 		case 3:
 			a.tasks[0], req.Tasks = t, a.tasks[:]
+			// If the mark is really the end of a payload, the rest is cut short and does not decode.
+			value, t.JsonBytes = bytes.CutSuffix(value, jsonBytesMark)
 			return eachString(value, func(field protowire.Number, value []byte) bool {
 				switch field {
 				case 1:

@@ -11,6 +11,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/feature"
 	"github.com/switchyard-dev/switchyard/internal/matching/convert"
 	"github.com/switchyard-dev/switchyard/internal/matching/dependents"
 	"github.com/switchyard-dev/switchyard/internal/matching/homes"
@@ -57,7 +58,7 @@ func (e *Engine) PartitionAddTasks(ctx context.Context, preq *v1.PartitionAddTas
 	if refused := neverStarted(req.GetTasks(), now, ttl); refused != nil {
 		return e.addRest(ctx, preq, refused)
 	}
-	if err := e.encodeItems(a, req.GetTasks(), now, ttl); err != nil {
+	if err := e.encodeItems(a, id.Queue, req.GetTasks(), now, ttl); err != nil {
 		return nil, err
 	}
 	if err := dependents.ReadNeeds(a, req); err != nil {
@@ -134,8 +135,8 @@ func (e *Engine) PartitionAddTasks(ctx context.Context, preq *v1.PartitionAddTas
 	return &answer.partition, nil
 }
 
-// encodeItems makes the items of an add. ttl applies to tasks that have none of their own.
-func (e *Engine) encodeItems(a *partition.Add, tasks []*v1.TaskSpec, now int64, ttl time.Duration) (err error) {
+// encodeItems makes the items of an add to a queue. ttl applies to tasks that have none of their own.
+func (e *Engine) encodeItems(a *partition.Add, queue string, tasks []*v1.TaskSpec, now int64, ttl time.Duration) (err error) {
 	if a.Items == nil {
 		a.Items = a.One[:]
 	}
@@ -155,6 +156,9 @@ func (e *Engine) encodeItems(a *partition.Add, tasks []*v1.TaskSpec, now int64, 
 		convert.Body(&b, it.ID, now, ttl, t)
 		if it.Arrival != nil && it.Arrival.Moved && t.GetUnique() != nil {
 			convert.Returned(&b, t)
+		}
+		if len(t.GetAfter()) > 0 && e.Level.Level() >= feature.ExtensibleRows {
+			b.SetParents(convert.Parents(t, queue))
 		}
 		it.QueueTTL = ttl > 0 && t.GetTimeToLive() == nil
 		if it.QueueTTL && convert.Waits(t) {

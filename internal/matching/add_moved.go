@@ -47,7 +47,7 @@ func (e *Engine) receiveTasks(ctx context.Context, to job.Partition, placement i
 	for i := range a.Items {
 		a.Items[i].Arrival = arrivals[i]
 	}
-	if err := e.encodeItems(a, specs, now, ttl); err != nil {
+	if err := e.encodeItems(a, "", specs, now, ttl); err != nil {
 		return nil, err
 	}
 	away, err := e.homeService.Add(ctx, p, a)

@@ -26,6 +26,7 @@
 //	rate and concurrency of a queue       allowance, slots   limits
 //	dependencies and batches              depend             dependents
 //	max_length, retention of dead tasks   bound              trim
+//	results and kept tasks                forget             forget, await.go
 //	messages between partitions           delivery           outbox
 //	changes of many tasks                 bulk               operation
 //	managed partition counts              scaling            scaler

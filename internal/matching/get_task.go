@@ -26,8 +26,13 @@ func (e *Engine) PartitionGetTask(ctx context.Context, preq *v1.PartitionGetTask
 	if unknown, err := e.UnknownTask(ctx, at, id); err != nil || unknown {
 		return nil, cmp.Or(err, queues.TaskNotFound(req.GetQueue(), req.GetId()))
 	}
+	var f rows.Found
+	var from job.Partition
 	task, err := job.Durable(ctx, e.Node, at, func(v *storage.View, p job.Partition) (*v1.Task, error) {
-		f, ok, err := rows.FindTask(v, p.UID(), id)
+		found, ok, err := rows.FindTask(v, p.UID(), id)
+		if f, from = found, p; err == nil {
+			err = f.ReadKeptBody(v, p.UID())
+		}
 		if err != nil {
 			return nil, err
 		}
@@ -39,10 +44,27 @@ func (e *Engine) PartitionGetTask(ctx context.Context, preq *v1.PartitionGetTask
 		if task.Attempts, err = queues.AttemptsProto(v, p.UID(), &f, p.Clock(e.Now())); err != nil {
 			return nil, err
 		}
+		if err := readValues(v, p.UID(), &f, task); err != nil {
+			return nil, err
+		}
 		return task, dependents.DescribeWait(v, p.UID(), &f, task)
 	})
 	if err != nil {
 		return nil, err
 	}
+	addProgress(ctx, from, []*rows.Found{&f}, []*v1.Task{task})
 	return &v1.PartitionGetTaskResponse{Response: &v1.GetTaskResponse{Task: task}}, nil
+}
+
+// readValues adds the result or the checkpoint of a task.
+func readValues(v rows.View, uid uint64, f *rows.Found, t *v1.Task) (err error) {
+	var value *rows.Value
+	if f.Kept.HasResult() {
+		value, err = rows.GetResult(v, uid, f.Seq)
+		t.Result = convert.ValueProto(value)
+	} else if !f.Gone && f.State != rows.StoredFresh {
+		value, err = rows.GetCheckpoint(v, uid, f.Seq)
+		t.Checkpoint = convert.ValueProto(value)
+	}
+	return err
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/forget"
 	"github.com/switchyard-dev/switchyard/internal/matching/job"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
 	"github.com/switchyard-dev/switchyard/internal/matching/runner"
@@ -29,6 +30,8 @@ func (h *host) Job(j partition.Job) (next job.Round, ended func()) {
 		next = func(ctx context.Context, from *uint64) (bool, error) { return e.MoveDead(ctx, r, from) }
 	case partition.FollowUp:
 		next = e.dependentService.Follow(r)
+	case partition.ForgetKept:
+		next = forget.Job(e.dependentService, r)
 	case partition.RunOperation:
 		return e.operationService.Run(r, j.Operation)
 	}

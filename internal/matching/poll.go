@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
@@ -77,6 +78,10 @@ func (e *Engine) PartitionPollTasks(ctx context.Context, preq *v1.PartitionPollT
 	resp := call.elsewhere
 	if resp == nil {
 		if resp, err = e.pollResponse(r, p); err != nil {
+			return nil, err
+		}
+		if err := e.addCheckpoints(ctx, r, p, resp.Tasks); err != nil {
+			e.UndoPoll(id.Namespace, id.Queue, resp.Tasks, nil)
 			return nil, err
 		}
 	}
@@ -188,6 +193,9 @@ func (e *Engine) pollResponse(r *runner.Runner, p *partition.Poll) (*v1.PollTask
 		resp.Tasks[i] = t
 		convert.Leased(&b, t)
 		t.Attempt, t.MaxAttempts, t.LastError = g.Attempt, g.MaxAttempts, g.LastError
+		if g.Timeout > 0 {
+			t.Timeout = durationpb.New(g.Timeout)
+		}
 		t.AddedAt, t.LeaseDeadline = &tasks[i].addedAt, &tasks[i].deadline
 		queues.SetTimestamp(t.AddedAt, b.AddedAt)
 		queues.SetTimestamp(t.LeaseDeadline, g.Deadline+jumps)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/convert"
 	"github.com/switchyard-dev/switchyard/internal/matching/job"
 	"github.com/switchyard-dev/switchyard/internal/matching/owner"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
@@ -79,15 +80,17 @@ func (e *Engine) completeLate(ctx context.Context, r *runner.Runner, c *partitio
 		}
 	}
 	for len(open) > 0 {
-		remove := &partition.Remove{Complete: true}
+		remove := &partition.Remove{}
 		found, err := job.Lookup(ctx, r, func(v *storage.View) (found []int, _ error) {
-			remove.Tasks = nil
+			remove.Tasks, remove.Complete = nil, nil
 			for _, i := range open {
 				it := &c.Items[i]
 				if t, ok, err := rows.FindLate(v, routing.Token{UID: r.UID(), Seq: it.Seq, Nonce: it.Nonce, ID: it.ID}); err != nil {
 					return nil, err
 				} else if ok {
-					found, remove.Tasks = append(found, i), append(remove.Tasks, t)
+					found, remove.Tasks = append(found, i), append(remove.Tasks, t.StoredTask)
+					// The history has this attempt already, as one whose lease has expired.
+					remove.Complete = append(remove.Complete, partition.Completion{Result: it.Value, Options: t.Body.Extensions.Options(), Attempt: rows.Attempt{Number: t.Attempt}})
 				}
 			}
 			return found, nil
@@ -120,7 +123,7 @@ func (e *Engine) whyLost(ctx context.Context, r *runner.Runner, t routing.Token)
 		meta := map[string]string{"task": id}
 		switch {
 		case !ok || f.Seq != t.Seq:
-			why = reason.New(codes.NotFound, reason.TaskNotFound, meta, "task %s does not exist; finished tasks are remembered for 10 minutes after they were added", id)
+			why = reason.New(codes.NotFound, reason.TaskNotFound, meta, "task %s does not exist; tasks are remembered for 10 minutes after their end", id)
 		case f.Gone:
 			why = queues.GoneError(id, f.Ended)
 		case f.State == rows.StoredDead:
@@ -153,6 +156,9 @@ func (e *Engine) PartitionCompleteTasks(ctx context.Context, preq *v1.PartitionC
 	c := completions.Get().(*partition.Settle)
 	c.Kind, c.AcceptExpired = partition.SettleComplete, req.GetAcceptExpired()
 	c.Make(len(tokens))
+	for i, result := range req.GetResults()[:min(len(req.GetResults()), len(tokens))] {
+		c.Items[i].Value = convert.Value(result)
+	}
 	errs, err := e.end(ctx, preq.GetHeader(), req.GetNamespace(), req.GetQueue(), c, func(i int) []byte { return tokens[i] })
 	if err != nil {
 		return nil, err

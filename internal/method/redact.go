@@ -7,8 +7,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/access"
 )
 
-// Redaction removes from a response what its caller may not see. Only the frontend applies it, and
-// not to batches or to methods that wait.
+// Redaction removes from a response what its caller may not see. Only the frontend applies it.
 type Redaction struct {
 	hide func(id *access.Identity, namespace, queue string, resp any)
 }
@@ -34,14 +33,26 @@ var taskContent = &Redaction{func(id *access.Identity, namespace, queue string, 
 		return
 	}
 	var tasks []*v1.Task
-	if one, ok := resp.(interface{ GetTask() *v1.Task }); ok {
-		tasks = append(tasks, one.GetTask())
-	} else {
+	switch resp := resp.(type) {
+	case interface{ GetTask() *v1.Task }:
+		tasks = append(tasks, resp.GetTask())
+	case *v1.AwaitTasksResponse:
+		for _, r := range resp.GetResults() {
+			tasks = append(tasks, r.GetTask())
+		}
+	default:
 		tasks = resp.(interface{ GetTasks() []*v1.Task }).GetTasks()
 	}
 	for _, t := range tasks {
-		if t != nil {
-			t.Payload, t.PayloadFormat, t.Headers = nil, nil, nil
+		if t == nil {
+			continue
+		}
+		t.Payload, t.PayloadFormat, t.JsonBytes, t.Headers, t.Result, t.Checkpoint = nil, nil, nil, nil, nil, nil
+		if t.ResultState == v1.ResultState_RESULT_STATE_KEPT {
+			t.ResultState = v1.ResultState_RESULT_STATE_WITHHELD
+		}
+		if t.ErrorParts != nil {
+			t.ErrorParts.Details = nil
 		}
 		// The origin of a dead letter is one of its headers.
 		if t.GetDeath() != nil && t.GetState() != v1.TaskState_TASK_STATE_DEAD {
@@ -59,12 +70,12 @@ var scheduleTasks = &Redaction{func(id *access.Identity, _, _ string, resp any) 
 	}
 	for _, s := range schedules {
 		if t := s.GetSpec().GetTask(); t != nil && !id.May(access.Payloads, s.GetNamespace(), s.GetQueue()) {
-			t.Payload, t.PayloadFormat, t.Headers = nil, nil, nil
+			t.Payload, t.PayloadFormat, t.JsonBytes, t.Headers = nil, nil, false, nil
 		}
 	}
 }}
 
-// operationFilters empties the header values by which operations select tasks, since they reveal the tasks' headers.
+// operationFilters hides the header values and the payload text by which operations select tasks, since they reveal the tasks' content.
 var operationFilters = &Redaction{func(id *access.Identity, _, _ string, resp any) {
 	var operations []*v1.Operation
 	if one, ok := resp.(interface{ GetOperation() *v1.Operation }); ok {
@@ -73,9 +84,12 @@ var operationFilters = &Redaction{func(id *access.Identity, _, _ string, resp an
 		operations = resp.(*v1.ListOperationsResponse).GetOperations()
 	}
 	for _, op := range operations {
-		if headers := op.GetRequest().GetFilter().GetHeaders(); !id.May(access.Payloads, op.GetNamespace(), op.GetQueue()) {
-			for name := range headers {
-				headers[name] = ""
+		if f := op.GetRequest().GetFilter(); f != nil && !id.May(access.Payloads, op.GetNamespace(), op.GetQueue()) {
+			for name := range f.Headers {
+				f.Headers[name] = ""
+			}
+			if f.PayloadContains != "" {
+				f.PayloadContains = "…"
 			}
 		}
 	}

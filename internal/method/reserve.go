@@ -19,7 +19,7 @@ const (
 
 func fanOut(*api.Limits) int         { return fanOutBytes }
 func onePage(*api.Limits) int        { return api.PageBytes }
-func onePayload(l *api.Limits) int   { return l.PayloadBytes }
+func oneTask(l *api.Limits) int      { return 2 * l.PayloadBytes } // with its result or checkpoint
 func oneSchedule(l *api.Limits) int  { return 2 * l.PayloadBytes }
 func schedulePage(l *api.Limits) int { return 2 * (api.PageBytes + l.PayloadBytes) }
 func taskPage(l *api.Limits) int     { return 2*(api.PageBytes+l.PayloadBytes) + fanOutBytes }

@@ -63,6 +63,10 @@ func (r *reader) task(t, previous *v1.TaskSpec) {
 			t.Delay = r.once(&seen, 14).duration()
 		case "key":
 			t.Key = r.once(&seen, 15).stringLike(previous.GetKey())
+		case "timeout":
+			t.Timeout = r.once(&seen, 21).duration()
+		case "keepResult", "keep_result":
+			t.KeepResult = r.once(&seen, 22).duration()
 		default:
 			r.decline()
 		}
@@ -95,6 +99,10 @@ func ReadPoll(namespace, queue string, body []byte) (*v1.PollTasksRequest, bool)
 			}
 		case "heartbeatSeconds", "heartbeat_seconds":
 			req.HeartbeatSeconds = r.once(&seen, 11).int32()
+		case "onlyKinds", "only_kinds":
+			req.OnlyKinds = r.once(&seen, 12).bool()
+		case "workerVersion", "worker_version":
+			req.WorkerVersion = r.once(&seen, 13).string()
 		default:
 			r.decline()
 		}
@@ -112,11 +120,27 @@ func ReadComplete(namespace, queue string, body []byte) (*v1.CompleteTasksReques
 			req.LeaseTokens = r.once(&seen, 3).tokens()
 		case "acceptExpired", "accept_expired":
 			req.AcceptExpired = r.once(&seen, 4).bool()
+		case "results":
+			for range r.once(&seen, 5).elements() {
+				req.Results = append(req.Results, r.result())
+			}
 		default:
 			r.decline()
 		}
 	}
 	return req, r.done()
+}
+
+func (r *reader) result() *v1.Value {
+	v := &v1.Value{}
+	var seen fieldSet
+	for name := range r.members() {
+		if string(name) != "json" {
+			r.decline()
+		}
+		v.Payload, v.PayloadFormat = bytes.Clone(r.once(&seen, 1).value()), v1.PayloadFormat_PAYLOAD_FORMAT_JSON.Enum()
+	}
+	return v
 }
 
 func (r *reader) tokens() (all [][]byte) {

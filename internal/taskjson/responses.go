@@ -64,10 +64,14 @@ func (w *writer) polled(m *v1.PollTasksResponse) {
 func (w *writer) task(t *v1.LeasedTask) {
 	w.string(`{"id":`, t.GetId())
 	w.string(`,"kind":`, t.GetKind())
+	w.declined = w.declined || t.GetCheckpoint() != nil || len(t.GetAfter()) > 0
 	switch t.GetPayloadFormat() {
 	case v1.PayloadFormat_PAYLOAD_FORMAT_TEXT:
 		writeText(w, `,"text":`, t.GetPayload())
 	case v1.PayloadFormat_PAYLOAD_FORMAT_JSON:
+		if t.GetJsonBytes() {
+			w.bytes(`,"payload":`, t.GetPayload())
+		}
 		w.value(`,"json":`, t.GetPayload())
 	default:
 		w.bytes(`,"payload":`, t.GetPayload())
@@ -83,6 +87,11 @@ func (w *writer) task(t *v1.LeasedTask) {
 	w.string(`,"fairnessKey":`, t.GetFairnessKey())
 	w.string(`,"key":`, t.GetKey())
 	w.uint64(`,"sequence":`, t.GetSequence())
+	w.duration(`,"timeout":`, t.GetTimeout())
+	w.raw(`,"after":[]`)
+	if t != nil && t.JsonBytes != nil {
+		w.bool(`,"jsonBytes":`, *t.JsonBytes)
+	}
 	w.raw("}")
 }
 

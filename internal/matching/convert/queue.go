@@ -22,6 +22,9 @@ func Settings(q *v1.StoredQueue) partition.Settings {
 		s.MaxAttempts = n
 	}
 	s.TimeToLive = c.GetTimeToLive().AsDuration()
+	s.Timeout, s.KeepCompleted = c.GetTimeout().AsDuration(), c.GetKeepCompleted().AsDuration()
+	s.KeepResult = cmp.Or(c.GetKeepResult().AsDuration(), s.KeepResult)
+	s.KeepBytes = cmp.Or(c.GetKeepCompletedBytes(), s.KeepBytes) / int64(max(q.GetWritePartitions(), 1))
 	s.KeyLimits, s.Ordered, s.SkipDead = keyLimitsOf(c), c.GetOrdered(), c.GetSkipDead()
 	s.Fairness = fairnessOf(c)
 	if c != nil {

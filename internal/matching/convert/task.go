@@ -24,6 +24,9 @@ func BodySize(t *v1.TaskSpec) int {
 	if t.GetMaxAttempts() != 0 || t.GetLeaseTime() != nil || t.GetRetry() != nil {
 		n += 56
 	}
+	if t.GetTimeout() != nil || t.GetKeepResult() != nil || t.GetKeepCompleted() != nil {
+		n += 40
+	}
 	if tied := len(t.GetKey()) + len(t.GetUnique().GetValue()); tied > 0 || Waits(t) {
 		n += 16 + tied
 	}
@@ -53,6 +56,10 @@ func Body(t *rows.Body, id routing.TaskID, now int64, ttl time.Duration, s *v1.T
 	if w := s.GetFairnessWeight(); w > 0 && w != 1 {
 		t.Weight = max(w, rows.MinWeight)
 	}
+	if s.GetJsonBytes() {
+		t.Format = rows.FormatJSONBytes
+	}
+	t.Extensions = t.Extensions.WithOptions(optionsOf(s))
 	t.Ties = tiesOf(s)
 	t.MaxAttempts = s.GetMaxAttempts()
 	if d := s.GetLeaseTime(); d != nil {
@@ -108,6 +115,7 @@ func Describe(b *rows.Body, t *v1.Task) {
 	t.Key, t.Unique, t.Sequence = b.Ties.GetKey(), b.Ties.GetUnique(), b.Ties.GetSequence()
 	t.Priority, t.FairnessKey, t.FairnessWeight = int32(cmp.Or(b.Priority, rows.DefaultPriority)), b.FairKey, cmp.Or(b.Weight, 1)
 	t.MaxAttempts, t.UniqueReplaces = b.MaxAttempts, b.Ties.Has(rows.TieLatest)
+	t.JsonBytes = jsonBytes(b.Format)
 }
 
 // Leased is like Describe for the fields that a worker gets.
@@ -115,16 +123,12 @@ func Leased(b *rows.Body, t *v1.LeasedTask) {
 	t.Id, t.Kind, t.Payload, t.PayloadFormat, t.Headers = b.ID.String(), b.Kind, b.Payload, formatProto(b.Format), headerMap(b.Headers)
 	t.Key, t.Sequence = b.Ties.GetKey(), b.Ties.GetSequence()
 	t.Priority, t.FairnessKey = int32(cmp.Or(b.Priority, rows.DefaultPriority)), b.FairKey
+	t.JsonBytes, t.After = jsonBytes(b.Format), parentsProto(b)
 }
 
 // DescribeOwnSettings adds the settings that a task has instead of its queue's. For the policy, it reverses retryOf.
 func DescribeOwnSettings(b *rows.Body, t *v1.Task) {
-	unlessZero := func(d time.Duration) *durationpb.Duration {
-		if d <= 0 {
-			return nil
-		}
-		return durationpb.New(d)
-	}
+	t.Timeout, t.KeepResult, t.KeepCompleted = optionsProto(b)
 	t.LeaseTime = unlessZero(time.Duration(b.LeaseTime))
 	if p := b.Retry; p != nil {
 		t.Retry = &v1.RetryPolicy{InitialBackoff: unlessZero(p.Initial), MaxBackoff: unlessZero(p.Max), Multiplier: p.Multiplier, NoBackoff: p.Initial == rows.NoBackoff}
@@ -141,6 +145,10 @@ func MovedSpec(f *rows.Found, origin string, deadLetter bool) *v1.TaskSpec {
 	s := &v1.TaskSpec{
 		Kind: b.Kind, Payload: b.Payload, PayloadFormat: formatProto(b.Format), Key: b.Ties.GetKey(), Headers: map[string]string{},
 		Priority: int32(b.Priority), FairnessKey: b.FairKey, FairnessWeight: b.Weight, MaxAttempts: b.MaxAttempts,
+	}
+	s.Timeout, s.KeepResult, s.KeepCompleted = optionsProto(b)
+	if s.JsonBytes = b.Format == rows.FormatJSONBytes; s.JsonBytes {
+		s.PayloadFormat = nil
 	}
 	maps.Copy(s.Headers, headerMap(b.Headers))
 	// A task does not belong to a queue that has only kept it, as a dead letter or without trying it.
@@ -205,6 +213,9 @@ func Start(at *timestamppb.Timestamp, delay *durationpb.Duration, now int64) (st
 func formatProto(f uint8) *v1.PayloadFormat {
 	if f == 0 {
 		return nil
+	}
+	if f == rows.FormatJSONBytes {
+		return v1.PayloadFormat_PAYLOAD_FORMAT_JSON.Enum()
 	}
 	return v1.PayloadFormat(f).Enum()
 }

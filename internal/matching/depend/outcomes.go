@@ -121,10 +121,15 @@ func (p *planner) handOver(e *Effect, o *rows.OutcomeRow, limit int) bool {
 
 // tell reports an outcome to the task's dependents, and returns whether the limit was enough for all of them.
 func (p *planner) tell(e *Effect, o *rows.OutcomeRow, limit *int) bool {
+	kept := &rows.Kept{Seq: o.Seq}
+	hasResult := o.Outcome == rows.OutcomeCompleted && p.Results && p.get(kept) && kept.HasResult()
 	p.check(rows.Each(p.View, p.UID, &rows.Watch{Seq: o.Seq, Token: o.Next}, &rows.Watch{Seq: o.Seq + 1}, func(w *rows.Watch) bool {
 		o.Next = w.Token
 		if *limit--; *limit < 0 {
 			return false
+		}
+		if hasResult {
+			p.put(e, &rows.ResultReader{Seq: o.Seq, Token: w.Token, Dependent: w.Dependent, Since: p.Now})
 		}
 		if o.Outcome.Gone() {
 			p.delete(e, w)

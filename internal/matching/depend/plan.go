@@ -19,6 +19,7 @@ type Site struct {
 	Crowded bool // it has no room for further watches
 	// Revives says that tasks come back with the parent that they died of. It needs feature.Superseding.
 	Revives bool
+	Results bool  // some completed tasks may have results
 	Expires bool  // the queue has a time to live
 	Now     int64 // unix nanoseconds
 	// Postpone, if set, reports whether FollowUp must skip, for now, a task that an operation removed.

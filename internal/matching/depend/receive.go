@@ -27,7 +27,9 @@ func Receive(s Site, notes []Note) (Plan, []Answer, error) {
 		case f.Gone:
 			// Its outcome takes care of any rows that it still has.
 			answers[i] = Answer{Ended(n.Verb, s.address(f.ID), f.Ended), p.effect(0)}
-			disown(p.effect(0), n)
+			if disown(p.effect(0), n); n.Verb == Watch && f.Kept.HasResult() {
+				p.put(p.effect(0), &rows.ResultReader{Seq: f.Seq, Token: n.Token, Dependent: n.From, Since: s.Now})
+			}
 		default:
 			e := p.effect(f.Seq)
 			e.Task = f.StoredTask

@@ -46,6 +46,11 @@ func (svc *Service) Plan(ctx context.Context, p job.Partition, fn func(depend.Si
 	return job.State[state](p).planning.Do(ctx, func() error { return svc.planLocked(ctx, p, fn) })
 }
 
+// BetweenPlans runs fn while the partition makes no plan, so that no watch or reader is added or removed meanwhile.
+func (svc *Service) BetweenPlans(ctx context.Context, p job.Partition, fn func() error) error {
+	return job.State[state](p).planning.Do(ctx, fn)
+}
+
 func (svc *Service) planLocked(ctx context.Context, p job.Partition, fn func(depend.Site) (depend.Plan, error)) error {
 	room, look := &partition.DescribeWatches{}, &partition.BeginLookup{}
 	if err := p.Request(room); err != nil {
@@ -63,7 +68,7 @@ func (svc *Service) planLocked(ctx context.Context, p job.Partition, fn func(dep
 		queue := p.Settings()
 		return fn(depend.Site{
 			View: v, ID: p.ID(), UID: p.UID(), NextSeq: m.NextSeq, Ordered: queue.Ordered, Crowded: room.Crowded,
-			Revives: room.Revives, Expires: queue.TimeToLive > 0, Now: svc.Early(),
+			Revives: room.Revives, Results: m.Kept.Tasks > 0, Expires: queue.TimeToLive > 0, Now: svc.Early(),
 		})
 	})
 	if err != nil {

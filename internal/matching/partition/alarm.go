@@ -35,6 +35,7 @@ func (c *Partition) dueAt() int64 {
 	at = min(at, c.delaysDueAt())
 	at = min(at, c.schedules.dueAt())
 	at = min(at, c.lapsesDueAt())
+	at = min(at, c.keptDueAt())
 	at = min(at, c.dependenciesDueAt())
 	if c.stopping.len() > 0 {
 		at = atOnce // No call may come that would free their slots.

@@ -29,6 +29,7 @@ const (
 	MoveDead                     // moves dead tasks to the dead-letter queue
 	FollowUp                     // tells dependents and parents what has become of a task
 	RunOperation                 // has the partitions carry out an operation of this root
+	ForgetKept                   // removes results and completed tasks whose time is over
 )
 
 // NoNews is the value of CheckIn.From when no row has been added.

@@ -24,7 +24,9 @@
 //
 //	Add                       each task: added, merged, added before, refused, or "look it up and send it again"
 //	Poll                      leased tasks, or none; it may wait here or at another partition
-//	Settle                    per lease: completed, retried, dead, released, extended, or no longer valid
+//	Settle                    per lease: completed, retried, dead, released, extended, reported on, or no longer valid
+//	Await                     answered when a task ends, reports progress or loses its lease; DescribeProgress asks for that
+//	ReviewKept, ChangeKept    begin and end a round of the job that removes results and kept tasks
 //	Barrier                   answered when all earlier changes are durable
 //	BeginLookup               before the caller looks for tasks in the store, for one of the next requests;
 //	                          EndLookup instead of these when it found nothing
@@ -50,6 +52,7 @@
 // Without an answer:
 //
 //	CancelPoll                the poll is answered with what it has
+//	CancelAwait               the await is answered
 //	WithdrawOffer             the child does not need a poll any more
 //	Configure, SetShare       settings, and the partition's share of the limits of fairness keys
 //	OldestDeath               tells when the retention of dead tasks is next due
@@ -117,6 +120,8 @@
 //	add.go, poll.go, settle.go       the requests of producers and workers; match.go joins them
 //	remove.go, reschedule.go         requests about tasks that a lookup has found; also move.go
 //	update_tasks.go, priority.go     operations, which change many tasks
+//	kept.go, await.go                results and completed tasks that are kept, and callers who wait for them
+//	progress.go, timeout.go          progress, checkpoints and the time limit of an attempt
 //	batches.go, reads.go             what goes to the store
 //	timers*.go                       scheduled tasks: delays and retry pauses, and how many of them are due
 //	schedules.go                     schedules, which add tasks by a cron expression or an interval

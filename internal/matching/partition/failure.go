@@ -46,9 +46,10 @@ func (c *Partition) fail(err error) {
 	c.fwd.forwards = nil
 }
 
-// waitingRequests returns the requests that wait for tasks to become ready or to expire, or for unique values.
+// waitingRequests returns the requests that wait for tasks to become ready or to expire, for unique values, or for the ends
+// of tasks. It forgets the last of these.
 func (c *Partition) waitingRequests() []AnyRequest {
-	all := slices.Concat(c.expiry.waiting, c.expiry.held, c.unique.parked, c.lines.requests())
+	all := slices.Concat(c.expiry.waiting, c.expiry.held, c.unique.parked, c.lines.requests(), c.takeAwaits())
 	for _, r := range c.returning {
 		all = append(all, r.request)
 	}

@@ -26,7 +26,8 @@ func (c *Partition) loadLeases(all []rows.StoredLease, by int64) {
 		// more than its full duration from now.
 		l.Deadline = min(l.Deadline+by, c.time()+l.Duration)
 		// The row keeps the deadline without the grace, so frequent reloads do not add it again and again.
-		held := &heldLease{seq: l.Seq, ends: l.Deadline + leaseGrace, Lease: l.Lease}
+		held := &heldLease{seq: l.Seq, Lease: l.Lease}
+		held.ends = held.endAt(l.Deadline+leaseGrace, by+leaseGrace)
 		c.leases.add(held)
 		if by > 0 {
 			c.open().PutRow(rows.SpaceLeases, c.m.UID, l.Seq, &held.Lease)

@@ -18,7 +18,8 @@ type heldLease struct {
 	// partition was loaded during the lease.
 	ends int64
 	// kind is that of the task. It is not stored, so it is zero for a lease of a previous owner.
-	kind unique.Handle[string]
+	kind     unique.Handle[string]
+	progress *Progress
 	rows.Lease
 }
 

@@ -46,6 +46,7 @@ func (c *Partition) onLeased(b *Batch, l *heldLease) {
 // onLeaseEnded runs when a lease has ended in any way, before the task gets its next state or ends.
 func (c *Partition) onLeaseEnded(b *Batch, l *heldLease) {
 	c.endKeyLease(b, l.Ties)
+	c.wakeAwaits(l.ID, ForLeaseEnd)
 }
 
 // onDied runs when a task has become dead.
@@ -56,6 +57,7 @@ func (c *Partition) onDied(b *Batch, t taskRef, row *rows.DeadRow) {
 	c.wakeKey(b, t.ties)
 	c.noteOutcome(b, t, rows.OutcomeDead)
 	c.deadLetter(t.seq)
+	c.wakeAwaits(t.id, ForEnd)
 }
 
 // onRedriven runs when a dead task has been scheduled or held again.
@@ -69,6 +71,8 @@ func (c *Partition) onRedriven(b *Batch, t taskRef, addedAt int64, r *depend.Rev
 
 // onEnded runs when a task is gone for good, which includes the removal of a dead one. rows.EndingNone means completed.
 func (c *Partition) onEnded(b *Batch, t taskRef, how rows.Ending) {
+	c.dropCheckpoint(b, t.seq)
+	c.wakeAwaits(t.id, ForEnd)
 	c.leaveKey(b, t)
 	c.releaseValue(b, t, how == rows.EndingNone)
 	if how == rows.EndingNone {

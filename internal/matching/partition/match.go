@@ -117,10 +117,11 @@ func (c *Partition) serve(p *Poll) {
 			continue
 		}
 		// The first task is always handed out. Otherwise one that is larger than the limit would block the queue.
-		if bytes > 0 && bytes+len(t.body) > c.limits.PollBytes {
+		size := len(t.body) + int(c.checkpoints[t.seq])
+		if bytes > 0 && bytes+size > c.limits.PollBytes {
 			return
 		}
-		bytes += len(t.body)
+		bytes += size
 		c.ready.pop(t, true)
 		c.unready(b, t)
 		c.lease(b, t, ties, p)
@@ -170,7 +171,8 @@ func (c *Partition) lease(b *Batch, t *task, ties *rows.Ties, p *Poll) {
 	// A random nonce keeps workers from guessing the tokens of others, and an old token from matching a later lease.
 	l.Nonce, l.StartedAt, l.Duration, l.Deadline = c.rng.Uint64(), c.time(), int64(d), c.time()+int64(d)
 	// There is no grace: this partition has measured the whole lease itself. See loadLeases.
-	l.ends = l.Deadline
+	timeout := c.setOptions(l, t.body).Timeout
+	l.ends = l.endAt(l.Deadline, timeoutGrace)
 	b.PutRow(rows.SpaceLeases, c.m.UID, t.seq, &l.Lease)
 	if t.queue.bucket != nil {
 		c.storeUsedUp(b, t.queue)
@@ -182,7 +184,8 @@ func (c *Partition) lease(b *Batch, t *task, ties *rows.Ties, p *Poll) {
 	c.onLeased(b, l)
 	b.granted += len(t.body)
 	c.grantedBytes += len(t.body)
-	p.Granted = append(p.Granted, grant{Seq: t.seq, Nonce: l.Nonce, Attempt: l.Attempt, Deadline: c.now + l.Duration,
+	p.Granted = append(p.Granted, grant{Seq: t.seq, Nonce: l.Nonce, Attempt: l.Attempt, Deadline: c.now + c.timeLeft(l),
+		Timeout: time.Duration(timeout), HasCheckpoint: c.checkpoints[t.seq] > 0,
 		ReadyAt: t.readyAt, LastError: t.lastError, Body: t.body, MaxAttempts: c.maxAttempts(l)})
 }
 
@@ -223,19 +226,14 @@ func (c *Partition) expire(t *task) {
 // countBytes changes the size of what is stored. That could fall below 0, since earlier versions counted less.
 func (c *Partition) countBytes(n int) { c.m.Bytes = max(c.m.Bytes+int64(n), 0) }
 
-// erase deletes the body of a task that has ended. Its id stays for the rest of the deduplication window, so that a
-// repeated add does not bring the task back.
+// erase deletes the body of a task that has ended. Its id stays for rows.OutcomeWindow, to tell how it ended, and
+// so that a repeated add does not bring the task back.
 func (c *Partition) erase(b *Batch, t taskRef, addedAt int64, loc rows.Location, size int, how rows.Ending) {
 	seq, id := t.seq, t.id
 	b.DeleteBody(loc, c.m.UID, seq)
 	c.countBytes(-size)
 	c.onEnded(b, t, how)
 	c.noteErased(seq)
-	// The id of a superseded task leads to its heir, however old it is.
-	if c.early()-addedAt >= rows.DedupWindow && how != rows.EndingSuperseded {
-		b.DeleteID(c.m.UID, id)
-		return
-	}
 	// The sweep finds the id in this list later and deletes it.
 	b.ended = append(b.ended, id[:]...)
 	b.ended = binary.BigEndian.AppendUint64(b.ended, seq)

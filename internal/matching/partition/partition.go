@@ -72,10 +72,15 @@ type Partition struct {
 	bounds     bounds
 	unique     uniques
 	watches    watches
-	operation  uint64 // the number of the one whose page is being applied
-	returning  []returned
-	sweeping   bool
-	nextSweep  int64 // monotonic clock
+	awaits     map[routing.TaskID][]*Await
+	// checkpoints has the size of each checkpoint, by the sequence number of its task.
+	checkpoints map[uint64]int32
+	// keptSince has the earliest time that each lane of the kept tasks has got since the last ReviewKept, or 0.
+	keptSince [rows.KeptLanes]int64
+	operation uint64 // the number of the one whose page is being applied
+	returning []returned
+	sweeping  bool
+	nextSweep int64 // monotonic clock
 
 	// lookups is the number of lookups for Remove and Redrive that are under way, and looks the number that have ever
 	// begun. touched has each task that changed during a lookup, with the value of looks at that time. See remove.go.
@@ -133,7 +138,7 @@ func New(now, wall int64, id routing.Partition, q Settings, limits Limits, f For
 	if c.m.RangeID%sweepLoads == sweepLoads-1 {
 		c.nextSweep = now
 	}
-	c.limitStored = from.Limit
+	c.limitStored, c.checkpoints = from.Limit, from.Checkpoints
 	c.loadPendingWork(from.PendingWork)
 	c.loadDependencies(from.Dependencies)
 	c.ready.init(now)

@@ -55,6 +55,9 @@ type grant struct {
 	Body      []byte // as stored; must not be changed
 
 	MaxAttempts int32
+	Timeout     time.Duration
+	// HasCheckpoint says that the store has one for the task.
+	HasCheckpoint bool
 }
 
 // pollList is a doubly linked list, because polls are often cancelled while they wait, and there may be thousands.
@@ -187,6 +190,9 @@ func (w *CancelWorker) count(p *Poll) {
 func (c *Partition) close() {
 	c.closing = true
 	c.closeForwarding()
+	for _, a := range c.takeAwaits() {
+		c.answerNow(a, nil)
+	}
 	for c.pollers.first != nil {
 		c.cancelPoll(c.pollers.first)
 	}

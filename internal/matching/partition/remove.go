@@ -104,9 +104,9 @@ type Remove struct {
 	Request
 	Look     uint64            // BeginLookup.Number
 	Tasks    []rows.StoredTask // found by the lookup; result: Changed
-	Complete bool
-	Purge    bool // their dependents in the same queue are removed too
-	Removed  int  // result
+	Complete []Completion      // one for each task
+	Purge    bool              // their dependents in the same queue are removed too
+	Removed  int               // result
 }
 
 func (r *Remove) step(c *Partition) { c.remove(r) }
@@ -118,8 +118,8 @@ func (c *Partition) remove(r *Remove) {
 			continue
 		}
 		// A completion after the lease has expired comes this way, because the task may be in any state by then.
-		if r.Complete {
-			c.endStored(t, rows.EndingNone)
+		if r.Complete != nil {
+			c.completeStored(t, &r.Complete[i])
 			c.stats.count(c.now, StatCompleted, 1)
 		} else if r.Purge {
 			c.endStored(t, rows.EndingPurged)
@@ -130,6 +130,19 @@ func (c *Partition) remove(r *Remove) {
 	}
 	c.endLookup()
 	c.answerOnceDurable(r)
+}
+
+// completeStored completes a task that has not changed since a lookup found it, and is not leased.
+func (c *Partition) completeStored(t *rows.StoredTask, done *Completion) {
+	b := c.open()
+	if !c.keeps(done.Result, done.Options) {
+		c.endStoredIn(b, t, rows.EndingNone)
+		return
+	}
+	c.unspare(t)
+	c.leaveState(b, t)
+	b.DeleteRow(rows.SpaceLate, c.m.UID, t.Seq)
+	c.keep(b, t, done)
 }
 
 // endStored ends a task that has not changed since a lookup found it.
@@ -221,7 +234,7 @@ func (c *Partition) revive(b *Batch, t *rows.StoredTask, r *depend.Revival) (u *
 type Drop struct {
 	Request
 	Force bool
-	// Retire says that the queue goes on without the partition, so its unique windows still matter.
+	// Retire says that the queue goes on without the partition, so its unique windows and results still matter.
 	Retire bool
 	Tasks  int64 // result: the number of tasks that prevented it, dead ones included; 0 if it was carried out
 	Young  bool  // result: the ids of ended tasks may still be needed, see rows.Meta.Young
@@ -233,8 +246,8 @@ func (c *Partition) drop(d *Drop) {
 	// Deciding and closing in one step leaves no moment at which a task could be added to a partition that goes away.
 	if t := c.m.Counts.Tasks(); t > 0 && !d.Force {
 		d.Tasks = t
-	} else if d.Retire && (c.mayHaveWindows() || c.stopping.len() > 0) || !d.Force && (c.sending("") || len(c.schedules.byName) > 0) {
-		d.Tasks = 1 // Windows, slots, messages and schedules are not counted.
+	} else if d.Retire && (c.mayHaveWindows() || c.stopping.len() > 0 || c.m.Kept.Tasks > 0) || !d.Force && (c.sending("") || len(c.schedules.byName) > 0) {
+		d.Tasks = 1 // Windows, slots, results, messages and schedules are not counted.
 	} else {
 		c.close()
 		c.dropped = true

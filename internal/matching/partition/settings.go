@@ -15,6 +15,12 @@ type Settings struct {
 	// TimeToLive is how long a task may wait for its first lease; 0 means indefinitely. The runner applies it when it
 	// encodes a task.
 	TimeToLive time.Duration
+	// Timeout limits each attempt; 0 means no limit.
+	Timeout time.Duration
+	// KeepResult and KeepCompleted are how long results and whole tasks stay after their completion. KeepBytes is this
+	// partition's limit on the latter.
+	KeepResult, KeepCompleted time.Duration
+	KeepBytes                 int64
 	// Concurrency limits the leases of all partitions together; nil means no limit.
 	Concurrency *int32
 	// Paused stops handing out tasks. Everything else continues.
@@ -36,12 +42,14 @@ const (
 	defaultMaxBackoff     = time.Hour
 	defaultMultiplier     = 2.0
 	defaultJitter         = 0.25
+	defaultKeepResult     = time.Hour
+	defaultKeepBytes      = 1 << 30
 )
 
 // DefaultSettings returns the settings of a queue whose configuration is empty.
 func DefaultSettings() Settings {
 	return Settings{
-		LeaseTime: defaultLeaseTime, MaxAttempts: defaultMaxAttempts,
+		LeaseTime: defaultLeaseTime, MaxAttempts: defaultMaxAttempts, KeepResult: defaultKeepResult, KeepBytes: defaultKeepBytes,
 		Retry: rows.RetryPolicy{Initial: defaultInitialBackoff, Max: defaultMaxBackoff, Multiplier: defaultMultiplier, Jitter: defaultJitter},
 	}
 }

@@ -17,6 +17,7 @@ const (
 	SettleFail                       // the attempts have failed; the tasks are retried or become dead
 	SettleRelease                    // the tasks go back to their places, and the attempts do not count
 	SettleExtend                     // the leases get new deadlines
+	SettleReport                     // the leases stay as they are; the items may have progress and checkpoints
 )
 
 // Settle ends leases, or extends them.
@@ -50,12 +51,15 @@ type settleItem struct {
 	HasDelay     bool
 	NotRetryable bool          // for SettleFail: the task becomes dead, whatever attempts are left
 	LeaseTime    time.Duration // for SettleExtend; 0: as long as before
+	Value        *rows.Value   // the result for SettleComplete, or the checkpoint for SettleReport
+	Progress     *Progress     // for SettleReport
 
 	// Results.
 
 	// Lost says that the lease is not the current one of the task. The caller finds out why from the store.
-	Lost bool
-	Dead bool // the task is dead after this failure
+	Lost    bool
+	Refused bool // there is no room for the checkpoint
+	Dead    bool // the task is dead after this failure
 	// Held says that newer content was waiting, so the task may have been superseded instead of retried.
 	Held bool
 	// At is the time of the next attempt after SettleFail, by the wall clock, or the new deadline after SettleExtend,
@@ -79,8 +83,10 @@ func (c *Partition) settle(e *Settle) {
 		// not end the lease of another one.
 		l := c.leases.bySeq[it.Seq]
 		if it.Lost = l == nil || l.Nonce != it.Nonce; it.Lost {
-			c.history.lateAt = c.now
-			c.settleStopping(e.Kind, it)
+			if e.Kind != SettleReport {
+				c.history.lateAt = c.now
+				c.settleStopping(e.Kind, it)
+			}
 			continue
 		}
 		if it.Invalid = it.HasID && it.ID != l.ID; it.Invalid {
@@ -91,7 +97,7 @@ func (c *Partition) settle(e *Settle) {
 			c.measures.Run.observe(c.ranFor(l))
 			c.meter.Ran(c.ranFor(l))
 			c.history.finished(l.Identity, c.now, false)
-			c.complete(l)
+			c.complete(l, it.Value)
 			completed++
 		case SettleFail:
 			c.measures.Run.observe(c.ranFor(l))
@@ -106,6 +112,8 @@ func (c *Partition) settle(e *Settle) {
 			back = append(back, c.release(l, it.RetryDelay))
 		case SettleExtend:
 			c.extend(l, it)
+		case SettleReport:
+			c.report(l, it)
 		}
 	}
 	if completed > 0 {
@@ -140,9 +148,15 @@ func (c *Partition) moveBody(b *Batch, l *heldLease) {
 	}
 }
 
-func (c *Partition) complete(l *heldLease) {
+func (c *Partition) complete(l *heldLease, result *rows.Value) {
 	b := c.open()
 	c.endLease(b, l)
+	if o := l.Extensions.Options(); c.keeps(result, o) {
+		t := rows.StoredTask{Seq: l.seq, ID: l.ID, AddedAt: l.AddedAt, Loc: l.Loc, Size: int(l.Size), ErrorSize: len(l.LastError),
+			Attempt: l.Attempt, State: rows.StoredLeased, Ties: l.Ties}
+		c.keep(b, &t, &Completion{result, o, rows.Attempt{Number: l.Attempt, StartedAt: c.wall - c.ranFor(l), Worker: l.Identity}})
+		return
+	}
 	b.DeleteAttempts(c.m.UID, l.seq, l.Attempt-1)
 	c.erase(b, l.ref(), l.AddedAt, l.Loc, int(l.Size)+len(l.LastError), rows.EndingNone)
 }
@@ -226,11 +240,11 @@ func (c *Partition) extend(l *heldLease, it *settleItem) {
 	// An extension counts from now, not from the old deadline. It also ends the grace after a reload, because the
 	// worker has reached this owner.
 	l.Deadline = c.time() + l.Duration
-	l.ends = l.Deadline
+	l.ends = l.endAt(l.Deadline, timeoutGrace)
 	c.leases.moved(l)
 	c.noteExtension(l)
 	c.open().PutRow(rows.SpaceLeases, c.m.UID, l.seq, &l.Lease)
-	it.At = c.now + l.Duration
+	it.At = c.now + c.timeLeft(l)
 }
 
 // supersedeLate keeps the worker of an expired lease from completing a task that has been leased again. An expired lease
@@ -249,6 +263,10 @@ func (c *Partition) expireLeases() {
 			return
 		}
 		l := c.leases.heap[0]
+		if l.TimesOutAt() <= l.Deadline {
+			c.timeOut(l)
+			continue
+		}
 		c.endStalePolls(l.Identity, d-c.ahead)
 		// Release 1c08e9f6 parses this text, so it must not change.
 		text := fmt.Sprintf("lease ran out: worker %q did not answer within %v", l.Identity, time.Duration(l.Duration))

@@ -8,7 +8,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
 
-// The row of an id outlives its task, so that a repeated add is recognised. Finding the rows that are old enough to go
+// The row of an id outlives its task, so that a repeated add is recognised and its outcome is known. Finding the rows that are old enough to go
 // by scanning all ids would read those of all waiting tasks as well. So each batch that ends tasks also writes one row
 // with a list of them, under its time, and the sweep reads these lists in order.
 
@@ -27,6 +27,7 @@ func (c *Partition) noteEnded(b *Batch) {
 	if len(b.ended) == 0 {
 		return
 	}
+	c.m.LastEnded = max(c.wall, c.now)
 	k := b.Op(rows.OpPut, rows.SpaceEnded)
 	b.Args = binary.BigEndian.AppendUint64(b.Args, c.m.UID)
 	// The later of the two clocks is the safe one. The sweep compares with the earlier one, so a clock that is wrong
@@ -61,7 +62,7 @@ func (c *Partition) startSweep() {
 	}
 	c.sweeping = true
 	// A task ends after it was added. So what ended before the window was added before it, too.
-	c.reads = append(c.reads, sweepIDs{before: c.early() - rows.DedupWindow, limit: sweepRows})
+	c.reads = append(c.reads, sweepIDs{before: c.early() - max(rows.DedupWindow, rows.OutcomeWindow), limit: sweepRows})
 }
 
 func (c *Partition) gotSweep(r sweptIDs) {
@@ -74,12 +75,7 @@ func (c *Partition) gotSweep(r sweptIDs) {
 	}
 	b := c.open()
 	for _, id := range r.ids {
-		// The read has skipped ids that were added again, but this one may have been added again since. Its row is then
-		// that of the new task.
-		if at, ok := c.ids.get(id); ok && c.early()-at < rows.DedupWindow {
-			continue
-		}
-		b.DeleteID(c.m.UID, id)
+		c.forgetID(b, id)
 	}
 	// The lists must go in the same batch, or the sweep would delete the same ids again, perhaps after they were
 	// reused. They are a range, from the first one on, and deleting that leaves one tombstone instead of one for each
@@ -92,5 +88,13 @@ func (c *Partition) gotSweep(r sweptIDs) {
 	b.EndValue(v)
 	if r.more {
 		c.startSweep()
+	}
+}
+
+// forgetID deletes the row of an id that a read has found to be that of an ended task. The id may have been added again
+// since, and its row is then that of the new task.
+func (c *Partition) forgetID(b *Batch, id routing.TaskID) {
+	if at, ok := c.ids.get(id); !ok || c.early()-at >= rows.DedupWindow {
+		b.DeleteID(c.m.UID, id)
 	}
 }

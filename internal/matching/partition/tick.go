@@ -35,6 +35,7 @@ var timedFeatures = [...]timedFeature{
 	{(*Partition).promote, (*Partition).timerWake},
 	{(*Partition).storeMarks, (*Partition).countWake},
 	{(*Partition).noteReturned, nil},
+	{(*Partition).startForgetting, nil}, // woken by the alarm
 	{(*Partition).sweep, (*Partition).sweepWake},
 	{nil, (*Partition).rateWake},      // match
 	{nil, (*Partition).neighbourWake}, // forward

@@ -120,6 +120,12 @@ func inForce(c *v1.QueueConfig) *v1.QueueConfig {
 		out = proto.CloneOf(c)
 	}
 	d := partition.DefaultSettings()
+	if out.KeepResult == nil {
+		out.KeepResult = durationpb.New(d.KeepResult)
+	}
+	if out.KeepCompletedBytes == 0 {
+		out.KeepCompletedBytes = d.KeepBytes
+	}
 	if out.LeaseTime == nil {
 		out.LeaseTime = durationpb.New(d.LeaseTime)
 	}

@@ -82,7 +82,7 @@ var ErrInvalidToken = reason.New(codes.InvalidArgument, reason.InvalidLeaseToken
 
 func TaskNotFound(queue, id string) error {
 	return reason.New(codes.NotFound, reason.TaskNotFound, map[string]string{"queue": queue, "task": id},
-		"task %s is not in queue %q; finished tasks are remembered for 10 minutes after they were added", id, queue)
+		"task %s is not in queue %q; tasks are remembered for 10 minutes after their end, or while they or their results are kept", id, queue)
 }
 
 var ErrInvalidCallToken = reason.New(codes.InvalidArgument, reason.InvalidLeaseToken, nil,

@@ -126,7 +126,7 @@ func (q *Queues) fillPage(ctx context.Context, resp *v1.ListTasksResponse, req *
 			for i := range page.Tasks {
 				task := TaskProto(&page.Tasks[i], id, maxAttempts, page.Clock)
 				if !s.Payloads {
-					task.Payload, task.PayloadFormat = nil, nil // An empty payload is not valid in every format.
+					task.Payload, task.PayloadFormat, task.JsonBytes = nil, nil, nil // An empty payload is not valid in every format.
 				}
 				resp.Tasks = append(resp.Tasks, task)
 			}

@@ -337,3 +337,19 @@ func differences(a, b protoreflect.Message, prefix string) (paths []string) {
 func hasPaths(f protoreflect.FieldDescriptor) bool {
 	return f.Message() != nil && !f.IsList() && f.Message().ParentFile().Package() == f.ParentFile().Package()
 }
+
+// Peers finds the owner of any partition. Implementations are safe for concurrent
+// use.
+type Peers interface {
+	// Owner returns the way to the partition's owner: the Engine itself when it is
+	// in this process (local), else a client. It looks nothing up over the network.
+	// An error means that there is no owner at the moment; it should carry the
+	// reason NOT_READY.
+	Owner(id routing.Partition) (service v1.MatchingServiceServer, local bool, err error)
+}
+
+// OwnerNamer is implemented by Peers whose nodes have names.
+type OwnerNamer interface {
+	// OwnerName returns the name of the node that owns a partition, or "" if there is none at the moment.
+	OwnerName(id routing.Partition) string
+}

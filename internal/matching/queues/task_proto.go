@@ -20,6 +20,19 @@ func EndedTask(f *rows.Found, id routing.Partition) *v1.Task {
 	if f.ExpiredAt != 0 {
 		t.ExpiresAt = Timestamp(f.ExpiredAt)
 	}
+	k := f.Kept
+	if k == nil {
+		return t
+	}
+	t.CompletedAt, t.KeptUntil, t.Attempt = Timestamp(k.CompletedAt), Timestamp(k.BodyUntil), k.Attempt
+	if k.HasResult() {
+		t.ResultState, t.ResultKeptUntil = v1.ResultState_RESULT_STATE_KEPT, Timestamp(k.ResultUntil)
+	} else if k.ResultUntil != 0 {
+		t.ResultState = v1.ResultState_RESULT_STATE_EXPIRED
+	}
+	if f.Body.Kind != "" {
+		convert.Describe(&f.Body, t)
+	}
 	return t
 }
 

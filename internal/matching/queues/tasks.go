@@ -268,6 +268,9 @@ func (q *Queues) CompleteTasks(ctx context.Context, req *v1.CompleteTasksRequest
 			part := req
 			if items != nil {
 				part = &v1.CompleteTasksRequest{Namespace: req.GetNamespace(), Queue: req.GetQueue(), LeaseTokens: pick(all, items), AcceptExpired: req.GetAcceptExpired()}
+				if len(req.GetResults()) > 0 {
+					part.Results = pick(req.Results, items)
+				}
 			}
 			resp, err := peer.PartitionCompleteTasks(ctx, &v1.PartitionCompleteTasksRequest{Header: h, Request: part})
 			return resp.GetResponse().GetResults(), err
@@ -325,6 +328,21 @@ func (q *Queues) ExtendLeases(ctx context.Context, req *v1.ExtendLeasesRequest) 
 		return nil, err
 	}
 	return &v1.ExtendLeasesResponse{Results: results}, nil
+}
+
+// ReportProgress passes on progress and checkpoints; see TaskService.
+func (q *Queues) ReportProgress(ctx context.Context, req *v1.ReportProgressRequest) (*v1.ReportProgressResponse, error) {
+	all := req.GetReports()
+	results, err := ends(ctx, q, req.GetNamespace(), req.GetQueue(), len(all), func(i int) []byte { return all[i].GetLeaseToken() },
+		func(peer v1.MatchingServiceServer, h *v1.PartitionHeader, items []int) ([]*v1.ItemResult, error) {
+			part := &v1.ReportProgressRequest{Namespace: req.GetNamespace(), Queue: req.GetQueue(), Reports: pick(all, items)}
+			resp, err := peer.PartitionReportProgress(ctx, &v1.PartitionReportProgressRequest{Header: h, Request: part})
+			return resp.GetResponse().GetResults(), err
+		}, refusedItem, nil)
+	if err != nil {
+		return nil, err
+	}
+	return &v1.ReportProgressResponse{Results: results}, nil
 }
 
 // currentCounts returns a queue's counts without relying on a cache. Only a node with a store can tell deleting.

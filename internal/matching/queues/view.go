@@ -125,7 +125,11 @@ func (q *Queues) whyOver(ctx context.Context, id routing.Partition, token []byte
 
 // AttemptsProto returns the last attempts of a task as users see them, including the one that is running.
 func AttemptsProto(v rows.View, uid uint64, f *rows.Found, c search.Clock) ([]*v1.Attempt, error) {
-	history, err := rows.Attempts(v, uid, &f.StoredTask)
+	task := f.StoredTask
+	if f.Kept != nil {
+		task.Attempt = f.Kept.Failures
+	}
+	history, err := rows.Attempts(v, uid, &task)
 	if err != nil {
 		return nil, err
 	}
@@ -144,6 +148,14 @@ func AttemptsProto(v rows.View, uid uint64, f *rows.Found, c search.Clock) ([]*v
 	}
 	if f.State == rows.StoredLeased {
 		all = append(all, &v1.Attempt{Number: f.Attempt, StartedAt: Timestamp(f.StartedAt + c.Drift), WorkerIdentity: f.Identity, Outcome: v1.Attempt_OUTCOME_RUNNING})
+	}
+	if k := f.Kept; k.Whole() {
+		last := &v1.Attempt{Number: k.Attempt, StartedAt: Timestamp(k.StartedAt), WorkerIdentity: k.Worker, WorkerVersion: k.Version}
+		if n := len(all); n > 0 && all[n-1].Number == k.Attempt {
+			last, all = all[n-1], all[:n-1] // It has completed the task after its lease had expired.
+		}
+		last.EndedAt, last.Outcome, last.Error, last.ErrorType = Timestamp(k.CompletedAt), v1.Attempt_OUTCOME_COMPLETED, "", ""
+		all = append(all, last)
 	}
 	return all[max(len(all)-rows.KeptAttempts, 0):], nil
 }

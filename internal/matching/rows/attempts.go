@@ -113,6 +113,9 @@ func (c *checker) attempt(key, value []byte) {
 	}
 	// The state is read through the checker, so a task that an earlier remedy has set aside counts as it is now.
 	f := Found{StoredTask: StoredTask{Seq: binary.BigEndian.Uint64(key[8:])}}
+	if k := c.keptRow(f.Seq); k.Whole() && a.Number <= k.Failures {
+		return
+	}
 	if f.findState(remedied{c.view, c}, c.UID) != nil || a.Number > f.EndedAttempts() {
 		c.discard("the row belongs to no attempt of a task")
 	}

@@ -140,11 +140,16 @@ func (b *Batch) DeleteBody(loc Location, uid, seq uint64) {
 }
 
 // ParkBody moves the body of a task that is no longer fresh out of the backlog.
-func (b *Batch) ParkBody(from Location, uid, seq uint64) {
+func (b *Batch) ParkBody(from Location, uid, seq uint64) { b.moveBody(from, SpaceDeferred, uid, seq) }
+
+// KeepBody moves the body of a completed task to those that are kept.
+func (b *Batch) KeepBody(from Location, uid, seq uint64) { b.moveBody(from, SpaceKeptBodies, uid, seq) }
+
+func (b *Batch) moveBody(from Location, to keyspace.Space, uid, seq uint64) {
 	// A move would take the row as it was before the batch.
 	if body, ok := b.replaced[seq]; ok {
 		b.DeleteBody(from, uid, seq)
-		b.PutBody(deferred, uid, seq, body)
+		b.Change(Change{to, appendSeqKey(nil, uid, seq), body})
 		return
 	}
 	// The store moves the row, because the partition no longer has the body: it was handed to the worker. It would also
@@ -153,7 +158,7 @@ func (b *Batch) ParkBody(from Location, uid, seq uint64) {
 	b.Args = from.AppendBodyKey(b.Args, uid, seq)
 	b.EndKey(k)
 	v := b.BeginValue()
-	b.Args = append(b.Args, byte(SpaceDeferred))
+	b.Args = append(b.Args, byte(to))
 	b.Args = appendSeqKey(b.Args, uid, seq)
 	b.EndValue(v)
 }

@@ -26,7 +26,7 @@ type Body struct {
 	Kind        string
 	Headers     []Header
 	Payload     []byte
-	Format      uint8 // of the payload: a v1.PayloadFormat, up to MaxFormat
+	Format      uint8 // of the payload: a v1.PayloadFormat, or FormatJSONBytes
 	Extensions  Extensions
 }
 
@@ -59,8 +59,11 @@ const (
 // payload as bytes.
 const formatShift = 6
 
+// FormatJSONBytes is the format of JSON that was added as bytes. It needs feature.JSONBytes.
+const FormatJSONBytes = 3
+
 // MaxFormat is the largest format of a payload that can be stored.
-const MaxFormat = 3
+const MaxFormat = FormatJSONBytes
 
 // Append appends the stored form of t.
 func (t *Body) Append(b []byte) []byte {
@@ -388,4 +391,68 @@ func (h *Head) Header(name string) (value []byte, ok bool) {
 
 func appendText(b, text []byte) []byte {
 	return append(binary.AppendUvarint(b, uint64(len(text))), text...)
+}
+
+// Options are the settings of a task that are stored as extensions of its body and of its lease, in nanoseconds. Zero stands
+// for the queue's setting, except that a lease has the timeout that applies.
+type Options struct {
+	Timeout, KeepResult int64
+	KeepCompleted       int64 // negative: not at all
+}
+
+// The tags of a body. A lease shares the first.
+const (
+	tagOptions Tag = iota + 1
+	tagAfter
+)
+
+// Options returns the options among the extensions of a body or a lease.
+func (e Extensions) Options() (o Options) {
+	if e == "" {
+		return o
+	}
+	value, _ := e.Get(tagOptions)
+	r := Reader{Rest: value}
+	return Options{r.varint(), r.varint(), r.varint()}
+}
+
+// WithOptions returns e with these options.
+func (e Extensions) WithOptions(o Options) Extensions {
+	if o == (Options{}) {
+		return e
+	}
+	return e.With(tagOptions, binary.AppendVarint(binary.AppendVarint(binary.AppendVarint(nil, o.Timeout), o.KeepResult), o.KeepCompleted))
+}
+
+// BodyOptions reads the options of a stored body.
+func BodyOptions(b []byte) Options {
+	var h Head
+	if b[0] != extendedBody || h.read(b) != nil {
+		return Options{}
+	}
+	return Extensions(h.extensions).Options()
+}
+
+// Parent is a task that another one names in its field after.
+type Parent struct {
+	ID         routing.TaskID
+	Queue, Key string
+}
+
+// SetParents stores the parents of a task with it, for its worker.
+func (t *Body) SetParents(all []Parent) {
+	var b []byte
+	for _, p := range all {
+		b = appendString(appendString(append(b, p.ID[:]...), p.Queue), p.Key)
+	}
+	t.Extensions = t.Extensions.With(tagAfter, b)
+}
+
+// Parents returns what SetParents has stored.
+func (t *Body) Parents() (all []Parent) {
+	value, _ := t.Extensions.Get(tagAfter)
+	for r := (Reader{Rest: value}); len(r.Rest) > len(routing.TaskID{}) && !r.Bad; {
+		all = append(all, Parent{routing.TaskID(r.Bytes(16)), r.str(), r.str()})
+	}
+	return all
 }

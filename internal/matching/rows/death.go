@@ -2,8 +2,12 @@ package rows
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"strconv"
+	"strings"
+
+	"github.com/google/uuid"
 
 	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
@@ -252,4 +256,27 @@ func (r MovableRead) first(all []Movable) []Movable {
 		slices.SortStableFunc(all, func(a, b Movable) int { return cmp.Compare(a.At, b.At) })
 	}
 	return all[:min(len(all), r.Limit)]
+}
+
+// The rest of this file is the only code that decides anything from the text of a task's error. It serves rows and requests from before
+// feature.DeathCauses, which have nothing else.
+
+// causeFromText returns the cause of a death that was stored without one.
+func causeFromText(attempts int32, text string) Cause {
+	// After an attempt, the error is a worker's and could say anything.
+	if attempts > 0 || !strings.HasPrefix(text, api.DependencyFailed) {
+		return Cause{Kind: CauseFailed}
+	}
+	var id, queue string
+	_, err := fmt.Sscanf(text, api.DependencyFailed+": task %s of queue %q", &id, &queue)
+	if parent, bad := uuid.Parse(id); err == nil && bad == nil {
+		return Cause{CauseDependency, queue, [16]byte(parent)}
+	}
+	return Cause{Kind: CauseDependency}
+}
+
+// AsksForFailedDependents reports whether the error text of a filter, in lower case, stands for include_failed_dependents
+// in a request without that field.
+func AsksForFailedDependents(errorText string) bool {
+	return strings.Contains(errorText, api.DependencyFailed)
 }

@@ -62,6 +62,8 @@ type Found struct {
 	StoredTask
 	Gone  bool   // the task has ended, and only its id is left
 	Ended Ending // how it ended, if it is gone
+	// Kept is what stays of a completed task, or nil. Its Body is read only on demand.
+	Kept *Kept
 	// Heir is the task that has superseded it.
 	Heir      routing.TaskID
 	Body      Body
@@ -123,7 +125,9 @@ func findByRow(v View, uid uint64, id routing.TaskID, row IDRow) (f Found, ok bo
 	// A completion deletes the body and leaves the id as it is, so an id without a body is a completed task.
 	if !ok {
 		f.Gone = true
-		return f, true, nil
+		k, err := GetKept(v, uid, row.Seq)
+		f.setKept(k)
+		return f, true, err
 	}
 	// The payload aliases what is decoded, and the value does not survive the next read.
 	if err := f.Body.Decode(bytes.Clone(value)); err != nil {
@@ -189,7 +193,7 @@ func (f *Found) setState(state storedState, value []byte) (err error) {
 		err = l.decode(value)
 		// Only a leased task can have its body in either space, so a walk needs the lease to find it.
 		f.Attempt, f.Deadline, f.Identity, f.LastError, f.Loc = l.Attempt, l.Deadline, l.Identity, l.LastError, l.Loc
-		f.StartedAt, f.RenewedAt = l.StartedAt, l.Deadline-l.Duration
+		f.StartedAt, f.RenewedAt, f.Deadline = l.StartedAt, l.Deadline-l.Duration, min(l.Deadline, l.TimesOutAt())
 	case StoredScheduled:
 		var s Scheduled
 		err = s.Decode(value)

@@ -26,7 +26,8 @@ type Meta struct {
 	Counts    Counts
 	// Timers is stored only while there are scheduled tasks. Without any, its counts are 0 wherever the marks are.
 	Timers TimerCounts
-	// Bytes is the size of the bodies and last errors of all tasks, of schedules and of unique windows.
+	// Bytes is the size of the bodies and last errors of all tasks, of their checkpoints, of what is kept of completed
+	// ones, of schedules and of unique windows.
 	// What earlier versions have stored may be missing.
 	Bytes      int64
 	Priorities [MaxPriority + 1]priorityMeta
@@ -43,6 +44,11 @@ type Meta struct {
 	// Blocked is how many of the held tasks are Aside. It is stored only if Tagged is set; otherwise each
 	// owner counts them, and they count towards max_length.
 	Blocked int64
+	// These are stored only if Tagged is set. LastEnded is when a task last ended, in unix nanoseconds. Checkpoints is the
+	// number of tasks that have one.
+	LastEnded   int64
+	Kept        KeptCounts
+	Checkpoints int64
 	// Tagged says that the row is stored in its last version, which needs feature.ExtensibleRows. Only that version
 	// has Extensions: those of its tagged fields that have no field here.
 	Tagged     bool
@@ -158,9 +164,11 @@ func (m *Meta) Count(priority uint8, n int64) {
 	m.Used |= 1 << priority
 }
 
-// Young reports whether the ids of ended tasks may still be needed to recognise a repeated add. A partition that is
+// Young reports whether the ids of ended tasks may still be needed, for a repeated add or for their outcomes. A partition that is
 // no longer used must keep its rows for that long. now is in unix nanoseconds.
-func (m *Meta) Young(now int64) bool { return m.LastAdded > 0 && now-m.LastAdded < DedupWindow }
+func (m *Meta) Young(now int64) bool {
+	return m.LastAdded > 0 && now-m.LastAdded < DedupWindow || m.LastEnded > 0 && now-m.LastEnded < OutcomeWindow
+}
 
 // NewMeta returns the meta row of a new partition. Sequence numbers start at 1, so that 0 can mean "none".
 func NewMeta(uid uint64) Meta { return Meta{UID: uid, NextSeq: 1} }
@@ -189,6 +197,9 @@ const (
 	metaTagSpared
 	metaTagLetters
 	metaTagBlocked
+	metaTagLastEnded
+	metaTagKept
+	metaTagCheckpoints
 )
 
 // version returns the version in which m is stored.
@@ -281,6 +292,15 @@ func (m *Meta) appendTagged(b []byte) []byte {
 	if m.Blocked != 0 {
 		b = appendExtension(b, metaTagBlocked, binary.AppendVarint(value, m.Blocked))
 	}
+	if m.LastEnded != 0 {
+		b = appendExtension(b, metaTagLastEnded, binary.AppendVarint(value, m.LastEnded))
+	}
+	if m.Kept != (KeptCounts{}) {
+		b = appendExtension(b, metaTagKept, m.Kept.append(value))
+	}
+	if m.Checkpoints != 0 {
+		b = appendExtension(b, metaTagCheckpoints, binary.AppendVarint(value, m.Checkpoints))
+	}
 	return append(b, m.Extensions...)
 }
 
@@ -357,6 +377,12 @@ func (m *Meta) readTagged(r *Reader) bool {
 			valid = m.readLetters(&in)
 		case metaTagBlocked:
 			m.Blocked = in.varint()
+		case metaTagLastEnded:
+			m.LastEnded = in.varint()
+		case metaTagKept:
+			m.Kept.read(&in)
+		case metaTagCheckpoints:
+			m.Checkpoints = in.varint()
 		default:
 			m.Extensions = r.lastExtensions()
 			return true

@@ -41,6 +41,13 @@ const (
 	SpaceStopping  keyspace.Space = 0x3f
 
 	SpaceOperations keyspace.Space = 0x32
+
+	SpaceKept        keyspace.Space = 0x44
+	SpaceKeptBodies  keyspace.Space = 0x45
+	SpaceResults     keyspace.Space = 0x46
+	SpaceKeptDue     keyspace.Space = 0x47
+	SpaceReaders     keyspace.Space = 0x48
+	SpaceCheckpoints keyspace.Space = 0x49
 )
 
 // spaces are those whose keys start with a partition's uid, each with the function that checks its rows. Deleting a
@@ -82,6 +89,12 @@ var spaces = []struct {
 	{"operations", SpaceOperations, (*checker).operation},
 	{"alarms", SpaceAlarms, (*checker).alarm},
 	{"stopping", SpaceStopping, (*checker).stopping},
+	{"kept", SpaceKept, (*checker).kept},
+	{"kept bodies", SpaceKeptBodies, (*checker).keptPart},
+	{"results", SpaceResults, (*checker).keptPart},
+	{"kept due", SpaceKeptDue, (*checker).keptDue},
+	{"readers", SpaceReaders, (*checker).reader},
+	{"checkpoints", SpaceCheckpoints, (*checker).checkpoint},
 }
 
 // PartitionSpaces are the numbers of those spaces.

@@ -38,6 +38,15 @@ type Lease struct {
 	Extensions Extensions
 }
 
+// TimesOutAt returns when the attempt reaches its timeout, on the same clock as Deadline, or Never. Deadline does not heed
+// that, so that it still tells when the lease was last extended.
+func (l *Lease) TimesOutAt() int64 {
+	if timeout := l.Extensions.Options().Timeout; timeout > 0 {
+		return l.StartedAt + timeout
+	}
+	return Never
+}
+
 // AttemptPolicy is the part of a task's body that decides what happens after a failed attempt.
 type AttemptPolicy struct {
 	MaxAttempts int32        // 0: the queue's
@@ -324,7 +333,7 @@ func WithNonce(space keyspace.Space, row []byte, nonce func() uint64) []byte {
 }
 
 // FindLate returns the task of a token, if its lease has expired and was the last one.
-func FindLate(v View, t routing.Token) (task StoredTask, ok bool, err error) {
+func FindLate(v View, t routing.Token) (task Found, ok bool, err error) {
 	value, ok, err := v.Get(SpaceLate, appendSeqKey(nil, t.UID, t.Seq))
 	// With another nonce, a later worker has had the task, and only that one may still complete it.
 	if err != nil || !ok || len(value) != 8 || binary.BigEndian.Uint64(value) != t.Nonce {
@@ -332,7 +341,7 @@ func FindLate(v View, t routing.Token) (task StoredTask, ok bool, err error) {
 	}
 	f, ok, err := FindTask(v, t.UID, t.ID)
 	// An id can be used again, so only the sequence number proves that this is the same task.
-	return f.StoredTask, ok && !f.Gone && f.Seq == t.Seq && f.State != StoredLeased, err
+	return f, ok && !f.Gone && f.Seq == t.Seq && f.State != StoredLeased, err
 }
 
 // late discards what is of no use. Without the row, a task is merely delivered again.
@@ -350,5 +359,57 @@ func (c *checker) stopping(key, value []byte) {
 		c.discard("the row cannot be read")
 	} else if t := l.Ties; t.GetKey() != "" {
 		c.page.Keys = append(c.page.Keys, KeyFact{Key: []byte(t.Key), Lane: t.Lane, Task: true, Admitted: true, Epoch: uint32(t.Sequence >> EpochShift)})
+	}
+}
+
+// A checkpoint lasts through all states of its task. It has two rows, so that an owner can load the sizes without the values.
+const (
+	checkpointSize = iota
+	checkpointValue
+)
+
+func checkpointKey(uid uint64, kind byte, seq uint64) []byte { return waitsKey(uid, kind, seq) }
+
+// SetCheckpoint writes the checkpoint of task seq, or deletes it if v is nil. It needs feature.Progress.
+func (b *Batch) SetCheckpoint(uid, seq uint64, v *Value) {
+	var size, value []byte
+	if v != nil {
+		size, value = binary.AppendUvarint([]byte{FormatV1}, uint64(v.Size())), v.Append(nil)
+	}
+	b.Change(Change{SpaceCheckpoints, checkpointKey(uid, checkpointSize, seq), size})
+	b.Change(Change{SpaceCheckpoints, checkpointKey(uid, checkpointValue, seq), value})
+}
+
+// GetCheckpoint returns the checkpoint of task seq, or nil.
+func GetCheckpoint(v View, uid, seq uint64) (*Value, error) {
+	return getValue(v, SpaceCheckpoints, checkpointKey(uid, checkpointValue, seq))
+}
+
+// readCheckpoints returns the sizes of all checkpoints, by sequence number.
+func readCheckpoints(v View, uid uint64) (map[uint64]int32, error) {
+	sizes := map[uint64]int32{}
+	return sizes, v.Scan(SpaceCheckpoints, checkpointKey(uid, checkpointSize, 0), checkpointKey(uid, checkpointValue, 0), false, func(key, value []byte) bool {
+		sizes[LastSeq(key)] = int32(sizeOfCheckpoint(value))
+		return true
+	})
+}
+
+func sizeOfCheckpoint(row []byte) int {
+	r := Reader{Rest: row}
+	r.Byte()
+	return int(r.uvarint())
+}
+
+// checkpoint checks either row of a checkpoint. Without them, the next attempt starts from the beginning.
+func (c *checker) checkpoint(key, _ []byte) {
+	seq := c.seqOf(key, 17)
+	v, _ := GetCheckpoint(remedied{c.view, c}, c.UID, seq)
+	_, leased := c.lease(seq)
+	if v == nil || key[8] > checkpointValue || !leased && c.bodyAt(deferred, seq) == nil ||
+		int64(sizeOfCheckpoint(c.get(SpaceCheckpoints, checkpointKey(c.UID, checkpointSize, seq)))) != v.Size() {
+		c.discard("the checkpoint is damaged, or leads to no task")
+	} else if key[8] == checkpointValue {
+		c.Census.Checkpoints++
+		c.Census.Bytes += v.Size()
 	}
 }

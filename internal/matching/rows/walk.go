@@ -10,11 +10,12 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/shard/keyspace"
 )
 
-// A walk visits the tasks of a partition in three sections:
+// A walk visits the tasks of a partition in four sections:
 //
 //	fresh tasks   from the backlog, in the order in which they are handed out
 //	the others    from leases, when, held and dead, merged by sequence number
 //	ended tasks   from the lists in the space ended, in the order of their ends
+//	kept tasks    from the space kept, in the order in which they were added
 //
 // So a walk for dead tasks reads no backlog, and a task that goes from lease to timer to lease keeps its place. Only a
 // task that enters or leaves the backlog, or ends, changes its place.
@@ -22,6 +23,7 @@ const (
 	sectionFresh byte = iota + 1
 	sectionOthers
 	sectionEnded
+	sectionKept
 )
 
 // Cursor is a place between two tasks of a partition. It stays valid when tasks come and go, and serves both directions.
@@ -34,7 +36,7 @@ type Cursor []byte
 var FirstCursor, LastCursor = Cursor{0}, Cursor{0xff}
 
 // Sources says which tasks a walk visits.
-type Sources struct{ Fresh, Scheduled, Leased, Dead, Held, Ended bool }
+type Sources struct{ Fresh, Scheduled, Leased, Dead, Held, Ended, Kept bool }
 
 // Walk is one step of a walk through the tasks of a partition.
 type Walk struct {
@@ -69,7 +71,7 @@ const (
 func (walk Walk) Run(v View, m *Meta, visit func(*Entry) (bool, error)) (Progress, error) {
 	w := &walker{Walk: walk, v: v, m: m, visit: visit}
 	w.Next = bytes.Clone(walk.From)
-	sections := []func() error{w.fresh, w.others, w.ended}
+	sections := []func() error{w.fresh, w.others, w.ended, w.kept}
 	if w.Reverse {
 		slices.Reverse(sections)
 	}
@@ -307,6 +309,22 @@ func (w *walker) ended() error {
 	})
 }
 
+func (w *walker) kept() error {
+	from, to, ok := w.remaining(sectionKept, appendSeqKey(nil, w.m.UID, 0), UIDEnd(w.m.UID))
+	if !ok || !w.Kept || w.m.Kept.Tasks == 0 {
+		return nil
+	}
+	var k Kept
+	return w.scan(SpaceKept, from, to, func(key, value []byte) bool {
+		if err := Decode(value, &k); err != nil {
+			return w.fail(err)
+		}
+		w.entry = Entry{w: w, row: value, haveState: true, haveHead: !k.Whole()}
+		w.entry.setKept(&k)
+		return w.offer(sectionKept, key[8:])
+	})
+}
+
 // Entry is a task that a walk visits. Most tasks of a search are passed over, so the rows of one are read only on demand.
 //
 // Seq, State, At, Gone and Ended are always set, and so are ID and AddedAt of a task that is gone. ReadState and ReadHead
@@ -413,7 +431,7 @@ func (e *Entry) ReadHead() error {
 		return err
 	}
 	e.haveHead, e.ID, e.AddedAt, e.Size = true, routing.TaskID(body[2:]), BodyAddedAt(body), len(body)
-	if e.State == StoredFresh {
+	if e.State == StoredFresh && !e.Gone {
 		return nil
 	}
 	// The head must outlast ReadState. Leaving out the payload keeps the copy small.
@@ -424,11 +442,16 @@ func (e *Entry) ReadHead() error {
 
 // wholeBody returns the body with its payload. It is valid until the next read.
 func (e *Entry) wholeBody() ([]byte, error) {
-	if e.State == StoredFresh {
+	space := e.Loc.Space()
+	switch {
+	case e.Gone:
+		space, e.w.key = SpaceKeptBodies, appendSeqKey(e.w.key[:0], e.w.m.UID, e.Seq)
+	case e.State == StoredFresh:
 		return e.body, nil
+	default:
+		e.w.key = e.Loc.AppendBodyKey(e.w.key[:0], e.w.m.UID, e.Seq)
 	}
-	e.w.key = e.Loc.AppendBodyKey(e.w.key[:0], e.w.m.UID, e.Seq)
-	body, ok, err := e.w.get(e.Loc.Space())
+	body, ok, err := e.w.get(space)
 	// A body and its state are deleted in one batch, so no view can see just one of them.
 	if err == nil && !ok {
 		err = Corrupt("task without a body")
@@ -436,20 +459,35 @@ func (e *Entry) wholeBody() ([]byte, error) {
 	return body, err
 }
 
-// entryEnded stands in the place of the state of an encoded entry that is gone.
-const entryEnded = 0xff
+// Payload returns the payload, which is valid until the next read. ReadHead must have succeeded.
+func (e *Entry) Payload() ([]byte, error) {
+	if e.w == nil {
+		return e.Body.Payload, nil
+	}
+	body, err := e.wholeBody()
+	if err != nil {
+		return nil, err
+	}
+	return body[e.Head.size:], nil
+}
+
+// These stand in the place of the state of an encoded entry that is gone.
+const entryEnded, entryKept = 0xff, 0xfe
 
 // Append appends the task's rows for DecodeEntries, with or without its payload. ReadState and ReadHead must have
 // succeeded. The rows travel as they are stored, so a new field of one needs no change here.
 func (e *Entry) Append(b []byte, payload bool) (_ []byte, err error) {
-	if e.Gone {
+	if e.Gone && e.Kept == nil {
 		return appendText(append(append(b, entryEnded), e.ID[:]...), e.row), nil
 	}
 	body := e.body[:e.Head.size]
-	if payload {
+	if payload && len(body) > 0 {
 		if body, err = e.wholeBody(); err != nil {
 			return nil, err
 		}
+	}
+	if e.Gone {
+		return appendText(appendText(append(b, entryKept), e.row), body), nil
 	}
 	b = append(b, byte(e.State), e.Loc.byte())
 	for _, n := range [...]uint64{e.Loc.Pass, e.Seq, uint64(e.At), uint64(e.Size)} {
@@ -466,6 +504,8 @@ func DecodeEntries(b []byte) (tasks []Found, err error) {
 		if state := r.Byte(); state == entryEnded {
 			copy(f.ID[:], r.Bytes(len(f.ID)))
 			err = f.setEnded(r.strBytes())
+		} else if state == entryKept {
+			err = f.readKeptEntry(&r)
 		} else {
 			err = f.readEntry(&r, storedState(state))
 		}
@@ -487,4 +527,13 @@ func (f *Found) readEntry(r *Reader, state storedState) error {
 	// These repeat parts of the body for the partition, which gets the StoredTask alone.
 	f.ID, f.AddedAt, f.Key, f.Ties = f.Body.ID, f.Body.AddedAt, f.Body.FairKey, f.Body.Ties
 	return err
+}
+
+func (f *Found) readKeptEntry(r *Reader) error {
+	k := new(Kept)
+	err, body := Decode(r.strBytes(), k), r.strBytes()
+	if f.setKept(k); err != nil || !k.Whole() {
+		return err
+	}
+	return f.Body.Decode(body)
 }

@@ -35,7 +35,7 @@ func (m *mailbox) rouse() bool {
 func (r *Runner) Submit(ev partition.Event, use bool) error {
 	limit := r.env.Limits.PendingCalls
 	switch ev.(type) {
-	case partition.CancelPoll, partition.WithdrawOffer: // They make room.
+	case partition.CancelPoll, partition.CancelAwait, partition.WithdrawOffer: // They make room.
 		limit = math.MaxInt
 	}
 	woken, err := r.submit(ev, use, limit)

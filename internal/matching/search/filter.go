@@ -1,6 +1,7 @@
 package search
 
 import (
+	"bytes"
 	"cmp"
 	"slices"
 	"strings"
@@ -23,6 +24,8 @@ type Filter struct {
 	AttemptsFrom, AttemptsBelow int64
 	// Error is a part of the last error. It must be in lower case.
 	Error string
+	// Payload is a part of the payload. It must be in lower case.
+	Payload string
 	// ErrorGroup is the ID of the group or the broad group of the last error.
 	ErrorGroup string
 	// Workers and SilentFor select leased tasks: by their workers, and by the nanoseconds since their last extension.
@@ -57,9 +60,9 @@ func (f *Filter) lettersAsDead() bool { return f.DeadLetters && f.states().Has(D
 // needsPast reports whether only a task that has had an attempt or an error in this queue can match.
 func (f *Filter) needsPast() bool { return f.AttemptsFrom > 0 || f.needsError() && !f.DeadLetters }
 
-// needsTask reports whether the filter asks for something that is forgotten when a task ends.
+// needsTask reports whether the filter asks for something that is forgotten when a task ends, unless it is kept.
 func (f *Filter) needsTask() bool {
-	return f.needsPast() || f.needsError() || f.AttemptsBelow > 0 || len(f.Kinds)+len(f.Headers) > 0 || f.Key != "" || f.FairKey != ""
+	return f.needsPast() || f.needsError() || f.AttemptsBelow > 0 || len(f.Kinds)+len(f.Headers) > 0 || f.Key != "" || f.FairKey != "" || f.Payload != ""
 }
 
 // sources returns where matches can be, which lets a search for failing tasks ignore a backlog of millions.
@@ -75,6 +78,7 @@ func (f *Filter) sources() rows.Sources {
 		Dead:      s.Has(Dead),
 		Held:      s.Has(Held),
 		Ended:     s&Ended != 0 && !f.needsTask(),
+		Kept:      s.Has(Completed) && !f.needsError(),
 	}
 }
 
@@ -83,8 +87,14 @@ func (f *Filter) match(e *rows.Entry, c Clock) (bool, error) {
 	if f.BeforeSeq != 0 && e.Seq >= f.BeforeSeq {
 		return false, nil
 	}
+	if e.Kept.Whole() && f.matchAdded(e.AddedAt) {
+		if ok, err := f.matchState(e, c); !ok {
+			return false, err
+		}
+		return f.matchHead(e, c)
+	}
 	if e.Gone {
-		return f.states().Has(StateOf(&e.Found, c)) && f.matchAdded(e.AddedAt), nil
+		return f.states().Has(StateOf(&e.Found, c)) && f.matchAdded(e.AddedAt) && !f.needsTask(), nil
 	}
 	// The state of a leased, held or dead task comes with the walk, and so does the body of a fresh one. Of a scheduled
 	// task, only the time does, but that tells whether it is due and whether a worker has had it.
@@ -151,7 +161,7 @@ func (f *Filter) matchHead(e *rows.Entry, c Clock) (bool, error) {
 	}
 	h := &e.Head
 	// A partition that is not loaded still has the rows of tasks whose time to live is over. They will never run.
-	if h.ExpiresAt != 0 && h.ExpiresAt <= c.Now && !e.Started() {
+	if h.ExpiresAt != 0 && h.ExpiresAt <= c.Now && !e.Started() && !e.Gone {
 		return false, nil
 	}
 	for _, want := range f.Headers {
@@ -159,8 +169,13 @@ func (f *Filter) matchHead(e *rows.Entry, c Clock) (bool, error) {
 			return false, nil
 		}
 	}
-	return f.matchAdded(e.AddedAt) &&
+	ok := f.matchAdded(e.AddedAt) &&
 		(f.Key == "" || f.Key == string(h.Key)) &&
 		(f.FairKey == "" || f.FairKey == string(h.FairKey)) &&
-		(len(f.Kinds) == 0 || slices.ContainsFunc(f.Kinds, func(kind string) bool { return kind == string(h.Kind) })), nil
+		(len(f.Kinds) == 0 || slices.ContainsFunc(f.Kinds, func(kind string) bool { return kind == string(h.Kind) }))
+	if !ok || f.Payload == "" {
+		return ok, nil
+	}
+	payload, err := e.Payload()
+	return bytes.Contains(bytes.ToLower(payload), []byte(f.Payload)), err
 }

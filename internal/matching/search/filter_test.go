@@ -90,8 +90,8 @@ func TestFilter_readsOnlyWhereMatchesCanBe(t *testing.T) {
 		"error":              {Filter{Error: "x"}, rows.Sources{Scheduled: true, Leased: true, Dead: true, Held: true}},
 		"error with letters": {Filter{Error: "x", DeadLetters: true}, rows.Sources{Fresh: true, Scheduled: true, Leased: true, Dead: true, Held: true}},
 		"worker":             {Filter{Workers: []string{"w"}}, rows.Sources{Leased: true}},
-		"ended":              {Filter{States: Ended}, rows.Sources{Ended: true}},
-		"ended with a kind":  {Filter{States: Ended, Kinds: []string{"k"}}, rows.Sources{}},
+		"ended":              {Filter{States: Ended}, rows.Sources{Ended: true, Kept: true}},
+		"ended with a kind":  {Filter{States: Ended, Kinds: []string{"k"}}, rows.Sources{Kept: true}},
 	} {
 		require.Equal(t, c.want, c.filter.sources(), name)
 	}

@@ -253,7 +253,7 @@ var queueTiers = [][]string{
 	append(in("matching", "job"), in("diagnose", "explain")...),
 	in("matching", "outbox", "trim", "scaler", "calls"),
 	in("matching", "dependents"),
-	in("matching", "operation"),
+	in("matching", "operation", "forget"),
 	in("matching", "runner"),
 	in("matching", "owner"),
 	in("matching", "homes", "limits"),

@@ -1,0 +1,39 @@
+package partition
+
+import (
+	"cmp"
+	"fmt"
+	"time"
+
+	"github.com/switchyard-dev/switchyard/api"
+	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+)
+
+// timeoutGrace is how long a lease outlasts its timeout, so that the worker can report where the handler was.
+const timeoutGrace = int64(time.Second)
+
+// setOptions gives a new lease the options of its task, with the timeout that applies.
+func (c *Partition) setOptions(l *heldLease, body []byte) rows.Options {
+	o := rows.BodyOptions(body)
+	if c.m.Tagged {
+		o.Timeout = cmp.Or(o.Timeout, int64(c.queue.Timeout))
+		l.Extensions = l.Extensions.WithOptions(o)
+	}
+	return o
+}
+
+// endAt returns when a lease is taken back that would otherwise last until at. Its timeout is postponed by grace.
+func (l *heldLease) endAt(at, grace int64) int64 { return min(at-grace, l.TimesOutAt()) + grace }
+
+// timeLeft returns for how long the worker is told that it has the lease, in nanoseconds.
+func (c *Partition) timeLeft(l *heldLease) int64 { return min(l.Deadline, l.TimesOutAt()) - c.time() }
+
+// timeOut fails an attempt whose worker has not answered by its timeout. It may still complete the task late.
+func (c *Partition) timeOut(l *heldLease) {
+	message := fmt.Sprintf("the attempt did not end within its timeout of %v", time.Duration(l.Extensions.Options().Timeout))
+	c.measures.failed(l.taskKind())
+	c.history.finished(l.Identity, c.now, true)
+	c.stats.count(c.now, StatFailed, 1)
+	c.failAttempt(l, &settleItem{ErrorText: api.ErrorTimeout + ": " + message})
+	c.open().PutRow(rows.SpaceLate, c.m.UID, l.seq, rows.Late(l.Nonce))
+}
