@@ -39,6 +39,7 @@ func fullSpec(without ...protoreflect.Name) *v1.TaskSpec {
 	s := &v1.TaskSpec{}
 	fill(s.ProtoReflect())
 	s.Id, s.RunAt, s.TimeToLive = spec("").GetId(), timestamppb.New(time.Now().Add(3*time.Hour)), durationpb.New(24*time.Hour)
+	s.PayloadFormat = nil // json_bytes stands in its place
 	s.Retry.NoBackoff, s.Unique = false, &v1.Unique{Value: "unique"}
 	for _, name := range without {
 		s.ProtoReflect().Clear(s.ProtoReflect().Descriptor().Fields().ByName(name))
