@@ -8,10 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"google.golang.org/grpc/codes"
-
 	"github.com/switchyard-dev/switchyard/api"
-	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/link"
 )
@@ -42,6 +39,9 @@ func (c *Client) add(ctx context.Context, queue string, task *Task) (AddResult, 
 	}
 	a, err := c.adder(queue)
 	if err != nil {
+		return AddResult{}, err
+	}
+	if err := c.requireForTask(ctx, task); err != nil {
 		return AddResult{}, err
 	}
 	call := c.newAddCall(1)
@@ -164,7 +164,7 @@ func (c *Client) adder(queue string) (*adder, error) {
 		return a, nil
 	}
 	if queue == "" {
-		return nil, reason.New(codes.InvalidArgument, reason.InvalidQueueName, nil, "the queue name is empty")
+		return nil, errNoQueue
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()

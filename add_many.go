@@ -42,6 +42,11 @@ func (c *Client) addMany(ctx context.Context, queue string, tasks []Task) ([]Add
 	if err != nil {
 		return nil, err
 	}
+	for i := range tasks {
+		if err := c.requireForTask(ctx, &tasks[i]); err != nil {
+			return nil, err
+		}
+	}
 	m := manyAdds{adder: a, queue: queue, tasks: tasks, results: make([]AddResult, len(tasks))}
 	fillIDs(tasks, m.results)
 	// What a quota has refused is in the results, whether that was single tasks or whole requests.

@@ -99,6 +99,9 @@ func (c *Client) addSticky(ctx context.Context, queue, worker string, tasks []Ta
 		if id == "" {
 			id = NewID()
 		}
+		if err := c.requireForTask(ctx, &tasks[i]); err != nil {
+			return nil, err
+		}
 		spec, err := tasks[i].spec(id)
 		if err != nil {
 			return nil, addError(ctx, queue, err)

@@ -47,6 +47,8 @@ type Client struct {
 	outageLogged atomic.Int64
 	retriers     sync.Map // operation → *retry.Retrier
 	addCalls     sync.Pool
+	server       factsCache
+	awaits       awaits
 
 	mu     sync.RWMutex
 	closed bool
@@ -136,6 +138,7 @@ func Dial(target string, opts ...DialOption) (*Client, error) {
 		adders: make(map[string]*adder),
 	}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
+	c.awaits.client, c.awaits.pools = c, map[awaitKey]*awaitPool{}
 	c.hot = conn
 	if o.direct != nil {
 		c.hot = directConn{o.direct}

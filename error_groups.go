@@ -101,6 +101,9 @@ type ErrorReport struct {
 // errors. The server reads these tasks for each call, so it is meant for people
 // and occasional checks; use metrics for alerts.
 func (q Queues) ErrorGroups(ctx context.Context, queue string, opts ErrorGroupOptions) (*ErrorReport, error) {
+	if err := q.c.requireForFilter(ctx, &opts.Filter); err != nil {
+		return nil, err
+	}
 	request := &v1.ListErrorGroupsRequest{Namespace: q.c.opts.namespace, Queue: queue, Filter: opts.Filter.proto(),
 		IncludeHidden: opts.IncludeHidden, MaxGroups: saturate(opts.MaxGroups), MaxTasks: opts.MaxTasks}
 	var response *v1.ListErrorGroupsResponse

@@ -38,6 +38,8 @@ var (
 	ErrDiskFull             = sentinel(reason.DiskFull, "the store's disks are nearly full")
 	ErrQuotaExceeded        = sentinel(reason.QuotaExceeded, "a namespace quota is exhausted")
 	ErrOverloaded           = sentinel(reason.Overloaded, "the server is overloaded")
+	ErrTaskNotKept          = sentinel(reason.TaskNotKept, "the task is not a completed one that is kept")
+	ErrCheckpointTooLarge   = sentinel(reason.CheckpointTooLarge, "the checkpoint is too large")
 
 	// ErrLeaseLost is also the cause of the cancellation when a job's context
 	// ends because its lease was lost.
@@ -48,6 +50,10 @@ var (
 // because its worker is stopping and the job did not finish within the stop
 // timeout.
 var ErrWorkerStopped = errors.New("switchyard: the worker is stopping")
+
+// ErrAttemptTimedOut is the cause of the cancellation when a job's context ends
+// because of Task.Timeout.
+var ErrAttemptTimedOut = errors.New("switchyard: the attempt has reached its timeout")
 
 // ErrClientClosed is returned by calls of a client that has been closed.
 var ErrClientClosed = errors.New("switchyard: the client is closed")

@@ -30,7 +30,21 @@ type Job struct {
 	// Key is the task's key, and Sequence is as in AddResult.
 	Key      string
 	Sequence uint64
+	// Timeout is the limit of this attempt, or 0. It is the deadline of the
+	// handler's context.
+	Timeout time.Duration
+	// Format is that of the payload. Bytes may still be JSON that nobody has marked.
+	Format Format
 
+	// removed says that the job has left the worker's store out of turn.
+	removed bool
+	source  *source
+	// origin is the job itself, and seat its place, from its start on.
+	origin *Job
+	seat   *seat
+	more   *jobExtras
+	// received is when its poll returned, which stands for the start of its lease.
+	received time.Time
 	// next is the following job of its group, until the group starts.
 	next  *Job
 	token []byte
@@ -45,6 +59,23 @@ func (j *Job) LastAttempt() bool {
 	return j.MaxAttempts != UnlimitedAttempts && j.Attempt >= j.MaxAttempts
 }
 
+// timeoutShare is the share of its timeout that a task may lose while it waits in the worker.
+const timeoutShare = 10
+
+// startBy returns when a job with a timeout has to start. The least time lets it reach a handler that is free.
+func (j *Job) startBy() time.Time {
+	return j.received.Add(max(j.Timeout/timeoutShare, 20*time.Millisecond))
+}
+
+// leasedToTimeout reports whether the lease ends with the timeout, which is then what ends the attempt. The server has
+// begun both a moment before the job was received.
+func (j *Job) leasedToTimeout() bool {
+	return j.Timeout > 0 && j.received.Add(j.Timeout).Sub(j.deadline) < 500*time.Millisecond
+}
+
+// losesTime reports whether the job has waited for too much of its timeout.
+func (j *Job) losesTime(now time.Time) bool { return j.Timeout > 0 && now.After(j.startBy()) }
+
 // Handler processes tasks. It must be safe for concurrent use.
 //
 // If it returns nil, the task is completed. Any other error means that the
@@ -52,10 +83,11 @@ func (j *Job) LastAttempt() bool {
 // after its last attempt. NotRetryable, RetryAfter, Snooze and ErrRelease change
 // this. A panic counts as an error.
 //
-// ctx is cancelled when the result no longer matters because the lease was
-// lost, or when the worker is stopping and its stop timeout has passed.
-// context.Cause returns ErrLeaseLost or ErrWorkerStopped. ctx has the values of
-// the context that was passed to Run.
+// ctx ends when the result no longer matters. context.Cause then matches
+// ErrTaskCancelled, ErrAttemptTimedOut, ErrLeaseLost or, when the worker is
+// stopping and its stop timeout has passed, ErrWorkerStopped. A cancellation also
+// matches ErrLeaseLost, so ask for it first. ctx has the values of the context
+// that was passed to Run.
 type Handler interface {
 	HandleTask(ctx context.Context, job *Job) error
 }

@@ -13,8 +13,8 @@ import (
 
 // TaskFilter selects tasks. A task must meet all conditions that are set, so
 // the zero value selects all tasks that have not ended. Of a task that has
-// ended, only the ID, the state and the time of the add are remembered, so it
-// meets no other condition.
+// ended and is not kept, only the ID, the state and the time of the add are
+// remembered, so it meets no other condition.
 type TaskFilter struct {
 	// States selects tasks in any of these states.
 	States []TaskState
@@ -47,12 +47,15 @@ type TaskFilter struct {
 	// SilentFor selects leased tasks whose lease was last granted or extended at
 	// least so long ago, even if the worker is alive. It is 0, or at least 1 s.
 	SilentFor time.Duration
+	// PayloadContains selects tasks whose payload contains this text, in upper or
+	// lower case; at most 1024 bytes. It needs the right "payloads".
+	PayloadContains string
 }
 
 func (f *TaskFilter) proto() *v1.TaskFilter {
 	p := &v1.TaskFilter{Kinds: f.Kinds, Headers: f.Headers, Key: f.Key, FairnessKey: f.FairnessKey,
 		MinAttempts: saturate(f.MinAttempts), ErrorContains: f.ErrorContains, ErrorGroup: f.ErrorGroup,
-		Workers: f.Workers, Silent: f.Silent, SilentFor: durationProto(f.SilentFor)}
+		Workers: f.Workers, Silent: f.Silent, SilentFor: durationProto(f.SilentFor), PayloadContains: f.PayloadContains}
 	for _, s := range f.States {
 		p.States = append(p.States, v1.TaskState(saturate(int(s))))
 	}
@@ -67,6 +70,14 @@ func (f *TaskFilter) proto() *v1.TaskFilter {
 		p.MaxAttempts = &n
 	}
 	return p
+}
+
+// requireForFilter keeps an older server from ignoring a condition, and selecting too many tasks.
+func (c *Client) requireForFilter(ctx context.Context, f *TaskFilter) error {
+	if f.PayloadContains == "" {
+		return nil
+	}
+	return c.require(ctx, featureKeepCompleted, "PayloadContains")
 }
 
 // saturate keeps a number that is out of range from turning into a valid one.
@@ -108,6 +119,9 @@ type TaskPage struct {
 // page after about half a second. If the filter is invalid, the error is an
 // *Error with the reason INVALID_FILTER.
 func (c *Client) TaskPage(ctx context.Context, queue string, filter TaskFilter, opts ListOptions) (*TaskPage, error) {
+	if err := c.requireForFilter(ctx, &filter); err != nil {
+		return nil, err
+	}
 	request := &v1.ListTasksRequest{Namespace: c.opts.namespace, Queue: queue, Filter: filter.proto(), Reverse: opts.Reverse,
 		IncludePayloads: opts.Payloads, PageSize: saturate(opts.PageSize), ScanLimit: saturate(opts.ScanLimit), PageToken: opts.PageToken}
 	var response *v1.ListTasksResponse

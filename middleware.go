@@ -34,7 +34,11 @@ func Logging(logger *slog.Logger) Middleware {
 				slog.Int("attempt", job.Attempt),
 				slog.Duration("took", time.Since(start)),
 			}
-			switch {
+			switch cause := context.Cause(ctx); {
+			case errors.Is(cause, ErrTaskCancelled):
+				logger.LogAttrs(ctx, slog.LevelInfo, "task cancelled", attrs...)
+			case errors.Is(cause, ErrAttemptTimedOut):
+				logger.LogAttrs(ctx, slog.LevelWarn, "task failed", append(attrs, slog.Any("error", timedOut(job, err)))...)
 			case err == nil:
 				logger.LogAttrs(ctx, slog.LevelInfo, "task completed", attrs...)
 			case errors.Is(err, ErrRelease):
@@ -69,7 +73,7 @@ func newPanicError(value any) *PanicError {
 
 // Timeout limits the duration of each attempt. The context of the handler ends
 // after this time. If the handler then returns an error, the error text
-// mentions the timeout.
+// mentions the timeout. Unlike with Task.Timeout, the server does not know of it.
 func Timeout(limit time.Duration) Middleware {
 	return func(next Handler) Handler {
 		return HandlerFunc(func(ctx context.Context, job *Job) error {
@@ -77,7 +81,7 @@ func Timeout(limit time.Duration) Middleware {
 			defer cancel()
 			err := next.HandleTask(bounded, job)
 			if err != nil && bounded.Err() == context.DeadlineExceeded && ctx.Err() == nil {
-				return fmt.Errorf("took longer than %v: %w", limit, err)
+				return typed(FailureTimeout, fmt.Errorf("took longer than %v: %w", limit, err))
 			}
 			return err
 		})

@@ -10,13 +10,13 @@ import (
 )
 
 // Mux is a Handler that selects another handler by the kind of the task. Tasks
-// of an unknown kind go to the fallback. Without a fallback, the attempt fails
-// and the task is retried later, because another worker, such as one with a
-// newer version, may know the kind. If none does, the task eventually becomes
-// dead, where it can be found.
+// of an unknown kind go to the fallback.
 //
-// A Worker whose handler is a Mux without a fallback tells the server its kinds,
-// so that Client.Explain can say when no worker has a handler for a task.
+// A Worker whose handler is a Mux without a fallback gets only tasks of its
+// kinds. Others wait for a worker that knows them, such as one with a newer
+// version, and Client.Explain says if there is none. With WorkerOptions.AllKinds,
+// more than 100 kinds or an older server, the worker gets them too. Their attempts
+// then fail, and they are retried later.
 //
 // Handlers and middleware can be added at any time and in any order.
 type Mux struct {

@@ -179,6 +179,9 @@ func operationOf(op *v1.Operation) Operation {
 // The result has the ID of the operation even if there is an error, because it
 // may have started all the same. Repeating the call with that ID is safe.
 func (q Queues) UpdateTasks(ctx context.Context, queue string, u TaskUpdate) (Operation, error) {
+	if err := q.c.requireForFilter(ctx, &u.Filter); err != nil {
+		return Operation{}, err
+	}
 	request := &v1.UpdateTasksRequest{
 		Namespace: q.c.opts.namespace, Queue: queue, OperationId: cmp.Or(u.OperationID, NewID()), Filter: u.Filter.proto(), Ids: u.IDs, All: u.All,
 		Action: v1.TaskAction(saturate(int(u.Action))), Priority: saturate(u.Priority), ToQueue: u.ToQueue, DryRun: u.DryRun, RateLimit: u.RateLimit,

@@ -54,6 +54,7 @@ type handlerError struct {
 	notRetryable bool
 	delayed      bool
 	after        time.Duration
+	failureType  string
 }
 
 func (e *handlerError) Error() string { return e.cause.Error() }
@@ -74,6 +75,10 @@ func (e *PanicError) Error() string { return fmt.Sprintf("panic: %v\n\n%s", e.Va
 func (e *PanicError) Unwrap() error {
 	err, _ := e.Value.(error)
 	return err
+}
+
+func invalidResult(v any, err error) error {
+	return NotRetryable(typed(FailureInvalidResult, fmt.Errorf("cannot encode the result of type %T: %w", v, err)))
 }
 
 // errGoexit is the error of a handler that ended its goroutine.

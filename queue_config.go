@@ -65,6 +65,14 @@ type QueueConfig struct {
 	// members. They do not count towards MaxLength, and are never dropped. By
 	// default, it is the same as MaxLength.
 	MaxDependents int64
+
+	// Timeout, KeepResult and KeepCompleted are the defaults of the fields of Task.
+	// Unless set, attempts have no limit, results are kept for 1 h, and completed
+	// tasks are not kept.
+	Timeout, KeepResult, KeepCompleted time.Duration
+	// KeepCompletedBytes is the size above which kept tasks are removed early: 1 GiB
+	// unless set. Their results stay.
+	KeepCompletedBytes int64
 }
 
 // Limit returns a pointer to n, for the limits of QueueConfig where 0 differs
@@ -107,6 +115,11 @@ func (c QueueConfig) proto() *v1.QueueConfig {
 		MaxLength:       c.MaxLength,
 		DropOldest:      c.DropOldest,
 		MaxDependents:   c.MaxDependents,
+
+		Timeout:            durationProto(c.Timeout),
+		KeepResult:         durationProto(c.KeepResult),
+		KeepCompleted:      keepProto(c.KeepCompleted),
+		KeepCompletedBytes: c.KeepCompletedBytes,
 	}
 }
 
@@ -204,6 +217,11 @@ func queueOf(q *v1.Queue) Queue {
 			MaxLength:       config.GetMaxLength(),
 			DropOldest:      config.GetDropOldest(),
 			MaxDependents:   config.GetMaxDependents(),
+
+			Timeout:            config.GetTimeout().AsDuration(),
+			KeepResult:         config.GetKeepResult().AsDuration(),
+			KeepCompleted:      config.GetKeepCompleted().AsDuration(),
+			KeepCompletedBytes: config.GetKeepCompletedBytes(),
 		},
 		Paused:    q.GetPaused(),
 		CreatedAt: timeOf(q.GetCreatedAt()),

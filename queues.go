@@ -69,6 +69,8 @@ type Poller struct {
 	// Kinds are those that the worker says it has handlers for. They are empty
 	// if it does not say.
 	Kinds []string
+	// Version is its WorkerOptions.Version.
+	Version string
 }
 
 // Partition describes a partition of a queue.
@@ -105,6 +107,9 @@ type QueueDescription struct {
 // Create creates a queue. It fails with ErrQueueAlreadyExists if the queue
 // exists.
 func (q Queues) Create(ctx context.Context, name string, config QueueConfig) (Queue, error) {
+	if err := q.c.requireForQueue(ctx, &config); err != nil {
+		return Queue{}, err
+	}
 	var out Queue
 	err := q.c.do(ctx, "create queue", quote(name), func(ctx context.Context, repeated bool) error {
 		response, err := q.c.queues.CreateQueue(ctx, &v1.CreateQueueRequest{
@@ -128,6 +133,9 @@ func (q Queues) Create(ctx context.Context, name string, config QueueConfig) (Qu
 // names of the protocol's QueueConfig, such as "max_attempts", "key_concurrency",
 // "retry.jitter" or, for TTL, "time_to_live".
 func (q Queues) Update(ctx context.Context, name string, config QueueConfig, fields ...string) (Queue, error) {
+	if err := q.c.requireForQueue(ctx, &config); err != nil {
+		return Queue{}, err
+	}
 	var mask *fieldmaskpb.FieldMask
 	if len(fields) > 0 {
 		mask = &fieldmaskpb.FieldMask{Paths: fields}
@@ -254,7 +262,7 @@ func prioritiesOf(stats []*v1.PriorityStats) []PriorityStats {
 func pollersOf(pollers []*v1.Poller) []Poller {
 	var out []Poller
 	for _, p := range pollers {
-		out = append(out, Poller{p.GetIdentity(), timeOf(p.GetLastPollAt()), int(p.GetWaiting()), p.GetKinds()})
+		out = append(out, Poller{p.GetIdentity(), timeOf(p.GetLastPollAt()), int(p.GetWaiting()), p.GetKinds(), p.GetWorkerVersion()})
 	}
 	return out
 }

@@ -3,6 +3,7 @@ package switchyard
 import (
 	"context"
 	"slices"
+	"time"
 
 	"google.golang.org/grpc/codes"
 
@@ -29,6 +30,10 @@ type ServerInfo struct {
 	Features, PendingFeatures []string
 	// Limits are those on a request.
 	Limits *v1.ServerLimits
+	// Now is the time by which the server runs its tasks. TestClock says that tests
+	// can advance it.
+	Now       time.Time
+	TestClock bool
 }
 
 // Has reports whether a feature can be used.
@@ -41,14 +46,21 @@ func (i ServerInfo) Has(feature string) bool { return slices.Contains(i.Features
 // fails with ErrUnknownMethod if the server is older than this call.
 func (c *Client) ServerInfo(ctx context.Context, require ...string) (ServerInfo, error) {
 	var out ServerInfo
-	err := c.do(ctx, "get info", "of the server", func(ctx context.Context, _ bool) error {
-		r, err := v1.NewServerServiceClient(c.conn).GetServerInfo(ctx, &v1.GetServerInfoRequest{Require: require})
-		// Release 1c08e9f6 takes every method that it does not know for an operator's.
-		if why := reason.Of(err); why == reason.AdminOnly || why == reason.AccessDenied {
-			return reason.New(codes.Unimplemented, reason.UnknownMethod, nil, "the server has no method GetServerInfo; it is older than the client")
-		}
-		out = ServerInfo{r.GetVersion(), int(r.GetLevel()), int(r.GetNewestLevel()), r.GetFeatures(), r.GetPendingFeatures(), r.GetLimits()}
+	err := c.do(ctx, "get info", "of the server", func(ctx context.Context, _ bool) (err error) {
+		out, err = c.serverInfo(ctx, require)
 		return err
 	})
 	return out, err
+}
+
+func (c *Client) serverInfo(ctx context.Context, require []string) (ServerInfo, error) {
+	r, err := v1.NewServerServiceClient(c.conn).GetServerInfo(ctx, &v1.GetServerInfoRequest{Require: require})
+	// Release 1c08e9f6 takes every method that it does not know for an operator's.
+	if why := reason.Of(err); why == reason.AdminOnly || why == reason.AccessDenied {
+		err = reason.New(codes.Unimplemented, reason.UnknownMethod, nil, "the server has no method GetServerInfo; it is older than the client")
+	}
+	return ServerInfo{
+		Version: r.GetVersion(), Level: int(r.GetLevel()), NewestLevel: int(r.GetNewestLevel()), Features: r.GetFeatures(),
+		PendingFeatures: r.GetPendingFeatures(), Limits: r.GetLimits(), Now: timeOf(r.GetNow()), TestClock: r.GetTestClock(),
+	}, err
 }

@@ -24,6 +24,9 @@ type Task struct {
 	// Payload is not interpreted by the server. By default it can have up to 1
 	// MiB.
 	Payload []byte
+	// JSON says that the payload is JSON, so that workers in other languages and
+	// the console get it as such. NewTask and AddJSON set it.
+	JSON bool
 	// Headers are passed to the handler unchanged.
 	Headers map[string]string
 	// RunAt is the earliest time at which the task can start.
@@ -71,6 +74,15 @@ type Task struct {
 	// IgnoreFailedDependencies lets the task run even if one that it waits for
 	// becomes dead, is cancelled or expires. Otherwise it becomes dead too.
 	IgnoreFailedDependencies bool
+
+	// Timeout limits each attempt, from the start of its lease. The handler's
+	// context then ends, and the attempt fails with the type FailureTimeout.
+	Timeout time.Duration
+	// KeepResult is how long the result is kept after the completion.
+	KeepResult time.Duration
+	// KeepCompleted is how long the whole task is kept after its completion, so
+	// that it can be listed and run again, or DoNotKeep.
+	KeepCompleted time.Duration
 }
 
 // UnlimitedAttempts is the MaxAttempts of a task that is retried until it
@@ -259,6 +271,27 @@ type TaskInfo struct {
 	// Death is set for a dead task, and for a dead letter that has not failed
 	// in this queue. It is nil otherwise, and if the server is too old to say.
 	Death *Death
+
+	// Format is that of the payload.
+	Format Format
+	// Result is set for a completed task whose ResultState is ResultKept. Lists
+	// have only the state.
+	Result      Value
+	ResultState ResultState
+	// CompletedAt is set if the task or a result was kept. ResultKeptUntil and
+	// KeptUntil are when they go.
+	CompletedAt, ResultKeptUntil, KeptUntil time.Time
+	// Progress is the last report of a leased task, or nil. Lists do not have it.
+	Progress *Progress
+	// Checkpoint is the last one. Only Get sets it.
+	Checkpoint Value
+	// Failure is LastError in parts, or nil if it has none. Lists do not have it.
+	Failure *Failure
+	// WorkerVersion is the version of Worker.
+	WorkerVersion string
+	// Timeout, KeepResult and KeepCompleted are the task's own settings. Only Get
+	// sets them.
+	Timeout, KeepResult, KeepCompleted time.Duration
 }
 
 // Death says where and why a task died.
@@ -329,6 +362,12 @@ func taskInfoOf(t *v1.Task) *TaskInfo {
 		HeldBy:       holdReasons[t.GetHeldBy()],
 		WaitingFor:   int(t.GetWaitingFor()), BatchMembers: int(t.GetBatchMembers()), BlockedBy: t.GetBlockedBy(),
 		Attempts: attemptsOf(t.GetAttempts()), Death: deathOf(t.GetDeath()),
+
+		Format: Format(t.GetPayloadFormat()), Result: valueOf(t.GetResult()), ResultState: resultStates[t.GetResultState()],
+		CompletedAt: timeOf(t.GetCompletedAt()), ResultKeptUntil: timeOf(t.GetResultKeptUntil()), KeptUntil: timeOf(t.GetKeptUntil()),
+		Progress: progressOf(t.GetProgress()), Checkpoint: valueOf(t.GetCheckpoint()), Failure: failureOf(t.GetErrorParts()),
+		WorkerVersion: t.GetWorkerVersion(),
+		Timeout:       t.GetTimeout().AsDuration(), KeepResult: t.GetKeepResult().AsDuration(), KeepCompleted: keepOf(t.GetKeepCompleted()),
 	}
 }
 
@@ -353,6 +392,7 @@ func taskOf(t *v1.TaskSpec) Task {
 		Kind: t.GetKind(), Payload: t.GetPayload(), Headers: t.GetHeaders(), TTL: t.GetTimeToLive().AsDuration(),
 		MaxAttempts: int(t.GetMaxAttempts()), Retry: retryPolicyOf(t.GetRetry()), LeaseTime: t.GetLeaseTime().AsDuration(),
 		Priority: int(t.GetPriority()), FairnessKey: t.GetFairnessKey(), FairnessWeight: float64(t.GetFairnessWeight()),
-		Key: t.GetKey(), Unique: Unique{t.GetUnique()},
+		Key: t.GetKey(), Unique: Unique{t.GetUnique()}, JSON: t.GetJsonBytes() || t.GetPayloadFormat() == v1.PayloadFormat_PAYLOAD_FORMAT_JSON,
+		Timeout: t.GetTimeout().AsDuration(), KeepResult: t.GetKeepResult().AsDuration(), KeepCompleted: keepOf(t.GetKeepCompleted()),
 	}
 }

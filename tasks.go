@@ -10,8 +10,9 @@ import (
 
 func quote(s string) string { return fmt.Sprintf("%q", s) }
 
-// Get returns a task. Completed, cancelled and expired tasks are available for
-// 10 minutes after they were added. After that, the error is ErrTaskNotFound.
+// Get returns a task. One that has ended is available for 10 more minutes, or
+// for as long as it or its result is kept. After that, the error is
+// ErrTaskNotFound.
 func (c *Client) Get(ctx context.Context, queue, id string, opts ...FindOption) (*TaskInfo, error) {
 	var info *TaskInfo
 	err := c.do(ctx, "get task", id+" of queue "+quote(queue), func(ctx context.Context, _ bool) error {
@@ -25,8 +26,7 @@ func (c *Client) Get(ctx context.Context, queue, id string, opts ...FindOption) 
 }
 
 // Cancel removes a task that has not been completed, whatever its state, and
-// returns this state. A worker that holds the task is notified when it extends
-// the lease or reports its result.
+// returns this state. If a handler is running, its context ends within a second.
 func (c *Client) Cancel(ctx context.Context, queue, id string, opts ...FindOption) (TaskState, error) {
 	var state TaskState
 	err := c.do(ctx, "cancel task", id+" of queue "+quote(queue), func(ctx context.Context, repeated bool) error {

@@ -47,7 +47,7 @@ func TestAPIKeySource_failuresAreRetried(t *testing.T) {
 	for _, failure := range []error{io.EOF, ErrTaskNotFound} {
 		fail := failFirst(2, "", failure)
 		client := dialFake(t, startFake(t), WithAPIKeySource(func(context.Context) (string, error) { return "key\n", fail("", nil) }))
-		_, err := NewWorker(client, "q", NewMux(), WorkerOptions{}).fetch(t.Context(), 1, time.Second)
+		_, err := NewWorker(client, "q", NewMux(), WorkerOptions{}).sources[0].fetch(t.Context(), 1, time.Second)
 		require.ErrorContains(t, err, "cannot get an API key")
 		require.False(t, final(err))
 		_, err = client.Add(t.Context(), "q", Task{Kind: "k"})

@@ -32,12 +32,56 @@ func Handle[T any](mux *Mux, kind string, handler func(ctx context.Context, job 
 // HandleWith is like Handle, but uses another codec.
 func HandleWith[T any](mux *Mux, kind string, codec Codec, handler func(ctx context.Context, job *Job, value T) error) {
 	mux.HandleFunc(kind, func(ctx context.Context, job *Job) error {
-		var value T
-		if err := codec.Unmarshal(job.Payload, &value); err != nil {
-			return NotRetryable(fmt.Errorf("cannot decode the payload as %T: %w", value, err))
+		value, err := decodePayload[T](codec, job)
+		if err != nil {
+			return err
 		}
 		return handler(ctx, job, value)
 	})
+}
+
+// DecodePayload decodes a payload of JSON as Handle does, for other handlers. Its
+// error makes the task dead.
+func DecodePayload[T any](job *Job) (T, error) { return decodePayload[T](JSON, job) }
+
+func decodePayload[T any](codec Codec, job *Job) (T, error) {
+	var value T
+	if err := codec.Unmarshal(job.Payload, &value); err != nil {
+		return value, NotRetryable(typed(FailureInvalidPayload, fmt.Errorf("cannot decode the payload as %T: %w", value, err)))
+	}
+	return value, nil
+}
+
+// HandleResult is like Handle, for a handler that returns a result. The result
+// is encoded as JSON; see Job.SetResult and AwaitResult.
+func HandleResult[In, Out any](mux *Mux, kind string, handler func(ctx context.Context, job *Job, value In) (Out, error)) {
+	HandleResultWith(mux, kind, JSON, handler)
+}
+
+// HandleResultWith is like HandleResult, but uses another codec for both the
+// payload and the result.
+func HandleResultWith[In, Out any](mux *Mux, kind string, codec Codec, handler func(ctx context.Context, job *Job, value In) (Out, error)) {
+	HandleWith(mux, kind, codec, func(ctx context.Context, job *Job, value In) error {
+		out, err := handler(ctx, job, value)
+		if err != nil {
+			return err
+		}
+		data, err := codec.Marshal(out)
+		if err != nil {
+			return invalidResult(out, err)
+		}
+		result := BytesValue(data)
+		if isJSON(codec) {
+			result.Format = FormatJSON
+		}
+		job.extras().result = result
+		return nil
+	})
+}
+
+func isJSON(codec Codec) bool {
+	_, ok := codec.(jsonCodec)
+	return ok
 }
 
 // NewTask returns a task whose payload is value, encoded as JSON.
@@ -49,7 +93,7 @@ func NewTaskWith[T any](codec Codec, kind string, value T) (Task, error) {
 	if err != nil {
 		return Task{}, fmt.Errorf("encode the payload of a task of kind %q: %w", kind, err)
 	}
-	return Task{Kind: kind, Payload: payload}, nil
+	return Task{Kind: kind, Payload: payload, JSON: isJSON(codec)}, nil
 }
 
 // AddJSON adds a task whose payload is value, encoded as JSON. See Client.Add.
@@ -59,4 +103,57 @@ func AddJSON[T any](ctx context.Context, client *Client, queue, kind string, val
 		return AddResult{}, err
 	}
 	return client.Add(ctx, queue, task)
+}
+
+// AwaitResult awaits a task and decodes its result; see Client.Await and
+// Value.Decode. Without a result, it returns the zero value.
+func AwaitResult[Out any](ctx context.Context, client *Client, task TaskRef, opts ...AwaitOption) (Out, error) {
+	return resultAs[Out](client.Await(ctx, task, opts...))
+}
+
+// AddAndAwaitJSON adds a task like AddJSON, and awaits it like AwaitResult.
+func AddAndAwaitJSON[Out, In any](ctx context.Context, client *Client, queue, kind string, value In, opts ...AwaitOption) (Out, error) {
+	task, err := NewTask(kind, value)
+	if err != nil {
+		return resultAs[Out](nil, err)
+	}
+	return resultAs[Out](client.AddAndAwait(ctx, queue, task, opts...))
+}
+
+func resultAs[T any](task *TaskInfo, err error) (none T, _ error) {
+	if err != nil {
+		return none, err
+	}
+	return decodeAs[T](task.Result, "result", task.ID)
+}
+
+// ParentResults decodes the results of the tasks of Job.After, in their order. It
+// fails unless all of them are completed; see Job.Parents.
+func ParentResults[T any](ctx context.Context, job *Job) ([]T, error) {
+	parents, err := job.Parents(ctx)
+	if err != nil {
+		return nil, err
+	}
+	results := make([]T, len(parents))
+	for i, parent := range parents {
+		if results[i], err = resultAs[T](parent.Task, nil); err != nil {
+			return nil, err
+		}
+	}
+	return results, nil
+}
+
+// SaveCheckpoint stores state, encoded as JSON. See Job.SetCheckpoint.
+func SaveCheckpoint[T any](ctx context.Context, job *Job, state T) error {
+	checkpoint, err := JSONValue(state)
+	if err != nil {
+		return fmt.Errorf("encode a checkpoint of task %s: %w", job.ID, err)
+	}
+	return job.SetCheckpoint(ctx, checkpoint)
+}
+
+// LoadCheckpoint decodes the last checkpoint. Without one, it returns the zero
+// value.
+func LoadCheckpoint[T any](job *Job) (T, error) {
+	return decodeAs[T](job.Checkpoint(), "checkpoint", job.ID)
 }

@@ -176,6 +176,9 @@ func appendTask(dst []byte, t *Task, id string) ([]byte, error) {
 		size += 1 + protowire.SizeVarint(uint64(t.Priority))
 	}
 	size += sizeBytes(len(t.FairnessKey)) + sizeBytes(len(t.Key)) + len(ties)
+	if t.JSON {
+		size += protowire.SizeTag(24) + 1
+	}
 	weight := float32(t.FairnessWeight)
 	if weight != 0 {
 		size += 1 + protowire.SizeFixed32()
@@ -225,7 +228,11 @@ func appendTask(dst []byte, t *Task, id string) ([]byte, error) {
 	if t.Delay > 0 {
 		dst = durationSpan(t.Delay).appendField(dst, 14)
 	}
-	return append(appendString(dst, 15, t.Key), ties...), nil
+	dst = append(appendString(dst, 15, t.Key), ties...)
+	if t.JSON {
+		dst = protowire.AppendVarint(protowire.AppendTag(dst, 24, protowire.VarintType), 1)
+	}
+	return dst, nil
 }
 
 func sizeHeader(name, value string) int {
@@ -350,12 +357,17 @@ func (o *addOutcome) decode(data []byte) error {
 type tokensRequest struct {
 	prefix []byte
 	acks   []ack
+	// results sends a result, or an empty field, for each token.
+	results bool
 }
 
 func (r *tokensRequest) wireSize() int {
 	size := len(r.prefix)
 	for i := range r.acks {
 		size += 1 + protowire.SizeBytes(len(r.acks[i].token))
+		if r.results {
+			size += 1 + protowire.SizeBytes(sizeValue(r.acks[i].result))
+		}
 	}
 	return size
 }
@@ -365,7 +377,30 @@ func (r *tokensRequest) appendWire(dst []byte) []byte {
 	for i := range r.acks {
 		dst = protowire.AppendBytes(protowire.AppendTag(dst, 3, protowire.BytesType), r.acks[i].token)
 	}
+	if r.results {
+		for i := range r.acks {
+			dst = appendValue(dst, 5, r.acks[i].result)
+		}
+	}
 	return dst
+}
+
+func sizeValue(v *Value) int {
+	if v == nil {
+		return 0
+	}
+	return sizeBytes(len(v.Data)) + 1 + protowire.SizeVarint(uint64(v.Format))
+}
+
+func appendValue(dst []byte, field protowire.Number, v *Value) []byte {
+	dst = protowire.AppendVarint(protowire.AppendTag(dst, field, protowire.BytesType), uint64(sizeValue(v)))
+	if v == nil {
+		return dst
+	}
+	if len(v.Data) > 0 {
+		dst = protowire.AppendBytes(protowire.AppendTag(dst, 1, protowire.BytesType), v.Data)
+	}
+	return protowire.AppendVarint(protowire.AppendTag(dst, 2, protowire.VarintType), uint64(v.Format))
 }
 
 // itemsResponse is a CompleteTasksResponse or ReleaseTasksResponse. errs stays

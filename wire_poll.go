@@ -5,6 +5,9 @@ import (
 	"unsafe"
 
 	"google.golang.org/protobuf/encoding/protowire"
+	"google.golang.org/protobuf/proto"
+
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 )
 
 // pollResponse is a PollTasksResponse. Its jobs share one copy of the message's
@@ -97,10 +100,24 @@ func (j *Job) decode(data []byte) (leaseDeadline time.Time, err error) {
 			j.Priority = int(int32(value))
 		case 12:
 			j.FairnessKey = text(bytes)
+		case 13:
+			j.Format = Format(value)
 		case 14:
 			j.Key = text(bytes)
 		case 15:
 			j.Sequence = value
+		case 16:
+			var limit time.Time // A Duration has the fields of a Timestamp.
+			limit, err = decodeTime(bytes)
+			j.Timeout = limit.Sub(time.Unix(0, 0))
+		case 17:
+			var checkpoint v1.Value
+			err = proto.Unmarshal(bytes, &checkpoint)
+			j.extras().checkpoint = valueOf(&checkpoint)
+		case 18:
+			var ref v1.TaskRef
+			err = proto.Unmarshal(bytes, &ref)
+			j.extras().after = append(j.extras().after, TaskRef{ID: ref.GetId(), Queue: ref.GetQueue(), Key: ref.GetKey()})
 		}
 		return err
 	})

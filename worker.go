@@ -9,6 +9,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+	"unicode/utf8"
 )
 
 // WorkerOptions are the settings of a Worker. Zero values select the defaults.
@@ -52,6 +53,9 @@ type WorkerOptions struct {
 	// lost lease. It can be called by several goroutines at the same time, and
 	// must return quickly.
 	OnError func(TaskError)
+	// OnCancel is called like OnError, for each task that was cancelled while the
+	// worker held it. Without it, OnError gets these with ErrTaskCancelled.
+	OnCancel func(*Job)
 	// Logger is the logger of the worker. The default is the client's logger,
 	// which is slog.Default() unless WithLogger sets another. It gets the errors
 	// and panics of handlers, connections that cannot be made, and what OnError
@@ -60,11 +64,19 @@ type WorkerOptions struct {
 	// Identity is the name of this worker. The default is the client's
 	// identity.
 	Identity string
+	// Version is shown with the worker, its attempts and its errors. It has at
+	// most 64 bytes. The default is the commit from which the program was built,
+	// or else the version of its module.
+	Version string
 	// Kinds are the kinds that the handler knows, for Queues.Describe and
-	// Client.Explain. The worker still gets tasks of all kinds. The default is
-	// those of the handler if it is a Mux without a fallback. More than 100
-	// kinds or 2 KiB count as none.
+	// Client.Explain. The worker still gets tasks of all kinds, unless OnlyKinds
+	// is set. The default is those of the handler if it is a Mux without a
+	// fallback. More than 100 kinds or 2 KiB count as none.
 	Kinds []string
+	// OnlyKinds leaves the tasks that are not of Kinds to other workers. A Mux
+	// without a fallback does that by itself, and AllKinds turns it off, for
+	// example for middleware that changes kinds.
+	OnlyKinds, AllKinds bool
 	// Sticky makes the worker poll only the sticky queue with this name. See
 	// Client.AddSticky. To also process the normal queue, run a second worker.
 	Sticky string
@@ -89,6 +101,9 @@ type TaskError struct {
 
 // Error returns the operation, the task and the error.
 func (e TaskError) Error() string {
+	if errors.Is(e.Err, ErrTaskCancelled) {
+		return fmt.Sprintf("task %s of kind %q was cancelled", e.Job.ID, e.Job.Kind)
+	}
 	return fmt.Sprintf("%s task %s of kind %q: %v", e.Op, e.Job.ID, e.Job.Kind, e.Err)
 }
 
@@ -104,6 +119,7 @@ func (o WorkerOptions) withDefaults(c *Client) WorkerOptions {
 	setDefault(&o.CancelTimeout, 5*time.Second)
 	setDefault(&o.FlushTimeout, 5*time.Second)
 	setDefault(&o.Identity, c.opts.identity)
+	setDefault(&o.Version, programVersion())
 	if o.Logger == nil {
 		o.Logger = c.opts.logger
 	}
@@ -139,6 +155,12 @@ func (o *WorkerOptions) check() error {
 	if o.TasksPerKey > maxPollTasks {
 		return fmt.Errorf("switchyard: WorkerOptions.TasksPerKey is %d; it must be at most %d", o.TasksPerKey, maxPollTasks)
 	}
+	if len(o.Version) > maxVersion || !utf8.ValidString(o.Version) {
+		return fmt.Errorf("switchyard: WorkerOptions.Version is %q; it must be at most %d bytes of UTF-8", o.Version, maxVersion)
+	}
+	if o.OnlyKinds && (o.AllKinds || len(nameable(o.Kinds)) == 0) {
+		return errors.New("switchyard: WorkerOptions.OnlyKinds needs 1 to 100 Kinds with at most 2 KiB in total, and excludes AllKinds")
+	}
 	return nil
 }
 
@@ -164,22 +186,25 @@ type WorkerStats struct {
 	Errors int64
 	// PollErrors is the number of failed polls.
 	PollErrors int64
+	// Cancelled is the number of tasks that were cancelled while the worker held
+	// them. They count as nothing else.
+	Cancelled int64
 }
 
 // Worker polls a queue and runs a handler for each task.
 type Worker struct {
 	client  *Client
-	queue   string
+	sources []*source
 	handler Handler
 	opts    WorkerOptions
 	optsErr error
 	log     eventLog
 	started atomic.Bool
-	seen    queueSeen
-	kinds   pollKinds
+	// resultsDropped logs that the server cannot store results.
+	resultsDropped sync.Once
 
 	jobs    dispatch
-	seats   []seat
+	seats   seats
 	results results
 	// jobsCtx is the parent of the handlers' contexts.
 	jobsCtx  context.Context
@@ -194,7 +219,7 @@ type Worker struct {
 	shorter  chan struct{}
 	minLease atomic.Int64
 
-	fetched, panics, leasesLost, pollErrors atomic.Int64
+	fetched, panics, leasesLost, cancelled, pollErrors atomic.Int64
 }
 
 // NewWorker returns a worker for a queue. It does nothing until Run is called.
@@ -203,7 +228,6 @@ func NewWorker(client *Client, queue string, handler Handler, opts WorkerOptions
 	opts = opts.withDefaults(client)
 	w := &Worker{
 		client:  client,
-		queue:   queue,
 		handler: wrap(handler, opts.Middleware),
 		opts:    opts,
 		optsErr: opts.check(),
@@ -212,9 +236,9 @@ func NewWorker(client *Client, queue string, handler Handler, opts WorkerOptions
 		fatal:   make(chan error, 1),
 		shorter: make(chan struct{}, 1),
 	}
-	w.kinds.init(handler, opts.Kinds)
 	w.jobs.init(opts)
 	w.results.init(w)
+	w.addSource(queue, handler)
 	return w
 }
 
@@ -245,18 +269,17 @@ func (w *Worker) Run(ctx context.Context) error {
 	defer stopPolls()
 	stopResults := w.results.start(base)
 	defer stopResults()
-	w.seats = make([]seat, w.opts.Concurrency)
 	stopRenewer := w.startRenewer()
 	defer stopRenewer()
 
-	for i := range w.seats {
+	for range w.opts.Concurrency {
 		w.handlers.Add(1)
-		go w.serve(&w.seats[i], false)
+		go w.serve(w.seats.add(), false)
 	}
 	var pollers sync.WaitGroup
 	pollers.Go(func() { w.log.watch(pollCtx, w.client.conn) })
 	for range w.opts.Polls {
-		pollers.Go(func() { w.poll(pollCtx) })
+		pollers.Go(func() { w.sources[0].poll(pollCtx) })
 	}
 
 	var fatal error
@@ -318,13 +341,14 @@ func (w *Worker) Stats() WorkerStats {
 		Polls:          n.polls,
 		Unacknowledged: w.results.unacknowledged(),
 		Fetched:        w.fetched.Load(),
-		Completed:      w.results.complete.done.Load(),
-		Failed:         w.results.fail.done.Load(),
-		Released:       w.results.releases.done.Load(),
+		Completed:      w.results.completions.Load(),
+		Failed:         w.results.failures.Load(),
+		Released:       w.results.releases.Load(),
 		Panics:         w.panics.Load(),
 		LeasesLost:     w.leasesLost.Load(),
 		Errors:         w.results.errors.Load(),
 		PollErrors:     w.pollErrors.Load(),
+		Cancelled:      w.cancelled.Load(),
 	}
 }
 

@@ -29,6 +29,8 @@ type dispatch struct {
 	asked, polls int
 	idlePollers  int
 	stopping     bool
+	// shyUntil is set while nothing is prefetched, because that has cost tasks too much of their timeouts.
+	shyUntil time.Time
 
 	// Pace: how fast tasks are processed, to see how many to fetch ahead.
 	finished   int64
@@ -137,13 +139,38 @@ func (d *dispatch) take(now time.Time) (job *Job, late []*Job) {
 		if len(batch.jobs) == 0 {
 			d.dropBatch()
 		}
+		if job.removed {
+			continue
+		}
 		d.waiting--
-		if leaseLeft(job.deadline, now) >= minimumLeft(job.lease) {
+		if !d.losesTime(job, now) && leaseLeft(job.deadline, now) >= minimumLeft(job.lease) {
 			return job, late
 		}
 		late = append(late, job)
 	}
 	return nil, late
+}
+
+// shyFor is how long prefetching stays off. Each new try releases some tasks, which costs them no attempt.
+const shyFor = 30 * time.Second
+
+// losesTime reports whether a job has waited for too much of its timeout, and learns from that.
+func (d *dispatch) losesTime(job *Job, now time.Time) bool {
+	if !job.losesTime(now) {
+		return false
+	}
+	if d.running >= d.concurrency-1 { // and not because the process was slow
+		d.shyUntil = now.Add(shyFor)
+	}
+	return true
+}
+
+// ahead returns how many tasks may wait for a handler.
+func (d *dispatch) ahead() int {
+	if !d.shyUntil.IsZero() {
+		return 0
+	}
+	return d.prefetch
 }
 
 // minimumLeft is how much of its lease a task needs to start: enough for the
@@ -186,13 +213,13 @@ func (d *dispatch) ask() int {
 		return 0
 	}
 	free := d.concurrency - d.running - d.waiting - d.asked
-	room := free + d.prefetch
+	room := free + d.ahead()
 	if room <= 0 {
 		return 0
 	}
 	// With no handler to wait for it, fetch when half of the store is empty: few
 	// polls with many tasks.
-	if free <= 0 && room < (d.prefetch+1)/2 {
+	if free <= 0 && room < (d.ahead()+1)/2 {
 		return 0
 	}
 	// The first poll leaves some for the second, so that one waits at the server
@@ -289,20 +316,46 @@ func (d *dispatch) observe(took time.Duration) {
 func (d *dispatch) overdue(now time.Time) []*Job {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	var out []*Job
-	for len(d.batches) > 0 {
-		batch := &d.batches[0]
-		if now.Sub(batch.received) < longestWait(batch.jobs[0].lease) {
-			break
+	if now.After(d.shyUntil) {
+		d.shyUntil = time.Time{}
+	}
+	return d.sweep(func(batch *jobBatch, job *Job) bool {
+		return d.losesTime(job, now) || now.Sub(batch.received) >= longestWait(job.lease)
+	})
+}
+
+// remove takes out the tasks for which is returns true, with their whole groups.
+func (d *dispatch) remove(is func(*Job) bool) []*Job {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.sweep(func(_ *jobBatch, job *Job) bool {
+		for job != nil && !is(job) {
+			job = job.next
 		}
-		out = append(out, &batch.jobs[0])
-		batch.jobs = batch.jobs[1:]
-		d.waiting--
-		if len(batch.jobs) == 0 {
-			d.dropBatch()
+		return job != nil
+	})
+}
+
+// each calls f for each task that waits.
+func (d *dispatch) each(f func(*Job)) {
+	d.remove(func(job *Job) bool { f(job); return false })
+}
+
+// sweep takes out the tasks for which is returns true. Others have pointers into the batches, so they are only marked.
+func (d *dispatch) sweep(is func(*jobBatch, *Job) bool) (out []*Job) {
+	for b := range d.batches {
+		batch := &d.batches[b]
+		for i := range batch.jobs {
+			if job := &batch.jobs[i]; !job.removed && is(batch, job) {
+				job.removed = true
+				out = append(out, job)
+			}
 		}
 	}
 	if len(out) > 0 {
+		if d.waiting -= len(out); d.waiting == 0 {
+			d.batches = nil
+		}
 		d.room.Broadcast() // pollers look again
 	}
 	return out
@@ -324,18 +377,7 @@ func (d *dispatch) stopped() bool {
 }
 
 // drain takes out all tasks that did not start.
-func (d *dispatch) drain() []*Job {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	var out []*Job
-	for _, batch := range d.batches {
-		for i := range batch.jobs {
-			out = append(out, &batch.jobs[i])
-		}
-	}
-	d.batches, d.waiting = nil, 0
-	return out
-}
+func (d *dispatch) drain() []*Job { return d.remove(func(*Job) bool { return true }) }
 
 type dispatchNumbers struct{ running, waiting, polls int }
 

@@ -44,7 +44,7 @@ func (w *Worker) serveGroup(s *seat, head *Job) {
 	var group []*groupSeat
 	for head != nil {
 		job, g := head, &groupSeat{}
-		head, job.next = job.next, nil
+		head, job.next, g.inGroup = job.next, nil, true
 		g.ctx = w.begin(&g.seat, job)
 		group = append(group, g)
 	}
@@ -56,10 +56,15 @@ func (w *Worker) serveGroup(s *seat, head *Job) {
 	// The handlers get a goroutine of their own, because they may end it.
 	var handlers sync.WaitGroup
 	handlers.Go(func() {
-		for _, g := range group {
+		var timeout time.Duration // of the jobs that wait for their completion
+		for i, g := range group {
 			if w.jobs.stopped() || !g.leased() {
 				return
 			}
+			if i > 0 && g.job.losesTime(time.Now()) || timeout > 0 && (g.job.Timeout == 0 || g.job.Timeout > timeout) {
+				return
+			}
+			timeout = g.job.Timeout
 			err = errGoexit // in case the call does not return
 			if err = w.call(g.ctx, g.job); err != nil {
 				return
@@ -81,7 +86,7 @@ func (w *Worker) serveGroup(s *seat, head *Job) {
 	}
 }
 
-// completeGroup completes jobs in a single request. Of two requests, only the second might arrive, and then
+// completeGroup completes jobs in order. Of two concurrent requests, only the second might arrive, and then
 // a task would be repeated after its successor.
 func (w *Worker) completeGroup(group []*groupSeat) {
 	var acks []ack
@@ -90,14 +95,14 @@ func (w *Worker) completeGroup(group []*groupSeat) {
 		if lost := g.vacate(); cancelled(lost) {
 			w.results.stopped(job)
 		} else if lost == nil || w.opts.AcceptExpired {
-			acks = append(acks, ack{token: job.token, job: job})
+			acks = append(acks, completion(job))
 		}
 	}
-	if r := &w.results; len(acks) > 0 && r.admit(&r.complete, true, acks...) {
+	if r := &w.results; len(acks) > 0 && r.admit(&acks[0].job.source.complete, true, acks...) {
 		r.running.Add(1)
 		go func() {
 			defer r.running.Done()
-			r.send(&r.complete, acks)
+			r.sendInParts(&acks[0].job.source.complete, acks)
 		}()
 	}
 }

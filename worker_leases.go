@@ -2,8 +2,7 @@ package switchyard
 
 import (
 	"context"
-	"errors"
-	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -22,19 +21,20 @@ type extension struct {
 	lease time.Duration
 }
 
-// startRenewer starts the lease renewer and returns the function that ends it.
+// startRenewer starts the lease renewer and the watcher, and returns the function that ends them.
 func (w *Worker) startRenewer() (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
 	wg.Go(func() { w.keep(ctx, &wg) })
+	wg.Go(func() { w.watch(ctx, &wg) })
 	return func() {
 		cancel()
 		wg.Wait()
 	}
 }
 
-// longestSilence is how long a running task goes at most without an extension of its lease. The answer is
-// also how the worker learns that the task was cancelled, which must not take a third of an hour's lease.
+// longestSilence is how long a running task goes at most without an extension of its lease. With an older server, the
+// answer is also how the worker learns that the task was cancelled, which must not take a third of an hour's lease.
 // Polls promise it as their heartbeat, so that the server can tell a worker that has died from a busy one.
 const longestSilence = 15 * time.Second
 
@@ -93,52 +93,37 @@ func (w *Worker) keep(ctx context.Context, wg *sync.WaitGroup) {
 		for _, job := range w.jobs.overdue(now) {
 			w.late(job)
 		}
-		due := w.dueExtensions(now)
-		for len(due) > 0 {
-			batch := due[:min(len(due), maxResultBatch)]
-			due = due[len(batch):]
-			wg.Go(func() { w.extend(ctx, batch) })
+		for from, due := range w.dueExtensions(now) {
+			for batch := range slices.Chunk(due, maxResultBatch) {
+				wg.Go(func() { w.extend(ctx, from.queue, batch) })
+			}
 		}
 		timer.Reset(every)
 	}
 }
 
-func (w *Worker) dueExtensions(now time.Time) []extension {
-	var due []extension
-	for i := range w.seats {
-		s := &w.seats[i]
-		due = s.appendIfDue(due, now)
-		if group := s.group.Load(); group != nil {
-			for _, g := range *group {
-				due = g.appendIfDue(due, now)
-			}
-		}
-	}
-	return due
-}
-
-func (s *seat) appendIfDue(due []extension, now time.Time) []extension {
-	s.mu.Lock()
-	if s.job != nil && (s.lost == nil || cancelled(s.lost)) {
+func (w *Worker) dueExtensions(now time.Time) map[*source][]extension {
+	due := map[*source][]extension{}
+	w.seats.each(func(s *seat) {
 		switch {
-		case s.lost == nil && !now.Before(s.job.deadline):
+		case s.lost != nil && !cancelled(s.lost):
+		case s.lost == nil && !now.Before(s.job.deadline) && !s.job.leasedToTimeout():
 			// Not known to the server's word, but to be reckoned with. The result
 			// is still offered to the server in the end.
 			s.cancel(ErrLeaseLost)
 		case !s.extending && !now.Before(s.extendAt):
 			s.extending = true
-			due = append(due, extension{s, s.job, s.job.lease})
+			due[s.job.source] = append(due[s.job.source], extension{s, s.job, s.job.lease})
 		}
-	}
-	s.mu.Unlock()
+	})
 	return due
 }
 
 // extend extends leases.
-func (w *Worker) extend(ctx context.Context, batch []extension) {
+func (w *Worker) extend(ctx context.Context, queue string, batch []extension) {
 	request := &v1.ExtendLeasesRequest{
 		Namespace:  w.client.opts.namespace,
-		Queue:      w.queue,
+		Queue:      queue,
 		Extensions: make([]*v1.ExtendLeasesRequest_Extension, len(batch)),
 	}
 	timeout := batch[0].lease
@@ -176,11 +161,7 @@ func (w *Worker) extended(e extension, err error, lost bool, start time.Time) {
 		return // it ended meanwhile
 	}
 	s.extending = false
-	lost = lost && s.lost == nil
-	if lost {
-		s.lost = err
-		s.cancel(leaseLost(err))
-	}
+	lost = lost && s.lose(err)
 	switch {
 	case s.lost != nil:
 		// While the handler is stopping, each extension keeps the task's slot for only one heartbeat.
@@ -189,20 +170,13 @@ func (w *Worker) extended(e extension, err error, lost bool, start time.Time) {
 		// The lease began anew after start, so this is the careful reckoning.
 		e.job.deadline = start.Add(e.lease)
 		s.extendAt = start.Add(untilExtension(e.lease))
+		// If the task's partition has a new owner, that has no progress.
+		s.progress.unsent = s.progress.set
 	default:
 		s.extendAt = time.Now().Add(min(e.lease/20, longestSilence/10))
 	}
 	s.mu.Unlock()
 	if lost {
-		w.leasesLost.Add(1)
-		w.report("extend", e.job, err)
+		w.leaseEnded(e.job, err)
 	}
-}
-
-// leaseLost is the cause of a job's end: ErrLeaseLost and what the server said.
-func leaseLost(err error) error {
-	if errors.Is(err, ErrLeaseLost) {
-		return err
-	}
-	return fmt.Errorf("%w: %w", ErrLeaseLost, err)
 }

@@ -21,7 +21,8 @@ import (
 )
 
 // poll fetches tasks until the worker stops. Several of these run at once.
-func (w *Worker) poll(ctx context.Context) {
+func (s *source) poll(ctx context.Context) {
+	w := s.worker
 	tries := w.client.attempts("poll queue")
 	waits := pollWait{wanted: w.opts.PollWait}
 	for {
@@ -32,7 +33,7 @@ func (w *Worker) poll(ctx context.Context) {
 		start := time.Now()
 		tries.nextPoll()
 		wait := waits.next(start)
-		jobs, err := w.fetch(ctx, n, wait)
+		jobs, err := s.fetch(ctx, n, wait)
 		end := time.Now()
 		waits.polled(start, end, err)
 		if !w.jobs.deliver(n, jobs, end) {
@@ -48,7 +49,7 @@ func (w *Worker) poll(ctx context.Context) {
 			w.pollErrors.Add(1)
 			if final(err) || w.client.ctx.Err() != nil {
 				tries.end(err)
-				w.fail(err)
+				s.abort(err)
 				return
 			}
 			w.log.write(slog.LevelWarn, "poll", "cannot poll; retrying", "error", err, "wait", waits.next(end).Round(time.Millisecond))
@@ -59,13 +60,13 @@ func (w *Worker) poll(ctx context.Context) {
 	}
 }
 
-// fail makes Run end with err.
-func (w *Worker) fail(err error) {
-	if w.client.ctx.Err() != nil {
+// abort makes Run end with err.
+func (s *source) abort(err error) {
+	if s.worker.client.ctx.Err() != nil {
 		err = ErrClientClosed
 	}
 	select {
-	case w.fatal <- callError(context.Background(), "poll queue", quote(w.queue), err):
+	case s.worker.fatal <- callError(context.Background(), "poll queue", quote(s.queue), err):
 	default: // another poll was first
 	}
 }
@@ -113,18 +114,20 @@ func (s *queueSeen) polled(err error) {
 type pollKinds struct {
 	fixed []string
 	mux   *Mux                      // has the kinds instead, which may change
+	only  bool                      // the worker wants no others
 	last  atomic.Pointer[time.Time] // when a poll has named them
 }
 
 // nameKindsEvery keeps a busy worker from making the server decode the same list thousands of times a second.
 const nameKindsEvery = time.Second
 
-func (k *pollKinds) init(handler Handler, given []string) {
-	if len(given) > 0 {
-		k.fixed = nameable(slices.Clone(given))
+func (k *pollKinds) init(handler Handler, o *WorkerOptions) {
+	if len(o.Kinds) > 0 {
+		k.fixed, k.only = nameable(slices.Clone(o.Kinds)), o.OnlyKinds
 		return
 	}
 	k.mux, _ = handler.(*Mux)
+	k.only = !o.AllKinds
 }
 
 // nameable returns the kinds if a poll can name them, and otherwise none.
@@ -136,28 +139,50 @@ func nameable(kinds []string) []string {
 	return kinds
 }
 
-// next returns the kinds for a poll that begins now, which may be none.
-func (k *pollKinds) next(now time.Time) []string {
-	kinds := k.fixed
+// all returns the kinds that polls can name, which may be none.
+func (k *pollKinds) all() []string {
 	if k.mux != nil {
 		if table := k.mux.ready.Load(); table != nil {
-			kinds = table.named
+			return table.named
 		}
 	}
-	if last := k.last.Load(); len(kinds) == 0 || last != nil && now.Sub(*last) < nameKindsEvery {
-		return nil
+	return k.fixed
+}
+
+// due reports whether a poll that begins now is to name the kinds, though it does not depend on them.
+func (k *pollKinds) due(now time.Time) bool {
+	if last := k.last.Load(); last != nil && now.Sub(*last) < nameKindsEvery {
+		return false
 	}
 	k.last.Store(new(now))
-	return kinds
+	return true
+}
+
+// introduce says in a poll what the worker is, as far as the server can take it. It reports whether that needs a feature.
+func (s *source) introduce(request *v1.PollTasksRequest, now time.Time) bool {
+	kinds, version := s.kinds.all(), s.worker.opts.Version
+	only := s.kinds.only && len(kinds) > 0
+	if only || version != "" {
+		server := s.worker.client.peekFacts()
+		request.OnlyKinds = only && server.has(featureOnlyKinds)
+		if server.has(featureErrorParts) {
+			request.WorkerVersion = version
+		}
+	}
+	if request.OnlyKinds || len(kinds) > 0 && s.kinds.due(now) {
+		request.Kinds = kinds
+	}
+	return request.OnlyKinds || request.WorkerVersion != ""
 }
 
 // fetch makes one poll.
-func (w *Worker) fetch(ctx context.Context, n int, wait time.Duration) ([]Job, error) {
+func (s *source) fetch(ctx context.Context, n int, wait time.Duration) ([]Job, error) {
+	w := s.worker
 	ctx, cancel := context.WithTimeout(ctx, wait+pollGrace)
 	defer cancel()
 	request := &v1.PollTasksRequest{
 		Namespace: w.client.opts.namespace,
-		Queue:     w.queue,
+		Queue:     s.queue,
 		Identity:  w.opts.Identity,
 		MaxTasks:  int32(max(n, w.opts.TasksPerKey)),
 		Wait:      durationpb.New(wait),
@@ -165,14 +190,18 @@ func (w *Worker) fetch(ctx context.Context, n int, wait time.Duration) ([]Job, e
 
 		MaxTasksPerKey:   int32(w.opts.TasksPerKey),
 		StickyWorker:     w.opts.Sticky,
-		QueueMustExist:   w.seen.Load(),
+		QueueMustExist:   s.seen.Load(),
 		HeartbeatSeconds: int32(longestSilence / time.Second),
 	}
 	response := pollResponse{now: time.Now}
 	start := time.Now()
-	request.Kinds = w.kinds.next(start)
+	needsFeature := s.introduce(request, start)
 	err := w.client.hot.Invoke(ctx, v1.TaskService_PollTasks_FullMethodName, request, &response, lastAnswer...)
-	w.seen.polled(err)
+	if err != nil && needsFeature && w.client.refusedFeature(err) {
+		request.OnlyKinds, request.WorkerVersion = false, ""
+		err = w.client.hot.Invoke(ctx, v1.TaskService_PollTasks_FullMethodName, request, &response, lastAnswer...)
+	}
+	s.seen.polled(err)
 	if err != nil {
 		return nil, err
 	}
@@ -181,9 +210,10 @@ func (w *Worker) fetch(ctx context.Context, n int, wait time.Duration) ([]Job, e
 	old := w.pulse.stoodStill(start, received)
 	for i := range response.jobs {
 		job := &response.jobs[i]
-		job.Queue = w.queue
+		job.Queue, job.source, job.received = s.queue, s, received.Add(-old)
 		job.deadline = received.Add(response.left[i] - old)
-		if job.lease = w.opts.LeaseTime; job.lease == 0 {
+		// A timeout can make the lease shorter than the worker has asked for.
+		if job.lease = w.opts.LeaseTime; job.lease == 0 || job.Timeout > 0 && response.left[i] < job.lease {
 			job.lease = max(response.left[i], time.Millisecond)
 		}
 		w.noteLease(job.lease)

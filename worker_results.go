@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/encoding/protowire"
+	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/switchyard-dev/switchyard/api/reason"
@@ -23,6 +25,8 @@ import (
 const (
 	maxResultBatch = 1000
 	maxResultBytes = 1 << 20
+	// maxOpenBytes makes handlers wait like WorkerOptions.MaxUnacknowledged, when the values that they return are large.
+	maxOpenBytes = 64 << 20
 )
 
 // ack is a result on its way to the server.
@@ -30,35 +34,52 @@ type ack struct {
 	token   []byte
 	job     *Job
 	failure *v1.FailTasksRequest_Failure // of a failed one
+	result  *Value                       // of a completed one, if any
 	delay   time.Duration                // of a snoozed one
 	// stopped marks the release of a cancelled task. The server refuses it, but frees the task's slot.
 	stopped bool
+}
+
+// completion moves the result out of the job, which may be in memory for as long as any other of its poll.
+func completion(job *Job) ack {
+	a := ack{token: job.token, job: job}
+	if result := job.Result(); !result.IsZero() {
+		a.result, job.more.result = new(result), Value{}
+	}
+	return a
+}
+
+// size is at least what the ack takes in a request.
+func (a *ack) size() int {
+	size := len(a.token) + 16 + sizeValue(a.result)
+	if a.failure != nil {
+		size += proto.Size(a.failure)
+	}
+	return size
 }
 
 // results carries the endings of tasks to the server, in shared requests, while
 // the handlers go on with the next tasks.
 type results struct {
 	worker *Worker
-	prefix []byte
 	ctx    context.Context
 
-	complete, fail, releases resultQueue
-	errors                   atomic.Int64
-	running                  group
+	completions, failures, releases, errors atomic.Int64
+	running                                 group
 
 	mu sync.Mutex
-	// open results that the server has not acknowledged.
-	open    int
-	changed sync.Cond
-	waiters int
-	closed  bool
+	// open results that the server has not acknowledged, and the size of their values.
+	open, openBytes int
+	changed         sync.Cond
+	waiters         int
+	closed          bool
 }
 
 // resultQueue is one kind of ending.
 type resultQueue struct {
 	op    string
 	share batcher[ack]
-	done  atomic.Int64
+	done  *atomic.Int64
 	// call makes one request; errs has an entry per item, or is nil if none
 	// failed.
 	call func(ctx context.Context, acks []ack) (errs []error, err error)
@@ -69,10 +90,13 @@ type resultQueue struct {
 
 func (r *results) init(w *Worker) {
 	r.worker = w
-	r.prefix = appendQueuePrefix(nil, w.client.opts.namespace, w.queue)
 	r.changed.L = &r.mu
-	setUp := func(q *resultQueue, op string, call func(context.Context, []ack) ([]error, error), repeated ...error) {
-		q.op, q.call = op, call
+}
+
+// connect readies the result queues of s.
+func (r *results) connect(s *source) {
+	setUp := func(q *resultQueue, op string, done *atomic.Int64, call func(context.Context, []ack) ([]error, error), repeated ...error) {
+		q.op, q.done, q.call = op, done, call
 		q.repeated = func(err error) bool {
 			for _, r := range repeated {
 				if errors.Is(err, r) {
@@ -83,15 +107,15 @@ func (r *results) init(w *Worker) {
 		}
 		q.share = batcher[ack]{
 			limits:  shareLimits{tasks: maxResultBatch, bytes: maxResultBytes, requests: 2},
-			send:    func(acks []ack) { r.send(q, acks) },
+			send:    func(acks []ack) { r.sendInParts(q, acks) },
 			running: &r.running,
 		}
 	}
-	setUp(&r.complete, "complete", r.callComplete, ErrTaskAlreadyCompleted)
+	setUp(&s.complete, "complete", &r.completions, s.callComplete, ErrTaskAlreadyCompleted)
 	// Once failed or released, the token is one of an older attempt.
-	setUp(&r.fail, "fail", r.callFail, ErrLeaseLost, ErrTaskDead, ErrTaskMoved)
-	setUp(&r.releases, "release", r.callRelease, ErrLeaseLost)
-	r.releases.share.send = r.sendReleases
+	setUp(&s.fail, "fail", &r.failures, s.callFail, ErrLeaseLost, ErrTaskDead, ErrTaskMoved)
+	setUp(&s.releases, "release", &r.releases, s.callRelease, ErrLeaseLost)
+	s.releases.share.send = s.sendReleases
 }
 
 // start readies r and returns the function that ends it, whatever is on its way.
@@ -111,11 +135,16 @@ func (r *results) start(base context.Context) (stop func()) {
 // completed, failed and release take a job's ending. The first two wait while
 // too many are on their way.
 func (r *results) completed(job *Job) {
-	r.take(&r.complete, ack{token: job.token, job: job}, 0, true)
+	r.take(&job.source.complete, completion(job), true)
 }
 
 func (r *results) failed(job *Job, err error) {
-	failure := &v1.FailTasksRequest_Failure{LeaseToken: job.token, Error: cut(err.Error(), maxErrorText)}
+	parts := FailureOf(err)
+	text := err.Error()
+	if parts.Stack != "" && !strings.Contains(text, parts.Stack) {
+		text += "\n\n" + parts.Stack
+	}
+	failure := &v1.FailTasksRequest_Failure{LeaseToken: job.token, Error: cut(text, maxErrorText), ErrorParts: parts.proto()}
 	var order *handlerError
 	for rest := err; errors.As(rest, &order); rest = order.cause {
 		failure.NotRetryable = failure.NotRetryable || order.notRetryable
@@ -123,7 +152,7 @@ func (r *results) failed(job *Job, err error) {
 			failure.RetryDelay = durationpb.New(order.after)
 		}
 	}
-	r.take(&r.fail, ack{token: job.token, job: job, failure: failure}, len(failure.Error), true)
+	r.take(&job.source.fail, ack{token: job.token, job: job, failure: failure}, true)
 }
 
 // release also releases the rest of a group that has not started.
@@ -134,24 +163,24 @@ func (r *results) release(job *Job) {
 }
 
 func (r *results) snooze(job *Job, delay time.Duration) {
-	r.take(&r.releases, ack{token: job.token, job: job, delay: delay}, 0, delay > 0)
+	r.take(&job.source.releases, ack{token: job.token, job: job, delay: delay}, delay > 0)
 }
 
 // stopped confirms that the work on a cancelled task has ended.
 func (r *results) stopped(job *Job) {
-	r.take(&r.releases, ack{token: job.token, job: job, stopped: true}, 0, false)
+	r.take(&job.source.releases, ack{token: job.token, job: job, stopped: true}, false)
 }
 
-func (r *results) take(q *resultQueue, a ack, bytes int, wait bool) {
+func (r *results) take(q *resultQueue, a ack, wait bool) {
 	if r.admit(q, wait, a) {
-		q.share.submit(a, 1, len(a.token)+bytes, false)
+		q.share.submit(a, 1, a.size(), false)
 	}
 }
 
 // admit counts results as open. If the worker has stopped, it counts them as lost and returns false.
 func (r *results) admit(q *resultQueue, wait bool, acks ...ack) bool {
 	r.mu.Lock()
-	for wait && r.open >= r.worker.opts.MaxUnacknowledged && !r.closed {
+	for wait && (r.open >= r.worker.opts.MaxUnacknowledged || r.openBytes >= maxOpenBytes) && !r.closed {
 		r.waiters++
 		r.changed.Wait()
 		r.waiters--
@@ -159,6 +188,7 @@ func (r *results) admit(q *resultQueue, wait bool, acks ...ack) bool {
 	closed := r.closed
 	if !closed {
 		r.open += len(acks)
+		r.openBytes += valueBytes(acks)
 	}
 	r.mu.Unlock()
 	if closed {
@@ -169,10 +199,21 @@ func (r *results) admit(q *resultQueue, wait bool, acks ...ack) bool {
 	return !closed
 }
 
-func (r *results) acknowledged(n int) {
+func valueBytes(acks []ack) (n int) {
+	for i := range acks {
+		n += sizeValue(acks[i].result)
+	}
+	return n
+}
+
+// acknowledged counts the results of sent that are not left.
+func (r *results) acknowledged(sent, left []ack) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.open -= n
+	r.open -= len(sent) - len(left)
+	if r.openBytes > 0 {
+		r.openBytes -= valueBytes(sent) - valueBytes(left)
+	}
 	if r.waiters > 0 || r.open == 0 {
 		r.changed.Broadcast()
 	}
@@ -206,6 +247,22 @@ func (r *results) flush(limit time.Duration) error {
 	return nil
 }
 
+// sendInParts sends a batch in as many requests as the server's limits demand, one after the other.
+func (r *results) sendInParts(q *resultQueue, acks []ack) {
+	server := r.worker.client.server.last.Load()
+	room, items := r.worker.client.requestRoom(server), server.batchItems(len(acks))
+	for len(acks) > 0 {
+		n := 1
+		for size := acks[0].size(); n < min(items, len(acks)); n++ {
+			if size += acks[n].size(); size > room {
+				break
+			}
+		}
+		r.send(q, acks[:n])
+		acks = acks[n:]
+	}
+}
+
 // send carries a batch to the server, again and again until each item is
 // accepted, refused, or too old to matter.
 func (r *results) send(q *resultQueue, acks []ack) {
@@ -224,6 +281,7 @@ func (r *results) send(q *resultQueue, acks []ack) {
 		case err == nil:
 			r.worker.jobs.observe(took)
 			left = r.sort(q, left, errs, try)
+		case try == 1 && r.worker.client.refusedFeature(err): // The next try does without it.
 		case !r.again(err):
 			for _, a := range left {
 				r.lost(q, a, err)
@@ -233,14 +291,14 @@ func (r *results) send(q *resultQueue, acks []ack) {
 			// When the lease is over the server has given the task to another.
 			left = r.young(q, left, err)
 		}
-		r.acknowledged(len(open) - len(left))
+		r.acknowledged(open, left)
 		if len(left) == 0 {
 			tries.end(err)
 		} else if !tries.again(r.ctx, err) {
 			for _, a := range left {
 				r.lost(q, a, ErrWorkerStopped)
 			}
-			r.acknowledged(len(left))
+			r.acknowledged(left, nil)
 			return
 		}
 	}
@@ -265,7 +323,7 @@ func (r *results) sort(q *resultQueue, acks []ack, errs []error, try int) (again
 		switch {
 		case err == nil, try > 1 && q.repeated(err):
 			continue
-		case transient(err) && (try == 1 || time.Now().Before(acks[i].job.deadline)):
+		case transient(err) && (try == 1 || time.Now().Before(acks[i].job.deadline)), try == 1 && r.worker.client.refusedFeature(err):
 			again = append(again, acks[i])
 		default:
 			r.lost(q, acks[i], err)
@@ -294,8 +352,12 @@ func (r *results) lost(q *resultQueue, a ack, err error) {
 	if a.stopped {
 		return
 	}
+	if errors.Is(err, ErrTaskCancelled) {
+		r.worker.reportCancelled(q.op, a.job, err)
+		return
+	}
 	// Releasing a task after the end of its lease was only worth a try; see Worker.late.
-	if q == &r.releases && time.Until(a.job.deadline) <= 0 {
+	if q == &a.job.source.releases && time.Until(a.job.deadline) <= 0 {
 		r.worker.leasesLost.Add(1)
 		return
 	}
@@ -307,51 +369,60 @@ func (r *results) lost(q *resultQueue, a ack, err error) {
 }
 
 // sendReleases sends a request for each delay, since a request has only one.
-func (r *results) sendReleases(acks []ack) {
+func (s *source) sendReleases(acks []ack) {
 	byDelay := map[time.Duration][]ack{}
 	for _, a := range acks {
 		byDelay[a.delay] = append(byDelay[a.delay], a)
 	}
 	var requests sync.WaitGroup
 	for _, same := range byDelay {
-		requests.Go(func() { r.send(&r.releases, same) })
+		requests.Go(func() { s.worker.results.sendInParts(&s.releases, same) })
 	}
 	requests.Wait()
 }
 
-func (r *results) callRelease(ctx context.Context, acks []ack) ([]error, error) {
-	prefix := r.prefix
+func (s *source) callRelease(ctx context.Context, acks []ack) ([]error, error) {
+	prefix := s.prefix
 	if delay := acks[0].delay; delay > 0 {
 		prefix = durationSpan(delay).appendField(slices.Clip(prefix), 4)
 	}
-	return r.callTokens(ctx, v1.TaskService_ReleaseTasks_FullMethodName, prefix, acks)
+	return s.callTokens(ctx, v1.TaskService_ReleaseTasks_FullMethodName, &tokensRequest{prefix: prefix, acks: acks})
 }
 
-func (r *results) callComplete(ctx context.Context, acks []ack) ([]error, error) {
-	prefix := r.prefix
-	if r.worker.opts.AcceptExpired {
+func (s *source) callComplete(ctx context.Context, acks []ack) ([]error, error) {
+	prefix := s.prefix
+	if s.worker.opts.AcceptExpired {
 		prefix = protowire.AppendVarint(protowire.AppendTag(slices.Clip(prefix), 4, protowire.VarintType), 1)
 	}
-	return r.callTokens(ctx, v1.TaskService_CompleteTasks_FullMethodName, prefix, acks)
+	results := valueBytes(acks) > 0
+	if results && !s.worker.client.peekFacts().has(featureResults) {
+		s.worker.dropResults()
+		results = false
+	}
+	return s.callTokens(ctx, v1.TaskService_CompleteTasks_FullMethodName, &tokensRequest{prefix, acks, results})
 }
 
-// callTokens calls a method that takes lease tokens. prefix has the other fields of its request.
-func (r *results) callTokens(ctx context.Context, method string, prefix []byte, acks []ack) ([]error, error) {
-	response := itemsResponse{want: len(acks)}
-	err := r.worker.client.hot.Invoke(ctx, method, &tokensRequest{prefix, acks}, &response)
+// callTokens calls a method that takes lease tokens.
+func (s *source) callTokens(ctx context.Context, method string, request *tokensRequest) ([]error, error) {
+	response := itemsResponse{want: len(request.acks)}
+	err := s.worker.client.hot.Invoke(ctx, method, request, &response)
 	return response.errs, err
 }
 
-func (r *results) callFail(ctx context.Context, acks []ack) ([]error, error) {
+func (s *source) callFail(ctx context.Context, acks []ack) ([]error, error) {
 	request := &v1.FailTasksRequest{
-		Namespace: r.worker.client.opts.namespace,
-		Queue:     r.worker.queue,
+		Namespace: s.worker.client.opts.namespace,
+		Queue:     s.queue,
 		Failures:  make([]*v1.FailTasksRequest_Failure, len(acks)),
 	}
 	for i := range acks {
-		request.Failures[i] = acks[i].failure
+		failure := acks[i].failure
+		if failure.ErrorParts != nil && !s.worker.client.peekFacts().has(featureErrorParts) {
+			failure.ErrorParts = nil
+		}
+		request.Failures[i] = failure
 	}
-	response, err := r.worker.client.tasks.FailTasks(ctx, request)
+	response, err := s.worker.client.tasks.FailTasks(ctx, request)
 	if err != nil {
 		return nil, err
 	}

@@ -3,41 +3,10 @@ package switchyard
 import (
 	"context"
 	"errors"
-	"sync"
-	"sync/atomic"
+	"fmt"
+	"log/slog"
 	"time"
 )
-
-// seat is the place of one handler: what runs there, for the lease renewer.
-type seat struct {
-	mu     sync.Mutex
-	job    *Job // nil between two jobs
-	cancel context.CancelCauseFunc
-	// extendAt is when the lease is to be extended; extending: that is on its
-	// way.
-	extendAt  time.Time
-	extending bool
-	// lost is what the server said when the lease was gone.
-	lost error
-	// group is set instead of job while the seat runs a group.
-	group atomic.Pointer[[]*groupSeat]
-}
-
-// cancelled reports whether a lease was lost because its task was removed. The server then keeps the task's slot for as
-// long as the worker extends the lease, or until it releases it.
-func cancelled(lost error) bool {
-	return errors.Is(lost, ErrTaskCancelled) || errors.Is(lost, ErrTaskNotFound)
-}
-
-// vacate takes the job off the seat, and returns why its lease is lost, if it is.
-func (s *seat) vacate() (lost error) {
-	s.mu.Lock()
-	cancel, lost := s.cancel, s.lost
-	s.job, s.cancel = nil, nil
-	s.mu.Unlock()
-	cancel(context.Canceled)
-	return lost
-}
 
 // serve runs tasks, one after the other, until the worker stops. finished says
 // that the seat's last task ended its goroutine.
@@ -45,6 +14,7 @@ func (w *Worker) serve(s *seat, finished bool) {
 	var running *Job
 	defer func() {
 		if running == nil {
+			w.seats.remove(s)
 			w.handlers.Done()
 			return
 		}
@@ -53,7 +23,7 @@ func (w *Worker) serve(s *seat, finished bool) {
 		w.settle(s, running, errGoexit)
 		go w.serve(s, true)
 	}()
-	for {
+	for !s.parked.Load() {
 		job := w.jobs.next(finished, w.late)
 		if job == nil {
 			return
@@ -77,13 +47,69 @@ func (w *Worker) begin(s *seat, job *Job) context.Context {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.job, s.cancel = job, cancel
+	job.origin, job.seat = job, s
 	s.extendAt = job.deadline.Add(untilExtension(job.lease) - job.lease)
 	s.extending, s.lost = false, nil
 	return ctx
 }
 
-// call runs the handler.
+// call makes an attempt.
 func (w *Worker) call(ctx context.Context, job *Job) (err error) {
+	if job.Timeout > 0 {
+		err = w.handleInTime(ctx, job)
+	} else {
+		err = w.handle(ctx, job)
+	}
+	if err == nil && !job.Result().IsZero() {
+		return w.checkResult(ctx, job)
+	}
+	return err
+}
+
+func (w *Worker) handleInTime(ctx context.Context, job *Job) error {
+	ctx, cancel := context.WithDeadlineCause(ctx, job.received.Add(job.Timeout), ErrAttemptTimedOut)
+	defer cancel()
+	err := w.handle(ctx, job)
+	if context.Cause(ctx) == ErrAttemptTimedOut {
+		return timedOut(job, err)
+	}
+	return err
+}
+
+// timedOut returns the error of an attempt whose handler has returned err after its timeout.
+func timedOut(job *Job, err error) error {
+	if err == nil || errors.Is(err, ErrRelease) {
+		err = context.DeadlineExceeded
+	}
+	return typed(FailureTimeout, fmt.Errorf("took longer than %v: %w", job.Timeout, err))
+}
+
+// checkResult turns a result that cannot be stored into an error, or drops it if the server stores none.
+func (w *Worker) checkResult(ctx context.Context, job *Job) error {
+	server, result := w.client.facts(ctx), job.Result()
+	limit := w.client.requestRoom(server)
+	if server != nil && server.Limits.GetResultBytes() > 0 {
+		limit = min(limit, int(server.Limits.GetResultBytes()))
+	}
+	switch {
+	case !server.has(featureResults):
+		w.dropResults()
+		job.more.result = Value{}
+	case len(result.Data) > limit:
+		return NotRetryable(&Failure{Type: FailureResultTooLarge,
+			Message: fmt.Sprintf("the result has %d bytes, but at most %d are allowed", len(result.Data), limit)})
+	}
+	return nil
+}
+
+func (w *Worker) dropResults() {
+	w.resultsDropped.Do(func() {
+		w.log.write(slog.LevelWarn, "results", "the server cannot store results until it is upgraded; completing tasks without them")
+	})
+}
+
+// handle runs the handler.
+func (w *Worker) handle(ctx context.Context, job *Job) (err error) {
 	defer func() {
 		if value := recover(); value != nil {
 			w.panics.Add(1)

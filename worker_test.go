@@ -293,7 +293,7 @@ func TestWorker_aLostLeaseCancelsTheJob(t *testing.T) {
 	if err := w.end(); err != nil {
 		t.Error(err)
 	}
-	if s := w.Stats(); s.LeasesLost != 1 || hooked.Load() != 1 || s.Failed+s.Completed+s.Errors != 0 || f.count("FailTasks") != 0 {
+	if s := w.Stats(); s.Cancelled != 1 || hooked.Load() != 1 || s.LeasesLost+s.Failed+s.Completed+s.Errors != 0 || f.count("FailTasks") != 0 {
 		t.Errorf("%+v, hook called %d times", s, hooked.Load())
 	}
 }

@@ -145,7 +145,12 @@ func Worker(o Options) switchyard.Middleware {
 
 			err := next.HandleTask(ctx, job)
 			returned = true
-			switch {
+			switch cause := context.Cause(ctx); {
+			case errors.Is(cause, switchyard.ErrTaskCancelled):
+				span.SetAttributes(outcome.String("cancelled"))
+			case errors.Is(cause, switchyard.ErrAttemptTimedOut):
+				span.SetAttributes(outcome.String("failed"), semconv.ErrorTypeKey.String(switchyard.FailureTimeout))
+				span.SetStatus(codes.Error, cause.Error())
 			case err == nil:
 				span.SetAttributes(outcome.String("completed"))
 			case errors.Is(err, switchyard.ErrRelease):
@@ -162,10 +167,14 @@ func Worker(o Options) switchyard.Middleware {
 // outcome is what a handler has asked for. The server may still refuse it, if the lease is lost.
 const outcome = attribute.Key("switchyard.task.outcome")
 
-// fail marks a span as failed. The type of an error has to have few values: it is the reason if the server gave one, and
-// otherwise the Go type of the first cause.
+// fail marks a span as failed. The type of an error has to have few values: it is that of a Failure, the reason if the
+// server gave one, and otherwise the Go type of the first cause.
 func fail(span trace.Span, err error) {
 	span.SetStatus(codes.Error, spanattr.Text(err.Error()))
+	if named, ok := errors.AsType[*switchyard.Failure](err); ok && named.Type != "" {
+		span.SetAttributes(semconv.ErrorTypeKey.String(spanattr.Text(named.Type)))
+		return
+	}
 	var refused *reason.Error
 	if errors.As(err, &refused) {
 		span.SetAttributes(semconv.ErrorTypeKey.String(refused.Reason()))

@@ -297,7 +297,7 @@ func TestReal_aCancelledHandlerKeepsItsKeyUntilItReturns(t *testing.T) {
 	if order = append(order, <-events, <-events); order[1] != "first returns" {
 		t.Errorf("order %q", order)
 	}
-	if err := stop(); err != nil || w.Stats().Errors != 0 || w.Stats().LeasesLost != 1 {
+	if err := stop(); err != nil || w.Stats().Errors != 0 || w.Stats().Cancelled != 1 {
 		t.Errorf("%v, %+v", err, w.Stats())
 	}
 }

@@ -1,0 +1,153 @@
+package switchyard
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"reflect"
+	"strings"
+
+	"github.com/switchyard-dev/switchyard/api"
+	"github.com/switchyard-dev/switchyard/api/reason"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+)
+
+// The types of the failures that Switchyard itself reports. All but the last one
+// are the same in every language.
+const (
+	FailureInvalidPayload = api.ErrorInvalidPayload
+	FailureTimeout        = api.ErrorTimeout
+	FailureWorkerCrashed  = api.ErrorWorkerCrashed
+	FailureResultTooLarge = api.ErrorResultTooLarge
+	FailureInvalidResult  = api.ErrorInvalidResult
+	FailurePanic          = "panic"
+)
+
+// Failure is the error of an attempt, in parts. A handler can return one, also
+// wrapped, to choose the type and to pass details to whoever awaits the task.
+//
+// Other errors get the name of their outermost Go type, such as "fs.PathError".
+// The types of errors.New and fmt.Errorf do not count.
+type Failure struct {
+	// Type is the class of the error, such as "CardDeclined", with at most 255
+	// bytes. Errors of different types are in different error groups.
+	Type string
+	// Message is for people. The default is the text of Err.
+	Message string
+	Stack   string
+	// Details are for programs. Above 4 KiB, they are left out.
+	Details Value
+	// Err is the cause, if any. It stays in the worker.
+	Err error
+}
+
+// Error returns "Type: Message".
+func (f *Failure) Error() string {
+	message := f.message()
+	if f.Type == "" || message == "" {
+		return f.Type + message
+	}
+	return f.Type + ": " + message
+}
+
+// Unwrap returns Err.
+func (f *Failure) Unwrap() error { return f.Err }
+
+func (f *Failure) message() string {
+	if f.Message == "" && f.Err != nil {
+		return f.Err.Error()
+	}
+	return f.Message
+}
+
+// FailureOf returns the parts that a worker reports for a handler's error.
+func FailureOf(err error) Failure {
+	out := Failure{Message: err.Error(), Err: err}
+	// What the handler or the worker has named goes before the name of any Go type.
+	for e := range causes(err) {
+		switch e := e.(type) {
+		case *Failure:
+			// The context that wrappers add stays in the message, and the type is not repeated there.
+			out.Message = strings.Replace(out.Message, e.Error(), e.message(), 1)
+			out.Type, out.Stack, out.Details = cmp.Or(e.Type, goType(e.Err)), e.Stack, e.Details
+			return out
+		case *PanicError:
+			out.Type, out.Message, out.Stack = FailurePanic, fmt.Sprint(e.Value), e.Stack
+			return out
+		case *handlerError:
+			if out.Type = e.failureType; out.Type != "" {
+				return out
+			}
+		}
+	}
+	out.Type = goType(err)
+	return out
+}
+
+// causes yields err and all that it wraps, in the order of errors.As.
+func causes(err error) func(yield func(error) bool) {
+	return func(yield func(error) bool) {
+		for ; err != nil; err = errors.Unwrap(err) {
+			if !yield(err) {
+				return
+			}
+			if joined, ok := err.(interface{ Unwrap() []error }); ok {
+				for _, one := range joined.Unwrap() {
+					for e := range causes(one) {
+						if !yield(e) {
+							return
+						}
+					}
+				}
+			}
+		}
+	}
+}
+
+// goType names the outermost error whose type says something.
+func goType(err error) string {
+	for e := range causes(err) {
+		switch e := e.(type) {
+		case *handlerError:
+			continue
+		case *reason.Error:
+			return cmp.Or(e.Reason(), "switchyard.Error")
+		}
+		name := strings.TrimLeft(reflect.TypeOf(e).String(), "*")
+		if pkg, _, _ := strings.Cut(name, "."); pkg != "errors" && pkg != "fmt" {
+			return name
+		}
+	}
+	return ""
+}
+
+// The server's limits on the parts of an error.
+const (
+	maxFailureType    = 255
+	maxFailureDetails = 4 << 10
+)
+
+// proto returns nil if the plain text of the error says it all. It leaves out what the server would refuse, because the
+// failure itself must arrive.
+func (f *Failure) proto() *v1.TaskError {
+	if f.Type == "" && f.Stack == "" && f.Details.IsZero() {
+		return nil
+	}
+	out := &v1.TaskError{Type: cut(f.Type, maxFailureType), Message: cut(f.message(), maxErrorText), Stack: cut(f.Stack, maxErrorText)}
+	if len(f.Details.Data) <= maxFailureDetails && f.Details.valid() {
+		out.Details = f.Details.clone().proto()
+	}
+	return out
+}
+
+func failureOf(p *v1.TaskError) *Failure {
+	if p == nil {
+		return nil
+	}
+	return &Failure{Type: p.GetType(), Message: p.GetMessage(), Stack: p.GetStack(), Details: valueOf(p.GetDetails())}
+}
+
+// typed gives an error a type, and leaves its text alone.
+func typed(failureType string, err error) error {
+	return &handlerError{cause: err, failureType: failureType}
+}

@@ -1,0 +1,79 @@
+package switchyard
+
+import (
+	"context"
+	"slices"
+	"sync"
+
+	"github.com/switchyard-dev/switchyard/api/reason"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+)
+
+// maxProgressText is how much of a text the server keeps.
+const maxProgressText = 256
+
+// seatProgress is the latest report of the job on a seat.
+type seatProgress struct {
+	fraction    float64
+	text        string
+	set, unsent bool
+}
+
+type progressReport struct {
+	seat *seat
+	job  *Job
+	seatProgress
+}
+
+func (s *seat) setProgress(job *Job, fraction float64, text string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.job == job {
+		s.progress = seatProgress{fraction, text, true, true}
+	}
+}
+
+func (r *progressReport) proto() *v1.ReportProgressRequest_Report {
+	p := &v1.Progress{Text: cut(r.text, maxProgressText)}
+	if r.fraction >= 0 { // and so not NaN, which 0 of 0 gives
+		p.Fraction = new(min(r.fraction, 1))
+	}
+	return &v1.ReportProgressRequest_Report{LeaseToken: r.job.token, Progress: p}
+}
+
+// again has a report sent with the next ones, unless its job has ended.
+func (r *progressReport) again() {
+	r.seat.mu.Lock()
+	defer r.seat.mu.Unlock()
+	r.seat.progress.unsent = r.seat.progress.unsent || r.seat.job == r.job
+}
+
+// sendProgress sends reports in the background. The next ones wait for that, so that they cannot overtake them.
+func (s *source) sendProgress(ctx context.Context, wg *sync.WaitGroup, reports []progressReport) {
+	if len(reports) == 0 {
+		return
+	}
+	c := s.worker.client
+	server := c.peekFacts()
+	if !server.has(featureProgress) {
+		return
+	}
+	s.watch.reporting.Store(true)
+	wg.Go(func() {
+		defer s.watch.reporting.Store(false)
+		ctx, cancel := context.WithTimeout(ctx, factsWait)
+		defer cancel()
+		for part := range slices.Chunk(reports, server.batchItems(maxResultBatch)) {
+			request := &v1.ReportProgressRequest{Namespace: c.opts.namespace, Queue: s.queue}
+			for i := range part {
+				request.Reports = append(request.Reports, part[i].proto())
+			}
+			response, err := c.tasks.ReportProgress(ctx, request)
+			for i := range part {
+				if results := response.GetResults(); transient(err) || i < len(results) && transient(reason.FromItem(results[i].GetError())) {
+					part[i].again()
+				}
+			}
+		}
+	})
+}
