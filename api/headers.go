@@ -14,6 +14,8 @@ const (
 	HeaderAttempts = "switchyard-attempts"
 	// HeaderLastError is the error of the last one.
 	HeaderLastError = "switchyard-last-error"
+	// HeaderErrorType is the type of that error, if its worker has reported one.
+	HeaderErrorType = "switchyard-error-type"
 	// HeaderDeadLetter is "true" while the task is in a dead-letter queue. A redrive out of that queue removes it.
 	// Only the server can set it: it is left out of tasks that are added.
 	HeaderDeadLetter = "switchyard-dead-letter"

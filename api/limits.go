@@ -79,6 +79,17 @@ const (
 	MaxPollKindBytes = 2 << 10
 )
 
+// MaxWorkerVersionBytes is the maximum length of the version that a poll reports.
+const MaxWorkerVersionBytes = 64
+
+// The lengths to which the parts of an error are cut.
+const (
+	MaxErrorTypeBytes    = 255
+	MaxErrorMessageBytes = 2 << 10
+	MaxErrorStackBytes   = 4 << 10
+	MaxErrorDetailsBytes = 4 << 10
+)
+
 // MaxWhatIfWorkers is the largest number of workers that a forecast can assume.
 const MaxWhatIfWorkers = 1_000_000
 

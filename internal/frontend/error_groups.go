@@ -44,7 +44,7 @@ func (f *Frontend) broadGroups() bool {
 func (f *Frontend) getTask(ctx context.Context, req *v1.GetTaskRequest) (*v1.GetTaskResponse, error) {
 	resp, err := f.backend.GetTask(ctx, req)
 	if t := resp.GetTask(); t.GetLastError() != "" {
-		p := errorgroup.Parse(t.LastError)
+		p := errorgroup.ParseTyped(t.GetErrorParts().GetType(), t.LastError)
 		if t.ErrorGroup = p.ID(); f.broadGroups() {
 			t.ErrorGroup = p.BroadID()
 		}

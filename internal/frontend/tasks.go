@@ -3,6 +3,7 @@ package frontend
 import (
 	"cmp"
 	"context"
+	"strings"
 	"time"
 
 	"github.com/google/uuid"
@@ -168,6 +169,11 @@ func (f *Frontend) checkPoll(ctx context.Context, req *v1.PollTasksRequest) erro
 	if err := l.checkLease("lease_time", req.LeaseTime); err != nil {
 		return err
 	}
+	if n := len(req.WorkerVersion); n > api.MaxWorkerVersionBytes {
+		return tooLarge(reason.InvalidIdentity, "worker_version", api.MaxWorkerVersionBytes,
+			"the worker version has %d bytes, but at most %d are allowed", n, api.MaxWorkerVersionBytes)
+	}
+	req.WorkerVersion = strings.ToValidUTF8(req.WorkerVersion, "")
 	if n := req.HeartbeatSeconds; n < 0 || n > api.MaxHeartbeatSeconds {
 		return invalid(reason.InvalidDuration, "heartbeat_seconds", "heartbeat_seconds is %d; it must be between 0 and %d", n, api.MaxHeartbeatSeconds)
 	}
@@ -277,7 +283,7 @@ func (f *Frontend) FailTasks(ctx context.Context, req *v1.FailTasksRequest) (res
 			bad.add(i, n, err)
 			continue
 		}
-		failure.Error = api.CutError(failure.Error, f.limits.Load().ErrorBytes)
+		f.fitError(failure)
 	}
 	results, err := fulfil(ctx, f, &c, req, &req.Failures, bad, f.backend.FailTasks, func(_ int, err error) *v1.FailTasksResponse_Result {
 		return &v1.FailTasksResponse_Result{Error: reason.Item(err)}

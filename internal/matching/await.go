@@ -204,6 +204,9 @@ func (w *taskWatcher) read(v rows.View, p job.Partition, i int) (*rows.Found, er
 	if result.Done = queues.AwaitOver(result); f.Kept.HasResult() && !w.room.Full() {
 		err = readValues(v, p.UID(), &f, task)
 	}
+	if err == nil && result.Done && !w.room.Full() {
+		task.ErrorParts, err = queues.ErrorPartsProto(v, p.UID(), &f)
+	}
 	if err == nil {
 		w.ids[i], w.results[i] = f.ID, w.room.Fit(result)
 	}

@@ -78,7 +78,7 @@ func (e *Engine) pollAt(ctx context.Context, r *runner.Runner, to routing.Partit
 		PollId: id, Waited: int64(p.Waited),
 		Request: &v1.PollTasksRequest{
 			Namespace: to.Namespace, Queue: to.Queue, Identity: p.Identity, MaxTasks: int32(p.Max), MaxTasksPerKey: p.MaxPerKey,
-			Wait: durationpb.New(wait), LeaseTime: leaseTimeProto(p.LeaseTime), HeartbeatSeconds: p.Heartbeat,
+			Wait: durationpb.New(wait), LeaseTime: leaseTimeProto(p.LeaseTime), HeartbeatSeconds: p.Heartbeat, WorkerVersion: p.Version,
 		},
 	})
 	return resp, local, err

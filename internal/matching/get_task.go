@@ -47,6 +47,9 @@ func (e *Engine) PartitionGetTask(ctx context.Context, preq *v1.PartitionGetTask
 		if err := readValues(v, p.UID(), &f, task); err != nil {
 			return nil, err
 		}
+		if task.ErrorParts, err = queues.ErrorPartsProto(v, p.UID(), &f); err != nil {
+			return nil, err
+		}
 		return task, dependents.DescribeWait(v, p.UID(), &f, task)
 	})
 	if err != nil {

@@ -196,6 +196,7 @@ func (e *Engine) PartitionFailTasks(ctx context.Context, preq *v1.PartitionFailT
 	for i, f := range fs {
 		it := &c.Items[i]
 		it.ErrorText, it.NotRetryable = f.GetError(), f.GetNotRetryable()
+		it.ErrorParts = convert.ErrorParts(f.GetErrorParts())
 		it.HasDelay, it.RetryDelay = f.GetRetryDelay() != nil, f.GetRetryDelay().AsDuration()
 	}
 	errs, err := e.end(ctx, preq.GetHeader(), req.GetNamespace(), req.GetQueue(), c, func(i int) []byte { return fs[i].GetLeaseToken() })

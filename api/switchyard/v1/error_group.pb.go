@@ -141,7 +141,7 @@ func (UpdateErrorGroupRequest_Action) EnumDescriptor() ([]byte, []int) {
 
 // ErrorGroup describes the tasks of a queue whose last errors are the same, apart from numbers, IDs,
 // addresses and quoted data. Quoted names of the program, as in KeyError: 'email', tell groups apart.
-// A task leaves its group when it ends, is redriven, or fails differently.
+// So do the types of errors. A task leaves its group when it ends, is redriven, or fails differently.
 type ErrorGroup struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// 12 hexadecimal digits. The same error has the same ID in all queues.
@@ -167,10 +167,14 @@ type ErrorGroup struct {
 	// A task has failed like this after the group was resolved.
 	CameBack bool `protobuf:"varint,13,opt,name=came_back,json=cameBack,proto3" json:"came_back,omitempty"`
 	// Up to 60 steps each, of a minute and of 24 minutes.
-	LastHour      *ErrorGroup_History `protobuf:"bytes,14,opt,name=last_hour,json=lastHour,proto3" json:"last_hour,omitempty"`
-	LastDay       *ErrorGroup_History `protobuf:"bytes,15,opt,name=last_day,json=lastDay,proto3" json:"last_day,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	LastHour *ErrorGroup_History `protobuf:"bytes,14,opt,name=last_hour,json=lastHour,proto3" json:"last_hour,omitempty"`
+	LastDay  *ErrorGroup_History `protobuf:"bytes,15,opt,name=last_day,json=lastDay,proto3" json:"last_day,omitempty"`
+	// As in TaskError; empty if the workers have reported none.
+	ErrorType string `protobuf:"bytes,16,opt,name=error_type,json=errorType,proto3" json:"error_type,omitempty"`
+	// The versions of the workers at which the tasks last failed, as far as they have reported one.
+	WorkerVersions *ErrorGroup_Values `protobuf:"bytes,17,opt,name=worker_versions,json=workerVersions,proto3" json:"worker_versions,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *ErrorGroup) Reset() {
@@ -304,6 +308,20 @@ func (x *ErrorGroup) GetLastHour() *ErrorGroup_History {
 func (x *ErrorGroup) GetLastDay() *ErrorGroup_History {
 	if x != nil {
 		return x.LastDay
+	}
+	return nil
+}
+
+func (x *ErrorGroup) GetErrorType() string {
+	if x != nil {
+		return x.ErrorType
+	}
+	return ""
+}
+
+func (x *ErrorGroup) GetWorkerVersions() *ErrorGroup_Values {
+	if x != nil {
+		return x.WorkerVersions
 	}
 	return nil
 }
@@ -606,7 +624,7 @@ func (*UpdateErrorGroupResponse) Descriptor() ([]byte, []int) {
 // lower bounds.
 type ErrorGroup_Values struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// What the values are: "kind", or one of "number", "id", "address", "path", "time" and "name".
+	// What the values are: "kind", "worker_version", or one of "number", "id", "address", "path", "time" and "name".
 	Type string `protobuf:"bytes,1,opt,name=type,proto3" json:"type,omitempty"`
 	// The most frequent first.
 	Top []*ErrorGroup_Values_Count `protobuf:"bytes,2,rep,name=top,proto3" json:"top,omitempty"`
@@ -678,6 +696,7 @@ type ErrorGroup_Sample struct {
 	Attempts int32 `protobuf:"varint,4,opt,name=attempts,proto3" json:"attempts,omitempty"`
 	// The worker of the last of them, if it is known.
 	WorkerIdentity string `protobuf:"bytes,5,opt,name=worker_identity,json=workerIdentity,proto3" json:"worker_identity,omitempty"`
+	WorkerVersion  string `protobuf:"bytes,6,opt,name=worker_version,json=workerVersion,proto3" json:"worker_version,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -743,6 +762,13 @@ func (x *ErrorGroup_Sample) GetAttempts() int32 {
 func (x *ErrorGroup_Sample) GetWorkerIdentity() string {
 	if x != nil {
 		return x.WorkerIdentity
+	}
+	return ""
+}
+
+func (x *ErrorGroup_Sample) GetWorkerVersion() string {
+	if x != nil {
+		return x.WorkerVersion
 	}
 	return ""
 }
@@ -868,7 +894,7 @@ var File_switchyard_v1_error_group_proto protoreflect.FileDescriptor
 
 const file_switchyard_v1_error_group_proto_rawDesc = "" +
 	"\n" +
-	"\x1fswitchyard/v1/error_group.proto\x12\rswitchyard.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18switchyard/v1/task.proto\"\xe3\b\n" +
+	"\x1fswitchyard/v1/error_group.proto\x12\rswitchyard.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18switchyard/v1/task.proto\"\xf4\t\n" +
 	"\n" +
 	"ErrorGroup\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
@@ -886,7 +912,10 @@ const file_switchyard_v1_error_group_proto_rawDesc = "" +
 	"\tmarked_at\x18\f \x01(\v2\x1a.google.protobuf.TimestampR\bmarkedAt\x12\x1b\n" +
 	"\tcame_back\x18\r \x01(\bR\bcameBack\x12>\n" +
 	"\tlast_hour\x18\x0e \x01(\v2!.switchyard.v1.ErrorGroup.HistoryR\blastHour\x12<\n" +
-	"\blast_day\x18\x0f \x01(\v2!.switchyard.v1.ErrorGroup.HistoryR\alastDay\x1a\xac\x01\n" +
+	"\blast_day\x18\x0f \x01(\v2!.switchyard.v1.ErrorGroup.HistoryR\alastDay\x12\x1d\n" +
+	"\n" +
+	"error_type\x18\x10 \x01(\tR\terrorType\x12I\n" +
+	"\x0fworker_versions\x18\x11 \x01(\v2 .switchyard.v1.ErrorGroup.ValuesR\x0eworkerVersions\x1a\xac\x01\n" +
 	"\x06Values\x12\x12\n" +
 	"\x04type\x18\x01 \x01(\tR\x04type\x128\n" +
 	"\x03top\x18\x02 \x03(\v2&.switchyard.v1.ErrorGroup.Values.CountR\x03top\x12\x1f\n" +
@@ -894,13 +923,14 @@ const file_switchyard_v1_error_group_proto_rawDesc = "" +
 	"otherTasks\x1a3\n" +
 	"\x05Count\x12\x14\n" +
 	"\x05value\x18\x01 \x01(\tR\x05value\x12\x14\n" +
-	"\x05tasks\x18\x02 \x01(\x03R\x05tasks\x1a\x90\x01\n" +
+	"\x05tasks\x18\x02 \x01(\x03R\x05tasks\x1a\xb7\x01\n" +
 	"\x06Sample\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x14\n" +
 	"\x05error\x18\x03 \x01(\tR\x05error\x12\x1a\n" +
 	"\battempts\x18\x04 \x01(\x05R\battempts\x12'\n" +
-	"\x0fworker_identity\x18\x05 \x01(\tR\x0eworkerIdentity\x1a\x80\x01\n" +
+	"\x0fworker_identity\x18\x05 \x01(\tR\x0eworkerIdentity\x12%\n" +
+	"\x0eworker_version\x18\x06 \x01(\tR\rworkerVersion\x1a\x80\x01\n" +
 	"\aHistory\x120\n" +
 	"\x05start\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x05start\x12-\n" +
 	"\x04step\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x04step\x12\x14\n" +
@@ -980,17 +1010,18 @@ var file_switchyard_v1_error_group_proto_depIdxs = []int32{
 	11, // 6: switchyard.v1.ErrorGroup.marked_at:type_name -> google.protobuf.Timestamp
 	9,  // 7: switchyard.v1.ErrorGroup.last_hour:type_name -> switchyard.v1.ErrorGroup.History
 	9,  // 8: switchyard.v1.ErrorGroup.last_day:type_name -> switchyard.v1.ErrorGroup.History
-	12, // 9: switchyard.v1.ListErrorGroupsRequest.filter:type_name -> switchyard.v1.TaskFilter
-	2,  // 10: switchyard.v1.ListErrorGroupsResponse.groups:type_name -> switchyard.v1.ErrorGroup
-	1,  // 11: switchyard.v1.UpdateErrorGroupRequest.action:type_name -> switchyard.v1.UpdateErrorGroupRequest.Action
-	10, // 12: switchyard.v1.ErrorGroup.Values.top:type_name -> switchyard.v1.ErrorGroup.Values.Count
-	11, // 13: switchyard.v1.ErrorGroup.History.start:type_name -> google.protobuf.Timestamp
-	13, // 14: switchyard.v1.ErrorGroup.History.step:type_name -> google.protobuf.Duration
-	15, // [15:15] is the sub-list for method output_type
-	15, // [15:15] is the sub-list for method input_type
-	15, // [15:15] is the sub-list for extension type_name
-	15, // [15:15] is the sub-list for extension extendee
-	0,  // [0:15] is the sub-list for field type_name
+	7,  // 9: switchyard.v1.ErrorGroup.worker_versions:type_name -> switchyard.v1.ErrorGroup.Values
+	12, // 10: switchyard.v1.ListErrorGroupsRequest.filter:type_name -> switchyard.v1.TaskFilter
+	2,  // 11: switchyard.v1.ListErrorGroupsResponse.groups:type_name -> switchyard.v1.ErrorGroup
+	1,  // 12: switchyard.v1.UpdateErrorGroupRequest.action:type_name -> switchyard.v1.UpdateErrorGroupRequest.Action
+	10, // 13: switchyard.v1.ErrorGroup.Values.top:type_name -> switchyard.v1.ErrorGroup.Values.Count
+	11, // 14: switchyard.v1.ErrorGroup.History.start:type_name -> google.protobuf.Timestamp
+	13, // 15: switchyard.v1.ErrorGroup.History.step:type_name -> google.protobuf.Duration
+	16, // [16:16] is the sub-list for method output_type
+	16, // [16:16] is the sub-list for method input_type
+	16, // [16:16] is the sub-list for extension type_name
+	16, // [16:16] is the sub-list for extension extendee
+	0,  // [0:16] is the sub-list for field type_name
 }
 
 func init() { file_switchyard_v1_error_group_proto_init() }

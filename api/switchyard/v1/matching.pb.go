@@ -1725,7 +1725,10 @@ type OfferTasksRequest struct {
 	// How long the offer stands.
 	Hold *durationpb.Duration `protobuf:"bytes,7,opt,name=hold,proto3" json:"hold,omitempty"`
 	// Priority of the task that goes first; 0 for the default.
-	Priority      int32 `protobuf:"varint,8,opt,name=priority,proto3" json:"priority,omitempty"`
+	Priority int32 `protobuf:"varint,8,opt,name=priority,proto3" json:"priority,omitempty"`
+	// Hashes of the lists of kinds, of polls with only_kinds, for which it has no task. The child's next
+	// offer replaces one that has any.
+	NothingFor    []uint64 `protobuf:"fixed64,9,rep,packed,name=nothing_for,json=nothingFor,proto3" json:"nothing_for,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1814,6 +1817,13 @@ func (x *OfferTasksRequest) GetPriority() int32 {
 		return x.Priority
 	}
 	return 0
+}
+
+func (x *OfferTasksRequest) GetNothingFor() []uint64 {
+	if x != nil {
+		return x.NothingFor
+	}
+	return nil
 }
 
 type OfferTasksResponse struct {
@@ -7472,7 +7482,7 @@ const file_switchyard_v1_matching_proto_rawDesc = "" +
 	"\x06header\x18\x01 \x01(\v2\x1e.switchyard.v1.PartitionHeaderR\x06header\x12:\n" +
 	"\arequest\x18\x02 \x01(\v2 .switchyard.v1.CancelTaskRequestR\arequest\"\\\n" +
 	"\x1bPartitionCancelTaskResponse\x12=\n" +
-	"\bresponse\x18\x01 \x01(\v2!.switchyard.v1.CancelTaskResponseR\bresponse\"\x8b\x02\n" +
+	"\bresponse\x18\x01 \x01(\v2!.switchyard.v1.CancelTaskResponseR\bresponse\"\xac\x02\n" +
 	"\x11OfferTasksRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x1c\n" +
@@ -7481,7 +7491,9 @@ const file_switchyard_v1_matching_proto_rawDesc = "" +
 	"\x05tasks\x18\x05 \x01(\x05R\x05tasks\x12+\n" +
 	"\x03age\x18\x06 \x01(\v2\x19.google.protobuf.DurationR\x03age\x12-\n" +
 	"\x04hold\x18\a \x01(\v2\x19.google.protobuf.DurationR\x04hold\x12\x1a\n" +
-	"\bpriority\x18\b \x01(\x05R\bpriority\"*\n" +
+	"\bpriority\x18\b \x01(\x05R\bpriority\x12\x1f\n" +
+	"\vnothing_for\x18\t \x03(\x06R\n" +
+	"nothingFor\"*\n" +
 	"\x12OfferTasksResponse\x12\x14\n" +
 	"\x05taken\x18\x01 \x01(\bR\x05taken\"S\n" +
 	"\x0fAllowanceReport\x12\x10\n" +

@@ -1478,6 +1478,8 @@ type Poller struct {
 	Load *WorkerLoad `protobuf:"bytes,5,opt,name=load,proto3" json:"load,omitempty"`
 	// As in its last poll.
 	WorkerVersion string `protobuf:"bytes,6,opt,name=worker_version,json=workerVersion,proto3" json:"worker_version,omitempty"`
+	// It takes no tasks but those of its kinds.
+	OnlyKinds     bool `protobuf:"varint,7,opt,name=only_kinds,json=onlyKinds,proto3" json:"only_kinds,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1552,6 +1554,13 @@ func (x *Poller) GetWorkerVersion() string {
 		return x.WorkerVersion
 	}
 	return ""
+}
+
+func (x *Poller) GetOnlyKinds() bool {
+	if x != nil {
+		return x.OnlyKinds
+	}
+	return false
 }
 
 // WorkerLoad says what a worker does in one queue.
@@ -3214,7 +3223,7 @@ const file_switchyard_v1_queue_proto_rawDesc = "" +
 	"\bretrying\x18\x06 \x01(\x03R\bretrying\x12\x1e\n" +
 	"\n" +
 	"dependents\x18\a \x01(\x03R\n" +
-	"dependents\"\xe8\x01\n" +
+	"dependents\"\x87\x02\n" +
 	"\x06Poller\x12\x1a\n" +
 	"\bidentity\x18\x01 \x01(\tR\bidentity\x12<\n" +
 	"\flast_poll_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
@@ -3222,7 +3231,9 @@ const file_switchyard_v1_queue_proto_rawDesc = "" +
 	"\awaiting\x18\x03 \x01(\x05R\awaiting\x12\x14\n" +
 	"\x05kinds\x18\x04 \x03(\tR\x05kinds\x12-\n" +
 	"\x04load\x18\x05 \x01(\v2\x19.switchyard.v1.WorkerLoadR\x04load\x12%\n" +
-	"\x0eworker_version\x18\x06 \x01(\tR\rworkerVersion\"\xed\x01\n" +
+	"\x0eworker_version\x18\x06 \x01(\tR\rworkerVersion\x12\x1d\n" +
+	"\n" +
+	"only_kinds\x18\a \x01(\bR\tonlyKinds\"\xed\x01\n" +
 	"\n" +
 	"WorkerLoad\x12\x12\n" +
 	"\x04held\x18\x01 \x01(\x05R\x04held\x12\x12\n" +

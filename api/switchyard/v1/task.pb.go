@@ -666,11 +666,13 @@ type TaskError struct {
 	// The class of the error, such as "ValueError"; at most 255 bytes. Errors of different types are in
 	// different error groups. Switchyard itself uses "InvalidPayload", "Timeout", "WorkerCrashed",
 	// "ResultTooLarge" and "InvalidResult".
-	Type    string `protobuf:"bytes,1,opt,name=type,proto3" json:"type,omitempty"`
+	Type string `protobuf:"bytes,1,opt,name=type,proto3" json:"type,omitempty"`
+	// A message of more than 2 KiB loses its middle, and so does a stack of more than 4 KiB.
 	Message string `protobuf:"bytes,2,opt,name=message,proto3" json:"message,omitempty"`
 	// In the form that is usual in the worker's language.
 	Stack string `protobuf:"bytes,3,opt,name=stack,proto3" json:"stack,omitempty"`
-	// At most 4 KiB. Reading them needs the right "payloads".
+	// At most 4 KiB. Longer text or JSON becomes text without its middle, and longer bytes are left out.
+	// Reading them needs the right "payloads".
 	Details       *Value `protobuf:"bytes,4,opt,name=details,proto3" json:"details,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -69,9 +70,18 @@ func (v Value) shown() string {
 	return v.Class.placeholder()
 }
 
+// broadKey is the same for the errors of one broad group. A shape has no control characters but its holes, and a
+// quoted type has none at all, so no two pairs have the same key.
+func (p Pattern) broadKey() string {
+	if p.Type == "" {
+		return p.Shape
+	}
+	return p.Shape + "\x01" + strconv.QuoteToASCII(p.Type)
+}
+
 // key is the same for the errors of one group.
 func (p Pattern) key() string {
-	key := p.Shape
+	key := p.broadKey()
 	for _, v := range p.Values {
 		switch v.Role {
 		case Subject:
@@ -85,7 +95,7 @@ func (p Pattern) key() string {
 
 // BroadID returns the ID of the group that the error is in if identifiers count as data, and colours and boxes as
 // text. Release 1c08e9f6 knows only these groups, so stored marks and filters have their IDs.
-func (p Pattern) BroadID() string { return digest(cmp.Or(p.printed, &p).Shape) }
+func (p Pattern) BroadID() string { return digest(cmp.Or(p.printed, &p).broadKey()) }
 
 // broad returns the pattern of the broad group.
 func (p Pattern) broad() Pattern {

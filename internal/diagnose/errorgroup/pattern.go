@@ -43,12 +43,14 @@ type Value struct {
 	Role Role
 }
 
-// Pattern is an error with its values taken out. Errors are in the same group if they have the same Shape, and name the
-// same things in the program.
+// Pattern is an error with its values taken out. Errors are in the same group if they have the same Type and Shape, and
+// name the same things in the program.
 type Pattern struct {
 	// Shape is valid UTF-8, and has a NUL in the place of each value.
 	Shape  string
 	Values []Value
+	// Type is as the worker has reported it beside the text, or empty.
+	Type string
 
 	// printed is the pattern of an error with its colours or its box, if it has any. It decides the broad group.
 	printed *Pattern
@@ -56,7 +58,7 @@ type Pattern struct {
 
 // ID returns the ID of the pattern's group, which is the same in all queues.
 func (p Pattern) ID() string {
-	return digest(p.Shape)[:kinLength] + digest(p.key())[kinLength:]
+	return digest(p.broadKey())[:kinLength] + digest(p.key())[kinLength:]
 }
 
 func digest(s string) string {
@@ -88,13 +90,17 @@ func ValidID(id string) bool {
 	return len(id) == IDLength && strings.Trim(id, "0123456789abcdef") == ""
 }
 
-// Parse returns the pattern of an error. It accepts any bytes.
-func Parse(text string) Pattern {
+// Parse returns the pattern of an error without a type. It accepts any bytes.
+func Parse(text string) Pattern { return ParseTyped("", text) }
+
+// ParseTyped is Parse for an error that may have a type.
+func ParseTyped(errorType, text string) Pattern {
 	text = strings.ToValidUTF8(text, "\uFFFD")
 	plain := undecorated(text)
 	p := parse(plain)
-	if plain != text {
+	if p.Type = errorType; plain != text {
 		p.printed = new(parse(text))
+		p.printed.Type = errorType
 	}
 	return p
 }

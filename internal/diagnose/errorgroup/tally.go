@@ -9,7 +9,7 @@ import (
 
 const (
 	// TallyBytes is about the most memory that a tally needs with the limits below, if errors have up to 4 KiB.
-	TallyBytes = 5<<20 + MaxGroups*2*8*HistorySteps
+	TallyBytes = 6<<20 + MaxGroups*2*8*HistorySteps
 	// MaxGroups is the number of groups that a tally keeps.
 	MaxGroups = 256
 	// keptValues is the number of values that are counted for one place of a pattern.
@@ -24,7 +24,9 @@ type Failure[T any] struct {
 	// Task is whatever the caller needs in order to look at the task again.
 	Task        T
 	Kind, Error string
-	Dead        bool
+	// Type is that of the error, and Version that of the worker. Both may be empty.
+	Type, Version string
+	Dead          bool
 	// AddedAt is when the task was added, and At when it last failed, in unix nanoseconds.
 	AddedAt, At int64
 }
@@ -43,6 +45,8 @@ type Group[T any] struct {
 	// Hour and Day count the tasks by Failure.At.
 	Hour, Day History
 	Kinds     Counter
+	// Versions counts the failures that have one.
+	Versions Counter
 	// Variables has an element for each value of the pattern.
 	Variables []Variable
 
@@ -120,13 +124,13 @@ type Tally[T any] struct {
 
 // Add counts a failure.
 func (t *Tally[T]) Add(f Failure[T]) {
-	p := Parse(f.Error)
-	if (p.key() != p.Shape || p.printed != nil) && t.Broad != nil && t.Broad(p.BroadID()) {
+	p := ParseTyped(f.Type, f.Error)
+	if (p.key() != p.broadKey() || p.printed != nil) && t.Broad != nil && t.Broad(p.BroadID()) {
 		p = p.broad()
 	}
 	g := t.byKey[p.key()]
 	if g == nil {
-		g = &Group[T]{ID: p.ID(), BroadIDs: []string{digest(p.Shape)}, Newest: f, Oldest: f.Task, Earliest: f.At, shape: p.Shape, key: p.key(), oldestAdded: f.AddedAt}
+		g = &Group[T]{ID: p.ID(), BroadIDs: []string{digest(p.broadKey())}, Newest: f, Oldest: f.Task, Earliest: f.At, shape: p.Shape, key: p.key(), oldestAdded: f.AddedAt}
 		g.Hour, g.Day = historyUntil(t.Now, HourStep), historyUntil(t.Now, DayStep)
 		for _, v := range p.Values {
 			g.Variables = append(g.Variables, Variable{Class: v.Class, shown: strings.Clone(v.shown())})
@@ -154,6 +158,9 @@ func (t *Tally[T]) Add(f Failure[T]) {
 	g.Hour.add(f.At)
 	g.Day.add(f.At)
 	g.Kinds.add(f.Kind)
+	if f.Version != "" {
+		g.Versions.add(f.Version)
+	}
 	for i, v := range p.Values {
 		if len(v.Text) > maxValueBytes {
 			v.Text = shortened(cut(v.Text, maxValueBytes))

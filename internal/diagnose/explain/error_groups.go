@@ -183,7 +183,7 @@ func deathsOf(id routing.Partition, tasks []rows.Found) (failures []errorgroup.F
 		f := &tasks[i]
 		if death, ok := f.Death(); ok && f.State != rows.StoredDead {
 			failures = append(failures, errorgroup.Failure[failedTask]{Task: failedTask{partition: id, task: f.StoredTask, attempts: death.Attempts}, Kind: f.Body.Kind,
-				Error: death.Error, Dead: f.State != rows.StoredLeased, AddedAt: f.AddedAt, At: f.AddedAt})
+				Error: death.Error, Type: death.ErrorType, Dead: f.State != rows.StoredLeased, AddedAt: f.AddedAt, At: f.AddedAt})
 		}
 	}
 	return failures
@@ -201,6 +201,9 @@ func (x *Explainer) failuresOf(ctx context.Context, id routing.Partition, tasks 
 		f := &tasks[i]
 		failures[i] = errorgroup.Failure[failedTask]{Task: failedTask{id, f.StoredTask, last.Worker, f.EndedAttempts()}, Kind: f.Body.Kind,
 			Error: f.LastError, Dead: f.State == rows.StoredDead, AddedAt: f.AddedAt, At: cmp.Or(last.EndedAt, f.DeadAt, f.AddedAt)}
+		if f.Cause.Kind != rows.CauseDependency {
+			failures[i].Type, failures[i].Version = last.ErrorType(), last.Extensions.WorkerVersion()
+		}
 	}
 	return failures, err
 }
@@ -210,9 +213,10 @@ func (x *Explainer) failuresOf(ctx context.Context, id routing.Partition, tasks 
 // the oldest task stands for them.
 func (x *Explainer) firstFailure(ctx context.Context, g *errorGroup) (int64, error) {
 	attempts, err := x.queues.Attempts(ctx, g.Oldest.partition, &g.Oldest.task)
+	pattern := func(a rows.Attempt) errorgroup.Pattern { return errorgroup.ParseTyped(a.ErrorType(), a.Error) }
 	for _, a := range attempts {
 		// A long error may have lost a part that decides its group. Then it is compared with the last one, which was cut alike.
-		if p := errorgroup.Parse(a.Error); p.In(g.ID) || p.ID() == errorgroup.Parse(attempts[len(attempts)-1].Error).ID() {
+		if p := pattern(a); p.In(g.ID) || p.ID() == pattern(attempts[len(attempts)-1]).ID() {
 			return min(a.EndedAt, g.Earliest), err
 		}
 	}
@@ -226,7 +230,11 @@ func errorGroupProto(g *errorGroup, first int64, mark errorgroup.Mark, now int64
 		Id: g.ID, Pattern: g.Pattern(), Text: g.Text(), Retrying: g.Retrying, Dead: g.Dead, FirstAt: queues.Timestamp(first), NewestAt: queues.Timestamp(newest.At),
 		Kinds: valuesProto("kind", &g.Kinds), Status: v1.ErrorStatus(status), MarkedAt: queues.Timestamp(mark.At), CameBack: cameBack,
 		Sample: &v1.ErrorGroup_Sample{TaskId: newest.Task.task.ID.String(), Kind: newest.Kind, Error: strings.ToValidUTF8(newest.Error, ""),
-			Attempts: newest.Task.attempts, WorkerIdentity: newest.Task.worker},
+			Attempts: newest.Task.attempts, WorkerIdentity: newest.Task.worker, WorkerVersion: newest.Version},
+		ErrorType: newest.Type,
+	}
+	if versions := valuesProto("worker_version", &g.Versions); len(versions.Top) > 0 {
+		p.WorkerVersions = versions
 	}
 	p.LastHour, p.LastDay = historyProto(g.Hour), historyProto(g.Day)
 	for i := range g.Variables {

@@ -209,9 +209,16 @@ func (r *reader) scanAsAdded() (bool, error) {
 
 // each judges up to n tasks until the page is full, and calls passed after each one.
 func (r *reader) each(n int, find func(rows.View, int) (rows.Found, bool, error), passed func(int)) error {
-	v := rows.ReadAhead(r.v, n, func(v rows.View, i int) { _, _, _ = find(v, i) })
-	for i := 0; i < n && !r.full(); i++ {
+	read := func(v rows.View, i int) (rows.Found, bool, error) {
 		f, ok, err := find(v, i)
+		if ok && err == nil {
+			err = r.readErrorType(v, &f)
+		}
+		return f, ok, err
+	}
+	v := rows.ReadAhead(r.v, n, func(v rows.View, i int) { _, _, _ = read(v, i) })
+	for i := 0; i < n && !r.full(); i++ {
+		f, ok, err := read(v, i)
 		if ok && err == nil {
 			err = r.judge(&f)
 		}
@@ -222,6 +229,14 @@ func (r *reader) each(n int, find func(rows.View, int) (rows.Found, bool, error)
 		passed(i)
 	}
 	return nil
+}
+
+// readErrorType completes a task if the operation selects by error group, or takes the error to another queue.
+func (r *reader) readErrorType(v rows.View, f *rows.Found) error {
+	if r.Filter.ErrorGroup == "" && r.Action != Move {
+		return nil
+	}
+	return f.ReadErrorType(v, r.uid)
 }
 
 func (r *reader) judge(f *rows.Found) error {

@@ -66,5 +66,8 @@ func (r *reader) selectsID(id routing.TaskID) (bool, error) {
 	if !ok || err != nil {
 		return false, err
 	}
+	if err := r.readErrorType(r.v, &f); err != nil {
+		return false, err
+	}
 	return r.selects(&f)
 }

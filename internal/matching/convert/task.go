@@ -165,6 +165,9 @@ func MovedSpec(f *rows.Found, origin string, deadLetter bool) *v1.TaskSpec {
 		s.Headers[api.HeaderAttempts] = strconv.Itoa(int(f.Attempt))
 		// A long error may have been cut within a character.
 		s.Headers[api.HeaderLastError] = strings.ToValidUTF8(f.LastError, "")
+		if delete(s.Headers, api.HeaderErrorType); f.ErrorType != "" {
+			s.Headers[api.HeaderErrorType] = f.ErrorType
+		}
 	}
 	if b.LeaseTime != 0 {
 		s.LeaseTime = durationpb.New(time.Duration(b.LeaseTime))

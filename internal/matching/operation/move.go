@@ -49,7 +49,11 @@ func (svc *Service) movePage(ctx context.Context, p job.Partition, tasks []rows.
 	}
 	look := func(v *storage.View) (*page, error) {
 		pg := &page{Move: partition.Move{Queue: queue}}
-		ahead := rows.ReadAhead(v, len(tasks), func(v rows.View, i int) { _, _, _ = rows.FindAgain(v, p.UID(), &tasks[i]) })
+		ahead := rows.ReadAhead(v, len(tasks), func(v rows.View, i int) {
+			if f, ok, _ := rows.FindAgain(v, p.UID(), &tasks[i]); ok {
+				_ = f.ReadErrorType(v, p.UID())
+			}
+		})
 		links := depend.Links{View: v, UID: p.UID()}
 		for size := 0; pg.done < len(tasks) && size < job.PageBytes; pg.done++ {
 			f, ok, err := rows.FindAgain(ahead, p.UID(), &tasks[pg.done])
@@ -63,6 +67,9 @@ func (svc *Service) movePage(ctx context.Context, p job.Partition, tasks []rows.
 				return nil, err
 			} else if linked {
 				continue
+			}
+			if err := f.ReadErrorType(ahead, p.UID()); err != nil {
+				return nil, err
 			}
 			spec, err := proto.Marshal(svc.movedSpec(&f, p.ID().Queue, deadLetters))
 			if err != nil {

@@ -360,6 +360,7 @@ func turnedBack(m *rows.Message, queue string) ([]byte, error) {
 			why += "\nits error before that: " + last
 		}
 		h[api.HeaderLastError], m.Cause = why, rows.Cause{}
+		delete(h, api.HeaderErrorType)
 	}
 	delete(s.Headers, api.HeaderDeadLetter)
 	s.Id, s.Unique = "", nil // The message has the ID, and the value was that of the other queue.

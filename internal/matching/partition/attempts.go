@@ -7,10 +7,33 @@ import (
 
 // noteAttempt adds the attempt of a lease that has ended badly to the history of its task. A task that completes at its
 // first attempt never gets here, and has no history to write or to delete.
-func (c *Partition) noteAttempt(b *Batch, l *heldLease, text string, expired bool) {
+func (c *Partition) noteAttempt(b *Batch, l *heldLease, text string, parts rows.ErrorParts, expired bool) {
 	// The start is counted back from the end, so the duration is right even if the wall clock was set in between.
-	b.PutAttempt(c.m.UID, l.seq, &rows.Attempt{Number: l.Attempt, StartedAt: c.wall - c.ranFor(l), EndedAt: c.wall,
-		Expired: expired, Worker: l.Identity, Error: api.CutError(text, rows.MaxAttemptError)})
+	a := rows.Attempt{Number: l.Attempt, StartedAt: c.wall - c.ranFor(l), EndedAt: c.wall,
+		Expired: expired, Worker: l.Identity, Error: api.CutError(text, rows.MaxAttemptError)}
+	if c.m.Tagged {
+		a.Extensions = a.Extensions.WithWorkerVersion(l.Extensions.WorkerVersion())
+		a.SetParts(parts)
+	}
+	b.PutAttempt(c.m.UID, l.seq, &a)
+}
+
+// versionTag has the extensions of a lease whose worker has a version. Keeping the last ones saves encoding them for
+// each task.
+type versionTag struct {
+	version    string
+	extensions rows.Extensions
+}
+
+// leaseExtensions returns the extensions with which the leases of a poll begin.
+func (c *Partition) leaseExtensions(p *Poll) rows.Extensions {
+	if p.Version == "" || !c.m.Tagged {
+		return ""
+	}
+	if c.version.version != p.Version {
+		c.version = versionTag{p.Version, rows.Extensions("").WithWorkerVersion(p.Version)}
+	}
+	return c.version.extensions
 }
 
 // forgetFailures deletes what earlier attempts have left of a task that ends or is redriven.

@@ -58,6 +58,7 @@ type PollerInfo struct {
 	Waiting  int         // its polls that wait, here or at other partitions
 	Kinds    []string    // that its polls have named; must not be changed
 	Load     *WorkerLoad // nil unless Describe.Loads is set
+	Version  string      // as in its last poll
 }
 
 // PriorityInfo describes one priority.
@@ -145,7 +146,7 @@ func (c *Partition) describePollers(d *Describe) {
 
 func (c *Partition) pollerInfo(identity string, r *pollerRecord, load *WorkerLoad) PollerInfo {
 	// The history is on the monotonic clock, but users compare with their own.
-	return PollerInfo{identity, c.wall - (c.now - r.last), r.waiting, r.namedKinds(), load}
+	return PollerInfo{identity, c.wall - (c.now - r.last), r.waiting, r.namedKinds(), load, r.version}
 }
 
 // trimPollers keeps the pollers with the most tasks, then those with the most waiting polls, and then the most recent ones.

@@ -38,6 +38,7 @@ func (c *Partition) keep(b *Batch, t *rows.StoredTask, done *Completion) {
 	if whole := cmp.Or(done.Options.KeepCompleted, int64(c.queue.KeepCompleted)); whole > 0 {
 		k.BodyUntil, k.BodySize, k.Failures = now+whole, int64(t.Size), t.EndedAttempts()
 		k.StartedAt, k.Worker = done.Attempt.StartedAt, done.Attempt.Worker
+		k.Version = done.Attempt.Extensions.WorkerVersion()
 		b.KeepBody(t.Loc, c.m.UID, t.Seq)
 		b.moved += t.Size
 	} else {

@@ -151,6 +151,7 @@ func (c *Partition) lease(b *Batch, t *task, ties *rows.Ties, p *Poll) {
 	l := &heldLease{seq: t.seq, kind: internKind(t.body), Lease: rows.Lease{
 		Attempt: min(t.attempt, math.MaxInt32-1) + 1, ReadyAt: t.readyAt, ID: id, AddedAt: rows.BodyAddedAt(t.body), Loc: t.loc,
 		Identity: p.Identity, LastError: t.lastError, Size: int32(len(t.body)), Ties: ties, Heartbeat: p.Heartbeat,
+		Extensions: c.leaseExtensions(p),
 	}}
 	// The poll's lease time comes first, then the task's, then the queue's. Most tasks have no settings of their own,
 	// and the flags show that without decoding the body.

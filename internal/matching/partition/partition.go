@@ -33,6 +33,7 @@ type Partition struct {
 	pollers  pollList
 	noWaits  []*Poll // polls that do not wait, until it is certain that there is nothing for them
 	leases   leaseTable
+	version  versionTag
 	stopping stopping
 	// expiredAt is when a lease of each worker last expired, on the monotonic clock; see stale_polls.go.
 	expiredAt map[string]int64

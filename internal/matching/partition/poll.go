@@ -12,6 +12,7 @@ type Poll struct {
 	Max       int           // tasks
 	LeaseTime time.Duration // 0: each task's own, or else the queue's
 	Identity  string        // of the worker
+	Version   string        // of the worker, if it says so
 	Kinds     []string      // that the worker handles, if it says so; they do not affect what the poll gets
 	// Heartbeat is every how many seconds the worker promises to extend each lease, or 0. See silence.go.
 	Heartbeat int32
@@ -202,6 +203,9 @@ func (c *Partition) close() {
 // polled. Where it was forwarded to, it only shows that the worker exists.
 func (c *Partition) pollBegan(p *Poll) {
 	c.history.began(p.Identity, c.now)
+	if r := c.history.by[p.Identity]; r != nil {
+		r.version = p.Version
+	}
 	if len(p.Kinds) > 0 {
 		c.history.named(p.Identity, p.Kinds, c.now)
 	}

@@ -46,8 +46,9 @@ type settleItem struct {
 	HasID      bool
 	Invalid    bool // the token is not one of this partition; the item is ignored
 
-	ErrorText    string        // for SettleFail; cut to maxErrorText
-	RetryDelay   time.Duration // for SettleFail, if HasDelay: overrides the retry policy; for SettleRelease: a snooze
+	ErrorText    string          // for SettleFail; cut to maxErrorText
+	ErrorParts   rows.ErrorParts // for SettleFail; stored as they are, if the feature level allows it
+	RetryDelay   time.Duration   // for SettleFail, if HasDelay: overrides the retry policy; for SettleRelease: a snooze
 	HasDelay     bool
 	NotRetryable bool          // for SettleFail: the task becomes dead, whatever attempts are left
 	LeaseTime    time.Duration // for SettleExtend; 0: as long as before
@@ -154,7 +155,7 @@ func (c *Partition) complete(l *heldLease, result *rows.Value) {
 	if o := l.Extensions.Options(); c.keeps(result, o) {
 		t := rows.StoredTask{Seq: l.seq, ID: l.ID, AddedAt: l.AddedAt, Loc: l.Loc, Size: int(l.Size), ErrorSize: len(l.LastError),
 			Attempt: l.Attempt, State: rows.StoredLeased, Ties: l.Ties}
-		c.keep(b, &t, &Completion{result, o, rows.Attempt{Number: l.Attempt, StartedAt: c.wall - c.ranFor(l), Worker: l.Identity}})
+		c.keep(b, &t, &Completion{result, o, rows.Attempt{Number: l.Attempt, StartedAt: c.wall - c.ranFor(l), Worker: l.Identity, Extensions: l.Extensions}})
 		return
 	}
 	b.DeleteAttempts(c.m.UID, l.seq, l.Attempt-1)
@@ -166,7 +167,7 @@ func (c *Partition) failAttempt(l *heldLease, it *settleItem) *upcomingTask {
 	text := api.CutError(it.ErrorText, maxErrorText)
 	b := c.open()
 	c.endLease(b, l)
-	c.noteAttempt(b, l, text, false)
+	c.noteAttempt(b, l, text, it.ErrorParts, false)
 	if it.NotRetryable || lastAttempt(l.Attempt, c.maxAttempts(l)) {
 		c.markDead(b, l, text)
 		it.Dead = true
@@ -273,7 +274,7 @@ func (c *Partition) expireLeases() {
 		b := c.open()
 		c.endLease(b, l)
 		b.PutRow(rows.SpaceLate, c.m.UID, l.seq, rows.Late(l.Nonce))
-		c.noteAttempt(b, l, text, true)
+		c.noteAttempt(b, l, text, rows.ErrorParts{}, true)
 		c.stats.count(c.now, StatLeaseExpired, 1)
 		c.history.lapsed(l.Identity, c.now)
 		c.measures.failed(l.taskKind())

@@ -34,6 +34,6 @@ func (c *Partition) timeOut(l *heldLease) {
 	c.measures.failed(l.taskKind())
 	c.history.finished(l.Identity, c.now, true)
 	c.stats.count(c.now, StatFailed, 1)
-	c.failAttempt(l, &settleItem{ErrorText: api.ErrorTimeout + ": " + message})
+	c.failAttempt(l, &settleItem{ErrorText: api.ErrorTimeout + ": " + message, ErrorParts: rows.ErrorParts{Type: api.ErrorTimeout, Message: message}})
 	c.open().PutRow(rows.SpaceLate, c.m.UID, l.seq, rows.Late(l.Nonce))
 }

@@ -69,14 +69,15 @@ func (q Inspector) Attempts(ctx context.Context, id routing.Partition, task *row
 	return ViewStored(ctx, q.Queues, id, func(v *storage.View, uid uint64) ([]rows.Attempt, error) { return rows.Attempts(v, uid, task) })
 }
 
-// LastAttempts reads the last recorded attempt of each task, which is zero if there is none. It returns nothing if the
-// partition has no rows.
+// LastAttempts reads the last recorded attempt of each task in brief, which is zero if there is none. It returns nothing
+// if the partition has no rows.
 func (q Inspector) LastAttempts(ctx context.Context, id routing.Partition, tasks []rows.Found) ([]rows.Attempt, error) {
 	return ViewStored(ctx, q.Queues, id, func(stored *storage.View, uid uint64) (all []rows.Attempt, err error) {
 		v := rows.ReadAhead(stored, len(tasks), func(v rows.View, i int) { _, _, _ = rows.LastAttempt(v, uid, &tasks[i].StoredTask) })
 		all = make([]rows.Attempt, len(tasks))
 		for i := 0; i < len(tasks) && err == nil; i++ {
 			all[i], _, err = rows.LastAttempt(v, uid, &tasks[i].StoredTask)
+			all[i] = all[i].Brief()
 		}
 		return all, err
 	})

@@ -54,12 +54,21 @@ func (q *Queues) poll(ctx context.Context, req *v1.PollTasksRequest, until time.
 	}
 	// It takes partitions some time to find out that another one has a poll or a task. A wait that may be shorter than
 	// that ends with a look at all of them.
-	last := &v1.PollTasksRequest{Namespace: req.GetNamespace(), Queue: req.GetQueue(), Identity: req.GetIdentity(),
-		MaxTasks: req.GetMaxTasks(), MaxTasksPerKey: req.GetMaxTasksPerKey(), Kinds: req.GetKinds(), Wait: durationpb.New(0), LeaseTime: req.GetLeaseTime(), HeartbeatSeconds: req.GetHeartbeatSeconds()}
+	last := withWait(req, 0)
 	if found, _, err := q.pollTurn(ctx, last, &pollTurns{waited: wait}, 0, false); err == nil {
 		return found, nil
 	}
 	return resp, nil
+}
+
+// withWait returns a shallow copy of a poll with another wait.
+func withWait(req *v1.PollTasksRequest, wait time.Duration) *v1.PollTasksRequest {
+	return &v1.PollTasksRequest{
+		Namespace: req.GetNamespace(), Queue: req.GetQueue(), StickyWorker: req.GetStickyWorker(), QueueMustExist: req.GetQueueMustExist(),
+		Identity: req.GetIdentity(), WorkerVersion: req.GetWorkerVersion(), Kinds: req.GetKinds(), OnlyKinds: req.GetOnlyKinds(),
+		MaxTasks: req.GetMaxTasks(), MaxTasksPerKey: req.GetMaxTasksPerKey(), LeaseTime: req.GetLeaseTime(), HeartbeatSeconds: req.GetHeartbeatSeconds(),
+		Wait: durationpb.New(wait),
+	}
 }
 
 // shortWait is the wait from which on a poll finds what there is wherever it waits.
@@ -101,8 +110,7 @@ func (q *Queues) pollTurn(ctx context.Context, req *v1.PollTasksRequest, turns *
 		defer func() { e.polls.end(at, turns.head) }()
 		part := req
 		if turn < wait {
-			part = &v1.PollTasksRequest{Namespace: req.GetNamespace(), Queue: req.GetQueue(), Identity: req.GetIdentity(),
-				MaxTasks: req.GetMaxTasks(), MaxTasksPerKey: req.GetMaxTasksPerKey(), Kinds: req.GetKinds(), Wait: durationpb.New(turn), LeaseTime: req.GetLeaseTime(), HeartbeatSeconds: req.GetHeartbeatSeconds()}
+			part = withWait(req, turn)
 		}
 		began := time.Now()
 		resp, err = q.pollFrom(ctx, e, k, id.Sibling(at), part, turns)
@@ -132,9 +140,7 @@ func (q *Queues) pollFrom(ctx context.Context, e *queueEntry, k *known, id routi
 	err := q.callOwner(ctx, id, func(peer v1.MatchingServiceServer) error {
 		if left, again := wait.next(); again {
 			preq.Waited = int64(turns.waited + req.GetWait().AsDuration() - left)
-			preq.Request = &v1.PollTasksRequest{Namespace: req.GetNamespace(), Queue: req.GetQueue(), StickyWorker: req.GetStickyWorker(),
-				Identity: req.GetIdentity(), MaxTasks: req.GetMaxTasks(), MaxTasksPerKey: req.GetMaxTasksPerKey(), Kinds: req.GetKinds(), Wait: durationpb.New(left), LeaseTime: req.GetLeaseTime(),
-				QueueMustExist: req.GetQueueMustExist(), HeartbeatSeconds: req.GetHeartbeatSeconds()}
+			preq.Request = withWait(req, left)
 		}
 		r, err := peer.PartitionPollTasks(ctx, preq)
 		if err != nil {

@@ -60,6 +60,7 @@ func TaskProto(f *rows.Found, id routing.Partition, maxAttempts int32, c search.
 		t.RunAt = Timestamp(rows.WallTime(f.At, c.Drift))
 	case search.Leased:
 		t.LeaseDeadline, t.WorkerIdentity = Timestamp(f.Deadline+c.Drift), f.Identity
+		t.WorkerVersion = f.WorkerVersion
 		t.LeasedAt, t.LeaseRenewedAt = Timestamp(f.StartedAt+c.Drift), Timestamp(f.RenewedAt+c.Drift)
 	case search.Held:
 		t.HeldBy = holdReasonProto(&f.Held)
@@ -67,6 +68,18 @@ func TaskProto(f *rows.Found, id routing.Partition, maxAttempts int32, c search.
 		t.DeadAt = Timestamp(f.DeadAt)
 	}
 	return t
+}
+
+// ErrorPartsProto returns Task.error_parts, or nil. Of the error that a dead letter has brought along, only the type is known.
+func ErrorPartsProto(v rows.View, uid uint64, f *rows.Found) (*v1.TaskError, error) {
+	if f.Gone {
+		return nil, nil
+	}
+	if d, ok := f.Death(); ok && f.State != rows.StoredDead {
+		return convert.ErrorPartsProto(rows.ErrorParts{Type: d.ErrorType}), nil
+	}
+	parts, err := rows.LastErrorParts(v, uid, &f.StoredTask)
+	return convert.ErrorPartsProto(parts), err
 }
 
 // deathProto returns nil unless a task of the queue is dead or counts as dead.

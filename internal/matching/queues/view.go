@@ -144,10 +144,10 @@ func AttemptsProto(v rows.View, uid uint64, f *rows.Found, c search.Clock) ([]*v
 			outcome = v1.Attempt_OUTCOME_LEASE_EXPIRED
 		}
 		all = append(all, &v1.Attempt{Number: a.Number, StartedAt: Timestamp(a.StartedAt), EndedAt: Timestamp(a.EndedAt),
-			WorkerIdentity: a.Worker, Error: validText(a.Error), Outcome: outcome})
+			WorkerIdentity: a.Worker, Error: validText(a.Error), Outcome: outcome, WorkerVersion: a.Extensions.WorkerVersion(), ErrorType: a.ErrorType()})
 	}
 	if f.State == rows.StoredLeased {
-		all = append(all, &v1.Attempt{Number: f.Attempt, StartedAt: Timestamp(f.StartedAt + c.Drift), WorkerIdentity: f.Identity, Outcome: v1.Attempt_OUTCOME_RUNNING})
+		all = append(all, &v1.Attempt{Number: f.Attempt, StartedAt: Timestamp(f.StartedAt + c.Drift), WorkerIdentity: f.Identity, WorkerVersion: f.WorkerVersion, Outcome: v1.Attempt_OUTCOME_RUNNING})
 	}
 	if k := f.Kept; k.Whole() {
 		last := &v1.Attempt{Number: k.Attempt, StartedAt: Timestamp(k.StartedAt), WorkerIdentity: k.Worker, WorkerVersion: k.Version}

@@ -27,10 +27,101 @@ type Attempt struct {
 	Expired            bool  // the lease ran out; otherwise the worker reported the failure
 	Worker             string
 	Error              string // at most MaxAttemptError bytes
+	// Extensions have the version of the worker and the parts of the error.
+	Extensions Extensions
 }
 
 func (a *Attempt) Fields() []any {
-	return []any{&a.Number, &a.StartedAt, &a.EndedAt, &a.Expired, &a.Worker, &a.Error}
+	return []any{&a.Number, &a.StartedAt, &a.EndedAt, &a.Expired, &a.Worker, &a.Error, &a.Extensions}
+}
+
+// The tags of an attempt. A lease has the first one too.
+const (
+	tagWorkerVersion Tag = iota + 10
+	tagErrorType
+	tagErrorMessage
+	tagErrorStack
+	tagErrorDetails // the format, and the value
+)
+
+func (e Extensions) text(tag Tag) string {
+	value, _ := e.Get(tag)
+	return string(value)
+}
+
+func (e Extensions) withText(tag Tag, value string) Extensions {
+	if value == "" {
+		return e
+	}
+	return e.With(tag, []byte(value))
+}
+
+// WorkerVersion returns the version of the worker from the extensions of a lease or an attempt, or "".
+func (e Extensions) WorkerVersion() string { return e.text(tagWorkerVersion) }
+
+// WithWorkerVersion returns the extensions of a lease or an attempt with the version of its worker.
+func (e Extensions) WithWorkerVersion(version string) Extensions {
+	return e.withText(tagWorkerVersion, version)
+}
+
+// ErrorParts are the parts in which a worker has reported an error. The zero value stands for a plain text.
+type ErrorParts struct {
+	Type, Message, Stack string
+	Details              string
+	DetailsFormat        uint8 // as in Body
+}
+
+// SetParts adds the parts of its error to an attempt.
+func (a *Attempt) SetParts(p ErrorParts) {
+	a.Extensions = a.Extensions.withText(tagErrorType, p.Type).withText(tagErrorMessage, p.Message).withText(tagErrorStack, p.Stack)
+	if p.Details != "" {
+		a.Extensions = a.Extensions.With(tagErrorDetails, append([]byte{p.DetailsFormat}, p.Details...))
+	}
+}
+
+// Parts returns the parts of the attempt's error.
+func (a *Attempt) Parts() ErrorParts {
+	p := ErrorParts{Type: a.ErrorType(), Message: a.Extensions.text(tagErrorMessage), Stack: a.Extensions.text(tagErrorStack)}
+	if details := a.Extensions.text(tagErrorDetails); details != "" {
+		p.DetailsFormat, p.Details = details[0], details[1:]
+	}
+	return p
+}
+
+// ErrorType returns the type of the attempt's error, or "".
+func (a *Attempt) ErrorType() string { return a.Extensions.text(tagErrorType) }
+
+// Brief returns the attempt without the long parts of its error.
+func (a *Attempt) Brief() Attempt {
+	brief := *a
+	brief.Extensions = Extensions("").WithWorkerVersion(a.Extensions.WorkerVersion()).withText(tagErrorType, a.ErrorType())
+	return brief
+}
+
+// LastErrorParts returns the parts of a task's last error. A task that has died of a dependency has none, whatever
+// became of its attempts before.
+func LastErrorParts(v View, uid uint64, t *StoredTask) (ErrorParts, error) {
+	if t.Cause.Kind == CauseDependency {
+		return ErrorParts{}, nil
+	}
+	a, _, err := LastAttempt(v, uid, t)
+	return a.Parts(), err
+}
+
+// ReadErrorType sets ErrorType.
+func (f *Found) ReadErrorType(v View, uid uint64) error {
+	p, err := LastErrorParts(v, uid, &f.StoredTask)
+	f.ErrorType = p.Type
+	return err
+}
+
+// ReadErrorType sets ErrorType, after ReadState. Outside of a walk, it stays as it was given to EntryOf.
+func (e *Entry) ReadErrorType() error {
+	if e.w == nil {
+		return nil
+	}
+	e.w.Effort += lookupEffort
+	return e.Found.ReadErrorType(e.w.v, e.w.m.UID)
 }
 
 // ShortFor reports whether the attempt's error is a text with its middle cut out. Releases differ in where they cut.

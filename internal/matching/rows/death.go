@@ -22,6 +22,8 @@ type Death struct {
 	Attempts int32
 	Error    string
 	Cause    Cause
+	// ErrorType is set only for a dead letter.
+	ErrorType string
 }
 
 // CauseKind classifies a death. The numbers are on disk, and match v1.DeathCause.
@@ -86,7 +88,7 @@ func newDeath(queue string, attempts int32, text string, recorded Cause) Death {
 	if recorded.Kind == 0 {
 		recorded = causeFromText(attempts, text)
 	}
-	return Death{queue, attempts, text, recorded}
+	return Death{Queue: queue, Attempts: attempts, Error: text, Cause: recorded}
 }
 
 // DecodeDeath reads the headers that a move gives a dead task. letter reports whether they mark a dead letter. Frontends
@@ -96,7 +98,9 @@ func DecodeDeath(header func(name string) string, recorded Cause) (d Death, lett
 	if text := header(api.HeaderAttempts); text != "" {
 		attempts, _ = strconv.ParseInt(text, 10, 32)
 	}
-	return newDeath(header(api.HeaderOriginQueue), int32(attempts), header(api.HeaderLastError), recorded), header(api.HeaderDeadLetter) == "true"
+	d = newDeath(header(api.HeaderOriginQueue), int32(attempts), header(api.HeaderLastError), recorded)
+	d.ErrorType = header(api.HeaderErrorType)
+	return d, header(api.HeaderDeadLetter) == "true"
 }
 
 // Letter returns the death that made the task a dead letter. ok is false for other tasks.

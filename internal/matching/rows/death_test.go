@@ -54,10 +54,10 @@ func TestLetter_isTheSameForABodyAndItsHead(t *testing.T) {
 	}{
 		"plain task":       {stored: plainBody.Append(nil)},
 		"moved task":       {stored: letter("2", "timeout", "").Append(nil)},
-		"old letter":       {letter("2", "timeout", "true").Append(nil), Death{"origin", 2, "timeout", byWorker}, true},
-		"old dependent":    {letter("0", parentIsDead, "true").Append(nil), Death{"origin", 0, parentIsDead, byParent}, true},
-		"recorded cause":   {BodyWithCause(letter("0", "reworded", "true").Append(nil), byParent), Death{"origin", 0, "reworded", byParent}, true},
-		"recorded failure": {BodyWithCause(letter("0", parentIsDead, "true").Append(nil), byWorker), Death{"origin", 0, parentIsDead, byWorker}, true},
+		"old letter":       {letter("2", "timeout", "true").Append(nil), Death{Queue: "origin", Attempts: 2, Error: "timeout", Cause: byWorker}, true},
+		"old dependent":    {letter("0", parentIsDead, "true").Append(nil), Death{Queue: "origin", Attempts: 0, Error: parentIsDead, Cause: byParent}, true},
+		"recorded cause":   {BodyWithCause(letter("0", "reworded", "true").Append(nil), byParent), Death{Queue: "origin", Attempts: 0, Error: "reworded", Cause: byParent}, true},
+		"recorded failure": {BodyWithCause(letter("0", parentIsDead, "true").Append(nil), byWorker), Death{Queue: "origin", Attempts: 0, Error: parentIsDead, Cause: byWorker}, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			var b Body

@@ -10,7 +10,7 @@
 //	leases    uid seq                     lease: attempt, deadline, nonce, worker
 //	stopping  uid seq                     the lease of a cancelled task that keeps its slot until the work has stopped
 //	late      uid seq                     the nonce of a task's last lease, if that has expired
-//	attempts  uid seq slot                one of the last attempts that ended badly: times, worker, error
+//	attempts  uid seq slot                one of the last attempts that ended badly: times, worker, error and its parts
 //	timers    uid time seq                a task that waits for a time: attempt, last error
 //	when      uid seq                     the time under which the task is in timers
 //	dead      uid seq                     a dead task: attempts, error, time of death, cause

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"unsafe"
 
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/shard/keyspace"
@@ -159,11 +160,12 @@ type Extensions string
 // Tag names an extension. Each kind of row numbers its own from 1, and a number is never used again.
 type Tag uint64
 
-// Get returns the value of a tag, and whether there is one.
+// Get returns the value of a tag, and whether there is one. The value must not be changed: it is not a copy, because
+// every lease of a worker with a version is asked for its timeout.
 func (e Extensions) Get(tag Tag) (value []byte, ok bool) {
-	for r := (Reader{Rest: []byte(e)}); len(r.Rest) > 0 && !r.Bad; {
+	for r := (Reader{Rest: unsafe.Slice(unsafe.StringData(string(e)), len(e))}); len(r.Rest) > 0 && !r.Bad; {
 		if t, v := r.extension(); t == tag {
-			return v, !r.Bad
+			return v[:len(v):len(v)], !r.Bad
 		}
 	}
 	return nil, false

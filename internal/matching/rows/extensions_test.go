@@ -33,6 +33,10 @@ var (
 
 // versionsWithExtensions are the samples of feature.ExtensibleRows for the baseline.
 var versionsWithExtensions = map[string]any{
+	"lease 7, with a worker's version": sample(plainLease, func(l *Lease) { l.Extensions = l.Extensions.WithWorkerVersion("v1") }),
+	"attempt 2": sample(Attempt{Number: 1, Extensions: Extensions("").WithWorkerVersion("v1")}, func(a *Attempt) {
+		a.SetParts(ErrorParts{Type: "type", Message: "message", Stack: "stack", Details: "{}", DetailsFormat: 2})
+	}),
 	"body 4":                  sample(plainBody, extendBody),
 	"body 4, with everything": sample(plainBody, options, share, tied, extendBody),
 	"lease 7":                 sample(plainLease, extendLease),

@@ -68,11 +68,14 @@ type Found struct {
 	Heir      routing.TaskID
 	Body      Body
 	LastError string
-	Deadline  int64 // of the lease, on the partition's clock, in nanoseconds
-	StartedAt int64 // of the lease, on the same clock
-	RenewedAt int64 // when the lease was granted or last extended, on the same clock
+	ErrorType string // of LastError; only ReadErrorType sets it
+	Deadline  int64  // of the lease, on the partition's clock, in nanoseconds
+	StartedAt int64  // of the lease, on the same clock
+	RenewedAt int64  // when the lease was granted or last extended, on the same clock
 	Identity  string
-	DeadAt    int64 // unix nanoseconds
+	// WorkerVersion is that of the lease.
+	WorkerVersion string
+	DeadAt        int64 // unix nanoseconds
 	// AdmittedAt and ExpiredAt are as in IDRow. They are set only if the task was found through its id.
 	AdmittedAt, ExpiredAt int64
 }
@@ -194,6 +197,7 @@ func (f *Found) setState(state storedState, value []byte) (err error) {
 		// Only a leased task can have its body in either space, so a walk needs the lease to find it.
 		f.Attempt, f.Deadline, f.Identity, f.LastError, f.Loc = l.Attempt, l.Deadline, l.Identity, l.LastError, l.Loc
 		f.StartedAt, f.RenewedAt, f.Deadline = l.StartedAt, l.Deadline-l.Duration, min(l.Deadline, l.TimesOutAt())
+		f.WorkerVersion = l.Extensions.WorkerVersion()
 	case StoredScheduled:
 		var s Scheduled
 		err = s.Decode(value)

@@ -141,18 +141,23 @@ func (f *Filter) matchState(e *rows.Entry, c Clock) (bool, error) {
 	if _, silent := slices.BinarySearch(f.SilentLeases, e.Seq); f.Silent && !silent {
 		return false, nil
 	}
+	if failed && f.ErrorGroup != "" {
+		if err := e.ReadErrorType(); err != nil {
+			return false, err
+		}
+	}
 	if asDead || !failed && f.DeadLetters && f.needsError() {
 		if err := e.ReadHead(); err != nil {
 			return false, err
 		}
 		if death, ok := e.Head.Letter(); ok {
-			text, failed = death.Error, true
+			text, failed, e.ErrorType = death.Error, true, death.ErrorType
 		} else if asDead {
 			return false, nil
 		}
 	}
 	return (f.Error == "" || strings.Contains(strings.ToLower(text), f.Error)) &&
-		(f.ErrorGroup == "" || failed && errorgroup.Parse(text).In(f.ErrorGroup)), nil
+		(f.ErrorGroup == "" || failed && errorgroup.ParseTyped(e.ErrorType, text).In(f.ErrorGroup)), nil
 }
 
 func (f *Filter) matchHead(e *rows.Entry, c Clock) (bool, error) {
