@@ -16,6 +16,7 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/frontend"
 	"github.com/switchyard-dev/switchyard/internal/node"
+	"github.com/switchyard-dev/switchyard/internal/serverhook"
 	"github.com/switchyard-dev/switchyard/internal/test/hostile"
 )
 
@@ -26,7 +27,7 @@ func unconnected(f *testing.F) *Server {
 	type behind struct{ rest } // one level deeper, so that the methods of refusing are chosen
 	c := DefaultConfig()
 	c.Listen, c.Memory = "127.0.0.1:0", true
-	s, err := newServer(c, slog.New(slog.DiscardHandler), func(prometheus.Registerer, *node.Spans) (core, error) {
+	s, err := newServer(c, slog.New(slog.DiscardHandler), serverhook.Options{}, func(prometheus.Registerer, *node.Spans) (core, error) {
 		return struct {
 			refusing
 			behind

@@ -30,6 +30,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/node"
 	"github.com/switchyard-dev/switchyard/internal/plainhttp"
 	"github.com/switchyard-dev/switchyard/internal/port"
+	"github.com/switchyard-dev/switchyard/internal/serverhook"
 	"github.com/switchyard-dev/switchyard/store"
 )
 
@@ -75,6 +76,10 @@ type Server struct {
 // register, if not nil, adds your own functions to the store; see package
 // store. All nodes of a cluster must have the same functions.
 func New(config Config, logger *slog.Logger, register ...func(*store.Functions)) (*Server, error) {
+	return create(config, logger, serverhook.Options{}, register)
+}
+
+func create(config Config, logger *slog.Logger, test serverhook.Options, register []func(*store.Functions)) (*Server, error) {
 	if err := config.Validate(); err != nil {
 		return nil, fmt.Errorf("server: %w", err)
 	}
@@ -83,11 +88,12 @@ func New(config Config, logger *slog.Logger, register ...func(*store.Functions))
 	if err != nil {
 		return nil, fmt.Errorf("server: %w", err)
 	}
+	options.Matching.Clock = test.Clock
 	prepared, err := node.Prepare(options, logger, register, func() error { return rehearse(config) })
 	if err != nil {
 		return nil, fmt.Errorf("server: %w", err)
 	}
-	s, err := newServer(config, logger, prepared.Open)
+	s, err := newServer(config, logger, test, prepared.Open)
 	if err != nil {
 		return nil, fmt.Errorf("server: %w", err)
 	}
@@ -98,7 +104,7 @@ func New(config Config, logger *slog.Logger, register ...func(*store.Functions))
 type opener func(prometheus.Registerer, *node.Spans) (node.Core, error)
 
 // newServer needs a valid configuration, and a logger.
-func newServer(config Config, logger *slog.Logger, open opener) (_ *Server, err error) {
+func newServer(config Config, logger *slog.Logger, test serverhook.Options, open opener) (_ *Server, err error) {
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 
@@ -194,6 +200,12 @@ func newServer(config Config, logger *slog.Logger, open opener) (_ *Server, err 
 		front.Backend = quotas.Enforce(core, func(ctx context.Context) context.Context { return gateway.OriginOf(ctx).Life })
 	}
 	front.Backend = spans.Around(front.Backend)
+	if test.Around != nil {
+		front.Backend = test.Around(front.Backend)
+	}
+	if test.Clock != nil {
+		front.Clock = frontend.TestClock{Clock: test.Clock, CatchUp: core.(*node.Single).Table.CatchUp}
+	}
 	s.frontend, err = frontend.New(front)
 	if err != nil {
 		return nil, err

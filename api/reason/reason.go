@@ -25,6 +25,8 @@ const (
 	// UpgradeBlocked: the feature level was not raised, because a node may not
 	// support the new one.
 	UpgradeBlocked = "UPGRADE_BLOCKED"
+	// NoTestClock: the server runs on real time, so its clock cannot be advanced.
+	NoTestClock = "NO_TEST_CLOCK"
 	// RestoreRefused: the backup does not fit the store, the store is not
 	// empty, or another restore is in the way.
 	RestoreRefused = "RESTORE_REFUSED"
@@ -320,6 +322,7 @@ var table = []struct {
 	{FeatureNotEnabled, codes.FailedPrecondition},
 	{UnknownFeature, codes.Unimplemented},
 	{UpgradeBlocked, codes.FailedPrecondition},
+	{NoTestClock, codes.FailedPrecondition},
 	{RestoreRefused, codes.FailedPrecondition},
 	{NamespaceNotFound, codes.NotFound},
 	{NamespaceAlreadyExists, codes.AlreadyExists},

@@ -47,7 +47,7 @@ failure; 8 failed tasks are waiting for a retry; 130 interrupted.`,
 	for group, cmds := range map[string][]*cobra.Command{
 		"server": {
 			servercmd.NewDevCommand(a), servercmd.NewServerCommand(a), servercmd.NewInfoCommand(a), servercmd.NewReloadCommand(a),
-			servercmd.NewHealthCommand(a),
+			servercmd.NewHealthCommand(a), servercmd.NewClockCommand(a),
 			servercmd.NewCheckCommand(a), servercmd.NewRecoverCommand(a), accesscmd.NewCertCommand(a), accesscmd.NewAccessCommand(a),
 			configcmd.NewConfigCommand(a), doctorcmd.NewDoctorCommand(a),
 			backupcmd.NewBackupCommand(a), backupcmd.NewRestoreCommand(a),

@@ -12,6 +12,7 @@ import (
 	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/api/reason"
 	"github.com/switchyard-dev/switchyard/internal/feature"
+	"github.com/switchyard-dev/switchyard/internal/testclock"
 )
 
 // invalid makes an INVALID_ARGUMENT error about a field.
@@ -59,6 +60,7 @@ const DefaultNamespace = "default"
 type limits struct {
 	api.Limits
 	level *feature.Gate
+	clock *testclock.Clock // nil for the machine's
 }
 
 // checkName checks a name that may be new.
@@ -189,7 +191,7 @@ func (l *limits) checkRunAt(at *timestamppb.Timestamp, now time.Time) error {
 	if err := at.CheckValid(); err != nil {
 		return invalid(reason.InvalidTime, "run_at", "run_at is not a valid time")
 	}
-	if at.Seconds-now.Unix() > int64(l.Delay/time.Second) {
+	if at.Seconds-now.Add(l.clock.Ahead()).Unix() > int64(l.Delay/time.Second) {
 		return invalid(reason.InvalidTime, "run_at", "run_at is %s; it must be within %v from now",
 			at.AsTime().Format(time.RFC3339), l.Delay)
 	}

@@ -43,6 +43,8 @@ type Options struct {
 	// Audit is told of calls that are refused or change queues, and returns a function that takes
 	// their outcome. Optional.
 	Audit func(ctx context.Context, who *access.Identity, method string, req any) func(error)
+	// Clock is set for a server for tests.
+	Clock TestClock
 	// Logger gets faults of the server; nil discards them.
 	Logger *slog.Logger
 	// Registerer gets the metrics; nil means a registry of the frontend's own.
@@ -59,6 +61,7 @@ type Frontend struct {
 	v1.UnimplementedServerServiceServer
 
 	level      *feature.Gate
+	clock      TestClock
 	namespaces v1.NamespaceServiceServer
 	adminOnly  func(context.Context) error
 	reserved   func(context.Context) bool
@@ -99,7 +102,7 @@ func New(o Options) (*Frontend, error) {
 	if o.Registerer == nil {
 		o.Registerer = prometheus.NewRegistry()
 	}
-	f := &Frontend{backend: o.Backend, level: o.Level, identify: o.Identify, adminOnly: o.AdminOnly, reserved: o.Reserved, audit: o.Audit, logger: o.Logger}
+	f := &Frontend{backend: o.Backend, level: o.Level, clock: o.Clock, identify: o.Identify, adminOnly: o.AdminOnly, reserved: o.Reserved, audit: o.Audit, logger: o.Logger}
 	f.laner, _ = o.Backend.(Laner)
 	f.lanes.busy = map[laneKey]*lane{}
 	f.SetLimits(o.Limits)
@@ -119,7 +122,7 @@ func New(o Options) (*Frontend, error) {
 func (f *Frontend) Limits() api.Limits { return f.limits.Load().Limits }
 
 // SetLimits replaces the limits, which must be valid.
-func (f *Frontend) SetLimits(l api.Limits) { f.limits.Store(&limits{l, f.level}) }
+func (f *Frontend) SetLimits(l api.Limits) { f.limits.Store(&limits{l, f.level, f.clock.Clock}) }
 
 // SetUnavailable makes every later call fail with err, nil takes calls again.
 // Calls in progress are not touched.

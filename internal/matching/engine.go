@@ -31,6 +31,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/scaler"
 	"github.com/switchyard-dev/switchyard/internal/matching/trim"
 	"github.com/switchyard-dev/switchyard/internal/shard/router"
+	"github.com/switchyard-dev/switchyard/internal/testclock"
 )
 
 // Options configure an Engine.
@@ -93,6 +94,8 @@ type Options struct {
 	Level *feature.Gate
 	// Limits of each partition.
 	Limits partition.Limits
+	// Clock is one that a test advances, who then calls CatchUp; nil for the machine's.
+	Clock *testclock.Clock
 }
 
 func (o Options) withDefaults() Options {
@@ -156,6 +159,7 @@ func New(o Options) (*Engine, error) {
 	o = o.withDefaults()
 	e := &Engine{Node: job.NewNode(o.Router, o.Logger), options: o}
 	e.Level = o.Level
+	e.Now, e.Monotonic = o.Clock.Shift(e.Now), o.Clock.Shift(e.Monotonic)
 	if e.Peers = o.Peers; e.Peers == nil {
 		e.Peers = localPeers{e}
 	}

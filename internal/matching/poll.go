@@ -16,6 +16,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/internal/matching/runner"
+	"github.com/switchyard-dev/switchyard/internal/testclock"
 )
 
 func (e *Engine) PartitionPollTasks(ctx context.Context, preq *v1.PartitionPollTasksRequest) (*v1.PartitionPollTasksResponse, error) {
@@ -36,6 +37,9 @@ func (e *Engine) PartitionPollTasks(ctx context.Context, preq *v1.PartitionPollT
 	wait := req.GetWait().AsDuration() // within the caller's deadline; see frontend
 	p.NoWait = wait <= 0
 	p.Until = e.Monotonic() + int64(wait)
+	if e.options.Clock != nil && p.Origin == partition.FromWorker {
+		p.Until += int64(testclock.MaxAhead) // It waits in real time, so only the timer below may end it.
+	}
 	var r *runner.Runner
 	op := opRead
 	if id.Sticky != "" && req.GetQueueMustExist() {

@@ -3,6 +3,7 @@ package alarm
 import (
 	"context"
 	"encoding/binary"
+	"errors"
 	"log/slog"
 	"sync"
 	"time"
@@ -36,7 +37,9 @@ type Options struct {
 	// Owns says whether a partition belongs to this node.
 	Owns func(routing.Partition) bool
 	// Load loads a partition. After an error it is called again.
-	Load   func(context.Context, routing.Partition) error
+	Load func(context.Context, routing.Partition) error
+	// Now is the wall clock, in unix nanoseconds.
+	Now    func() int64
 	Logger *slog.Logger
 }
 
@@ -66,7 +69,7 @@ func (c *Clock) Rescan() { signal(c.rescan) }
 
 // Set takes an alarm that the last scan may have missed, such as that of a partition that is leaving memory.
 func (c *Clock) Set(a rows.Alarm) {
-	if a.At > time.Now().Add(horizon).UnixNano() || !c.o.Owns(a.Partition) {
+	if a.At > c.in(horizon) || !c.o.Owns(a.Partition) {
 		return
 	}
 	c.mu.Lock()
@@ -84,7 +87,7 @@ func (c *Clock) Run(ctx context.Context) {
 	ringing.Go(func() { c.ring(ctx) })
 	pause := pace.Doubling(firstScan, scanEvery)
 	for ctx.Err() == nil {
-		if err := c.scan(ctx); err != nil && ctx.Err() == nil {
+		if err := c.scan(ctx, c.in(horizon), c.Set); err != nil && ctx.Err() == nil {
 			c.o.Logger.Debug("cannot read the alarms of all partitions", "err", err)
 			pause.Reset()
 		}
@@ -98,7 +101,26 @@ func (c *Clock) Run(ctx context.Context) {
 	}
 }
 
-func (c *Clock) scan(ctx context.Context) error {
+// RingNow loads the partitions that are due, and has the others found in time. It is for a clock that has been advanced.
+func (c *Clock) RingNow(ctx context.Context) error {
+	var loads errgroup.Group
+	loads.SetLimit(loadsAtOnce)
+	now := c.o.Now()
+	err := c.scan(ctx, now+int64(horizon), func(a rows.Alarm) {
+		if a.At > now {
+			c.Set(a)
+		} else if c.o.Owns(a.Partition) {
+			loads.Go(func() error { return c.o.Load(ctx, a.Partition) })
+		}
+	})
+	return errors.Join(err, loads.Wait())
+}
+
+// in returns the time after d.
+func (c *Clock) in(d time.Duration) int64 { return c.o.Now() + int64(d) }
+
+// scan passes the stored alarms up to a time to found, from several goroutines.
+func (c *Clock) scan(ctx context.Context, until int64, found func(rows.Alarm)) error {
 	ctx, cancel := context.WithTimeout(ctx, scanTimeout)
 	defer cancel()
 	// A map call fails as a whole, and a replica set that is down must not hide the alarms of the others.
@@ -107,7 +129,7 @@ func (c *Clock) scan(ctx context.Context) error {
 		set, _ := c.o.Router.Route(b) // Buckets without a known route form a group of their own.
 		bySet[set] = append(bySet[set], b)
 	}
-	args := binary.BigEndian.AppendUint64(nil, uint64(time.Now().Add(horizon).UnixNano()))
+	args := binary.BigEndian.AppendUint64(nil, uint64(until))
 	var g errgroup.Group
 	for _, buckets := range bySet {
 		g.Go(func() error {
@@ -118,7 +140,7 @@ func (c *Clock) scan(ctx context.Context) error {
 					if err != nil {
 						return err
 					}
-					c.Set(a)
+					found(a)
 				}
 			}
 			return err
@@ -141,11 +163,11 @@ func (c *Clock) ring(ctx context.Context) {
 		if !pace.Sleep(ctx, tick) {
 			return
 		}
-		for _, id := range c.takeDue(time.Now().Add(2 * tick).UnixNano()) {
+		for _, id := range c.takeDue(c.in(2 * tick)) {
 			loads.Go(func() error {
 				if err := c.o.Load(ctx, id); err != nil && ctx.Err() == nil {
 					c.o.Logger.Debug("cannot load a partition for its alarm", "partition", id.String(), "err", err)
-					c.Set(rows.Alarm{At: time.Now().Add(firstScan).UnixNano(), Partition: id})
+					c.Set(rows.Alarm{At: c.in(firstScan), Partition: id})
 				}
 				return nil
 			})

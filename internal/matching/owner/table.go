@@ -85,7 +85,7 @@ func New(env *runner.Env, o Options) *Table {
 		loads: make(chan loadRequest),
 	}
 	t.ctx, t.cancel = context.WithCancel(context.Background())
-	t.alarms = alarm.New(alarm.Options{Router: env.Router, Logger: env.Log, Owns: t.Owns, Load: t.wakeUp})
+	t.alarms = alarm.New(alarm.Options{Router: env.Router, Logger: env.Log, Owns: t.Owns, Load: t.wakeUp, Now: func() int64 { return env.Now() }})
 	return t
 }
 

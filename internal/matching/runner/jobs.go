@@ -17,6 +17,7 @@ const (
 )
 
 func (r *Runner) startJob(j partition.Job) {
+	r.env.jobsBegun.Add(1)
 	next, ended := r.Host.Job(j)
 	r.env.Background(func(context.Context) {
 		if ended != nil {

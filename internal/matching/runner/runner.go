@@ -40,6 +40,7 @@ type Env struct {
 	batchOps, batchBytes prometheus.Histogram
 	partitions, stuck    prometheus.Gauge
 	loads                prometheus.Counter
+	jobsBegun            atomic.Uint64
 }
 
 // NewEnv returns an Env that reads and writes the node's store. The caller sets the other exported fields.

@@ -33,6 +33,9 @@ var Switchyard = Rules{
 		// Feature levels, and the version of the program.
 		"internal/feature": 0,
 		"internal/version": 0,
+		// The clock that tests advance, and the way to a server that has one.
+		"internal/testclock":  0,
+		"internal/serverhook": 5,
 		// The part of the store's vocabulary that has no dependencies.
 		"internal/shard/keyspace": 0,
 
@@ -122,6 +125,7 @@ var Switchyard = Rules{
 		"internal/table/tuple": 0,
 		// A node in memory, for the tests of users.
 		"store/storetest": 6,
+		"switchyardtest":  6,
 		// The SDK stands high so that no server package can import it. What it
 		// may import itself is limited by Client below.
 		".": 6,
@@ -195,6 +199,8 @@ var Switchyard = Rules{
 		"internal/shard/rebalancer": {"internal/shard/rebalancer", "internal/shard/router", "internal/shard/storage", "internal/test/localsets"},
 		"internal/test/localsets":   {"internal/shard/router", "internal/shard/storage", "internal/shard/storage/transferrpc"},
 		"internal/membership":       {"internal/membership", "internal/port"},
+		"internal/serverhook":       {"internal/frontend"},
+		"switchyardtest":            {".", "server"},
 		"internal/frontend":         {"internal/method"},
 		"internal/console":          {"internal/method"},
 		"internal/backup":           {"internal/admin", "internal/frontend"},

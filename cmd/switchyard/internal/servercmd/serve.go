@@ -13,13 +13,16 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/cli"
+	"github.com/switchyard-dev/switchyard/internal/serverhook"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftengine"
+	"github.com/switchyard-dev/switchyard/internal/testclock"
 	"github.com/switchyard-dev/switchyard/server"
 )
 
 func NewDevCommand(a *cli.App) *cobra.Command {
 	var flags server.Config
 	var addressFile string
+	var testClock, withParent bool
 	c := &cobra.Command{
 		Use:   "dev",
 		Short: "Run a local development server",
@@ -28,10 +31,15 @@ and stores its data in ./switchyard-data.
 
 The environment variables of "switchyard server" (SWITCHYARD_DATA_DIR,
 SWITCHYARD_LOG_LEVEL, …) apply too, but flags override them. Ctrl-C shuts the
-server down gracefully. A second Ctrl-C stops it immediately.`,
+server down gracefully. A second Ctrl-C stops it immediately.
+
+For test suites, --test-clock lets "switchyard clock advance" and
+POST /v1/clock:advance skip time, and --exit-with-parent leaves no server behind
+when the suite is killed.`,
 		Example: `  switchyard dev
   switchyard dev --data /var/tmp/queue --listen 127.0.0.1:9000
-  switchyard dev --memory --listen 127.0.0.1:0 --address-file addr.txt`,
+  switchyard dev --memory --listen 127.0.0.1:0 --address-file addr.txt
+  switchyard dev --test-clock --exit-with-parent`,
 		Args: cli.ExactArgs(),
 		RunE: func(c *cobra.Command, _ []string) error {
 			if err := notForServers(c, "use --listen to choose where this server listens"); err != nil {
@@ -57,6 +65,13 @@ server down gracefully. A second Ctrl-C stops it immediately.`,
 					set()
 				}
 			}
+			var test serverhook.Options
+			if testClock {
+				if c.Flags().Changed("data") || c.Flags().Changed("memory") && !flags.Memory {
+					return cli.UsageOf(c, errors.New("--test-clock keeps all data in memory, because the clock would go back at a restart"))
+				}
+				cfg.Memory, test.Clock = true, new(testclock.Clock)
+			}
 			if cfg.Admin.Listen == "" && server.IsLoopback(cfg.Listen) {
 				cfg.Admin.Shared = true
 			}
@@ -64,7 +79,7 @@ server down gracefully. A second Ctrl-C stops it immediately.`,
 			if err := cfg.Validate(); err != nil {
 				return cli.UsageOf(c, err)
 			}
-			return serve(c.Context(), a, cfg, "", addressFile, devBanner)
+			return serve(c.Context(), a, cfg, serving{addressFile: addressFile, banner: devBanner, test: test, withParent: withParent})
 		},
 	}
 	def := server.DefaultConfig()
@@ -79,7 +94,18 @@ server down gracefully. A second Ctrl-C stops it immediately.`,
 	flags.Log.Level = "warn"
 	f.Var(&cli.Choice{Value: &flags.Log.Level, Allowed: []string{"debug", "info", "audit", "warn", "error"}}, "log-level", "debug, info, audit, warn or error")
 	f.StringVar(&addressFile, "address-file", "", "write the address to this `FILE` once the server accepts calls (for scripts)")
+	f.BoolVar(&testClock, "test-clock", false, "let tests advance the clock; implies --memory")
+	f.BoolVar(&withParent, "exit-with-parent", false, "shut down when the process that started this one ends, even if it is killed")
 	return c
+}
+
+func stopWithParent(ctx context.Context, a *cli.App, stop func()) {
+	err := awaitParent(ctx)
+	if err == nil {
+		stop()
+	} else if ctx.Err() == nil {
+		fmt.Fprintln(a.Stderr, "cannot watch the parent process, so the server will outlive it:", err)
+	}
 }
 
 // notForServers refuses the global flags of clients, which would have no effect on a server.
@@ -121,7 +147,7 @@ docs/configuration.md lists all settings.`,
 			if err != nil {
 				return &cli.ExitError{Code: cli.ExitUsage, Err: err}
 			}
-			return serve(c.Context(), a, cfg, config, addressFile, nil)
+			return serve(c.Context(), a, cfg, serving{configFile: config, addressFile: addressFile})
 		},
 	}
 	c.Flags().StringVar(&config, "config", "", "configuration `FILE` (YAML)")
@@ -132,8 +158,17 @@ docs/configuration.md lists all settings.`,
 // readyInterval is how often a starting server is checked for readiness.
 const readyInterval = 2 * time.Millisecond
 
-// serve runs a server until it is interrupted. It calls banner, if set, once the server is ready.
-func serve(parent context.Context, a *cli.App, cfg server.Config, configFile, addressFile string, banner func(a *cli.App, cfg server.Config, addr, console string)) error {
+// serving is how a server is run, apart from its configuration.
+type serving struct {
+	configFile, addressFile string
+	// banner, if set, is called once the server is ready.
+	banner     func(a *cli.App, cfg server.Config, addr, console string)
+	test       serverhook.Options
+	withParent bool
+}
+
+// serve runs a server until it is interrupted.
+func serve(parent context.Context, a *cli.App, cfg server.Config, how serving) error {
 	logger, err := cfg.NewLogger(a.Stderr)
 	if err != nil {
 		return err
@@ -145,21 +180,27 @@ func serve(parent context.Context, a *cli.App, cfg server.Config, configFile, ad
 	paceCollections()
 	ctx, now, stop := cli.Interrupts(parent)
 	defer stop()
+	ctx, shutDown := context.WithCancel(ctx)
+	defer shutDown()
+	if how.withParent {
+		go stopWithParent(ctx, a, shutDown)
+	}
 	// A SIGHUP during the start waits here. Without a file, the signal keeps its usual meaning.
 	hangups := make(chan os.Signal, 1)
-	if configFile != "" {
+	if how.configFile != "" {
 		signal.Notify(hangups, syscall.SIGHUP)
 		defer signal.Stop(hangups)
 	}
 	started, done := make(chan *server.Server, 1), make(chan error, 1)
 	go func() {
-		s, err := server.New(cfg, logger) // may take a while: it recovers the data
+		made, err := serverhook.New(cfg, logger, how.test) // may take a while: it recovers the data
 		if err != nil {
 			done <- serverProblem(cfg, err)
 			return
 		}
-		if configFile != "" {
-			s.SetConfigSource(func() (server.Config, error) { return server.LoadConfig(configFile, os.Environ()) })
+		s := made.(*server.Server)
+		if how.configFile != "" {
+			s.SetConfigSource(func() (server.Config, error) { return server.LoadConfig(how.configFile, os.Environ()) })
 			go reloadOn(ctx, hangups, s)
 		}
 		started <- s
@@ -184,15 +225,15 @@ func serve(parent context.Context, a *cli.App, cfg server.Config, configFile, ad
 		tick.Stop()
 		addr, console := s.Addr(), s.ConsoleURL()
 		s = nil // it is announced once
-		if addressFile != "" {
-			if err := cli.WriteWhole(addressFile, addr+"\n", 0o644); err != nil {
+		if how.addressFile != "" {
+			if err := cli.WriteWhole(how.addressFile, addr+"\n", 0o644); err != nil {
 				stop()
 				return errors.Join(err, <-done)
 			}
-			defer os.Remove(addressFile)
+			defer os.Remove(how.addressFile)
 		}
-		if banner != nil {
-			banner(a, cfg, addr, console)
+		if how.banner != nil {
+			how.banner(a, cfg, addr, console)
 		}
 	}
 }
