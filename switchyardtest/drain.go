@@ -1,0 +1,123 @@
+package switchyardtest
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/switchyard-dev/switchyard"
+)
+
+// Runs are the attempts of a Drain, in their order.
+type Runs []Run
+
+// DrainOption is an option of Drain.
+type DrainOption func(*drainOptions)
+
+type drainOptions struct {
+	queues     []string
+	skipDelays bool
+	maxRuns    int
+}
+
+// InQueues makes Drain leave all other queues alone.
+func InQueues(names ...string) DrainOption {
+	return func(o *drainOptions) { o.queues = append(o.queues, names...) }
+}
+
+// SkipDelays makes Drain advance the clock to the next delayed task or retry whenever nothing is ready, until none is left.
+func SkipDelays() DrainOption { return func(o *drainOptions) { o.skipDelays = true } }
+
+// MaxRuns sets after how many attempts Drain gives up and fails the test. The default is 1000.
+func MaxRuns(n int) DrainOption { return func(o *drainOptions) { o.maxRuns = n } }
+
+// Drain runs the handler, usually a *switchyard.Mux, on the tasks that are ready, until there are none. That includes those
+// that the handler adds, and those that waited for the tasks that it completes. A real worker runs them one at a time, and
+// the queues take turns in the order of their names.
+//
+// A handler's error does not fail the test; see Runs.RequireCompleted. Its task stays for its retry, like those that are
+// delayed, paused or held back by a rate limit.
+func (s *Server) Drain(t testing.TB, handler switchyard.Handler, opts ...DrainOption) Runs {
+	t.Helper()
+	o := drainOptions{maxRuns: 1000}
+	for _, opt := range opts {
+		opt(&o)
+	}
+	var runs Runs
+	for skip := time.Duration(0); ; {
+		s.Advance(t, skip) // The end of a task takes a moment to reach other queues.
+		queues, before := s.queues(t, o.queues), len(runs)
+		// This comes before the polls, because a task that becomes ready after them would be neither run nor waiting.
+		next, waiting := time.Time{}, false
+		if o.skipDelays {
+			next, waiting = s.nextStart(t, queues)
+		}
+		for _, queue := range queues {
+			if run, ok := s.runOne(t, queue, handler); ok {
+				runs = append(runs, run)
+			}
+			if len(runs) > o.maxRuns {
+				t.Fatalf("tasks were still ready after %d attempts; if they do come to an end, raise MaxRuns:%s", o.maxRuns, listed(runs, Run.located))
+			}
+		}
+		switch {
+		case len(runs) > before:
+			skip = 0
+		case waiting:
+			skip = max(next.Sub(s.Now()), 0)
+		default:
+			return runs
+		}
+	}
+}
+
+// queues returns the names of the queues that exist and are wanted.
+func (s *Server) queues(t testing.TB, only []string) (names []string) {
+	t.Helper()
+	for q, err := range s.Client.Queues().List(t.Context()) {
+		must(t, err, "list the queues")
+		if !strings.HasPrefix(q.Name, ownPrefix) && (only == nil || slices.Contains(only, q.Name)) {
+			names = append(names, q.Name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+// nextStart returns when the first task that waits for its time will be ready.
+func (s *Server) nextStart(t testing.TB, queues []string) (first time.Time, ok bool) {
+	t.Helper()
+	waiting := switchyard.TaskFilter{States: []switchyard.TaskState{switchyard.TaskDelayed, switchyard.TaskRetrying}}
+	for _, queue := range queues {
+		for task, err := range s.Client.Tasks(t.Context(), queue, waiting, switchyard.ListOptions{}) {
+			must(t, err, "list the tasks")
+			if !ok || task.RunAt.Before(first) {
+				first, ok = task.RunAt, true
+			}
+		}
+	}
+	return first, ok
+}
+
+// RequireCompleted fails the test unless there was a run, and each has completed its task.
+func (runs Runs) RequireCompleted(t testing.TB) {
+	t.Helper()
+	if len(runs) == 0 {
+		t.Fatalf("no task was ready")
+	}
+	if bad := slices.DeleteFunc(slices.Clone(runs), func(r Run) bool { return r.Outcome == Completed }); len(bad) > 0 {
+		t.Fatalf("%d of %d attempts did not complete their task:%s", len(bad), len(runs), listed(bad, Run.located))
+	}
+}
+
+// String returns a line for each run.
+func (runs Runs) String() string {
+	lines := make([]string, len(runs))
+	for i, r := range runs {
+		lines[i] = r.String()
+	}
+	return strings.Join(lines, "\n")
+}
+
+func (r Run) located() string { return "queue " + r.Queue + ", task " + r.ID + ": " + r.String() }

@@ -1,0 +1,121 @@
+package switchyardtest
+
+import (
+	"context"
+	"strings"
+	"sync"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/frontend"
+)
+
+// spy stands between the server's frontend and its queues. It notes the adds of all clients, and lets the worker of a
+// turn have one task.
+type spy struct {
+	frontend.Backend
+
+	turns sync.Map // *turn, by the identity of its worker and by the token of its lease
+
+	mu     sync.Mutex
+	added  map[string][]AddedTask // by namespace
+	adding sync.RWMutex           // held for reading during each add
+}
+
+// turn is a worker's chance to run one task.
+type turn struct {
+	over func() // stops the worker
+
+	mu      sync.Mutex
+	polled  bool
+	task    *v1.LeasedTask
+	failure *v1.FailTasksRequest_Failure
+	release *v1.ReleaseTasksRequest
+}
+
+func (s *spy) turnOf(key string) *turn {
+	found, _ := s.turns.Load(key)
+	t, _ := found.(*turn)
+	return t
+}
+
+func (s *spy) AddTasks(ctx context.Context, req *v1.AddTasksRequest) (*v1.AddTasksResponse, error) {
+	sent := proto.CloneOf(req) // The backend owns the request.
+	// Whoever sees the effect of an add, as a worker can before the answer, must find it noted.
+	s.adding.RLock()
+	defer s.adding.RUnlock()
+	resp, err := s.Backend.AddTasks(ctx, req)
+	if strings.HasPrefix(sent.GetQueue(), ownPrefix) {
+		return resp, err
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.added == nil {
+		s.added = map[string][]AddedTask{}
+	}
+	for i, result := range resp.GetResults() {
+		if result.GetError() == nil && !result.GetAlreadyAdded() {
+			task := AddedTask{Task: taskOf(sent.GetTasks()[i]), Queue: sent.GetQueue(), Merged: result.GetMerged()}
+			task.ID = result.GetId()
+			s.added[sent.GetNamespace()] = append(s.added[sent.GetNamespace()], task)
+		}
+	}
+	return resp, err
+}
+
+// addedIn returns the adds so far, including those in progress.
+func (s *spy) addedIn(namespace string) []AddedTask {
+	s.adding.Lock()
+	defer s.adding.Unlock()
+	return s.added[namespace]
+}
+
+func (s *spy) PollTasks(ctx context.Context, req *v1.PollTasksRequest) (*v1.PollTasksResponse, error) {
+	t := s.turnOf(req.GetIdentity())
+	if t == nil {
+		return s.Backend.PollTasks(ctx, req)
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	// A worker with one handler that fetches nothing ahead polls again only when it is done with its task.
+	if t.polled {
+		t.over()
+		return &v1.PollTasksResponse{}, nil
+	}
+	req.Wait = durationpb.New(0)
+	resp, err := s.Backend.PollTasks(ctx, req)
+	if err != nil {
+		return nil, err
+	}
+	if t.polled = true; len(resp.GetTasks()) == 0 {
+		t.over()
+		return resp, nil
+	}
+	t.task = proto.CloneOf(resp.GetTasks()[0])
+	s.turns.Store(string(t.task.GetLeaseToken()), t)
+	return resp, nil
+}
+
+func (s *spy) FailTasks(ctx context.Context, req *v1.FailTasksRequest) (*v1.FailTasksResponse, error) {
+	for _, f := range req.GetFailures() {
+		if t := s.turnOf(string(f.GetLeaseToken())); t != nil {
+			t.mu.Lock()
+			t.failure = proto.CloneOf(f)
+			t.mu.Unlock()
+		}
+	}
+	return s.Backend.FailTasks(ctx, req)
+}
+
+func (s *spy) ReleaseTasks(ctx context.Context, req *v1.ReleaseTasksRequest) (*v1.ReleaseTasksResponse, error) {
+	for _, token := range req.GetLeaseTokens() {
+		if t := s.turnOf(string(token)); t != nil {
+			t.mu.Lock()
+			t.release = proto.CloneOf(req)
+			t.mu.Unlock()
+		}
+	}
+	return s.Backend.ReleaseTasks(ctx, req)
+}
