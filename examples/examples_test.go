@@ -2,7 +2,6 @@ package examples_test
 
 import (
 	"context"
-	"log/slog"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -12,29 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/switchyard-dev/switchyard/server"
+	"github.com/switchyard-dev/switchyard/switchyardtest"
 )
-
-// startNode runs a server with its data in memory and returns its address.
-func startNode(t *testing.T) string {
-	t.Helper()
-	config := server.DefaultConfig()
-	config.Listen, config.Memory = "127.0.0.1:0", true
-	node, err := server.New(config, slog.New(slog.DiscardHandler))
-	if err != nil {
-		t.Fatal(err)
-	}
-	ctx, cancel := context.WithCancel(context.Background())
-	done := make(chan error, 1)
-	go func() { done <- node.Run(ctx) }()
-	t.Cleanup(func() {
-		cancel()
-		if err := <-done; err != nil {
-			t.Error(err)
-		}
-	})
-	return node.Addr()
-}
 
 // runExample builds an example, runs it and returns the lines of its standard
 // output.
@@ -51,7 +29,7 @@ func runExample(t *testing.T, name string, args ...string) []string {
 	defer cancel()
 	var stderr strings.Builder
 	if args == nil {
-		args = []string{"-address", startNode(t)}
+		args = []string{"-address", switchyardtest.Start(t).Addr}
 	}
 	cmd := exec.CommandContext(ctx, binary, args...)
 	cmd.Stderr = &stderr

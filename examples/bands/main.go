@@ -7,6 +7,10 @@ import (
 	"errors"
 	"fmt"
 	"log"
+	"os"
+	"os/signal"
+	"syscall"
+	"time"
 
 	"github.com/switchyard-dev/switchyard/store"
 	"github.com/switchyard-dev/switchyard/store/space"
@@ -42,10 +46,16 @@ var (
 )
 
 func main() {
+	ctx, cancel := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer cancel()
 	client, stop, err := storetest.Start(schema.Register)
 	check(err)
 	defer stop()
-	run(context.Background(), client)
+	// The steps take a moment. After a signal they get five more seconds, so that the node is stopped in order.
+	steps, abort := context.WithCancel(context.Background())
+	defer abort()
+	context.AfterFunc(ctx, func() { time.AfterFunc(5*time.Second, abort) })
+	run(steps, client)
 }
 
 func run(ctx context.Context, client *store.Client) {

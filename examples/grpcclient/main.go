@@ -8,8 +8,11 @@ import (
 	"fmt"
 	"log"
 	"net"
+	"os"
+	"os/signal"
 	"slices"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"google.golang.org/grpc"
@@ -58,6 +61,8 @@ func start(s *server) (addr string, stop func()) {
 }
 
 func main() {
+	running, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
 	servers := []*server{
 		{handle: func(int64) error { return nil }},
 		{handle: func(n int64) error {
@@ -99,11 +104,11 @@ func main() {
 	}
 	defer conn.Close()
 
-	const calls = 600
 	health := healthpb.NewHealthClient(conn)
 	failed := 0
 	var took []time.Duration
-	for range calls {
+	// A signal ends the loop after the call in progress.
+	for len(took) == 0 || len(took) < 600 && running.Err() == nil {
 		ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
 		began := time.Now()
 		if _, err := health.Check(ctx, &healthpb.HealthCheckRequest{}); err != nil {
@@ -113,6 +118,7 @@ func main() {
 		took = append(took, time.Since(began))
 		cancel()
 	}
+	calls := len(took)
 	slices.Sort(took)
 	fmt.Printf("%d calls, %d failed\n", calls, failed)
 	fmt.Printf("half of them took less than %v, all but 1 %% less than %v\n", took[calls/2], took[calls*99/100])

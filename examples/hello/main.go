@@ -10,7 +10,10 @@ import (
 	"flag"
 	"fmt"
 	"log"
+	"os"
+	"os/signal"
 	"sync"
+	"syscall"
 
 	"github.com/switchyard-dev/switchyard"
 )
@@ -19,12 +22,14 @@ func main() {
 	log.SetFlags(0)
 	address := flag.String("address", "127.0.0.1:7480", "where the server listens")
 	flag.Parse()
-	if err := run(*address); err != nil {
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	if err := run(ctx, *address); err != nil {
 		log.Fatal(err)
 	}
 }
 
-func run(address string) error {
+func run(ctx context.Context, address string) error {
 	client, err := switchyard.Dial(address)
 	if err != nil {
 		return err
@@ -33,16 +38,16 @@ func run(address string) error {
 
 	names := []string{"Ann", "Ben", "Cleo"}
 	for _, name := range names {
-		result, err := client.Add(context.Background(), "hello", switchyard.Task{Kind: "greet", Payload: []byte(name)})
+		result, err := client.Add(ctx, "hello", switchyard.Task{Kind: "greet", Payload: []byte(name)})
 		if err != nil {
 			return err
 		}
 		fmt.Printf("added %s for %s\n", result.ID, name)
 	}
 
-	// This worker ends when the three tasks are done. One of a real program runs
-	// until the process is told to stop: see signal.NotifyContext.
-	ctx, stop := context.WithCancel(context.Background())
+	// A signal stops the worker gracefully: running handlers finish, and their
+	// results reach the server. This one also stops when the three tasks are done.
+	ctx, stop := context.WithCancel(ctx)
 	var greetings sync.WaitGroup
 	greetings.Add(len(names))
 	go func() {

@@ -4,19 +4,25 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"log"
 	"net/http"
 	"net/http/httptest"
+	"os"
+	"os/signal"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/switchyard-dev/switchyard/httpclient"
 )
 
 func main() {
+	running, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
 	var counts [3]atomic.Int64
 	servers := make([]*httptest.Server, len(counts))
 	endpoints := make([]httpclient.Endpoint, len(counts))
@@ -41,13 +47,14 @@ func main() {
 	defer transport.Close()
 	client := &http.Client{Transport: transport, Timeout: 2 * time.Second}
 
-	const requests = 300
-	failed := 0
-	for i := range requests {
-		if i == requests/2 {
+	const planned = 300
+	requests, failed := 0, 0
+	// A signal ends the loop after the request in progress.
+	for ; requests < planned && running.Err() == nil; requests++ {
+		if requests == planned/2 {
 			servers[2].Close() // a server goes away
 		}
-		if err := echo(client, fmt.Sprint("message ", i)); err != nil {
+		if err := echo(client, fmt.Sprint("message ", requests)); err != nil {
 			failed++
 			log.Print(err)
 		}

@@ -16,6 +16,7 @@ import (
 	"os"
 	"os/signal"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/switchyard-dev/switchyard"
@@ -33,7 +34,7 @@ func main() {
 	log.SetFlags(0)
 	address := flag.String("address", "127.0.0.1:7480", "where the server listens")
 	flag.Parse()
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	if err := run(ctx, *address); err != nil {
 		log.Fatal(err)
