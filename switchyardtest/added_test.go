@@ -3,6 +3,8 @@ package switchyardtest_test
 import (
 	"fmt"
 	"net/http"
+	"reflect"
+	"slices"
 	"testing"
 	"time"
 
@@ -23,6 +25,8 @@ func TestAdded_hasTheOptionsThatWereSet(t *testing.T) {
 		},
 		{After: switchyard.Refs(parent), IgnoreFailedDependencies: true},
 		{Batch: parent.Ref()},
+		{Payload: []byte("1"), JSON: true, Timeout: time.Minute, KeepResult: day, KeepCompleted: 2 * day},
+		{KeepCompleted: switchyard.DoNotKeep},
 		{BatchSize: switchyard.OpenBatch},
 		{Unique: switchyard.KeepFirst("a")},
 		{Unique: switchyard.KeepFirstUntilStarted("b")},
@@ -34,6 +38,10 @@ func TestAdded_hasTheOptionsThatWereSet(t *testing.T) {
 	for i := range tasks {
 		tasks[i].Kind = "k"
 		tasks[i].ID = add(t, yard, "q", tasks[i]).ID
+	}
+	for field := range reflect.TypeFor[switchyard.Task]().Fields() {
+		sets := func(task switchyard.Task) bool { return !reflect.ValueOf(task).FieldByIndex(field.Index).IsZero() }
+		require.True(t, slices.ContainsFunc(tasks, sets), "set %s in a task of this test, and in taskOf", field.Name)
 	}
 	for _, task := range tasks {
 		id := task.ID

@@ -102,6 +102,24 @@ func TestAdvance_firesSchedulesAndRemovesDeadTasksOfUnloadedQueues(t *testing.T)
 	require.Len(t, yard.Drain(t, returning(nil)), 3)
 }
 
+func TestAdvance_removesResultsAndCompletedTasks(t *testing.T) {
+	yard := switchyardtest.Start(t)
+	run := yard.Run(t, switchyard.HandlerFunc(func(_ context.Context, job *switchyard.Job) error { return job.SetResultJSON(42) }),
+		switchyard.Task{Kind: "k", KeepResult: 2 * time.Hour, KeepCompleted: day})
+	require.Equal(t, "42", string(run.Task.Result.Data))
+	after := func(d time.Duration) (*switchyard.TaskInfo, error) {
+		yard.Advance(t, d)
+		return yard.Client.Get(t.Context(), run.Queue, run.ID)
+	}
+	for _, kept := range []bool{true, false} {
+		task, err := after(90 * time.Minute)
+		require.NoError(t, err)
+		require.Equal(t, kept, task.ResultState == switchyard.ResultKept)
+	}
+	_, err := after(day)
+	require.ErrorIs(t, err, switchyard.ErrTaskNotFound)
+}
+
 func TestAdvance_endsTheDeduplicationOfAnID(t *testing.T) {
 	yard := switchyardtest.Start(t)
 	task := switchyard.Task{Kind: "k", ID: switchyard.NewID()}

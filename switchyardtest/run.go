@@ -37,7 +37,7 @@ type Run struct {
 	Delay time.Duration
 	// Err is the error of the handler, a *switchyard.PanicError, or the server's refusal.
 	Err error
-	// Task is what the server knows of the task afterwards, such as its state. It is nil if the task is gone.
+	// Task is what the server knows of the task afterwards, such as its state and its result. It is nil if the task is gone.
 	Task *switchyard.TaskInfo
 }
 

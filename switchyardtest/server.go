@@ -76,7 +76,7 @@ func Start(t testing.TB, opts ...Option) *Server {
 	return s
 }
 
-// smallConfig leaves out what makes a server slow to start: it writes a row for each bucket, and clears its memtable.
+// smallConfig has few buckets and a small memtable, since a test suite starts many servers.
 func smallConfig() server.Config {
 	c := server.DefaultConfig()
 	c.Listen, c.Admin.Shared, c.Memory = "127.0.0.1:0", true, true

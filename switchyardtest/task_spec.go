@@ -17,6 +17,11 @@ func taskOf(spec *v1.TaskSpec) switchyard.Task {
 		Priority: int(spec.GetPriority()), FairnessKey: spec.GetFairnessKey(), FairnessWeight: float64(spec.GetFairnessWeight()),
 		Key: spec.GetKey(), Unique: uniqueOf(spec.GetUnique()),
 		BatchSize: int(spec.GetBatchSize()), Batch: refOf(spec.GetBatch()), IgnoreFailedDependencies: spec.GetIgnoreFailedDependencies(),
+		JSON:    spec.GetJsonBytes() || spec.GetPayloadFormat() == v1.PayloadFormat_PAYLOAD_FORMAT_JSON,
+		Timeout: spec.GetTimeout().AsDuration(), KeepResult: spec.GetKeepResult().AsDuration(),
+	}
+	if keep := spec.GetKeepCompleted(); keep != nil {
+		task.KeepCompleted = cmp.Or(keep.AsDuration(), switchyard.DoNotKeep)
 	}
 	if spec.GetRunAt() != nil {
 		task.RunAt = spec.GetRunAt().AsTime()

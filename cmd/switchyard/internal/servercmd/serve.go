@@ -33,7 +33,7 @@ The environment variables of "switchyard server" (SWITCHYARD_DATA_DIR,
 SWITCHYARD_LOG_LEVEL, …) apply too, but flags override them. Ctrl-C shuts the
 server down gracefully. A second Ctrl-C stops it immediately.
 
-For test suites, --test-clock lets "switchyard clock advance" and
+For test suites, --test-clock lets "switchyard clock --advance" and
 POST /v1/clock:advance skip time, and --exit-with-parent leaves no server behind
 when the suite is killed.`,
 		Example: `  switchyard dev
