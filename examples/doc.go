@@ -1,5 +1,5 @@
-// Package examples holds small complete programs, one per directory: hello and typed
-// use the task queue, grpcclient and httpclient the client stack, with servers of
-// their own, and bands the sharded store, with nodes of its own that have functions for its
-// table. Its tests build and run them, the first two against a real server.
+// Package examples holds small complete programs, one per directory: hello, typed and webapp use the task queue,
+// grpcclient and httpclient the client stack, with servers of their own, and bands the sharded store, with nodes of its
+// own that have functions for its table. All of them stop gracefully on SIGTERM. The tests of this package build and run
+// them, except webapp, which has its own.
 package examples
