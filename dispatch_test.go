@@ -31,7 +31,7 @@ func TestDispatch_asksForAsMuchAsHandlersAreFree(t *testing.T) {
 	if n := d.reserve(); n != 5 {
 		t.Errorf("second poll asks for %d, want the rest", n)
 	}
-	d.deliver(5, batchOf(3), time.Now())
+	d.deliver(nil, 5, batchOf(3), time.Now())
 	if n := d.reserve(); n != 2 {
 		t.Errorf("with 3 waiting and 5 asked for: asks for %d, want 2", n)
 	}
@@ -54,7 +54,7 @@ func TestDispatch_prefetchIsRefilledInBulk(t *testing.T) {
 	if n := d.reserve(); n != 12 {
 		t.Fatalf("asks for %d", n)
 	}
-	d.deliver(12, batchOf(12), time.Now())
+	d.deliver(nil, 12, batchOf(12), time.Now())
 	late := func(*Job) { t.Error("late") }
 	d.next(false, late)
 	d.next(false, late)
@@ -94,7 +94,7 @@ func TestDispatch_prefetchFollowsThePace(t *testing.T) {
 						for n := d.reserve(); n > 0; n = d.reserve() {
 							time.Sleep(c.roundTrip)
 							d.observe(c.roundTrip)
-							d.deliver(n, batchOf(n), time.Now())
+							d.deliver(nil, n, batchOf(n), time.Now())
 						}
 					})
 				}
@@ -136,7 +136,7 @@ func TestDispatch_aFastHandlerThatGetsOneTaskAtATimeAsksForMore(t *testing.T) {
 			asked = d.reserve()
 			time.Sleep(5 * time.Millisecond)
 			d.observe(5 * time.Millisecond)
-			d.deliver(asked, batchOf(1), time.Now())
+			d.deliver(nil, asked, batchOf(1), time.Now())
 		}
 		if asked < 16 {
 			t.Errorf("asks for %d tasks", asked)
@@ -151,7 +151,7 @@ func TestDispatch_doesNotStartWhatHasNoTimeLeft(t *testing.T) {
 		jobs := batchOf(3)
 		jobs[0].deadline = time.Now().Add(5 * time.Second) // of 30
 		jobs[2].deadline = time.Now().Add(-time.Second)
-		d.deliver(n, jobs, time.Now())
+		d.deliver(nil, n, jobs, time.Now())
 		var late []*Job
 		if job := d.next(false, func(job *Job) { late = append(late, job) }); job != &jobs[1] {
 			t.Error("not the one with time left")
@@ -176,9 +176,9 @@ func TestDispatch_overdueTasksGoFirstInFirstOut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newDispatch(WorkerOptions{Concurrency: 4, Polls: 1, Prefetch: 10})
 		first, second := batchOf(2), batchOf(1)
-		d.deliver(d.reserve(), first, time.Now())
+		d.deliver(nil, d.reserve(), first, time.Now())
 		time.Sleep(6 * time.Second)
-		d.deliver(d.reserve(), second, time.Now())
+		d.deliver(nil, d.reserve(), second, time.Now())
 		time.Sleep(4 * time.Second) // a third of the first lease
 		if got := d.overdue(time.Now()); len(got) != 2 || got[0] != &first[0] || got[1] != &first[1] {
 			t.Errorf("%d are overdue", len(got))
@@ -197,7 +197,7 @@ func TestDispatch_aTaskWithALongLeaseIsOverdueAfterOneHeartbeat(t *testing.T) {
 	d := newDispatch(WorkerOptions{Concurrency: 1, Polls: 1, Prefetch: 10})
 	jobs, now := batchOf(1), time.Now()
 	jobs[0].lease = time.Hour
-	d.deliver(d.reserve(), jobs, now)
+	d.deliver(nil, d.reserve(), jobs, now)
 	if got := d.overdue(now.Add(longestSilence)); len(got) != 1 {
 		t.Errorf("%d are overdue", len(got))
 	}
@@ -206,7 +206,7 @@ func TestDispatch_aTaskWithALongLeaseIsOverdueAfterOneHeartbeat(t *testing.T) {
 func TestDispatch_overdueTasksMakeRoom(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newDispatch(WorkerOptions{Concurrency: 1, Polls: 1, Prefetch: 10})
-		d.deliver(d.reserve(), batchOf(11), time.Now())
+		d.deliver(nil, d.reserve(), batchOf(11), time.Now())
 		asked := make(chan int, 1)
 		go func() { asked <- d.reserve() }()
 		synctest.Wait()
@@ -248,7 +248,7 @@ func TestDispatch_stopEndsWaits(t *testing.T) {
 				t.Errorf("got %d", n)
 			}
 		}
-		if d.deliver(n, batchOf(1), time.Now()) {
+		if d.deliver(nil, n, batchOf(1), time.Now()) {
 			t.Error("tasks were taken after the stop")
 		}
 	})

@@ -88,6 +88,9 @@ type WorkerOptions struct {
 	// AcceptExpired lets a handler's success complete the task even if its lease
 	// has expired, unless the task has been delivered again since.
 	AcceptExpired bool
+	// StrictOrder makes a worker of NewMultiWorker fetch from a queue only what the
+	// queues before it cannot supply.
+	StrictOrder bool
 }
 
 // TaskError is an error that concerns a task of a worker.
@@ -191,7 +194,7 @@ type WorkerStats struct {
 	Cancelled int64
 }
 
-// Worker polls a queue and runs a handler for each task.
+// Worker polls one queue or several, and runs a handler for each task.
 type Worker struct {
 	client  *Client
 	sources []*source
@@ -206,12 +209,14 @@ type Worker struct {
 	jobs    dispatch
 	seats   seats
 	results results
+	batches batches
 	// jobsCtx is the parent of the handlers' contexts.
 	jobsCtx  context.Context
 	stopJobs context.CancelCauseFunc
 	handlers sync.WaitGroup
 	now      chan struct{} // closed by StopNow
 	stopOnce sync.Once
+	stopping chan struct{} // closed when no more tasks start
 	// fatal gets the error that ends Run.
 	fatal chan error
 	pulse pulse
@@ -225,20 +230,28 @@ type Worker struct {
 // NewWorker returns a worker for a queue. It does nothing until Run is called.
 // The handler is usually a *Mux.
 func NewWorker(client *Client, queue string, handler Handler, opts WorkerOptions) *Worker {
+	w := newWorker(client, queue, handler, opts)
+	w.addSource(queue, handler)
+	return w
+}
+
+// newWorker returns a worker without queues. queues names them in the log.
+func newWorker(client *Client, queues string, handler Handler, opts WorkerOptions) *Worker {
 	opts = opts.withDefaults(client)
 	w := &Worker{
-		client:  client,
-		handler: wrap(handler, opts.Middleware),
-		opts:    opts,
-		optsErr: opts.check(),
-		log:     eventLog{log: opts.Logger.With("queue", queue)},
-		now:     make(chan struct{}),
-		fatal:   make(chan error, 1),
-		shorter: make(chan struct{}, 1),
+		client:   client,
+		handler:  wrap(handler, opts.Middleware),
+		opts:     opts,
+		optsErr:  opts.check(),
+		log:      eventLog{log: opts.Logger.With("queue", queues)},
+		now:      make(chan struct{}),
+		stopping: make(chan struct{}),
+		batches:  batches{filling: map[*batchHandler]*taskBatch{}},
+		fatal:    make(chan error, 1),
+		shorter:  make(chan struct{}, 1),
 	}
 	w.jobs.init(opts)
 	w.results.init(w)
-	w.addSource(queue, handler)
 	return w
 }
 
@@ -278,8 +291,14 @@ func (w *Worker) Run(ctx context.Context) error {
 	}
 	var pollers sync.WaitGroup
 	pollers.Go(func() { w.log.watch(pollCtx, w.client.conn) })
-	for range w.opts.Polls {
-		pollers.Go(func() { w.sources[0].poll(pollCtx) })
+	if turns := w.jobs.turns; turns != nil {
+		for i, s := range w.sources {
+			pollers.Go(func() { s.poll(pollCtx, turns.lanes[i]) })
+		}
+	} else {
+		for range w.opts.Polls {
+			pollers.Go(func() { w.sources[0].poll(pollCtx, nil) })
+		}
 	}
 
 	var fatal error
@@ -290,6 +309,7 @@ func (w *Worker) Run(ctx context.Context) error {
 	}
 
 	w.jobs.stop()
+	close(w.stopping)
 	stopPolls()
 	pollers.Wait()
 	for _, job := range w.jobs.drain() {

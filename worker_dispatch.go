@@ -2,6 +2,7 @@ package switchyard
 
 import (
 	"math"
+	"slices"
 	"sync"
 	"time"
 )
@@ -31,6 +32,11 @@ type dispatch struct {
 	stopping     bool
 	// shyUntil is set while nothing is prefetched, because that has cost tasks too much of their timeouts.
 	shyUntil time.Time
+	// turns is nil unless the worker has several queues.
+	turns *turns
+	// calls of batch handlers go before all tasks, and wanted tasks are missing in the batches that are filling.
+	calls  []*Job
+	wanted int
 
 	// Pace: how fast tasks are processed, to see how many to fetch ahead.
 	finished   int64
@@ -48,6 +54,7 @@ type dispatch struct {
 type jobBatch struct {
 	jobs     []Job // those that have not started
 	received time.Time
+	rank     int // of its queue, in strict order
 }
 
 const (
@@ -106,9 +113,7 @@ func (d *dispatch) await(finished bool) (job *Job, late []*Job) {
 		if len(late) > 0 {
 			return nil, late
 		}
-		if d.idlePollers > 0 && d.ask() > 0 {
-			d.room.Signal()
-		}
+		d.wakePoller()
 		d.idle++
 		d.work.Wait()
 		d.idle--
@@ -118,20 +123,56 @@ func (d *dispatch) await(finished bool) (job *Job, late []*Job) {
 	d.countBusy(now, 0)
 	d.running++
 	d.wakeHandler()
-	if d.idlePollers > 0 && d.ask() > 0 {
-		d.room.Signal()
-	}
+	d.wakePoller()
 	return job, late
 }
 
+// wakePoller starts polls if there is room for more tasks.
+func (d *dispatch) wakePoller() {
+	if d.turns == nil {
+		if d.idlePollers > 0 && d.ask() > 0 {
+			d.room.Signal()
+		}
+		return
+	}
+	for room := d.space(); room > 0 && !d.stopping; room = d.space() {
+		l := d.turns.pick(min(room, maxPollTasks), time.Now())
+		if l == nil {
+			return
+		}
+		d.asked += l.asked
+		l.orders <- l.asked
+	}
+}
+
+// want changes the number of tasks that are fetched to fill batches.
+func (d *dispatch) want(more int) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.wanted += more
+}
+
+// runNext has the next free handler call run.
+func (d *dispatch) runNext(run func()) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.calls = append(d.calls, &Job{more: &jobExtras{run: run}})
+	d.wakeHandler()
+}
+
 func (d *dispatch) wakeHandler() {
-	if d.waiting > 0 && d.idle > 0 && !d.waking {
+	if d.waiting+len(d.calls) > 0 && d.idle > 0 && !d.waking {
 		d.waking = true
 		d.work.Signal()
 	}
 }
 
 func (d *dispatch) take(now time.Time) (job *Job, late []*Job) {
+	if len(d.calls) > 0 {
+		job = d.calls[0]
+		d.calls = slices.Delete(d.calls, 0, 1)
+		return job, nil
+	}
 	for len(d.batches) > 0 {
 		batch := &d.batches[0]
 		job := &batch.jobs[0]
@@ -207,21 +248,45 @@ func (d *dispatch) reserve() int {
 	}
 }
 
+// reserveFor is reserve for one of several queues, or for the only one if l is nil. mayWait says that the poll may wait
+// at the server.
+func (d *dispatch) reserveFor(l *lane) (n int, mayWait bool) {
+	if l == nil {
+		return d.reserve(), true
+	}
+	d.mu.Lock()
+	idle := l.idle
+	d.mu.Unlock()
+	if n = 1; !idle {
+		n = <-l.orders
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.stopping {
+		return 0, false
+	}
+	d.polls++
+	return n, idle
+}
+
+// space returns how many more tasks are worth a poll now.
+func (d *dispatch) space() int {
+	free := d.concurrency + d.wanted - d.running - len(d.calls) - d.waiting - d.asked
+	room := free + d.ahead()
+	// With no handler to wait for it, fetch when half of the store is empty: few
+	// polls with many tasks.
+	if room <= 0 || free <= 0 && room < (d.ahead()+1)/2 {
+		return 0
+	}
+	return room
+}
+
 // ask decides how many tasks the next poll fetches, 0 for not now.
 func (d *dispatch) ask() int {
 	if d.polls >= d.maxPolls {
 		return 0
 	}
-	free := d.concurrency - d.running - d.waiting - d.asked
-	room := free + d.ahead()
-	if room <= 0 {
-		return 0
-	}
-	// With no handler to wait for it, fetch when half of the store is empty: few
-	// polls with many tasks.
-	if free <= 0 && room < (d.ahead()+1)/2 {
-		return 0
-	}
+	room := d.space()
 	// The first poll leaves some for the second, so that one waits at the server
 	// while the other's answer is on its way.
 	if d.polls == 0 && d.maxPolls > 1 {
@@ -232,9 +297,15 @@ func (d *dispatch) ask() int {
 
 // deliver ends a reservation and hands over what the poll brought. It returns
 // false, and takes nothing, when the worker stops.
-func (d *dispatch) deliver(reserved int, jobs []Job, now time.Time) bool {
+func (d *dispatch) deliver(l *lane, reserved int, jobs []Job, now time.Time) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	batch := jobBatch{jobs: jobs, received: now}
+	if l != nil {
+		if reserved = d.turns.polled(l, len(jobs)); d.turns.strict {
+			batch.rank = l.rank
+		}
+	}
 	d.asked -= reserved
 	d.polls--
 	if d.stopping {
@@ -242,13 +313,15 @@ func (d *dispatch) deliver(reserved int, jobs []Job, now time.Time) bool {
 	}
 	d.setPace(now)
 	if len(jobs) > 0 {
-		d.batches = append(d.batches, jobBatch{jobs, now})
+		at := len(d.batches)
+		for at > 0 && d.batches[at-1].rank > batch.rank {
+			at--
+		}
+		d.batches = slices.Insert(d.batches, at, batch)
 		d.waiting += len(jobs)
 		d.wakeHandler()
 	}
-	if d.idlePollers > 0 && d.ask() > 0 {
-		d.room.Signal() // less came than was asked for
-	}
+	d.wakePoller() // less came than was asked for
 	return true
 }
 
@@ -319,10 +392,21 @@ func (d *dispatch) overdue(now time.Time) []*Job {
 	if now.After(d.shyUntil) {
 		d.shyUntil = time.Time{}
 	}
+	keep := d.waiting
+	if d.turns != nil {
+		d.asked -= d.turns.lapse(now)
+		keep = d.ahead() + max(d.concurrency-d.running, 0)
+		defer d.wakePoller()
+	}
 	return d.sweep(func(batch *jobBatch, job *Job) bool {
-		return d.losesTime(job, now) || now.Sub(batch.received) >= longestWait(job.lease)
+		waited := now.Sub(batch.received)
+		keep--
+		return d.losesTime(job, now) || waited >= longestWait(job.lease) || keep < 0 && waited >= surplusWait
 	})
 }
+
+// surplusWait is how long a task waits that the poll of an idle queue has brought to a worker without room.
+const surplusWait = 250 * time.Millisecond
 
 // remove takes out the tasks for which is returns true, with their whole groups.
 func (d *dispatch) remove(is func(*Job) bool) []*Job {
@@ -356,7 +440,7 @@ func (d *dispatch) sweep(is func(*jobBatch, *Job) bool) (out []*Job) {
 		if d.waiting -= len(out); d.waiting == 0 {
 			d.batches = nil
 		}
-		d.room.Broadcast() // pollers look again
+		d.wakePoller()
 	}
 	return out
 }
@@ -365,6 +449,11 @@ func (d *dispatch) sweep(is func(*jobBatch, *Job) bool) (out []*Job) {
 func (d *dispatch) stop() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	if d.turns != nil && !d.stopping {
+		for _, l := range d.turns.lanes {
+			close(l.orders)
+		}
+	}
 	d.stopping = true
 	d.work.Broadcast()
 	d.room.Broadcast()

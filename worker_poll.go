@@ -20,23 +20,26 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/link"
 )
 
-// poll fetches tasks until the worker stops. Several of these run at once.
-func (s *source) poll(ctx context.Context) {
+// poll fetches tasks until the worker stops. Several of these run at once. l is nil unless the worker has several queues.
+func (s *source) poll(ctx context.Context, l *lane) {
 	w := s.worker
 	tries := w.client.attempts("poll queue")
 	waits := pollWait{wanted: w.opts.PollWait}
 	for {
-		n := w.jobs.reserve()
+		n, mayWait := w.jobs.reserveFor(l)
 		if n == 0 {
 			return
 		}
 		start := time.Now()
 		tries.nextPoll()
-		wait := waits.next(start)
+		var wait time.Duration
+		if mayWait {
+			wait = waits.next(start)
+		}
 		jobs, err := s.fetch(ctx, n, wait)
 		end := time.Now()
 		waits.polled(start, end, err)
-		if !w.jobs.deliver(n, jobs, end) {
+		if !w.jobs.deliver(l, n, jobs, end) {
 			for i := range jobs {
 				w.results.release(&jobs[i])
 			}

@@ -29,6 +29,10 @@ func (w *Worker) serve(s *seat, finished bool) {
 			return
 		}
 		finished = true
+		if job.more != nil && job.more.run != nil {
+			job.more.run()
+			continue
+		}
 		if job.next != nil {
 			w.serveGroup(s, job)
 			continue

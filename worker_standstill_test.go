@@ -62,7 +62,7 @@ func TestWorker_frozenDuringAPollStartsNoTaskWhoseLeaseIsOver(t *testing.T) {
 				if err != nil || len(jobs) != 1 {
 					t.Fatalf("%d tasks, error %v", len(jobs), err)
 				}
-				w.jobs.deliver(n, jobs, time.Now())
+				w.jobs.deliver(nil, n, jobs, time.Now())
 				job, late := w.jobs.take(time.Now())
 				if started := job != nil; started != test.starts || len(late) == 0 != test.starts {
 					t.Errorf("started: %v, late: %d", started, len(late))
