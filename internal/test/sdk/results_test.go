@@ -171,7 +171,7 @@ func TestAwait_saysWhyATaskIsNotCompleted(t *testing.T) {
 	assert.Error(t, outcomes[3].Err)
 	assert.ErrorContains(t, outcomes[4].Err, "queue name")
 
-	brief := add(t, client, "q", 1, switchyard.Task{Kind: "double", KeepResult: time.Millisecond})[0]
+	brief := add(t, client, "q", 1, switchyard.Task{Kind: "double", KeepResult: time.Second})[0]
 	await.True(t, "the result expires", func() bool {
 		_, err := client.Await(within(t), brief)
 		return errors.Is(err, switchyard.ErrResultExpired)
