@@ -15,6 +15,9 @@
 //	mux.HandleFunc("welcome", func(ctx context.Context, job *switchyard.Job) error { ... })
 //	err = switchyard.NewWorker(client, "emails", mux, switchyard.WorkerOptions{}).Run(ctx)
 //
+// A handler can return a result and report progress, and [Client.Await] waits for
+// them. See [HandleResult].
+//
 // There is no need to batch tasks yourself. Tasks that are added while a
 // request is in flight are sent together in the next one. Adding tasks from
 // many goroutines is therefore fast, and a single call is not delayed.
