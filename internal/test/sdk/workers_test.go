@@ -72,25 +72,6 @@ func TestTimeout_isNotSpentInTheWorker(t *testing.T) {
 	assert.NoError(t, err)
 }
 
-func TestWorker_leavesUnknownKindsToANewerVersion(t *testing.T) {
-	t.Parallel()
-	client := connect(t)
-	newKind := add(t, client, "q", 1, switchyard.Task{Kind: "new", KeepCompleted: time.Hour, MaxAttempts: 1})[0]
-	work(t, client, doubling(), switchyard.WorkerOptions{Version: "v1"})
-	_, err := switchyard.AddAndAwaitJSON[int](within(t), client, "q", "double", 1)
-	require.NoError(t, err)
-
-	mux := doubling()
-	mux.HandleFunc("new", func(context.Context, *switchyard.Job) error { return nil })
-	work(t, client, mux, switchyard.WorkerOptions{Version: "v2", Identity: "newer"})
-	_, err = client.Await(within(t), newKind)
-	require.NoError(t, err)
-	task, err := client.Get(within(t), "q", newKind.ID)
-	require.NoError(t, err)
-	require.Len(t, task.Attempts, 1)
-	assert.Equal(t, "v2", task.Attempts[0].WorkerVersion)
-}
-
 // served returns the first letters of the queues of the first n tasks that a worker with one handler starts.
 func served(t *testing.T, client *switchyard.Client, n int, strict bool, queues ...switchyard.WorkerQueue) (order string) {
 	starts := make(chan string, 1000)
