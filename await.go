@@ -108,8 +108,8 @@ func (c *Client) Await(ctx context.Context, task TaskRef, opts ...AwaitOption) (
 
 // AwaitAll awaits tasks of any queues, and returns their outcomes in the same
 // order. The error is the first one among them.
-func (c *Client) AwaitAll(ctx context.Context, tasks []TaskRef, opts ...AwaitOption) ([]Outcome, error) {
-	outcomes := make([]Outcome, len(tasks))
+func (c *Client) AwaitAll(ctx context.Context, tasks []TaskRef, opts ...AwaitOption) (outcomes []Outcome, err error) {
+	outcomes = make([]Outcome, len(tasks))
 	for i, outcome := range c.AwaitEach(ctx, tasks, opts...) {
 		outcomes[i] = outcome
 	}

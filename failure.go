@@ -61,8 +61,8 @@ func (f *Failure) message() string {
 }
 
 // FailureOf returns the parts that a worker reports for a handler's error.
-func FailureOf(err error) Failure {
-	out := Failure{Message: err.Error(), Err: err}
+func FailureOf(err error) (out Failure) {
+	out = Failure{Message: err.Error(), Err: err}
 	// What the handler or the worker has named goes before the name of any Go type.
 	for e := range causes(err) {
 		switch e := e.(type) {
