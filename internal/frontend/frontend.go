@@ -214,6 +214,9 @@ func (c *call) admit(ctx context.Context, req any) (err error) {
 	if m.Is(method.Waits) {
 		counter, limit, what = &f.polls, int64(f.limits.Load().InFlightPolls), "polls"
 	}
+	if m == mAwaitTasks || m == mAddAndAwait {
+		limit -= limit / 4 // Without room for the polls of workers, they would wait for nothing.
+	}
 	if n := counter.Add(1); n > limit && n > limit+f.reserve(ctx) {
 		counter.Add(-1)
 		return overloaded("in_flight_"+what, limit, "the node has reached its limit of %d %s in progress; retry later", limit, what)

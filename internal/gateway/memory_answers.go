@@ -11,7 +11,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/frontend"
 )
 
-// Polls and Call cannot reserve room for their responses in advance, because thousands of them wait. So a large response gets its
+// Polls, awaits and Call cannot reserve room for their responses in advance, because thousands of them wait. So a large response gets its
 // room when it is known, and keeps it until it is encoded. From then on, the transport counts it.
 
 const (
@@ -27,11 +27,17 @@ func answerBytes(resp any) (n int) {
 	case *v1.PollTasksResponse: // This is the hot path, so it avoids proto.Size.
 		for _, t := range r.GetTasks() {
 			n += leasedTaskBytes + len(t.GetPayload()) + len(t.GetKind()) + len(t.GetKey()) + len(t.GetFairnessKey()) + len(t.GetLastError())
+			if n += len(t.GetCheckpoint().GetPayload()); t.GetJsonBytes() {
+				n += len(t.GetPayload()) // It is in JSON twice.
+			}
+			for _, parent := range t.GetAfter() {
+				n += proto.Size(parent)
+			}
 			for name, value := range t.GetHeaders() {
 				n += len(name) + len(value)
 			}
 		}
-	case *v1.PollCallsResponse, *v1.CallResponse:
+	case *v1.PollCallsResponse, *v1.CallResponse, *v1.AwaitTasksResponse, *v1.AddAndAwaitResponse:
 		n = proto.Size(r.(proto.Message))
 	}
 	return n
@@ -47,6 +53,9 @@ type answer struct {
 // admitAnswer holds n bytes for a response. If that of a poll does not fit, what the poll took goes back to the queue.
 func admitAnswer(f *frontend.Frontend, account *budget.Account, req, resp any, n int) (*answer, error) {
 	a := &answer{message: resp.(proto.Message), undo: f.UndoPoll(req, resp)}
+	if _, ok := resp.(*v1.AwaitTasksResponse); ok {
+		a.undo = func() {} // It has taken nothing, and can be repeated.
+	}
 	if a.undo == nil {
 		// A worker has done the work, but OVERLOADED would promise that nothing has happened.
 		account.Charge(&a.room, n)
@@ -82,6 +91,16 @@ func (f httpFrontend) PollCalls(ctx context.Context, req *v1.PollCallsRequest) (
 
 func (f httpFrontend) Call(ctx context.Context, req *v1.CallRequest) (*v1.CallResponse, error) {
 	resp, err := f.Frontend.Call(ctx, req)
+	return resp, f.admit(ctx, req, resp, err)
+}
+
+func (f httpFrontend) AwaitTasks(ctx context.Context, req *v1.AwaitTasksRequest) (*v1.AwaitTasksResponse, error) {
+	resp, err := f.Frontend.AwaitTasks(ctx, req)
+	return resp, f.admit(ctx, req, resp, err)
+}
+
+func (f httpFrontend) AddAndAwait(ctx context.Context, req *v1.AddAndAwaitRequest) (*v1.AddAndAwaitResponse, error) {
+	resp, err := f.Frontend.AddAndAwait(ctx, req)
 	return resp, f.admit(ctx, req, resp, err)
 }
 

@@ -25,7 +25,7 @@ func TestMemory_callsThatGatherReserveRoomOverEveryProtocol(t *testing.T) {
 		need, verb := rpcs.Named(rule[1]), strings.ToUpper(rule[2])
 		method, path := need.Name, strings.NewReplacer("{namespace}", "ns", "{", "", "}", "").Replace(rule[3])
 		room := need.ResponseBytes(&limits)
-		if need.Right == access.Read || strings.Contains(method, "QueueService") && method != v1.QueueService_CreateQueue_FullMethodName {
+		if need.Right == access.Read && !need.Is(rpcs.Waits) || strings.Contains(method, "QueueService") && method != v1.QueueService_CreateQueue_FullMethodName {
 			require.Positive(t, room, method)
 		}
 		for _, namespace := range []string{"/ns", "/tasks", "/queues", "/"} {

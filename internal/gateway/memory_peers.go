@@ -38,10 +38,12 @@ func RegisterPartitions(s grpc.ServiceRegistrar, engine PartitionServer, memoryB
 var errPeerBehind = reason.New(codes.ResourceExhausted, reason.Overloaded, map[string]string{"setting": "connections.memory_bytes"},
 	"the partition's owner is out of memory for responses to other nodes; retry later")
 
-// peerAnswer returns the receiver and the size of a large response to a poll. n is 0 for any other response.
+// peerAnswer returns the receiver and the size of a large response to a poll or an await. n is 0 for any other response.
 func peerAnswer(ctx context.Context, resp any) (to string, n int) {
 	switch r := resp.(type) {
 	case *v1.PartitionPollTasksResponse:
+		n = answerBytes(r.GetResponse())
+	case *v1.PartitionAwaitTasksResponse:
 		n = answerBytes(r.GetResponse())
 	case *v1.PartitionPollCallsResponse:
 		n = answerBytes(r.GetResponse())
@@ -62,6 +64,14 @@ func (p peerPolls) PartitionPollTasks(ctx context.Context, req *v1.PartitionPoll
 	resp, err := p.PartitionServer.PartitionPollTasks(ctx, req)
 	if err == nil && !p.admit(ctx, resp) {
 		p.UndoPoll(req.GetRequest().GetNamespace(), req.GetRequest().GetQueue(), resp.GetResponse().GetTasks(), nil)
+		return nil, errPeerBehind
+	}
+	return resp, err
+}
+
+func (p peerPolls) PartitionAwaitTasks(ctx context.Context, req *v1.PartitionAwaitTasksRequest) (*v1.PartitionAwaitTasksResponse, error) {
+	resp, err := p.PartitionServer.PartitionAwaitTasks(ctx, req)
+	if err == nil && !p.admit(ctx, resp) {
 		return nil, errPeerBehind
 	}
 	return resp, err

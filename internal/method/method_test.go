@@ -123,7 +123,7 @@ func TestRedact_coversEveryResponseThatCanHoldTaskContent(t *testing.T) {
 			assert.Equal(t, holdsData(t, d), strings.Contains(text, secret), "%s with the payloads right", name)
 		}
 		if m.Redact.hide != nil {
-			assert.True(t, m.InFrontend() && !m.Is(Batch|Waits), "nothing applies the redaction of %s", name)
+			assert.True(t, m.InFrontend() && (!m.Is(Batch|Waits) || strings.Contains(m.Short, "Await")), "nothing applies the redaction of %s", name)
 		}
 	}
 }

@@ -29,8 +29,9 @@ type backend struct {
 }
 
 var (
-	onePoll = quota.Amounts{quota.Polls: 1, quota.InFlightPolls: 1}
-	oneCall = quota.Amounts{quota.Adds: 1, quota.InFlightAdds: 1}
+	onePoll  = quota.Amounts{quota.Polls: 1, quota.InFlightPolls: 1}
+	oneCall  = quota.Amounts{quota.Adds: 1, quota.InFlightAdds: 1}
+	oneAwait = quota.Amounts{quota.InFlightAdds: 1}
 )
 
 func (b *backend) PollTasks(ctx context.Context, req *v1.PollTasksRequest) (*v1.PollTasksResponse, error) {
@@ -43,6 +44,10 @@ func (b *backend) PollCalls(ctx context.Context, req *v1.PollCallsRequest) (*v1.
 
 func (b *backend) Call(ctx context.Context, req *v1.CallRequest) (*v1.CallResponse, error) {
 	return admit(ctx, b, req.Namespace, &oneCall, req.Timeout, req, b.Backend.Call)
+}
+
+func (b *backend) AwaitTasks(ctx context.Context, req *v1.AwaitTasksRequest) (*v1.AwaitTasksResponse, error) {
+	return admit(ctx, b, req.Namespace, &oneAwait, req.Wait, req, b.Backend.AwaitTasks)
 }
 
 // admit passes on a request that stores nothing. The time that this takes is deducted from wait, so that the request

@@ -64,18 +64,12 @@ func (w *writer) polled(m *v1.PollTasksResponse) {
 func (w *writer) task(t *v1.LeasedTask) {
 	w.string(`{"id":`, t.GetId())
 	w.string(`,"kind":`, t.GetKind())
-	w.declined = w.declined || t.GetCheckpoint() != nil || len(t.GetAfter()) > 0
-	switch t.GetPayloadFormat() {
-	case v1.PayloadFormat_PAYLOAD_FORMAT_TEXT:
-		writeText(w, `,"text":`, t.GetPayload())
-	case v1.PayloadFormat_PAYLOAD_FORMAT_JSON:
-		if t.GetJsonBytes() {
-			w.bytes(`,"payload":`, t.GetPayload())
-		}
-		w.value(`,"json":`, t.GetPayload())
-	default:
-		w.bytes(`,"payload":`, t.GetPayload())
+	w.raw(",")
+	if t.GetJsonBytes() && t.GetPayloadFormat() == v1.PayloadFormat_PAYLOAD_FORMAT_JSON {
+		w.bytes(`"payload":`, t.GetPayload())
+		w.raw(",")
 	}
+	w.payload(t.GetPayloadFormat(), t.GetPayload())
 	w.stringMap(`,"headers":`, t.GetHeaders())
 	w.int32(`,"attempt":`, t.GetAttempt())
 	w.int32(`,"maxAttempts":`, t.GetMaxAttempts())
@@ -88,11 +82,35 @@ func (w *writer) task(t *v1.LeasedTask) {
 	w.string(`,"key":`, t.GetKey())
 	w.uint64(`,"sequence":`, t.GetSequence())
 	w.duration(`,"timeout":`, t.GetTimeout())
-	w.raw(`,"after":[]`)
+	if c := t.GetCheckpoint(); c != nil {
+		w.raw(`,"checkpoint":{`)
+		w.payload(c.GetPayloadFormat(), c.GetPayload())
+		w.raw("}")
+	}
+	w.raw(`,"after":[`)
+	for i, parent := range t.GetAfter() {
+		w.comma(i)
+		w.string(`{"id":`, parent.GetId())
+		w.string(`,"queue":`, parent.GetQueue())
+		w.string(`,"key":`, parent.GetKey())
+		w.raw("}")
+	}
+	w.raw("]")
 	if t != nil && t.JsonBytes != nil {
 		w.bool(`,"jsonBytes":`, *t.JsonBytes)
 	}
 	w.raw("}")
+}
+
+func (w *writer) payload(format v1.PayloadFormat, payload []byte) {
+	switch format {
+	case v1.PayloadFormat_PAYLOAD_FORMAT_TEXT:
+		writeText(w, `"text":`, payload)
+	case v1.PayloadFormat_PAYLOAD_FORMAT_JSON:
+		w.value(`"json":`, payload)
+	default:
+		w.bytes(`"payload":`, payload)
+	}
 }
 
 func (w *writer) itemResults(before string, results []*v1.ItemResult) {

@@ -6066,7 +6066,7 @@ type StoredQueue struct {
 	// accepted.
 	PastPartitions []*PastPartitions `protobuf:"bytes,11,rep,name=past_partitions,json=pastPartitions,proto3" json:"past_partitions,omitempty"`
 	// Partitions that are not polled any more, below this number, may still have the ids
-	// of tasks that were added within the last 10 minutes. 0 for none.
+	// of tasks that were added or have ended within the last 10 minutes. 0 for none.
 	LeftPartitions int32 `protobuf:"varint,12,opt,name=left_partitions,json=leftPartitions,proto3" json:"left_partitions,omitempty"`
 	// Absent until the first change.
 	Placement *StoredPlacement `protobuf:"bytes,13,opt,name=placement,proto3" json:"placement,omitempty"`

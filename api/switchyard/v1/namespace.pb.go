@@ -30,7 +30,8 @@ type Resources struct {
 	Queues *int64                 `protobuf:"varint,1,opt,name=queues,proto3,oneof" json:"queues,omitempty"`
 	// Stored tasks in any state, including dead ones.
 	Tasks *int64 `protobuf:"varint,2,opt,name=tasks,proto3,oneof" json:"tasks,omitempty"`
-	// The size of these tasks and their error texts, before compression and replication.
+	// The size of these tasks, their error texts and checkpoints, and of results and completed tasks
+	// that are kept, before compression and replication.
 	Bytes *int64 `protobuf:"varint,3,opt,name=bytes,proto3,oneof" json:"bytes,omitempty"`
 	// Tasks added and calls made, with bursts of one second.
 	AddsPerSecond *int64 `protobuf:"varint,4,opt,name=adds_per_second,json=addsPerSecond,proto3,oneof" json:"adds_per_second,omitempty"`
@@ -38,7 +39,7 @@ type Resources struct {
 	PollsPerSecond *int64 `protobuf:"varint,5,opt,name=polls_per_second,json=pollsPerSecond,proto3,oneof" json:"polls_per_second,omitempty"`
 	// Open connections that have added, called or polled.
 	Connections *int64 `protobuf:"varint,6,opt,name=connections,proto3,oneof" json:"connections,omitempty"`
-	// AddTasks and Call requests in progress.
+	// AddTasks, AwaitTasks and Call requests in progress.
 	InFlightAdds *int64 `protobuf:"varint,7,opt,name=in_flight_adds,json=inFlightAdds,proto3,oneof" json:"in_flight_adds,omitempty"`
 	// Polls in progress.
 	InFlightPolls *int64 `protobuf:"varint,8,opt,name=in_flight_polls,json=inFlightPolls,proto3,oneof" json:"in_flight_polls,omitempty"`

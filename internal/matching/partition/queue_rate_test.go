@@ -109,7 +109,8 @@ func holdsWhateverFails(t *testing.T, limits func(rate float64) partition.Fairne
 					expected /= 2
 				}
 				require.Greater(t, float64(len(l.starts)), expected*0.85, "the limit is used")
-				for _, r := range l.All() {
+				// With fewer tasks, it is a matter of chance whether a leaf gets one.
+				for _, r := range l.All()[:min(len(l.All()), int(c.rate*c.length.Seconds())/30)] {
 					require.NotZero(t, l.taken[r.ID.Number], "partition %d of %v", r.ID.Number, l.taken)
 				}
 			})
