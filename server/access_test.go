@@ -149,8 +149,8 @@ func TestAccess_everyMethodNeedsItsRightOverEveryProtocol(t *testing.T) {
 				}
 				c.want = codes.OK // it lists only that queue
 			}
-			if c.key == without[need.Right] && method == v1.QueueService_GetOperation_FullMethodName {
-				c.want = codes.OK // Whoever may start an operation may follow it.
+			if c.key == without[need.Right] && (method == v1.QueueService_GetOperation_FullMethodName || method == v1.TaskService_AwaitTasks_FullMethodName) {
+				c.want = codes.OK // Whoever may start an operation or a task may follow it.
 			}
 			for protocol, call := range map[string]func(context.Context) (codes.Code, bool){
 				"gRPC":             func(ctx context.Context) (codes.Code, bool) { return overGRPC(ctx, t, conn, method, c.key), true },

@@ -59,9 +59,11 @@ func (f *Frontend) authorize(ctx context.Context, m *method.Method, req any) (*a
 			right = access.Manage
 		}
 	case *v1.AwaitTasksRequest:
-		// Whoever may add a task must be able to wait for it.
-		if id.May(access.Add, namespace, queue) {
-			right = access.Add
+		// Producers wait for their tasks, and workers ask for the parents of theirs.
+		for _, other := range []access.Right{access.Add, access.Work} {
+			if id.May(other, namespace, queue) {
+				right = other
+			}
 		}
 	case *v1.PutScheduleRequest:
 		// A schedule decides what workers run, as a producer does.

@@ -15,7 +15,7 @@ var All = []*Method{
 	{Name: v1.TaskService_ReleaseTasks_FullMethodName, Right: access.Work, Traits: Batch, Redact: None},
 	{Name: v1.TaskService_ReportProgress_FullMethodName, Right: access.Work, Traits: Batch, Redact: None},
 	{Name: v1.TaskService_WatchLeases_FullMethodName, Right: access.Work, Traits: Batch | Waits, Redact: None},
-	// The frontend also accepts Add for AwaitTasks.
+	// The frontend also accepts Add or Work for AwaitTasks.
 	{Name: v1.TaskService_AwaitTasks_FullMethodName, Right: access.Read, Traits: Batch | Waits, Redact: taskContent},
 	{Name: v1.TaskService_AddAndAwait_FullMethodName, Right: access.Add, Traits: Waits, Redact: taskContent, Action: "add a task to %s"},
 	{Name: v1.TaskService_RerunTask_FullMethodName, Right: access.Manage, Reserve: oneTask, Redact: None, Action: "run a task again in %s"},

@@ -143,6 +143,13 @@ var writes = map[string]func(*Batch){
 		b.PutAllowanceAccount(1, 5, allowance.Account{Report: report, Granted: 16})
 		b.PutKeyTokens(1, "tenant", KeyTokens{0.25, 7, 2})
 	},
+	"kept": func(b *Batch) {
+		b.KeepBody(inBacklog, 1, 2)
+		b.PutRow(SpaceResults, 1, 2, &Value{2, []byte("{}")})
+		b.ChangeKept(1, nil, &Kept{Seq: 2, ResultUntil: 3, ResultSize: 4, BodyUntil: 5, BodySize: 6})
+		b.Change(Delete(1, &ResultReader{Seq: 2, Token: 3}))
+	},
+	"checkpoint": func(b *Batch) { b.SetCheckpoint(1, 2, &Value{1, []byte("text")}) },
 	"keys of records": func(b *Batch) {
 		for _, r := range []Row{&Wait{Seq: 2}, &Edge{Seq: 2, Parent: sampleParent}, &Watch{Seq: 2, Token: 3}, &OutcomeRow{Number: 3, Seq: 2}, &Operation{ID: "id"}, &OperationPart{Number: 3}} {
 			b.Change(Delete(1, r))
