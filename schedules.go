@@ -99,6 +99,10 @@ type ScheduleInfo struct {
 	Fired, Skipped int64
 	// LastMissedAt is when the schedule last dropped fires because it was behind.
 	LastMissedAt time.Time
+	// Owner is the program that declares the schedule, and OmittedAt since when
+	// it has stopped doing so; see Schedules.Declare.
+	Owner     string
+	OmittedAt time.Time
 }
 
 // Schedule returns the name of the schedule that added the task, and the time
@@ -122,12 +126,19 @@ func (c *Client) Schedules() Schedules { return Schedules{c, v1.NewScheduleServi
 // if the times do, and a paused schedule stays paused. So every instance of a
 // program can put its schedules when it starts.
 func (s Schedules) Put(ctx context.Context, queue, name string, schedule Schedule) (*ScheduleInfo, error) {
+	return s.put(ctx, queue, name, "", &schedule)
+}
+
+func (s Schedules) put(ctx context.Context, queue, name, owner string, schedule *Schedule) (*ScheduleInfo, error) {
 	spec, err := schedule.proto()
 	if err != nil {
 		return nil, err
 	}
+	if err := s.c.requireForTask(ctx, &schedule.Task); err != nil {
+		return nil, err
+	}
 	return s.call(ctx, "put schedule", queue, name, func(ctx context.Context) (scheduleResponse, error) {
-		return s.service.PutSchedule(ctx, &v1.PutScheduleRequest{Namespace: s.c.opts.namespace, Queue: queue, Name: name, Spec: spec})
+		return s.service.PutSchedule(ctx, &v1.PutScheduleRequest{Namespace: s.c.opts.namespace, Queue: queue, Name: name, Spec: spec, Owner: owner})
 	})
 }
 
@@ -233,7 +244,7 @@ func scheduleInfoOf(p *v1.Schedule) *ScheduleInfo {
 		Queue: p.GetQueue(), Name: p.GetName(), Paused: p.GetPaused(), CreatedAt: timeOf(p.GetCreatedAt()),
 		LastFireAt: timeOf(p.GetLastFireAt()), LastTaskID: p.GetLastTaskId(), LastMissedAt: timeOf(p.GetLastMissedAt()),
 		LastTaskPending: p.GetLastTaskPending(), Description: p.GetDescription(), Warnings: p.GetWarnings(),
-		Fired: p.GetFired(), Skipped: p.GetSkipped(),
+		Fired: p.GetFired(), Skipped: p.GetSkipped(), Owner: p.GetOwner(), OmittedAt: timeOf(p.GetOmittedAt()),
 		Schedule: Schedule{
 			Cron: s.GetCron(), TimeZone: s.GetTimeZone(), Every: s.GetEvery().AsDuration(), Jitter: s.GetJitter().AsDuration(),
 			StartAt: timeOf(s.GetStartAt()), EndAt: timeOf(s.GetEndAt()), Grace: s.GetGrace().AsDuration(), MaxMissed: int(s.GetMaxMissed()),

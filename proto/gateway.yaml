@@ -51,6 +51,7 @@ http:
     - {selector: switchyard.v1.ScheduleService.ResumeSchedule, post: "/v1/namespaces/{namespace}/queues/{queue}/schedules/{name}:resume", body: "*"}
     - {selector: switchyard.v1.ScheduleService.RunSchedule, post: "/v1/namespaces/{namespace}/queues/{queue}/schedules/{name}:run", body: "*"}
     - {selector: switchyard.v1.ScheduleService.DeleteSchedule, delete: "/v1/namespaces/{namespace}/queues/{queue}/schedules/{name}"}
+    - {selector: switchyard.v1.ScheduleService.PruneSchedules, post: "/v1/namespaces/{namespace}/schedules:prune", body: "*"}
     - {selector: switchyard.v1.NamespaceService.CreateNamespace, post: "/v1/namespaces", body: "*"}
     - {selector: switchyard.v1.NamespaceService.UpdateNamespace, patch: "/v1/namespaces/{namespace}", body: "*"}
     - {selector: switchyard.v1.NamespaceService.DescribeNamespace, get: "/v1/namespaces/{namespace}"}

@@ -5,6 +5,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/encoding/prototext"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
@@ -76,4 +78,29 @@ func TestSchedules_needRights(t *testing.T) {
 	require.NoError(t, err)
 	require.Contains(t, audit.String(), "PutSchedule")
 	require.NotContains(t, list.String()+paused.String()+audit.String(), "confidential")
+}
+
+func TestPruneSchedules_touchesOnlyQueuesThatTheCallerMayManage(t *testing.T) {
+	s := inMemory(t, func(*Config) {})
+	service := v1.NewScheduleServiceClient(connect(t, s))
+	for _, queue := range []string{"mine", "theirs"} {
+		_, err := service.PutSchedule(shortly(t), &v1.PutScheduleRequest{Queue: queue, Name: "s", Owner: "shop",
+			Spec: &v1.ScheduleSpec{Cron: "@yearly", Task: &v1.TaskSpec{Kind: "k"}}})
+		require.NoError(t, err)
+	}
+	_, admin := addKey(t, s, "", "", access.Admin)
+	_, key := addKey(t, s, admin, "default", access.Manage, "mine")
+	prune := func(keep ...*v1.ScheduleRef) (*v1.PruneSchedulesResponse, error) {
+		return service.PruneSchedules(withKey(shortly(t), key), &v1.PruneSchedulesRequest{Owner: "shop", Keep: keep, Grace: durationpb.New(0)})
+	}
+	_, err := prune(&v1.ScheduleRef{Queue: "theirs", Name: "s"})
+	require.Equal(t, reason.AccessDenied, reason.Of(err))
+
+	mine, absent := []*v1.ScheduleRef{{Queue: "mine", Name: "s"}}, &v1.ScheduleRef{Queue: "mine", Name: "absent"}
+	for _, want := range []*v1.PruneSchedulesResponse{{Omitted: mine}, {Deleted: mine}, {}} {
+		got, err := prune(absent)
+		require.NoError(t, err)
+		want.Missing = []*v1.ScheduleRef{absent}
+		require.True(t, proto.Equal(want, got), "%v", got)
+	}
 }

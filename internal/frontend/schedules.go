@@ -14,6 +14,7 @@ import (
 	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/access"
 	"github.com/switchyard-dev/switchyard/internal/feature"
 	"github.com/switchyard-dev/switchyard/internal/matching/schedules"
 	"github.com/switchyard-dev/switchyard/internal/matching/schedules/cron"
@@ -25,8 +26,9 @@ const (
 	maxJitter    = 24 * time.Hour
 	maxInterval  = 10 * 365 * 24 * time.Hour
 	// These two bound the tasks that one schedule adds when it catches up.
-	maxMissed = schedules.MostMissed
-	maxGrace  = time.Hour
+	maxMissed         = schedules.MostMissed
+	maxGrace          = time.Hour
+	defaultPruneGrace = 5 * time.Minute
 	// lastYear keeps times well within the range of unix nanoseconds.
 	lastYear = 2200
 )
@@ -34,8 +36,50 @@ const (
 func (f *Frontend) PutSchedule(ctx context.Context, req *v1.PutScheduleRequest) (*v1.PutScheduleResponse, error) {
 	return serve(ctx, f, v1.ScheduleService_PutSchedule_FullMethodName, req, f.putSchedule, func() error {
 		l := f.limits.Load()
-		return cmp.Or(l.schedule(&req.Namespace, req.Queue, req.Name), f.checkTimes(req.Spec), checkPolicies(req.Spec), l.checkTemplate(req.Spec))
+		return cmp.Or(l.schedule(&req.Namespace, req.Queue, req.Name), f.checkTimes(req.Spec), checkPolicies(req.Spec), l.checkTemplate(req.Spec), f.checkOwner(req.Owner))
 	})
+}
+
+func (f *Frontend) checkOwner(owner string) error {
+	if owner == "" {
+		return nil
+	}
+	return cmp.Or(f.limits.Load().checkName(reason.InvalidSchedule, "owner", owner), f.require(feature.ScheduleOwners))
+}
+
+func (f *Frontend) PruneSchedules(ctx context.Context, req *v1.PruneSchedulesRequest) (*v1.PruneSchedulesResponse, error) {
+	return serve(ctx, f, v1.ScheduleService_PruneSchedules_FullMethodName, req, f.pruneSchedules, func() error {
+		l := f.limits.Load()
+		if req.Owner == "" {
+			return invalid(reason.InvalidSchedule, "owner", "owner is empty; only the schedules of an owner can be pruned")
+		}
+		if n := len(req.Keep) + len(req.Queues); n > l.BatchItems {
+			return tooLarge(reason.BatchTooLarge, "keep", l.BatchItems, "the request names %d schedules and queues, but at most %d are allowed", n, l.BatchItems)
+		}
+		req.Grace = cmp.Or(req.Grace, durationpb.New(defaultPruneGrace))
+		err := cmp.Or(l.namespace(&req.Namespace), f.checkOwner(req.Owner), checkPeriod("grace", req.Grace, 0, maxInterval))
+		for _, ref := range req.Keep {
+			err = cmp.Or(err, l.schedule(&req.Namespace, ref.GetQueue(), ref.GetName()))
+		}
+		for _, queue := range req.Queues {
+			err = cmp.Or(err, l.address(&req.Namespace, queue))
+		}
+		return err
+	})
+}
+
+// pruneSchedules checks the caller's right to the queues that it names. The backend skips any others that it may not manage.
+func (f *Frontend) pruneSchedules(ctx context.Context, req *v1.PruneSchedulesRequest) (_ *v1.PruneSchedulesResponse, err error) {
+	for _, ref := range req.Keep {
+		err = cmp.Or(err, needOn(access.Viewer(ctx), access.Manage, req.Namespace, ref.Queue, "keep"))
+	}
+	for _, queue := range req.Queues {
+		err = cmp.Or(err, needOn(access.Viewer(ctx), access.Manage, req.Namespace, queue, "queues"))
+	}
+	if err != nil {
+		return nil, err
+	}
+	return f.backend.PruneSchedules(ctx, req)
 }
 
 // putSchedule refuses doubtful settings, unless the schedule has them already.

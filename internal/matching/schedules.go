@@ -74,7 +74,7 @@ func editOf(req *v1.ChangeScheduleRequest, level feature.Level) (func(old *rows.
 		spec, err := proto.MarshalOptions{Deterministic: true}.Marshal(c.Put)
 		if err == nil && schedules.Open(&rows.Schedule{Spec: spec}).Err == nil {
 			return func(old *rows.Schedule, now int64) *rows.Schedule {
-				return schedules.Put(old, req.GetName(), spec, now, level)
+				return schedules.Own(schedules.Put(old, req.GetName(), spec, now, level), req.GetOwner())
 			}, nil
 		}
 	case *v1.ChangeScheduleRequest_Paused:
@@ -82,6 +82,12 @@ func editOf(req *v1.ChangeScheduleRequest, level feature.Level) (func(old *rows.
 	case *v1.ChangeScheduleRequest_Run:
 		id, err := queues.ParseUUID(c.Run)
 		return func(old *rows.Schedule, now int64) *rows.Schedule { return schedules.RequestRun(old, id, now) }, err
+	case *v1.ChangeScheduleRequest_Keep:
+		return func(old *rows.Schedule, _ int64) *rows.Schedule { return schedules.Keep(old, req.GetOwner()) }, nil
+	case *v1.ChangeScheduleRequest_Omit:
+		return func(old *rows.Schedule, now int64) *rows.Schedule {
+			return schedules.Omit(old, req.GetOwner(), c.Omit.AsDuration(), now)
+		}, nil
 	case *v1.ChangeScheduleRequest_Delete:
 		return func(*rows.Schedule, int64) *rows.Schedule { return nil }, nil
 	}

@@ -56,6 +56,7 @@ var All = []*Method{
 	{Name: v1.ScheduleService_ResumeSchedule_FullMethodName, Right: access.Manage, Reserve: oneSchedule, Redact: scheduleTasks, Action: "resume schedule %s"},
 	{Name: v1.ScheduleService_RunSchedule_FullMethodName, Right: access.Manage, Reserve: oneSchedule, Redact: None, Action: "run schedule %s"},
 	{Name: v1.ScheduleService_DeleteSchedule_FullMethodName, Right: access.Manage, Redact: None, Action: "delete schedule %s"},
+	{Name: v1.ScheduleService_PruneSchedules_FullMethodName, Right: access.Manage, Scope: ToNamespace, Traits: Viewer, Reserve: schedulePage, Redact: None, Action: "prune schedules"},
 
 	// The frontend also accepts Manage for GetOperation.
 	{Name: v1.QueueService_UpdateTasks_FullMethodName, Right: access.Manage, Traits: Viewer, Reserve: allOperations, Redact: operationFilters, Action: "change tasks in %s"},

@@ -299,7 +299,11 @@ type Schedule struct {
 	Description string `protobuf:"bytes,14,opt,name=description,proto3" json:"description,omitempty"`
 	// What is ambiguous or contradictory in the spec. A new schedule would be refused for it. This one
 	// keeps its meaning, and can be put again.
-	Warnings      []string `protobuf:"bytes,15,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	Warnings []string `protobuf:"bytes,15,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	// The program that declares it; empty for none.
+	Owner string `protobuf:"bytes,16,opt,name=owner,proto3" json:"owner,omitempty"`
+	// Since when no instance of that program has named it in PruneSchedules, although one has left it out.
+	OmittedAt     *timestamppb.Timestamp `protobuf:"bytes,17,opt,name=omitted_at,json=omittedAt,proto3" json:"omitted_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -439,12 +443,29 @@ func (x *Schedule) GetWarnings() []string {
 	return nil
 }
 
+func (x *Schedule) GetOwner() string {
+	if x != nil {
+		return x.Owner
+	}
+	return ""
+}
+
+func (x *Schedule) GetOmittedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.OmittedAt
+	}
+	return nil
+}
+
 type PutScheduleRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Namespace     string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
-	Queue         string                 `protobuf:"bytes,2,opt,name=queue,proto3" json:"queue,omitempty"`
-	Name          string                 `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`
-	Spec          *ScheduleSpec          `protobuf:"bytes,4,opt,name=spec,proto3" json:"spec,omitempty"`
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Namespace string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Queue     string                 `protobuf:"bytes,2,opt,name=queue,proto3" json:"queue,omitempty"`
+	Name      string                 `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`
+	Spec      *ScheduleSpec          `protobuf:"bytes,4,opt,name=spec,proto3" json:"spec,omitempty"`
+	// Makes a program the owner of the schedule, with a name like that of a queue. Empty: the owner stays
+	// as it is. Needs the feature "schedule_owners".
+	Owner         string `protobuf:"bytes,5,opt,name=owner,proto3" json:"owner,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -505,6 +526,13 @@ func (x *PutScheduleRequest) GetSpec() *ScheduleSpec {
 		return x.Spec
 	}
 	return nil
+}
+
+func (x *PutScheduleRequest) GetOwner() string {
+	if x != nil {
+		return x.Owner
+	}
+	return ""
 }
 
 type PutScheduleResponse struct {
@@ -1205,6 +1233,201 @@ func (*DeleteScheduleResponse) Descriptor() ([]byte, []int) {
 	return file_switchyard_v1_schedule_proto_rawDescGZIP(), []int{15}
 }
 
+// ScheduleRef names a schedule in the namespace of a request.
+type ScheduleRef struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Queue         string                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
+	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ScheduleRef) Reset() {
+	*x = ScheduleRef{}
+	mi := &file_switchyard_v1_schedule_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ScheduleRef) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ScheduleRef) ProtoMessage() {}
+
+func (x *ScheduleRef) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_schedule_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ScheduleRef.ProtoReflect.Descriptor instead.
+func (*ScheduleRef) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_schedule_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *ScheduleRef) GetQueue() string {
+	if x != nil {
+		return x.Queue
+	}
+	return ""
+}
+
+func (x *ScheduleRef) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+type PruneSchedulesRequest struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Namespace string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Owner     string                 `protobuf:"bytes,2,opt,name=owner,proto3" json:"owner,omitempty"`
+	// The schedules that this instance declares.
+	Keep []*ScheduleRef `protobuf:"bytes,3,rep,name=keep,proto3" json:"keep,omitempty"`
+	// How old a mark must be. Empty: 5 minutes.
+	Grace *durationpb.Duration `protobuf:"bytes,4,opt,name=grace,proto3" json:"grace,omitempty"`
+	// Looks only at these queues and those in keep. Empty: at all that the caller may manage, which costs a
+	// read for each.
+	Queues        []string `protobuf:"bytes,5,rep,name=queues,proto3" json:"queues,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PruneSchedulesRequest) Reset() {
+	*x = PruneSchedulesRequest{}
+	mi := &file_switchyard_v1_schedule_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PruneSchedulesRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PruneSchedulesRequest) ProtoMessage() {}
+
+func (x *PruneSchedulesRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_schedule_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PruneSchedulesRequest.ProtoReflect.Descriptor instead.
+func (*PruneSchedulesRequest) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_schedule_proto_rawDescGZIP(), []int{17}
+}
+
+func (x *PruneSchedulesRequest) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *PruneSchedulesRequest) GetOwner() string {
+	if x != nil {
+		return x.Owner
+	}
+	return ""
+}
+
+func (x *PruneSchedulesRequest) GetKeep() []*ScheduleRef {
+	if x != nil {
+		return x.Keep
+	}
+	return nil
+}
+
+func (x *PruneSchedulesRequest) GetGrace() *durationpb.Duration {
+	if x != nil {
+		return x.Grace
+	}
+	return nil
+}
+
+func (x *PruneSchedulesRequest) GetQueues() []string {
+	if x != nil {
+		return x.Queues
+	}
+	return nil
+}
+
+type PruneSchedulesResponse struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Deleted []*ScheduleRef         `protobuf:"bytes,1,rep,name=deleted,proto3" json:"deleted,omitempty"`
+	// Those that are marked.
+	Omitted []*ScheduleRef `protobuf:"bytes,2,rep,name=omitted,proto3" json:"omitted,omitempty"`
+	// Those in keep that do not exist. Put them again.
+	Missing       []*ScheduleRef `protobuf:"bytes,3,rep,name=missing,proto3" json:"missing,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PruneSchedulesResponse) Reset() {
+	*x = PruneSchedulesResponse{}
+	mi := &file_switchyard_v1_schedule_proto_msgTypes[18]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PruneSchedulesResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PruneSchedulesResponse) ProtoMessage() {}
+
+func (x *PruneSchedulesResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_schedule_proto_msgTypes[18]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PruneSchedulesResponse.ProtoReflect.Descriptor instead.
+func (*PruneSchedulesResponse) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_schedule_proto_rawDescGZIP(), []int{18}
+}
+
+func (x *PruneSchedulesResponse) GetDeleted() []*ScheduleRef {
+	if x != nil {
+		return x.Deleted
+	}
+	return nil
+}
+
+func (x *PruneSchedulesResponse) GetOmitted() []*ScheduleRef {
+	if x != nil {
+		return x.Omitted
+	}
+	return nil
+}
+
+func (x *PruneSchedulesResponse) GetMissing() []*ScheduleRef {
+	if x != nil {
+		return x.Missing
+	}
+	return nil
+}
+
 var File_switchyard_v1_schedule_proto protoreflect.FileDescriptor
 
 const file_switchyard_v1_schedule_proto_rawDesc = "" +
@@ -1235,7 +1458,7 @@ const file_switchyard_v1_schedule_proto_rawDesc = "" +
 	"\x13OVERLAP_UNSPECIFIED\x10\x00\x12\x11\n" +
 	"\rOVERLAP_ALLOW\x10\x01\x12\x10\n" +
 	"\fOVERLAP_SKIP\x10\x02\x12\x13\n" +
-	"\x0fOVERLAP_REPLACE\x10\x03\"\xcd\x04\n" +
+	"\x0fOVERLAP_REPLACE\x10\x03\"\x9e\x05\n" +
 	"\bSchedule\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x12\n" +
@@ -1256,12 +1479,16 @@ const file_switchyard_v1_schedule_proto_rawDesc = "" +
 	"\x0elast_missed_at\x18\f \x01(\v2\x1a.google.protobuf.TimestampR\flastMissedAt\x12*\n" +
 	"\x11last_task_pending\x18\r \x01(\bR\x0flastTaskPending\x12 \n" +
 	"\vdescription\x18\x0e \x01(\tR\vdescription\x12\x1a\n" +
-	"\bwarnings\x18\x0f \x03(\tR\bwarnings\"\x8d\x01\n" +
+	"\bwarnings\x18\x0f \x03(\tR\bwarnings\x12\x14\n" +
+	"\x05owner\x18\x10 \x01(\tR\x05owner\x129\n" +
+	"\n" +
+	"omitted_at\x18\x11 \x01(\v2\x1a.google.protobuf.TimestampR\tomittedAt\"\xa3\x01\n" +
 	"\x12PutScheduleRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x12\n" +
 	"\x04name\x18\x03 \x01(\tR\x04name\x12/\n" +
-	"\x04spec\x18\x04 \x01(\v2\x1b.switchyard.v1.ScheduleSpecR\x04spec\"J\n" +
+	"\x04spec\x18\x04 \x01(\v2\x1b.switchyard.v1.ScheduleSpecR\x04spec\x12\x14\n" +
+	"\x05owner\x18\x05 \x01(\tR\x05owner\"J\n" +
 	"\x13PutScheduleResponse\x123\n" +
 	"\bschedule\x18\x01 \x01(\v2\x17.switchyard.v1.ScheduleR\bschedule\"{\n" +
 	"\x12GetScheduleRequest\x12\x1c\n" +
@@ -1304,7 +1531,20 @@ const file_switchyard_v1_schedule_proto_rawDesc = "" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x12\n" +
 	"\x04name\x18\x03 \x01(\tR\x04name\"\x18\n" +
-	"\x16DeleteScheduleResponse2\x89\x05\n" +
+	"\x16DeleteScheduleResponse\"7\n" +
+	"\vScheduleRef\x12\x14\n" +
+	"\x05queue\x18\x01 \x01(\tR\x05queue\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\"\xc4\x01\n" +
+	"\x15PruneSchedulesRequest\x12\x1c\n" +
+	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
+	"\x05owner\x18\x02 \x01(\tR\x05owner\x12.\n" +
+	"\x04keep\x18\x03 \x03(\v2\x1a.switchyard.v1.ScheduleRefR\x04keep\x12/\n" +
+	"\x05grace\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\x05grace\x12\x16\n" +
+	"\x06queues\x18\x05 \x03(\tR\x06queues\"\xba\x01\n" +
+	"\x16PruneSchedulesResponse\x124\n" +
+	"\adeleted\x18\x01 \x03(\v2\x1a.switchyard.v1.ScheduleRefR\adeleted\x124\n" +
+	"\aomitted\x18\x02 \x03(\v2\x1a.switchyard.v1.ScheduleRefR\aomitted\x124\n" +
+	"\amissing\x18\x03 \x03(\v2\x1a.switchyard.v1.ScheduleRefR\amissing2\xe8\x05\n" +
 	"\x0fScheduleService\x12T\n" +
 	"\vPutSchedule\x12!.switchyard.v1.PutScheduleRequest\x1a\".switchyard.v1.PutScheduleResponse\x12T\n" +
 	"\vGetSchedule\x12!.switchyard.v1.GetScheduleRequest\x1a\".switchyard.v1.GetScheduleResponse\x12Z\n" +
@@ -1312,7 +1552,8 @@ const file_switchyard_v1_schedule_proto_rawDesc = "" +
 	"\rPauseSchedule\x12#.switchyard.v1.PauseScheduleRequest\x1a$.switchyard.v1.PauseScheduleResponse\x12]\n" +
 	"\x0eResumeSchedule\x12$.switchyard.v1.ResumeScheduleRequest\x1a%.switchyard.v1.ResumeScheduleResponse\x12T\n" +
 	"\vRunSchedule\x12!.switchyard.v1.RunScheduleRequest\x1a\".switchyard.v1.RunScheduleResponse\x12]\n" +
-	"\x0eDeleteSchedule\x12$.switchyard.v1.DeleteScheduleRequest\x1a%.switchyard.v1.DeleteScheduleResponseBEZCgithub.com/switchyard-dev/switchyard/api/switchyard/v1;switchyardv1b\x06proto3"
+	"\x0eDeleteSchedule\x12$.switchyard.v1.DeleteScheduleRequest\x1a%.switchyard.v1.DeleteScheduleResponse\x12]\n" +
+	"\x0ePruneSchedules\x12$.switchyard.v1.PruneSchedulesRequest\x1a%.switchyard.v1.PruneSchedulesResponseBEZCgithub.com/switchyard-dev/switchyard/api/switchyard/v1;switchyardv1b\x06proto3"
 
 var (
 	file_switchyard_v1_schedule_proto_rawDescOnce sync.Once
@@ -1327,7 +1568,7 @@ func file_switchyard_v1_schedule_proto_rawDescGZIP() []byte {
 }
 
 var file_switchyard_v1_schedule_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_switchyard_v1_schedule_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
+var file_switchyard_v1_schedule_proto_msgTypes = make([]protoimpl.MessageInfo, 19)
 var file_switchyard_v1_schedule_proto_goTypes = []any{
 	(ScheduleSpec_Missed)(0),       // 0: switchyard.v1.ScheduleSpec.Missed
 	(ScheduleSpec_Overlap)(0),      // 1: switchyard.v1.ScheduleSpec.Overlap
@@ -1347,49 +1588,60 @@ var file_switchyard_v1_schedule_proto_goTypes = []any{
 	(*RunScheduleResponse)(nil),    // 15: switchyard.v1.RunScheduleResponse
 	(*DeleteScheduleRequest)(nil),  // 16: switchyard.v1.DeleteScheduleRequest
 	(*DeleteScheduleResponse)(nil), // 17: switchyard.v1.DeleteScheduleResponse
-	(*durationpb.Duration)(nil),    // 18: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil),  // 19: google.protobuf.Timestamp
-	(*TaskSpec)(nil),               // 20: switchyard.v1.TaskSpec
+	(*ScheduleRef)(nil),            // 18: switchyard.v1.ScheduleRef
+	(*PruneSchedulesRequest)(nil),  // 19: switchyard.v1.PruneSchedulesRequest
+	(*PruneSchedulesResponse)(nil), // 20: switchyard.v1.PruneSchedulesResponse
+	(*durationpb.Duration)(nil),    // 21: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil),  // 22: google.protobuf.Timestamp
+	(*TaskSpec)(nil),               // 23: switchyard.v1.TaskSpec
 }
 var file_switchyard_v1_schedule_proto_depIdxs = []int32{
-	18, // 0: switchyard.v1.ScheduleSpec.every:type_name -> google.protobuf.Duration
-	19, // 1: switchyard.v1.ScheduleSpec.start_at:type_name -> google.protobuf.Timestamp
-	19, // 2: switchyard.v1.ScheduleSpec.end_at:type_name -> google.protobuf.Timestamp
-	18, // 3: switchyard.v1.ScheduleSpec.jitter:type_name -> google.protobuf.Duration
+	21, // 0: switchyard.v1.ScheduleSpec.every:type_name -> google.protobuf.Duration
+	22, // 1: switchyard.v1.ScheduleSpec.start_at:type_name -> google.protobuf.Timestamp
+	22, // 2: switchyard.v1.ScheduleSpec.end_at:type_name -> google.protobuf.Timestamp
+	21, // 3: switchyard.v1.ScheduleSpec.jitter:type_name -> google.protobuf.Duration
 	0,  // 4: switchyard.v1.ScheduleSpec.missed:type_name -> switchyard.v1.ScheduleSpec.Missed
-	18, // 5: switchyard.v1.ScheduleSpec.grace:type_name -> google.protobuf.Duration
+	21, // 5: switchyard.v1.ScheduleSpec.grace:type_name -> google.protobuf.Duration
 	1,  // 6: switchyard.v1.ScheduleSpec.overlap:type_name -> switchyard.v1.ScheduleSpec.Overlap
-	20, // 7: switchyard.v1.ScheduleSpec.task:type_name -> switchyard.v1.TaskSpec
+	23, // 7: switchyard.v1.ScheduleSpec.task:type_name -> switchyard.v1.TaskSpec
 	2,  // 8: switchyard.v1.Schedule.spec:type_name -> switchyard.v1.ScheduleSpec
-	19, // 9: switchyard.v1.Schedule.created_at:type_name -> google.protobuf.Timestamp
-	19, // 10: switchyard.v1.Schedule.next_fires:type_name -> google.protobuf.Timestamp
-	19, // 11: switchyard.v1.Schedule.last_fire_at:type_name -> google.protobuf.Timestamp
-	19, // 12: switchyard.v1.Schedule.last_missed_at:type_name -> google.protobuf.Timestamp
-	2,  // 13: switchyard.v1.PutScheduleRequest.spec:type_name -> switchyard.v1.ScheduleSpec
-	3,  // 14: switchyard.v1.PutScheduleResponse.schedule:type_name -> switchyard.v1.Schedule
-	3,  // 15: switchyard.v1.GetScheduleResponse.schedule:type_name -> switchyard.v1.Schedule
-	3,  // 16: switchyard.v1.ListSchedulesResponse.schedules:type_name -> switchyard.v1.Schedule
-	3,  // 17: switchyard.v1.PauseScheduleResponse.schedule:type_name -> switchyard.v1.Schedule
-	3,  // 18: switchyard.v1.ResumeScheduleResponse.schedule:type_name -> switchyard.v1.Schedule
-	4,  // 19: switchyard.v1.ScheduleService.PutSchedule:input_type -> switchyard.v1.PutScheduleRequest
-	6,  // 20: switchyard.v1.ScheduleService.GetSchedule:input_type -> switchyard.v1.GetScheduleRequest
-	8,  // 21: switchyard.v1.ScheduleService.ListSchedules:input_type -> switchyard.v1.ListSchedulesRequest
-	10, // 22: switchyard.v1.ScheduleService.PauseSchedule:input_type -> switchyard.v1.PauseScheduleRequest
-	12, // 23: switchyard.v1.ScheduleService.ResumeSchedule:input_type -> switchyard.v1.ResumeScheduleRequest
-	14, // 24: switchyard.v1.ScheduleService.RunSchedule:input_type -> switchyard.v1.RunScheduleRequest
-	16, // 25: switchyard.v1.ScheduleService.DeleteSchedule:input_type -> switchyard.v1.DeleteScheduleRequest
-	5,  // 26: switchyard.v1.ScheduleService.PutSchedule:output_type -> switchyard.v1.PutScheduleResponse
-	7,  // 27: switchyard.v1.ScheduleService.GetSchedule:output_type -> switchyard.v1.GetScheduleResponse
-	9,  // 28: switchyard.v1.ScheduleService.ListSchedules:output_type -> switchyard.v1.ListSchedulesResponse
-	11, // 29: switchyard.v1.ScheduleService.PauseSchedule:output_type -> switchyard.v1.PauseScheduleResponse
-	13, // 30: switchyard.v1.ScheduleService.ResumeSchedule:output_type -> switchyard.v1.ResumeScheduleResponse
-	15, // 31: switchyard.v1.ScheduleService.RunSchedule:output_type -> switchyard.v1.RunScheduleResponse
-	17, // 32: switchyard.v1.ScheduleService.DeleteSchedule:output_type -> switchyard.v1.DeleteScheduleResponse
-	26, // [26:33] is the sub-list for method output_type
-	19, // [19:26] is the sub-list for method input_type
-	19, // [19:19] is the sub-list for extension type_name
-	19, // [19:19] is the sub-list for extension extendee
-	0,  // [0:19] is the sub-list for field type_name
+	22, // 9: switchyard.v1.Schedule.created_at:type_name -> google.protobuf.Timestamp
+	22, // 10: switchyard.v1.Schedule.next_fires:type_name -> google.protobuf.Timestamp
+	22, // 11: switchyard.v1.Schedule.last_fire_at:type_name -> google.protobuf.Timestamp
+	22, // 12: switchyard.v1.Schedule.last_missed_at:type_name -> google.protobuf.Timestamp
+	22, // 13: switchyard.v1.Schedule.omitted_at:type_name -> google.protobuf.Timestamp
+	2,  // 14: switchyard.v1.PutScheduleRequest.spec:type_name -> switchyard.v1.ScheduleSpec
+	3,  // 15: switchyard.v1.PutScheduleResponse.schedule:type_name -> switchyard.v1.Schedule
+	3,  // 16: switchyard.v1.GetScheduleResponse.schedule:type_name -> switchyard.v1.Schedule
+	3,  // 17: switchyard.v1.ListSchedulesResponse.schedules:type_name -> switchyard.v1.Schedule
+	3,  // 18: switchyard.v1.PauseScheduleResponse.schedule:type_name -> switchyard.v1.Schedule
+	3,  // 19: switchyard.v1.ResumeScheduleResponse.schedule:type_name -> switchyard.v1.Schedule
+	18, // 20: switchyard.v1.PruneSchedulesRequest.keep:type_name -> switchyard.v1.ScheduleRef
+	21, // 21: switchyard.v1.PruneSchedulesRequest.grace:type_name -> google.protobuf.Duration
+	18, // 22: switchyard.v1.PruneSchedulesResponse.deleted:type_name -> switchyard.v1.ScheduleRef
+	18, // 23: switchyard.v1.PruneSchedulesResponse.omitted:type_name -> switchyard.v1.ScheduleRef
+	18, // 24: switchyard.v1.PruneSchedulesResponse.missing:type_name -> switchyard.v1.ScheduleRef
+	4,  // 25: switchyard.v1.ScheduleService.PutSchedule:input_type -> switchyard.v1.PutScheduleRequest
+	6,  // 26: switchyard.v1.ScheduleService.GetSchedule:input_type -> switchyard.v1.GetScheduleRequest
+	8,  // 27: switchyard.v1.ScheduleService.ListSchedules:input_type -> switchyard.v1.ListSchedulesRequest
+	10, // 28: switchyard.v1.ScheduleService.PauseSchedule:input_type -> switchyard.v1.PauseScheduleRequest
+	12, // 29: switchyard.v1.ScheduleService.ResumeSchedule:input_type -> switchyard.v1.ResumeScheduleRequest
+	14, // 30: switchyard.v1.ScheduleService.RunSchedule:input_type -> switchyard.v1.RunScheduleRequest
+	16, // 31: switchyard.v1.ScheduleService.DeleteSchedule:input_type -> switchyard.v1.DeleteScheduleRequest
+	19, // 32: switchyard.v1.ScheduleService.PruneSchedules:input_type -> switchyard.v1.PruneSchedulesRequest
+	5,  // 33: switchyard.v1.ScheduleService.PutSchedule:output_type -> switchyard.v1.PutScheduleResponse
+	7,  // 34: switchyard.v1.ScheduleService.GetSchedule:output_type -> switchyard.v1.GetScheduleResponse
+	9,  // 35: switchyard.v1.ScheduleService.ListSchedules:output_type -> switchyard.v1.ListSchedulesResponse
+	11, // 36: switchyard.v1.ScheduleService.PauseSchedule:output_type -> switchyard.v1.PauseScheduleResponse
+	13, // 37: switchyard.v1.ScheduleService.ResumeSchedule:output_type -> switchyard.v1.ResumeScheduleResponse
+	15, // 38: switchyard.v1.ScheduleService.RunSchedule:output_type -> switchyard.v1.RunScheduleResponse
+	17, // 39: switchyard.v1.ScheduleService.DeleteSchedule:output_type -> switchyard.v1.DeleteScheduleResponse
+	20, // 40: switchyard.v1.ScheduleService.PruneSchedules:output_type -> switchyard.v1.PruneSchedulesResponse
+	33, // [33:41] is the sub-list for method output_type
+	25, // [25:33] is the sub-list for method input_type
+	25, // [25:25] is the sub-list for extension type_name
+	25, // [25:25] is the sub-list for extension extendee
+	0,  // [0:25] is the sub-list for field type_name
 }
 
 func init() { file_switchyard_v1_schedule_proto_init() }
@@ -1404,7 +1656,7 @@ func file_switchyard_v1_schedule_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_switchyard_v1_schedule_proto_rawDesc), len(file_switchyard_v1_schedule_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   16,
+			NumMessages:   19,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -26,6 +26,7 @@ const (
 	ScheduleService_ResumeSchedule_FullMethodName = "/switchyard.v1.ScheduleService/ResumeSchedule"
 	ScheduleService_RunSchedule_FullMethodName    = "/switchyard.v1.ScheduleService/RunSchedule"
 	ScheduleService_DeleteSchedule_FullMethodName = "/switchyard.v1.ScheduleService/DeleteSchedule"
+	ScheduleService_PruneSchedules_FullMethodName = "/switchyard.v1.ScheduleService/PruneSchedules"
 )
 
 // ScheduleServiceClient is the client API for ScheduleService service.
@@ -52,6 +53,11 @@ type ScheduleServiceClient interface {
 	RunSchedule(ctx context.Context, in *RunScheduleRequest, opts ...grpc.CallOption) (*RunScheduleResponse, error)
 	// DeleteSchedule deletes a schedule. The tasks of its past fires stay.
 	DeleteSchedule(ctx context.Context, in *DeleteScheduleRequest, opts ...grpc.CallOption) (*DeleteScheduleResponse, error)
+	// PruneSchedules deletes the schedules of an owner that its program no longer declares. Every running
+	// instance calls it about once a minute with those that it has. A schedule that is left out is only
+	// marked. A call that names it removes the mark, and one that finds the mark old enough deletes the
+	// schedule. So old and new instances can overlap. Needs the feature "schedule_owners".
+	PruneSchedules(ctx context.Context, in *PruneSchedulesRequest, opts ...grpc.CallOption) (*PruneSchedulesResponse, error)
 }
 
 type scheduleServiceClient struct {
@@ -132,6 +138,16 @@ func (c *scheduleServiceClient) DeleteSchedule(ctx context.Context, in *DeleteSc
 	return out, nil
 }
 
+func (c *scheduleServiceClient) PruneSchedules(ctx context.Context, in *PruneSchedulesRequest, opts ...grpc.CallOption) (*PruneSchedulesResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(PruneSchedulesResponse)
+	err := c.cc.Invoke(ctx, ScheduleService_PruneSchedules_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // ScheduleServiceServer is the server API for ScheduleService service.
 // All implementations must embed UnimplementedScheduleServiceServer
 // for forward compatibility.
@@ -156,6 +172,11 @@ type ScheduleServiceServer interface {
 	RunSchedule(context.Context, *RunScheduleRequest) (*RunScheduleResponse, error)
 	// DeleteSchedule deletes a schedule. The tasks of its past fires stay.
 	DeleteSchedule(context.Context, *DeleteScheduleRequest) (*DeleteScheduleResponse, error)
+	// PruneSchedules deletes the schedules of an owner that its program no longer declares. Every running
+	// instance calls it about once a minute with those that it has. A schedule that is left out is only
+	// marked. A call that names it removes the mark, and one that finds the mark old enough deletes the
+	// schedule. So old and new instances can overlap. Needs the feature "schedule_owners".
+	PruneSchedules(context.Context, *PruneSchedulesRequest) (*PruneSchedulesResponse, error)
 	mustEmbedUnimplementedScheduleServiceServer()
 }
 
@@ -186,6 +207,9 @@ func (UnimplementedScheduleServiceServer) RunSchedule(context.Context, *RunSched
 }
 func (UnimplementedScheduleServiceServer) DeleteSchedule(context.Context, *DeleteScheduleRequest) (*DeleteScheduleResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method DeleteSchedule not implemented")
+}
+func (UnimplementedScheduleServiceServer) PruneSchedules(context.Context, *PruneSchedulesRequest) (*PruneSchedulesResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method PruneSchedules not implemented")
 }
 func (UnimplementedScheduleServiceServer) mustEmbedUnimplementedScheduleServiceServer() {}
 func (UnimplementedScheduleServiceServer) testEmbeddedByValue()                         {}
@@ -334,6 +358,24 @@ func _ScheduleService_DeleteSchedule_Handler(srv interface{}, ctx context.Contex
 	return interceptor(ctx, in, info, handler)
 }
 
+func _ScheduleService_PruneSchedules_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(PruneSchedulesRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ScheduleServiceServer).PruneSchedules(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: ScheduleService_PruneSchedules_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ScheduleServiceServer).PruneSchedules(ctx, req.(*PruneSchedulesRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // ScheduleService_ServiceDesc is the grpc.ServiceDesc for ScheduleService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -368,6 +410,10 @@ var ScheduleService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "DeleteSchedule",
 			Handler:    _ScheduleService_DeleteSchedule_Handler,
+		},
+		{
+			MethodName: "PruneSchedules",
+			Handler:    _ScheduleService_PruneSchedules_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

@@ -109,7 +109,7 @@ func (q *Queues) ListOperations(ctx context.Context, req *v1.ListOperationsReque
 	firstQueue, after, _ := strings.Cut(string(at), "\x00")
 	names := []string{req.GetQueue()}
 	if req.GetQueue() == "" {
-		names, err = q.visibleQueues(ctx, req.GetNamespace(), firstQueue, pageQueues+1)
+		names, err = q.visibleQueues(ctx, access.Read, req.GetNamespace(), firstQueue, pageQueues+1)
 	} else {
 		_, err = q.GetRow(ctx, req.GetNamespace(), req.GetQueue())
 	}

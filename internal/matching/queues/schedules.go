@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"math"
+	"slices"
 	"strings"
 	"sync/atomic"
 
@@ -52,7 +53,7 @@ func (q *Queues) changeSchedule(ctx context.Context, at scheduleAddress, req *v1
 
 // PutSchedule creates or updates a schedule; see ScheduleService.
 func (q *Queues) PutSchedule(ctx context.Context, req *v1.PutScheduleRequest) (*v1.PutScheduleResponse, error) {
-	resp, err := q.changeSchedule(ctx, req, &v1.ChangeScheduleRequest{Change: &v1.ChangeScheduleRequest_Put{Put: req.GetSpec()}})
+	resp, err := q.changeSchedule(ctx, req, &v1.ChangeScheduleRequest{Owner: req.GetOwner(), Change: &v1.ChangeScheduleRequest_Put{Put: req.GetSpec()}})
 	return &v1.PutScheduleResponse{Schedule: resp.GetSchedule()}, err
 }
 
@@ -72,6 +73,70 @@ func (q *Queues) ResumeSchedule(ctx context.Context, req *v1.ResumeScheduleReque
 func (q *Queues) DeleteSchedule(ctx context.Context, req *v1.DeleteScheduleRequest) (*v1.DeleteScheduleResponse, error) {
 	_, err := q.changeSchedule(ctx, req, &v1.ChangeScheduleRequest{Change: &v1.ChangeScheduleRequest_Delete{Delete: true}})
 	return &v1.DeleteScheduleResponse{}, err
+}
+
+// PruneSchedules deletes the schedules that their owner no longer declares; see ScheduleService.
+func (q *Queues) PruneSchedules(ctx context.Context, req *v1.PruneSchedulesRequest) (resp *v1.PruneSchedulesResponse, err error) {
+	names := slices.Clone(req.GetQueues())
+	if len(names) == 0 {
+		if names, err = q.visibleQueues(ctx, access.Manage, req.GetNamespace(), "", math.MaxInt); err != nil {
+			return nil, err
+		}
+	}
+	keep := map[string]map[string]bool{}
+	var first []string // Their marks must go even if the call runs out of time.
+	for _, ref := range req.GetKeep() {
+		if keep[ref.GetQueue()] == nil {
+			keep[ref.GetQueue()], first = map[string]bool{}, append(first, ref.GetQueue())
+		}
+		keep[ref.GetQueue()][ref.GetName()] = true
+	}
+	slices.Sort(names)
+	resp = &v1.PruneSchedulesResponse{}
+	for _, queue := range append(first, slices.DeleteFunc(slices.Compact(names), func(queue string) bool { return keep[queue] != nil })...) {
+		if err := q.pruneQueue(ctx, req, queue, keep[queue], resp); err != nil {
+			return nil, err
+		}
+	}
+	for _, ref := range req.GetKeep() {
+		if keep[ref.GetQueue()][ref.GetName()] {
+			resp.Missing = append(resp.Missing, ref)
+		}
+	}
+	return resp, nil
+}
+
+// pruneQueue deals with the schedules of one queue, and removes those that exist from keep.
+func (q *Queues) pruneQueue(ctx context.Context, req *v1.PruneSchedulesRequest, queue string, keep map[string]bool, resp *v1.PruneSchedulesResponse) error {
+	for from := ""; ; {
+		page, err := q.readSchedules(ctx, routing.Root(req.GetNamespace(), queue), from, math.MaxInt, api.PageBytes)
+		if err != nil || len(page) == 0 {
+			return err
+		}
+		for _, s := range page {
+			owner, omittedAt := s.Owner()
+			kept := keep[s.Name]
+			if delete(keep, s.Name); owner != req.GetOwner() || kept && omittedAt == 0 {
+				continue
+			}
+			change := &v1.ChangeScheduleRequest{Owner: owner, Change: &v1.ChangeScheduleRequest_Omit{Omit: req.GetGrace()}}
+			if kept {
+				change.Change = &v1.ChangeScheduleRequest_Keep{Keep: true}
+			}
+			changed, err := q.changeSchedule(ctx, &v1.GetScheduleRequest{Namespace: req.GetNamespace(), Queue: queue, Name: s.Name}, change)
+			switch ref := (&v1.ScheduleRef{Queue: queue, Name: s.Name}); {
+			case err != nil && reason.From(err).Code() != codes.NotFound:
+				return err
+			case changed.GetSchedule() == nil && kept:
+				resp.Missing = append(resp.Missing, ref)
+			case changed.GetSchedule() == nil:
+				resp.Deleted = append(resp.Deleted, ref)
+			case changed.GetSchedule().GetOmittedAt() != nil:
+				resp.Omitted = append(resp.Omitted, ref)
+			}
+		}
+		from = page[len(page)-1].Name + "\x00"
+	}
 }
 
 // RunSchedule requests an extra fire; see ScheduleService.
@@ -184,7 +249,7 @@ func (q *Queues) ListSchedules(ctx context.Context, req *v1.ListSchedulesRequest
 	firstQueue, firstName, _ := strings.Cut(string(at), "\x00")
 	names := []string{req.GetQueue()}
 	if req.GetQueue() == "" {
-		names, err = q.visibleQueues(ctx, req.GetNamespace(), firstQueue, pageQueues+1)
+		names, err = q.visibleQueues(ctx, access.Read, req.GetNamespace(), firstQueue, pageQueues+1)
 	} else {
 		_, err = q.GetRow(ctx, req.GetNamespace(), req.GetQueue())
 	}
@@ -218,15 +283,15 @@ func (q *Queues) ListSchedules(ctx context.Context, req *v1.ListSchedulesRequest
 	return resp, nil
 }
 
-// visibleQueues returns the names of up to limit queues that the caller may read, beginning at from.
-func (q *Queues) visibleQueues(ctx context.Context, namespace, from string, limit int) ([]string, error) {
+// visibleQueues returns the names of up to limit queues on which the caller has a right, beginning at from.
+func (q *Queues) visibleQueues(ctx context.Context, right access.Right, namespace, from string, limit int) ([]string, error) {
 	if q.router == nil {
 		return nil, errNoStore
 	}
 	viewer := access.Viewer(ctx)
 	names, err := ViewRows(ctx, q.router, q.NamespaceBucket(namespace), router.CallMR, func(v *storage.View) (names []string, err error) {
 		err = v.Scan(rows.SpaceQueues, queueKey(namespace, from), append([]byte(namespace), 1), false, func(key, _ []byte) bool {
-			if name := string(key[len(namespace)+1:]); viewer.May(access.Read, namespace, name) {
+			if name := string(key[len(namespace)+1:]); viewer.May(right, namespace, name) {
 				names = append(names, name)
 			}
 			return len(names) < limit
@@ -239,7 +304,7 @@ func (q *Queues) visibleQueues(ctx context.Context, namespace, from string, limi
 // MostSchedules returns the number of schedules of the queue that has the most. It reads a row for each, so it is not a
 // part of Usage, which is counted all the time.
 func (q *Queues) MostSchedules(ctx context.Context, namespace string) (most int64, err error) {
-	names, err := q.visibleQueues(ctx, namespace, "", math.MaxInt)
+	names, err := q.visibleQueues(ctx, access.Read, namespace, "", math.MaxInt)
 	for _, queue := range names {
 		n, err := q.countSchedules(ctx, routing.Root(namespace, queue))
 		if err != nil {

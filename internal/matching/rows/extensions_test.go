@@ -39,6 +39,7 @@ var versionsWithExtensions = map[string]any{
 	}),
 	"meta 7, with kept tasks":          sample(plainMeta, tagged, func(m *Meta) { m.LastEnded, m.Kept, m.Checkpoints = 1, KeptCounts{2, 3, [KeptLanes]int64{4, 5}}, 6 }),
 	"kept 1":                           &Kept{1, sampleID, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, "worker", "v1", ""},
+	"fires 2, with an owner":           sample(ScheduleState{CreatedAt: 1}, func(s *ScheduleState) { s.SetOwner("shop", 2) }),
 	"reader 1":                         &ResultReader{1, 2, sampleParent, 3},
 	"lease 7, with a worker's version": sample(plainLease, func(l *Lease) { l.Extensions = l.Extensions.WithWorkerVersion("v1") }),
 	"attempt 2": sample(Attempt{Number: 1, Extensions: Extensions("").WithWorkerVersion("v1")}, func(a *Attempt) {

@@ -62,6 +62,22 @@ func (s *ScheduleState) SetOwed(times []int64) {
 	s.Extensions = s.Extensions.With(tagOwed, b)
 }
 
+// tagOwner has the time of ScheduleState.Owner in 8 bytes, followed by its name.
+const tagOwner Tag = 2
+
+// Owner returns the program that declares the schedule, and since when that has left it out, or 0.
+func (s *ScheduleState) Owner() (name string, omittedAt int64) {
+	value, _ := s.Extensions.Get(tagOwner)
+	r := Reader{Rest: value}
+	omittedAt = int64(r.U64())
+	return string(r.Rest), omittedAt
+}
+
+// SetOwner replaces them. It takes feature.ScheduleOwners.
+func (s *ScheduleState) SetOwner(name string, omittedAt int64) {
+	s.Extensions = s.Extensions.With(tagOwner, append(binary.BigEndian.AppendUint64(nil, uint64(omittedAt)), name...))
+}
+
 // ClockReset is how far the wall clock must go back for schedules to start over from the new time. After a smaller step
 // they wait, so that no fire is repeated. Without this limit, a clock that was briefly a year ahead would silence them
 // for a year. The classic cron draws the same line.

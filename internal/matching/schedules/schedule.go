@@ -266,6 +266,8 @@ func Describe(c *rows.Schedule, root routing.Partition, fires int) *v1.Schedule 
 		Namespace: root.Namespace, Queue: root.Queue, Name: s.Name, Spec: s.spec, Paused: s.Paused, CreatedAt: stamp(s.CreatedAt),
 		LastFireAt: stamp(s.LastFire), Fired: s.Fired, Skipped: s.Skipped, LastMissedAt: stamp(s.LastMissed), LastTaskPending: s.Pending,
 	}
+	owner, omittedAt := s.Owner()
+	d.Owner, d.OmittedAt = owner, stamp(omittedAt)
 	if s.Fired > 0 {
 		d.LastTaskId = s.LastTask.String()
 	}
