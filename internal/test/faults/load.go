@@ -96,6 +96,7 @@ type load struct {
 	rate     int // tasks a second that are added
 	seed     uint64
 	mortal   bool // some tasks have a time to live
+	results  bool // see scenario
 
 	// hurried: workers complete all that they get, as fast as they can.
 	hurried atomic.Bool
@@ -115,8 +116,8 @@ const (
 	perAdd    = 5 // tasks at most
 )
 
-func startLoad(ctx context.Context, recorder *history.Recorder, nodes []*node, rate int, seed uint64, mortal bool) *load {
-	l := &load{recorder: recorder, nodes: nodes, rate: rate, seed: seed, mortal: mortal}
+func startLoad(ctx context.Context, recorder *history.Recorder, nodes []*node, rate int, seed uint64, s scenario) *load {
+	l := &load{recorder: recorder, nodes: nodes, rate: rate, seed: seed, mortal: s.mortal, results: s.results}
 	l.adding, l.stopAdding = context.WithCancel(ctx)
 	l.working, l.stopWorking = context.WithCancel(ctx)
 	for i := range producers {
@@ -131,7 +132,11 @@ func startLoad(ctx context.Context, recorder *history.Recorder, nodes []*node, r
 }
 
 func (l *load) client(name string, stream uint64, limit time.Duration) *client {
-	return newClient(rand.New(rand.NewPCG(l.seed, stream)), l.recorder, l.nodes, mainQueue, name, limit)
+	c := newClient(rand.New(rand.NewPCG(l.seed, stream)), l.recorder, l.nodes, mainQueue, name, limit)
+	for _, n := range c.nodes {
+		n.Results = l.results
+	}
+	return c
 }
 
 // newTask makes a task, of which one in twenty is for later.
@@ -139,6 +144,9 @@ func (l *load) newTask(rnd *rand.Rand) *v1.TaskSpec {
 	task := recorded.NewTask(100 + rnd.IntN(1000))
 	if rnd.IntN(20) == 0 {
 		task.RunAt = timestamppb.New(time.Now().Add(time.Duration(200+rnd.IntN(3000)) * time.Millisecond))
+	}
+	if l.results && rnd.IntN(2) == 0 {
+		task.KeepCompleted = durationpb.New(time.Duration(1+rnd.IntN(5000)) * time.Millisecond)
 	}
 	if l.mortal {
 		switch rnd.IntN(10) {
@@ -165,8 +173,30 @@ func (l *load) produce(ctx context.Context, c *client) {
 		l.calls.RLock()
 		l.unanswered.Add(int64(len(c.add(ctx, tasks...))))
 		l.calls.RUnlock()
+		if l.results {
+			caller := l.client("caller", c.rnd.Uint64(), callTime)
+			l.workers.Go(func() { l.await(caller, tasks) })
+		}
 		share := float64(len(tasks)*producers) / float64(l.rate) * (0.5 + c.rnd.Float64())
 		recorded.Pause(l.adding, time.Duration(share*float64(time.Second)))
+	}
+}
+
+// await waits for tasks until they are done, and a little later asks another node for them again.
+func (l *load) await(c *client, tasks []*v1.TaskSpec) {
+	for _, wait := range []time.Duration{time.Second, 0} {
+		var open []string
+		for _, t := range tasks {
+			open = append(open, t.Id)
+		}
+		for err := error(nil); len(open) > 0 && l.working.Err() == nil; {
+			if open, err = c.node().Await(l.working, open, wait); err != nil {
+				c.next()
+				recorded.Pause(l.working, 100*time.Millisecond)
+			}
+		}
+		c.next()
+		recorded.Pause(l.working, wait*time.Duration(c.rnd.IntN(5)))
 	}
 }
 
@@ -197,6 +227,9 @@ func (l *load) work(ctx context.Context, c *client) {
 		}
 		l.calls.RLock()
 		tasks := c.poll(ctx, 6, time.Second)
+		if l.results {
+			_, _ = c.node().Checkpoint(ctx, tasks[:len(tasks)/2]) // errors are in the history
+		}
 		work := recorded.Plan(c.rnd, tasks)
 		for _, task := range work.Extend {
 			k := l.client("keeper", c.rnd.Uint64(), callTime)

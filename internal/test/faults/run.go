@@ -155,7 +155,7 @@ func (o options) perform(ctx context.Context, s scenario, variant string, seed u
 	supervising, endSupervision := context.WithCancel(ctx)
 	var supervisor sync.WaitGroup
 	supervisor.Go(func() { r.supervise(supervising) })
-	r.load = startLoad(ctx, r.recorder, r.nodes, s.taskRate(), seed, s.mortal)
+	r.load = startLoad(ctx, r.recorder, r.nodes, s.taskRate(), seed, s)
 	recorded.Pause(ctx, calmTime)
 	r.say("faults begin")
 	r.harmed, r.end = r.recorder.Now(), time.Now().Add(o.lasts)

@@ -19,6 +19,7 @@ type scenario struct {
 	steered  bool // needs a program whose clock and disk can be steered
 	clocks   bool // sets clocks wrong, so times that servers tell are not believed
 	mortal   bool // some tasks have a time to live
+	results  bool // workers store checkpoints and results, and producers wait for these
 	releases bool // needs programs from git history, so it runs only if it is named, or with -releases
 	before   func(r *run) error
 	do       func(r *run)
@@ -76,6 +77,8 @@ var scenarios = []scenario{
 	{name: "queues", what: "a queue grows from 1 to 16 partitions and back, changes its settings, is paused and resumed, tasks expire and are redriven, while nodes are killed", mortal: true, do: changes},
 	{name: "remove", what: "tasks are purged, cancelled and redriven, some expire, and the queue is deleted and recreated, while nodes are killed", mortal: true, do: removals},
 	{name: "ties", what: "concurrency limits, ordered groups, unique values, schedules, dependencies and dead letters, through 4, 16 and 2 partitions, while nodes are killed", rate: 30, do: ties},
+	{name: "results", what: "callers wait for results, and attempts resume from checkpoints, while nodes are killed, or partitions come and go too", variants: []string{"kill", "queues", "apart"}, results: true, do: withResults},
+	{name: "awaits", what: "1,000 callers wait for tasks whose node is killed", rate: 30, do: awaits},
 	{name: "backup", what: "the queues of `ties` are backed up while buckets move between three replica sets, and restored into one node or three; both commands and their nodes are killed", variants: []string{"three", "one"}, spares: 2, rate: 30, before: newSets, do: backups},
 	{name: "operations", what: "operations redrive, move, reprioritise and cancel thousands of tasks, while masters and owners are killed", rate: 30, do: operations},
 	{name: "reload", what: "the master is lost while partitions with many leases are loaded", do: reloads},

@@ -16,15 +16,17 @@ type lease struct {
 
 // task is all that was recorded about one task.
 type task struct {
-	id      string
-	adds    []*Record
-	cancels []*Record
-	left    []*Record
-	told    []*Record // Complete, Already
-	already []*Record // those of told that need somebody else's completion
-	leases  []*lease
-	byToken map[string]*lease
-	orphans []*Record // under a token that was not delivered
+	id          string
+	adds        []*Record
+	cancels     []*Record
+	left        []*Record
+	awaits      []*Record
+	checkpoints []*Record // refused ones left out
+	told        []*Record // Complete, Already
+	already     []*Record // those of told that need somebody else's completion
+	leases      []*lease
+	byToken     map[string]*lease
+	orphans     []*Record // under a token that was not delivered
 	// outdated is the earliest moment at which it can have been superseded, or 0.
 	outdated int64
 	// replacers are the adds of other tasks that may have given it their start time.
@@ -103,6 +105,12 @@ func (c *checker) group(records []Record) []*task {
 			t.cancels = append(t.cancels, r)
 		case Left:
 			t.left = append(t.left, r)
+		case Await:
+			t.awaits = append(t.awaits, r)
+		case Checkpoint:
+			if r.Outcome != Refused {
+				t.checkpoints = append(t.checkpoints, r)
+			}
 		case Deliver:
 			// A second delivery under a token is left out: nobody could tell to which of the two an answer belongs.
 			if owner, taken := taskOf[string(r.Token)]; taken {
@@ -154,6 +162,8 @@ func (t *task) sortUnder(r *Record, repeats bool) {
 func (c *checker) checkTask(t *task) {
 	c.checkOrigin(t)
 	c.checkFate(t)
+	c.checkResults(t)
+	c.checkCheckpoints(t)
 	for i, l := range t.leases {
 		c.checkLease(t, l)
 		for _, m := range t.leases[:i] {

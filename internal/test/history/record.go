@@ -31,6 +31,10 @@ const (
 	Release Op = "release"
 	// Cancel removes a task in whatever state it is.
 	Cancel Op = "cancel"
+	// Await asks for the result of a task. Its Sum is that of the result that it got, or 0.
+	Await Op = "await"
+	// Checkpoint stores a checkpoint with the checksum Sum under a lease.
+	Checkpoint Op = "checkpoint"
 	// Left is a task that was seen in the queue at the end, dead ones included.
 	Left Op = "left"
 	// Purge, Redrive and Drop are about a whole queue and name no task. Purge
@@ -85,8 +89,10 @@ type Record struct {
 	// Dead marks a Fail after which the task is not retried, a Purge of dead
 	// tasks too, and a Left task that is dead.
 	Dead bool `json:"dead,omitempty"`
-	// Sum is a checksum of the content, for Add and Deliver; 0 when not taken.
+	// Sum is a checksum of the content, for Add and Deliver, or of the result of a Complete; 0 when not taken.
 	Sum uint32 `json:"sum,omitempty"`
+	// Resumes is the Sum of the checkpoint that came with a Deliver, or 0.
+	Resumes uint32 `json:"resumes,omitempty"`
 	// Note is for people: an error's reason, say.
 	Note string `json:"note,omitempty"`
 
@@ -112,14 +118,14 @@ type Record struct {
 const maxLine = 1 << 20
 
 var (
-	underLease   = map[Op]bool{Deliver: true, Complete: true, Fail: true, Extend: true, Release: true}
+	underLease   = map[Op]bool{Deliver: true, Complete: true, Fail: true, Extend: true, Release: true, Checkpoint: true}
 	ofWholeQueue = map[Op]bool{Purge: true, Redrive: true, Drop: true}
 )
 
 func (r *Record) validate() error {
 	switch r.Op {
-	case Add, Complete, Fail, Extend, Release, Cancel, Purge, Redrive, Drop:
-	case Deliver, Left:
+	case Add, Complete, Fail, Extend, Release, Cancel, Purge, Redrive, Drop, Checkpoint:
+	case Deliver, Left, Await:
 		if r.Outcome != OK {
 			return fmt.Errorf("%s can only be ok: it is known by its answer", r.Op)
 		}

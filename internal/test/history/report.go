@@ -45,6 +45,12 @@ const (
 	FiredTwice Kind = "fired twice"
 	// BeforeDependency: delivered before the tasks that it waits for had ended.
 	BeforeDependency Kind = "before its dependencies"
+	// LostResult: an await missed a result that had been acknowledged or seen.
+	LostResult Kind = "result lost"
+	// BadResult: a result was seen that no durable completion can have stored.
+	BadResult Kind = "result without its completion"
+	// BadCheckpoint: delivered without the last acknowledged checkpoint.
+	BadCheckpoint Kind = "wrong checkpoint"
 	// Malformed: the record itself makes no sense; the recorder is at fault.
 	Malformed Kind = "malformed record"
 )
@@ -95,6 +101,8 @@ type Report struct {
 	// AtLimit counts the deliveries that reached a concurrency limit, Dependent those of tasks with dependencies, and
 	// Merged the merged adds.
 	AtLimit, Dependent, Merged int
+	// Results counts the awaits that got one, and Resumed the deliveries with a checkpoint.
+	Results, Resumed int
 }
 
 func (r Report) String() string {

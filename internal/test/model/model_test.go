@@ -24,21 +24,23 @@ const (
 )
 
 type task struct {
-	spec      *v1.TaskSpec
-	state     state
-	added     time.Time
-	due       time.Time // of a waiting task
-	expires   time.Time // zero: never
-	started   bool
-	attempt   int32
-	token     []byte // of the last lease
-	old       [][]byte
-	lease     time.Duration
-	until     time.Time // when the lease ends
-	late      bool      // it may end later, because the partition has changed its owner
-	lastError string    // "" if unknown
-	deadAt    time.Time // zero if unknown
-	met       map[string]bool
+	spec               *v1.TaskSpec
+	state              state
+	added              time.Time
+	due                time.Time // of a waiting task
+	expires            time.Time // zero: never
+	started            bool
+	attempt            int32
+	token              []byte // of the last lease
+	old                [][]byte
+	lease              time.Duration
+	until              time.Time // when the lease ends
+	late               bool      // it may end later, because the partition has changed its owner
+	lastError          string    // "" if unknown
+	deadAt             time.Time // zero if unknown
+	ended              time.Time // zero until it has
+	result, checkpoint []byte
+	met                map[string]bool
 }
 
 type queue struct {
@@ -62,6 +64,14 @@ func (q *queue) find(id string) *task {
 	}
 	return nil
 }
+
+// remembered reports whether the server certainly knows what has become of a task.
+func (t *task) remembered() bool {
+	return t.ended.IsZero() || time.Since(t.ended) < 9*time.Minute || t.hasResult()
+}
+
+// hasResult reports whether a result is certainly kept.
+func (t *task) hasResult() bool { return t.result != nil && time.Since(t.ended) < 59*time.Minute }
 
 // young returns the tasks whose ids are certainly remembered.
 func (q *queue) young() (out []*task) {
@@ -124,6 +134,9 @@ func (q *queue) advance(now time.Time) {
 		case !now.Before(t.due) && t.attempt >= q.maxAttempts(t):
 			t.state, t.deadAt = dead, time.Time{}
 			t.met["attempts lowered"] = true
+		}
+		if t.state > dead && t.ended.IsZero() {
+			t.ended = now
 		}
 	}
 }
@@ -221,6 +234,8 @@ func (q *queue) take(got []*v1.LeasedTask, lease time.Duration, at time.Time) er
 			return fmt.Errorf("task %s is handed out for attempt %d, after %d of %d", g.GetId(), g.GetAttempt(), t.attempt, q.maxAttempts(t))
 		case g.GetPriority() != priority || string(g.GetPayload()) != string(t.spec.GetPayload()) || g.GetMaxAttempts() != q.maxAttempts(t):
 			return fmt.Errorf("task %s is handed out changed: %v", g.GetId(), g)
+		case string(g.GetCheckpoint().GetPayload()) != string(t.checkpoint):
+			return fmt.Errorf("task %s has the checkpoint %v, expected %q", g.GetId(), g.GetCheckpoint(), t.checkpoint)
 		case t.lastError != "" && g.GetLastError() != t.lastError:
 			return fmt.Errorf("task %s has the last error %q, expected %q", g.GetId(), g.GetLastError(), t.lastError)
 		}

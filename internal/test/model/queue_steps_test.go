@@ -28,8 +28,8 @@ func (r *run) one(kind string) error {
 		return nil
 	}
 	t := pick(r.r, r.q.tasks...)
-	if now := time.Now(); now.Sub(t.added) > 9*time.Minute && t.state > dead {
-		return nil // it may be forgotten
+	if !t.remembered() {
+		return nil
 	}
 	want := t.shown(time.Now())
 	t.met[kind] = true

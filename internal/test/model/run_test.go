@@ -38,7 +38,7 @@ type operation struct {
 var operations = map[string]int{
 	"add": 22, "poll": 20, "wait": 5, "complete": 8, "fail": 12, "release": 6, "extend": 5, "cancel": 4, "get": 4, "pause": 2, "resume": 4,
 	"purge": 2, "dead": 3, "redrive": 8, "set": 6, "partitions": 4, "delete": 2, "create": 1, "count": 4, "sleep": 8, "restart": 1, "move": 1,
-	"repeat": 2, "race": 3, "crowd": 1,
+	"repeat": 2, "race": 3, "crowd": 1, "checkpoint": 4, "await": 5,
 }
 
 // program makes a random program with at least so many operations.
@@ -329,6 +329,9 @@ func (r *run) spec() *v1.TaskSpec {
 	}
 	if r.r.IntN(2) == 0 {
 		s.Retry = &v1.RetryPolicy{InitialBackoff: r.millis(100, 300, 600), Jitter: proto.Float64(0)}
+	}
+	if r.r.IntN(3) == 0 {
+		s.KeepCompleted = r.millis(500, 3_600_000)
 	}
 	return s
 }

@@ -23,7 +23,7 @@ func (r *run) step(kind string) error {
 		return r.poll()
 	case "wait":
 		return r.wait()
-	case "complete", "fail", "release", "extend":
+	case "complete", "fail", "release", "extend", "checkpoint":
 		return r.end(kind)
 	case "sleep":
 		if r.r.IntN(20) == 0 { // ids are forgotten after ten minutes
@@ -47,6 +47,8 @@ func (r *run) step(kind string) error {
 		return r.one(kind)
 	case "pause", "resume":
 		return r.pause(kind == "pause")
+	case "await":
+		return r.await()
 	case "purge":
 		return r.purge()
 	case "dead":
@@ -136,7 +138,7 @@ func (r *run) added(tasks []*v1.TaskSpec, results []*v1.AddTasksResponse_Result,
 			t.met["time to live"] = true
 		}
 		for feature, has := range map[string]bool{"delay": due.After(now), "priority": s.GetPriority() != 0, "own attempts": s.GetMaxAttempts() > 0,
-			"fairness key": s.GetFairnessKey() != "", "own lease": s.GetLeaseTime() != nil, "own retry": s.GetRetry() != nil, "paused": r.q.paused,
+			"fairness key": s.GetFairnessKey() != "", "own lease": s.GetLeaseTime() != nil, "own retry": s.GetRetry() != nil, "kept": s.GetKeepCompleted() != nil, "paused": r.q.paused,
 			"rate limit": r.q.config.RateLimit != nil, "partitions": r.q.config.GetPartitions() > 1, "queue attempts": r.q.config.GetMaxAttempts() > 0} {
 			if has {
 				t.met[feature] = true
@@ -227,7 +229,7 @@ func (r *run) end(kind string) error {
 	all = some(r.r, all, 3)
 	for _, t := range some(r.r, r.q.tasks, 2) {
 		switch {
-		case r.r.IntN(4) > 0 || time.Since(t.added) > 9*time.Minute || t.token == nil:
+		case r.r.IntN(4) > 0 || !t.remembered() || t.token == nil:
 		case t.state != leased:
 			all = append(all, lease{t, t.token})
 		case len(t.old) > 0:
@@ -247,14 +249,33 @@ func (r *run) end(kind string) error {
 	var then func(i int, t *task) error
 	switch kind {
 	case "complete":
-		resp, err := call(r, r.node().CompleteTasks, &v1.CompleteTasksRequest{Queue: r.name, LeaseTokens: tokens})
+		results := r.values(len(tokens))
+		resp, err := call(r, r.node().CompleteTasks, &v1.CompleteTasksRequest{Queue: r.name, LeaseTokens: tokens, Results: results})
 		if err != nil {
 			return err
 		}
 		for i, result := range resp.GetResults() {
 			items[i] = result.GetError()
 		}
-		then = func(_ int, t *task) error { t.state = completed; return nil }
+		then = func(i int, t *task) error { t.state, t.result = completed, results[i].GetPayload(); return nil }
+	case "checkpoint":
+		req := &v1.ReportProgressRequest{Queue: r.name}
+		for i, v := range r.values(len(tokens)) {
+			req.Reports = append(req.Reports, &v1.ReportProgressRequest_Report{LeaseToken: tokens[i], Checkpoint: v, Progress: &v1.Progress{}})
+		}
+		resp, err := call(r, r.node().ReportProgress, req)
+		if err != nil {
+			return err
+		}
+		for i, result := range resp.GetResults() {
+			items[i] = result.GetError()
+		}
+		then = func(i int, t *task) error {
+			if saved := req.Reports[i].GetCheckpoint().GetPayload(); saved != nil {
+				t.checkpoint = saved
+			}
+			return nil
+		}
 	case "release":
 		resp, err := call(r, r.node().ReleaseTasks, &v1.ReleaseTasksRequest{Queue: r.name, LeaseTokens: tokens})
 		if err != nil {

@@ -33,6 +33,8 @@ type Client struct {
 	Limit time.Duration
 	// TasksPerKey is the max_tasks_per_key of polls.
 	TasksPerKey int
+	// Results makes each completion carry a result, which differs from lease to lease.
+	Results bool
 
 	Tasks  switchyardv1.TaskServiceClient
 	Queues switchyardv1.QueueServiceClient
@@ -158,7 +160,7 @@ func (c *Client) Poll(ctx context.Context, most int, wait, lease time.Duration) 
 		records[i] = history.Record{
 			Op: history.Deliver, Outcome: history.OK, Client: c.Name, Task: task.Id, Token: task.LeaseToken, Start: start, End: end,
 			Deadline: task.LeaseDeadline.AsTime().UnixNano(), Attempt: task.Attempt, Sum: checksum(task.Kind, task.Payload),
-			LeaseTime: int64(lease), Position: i, Fire: fireOf(task),
+			LeaseTime: int64(lease), Position: i, Fire: fireOf(task), Resumes: sumOf(task.Checkpoint),
 		}
 	}
 	c.Recorder.Record(records...)
@@ -206,8 +208,13 @@ func (c *Client) under(ctx context.Context, op history.Op, tasks []*switchyardv1
 
 // Complete completes tasks and returns those whose outcome is not known.
 func (c *Client) Complete(ctx context.Context, tasks []*switchyardv1.LeasedTask) ([]*switchyardv1.LeasedTask, error) {
-	return c.under(ctx, history.Complete, tasks, func(ctx context.Context, tokens [][]byte, _ []history.Record) ([]*switchyardv1.ItemError, error) {
-		response, err := c.Tasks.CompleteTasks(ctx, &switchyardv1.CompleteTasksRequest{Queue: c.Queue, LeaseTokens: tokens})
+	return c.under(ctx, history.Complete, tasks, func(ctx context.Context, tokens [][]byte, records []history.Record) ([]*switchyardv1.ItemError, error) {
+		request := &switchyardv1.CompleteTasksRequest{Queue: c.Queue, LeaseTokens: tokens}
+		for i := 0; c.Results && i < len(tokens); i++ {
+			request.Results = append(request.Results, &switchyardv1.Value{Payload: tokens[i]})
+			records[i].Sum = sumOf(request.Results[i])
+		}
+		response, err := c.Tasks.CompleteTasks(ctx, request)
 		return itemErrors(response.GetResults()), err
 	})
 }
