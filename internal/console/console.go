@@ -167,6 +167,7 @@ func routes() map[string]route {
 		"task":           {tab: "tasks", get: taskPage},
 		"add":            entered("tasks", askNewTask, addTask),
 		"task/run":       confirmed("tasks", askRunTask, runTask),
+		"task/rerun":     confirmed("tasks", askRerunTask, rerunTask),
 		"task/redrive":   confirmed("tasks", askRedriveTask, redriveTask),
 		"task/cancel":    confirmed("tasks", askCancelTask, cancelTask),
 		"dead":           {tab: "dead", get: deadPage},

@@ -391,6 +391,23 @@ func (g *errorRow) Kind() string {
 	return top[0].GetValue() + " and other kinds"
 }
 
+// Versions names the versions of the workers at which the tasks last failed, with their numbers of tasks unless one has all.
+func (g *errorRow) Versions() string {
+	const named = 3
+	top := g.GetWorkerVersions().GetTop()
+	if len(top) == 1 && top[0].GetTasks() >= g.GetDead()+g.GetRetrying() {
+		return "version " + top[0].GetValue()
+	}
+	var names []string
+	for _, c := range top[:min(len(top), named)] {
+		names = append(names, "version "+c.GetValue()+" ("+show.Count(c.GetTasks())+")")
+	}
+	if len(top) > named || len(top) > 0 && g.GetWorkerVersions().GetOtherTasks() > 0 {
+		names = append(names, "others")
+	}
+	return listed(names)
+}
+
 // Key names it in addresses.
 func (g *errorRow) Key() string { return g.GetId() + g.Queue }
 

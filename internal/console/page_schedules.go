@@ -262,7 +262,7 @@ func scheduleInputs(spec *v1.ScheduleSpec) []input {
 		{Name: "zone", Label: "Time zone", Value: spec.GetTimeZone(), Hint: "For cron, such as Europe/Berlin. Default: UTC"},
 		{Name: "kind", Label: "Task kind", Value: spec.GetTask().GetKind(), Required: true},
 		{Name: "jitter", Label: "Spread over", Value: durationField(spec.GetJitter()), Hint: "Delays each run by a random time, such as 10m"},
-	}, payloadInputs(spec.GetTask().GetPayload(), format), []input{
+	}, payloadInputs(spec.GetTask().GetPayload(), format, spec.GetTask().GetJsonBytes()), []input{
 		{Name: "overlap", Label: "If the previous task is still running", Value: max(spec.GetOverlap(), v1.ScheduleSpec_OVERLAP_ALLOW).String(), Options: []fact{
 			{"OVERLAP_ALLOW", "Add the new one anyway"}, {"OVERLAP_SKIP", "Skip the run"}, {"OVERLAP_REPLACE", "Cancel the previous task"},
 		}},
@@ -348,7 +348,7 @@ func (r *request) applyToSchedule(spec *v1.ScheduleSpec) error {
 		spec.Task.Kind = typed.Kind
 	}
 	if changed["payload"] {
-		spec.Task.Payload, spec.Task.PayloadFormat = typed.Payload, typed.PayloadFormat
+		spec.Task.Payload, spec.Task.PayloadFormat, spec.Task.JsonBytes = typed.Payload, typed.PayloadFormat, typed.JsonBytes
 	}
 	if changed["when"] {
 		spec.Cron = ""

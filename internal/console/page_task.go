@@ -40,6 +40,9 @@ func (s taskState) Dead() bool   { return s.is(v1.TaskState_TASK_STATE_DEAD) }
 func (s taskState) Leased() bool { return s.is(v1.TaskState_TASK_STATE_LEASED) }
 func (s taskState) Ended() bool  { return !s.resting() && !s.Leased() }
 
+// Completed reports whether the task has ended well.
+func (s taskState) Completed() bool { return s.is(v1.TaskState_TASK_STATE_COMPLETED) }
+
 func (s taskState) Timed() bool {
 	return s.is(v1.TaskState_TASK_STATE_DELAYED) || s.is(v1.TaskState_TASK_STATE_RETRYING)
 }
@@ -58,7 +61,8 @@ type taskDetail struct {
 	*v1.Task
 	Status taskState
 	Track  []taskview.Stop
-	Shown  taskview.Payload
+	// Shown has the payload, unless this is a refresh. It and the other values are nil if there is none to show.
+	Shown, ShownResult, ShownCheckpoint, ShownDetails *shownValue
 	// Why is nil if the task has ended, or the server has not explained it.
 	Why *v1.ExplainTaskResponse
 	// Group is the ID of the group of its last error.
@@ -67,6 +71,29 @@ type taskDetail struct {
 	// Defaults has the settings of its queue. It is nil in a refresh, and if the queue is unreachable.
 	Defaults *v1.QueueConfig
 }
+
+// shownValue is a payload or a similar value, with links to its other forms.
+type shownValue struct {
+	taskview.Payload
+	Name  string
+	Bytes int
+	Links []link
+}
+
+// showValue returns a value in the form that a parameter of the URL asks for.
+func (r *request) showValue(name, parameter string, value *v1.Value) *shownValue {
+	if len(value.GetPayload()) == 0 && (value == nil || value.PayloadFormat == nil) {
+		return nil
+	}
+	v := &shownValue{Payload: taskview.Show(value.GetPayload(), r.Query.Get(parameter)), Name: name, Bytes: len(value.GetPayload())}
+	for _, form := range v.Forms {
+		v.Links = append(v.Links, link{Name: form, URL: r.Here(parameter, form), Current: form == v.Form})
+	}
+	return v
+}
+
+// whole reports whether the server has more of a task than its outcome.
+func whole(t *v1.Task) bool { return !taskState(t.GetState()).Ended() || t.GetKeptUntil() != nil }
 
 func (r *request) namedTask(id string) (*v1.Task, error) {
 	resp, err := r.tasks.GetTask(r.ctx, &v1.GetTaskRequest{Namespace: r.Namespace, Queue: r.Query.Get("queue"), Id: id})
@@ -80,13 +107,16 @@ func taskPage(r *request) (*view, error) {
 	}
 	d := &taskDetail{
 		Task: t, Status: taskState(t.GetState()), Track: taskview.Track(t.GetAttempts(), r.Now), Group: t.GetErrorGroup(),
-		Command: "switchyard task get " + text.ShellWord(t.GetQueue()) + " " + t.GetId(),
+		Command:         "switchyard task get " + text.ShellWord(t.GetQueue()) + " " + t.GetId(),
+		ShownResult:     r.showValue("Result", "result-as", t.GetResult()),
+		ShownCheckpoint: r.showValue("Checkpoint", "checkpoint-as", t.GetCheckpoint()),
+		ShownDetails:    r.showValue("Error details", "details-as", t.GetErrorParts().GetDetails()),
 	}
 	if r.Namespace != defaultNamespace {
 		d.Command += " --namespace " + text.ShellWord(r.Namespace)
 	}
 	if !r.live {
-		d.Shown = taskview.Show(t.GetPayload(), r.Query.Get("as"))
+		d.Shown = r.showValue("Payload", "as", &v1.Value{Payload: t.GetPayload()})
 		ctx, cancel := r.briefly()
 		defer cancel()
 		queue, _ := r.queues.DescribeQueue(ctx, &v1.DescribeQueueRequest{Namespace: r.Namespace, Queue: t.GetQueue()}, lately)
@@ -97,6 +127,30 @@ func taskPage(r *request) (*view, error) {
 		d.Why, _ = r.tasks.ExplainTask(r.ctx, &v1.ExplainTaskRequest{Namespace: r.Namespace, Queue: t.GetQueue(), Id: t.GetId(), Key: t.GetKey()}, r.seldom())
 	}
 	return page("task", cmp.Or(t.GetKind(), "Task"), d), nil
+}
+
+// Whole reports whether the task has not ended, or is kept.
+func (d *taskDetail) Whole() bool { return whole(d.Task) }
+
+// ResultExpired and ResultWithheld say why a task that had a result is shown without it.
+func (d *taskDetail) ResultExpired() bool {
+	return d.GetResultState() == v1.ResultState_RESULT_STATE_EXPIRED
+}
+func (d *taskDetail) ResultWithheld() bool {
+	return d.GetResultState() == v1.ResultState_RESULT_STATE_WITHHELD
+}
+
+// Lifetime returns the time from the add to the completion.
+func (d *taskDetail) Lifetime() time.Duration {
+	return max(d.GetCompletedAt().AsTime().Sub(d.GetAddedAt().AsTime()), 0)
+}
+
+// WithoutStack returns the error of an attempt without the stack that the page shows among the parts of the last error.
+func (d *taskDetail) WithoutStack(text string) string {
+	if stack := strings.TrimSpace(d.GetErrorParts().GetStack()); stack != "" && text == d.GetLastError() {
+		return cmp.Or(strings.TrimSpace(strings.Replace(text, stack, "", 1)), d.GetErrorHeadline())
+	}
+	return text
 }
 
 // Next returns the number of the next attempt, and Left how many there can still be, or 0 if there is no limit.
@@ -178,6 +232,24 @@ var (
 	askCancelTask  = askAboutTask("Cancel", "The task is removed, even if it is running. "+dependentsFail+" This cannot be undone.", true)
 )
 
+func askRerunTask(r *request) (*question, error) {
+	q, err := askAboutTask("Run", "A copy with an ID of its own is added, and is ready at once. It has neither dependencies nor a unique value. The completed task stays as it is.", false)(r)
+	if err != nil {
+		return nil, err
+	}
+	q.Title, q.Button = "Run this task again?", "Run it again"
+	return q, nil
+}
+
+func rerunTask(r *request) (*view, error) {
+	queue := r.Query.Get("queue")
+	resp, err := r.tasks.RerunTask(r.ctx, &v1.RerunTaskRequest{Namespace: r.Namespace, Queue: queue, Id: r.Query.Get("id"), NewId: r.Form.Get("id")})
+	if err != nil {
+		return nil, err
+	}
+	return r.done(r.TaskURL(queue, resp.GetId()), "Added this copy of the task."), nil
+}
+
 func runTask(r *request) (*view, error) {
 	queue, id := r.Query.Get("queue"), r.Query.Get("id")
 	if _, err := r.tasks.RescheduleTask(r.ctx, &v1.RescheduleTaskRequest{Namespace: r.Namespace, Queue: queue, Id: id}); err != nil {
@@ -212,7 +284,7 @@ func cancelTask(r *request) (*view, error) {
 	return r.afterTask("Cancelled the task."), nil
 }
 
-// afterTask returns to the task. An old task is forgotten the moment it ends, and then the way leads to its queue's tasks.
+// afterTask returns to the task, or to its queue's tasks if it cannot be found any more.
 func (r *request) afterTask(notice string) *view {
 	queue, id := r.Query.Get("queue"), r.Query.Get("id")
 	if _, err := r.namedTask(id); err != nil {

@@ -34,6 +34,8 @@ type taskList struct {
 	Took  time.Duration
 	// The addresses of other pages are empty where there is none.
 	First, Previous, Next string
+	// AmongCompleted is the address of the same search among completed tasks. It is empty if the search names a state.
+	AmongCompleted string
 	// All says that all tasks that match are selected, and Ticked that those of this page are.
 	All, Ticked bool
 	Actions     []taskAction
@@ -58,6 +60,9 @@ func (t taskRow) Status() taskState       { return taskState(t.GetState()) }
 func (t taskRow) Error() []taskview.Piece { return taskview.Error(t.GetErrorHeadline()) }
 func (t taskRow) Head() string            { return t.GetId()[:min(len(t.GetId()), 13)] }
 func (t taskRow) Tail() string            { return t.GetId()[len(t.Head()):] }
+
+// Whole reports whether the task has not ended, or is kept.
+func (t taskRow) Whole() bool { return whole(t.Task) }
 
 func (t taskRow) Header() string {
 	if len(t.GetHeaders()) == 0 {
@@ -91,6 +96,9 @@ func tasksPage(r *request) (*view, error) {
 	}
 	for _, c := range list.Query {
 		list.Chips = append(list.Chips, chip{c, r.searchURL("tasks", list.Query.Without(c))})
+	}
+	if list.Query.Get("state") == "" {
+		list.AmongCompleted = r.searchURL("tasks", list.Query.With("state", "completed"))
 	}
 	err := r.need("read")
 	if err == nil {
@@ -203,7 +211,7 @@ func (r *request) queueOfTask(s scope, id string) (found string, failure error) 
 	case s.Partial:
 		return "", invalid("none of the %d queues that were searched has this task; add its queue to the search", len(s.queues))
 	}
-	return "", invalid("no task has this ID; finished tasks are forgotten 10 minutes after they were added")
+	return "", invalid("no task has this ID; tasks are forgotten 10 minutes after their end, unless they or their results are kept")
 }
 
 // findTasks fills in the rows, and what can be done with them.
@@ -444,6 +452,8 @@ func (r *request) countTasks(q scopedQueue, filter *v1.TaskFilter) (tally, error
 		return tally{N: waiting(q.counts)}, nil
 	case proto.Equal(filter, &v1.TaskFilter{States: statesWhere(taskState.resting)}):
 		return tally{N: waiting(q.counts) + q.counts.GetDead()}, nil
+	case slices.ContainsFunc(filter.GetStates(), func(s v1.TaskState) bool { return taskState(s).Ended() }):
+		// Error groups leave out the tasks that have ended.
 	case filter.GetErrorGroup() != "" || filter.GetErrorContains() != "" || slices.Equal(filter.GetStates(), dead):
 		// All these have failed, so the server can count them without sending them.
 		ctx, cancel := context.WithTimeout(r.ctx, countTime)

@@ -107,7 +107,7 @@ func TestTask_saysWhichSettingsAreItsQueues(t *testing.T) {
 	}})
 	require.NoError(t, err)
 	b := n.Browser()
-	for i, want := range []string{"Retry after 1 s, then ×2 from the queue Lease time 30 s from the queue", "Retry after 7 s, then ×2 Lease time 1 h Expires"} {
+	for i, want := range []string{"Retry after 1 s, then ×2 from the queue Lease time 30 s from the queue", "Retry after 7 s, then ×2 Lease time 1 h Timeout none Expires"} {
 		require.Contains(t, b.Get("task?queue=mail&id="+added.GetResults()[i].GetId()).Text(), want)
 	}
 }

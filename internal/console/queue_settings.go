@@ -43,11 +43,34 @@ var queueSettings = []setting{
 	{Path: "max_length", Label: "Max length", Default: "no limit"},
 	{Path: "max_dependents", Label: "Max dependents", Default: "the max length"},
 	{Path: "dead_max_age", Label: "Dead task retention", Hint: "Older ones are removed.", Default: "unlimited", Listed: true},
+	{Path: "timeout", Label: "Timeout", Hint: "An attempt fails after this long, even with heartbeats.", Default: "none", Listed: true},
+	{Path: "keep_result", Label: "Keep results", Hint: "How long a result can be read after the completion.", Listed: true},
+	{Path: "keep_completed", Label: "Keep completed", Hint: "How long completed tasks can be searched and run again. Such as 24h.", Default: "not kept", Listed: true},
+	{Path: keptBytes, Label: "Max size kept", Hint: "Above this size, completed tasks are removed early. Such as 500MiB.", Listed: true},
+}
+
+// keptBytes is the path of the one setting that is a size.
+const keptBytes = "keep_completed_bytes"
+
+// sizeField writes a number of bytes exactly, as one would type it: "512MiB".
+func sizeField(n int64) string {
+	unit := ""
+	for _, larger := range []string{"KiB", "MiB", "GiB", "TiB"} {
+		if n == 0 || n%1024 != 0 {
+			break
+		}
+		n, unit = n/1024, larger
+	}
+	return strconv.FormatInt(n, 10) + unit
 }
 
 // ListedSettings returns the settings that are Listed and set.
 func (q *oneQueue) ListedSettings() (listed []setting) {
 	for _, s := range queueSettings {
+		// The size always has a value, which means little in a queue that keeps no tasks.
+		if s.Path == keptBytes && q.GetSettings().GetKeepCompleted() == nil && q.GetQueue().GetConfig().GetKeepCompletedBytes() == 0 {
+			continue
+		}
 		if s.Value = readSetting(q.GetSettings(), s.Path); s.Listed && s.Value != "" {
 			listed = append(listed, s)
 		}
@@ -86,11 +109,12 @@ func readSetting(config *v1.QueueConfig, path string) string {
 	switch {
 	case !m.Has(field):
 		return ""
+	case path == keptBytes:
+		return sizeField(m.Get(field).Int())
 	case field.Message() == nil:
 		return m.Get(field).String()
 	}
-	text := m.Get(field).Message().Interface().(*durationpb.Duration).AsDuration().String()
-	return strings.Replace(strings.Replace(text, "m0s", "m", 1), "h0m", "h", 1)
+	return durationField(m.Get(field).Message().Interface().(*durationpb.Duration))
 }
 
 // write puts what the user has typed into a configuration. The server checks the ranges.
@@ -101,14 +125,16 @@ func (s setting) write(config *v1.QueueConfig) error {
 	m, field := settingAt(config, s.Path, true)
 	var value any
 	var err error
-	switch field.Kind() {
-	case protoreflect.MessageKind:
+	switch kind := field.Kind(); {
+	case s.Path == keptBytes:
+		value, err = parse.Size[int64](s.Value)
+	case kind == protoreflect.MessageKind:
 		var d time.Duration
 		d, err = parse.Duration(s.Value)
 		value = durationpb.New(d).ProtoReflect()
-	case protoreflect.DoubleKind:
+	case kind == protoreflect.DoubleKind:
 		value, err = parse.Number(s.Value)
-	case protoreflect.Int32Kind:
+	case kind == protoreflect.Int32Kind:
 		value, err = parse.Int[int32](s.Value)
 	default:
 		value, err = parse.Int[int64](s.Value)
@@ -270,6 +296,8 @@ func saySetting(config *v1.QueueConfig, path string) string {
 		return map[bool]string{true: "on", false: "off"}[value.Bool()]
 	case !m.Has(field):
 		return ""
+	case path == keptBytes:
+		return sizeField(value.Int())
 	case field.Enum() != nil:
 		if name := field.Enum().Values().ByNumber(value.Enum()); name != nil {
 			return strings.ToLower(strings.TrimPrefix(string(name.Name()), "MODE_"))

@@ -22,21 +22,27 @@ import (
 type payloadForm struct {
 	key, label string
 	format     v1.PayloadFormat
-	base64     bool
+	// marked stands for json_bytes: JSON that HTTP workers also find in "payload".
+	marked, base64 bool
 }
 
 // payloadForms has each format in both ways, so that any payload comes back from a form as it went in.
 var payloadForms = []payloadForm{
-	{"text", "Text", v1.PayloadFormat_PAYLOAD_FORMAT_TEXT, false},
-	{"json", "JSON", v1.PayloadFormat_PAYLOAD_FORMAT_JSON, false},
-	{"bytes", "Bytes, as typed", v1.PayloadFormat_PAYLOAD_FORMAT_UNSPECIFIED, false},
-	{"base64", "Bytes, in Base64", v1.PayloadFormat_PAYLOAD_FORMAT_UNSPECIFIED, true},
-	{"text-base64", "Text, in Base64", v1.PayloadFormat_PAYLOAD_FORMAT_TEXT, true},
-	{"json-base64", "JSON, in Base64", v1.PayloadFormat_PAYLOAD_FORMAT_JSON, true},
+	{key: "text", label: "Text", format: v1.PayloadFormat_PAYLOAD_FORMAT_TEXT},
+	{key: "json", label: "JSON", format: v1.PayloadFormat_PAYLOAD_FORMAT_JSON},
+	{key: "json-bytes", label: "JSON, also delivered as bytes", marked: true},
+	{key: "bytes", label: "Bytes, as typed"},
+	{key: "base64", label: "Bytes, in Base64", base64: true},
+	{key: "text-base64", label: "Text, in Base64", format: v1.PayloadFormat_PAYLOAD_FORMAT_TEXT, base64: true},
+	{key: "json-base64", label: "JSON, in Base64", format: v1.PayloadFormat_PAYLOAD_FORMAT_JSON, base64: true},
+	{key: "json-bytes-base64", label: "JSON, also delivered as bytes, in Base64", marked: true, base64: true},
 }
 
 // payloadInputs returns the fields for a payload. What a text field would hide or change is put in as Base64.
-func payloadInputs(payload []byte, format v1.PayloadFormat) []input {
+func payloadInputs(payload []byte, format v1.PayloadFormat, marked bool) []input {
+	if marked {
+		format = v1.PayloadFormat_PAYLOAD_FORMAT_UNSPECIFIED // Readers are told that it is JSON, but it was added without a format.
+	}
 	text := string(payload)
 	encoded := !utf8.Valid(payload) || strings.ContainsFunc(text, func(r rune) bool { return !unicode.IsPrint(r) && r != '\n' && r != '\t' })
 	if encoded {
@@ -44,7 +50,7 @@ func payloadInputs(payload []byte, format v1.PayloadFormat) []input {
 	}
 	choice := input{Name: "format", Label: "The payload is"}
 	for _, f := range payloadForms {
-		if choice.Options = append(choice.Options, fact{f.key, f.label}); f.format == format && f.base64 == encoded {
+		if choice.Options = append(choice.Options, fact{f.key, f.label}); f.format == format && f.marked == marked && f.base64 == encoded {
 			choice.Value = f.key
 		}
 	}
@@ -66,6 +72,13 @@ func (r *request) typedTask() (*v1.TaskSpec, error) {
 			return nil, invalid("the payload is not Base64: %v", err)
 		}
 	}
+	if form.marked {
+		if err := parse.CheckJSON(t.Payload); err != nil {
+			return nil, invalid("the payload is not JSON: %v", err)
+		}
+	}
+	// The server drops the mark from bytes that are not JSON. A copy stays as its original is.
+	t.JsonBytes = form.marked || t.PayloadFormat == nil && !r.Query.Has("clone")
 	if typed := r.typed("fairness-weight"); typed != "" {
 		weight, err := parse.Number(typed)
 		if err != nil {
@@ -84,8 +97,12 @@ func (r *request) typedTask() (*v1.TaskSpec, error) {
 			return nil, invalid("the header %.40q has no value; write name=value", name)
 		}
 	}
-	t.Delay, err = r.typedDuration("delay")
-	return t, err
+	var errs [4]error
+	t.Delay, errs[0] = r.typedDuration("delay")
+	t.Timeout, errs[1] = r.typedDuration("timeout")
+	t.KeepResult, errs[2] = r.typedDuration("keep-result")
+	t.KeepCompleted, errs[3] = r.typedDuration("keep-completed")
+	return t, cmp.Or(errs[:]...)
 }
 
 // fitsField reports whether a text is visible in a field, and comes back from it as it is.
@@ -107,7 +124,10 @@ func askNewTask(r *request) (*entry, error) {
 		if like, err = r.namedTask(id); err != nil {
 			return nil, err
 		}
-		e.Text, e.Back = "This is a copy with an ID of its own, and without the dependencies, the unique value, the retry policy and the limits of the original.", r.TaskURL(queue, id)
+		if !whole(like) {
+			return nil, invalid("the task has ended and is not kept, so it cannot be copied")
+		}
+		e.Text, e.Back = "This is a copy with an ID of its own, and without the dependencies, the unique value, the retry settings, the lease time and the expiry of the original.", r.TaskURL(queue, id)
 	}
 	var headers []string
 	for _, name := range slices.Sorted(maps.Keys(like.GetHeaders())) {
@@ -131,13 +151,16 @@ func askNewTask(r *request) (*entry, error) {
 	e.Inputs = slices.Concat([]input{
 		{Name: "queue", Label: "Queue", Value: queue, Required: true},
 		{Name: "kind", Label: "Kind", Value: copied("kind", like.GetKind()), Hint: "Selects the worker’s handler, such as email.send. Default: default"},
-	}, payloadInputs(like.GetPayload(), like.GetPayloadFormat()), []input{
+	}, payloadInputs(like.GetPayload(), like.GetPayloadFormat(), like.GetJsonBytes()), []input{
 		priorityInput(cmp.Or(like.GetPriority(), 3)),
 		{Name: "headers", Label: "Headers", Value: strings.Join(headers, "\n"), Hint: "One name=value per line", Lines: 3},
 		{Name: "key", Label: "Key", Value: copied("key", like.GetKey()), Hint: "For limits and order per customer"},
 		{Name: "fairness-key", Label: "Fairness key", Value: copied("fairness key", like.GetFairnessKey()), Hint: "Tasks with different keys take turns"},
 		{Name: "fairness-weight", Label: "Fairness weight", Value: weight, Hint: "The share of its fairness key. Default: 1"},
 		{Name: "delay", Label: "Delay", Hint: "Such as 90s or 2h. Default: none"},
+		{Name: "timeout", Label: "Timeout", Value: durationField(like.GetTimeout()), Hint: "Limits each attempt. Default: the queue’s"},
+		{Name: "keep-result", Label: "Keep the result for", Value: durationField(like.GetKeepResult()), Hint: "Default: the queue’s, usually 1h"},
+		{Name: "keep-completed", Label: "Keep the completed task for", Value: durationField(like.GetKeepCompleted()), Hint: "0s keeps nothing. Default: the queue’s"},
 	})
 	return e, nil
 }

@@ -25,7 +25,7 @@ type Query []Condition
 
 // names has the conditions in the order in which they are shown.
 var names = []string{
-	"queue", "id", "state", "kind", "header", "key", "fairness-key", "added-after", "added-before",
+	"queue", "id", "state", "kind", "header", "payload", "key", "fairness-key", "added-after", "added-before",
 	"min-attempts", "max-attempts", "error", "error-group", "worker", "workers", "silent-for",
 }
 
@@ -38,8 +38,8 @@ func repeatable(name string) bool {
 
 // Label returns the name of the condition for people.
 func (c Condition) Label() string {
-	if c.Name == "error" {
-		return "error has"
+	if c.Name == "error" || c.Name == "payload" {
+		return c.Name + " has"
 	}
 	return strings.ReplaceAll(c.Name, "-", " ")
 }
@@ -89,7 +89,7 @@ func (q Query) Without(c Condition) Query {
 var (
 	uuid   = regexp.MustCompile(`^[0-9a-fA-F]{8}(-[0-9a-fA-F]{4}){3}-[0-9a-fA-F]{12}$`)
 	header = regexp.MustCompile(`^[\w.-]+=\S*$`)
-	named  = regexp.MustCompile(`(?i)^(queue|state|kind|header|fairness[ -]key|key|added[ -](?:after|before)|(?:older|newer)[ -]than|m(?:in|ax)[ -]attempts|workers?|silent[ -]for|error[ -]group|error has|error)(?::\s*|\s+)(.+)$`)
+	named  = regexp.MustCompile(`(?i)^(queue|state|kind|header|fairness[ -]key|key|added[ -](?:after|before)|(?:older|newer)[ -]than|m(?:in|ax)[ -]attempts|workers?|silent[ -]for|error[ -]group|error has|error|payload has|payload)(?::\s*|\s+)(.+)$`)
 )
 
 // Read returns the condition that a person means by a text such as "kind email.send", "older than 2h", "dead" or
@@ -151,7 +151,7 @@ func (q Query) Filter() (*v1.TaskFilter, error) {
 		case "state":
 			for word := range strings.SplitSeq(c.Value, ",") {
 				if state(word) == 0 {
-					return nil, fmt.Errorf("%q is not a state; try ready, delayed, retrying, held, leased or dead", word)
+					return nil, fmt.Errorf("%q is not a state; try ready, delayed, retrying, held, leased, dead or completed", word)
 				}
 				f.States = append(f.States, state(word))
 			}
@@ -167,6 +167,8 @@ func (q Query) Filter() (*v1.TaskFilter, error) {
 				return nil, fmt.Errorf("the header %q has two conditions; remove one", name)
 			}
 			f.Headers[name] = value
+		case "payload":
+			f.PayloadContains = c.Value
 		case "key":
 			f.Key = c.Value
 		case "fairness-key":
@@ -253,6 +255,7 @@ func Of(f *v1.TaskFilter) Query {
 	if f != nil && f.MaxAttempts != nil {
 		q = q.With("max-attempts", fmt.Sprint(*f.MaxAttempts))
 	}
+	q = q.With("payload", f.GetPayloadContains())
 	return q.With("key", f.GetKey()).With("fairness-key", f.GetFairnessKey()).With("error", f.GetErrorContains()).With("error-group", f.GetErrorGroup())
 }
 
@@ -272,7 +275,11 @@ func (q Query) Command(namespace string) string {
 		command += " --namespace " + text.ShellWord(namespace)
 	}
 	for _, c := range q {
-		if c.Name != "queue" && c.Name != "id" {
+		switch c.Name {
+		case "queue", "id":
+		case "payload":
+			command += " --payload-contains " + text.ShellWord(c.Value)
+		default:
 			command += " --" + c.Name + " " + text.ShellWord(c.Value)
 		}
 	}

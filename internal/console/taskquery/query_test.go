@@ -15,6 +15,7 @@ func TestRead_understandsWhatPeopleType(t *testing.T) {
 		"Queue:mail":                           {"queue", "mail"},
 		"fairness key acme":                    {"fairness-key", "acme"},
 		"error has no route":                   {"error", "no route"},
+		"payload has order 17":                 {"payload", "order 17"},
 		"older than 1 h 30 min":                {"added-before", "2026-03-01T10:30:00Z"},
 		"newer than 2 days":                    {"added-after", "2026-02-27T12:00:00Z"},
 		"older than 1d12h":                     {"added-before", "2026-02-28T00:00:00Z"},
@@ -32,7 +33,7 @@ func TestRead_understandsWhatPeopleType(t *testing.T) {
 
 func TestQuery_survivesTheWayThroughAFilter(t *testing.T) {
 	values, err := url.ParseQuery("state=dead&state=retrying&kind=a&header=h=1&header=i&key=k&fairness-key=f&added-after=2026-03-01T10:00:00Z&" +
-		"added-before=2026-03-02T10:00:00Z&min-attempts=1&max-attempts=0&error=oops&error-group=0123456789ab")
+		"added-before=2026-03-02T10:00:00Z&min-attempts=1&max-attempts=0&payload=p&error=oops&error-group=0123456789ab")
 	require.NoError(t, err)
 	f, err := Parse(values).Filter()
 	require.NoError(t, err)
@@ -53,8 +54,8 @@ func TestFilter_neverDropsAConditionThatItCannotRead(t *testing.T) {
 }
 
 func TestCommand_isSafeToPaste(t *testing.T) {
-	q := Query{{"queue", "mail"}, {"key", "a\x03\nrm '"}, {"error", "it's $(x)"}}
-	require.Equal(t, `switchyard task list mail --namespace shop --key $'a\x03\x0arm \x27' --error 'it'\''s $(x)'`, q.Command("shop"))
+	q := Query{{"queue", "mail"}, {"key", "a\x03\nrm '"}, {"error", "it's $(x)"}, {"payload", "p"}}
+	require.Equal(t, `switchyard task list mail --namespace shop --key $'a\x03\x0arm \x27' --error 'it'\''s $(x)' --payload-contains p`, q.Command("shop"))
 }
 
 func FuzzRead(f *testing.F) {

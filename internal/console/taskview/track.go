@@ -15,7 +15,9 @@ type Try struct {
 	Number        int32
 	Start, End    time.Time
 	Worker, Error string
-	Running, Lost bool
+	// Version is that of the worker, if it has reported one.
+	Version                  string
+	Running, Lost, Completed bool
 }
 
 // Took returns how long the attempt has run.
@@ -74,12 +76,13 @@ func Track(attempts []*v1.Attempt, now time.Time) []Stop {
 		t := Try{
 			Number: a.GetNumber(), Start: a.GetStartedAt().AsTime(), End: now, Worker: a.GetWorkerIdentity(), Error: a.GetError(),
 			Running: a.GetOutcome() == v1.Attempt_OUTCOME_RUNNING, Lost: a.GetOutcome() == v1.Attempt_OUTCOME_LEASE_EXPIRED,
+			Completed: a.GetOutcome() == v1.Attempt_OUTCOME_COMPLETED, Version: a.GetWorkerVersion(),
 		}
 		if a.GetEndedAt() != nil {
 			t.End = a.GetEndedAt().AsTime()
 		}
 		// The newest of equal failures keeps a stop of its own, which shows the error.
-		repeats := len(stops) > 0 && !later.Running && t.Lost == later.Lost && t.Error == later.Error
+		repeats := len(stops) > 0 && !later.Running && !later.Completed && t.Lost == later.Lost && t.Error == later.Error
 		if repeats && folding {
 			stops[len(stops)-1].Tries = append(stops[len(stops)-1].Tries, t)
 		} else {

@@ -136,13 +136,21 @@ func (s *scene) fill(suffix string) (paths []string) {
 	s.add("hooks", task(), 3)
 	_, err := s.Poll(s.t.Context(), "hooks", "worker-2"+suffix, 2)
 	s.must(err)
-	s.must(s.Call(s.t.Context(), "/queues/hooks/schedules/hourly:put", Object{"spec": Object{"cron": "0 * * * *", "task": task()}}, nil))
+	s.must(s.Call(s.t.Context(), "/queues/hooks/schedules/hourly:put", Object{"spec": Object{"cron": "0 * * * *", "task": task()}, "owner": "shop"}, nil))
+	s.must(s.Call(s.t.Context(), "/schedules:prune", Object{"owner": "shop"}, nil))
+	kept, running := s.encode(suffix), s.encode(suffix)
+	s.finish(kept, suffix)
+	failed := s.encode(suffix)
+	s.must(s.Call(s.t.Context(), "/queues/films/tasks:fail", Object{"failures": []Object{{"leaseToken": failed.LeaseToken, "notRetryable": true, "errorParts": Object{
+		"type": "CodecError" + suffix, "message": "no such codec" + suffix, "stack": "at open (codec.js:7)\nat encode (film.js:12)" + suffix, "details": Object{"text": "av1" + suffix},
+	}}}}, nil))
 	s.must(s.Call(s.t.Context(), "/queues/hooks/tasks:update", Object{"all": true, "action": "TASK_ACTION_REDRIVE", "rateLimit": 0.01}, nil))
 	s.Key = s.run("access", "key", "add", "boss", "--can", "admin")
 	return []string{
 		"/", "/start", "/start?with=go", "/queues", "/queue?queue=hooks", "/queue/settings?queue=hooks", "/queue/purge?queue=hooks", "/tasks", "/tasks?queue=hooks&state=dead&select=all",
 		"/tasks/change?queue=hooks&select=all&action=cancel", "/task?queue=hooks&id=" + id, "/add?queue=hooks&clone=" + id, "/dead", "/schedules",
 		"/schedule/edit?queue=hooks&name=hourly", "/workers", "/workers?open=hooks+worker-2", "/cluster", "/cluster/check", "/access?log=1", "/key/new", "/queue?queue=missing", "/login",
+		"/task?queue=films&id=" + kept.ID, "/task?queue=films&id=" + running.ID, "/task?queue=films&id=" + failed.ID, "/tasks?queue=films&state=completed&payload=metro",
 	}
 }
 
