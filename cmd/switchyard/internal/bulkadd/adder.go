@@ -17,6 +17,8 @@ const (
 
 // Outcome is the result of one item.
 type Outcome struct {
+	// ID and Key name the task that stands for the item.
+	ID, Key string
 	// AlreadyAdded is set if an earlier batch added the item.
 	AlreadyAdded bool
 	// Merged is set if another task has the same unique value.

@@ -207,3 +207,13 @@ func (a *App) ServerInfo(ctx context.Context, require ...string) (switchyard.Ser
 	defer cancel()
 	return client.ServerInfo(ctx, require...)
 }
+
+// Require fails unless the server has a feature. An older server would silently ignore the flag that needs it.
+func (a *App) Require(ctx context.Context, feature, flag string) error {
+	_, err := a.ServerInfo(ctx, feature)
+	if err == nil {
+		return nil
+	}
+	code, text := a.Explain(err)
+	return Exitf(code, "cannot use %s: %s", flag, text)
+}

@@ -97,3 +97,11 @@ func AttemptsText(n int32) string {
 
 // UsualPriority is the default priority of a task.
 const UsualPriority = 3
+
+// WorkerText returns at most limit characters of a worker's identity, and its version if it has one.
+func WorkerText(identity, version string, limit int) string {
+	if version == "" {
+		return Printable(identity, limit)
+	}
+	return Printable(identity, limit) + " (" + Printable(version, Unlimited) + ")"
+}

@@ -109,9 +109,17 @@ func printDescription(a *cli.App, d *v1.DescribeQueueResponse) error {
 		if loads {
 			columns = slices.Insert(columns, 3, "HELD", "FREE", "COMPLETED", "FAILED")
 		}
+		versions := slices.ContainsFunc(d.GetPollers(), func(p *v1.Poller) bool { return p.GetWorkerVersion() != "" })
+		if versions {
+			columns = slices.Insert(columns, len(columns)-1, "VERSION")
+		}
 		t = a.NewTable(columns...)
 		for _, p := range d.GetPollers() {
-			cells := []string{cli.Printable(p.GetIdentity(), 80), cli.TimeText(cli.ViewTime(p.GetLastPollAt())), text.Count(p.GetWaiting()), cli.Printable(strings.Join(p.GetKinds(), ", "), 200)}
+			kinds := cli.Printable(strings.Join(p.GetKinds(), ", "), 200)
+			if p.GetOnlyKinds() {
+				kinds = "only " + kinds
+			}
+			cells := []string{cli.Printable(p.GetIdentity(), 80), cli.TimeText(cli.ViewTime(p.GetLastPollAt())), text.Count(p.GetWaiting()), kinds}
 			if l := p.GetLoad(); loads {
 				held := text.Count(l.GetHeld())
 				if l.GetSilent() > 0 {
@@ -121,6 +129,9 @@ func printDescription(a *cli.App, d *v1.DescribeQueueResponse) error {
 				if l.GetPollsEnded() {
 					cells[2] = "ended"
 				}
+			}
+			if versions {
+				cells = slices.Insert(cells, len(cells)-1, cli.OrDash(p.GetWorkerVersion()))
 			}
 			t.Row(cells...)
 		}

@@ -59,6 +59,9 @@ pass --error-group GROUP to "task update".`,
 			if err != nil {
 				return cli.UsageOf(c, err)
 			}
+			if err := f.filter.Require(c.Context(), a); err != nil {
+				return err
+			}
 			return listErrorGroups(c.Context(), a, req, f.filter.Words(), len(args) == 2)
 		},
 	}
@@ -193,7 +196,7 @@ func printErrorGroups(a *cli.App, queue string, v *errorGroupsView) error {
 		t := a.NewTable("GROUP", "RETRYING", "DEAD", "STATUS", "FIRST SEEN", "LAST SEEN", "ERROR")
 		for i := range v.Groups {
 			g := &v.Groups[i]
-			t.Row(g.ID, text.Count(g.Retrying), text.Count(g.Dead), g.statusText(), cli.TimeText(g.FirstAt), cli.TimeText(g.NewestAt), errorText(g.Text, 120))
+			t.Row(g.ID, text.Count(g.Retrying), text.Count(g.Dead), g.statusText(), cli.TimeText(g.FirstAt), cli.TimeText(g.NewestAt), errorText(g.typedText(), 120))
 		}
 		if err := t.Flush(); err != nil {
 			return err
@@ -216,18 +219,20 @@ func printErrorGroup(a *cli.App, queue string, g *errorGroupView) error {
 	t := a.NewTable()
 	t.Field("Group", g.ID)
 	t.Field("Error", errorText(g.Text, cli.Unlimited))
+	t.Field("Type", g.ErrorType)
 	t.Field("Status", g.statusText())
 	t.Field("Marked", cli.TimeText(g.MarkedAt))
 	t.Field("Tasks", fmt.Sprintf("%s retrying, %s dead", text.Count(g.Retrying), text.Count(g.Dead)))
 	t.Field("First seen", cli.TimeText(g.FirstAt))
 	t.Field("Last seen", cli.TimeText(g.NewestAt))
 	g.Kinds.print(t, "Kinds")
+	g.Versions.print(t, "Versions")
 	for _, v := range g.Varied {
 		v.print(t, "<"+v.Type+">")
 	}
 	sample := fmt.Sprintf("task %s, %s", g.Sample.TaskID, text.Plural(g.Sample.Attempts, "failed attempt"))
 	if g.Sample.Worker != "" {
-		sample += ", most recently on " + cli.Printable(g.Sample.Worker, 80)
+		sample += ", most recently on " + cli.WorkerText(g.Sample.Worker, g.Sample.Version, 80)
 	}
 	t.Field("Sample", sample)
 	// A stack trace is of little use on one line.

@@ -20,21 +20,23 @@ type errorGroupsView struct {
 }
 
 type errorGroupView struct {
-	ID       string           `json:"id"`
-	Pattern  string           `json:"pattern"`
-	Text     string           `json:"text"`
-	Retrying int64            `json:"retrying"`
-	Dead     int64            `json:"dead"`
-	Status   string           `json:"status"`
-	CameBack bool             `json:"came_back,omitempty"`
-	MarkedAt *time.Time       `json:"marked_at,omitempty"`
-	FirstAt  *time.Time       `json:"first_at,omitempty"`
-	NewestAt *time.Time       `json:"newest_at,omitempty"`
-	Sample   errorSampleView  `json:"sample"`
-	Kinds    valuesView       `json:"kinds"`
-	Varied   []valuesView     `json:"varied"`
-	LastHour errorHistoryView `json:"last_hour"`
-	LastDay  errorHistoryView `json:"last_day"`
+	ID        string           `json:"id"`
+	Pattern   string           `json:"pattern"`
+	Text      string           `json:"text"`
+	ErrorType string           `json:"error_type,omitempty"`
+	Retrying  int64            `json:"retrying"`
+	Dead      int64            `json:"dead"`
+	Status    string           `json:"status"`
+	CameBack  bool             `json:"came_back,omitempty"`
+	MarkedAt  *time.Time       `json:"marked_at,omitempty"`
+	FirstAt   *time.Time       `json:"first_at,omitempty"`
+	NewestAt  *time.Time       `json:"newest_at,omitempty"`
+	Sample    errorSampleView  `json:"sample"`
+	Kinds     valuesView       `json:"kinds"`
+	Versions  valuesView       `json:"worker_versions,omitzero"`
+	Varied    []valuesView     `json:"varied"`
+	LastHour  errorHistoryView `json:"last_hour"`
+	LastDay   errorHistoryView `json:"last_day"`
 }
 
 type errorHistoryView struct {
@@ -53,6 +55,7 @@ type errorSampleView struct {
 	Error    string `json:"error"`
 	Attempts int32  `json:"attempts"`
 	Worker   string `json:"worker,omitempty"`
+	Version  string `json:"worker_version,omitempty"`
 }
 
 type valuesView struct {
@@ -74,8 +77,9 @@ func viewErrorGroups(r *v1.ListErrorGroupsResponse) errorGroupsView {
 			ID: g.GetId(), Pattern: g.GetPattern(), Text: g.GetText(), Retrying: g.GetRetrying(), Dead: g.GetDead(),
 			Status: strings.ToLower(strings.TrimPrefix(g.GetStatus().String(), "ERROR_STATUS_")), CameBack: g.GetCameBack(),
 			MarkedAt: cli.ViewTime(g.GetMarkedAt()), FirstAt: cli.ViewTime(g.GetFirstAt()), NewestAt: cli.ViewTime(g.GetNewestAt()),
-			Sample: errorSampleView{s.GetTaskId(), s.GetKind(), s.GetError(), s.GetAttempts(), s.GetWorkerIdentity()},
-			Kinds:  viewValues(g.GetKinds()), Varied: cli.Map(g.GetVaried(), viewValues),
+			Sample:    errorSampleView{s.GetTaskId(), s.GetKind(), s.GetError(), s.GetAttempts(), s.GetWorkerIdentity(), s.GetWorkerVersion()},
+			ErrorType: g.GetErrorType(), Versions: viewValues(g.GetWorkerVersions()),
+			Kinds: viewValues(g.GetKinds()), Varied: cli.Map(g.GetVaried(), viewValues),
 			LastHour: viewErrorHistory(g.GetLastHour()), LastDay: viewErrorHistory(g.GetLastDay()),
 		}
 		v.Groups = append(v.Groups, group)
@@ -89,6 +93,14 @@ func viewValues(p *v1.ErrorGroup_Values) valuesView {
 		v.Top = append(v.Top, valueCountView{n.GetValue(), n.GetTasks()})
 	}
 	return v
+}
+
+// typedText is the text of the error, which need not name its type.
+func (g *errorGroupView) typedText() string {
+	if strings.HasPrefix(g.Text, g.ErrorType) {
+		return g.Text
+	}
+	return g.ErrorType + ": " + g.Text
 }
 
 func (g *errorGroupView) statusText() string {

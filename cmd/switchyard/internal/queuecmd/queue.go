@@ -117,9 +117,12 @@ tasks can override them.`,
   switchyard queue create ledger --ordered --max-attempts unlimited`,
 		Args: cli.ExactArgs("QUEUE"),
 		RunE: func(c *cobra.Command, args []string) error {
-			cfg, _, err := config()
+			cfg, paths, err := config()
 			if err != nil {
 				return cli.UsageOf(c, err)
+			}
+			if err := requireSettings(c.Context(), a, paths); err != nil {
+				return err
 			}
 			resp, err := a.Queues().CreateQueue(c.Context(), &v1.CreateQueueRequest{Namespace: a.Namespace, Queue: args[0], Config: cfg})
 			return queueDone(a, resp.GetQueue(), err, "created queue %s")
@@ -147,6 +150,9 @@ A new time to live applies only to tasks that are added afterwards.`,
 			cfg, paths, err := config()
 			if err != nil {
 				return cli.UsageOf(c, err)
+			}
+			if err := requireSettings(c.Context(), a, paths); err != nil {
+				return err
 			}
 			if len(paths) == 0 {
 				return cli.UsageOf(c, errors.New("nothing to change: specify at least one setting"))

@@ -10,6 +10,7 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/cli"
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/taskcmd"
+	"github.com/switchyard-dev/switchyard/internal/feature"
 	"github.com/switchyard-dev/switchyard/internal/text"
 )
 
@@ -24,7 +25,8 @@ type setting struct {
 
 	// The rest is optional. By default, the type of the field decides how it is parsed and shown.
 	parser   parser
-	keepZero bool // send a duration of 0, instead of leaving the field unset
+	feature  string // without it, a server ignores the setting
+	keepZero bool   // send a duration of 0, instead of leaving the field unset
 	show     func(*v1.QueueConfig) []string
 }
 
@@ -38,6 +40,12 @@ var settings = []setting{
 	{flag: "lease-time", path: "lease_time", label: "Lease time", keepZero: true, usage: "retry a task if its worker is silent for this long (server default: 30s)"},
 	{flag: "ttl", path: "time_to_live", label: "Time to live", keepZero: true, show: showTTL,
 		usage: "drop tasks that no worker starts within this time (server default: never)"},
+	{flag: "task-timeout", path: "timeout", label: "Task timeout", feature: feature.Timeouts, usage: "stop and fail an attempt that takes longer (default: no limit)"},
+	{flag: "keep-result", path: "keep_result", label: "Keep result", feature: feature.Results, usage: "how long results are kept after the completion (server default: 1h)"},
+	{flag: "keep-completed", path: "keep_completed", label: "Keep completed", feature: feature.KeepCompleted,
+		usage: "how long completed tasks are kept whole, to be searched and run again (default: not at all)"},
+	{flag: "keep-completed-bytes", path: "keep_completed_bytes", label: "Keep at most", feature: feature.KeepCompleted, show: showKeptBytes,
+		usage: "remove kept tasks early above this `SIZE` (server default: 1GiB)"},
 
 	{path: "retry", label: "Retries", show: showRetry},
 	{flag: "backoff", path: "retry.initial_backoff", keepZero: true, usage: taskcmd.BackoffUsage},
@@ -114,6 +122,11 @@ type configView struct {
 	DeadLetterQueue string             `json:"dead_letter_queue,omitempty"`
 	MaxLength       int64              `json:"max_length,omitempty"`
 	DropOldest      bool               `json:"drop_oldest,omitempty"`
+
+	Timeout            *float64 `json:"timeout_seconds,omitempty"`
+	KeepResult         *float64 `json:"keep_result_seconds,omitempty"`
+	KeepCompleted      *float64 `json:"keep_completed_seconds,omitempty"`
+	KeepCompletedBytes int64    `json:"keep_completed_bytes,omitempty"`
 }
 
 func viewConfig(c *v1.QueueConfig) configView {
@@ -125,7 +138,8 @@ func viewConfig(c *v1.QueueConfig) configView {
 		Retry: taskcmd.ViewRetry(c.Retry), Scaling: viewScaling(c.Scaling), RateLimit: c.RateLimit, KeyRateLimit: c.KeyRateLimit,
 		Concurrency: c.Concurrency, KeyConcurrency: c.KeyConcurrency, KeyOverrides: map[string]int32{}, Ordered: c.Ordered, SkipDead: c.SkipDead,
 		DeadMaxAge: cli.ViewSeconds(c.DeadMaxAge), DeadMaxCount: c.DeadMaxCount, DeadLetterQueue: c.DeadLetterQueue,
-		MaxLength: c.MaxLength, DropOldest: c.DropOldest,
+		MaxLength: c.MaxLength, DropOldest: c.DropOldest, Timeout: cli.ViewSeconds(c.Timeout), KeepResult: cli.ViewSeconds(c.KeepResult),
+		KeepCompleted: cli.ViewSeconds(c.KeepCompleted), KeepCompletedBytes: c.KeepCompletedBytes,
 	}
 	for _, k := range c.FairnessKeys {
 		v.FairnessKeys = append(v.FairnessKeys, fairnessKeyView{k.GetKey(), k.GetWeight(), k.RateLimit})
@@ -152,6 +166,10 @@ func showTTL(c *v1.QueueConfig) []string {
 		return []string{"unlimited"}
 	}
 	return []string{c.TimeToLive.AsDuration().String()}
+}
+
+func showKeptBytes(c *v1.QueueConfig) []string {
+	return lineIf(c.KeepCompletedBytes > 0, cli.BytesText(uint64(c.KeepCompletedBytes))+" of completed tasks")
 }
 
 func showRetry(c *v1.QueueConfig) []string {

@@ -2,6 +2,7 @@ package queuecmd
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -59,6 +60,18 @@ func addSettingFlags(c *cobra.Command, create bool) func() (*v1.QueueConfig, []s
 		}
 		return cfg, slices.Compact(paths), nil
 	}
+}
+
+// requireSettings fails if the server lacks the feature of a setting among paths.
+func requireSettings(ctx context.Context, a *cli.App, paths []string) error {
+	for _, s := range settings {
+		if s.feature != "" && slices.Contains(paths, s.path) {
+			if err := a.Require(ctx, s.feature, "--"+s.flag); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }
 
 // in returns the setting's field and the message that holds it, which it creates if necessary.

@@ -51,6 +51,8 @@ type pollerView struct {
 	LastPollAt *time.Time `json:"last_poll_at,omitempty"`
 	Waiting    int32      `json:"waiting"`
 	Kinds      []string   `json:"kinds,omitempty"`
+	OnlyKinds  bool       `json:"only_kinds,omitempty"`
+	Version    string     `json:"version,omitempty"`
 	Load       *loadView  `json:"load,omitempty"`
 }
 
@@ -125,7 +127,8 @@ func viewStats(s *v1.QueueStats) statsView {
 func viewPollers(pollers []*v1.Poller) []pollerView {
 	out := []pollerView{}
 	for _, p := range pollers {
-		v := pollerView{Identity: p.GetIdentity(), LastPollAt: cli.ViewTime(p.GetLastPollAt()), Waiting: p.GetWaiting(), Kinds: p.GetKinds()}
+		v := pollerView{Identity: p.GetIdentity(), LastPollAt: cli.ViewTime(p.GetLastPollAt()), Waiting: p.GetWaiting(), Kinds: p.GetKinds(),
+			OnlyKinds: p.GetOnlyKinds(), Version: p.GetWorkerVersion()}
 		if l := p.GetLoad(); l != nil {
 			v.Load = &loadView{l.GetHeld(), l.GetFree(), l.GetHeldMillis(), l.GetFinishRate(), l.GetFailRate(), l.GetLostLeases(), l.GetPollsEnded(), l.GetSilent()}
 		}

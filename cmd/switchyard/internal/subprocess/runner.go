@@ -3,6 +3,7 @@ package subprocess
 import (
 	"bytes"
 	"context"
+	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -24,6 +25,8 @@ const (
 	TempFailExitCode = 75
 	// DefaultKillDelay is the time between the request to end and the kill.
 	DefaultKillDelay = 5 * time.Second
+	// deadlineKillDelay replaces it after the deadline of a task. A second later, the server may start the next attempt.
+	deadlineKillDelay = 500 * time.Millisecond
 	// MaxErrorText is how much of a command's standard error is kept, in bytes. With the exit status, it fits in
 	// the 4 KiB that the server keeps.
 	MaxErrorText = 4000
@@ -70,13 +73,15 @@ type Failure struct {
 	Permanent bool
 	// Temporary is set if it exited with TempFailExitCode.
 	Temporary bool
+	// TimedOut is set if it was stopped by Timeout or by the deadline of the context.
+	TimedOut bool
 }
 
 func (f *Failure) Error() string { return f.Text }
 
 // Run runs the command for t, then writes its standard output to stdout in one piece, unless stdout is nil. It returns
-// a *Failure if the exit code is not 0, and the context's error if ctx ends first. In that case, and after a timeout,
-// it stops the command's whole process group.
+// a *Failure if the exit code is not 0, and the context's error if ctx is cancelled first. In that case, and after a
+// timeout or the deadline of ctx, it stops the command's whole process group.
 func (r *Runner) Run(ctx context.Context, t Task, stdout io.Writer) error {
 	if err := ctx.Err(); err != nil {
 		return err
@@ -101,11 +106,18 @@ func (r *Runner) Run(ctx context.Context, t Task, stdout io.Writer) error {
 	// belong to the trace in which the worker was started.
 	outer := func(e string) bool {
 		name, _, _ := strings.Cut(e, "=")
-		return strings.HasPrefix(name, "SWITCHYARD_HEADER_") || name == "TRACEPARENT" || name == "TRACESTATE"
+		return strings.HasPrefix(name, "SWITCHYARD_HEADER_") || name == "TRACEPARENT" || name == "TRACESTATE" ||
+			name == "SWITCHYARD_TASK_CHECKPOINT" || name == "SWITCHYARD_TASK_AFTER"
 	}
 	cmd.Env = append(slices.DeleteFunc(slices.Clone(r.Env), outer), t.environment()...)
 	cmd.Stdin = bytes.NewReader(t.Payload)
 	cmd.Stdout, cmd.Stderr = out, tail
+	reports := &reportWriter{report: t.OnReport, rest: tail}
+	if t.OnReport != nil {
+		// Nobody can guess the mark, so a payload that the command echoes is never taken for a report.
+		mark := "switchyard-" + rand.Text()
+		reports.mark, cmd.Stderr, cmd.Env = []byte(mark+" "), reports, append(cmd.Env, "SWITCHYARD_REPORT="+mark)
+	}
 	newGroup(cmd)
 	run := r.Guard.begin(cmd)
 	ended := make(chan struct{})
@@ -115,6 +127,9 @@ func (r *Runner) Run(ctx context.Context, t Task, stdout io.Writer) error {
 		killer.Go(func() {
 			timer := time.NewTimer(delay)
 			defer timer.Stop()
+			if errors.Is(ctx.Err(), context.DeadlineExceeded) {
+				timer.Reset(min(delay, deadlineKillDelay))
+			}
 			select {
 			case <-timer.C:
 			case <-r.killChan():
@@ -140,6 +155,9 @@ func (r *Runner) Run(ctx context.Context, t Task, stdout io.Writer) error {
 	close(ended)
 	killer.Wait()
 	r.Guard.end(run)
+	if t.OnReport != nil {
+		reports.endLine()
+	}
 	tail.flush()
 	if copyErr := out.finish(); copyErr != nil && err == nil {
 		return &Failure{Text: fmt.Sprintf("write the command's output: %v", copyErr)}
@@ -147,7 +165,9 @@ func (r *Runner) Run(ctx context.Context, t Task, stdout io.Writer) error {
 	switch {
 	case errors.Is(context.Cause(limited), errTimeout):
 		status := fmt.Sprintf("timed out after %v", r.Timeout)
-		return &Failure{Text: withTail(status, tail), Status: status}
+		return &Failure{Text: withTail(status, tail), Status: status, TimedOut: true}
+	case errors.Is(ctx.Err(), context.DeadlineExceeded):
+		return &Failure{Text: withTail("the command was stopped", tail), Status: "timed out", TimedOut: true}
 	case ctx.Err() != nil:
 		return ctx.Err()
 	case err == nil:
@@ -204,6 +224,9 @@ type Task struct {
 	Payload                    []byte
 	// Env has further variables, as NAME=VALUE. They override the runner's.
 	Env []string
+	// OnReport, if set, gets the lines of standard error that begin with the value of SWITCHYARD_REPORT and a space,
+	// without that. cut says that the line was longer than MaxVariable.
+	OnReport func(line string, cut bool)
 }
 
 // environment returns the variables of a task. Characters that a variable

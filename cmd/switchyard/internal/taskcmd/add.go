@@ -2,6 +2,7 @@ package taskcmd
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -42,6 +43,9 @@ type addFlags struct {
 	fairnessWeight        float64
 	retry                 retryFlags
 	batch, inFlight       int
+	wait                  waitFlags
+
+	timeout, keepResult, keepCompleted time.Duration
 }
 
 func NewAddCommand(a *cli.App) *cobra.Command {
@@ -50,6 +54,7 @@ func NewAddCommand(a *cli.App) *cobra.Command {
 	c.Flags().BoolVar(&f.raw, "raw", false, "keep the bytes of each line of standard input, including a carriage return or a byte order mark")
 	c.Flags().BoolVar(&f.jsonl, "jsonl", false, "read one task with its options per line of standard input, as JSON")
 	c.Flags().BoolVar(&f.newIDs, "new-ids", false, "with --jsonl: ignore the IDs in the lines, to add tasks again that the queue has had")
+	f.wait.add(c)
 	return c
 }
 
@@ -76,9 +81,14 @@ flags for a task, such as {"payload": "a", "delay": "5m"}. Flags on the command
 line are the defaults. "task list --jsonl" writes this format. A line whose "id"
 the queue has had in the last 10 minutes adds nothing, unless you give --new-ids.
 
+With --wait, the command waits for the tasks like "task wait", and prints their
+results in the order of the input. A payload that is a JSON object or array is
+marked as JSON.
+
 If TRACEPARENT is set, the tasks continue that trace.`,
 		Example: `  switchyard add mails '{"to":"ann@example.com"}' --kind welcome --header tenant=acme
   switchyard add reports monthly --delay 2h --max-attempts 3
+  switchyard add reports monthly --wait --task-timeout 5m > report.csv
   switchyard add ledger 'pay 20' --key account-7
   switchyard add index doc-12 --unique doc-12 --debounce 30s
   switchyard add publish film --after "encode/$(switchyard add encode film)"
@@ -96,8 +106,11 @@ If TRACEPARENT is set, the tasks continue that trace.`,
 			}
 			queue, payloads := args[0], args[1:]
 			src, err := f.source(a, payloads)
-			if err != nil {
+			if err = cmp.Or(err, f.wait.check(c)); err != nil {
 				return cli.UsageOf(c, err)
+			}
+			if err := f.wait.require(c.Context(), a); err != nil {
+				return err
 			}
 			traced, flush, err := a.StartTracing("switchyard-add", a.Stderr)
 			if err != nil {
@@ -107,7 +120,10 @@ If TRACEPARENT is set, the tasks continue that trace.`,
 			ctx, withTrace := a.InheritTrace(c.Context()), switchyard.WithAddMiddleware(tracing.Producer(traced))
 			if src == nil {
 				task.Payload = []byte(payloads[0])
-				return addOne(ctx, a, queue, task, withTrace)
+				task.JSON = isJSON(task.Payload)
+				return addOne(ctx, a, f.wait, f.progress, func(ctx context.Context, client *switchyard.Client) (switchyard.AddResult, error) {
+					return client.Add(ctx, queue, task)
+				}, withTrace)
 			}
 			if f.id != "" {
 				return cli.UsageOf(c, errors.New("--id applies only to a single task"))
@@ -122,7 +138,7 @@ If TRACEPARENT is set, the tasks continue that trace.`,
 				}
 				return func(payload []byte, _ time.Time) (switchyard.Task, error) {
 					t := task
-					t.Payload = payload
+					t.Payload, t.JSON = payload, !f.files && isJSON(payload)
 					return t, nil
 				}
 			}
@@ -139,6 +155,9 @@ If TRACEPARENT is set, the tasks continue that trace.`,
 	fs.DurationVar(&f.ttl, "ttl", 0, "drop the task if no worker starts it within this time (default: the queue's setting)")
 	fs.Var(cli.NumberOrWord{N: &f.maxAttempts, Word: cli.UnlimitedAttempts}, "max-attempts", "attempts before the task becomes dead, or \"unlimited\" (default: the queue's setting)")
 	fs.DurationVar(&f.leaseTime, "lease-time", 0, "retry the task if its worker is silent for this long (default: the queue's setting)")
+	fs.DurationVar(&f.timeout, "task-timeout", 0, "stop and fail an attempt that takes longer (default: the queue's setting)")
+	fs.DurationVar(&f.keepResult, "keep-result", 0, "how long the result is kept after the completion (default: the queue's setting)")
+	fs.DurationVar(&f.keepCompleted, "keep-completed", 0, "how long the whole task is kept after its completion; 0 for not at all (default: the queue's setting)")
 	fs.IntVar(&f.priority, "priority", 0, "1 (highest) to 5 (default: 3)")
 	fs.StringVar(&f.fairnessKey, "fairness-key", "", "tenant or group `NAME`; fairness keys take turns")
 	fs.Float64Var(&f.fairnessWeight, "fairness-weight", 0, "relative share of the fairness key, at least 0.001 (default: 1)")
@@ -157,7 +176,11 @@ If TRACEPARENT is set, the tasks continue that trace.`,
 func (f *addFlags) task(c *cobra.Command) (switchyard.Task, error) {
 	given := c.Flags().Changed
 	t := switchyard.Task{ID: f.id, Kind: f.kind, Delay: f.delay, TTL: f.ttl, LeaseTime: f.leaseTime, MaxAttempts: int(f.maxAttempts),
-		Priority: f.priority, FairnessKey: f.fairnessKey, FairnessWeight: f.fairnessWeight, Key: f.key}
+		Priority: f.priority, FairnessKey: f.fairnessKey, FairnessWeight: f.fairnessWeight, Key: f.key,
+		Timeout: f.timeout, KeepResult: f.keepResult, KeepCompleted: f.keepCompleted}
+	if given("keep-completed") && f.keepCompleted == 0 {
+		t.KeepCompleted = switchyard.DoNotKeep
+	}
 	f.dependencies.apply(&t)
 	var err error
 	if t.Headers, err = parseHeaders(f.headers); err != nil {
@@ -186,6 +209,9 @@ func (f *addFlags) task(c *cobra.Command) (switchyard.Task, error) {
 		{"delay", f.delay >= 0, "not be negative"},
 		{"ttl", f.ttl > 0 || !given("ttl"), "be greater than 0"},
 		{"lease-time", f.leaseTime > 0 || !given("lease-time"), "be greater than 0"},
+		{"task-timeout", f.timeout > 0 || !given("task-timeout"), "be greater than 0"},
+		{"keep-result", f.keepResult > 0 || !given("keep-result"), "be greater than 0"},
+		{"keep-completed", f.keepCompleted >= 0, "not be negative"},
 		{"max-attempts", f.maxAttempts != 0 || !given("max-attempts"), "be greater than 0"},
 		{"priority", f.priority >= 1 && f.priority <= 5 || !given("priority"), "be 1 to 5"},
 		{"fairness-weight", f.fairnessWeight >= 0.001 || !given("fairness-weight"), "be at least 0.001"},
@@ -256,28 +282,39 @@ type addedView struct {
 	Merged       bool   `json:"merged,omitempty"`
 	// Sequence is a string because it is too large for many JSON parsers.
 	Sequence uint64 `json:"sequence,omitempty,string"`
+	// With --wait.
+	outcomeView
 }
 
-func addOne(parent context.Context, a *cli.App, queue string, task switchyard.Task, withTrace switchyard.DialOption) error {
+// addOne makes a call that adds one task. It prints the task's ID, or waits for its result.
+func addOne(parent context.Context, a *cli.App, wait waitFlags, progress bool,
+	add func(context.Context, *switchyard.Client) (switchyard.AddResult, error), opts ...switchyard.DialOption,
+) error {
 	ctx, cancel := context.WithTimeout(parent, a.Timeout)
 	defer cancel()
-	client, err := a.Connect(ctx, withTrace, switchyard.WithFailOnOutage())
+	client, err := a.Connect(ctx, append(opts, switchyard.WithFailOnOutage())...)
 	if err != nil {
 		return err
 	}
 	defer client.Close()
-	result, err := client.Add(ctx, queue, task)
+	result, err := add(ctx, client)
 	if err != nil {
 		return err
 	}
-	if a.JSON() {
-		return a.PrintJSON(addedView{ID: result.ID, AlreadyAdded: result.AlreadyAdded, Merged: result.Merged, Sequence: result.Sequence})
-	}
-	if result.Merged {
+	switch {
+	case a.JSON():
+	case result.Merged:
 		fmt.Fprintln(a.Stderr, "Merged into the task with the same unique value.")
-	} else if result.AlreadyAdded {
+	case result.AlreadyAdded:
 		fmt.Fprintln(a.Stderr, "The task already exists; nothing was added.")
 	}
-	_, err = fmt.Fprintln(a.Stdout, result.ID)
+	view := addedView{ID: result.ID, AlreadyAdded: result.AlreadyAdded, Merged: result.Merged, Sequence: result.Sequence}
+	if !wait.wanted {
+		return a.Done(view, "%s", result.ID)
+	}
+	awaited, err := wait.await(parent, a, []switchyard.TaskRef{result.Ref()}, progress)
+	if view.outcomeView = awaited[0].outcomeView; a.JSON() {
+		return cmp.Or(a.PrintJSON(view), err)
+	}
 	return err
 }

@@ -179,6 +179,7 @@ func setContent(t *switchyard.Task, fields map[string]json.RawMessage, now time.
 			return fmt.Errorf("payload_base64: %w", err)
 		}
 	}
+	t.JSON = isJSON(t.Payload)
 	if headers := fields["headers"]; headers != nil && json.Unmarshal(headers, &t.Headers) != nil {
 		return errors.New(`headers must be an object of strings, such as {"tenant": "acme"}`)
 	}

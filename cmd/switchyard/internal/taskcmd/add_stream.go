@@ -1,6 +1,7 @@
 package taskcmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -28,6 +29,8 @@ type addSummaryView struct {
 	Complete     bool    `json:"complete"`
 	Seconds      float64 `json:"seconds"`
 	Rate         float64 `json:"rate"`
+	// With --wait.
+	Tasks []awaitedView `json:"tasks,omitzero"`
 }
 
 // A taskReader returns the task that an item stands for.
@@ -43,14 +46,22 @@ func addStream(parent context.Context, a *cli.App, queue string, newReader func(
 	}
 	defer client.Close()
 
+	added := &addedTasks{Source: src, queue: queue, byItem: map[int64]switchyard.TaskRef{}}
+	if f.wait.wanted {
+		src = added
+	}
 	adder := &bulkadd.Adder{BatchItems: f.batch, InFlight: f.inFlight}
 	// After one Ctrl-C, batches in flight still finish, so that the count of added tasks is exact.
 	adder.Send = func(_ context.Context, items []bulkadd.Item) ([]bulkadd.Outcome, error) {
-		return addItems(items, newReader(), func(tasks []switchyard.Task) ([]bulkadd.Outcome, error) {
+		outcomes, err := addItems(items, newReader(), func(tasks []switchyard.Task) ([]bulkadd.Outcome, error) {
 			call, cancel := context.WithTimeout(now, a.Timeout)
 			defer cancel()
 			return addBatch(call, client, queue, tasks)
 		})
+		if f.wait.wanted {
+			added.note(items, outcomes)
+		}
+		return outcomes, err
 	}
 	start := time.Now()
 	p := a.StartProgress(f.progress, time.Second, 200*time.Millisecond, func() string {
@@ -85,8 +96,21 @@ func addStream(parent context.Context, a *cli.App, queue string, newReader func(
 		NotAdded: s.Read - s.Added - s.AlreadyAdded - s.Merged - s.Refused - s.Unknown,
 		Complete: err == nil, Seconds: took.Seconds(), Rate: float64(s.Added) / took.Seconds(),
 	}
-	if printErr := printAddSummary(a, v, took); printErr != nil {
-		return printErr
+	if !a.JSON() {
+		out := a.Stdout
+		if f.wait.wanted {
+			out = a.Stderr // Standard output belongs to the results.
+		}
+		if _, err := fmt.Fprintln(out, v.line(took)); err != nil {
+			return err
+		}
+	}
+	var waitErr error
+	if refs := added.refs(); len(refs) > 0 && err == nil {
+		v.Tasks, waitErr = f.wait.await(ctx, a, refs, f.progress)
+	}
+	if a.JSON() {
+		waitErr = cmp.Or(a.PrintJSON(v), waitErr)
 	}
 	if f.jsonl && !f.newIDs && s.AlreadyAdded > 0 {
 		fmt.Fprintf(a.Stderr, "warning: %s nothing, because the queue remembers an ID until 10 minutes after its add, even if the task is gone; "+
@@ -102,10 +126,10 @@ func addStream(parent context.Context, a *cli.App, queue string, newReader func(
 		return cli.Exitf(cli.ExitUsage, "standard input: %s", msg)
 	case err != nil:
 		return cli.Exitf(code, "stopped before the end of the input: %s", msg)
-	case s.Refused > 0:
+	case s.Refused > 0 && waitErr == nil:
 		return cli.Exitf(cli.ExitPartly, "%s rejected", text.Counted(s.Refused, "task was", "tasks were"))
 	}
-	return nil
+	return waitErr
 }
 
 // addItems adds the items that can be read, and returns an outcome for each item. The tasks of one call of add can arrive in any
@@ -163,7 +187,7 @@ func addBatch(ctx context.Context, client *switchyard.Client, queue string, task
 	}
 	outcomes := make([]bulkadd.Outcome, len(results))
 	for i, r := range results {
-		outcomes[i] = bulkadd.Outcome{AlreadyAdded: r.AlreadyAdded, Merged: r.Merged, Err: r.Err}
+		outcomes[i] = bulkadd.Outcome{ID: r.ID, Key: tasks[i].Key, AlreadyAdded: r.AlreadyAdded, Merged: r.Merged, Err: r.Err}
 		if r.ID == "" && r.Err == nil {
 			outcomes[i].Err = err
 		}
@@ -171,10 +195,7 @@ func addBatch(ctx context.Context, client *switchyard.Client, queue string, task
 	return outcomes, err
 }
 
-func printAddSummary(a *cli.App, v addSummaryView, took time.Duration) error {
-	if a.JSON() {
-		return a.PrintJSON(v)
-	}
+func (v *addSummaryView) line(took time.Duration) string {
 	msg := fmt.Sprintf("added %s to %s in %s (%s)", text.Plural(v.Added, "task"), v.Queue, text.Duration(took), text.PerSecond(v.Rate))
 	for _, more := range []struct {
 		n    int64
@@ -187,6 +208,5 @@ func printAddSummary(a *cli.App, v addSummaryView, took time.Duration) error {
 			msg += fmt.Sprintf("; %s %s", text.Count(more.n), more.what)
 		}
 	}
-	_, err := fmt.Fprintln(a.Stdout, msg)
-	return err
+	return msg
 }

@@ -1,6 +1,7 @@
 package taskcmd
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -15,6 +16,7 @@ import (
 	"github.com/switchyard-dev/switchyard/api"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/cli"
+	"github.com/switchyard-dev/switchyard/internal/feature"
 	"github.com/switchyard-dev/switchyard/internal/input"
 )
 
@@ -27,7 +29,7 @@ type FilterFlags struct {
 	olderThan, newerThan        time.Duration
 	addedBefore, addedAfter     string
 	minAttempts, maxAttempts    int32
-	errorGroup                  string
+	errorGroup, payload         string
 	workers                     []string
 	silent                      bool
 	silentFor                   time.Duration
@@ -56,6 +58,7 @@ func (f *FilterFlags) Add(c *cobra.Command) {
 	fs.Int32Var(&f.maxAttempts, "max-attempts", 0, "only tasks with at most `N` attempts")
 	fs.StringVar(&f.errorText, "error", "", "only tasks whose last error contains this `TEXT`, ignoring case")
 	fs.StringVar(&f.errorGroup, "error-group", "", "only tasks whose last error is in this `GROUP`, as shown by \"queue errors\"")
+	fs.StringVar(&f.payload, "payload-contains", "", "only tasks whose payload contains this `TEXT`, ignoring case; needs the \"payloads\" right")
 	fs.StringArrayVar(&f.workers, "worker", nil, "only tasks leased to the worker with this `IDENTITY`; can be repeated")
 	fs.BoolVar(&f.silent, "silent", false, `only tasks held by workers that "explain" reports as silent`)
 	fs.DurationVar(&f.silentFor, "silent-for", 0, "only leased tasks whose lease was last granted or extended at least this long ago, even if the worker is alive")
@@ -89,7 +92,15 @@ func (f *FilterFlags) Given() (given bool) {
 	return given
 }
 
-// missesEnded reports whether ended tasks are asked for with a condition that none of them can meet.
+// Require fails if the server would ignore one of the flags, and so select too many tasks.
+func (f *FilterFlags) Require(ctx context.Context, a *cli.App) error {
+	if f.payload == "" {
+		return nil
+	}
+	return a.Require(ctx, feature.KeepCompleted, "--payload-contains")
+}
+
+// missesEnded reports whether ended tasks are asked for with a condition that only those that are kept whole can meet.
 func (f *FilterFlags) missesEnded() (misses bool) {
 	f.set.VisitAll(func(flag *pflag.Flag) {
 		misses = misses || flag.Changed && !slices.Contains([]string{"state", "older-than", "newer-than", "added-before", "added-after"}, flag.Name)
@@ -118,7 +129,8 @@ func (f *FilterFlags) Filter(now time.Time) (*v1.TaskFilter, error) {
 	case f.minAttempts < 0 || f.maxAttempts < 0:
 		return nil, errors.New("--min-attempts and --max-attempts must not be negative")
 	}
-	filter := &v1.TaskFilter{Kinds: f.kinds, Key: f.key, FairnessKey: f.fairnessKey, MinAttempts: f.minAttempts, ErrorContains: f.errorText, ErrorGroup: f.errorGroup}
+	filter := &v1.TaskFilter{Kinds: f.kinds, Key: f.key, FairnessKey: f.fairnessKey, MinAttempts: f.minAttempts, ErrorContains: f.errorText, ErrorGroup: f.errorGroup,
+		PayloadContains: f.payload}
 	if filter.Workers, filter.Silent = f.workers, f.silent; f.set.Changed("silent-for") {
 		filter.SilentFor = durationpb.New(f.silentFor)
 	}

@@ -50,6 +50,6 @@ func FuzzTaskLine(f *testing.F) {
 		got, err := read(line.Bytes(), time.Time{})
 		require.NoError(t, err)
 		require.Equal(t, string(data), string(got.Payload))
-		require.Equal(t, switchyard.Task{ID: "i", Kind: "k", MaxAttempts: 1, Payload: got.Payload}, got)
+		require.Equal(t, switchyard.Task{ID: "i", Kind: "k", MaxAttempts: 1, Payload: got.Payload, JSON: isJSON(data)}, got)
 	})
 }

@@ -43,9 +43,12 @@ func newTaskListCommand(a *cli.App) *cobra.Command {
 		Long: `List the tasks that match all the given filters, partition by partition. Tasks
 are printed as they are found, up to --limit. A summary goes to standard error.
 
-Ended tasks are kept for 10 minutes, with only their ID, state and creation time.`,
+A task that has ended is remembered for 10 minutes, with only its ID, state and
+creation time. With --keep-completed of "add" or of its queue, a completed task
+is kept whole, and all filters apply to it.`,
 		Example: `  switchyard task list thumbnails --state retrying,dead
   switchyard task list thumbnails --kind resize --header customer=acme --older-than 1h
+  switchyard task list mails --state completed --payload-contains ann@example.com
   switchyard task list thumbnails --error timeout --limit 0 -o json
   switchyard task list thumbnails --state dead --jsonl > dead.jsonl`,
 		Args: cli.ExactArgs("QUEUE"),
@@ -61,6 +64,9 @@ Ended tasks are kept for 10 minutes, with only their ID, state and creation time
 			}
 			if err != nil {
 				return cli.UsageOf(c, err)
+			}
+			if err := l.filter.Require(c.Context(), a); err != nil {
+				return err
 			}
 			// An export that silently stops after the first tasks would lose the others.
 			if l.payloads = l.payloads || l.jsonl; l.jsonl && !c.Flags().Changed("limit") {
@@ -146,7 +152,7 @@ func (l *taskList) run(ctx context.Context, a *cli.App, conn *cli.Conn, req *v1.
 	}
 	// Otherwise "has this batch run?" would always read as no.
 	if err == nil && l.filter.missesEnded() {
-		fmt.Fprintln(a.Stderr, "Ended tasks were not searched: only their ID, state and creation time are kept.")
+		fmt.Fprintln(a.Stderr, "Ended tasks were not searched unless they are kept whole, as with --keep-completed.")
 	}
 	// A search for dead tasks or an error may be in the source queue or in its dead-letter queue.
 	f, forPeople := req.GetFilter(), !l.quiet && !l.jsonl && !a.JSON()
@@ -226,11 +232,7 @@ func (l *taskList) cells(t *v1.Task) []string {
 	if l.quiet {
 		return []string{cell(t.GetId(), cli.Unlimited)}
 	}
-	attempts := "" // forgotten when a task ends
-	if t.GetMaxAttempts() != 0 {
-		attempts = fmt.Sprintf("%d/%s", t.GetAttempt(), cli.AttemptsText(t.GetMaxAttempts()))
-	}
-	cells := []string{cell(t.GetId(), cli.Unlimited), cli.StateName(t.GetState()), cell(t.GetKind(), 40), cell(t.GetKey(), 40), cell(attempts, cli.Unlimited),
+	cells := []string{cell(t.GetId(), cli.Unlimited), cli.StateName(t.GetState()), cell(t.GetKind(), 40), cell(t.GetKey(), 40), cell(attemptText(t, "/"), cli.Unlimited),
 		cli.TimeText(cli.ViewTime(t.GetAddedAt())), cell(stateDetail(t), 90), cell(Headline(t), 100)}
 	if l.payloads {
 		cells = append(cells, cell(strings.TrimRight(string(t.GetPayload()), "\n"), 100))
@@ -256,6 +258,10 @@ func stateDetail(t *v1.Task) string {
 		return "runs at " + cli.TimeText(cli.ViewTime(t.GetRunAt()))
 	case v1.TaskState_TASK_STATE_DEAD:
 		return "since " + cli.TimeText(cli.ViewTime(t.GetDeadAt()))
+	case v1.TaskState_TASK_STATE_COMPLETED:
+		if t.GetCompletedAt() != nil {
+			return "at " + cli.TimeText(cli.ViewTime(t.GetCompletedAt()))
+		}
 	case v1.TaskState_TASK_STATE_LEASED:
 		// The name comes last, because a long one is cut.
 		return leaseAges(t, time.Now()) + "by " + cmp.Or(t.GetWorkerIdentity(), "an unnamed worker")

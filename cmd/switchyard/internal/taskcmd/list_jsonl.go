@@ -28,8 +28,11 @@ type taskLine struct {
 	Headers        map[string]string `json:"headers,omitempty"`
 	RunAt          *time.Time        `json:"run_at,omitempty"`
 	ExpiresAt      *time.Time        `json:"expires_at,omitempty"`
-	MaxAttempts    any               `json:"max_attempts"`
+	MaxAttempts    any               `json:"max_attempts,omitempty"`
 	LeaseTime      string            `json:"lease_time,omitempty"`
+	Timeout        string            `json:"task_timeout,omitempty"`
+	KeepResult     string            `json:"keep_result,omitempty"`
+	KeepCompleted  string            `json:"keep_completed,omitempty"`
 	Priority       int32             `json:"priority,omitempty"`
 	FairnessKey    string            `json:"fairness_key,omitempty"`
 	FairnessWeight float32           `json:"fairness_weight,omitempty"`
@@ -43,25 +46,30 @@ type taskLine struct {
 	NoBackoff      bool              `json:"no_backoff,omitempty"`
 }
 
-func lineOf(t *v1.Task) taskLine {
-	span := func(d *durationpb.Duration) string {
-		if d == nil {
-			return ""
-		}
-		return d.AsDuration().String()
+// durationText returns "" for a duration that is not set.
+func durationText(d *durationpb.Duration) string {
+	if d == nil {
+		return ""
 	}
+	return d.AsDuration().String()
+}
+
+func lineOf(t *v1.Task) taskLine {
 	retry := cmp.Or(t.GetRetry(), &v1.RetryPolicy{})
 	l := taskLine{
 		ID: t.GetId(), Kind: t.GetKind(), Headers: t.GetHeaders(), RunAt: cli.ViewTime(t.GetRunAt()),
-		MaxAttempts: t.GetMaxAttempts(), LeaseTime: span(t.GetLeaseTime()), Priority: t.GetPriority(),
+		LeaseTime: durationText(t.GetLeaseTime()), Priority: t.GetPriority(),
+		Timeout: durationText(t.GetTimeout()), KeepResult: durationText(t.GetKeepResult()), KeepCompleted: durationText(t.GetKeepCompleted()),
 		FairnessKey: t.GetFairnessKey(), FairnessWeight: t.GetFairnessWeight(), Key: t.GetKey(), Unique: t.GetUnique(),
-		Backoff: span(retry.InitialBackoff), MaxBackoff: span(retry.MaxBackoff), Multiplier: retry.Multiplier, Jitter: retry.Jitter, NoBackoff: retry.NoBackoff,
+		Backoff: durationText(retry.InitialBackoff), MaxBackoff: durationText(retry.MaxBackoff), Multiplier: retry.Multiplier, Jitter: retry.Jitter, NoBackoff: retry.NoBackoff,
 	}
 	if t.GetUniqueReplaces() {
 		l.UniqueMode = "run-again" // The other modes differ only in the start time, which the line has.
 	}
 	if t.GetMaxAttempts() < 0 {
 		l.MaxAttempts = cli.UnlimitedAttempts
+	} else if t.GetMaxAttempts() > 0 {
+		l.MaxAttempts = t.GetMaxAttempts()
 	}
 	if t.GetAttempt() == 0 { // A task that has started no longer expires.
 		l.ExpiresAt = cli.ViewTime(t.GetExpiresAt())
@@ -139,13 +147,14 @@ type losses map[string]int
 
 // count reports whether a line can be written for the task at all.
 func (l losses) count(t *v1.Task) bool {
-	ended := t.GetMaxAttempts() == 0
+	ended := !whole(t)
+	markedAgain := t.GetPayloadFormat() == v1.PayloadFormat_PAYLOAD_FORMAT_JSON && isJSON(t.GetPayload())
 	for what, lost := range map[string]bool{
 		"left out because they have ended":                             ended,
 		"written without what they wait for":                           t.GetWaitingFor() != 0,
 		"written without the mode of their unique value":               t.GetUnique() != "" && !t.GetUniqueReplaces(),
 		"written as run-again, though they may be replace or debounce": t.GetUniqueReplaces(),
-		"written without the mark of their payload as text or JSON":    t.GetPayloadFormat() != v1.PayloadFormat_PAYLOAD_FORMAT_UNSPECIFIED,
+		"written without the mark of their payload as text or JSON":    t.GetPayloadFormat() != v1.PayloadFormat_PAYLOAD_FORMAT_UNSPECIFIED && !markedAgain,
 	} {
 		if lost {
 			l[what]++

@@ -130,6 +130,7 @@ every deployment. The output has the schedule in words and its next runs.`,
 				return cli.UsageOf(c, fmt.Errorf("--end-at %w", err))
 			}
 			s.Task.Payload = []byte(strings.Join(args[2:], ""))
+			s.Task.JSON = isJSON(s.Task.Payload)
 			return withSchedules(c.Context(), a, func(ctx context.Context, schedules switchyard.Schedules) error {
 				info, err := schedules.Put(ctx, args[0], args[1], s)
 				if err != nil {

@@ -35,6 +35,9 @@ type scheduleView struct {
 	Headers       map[string]string `json:"headers,omitzero"`
 	Payload       string            `json:"payload,omitzero"`
 	PayloadBase64 []byte            `json:"payload_base64,omitzero"`
+	Timeout       float64           `json:"timeout_seconds,omitzero"`
+	KeepResult    float64           `json:"keep_result_seconds,omitzero"`
+	KeepCompleted *float64          `json:"keep_completed_seconds,omitzero"`
 	NextFires     []time.Time       `json:"next_fires,omitzero"`
 	LastFireAt    time.Time         `json:"last_fire_at,omitzero"`
 	LastTaskID    string            `json:"last_task_id,omitzero"`
@@ -52,6 +55,10 @@ func viewSchedule(s *switchyard.ScheduleInfo) scheduleView {
 		Kind: s.Task.Kind, Key: s.Task.Key, Headers: s.Task.Headers, PayloadBase64: s.Task.Payload, NextFires: s.NextFires,
 		LastFireAt: s.LastFireAt.UTC(), LastTaskID: s.LastTaskID, LastMissedAt: s.LastMissedAt.UTC(), Fired: s.Fired, Skipped: s.Skipped,
 		Pending: s.LastTaskPending, Description: s.Description, Warnings: s.Warnings,
+		Timeout: s.Task.Timeout.Seconds(), KeepResult: s.Task.KeepResult.Seconds(),
+	}
+	if s.Task.KeepCompleted != 0 {
+		v.KeepCompleted = new(max(s.Task.KeepCompleted, 0).Seconds())
 	}
 	if utf8.Valid(s.Task.Payload) {
 		v.Payload, v.PayloadBase64 = string(s.Task.Payload), nil
@@ -119,6 +126,15 @@ func printSchedule(a *cli.App, s *switchyard.ScheduleInfo) error {
 		t.Field("Header", cli.Printable(name+": "+v.Headers[name], 1000))
 	}
 	t.Field("Payload", cli.Printable(string(s.Task.Payload), 300))
+	if s.Task.Timeout > 0 {
+		t.Field("Task timeout", s.Task.Timeout.String())
+	}
+	if s.Task.KeepResult > 0 {
+		t.Field("Keep result", s.Task.KeepResult.String())
+	}
+	if s.Task.KeepCompleted != 0 {
+		t.Field("Keep completed", max(s.Task.KeepCompleted, 0).String())
+	}
 	added, last := s.Fired, s.LastTaskID
 	if s.LastTaskPending {
 		added, last = added-1, last+" (not added yet; if this persists, the queue is full or unreachable)"

@@ -17,13 +17,13 @@ import (
 func NewTaskCommand(a *cli.App) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "task",
-		Short: "Find, show, change or cancel tasks",
+		Short: "Find, show, await, change or cancel tasks",
 		Example: `  switchyard task list thumbnails --state retrying
   switchyard task get thumbnails 01976f0e-7d3c-7b1e-a8d4-0f6c1f3b2a10
   switchyard task cancel thumbnails 01976f0e-7d3c-7b1e-a8d4-0f6c1f3b2a10`,
 	}
 	return cli.AsGroup(c, newTaskListCommand(a), newTaskUpdateCommand(a),
-		newTaskGetCommand(a), newTaskRescheduleCommand(a), newTaskCancelCommand(a), newCloseBatchCommand(a))
+		newTaskGetCommand(a), newTaskWaitCommand(a), newTaskRerunCommand(a), newTaskRescheduleCommand(a), newTaskCancelCommand(a), newCloseBatchCommand(a))
 }
 
 func newTaskGetCommand(a *cli.App) *cobra.Command {
@@ -32,8 +32,11 @@ func newTaskGetCommand(a *cli.App) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "get QUEUE ID",
 		Short: "Show a task",
-		Long: `Show a task's state, payload and last ten attempts. Finished tasks are kept for
-10 minutes after they were added. Dead tasks are kept until they are removed.`,
+		Long: `Show a task's state, payload, progress, result and last ten attempts.
+
+How a task ended is remembered for at least 10 minutes after its end. Its result
+stays for --keep-result of "add" or of its queue, and the whole task for
+--keep-completed. Dead tasks are kept until they are removed.`,
 		Example: `  switchyard task get thumbnails 01976f0e-7d3c-7b1e-a8d4-0f6c1f3b2a10
   switchyard task get thumbnails 01976f0e-7d3c-7b1e-a8d4-0f6c1f3b2a10 --payload > payload.bin`,
 		Args: cli.ExactArgs("QUEUE", "ID"),
@@ -72,8 +75,8 @@ func newTaskCancelCommand(a *cli.App) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "cancel QUEUE [ID...]",
 		Short: "Cancel tasks",
-		Long: `Cancel unfinished tasks in any state. A worker that holds one finds out when it
-reports its result.
+		Long: `Cancel unfinished tasks in any state. A worker that runs one is told to stop
+within a second.
 
 With several IDs, a filter or --all, this is short for "task update --cancel".
 With one ID, --key avoids searching all partitions.`,

@@ -135,6 +135,9 @@ func updateTasks(a *cli.App, c *cobra.Command, args []string, f *updateFlags, re
 	case !named && !f.all:
 		return cli.UsageOf(c, errors.New("no tasks selected: specify IDs, a filter such as --state dead, or --all"))
 	}
+	if err := f.filter.Require(c.Context(), a); err != nil {
+		return err
+	}
 	// The command asks only where the change can cost tasks that the user has not named.
 	removes := req.Action == v1.TaskAction_TASK_ACTION_CANCEL || req.Action == v1.TaskAction_TASK_ACTION_DROP
 	if removes && len(req.Ids) == 0 && !f.dryRun {

@@ -25,6 +25,7 @@ type taskView struct {
 	MaxAttempts   int32             `json:"max_attempts,omitempty"`
 	Payload       *string           `json:"payload,omitempty"`
 	PayloadBase64 []byte            `json:"payload_base64,omitempty"`
+	PayloadFormat string            `json:"payload_format,omitempty"`
 	Headers       map[string]string `json:"headers,omitempty"`
 	AddedAt       *time.Time        `json:"added_at,omitempty"`
 	RunAt         *time.Time        `json:"run_at,omitempty"`
@@ -32,9 +33,12 @@ type taskView struct {
 	LeasedAt      *time.Time        `json:"leased_at,omitempty"`
 	RenewedAt     *time.Time        `json:"lease_renewed_at,omitempty"`
 	Worker        string            `json:"worker,omitempty"`
+	WorkerVersion string            `json:"worker_version,omitempty"`
 	LastError     string            `json:"last_error,omitempty"`
 	ErrorHeadline string            `json:"error_headline,omitempty"`
 	ErrorGroup    string            `json:"error_group,omitempty"`
+	ErrorType     string            `json:"error_type,omitempty"`
+	ErrorDetails  *valueView        `json:"error_details,omitempty"`
 	DeadAt        *time.Time        `json:"dead_at,omitempty"`
 	Death         *deathView        `json:"death,omitempty"`
 	ExpiresAt     *time.Time        `json:"expires_at,omitempty"`
@@ -52,9 +56,20 @@ type taskView struct {
 	BlockedBy    string `json:"blocked_by,omitempty"`
 	SupersededBy string `json:"superseded_by,omitempty"`
 
-	// LeaseTime and Retry are set only if the task has its own.
-	LeaseTime *float64   `json:"lease_time_seconds,omitempty"`
-	Retry     *RetryView `json:"retry,omitempty"`
+	Progress        *progressView `json:"progress,omitempty"`
+	Checkpoint      *valueView    `json:"checkpoint,omitempty"`
+	Result          *valueView    `json:"result,omitempty"`
+	ResultState     string        `json:"result_state,omitempty"`
+	CompletedAt     *time.Time    `json:"completed_at,omitempty"`
+	ResultKeptUntil *time.Time    `json:"result_kept_until,omitempty"`
+	KeptUntil       *time.Time    `json:"kept_until,omitempty"`
+
+	// These settings are set only if the task has its own.
+	Timeout       *float64   `json:"timeout_seconds,omitempty"`
+	KeepResult    *float64   `json:"keep_result_seconds,omitempty"`
+	KeepCompleted *float64   `json:"keep_completed_seconds,omitempty"`
+	LeaseTime     *float64   `json:"lease_time_seconds,omitempty"`
+	Retry         *RetryView `json:"retry,omitempty"`
 
 	Attempts []attemptView `json:"attempts,omitempty"`
 }
@@ -66,6 +81,20 @@ type deathView struct {
 	Cause           string `json:"cause"`
 	DependencyQueue string `json:"dependency_queue,omitempty"`
 	DependencyID    string `json:"dependency_id,omitempty"`
+}
+
+// whole reports whether more is known of a task than how it ended.
+func whole(t *v1.Task) bool { return t.GetMaxAttempts() != 0 || t.GetKeptUntil() != nil }
+
+// attemptText returns the number of a task's attempt, with the limit unless the task has ended.
+func attemptText(t *v1.Task, of string) string {
+	switch {
+	case !whole(t):
+		return ""
+	case t.GetMaxAttempts() == 0:
+		return fmt.Sprint(t.GetAttempt())
+	}
+	return fmt.Sprint(t.GetAttempt()) + of + cli.AttemptsText(t.GetMaxAttempts())
 }
 
 func ViewTask(t *v1.Task) taskView {
@@ -81,6 +110,16 @@ func ViewTask(t *v1.Task) taskView {
 		Key: t.GetKey(), Unique: t.GetUnique(), Sequence: t.GetSequence(), WaitingFor: t.GetWaitingFor(),
 		BatchMembers: t.GetBatchMembers(), BlockedBy: t.GetBlockedBy(), SupersededBy: t.GetSupersededBy(), Attempts: viewAttempts(t.GetAttempts()),
 		LeaseTime: cli.ViewSeconds(t.GetLeaseTime()), Retry: ViewRetry(t.GetRetry()),
+		Timeout: cli.ViewSeconds(t.GetTimeout()), KeepResult: cli.ViewSeconds(t.GetKeepResult()), KeepCompleted: cli.ViewSeconds(t.GetKeepCompleted()),
+		WorkerVersion: t.GetWorkerVersion(), ErrorType: t.GetErrorParts().GetType(), ErrorDetails: viewValue(valueOf(t.GetErrorParts().GetDetails())),
+		Progress: viewProgress(t.GetProgress()), Checkpoint: viewValue(valueOf(t.GetCheckpoint())), Result: viewValue(valueOf(t.GetResult())),
+		CompletedAt: cli.ViewTime(t.GetCompletedAt()), ResultKeptUntil: cli.ViewTime(t.GetResultKeptUntil()), KeptUntil: cli.ViewTime(t.GetKeptUntil()),
+	}
+	if state := t.GetResultState(); state != v1.ResultState_RESULT_STATE_UNSPECIFIED {
+		v.ResultState = strings.ToLower(strings.TrimPrefix(state.String(), "RESULT_STATE_"))
+	}
+	if format := t.GetPayloadFormat(); format != v1.PayloadFormat_PAYLOAD_FORMAT_UNSPECIFIED {
+		v.PayloadFormat = strings.ToLower(strings.TrimPrefix(format.String(), "PAYLOAD_FORMAT_"))
 	}
 	if d := t.GetDeath(); d != nil {
 		cause := strings.ToLower(strings.TrimPrefix(d.GetCause().String(), "DEATH_CAUSE_"))
@@ -89,7 +128,7 @@ func ViewTask(t *v1.Task) taskView {
 	if by := t.GetHeldBy(); by != v1.HoldReason_HOLD_REASON_UNSPECIFIED {
 		v.HeldBy = strings.ToLower(strings.TrimPrefix(by.String(), "HOLD_REASON_"))
 	}
-	if t.GetMaxAttempts() == 0 {
+	if !whole(t) {
 		return v // it has ended: only its end is known
 	}
 	v.Attempt = &t.Attempt
@@ -143,9 +182,14 @@ func waitsFor(task *v1.Task) string {
 
 const hiddenPayload = `empty, or hidden because you lack the "payloads" right`
 
-// mayBeHidden reports whether the server may have left out the payload of an unfinished task. It does not say so.
+// mayBeHidden reports whether the server may have left out the payload of a task. It does not say so.
 func mayBeHidden(a *cli.App, task *v1.Task) bool {
-	return (a.APIKey != "" || a.Cert != "") && task.GetMaxAttempts() != 0 && len(task.GetPayload()) == 0 && len(task.GetHeaders()) == 0
+	return (a.APIKey != "" || a.Cert != "") && whole(task) && len(task.GetPayload()) == 0 && len(task.GetHeaders()) == 0
+}
+
+var absentResults = map[v1.ResultState]string{
+	v1.ResultState_RESULT_STATE_EXPIRED:  "no longer kept",
+	v1.ResultState_RESULT_STATE_WITHHELD: `hidden because you lack the "payloads" right`,
 }
 
 func printTask(a *cli.App, task *v1.Task) error {
@@ -164,19 +208,24 @@ func printTask(a *cli.App, task *v1.Task) error {
 	}
 	t.Field("Key", v.Key)
 	t.Field("Unique", v.Unique)
-	if v.Attempt != nil {
-		t.Field("Attempt", fmt.Sprintf("%d of %s", *v.Attempt, cli.AttemptsText(v.MaxAttempts)))
-	}
+	t.Field("Attempt", attemptText(task, " of "))
 	t.Field("Added", cli.TimeText(v.AddedAt))
 	t.Field("Runs at", cli.TimeText(v.RunAt))
 	t.Field("Leased until", cli.TimeText(v.LeaseDeadline))
+	t.Field("Completed", cli.TimeText(v.CompletedAt))
+	t.Field("Kept until", cli.TimeText(v.KeptUntil))
 	t.Field("Worker", cli.Printable(v.Worker, 255))
+	t.Field("Worker version", v.WorkerVersion)
+	t.Field("Progress", v.Progress.line(cli.Unlimited))
+	t.Field("Checkpoint", valueText(task.GetCheckpoint()))
+	t.Field("Error type", v.ErrorType)
 	// A stack trace is of little use on one line.
 	label := "Last error"
 	for line := range strings.Lines(v.LastError) {
 		t.Row(label, cmp.Or(strings.ReplaceAll(strings.TrimRight(line, "\r\n"), "\t", "    "), " "))
 		label = ""
 	}
+	t.Field("Error details", valueText(task.GetErrorParts().GetDetails()))
 	t.Field("Dead since", cli.TimeText(v.DeadAt))
 	if v.Priority != 0 && v.Priority != cli.UsualPriority {
 		t.Field("Priority", text.Count(v.Priority))
@@ -185,14 +234,19 @@ func printTask(a *cli.App, task *v1.Task) error {
 		t.Field("Fairness key", fmt.Sprintf("%s, weight %g", cli.Printable(v.FairnessKey, 80), v.FairnessWeight))
 	}
 	t.Field("Expires", cli.TimeText(v.ExpiresAt))
+	t.Field("Task timeout", durationText(task.GetTimeout()))
+	t.Field("Keep result", durationText(task.GetKeepResult()))
+	t.Field("Keep completed", durationText(task.GetKeepCompleted()))
 	for _, name := range slices.Sorted(maps.Keys(v.Headers)) {
 		t.Field("Header", cli.Printable(name, 255)+": "+cli.Printable(v.Headers[name], 1000))
 	}
 	if mayBeHidden(a, task) {
 		t.Field("Payload", hiddenPayload)
 	} else if v.Payload != nil || v.PayloadBase64 != nil {
-		t.Field("Payload", fmt.Sprintf("%s  %s", text.Plural(len(task.GetPayload()), "byte"), cli.Printable(strings.TrimRight(string(task.GetPayload()), "\n"), 300)))
+		t.Field("Payload", dataText(task.GetPayload()))
 	}
+	t.Field("Result", cmp.Or(valueText(task.GetResult()), absentResults[task.GetResultState()]))
+	t.Field("Result until", cli.TimeText(v.ResultKeptUntil))
 	if err := t.Flush(); err != nil {
 		return err
 	}
@@ -200,18 +254,20 @@ func printTask(a *cli.App, task *v1.Task) error {
 }
 
 type attemptView struct {
-	Number    int32      `json:"number"`
-	StartedAt *time.Time `json:"started_at,omitempty"`
-	EndedAt   *time.Time `json:"ended_at,omitempty"`
-	Worker    string     `json:"worker"`
-	Outcome   string     `json:"outcome"`
-	Error     string     `json:"error,omitempty"`
+	Number        int32      `json:"number"`
+	StartedAt     *time.Time `json:"started_at,omitempty"`
+	EndedAt       *time.Time `json:"ended_at,omitempty"`
+	Worker        string     `json:"worker"`
+	Outcome       string     `json:"outcome"`
+	Error         string     `json:"error,omitempty"`
+	ErrorType     string     `json:"error_type,omitempty"`
+	WorkerVersion string     `json:"worker_version,omitempty"`
 }
 
 func viewAttempts(all []*v1.Attempt) (views []attemptView) {
 	for _, a := range all {
 		views = append(views, attemptView{a.GetNumber(), cli.ViewTime(a.GetStartedAt()), cli.ViewTime(a.GetEndedAt()), a.GetWorkerIdentity(),
-			strings.ToLower(strings.TrimPrefix(a.GetOutcome().String(), "OUTCOME_")), a.GetError()})
+			strings.ToLower(strings.TrimPrefix(a.GetOutcome().String(), "OUTCOME_")), a.GetError(), a.GetErrorType(), a.GetWorkerVersion()})
 	}
 	return views
 }
@@ -240,7 +296,7 @@ func printAttempts(a *cli.App, attempts []attemptView) error {
 		if i > 0 && v.Error != "" && v.Error == attempts[i-1].Error {
 			msg = "(same)"
 		}
-		t.Row(text.Count(v.Number), cli.TimeText(v.StartedAt), took, cli.Printable(v.Worker, 40), strings.ReplaceAll(v.Outcome, "_", " "), msg)
+		t.Row(text.Count(v.Number), cli.TimeText(v.StartedAt), took, cli.WorkerText(v.Worker, v.WorkerVersion, 40), strings.ReplaceAll(v.Outcome, "_", " "), msg)
 	}
 	return t.Flush()
 }

@@ -2,10 +2,12 @@ package workcmd
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -27,28 +29,35 @@ const (
 	outcomeFailed    = "failed"
 	outcomeDead      = "dead"
 	outcomeStopped   = "stopped"
+	outcomeCancelled = "cancelled"
 	outcomeSnoozed   = "snoozed"
 )
 
 // commandHandler runs the command for each task and counts the outcomes.
 type commandHandler struct {
-	runner    *subprocess.Runner
-	namespace string
-	start     time.Time
-	json      bool
-	snooze    time.Duration // 0 if commands cannot snooze
-	stdout    io.Writer
-	lineMu    sync.Mutex
+	runner         *subprocess.Runner
+	namespace      string
+	start          time.Time
+	json           bool
+	snooze         time.Duration // 0 if commands cannot snooze
+	results        *results      // nil if outputs are not stored
+	onlyKinds      []string
+	timeout        time.Duration // of a request
+	manyQueues     bool
+	stdout, stderr io.Writer
+	lineMu         sync.Mutex
 	// stats are the worker's: what the server has acknowledged.
 	stats func() switchyard.WorkerStats
 
-	running, failed, dead, stopped, left atomic.Int64
+	started, running, failed, dead, stopped, left atomic.Int64
 
 	mu sync.Mutex
 	// began and ended are the first command's start and the last one's end.
 	began, ended time.Time
 	// waiting has the tasks whose last attempt here has failed, up to maxWaiting.
 	waiting map[string]struct{}
+	// deadIn is the queue of the last task that died.
+	deadIn string
 }
 
 // maxWaiting limits the failed task IDs that are tracked.
@@ -62,6 +71,9 @@ func (h *commandHandler) note(job *switchyard.Job, outcome string, start time.Ti
 		h.began = start
 	}
 	h.ended = time.Now()
+	if outcome == outcomeDead {
+		h.deadIn = job.Queue
+	}
 	if outcome != outcomeFailed {
 		delete(h.waiting, job.ID)
 		return
@@ -81,6 +93,12 @@ func (h *commandHandler) retrying() int {
 	return len(h.waiting)
 }
 
+func (h *commandHandler) queueOfDead() string {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.deadIn
+}
+
 // busyTime is the time from the first command's start to the last one's end. It excludes idle time at either end,
 // which would distort the rate.
 func (h *commandHandler) busyTime() time.Duration {
@@ -89,42 +107,50 @@ func (h *commandHandler) busyTime() time.Duration {
 	return h.ended.Sub(h.began)
 }
 
-// onError reports results that the server rejected.
-func (h *commandHandler) onError(w io.Writer) func(switchyard.TaskError) {
-	return func(e switchyard.TaskError) {
-		fmt.Fprintf(w, "switchyard: %s\n", cli.Printable(fmt.Sprint(e), cli.Unlimited))
-	}
+// onError reports results that the server rejected, and tasks that were cancelled.
+func (h *commandHandler) onError(e switchyard.TaskError) {
+	fmt.Fprintf(h.stderr, "switchyard: %s\n", cli.Printable(fmt.Sprint(e), cli.Unlimited))
 }
+
+// attemptError is the error of a failed attempt. Its text is the same with and without a type.
+type attemptError struct {
+	text string
+	// brief is for the worker's log, which has the command's standard error already.
+	brief                string
+	parts                switchyard.Failure
+	permanent, temporary bool
+}
+
+func (e *attemptError) Error() string { return e.text }
+func (e *attemptError) Unwrap() error { return &e.parts }
 
 func (h *commandHandler) HandleTask(ctx context.Context, job *switchyard.Job) error {
 	h.running.Add(1)
+	h.started.Add(1)
 	defer h.running.Add(-1)
-	stdout := h.stdout
-	var output cappedBuffer
+	stdout, output := h.stdout, &cappedBuffer{limit: maxOutputJSON}
 	if h.json {
-		stdout = &output
+		stdout = output
 	}
 	start := time.Now()
-	err := h.runner.Run(ctx, subprocess.Task{
-		ID: job.ID, Kind: job.Kind, Queue: job.Queue, Namespace: h.namespace, Key: job.Key,
-		Attempt: job.Attempt, MaxAttempts: job.MaxAttempts, Headers: job.Headers, Payload: job.Payload,
-		Env: cli.TraceEnvironment(ctx),
-	}, stdout)
+	err := h.run(ctx, job, stdout)
 
-	var failure *subprocess.Failure
+	var failure *attemptError
 	outcome := outcomeCompleted
 	switch {
 	case err == nil:
+	case errors.Is(context.Cause(ctx), switchyard.ErrTaskCancelled):
+		outcome = outcomeCancelled
 	case !errors.As(err, &failure): // it was ended
 		outcome = outcomeStopped
 		h.stopped.Add(1)
 		err = switchyard.ErrRelease
-	case failure.Permanent:
+	case failure.permanent:
 		outcome = outcomeDead
 		h.failed.Add(1)
 		h.dead.Add(1)
 		err = switchyard.NotRetryable(err)
-	case failure.Temporary && h.snooze > 0:
+	case failure.temporary && h.snooze > 0:
 		outcome, err = outcomeSnoozed, switchyard.Snooze(h.snooze)
 	case job.LastAttempt():
 		outcome = outcomeDead
@@ -136,13 +162,50 @@ func (h *commandHandler) HandleTask(ctx context.Context, job *switchyard.Job) er
 	}
 	h.note(job, outcome, start)
 	if h.json {
-		h.writeLine(job, outcome, time.Since(start), failure, &output)
+		h.writeLine(job, outcome, time.Since(start), failure, output)
+	}
+	return err
+}
+
+// run runs the command, and sets the job's result. Its error is an *attemptError, or that of ctx.
+func (h *commandHandler) run(ctx context.Context, job *switchyard.Job, stdout io.Writer) error {
+	// An older server delivers all kinds.
+	if h.onlyKinds != nil && !slices.Contains(h.onlyKinds, job.Kind) {
+		text := fmt.Sprintf("this worker does not take the kind %q", job.Kind)
+		return &attemptError{text: text, brief: text}
+	}
+	var result *cappedBuffer
+	if h.results != nil {
+		result = &cappedBuffer{limit: h.results.maxBytes(ctx)}
+		stdout = io.MultiWriter(result, stdout)
+	}
+	said := &reports{ctx: ctx, job: job, timeout: h.timeout, warn: func(err error) {
+		fmt.Fprintf(h.stderr, "switchyard: task %s: %s\n", job.ID, cli.Printable(err.Error(), cli.Unlimited))
+	}}
+	err := h.runner.Run(ctx, subprocess.Task{
+		ID: job.ID, Kind: job.Kind, Queue: job.Queue, Namespace: h.namespace, Key: job.Key,
+		Attempt: job.Attempt, MaxAttempts: job.MaxAttempts, Headers: job.Headers, Payload: job.Payload,
+		Env: append(cli.TraceEnvironment(ctx), history(job)...), OnReport: said.take,
+	}, stdout)
+	said.finish()
+	if f, ok := errors.AsType[*subprocess.Failure](err); ok {
+		parts := switchyard.Failure{Type: said.errorType, Message: f.Text, Details: said.errorDetails}
+		if f.TimedOut {
+			parts = switchyard.Failure{Type: switchyard.FailureTimeout, Message: f.Text}
+		}
+		return &attemptError{text: f.Text, brief: cmp.Or(f.Status, f.Text), parts: parts, permanent: f.Permanent, temporary: f.Temporary}
+	}
+	if err == nil && result != nil {
+		if refused := h.results.set(job, result); refused != nil {
+			return refused
+		}
 	}
 	return err
 }
 
 type workedView struct {
 	ID              string  `json:"id"`
+	Queue           string  `json:"queue,omitempty"`
 	Kind            string  `json:"kind"`
 	Key             string  `json:"key,omitempty"`
 	Attempt         int     `json:"attempt"`
@@ -152,12 +215,16 @@ type workedView struct {
 	OutputBase64    []byte  `json:"output_base64,omitempty"`
 	OutputTruncated bool    `json:"output_truncated,omitempty"`
 	Error           string  `json:"error,omitempty"`
+	ErrorType       string  `json:"error_type,omitempty"`
 }
 
-func (h *commandHandler) writeLine(job *switchyard.Job, outcome string, took time.Duration, failure *subprocess.Failure, output *cappedBuffer) {
-	v := workedView{ID: job.ID, Kind: job.Kind, Key: job.Key, Attempt: job.Attempt, Outcome: outcome, Seconds: took.Seconds(), OutputTruncated: output.cut}
+func (h *commandHandler) writeLine(job *switchyard.Job, outcome string, took time.Duration, failure *attemptError, output *cappedBuffer) {
+	v := workedView{ID: job.ID, Kind: job.Kind, Key: job.Key, Attempt: job.Attempt, Outcome: outcome, Seconds: took.Seconds(), OutputTruncated: output.cut()}
+	if h.manyQueues {
+		v.Queue = job.Queue
+	}
 	if failure != nil {
-		v.Error = failure.Text
+		v.Error, v.ErrorType = failure.text, failure.parts.Type
 	}
 	if text := output.Bytes(); utf8.Valid(text) {
 		v.Output = new(string(text))
@@ -171,23 +238,19 @@ func (h *commandHandler) writeLine(job *switchyard.Job, outcome string, took tim
 
 // cappedBuffer keeps the beginning of what is written to it.
 type cappedBuffer struct {
-	bytes.Buffer
-	cut bool
+	limit   int
+	kept    bytes.Buffer
+	written int64
 }
 
 func (b *cappedBuffer) Write(p []byte) (int, error) {
-	keep := p
-	if room := maxOutputJSON - b.Len(); len(keep) > room {
-		keep, b.cut = keep[:room], true
-	}
-	b.Buffer.Write(keep)
+	b.kept.Write(p[:min(len(p), b.limit-b.kept.Len())])
+	b.written += int64(len(p))
 	return len(p), nil
 }
 
-// ReadFrom hides Buffer's, which knows no limit.
-func (b *cappedBuffer) ReadFrom(r io.Reader) (int64, error) {
-	return io.Copy(struct{ io.Writer }{b}, r)
-}
+func (b *cappedBuffer) Bytes() []byte { return b.kept.Bytes() }
+func (b *cappedBuffer) cut() bool     { return b.written > int64(b.limit) }
 
 func (h *commandHandler) line(queue string) string {
 	done := h.stats().Completed
@@ -205,6 +268,7 @@ type workSummaryView struct {
 	Failed    int64   `json:"failed"`
 	Dead      int64   `json:"dead"`
 	Stopped   int64   `json:"stopped"`
+	Cancelled int64   `json:"cancelled,omitempty"`
 	Delayed   int64   `json:"delayed,omitempty"`
 	Retrying  int64   `json:"retrying,omitempty"`
 	Held      int64   `json:"held,omitempty"`
@@ -221,7 +285,7 @@ func (h *commandHandler) summary(a *cli.App, queue string, left *v1.QueueCounts)
 		rate = float64(done) / took.Seconds()
 	}
 	v := workSummaryView{
-		Queue: queue, Completed: done, Failed: h.failed.Load(), Dead: h.dead.Load(), Stopped: h.stopped.Load(),
+		Queue: queue, Completed: done, Failed: h.failed.Load(), Dead: h.dead.Load(), Stopped: h.stopped.Load(), Cancelled: h.stats().Cancelled,
 		Delayed: left.GetDelayed(), Retrying: left.GetRetrying(), Held: left.GetHeld(), Seconds: took.Seconds(), Rate: rate,
 	}
 	if h.json {
@@ -236,6 +300,9 @@ func (h *commandHandler) summary(a *cli.App, queue string, left *v1.QueueCounts)
 	}
 	if v.Stopped > 0 {
 		msg += fmt.Sprintf("; %s released", text.Plural(v.Stopped, "task"))
+	}
+	if v.Cancelled > 0 {
+		msg += fmt.Sprintf("; %s cancelled", text.Plural(v.Cancelled, "task"))
 	}
 	if v.Delayed > 0 {
 		msg += fmt.Sprintf("; %s delayed", text.Plural(v.Delayed, "task"))

@@ -8,7 +8,6 @@ import (
 	"log/slog"
 
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/cli"
-	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/subprocess"
 )
 
 // briefAttempts shortens the worker's log entry for a failed attempt to one line. The command's standard error is
@@ -24,8 +23,8 @@ func (h briefAttempts) Handle(ctx context.Context, r slog.Record) error {
 		attrs[a.Key] = a.Value.String()
 		// The command's own output is on the terminal already.
 		if err, ok := a.Value.Any().(error); ok {
-			if f, ok := errors.AsType[*subprocess.Failure](err); ok && f.Status != "" {
-				attrs[a.Key] = f.Status
+			if f, ok := errors.AsType[*attemptError](err); ok {
+				attrs[a.Key] = f.brief
 			}
 		}
 		return true

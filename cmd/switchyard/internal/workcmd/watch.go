@@ -1,7 +1,6 @@
 package workcmd
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -25,50 +24,55 @@ const (
 	heldLimit = 2 * time.Second
 )
 
-// queueWatch monitors the counts of the worker's queue.
+// queueWatch monitors the counts of the worker's queues.
 type queueWatch struct {
 	client  *switchyard.Client
-	queue   string
-	resume  string // the command that resumes the queue
+	queues  []string
+	command func(name string, args ...string) string // suggests one
 	timeout time.Duration
 	retries bool // delayed tasks count as work
 	handler *commandHandler
 	out     io.Writer
-	told    string // the last explanation printed
+	told    map[string]string // the last explanation printed for each queue
 }
 
 // explain prints, once, why the worker gets no tasks although some are ready.
-func (w *queueWatch) explain(d *v1.DescribeQueueResponse) {
+func (w *queueWatch) explain(queue string, d *v1.DescribeQueueResponse) {
 	why := ""
 	switch {
 	case d.GetCounts().GetReady() == 0 || w.handler.running.Load() > 0:
 	case d.GetQueue().GetPaused():
-		why = fmt.Sprintf("queue %s is paused; to resume it: %s", w.queue, w.resume)
+		why = fmt.Sprintf("queue %s is paused; to resume it: %s", queue, w.command("queue resume", queue))
 	case d.GetStats().GetRateLimited():
-		why = fmt.Sprintf("queue %s is at its rate limit", w.queue)
+		why = fmt.Sprintf("queue %s is at its rate limit", queue)
 	case d.GetStats().GetConcurrencyLimited():
-		why = fmt.Sprintf("queue %s is at its concurrency limit", w.queue)
+		why = fmt.Sprintf("queue %s is at its concurrency limit", queue)
 	}
-	if why != "" && why != w.told {
+	if why != "" && why != w.told[queue] {
 		fmt.Fprintln(w.out, why)
+		w.told[queue] = why
 	}
-	w.told = cmp.Or(why, w.told)
 }
 
-// counts fetches the queue's counts. A missing queue is empty.
+// counts fetches the sums of the queues' counts. A missing queue is empty.
 func (w *queueWatch) counts(ctx context.Context) (*v1.QueueCounts, error) {
-	call, cancel := context.WithTimeout(ctx, w.timeout)
-	defer cancel()
-	d, err := w.client.QueueService().DescribeQueue(call, &v1.DescribeQueueRequest{Namespace: w.client.Namespace(), Queue: w.queue})
-	switch {
-	case reason.Of(err) == reason.QueueNotFound:
-		return &v1.QueueCounts{}, nil
-	case err != nil:
-		return nil, err
+	sum := &v1.QueueCounts{}
+	for _, queue := range w.queues {
+		call, cancel := context.WithTimeout(ctx, w.timeout)
+		d, err := w.client.QueueService().DescribeQueue(call, &v1.DescribeQueueRequest{Namespace: w.client.Namespace(), Queue: queue})
+		if cancel(); err != nil && reason.Of(err) != reason.QueueNotFound {
+			return nil, err
+		}
+		w.explain(queue, d)
+		n := d.GetCounts()
+		sum.Ready += n.GetReady()
+		sum.Leased += n.GetLeased()
+		sum.Delayed += n.GetDelayed()
+		sum.Retrying += n.GetRetrying()
+		sum.Held += n.GetHeld()
 	}
-	w.handler.left.Store(d.GetCounts().GetReady())
-	w.explain(d)
-	return d.GetCounts(), nil
+	w.handler.left.Store(sum.Ready)
+	return sum, nil
 }
 
 // untilEmpty waits until the queue is empty and returns its last counts, or nil if ctx ends first. It waits up to
@@ -83,6 +87,7 @@ func (w *queueWatch) untilEmpty(ctx context.Context) (*v1.QueueCounts, error) {
 		// more than the progress line.
 		if w.handler.running.Load() == 0 || time.Since(last) >= busyInterval {
 			last = time.Now()
+			started, running := w.handler.started.Load(), w.handler.running.Load()
 			n, err := w.counts(ctx)
 			switch {
 			case ctx.Err() != nil:
@@ -96,6 +101,10 @@ func (w *queueWatch) untilEmpty(ctx context.Context) (*v1.QueueCounts, error) {
 				return nil, err
 			}
 			idle := err == nil && n.GetReady() == 0 && n.GetLeased() == 0 && (!w.retries || n.GetDelayed()+n.GetRetrying() == 0)
+			// A command that ran meanwhile may have added a task to a queue that had been counted already.
+			if len(w.queues) > 1 && (running > 0 || w.handler.started.Load() != started) {
+				idle = false
+			}
 			if !idle || n.GetHeld() != held {
 				active, held = time.Now(), n.GetHeld()
 			}

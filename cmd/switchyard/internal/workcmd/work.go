@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/spf13/cobra"
 
@@ -28,6 +29,9 @@ import (
 // maxConcurrency bounds the commands that run at once.
 const maxConcurrency = 10_000
 
+// maxVersion is the length of the longest version that servers accept.
+const maxVersion = 64
+
 // The range of --poll-wait.
 const minPollWait, maxPollWait = 100 * time.Millisecond, time.Minute
 
@@ -39,6 +43,8 @@ type workFlags struct {
 	snooze, pollWait                    time.Duration
 	progress                            bool
 	kinds                               []string
+	onlyKinds, strictOrder              bool
+	result, version                     string
 }
 
 func NewWorkCommand(a *cli.App) *cobra.Command {
@@ -60,6 +66,22 @@ retried after its backoff, until its attempts run out. The end of CMD's standard
 error is stored as the task's error. Standard output is printed in one piece
 when CMD exits.
 
+With --result, the standard output of a successful command also becomes the
+task's result. If it is too large or not in that format, the task becomes dead.
+
+CMD reports on its task with lines on standard error:
+
+  echo "$SWITCHYARD_REPORT progress 2/5 resizing" >&2   also 0.4, 40%% or -
+  echo "$SWITCHYARD_REPORT checkpoint row 1200" >&2     for the next attempt
+  echo "$SWITCHYARD_REPORT error TYPE DETAILS" >&2      in case CMD then fails
+
+SWITCHYARD_TASK_CHECKPOINT has the last checkpoint, and SWITCHYARD_TASK_AFTER the
+tasks that this one has waited for, as "task wait" takes them. CMD is stopped
+when its task is cancelled or exceeds its timeout.
+
+QUEUE can be a list, such as high=3,low. Its queues share --concurrency by their
+weights, or with --strict-order in their order.
+
 After one Ctrl-C the worker takes no more tasks and lets running commands
 finish. After a second one it stops them and releases their tasks. To stop a
 command, the worker sends SIGTERM to its process group, and SIGKILL %v later.
@@ -69,6 +91,7 @@ attempts failed whose tasks still wait for a retry.`, subprocess.DefaultDeadExit
 		Example: `  switchyard work thumbnails -- ./thumbnail.sh
   switchyard work words --exit-when-empty -- sh -c 'wc -w "$(cat)"'
   switchyard work mails --concurrency 50 --task-timeout 30s -- ./send-mail
+  switchyard work urgent=3,reports --result json -- ./report
   switchyard work jobs -o json -- ./job | jq -r 'select(.outcome == "dead").error'`,
 		Args: func(c *cobra.Command, args []string) error {
 			at := c.ArgsLenAtDash()
@@ -92,7 +115,11 @@ attempts failed whose tasks still wait for a retry.`, subprocess.DefaultDeadExit
 			if err := f.check(c); err != nil {
 				return cli.UsageOf(c, err)
 			}
-			queue, command := args[0], args[1:]
+			queues, err := parseQueues(args[0], f.strictOrder)
+			if err != nil {
+				return cli.UsageOf(c, err)
+			}
+			command := args[1:]
 			if c.ArgsLenAtDash() == 0 && args[1] == "--" {
 				command = args[2:]
 			}
@@ -100,7 +127,7 @@ attempts failed whose tasks still wait for a retry.`, subprocess.DefaultDeadExit
 			if _, err := exec.LookPath(command[0]); err != nil {
 				return cli.UsageOf(c, fmt.Errorf("cannot run the command: %w", err))
 			}
-			return work(c.Context(), a, queue, command, f)
+			return work(c.Context(), a, queues, command, f)
 		},
 	}
 	fs := c.Flags()
@@ -114,7 +141,11 @@ attempts failed whose tasks still wait for a retry.`, subprocess.DefaultDeadExit
 	fs.IntVar(&f.deadExitCode, "dead-exit-code", subprocess.DefaultDeadExitCode, "exit code that marks the task as dead without a retry; -1 for none")
 	fs.DurationVar(&f.snooze, "snooze", 0, "if CMD exits with 75 (EX_TEMPFAIL), run the task again after this time without counting the attempt")
 	fs.IntVar(&f.tasksPerKey, "tasks-per-key", 1, "in an ordered queue, fetch up to this many tasks per key at once; they still run in order")
-	fs.StringArrayVar(&f.kinds, "kind", nil, "a `KIND` that CMD handles, for \"explain\" and \"queue describe\"; can be repeated; CMD still gets tasks of all kinds")
+	fs.StringArrayVar(&f.kinds, "kind", nil, "a `KIND` that CMD handles, for \"explain\" and \"queue describe\"; can be repeated; CMD gets tasks of all kinds without --only-kinds")
+	fs.BoolVar(&f.onlyKinds, "only-kinds", false, "take only tasks of the kinds given with --kind; others wait for another worker")
+	fs.Var(cli.NewChoice(&f.result, cli.None, "text", "json", "bytes"), "result", "store standard output as the task's result, in this `FORMAT`: text, json or bytes")
+	fs.StringVar(&f.version, "worker-version", "", "`VERSION` of CMD, shown with the worker, its attempts and its errors (default: that of switchyard)")
+	fs.BoolVar(&f.strictOrder, "strict-order", false, "with several queues: take tasks from one only if those before it have none")
 	fs.BoolVar(&f.progress, "progress", false, "show progress even when standard error is not a terminal")
 	return c
 }
@@ -134,6 +165,12 @@ func (f *workFlags) check(c *cobra.Command) error {
 		return fmt.Errorf("--poll-wait must be %v to %v, not %v", minPollWait, maxPollWait, f.pollWait)
 	case slices.Contains(f.kinds, "") || !api.PollKindsFit(f.kinds):
 		return fmt.Errorf("--kind takes up to %d kinds that are not empty, with %d bytes in all", api.MaxPollKinds, api.MaxPollKindBytes)
+	case f.onlyKinds && len(f.kinds) == 0:
+		return errors.New("--only-kinds needs --kind")
+	case f.onlyKinds && f.exitWhenEmpty:
+		return errors.New("--only-kinds cannot be combined with --exit-when-empty, which waits for tasks of all kinds")
+	case given("worker-version") && (f.version == "" || len(f.version) > maxVersion || !utf8.ValidString(f.version)):
+		return fmt.Errorf("--worker-version must be 1 to %d bytes of UTF-8", maxVersion)
 	case f.waitForRetries && !f.exitWhenEmpty:
 		return errors.New("--wait-for-retries needs --exit-when-empty")
 	case given("lease-time") && f.leaseTime <= 0, given("task-timeout") && f.taskTimeout <= 0, f.stopTimeout < 0:
@@ -143,7 +180,9 @@ func (f *workFlags) check(c *cobra.Command) error {
 }
 
 // work runs the command for each task until it is interrupted or, with --exit-when-empty, the queue is empty.
-func work(parent context.Context, a *cli.App, queue string, command []string, f workFlags) error {
+func work(parent context.Context, a *cli.App, queues []switchyard.WorkerQueue, command []string, f workFlags) error {
+	names := cli.Map(queues, func(q switchyard.WorkerQueue) string { return q.Name })
+	queue := strings.Join(names, ",")
 	ctx, now, stop := cli.Interrupts(parent)
 	defer stop()
 	client, err := a.ConnectWorker(ctx, f.exitWhenEmpty)
@@ -162,9 +201,15 @@ func work(parent context.Context, a *cli.App, queue string, command []string, f 
 	defer guard.Close()
 
 	// All output goes through the progress line, which would otherwise end up in the middle of it.
-	h := &commandHandler{namespace: a.Namespace, start: time.Now(), json: a.JSON(), snooze: f.snooze}
+	h := &commandHandler{namespace: a.Namespace, start: time.Now(), json: a.JSON(), snooze: f.snooze, timeout: a.Timeout, manyQueues: len(queues) > 1}
+	if f.result != cli.None {
+		h.results = &results{format: f.result, client: client, timeout: a.Timeout}
+	}
+	if f.onlyKinds {
+		h.onlyKinds = f.kinds
+	}
 	p := a.NewProgress(f.progress, time.Second, 200*time.Millisecond, func() string { return h.line(queue) })
-	h.stdout = p.Relay(a.Stdout)
+	h.stdout, h.stderr = p.Relay(a.Stdout), p.Beside(a.Stderr)
 	h.runner = &subprocess.Runner{
 		Args: command, Env: append(os.Environ(), "SWITCHYARD_ADDRESS="+a.Address, "SWITCHYARD_PROFILE="+a.Profile),
 		Stderr: p.Relay(a.Stderr), Timeout: f.taskTimeout, DeadExitCode: f.deadExitCode, Guard: guard,
@@ -178,14 +223,21 @@ func work(parent context.Context, a *cli.App, queue string, command []string, f 
 		return err
 	}
 	defer flush()
-	worker := switchyard.NewWorker(client, queue, h, switchyard.WorkerOptions{
+	opts := switchyard.WorkerOptions{
+		OnlyKinds: f.onlyKinds, Version: f.version, StrictOrder: f.strictOrder,
 		Concurrency: f.concurrency, LeaseTime: f.leaseTime, TasksPerKey: f.tasksPerKey, Kinds: f.kinds, PollWait: f.pollWait,
 		StopTimeout:   max(f.stopTimeout, 1), // 0 would be the default
 		CancelTimeout: subprocess.DefaultKillDelay + 5*time.Second,
 		Middleware:    []switchyard.Middleware{tracing.Worker(traced)},
-		OnError:       h.onError(p.Beside(a.Stderr)),
+		OnError:       h.onError,
 		Logger:        slog.New(briefAttempts{slog.NewTextHandler(p.Beside(a.Stderr), &slog.HandlerOptions{Level: slog.LevelWarn}), p.Beside(a.Stderr)}),
-	})
+	}
+	var worker *switchyard.Worker
+	if len(queues) == 1 {
+		worker = switchyard.NewWorker(client, queue, h, opts)
+	} else {
+		worker = switchyard.NewMultiWorker(client, queues, h, opts)
+	}
 	h.stats = worker.Stats
 	// After a second Ctrl-C. The commands must end as well, because the worker waits for them.
 	defer context.AfterFunc(now, func() {
@@ -193,7 +245,8 @@ func work(parent context.Context, a *cli.App, queue string, command []string, f 
 		worker.StopNow()
 	})()
 	p.Start()
-	watch := &queueWatch{client: client, queue: queue, resume: a.Command("queue resume", queue), timeout: a.Timeout, retries: f.waitForRetries, handler: h, out: p.Beside(a.Stderr)}
+	watch := &queueWatch{client: client, queues: names, command: a.Command, timeout: a.Timeout, retries: f.waitForRetries,
+		handler: h, out: p.Beside(a.Stderr), told: map[string]string{}}
 	var left *v1.QueueCounts
 	watched := make(chan error, 1)
 	go func() {
@@ -219,7 +272,7 @@ func work(parent context.Context, a *cli.App, queue string, command []string, f 
 	case now.Err() != nil && parent.Err() == nil:
 		return &cli.ExitError{Code: cli.ExitInterrupted}
 	case h.dead.Load() > 0:
-		return cli.Exitf(cli.ExitPartly, "%s died; see: %s", text.Plural(h.dead.Load(), "task"), hints.DeadTasksCommand(parent, a, queue))
+		return cli.Exitf(cli.ExitPartly, "%s died; see: %s", text.Plural(h.dead.Load(), "task"), hints.DeadTasksCommand(parent, a, h.queueOfDead()))
 	case f.exitWhenEmpty && left.GetRetrying() > 0 && h.retrying() > 0:
 		return cli.Exitf(cli.ExitAttempts, "%s failed and will be retried; use --wait-for-retries to wait", text.Plural(h.retrying(), "task"))
 	}

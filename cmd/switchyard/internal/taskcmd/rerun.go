@@ -1,0 +1,37 @@
+package taskcmd
+
+import (
+	"context"
+
+	"github.com/spf13/cobra"
+
+	"github.com/switchyard-dev/switchyard"
+	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/cli"
+)
+
+func newTaskRerunCommand(a *cli.App) *cobra.Command {
+	var key string
+	var wait waitFlags
+	c := &cobra.Command{
+		Use:   "rerun QUEUE ID",
+		Short: "Run a completed task again",
+		Long: `Add a copy of a completed task, and print the ID of the copy. It is ready at
+once, and has neither dependencies nor a unique value.
+
+The task must have been kept whole, with --keep-completed of "add" or of its
+queue. To retry a dead task, use "queue redrive".`,
+		Example: "  switchyard task rerun mails 01976f0e-7d3c-7b1e-a8d4-0f6c1f3b2a10",
+		Args:    cli.ExactArgs("QUEUE", "ID"),
+		RunE: func(c *cobra.Command, args []string) error {
+			if err := wait.check(c); err != nil {
+				return cli.UsageOf(c, err)
+			}
+			return addOne(c.Context(), a, wait, false, func(ctx context.Context, client *switchyard.Client) (switchyard.AddResult, error) {
+				return client.Rerun(ctx, args[0], args[1], switchyard.ByKey(key))
+			})
+		},
+	}
+	cli.KeyFlag(c, &key)
+	wait.add(c)
+	return c
+}
