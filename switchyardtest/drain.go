@@ -34,7 +34,7 @@ func MaxRuns(n int) DrainOption { return func(o *drainOptions) { o.maxRuns = n }
 
 // Drain runs the handler, usually a *switchyard.Mux, on the tasks that are ready, until there are none. That includes those
 // that the handler adds, and those that waited for the tasks that it completes. A real worker runs them one at a time, and
-// the queues take turns in the order of their names.
+// the queues take turns in the order of their names. So a BatchHandler gets each task alone, after its real Wait.
 //
 // A handler's error does not fail the test; see Runs.RequireCompleted. Its task stays for its retry, like those that are
 // delayed, paused or held back by a rate limit.

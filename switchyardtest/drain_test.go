@@ -108,3 +108,18 @@ func TestRun_reportsAPanicAndASuccessThatCameTooLate(t *testing.T) {
 	require.Equal(t, switchyardtest.Refused, r.Outcome, r.String())
 	require.Equal(t, switchyard.TaskCancelled, r.Task.State)
 }
+
+func TestDrain_waitsForABatchHandler(t *testing.T) {
+	yard := switchyardtest.Start(t)
+	add(t, yard, "q", switchyard.Task{Kind: "good"})
+	add(t, yard, "q", switchyard.Task{Kind: "bad"})
+	runs := yard.Drain(t, switchyard.BatchHandler(switchyard.BatchOptions{Wait: 20 * time.Millisecond}, func(_ context.Context, items []*switchyard.BatchItem) error {
+		if items[0].Kind == "bad" {
+			items[0].Done(switchyard.NotRetryable(errors.New("no")))
+		}
+		return nil
+	}), switchyardtest.MaxRuns(2))
+	require.Len(t, runs, 2)
+	runs[0].RequireCompleted(t)
+	runs[1].RequireNotRetryable(t)
+}

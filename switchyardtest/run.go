@@ -72,6 +72,8 @@ func (s *Server) runOne(t testing.TB, queue string, handler switchyard.Handler) 
 	var returned, refusal error
 	note := func(next switchyard.Handler) switchyard.Handler {
 		return switchyard.HandlerFunc(func(ctx context.Context, job *switchyard.Job) error {
+			turn.handling.Lock()
+			defer turn.handling.Unlock()
 			err := next.HandleTask(ctx, job)
 			turn.mu.Lock()
 			defer turn.mu.Unlock()

@@ -27,6 +27,8 @@ type spy struct {
 // turn is a worker's chance to run one task.
 type turn struct {
 	over func() // stops the worker
+	// handling is held while the handler has the task.
+	handling sync.Mutex
 
 	mu      sync.Mutex
 	polled  bool
@@ -77,9 +79,12 @@ func (s *spy) PollTasks(ctx context.Context, req *v1.PollTasksRequest) (*v1.Poll
 	if t == nil {
 		return s.Backend.PollTasks(ctx, req)
 	}
+	// A worker with one handler that fetches nothing ahead polls again only when it is done with its task, or when the task
+	// waits in a batch handler. Stopping the worker then would release the task.
+	t.handling.Lock()
+	defer t.handling.Unlock()
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	// A worker with one handler that fetches nothing ahead polls again only when it is done with its task.
 	if t.polled {
 		t.over()
 		return &v1.PollTasksResponse{}, nil
