@@ -255,6 +255,10 @@ bench-rebalance: ## How long an added replica set takes to fill, and what traffi
 bench-backup: build ## What a backup of 5 million tasks costs producers, the size of the next one, and restores
 	$(GO) run ./internal/measure/backupbench -program $(abspath $(BIN)/switchyard)
 
+.PHONY: bench-results
+bench-results: build ## Measure awaits and kept results; about 25 minutes
+	$(GO) run ./internal/measure/resultbench -program $(abspath $(BIN)/switchyard)
+
 .PHONY: check-bench
 check-bench: ## Build and vet the comparison with others (a module of its own, many dependencies)
 	cd bench && $(GO) build ./... && $(GO) vet ./...

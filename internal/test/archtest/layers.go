@@ -181,6 +181,7 @@ var Switchyard = Rules{
 		"internal/measure/storebench": 5,
 		// `make bench-backup`.
 		"internal/measure/backupbench": 7,
+		"internal/measure/resultbench": 7,
 		// `make cost`, and its load.
 		"internal/measure/cost": 7,
 		// Load generation for `switchyard bench`, on top of the SDK.
