@@ -462,6 +462,7 @@ func TestCluster_aNodeOfAnotherClusterIsRefused(t *testing.T) {
 	} {
 		config := n1.config
 		config.Node.Name = "n2"
+		config.Listen, config.Cluster.Listen, config.Cluster.Gossip = ports.Address(t), ports.Address(t), ports.Address(t)
 		config.DataDir = filepath.Join(t.TempDir(), "data")
 		config.Cluster.Seeds = []string{n1.member.Members.Address()}
 		change(&config)
