@@ -14,6 +14,7 @@ import (
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/access/audit"
+	"github.com/switchyard-dev/switchyard/internal/feature"
 )
 
 func (f *Frontend) AddTasks(ctx context.Context, req *v1.AddTasksRequest) (resp *v1.AddTasksResponse, err error) {
@@ -177,9 +178,8 @@ func (f *Frontend) checkPoll(ctx context.Context, req *v1.PollTasksRequest) erro
 	if n := req.HeartbeatSeconds; n < 0 || n > api.MaxHeartbeatSeconds {
 		return invalid(reason.InvalidDuration, "heartbeat_seconds", "heartbeat_seconds is %d; it must be between 0 and %d", n, api.MaxHeartbeatSeconds)
 	}
-	// The kinds only inform, so they are no reason to keep a worker from its tasks.
-	if !api.PollKindsFit(req.Kinds) {
-		req.Kinds = nil
+	if err := f.checkKinds(req); err != nil {
+		return err
 	}
 	wait := l.DefaultPollWait
 	if req.Wait != nil {
@@ -199,6 +199,24 @@ func (f *Frontend) checkPoll(ctx context.Context, req *v1.PollTasksRequest) erro
 		req.Wait = durationpb.New(wait)
 	}
 	return nil
+}
+
+// checkKinds checks the kinds of a poll.
+func (f *Frontend) checkKinds(req *v1.PollTasksRequest) error {
+	switch fit := api.PollKindsFit(req.Kinds); {
+	case !req.OnlyKinds:
+		// The kinds only inform, so they are no reason to keep a worker from its tasks.
+		if !fit {
+			req.Kinds = nil
+		}
+		return nil
+	case len(req.Kinds) == 0:
+		return invalid(reason.InvalidKind, "kinds", "only_kinds is set, but kinds is empty; list the kinds that the worker takes")
+	case !fit:
+		return tooLarge(reason.InvalidKind, "kinds", api.MaxPollKinds,
+			"with only_kinds, a poll can list at most %d kinds of %d bytes in all; use more queues, or take all kinds", api.MaxPollKinds, api.MaxPollKindBytes)
+	}
+	return f.require(feature.OnlyKinds)
 }
 
 // checkIdentity checks the name that a worker gives itself.

@@ -161,7 +161,7 @@ func describeProto(d *partition.Describe, id routing.Partition) (*v1.PartitionDe
 	slices.SortFunc(d.Pollers, func(a, b partition.PollerInfo) int { return strings.Compare(a.Identity, b.Identity) })
 	pollers := make([]*v1.Poller, len(d.Pollers))
 	for i, p := range d.Pollers {
-		pollers[i] = &v1.Poller{Identity: p.Identity, LastPollAt: queues.Timestamp(p.Last), Waiting: int32(p.Waiting), Kinds: p.Kinds, WorkerVersion: p.Version}
+		pollers[i] = &v1.Poller{Identity: p.Identity, LastPollAt: queues.Timestamp(p.Last), Waiting: int32(p.Waiting), Kinds: p.Kinds, OnlyKinds: p.OnlyKinds, WorkerVersion: p.Version}
 		if l := p.Load; l != nil {
 			load := &v1.WorkerLoad{Held: int32(l.Held), Free: int32(l.Free), FinishRate: l.FinishRate, FailRate: l.FailRate, LostLeases: int32(l.Lost), PollsEnded: l.Ended, Silent: int32(l.Silent), HeldMillis: make([]int64, len(l.HeldFor))}
 			for j, age := range l.HeldFor {

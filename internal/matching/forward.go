@@ -73,12 +73,17 @@ func (e *Engine) pollAt(ctx context.Context, r *runner.Runner, to routing.Partit
 	if err != nil {
 		return nil, local, err
 	}
+	var kinds []string
+	if p.OnlyKinds {
+		kinds = p.Kinds
+	}
 	resp, err := peer.PartitionPollTasks(ctx, &v1.PartitionPollTasksRequest{
 		Header: &v1.PartitionHeader{Partition: to.Number, Forward: direction, Source: r.ID().Number},
 		PollId: id, Waited: int64(p.Waited),
 		Request: &v1.PollTasksRequest{
 			Namespace: to.Namespace, Queue: to.Queue, Identity: p.Identity, MaxTasks: int32(p.Max), MaxTasksPerKey: p.MaxPerKey,
 			Wait: durationpb.New(wait), LeaseTime: leaseTimeProto(p.LeaseTime), HeartbeatSeconds: p.Heartbeat, WorkerVersion: p.Version,
+			Kinds: kinds, OnlyKinds: p.OnlyKinds,
 		},
 	})
 	return resp, local, err
@@ -127,10 +132,11 @@ func (e *Engine) offer(r *runner.Runner, f partition.OfferTasks) partition.Event
 		resp, err = peer.OfferTasks(ctx, &v1.OfferTasksRequest{
 			Namespace: to.Namespace, Queue: to.Queue, Partition: to.Number, Source: r.ID().Number,
 			Tasks: int32(f.Tasks), Age: durationpb.New(time.Duration(age)), Hold: durationpb.New(hold), Priority: int32(f.Priority),
+			NothingFor: f.NothingFor,
 		})
 	}
 	e.Forwarded("offer", resp.GetTaken(), err)
-	return partition.OfferReturned{Local: local, Taken: resp.GetTaken(), Err: err}
+	return partition.OfferReturned{Local: local, Taken: resp.GetTaken(), Renewal: f.Renewal, Err: err}
 }
 
 // maxOfferHold bounds what a child may ask for.
@@ -148,6 +154,7 @@ func (e *Engine) OfferTasks(ctx context.Context, req *v1.OfferTasksRequest) (*v1
 		return nil, err
 	}
 	c := &partition.Offer{Source: req.GetSource(), Oldest: e.Now() - int64(max(req.GetAge().AsDuration(), 0)), Priority: uint8(min(max(req.GetPriority(), 0), rows.MaxPriority))}
+	c.NothingFor = req.GetNothingFor()
 	var r *runner.Runner
 	submit := func(to *runner.Runner) error {
 		r = to

@@ -64,7 +64,7 @@ func (h *host) PollChild(f partition.PollChild) {
 
 func (h *host) OfferTasks(f partition.OfferTasks) {
 	h.Go(func() partition.Event { return h.e.offer(h.Runner, f) },
-		func(err error) partition.Event { return partition.OfferReturned{Err: err} })
+		func(err error) partition.Event { return partition.OfferReturned{Renewal: f.Renewal, Err: err} })
 }
 
 func (h *host) FireSchedules(f partition.FireSchedules) {

@@ -32,7 +32,7 @@ func (e *Engine) PartitionPollTasks(ctx context.Context, preq *v1.PartitionPollT
 	p := &call.Poll
 	p.Origin, p.Source = originOf(h.GetForward()), h.GetSource()
 	p.MaxPerKey, p.Kinds, p.Heartbeat = req.GetMaxTasksPerKey(), req.GetKinds(), req.GetHeartbeatSeconds()
-	p.Version = req.GetWorkerVersion()
+	p.Version, p.OnlyKinds = req.GetWorkerVersion(), req.GetOnlyKinds()
 	p.Waited = time.Duration(max(preq.GetWaited(), 0))
 	wait := req.GetWait().AsDuration() // within the caller's deadline; see frontend
 	p.NoWait = wait <= 0

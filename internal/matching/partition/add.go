@@ -277,7 +277,7 @@ func (c *Partition) addOne(it *AddItem) {
 	}
 	c.m.Count(priority, 1)
 	// keepFresh would do the same. But with a large backlog this is the usual case, and here it costs no allocation.
-	if !loc.Position(seq).Before(c.win.readTo) {
+	if !loc.Position(seq).Before(c.win.readTo) && len(c.ready.filters) == 0 {
 		c.win.overlay = append(c.win.overlay, overlayTask{loc, seq, b.number, it.AddedAt, it.Body})
 		return
 	}

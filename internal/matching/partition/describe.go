@@ -53,12 +53,13 @@ func (d *Describe) step(c *Partition) {
 
 // PollerInfo describes a worker that has polled within the last minutes.
 type PollerInfo struct {
-	Identity string
-	Last     int64       // when a poll of it last began or ended, in unix nanoseconds; 0 if that is not known
-	Waiting  int         // its polls that wait, here or at other partitions
-	Kinds    []string    // that its polls have named; must not be changed
-	Load     *WorkerLoad // nil unless Describe.Loads is set
-	Version  string      // as in its last poll
+	Identity  string
+	Last      int64       // when a poll of it last began or ended, in unix nanoseconds; 0 if that is not known
+	Waiting   int         // its polls that wait, here or at other partitions
+	Kinds     []string    // that its polls have named; must not be changed
+	Load      *WorkerLoad // nil unless Describe.Loads is set
+	Version   string      // as in its last poll
+	OnlyKinds bool        // likewise
 }
 
 // PriorityInfo describes one priority.
@@ -146,7 +147,7 @@ func (c *Partition) describePollers(d *Describe) {
 
 func (c *Partition) pollerInfo(identity string, r *pollerRecord, load *WorkerLoad) PollerInfo {
 	// The history is on the monotonic clock, but users compare with their own.
-	return PollerInfo{identity, c.wall - (c.now - r.last), r.waiting, r.namedKinds(), load, r.version}
+	return PollerInfo{identity, c.wall - (c.now - r.last), r.waiting, r.namedKinds(), load, r.version, r.onlyKinds}
 }
 
 // trimPollers keeps the pollers with the most tasks, then those with the most waiting polls, and then the most recent ones.

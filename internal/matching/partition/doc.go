@@ -122,6 +122,7 @@
 //	update_tasks.go, priority.go     operations, which change many tasks
 //	kept.go, await.go                results and completed tasks that are kept, and callers who wait for them
 //	progress.go, timeout.go          progress, checkpoints and the time limit of an attempt
+//	kinds*.go                        polls that take only some kinds
 //	batches.go, reads.go             what goes to the store
 //	timers*.go                       scheduled tasks: delays and retry pauses, and how many of them are due
 //	schedules.go                     schedules, which add tasks by a cron expression or an interval

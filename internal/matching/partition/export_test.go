@@ -24,8 +24,13 @@ func (c *Partition) FreshOf(key string) int {
 func (c *Partition) KeysRemembered() int { return c.passes.n }
 
 // Forwarded is the poll that is at the parent, nil for none, and Offering says whether an offer stands there.
-func (c *Partition) Forwarded() *Poll { return c.fwd.forwarded }
-func (c *Partition) Offering() bool   { return c.fwd.offering }
+func (c *Partition) Forwarded() *Poll {
+	if len(c.fwd.forwarded) == 0 {
+		return nil
+	}
+	return c.fwd.forwarded[0]
+}
+func (c *Partition) Offering() bool { return c.fwd.offering }
 
 // Offers is how many offers of children wait here.
 func (c *Partition) Offers() int { return len(c.fwd.offers) }
@@ -65,11 +70,13 @@ const (
 
 // CheckWindow compares, at rest, the fresh tasks in memory with those in the store.
 func (c *Partition) CheckWindow(v rows.View) error {
-	here := map[uint64]rows.Position{}
+	here, ahead := map[uint64]rows.Position{}, map[uint64]bool{}
 	for i := range c.ready.lanes {
 		c.ready.lanes[i].each(func(k *keyQueue) {
 			for n := range k.count {
-				if t := k.at(n); !t.gone {
+				if t := k.at(n); !t.gone && t.ahead != 0 {
+					ahead[t.seq] = true
+				} else if !t.gone {
 					here[t.seq] = t.position()
 				}
 			}
@@ -77,6 +84,9 @@ func (c *Partition) CheckWindow(v rows.View) error {
 	}
 	if len(here) != c.ready.fresh {
 		return fmt.Errorf("%d fresh tasks are in memory, %d are counted", len(here), c.ready.fresh)
+	}
+	if len(ahead) != c.ready.ahead {
+		return fmt.Errorf("%d tasks are read ahead, %d are counted", len(ahead), c.ready.ahead)
 	}
 	var lows [rows.MaxPriority + 1]uint64
 	var bad error
@@ -95,6 +105,16 @@ func (c *Partition) CheckWindow(v rows.View) error {
 			bad = fmt.Errorf("the fresh task at %+v of key %q: in memory %v; read to %+v, gap %v %+v", p, key, inMemory, c.win.readTo, k.hasGap, k.gap)
 			return false
 		}
+		for f := range c.ready.eachFilter {
+			covers := func(s span) bool { return !p.Before(s.from) && !s.to.Before(p) }
+			if !inMemory && !ahead[p.Seq] && hasKind(f.kinds, body) && !slices.ContainsFunc(f.lanes[p.Priority].missing, covers) {
+				bad = fmt.Errorf("the filter of %q would never read the fresh task at %+v", f.kinds, p)
+				return false
+			}
+		}
+		if !inMemory {
+			delete(ahead, p.Seq)
+		}
 		delete(here, p.Seq)
 		return true
 	})
@@ -103,6 +123,8 @@ func (c *Partition) CheckWindow(v rows.View) error {
 		return err
 	case bad != nil:
 		return bad
+	case len(ahead) > 0:
+		return fmt.Errorf("tasks are read ahead and are in the window too, or not in the store: %v", ahead)
 	case len(here) > 0:
 		return fmt.Errorf("fresh tasks are in memory and not in the store: %v", here)
 	}
@@ -114,7 +136,7 @@ func (c *Partition) OfferWasServed() { c.fwd.offerServed = true }
 
 // AtRest says whether nothing is on its way to the store or from it.
 func (c *Partition) AtRest() bool {
-	return len(c.pending)+c.inFlight+c.fetches == 0 && !c.win.reading && !c.delays.reading && !c.pauses.reading && !c.sweeping
+	return len(c.pending)+c.inFlight+c.fetches == 0 && !c.win.reading && !c.delays.reading && !c.pauses.reading && !c.sweeping && c.searching.filter == nil
 }
 
 // TimersRead says whether the result of a read is one of the timer index that has a task.

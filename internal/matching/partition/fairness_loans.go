@@ -64,6 +64,7 @@ func (l *loan) usable(now int64) bool { return l.left > 0 && now < l.until }
 type borrower struct {
 	waiting heapOf[waitingKey, byTurn] // keys that are set aside for want of a loan
 	open    []*loan                    // not repaid yet
+	skipped bool                       // some keys have left waiting because they were not in demand
 	// Of the last question:
 	asking bool
 	asked  []*loan
@@ -153,6 +154,7 @@ func (c *Partition) seekLoans() {
 		return
 	}
 	q.next() // sets the keys at the front aside
+	c.reviewSkipped()
 	if c.now < c.loanWake() {
 		return
 	}
@@ -172,9 +174,14 @@ func (c *Partition) seekLoans() {
 		if k.bpos < 0 || k.until != math.MaxInt64 || k.bucket.rate <= 0 || k.bucket.loan.asking {
 			continue
 		}
-		// Tasks that arrive or leave their lines one by one would otherwise cost a question each.
+		if !c.keyInDemand(k) {
+			b.skipped = true
+			continue
+		}
+		// Tasks that arrive or leave their lines one by one would otherwise cost a question each. Those that a filter has
+		// read ahead are not in fresh.
 		l := k.bucket.loan
-		ask.Wants = append(ask.Wants, allowance.Want{Key: k.key, Weight: k.weight, Tokens: max(k.fresh+len(k.due), 2*l.lastUsed)})
+		ask.Wants = append(ask.Wants, allowance.Want{Key: k.key, Weight: k.weight, Tokens: max(k.fresh+len(k.due), 2*l.lastUsed, 1)})
 		l.asking, b.asked = true, append(b.asked, l)
 	}
 	if len(ask.Wants)+len(ask.Repayments) > 0 {
@@ -213,7 +220,7 @@ func (c *Partition) tokensLent(a TokensLent) {
 			}
 			if k != nil && k.bpos >= 0 {
 				// Unlike after unblock, the key keeps its turn: so far it has waited for the root, and not for its limit.
-				heap.Remove(&q.blocked, k.bpos)
+				q.leaveBlocked(k)
 				q.refresh(k)
 			}
 		}

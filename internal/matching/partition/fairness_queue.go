@@ -2,6 +2,7 @@ package partition
 
 import (
 	"container/heap"
+	"sort"
 
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
@@ -15,7 +16,7 @@ type keyQueue struct {
 	head     int
 	count    int // tasks in the ring, including those that are gone
 	due      dueHeap
-	fresh    int    // tasks in the ring that are not gone
+	fresh    int    // tasks in the ring that are neither gone nor read ahead
 	served   uint64 // the pass of the last task that was handed out
 	// The key is either in the heap of its lane, at pos, ordered by next and nextSeq. Or it has used up its rate and is
 	// set aside in the blocked heap, at bpos, until the time until. The other position is -1.
@@ -53,6 +54,31 @@ func (k *keyQueue) insert(t *task) {
 // at returns the i-th task of the ring. A length that is a power of two makes the division a mask.
 func (k *keyQueue) at(i int) *task     { return k.ring[(k.head+i)&(len(k.ring)-1)] }
 func (k *keyQueue) set(i int, t *task) { k.ring[(k.head+i)&(len(k.ring)-1)] = t }
+
+// index returns the place in the ring of the first task that is not before a position. Tasks that are gone are still in
+// their places.
+func (k *keyQueue) index(p rows.Position) int {
+	return sort.Search(k.count, func(i int) bool { return !k.at(i).position().Before(p) })
+}
+
+// remove takes a task out of the ring, and closes the gap from the nearer end.
+func (k *keyQueue) remove(t *task) {
+	i := 0
+	if k.at(0) != t {
+		i = k.index(t.position())
+	}
+	if 2*i < k.count {
+		for ; i > 0; i-- {
+			k.set(i, k.at(i-1))
+		}
+		k.dropFirst()
+		return
+	}
+	for ; i < k.count-1; i++ {
+		k.set(i, k.at(i+1))
+	}
+	k.dropLast()
+}
 
 func (k *keyQueue) dropFirst() {
 	k.ring[k.head] = nil
@@ -114,15 +140,14 @@ func (k *keyQueue) earlier(f *task) *task {
 	return f
 }
 
-// lastOf returns the last fresh task, or nil.
+// lastOf returns the last fresh task in the window, or nil.
 func (k *keyQueue) lastOf() *task {
-	for k.count > 0 && k.at(k.count-1).gone {
-		k.dropLast()
+	for i := k.count - 1; i >= 0; i-- {
+		if t := k.at(i); !t.gone && t.ahead == 0 {
+			return t
+		}
 	}
-	if k.count == 0 {
-		return nil
-	}
-	return k.at(k.count - 1)
+	return nil
 }
 
 // dueHeap has the tasks that came due, by how long they have been ready. A removed task stays in it and is marked as

@@ -26,6 +26,10 @@ import (
 // At most one poll is forwarded and one offer stands at a time. A request that was forwarded up goes down only as a
 // poll to a child that has offered tasks. A request that was forwarded down never goes up, because such a poll does not
 // wait. So there are no loops.
+//
+// Polls that take only some kinds (kinds.go) do not stand for others, so one of each list of kinds is forwarded. Tasks
+// that they leave over are offered all the same. The offer names the lists for which it has nothing, and is renewed when
+// that is no longer true.
 
 // Forwarding bounds what partitions send to each other. Fields that are zero take their defaults.
 type Forwarding struct {
@@ -85,18 +89,23 @@ type forwarding struct {
 	hasParent bool
 	lastPoll  int64 // when a poll last arrived that was not asked for by an offer
 
-	near             bool  // the parent was in this process when it was last called
-	delayWritesUntil int64 // no batch is written before this, unless the expected poll arrives
-	offering         bool  // an offer is at the parent
-	offerServed      bool  // it has brought a poll that took a task
-	offerAt          int64 // no offer before this
-	offerWait        int64 // the pause if the next offer fails as well
-	paidTo           int64 // OfferRate as a debt: each successful offer moves this on by its share of a second
+	near             bool     // the parent was in this process when it was last called
+	delayWritesUntil int64    // no batch is written before this, unless the expected poll arrives
+	offering         bool     // an offer is at the parent
+	offerServed      bool     // it has brought a poll that took a task
+	offerAt          int64    // no offer before this
+	offerWait        int64    // the pause if the next offer fails as well
+	nothingFor       []uint64 // as in that offer
+	renewals         uint32   // counts the offers that have replaced another one
+	paidTo           int64    // OfferRate as a debt: each successful offer moves this on by its share of a second
 
-	forwarded   *Poll // the poll that is at the parent
-	cancelled   bool  // it has been asked to come back
-	forwardAt   int64 // no poll is forwarded before this
-	forwardWait int64 // the pause if the next forwarded poll fails as well
+	forwarded []*Poll // the polls that are at the parent
+	// Polls with different kinds may wait here until mixedUntil. lastKinds are those of the last poll, and no poll so far
+	// waits beyond lastUntil.
+	mixedUntil, lastUntil int64
+	lastKinds             uint64
+	forwardAt             int64 // no poll is forwarded before this
+	forwardWait           int64 // the pause if the next forwarded poll fails as well
 
 	offers []*Offer // of children, the oldest tasks first
 	// away lists the polls that are at the parent or at a child.
@@ -123,6 +132,7 @@ type pollRoute struct {
 	gone      bool  // it is at another partition
 	wasAway   bool  // it has been at another partition, and is back
 	cancelled bool  // it ends when it is back, even without tasks
+	recalled  bool  // it is at the parent, and has been asked to come back
 }
 
 // Offer is an offer that a child makes to this partition. It is answered when a poll has been sent to the child, or
@@ -133,11 +143,19 @@ type Offer struct {
 	Oldest int64 // when its head became ready, in unix nanoseconds
 	// Priority is that of its head. 0 stands for the default.
 	Priority uint8
-	Taken    bool // result: a poll has been sent and has reached the child
-	over     bool // it has been answered
+	// NothingFor has the hashes of lists of kinds for which the child has no task; see Poll.kindsHash.
+	NothingFor []uint64
+	Taken      bool // result: a poll has been sent and has reached the child
+	over       bool // it has been answered
 }
 
 func (o *Offer) step(c *Partition) { c.offer(o) }
+
+// suits reports whether a poll may find a task at the child. One that this child has forwarded could not take a task
+// there, and would only travel back and forth.
+func (o *Offer) suits(p *Poll) bool {
+	return !(p.Origin == FromChild && p.Source == o.Source) && (len(o.NothingFor) == 0 || !slices.Contains(o.NothingFor, p.kindsHash()))
+}
 
 // before reports whether the tasks of an offer go before those here. With equal priorities they have to be clearly older,
 // because a task here costs no call to another partition.
@@ -163,9 +181,11 @@ type (
 	}
 	// OfferTasks asks for an offer at the parent. OfferReturned ends it.
 	OfferTasks struct {
-		Tasks    int
-		Oldest   int64 // when the first task became ready, in unix nanoseconds
-		Priority uint8 // of the first task
+		Tasks      int
+		Oldest     int64    // when the first task became ready, in unix nanoseconds
+		Priority   uint8    // of the first task
+		NothingFor []uint64 // see Offer
+		Renewal    uint32   // for OfferReturned
 	}
 
 	// PollReturned says that a poll is back from another partition. The runner keeps the tasks that it was given: they
@@ -181,6 +201,7 @@ type (
 	// OfferReturned says that an offer has ended. Taken is the parent's Offer.Taken.
 	OfferReturned struct {
 		Local, Taken bool
+		Renewal      uint32 // as in OfferTasks
 		Err          error
 	}
 	// ForwardCancelled ends a CancelForwarded, whether it was successful or not.
@@ -231,6 +252,12 @@ func (f *forwarding) polled(p *Poll, now int64) {
 		return
 	}
 	f.lastPoll = now
+	if f.hasParent && !p.NoWait {
+		if kinds := p.kindsHash(); kinds != f.lastKinds {
+			f.mixedUntil, f.lastKinds = f.lastUntil, kinds
+		}
+		f.lastUntil = max(f.lastUntil, p.Until)
+	}
 }
 
 // writesDelayed reports whether writes are held back for a poll that is on its way.
@@ -251,9 +278,11 @@ func (c *Partition) servable() bool {
 
 // backlogIsOld reports whether the backlog is to be left to the polls that arrive here.
 func (c *Partition) backlogIsOld() bool {
-	// If no worker polls here, the backlog would never be processed. Then it takes part in forwarding again.
+	// If no worker polls here, the backlog would never be processed. Then it takes part in forwarding again. So it
+	// does if the workers that poll here take none of it.
 	oldest := c.ready.oldest()
-	return oldest != 0 && c.wall-oldest > int64(c.fwd.options.BacklogAge) && c.now-c.fwd.lastPoll < int64(c.fwd.options.PollerAbsence)
+	return oldest != 0 && c.wall-oldest > int64(c.fwd.options.BacklogAge) && c.now-c.fwd.lastPoll < int64(c.fwd.options.PollerAbsence) &&
+		!c.ready.passesOver()
 }
 
 // offer takes an offer of a child.
@@ -264,6 +293,9 @@ func (c *Partition) offer(o *Offer) {
 	}
 	if o.Priority == 0 {
 		o.Priority = rows.DefaultPriority
+	}
+	if i := slices.IndexFunc(c.fwd.offers, func(old *Offer) bool { return old.Source == o.Source && len(old.NothingFor) > 0 }); i >= 0 {
+		c.withdraw(c.fwd.offers[i])
 	}
 	// Of offers with equally old tasks of one priority, the first one stays first.
 	i, _ := slices.BinarySearchFunc(c.fwd.offers, o, func(a, b *Offer) int {
@@ -304,10 +336,9 @@ func (c *Partition) serveOffers(firstOnly bool) {
 				return
 			}
 		}
-		// A poll that this child has forwarded could not take a task there, and would only travel back and forth.
 		p := c.pollers.first
 		// One that does not wait goes to one child at most, so that it ends soon.
-		for p != nil && (p.Origin == FromChild && p.Source == o.Source || p.NoWait && p.wasAway) {
+		for p != nil && (!o.suits(p) || p.NoWait && p.wasAway) {
 			p = p.next
 		}
 		if p == nil {
@@ -342,54 +373,124 @@ func (c *Partition) forward() {
 		return
 	}
 	wanted := c.servable() || len(f.offers) > 0
-	if f.forwarded != nil {
-		// The only poll is at the parent, and now there is a task for it here. Bringing it back is quicker than an
-		// offer, which would have to wait for another poll. If the parent has just given it a task, it comes back with
-		// that.
-		if wanted && c.pollers.n == 0 && !f.cancelled {
-			f.cancelled = true
-			f.forwards = append(f.forwards, CancelForwarded{f.forwarded})
+	recalled := false
+	for _, p := range f.forwarded {
+		// The poll is at the parent, and now there is a task for it here. Bringing it back is quicker than an offer, which
+		// would have to wait for another poll. If the parent has just given it a task, it comes back with that.
+		if wanted && !p.recalled && (c.pollers.n == 0 || c.refused()) && (!p.OnlyKinds || c.hasTaskFor(p)) {
+			c.recall(p)
 			c.delayWrites()
 		}
-		return
+		recalled = recalled || p.recalled
 	}
-	switch {
-	case c.pollers.n > 0:
-		c.forwardPoll()
-	case wanted && !f.offering && c.now >= f.offerAt && !c.backlogIsOld():
-		f.offering, f.offerServed = true, false
-		// An offer stands for everything below this partition, so it tells of the task that goes first.
-		offer := OfferTasks{Tasks: c.ready.len() + len(f.offers)}
-		if c.ready.peek() != nil {
-			h := c.ready.head()
-			offer.Oldest, offer.Priority = h.readyAt, h.priority
-		}
-		if len(f.offers) > 0 {
-			if o := f.offers[0]; offer.Priority == 0 || o.Priority < offer.Priority || o.Priority == offer.Priority && o.Oldest < offer.Oldest {
-				offer.Oldest, offer.Priority = o.Oldest, o.Priority
-			}
-		}
-		f.forwards = append(f.forwards, offer)
-		c.delayWrites()
+	// This is decided first, because an offer is not to follow a poll in the same turn.
+	offer := (wanted || c.withholds()) && !recalled && c.leftOver() && c.now >= f.offerAt && (!f.offering || c.offerIsOutdated()) && !c.backlogIsOld()
+	if c.mayForward() {
+		c.forwardPolls()
+	}
+	if offer {
+		c.offerTasks()
 	}
 }
 
-// forwardPoll sends a poll to the parent, unless a task for it is about to be read from the store here.
-func (c *Partition) forwardPoll() {
-	// The poll goes even if tasks here wait for the limit of the queue, because another partition may have the allowance.
-	if c.now < c.fwd.forwardAt || c.loading() || c.backlogIsOld() {
-		return
-	}
-	for p := c.pollers.first; p != nil; p = p.next {
-		// A poll that does not wait has no time for the journey. That includes all polls from the parent, which must
-		// not go up again.
-		if !p.NoWait && p.Until > c.now {
-			c.sendAway(p)
-			c.fwd.forwarded, c.fwd.cancelled = p, false
-			c.fwd.forwards = append(c.fwd.forwards, ForwardPoll{p})
-			return
+// hasTaskFor reports whether a poll would get a task here, or be sent to a child.
+func (c *Partition) hasTaskFor(p *Poll) bool {
+	return c.servable() && c.nextFor(p) != nil || slices.ContainsFunc(c.fwd.offers, func(o *Offer) bool { return o.suits(p) })
+}
+
+// leftOver reports whether the tasks here and below have no poll: there is none, or those that there are refuse them.
+func (c *Partition) leftOver() bool { return c.pollers.n+len(c.fwd.forwarded) == 0 || c.refused() }
+
+// refused reports whether the polls here may be waiting beside tasks only because of their kinds.
+func (c *Partition) refused() bool {
+	return !c.congested() && (c.ready.passesOver() || slices.ContainsFunc(c.fwd.offers, func(o *Offer) bool { return len(o.NothingFor) > 0 }))
+}
+
+// hasNothingFor reports whether it is known that the polls with a list of kinds would find no task here or below.
+func (c *Partition) hasNothingFor(kinds uint64) bool {
+	if c.servable() {
+		if f := c.ready.filterByHash(kinds); f == nil || c.ready.search(f) != nil {
+			return false
 		}
 	}
+	if c.withholds() {
+		if f := c.ready.filterByHash(kinds); f == nil || c.withholdsFrom(f) {
+			return false
+		}
+	}
+	return !slices.ContainsFunc(c.fwd.offers, func(o *Offer) bool { return !slices.Contains(o.NothingFor, kinds) })
+}
+
+// offerIsOutdated reports whether the offer at the parent keeps away polls for which there may be a task now.
+func (c *Partition) offerIsOutdated() bool {
+	return slices.ContainsFunc(c.fwd.nothingFor, func(kinds uint64) bool { return !c.hasNothingFor(kinds) })
+}
+
+// offerTasks makes an offer to the parent. It replaces the one that is there, if any.
+func (c *Partition) offerTasks() {
+	f := &c.fwd
+	if f.offering {
+		f.renewals++
+	}
+	f.offering, f.offerServed, f.nothingFor = true, false, nil
+	if c.servable() || c.withholds() {
+		for filter := range c.ready.eachFilter {
+			f.nothingFor = append(f.nothingFor, filter.hash)
+		}
+	} else {
+		f.nothingFor = slices.Clone(f.offers[0].NothingFor)
+	}
+	f.nothingFor = slices.DeleteFunc(f.nothingFor, func(kinds uint64) bool { return !c.hasNothingFor(kinds) })
+	// An offer stands for everything below this partition, so it tells of the task that goes first.
+	offer := OfferTasks{Tasks: c.ready.len() + len(f.offers), NothingFor: f.nothingFor, Renewal: f.renewals}
+	if c.ready.peek() != nil {
+		h := c.ready.head()
+		offer.Oldest, offer.Priority = h.readyAt, h.priority
+	}
+	if len(f.offers) > 0 {
+		if o := f.offers[0]; offer.Priority == 0 || o.Priority < offer.Priority || o.Priority == offer.Priority && o.Oldest < offer.Oldest {
+			offer.Oldest, offer.Priority = o.Oldest, o.Priority
+		}
+	}
+	if offer.Priority == 0 {
+		// It only looks for demand, so all real tasks go first.
+		offer.Oldest, offer.Priority = c.wall, rows.MaxPriority
+	}
+	f.forwards = append(f.forwards, offer)
+	c.delayWrites()
+}
+
+// mayForward reports whether a poll may be waiting here for which no other one stands at the parent.
+func (c *Partition) mayForward() bool {
+	f := &c.fwd
+	return c.pollers.n > 0 && (len(f.forwarded) == 0 || c.now < f.mixedUntil && len(f.forwarded) < maxFilters)
+}
+
+// forwardPolls sends polls to the parent, unless a task for them is about to be read from the store here.
+func (c *Partition) forwardPolls() {
+	f := &c.fwd
+	// A poll goes even if tasks here wait for the limit of the queue, because another partition may have the allowance.
+	if c.now < f.forwardAt || c.loading() || c.backlogIsOld() {
+		return
+	}
+	var next *Poll
+	for p := c.pollers.first; p != nil && c.mayForward(); p = next {
+		next = p.next
+		standsFor := func(there *Poll) bool { return !there.OnlyKinds || there.kindsHash() == p.kindsHash() }
+		// A poll that does not wait has no time for the journey. That includes all polls from the parent, which must
+		// not go up again.
+		if !p.NoWait && p.Until > c.now && !slices.ContainsFunc(f.forwarded, standsFor) {
+			c.sendAway(p)
+			f.forwarded = append(f.forwarded, p)
+			f.forwards = append(f.forwards, ForwardPoll{p})
+		}
+	}
+}
+
+// recall asks the parent for a poll that was forwarded to it.
+func (c *Partition) recall(p *Poll) {
+	p.recalled = true
+	c.fwd.forwards = append(c.fwd.forwards, CancelForwarded{p})
 }
 
 // back takes a poll that was at another partition. It is answered with what it got there, or waits here again.
@@ -428,21 +529,23 @@ func (c *Partition) forwardedBack(b PollReturned) {
 	switch {
 	case b.Err != nil:
 		f.forwardAt, f.forwardWait = c.now+f.forwardWait, nextNeighbourPause(f.forwardWait)
-	case b.Tasks > 0 || b.Stale || f.cancelled:
+	case b.Tasks > 0 || b.Stale || b.P.recalled:
 		// The parent had tasks, or was not given the time to find any, so there is no reason for a pause.
 		f.forwardWait = neighbourPause
 	default:
 		f.forwardAt, f.forwardWait = c.now+forwardPause, neighbourPause
 	}
-	f.forwarded, f.cancelled = nil, false
+	f.forwarded = slices.DeleteFunc(f.forwarded, func(p *Poll) bool { return p == b.P })
+	b.P.recalled = false
 }
 
 // offerEnded takes the end of an offer at the parent, and decides when the next one may be made.
 func (c *Partition) offerEnded(r OfferReturned) {
-	if !c.ended() {
+	f := &c.fwd
+	// The end of an offer that has been replaced says nothing.
+	if !c.ended() || r.Renewal != f.renewals {
 		return
 	}
-	f := &c.fwd
 	f.offering, f.near, f.delayWritesUntil = false, r.Local, 0
 	// There are four pauses, each of which prevents another waste.
 	switch {
@@ -471,20 +574,19 @@ func (c *Partition) offerEnded(r OfferReturned) {
 func (c *Partition) cancelAway(p *Poll) {
 	p.cancelled = true
 	// A poll at a child does not wait there, and comes back by itself.
-	if c.fwd.forwarded == p && !c.fwd.cancelled {
-		c.fwd.cancelled = true
-		c.fwd.forwards = append(c.fwd.forwards, CancelForwarded{p})
+	if !p.recalled && slices.Contains(c.fwd.forwarded, p) {
+		c.recall(p)
 	}
 }
 
-// closeForwarding ends the offers of children, and the poll at the parent.
+// closeForwarding ends the offers of children, and the polls at the parent.
 func (c *Partition) closeForwarding() {
 	for _, o := range c.fwd.offers {
 		c.endOffer(o, false)
 	}
 	c.fwd.offers = nil
-	if c.fwd.forwarded != nil {
-		c.cancelAway(c.fwd.forwarded)
+	for _, p := range c.fwd.forwarded {
+		c.cancelAway(p)
 	}
 }
 
@@ -495,28 +597,25 @@ func (c *Partition) forwardWake() int64 {
 	if f.delayWritesUntil > c.now {
 		return f.delayWritesUntil
 	}
-	if !f.hasParent || f.forwarded != nil || c.closing {
-		return math.MaxInt64
+	wake := int64(math.MaxInt64)
+	if !f.hasParent || c.closing {
+		return wake
 	}
-	at := int64(math.MaxInt64)
-	switch {
-	case c.pollers.n > 0:
-		if at = f.forwardAt; c.backlogIsOld() {
-			at = max(at, f.lastPoll+int64(f.options.PollerAbsence))
-		}
-		// If the time has come and the poll is still here, it waits for something else. Returning the past would make
-		// the runner spin.
-		if at <= c.now {
-			at = math.MaxInt64
-		}
-	case c.pollers.n == 0 && !f.offering && c.ready.len()+len(f.offers) > 0:
-		at = f.offerAt
+	notBefore := func(at int64) {
 		if c.backlogIsOld() {
 			at = max(at, f.lastPoll+int64(f.options.PollerAbsence))
 		}
-		if at <= c.now {
-			at = math.MaxInt64
+		// If the time has come and nothing has happened, it waits for something else. Returning the past would make the
+		// runner spin.
+		if at > c.now {
+			wake = min(wake, at)
 		}
 	}
-	return at
+	if c.mayForward() {
+		notBefore(f.forwardAt)
+	}
+	if (!f.offering || len(f.nothingFor) > 0) && c.ready.len()+len(f.offers) > 0 && c.leftOver() {
+		notBefore(f.offerAt)
+	}
+	return wake
 }

@@ -40,6 +40,17 @@ func (q *readyQueue) head() head {
 	return *h
 }
 
+// headFor is the head as a poll sees it. Tasks that its worker refuses must not attract more of that worker's polls.
+func (c *Partition) headFor(p *Poll) head {
+	if p.filter == nil {
+		return c.ready.head()
+	}
+	if t := c.nextFor(p); t != nil {
+		return head{t.queue.priority, t.readyAt}
+	}
+	return head{}
+}
+
 // forPolls describes the head to those who choose where polls go.
 func (h head) forPolls(wall int64) routing.Head {
 	if h.priority == 0 {

@@ -67,7 +67,7 @@ func (c *Partition) leaseFollower(p *Poll, f *rows.InLine) bool {
 	t := &task{seq: f.Seq, loc: f.Loc, readyAt: f.AddedAt, dueAt: f.Held.At, attempt: f.Held.Attempt, lastError: f.Held.LastError, body: f.Body}
 	b := c.open()
 	// charge comes last, because its tokens cannot be returned.
-	if !c.mayLease() || c.congested() || c.isExpired(t) || c.isSpent(t) || !c.ready.charge(t) {
+	if !p.takes(t.body) || !c.mayLease() || c.congested() || c.isExpired(t) || c.isSpent(t) || !c.ready.charge(t) {
 		return false
 	}
 	// The end of every lease frees a slot. Taking one for each task keeps the group closed until the whole run has

@@ -136,6 +136,7 @@ func (c *Partition) schedule(b *Batch, seq uint64, at int64, row rows.Scheduled)
 	b.PutTimer(c.m.UID, at, seq, &u.Scheduled)
 	c.countTimer(at, seq, row.Attempt, 1)
 	c.timersOf(at).add(u)
+	c.missedAt(timerPosition(at, seq))
 	return u
 }
 

@@ -14,13 +14,19 @@ func (c *Partition) match() {
 	if !c.begun() {
 		return
 	}
+	c.noteDemand()
 	// A poll should get the task that goes first, here or at a child: the one with the highest priority, and of these the
 	// oldest. See Offer.before. The remaining polls go to the children below.
 	c.serveOffers(true)
-	for p := c.pollers.first; p != nil && !c.queue.Paused && !c.closing && !c.congested(); p = c.pollers.first {
-		// If the first poll gets nothing, no other one would: what is ready does not depend on the poll.
+	var next *Poll
+	for p := c.pollers.first; p != nil && !c.queue.Paused && !c.closing && !c.congested(); p = next {
+		next = p.next
 		c.serve(p)
 		if len(p.Granted) == 0 {
+			// Unless that is because of its kinds, no other poll would get anything either.
+			if p.findsNothing() && c.servable() {
+				continue
+			}
 			break
 		}
 		c.endPoll(p)
@@ -30,6 +36,7 @@ func (c *Partition) match() {
 			c.lines.pollBytes += p.grantedBytes()
 		}
 	}
+	c.noteDemand() // Serving may have made the first filter.
 	c.serveOffers(false)
 	c.seekAllowance()
 	c.seekLoans()
@@ -38,8 +45,12 @@ func (c *Partition) match() {
 	// A poll that does not wait may end empty only if there is nothing for it. So it stays while a ready task may be on
 	// its way from the store into memory, unless it could not get that task either.
 	if len(c.noWaits) > 0 && (c.queue.Paused || c.running() >= c.limits.Leases || !c.loading()) {
+		left := 0
 		for _, p := range c.noWaits {
-			if p.waiting && p.Origin == FromWorker {
+			if p.waiting && p.Origin == FromWorker && c.readsAheadFor(p) {
+				c.noWaits[left] = p
+				left++
+			} else if p.waiting && p.Origin == FromWorker {
 				c.endPoll(p)
 				// "There is no task" may rest on a lease whose write can still fail.
 				c.answerOnceDurable(p)
@@ -53,8 +64,8 @@ func (c *Partition) match() {
 				c.cancelPoll(p)
 			}
 		}
-		clear(c.noWaits)
-		c.noWaits = c.noWaits[:0]
+		clear(c.noWaits[left:])
+		c.noWaits = c.noWaits[:left]
 	} else if len(c.noWaits) > 2*c.pollers.n {
 		// With busy keys, loading may never end, and served polls must not pile up here.
 		c.noWaits = slices.DeleteFunc(c.noWaits, func(p *Poll) bool { return !p.waiting && !p.gone })
@@ -70,7 +81,7 @@ func (c *Partition) congested() bool {
 
 // answerServed answers a poll that has got all its tasks.
 func (c *Partition) answerServed(p *Poll) {
-	p.Head = c.ready.head().forPolls(c.wall)
+	p.Head = c.headFor(p).forPolls(c.wall)
 	c.stats.count(c.now, StatDispatched, len(p.Granted))
 	if p.sync {
 		c.stats.count(c.now, StatSyncMatched, len(p.Granted))
@@ -99,8 +110,8 @@ func (c *Partition) markWaiting() {
 // serve leases ready tasks to a poll until it is full or there are no more.
 func (c *Partition) serve(p *Poll) {
 	bytes := 0
-	for p.room() > 0 && c.mayLease() {
-		t := c.ready.peek()
+	for p.room() > 0 && c.mayLease() && !c.ready.atLimit() {
+		t := c.nextFor(p)
 		if t == nil {
 			return
 		}
@@ -220,6 +231,9 @@ func (c *Partition) unready(b *Batch, t *task) {
 func (c *Partition) expire(t *task) {
 	b := c.open()
 	c.leaveReady(b, t)
+	if t.ahead != 0 && t.dueAt == 0 {
+		c.hideFresh(t.seq, b) // The window has yet to read its position.
+	}
 	c.erase(b, t.ref(), rows.BodyAddedAt(t.body), t.loc, len(t.body)+len(t.lastError), rows.EndingExpired)
 	c.stats.countExpired(c.now)
 }

@@ -46,6 +46,8 @@ type Partition struct {
 	lines lineReads
 
 	win       window
+	searching aheadRound
+	aheadTurn int // the filter and the lane that had the last one
 	passes    passBook
 	schedules scheduleTable
 	// lowAfter is how many more fresh tasks may leave the backlog before the low marks are computed anew.

@@ -13,7 +13,8 @@ type Poll struct {
 	LeaseTime time.Duration // 0: each task's own, or else the queue's
 	Identity  string        // of the worker
 	Version   string        // of the worker, if it says so
-	Kinds     []string      // that the worker handles, if it says so; they do not affect what the poll gets
+	Kinds     []string      // that the worker handles, if it says so
+	OnlyKinds bool          // the poll gets no other tasks; see kinds.go
 	// Heartbeat is every how many seconds the worker promises to extend each lease, or 0. See silence.go.
 	Heartbeat int32
 	// Waited is how long the poll has waited before it came here. The partition updates it when it sends the poll on.
@@ -34,6 +35,9 @@ type Poll struct {
 	sync       bool  // it was waiting at the end of an earlier turn, so what it gets counts as a sync match
 	sent       int64 // when the worker sent it, on the monotonic clock
 	prev, next *Poll
+	filter     *kindFilter // nil until it has refused a task
+	patience   uint32      // see readsAheadFor
+	hash       uint64      // see kindsHash
 	pollRoute
 }
 
@@ -71,7 +75,7 @@ type pollList struct {
 // served before those that polled elsewhere.
 func (l *pollList) push(p *Poll) {
 	after := l.last
-	// This loop is short, since each child forwards at most one poll.
+	// This loop is short, since each child forwards at most one poll for each list of kinds.
 	for p.Origin != FromChild && after != nil && after.Origin == FromChild {
 		after = after.prev
 	}
@@ -204,7 +208,7 @@ func (c *Partition) close() {
 func (c *Partition) pollBegan(p *Poll) {
 	c.history.began(p.Identity, c.now)
 	if r := c.history.by[p.Identity]; r != nil {
-		r.version = p.Version
+		r.version, r.onlyKinds = p.Version, p.OnlyKinds
 	}
 	if len(p.Kinds) > 0 {
 		c.history.named(p.Identity, p.Kinds, c.now)

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// The kinds that workers say they handle. They are for people and forecasts; matching never looks at them.
+// The kinds that workers say they handle. These lists are for people and forecasts; kinds.go has those of matching.
 
 const (
 	// kindLists bounds the different lists that a partition keeps. The workers of a queue run a few programs at most, so

@@ -69,17 +69,21 @@ func (c *Partition) useSlot() {
 func (c *Partition) slotLoad() slots.Load {
 	l := slots.Load{Leased: c.running()}
 	// Tasks that wait for something else, such as a rate limit, would keep slots from partitions that can use them.
-	if c.queue.Paused || c.closing || c.ready.peek() == nil {
+	if c.queue.Paused || c.closing || c.ready.peek() == nil || !c.inDemand() {
 		return l
 	}
 	l.Ready = max(min(c.ready.len(), c.limits.Leases-l.Leased, c.slots.Limit()), 0)
 	// A poll that is at the parent is called back as soon as there is a slot.
-	if p := c.fwd.forwarded; p != nil {
-		l.Polled = p.Max
+	for _, p := range c.fwd.forwarded {
+		if c.nextFor(p) != nil {
+			l.Polled += p.Max
+		}
 	}
 	// This runs in every turn, so it stops early rather than count thousands of idle polls.
 	for p := c.pollers.first; p != nil && l.Polled < l.Ready; p = p.next {
-		l.Polled += p.Max
+		if c.nextFor(p) != nil {
+			l.Polled += p.Max
+		}
 	}
 	l.Polled = min(l.Polled, l.Ready)
 	return l

@@ -140,7 +140,7 @@ func (c *Partition) seekAllowance() {
 		return
 	}
 	if l.ledger != nil {
-		if c.pollers.n > 0 && c.ready.next() != nil {
+		if c.pollers.n > 0 && c.ready.next() != nil && c.pollsWait() && c.inDemand() {
 			l.ledger.Join(c.time())
 		}
 		if from, all, ok := l.ledger.Recall(c.time()); ok {
@@ -156,7 +156,7 @@ func (c *Partition) seekAllowance() {
 // allowanceWanted returns how many tasks could be started here if the queue had no limit.
 func (c *Partition) allowanceWanted() int {
 	// An allowance for tasks that wait for the limits of their keys would only be held, while others could use it.
-	if c.ready.limit.rate <= 0 || c.ready.next() == nil {
+	if c.ready.limit.rate <= 0 || c.ready.next() == nil || !c.inDemand() {
 		return 0
 	}
 	return c.ready.len()
@@ -169,7 +169,20 @@ func (c *Partition) awaitsAllowance() bool {
 }
 
 // pollsWait reports whether a poll would take a task here. One that is at the parent would be called back for it.
-func (c *Partition) pollsWait() bool { return c.pollers.n > 0 || c.fwd.forwarded != nil }
+func (c *Partition) pollsWait() bool {
+	for p := c.pollers.first; p != nil; p = p.next {
+		if !p.findsNothing() {
+			return true
+		}
+	}
+	for _, p := range c.fwd.forwarded {
+		if !p.findsNothing() {
+			return true
+		}
+	}
+	// A poll that has refused the other tasks may well take those that wait for the limits of their keys.
+	return len(c.ready.blocked) > 0 && c.pollers.n+len(c.fwd.forwarded) > 0
+}
 
 // allowanceWake returns when seekAllowance has something to ask without an event, on the monotonic clock.
 func (c *Partition) allowanceWake() int64 {
@@ -231,7 +244,7 @@ func (c *Partition) returnAllowance(r *ReturnAllowance) {
 	if l := c.limit; l.holder != nil {
 		// Polls that wait elsewhere reach an offer sooner than the allowance would reach them.
 		offered := c.fwd.offering && c.servable()
-		if r.All && !offered || c.ready.len() == 0 {
+		if r.All && !offered || c.ready.len() == 0 || !c.inDemand() {
 			l.holder.Return()
 		}
 		r.Report = l.holder.Report()

@@ -20,6 +20,8 @@ type task struct {
 	attempt   int32  // attempts so far
 	gone      bool   // removed; heaps and rings drop it when they come across it
 	outside   bool   // it has yet to pass the gate of its key
+	ahead     uint8  // 1 + the slot of the filter that has read it ahead, or 0; see kinds_ahead.go
+	refused   uint32 // a bit for each filter that is known not to take it
 	inc       uint32 // by how much it advances the virtual time of its key
 	lastError string
 	body      []byte // as stored
@@ -56,6 +58,15 @@ type readyQueue struct {
 	// gaps has the keys of which some tasks are only in the store, and wantsRefill those of them that could use more
 	// than are here.
 	gaps, wantsRefill map[*keyQueue]struct{}
+	// filters is indexed by their slots, and has nil for a free one; see kinds.go.
+	filters []*kindFilter
+	// ahead and aheadBytes are for the fresh tasks that filters have read. They do not count in fresh and bytes.
+	ahead, aheadBytes int
+	// allDemandedUntil is for polls that take all kinds, and newDemand says that a list has come into demand; see
+	// kinds_limits.go.
+	allDemandedUntil int64
+	newDemand        bool
+	demandRound      uint64 // counts the calls of noteDemand
 
 	now, since  int64 // monotonic clock: the present, and when the partition was loaded
 	fresh       int   // fresh tasks, and their size
@@ -85,7 +96,7 @@ func (q *readyQueue) init(now int64) {
 	q.rates.version = 1
 }
 
-func (q *readyQueue) len() int { return q.fresh + len(q.due) }
+func (q *readyQueue) len() int { return q.fresh + q.ahead + len(q.due) }
 
 func (q *readyQueue) dueCount() int { return len(q.due) }
 
@@ -165,6 +176,7 @@ func (q *readyQueue) pushFresh(t *task) {
 	if p := t.position(); q.last.Before(p) {
 		q.last = p
 	}
+	q.tellFilters(t)
 	q.refresh(k)
 }
 
@@ -176,6 +188,10 @@ func (q *readyQueue) pushDue(t *task) {
 	q.due[t.seq] = t
 	q.lanes[k.priority].due++
 	q.dueBytes += t.size()
+	if t.ahead != 0 {
+		q.countAhead(t, 1)
+	}
+	q.tellFilters(t)
 	q.refresh(k)
 }
 
@@ -214,14 +230,8 @@ func (q *readyQueue) refresh(k *keyQueue) {
 	case k.bpos >= 0:
 		// While the key is set aside, its order does not matter. unblock calls this again.
 		return
-	case t.dueAt != 0:
-		// A task that came due has no pass. It takes the next turn of its key.
-		k.next = max(k.served, l.base) + uint64(t.inc)
-	default:
-		// A fresh task got its pass when it was added. Since then, tasks that came due may have taken turns of its key.
-		k.next = max(t.loc.Pass, k.served+uint64(t.inc))
 	}
-	k.nextSeq = t.seq
+	k.next, k.nextSeq = q.passOf(t), t.seq
 	switch {
 	case k.pos >= 0 && len(l.heap) == 1: // as in a queue without fairness keys
 		return
@@ -233,6 +243,17 @@ func (q *readyQueue) refresh(k *keyQueue) {
 	q.busy |= 1 << k.priority
 }
 
+// passOf returns the pass at which a task is handed out if it is the next one of its key.
+func (q *readyQueue) passOf(t *task) uint64 {
+	k := t.queue
+	if t.dueAt != 0 {
+		// A task that came due has no pass. It takes the next turn of its key.
+		return max(k.served, q.lanes[k.priority].base) + uint64(t.inc)
+	}
+	// A fresh task got its pass when it was added. Since then, tasks that came due may have taken turns of its key.
+	return max(t.loc.Pass, k.served+uint64(t.inc))
+}
+
 func (q *readyQueue) noteBusy(priority uint8) {
 	if len(q.lanes[priority].heap) == 0 {
 		q.busy &^= 1 << priority
@@ -241,12 +262,19 @@ func (q *readyQueue) noteBusy(priority uint8) {
 
 // peek returns the next task that may be handed out, or nil.
 func (q *readyQueue) peek() *task {
-	if q.limit != nil {
-		if ok, _ := q.limit.ready(q.now); !ok {
-			return nil
-		}
+	if q.atLimit() {
+		return nil
 	}
 	return q.next()
+}
+
+// atLimit reports whether the limit of the whole queue lets no task pass now.
+func (q *readyQueue) atLimit() bool {
+	if q.limit == nil {
+		return false
+	}
+	ok, _ := q.limit.ready(q.now)
+	return !ok
 }
 
 // next is peek without the limit of the whole queue.
@@ -255,31 +283,47 @@ func (q *readyQueue) next() *task {
 		q.unblock(q.blocked[0])
 	}
 	for q.busy != 0 {
-		priority := uint8(bits.TrailingZeros8(q.busy))
-		k := q.lanes[priority].heap[0]
-		if b := q.bucketOf(k); b != nil {
-			if ok, at := b.ready(q.now); !ok {
-				// Its tasks must not hold up those of other keys, nor those of lower priorities.
-				k.until = at
-				heap.Remove(&q.lanes[priority].heap, k.pos)
-				q.noteBusy(priority)
-				heap.Push(&q.blocked, k)
-				q.wantLoan(k)
-				continue
-			}
+		if k := q.lanes[bits.TrailingZeros8(q.busy)].heap[0]; !q.setAside(k) {
+			return k.peek()
 		}
-		return k.peek()
 	}
 	return nil
 }
 
+// setAside sets a key aside if it has used up its rate, and reports whether it did. Its tasks must not hold up those of
+// other keys, nor those of lower priorities.
+func (q *readyQueue) setAside(k *keyQueue) bool {
+	b := q.bucketOf(k)
+	if b == nil {
+		return false
+	}
+	ok, at := b.ready(q.now)
+	if ok {
+		return false
+	}
+	k.until = at
+	heap.Remove(&q.lanes[k.priority].heap, k.pos)
+	q.noteBusy(k.priority)
+	heap.Push(&q.blocked, k)
+	q.wantLoan(k)
+	return true
+}
+
 // unblock lets a key take part again.
 func (q *readyQueue) unblock(k *keyQueue) {
-	heap.Remove(&q.blocked, k.bpos)
+	q.leaveBlocked(k)
 	// The key continues from the present virtual time. Otherwise it would get all the turns at once that it could not
 	// take while it was set aside.
 	k.served = max(k.served, q.lanes[k.priority].base)
 	q.refresh(k)
+}
+
+// leaveBlocked takes a key from those that are set aside. Filters have not searched its tasks while it was there.
+func (q *readyQueue) leaveBlocked(k *keyQueue) {
+	heap.Remove(&q.blocked, k.bpos)
+	for f := range q.eachFilter {
+		f.empty = false
+	}
 }
 
 // limitedUntil returns when a rate limit will let the next task pass. ok is false if none is in the way.
@@ -299,15 +343,18 @@ func (q *readyQueue) limitedUntil() (at int64, ok bool) {
 	return 0, false
 }
 
-// pop removes t, which must be the result of the last peek. served says that it is handed out, and not dropped because
-// its time to live is over: only then does it cost its key a turn and a token.
+// pop removes t, which must be the result of the last peek or search. served says that it is handed out, and not dropped
+// because its time to live is over: only then does it cost its key a turn and a token.
 func (q *readyQueue) pop(t *task, served bool) {
 	k := t.queue
 	if served {
 		// The virtual time never goes back, or new tasks would get positions ahead of those that are waiting.
-		l := &q.lanes[k.priority]
-		l.base = max(l.base, k.next)
-		k.served, q.servedUntil = k.next, q.now+busyFor
+		l, pass := &q.lanes[k.priority], k.next
+		if t.seq != k.nextSeq {
+			pass = q.passOf(t)
+		}
+		l.base = max(l.base, pass)
+		k.served, q.servedUntil = pass, q.now+busyFor
 		if q.limit != nil {
 			q.limit.use()
 		}
@@ -316,10 +363,10 @@ func (q *readyQueue) pop(t *task, served bool) {
 		}
 	}
 	if t.dueAt != 0 {
-		heap.Pop(&k.due)
+		heap.Remove(&k.due, slices.Index(k.due, t))
 		q.leftDue(t)
 	} else {
-		k.dropFirst()
+		k.remove(t)
 		q.leftFresh(t)
 	}
 	q.refresh(k)
@@ -331,9 +378,16 @@ func (q *readyQueue) leftDue(t *task) {
 	delete(q.due, t.seq)
 	q.lanes[t.queue.priority].due--
 	q.dueBytes -= t.size()
+	if t.ahead != 0 {
+		q.countAhead(t, -1)
+	}
 }
 
 func (q *readyQueue) leftFresh(t *task) {
+	if t.ahead != 0 {
+		q.countAhead(t, -1)
+		return
+	}
 	t.queue.fresh--
 	q.fresh--
 	q.bytes -= t.size()
@@ -389,19 +443,11 @@ func (q *readyQueue) findFresh(p rows.Position, key string) *task {
 	if k == nil {
 		return nil
 	}
-	// The ring is ordered by position. Tasks that are gone are still in their places.
-	lo, hi := 0, k.count
-	for lo < hi {
-		if mid := (lo + hi) / 2; k.at(mid).position().Before(p) {
-			lo = mid + 1
-		} else {
-			hi = mid
-		}
-	}
-	if lo == k.count {
+	i := k.index(p)
+	if i == k.count {
 		return nil
 	}
-	t := k.at(lo)
+	t := k.at(i)
 	if t.seq != p.Seq || t.gone {
 		return nil
 	}
@@ -427,7 +473,7 @@ func (q *readyQueue) evict(tasks, bytes int) []*task {
 	for i := range q.lanes {
 		q.lanes[i].each(func(k *keyQueue) {
 			for n := range k.count {
-				if t := k.at(n); !t.gone {
+				if t := k.at(n); !t.gone && t.ahead == 0 {
 					all = append(all, t)
 				}
 			}
@@ -450,14 +496,13 @@ func (q *readyQueue) evict(tasks, bytes int) []*task {
 	return all[n:]
 }
 
-// dropTail removes a task that is the last one of its key.
+// dropTail removes a task that is the last one of its key in the window.
 func (q *readyQueue) dropTail(t *task) {
 	k := t.queue
-	// Only tasks that are gone can be behind it.
-	for k.at(k.count-1) != t {
+	for k.at(k.count - 1).gone {
 		k.dropLast()
 	}
-	k.dropLast()
+	k.remove(t)
 	q.leftFresh(t)
 	q.refresh(k)
 }

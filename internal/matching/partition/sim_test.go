@@ -5,6 +5,7 @@ import (
 	"flag"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -25,6 +26,7 @@ type sim struct {
 	t     *testing.T
 	rng   *rand.Rand
 	rough bool
+	picky bool // most polls take only some kinds
 	calm  bool // all work ends at once, so that the queue comes to rest
 	tasks map[routing.TaskID]*simTask
 	order []*simTask
@@ -38,6 +40,7 @@ type sim struct {
 type simTask struct {
 	id        routing.TaskID
 	at        *partitiontest.Runner
+	kind      string
 	born      int64
 	acked     bool
 	addedOnce bool  // somebody was told that it was not there before
@@ -210,6 +213,32 @@ func (s *sim) checkStore() {
 	}
 }
 
+// drainKinds has a worker that polls one partition work off all tasks of some kinds, past those of the others.
+func (s *sim) drainKinds(kinds []string) {
+	worker := s.some()
+	// This is longer than any delay, lease or pause, and than an offer takes whose answer was lost.
+	const wait = 3 * time.Minute
+	for more := true; more; {
+		p := worker.PollKinds(kinds, 10, wait, nil)
+		for !partitiontest.Answered(p) {
+			s.Pass(250 * time.Millisecond)
+		}
+		for _, t := range partitiontest.Tasks(p) {
+			s.deliver(worker, t)
+			s.tasks[t.ID].mayBeGone = true
+			s.Complete(t)
+		}
+		more = len(partitiontest.Tasks(p)) > 0 || p.Stale
+	}
+	s.rest()
+	s.checkStore()
+	for _, st := range s.order {
+		if f, ok, _ := rows.FindTask(s.Store, st.at.UID, st.id); ok && !f.Gone && f.State != rows.StoredDead && slices.Contains(kinds, st.kind) {
+			s.fatalf("task %v of partition %d, state %d, never reached the worker for %q at partition %d", st.id, st.at.ID.Number, f.State, kinds, worker.ID.Number)
+		}
+	}
+}
+
 // drain has a single worker, whose polls all go to the last partition, work everything off.
 func (s *sim) drain() {
 	worker := s.All()[len(s.All())-1]
@@ -277,6 +306,7 @@ func (s *sim) drain() {
 func runSim(t *testing.T, seed uint64, rough bool, o partitiontest.Options) {
 	t.Helper()
 	s := &sim{t: t, rng: rand.New(rand.NewPCG(seed, 2)), rough: rough, tasks: map[routing.TaskID]*simTask{}}
+	s.picky = seed%3 == 2
 	s.operations = map[*partitiontest.Runner]*simOperation{}
 	o.Seed, o.Begin, o.Level = seed, s.begin, feature.Newest-feature.Level(seed/2%2)
 	o.SameProcess = func() bool { return s.rng.IntN(2) == 0 }
@@ -309,6 +339,9 @@ func runSim(t *testing.T, seed uint64, rough bool, o partitiontest.Options) {
 	}
 	s.rest()
 	s.checkStore()
+	if s.picky {
+		s.drainKinds(simLists[s.rng.IntN(len(simLists))])
+	}
 	s.drain()
 }
 

@@ -1,6 +1,7 @@
 package partition_test
 
 import (
+	"slices"
 	"time"
 
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
@@ -32,10 +33,13 @@ func (s *sim) add() {
 		}
 		if st == nil || st.at != r || s.Now()-st.born > rows.DedupWindow*9/10 { // later, it is a new task
 			st = &simTask{id: s.newID(), at: r, born: s.Now(), leases: map[uint64]int64{}}
+			if st.kind = simKinds[0]; s.picky {
+				st.kind = simKinds[s.rng.IntN(len(simKinds))]
+			}
 			s.tasks[st.id] = st
 			s.order = append(s.order, st)
 		}
-		b := rows.Body{ID: st.id, AddedAt: s.Now(), Kind: "k", Payload: make([]byte, s.rng.IntN(100))}
+		b := rows.Body{ID: st.id, AddedAt: s.Now(), Kind: st.kind, Payload: make([]byte, s.rng.IntN(100))}
 		if s.rng.IntN(2) == 0 {
 			b.Priority, b.Weight = uint8(s.rng.IntN(rows.MaxPriority+1)), float32(s.rng.IntN(4))
 			b.FairKey = []string{"", "a", "b", "c", string(rune('d' + s.rng.IntN(20)))}[s.rng.IntN(5)]
@@ -92,12 +96,25 @@ func (s *sim) poll() {
 		wait = time.Duration(s.rng.IntN(8000)) * time.Millisecond
 	}
 	r := s.some()
-	r.Poll(1+s.rng.IntN(3), wait, func(tasks []partitiontest.Task) {
+	var kinds []string
+	if s.picky && s.rng.IntN(20) > 0 {
+		kinds = simLists[s.rng.IntN(len(simLists))]
+	}
+	r.PollKinds(kinds, 1+s.rng.IntN(3), wait, func(tasks []partitiontest.Task) {
 		for _, t := range tasks {
+			if kinds != nil && !slices.Contains(kinds, t.Body.Kind) {
+				s.fatalf("a poll for %q got a task of kind %q", kinds, t.Body.Kind)
+			}
 			s.deliver(r, t)
 		}
 	})
 }
+
+// simKinds are the kinds of tasks, and simLists those that picky workers take. None takes the last kind.
+var (
+	simKinds = []string{"k", "l", "m", "new"}
+	simLists = [][]string{{"k"}, {"k", "l"}, {"l", "m"}}
+)
 
 // deliver gives a task to a worker who polled a partition.
 func (s *sim) deliver(at *partitiontest.Runner, t partitiontest.Task) {

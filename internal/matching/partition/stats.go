@@ -196,11 +196,12 @@ type pollerHistory struct {
 }
 
 type pollerRecord struct {
-	last    int64 // when a poll last began or ended; monotonic clock
-	waiting int
-	version string    // as in its last poll
-	kinds   *kindList // what it has named last, at the time namedAt
-	namedAt int64
+	last      int64 // when a poll last began or ended; monotonic clock
+	waiting   int
+	version   string    // as in its last poll
+	onlyKinds bool      // likewise
+	kinds     *kindList // what it has named last, at the time namedAt
+	namedAt   int64
 	// lapsedAt is when a lease of it expired, or 0 if it has polled since.
 	lapsedAt int64
 	lost     int32 // leases that have expired since it last polled

@@ -64,6 +64,7 @@ func (c *Partition) plan() {
 	c.planLines()
 	c.planExpiry()
 	c.planCount()
+	c.planAhead()
 	for _, s := range [...]*timerIndex{&c.delays, &c.pauses} {
 		if s.wantsRead(c.inFlight+len(c.pending) == 0) {
 			s.reading, s.readFrom = true, c.durable

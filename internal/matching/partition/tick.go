@@ -42,6 +42,7 @@ var timedFeatures = [...]timedFeature{
 	{nil, (*Partition).retentionWake}, // checkBounds
 	{nil, (*Partition).alarmWake},     // tickAlarm
 	{nil, (*Partition).lapseWake},     // planValues
+	{nil, (*Partition).aheadWake},     // planAhead
 }
 
 func (c *Partition) tick() {
@@ -75,6 +76,7 @@ func (c *Partition) sweep() {
 		c.sweepUsedUp()
 		c.history.prune(c.now, goneTTL)
 		c.history.pruneKinds()
+		c.sweepFilters()
 		c.forgetExpired()
 	}
 }
@@ -105,7 +107,7 @@ func (c *Partition) neighbourWake() int64 {
 	if at := c.forwardWake(); at != math.MaxInt64 {
 		w = at - c.now
 	}
-	if at := min(c.allowanceWake(), c.loanWake(), c.slotsWake()); at != math.MaxInt64 {
+	if at := min(c.allowanceWake(), c.loanWake(), c.slotsWake(), c.demandWake()); at != math.MaxInt64 {
 		w = min(w, max(at-c.now, minSleep))
 	}
 	return w

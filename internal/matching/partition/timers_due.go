@@ -132,20 +132,25 @@ func (c *Partition) gotBodies(r fetchedBodies) {
 		}
 		delete(c.fetching, u.seq)
 		u.ready = true
-		t := &task{seq: u.seq, loc: u.Loc, readyAt: rows.WallTime(u.at, c.drift), dueAt: u.at, attempt: u.Attempt, lastError: u.LastError, body: c.currentBody(u.seq, r.bodies[i])}
-		t.outside = !u.Admitted
-		// Only this partition deletes bodies, so either its memory or the store is wrong. Ignoring that would lose a
-		// task silently.
-		if t.body == nil {
-			panic("matching: scheduled task without a body in " + c.id.String())
-		}
-		if c.isSpent(t) {
-			c.markUnleasedDead(t)
-			continue
-		}
-		if c.passesKey(t) {
-			c.ready.pushDue(t)
-		}
+		c.cameDue(u, c.currentBody(u.seq, r.bodies[i]), nil)
+	}
+}
+
+// cameDue takes a due task to its key, and from there to the ready ones. f is the filter that has read it ahead, or nil.
+func (c *Partition) cameDue(u *upcomingTask, body []byte, f *kindFilter) {
+	t := &task{seq: u.seq, loc: u.Loc, readyAt: rows.WallTime(u.at, c.drift), dueAt: u.at, attempt: u.Attempt, lastError: u.LastError, body: body}
+	if t.outside = !u.Admitted; f != nil {
+		t.ahead = f.slot + 1
+	}
+	// Only this partition deletes bodies, so either its memory or the store is wrong. Ignoring that would lose a task
+	// silently.
+	if t.body == nil {
+		panic("matching: scheduled task without a body in " + c.id.String())
+	}
+	if c.isSpent(t) {
+		c.markUnleasedDead(t)
+	} else if c.passesKey(t) {
+		c.ready.pushDue(t)
 	}
 }
 

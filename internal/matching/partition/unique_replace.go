@@ -86,6 +86,12 @@ func (c *Partition) storeBody(b *Batch, t *rows.StoredTask, body []byte) {
 		c.unfetch(due)
 	}
 	c.ready.replaceBody(t, body)
+	// It may have another kind now.
+	if t.State == rows.StoredFresh {
+		c.missedAt(t.Loc.Position(t.Seq))
+	} else if t.State == rows.StoredScheduled {
+		c.missedAt(timerPosition(t.At, t.Seq))
+	}
 	c.trimWindow()
 	if c.unique.replaced == nil {
 		c.unique.replaced = map[uint64]replacedBody{}
@@ -101,11 +107,19 @@ func (q *readyQueue) replaceBody(stored *rows.StoredTask, body []byte) {
 	if stored.State == rows.StoredFresh {
 		t, bytes = q.findFresh(stored.Loc.Position(stored.Seq), stored.Key), &q.bytes
 	}
-	if t != nil {
-		*bytes += len(body) - len(t.body)
-		// The old bytes are not overwritten, because a batch may still refer to them.
-		t.body = body
+	if t == nil {
+		return
 	}
+	if t.ahead == 0 || t.dueAt != 0 {
+		*bytes += len(body) - len(t.body)
+	}
+	if t.ahead != 0 {
+		q.countAhead(t, -1)
+		defer q.countAhead(t, 1)
+	}
+	// The old bytes are not overwritten, because a batch may still refer to them.
+	t.body = body
+	q.tellFilters(t)
 }
 
 // currentBody returns the body of a task for which a read has returned read.

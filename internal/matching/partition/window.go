@@ -10,6 +10,7 @@ import (
 //
 // In the order of positions, every fresh task before readTo is in memory, with one exception: of a key with a rate
 // limit, only as many tasks are as it may use soon. From the key's gap on, its tasks are only in the store as well.
+// Polls that take only some kinds may have had further tasks read ahead; see kinds_ahead.go.
 //
 // A read of the store sees only what was durable when it began. So a task that is not in the window is kept in the
 // overlay until it is durable and no earlier read is under way, and the result of every read is completed from there.
@@ -45,6 +46,11 @@ type window struct {
 func (c *Partition) keepFresh(t *task, key []byte, weight float32) {
 	w, q := &c.win, &c.ready
 	p := t.position()
+	if q.ahead > 0 {
+		if twin := q.findFresh(p, string(key)); twin != nil {
+			q.dropAhead(twin)
+		}
+	}
 	// Memory must have everything before readTo and nothing behind it, or a later task could be handed out before an
 	// earlier one. So this is the first question.
 	if !p.Before(w.readTo) {
@@ -95,6 +101,7 @@ func (c *Partition) leaveToStore(t *task) {
 	if t.batch > c.durable {
 		c.win.overlay = append(c.win.overlay, overlayTask{t.loc, t.seq, t.batch, t.readyAt, t.body})
 	}
+	c.missedFresh(t)
 }
 
 // evict makes room by leaving the last tasks to the store.

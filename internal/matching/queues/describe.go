@@ -272,7 +272,10 @@ func mergePollers(all []*v1.DescribePartitionResponse) []*v1.Poller {
 			}
 			if p.GetLastPollAt().AsTime().After(m.GetLastPollAt().AsTime()) {
 				// A worker that has been started again need not poll all partitions, so its latest poll decides.
-				m.WorkerVersion = p.GetWorkerVersion()
+				m.WorkerVersion, m.OnlyKinds = p.GetWorkerVersion(), p.GetOnlyKinds()
+				if len(p.GetKinds()) > 0 {
+					m.Kinds = p.GetKinds()
+				}
 				if m.LastPollAt = p.GetLastPollAt(); m.Load != nil {
 					m.Load.PollsEnded = p.GetLoad().GetPollsEnded()
 				}

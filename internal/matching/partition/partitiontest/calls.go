@@ -28,7 +28,12 @@ func Tasks(p *partition.Poll) []Task { return callOf(p).tasks }
 // Poll asks for up to n tasks and waits for them; then, which may be nil, gets what came. A poll that does not wait
 // gets what is there.
 func (r *Runner) Poll(n int, wait time.Duration, then func([]Task)) *partition.Poll {
-	p := &partition.Poll{Max: n, Identity: "worker", NoWait: wait == 0}
+	return r.PollKinds(nil, n, wait, then)
+}
+
+// PollKinds is Poll for a worker that takes only some kinds, or all for nil.
+func (r *Runner) PollKinds(kinds []string, n int, wait time.Duration, then func([]Task)) *partition.Poll {
+	p := &partition.Poll{Max: n, Identity: "worker", NoWait: wait == 0, Kinds: kinds, OnlyKinds: kinds != nil}
 	p.Until = r.Now() + int64(wait)
 	r.CallPoll(p, then)
 	return p

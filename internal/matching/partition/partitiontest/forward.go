@@ -116,6 +116,7 @@ func (r *Runner) pollAt(to *Runner, request any, p *partition.Poll, offer *parti
 			return
 		}
 		there := &partition.Poll{Max: p.Max, LeaseTime: p.LeaseTime, Identity: p.Identity, Waited: p.Waited, NoWait: offer != nil || a.cancelled}
+		there.Kinds, there.OnlyKinds = p.Kinds, p.OnlyKinds
 		there.Origin, there.Source, there.Until = partition.FromChild, r.ID.Number, p.Until
 		if offer != nil {
 			there.Origin = partition.FromParent
@@ -147,7 +148,7 @@ func (a *awayPoll) cancel() {
 // offerTasks makes an offer to the parent.
 func (r *Runner) offerTasks(f partition.OfferTasks) {
 	to := r.parent()
-	var returned partition.OfferReturned
+	returned := partition.OfferReturned{Renewal: f.Renewal}
 	back := r.ifAlive(func() {
 		returned.Local = r.Queue.sameProcess()
 		r.Do(returned)
@@ -161,8 +162,8 @@ func (r *Runner) offerTasks(f partition.OfferTasks) {
 			back()
 			return
 		}
-		o := &partition.Offer{Source: r.ID.Number, Oldest: f.Oldest, Priority: f.Priority}
-		r.offer = o
+		o := &partition.Offer{Source: r.ID.Number, Oldest: f.Oldest, Priority: f.Priority, NothingFor: f.NothingFor}
+		r.offers = append(slices.DeleteFunc(r.offers, func(o *partition.Offer) bool { return Answered(o) }), o)
 		to.Call(o, func() {
 			returned.Taken, returned.Err = o.Taken, o.Err
 			r.send(returned, func(lost error) {
@@ -185,7 +186,10 @@ func (r *Runner) breakOff() {
 	for _, p := range polls {
 		r.away[p].cancel()
 	}
-	if o := r.offer; o != nil && !Answered(o) {
-		r.parent().Do(partition.WithdrawOffer{Offer: o})
+	// An offer and its renewal can both be there.
+	for _, o := range r.offers {
+		if !Answered(o) {
+			r.parent().Do(partition.WithdrawOffer{Offer: o})
+		}
 	}
 }

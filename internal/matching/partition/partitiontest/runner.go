@@ -34,9 +34,9 @@ type Runner struct {
 	// turns counts those since the virtual time was last another one.
 	turns    int
 	turnedAt time.Duration
-	// What is at other partitions: polls, and the offer at the parent.
-	away  map[*partition.Poll]*awayPoll
-	offer *partition.Offer
+	// What is at other partitions: polls, and the offers at the parent.
+	away   map[*partition.Poll]*awayPoll
+	offers []*partition.Offer
 }
 
 // call is what the driver knows of a request beside the partition.
@@ -71,7 +71,7 @@ func (r *Runner) Load() {
 	r.UseLevel(q.Level)
 	r.UID = m.UID
 	r.life++
-	r.Ended, r.Failed, r.wakeAt, r.writes, r.offer = false, false, 0, nil, nil
+	r.Ended, r.Failed, r.wakeAt, r.writes, r.offers = false, false, 0, nil, nil
 	r.waits, r.away = map[*partition.Request]*call{}, map[*partition.Poll]*awayPoll{}
 	r.Turn()
 }

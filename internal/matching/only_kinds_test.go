@@ -1,0 +1,104 @@
+package matching
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+	"github.com/switchyard-dev/switchyard/internal/test/await"
+)
+
+func tasksOfKind(kind string, n int) (tasks []*v1.TaskSpec) {
+	for i := range n {
+		tasks = append(tasks, &v1.TaskSpec{Id: spec("").Id, Kind: kind, FairnessKey: fmt.Sprint("tenant", i%2)})
+	}
+	return tasks
+}
+
+// workOnKind runs a worker that takes one kind from queue q, and counts what it completes.
+func (f *fixture) workOnKind(kind string) (done *atomic.Int32, stop func()) {
+	done = &atomic.Int32{}
+	ctx, cancel := context.WithCancel(f.ctx)
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		for ctx.Err() == nil {
+			req := pollRequest("q", 2, time.Minute)
+			req.Identity, req.Kinds, req.OnlyKinds = kind, []string{kind}, true
+			resp, err := f.PollTasks(ctx, req)
+			if ctx.Err() != nil || !assert.NoError(f, err) {
+				return
+			}
+			for _, task := range resp.GetTasks() {
+				assert.Equal(f, kind, task.GetKind())
+				assert.EqualValues(f, 1, task.GetAttempt())
+				f.complete("q", task)
+				done.Add(1)
+			}
+		}
+	})
+	return done, func() { cancel(); wg.Wait() }
+}
+
+func TestOnlyKinds_reachTheirWorkersOnOtherNodes(t *testing.T) {
+	_, fs := newCluster(t, 3, func(id routing.Partition) int { return int(id.Number) % 3 }, nil)
+	fs[0].makeQueue("q", 6)
+	for n := range int32(6) {
+		fs[n%3].addTo("q", n, append(tasksOfKind("new", 3), tasksOfKind("old", 3)...)...)
+	}
+	for i, kind := range []string{"old", "new"} {
+		done, stop := fs[i].workOnKind(kind)
+		defer stop()
+		await.True(t, "all tasks of the kind are done", func() bool { return done.Load() == 18 })
+		require.EqualValues(t, 18-18*i, fs[2].describe("q").GetCounts().GetReady())
+	}
+}
+
+func TestOnlyKinds_refusedTasksKeepNoShareOfALimit(t *testing.T) {
+	for name, config := range map[string]*v1.QueueConfig{
+		"rate":         {RateLimit: new(1.0)},
+		"rate of keys": {KeyRateLimit: new(1.0)},
+		"concurrency":  {Concurrency: new(int32(1))},
+		"all three":    {RateLimit: new(1.0), KeyRateLimit: new(1.0), Concurrency: new(int32(1))},
+	} {
+		t.Run(name, func(t *testing.T) {
+			config.Partitions = 4
+			toExplain(t, config, func(f *fixture) {
+				for n := range int32(4) {
+					f.addTo("q", n, tasksOfKind("new", 4)...)
+				}
+				f.addTo("q", 2, tasksOfKind("old", 16)...)
+				for _, kind := range []string{"old", "new"} {
+					done, stop := f.workOnKind(kind)
+					defer stop()
+					time.Sleep(time.Minute)
+					require.EqualValues(f, 16, done.Load(), kind)
+				}
+			})
+		})
+	}
+}
+
+func TestOnlyKinds_applyToStickyQueues(t *testing.T) {
+	f := newFixture(t, newStore(t, ""), nil)
+	f.makeQueue("q", 2)
+	poll := func(kind string) []*v1.LeasedTask {
+		req := stickyPoll("q", "w", 0)
+		req.Kinds, req.OnlyKinds = []string{kind}, true
+		resp, err := f.PollTasks(f.ctx, req)
+		require.NoError(t, err)
+		return resp.GetTasks()
+	}
+	require.Empty(t, poll("old"))
+	require.NoError(t, f.addSticky("q", "w", append(tasksOfKind("new", 2), tasksOfKind("old", 1)...)...))
+	require.Len(t, poll("old"), 1)
+	require.Empty(t, poll("old"))
+	require.Len(t, poll("new"), 2)
+}

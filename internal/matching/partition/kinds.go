@@ -1,0 +1,301 @@
+package partition
+
+import (
+	"math/bits"
+	"slices"
+
+	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+)
+
+// Polls that take only some kinds.
+//
+// Such a poll gets the first ready task that it takes. The others stay where they are, in memory and in the store, so
+// nothing else has to know that they were passed over. As long as every poll takes the task that goes next, that costs
+// one look at its kind. A list of kinds that refuses it gets a filter, which all polls with that list share:
+//
+//   - it searches the tasks in memory, and remembers which ones it has refused (this file);
+//   - if refused tasks fill the memory, it reads its own ones from further back in the store (kinds_ahead.go);
+//   - while it finds nothing, offers say so, and the parent sends none of its polls here (forward.go);
+//   - tasks that no filter takes get no share of the queue's limits (kinds_limits.go).
+
+const (
+	// maxFilters bounds the lists that have filters. Beyond it, the one that was used longest ago makes room.
+	maxFilters = 255
+	// filterTTL is how long a filter outlives its last poll. A new one has to search the store from the beginning.
+	filterTTL = pollerTTL
+	// noPriority is behind all priorities.
+	noPriority = rows.MaxPriority + 1
+)
+
+// kindFilter is a list of kinds that has refused a task.
+type kindFilter struct {
+	kinds   []string
+	hash    uint64
+	slot    uint8 // in readyQueue.filters
+	dropped bool
+	usedAt  int64 // monotonic clock
+	// See kinds_limits.go.
+	demandedUntil int64 // monotonic clock
+	demandRound   uint64
+	// empty says that it is certain to take none of the tasks that may be handed out.
+	empty bool
+	// found is the priority of the task that its last search found, if that is in the window; otherwise noPriority.
+	found uint8
+	// skipTo has for each priority a position before which it takes none of the tasks without a fairness key.
+	skipTo [rows.MaxPriority + 1]rows.Position
+	lanes  [aheadLanes]aheadLane
+	// caughtUp counts its reads that have left nothing to read.
+	caughtUp uint32
+}
+
+// hasKind reports whether the kind of a task's body is in a list.
+func hasKind(kinds []string, body []byte) bool {
+	kind := rows.BodyKind(body)
+	for _, k := range kinds {
+		if k == string(kind) {
+			return true
+		}
+	}
+	return false
+}
+
+func (p *Poll) takes(body []byte) bool { return !p.OnlyKinds || hasKind(p.Kinds, body) }
+
+// findsNothing reports whether a poll is known to take none of the tasks that may be handed out.
+func (p *Poll) findsNothing() bool { return p.filter != nil && p.filter.empty }
+
+// kindsHash identifies the kinds that a poll takes, also to other partitions. It is 0 if the poll takes all.
+func (p *Poll) kindsHash() uint64 {
+	if p.OnlyKinds && p.hash == 0 {
+		// A sum does not depend on the order.
+		for _, kind := range p.Kinds {
+			p.hash += passHash(0, kind)
+		}
+		p.hash |= 1
+	}
+	return p.hash
+}
+
+// bit stands for the filter in task.refused. Only the first filters have one; the others look at each kind again.
+func (f *kindFilter) bit() uint32 { return 1 << f.slot }
+
+func (f *kindFilter) takes(t *task) bool {
+	if t.gone || t.refused&f.bit() != 0 {
+		return false
+	}
+	ok := hasKind(f.kinds, t.body)
+	if !ok {
+		t.refused |= f.bit()
+	}
+	return ok
+}
+
+// eachFilter yields the filters.
+func (q *readyQueue) eachFilter(yield func(*kindFilter) bool) {
+	for _, f := range q.filters {
+		if f != nil && !yield(f) {
+			return
+		}
+	}
+}
+
+// filterByHash returns the filter of a list, or nil.
+func (q *readyQueue) filterByHash(hash uint64) *kindFilter {
+	for f := range q.eachFilter {
+		if f.hash == hash {
+			return f
+		}
+	}
+	return nil
+}
+
+// nextFor returns the next task that a poll may get, or nil. It ignores the limit of the whole queue.
+func (c *Partition) nextFor(p *Poll) *task {
+	t := c.ready.next()
+	if t == nil || !p.OnlyKinds {
+		return t
+	}
+	if p.filter == nil || p.filter.dropped {
+		if p.takes(t.body) {
+			return t
+		}
+		p.filter = c.filterOf(p)
+		p.patience = p.filter.caughtUp + 2*aheadLanes
+	}
+	p.filter.usedAt = c.now
+	return c.ready.search(p.filter)
+}
+
+// filterOf returns the filter for a poll's kinds, which it makes if there is none.
+func (c *Partition) filterOf(p *Poll) *kindFilter {
+	q := &c.ready
+	if f := q.filterByHash(p.kindsHash()); f != nil {
+		return f
+	}
+	if len(q.filters) == maxFilters && !slices.Contains(q.filters, nil) {
+		oldest := q.filters[0]
+		for f := range q.eachFilter {
+			if f.usedAt < oldest.usedAt {
+				oldest = f
+			}
+		}
+		c.dropFilter(oldest)
+	}
+	slot := slices.Index(q.filters, nil)
+	if slot < 0 {
+		slot, q.filters = len(q.filters), append(q.filters, nil)
+	}
+	f := &kindFilter{kinds: slices.Clone(p.Kinds), hash: p.kindsHash(), slot: uint8(slot)}
+	for lane := uint8(1); lane < aheadLanes; lane++ {
+		f.lanes[lane].missing = spans{wholeLane(lane)}
+	}
+	q.filters[slot] = f
+	return f
+}
+
+// sweepFilters drops the filters of workers that are gone.
+func (c *Partition) sweepFilters() {
+	for _, f := range slices.Clone(c.ready.filters) {
+		if f != nil && c.now-f.usedAt > filterTTL {
+			c.dropFilter(f)
+		}
+	}
+}
+
+// dropFilter removes a filter and its marks, and leaves the fresh tasks that it has read ahead to the store again.
+func (c *Partition) dropFilter(f *kindFilter) {
+	q := &c.ready
+	var own []*task
+	for i := range q.lanes {
+		q.lanes[i].each(func(k *keyQueue) {
+			for n := range k.count {
+				t := k.at(n)
+				if t.refused &^= f.bit(); t.ahead == f.slot+1 && !t.gone {
+					own = append(own, t)
+				}
+			}
+		})
+	}
+	// The order of a map is random, and runs of a partition must be repeatable.
+	slices.SortFunc(own, func(a, b *task) int { return a.position().Compare(b.position()) })
+	for _, t := range own {
+		q.dropAhead(t)
+	}
+	// Tasks that came due have no way back into the timer index, so they stay.
+	for _, t := range q.due {
+		if t.refused &^= f.bit(); t.ahead == f.slot+1 {
+			t.ahead = 0
+		}
+	}
+	f.dropped, f.empty, q.filters[f.slot] = true, false, nil
+	for n := len(q.filters); n > 0 && q.filters[n-1] == nil; n-- {
+		q.filters = q.filters[:n-1]
+	}
+	for _, t := range own {
+		c.missedFresh(t)
+	}
+}
+
+// tellFilters must be called when a task has come into memory, or has got another body.
+func (q *readyQueue) tellFilters(t *task) {
+	t.refused = 0
+	for f := range q.eachFilter {
+		if !f.takes(t) {
+			continue
+		}
+		f.empty = false
+		if t.queue.bpos >= 0 {
+			q.wantLoan(t.queue) // It may have been skipped.
+		}
+		if skipTo := &f.skipTo[t.queue.priority]; t.dueAt == 0 && t.position().Before(*skipTo) {
+			*skipTo = t.position()
+		}
+	}
+}
+
+// passesOver reports whether some workers take none of the tasks here.
+func (q *readyQueue) passesOver() bool {
+	for f := range q.eachFilter {
+		if f.empty {
+			return true
+		}
+	}
+	return false
+}
+
+// search is next for the tasks that a filter takes. It must follow a call of next in the same turn.
+func (q *readyQueue) search(f *kindFilter) *task {
+	for !f.empty {
+		s := keySearch{q: q, f: f}
+		for busy := q.busy; busy != 0 && s.best == nil; busy &= busy - 1 {
+			s.visit(q.lanes[bits.TrailingZeros8(busy)].heap, 0)
+		}
+		switch t := s.best; {
+		case t == nil:
+			f.empty, f.found = true, noPriority
+		case !q.setAside(t.queue):
+			if f.found = t.queue.priority; t.ahead != 0 {
+				f.found = noPriority
+			}
+			return t
+		}
+	}
+	return nil
+}
+
+// keySearch finds the fairness key whose turn it is, if only the tasks count that a filter takes.
+type keySearch struct {
+	q    *readyQueue
+	f    *kindFilter
+	best *task
+	pass uint64
+}
+
+func (s *keySearch) beats(pass, seq uint64) bool {
+	return s.best == nil || pass < s.pass || pass == s.pass && seq < s.best.seq
+}
+
+// visit searches a heap from element i down. It ends at keys that would lose even with their first tasks.
+func (s *keySearch) visit(keys laneHeap, i int) {
+	if i >= len(keys) || !s.beats(keys[i].next, keys[i].nextSeq) {
+		return
+	}
+	if t := s.f.firstDue(keys[i].due, 0, s.f.firstFresh(keys[i])); t != nil {
+		if pass := s.q.passOf(t); s.beats(pass, t.seq) {
+			s.best, s.pass = t, pass
+		}
+	}
+	s.visit(keys, 2*i+1)
+	s.visit(keys, 2*i+2)
+}
+
+// firstFresh returns the first fresh task of a key that the filter takes, or nil.
+func (f *kindFilter) firstFresh(k *keyQueue) *task {
+	i, skipTo := 0, &f.skipTo[k.priority]
+	if k.key == "" {
+		i = k.index(*skipTo)
+	}
+	var found *task
+	for ; i < k.count && found == nil; i++ {
+		t := k.at(i)
+		if k.key == "" {
+			*skipTo = t.position()
+		}
+		if f.takes(t) {
+			found = t
+		}
+	}
+	return found
+}
+
+// firstDue searches a heap from element i down for a task that the filter takes and that has been ready for longer than
+// best, which may be nil. It returns the one that goes first.
+func (f *kindFilter) firstDue(due dueHeap, i int, best *task) *task {
+	if i >= len(due) || best != nil && !(byReady{}).before(due[i], best) {
+		return best
+	}
+	if f.takes(due[i]) {
+		return due[i]
+	}
+	return f.firstDue(due, 2*i+2, f.firstDue(due, 2*i+1, best))
+}
