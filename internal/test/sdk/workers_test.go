@@ -188,3 +188,22 @@ func TestBatchHandler_isCancelledWithItsLastTaskAndReleasesWhatHasNotStarted(t *
 	require.NoError(t, stop())
 	assert.Equal(t, switchyard.WorkerStats{Fetched: 3, Cancelled: 2, Released: 1}, w.Stats())
 }
+
+func TestWorker_leavesUnknownKindsToANewerVersion(t *testing.T) {
+	t.Parallel()
+	client := connect(t)
+	newKind := add(t, client, "q", 1, switchyard.Task{Kind: "new", KeepCompleted: time.Hour, MaxAttempts: 1})[0]
+	work(t, client, doubling(), switchyard.WorkerOptions{Version: "v1"})
+	_, err := switchyard.AddAndAwaitJSON[int](within(t), client, "q", "double", 1)
+	require.NoError(t, err)
+
+	mux := doubling()
+	mux.HandleFunc("new", func(context.Context, *switchyard.Job) error { return nil })
+	work(t, client, mux, switchyard.WorkerOptions{Version: "v2", Identity: "newer"})
+	_, err = client.Await(within(t), newKind)
+	require.NoError(t, err)
+	task, err := client.Get(within(t), "q", newKind.ID)
+	require.NoError(t, err)
+	require.Len(t, task.Attempts, 1)
+	assert.Equal(t, "v2", task.Attempts[0].WorkerVersion)
+}
