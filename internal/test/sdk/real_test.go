@@ -185,7 +185,7 @@ func TestReal_endings(t *testing.T) {
 		}
 		ids[kind] = result.ID
 	}
-	_, stop := work(t, client, mux, switchyard.WorkerOptions{})
+	_, stop := work(t, client, mux, switchyard.WorkerOptions{AllKinds: true})
 	for kind, want := range map[string]switchyard.TaskState{
 		"completes": switchyard.TaskCompleted, "fails": switchyard.TaskRetrying, "is hopeless": switchyard.TaskDead,
 		"panics": switchyard.TaskRetrying, "succeeds later": switchyard.TaskCompleted, "is released": switchyard.TaskCompleted,
