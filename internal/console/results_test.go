@@ -195,3 +195,14 @@ func TestSchedules_showTheirOwnerAndThatItNoLongerDeclaresThem(t *testing.T) {
 	require.NoError(t, err)
 	awaitText(t, b, "schedules", "About to be deleted")
 }
+
+func TestChange_reachesOnlyTheTasksWithThePayload(t *testing.T) {
+	t.Parallel()
+	n := consoletest.Start(t)
+	twoErrors(t, n)
+	failTasks(t, n, "hooks", &v1.TaskSpec{Kind: "deliver", Payload: []byte("Order 17")}, 2, true, func(int) string { return "gone" })
+	b := n.Browser()
+	answerEntry(b, awaitText(t, b, "tasks/change?queue=hooks&state=dead&payload=order&select=all&action=redrive", "Redrive 2 tasks in hooks?"))
+	awaitText(t, b, "queues", "Redrove 2 tasks in hooks")
+	require.EqualValues(t, 45, describeQueue(t, n, "hooks").GetCounts().GetDead())
+}
