@@ -211,9 +211,9 @@ func (a *App) ServerInfo(ctx context.Context, require ...string) (switchyard.Ser
 // Require fails unless the server has a feature. An older server would silently ignore the flag that needs it.
 func (a *App) Require(ctx context.Context, feature, flag string) error {
 	_, err := a.ServerInfo(ctx, feature)
-	if err == nil {
-		return nil
-	}
 	code, text := a.Explain(err)
+	if err == nil || code == ExitUnavailable {
+		return err
+	}
 	return Exitf(code, "cannot use %s: %s", flag, text)
 }

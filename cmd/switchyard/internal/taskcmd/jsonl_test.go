@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/switchyard-dev/switchyard"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
@@ -52,4 +53,21 @@ func FuzzTaskLine(f *testing.F) {
 		require.Equal(t, string(data), string(got.Payload))
 		require.Equal(t, switchyard.Task{ID: "i", Kind: "k", MaxAttempts: 1, Payload: got.Payload, JSON: isJSON(data)}, got)
 	})
+}
+
+func TestTaskLine_keepsTheTimeoutAndTheRetention(t *testing.T) {
+	var line bytes.Buffer
+	require.NoError(t, (&lineWriter{lost: losses{}}).write(&line, []*v1.Task{{Id: "i", Kind: "k", MaxAttempts: 1,
+		Timeout: durationpb.New(time.Second), KeepResult: durationpb.New(time.Hour), KeepCompleted: durationpb.New(0)}}))
+	got, err := readerWithoutFlags()(line.Bytes(), time.Time{})
+	require.NoError(t, err)
+	require.Equal(t, []time.Duration{time.Second, time.Hour, switchyard.DoNotKeep}, []time.Duration{got.Timeout, got.KeepResult, got.KeepCompleted})
+}
+
+func TestTaskLine_marksOnlyObjectsAndArraysAsJSON(t *testing.T) {
+	for payload, want := range map[string]bool{`{"a":1}`: true, `" [1]"`: true, `42`: false, `"{a}"`: false, `""`: false} {
+		got, err := readerWithoutFlags()([]byte(`{"payload":`+payload+`}`), time.Time{})
+		require.NoError(t, err)
+		require.Equal(t, want, got.JSON, payload)
+	}
 }

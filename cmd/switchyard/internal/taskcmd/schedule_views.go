@@ -18,6 +18,8 @@ type scheduleView struct {
 	Queue         string            `json:"queue"`
 	Name          string            `json:"name"`
 	State         string            `json:"state"`
+	Owner         string            `json:"owner,omitzero"`
+	OmittedAt     time.Time         `json:"omitted_at,omitzero"`
 	Description   string            `json:"description,omitzero"`
 	Warnings      []string          `json:"warnings,omitzero"`
 	Cron          string            `json:"cron,omitzero"`
@@ -55,7 +57,7 @@ func viewSchedule(s *switchyard.ScheduleInfo) scheduleView {
 		Kind: s.Task.Kind, Key: s.Task.Key, Headers: s.Task.Headers, PayloadBase64: s.Task.Payload, NextFires: s.NextFires,
 		LastFireAt: s.LastFireAt.UTC(), LastTaskID: s.LastTaskID, LastMissedAt: s.LastMissedAt.UTC(), Fired: s.Fired, Skipped: s.Skipped,
 		Pending: s.LastTaskPending, Description: s.Description, Warnings: s.Warnings,
-		Timeout: s.Task.Timeout.Seconds(), KeepResult: s.Task.KeepResult.Seconds(),
+		Timeout: s.Task.Timeout.Seconds(), KeepResult: s.Task.KeepResult.Seconds(), Owner: s.Owner, OmittedAt: s.OmittedAt.UTC(),
 	}
 	if s.Task.KeepCompleted != 0 {
 		v.KeepCompleted = new(max(s.Task.KeepCompleted, 0).Seconds())
@@ -111,6 +113,10 @@ func printSchedule(a *cli.App, s *switchyard.ScheduleInfo) error {
 	t.Field("Schedule", s.Name)
 	t.Field("Queue", s.Queue)
 	t.Field("State", v.State)
+	t.Field("Owner", s.Owner)
+	if !s.OmittedAt.IsZero() {
+		t.Field("Omitted since", scheduleTime(s, s.OmittedAt)+" (it is deleted unless its owner declares it again)")
+	}
 	t.Field("When", scheduleWhen(s))
 	t.Field("In words", cli.Printable(s.Description, 1000))
 	t.Field("Starts", scheduleTime(s, s.StartAt))
@@ -164,13 +170,17 @@ func printSchedules(a *cli.App, all iter.Seq2[*switchyard.ScheduleInfo, error]) 
 			continue
 		}
 		if t == nil {
-			t = a.NewTable("QUEUE", "NAME", "WHEN", "LAST FIRE", "NEXT FIRE")
+			t = a.NewTable("QUEUE", "NAME", "WHEN", "LAST FIRE", "NEXT FIRE", "OWNER")
 		}
 		next := v.State
 		if len(s.NextFires) > 0 && !s.LastTaskPending {
 			next = scheduleTime(s, s.NextFires[0])
 		}
-		t.Row(s.Queue, s.Name, scheduleWhen(s), cmp.Or(scheduleTime(s, s.LastFireAt), "-"), next)
+		owner := s.Owner
+		if !s.OmittedAt.IsZero() {
+			owner += " (no longer declared)"
+		}
+		t.Row(s.Queue, s.Name, scheduleWhen(s), cmp.Or(scheduleTime(s, s.LastFireAt), "-"), next, owner)
 	}
 	switch {
 	case a.JSON():

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -231,6 +232,9 @@ func (w *wait) failure(e *switchyard.TaskFailed) error {
 	switch {
 	case errors.Is(e, switchyard.ErrTaskDead):
 		why, where := cmp.Or(t.ErrorHeadline, e.Message, "no error is known"), "; see: "+w.app.Command("task get", t.Queue, t.ID)
+		if !strings.HasPrefix(why, e.Type) {
+			why = e.Type + ": " + why
+		}
 		if t.State == switchyard.TaskMoved {
 			where = "; it has moved to another queue" + where
 		}
