@@ -131,6 +131,7 @@ deep: ## The long forms of explorations, simulations and crash tests
 	@scripts/test.sh -count=1 -timeout 0 ./internal/matching/keyhome ./internal/shard ./internal/shard/engine/raftengine ./internal/shard/engine/wal \
 		./internal/shard/storage ./internal/shard/storage/transferrpc ./internal/measure/simulate/balance ./internal/test/crashtest ./internal/matching/delivery ./examples -deep
 	@scripts/test.sh -count=1 -timeout 0 -run TestScale ./internal/console -deep
+	@scripts/test.sh -count=1 -timeout 0 -run TestRollingDeploy ./internal/test/sdk -deep
 	@scripts/test.sh -count=1 -timeout 0 -run 'TestExplain_|TestWorkersWanted_|TestKeys_underLoad|TestSchedules_fireOnce' ./internal/matching -deep
 
 # Faults, in long: make chaos SEED=7 RUNS=10 SCENARIO="kill stale". SCENARIO=store is the store in one
