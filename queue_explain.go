@@ -29,6 +29,7 @@ const (
 	QueueHasHeldTasks       QueueCause = "held"
 	QueueHoldsDeadLetters   QueueCause = "dead_letters"
 	QueueHasExpiredTasks    QueueCause = "expired"
+	QueueHasNoWorkerOfKind  QueueCause = "no_worker_of_kind"
 	QueueIsBlocked          QueueCause = "blocked"
 )
 

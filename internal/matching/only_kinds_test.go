@@ -102,3 +102,31 @@ func TestOnlyKinds_applyToStickyQueues(t *testing.T) {
 	require.Empty(t, poll("old"))
 	require.Len(t, poll("new"), 2)
 }
+
+func TestExplain_namesTheKindThatNoWorkerTakes(t *testing.T) {
+	for name, config := range map[string]*v1.QueueConfig{"one partition": {Partitions: 1}, "several, with a limit": {Partitions: 4, RateLimit: new(50.0)}} {
+		t.Run(name, func(t *testing.T) {
+			toExplain(t, config, func(f *fixture) {
+				refused := f.add("q", tasksOfKind("new", 8)...)
+				f.add("q", tasksOfKind("old", 8)...)
+				_, stop := f.workOnKind("old")
+				defer stop()
+				time.Sleep(3 * time.Minute)
+				e := f.explainQueue("q")
+				require.Equal(f, v1.QueueExplanation_CAUSE_NO_WORKER_OF_KIND, e.GetCause(), "%v", e)
+				require.Equal(f, `no worker has a handler for kind "new" (8 tasks waiting)`, e.GetSummary())
+				require.True(f, e.GetWorkers().GetMoreWouldNotHelp())
+				require.Equal(f, v1.WaitCause_WAIT_CAUSE_NO_WORKER_OF_KIND, f.explain(refused[0].GetId(), nil).GetStart().GetNeverBecause())
+
+				// A worker that is busy with one of the tasks will take the others too.
+				req := pollRequest("q", 1, time.Minute)
+				req.Identity, req.Kinds, req.OnlyKinds = "busy", []string{"new"}, true
+				resp, err := f.PollTasks(f.ctx, req)
+				require.NoError(f, err)
+				require.Len(f, resp.GetTasks(), 1)
+				time.Sleep(8 * time.Second)
+				require.NotContains(f, f.explainQueue("q").GetSummary(), "handler")
+			})
+		})
+	}
+}

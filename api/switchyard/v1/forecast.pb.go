@@ -50,8 +50,8 @@ const (
 	WaitCause_WAIT_CAUSE_WORKERS_BUSY WaitCause = 11
 	// No worker waits for a task, holds one, or has polled within the last 5 s.
 	WaitCause_WAIT_CAUSE_NO_WORKER WaitCause = 12
-	// All workers have named their kinds, and none has named that of the task. It is still
-	// delivered, and its attempts will probably fail.
+	// All workers have named their kinds, and none has named that of the task. It waits if they
+	// poll with only_kinds. Otherwise it is still delivered, and its attempts will probably fail.
 	WaitCause_WAIT_CAUSE_NO_WORKER_OF_KIND WaitCause = 13
 	WaitCause_WAIT_CAUSE_DEAD              WaitCause = 14
 	// Its time to live ends before its turn comes.

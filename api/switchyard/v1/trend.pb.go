@@ -60,6 +60,8 @@ const (
 	QueueExplanation_CAUSE_DEAD_LETTERS QueueExplanation_Cause = 15
 	// No other cause applies, but tasks have lately expired before they started.
 	QueueExplanation_CAUSE_EXPIRED QueueExplanation_Cause = 16
+	// Workers wait beside the tasks, most of which are of kinds that none of them takes.
+	QueueExplanation_CAUSE_NO_WORKER_OF_KIND QueueExplanation_Cause = 17
 )
 
 // Enum value maps for QueueExplanation_Cause.
@@ -82,6 +84,7 @@ var (
 		14: "CAUSE_BLOCKED",
 		15: "CAUSE_DEAD_LETTERS",
 		16: "CAUSE_EXPIRED",
+		17: "CAUSE_NO_WORKER_OF_KIND",
 	}
 	QueueExplanation_Cause_value = map[string]int32{
 		"CAUSE_UNSPECIFIED":       0,
@@ -101,6 +104,7 @@ var (
 		"CAUSE_BLOCKED":           14,
 		"CAUSE_DEAD_LETTERS":      15,
 		"CAUSE_EXPIRED":           16,
+		"CAUSE_NO_WORKER_OF_KIND": 17,
 	}
 )
 
@@ -1120,7 +1124,7 @@ const file_switchyard_v1_trend_proto_rawDesc = "" +
 	"\x14ExplainQueueResponse\x12A\n" +
 	"\vexplanation\x18\x01 \x01(\v2\x1f.switchyard.v1.QueueExplanationR\vexplanation\x128\n" +
 	"\bforecast\x18\n" +
-	" \x01(\v2\x1c.switchyard.v1.QueueForecastR\bforecast\"\xa7\t\n" +
+	" \x01(\v2\x1c.switchyard.v1.QueueForecastR\bforecast\"\xc4\t\n" +
 	"\x10QueueExplanation\x12\x16\n" +
 	"\x06behind\x18\x01 \x01(\bR\x06behind\x12;\n" +
 	"\x05cause\x18\x02 \x01(\x0e2%.switchyard.v1.QueueExplanation.CauseR\x05cause\x12\x18\n" +
@@ -1145,7 +1149,7 @@ const file_switchyard_v1_trend_proto_rawDesc = "" +
 	"\frelease_rate\x18\x15 \x01(\x01R\vreleaseRate\x12\x1a\n" +
 	"\boutgoing\x18\x16 \x01(\x03R\boutgoing\x123\n" +
 	"\x06silent\x18\x17 \x01(\v2\x1b.switchyard.v1.SilentLeasesR\x06silent\x122\n" +
-	"\bfindings\x18\x18 \x03(\v2\x16.switchyard.v1.FindingR\bfindings\"\xf2\x02\n" +
+	"\bfindings\x18\x18 \x03(\v2\x16.switchyard.v1.FindingR\bfindings\"\x8f\x03\n" +
 	"\x05Cause\x12\x15\n" +
 	"\x11CAUSE_UNSPECIFIED\x10\x00\x12\x0e\n" +
 	"\n" +
@@ -1166,7 +1170,8 @@ const file_switchyard_v1_trend_proto_rawDesc = "" +
 	"CAUSE_HELD\x10\r\x12\x11\n" +
 	"\rCAUSE_BLOCKED\x10\x0e\x12\x16\n" +
 	"\x12CAUSE_DEAD_LETTERS\x10\x0f\x12\x11\n" +
-	"\rCAUSE_EXPIRED\x10\x10\"\xf6\x01\n" +
+	"\rCAUSE_EXPIRED\x10\x10\x12\x1b\n" +
+	"\x17CAUSE_NO_WORKER_OF_KIND\x10\x11\"\xf6\x01\n" +
 	"\fSilentLeases\x12\x14\n" +
 	"\x05tasks\x18\x01 \x01(\x03R\x05tasks\x12!\n" +
 	"\fworker_count\x18\x02 \x01(\x05R\vworkerCount\x12\x18\n" +

@@ -94,7 +94,7 @@ func (x *Explainer) addDetails(ctx context.Context, row *v1.StoredQueue, s *lag.
 	ctx, cancel := context.WithTimeout(ctx, historyWait)
 	defer cancel()
 	var mu sync.Mutex
-	mortal := false
+	mortal, lingering, refused := false, int64(0), map[string]int64{}
 	_ = x.eachPartition(ctx, row, func(ctx context.Context, owner v1.MatchingServiceServer, n int32) error {
 		survey, err := askSurvey(ctx, owner, &v1.SurveyPartitionRequest{Namespace: row.GetNamespace(), Queue: row.GetName(), Partition: n})
 		if err == nil {
@@ -102,9 +102,14 @@ func (x *Explainer) addDetails(ctx context.Context, row *v1.StoredQueue, s *lag.
 			defer mu.Unlock()
 			s.Unheard.Add(survey.Activity.Unheard)
 			mortal = mortal || survey.Mortal
+			lingering += survey.Activity.Lingering
+			for kind, n := range survey.Activity.Refused {
+				refused[kind] += n
+			}
 		}
 		return err
 	})
+	s.Unhandled, s.Lingering = x.unhandled(ctx, row, refused), lingering
 	// A backlog is read only if it has deadlines.
 	if mortal && s.Waiting() {
 		s.Deadlines = x.deadlinesOf(ctx, row)

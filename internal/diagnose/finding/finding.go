@@ -42,6 +42,7 @@ const (
 	NoneFinished     Cause = "none_finished"
 	SilentWorkers    Cause = "silent_workers"
 	NoHeartbeat      Cause = "no_heartbeat"
+	NoHandler        Cause = "no_handler"
 )
 
 // Causes that apply to queues.
@@ -96,7 +97,6 @@ const (
 	TasksAhead        Cause = "tasks_ahead"
 	Starved           Cause = "starved"
 	WorkersBusy       Cause = "workers_busy"
-	NoHandler         Cause = "no_handler"
 	DeadLetter        Cause = "dead_letter"
 	Dead              Cause = "dead"
 	WillExpire        Cause = "will_expire"

@@ -161,7 +161,7 @@ func (f Finding) Text() string {
 	case WorkersBusy:
 		return text.Plural(f.Workers, "worker") + " can run only " + tasks + " at a time" + when(f.Time > 0, ", at %s per task", span(f.Time))
 	case NoHandler:
-		return fmt.Sprintf("no worker has a handler for kind %q", f.Name)
+		return fmt.Sprintf("no worker has a handler for kind %q", f.Name) + when(f.Tasks > 0, " (%s waiting)", tasks)
 	case DeadLetter:
 		return "it is a dead letter from " + cmp.Or(when(f.Queue != "", "queue %q", f.Queue), "another queue")
 	case Dead:

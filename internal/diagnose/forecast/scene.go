@@ -194,6 +194,9 @@ func (sc *Scene) handled() bool {
 	return false
 }
 
+// Unhandled reports whether there are workers, and all of them are known to lack a handler for Kind.
+func (sc *Scene) Unhandled() bool { return sc.Basis().Workers > 0 && !sc.handled() }
+
 // change is how a simulation differs from the scene.
 type change struct {
 	WhatIf
@@ -377,7 +380,7 @@ func (w *world) blocks() (all []Cause) {
 		add(Group, t.Line != nil && t.Line.HeadState == HeadDead && !w.headReady)
 		add(Dependency, w.Blocked != nil)
 		// Simulated workers have all handlers if there are no real workers to copy.
-		add(NoWorkerOfKind, w.Basis().Workers > 0 && w.workerCount > 0 && !w.handled())
+		add(NoWorkerOfKind, w.workerCount > 0 && w.Unhandled())
 	}
 	return all
 }

@@ -26,6 +26,7 @@ func (q *queue) advise() {
 	if q.Silent.Tasks > 0 && !q.stranded() {
 		q.report(q.Silent.Finding())
 	}
+	q.judgeKinds()
 	q.judgeExpiry()
 	if u := q.Unheard; u.Tasks > 0 {
 		d := u.For.Truncate(time.Second)
@@ -113,7 +114,7 @@ func (q *queue) remedies(first finding.Cause) []finding.Remedy {
 		return do(finding.RaiseKeyConcurrency, 1)
 	case first == finding.TasksBlocked:
 		return do(finding.ListDead, 0)
-	case q.Cause == RateLimit, q.Cause == WorkersGone, q.Cause == Blocked:
+	case q.Cause == RateLimit, q.Cause == NoWorkerOfKind, q.Cause == WorkersGone, q.Cause == Blocked:
 		return do(finding.ShowQueue, 0)
 	case q.Cause == Failures, q.Cause == Stalled:
 		return []finding.Remedy{q.showAttempts()}

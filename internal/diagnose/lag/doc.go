@@ -9,6 +9,7 @@
 //	outage.go    stalls, and what a worker achieves outside of outages
 //	explain.go   behind or not, since when, and the cause
 //	expiry.go    tasks that have expired, or will
+//	kinds.go     tasks of kinds that no worker takes
 //	advice.go    the other findings, and the remedies
 //	rank.go      the order of queues in a list
 //	throttle.go  tasks behind the rate limits of fairness keys

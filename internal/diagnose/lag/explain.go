@@ -29,6 +29,7 @@ const (
 	Blocked                           // they do, and nothing is under way that would release them
 	DeadLetters                       // the tasks have died in other queues, and wait for a person
 	Expired                           // nothing else applies, but tasks have recently expired before they started
+	NoWorkerOfKind                    // workers wait beside tasks of kinds that they do not take
 )
 
 // Defaults of Options.
@@ -220,7 +221,7 @@ func (q *queue) findSince() {
 // stopped reports whether the configuration lets no task start.
 func (q *queue) stopped() bool { return q.Paused || q.RateLimit == 0 || q.Concurrency == 0 }
 
-// limit returns the part of the configuration that holds tasks back, or None.
+// limit returns the part of the configuration, of the queue or its workers, that holds tasks back, or None.
 func (q *queue) limit() Cause {
 	// One partition waiting for a limit does not prove that the queue is limited: if no poll is waiting, the tasks of other
 	// keys or partitions lack workers. A binding limit also lets a task through now and then, so the rates are compared
@@ -234,6 +235,8 @@ func (q *queue) limit() Cause {
 		return ConcurrencyLimit
 	case !q.waiting || q.Workers == 0, q.stalled: // Tasks that hang use up a limit, but raising it is no cure.
 		return None
+	case q.refused():
+		return NoWorkerOfKind
 	case q.RateLimited && q.Free > 0, q.atRateLimit():
 		return RateLimit
 	case q.OutOfSlots && q.Free > 0, q.Concurrency > 0 && q.Leased+q.Silent.Tasks >= q.Concurrency:
@@ -264,6 +267,8 @@ func (q *queue) findCause() (Cause, finding.Finding) {
 		return limit, finding.Finding{Cause: finding.Throttled}
 	case limit == ConcurrencyLimit:
 		return limit, counted(finding.ConcurrencyLimit, q.Concurrency)
+	case limit == NoWorkerOfKind:
+		return limit, q.noHandler(q.Unhandled[0])
 	case q.stalled && !q.failing:
 		return Stalled, q.stall()
 	case q.Outgoing > 0 && q.Ready+q.Leased+q.Held+q.Delayed == 0 && attempts(q.Recent) == 0:

@@ -54,6 +54,10 @@ type State struct {
 	Recent Work
 	// Released counts the tasks released in the same seconds, and Burst the adds that were not part of a steady flow.
 	Released, Burst float64
+	// Unhandled has kinds that no worker takes, the most frequent first. Their tasks are among the Lingering ones: those
+	// in the memory of partitions that have waited for a second.
+	Unhandled []KindCount
+	Lingering int64
 
 	// The remaining fields affect only the findings.
 

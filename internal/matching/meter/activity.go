@@ -28,6 +28,10 @@ type Activity struct {
 	// that wait for their limits.
 	Tokens    *float64
 	KeyTokens map[string]float64
+	// Lingering is the number of ready tasks in memory that have waited for a second. If workers have refused tasks,
+	// Refused counts these for some kinds that no worker is known to take.
+	Lingering int64            `json:",omitempty"`
+	Refused   map[string]int64 `json:",omitempty"`
 	// Leases stay on the node, where a survey summarises them.
 	Leases []Lease `json:"-"`
 }

@@ -31,6 +31,9 @@ const (
 	// reported.
 	surveyedItems = 10_000
 	surveyedKeys  = 64
+	// surveyedKinds bounds Activity.Refused, and lingersAfter is the age from which tasks count there.
+	surveyedKinds = 16
+	lingersAfter  = int64(time.Second)
 )
 
 func (c *Partition) survey(s *Survey) {
@@ -38,6 +41,7 @@ func (c *Partition) survey(s *Survey) {
 	s.Drift = c.drift
 	c.meter.Report(c.now, a)
 	c.surveyWorkers(s)
+	c.surveyRefused(a)
 	for _, l := range c.leases.heap[:min(c.leases.len(), s.Leases)] {
 		// Only the place of a first lease tells its priority. For a task with a key, the lane does.
 		priority := l.Loc.Priority
@@ -100,6 +104,44 @@ func (c *Partition) surveyWorkers(s *Survey) {
 		a.Workers = append(a.Workers, meter.NewWorker(identity, true, false, false))
 	}
 	a.Workers = meter.FirstWorkers(a.Workers, s.Workers)
+}
+
+// surveyRefused counts the tasks in memory that may be waiting because of their kinds.
+func (c *Partition) surveyRefused(a *meter.Activity) {
+	q := &c.ready
+	if len(q.filters) == 0 {
+		if oldest := q.oldest(); oldest != 0 && c.wall-oldest >= lingersAfter {
+			a.Lingering = int64(q.len())
+		}
+		return
+	}
+	var taken []*kindList
+	for _, r := range c.history.by {
+		if r.namedKinds() != nil && (r.waiting > 0 || c.now-r.last <= presentFor) && !slices.Contains(taken, r.kinds) {
+			taken = append(taken, r.kinds)
+		}
+	}
+	a.Refused = map[string]int64{}
+	count := func(t *task) {
+		if t.gone || c.wall-t.readyAt < lingersAfter {
+			return
+		}
+		a.Lingering++
+		if kind := rows.BodyKind(t.body); a.Refused[string(kind)] > 0 ||
+			len(a.Refused) < surveyedKinds && !slices.ContainsFunc(taken, func(l *kindList) bool { return hasKind(l.kinds, t.body) }) {
+			a.Refused[string(kind)]++
+		}
+	}
+	for i := range q.lanes {
+		q.lanes[i].each(func(k *keyQueue) {
+			for n := range k.count {
+				count(k.at(n))
+			}
+		})
+	}
+	for _, t := range q.due {
+		count(t)
+	}
 }
 
 // surveyTokens reports how far the rate limits are used up.
