@@ -240,3 +240,19 @@ func TestOnlyKinds_pollsThatTakeNothingClaimNoSlots(t *testing.T) {
 		require.Equal(t, polled, collect.Report.Polled)
 	}
 }
+
+func TestOnlyKinds_costsNoAllocationPerTaskWhileNoneIsRefused(t *testing.T) {
+	const polls, each = 10, 100
+	perPoll := func(kinds []string) float64 {
+		q := partitiontest.New(partitiontest.Options{Partitions: []int32{0}, Settings: rigSettings, Seed: 1})
+		q.Begin = func(w *partitiontest.Work) { q.Clock.After(0, w.End) }
+		q.At(0).Add(nil, slices.Repeat([]rows.Body{{Kind: "new"}}, (polls+1)*each)...)
+		q.Rest()
+		return testing.AllocsPerRun(polls, func() {
+			p := q.At(0).PollKinds(kinds, each, 0, nil)
+			q.Rest()
+			require.Len(t, partitiontest.Tasks(p), each)
+		})
+	}
+	require.InDelta(t, perPoll(nil), perPoll([]string{"old", "new"}), each/2)
+}
