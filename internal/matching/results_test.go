@@ -91,6 +91,7 @@ func TestResult_staysForItsTimeAndForItsDependents(t *testing.T) {
 		plain, longer, early, late := spec(""), spec(""), spec(""), spec("")
 		longer.KeepResult = durationpb.New(11 * time.Minute)
 		f.add("q", plain, longer, early, late)
+		f.createWith("other", &v1.QueueConfig{Partitions: 1})
 		dependent := func(of *v1.TaskSpec) *v1.TaskSpec {
 			s := spec("")
 			s.After = []*v1.TaskRef{{Id: of.GetId(), Queue: "q"}}

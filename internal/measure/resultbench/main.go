@@ -15,6 +15,7 @@ import (
 	"os/signal"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/prometheus/procfs"
@@ -29,6 +30,7 @@ var (
 	rounds  = flag.Int("rounds", 2000, "tasks for each latency")
 	awaits  = flag.Int("awaits", 10_000, "callers that wait")
 	results = flag.Int("results", 10_000_000, "results to keep")
+	size    = flag.Int("size", 100, "bytes of each result")
 	keep    = flag.Duration("keep", 10*time.Minute, "keep_result, which must be longer than it takes to store them")
 )
 
@@ -110,16 +112,19 @@ func (s *server) resident() float64 {
 	return float64(status.RssAnon)
 }
 
-// disk returns the size of the server's files, in bytes.
-func (s *server) disk() (size float64) {
+// disk returns the size of the server's files, in bytes. A snapshot shares its tables through hard links.
+func (s *server) disk() (total float64) {
+	seen := map[uint64]bool{}
 	_ = filepath.WalkDir(s.dir, func(_ string, entry fs.DirEntry, err error) error {
 		if err != nil {
 			return nil // Files come and go.
 		}
 		if info, err := entry.Info(); err == nil {
-			size += float64(info.Size())
+			if inode := info.Sys().(*syscall.Stat_t).Ino; !seen[inode] {
+				seen[inode], total = true, total+float64(info.Size())
+			}
 		}
 		return nil
 	})
-	return size
+	return total
 }

@@ -22,11 +22,11 @@ import (
 
 const queue = "q"
 
-// work runs a worker whose handler calls started, and returns 100 random bytes.
+// work runs a worker whose handler calls started, and returns random bytes.
 func work(ctx context.Context, s *server, concurrency int, started func()) {
 	w := switchyard.NewWorker(s.dial(), queue, switchyard.HandlerFunc(func(_ context.Context, job *switchyard.Job) error {
 		started()
-		result := make([]byte, 100)
+		result := make([]byte, *size)
 		_, _ = rand.Read(result) // It never fails.
 		job.SetResult(switchyard.BytesValue(result))
 		return nil

@@ -148,6 +148,7 @@ func (e *Engine) pushOut() {
 // watchRoom watches the free space until the engine stops.
 func (e *Engine) watchRoom() {
 	defer e.background.Done()
+	reclaimer := reclaimer{at: time.Now()}
 	next := time.NewTimer(0)
 	defer next.Stop()
 	for {
@@ -169,6 +170,8 @@ func (e *Engine) watchRoom() {
 		}
 		if now == roomNone {
 			e.makeRoom()
+		} else {
+			e.reclaim(&reclaimer)
 		}
 		// A busy member can fill the last space within seconds.
 		if now == roomAmple {

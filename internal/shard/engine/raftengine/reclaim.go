@@ -1,0 +1,53 @@
+package raftengine
+
+import "time"
+
+// Deleted rows leave the disk after three steps: their tombstones are flushed, compactions drop them, and a new snapshot
+// lets go of the old tables. Writes bring about the first and the last. Deleting large rows takes few writes, so on a quiet
+// member these have to be asked for.
+
+const (
+	// reclaimEvery is how often that is considered.
+	reclaimEvery = 30 * time.Second
+	// worthReclaiming is the least number of bytes for which it is done.
+	worthReclaiming = 64 << 20
+)
+
+// reclaimer decides when.
+type reclaimer struct {
+	at      time.Time
+	peak    uint64 // of the tables, since it last asked for a snapshot
+	flushes int64  // the number of flushes when it last looked
+	logged  int64  // Engine.logged when it last asked for one
+}
+
+// next takes the size of the tables and the number of flushes so far.
+func (r *reclaimer) next(size uint64, flushes int64) (flush, snapshot bool) {
+	flush, r.flushes, r.peak = flushes == r.flushes && size >= worthReclaiming, flushes, max(r.peak, size)
+	if snapshot = r.peak-size >= max(worthReclaiming, size/4); snapshot {
+		r.peak = size
+	}
+	return flush, snapshot
+}
+
+// reclaim takes the steps that are due.
+func (e *Engine) reclaim(r *reclaimer) {
+	if time.Since(r.at) < reclaimEvery {
+		return
+	}
+	r.at = time.Now()
+	rows := e.enter()
+	if rows == nil {
+		return
+	}
+	defer rows.views.leave()
+	m := rows.db.Metrics()
+	flush, snapshot := r.next(uint64(m.Total().TablesSize), m.Flush.Count)
+	if logged := e.logged.Load(); flush && logged != r.logged {
+		r.logged = logged
+		_, _ = rows.db.AsyncFlush() // A flush that fails is reported as a background error.
+	}
+	if snapshot {
+		e.renewSnapshot()
+	}
+}
