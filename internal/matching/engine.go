@@ -96,6 +96,8 @@ type Options struct {
 	Limits partition.Limits
 	// Clock is one that a test advances, who then calls CatchUp; nil for the machine's.
 	Clock *testclock.Clock
+	// setClocks lets a test replace the clocks, which must not change once the engine runs.
+	setClocks func(*job.Node)
 }
 
 func (o Options) withDefaults() Options {
@@ -160,6 +162,9 @@ func New(o Options) (*Engine, error) {
 	e := &Engine{Node: job.NewNode(o.Router, o.Logger), options: o}
 	e.Level = o.Level
 	e.Now, e.Monotonic = o.Clock.Shift(e.Now), o.Clock.Shift(e.Monotonic)
+	if o.setClocks != nil {
+		o.setClocks(e.Node)
+	}
 	if e.Peers = o.Peers; e.Peers == nil {
 		e.Peers = localPeers{e}
 	}

@@ -146,9 +146,8 @@ func TestErrorGroups_manyDeadTasksDoNotHideOneThatIsRetried(t *testing.T) {
 }
 
 func TestErrorGroups_goQuietAndComeBack(t *testing.T) {
-	f := newFixture(t, newStore(t, ""), nil)
 	var ahead atomic.Int64
-	f.Now = func() int64 { return time.Now().UnixNano() + ahead.Load() }
+	f := newFixture(t, newStore(t, ""), func(o *Options) { o.setClocks = wallAhead(&ahead) })
 	id := f.add("q", spec("p"))[0].GetId()
 	f.failAgain("another error")
 	f.failAgain(refusedBy(1))

@@ -4,6 +4,7 @@ import (
 	"context"
 	"flag"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -14,6 +15,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/job"
 	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftengine"
@@ -89,6 +91,15 @@ func newFixture(t testing.TB, r *router.Router, change func(*Options)) *fixture 
 		cancel()
 	})
 	return f
+}
+
+// wallAhead and bothAhead shift the wall clock of an engine, or both of its clocks, by some nanoseconds.
+func wallAhead(by *atomic.Int64) func(*job.Node) {
+	return func(n *job.Node) { n.Now = func() int64 { return time.Now().UnixNano() + by.Load() } }
+}
+
+func bothAhead(by *atomic.Int64) func(*job.Node) {
+	return func(n *job.Node) { wallAhead(by)(n); n.Monotonic = n.Now }
 }
 
 // newClient replaces the client in front of the engine by one that knows no queue yet.

@@ -21,10 +21,7 @@ func TestLease_expires_after_a_restart_though_nobody_uses_its_queue(t *testing.T
 	store := newStore(t, "")
 	var ahead atomic.Int64
 	start := func() *fixture {
-		f := newFixture(t, store, uncounted)
-		f.Now = func() int64 { return time.Now().UnixNano() + ahead.Load() }
-		f.Monotonic = f.Now
-		return f
+		return newFixture(t, store, func(o *Options) { uncounted(o); o.setClocks = bothAhead(&ahead) })
 	}
 	ahead.Store(-int64(time.Hour))
 	f := start()
@@ -59,9 +56,9 @@ func TestLease_expires_after_a_restart_though_nobody_uses_its_queue(t *testing.T
 
 func TestTasks_that_expire_behind_live_ones_go_though_nobody_uses_their_queue(t *testing.T) {
 	store := newStore(t, "")
-	f := newFixture(t, store, uncounted)
-	f.Now = func() int64 { return time.Now().Add(-time.Hour).UnixNano() }
-	f.Monotonic = f.Now
+	var ahead atomic.Int64
+	ahead.Store(-int64(time.Hour))
+	f := newFixture(t, store, func(o *Options) { uncounted(o); o.setClocks = bothAhead(&ahead) })
 	tasks := make([]*v1.TaskSpec, 50)
 	for i := range tasks {
 		if tasks[i] = spec("x"); i >= 20 {

@@ -86,7 +86,8 @@ func TestPanic_forTheThirdTime_keepsAPartitionAwayUntilSomebodyActs(t *testing.T
 }
 
 func TestPanic_ofARead_dropsThePartitionToo(t *testing.T) {
-	f := newFixture(t, newStore(t, ""), nil)
+	var ahead atomic.Int64
+	f := newFixture(t, newStore(t, ""), func(o *Options) { o.setClocks = bothAhead(&ahead) })
 	read := f.Read
 	var panics atomic.Int32
 	f.Read = func(ctx context.Context, o *runner.Runner, request partition.Read) (partition.Event, error) {
@@ -96,9 +97,6 @@ func TestPanic_ofARead_dropsThePartitionToo(t *testing.T) {
 		return read(ctx, o, request)
 	}
 	// Only the body of a task that was delayed has to be fetched.
-	var ahead atomic.Int64
-	f.Now = func() int64 { return time.Now().UnixNano() + ahead.Load() }
-	f.Monotonic = f.Now
 	f.makeQueue("q", 1)
 	s := spec("x")
 	s.RunAt = queues.Timestamp(time.Now().Add(time.Minute).UnixNano())

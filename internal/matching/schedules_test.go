@@ -158,9 +158,7 @@ func TestSchedules_waitForTheQuotaOfTheirNamespace(t *testing.T) {
 func TestSchedules_goOnAfterTheClockWasFarAhead(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		var ahead atomic.Int64
-		f := timelessFixture(t, Options{Router: newStore(t, "")})
-		synctest.Wait()
-		f.Now = func() int64 { return time.Now().UnixNano() + ahead.Load() }
+		f := timelessFixture(t, Options{Router: newStore(t, ""), setClocks: wallAhead(&ahead)})
 		require.NoError(t, f.putSchedule("q", "s", 0))
 		time.Sleep(schedulePeriod / 2)
 		ahead.Store(int64(1000 * time.Hour))
