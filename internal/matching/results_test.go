@@ -385,3 +385,16 @@ func TestResult_outlastsFewerPartitions(t *testing.T) {
 		}
 	})
 }
+
+func TestDeadLetter_keepsItsOwnOptionsBesideItsCause(t *testing.T) {
+	withEnds(t, &v1.QueueConfig{Partitions: 1}, func(f *fixture) {
+		f.createWith("letters", &v1.QueueConfig{Partitions: 1})
+		f.update("q", &v1.QueueConfig{DeadLetterQueue: "letters"}, "dead_letter_queue")
+		parent, dependent := spec(""), spec("")
+		dependent.After, dependent.Timeout = []*v1.TaskRef{{Id: parent.GetId()}}, durationpb.New(time.Hour)
+		f.add("q", parent, dependent)
+		f.cancelTask(parent)
+		require.Equal(f, time.Hour, f.poll("letters", 1, time.Minute, time.Minute)[0].GetTimeout().AsDuration())
+		require.Equal(f, parent.GetId(), f.get("letters", dependent.GetId()).GetDeath().GetDependency().GetId())
+	})
+}

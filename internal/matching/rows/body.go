@@ -400,12 +400,6 @@ type Options struct {
 	KeepCompleted       int64 // negative: not at all
 }
 
-// The tags of a body. A lease shares the first.
-const (
-	tagOptions Tag = iota + 1
-	tagAfter
-)
-
 // Options returns the options among the extensions of a body or a lease.
 func (e Extensions) Options() (o Options) {
 	if e == "" {

@@ -43,9 +43,6 @@ type Cause struct {
 	ParentID    routing.TaskID
 }
 
-// tagCause is the tag of a Cause in a dead row, in the message that moves its task, and in the body of a dead letter.
-const tagCause Tag = 1
-
 // in returns e with the cause added.
 func (c Cause) in(e Extensions) Extensions {
 	value := []byte{byte(c.Kind)}
