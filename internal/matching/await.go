@@ -176,13 +176,10 @@ func (w *taskWatcher) look(ctx context.Context, r *runner.Runner, last bool) (bo
 	return queues.AwaitSatisfied(w.req, w.results), nil
 }
 
-// maxHeirs bounds the chain of superseded tasks that is followed.
-const maxHeirs = 1000
-
 // read sets the result at a place.
 func (w *taskWatcher) read(v rows.View, p job.Partition, i int) (*rows.Found, error) {
 	f, ok, err := rows.FindTask(v, p.UID(), w.ids[i])
-	for hops := 0; ok && err == nil && f.Ended == rows.EndingSuperseded && hops < maxHeirs; hops++ {
+	for hops := 0; ok && err == nil && f.Ended == rows.EndingSuperseded && hops < rows.MaxHeirs; hops++ {
 		heir, known, err := rows.FindTask(v, p.UID(), f.Heir)
 		if err != nil {
 			return nil, err

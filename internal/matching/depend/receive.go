@@ -39,14 +39,11 @@ func Receive(s Site, notes []Note) (Plan, []Answer, error) {
 	return p.plan, answers, p.err
 }
 
-// maxHeirs bounds the chain of superseded tasks that is followed.
-const maxHeirs = 1000
-
 // addressee returns the task that a note is for, or nil. A new dependent of a superseded task waits for its heir.
 func (p *planner) addressee(n *Note) *rows.Found {
 	f := p.find(n.To.ID)
 	for hops := 0; n.Verb == Watch && f != nil && f.Ended == rows.EndingSuperseded; hops++ {
-		if hops == maxHeirs {
+		if hops == rows.MaxHeirs {
 			return nil
 		}
 		f = p.find(f.Heir)

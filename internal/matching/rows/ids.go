@@ -35,6 +35,9 @@ const (
 	EndingSuperseded
 )
 
+// MaxHeirs bounds the chain of superseded tasks that is followed.
+const MaxHeirs = 1000
+
 // EndingMerged marks the id of an add that never became a task, because another one had its unique value.
 const EndingMerged Ending = 16
 
