@@ -5,6 +5,7 @@ package main
 import (
 	"context"
 	"crypto/rand"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -154,8 +155,10 @@ func keptResults(ctx context.Context, s *server) error {
 	}
 	// The outcome of the last task goes last.
 	for pace.Sleep(ctx, 30*time.Second) {
-		if _, err := producer.Get(ctx, queue, last[0].ID); err != nil {
+		if _, err := producer.Get(ctx, queue, last[0].ID); errors.Is(err, switchyard.ErrTaskNotFound) {
 			break
+		} else if err != nil {
+			return err
 		}
 		report("waiting")
 	}

@@ -4,15 +4,16 @@ package main
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/switchyard-dev/switchyard"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/internal/test/recorded"
 )
 
 // withResults runs the faults of another scenario.
@@ -65,8 +66,11 @@ func awaits(r *run) {
 		return
 	}
 
+	// Handlers hold their tasks until the kill, so that every completion has to find the new owner.
 	killed := make(chan struct{})
+	var started atomic.Int64
 	worker := switchyard.NewWorker(own, awaitedQueue, switchyard.HandlerFunc(func(_ context.Context, job *switchyard.Job) error {
+		started.Add(1)
 		<-killed
 		job.SetResult(switchyard.TextValue(job.ID))
 		return nil
@@ -85,10 +89,18 @@ func awaits(r *run) {
 				r.fault("the caller of %s got %v, %v", a.ID, task, err)
 				return
 			}
-			delays[i] = time.Since(task.CompletedAt)
+			delays[i] = time.Since(task.CompletedAt) // The nodes run on this machine, so the clocks agree.
 		})
 	}
-	recorded.Pause(ctx, 2*time.Second)
+	err = r.eventually(waitLimit, func() error {
+		if n := started.Load(); n < callers {
+			return fmt.Errorf("only %d handlers have started", n)
+		}
+		return nil
+	})
+	if err != nil {
+		r.fault("%v", err)
+	}
 	victim := r.ownerOfRoot(awaitedQueue)
 	r.say("kill %s, the owner", victim.name)
 	victim.kill()
