@@ -61,6 +61,7 @@ func (r *pollResponse) decodeWire(data []byte) error {
 
 // decode fills j from a LeasedTask. j keeps parts of data.
 func (j *Job) decode(data []byte) (leaseDeadline time.Time, err error) {
+	// The numbers are those of LeasedTask in task.proto.
 	err = eachField(data, func(field protowire.Number, value uint64, bytes []byte) (err error) {
 		switch field {
 		case 1:

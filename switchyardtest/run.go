@@ -66,6 +66,7 @@ func (s *Server) runOne(t testing.TB, queue string, handler switchyard.Handler) 
 	t.Helper()
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
+	// A real worker runs the task. The spy knows its calls by its identity, records them, and stops it after one task.
 	turn, identity := &turn{over: stop}, ownPrefix+switchyard.NewID()
 	s.spy.turns.Store(identity, turn)
 	defer s.spy.turns.Delete(identity)
@@ -101,6 +102,7 @@ func (s *Server) runOne(t testing.TB, queue string, handler switchyard.Handler) 
 	}
 	s.spy.turns.Delete(string(task.GetLeaseToken()))
 	run = Run{Queue: queue, ID: task.GetId(), Kind: task.GetKind(), Payload: task.GetPayload(), Attempt: int(task.GetAttempt()), Err: returned}
+	// The outcome is what the worker has told the server, since middleware or a timeout may have overruled the handler.
 	switch failure, release := turn.failure, turn.release; {
 	case failure.GetNotRetryable():
 		run.Outcome = NotRetryable

@@ -181,6 +181,7 @@ func (f *Frontend) checkPoll(ctx context.Context, req *v1.PollTasksRequest) erro
 	if err := f.checkKinds(req); err != nil {
 		return err
 	}
+	// This is limits.waiting, except that it keeps the request's own duration, which saves every poll an allocation.
 	wait := l.DefaultPollWait
 	if req.Wait != nil {
 		if err := checkDuration(reason.InvalidDuration, "wait", req.Wait, 0, l.PollWait); err != nil {
