@@ -66,9 +66,6 @@ func awaits(r *run) {
 		return
 	}
 
-	// Ask before the callers start: their first reads can take every view of the store, and other reads are refused.
-	victim := r.ownerOfRoot(awaitedQueue)
-
 	// Handlers hold their tasks until the kill, so that every completion has to find the new owner.
 	killed := make(chan struct{})
 	var started atomic.Int64
@@ -104,6 +101,7 @@ func awaits(r *run) {
 	if err != nil {
 		r.fault("%v", err)
 	}
+	victim := r.ownerOfRoot(awaitedQueue)
 	r.say("kill %s, the owner", victim.name)
 	victim.kill()
 	close(killed)

@@ -43,8 +43,10 @@ type ServerOptions struct {
 	// Readers is how many reads of one stream may run, or wait for the master's confirmation, at
 	// the same time (default 64).
 	Readers int
-	// MaxViews limits the number of open views (default 256). More are refused with OVERLOADED.
+	// MaxViews limits the number of open views (default 256). More take turns, and are refused with
+	// OVERLOADED after ViewWait (default 2 s).
 	MaxViews int
+	ViewWait time.Duration
 	// ViewIdle ends a view that has not been used for this long (default 30 s), and ViewAge ends
 	// any view after this time (default 5 min): an open view keeps deleted rows on the disk.
 	ViewIdle, ViewAge time.Duration
@@ -59,13 +61,14 @@ func (o *ServerOptions) setDefaults() error {
 	if o.Storage == nil {
 		return &shard.Error{Code: shard.InvalidConfig, Reason: "a storage server needs a storage"}
 	}
-	if o.MaxCalls < 0 || o.MaxBytes < 0 || o.Readers < 0 || o.MaxViews < 0 || o.ViewIdle < 0 || o.ViewAge < 0 || o.Heartbeat < 0 {
+	if o.MaxCalls < 0 || o.MaxBytes < 0 || o.Readers < 0 || o.MaxViews < 0 || o.ViewWait < 0 || o.ViewIdle < 0 || o.ViewAge < 0 || o.Heartbeat < 0 {
 		return &shard.Error{Code: shard.InvalidConfig, Reason: "storage server limits must not be negative"}
 	}
 	def(&o.MaxCalls, 4096)
 	def(&o.MaxBytes, 64<<20)
 	def(&o.Readers, 64)
 	def(&o.MaxViews, 256)
+	def(&o.ViewWait, 2*time.Second)
 	def(&o.ViewIdle, 30*time.Second)
 	def(&o.ViewAge, 5*time.Minute)
 	def(&o.Heartbeat, 500*time.Millisecond)

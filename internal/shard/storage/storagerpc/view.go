@@ -48,11 +48,14 @@ func (s *Server) View(stream grpc.BidiStreamingServer[v1.ViewRequest, v1.ViewRes
 		return err
 	}
 	defer end()
-	// Each view holds a snapshot, which keeps deleted rows on the disk, so their number is limited.
+	// Each view holds a snapshot, which keeps deleted rows on the disk, so their number is limited. Most are short, and come
+	// in bursts, such as the first reads of a thousand awaits.
 	select {
 	case s.views <- struct{}{}:
 		defer func() { <-s.views }()
-	default:
+	case <-ctx.Done():
+		return statusOf(ctx.Err())
+	case <-time.After(s.opts.ViewWait):
 		return statusOf(&shard.Error{Code: shard.Overloaded, ReplicaSet: s.storage.ReplicaSet(), Reason: fmt.Sprintf("%d views are open, which is the limit", s.opts.MaxViews)})
 	}
 	seen, err := s.seen(ctx)

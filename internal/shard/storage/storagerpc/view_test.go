@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
@@ -165,7 +167,7 @@ func TestView_ofABucketThatCannotBeRead(t *testing.T) {
 }
 
 func TestView_hasLimits(t *testing.T) {
-	_, c := newRows(t, 10, ServerOptions{MaxViews: 1})
+	_, c := newRows(t, 10, ServerOptions{MaxViews: 1, ViewWait: time.Millisecond})
 	ctx := testContext(t)
 	get := func(v *storage.View) error { _, _, err := v.Get(storage.SpaceKV, []byte("000001")); return err }
 	err := c.View(ctx, reads, 3, func(v *storage.View) error {
@@ -181,6 +183,20 @@ func TestView_hasLimits(t *testing.T) {
 		t.Errorf("the view's outcome: %v", err)
 	}
 	await.True(t, "there is room again", func() bool { return c.View(ctx, reads, 3, get) == nil })
+}
+
+func TestView_burstTakesTurns(t *testing.T) {
+	_, c := newRows(t, 10, ServerOptions{MaxViews: 2, ViewWait: time.Minute})
+	ctx := testContext(t)
+	var views errgroup.Group
+	for range 200 {
+		views.Go(func() error {
+			return c.View(ctx, reads, 3, func(v *storage.View) error { _, _, err := v.Get(storage.SpaceKV, []byte("000001")); return err })
+		})
+	}
+	if err := views.Wait(); err != nil {
+		t.Error(err)
+	}
 }
 
 func TestView_thatNobodyUsesEnds(t *testing.T) {
