@@ -262,6 +262,23 @@ func TestAwait_endsWithEveryOutcome(t *testing.T) {
 	}
 }
 
+func TestAwait_hasTheErrorOfADeadLetter(t *testing.T) {
+	withEnds(t, &v1.QueueConfig{Partitions: 2, DeadLetterQueue: "dlq"}, func(f *fixture) {
+		task, parts := spec(""), &v1.TaskError{Type: "Declined", Message: "no funds", Stack: "at pay"}
+		f.add("q", task)
+		early := f.awaitLater(&v1.AwaitTasksRequest{}, task)
+		time.Sleep(time.Second)
+		f.fail("q", &v1.FailTasksRequest_Failure{LeaseToken: f.next().GetLeaseToken(), NotRetryable: true, Error: "Declined: no funds\nat pay", ErrorParts: parts})
+		time.Sleep(time.Minute)
+		before, _ := early()
+		after, _ := f.awaitLater(&v1.AwaitTasksRequest{}, task)()
+		require.Equal(f, v1.TaskState_TASK_STATE_MOVED, after[0].GetTask().GetState())
+		for _, r := range append(before, after...) {
+			require.True(f, r.GetDone() && proto.Equal(parts, r.GetTask().GetErrorParts()), r)
+		}
+	})
+}
+
 func TestAwait_leavesResultsThatDoNotFitForTheNextCall(t *testing.T) {
 	withEnds(t, &v1.QueueConfig{Partitions: 2}, func(f *fixture) {
 		tasks := []*v1.TaskSpec{spec(""), spec(""), spec(""), spec("")}
