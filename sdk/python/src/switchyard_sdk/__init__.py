@@ -1,0 +1,58 @@
+"""Typed background tasks on Switchyard.
+
+Declare tasks with `App.task`, add them with `Task.add`, and run them with `switchyard-py work module:app`.
+"""
+
+from ._config import Settings
+from ._wire import Progress, TaskInfo
+from .app import App, Resource
+from .errors import (
+    BatchError,
+    Cancelled,
+    InvalidArguments,
+    NotRetryable,
+    ResultUnavailable,
+    RetryAfter,
+    ServerError,
+    ServerTooOld,
+    Snooze,
+    SwitchyardError,
+    TaskFailed,
+    Unavailable,
+)
+from .handle import Handle
+from .job import Job, current_job
+from .options import Options, Retry, Unique
+from .queues import QueueInfo, Queues, QueueSettings
+from .task import Prepared, Task
+
+__all__ = [
+    "App",
+    "BatchError",
+    "Cancelled",
+    "Handle",
+    "InvalidArguments",
+    "Job",
+    "NotRetryable",
+    "Options",
+    "Prepared",
+    "Progress",
+    "QueueInfo",
+    "QueueSettings",
+    "Queues",
+    "Resource",
+    "ResultUnavailable",
+    "Retry",
+    "RetryAfter",
+    "ServerError",
+    "ServerTooOld",
+    "Settings",
+    "Snooze",
+    "SwitchyardError",
+    "Task",
+    "TaskFailed",
+    "TaskInfo",
+    "Unavailable",
+    "Unique",
+    "current_job",
+]

@@ -1,0 +1,136 @@
+"""Waiting for tasks. Coroutines share long polls, so thousands of them need few threads."""
+
+from __future__ import annotations
+
+import copy
+import math
+import threading
+import time
+from collections import deque
+from collections.abc import Sequence
+from typing import TYPE_CHECKING
+
+from . import _threads, _wire
+from .errors import ServerError
+
+if TYPE_CHECKING:
+    import asyncio
+
+    from ._http import Transport
+
+_LONG_WAIT = 20
+# From so many polls on, they are short, and take the newcomers along when they start again.
+_LONG_POLLS = 32
+_SHORT_WAIT = 0.25
+_OUTAGE = 60
+MAX_TASKS = 1000
+
+
+class Awaited(_wire.Message):
+    id: str
+    key: str = ""
+    progress_after: str | None = None
+
+
+class Awaits:
+    """The waits for the tasks of one queue. They return when a task is done, or with `progress` has some."""
+
+    def __init__(self, transport: Transport, queue: str, progress: bool) -> None:
+        self._transport = transport
+        self._path = transport.path(queue, "/tasks:await")
+        self._progress = progress
+        self._lock = threading.Lock()
+        self._waiting: deque[tuple[Awaited, asyncio.Future[_wire.Item]]] = deque()
+        self._polls = 0
+
+    def wait(self, tasks: Sequence[Awaited], until: float = math.inf) -> list[_wire.Item]:
+        """Wait for all tasks, and return what is known of them, at the latest at `until`."""
+        known = [_wire.Item()] * len(tasks)
+        rest = list(range(len(tasks)))
+        while rest:
+            wait = min(max(until - time.monotonic(), 0), _LONG_WAIT)
+            some, rest, ended = rest[:MAX_TASKS], rest[MAX_TASKS:], False
+            for i, answer in zip(some, self._poll([tasks[i] for i in some], wait, every=True), strict=True):
+                if isinstance(answer, ServerError):
+                    if not self._passing(answer) or time.monotonic() >= until:
+                        raise answer
+                elif self._over(tasks[i], answer):
+                    known[i], ended = answer, True
+                    continue
+                else:
+                    known[i] = answer
+                rest.append(i)
+            if not ended and time.monotonic() >= until:
+                break
+        return known
+
+    def wait_async(self, task: Awaited) -> asyncio.Future[_wire.Item]:
+        waiter = _threads.future()
+        with self._lock:
+            self._waiting.append((task, waiter))
+            if self._polls >= _LONG_POLLS and len(self._waiting) % MAX_TASKS:
+                return waiter
+            self._polls += 1
+        _threads.start(self._serve)
+        return waiter
+
+    def _serve(self) -> None:
+        mine: list[tuple[Awaited, asyncio.Future[_wire.Item]]] = []
+        while True:
+            with self._lock:
+                short = self._polls >= _LONG_POLLS
+                while self._waiting and len(mine) < MAX_TASKS:
+                    mine.append(self._waiting.popleft())
+                mine = [(task, w) for task, w in mine if not w.done() and not w.get_loop().is_closed()]
+                if not mine and not self._waiting:
+                    self._polls -= 1
+                    return
+                crowded = bool(self._waiting)
+                self._polls += crowded
+            if crowded:
+                _threads.start(self._serve)
+            if mine:
+                mine = self._step(mine, _SHORT_WAIT if short else _LONG_WAIT)
+
+    def _step(
+        self, waits: list[tuple[Awaited, asyncio.Future[_wire.Item]]], wait: float
+    ) -> list[tuple[Awaited, asyncio.Future[_wire.Item]]]:
+        """Poll once, and return the waits that go on."""
+        answers: Sequence[_wire.Item | Exception]
+        try:
+            answers = self._poll([task for task, _ in waits], wait, every=False)
+        except Exception as error:  # A token source can raise anything.
+            answers = [error] * len(waits)
+        rest, over = [], []
+        for (task, waiter), answer in zip(waits, answers, strict=True):
+            if self._over(task, answer) if isinstance(answer, _wire.Item) else not self._passing(answer):
+                over.append((waiter, copy.copy(answer) if isinstance(answer, ServerError) else answer))
+            else:
+                rest.append((task, waiter))
+        _threads.resolve(over)
+        return rest
+
+    def _poll(self, tasks: Sequence[Awaited], wait: float, every: bool) -> list[_wire.Item | ServerError]:
+        options = {"wait": _wire.duration(wait), "all": every, "withProgress": self._progress}
+        return self._transport.batch(
+            self._path,
+            tasks,
+            lambda tasks: _wire.encode({"tasks": tasks, **options}),
+            wait=wait,
+            deadline=min(self._transport.deadline(wait), time.monotonic() + wait + 2) if wait else None,
+        )
+
+    def _over(self, task: Awaited, answer: _wire.Item) -> bool:
+        progress = answer.task.progress if self._progress and answer.task else None
+        return answer.done or (progress is not None and progress.updated_at != task.progress_after)
+
+    def _passing(self, error: Exception) -> bool:
+        """A wait outlasts restarts and failovers, but not an outage."""
+        from ._http import retryable
+
+        away = time.monotonic() - self._transport.reached_at
+        return (
+            isinstance(error, ServerError)
+            and retryable(error)
+            and away < _OUTAGE + self._transport.settings.request_timeout
+        )

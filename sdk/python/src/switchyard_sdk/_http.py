@@ -1,0 +1,312 @@
+"""Requests to the server: connections, failover and retries."""
+
+from __future__ import annotations
+
+import contextlib
+import http.client
+import logging
+import math
+import random
+import socket
+import ssl
+import time
+from collections.abc import Callable, Sequence
+from pathlib import Path
+from typing import Any, TypeVar
+from urllib.parse import quote
+
+import msgspec
+
+from . import _wire
+from ._config import Address, Settings, addresses
+from .errors import InvalidArguments, ServerError, ServerTooOld, SwitchyardError, Unavailable
+
+T = TypeVar("T")
+
+log = logging.getLogger("switchyard")
+
+RETRYABLE = frozenset(
+    {
+        "DEADLINE_EXCEEDED",
+        "NO_MAJORITY",
+        "NOT_READY",
+        "OUTCOME_UNKNOWN",
+        "OVERLOADED",
+        "PARTITION_FAILED",
+        "PARTITION_MOVED",
+        "REQUEST_CANCELLED",
+        "SHUTTING_DOWN",
+        "STALE_PARTITION_COUNTS",
+        "UNAVAILABLE",
+        "WRITES_BLOCKED",
+    }
+)
+# A server without these features rejects the fields and paths that belong to them.
+FEATURES = ("results", "progress", "watch_leases", "timeouts", "error_parts", "only_kinds", "schedule_owners")
+_MAYBE_TOO_OLD = ("INVALID_REQUEST", "UNKNOWN_METHOD", "FEATURE_NOT_ENABLED")
+# One item can make the server refuse the whole request for these reasons.
+_MAYBE_ONE_ITEM = ("INVALID_REQUEST", "REQUEST_TOO_LARGE", "BATCH_TOO_LARGE", "FEATURE_NOT_ENABLED", "UNKNOWN_FEATURE")
+_FAILOVER_SECONDS = 4
+_IDLE_CONNECTIONS = 64
+
+_decode_items = msgspec.json.Decoder(_wire.Items).decode
+
+
+def retryable(error: ServerError) -> bool:
+    return error.reason in RETRYABLE or (error.reason == "QUOTA_EXCEEDED" and error.retry_after is not None)
+
+
+def backoff(failures: int) -> float:
+    return min(0.02 * 2.0 ** min(failures, 10), 2) * random.uniform(0.5, 1)
+
+
+def item_error(error: _wire.ItemError) -> ServerError:
+    return ServerError(error.reason, error.message, retry_after=_wire.seconds(error.retry_after))
+
+
+class Interrupt:
+    """Ends waiting requests. It closes only the sending side, so an answer that is on its way still arrives."""
+
+    def __init__(self) -> None:
+        self.fired = False
+        self.sockets: set[socket.socket] = set()
+
+    def fire(self) -> None:
+        self.fired = True
+        for sock in list(self.sockets):
+            with contextlib.suppress(OSError):
+                socket.socket.shutdown(sock, socket.SHUT_WR)  # That of SSLSocket would stop decrypting.
+
+
+class Transport:
+    """The connections of one process. All methods block, and any thread can call them."""
+
+    def __init__(self, settings: Settings, token: Callable[[], str] | None = None) -> None:
+        self.settings = settings
+        self._addresses = addresses(settings)
+        self._current = random.randrange(len(self._addresses))
+        self._idle: list[list[http.client.HTTPConnection]] = [[] for _ in self._addresses]
+        self._tls = _tls_context(settings) if any(a.tls for a in self._addresses) else None
+        self._token = token
+        self._key_file = (-1.0, "")
+        self.reached_at = -math.inf
+        self.root = "/v1/namespaces/" + quote(settings.namespace, safe="")
+
+    def path(self, queue: str, rest: str = "") -> str:
+        if not queue.strip("."):
+            raise InvalidArguments(f"{queue!r} is not the name of a queue")
+        return f"{self.root}/queues/{quote(queue, safe='')}{rest}"
+
+    def deadline(self, wait: float = 0) -> float:
+        return time.monotonic() + wait + self.settings.request_timeout
+
+    def json(self, method: str, path: str, body: object = None, into: type[T] | Any = Any) -> T:
+        data = self.request(method, path, None if body is None else _wire.encode(body))
+        return self.parse(data, lambda data: msgspec.json.decode(data, type=into, strict=False))
+
+    def parse(self, data: bytes, decode: Callable[[bytes], T]) -> T:
+        try:
+            return decode(data)
+        except msgspec.DecodeError as error:
+            raise Unavailable(f"{self.settings.address} does not answer like Switchyard: {error}") from None
+
+    def request(
+        self,
+        method: str,
+        path: str,
+        body: bytes | None = None,
+        *,
+        wait: float = 0,
+        deadline: float | None = None,
+        interrupt: Interrupt | None = None,
+    ) -> bytes:
+        """Repeat a request until it succeeds, is refused for good, or the deadline passes.
+
+        The server may take `wait` seconds longer than usual. A request that can be interrupted is sent only once.
+        """
+        deadline = deadline or self.deadline(wait)
+        failures = 0
+        while True:
+            at = self._current
+            limit = deadline - time.monotonic()
+            if len(self._addresses) > 1:
+                limit = min(limit, wait + _FAILOVER_SECONDS)
+            try:
+                return self._exchange(at, method, path, body, max(limit, 0.1), interrupt)
+            except ServerError as error:
+                if error.reason in _MAYBE_TOO_OLD and path != "/v1/server":
+                    self.server_info(deadline)
+                if error.reason in ("UNAVAILABLE", "SHUTTING_DOWN", "NOT_READY", "NO_MAJORITY"):
+                    self._current = (at + 1) % len(self._addresses)
+                if not retryable(error) or interrupt:
+                    raise
+                # The first failure is often an idle connection that the server has closed.
+                pause = error.retry_after or (backoff(failures) if failures else 0)
+                failures += 1
+                if time.monotonic() + pause >= deadline:
+                    raise
+                log.debug("retrying %s %s in %.2f s: %s", method, path, pause, error)
+                time.sleep(pause)
+
+    def batch(
+        self,
+        path: str,
+        items: Sequence[T],
+        body: Callable[[Sequence[T]], bytes],
+        *,
+        wait: float = 0,
+        deadline: float | None = None,
+    ) -> list[_wire.Item | ServerError]:
+        """Send items until each has an answer that a retry would not change. No item fails because of another."""
+        deadline = deadline or self.deadline(wait)
+        answers = self._batch(path, items, body, wait, deadline)
+        failures = 0
+        while again := [(i, a) for i, a in enumerate(answers) if isinstance(a, ServerError) and retryable(a)]:
+            pause = max(error.retry_after or backoff(failures) for _, error in again)
+            if time.monotonic() + pause >= deadline:
+                break
+            time.sleep(pause)
+            failures += 1
+            repeated = self._batch(path, [items[i] for i, _ in again], body, wait, deadline)
+            for (i, _), answer in zip(again, repeated, strict=True):
+                answers[i] = answer
+        return answers
+
+    def _batch(
+        self, path: str, items: Sequence[T], body: Callable[[Sequence[T]], bytes], wait: float, deadline: float
+    ) -> list[_wire.Item | ServerError]:
+        try:
+            data = self.request("POST", path, body(items), wait=wait, deadline=deadline)
+            results = self.parse(data, _decode_items).results
+            if len(results) != len(items):
+                raise Unavailable(f"{self.settings.address} has answered {len(results)} of {len(items)} items")
+        except ServerError as error:
+            if len(items) == 1 or error.reason not in _MAYBE_ONE_ITEM:
+                return [error] * len(items)
+            half = len(items) // 2
+            return [a for part in (items[:half], items[half:]) for a in self._batch(path, part, body, wait, deadline)]
+        return [r if r.error is None else item_error(r.error) for r in results]
+
+    def server_info(self, deadline: float | None = None) -> _wire.ServerInfo:
+        """Describe the server, or raise ServerTooOld."""
+        try:
+            data = self.request("GET", "/v1/server", deadline=deadline)
+            info = self.parse(data, lambda data: msgspec.json.decode(data, type=_wire.ServerInfo))
+        except ServerError as error:
+            if error.reason != "UNKNOWN_METHOD":
+                raise
+            info = _wire.ServerInfo()
+        missing = [name for name in FEATURES if name not in info.features]
+        if not missing:
+            return info
+        problem = f"the server at {self.settings.address} lacks features that this SDK needs ({', '.join(missing)})"
+        if set(missing) <= set(info.pending_features):
+            raise ServerTooOld("FEATURE_NOT_ENABLED", f"{problem}; run `switchyard cluster upgrade finish`")
+        raise ServerTooOld("UNKNOWN_FEATURE", f"{problem}; upgrade the server")
+
+    def credential(self) -> str:
+        if self._token:
+            return self._token()
+        if not self.settings.api_key_file:
+            return self.settings.api_key
+        if time.monotonic() - self._key_file[0] > 1:
+            try:
+                self._key_file = time.monotonic(), Path(self.settings.api_key_file).read_text("utf-8-sig").strip()
+            except (OSError, UnicodeError) as error:
+                raise ServerError("UNAUTHENTICATED", f"cannot read api_key_file: {error}") from None
+        return self._key_file[1]
+
+    def close(self) -> None:
+        for at in range(len(self._idle)):
+            self._close_idle(at)
+
+    def _close_idle(self, at: int) -> None:
+        with contextlib.suppress(IndexError):
+            while True:
+                self._idle[at].pop().close()
+
+    def _exchange(
+        self, at: int, method: str, path: str, body: bytes | None, limit: float, interrupt: Interrupt | None
+    ) -> bytes:
+        address, idle = self._addresses[at], self._idle[at]
+        headers = {"Content-Type": "application/json"}
+        if key := self.credential():
+            if not (key.isascii() and key.isprintable()):  # http.client would quote it in its error.
+                raise ServerError("UNAUTHENTICATED", "the API key has characters that no key has")
+            headers["Authorization"] = "Bearer " + key
+        try:
+            connection = idle.pop()
+        except IndexError:
+            connection = self._connection(address, min(limit, _FAILOVER_SECONDS))
+        sock = None
+        try:
+            if connection.sock is None:
+                connection.connect()
+            sock = connection.sock
+            sock.settimeout(limit)
+            connection.request(method, address.prefix + path, body, headers)
+            if interrupt:
+                interrupt.sockets.add(sock)
+                if interrupt.fired:
+                    interrupt.fire()
+            response = connection.getresponse()
+            data = response.read()
+        except BaseException as error:
+            connection.close()
+            if not isinstance(error, OSError | http.client.HTTPException):
+                raise
+            self._close_idle(at)
+            raise self._unreachable(address, error) from error
+        finally:
+            if interrupt:
+                interrupt.sockets.discard(sock)
+        if response.will_close or len(idle) >= _IDLE_CONNECTIONS or (interrupt and interrupt.fired):
+            connection.close()
+        else:
+            idle.append(connection)
+        if response.status != 200:
+            raise _refusal(address, response, data)
+        self.reached_at = time.monotonic()
+        return data
+
+    def _connection(self, address: Address, limit: float) -> http.client.HTTPConnection:
+        if address.tls:
+            return http.client.HTTPSConnection(address.host, address.port, timeout=limit, context=self._tls)
+        return http.client.HTTPConnection(address.host, address.port, timeout=limit)
+
+    def _unreachable(self, address: Address, error: Exception) -> ServerError:
+        if isinstance(error, ssl.SSLCertVerificationError):
+            advice = "set SWITCHYARD_CA to the certificate of its authority"
+            return ServerError("TLS", f"cannot verify {address}: {error.verify_message}; {advice}")
+        advice = "start one with `switchyard dev`, or check SWITCHYARD_ADDRESS and whether it needs https://"
+        return Unavailable(f"no answer from a Switchyard server at {address} ({error}); {advice}")
+
+
+def _refusal(address: Address, response: http.client.HTTPResponse, data: bytes) -> ServerError:
+    header = response.getheader("Retry-After", "")
+    retry_after = float(header) if header.isdecimal() else None
+    try:
+        refusal = msgspec.json.decode(data, type=_wire.Refusal)
+    except msgspec.DecodeError:
+        pass
+    else:
+        return ServerError(refusal.reason, refusal.message, refusal.metadata, retry_after)
+    status = response.status
+    problem = f"{address} answers {status} {response.reason}, not like Switchyard: {data[:200].strip()!r}"
+    if status in (404, 408, 429) or status >= 500:  # Proxies say this while they have no node.
+        error = Unavailable(problem)
+        error.retry_after = retry_after
+        return error
+    reasons = {401: "UNAUTHENTICATED", 403: "ACCESS_DENIED", 413: "REQUEST_TOO_LARGE"}
+    return ServerError(reasons.get(status, "HTTP_ERROR"), problem)
+
+
+def _tls_context(settings: Settings) -> ssl.SSLContext:
+    try:
+        context = ssl.create_default_context(cafile=settings.ca or None)
+        if settings.client_cert:
+            context.load_cert_chain(settings.client_cert, settings.client_key or None)
+    except OSError as error:
+        files = ", ".join(filter(None, [settings.ca, settings.client_cert, settings.client_key]))
+        raise SwitchyardError(f"cannot load the certificates in {files}: {error}") from None
+    return context

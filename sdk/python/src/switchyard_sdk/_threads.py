@@ -1,0 +1,128 @@
+"""Threads for blocking requests, which is how asyncio code makes them too."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import queue
+import threading
+from collections.abc import Callable, Iterable
+from typing import TYPE_CHECKING, Any, Generic, TypeAlias, TypeVar
+
+if TYPE_CHECKING:
+    import asyncio
+
+T = TypeVar("T")
+
+_IDLE_SECONDS = 30
+
+
+class _Pool:
+    """Unlike ThreadPoolExecutor, it survives a fork, and a long poll does not keep the process from exiting."""
+
+    def __init__(self) -> None:
+        self.pid = os.getpid()
+        self.lock = threading.Lock()
+        self.idle = 0
+        self.work: queue.SimpleQueue[Callable[[], None]] = queue.SimpleQueue()
+
+    def start(self, fn: Callable[[], None]) -> None:
+        with self.lock:
+            if self.idle:
+                self.idle -= 1
+                self.work.put(fn)
+                return
+        threading.Thread(target=self._serve, args=(fn,), name="switchyard", daemon=True).start()
+
+    def _serve(self, fn: Callable[[], None]) -> None:
+        while True:
+            fn()
+            with self.lock:
+                self.idle += 1
+            try:
+                fn = self.work.get(timeout=_IDLE_SECONDS)
+            except queue.Empty:
+                with self.lock:
+                    if self.work.empty():
+                        self.idle -= 1
+                        return
+                    fn = self.work.get()
+
+
+_pool = _Pool()
+
+
+def start(fn: Callable[[], None]) -> None:
+    global _pool
+    if _pool.pid != os.getpid():
+        _pool = _Pool()
+    _pool.start(fn)
+
+
+class Blocked(Generic[T]):
+    """A thread that waits for a value."""
+
+    __slots__ = ("_lock", "value")
+    value: T | BaseException
+
+    def __init__(self) -> None:
+        self._lock = threading.Lock()
+        self._lock.acquire()
+
+    def set(self, value: T | BaseException) -> None:
+        self.value = value
+        self._lock.release()
+
+    def wait(self) -> T:
+        self._lock.acquire()
+        if isinstance(self.value, BaseException):
+            raise self.value
+        return self.value
+
+
+Waiter: TypeAlias = "Blocked[T] | asyncio.Future[T]"
+
+
+def future() -> asyncio.Future[Any]:
+    import asyncio  # It takes as long to import as the rest of this package.
+
+    return asyncio.get_running_loop().create_future()
+
+
+def resolve(answers: Iterable[tuple[Waiter[T], T | BaseException]]) -> None:
+    """Give each waiter its value or exception, from any thread. Each event loop is woken once."""
+    loops: dict[asyncio.AbstractEventLoop, list[tuple[asyncio.Future[T], T | BaseException]]] = {}
+    for waiter, value in answers:
+        if isinstance(waiter, Blocked):
+            waiter.set(value)
+        else:
+            loops.setdefault(waiter.get_loop(), []).append((waiter, value))
+    for loop, futures in loops.items():
+        with contextlib.suppress(RuntimeError):  # The loop is closed, so nobody waits.
+            loop.call_soon_threadsafe(_set_all, futures)
+
+
+def _set_all(futures: list[tuple[asyncio.Future[T], T | BaseException]]) -> None:
+    for waiter, value in futures:
+        if waiter.done():
+            continue
+        if isinstance(value, BaseException):
+            waiter.set_exception(value)
+        else:
+            waiter.set_result(value)
+
+
+def call(fn: Callable[[], T]) -> asyncio.Future[T]:
+    """Run fn in a thread."""
+    waiter = future()
+
+    def run() -> None:
+        value: T | BaseException
+        try:
+            value = fn()
+        except BaseException as error:
+            value = error
+        resolve([(waiter, value)])
+
+    start(run)
+    return waiter

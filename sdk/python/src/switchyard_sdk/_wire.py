@@ -1,0 +1,172 @@
+"""The messages of the HTTP API, as far as this package reads them."""
+
+from __future__ import annotations
+
+from datetime import datetime, timedelta
+from typing import Any
+
+import msgspec
+from msgspec import Raw
+
+NOTHING = Raw()
+
+encode = msgspec.json.Encoder().encode
+
+
+def duration(value: float | timedelta) -> str:
+    return f"{value.total_seconds() if isinstance(value, timedelta) else value:.6f}s"
+
+
+def seconds(text: str | None) -> float | None:
+    return float(text.removesuffix("s")) if text else None
+
+
+class Message(msgspec.Struct, rename="camel", omit_defaults=True, gc=False):
+    pass
+
+
+class Value(Message):
+    """A payload, result or checkpoint, in one of three forms."""
+
+    json: Raw = NOTHING
+    text: str | None = None
+    payload: bytes | None = None
+
+    def data(self) -> bytes | Raw:
+        """Return the bytes, which hold JSON if their writer follows the convention."""
+        return self.json or (self.text.encode() if self.text is not None else self.payload or b"")
+
+    def decode(self) -> Any:
+        """Return the JSON value, or else the text or the bytes."""
+        if self.json:
+            return msgspec.json.decode(self.json)
+        return self.text if self.text is not None else self.payload
+
+
+class Ref(Message):
+    id: str
+    queue: str = ""
+    key: str = ""
+
+
+class ItemError(Message):
+    reason: str = ""
+    message: str = ""
+    retry_after: str | None = None
+
+
+class Refusal(Message):
+    reason: str
+    message: str = ""
+    metadata: dict[str, str] = {}
+
+
+class Progress(Message):
+    """How far an attempt has come."""
+
+    fraction: float | None = None
+    text: str = ""
+    updated_at: str = ""
+
+
+class ErrorParts(Message):
+    type: str = ""
+    message: str = ""
+    stack: str = ""
+    details: Value | None = None
+
+
+class Attempt(Message):
+    number: int = 0
+    started_at: datetime | None = None
+    ended_at: datetime | None = None
+    worker_identity: str = ""
+    worker_version: str = ""
+    error: str = ""
+    error_type: str = ""
+
+
+class Death(Message):
+    queue: str = ""
+    attempts: int = 0
+    error: str = ""
+
+
+class TaskInfo(Value, kw_only=True):
+    """What the server knows of a task. `decode()` returns its arguments."""
+
+    id: str
+    queue: str = ""
+    kind: str = ""
+    key: str = ""
+    state: str = ""
+    """delayed, held, ready, leased, retrying, completed, dead, cancelled, expired, moved or superseded."""
+    headers: dict[str, str] = {}
+    priority: int = 0
+    attempt: int = 0
+    max_attempts: int = 0
+    attempts: list[Attempt] = []
+    added_at: datetime | None = None
+    run_at: datetime | None = None
+    completed_at: datetime | None = None
+    dead_at: datetime | None = None
+    last_error: str = ""
+    error_headline: str = ""
+    error_parts: ErrorParts | None = None
+    death: Death | None = None
+    progress: Progress | None = None
+    result: Value | None = None
+    result_state: str = ""
+
+    def __post_init__(self) -> None:
+        self.state = self.state.removeprefix("TASK_STATE_").lower()
+
+
+class Item(Message):
+    """The result of one item of any batch."""
+
+    error: ItemError | None = None
+    id: str = ""
+    already_added: bool = False
+    merged: bool = False
+    task: TaskInfo | None = None
+    done: bool = False
+
+
+class Items(Message):
+    results: list[Item] = []
+
+
+class Leased(Value, kw_only=True):
+    id: str
+    kind: str
+    lease_token: str
+    lease_deadline: datetime
+    added_at: datetime | None = None
+    attempt: int = 1
+    max_attempts: int = 0
+    headers: dict[str, str] = {}
+    key: str = ""
+    priority: int = 3
+    last_error: str = ""
+    timeout: str | None = None
+    checkpoint: Value | None = None
+    after: list[Ref] = []
+
+
+class Polled(Message):
+    tasks: list[Leased] = []
+    server_time: datetime | None = None
+
+
+class Limits(Message):
+    batch_items: int = 1000
+    poll_tasks: int = 1000
+    result_bytes: int = 1 << 20
+
+
+class ServerInfo(Message):
+    version: str = ""
+    features: list[str] = []
+    pending_features: list[str] = []
+    limits: Limits = msgspec.field(default_factory=Limits)

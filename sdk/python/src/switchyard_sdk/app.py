@@ -1,0 +1,258 @@
+"""An application: its tasks, schedules and middleware, and its connection to the server."""
+
+from __future__ import annotations
+
+import contextlib
+import inspect
+import weakref
+from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Iterable, Iterator, Sequence
+from contextlib import AbstractContextManager
+from datetime import timedelta
+from typing import TYPE_CHECKING, Any, Generic, ParamSpec, Protocol, TypeVar, Unpack, overload
+
+from . import _threads, _wire, schedules
+from ._client import Client
+from ._config import Settings
+from .errors import BatchError, InvalidArguments, ServerError
+from .handle import Handle, until
+from .job import Job
+from .options import Options
+from .queues import Queues
+from .task import Pool, Prepared, Task
+
+P = ParamSpec("P")
+R = TypeVar("R")
+T = TypeVar("T")
+
+# Test fixtures find the handlers here.
+apps: weakref.WeakSet[App] = weakref.WeakSet()
+
+
+class AsyncTask(Task[P, R]):
+    """A task whose function is a coroutine function."""
+
+    if TYPE_CHECKING:
+
+        def __call__(self, *args: P.args, **kwargs: P.kwargs) -> Awaitable[R]: ...  # type: ignore[override]
+
+
+class Decorator(Protocol):
+    @overload
+    def __call__(self, fn: Callable[P, Coroutine[Any, Any, R]], /) -> AsyncTask[P, R]: ...
+    @overload
+    def __call__(self, fn: Callable[P, R], /) -> Task[P, R]: ...
+
+
+class Resource(Generic[T]):
+    """Something that each worker process opens once, such as a database pool. Call it to get the value."""
+
+    def __init__(self, fn: Callable[[], Any]) -> None:
+        self._fn = fn
+        self._value: list[T] = []
+        self.is_async = inspect.isasyncgenfunction(fn)
+
+    def __call__(self) -> T:
+        if not self._value:
+            where = "in coroutines of a worker" if self.is_async else "in a worker"
+            raise LookupError(f"the resource {self._fn.__name__} is open only {where}")
+        return self._value[0]
+
+    def open(self, stack: contextlib.ExitStack) -> None:
+        self._value = [stack.enter_context(contextlib.contextmanager(self._fn)())]
+        stack.callback(self._value.clear)
+
+    async def open_async(self, stack: contextlib.AsyncExitStack) -> None:
+        self._value = [await stack.enter_async_context(contextlib.asynccontextmanager(self._fn)())]
+        stack.callback(self._value.clear)
+
+
+class App:
+    """Holds tasks, and connects on first use. It is safe across threads, event loops and forks.
+
+    `name` owns the schedules, so that those which you remove from the code are deleted. Settings that are left out
+    come from the environment; see `Settings`. `token` is called for each request instead of using `api_key`.
+    """
+
+    def __init__(
+        self,
+        name: str = "",
+        *,
+        address: str | Sequence[str] = "",
+        namespace: str = "",
+        api_key: str = "",
+        api_key_file: str = "",
+        token: Callable[[], str] | None = None,
+        ca: str = "",
+        client_cert: str = "",
+        client_key: str = "",
+        request_timeout: float = 10,
+    ) -> None:
+        if ":" in name:
+            raise InvalidArguments("the first argument of App is its name; pass the server as address=...")
+        self.name = name
+        self.settings = Settings(
+            address=address if isinstance(address, str) else ",".join(address),
+            namespace=namespace,
+            api_key=api_key.strip(),
+            api_key_file=str(api_key_file),
+            ca=str(ca),
+            client_cert=str(client_cert),
+            client_key=str(client_key),
+            request_timeout=float(request_timeout),
+        )
+        self.token = token
+        self.tasks: dict[str, Task[..., Any]] = {}
+        """The tasks that a worker of this app runs, by kind."""
+        self.schedules: list[schedules.Schedule] = []
+        self.resources: list[Resource[Any]] = []
+        self.middlewares: list[Callable[[Job], AbstractContextManager[object]]] = []
+        self.add_middlewares: list[Callable[[Prepared[Any]], AbstractContextManager[object]]] = []
+        self.queues = Queues(self)
+        self._client: Client | None = None
+        apps.add(self)
+
+    @property
+    def client(self) -> Client:
+        """For the integrations of this package."""
+        if self._client is None or not self._client.current():
+            self.close()
+            self._client = Client(self.settings, self.token)
+        return self._client
+
+    def close(self) -> None:
+        """Close idle connections. The app can still be used."""
+        if self._client:
+            self._client.transport.close()
+
+    @overload
+    def task(self, fn: Callable[P, Coroutine[Any, Any, R]], /) -> AsyncTask[P, R]: ...
+    @overload
+    def task(self, fn: Callable[P, R], /) -> Task[P, R]: ...
+    @overload
+    def task(self, /, *, kind: str = "", pool: Pool | None = None, **options: Unpack[Options]) -> Decorator: ...
+    def task(self, fn: Any = None, /, *, kind: str = "", pool: Pool | None = None, **options: Unpack[Options]) -> Any:
+        """Declare a task. Its kind is the name of its function by default, so it can move to another module.
+
+        Coroutines run in the pool "async" and other functions in "thread". In "process", each runs alone.
+        """
+
+        def decorate(fn: Callable[..., Any]) -> Task[..., Any]:
+            is_async = inspect.iscoroutinefunction(fn)
+            usual: Pool = "async" if is_async else "thread"
+            if pool not in (None, usual, "process"):
+                raise InvalidArguments(f"{fn.__qualname__}: the pool must be {usual!r} or 'process', not {pool!r}")
+            if inspect.isgeneratorfunction(fn) or inspect.isasyncgenfunction(fn):
+                raise InvalidArguments(f"{fn.__qualname__}: a generator cannot be a task")
+            task: Task[..., Any] = (AsyncTask if is_async else Task)(
+                self, fn, kind or fn.__name__, pool or usual, options
+            )
+            if other := self.tasks.get(task.kind):
+                where = f"{other.fn.__module__}.{other.fn.__qualname__}"
+                raise InvalidArguments(f"the kind {task.kind!r} is taken by {where}; give one of them another `kind`")
+            self.tasks[task.kind] = task
+            return task
+
+        return decorate if fn is None else decorate(fn)
+
+    def remote(self, *, kind: str = "", **options: Unpack[Options]) -> Callable[[Callable[P, R]], Task[P, R]]:
+        """Declare the signature of a task that another program runs."""
+        return lambda fn: Task(self, fn, kind or fn.__name__, None, options)
+
+    def schedule(self, name: str, task: Prepared[Any], **times: Unpack[schedules.Times]) -> None:
+        """Declare a schedule. Workers store it when they start, and from then on the server adds its tasks."""
+        if not isinstance(task, Prepared):
+            raise InvalidArguments(f"schedule {name!r} needs a task with its arguments: task.prepare(...)")
+        schedule = schedules.declare(name, task, times)
+        if any((s.queue, s.name) == (schedule.queue, name) for s in self.schedules):
+            raise InvalidArguments(f"queue {schedule.queue!r} has two schedules named {name!r}")
+        self.schedules.append(schedule)
+
+    def middleware(self, fn: Callable[[Job], Iterator[object]]) -> Callable[[Job], Iterator[object]]:
+        """Wrap each handler in a generator that yields once. The first to be declared is the outermost."""
+        self.middlewares.append(contextlib.contextmanager(fn))
+        return fn
+
+    def add_middleware(
+        self, fn: Callable[[Prepared[Any]], Iterator[object]]
+    ) -> Callable[[Prepared[Any]], Iterator[object]]:
+        """Wrap each add in a generator that yields once."""
+        self.add_middlewares.append(contextlib.contextmanager(fn))
+        return fn
+
+    def resource(self, fn: Callable[[], Iterator[T]] | Callable[[], AsyncIterator[T]]) -> Resource[T]:
+        """Declare a generator whose value each worker process holds from its start to its end."""
+        self.resources.append(resource := Resource[T](fn))
+        return resource
+
+    def handle(self, queue: str, id: str, key: str = "") -> Handle[Any]:
+        """Return the handle of any task. Its result is plain JSON."""
+        return Handle(self, queue, str(id), key)
+
+    def add_many(self, tasks: Iterable[Prepared[R]]) -> list[Handle[R]]:
+        """Add tasks in their order and in few requests. If any is refused, raise BatchError; the others are added."""
+        tasks = list(tasks)
+        for prepared in tasks:
+            if not isinstance(prepared, Prepared):
+                raise InvalidArguments(f"add_many takes what task.prepare(...) returns, not {prepared!r}")
+        now = [t for t in tasks if t.task.on_commit in (None, False)]
+        answers: dict[int, Handle[R] | ServerError] = {}
+        for group in _groups(now):
+            answers |= zip(map(id, group), self._add_group(group), strict=True)
+        results = [answers.get(id(t)) or t.add() for t in tasks]
+        handles = [r for r in results if isinstance(r, Handle)]
+        if len(handles) < len(results):
+            raise BatchError(results)
+        return handles
+
+    async def add_many_async(self, tasks: Iterable[Prepared[R]]) -> list[Handle[R]]:
+        import contextvars
+
+        tasks, context = list(tasks), contextvars.copy_context()
+        return await _threads.call(lambda: context.run(self.add_many, tasks))
+
+    def add_batch(self, members: Iterable[Prepared[Any]], *, then: Prepared[R]) -> Handle[R]:
+        """Add tasks, and a final one that runs when all of them are completed. Return the handle of that one."""
+        members = list(members)
+        final = then._with(batch_size=len(members))
+        try:
+            self.add_many([final, *(member._with(member_of=final.handle) for member in members)])
+        except BatchError as error:
+            error.add_note(f"The final task {final.handle.id}, if it was added, waits for the missing members.")
+            raise
+        return final.handle
+
+    def results(self, handles: Iterable[Handle[R]], timeout: float | timedelta | None = None) -> list[R]:
+        """Wait for many tasks in few requests, and return their results in order. It raises like `Handle.result`."""
+        handles, end = list(handles), until(timeout)
+        items: dict[int, _wire.Item] = {}
+        for queue in {handle.queue for handle in handles}:
+            some = [handle for handle in handles if handle.queue == queue]
+            items |= zip(
+                map(id, some), self.client.awaits(queue, False).wait([h._awaited() for h in some], end), strict=True
+            )
+        return [handle._value(items[id(handle)]) for handle in handles]
+
+    def _add_group(self, group: list[Prepared[R]]) -> list[Handle[R] | ServerError]:
+        adds = self.client.adds(group[0].task.queue, group[0].task.sticky_worker)
+        # Middleware runs for one task after the other, before the request that they share.
+        specs = []
+        for prepared in group:
+            with prepared._middleware() if self.add_middlewares else contextlib.nullcontext():
+                specs.append(prepared._encode())
+        answers = zip(group, adds.add_many(specs), strict=True)
+        return [answer if isinstance(answer, ServerError) else t._added(answer) for t, answer in answers]
+
+
+def _groups(tasks: list[Prepared[R]]) -> Iterator[list[Prepared[R]]]:
+    """Group tasks by queue, so that each is added after those that it names."""
+    groups: dict[tuple[str, str], list[Prepared[R]]] = {}
+    waiting: set[tuple[str, str]] = set()
+    for prepared in tasks:
+        task = prepared.task
+        refs = [*task.fields.get("after", ()), *filter(None, [task.fields.get("batch")])]
+        if any(ref.queue != task.queue and (ref.queue, ref.id) in waiting for ref in refs):
+            yield from groups.values()
+            groups, waiting = {}, set()
+        groups.setdefault((task.queue, task.sticky_worker), []).append(prepared)
+        waiting.add((task.queue, prepared.handle.id))
+    yield from groups.values()

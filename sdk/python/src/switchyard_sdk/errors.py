@@ -1,0 +1,125 @@
+"""The exceptions that callers catch, and those that handlers raise."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from datetime import timedelta
+from typing import TYPE_CHECKING, Any, Literal
+
+if TYPE_CHECKING:
+    from ._wire import TaskInfo
+    from .handle import Handle
+
+CancelReason = Literal["cancelled", "timeout", "lease_lost", "shutdown"]
+
+
+class SwitchyardError(Exception):
+    """The base of all errors that calls of this package raise."""
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        # Test runners and process pools copy exceptions, and the default would call __init__ with the message alone.
+        return Exception.__new__, (type(self),), {**self.__dict__, "args": self.args}
+
+
+class InvalidArguments(SwitchyardError, TypeError, ValueError):
+    """Arguments or options do not fit their types. Nothing was sent."""
+
+
+class ServerError(SwitchyardError):
+    """The server has refused a request. `reason` is stable, such as "QUEUE_FULL"; the message is for people."""
+
+    def __init__(
+        self, reason: str, message: str, metadata: Mapping[str, str] | None = None, retry_after: float | None = None
+    ) -> None:
+        super().__init__(f"{message} ({reason})")
+        self.reason = reason
+        self.message = message
+        self.metadata = dict(metadata or {})
+        self.retry_after = retry_after
+
+
+class Unavailable(ServerError):
+    """No server has answered in time. The request may have taken effect, so repeat an add with its `task_id`."""
+
+    task_id: str | None = None
+
+    def __init__(self, message: str) -> None:
+        super().__init__("UNAVAILABLE", message)
+
+
+class ServerTooOld(ServerError):
+    """The server lacks a feature that the request needs."""
+
+
+class BatchError(SwitchyardError):
+    """Some tasks of `add_many` were not added. `results` has a handle or an error for each, in order."""
+
+    def __init__(self, results: Sequence[Handle[Any] | ServerError]) -> None:
+        errors = [r for r in results if isinstance(r, ServerError)]
+        super().__init__(f"{len(errors)} of {len(results)} tasks were refused; the first: {errors[0]}")
+        self.results = list(results)
+
+
+class TaskFailed(SwitchyardError):
+    """The task is dead, cancelled or expired. `type`, `message`, `stack` and `details` describe its last error."""
+
+    def __init__(self, info: TaskInfo) -> None:
+        parts = info.error_parts
+        self.info = info
+        self.state = "dead" if info.death else info.state
+        self.type = parts.type if parts else ""
+        self.message = parts.message if parts and parts.message else info.error_headline or info.last_error
+        self.stack = parts.stack if parts else ""
+        self.details: Any = parts.details.decode() if parts and parts.details else None
+        super().__init__(": ".join(filter(None, [f"task {info.id} is {self.state}", self.type, self.message])))
+        if self.stack:
+            self.add_note(f"In the worker:\n{self.stack.rstrip()}")
+
+
+class ResultUnavailable(SwitchyardError):
+    """The task is completed, but its result has expired, is withheld, or does not fit the return type."""
+
+
+class NotRetryable(Exception):
+    """Raise this in a handler to make its task dead at once. Callers see `type` and the JSON value `details`.
+
+    Without a `type`, `raise NotRetryable from error` reports the type of `error`, and by default its message.
+    """
+
+    def __init__(self, message: str = "", *, type: str = "", details: object = None) -> None:
+        super().__init__(message)
+        self.type = type
+        self.details = details
+
+
+class RetryAfter(Exception):
+    """Raise this in a handler to fail the attempt and choose when the next one starts."""
+
+    def __init__(self, delay: float | timedelta, message: str = "", *, type: str = "", details: object = None) -> None:
+        super().__init__(message)
+        self.delay = _seconds(delay)
+        self.type = type
+        self.details = details
+
+
+class Snooze(Exception):
+    """Raise this in a handler to run its task again later, without using an attempt."""
+
+    def __init__(self, delay: float | timedelta) -> None:
+        super().__init__(delay)
+        self.delay = _seconds(delay)
+
+
+class Cancelled(BaseException):
+    """Stops a handler. Like `asyncio.CancelledError`, it passes through `except Exception`."""
+
+    def __init__(self, reason: CancelReason) -> None:
+        super().__init__(reason)
+        self.reason = reason
+
+
+def _seconds(delay: float | timedelta) -> float:
+    seconds = delay.total_seconds() if isinstance(delay, timedelta) else float(delay)
+    if not seconds < 366 * 86400:
+        raise ValueError(f"the delay must be at most a year, not {delay}")
+    return max(seconds, 0)

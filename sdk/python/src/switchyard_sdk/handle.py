@@ -1,0 +1,153 @@
+"""A task that has been added."""
+
+from __future__ import annotations
+
+import math
+import time
+from collections.abc import AsyncIterator, Iterator
+from datetime import datetime, timedelta
+from typing import TYPE_CHECKING, Any, Generic, TypeVar, cast
+from urllib.parse import quote
+
+from . import _threads, _wire
+from ._awaits import Awaited
+from ._codec import Codec, Mismatch
+from .errors import ResultUnavailable, ServerError, TaskFailed
+
+if TYPE_CHECKING:
+    from .app import App
+
+R = TypeVar("R", covariant=True)
+
+
+class _Got(_wire.Message):
+    task: _wire.TaskInfo
+
+
+class Handle(Generic[R]):
+    """Names a task on the server. To get one in another process, pass its `id` to `Task.handle`."""
+
+    __slots__ = ("_app", "_codec", "already_added", "id", "key", "merged", "queue")
+
+    def __init__(self, app: App, queue: str, id: str, key: str = "", codec: Codec | None = None) -> None:
+        self._app, self._codec = app, codec
+        self.queue, self.id, self.key = queue, id, key
+        self.already_added = False
+        """An earlier add had the same ID."""
+        self.merged = False
+        """Nothing was added, and `id` is that of the task with the same unique value."""
+
+    def __repr__(self) -> str:
+        return f"<Handle {self.queue}/{self.id}>"
+
+    def result(self, timeout: float | timedelta | None = None) -> R:
+        """Wait for the result, through retries and restarts.
+
+        Raises TaskFailed if the task will not complete, and TimeoutError if it goes on after `timeout`.
+        """
+        [item] = self._app.client.awaits(self.queue, False).wait([self._awaited()], until(timeout))
+        return self._value(item)
+
+    async def result_async(self, timeout: float | timedelta | None = None) -> R:
+        awaits = self._app.client.awaits(self.queue, False)
+        if timeout is None:
+            return self._value(await awaits.wait_async(self._awaited()))
+        import asyncio
+
+        try:
+            async with asyncio.timeout(until(timeout) - time.monotonic()):
+                item = await awaits.wait_async(self._awaited())
+        except TimeoutError:  # One more look tells why, and finds a result that was there all along.
+            [item] = await _threads.call(lambda: awaits.wait([self._awaited()], 0))
+        return self._value(item)
+
+    def progress(self) -> Iterator[_wire.Progress]:
+        """Yield the task's progress until it has ended. Reports that follow each other closely may be skipped."""
+        awaits, task = self._app.client.awaits(self.queue, True), self._awaited()
+        while (item := awaits.wait([task])[0]).task and item.task.progress and not item.done:
+            task = self._awaited(item.task.progress)
+            yield item.task.progress
+
+    async def progress_async(self) -> AsyncIterator[_wire.Progress]:
+        awaits, task = self._app.client.awaits(self.queue, True), self._awaited()
+        while (item := await awaits.wait_async(task)).task and item.task.progress and not item.done:
+            task = self._awaited(item.task.progress)
+            yield item.task.progress
+
+    def info(self) -> _wire.TaskInfo:
+        """Return the task's state, progress and attempts, without waiting."""
+        got: _Got = self._app.client.transport.json("GET", self._path(f"?key={quote(self.key)}"), into=_Got)
+        return got.task
+
+    async def info_async(self) -> _wire.TaskInfo:
+        return await _threads.call(self.info)
+
+    def cancel(self) -> bool:
+        """Cancel the task, and stop its handler. Return False if it had ended in another way."""
+        try:
+            self._post(":cancel")
+        except ServerError as error:
+            if error.reason in ("TASK_ALREADY_COMPLETED", "TASK_EXPIRED", "TASK_MOVED", "TASK_SUPERSEDED"):
+                return False
+            if error.reason != "TASK_CANCELLED":
+                raise
+        return True
+
+    async def cancel_async(self) -> bool:
+        return await _threads.call(self.cancel)
+
+    def reschedule(self, *, delay: float | timedelta | None = None, run_at: datetime | None = None) -> None:
+        """Change when the task starts; by default to now."""
+        from .options import TASK_RULES, render
+
+        self._post(":reschedule", **render({"delay": delay, "run_at": run_at}, TASK_RULES))
+
+    def close_batch(self, size: int) -> None:
+        """Say how many members the batch of this final task has."""
+        self._post(":closeBatch", size=size)
+
+    def rerun(self) -> Handle[R]:
+        """Add a copy of a completed task that `keep_completed` has kept."""
+        from .task import new_id
+
+        return Handle(self._app, self.queue, self._post(":rerun", newId=new_id())["id"], self.key, self._codec)
+
+    def explain(self) -> dict[str, Any]:
+        """Return why the task waits and when it will start, as the HTTP API describes it."""
+        return self._post(":explain")
+
+    def _path(self, rest: str) -> str:
+        return self._app.client.transport.path(self.queue, f"/tasks/{quote(self.id, safe='')}{rest}")
+
+    def _post(self, action: str, **fields: object) -> dict[str, Any]:
+        return self._app.client.transport.json("POST", self._path(action), {"key": self.key, **fields})
+
+    def _awaited(self, seen: _wire.Progress | None = None) -> Awaited:
+        return Awaited(self.id, self.key, seen.updated_at if seen else None)
+
+    def _value(self, item: _wire.Item) -> R:
+        task = item.task
+        if task is None or not item.done:
+            state = f"is still {task.state}" if task else "has not ended"
+            advice = f"its last error: {task.last_error}" if task and task.last_error else None
+            raise TimeoutError(
+                f"task {self.id} {state}; {advice or f'see `switchyard explain {self.queue} {self.id}`'}"
+            )
+        if task.state != "completed":
+            raise TaskFailed(task)
+        if task.result_state == "RESULT_STATE_EXPIRED":
+            raise ResultUnavailable(f"task {self.id} is completed, but its result has expired; raise keep_result")
+        if task.result_state == "RESULT_STATE_WITHHELD":
+            raise ResultUnavailable(f"task {self.id} is completed, but reading its result needs the right `payloads`")
+        if self._codec is None:
+            return cast(R, task.result.decode() if task.result else None)
+        try:
+            return cast(R, self._codec.decode(task.result.data() if task.result else b"null"))
+        except Mismatch as error:
+            raise ResultUnavailable(f"task {self.id} is completed, but its result does not fit: {error}") from None
+
+
+def until(timeout: float | timedelta | None) -> float:
+    if timeout is None:
+        return math.inf
+    return time.monotonic() + (timeout.total_seconds() if isinstance(timeout, timedelta) else timeout)

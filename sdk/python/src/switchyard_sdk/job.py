@@ -1,0 +1,157 @@
+"""What a running handler knows of its task."""
+
+from __future__ import annotations
+
+import math
+import time
+from collections.abc import Sequence
+from contextvars import ContextVar
+from datetime import datetime
+from typing import TYPE_CHECKING, Any, Protocol, TypeVar, overload
+
+import msgspec
+
+from . import _threads, _wire
+from ._codec import Codec, dump
+from .errors import Cancelled, CancelReason, ServerError
+from .handle import Handle
+
+if TYPE_CHECKING:
+    from .app import App
+
+T = TypeVar("T")
+
+current: ContextVar[Job] = ContextVar("switchyard.job")
+
+
+def current_job() -> Job:
+    """Return the job whose handler is running."""
+    try:
+        return current.get()
+    except LookupError:
+        raise LookupError("no job is running: current_job() needs a worker, or yard.drain() in a test") from None
+
+
+class Host(Protocol):
+    """What runs a job."""
+
+    def stop_reason(self, job: Job) -> CancelReason | None: ...
+
+    def progress(self, job: Job, progress: _wire.Progress) -> None: ...
+
+
+class Job:
+    """One attempt at a task."""
+
+    __slots__ = ("_app", "_host", "_noticed", "_slot", "_task", "queue")
+
+    def __init__(self, app: App, host: Host, queue: str, task: _wire.Leased, slot: int = 0) -> None:
+        self._app, self._host, self._task, self._slot = app, host, task, slot
+        self._noticed = False
+        self.queue = queue
+
+    def __repr__(self) -> str:
+        return f"<Job {self.kind} {self.queue}/{self.id}, attempt {self.attempt}>"
+
+    @property
+    def id(self) -> str:
+        return self._task.id
+
+    @property
+    def kind(self) -> str:
+        return self._task.kind
+
+    @property
+    def key(self) -> str:
+        return self._task.key
+
+    @property
+    def priority(self) -> int:
+        return self._task.priority
+
+    @property
+    def attempt(self) -> int:
+        """It starts at 1."""
+        return self._task.attempt
+
+    @property
+    def max_attempts(self) -> int:
+        """-1 if there is no limit."""
+        return self._task.max_attempts
+
+    @property
+    def headers(self) -> dict[str, str]:
+        return self._task.headers
+
+    @property
+    def added_at(self) -> datetime | None:
+        return self._task.added_at
+
+    @property
+    def last_error(self) -> str:
+        """The error of the previous attempt."""
+        return self._task.last_error
+
+    @property
+    def fire_time(self) -> datetime | None:
+        """The time for which a schedule has added the task."""
+        written = self.headers.get("switchyard-fire-time")
+        return datetime.fromisoformat(written) if written else None
+
+    @property
+    def parents(self) -> Sequence[Handle[Any]]:
+        """The tasks in `after`. Their results are kept until this task has ended."""
+        return [Handle(self._app, ref.queue or self.queue, ref.id, ref.key) for ref in self._task.after]
+
+    @property
+    def cancelled(self) -> CancelReason | None:
+        """Why the handler should stop, if it should. A handler that has seen a reason does not complete its task."""
+        reason = self._host.stop_reason(self)
+        self._noticed |= reason is not None
+        return reason
+
+    def raise_if_cancelled(self) -> None:
+        if reason := self.cancelled:
+            raise Cancelled(reason)
+
+    def sleep(self, seconds: float) -> None:
+        """Like time.sleep, but raise Cancelled as soon as the handler should stop."""
+        end = time.monotonic() + seconds
+        while (left := end - time.monotonic()) > 0:
+            self.raise_if_cancelled()
+            time.sleep(min(left, 0.05))
+
+    def progress(self, fraction: float | None = None, text: str = "") -> None:
+        """Tell callers and the console how far the attempt has come, from 0 to 1. This never waits."""
+        if fraction is not None:
+            fraction = None if math.isnan(fraction) else min(max(float(fraction), 0), 1)
+        self._host.progress(self, _wire.Progress(fraction, str(text)[:1024].encode(errors="replace").decode()))
+
+    @overload
+    def checkpoint(self) -> Any: ...
+    @overload
+    def checkpoint(self, type: type[T]) -> T | None: ...
+    def checkpoint(self, type: Any = Any) -> Any:
+        """Return the last checkpoint of any attempt, or None."""
+        saved = self._task.checkpoint
+        if saved is None:
+            return None
+        return saved.decode() if type is Any else Codec(type).decode(saved.data())
+
+    def save_checkpoint(self, value: object) -> None:
+        """Store a JSON value for later attempts. It is on disk when this returns."""
+        saved = _wire.Value(msgspec.Raw(dump(value)))
+        transport = self._app.client.transport
+        [answer] = transport.batch(
+            transport.path(self.queue, "/tasks:progress"),
+            [{"leaseToken": self._task.lease_token, "checkpoint": saved}],
+            lambda reports: _wire.encode({"reports": reports}),
+        )
+        if isinstance(answer, ServerError):
+            if answer.reason in ("TASK_CANCELLED", "LEASE_LOST"):
+                raise Cancelled("cancelled" if answer.reason == "TASK_CANCELLED" else "lease_lost")
+            raise answer
+        self._task.checkpoint = saved
+
+    async def save_checkpoint_async(self, value: object) -> None:
+        await _threads.call(lambda: self.save_checkpoint(value))

@@ -1,0 +1,183 @@
+"""The options of a task."""
+
+from __future__ import annotations
+
+import difflib
+import math
+import uuid
+from collections.abc import Callable, Iterable, Mapping
+from dataclasses import dataclass
+from datetime import UTC, datetime, timedelta
+from typing import Any, Literal, TypedDict
+
+from . import _wire
+from .errors import InvalidArguments
+from .handle import Handle
+
+Duration = float | timedelta
+"""A number is in seconds."""
+
+
+@dataclass(frozen=True)
+class Retry:
+    """Before attempt n+1, a task waits for `initial * multiplier**(n-1)`, at most `max`, less a random `jitter`."""
+
+    initial: Duration | None = None
+    """0 retries at once."""
+    max: Duration | None = None
+    multiplier: float | None = None
+    jitter: float | None = None
+
+
+@dataclass(frozen=True)
+class Unique:
+    """Merges a task with another one that has the same key and value."""
+
+    value: str
+    mode: Literal["keep_first", "replace", "debounce", "run_again"] = "keep_first"
+    until_started: bool = False
+    window: Duration | None = None
+    debounce: Duration | None = None
+    max_delay: Duration | None = None
+
+
+class Options(TypedDict, total=False):
+    """What `App.task` and `Task.using` take. An option that is left out or None has the queue's setting."""
+
+    queue: str
+    id: str | uuid.UUID | None
+    """Adding the same ID again within ten minutes adds nothing."""
+    delay: Duration | None
+    run_at: datetime | None
+    time_to_live: Duration | None
+    max_attempts: int | None
+    """-1 for no limit."""
+    retry: Retry | None
+    timeout: Duration | None
+    lease_time: Duration | None
+    priority: int | None
+    """1 (first) to 5."""
+    key: str | None
+    unique: str | Unique | None
+    fairness_key: str | None
+    fairness_weight: float | None
+    headers: Mapping[str, str] | None
+    keep_result: Duration | None
+    keep_completed: Duration | None
+    after: Iterable[Handle[Any]] | None
+    ignore_failed_dependencies: bool | None
+    batch_size: int | None
+    """Makes this the final task of a batch with so many members, or with -1 of one that is closed later."""
+    member_of: Handle[Any] | None
+    sticky_worker: str | None
+    on_commit: Any
+    """Adds the task when a transaction commits: True or an alias for Django, or a SQLAlchemy session."""
+
+
+Rule = Callable[[Any], Any]
+
+
+def exactly(*kinds: type) -> Rule:
+    def check(value: object) -> object:
+        if not isinstance(value, kinds) or (isinstance(value, bool) and bool not in kinds):
+            raise TypeError(f"expected {' or '.join(k.__name__ for k in kinds)}, got {type(value).__name__}")
+        if isinstance(value, float) and not math.isfinite(value):
+            raise ValueError(f"expected a finite number, got {value}")
+        if isinstance(value, str):
+            value.encode()  # Refuses lone surrogates.
+        return value
+
+    return check
+
+
+text, integer, number, flag = exactly(str), exactly(int), exactly(int, float), exactly(bool)
+
+
+def duration(value: object) -> str:
+    return _wire.duration(exactly(int, float, timedelta)(value))
+
+
+def delay(value: object) -> str:
+    written = duration(value)
+    return "0s" if written.startswith("-") else written
+
+
+def moment(value: object) -> datetime:
+    checked: datetime = exactly(datetime)(value)
+    if checked.utcoffset() is None:
+        raise ValueError("the time has no zone; use datetime.now(UTC) or .astimezone()")
+    return checked.astimezone(UTC)
+
+
+def choice(prefix: str, *names: str) -> Rule:
+    def check(value: object) -> str:
+        if value not in names:
+            raise ValueError(f"expected one of {', '.join(names)}, got {value!r}")
+        return prefix + str(value).upper()
+
+    return check
+
+
+def retry(value: object) -> dict[str, Any]:
+    policy: Retry = exactly(Retry)(value)
+    if policy.initial in (0, timedelta(0)):
+        return {"no_backoff": True}
+    rules = {"initial_backoff": duration, "max_backoff": duration, "multiplier": number, "jitter": number}
+    return render(dict(zip(rules, (policy.initial, policy.max, policy.multiplier, policy.jitter), strict=True)), rules)
+
+
+def _unique(value: object) -> dict[str, Any]:
+    rules = {"value": text, "mode": choice("MODE_", "keep_first", "replace", "debounce", "run_again")}
+    rules |= {"until_started": flag, "window": duration, "debounce": duration, "max_delay": duration}
+    return render(vars(Unique(value) if isinstance(value, str) else exactly(str, Unique)(value)), rules)
+
+
+def _ref(value: object) -> _wire.Ref:
+    handle: Handle[Any] = exactly(Handle)(value)
+    return _wire.Ref(handle.id, handle.queue, handle.key)
+
+
+TASK_RULES: dict[str, Rule] = {
+    "queue": text,
+    "id": lambda value: str(uuid.UUID(str(value))),
+    "delay": delay,
+    "run_at": moment,
+    "time_to_live": duration,
+    "max_attempts": integer,
+    "retry": retry,
+    "timeout": duration,
+    "lease_time": duration,
+    "priority": integer,
+    "key": text,
+    "unique": _unique,
+    "fairness_key": text,
+    "fairness_weight": number,
+    "headers": lambda headers: {text(name): text(value) for name, value in dict(headers).items()},
+    "keep_result": duration,
+    "keep_completed": duration,
+    "after": lambda handles: [_ref(h) for h in ([handles] if isinstance(handles, Handle) else handles)],
+    "ignore_failed_dependencies": flag,
+    "batch_size": integer,
+    "member_of": _ref,
+    "sticky_worker": text,
+    "on_commit": lambda target: target,
+}
+
+# What people who come from Celery type.
+_OTHER_NAMES = {"countdown": "delay", "eta": "run_at", "expires": "time_to_live", "max_retries": "max_attempts"}
+_OTHER_NAMES |= {"time_limit": "timeout", "soft_time_limit": "timeout", "task_id": "id", "name": "kind"}
+
+
+def render(options: Mapping[str, Any], rules: Mapping[str, Rule]) -> dict[str, Any]:
+    """Check options, and return those that are not None as the server takes them."""
+    fields = {}
+    for name, value in options.items():
+        if name not in rules:
+            similar = _OTHER_NAMES.get(name) or next(iter(difflib.get_close_matches(name, rules)), None)
+            raise InvalidArguments(f"there is no option `{name}`" + (f"; use `{similar}`" if similar else ""))
+        if value is not None:
+            try:
+                fields[name] = rules[name](value)
+            except (TypeError, ValueError) as error:
+                raise InvalidArguments(f"option `{name}`: {error}") from None
+    return fields

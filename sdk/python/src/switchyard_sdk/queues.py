@@ -1,0 +1,188 @@
+"""Managing queues and schedules. These calls block; in a coroutine, use `asyncio.to_thread`."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping
+from typing import TYPE_CHECKING, Any, TypedDict, Unpack
+from urllib.parse import quote, urlencode
+
+import msgspec
+
+from . import _wire, options
+from .errors import ServerError
+from .handle import Handle
+from .options import Duration, Retry
+from .task import new_id
+
+if TYPE_CHECKING:
+    from .app import App
+
+
+class QueueSettings(TypedDict, total=False):
+    """The settings of a queue. None stands for the default."""
+
+    lease_time: Duration | None
+    max_attempts: int | None
+    retry: Retry | None
+    timeout: Duration | None
+    time_to_live: Duration | None
+    keep_result: Duration | None
+    keep_completed: Duration | None
+    keep_completed_bytes: int | None
+    partitions: int | None
+    rate_limit: float | None
+    key_rate_limit: float | None
+    concurrency: int | None
+    key_concurrency: int | None
+    ordered: bool | None
+    skip_dead: bool | None
+    dead_max_age: Duration | None
+    dead_max_count: int | None
+    dead_letter_queue: str | None
+    max_length: int | None
+    drop_oldest: bool | None
+    max_dependents: int | None
+    fairness_keys: Iterable[Mapping[str, Any]] | None
+    """This and the next two are written as in the HTTP API."""
+    key_overrides: Iterable[Mapping[str, Any]] | None
+    scaling: Mapping[str, Any] | None
+
+
+_RULES: dict[str, options.Rule] = {
+    name: rule
+    for rule, names in (
+        (options.duration, "lease_time timeout time_to_live keep_result keep_completed dead_max_age"),
+        (options.integer, "max_attempts keep_completed_bytes partitions concurrency key_concurrency"),
+        (options.integer, "dead_max_count max_length max_dependents"),
+        (options.number, "rate_limit key_rate_limit"),
+        (options.flag, "ordered skip_dead drop_oldest"),
+        (options.text, "dead_letter_queue"),
+        (options.retry, "retry"),
+        (list, "fairness_keys key_overrides"),
+        (dict, "scaling"),
+    )
+    for name in names.split()
+}
+
+
+class Counts(_wire.Message):
+    ready: int = 0
+    delayed: int = 0
+    """It includes `retrying`."""
+    retrying: int = 0
+    held: int = 0
+    leased: int = 0
+    dead: int = 0
+
+
+class QueueInfo(msgspec.Struct, frozen=True):
+    name: str
+    paused: bool
+    counts: Counts
+    details: dict[str, Any]
+    """All that the HTTP API returns, such as `settings`, `stats` and `pollers`."""
+
+
+def _info(entry: dict[str, Any]) -> QueueInfo:
+    counts = msgspec.convert(entry.get("counts") or {}, Counts, strict=False)
+    return QueueInfo(entry["queue"]["name"], entry["queue"].get("paused", False), counts, entry)
+
+
+class Queues:
+    """The queues of an app's namespace."""
+
+    def __init__(self, app: App) -> None:
+        self._app = app
+
+    def create(self, queue: str, **settings: Unpack[QueueSettings]) -> None:
+        """Create a queue, or change these settings of the one that exists."""
+        transport = self._app.client.transport
+        body = {"queue": queue, "config": options.render(settings, _RULES)}
+        try:
+            transport.json("POST", transport.root + "/queues", body)
+        except ServerError as error:
+            if error.reason != "QUEUE_ALREADY_EXISTS":
+                raise
+            self.update(queue, **settings)
+
+    def update(self, queue: str, **settings: Unpack[QueueSettings]) -> None:
+        """Change these settings, and leave the others."""
+        if settings:
+            self._call("PATCH", queue, "", {"config": dict.fromkeys(settings) | options.render(settings, _RULES)})
+
+    def describe(self, queue: str) -> QueueInfo:
+        return _info(self._call("GET", queue))
+
+    def list(self) -> Iterator[QueueInfo]:
+        return map(_info, self._pages(self._app.client.transport.root + "/queues", "queues", {}))
+
+    def explain(self, queue: str) -> dict[str, Any]:
+        """Return whether the queue is behind, and why."""
+        explanation: dict[str, Any] = self._call("GET", queue, "/explanation")["explanation"]
+        return explanation
+
+    def pause(self, queue: str) -> None:
+        self._call("POST", queue, ":pause", {})
+
+    def resume(self, queue: str) -> None:
+        self._call("POST", queue, ":resume", {})
+
+    def purge(self, queue: str, *, include_dead: bool = False) -> int:
+        """Remove the tasks that wait, and return their number."""
+        return int(self._call("POST", queue, ":purge", {"includeDead": include_dead})["purged"])
+
+    def delete(self, queue: str, *, force: bool = False) -> None:
+        self._call("DELETE", queue, "?force=true" if force else "")
+
+    def tasks(
+        self, queue: str, *, states: Iterable[str] = (), kinds: Iterable[str] = (), payload_contains: str = ""
+    ) -> Iterator[_wire.TaskInfo]:
+        """Find tasks; by default all that have not ended, and the dead ones."""
+        query = {
+            "filter.states": [f"TASK_STATE_{s.upper()}" for s in _several(states)],
+            "filter.kinds": _several(kinds),
+            "filter.payloadContains": [payload_contains] if payload_contains else [],
+            "includePayloads": "true",
+        }
+        for task in self._pages(self._app.client.transport.path(queue, "/tasks"), "tasks", query):
+            yield msgspec.json.decode(_wire.encode(task), type=_wire.TaskInfo)
+
+    def redrive(self, queue: str, ids: Iterable[str] | None = None, *, to_queue: str = "") -> int:
+        """Run dead tasks again, by default all, and return their number."""
+        chosen = {"all": True} if ids is None else {"ids": _several(ids)}
+        return int(self._call("POST", queue, "/dead:redrive", {**chosen, "toQueue": to_queue})["redriven"])
+
+    def schedules(self, queue: str = "") -> Iterator[dict[str, Any]]:
+        """List the schedules of a queue, or of all."""
+        return self._pages(self._app.client.transport.root + "/schedules", "schedules", {"queue": queue})
+
+    def pause_schedule(self, queue: str, name: str) -> None:
+        self._call("POST", queue, f"/schedules/{quote(name, safe='')}:pause", {})
+
+    def resume_schedule(self, queue: str, name: str) -> None:
+        self._call("POST", queue, f"/schedules/{quote(name, safe='')}:resume", {})
+
+    def run_schedule(self, queue: str, name: str) -> Handle[Any]:
+        """Fire a schedule now. Its task follows a moment later."""
+        fired = self._call("POST", queue, f"/schedules/{quote(name, safe='')}:run", {"taskId": new_id()})
+        return Handle(self._app, queue, fired["taskId"])
+
+    def delete_schedule(self, queue: str, name: str) -> None:
+        self._call("DELETE", queue, f"/schedules/{quote(name, safe='')}")
+
+    def _call(self, method: str, queue: str, rest: str = "", body: object = None) -> dict[str, Any]:
+        transport = self._app.client.transport
+        return transport.json(method, transport.path(queue, rest), body)
+
+    def _pages(self, path: str, field: str, query: Mapping[str, Any]) -> Iterator[dict[str, Any]]:
+        token = ""
+        while True:
+            url = f"{path}?{urlencode({**query, 'pageToken': token}, doseq=True)}"
+            page: dict[str, Any] = self._app.client.transport.json("GET", url)
+            yield from page.get(field, ())
+            if not (token := page.get("nextPageToken", "")):
+                return
+
+
+def _several(names: Iterable[str]) -> list[str]:
+    return [names] if isinstance(names, str) else list(names)

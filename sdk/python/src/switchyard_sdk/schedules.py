@@ -1,0 +1,72 @@
+"""Schedules that are declared in code."""
+
+from __future__ import annotations
+
+from datetime import datetime
+from typing import TYPE_CHECKING, Any, Literal, TypedDict
+from urllib.parse import quote
+
+import msgspec
+
+from . import _wire, options
+from .errors import InvalidArguments
+from .options import Duration
+
+if TYPE_CHECKING:
+    from ._http import Transport
+    from .task import Prepared
+
+
+class Times(TypedDict, total=False):
+    """When a schedule fires. It needs `cron` or `every`."""
+
+    cron: str
+    time_zone: str
+    every: Duration
+    start_at: datetime
+    end_at: datetime
+    jitter: Duration
+    missed: Literal["one", "skip", "all"]
+    max_missed: int
+    grace: Duration
+    overlap: Literal["allow", "skip", "replace"]
+
+
+_RULES: dict[str, options.Rule] = {
+    "cron": options.text,
+    "time_zone": options.text,
+    "every": options.duration,
+    "start_at": options.moment,
+    "end_at": options.moment,
+    "jitter": options.duration,
+    "missed": options.choice("MISSED_", "one", "skip", "all"),
+    "max_missed": options.integer,
+    "grace": options.duration,
+    "overlap": options.choice("OVERLAP_", "allow", "skip", "replace"),
+}
+
+
+class Schedule(msgspec.Struct, frozen=True):
+    queue: str
+    name: str
+    spec: str
+
+    def put(self, transport: Transport, owner: str) -> None:
+        path = transport.path(self.queue, f"/schedules/{quote(self.name, safe='')}:put")
+        transport.json("POST", path, {"spec": msgspec.Raw(self.spec), "owner": owner})
+
+
+def declare(name: str, task: Prepared[Any], times: Times) -> Schedule:
+    spec = options.render(times, _RULES)
+    if ("cron" in spec) == ("every" in spec):
+        raise InvalidArguments(f"schedule {name!r} needs either `cron` or `every`")
+    return Schedule(task.task.queue, name, _wire.encode({**spec, "task": task._spec()}).decode())
+
+
+def prune(transport: Transport, owner: str, keep: list[Schedule]) -> None:
+    """Mark the owner's other schedules for deletion, and put back those of `keep` that somebody has deleted."""
+    refs = [{"queue": s.queue, "name": s.name} for s in keep]
+    pruned: dict[str, Any] = transport.json("POST", transport.root + "/schedules:prune", {"owner": owner, "keep": refs})
+    for schedule, ref in zip(keep, refs, strict=True):
+        if ref in pruned.get("missing", ()):
+            schedule.put(transport, owner)

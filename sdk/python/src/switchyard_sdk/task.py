@@ -1,0 +1,187 @@
+"""Declared tasks, and adding them."""
+
+from __future__ import annotations
+
+import contextlib
+import inspect
+import os
+import time
+from collections.abc import Callable, Iterator
+from typing import TYPE_CHECKING, Any, Generic, Literal, ParamSpec, TypeVar, Unpack
+
+import msgspec
+
+from . import _wire
+from ._codec import Mismatch, Signature
+from .errors import InvalidArguments, Unavailable
+from .handle import Handle
+from .options import TASK_RULES, Options, render
+
+if TYPE_CHECKING:
+    from .app import App
+
+P = ParamSpec("P")
+R = TypeVar("R", covariant=True)
+
+Pool = Literal["async", "thread", "process"]
+
+
+def new_id() -> str:
+    """Return a UUID of version 7, which the server stores faster than a random one."""
+    t, r = f"{time.time_ns() // 1_000_000:012x}", os.urandom(10).hex()
+    return f"{t[:8]}-{t[8:]}-7{r[:3]}-{'89ab'[int(r[3], 16) & 3]}{r[4:7]}-{r[7:19]}"
+
+
+class Prepared(Generic[R]):
+    """A task with its checked arguments, for `App.add_many` or `App.schedule`. Middleware can change `headers`."""
+
+    __slots__ = ("handle", "headers", "payload", "task")
+
+    def __init__(self, task: Task[..., R], payload: bytes) -> None:
+        self.task = task
+        self.payload = payload
+        self.headers: dict[str, str] = dict(task.fields.get("headers", ()))
+        self.handle = task.handle(task.fields.get("id") or new_id())
+        """Later tasks of the same `add_many` can name it in `after` or `member_of`."""
+
+    @property
+    def args(self) -> dict[str, Any]:
+        """The arguments by name, as a worker receives them."""
+        args: dict[str, Any] = self.task.signature.codecs[0].decode(self.payload)
+        return args
+
+    def __repr__(self) -> str:
+        return f"<Prepared {self.task.kind} {self.payload[:200].decode(errors='replace')}>"
+
+    def add(self) -> Handle[R]:
+        """Add the task. Adding it again within ten minutes adds nothing, so this can follow an `Unavailable`."""
+        if self.task.on_commit not in (None, False):
+            from ._commit import after_commit
+
+            after_commit(self.task.on_commit, self._add)
+        else:
+            self._add()
+        return self.handle
+
+    async def add_async(self) -> Handle[R]:
+        task = self.task
+        if task.on_commit not in (None, False):
+            return self.add()
+        adds = task.app.client.adds(task.queue, task.sticky_worker)
+        try:
+            if not task.app.add_middlewares:
+                return self._added(await adds.add_async(self._encode()))
+            with self._middleware():
+                return self._added(await adds.add_async(self._encode()))
+        except Unavailable as error:
+            error.task_id = self.handle.id
+            raise
+
+    def _add(self) -> None:
+        task = self.task
+        try:
+            with self._middleware():
+                self._added(task.app.client.adds(task.queue, task.sticky_worker).add(self._encode()))
+        except Unavailable as error:
+            error.task_id = self.handle.id
+            raise
+
+    @contextlib.contextmanager
+    def _middleware(self) -> Iterator[None]:
+        with contextlib.ExitStack() as stack:
+            for middleware in self.task.app.add_middlewares:
+                stack.enter_context(middleware(self))
+            yield
+
+    def _with(self, **options: Unpack[Options]) -> Prepared[R]:
+        other = Prepared(self.task.using(**options), self.payload)
+        other.handle, other.headers = self.handle, self.headers
+        return other
+
+    def _spec(self) -> dict[str, Any]:
+        spec = {"kind": self.task.kind, "json": msgspec.Raw(self.payload), **self.task.fields}
+        if self.headers:
+            spec["headers"] = self.headers
+        return spec
+
+    def _encode(self) -> bytes:
+        spec = self._spec()
+        spec["id"] = self.handle.id
+        return _wire.encode(spec)
+
+    def _added(self, item: _wire.Item) -> Handle[R]:
+        handle = self.handle
+        handle.id, handle.already_added, handle.merged = item.id, item.already_added, item.merged
+        return handle
+
+
+class Task(Generic[P, R]):
+    """A function that workers run. Calling it runs it here instead."""
+
+    def __init__(self, app: App, fn: Callable[P, Any], kind: str, pool: Pool | None, options: Options) -> None:
+        self.app = app
+        self.fn = fn
+        self.kind = kind
+        self.pool = pool
+        """None for a task that another program runs."""
+        self.is_async = inspect.iscoroutinefunction(fn)
+        self.signature = Signature(fn)
+        self.queue = "default"
+        self.sticky_worker = ""
+        self.on_commit: Any = None
+        self.fields: dict[str, Any] = {}
+        self.__doc__, self.__wrapped__ = fn.__doc__, fn
+        self._apply(options)
+
+    def __repr__(self) -> str:
+        return f"<Task {self.kind} of queue {self.queue}>"
+
+    def __call__(self, *args: P.args, **kwargs: P.kwargs) -> R:
+        if self.pool is None:
+            raise TypeError(f"{self.kind} runs in another program; use {self.kind}.add(...)")
+        result: R = self.fn(*args, **kwargs)
+        return result
+
+    if not TYPE_CHECKING:  # A misspelt attribute stays a type error.
+
+        def __getattr__(self, name: str) -> Any:
+            advice = {"delay": "add(...)", "apply_async": "using(...).add(...)", "s": "prepare(...)"}.get(name)
+            raise AttributeError(f"a task has no {name!r}" + (f"; use .{advice}" if advice else ""))
+
+    def using(self, **options: Unpack[Options]) -> Task[P, R]:
+        """Return this task with other options: `charge.using(delay=30).add(order)`."""
+        task: Task[P, R] = Task.__new__(Task)
+        vars(task).update(vars(self))
+        task._apply(options)
+        return task
+
+    def prepare(self, /, *args: P.args, **kwargs: P.kwargs) -> Prepared[R]:
+        """Check the arguments, without adding the task."""
+        try:
+            return Prepared(self, self.signature.codecs[0].encode(self.signature.bind(args, kwargs)))
+        except Mismatch as error:
+            raise InvalidArguments(f"{self.kind}: {error}") from None
+
+    def add(self, /, *args: P.args, **kwargs: P.kwargs) -> Handle[R]:
+        """Add the task. It is on disk when this returns."""
+        return self.prepare(*args, **kwargs).add()
+
+    async def add_async(self, /, *args: P.args, **kwargs: P.kwargs) -> Handle[R]:
+        return await self.prepare(*args, **kwargs).add_async()
+
+    def handle(self, id: str) -> Handle[R]:
+        """Return the handle of a task of this kind that was added before."""
+        return Handle(self.app, self.queue, str(id), self.fields.get("key", ""), self.signature.codecs[1])
+
+    def _apply(self, options: Options) -> None:
+        new = render(options, TASK_RULES)
+        if "headers" in new:
+            new["headers"] = self.fields.get("headers", {}) | new["headers"]
+        self.queue = new.pop("queue", self.queue)
+        if "sticky_worker" in options:
+            self.sticky_worker = new.pop("sticky_worker", "")
+        if "on_commit" in options:
+            self.on_commit = new.pop("on_commit", None)
+        if "member_of" in new:
+            new["batch"] = new.pop("member_of")
+        self.fields = {name: value for name, value in self.fields.items() if name not in options} | new

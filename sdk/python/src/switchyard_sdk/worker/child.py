@@ -1,0 +1,223 @@
+"""The main program of a child: it imports the app, and runs what the supervisor sends."""
+
+from __future__ import annotations
+
+import contextlib
+import faulthandler
+import gc
+import importlib
+import logging
+import os
+import queue
+import resource
+import signal
+import socket
+import sys
+import threading
+import time
+from collections import deque
+
+import msgspec
+
+from .. import _wire
+from ..app import App
+from ..errors import CancelReason, InvalidArguments
+from ..job import Job
+from . import messages
+from .messages import ENDED, ORDERS, RUNNING, Board, Outcome
+from .options import configure_logging
+from .runners import CANCEL_SIGNAL, STACK_SIGNAL, Alone, Coroutines, Threads
+
+log = logging.getLogger("switchyard.worker")
+
+_TOKEN_SECONDS = 5
+
+
+class Child:
+    def __init__(self, launch: messages.Launch, app: App) -> None:
+        self.app = app
+        self.board = Board(launch.board)
+        self.result_bytes = 0
+        self._options = launch.options
+        self._socket = socket.socket(fileno=launch.socket)
+        self._input = self._socket.makefile("rb")
+        self._sending = threading.RLock()
+        self._outcomes: deque[Outcome] = deque()
+        self._progress: dict[str, _wire.Progress] = {}
+        self._woken = False
+        self._wake: queue.SimpleQueue[None] = queue.SimpleQueue()
+        self._exit = threading.Event()
+        self._runners: dict[str, Threads | Alone | Coroutines] = {}
+        self._main: Alone | Coroutines | None = None
+
+    def run(self) -> None:
+        app = self.app
+        kinds = [
+            messages.Kind(t.kind, t.queue, t.pool, _wire.seconds(t.fields.get("timeout")))
+            for t in app.tasks.values()
+            if t.pool and t.signature.codecs  # Annotations that cannot work fail now.
+        ]
+        token = app.token() if app.token else None
+        self._send(messages.Hello(app.name, app.settings.completed(), token, kinds, app.schedules))
+        if app.token:
+            threading.Thread(target=self._renew_token, name="switchyard-token", daemon=True).start()
+        start = self._receive()
+        if not isinstance(start, messages.Start):
+            return
+        self.result_bytes = start.result_bytes
+        with contextlib.ExitStack() as stack:
+            for wanted in app.resources:
+                if not wanted.is_async:
+                    wanted.open(stack)
+            if "thread" in start.pools:
+                self._runners["thread"] = Threads(self, self._options.threads)
+            if "process" in start.pools:
+                self._main = self._runners["process"] = Alone(self)
+            if "async" in start.pools:
+                self._main = self._runners["async"] = Coroutines(self, self._options.concurrency)
+            gc.freeze()  # What the imports have made need not be examined again and again.
+            threading.Thread(target=self._read, name="switchyard-reader", daemon=True).start()
+            threading.Thread(target=self._write, name="switchyard-writer", daemon=True).start()
+            if self._main:
+                self._main.run()
+            else:
+                self.ready()
+                self._exit.wait()
+
+    def ready(self) -> None:
+        self._send(messages.Ready())
+
+    def begin(self, job: Job) -> bool:
+        """Report whether the job may run."""
+        # The supervisor does the same in the opposite order, so a task never both runs and is given back.
+        self.board.state[job._slot] = RUNNING
+        if self.board.order[job._slot]:
+            self.end(Outcome(job._slot, "stopped"))
+            return False
+        return True
+
+    def end(self, outcome: Outcome) -> None:
+        self.board.state[outcome.slot] = ENDED
+        self._outcomes.append(outcome)
+        self._wake_writer()
+
+    def stop_reason(self, job: Job) -> CancelReason | None:
+        return ORDERS[self.board.order[job._slot]]
+
+    def progress(self, job: Job, progress: _wire.Progress) -> None:
+        self._progress[job._task.lease_token] = progress
+
+    def flush(self) -> None:
+        with self._sending:
+            outcomes = [self._outcomes.popleft() for _ in range(len(self._outcomes))]
+            progress = dict(self._progress.popitem() for _ in range(len(self._progress)))
+            if outcomes or progress:
+                self._send(messages.Done(outcomes, progress, _peak_memory() if self._options.max_memory else 0))
+
+    def _wake_writer(self) -> None:
+        if not self._woken:
+            self._woken = True
+            self._wake.put(None)
+
+    def _write(self) -> None:
+        while True:
+            with contextlib.suppress(queue.Empty):
+                self._wake.get(timeout=0.1)  # Progress is sent at this pace, however often it is reported.
+            self._woken = False
+            self.flush()
+
+    def _read(self) -> None:
+        while not isinstance(message := self._receive(), messages.Exit):
+            if isinstance(message, messages.Run):
+                pairs = zip(message.tasks, message.slots, strict=True)
+                self._runners[message.pool].submit([Job(self.app, self, message.queue, t, slot) for t, slot in pairs])
+            elif isinstance(message, messages.Cancel) and isinstance(self._main, Coroutines):
+                self._main.cancel(message.slot)
+        self._exit.set()
+        if self._main:
+            self._main.exit()
+
+    def _renew_token(self) -> None:
+        while source := self.app.token:
+            time.sleep(_TOKEN_SECONDS)
+            try:
+                self._send(messages.Token(source()))
+            except Exception:
+                log.exception("cannot get a token")
+
+    def _send(self, message: messages.FromChild) -> None:
+        with self._sending, contextlib.suppress(OSError):  # The reader notices that the supervisor is gone.
+            self._socket.sendall(messages.frame(message))
+
+    def _receive(self) -> messages.ToChild:
+        try:
+            size = int.from_bytes(self._input.read(messages.HEADER))
+            message: messages.ToChild = messages.decode_to_child(self._input.read(size))
+        except (OSError, msgspec.DecodeError):
+            os.killpg(0, signal.SIGKILL)  # Nobody renews the leases any more.
+            raise
+        return message
+
+
+def _peak_memory() -> int:
+    if sys.platform == "linux":  # Its ru_maxrss begins at that of the parent.
+        with open("/proc/self/status", "rb") as status:
+            return next(int(line.split()[1]) << 10 for line in status if line.startswith(b"VmHWM:"))
+    return resource.getrusage(resource.RUSAGE_SELF).ru_maxrss
+
+
+def load(target: str) -> App:
+    """Import "module:name", where the name is that of an App or of a function that returns one."""
+    module_name, _, name = target.partition(":")
+    module_name = module_name.removesuffix(".py").removeprefix("./").replace("/", ".")
+    try:
+        module = importlib.import_module(module_name)
+    except ModuleNotFoundError as error:
+        if not f"{module_name}.".startswith(f"{error.name}."):
+            raise
+        raise _NoApp(f"there is no module {module_name!r} in {os.getcwd()} or on PYTHONPATH") from None
+    found = getattr(module, name or "app", None)
+    app = found() if name and callable(found) else found
+    if not isinstance(app, App):
+        names = [f"{module_name}:{name}" for name, value in vars(module).items() if isinstance(value, App)]
+        raise _NoApp(f"{module_name}:{name or 'app'} is not an App" + (f"; try {names[0]}" if names else ""))
+    return app
+
+
+class _NoApp(InvalidArguments):
+    pass
+
+
+def _tie_to(supervisor: int) -> None:
+    """Leave the decision to stop to the supervisor, and die with it."""
+    # A service manager signals all processes. SIG_IGN would be inherited by the programs that handlers start.
+    for number in (signal.SIGTERM, signal.SIGINT, CANCEL_SIGNAL):
+        signal.signal(number, lambda *_: None)
+    os.register_at_fork(after_in_child=lambda: signal.signal(signal.SIGTERM, signal.SIG_DFL))
+    if sys.platform == "linux":  # This works even while a handler holds the GIL.
+        import ctypes
+
+        pr_set_pdeathsig = 1
+        ctypes.CDLL(None).prctl(pr_set_pdeathsig, signal.SIGKILL)
+    if os.getppid() != supervisor:
+        sys.exit(1)
+
+
+def main() -> None:
+    launch = msgspec.json.decode(sys.argv.pop(), type=messages.Launch)
+    _tie_to(launch.supervisor)
+    os.set_inheritable(launch.socket, False)
+    os.set_inheritable(launch.board, False)
+    faulthandler.enable()
+    faulthandler.register(STACK_SIGNAL)
+    sys.path[:] = launch.path
+    try:
+        app = load(launch.target)
+    except _NoApp as error:
+        sys.exit(f"switchyard-py: {error}")
+    configure_logging(launch.options)
+    Child(launch, app).run()
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,128 @@
+"""One call of a handler: from a payload to an outcome."""
+
+from __future__ import annotations
+
+import contextlib
+import logging
+import traceback
+from typing import Any
+
+import msgspec
+
+from .. import _wire
+from .._codec import Mismatch, dump
+from ..errors import Cancelled, NotRetryable, RetryAfter, Snooze
+from ..job import Job, current
+from ..task import Task
+from .messages import Outcome
+
+log = logging.getLogger("switchyard.worker")
+
+_TEXT_LIMIT = 16 << 10
+
+
+def execute(task: Task[..., Any], job: Job, result_bytes: int) -> Outcome:
+    """Run a function. It sets `current_job`, so give it a context of its own."""
+    current.set(job)
+    try:
+        if task.app.middlewares:
+            value = None
+            with _middleware(task, job):
+                value = task.fn(**_arguments(task, job))
+        else:
+            value = task.fn(**_arguments(task, job))
+        return _returned(task, job, value, result_bytes)
+    except BaseException as error:
+        return raised(job, error)
+
+
+async def execute_async(task: Task[..., Any], job: Job, result_bytes: int) -> Outcome:
+    current.set(job)
+    try:
+        if task.app.middlewares:
+            value = None
+            with _middleware(task, job):
+                value = await task.fn(**_arguments(task, job))
+        else:
+            value = await task.fn(**_arguments(task, job))
+        return _returned(task, job, value, result_bytes)
+    except BaseException as error:
+        return raised(job, error)
+
+
+def _middleware(task: Task[..., Any], job: Job) -> contextlib.ExitStack:
+    with contextlib.ExitStack() as stack:
+        for middleware in task.app.middlewares:
+            stack.enter_context(middleware(job))
+        return stack.pop_all()
+
+
+def _arguments(task: Task[..., Any], job: Job) -> dict[str, Any]:
+    try:
+        arguments: dict[str, Any] = task.signature.codecs[0].decode(job._task.data() or b"{}")
+    except Mismatch as error:
+        raise NotRetryable(f"{task.kind}: {error}", type="InvalidPayload") from None
+    return arguments
+
+
+def _returned(task: Task[..., Any], job: Job, value: object, result_bytes: int) -> Outcome:
+    if job._noticed:
+        return Outcome(job._slot, "stopped")
+    codec = task.signature.codecs[1]
+    if value is None and codec.takes_none:
+        return Outcome(job._slot, "completed")
+    try:
+        data = codec.encode(value)
+    except Mismatch as error:
+        raise NotRetryable(f"the result of {task.kind}: {error}", type="InvalidResult") from None
+    if len(data) > result_bytes:
+        problem = f"the result has {len(data)} bytes, but at most {result_bytes} are allowed; return a reference"
+        raise NotRetryable(problem, type="ResultTooLarge")
+    return Outcome(job._slot, "completed", _wire.Value(msgspec.Raw(data)))
+
+
+def raised(job: Job, error: BaseException) -> Outcome:
+    if isinstance(error, Snooze):
+        return Outcome(job._slot, "released", delay=error.delay)
+    parts = error_parts(error)
+    if job._noticed or (isinstance(error, Cancelled) and job.cancelled):
+        return Outcome(job._slot, "stopped", error=parts)
+    last = isinstance(error, NotRetryable) or job.attempt == job.max_attempts
+    level, then = (logging.ERROR, "and is dead") if last else (logging.WARNING, "and will be retried")
+    log.log(level, "%s %s has failed in attempt %d, %s", job.kind, job.id, job.attempt, then, exc_info=error)
+    if isinstance(error, NotRetryable):
+        return Outcome(job._slot, "dead", error=parts)
+    return Outcome(job._slot, "failed", error=parts, delay=error.delay if isinstance(error, RetryAfter) else None)
+
+
+def error_parts(error: BaseException) -> _wire.ErrorParts:
+    frames = error.__traceback__
+    while frames and frames.tb_frame.f_code.co_filename == __file__:
+        frames = frames.tb_next
+    stack = "".join(traceback.format_exception(type(error), error, frames))
+    name, message, details = type(error).__name__, _message(error), None
+    if isinstance(error, NotRetryable | RetryAfter):
+        cause = error.__cause__ or error
+        name, message = error.type or type(cause).__name__, message or _message(cause)
+        if error.details is not None:
+            try:
+                data = dump(error.details)
+            except Exception as problem:
+                data = dump(f"the details are not JSON: {_text(str(problem))}")
+            small = len(data) <= _TEXT_LIMIT
+            details = _wire.Value(msgspec.Raw(data)) if small else _wire.Value(text=_text(data.decode()))
+    return _wire.ErrorParts(_text(str(name))[:60], _text(message), _text(stack), details)
+
+
+def _message(error: BaseException) -> str:
+    try:
+        return str(error)
+    except Exception:
+        return "<the exception cannot be printed>"
+
+
+def _text(text: str) -> str:
+    """Return a text that fits into a request. The server shortens it further."""
+    if len(text) > _TEXT_LIMIT:
+        text = f"{text[: _TEXT_LIMIT // 2]}…{text[-_TEXT_LIMIT // 2 :]}"
+    return text.encode(errors="backslashreplace").decode()

@@ -1,0 +1,183 @@
+"""Looks after the tasks that the worker holds: renews their leases, notices cancellations and enforces time limits."""
+
+from __future__ import annotations
+
+import logging
+import time
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from typing import Any
+
+from .. import _threads, _wire
+from .._http import Transport, retryable
+from ..errors import CancelReason, ServerError
+from . import leases
+from .leases import Lease, Timing
+from .messages import WAITING, Outcome
+from .process import Process
+from .reports import Reports, Spawn
+
+log = logging.getLogger("switchyard.worker")
+
+TICK = 0.1
+# A watch cannot take in more leases. So new ones wait a little for each other, and all are regrouped now and then.
+_WATCH_GAP = 0.25
+_WATCH_WAIT = 5
+_LEASE_OVER = frozenset(
+    {
+        "LEASE_LOST",
+        "INVALID_LEASE_TOKEN",
+        "TASK_NOT_FOUND",
+        "TASK_ALREADY_COMPLETED",
+        "TASK_DEAD",
+        "TASK_EXPIRED",
+        "TASK_MOVED",
+        "TASK_SUPERSEDED",
+    }
+)
+
+Held = tuple[Lease, Timing]
+
+
+class Keeper:
+    def __init__(
+        self,
+        transport: Transport,
+        reports: Reports,
+        spawn: Spawn,
+        kill: Callable[[Process, Lease], None],
+        timeouts: Mapping[str, float],
+        kill_after: float,
+        max_items: int,
+    ) -> None:
+        self.held: dict[str, Lease] = {}
+        """By lease token, the oldest first."""
+        self._transport, self._reports, self._spawn, self._kill = transport, reports, spawn, kill
+        self._timeouts, self._kill_after, self._max_items = timeouts, kill_after, max_items
+        self._watched_at = 0.0
+
+    def settle(self, lease: Lease, outcome: Outcome) -> None:
+        if not lease.reported:
+            lease.reported = True
+            self.held.pop(lease.task.lease_token, None)
+            self._reports.add(lease.lane.queue, lease.task, leases.settled(lease, outcome))
+
+    def stop(self, lease: Lease, reason: CancelReason) -> None:
+        if lease.stop or lease.reported:
+            return
+        lease.stop, lease.stopped_at = reason, time.monotonic()
+        log.log(
+            logging.INFO if reason == "cancelled" else logging.WARNING,
+            "stopping %s %s: %s",
+            lease.task.kind,
+            lease.task.id,
+            reason,
+        )
+        if lease.process:
+            lease.process.stop(lease, reason)
+
+    def give_back_waiting(self) -> None:
+        for lease in self.held.values():
+            self._timing(lease).start_by = 0
+
+    def progress(self, reports: Mapping[str, _wire.Progress]) -> None:
+        for token, progress in reports.items():
+            if lease := self.held.get(token):
+                t = self._timing(lease)
+                t.progress, t.progress_sent = progress, False
+
+    def sweep(self, now: float) -> None:
+        renew: defaultdict[str, list[Held]] = defaultdict(list)
+        watch: defaultdict[str, list[Held]] = defaultdict(list)
+        progress: defaultdict[str, list[Held]] = defaultdict(list)
+        may_watch = now >= self._watched_at + _WATCH_GAP
+        for lease in list(self.held.values()):
+            if lease.timing is None and now < lease.received + TICK:
+                continue
+            t, queue = self._timing(lease), lease.lane.queue
+            self._step(lease, t, now)
+            if lease.reported:
+                continue
+            if now >= t.renew_at:
+                # A server forgets progress when it restarts.
+                t.renew_at, t.progress_sent = now + t.interval, False
+                renew[queue].append((lease, t))
+            if may_watch and not t.watched and not lease.stop:
+                t.watched, self._watched_at = True, now
+                watch[queue].append((lease, t))
+            if t.progress and not t.progress_sent and not t.progress_sending:
+                t.progress_sent = t.progress_sending = True
+                progress[queue].append((lease, t))
+        for queues, send in ((renew, self._renew), (watch, self._watch), (progress, self._report_progress)):
+            for queue, held in queues.items():
+                for start in range(0, len(held), self._max_items):
+                    self._spawn(send(queue, held[start : start + self._max_items]))
+
+    def _timing(self, lease: Lease) -> Timing:
+        if lease.timing is None:
+            lease.timing = leases.timing(lease, self._timeouts.get(lease.task.kind))
+        return lease.timing
+
+    def _step(self, lease: Lease, t: Timing, now: float) -> None:
+        process = lease.process
+        step = leases.next_step(
+            lease, t, process.board.state[lease.slot] if process else WAITING, now, self._kill_after
+        )
+        if step == "timeout" or step == "lease_lost":
+            self.stop(lease, step)
+        elif step == "release":
+            if process:
+                process.stuck[lease.lane.pool] += 1
+            else:
+                lease.lane.waiting.remove(lease)
+            self.settle(lease, Outcome(lease.slot, "released"))
+        elif step == "skip" and process:
+            process.skip(lease)
+        elif step == "kill" and process:
+            self._kill(process, lease)
+
+    async def _renew(self, queue: str, held: list[Held]) -> None:
+        sent, interval = time.monotonic(), min(t.interval for _, t in held)
+        extensions = [{"leaseToken": lease.task.lease_token} for lease, _ in held]
+        answers = await self._send(queue, "extend", "extensions", extensions, sent + min(interval, 5))
+        for (lease, t), answer in zip(held, answers, strict=True):
+            if not isinstance(answer, ServerError):
+                t.expires = max(t.expires, sent + t.lease_time)
+            elif not self._ended(lease, t, answer):
+                t.renew_at = min(t.renew_at, sent + 0.5)
+
+    async def _watch(self, queue: str, held: list[Held]) -> None:
+        tokens = [lease.task.lease_token for lease, _ in held]
+        answers = await self._send(
+            queue, "watch", "leaseTokens", tokens, time.monotonic() + _WATCH_WAIT + 2, _WATCH_WAIT
+        )
+        for (lease, t), answer in zip(held, answers, strict=True):
+            t.watched = False
+            if isinstance(answer, ServerError):
+                self._ended(lease, t, answer)
+
+    async def _report_progress(self, queue: str, held: list[Held]) -> None:
+        reports = [{"leaseToken": lease.task.lease_token, "progress": t.progress} for lease, t in held]
+        await self._send(queue, "progress", "reports", reports, time.monotonic() + 2)
+        for _, t in held:
+            t.progress_sending = False
+
+    def _ended(self, lease: Lease, t: Timing, error: ServerError) -> bool:
+        """Stop the handler if the error says that its lease is over."""
+        if error.reason in ("TASK_CANCELLED", "QUEUE_NOT_FOUND"):
+            self.stop(lease, "cancelled")
+        elif error.reason in _LEASE_OVER:
+            self.stop(lease, "timeout" if time.monotonic() >= lease.received + t.timeout else "lease_lost")
+        elif not retryable(error):
+            log.debug("cannot renew or watch %s: %s", lease.task.id, error)
+        return lease.stop is not None
+
+    async def _send(
+        self, queue: str, action: str, field: str, items: Sequence[Any], deadline: float, wait: float = 0
+    ) -> Iterable[_wire.Item | ServerError]:
+        path, more = self._transport.path(queue, "/tasks:" + action), {"wait": _wire.duration(wait)} if wait else {}
+        return await _threads.call(
+            lambda: self._transport.batch(
+                path, items, lambda items: _wire.encode({field: items, **more}), wait=wait, deadline=deadline
+            )
+        )

@@ -1,0 +1,94 @@
+"""Decides what a task that the worker holds needs next. It does no I/O and reads no clock."""
+
+from __future__ import annotations
+
+import math
+from dataclasses import dataclass
+from datetime import datetime
+from typing import TYPE_CHECKING, Literal
+
+import msgspec
+
+from .. import _wire
+from ..errors import CancelReason
+from .demand import Lane
+from .messages import ENDED, WAITING, Outcome
+
+if TYPE_CHECKING:
+    from .process import Process
+
+HEARTBEAT = 15
+_MAX_WAIT = 1.0
+
+Step = Literal["skip", "release", "timeout", "lease_lost", "kill"]
+
+
+@dataclass(slots=True)
+class Timing:
+    """Most tasks end before they need this."""
+
+    lease_time: float
+    expires: float
+    renew_at: float
+    timeout: float
+    start_by: float
+    watched: bool = False
+    progress: _wire.Progress | None = None
+    progress_sent: bool = False
+    progress_sending: bool = False
+
+    @property
+    def interval(self) -> float:
+        return min(self.lease_time / 3, HEARTBEAT)
+
+
+class Lease(msgspec.Struct, eq=False):
+    task: _wire.Leased
+    lane: Lane
+    received: float
+    server_time: datetime
+    process: Process | None = None
+    slot: int = 0
+    timing: Timing | None = None
+    skip: bool = False
+    """Its child is told not to start it."""
+    stop: CancelReason | None = None
+    stopped_at: float = 0
+    reported: bool = False
+
+
+def timing(lease: Lease, own_timeout: float | None) -> Timing:
+    """own_timeout applies if the server has none. 0 is no limit."""
+    lease_time = (lease.task.lease_deadline - lease.server_time).total_seconds()
+    timeout = _wire.seconds(lease.task.timeout) or own_timeout or math.inf
+    # A timeout counts from the start of the lease, so little of it may be spent waiting.
+    t = Timing(lease_time, lease.received + lease_time, 0, timeout, lease.received + min(_MAX_WAIT, timeout / 10))
+    t.renew_at = lease.received + t.interval
+    return t
+
+
+def next_step(lease: Lease, t: Timing, state: int, now: float, kill_after: float) -> Step | None:
+    """state is that on the child's board."""
+    if state == ENDED:
+        return None
+    if state == WAITING:
+        if not (lease.stop or now >= t.start_by):
+            return None
+        # A child may start it at any moment, so it is given back only a step after the child was told to skip it.
+        return "release" if lease.skip or lease.process is None else "skip"
+    if lease.stop:
+        return "kill" if now >= lease.stopped_at + kill_after else None
+    if now >= lease.received + t.timeout:
+        return "timeout"
+    return "lease_lost" if now >= t.expires else None
+
+
+def settled(lease: Lease, outcome: Outcome) -> Outcome:
+    """Return what the server is told, after the handler has ended with this outcome."""
+    if lease.stop == "timeout" and lease.timing:
+        stack = outcome.error.stack if outcome.error else ""
+        error = _wire.ErrorParts("Timeout", f"took longer than its timeout of {lease.timing.timeout:g}s", stack)
+        return Outcome(outcome.slot, "failed", error=error)
+    if outcome.verdict == "stopped":
+        return Outcome(outcome.slot, "released")
+    return outcome

@@ -1,0 +1,123 @@
+"""What the supervisor and its children tell each other, through a socket and through shared memory."""
+
+from __future__ import annotations
+
+import mmap
+from typing import Final, Literal
+
+import msgspec
+
+from .. import _wire
+from .._config import Settings
+from ..errors import CancelReason
+from ..schedules import Schedule
+from ..task import Pool
+from .options import WorkerOptions
+
+Verdict = Literal["completed", "failed", "dead", "released", "stopped"]
+
+
+class Outcome(msgspec.Struct, array_like=True, gc=False):
+    slot: int
+    verdict: Verdict
+    result: _wire.Value | None = None
+    error: _wire.ErrorParts | None = None
+    delay: float | None = None
+
+
+class Kind(msgspec.Struct, frozen=True):
+    name: str
+    queue: str
+    pool: Pool
+    timeout: float | None
+
+
+class Launch(msgspec.Struct):
+    """A child's only argument."""
+
+    target: str
+    options: WorkerOptions
+    path: list[str]
+    supervisor: int
+    socket: int
+    board: int
+
+
+class Hello(msgspec.Struct, tag=True):
+    """A child has imported the app."""
+
+    name: str
+    settings: Settings
+    token: str | None
+    kinds: list[Kind]
+    schedules: list[Schedule]
+
+
+class Ready(msgspec.Struct, tag=True):
+    """A child has opened its resources."""
+
+
+class Token(msgspec.Struct, tag=True):
+    token: str
+
+
+class Done(msgspec.Struct, tag=True):
+    outcomes: list[Outcome]
+    progress: dict[str, _wire.Progress]
+    """By lease token."""
+    peak_memory: int
+
+
+class Start(msgspec.Struct, tag=True):
+    pools: list[Pool]
+    result_bytes: int
+
+
+class Run(msgspec.Struct, tag=True):
+    pool: Pool
+    queue: str
+    slots: list[int]
+    tasks: list[_wire.Leased]
+
+
+class Cancel(msgspec.Struct, tag=True):
+    """The board has an order for a coroutine."""
+
+    slot: int
+
+
+class Exit(msgspec.Struct, tag=True):
+    pass
+
+
+FromChild = Hello | Ready | Token | Done
+ToChild = Start | Run | Cancel | Exit
+
+HEADER: Final = 4
+decode_from_child = msgspec.json.Decoder(FromChild).decode
+decode_to_child = msgspec.json.Decoder(ToChild).decode
+
+
+def frame(message: FromChild | ToChild) -> bytes:
+    data = _wire.encode(message)
+    return len(data).to_bytes(HEADER) + data
+
+
+SLOTS: Final = 1 << 16
+WAITING, RUNNING, ENDED = range(3)
+# A task that has any order before it starts is skipped. The first tells one that has started nothing.
+ORDERS: Final[tuple[CancelReason | None, ...]] = (None, None, "cancelled", "timeout", "lease_lost", "shutdown")
+SKIP: Final = 1
+
+
+class Board:
+    """Two bytes for each task in a child. Unlike messages, they work while a handler holds the GIL, or has crashed."""
+
+    SIZE: Final = 2 * SLOTS
+
+    def __init__(self, fd: int) -> None:
+        memory = memoryview(mmap.mmap(fd, self.SIZE))
+        self.state = memory[:SLOTS]
+        """Written by the child."""
+        self.order = memory[SLOTS:]
+        """Written by the supervisor."""

@@ -1,0 +1,142 @@
+"""The supervisor's end of a child."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import os
+import signal
+import socket
+import sys
+import tempfile
+from collections import Counter
+from collections.abc import Callable
+
+from .. import _wire
+from ..errors import CancelReason
+from ..task import Pool
+from . import messages
+from .leases import Lease
+from .options import WorkerOptions
+from .runners import CANCEL_SIGNAL, STACK_SIGNAL
+
+
+class Process:
+    def __init__(self, pools: list[Pool]) -> None:
+        self.pools = pools
+        self.pid = 0
+        self.ready = False
+        self.retiring = False
+        self.killed = False
+        self.given = 0
+        self.leases: dict[int, Lease] = {}
+        self.held: Counter[Pool] = Counter()
+        self.stuck: Counter[Pool] = Counter()
+        """Tasks that it did not start in time, and has not skipped yet. It gets no more of their pool."""
+        self._free: list[int] = []
+        self._writer: asyncio.StreamWriter | None = None
+        self._exiting = False
+        self._ended = False
+        self._file = tempfile.TemporaryFile()  # noqa: SIM115 - run closes it.
+        self._file.truncate(messages.Board.SIZE)
+        self.board = messages.Board(self._file.fileno())
+
+    async def run(self, target: str, options: WorkerOptions, receive: Callable[[messages.FromChild], None]) -> int:
+        """Start the child, pass on its messages until it has ended, and return its exit code."""
+        ours, theirs = socket.socketpair()
+        reader, self._writer = await asyncio.open_unix_connection(sock=ours, limit=1 << 20)
+        try:
+            with theirs, self._file:
+                fds = theirs.fileno(), self._file.fileno()
+                launch = messages.Launch(target, options, [os.getcwd(), *sys.path], os.getpid(), *fds)
+                # In a session of its own, it gets no Ctrl-C, and can be killed with all that it has started.
+                child = await asyncio.create_subprocess_exec(
+                    *(sys.executable, "-u", "-P", "-m", "switchyard_sdk.worker.child", _wire.encode(launch)),
+                    stdin=asyncio.subprocess.DEVNULL,
+                    pass_fds=fds,
+                    start_new_session=True,
+                )
+            self.pid = child.pid
+            if self.killed:
+                self.kill()
+            async with asyncio.TaskGroup() as group:
+                group.create_task(self._read(reader, receive))
+                code = await child.wait()
+                with contextlib.suppress(OSError):
+                    ours.shutdown(socket.SHUT_RD)  # A process that it has forked may hold the other end.
+            return code
+        finally:
+            self._signal(os.killpg, signal.SIGKILL)
+            self._ended = True
+            self._writer.close()
+
+    async def _read(self, reader: asyncio.StreamReader, receive: Callable[[messages.FromChild], None]) -> None:
+        while True:
+            try:
+                data = await reader.readexactly(int.from_bytes(await reader.readexactly(messages.HEADER)))
+            except (OSError, asyncio.IncompleteReadError):
+                return
+            receive(messages.decode_from_child(data))
+
+    def send(self, message: messages.ToChild) -> None:
+        if self._writer and not self._writer.is_closing():
+            self._writer.write(messages.frame(message))
+
+    def give(self, leases: list[Lease]) -> None:
+        """They are all of one lane."""
+        lane, state, order, held, free = leases[0].lane, self.board.state, self.board.order, self.leases, self._free
+        for lease in leases:
+            slot = free.pop() if free else len(held)
+            state[slot] = order[slot] = 0
+            lease.process, lease.slot, held[slot] = self, slot, lease
+        self.held[lane.pool] += len(leases)
+        self.given += len(leases)
+        self.send(messages.Run(lane.pool, lane.queue, [x.slot for x in leases], [x.task for x in leases]))
+
+    def take(self, slot: int) -> Lease:
+        lease = self.leases.pop(slot)
+        self._free.append(slot)
+        self.held[lease.lane.pool] -= 1
+        if lease.reported:
+            self.stuck[lease.lane.pool] -= 1
+        return lease
+
+    def skip(self, lease: Lease) -> None:
+        lease.skip = True
+        self.board.order[lease.slot] = self.board.order[lease.slot] or messages.SKIP
+
+    def stop(self, lease: Lease, reason: CancelReason) -> None:
+        self.board.order[lease.slot] = messages.ORDERS.index(reason)
+        if lease.lane.pool == "async":
+            self.send(messages.Cancel(lease.slot))
+        elif lease.lane.pool == "process":
+            self._signal(os.kill, CANCEL_SIGNAL)
+
+    def exit(self, grace: float) -> None:
+        """Let an idle child close its resources."""
+        if not self._exiting:
+            self._exiting = True
+            self.send(messages.Exit())
+            asyncio.get_running_loop().call_later(grace if self.ready else 0, self.kill)
+
+    def kill_with_stacks(self) -> None:
+        """Show where its threads are, and kill it."""
+        self.killed = True
+        self._signal(os.kill, STACK_SIGNAL)
+        asyncio.get_running_loop().call_later(0.05, self.kill)
+
+    def kill(self) -> None:
+        self.killed = True
+        self._signal(os.killpg, signal.SIGKILL)
+
+    def _signal(self, send: Callable[[int, int], None], number: int) -> None:
+        if self.pid and not self._ended:
+            with contextlib.suppress(ProcessLookupError, PermissionError):
+                send(self.pid, number)
+
+
+def describe_exit(code: int) -> str:
+    if code >= 0:
+        return f"exited with code {code}"
+    hint = ", perhaps for lack of memory" if code == -signal.SIGKILL else ""
+    return f"was ended by signal {-code} ({signal.strsignal(-code)}){hint}"

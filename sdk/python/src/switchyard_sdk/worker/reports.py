@@ -1,0 +1,122 @@
+"""Sends outcomes to the server. Those that arrive while a request is under way share the next one."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections import Counter, deque
+from collections.abc import Callable, Coroutine, Sequence
+from dataclasses import dataclass, field
+from functools import partial
+from typing import Any
+
+from .. import _threads, _wire
+from .._http import Transport, retryable
+from ..errors import ServerError
+from .messages import Outcome
+
+log = logging.getLogger("switchyard.worker")
+
+_MAX_REQUESTS = 2
+_MAX_BYTES = 2 << 20
+_NO_RESULT = _wire.Value()
+
+Report = tuple[_wire.Leased, Outcome]
+Spawn = Callable[[Coroutine[Any, Any, None]], None]
+
+
+def action_of(outcome: Outcome) -> str:
+    return {"completed": "complete", "released": "release"}.get(outcome.verdict, "fail")
+
+
+def body(reports: Sequence[Report]) -> bytes:
+    """Return the request for reports that have one action, and for a release one delay."""
+    first, tokens = reports[0][1], [task.lease_token for task, _ in reports]
+    request: dict[str, Any] = {"leaseTokens": tokens}
+    if first.verdict == "completed":
+        # The work is done, so it counts even if the lease ran out in an outage, unless another worker has the task.
+        request["acceptExpired"] = True
+        if any(outcome.result for _, outcome in reports):
+            request["results"] = [outcome.result or _NO_RESULT for _, outcome in reports]
+    elif first.verdict != "released":
+        request = {"failures": [_failure(task, outcome) for task, outcome in reports]}
+    elif first.delay:
+        request["delay"] = _wire.duration(first.delay)
+    return _wire.encode(request)
+
+
+def _failure(task: _wire.Leased, outcome: Outcome) -> dict[str, Any]:
+    failure = {"leaseToken": task.lease_token, "errorParts": outcome.error, "notRetryable": outcome.verdict == "dead"}
+    return failure if outcome.delay is None else {**failure, "retryDelay": _wire.duration(outcome.delay)}
+
+
+@dataclass
+class _Line:
+    waiting: deque[Report] = field(default_factory=deque)
+    senders: int = 0
+
+
+class Reports:
+    def __init__(self, transport: Transport, max_items: int, spawn: Spawn, sent: Callable[[], None]) -> None:
+        self.unsent = 0
+        self.counts: Counter[str] = Counter()
+        """The outcomes that the server has accepted."""
+        self._transport, self._max_items, self._spawn, self._sent = transport, max_items, spawn, sent
+        self._lines: dict[tuple[str, str, float | None], _Line] = {}
+
+    def add(self, queue: str, task: _wire.Leased, outcome: Outcome) -> None:
+        if outcome.verdict == "completed":
+            key: tuple[str, str, float | None] = queue, "complete", None
+        else:
+            key = queue, action_of(outcome), outcome.delay if outcome.verdict == "released" else None
+        line = self._lines.get(key) or self._lines.setdefault(key, _Line())
+        line.waiting.append((task, outcome))
+        self.unsent += 1
+        if line.senders < _MAX_REQUESTS and len(line.waiting) == 1:
+            line.senders += 1
+            self._spawn(self._send(key, line))
+
+    async def _send(self, key: tuple[str, str, float | None], line: _Line) -> None:
+        queue, action, _ = key
+        while line.waiting:
+            reports = self._take(line.waiting)
+            answers = await _threads.call(
+                partial(self._transport.batch, self._transport.path(queue, "/tasks:" + action), reports, body)
+            )
+            again = [
+                r for r, a in zip(reports, answers, strict=True) if isinstance(a, ServerError) and self._refused(r, a)
+            ]
+            self.unsent -= len(reports) - len(again)
+            self.counts[action] += sum(not isinstance(a, ServerError) for a in answers)
+            self._sent()
+            if again:
+                log.warning("cannot report %d tasks of queue %s yet", len(again), queue)
+                await asyncio.sleep(0.5)
+                line.waiting.extendleft(reversed(again))
+        line.senders -= 1
+        if not line.senders:
+            del self._lines[key]
+
+    def _take(self, waiting: deque[Report]) -> list[Report]:
+        reports: list[Report] = []
+        size = 0
+        while waiting and len(reports) < self._max_items and size < _MAX_BYTES:
+            reports.append(report := waiting.popleft())
+            if result := report[1].result:
+                size += len(result.json)
+            elif error := report[1].error:
+                size += 2 * len(error.stack)
+        return reports
+
+    def _refused(self, report: Report, error: ServerError) -> bool:
+        """Report whether to send it again."""
+        task, outcome = report
+        if retryable(error) or error.reason in ("UNAUTHENTICATED", "DISK_FULL", "STORAGE_FAILED"):
+            return True
+        if error.reason == "TASK_ALREADY_COMPLETED":  # The answer to an earlier try was lost.
+            self.counts["complete"] += outcome.verdict == "completed"
+        elif error.reason != "TASK_CANCELLED" and (
+            outcome.verdict == "completed" or error.reason not in ("LEASE_LOST", "TASK_DEAD")
+        ):
+            log.warning("the server has not accepted that %s %s is %s: %s", task.kind, task.id, outcome.verdict, error)
+        return False

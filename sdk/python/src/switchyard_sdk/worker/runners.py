@@ -1,0 +1,168 @@
+"""The three pools, as a child runs them."""
+
+from __future__ import annotations
+
+import contextlib
+import contextvars
+import faulthandler
+import queue
+import signal
+import threading
+from collections import deque
+from typing import TYPE_CHECKING, Protocol
+
+from ..app import App
+from ..errors import Cancelled
+from ..job import Job
+from .execute import execute, execute_async, raised
+from .messages import RUNNING, Board, Outcome
+
+if TYPE_CHECKING:
+    import asyncio
+
+CANCEL_SIGNAL = signal.SIGUSR1
+STACK_SIGNAL = signal.SIGUSR2
+_BLOCKED_SECONDS = 5
+
+
+class Child(Protocol):
+    app: App
+    board: Board
+    result_bytes: int
+
+    def begin(self, job: Job) -> bool: ...
+    def end(self, outcome: Outcome) -> None: ...
+    def flush(self) -> None: ...
+    def ready(self) -> None: ...
+
+
+class Threads:
+    def __init__(self, child: Child, count: int) -> None:
+        self._child = child
+        self._jobs: queue.SimpleQueue[Job] = queue.SimpleQueue()
+        for i in range(count):
+            threading.Thread(target=self._serve, name=f"handler-{i}", daemon=True).start()
+
+    def submit(self, jobs: list[Job]) -> None:
+        for job in jobs:
+            self._jobs.put(job)
+
+    def _serve(self) -> None:
+        child, base = self._child, contextvars.Context()
+        while True:
+            job = self._jobs.get()
+            if child.begin(job):
+                child.end(base.copy().run(execute, child.app.tasks[job.kind], job, child.result_bytes))
+
+
+class Alone:
+    """Runs one task at a time in the main thread, where a signal can interrupt it."""
+
+    def __init__(self, child: Child) -> None:
+        self._child = child
+        self._jobs: queue.SimpleQueue[Job | None] = queue.SimpleQueue()
+        self._running: Job | None = None
+
+    def submit(self, jobs: list[Job]) -> None:
+        for job in jobs:
+            self._jobs.put(job)
+
+    def exit(self) -> None:
+        self._jobs.put(None)
+
+    def run(self) -> None:
+        signal.signal(CANCEL_SIGNAL, self._interrupt)
+        self._child.ready()
+        while job := self._jobs.get():
+            if self._child.begin(job):
+                try:
+                    outcome = contextvars.Context().run(self._execute, job)
+                except Cancelled as error:  # It came just before or after the handler.
+                    outcome = raised(job, error)
+                self._child.end(outcome)
+                self._child.flush()  # The next task may crash the process.
+
+    def _execute(self, job: Job) -> Outcome:
+        task = self._child.app.tasks[job.kind]
+        try:
+            self._running = job
+            job.raise_if_cancelled()
+            if not task.is_async:
+                return execute(task, job, self._child.result_bytes)
+            import asyncio
+
+            return asyncio.run(execute_async(task, job, self._child.result_bytes))
+        finally:
+            self._running = None
+
+    def _interrupt(self, *_: object) -> None:
+        if (job := self._running) and (reason := job.cancelled):
+            self._running = None
+            raise Cancelled(reason)
+
+
+class Coroutines:
+    """Runs an event loop in the main thread."""
+
+    def __init__(self, child: Child, concurrency: int) -> None:
+        import asyncio
+
+        self._child = child
+        self._concurrency = concurrency
+        self._runner = asyncio.Runner()
+        self._loop = self._runner.get_loop()
+        self._exit = self._loop.create_future()
+        self._waiting: deque[Job] = deque()
+        self._running: dict[int, tuple[Job, asyncio.Task[None]]] = {}
+
+    def submit(self, jobs: list[Job]) -> None:
+        self._loop.call_soon_threadsafe(self._take, jobs)
+
+    def cancel(self, slot: int) -> None:
+        self._loop.call_soon_threadsafe(self._cancel, slot)
+
+    def exit(self) -> None:
+        self._loop.call_soon_threadsafe(self._exit.set_result, None)
+
+    def run(self) -> None:
+        with self._runner:
+            self._runner.run(self._main())
+
+    async def _main(self) -> None:
+        async with contextlib.AsyncExitStack() as stack:
+            for resource in self._child.app.resources:
+                if resource.is_async:
+                    await resource.open_async(stack)
+            self._child.ready()
+            self._watch_loop()
+            await self._exit
+
+    def _watch_loop(self) -> None:
+        # This prints the stacks of a loop that is blocked, without needing the GIL.
+        faulthandler.dump_traceback_later(_BLOCKED_SECONDS + 1)
+        self._loop.call_later(1, self._watch_loop)
+
+    def _take(self, jobs: list[Job]) -> None:
+        self._waiting.extend(jobs)
+        while self._waiting and len(self._running) < self._concurrency:
+            self._start_next()
+
+    def _start_next(self) -> None:
+        job = self._waiting.popleft()
+        self._running[job._slot] = job, self._loop.create_task(self._execute(job), context=contextvars.Context())
+
+    async def _execute(self, job: Job) -> None:
+        child = self._child
+        if child.begin(job):
+            child.end(await execute_async(child.app.tasks[job.kind], job, child.result_bytes))
+        # Nothing else runs on the loop between the outcome and this, so the slot has no new task yet.
+        del self._running[job._slot]
+        if self._waiting:
+            self._start_next()
+
+    def _cancel(self, slot: int) -> None:
+        # One that has not begun finds the order on the board.
+        if slot in self._running and self._child.board.state[slot] == RUNNING:
+            job, task = self._running[slot]
+            if reason := job.cancelled:
+                task.cancel(reason)

@@ -1,0 +1,296 @@
+"""The supervisor: moves tasks from the server to the children, and their outcomes back."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import logging
+import os
+import socket
+import time
+from collections.abc import Callable, Coroutine
+from datetime import UTC, datetime
+from functools import partial
+from typing import Any, get_args
+
+import msgspec
+
+from .. import _threads, _wire, schedules
+from .._http import Interrupt, Transport, backoff, retryable
+from ..errors import ServerError, SwitchyardError
+from ..task import Pool
+from . import messages
+from .children import Children
+from .demand import MAX_PREFETCH, Demand, Poll, lanes_of
+from .keeper import TICK, Keeper
+from .leases import HEARTBEAT, Lease
+from .messages import Outcome
+from .options import WorkerOptions
+from .process import Process
+from .reports import Reports
+
+log = logging.getLogger("switchyard.worker")
+
+_MAX_UNSENT = 10_000
+_FLUSH_SECONDS = 2.5
+_PRUNE_SECONDS = 60
+
+_decode_polled = msgspec.json.Decoder(_wire.Polled).decode
+
+
+class Supervisor:
+    _transport: Transport
+    _keeper: Keeper
+    _reports: Reports
+
+    def __init__(self, target: str, options: WorkerOptions) -> None:
+        self.stopping = asyncio.Event()
+        self.outdated = False
+        """The code on disk declares other tasks than when this supervisor started."""
+        self._failed = False
+        self._hurry = False
+        self._options = options
+        self._identity = f"{socket.gethostname()[:100]}:{os.getpid()}"
+        self._children = Children(target, options, self._spawn, self._receive, self._settle, self._fail)
+        self._hello: asyncio.Future[messages.Hello] = asyncio.get_running_loop().create_future()
+        self._info: _wire.ServerInfo | None = None
+        self._token = ""
+        self._demands: dict[Pool, Demand] = {}
+        self._slots: dict[Pool, int] = {"async": options.concurrency, "thread": options.threads, "process": 1}
+        self._interrupt = Interrupt()
+        self._tasks: set[asyncio.Task[None]] = set()
+        self._ticker: asyncio.TimerHandle | None = None
+
+    def stop(self) -> None:
+        """Stop gracefully; when called again, without waiting for handlers."""
+        self._hurry = self.stopping.is_set()
+        self.stopping.set()
+
+    async def run(self) -> bool:
+        """Work until stopped, and report whether all went well."""
+        starting = asyncio.ensure_future(self._start())
+        starting.add_done_callback(self._finished)
+        await self.stopping.wait()
+        starting.cancel()
+        self._children.closing = True
+        if self._demands:
+            await self._drain()
+        for process in self._children.all:
+            process.exit(self._options.kill_after)
+        await _until(lambda: not self._children.all, self._options.kill_after + 1)
+        if self._ticker:
+            self._ticker.cancel()
+        for task in self._tasks:
+            task.cancel()
+        return not self._failed
+
+    async def _start(self) -> None:
+        options, first = self._options, self._children.start([])
+        hello = await self._hello
+        if not hello.kinds:
+            raise SwitchyardError("the app has no tasks; import the modules that declare them where it is defined")
+        transport = self._transport = Transport(hello.settings, None if hello.token is None else lambda: self._token)
+        info = self._info = await self._server_info()
+        items = info.limits.batch_items
+        timeouts = {kind.name: kind.timeout or options.default_timeout for kind in hello.kinds}
+        self._reports = Reports(transport, items, self._spawn, self._pump)
+        self._keeper = Keeper(
+            transport, self._reports, self._spawn, self._children.kill, timeouts, options.kill_after, items
+        )
+
+        queues = options.queues or dict.fromkeys((kind.queue for kind in hello.kinds), 1.0)
+        for pool in get_args(Pool):
+            if lanes := lanes_of(pool, hello.kinds, queues):
+                self._demands[pool] = Demand(lanes, options.strict_order, info.limits.poll_tasks)
+        # Coroutines and threads share their children.
+        sorts: list[list[Pool]] = [
+            [p for p in self._demands if p != "process"],
+            [p for p in self._demands if p == "process"],
+        ]
+        wanted = [pools for pools in sorts if pools] * options.processes
+        first.pools = wanted[0]
+        first.send(messages.Start(first.pools, info.limits.result_bytes))
+        for pools in wanted[1:]:
+            self._children.start(pools)
+        kinds = ", ".join(kind.name for kind in hello.kinds)
+        log.info("working on %s at %s; kinds: %s", ", ".join(queues), hello.settings.address, kinds)
+        self._tick()
+        await self._declare_schedules(hello)
+
+    async def _server_info(self) -> _wire.ServerInfo:
+        while True:
+            try:
+                return await _threads.call(lambda: self._transport.server_info(time.monotonic() + 5))
+            except ServerError as error:
+                if not retryable(error):
+                    raise
+                log.warning("waiting for the server: %s", error)
+
+    async def _declare_schedules(self, hello: messages.Hello) -> None:
+        for schedule in hello.schedules:
+            while True:
+                try:
+                    await _threads.call(partial(schedule.put, self._transport, hello.name))
+                    break
+                except ServerError as error:
+                    if not retryable(error):
+                        raise SwitchyardError(f"schedule {schedule.name!r}: {error}") from None
+        while hello.name:
+            try:
+                await _threads.call(partial(schedules.prune, self._transport, hello.name, hello.schedules))
+            except ServerError as error:
+                # A worker without schedules need not have the right to manage them.
+                log.log(logging.WARNING if hello.schedules else logging.DEBUG, "cannot prune schedules: %s", error)
+            await asyncio.sleep(_PRUNE_SECONDS)
+
+    async def _drain(self) -> None:
+        options, keeper, reports = self._options, self._keeper, self._reports
+        log.info("stopping; waiting up to %g s for %d tasks", options.stop_timeout, len(keeper.held))
+        self._interrupt.fire()
+        keeper.give_back_waiting()
+        await _until(lambda: not keeper.held or self._hurry, options.stop_timeout)
+        for lease in keeper.held.values():
+            keeper.stop(lease, "shutdown")
+        await _until(lambda: not keeper.held, options.kill_after + 0.5)
+        await _until(lambda: not reports.unsent and not any(d.polls for d in self._demands.values()), _FLUSH_SECONDS)
+        if left := reports.unsent + len(keeper.held):
+            self._fail(f"{left} tasks were not reported, and will run again when their leases expire")
+        log.info("stopped; %d tasks completed, %d attempts failed", reports.counts["complete"], reports.counts["fail"])
+
+    def _tick(self) -> None:
+        self._ticker = asyncio.get_running_loop().call_later(TICK, self._tick)
+        self._keeper.sweep(time.monotonic())
+        self._children.dismiss_idle()
+        self._pump()
+
+    def _receive(self, process: Process, message: messages.FromChild) -> None:
+        if isinstance(message, messages.Done):
+            self._keeper.progress(message.progress)
+            self._settle([(process.take(outcome.slot), outcome) for outcome in message.outcomes])
+        elif isinstance(message, messages.Token):
+            self._token = message.token
+        elif isinstance(message, messages.Ready):
+            self._pump()
+        elif not self._hello.done():
+            self._token = message.token or ""
+            self._hello.set_result(message)
+        elif self._hello.cancelled() or self.stopping.is_set() or not self._info:
+            return
+        elif message.kinds != self._hello.result().kinds:
+            log.info("the app declares other tasks now; starting again")
+            self.outdated = True
+            self.stopping.set()
+        else:
+            process.send(messages.Start(process.pools, self._info.limits.result_bytes))
+
+    def _settle(self, ended: list[tuple[Lease, Outcome]]) -> None:
+        finished = dict.fromkeys(self._demands, 0)
+        for lease, outcome in ended:
+            finished[lease.lane.pool] += outcome.verdict != "stopped"
+            self._keeper.settle(lease, outcome)
+        now = time.monotonic()
+        for pool, count in finished.items():
+            self._demands[pool].finished(count, now)
+        self._pump()
+
+    def _pump(self) -> None:
+        """Give waiting tasks to the children, and poll for more."""
+        if self.stopping.is_set():
+            return
+        now = time.monotonic()
+        for pool, demand in self._demands.items():
+            if children := self._children.taking(pool):
+                room = self._distribute(pool, demand, children, now)
+                # While a child is being replaced, its tasks still count.
+                room -= sum(p.held[pool] - p.stuck[pool] for p in self._children.all if p.retiring)
+                if self._reports.unsent < _MAX_UNSENT:
+                    for poll in demand.plan(room, now):
+                        self._spawn(self._poll(demand, poll))
+
+    def _distribute(self, pool: Pool, demand: Demand, children: list[Process], now: float) -> int:
+        """Return how many more tasks the children have room for."""
+        limit = self._slots[pool] + min(demand.prefetch(now) // len(children), MAX_PREFETCH)
+        most = self._options.max_tasks or 1 << 62
+        while children and (lane := demand.next_waiting()):
+            process = min(children, key=lambda p: p.held[pool])
+            count = min(limit - process.held[pool], -(-len(lane.waiting) // len(children)), most - process.given)
+            if count <= 0:
+                break
+            process.give([lane.waiting.popleft() for _ in range(count)])
+            if process.given >= most:
+                self._children.retire(process, f"it has had {most} tasks")
+                children.remove(process)
+        return sum(max(min(limit - p.held[pool], most - p.given), 0) for p in children)
+
+    async def _poll(self, demand: Demand, poll: Poll) -> None:
+        lane, options, transport = poll.lane, self._options, self._transport
+        wait = options.poll_wait if poll.long else 0
+        request = {
+            "identity": self._identity,
+            "maxTasks": poll.count,
+            "wait": _wire.duration(wait),
+            "kinds": lane.kinds,
+            "onlyKinds": True,
+            "heartbeatSeconds": HEARTBEAT,
+            "workerVersion": options.version,
+            "stickyWorker": options.sticky_worker,
+            "queueMustExist": lane.polled,  # A poll must not bring back a queue that was deleted.
+        }
+        path, body = transport.path(lane.queue, "/tasks:poll"), _wire.encode(request)
+        try:
+            data = await _threads.call(
+                lambda: transport.request("POST", path, body, wait=wait, interrupt=self._interrupt)
+            )
+            polled = transport.parse(data, _decode_polled)
+        except ServerError as error:
+            demand.answered(poll, 0)
+            self._poll_failed(poll, error)
+            return
+        if lane.failures > 2:
+            log.info("polling queue %s again", lane.queue)
+        lane.polled, lane.failures = True, 0
+        demand.answered(poll, len(polled.tasks))
+        now, server_time, held = time.monotonic(), polled.server_time or datetime.now(UTC), self._keeper.held
+        for task in polled.tasks:
+            held[task.lease_token] = lease = Lease(task, lane, now, server_time)
+            if self.stopping.is_set():
+                self._keeper.settle(lease, Outcome(0, "released"))
+            else:
+                lane.waiting.append(lease)
+        self._pump()
+
+    def _poll_failed(self, poll: Poll, error: ServerError) -> None:
+        lane = poll.lane
+        if self.stopping.is_set():
+            return
+        # Only the first poll can show that the worker is set up wrongly. Whatever happens later may pass.
+        if not lane.polled and not retryable(error) and error.reason not in ("QUEUE_NOT_FOUND", "WORKER_CANCELLED"):
+            self._fail(f"cannot poll queue {lane.queue!r}: {error}")
+            return
+        lane.failures += 1
+        lane.paused_until = time.monotonic() + (error.retry_after or backoff(lane.failures))
+        if lane.failures % 40 == 3:
+            log.warning("cannot poll queue %s, and will keep trying: %s", lane.queue, error)
+
+    def _fail(self, problem: str) -> None:
+        log.error("%s", problem)
+        self._failed = True
+        self.stopping.set()
+
+    def _spawn(self, work: Coroutine[Any, Any, None]) -> None:
+        self._tasks.add(task := asyncio.ensure_future(work))
+        task.add_done_callback(self._finished)
+
+    def _finished(self, task: asyncio.Task[None]) -> None:
+        self._tasks.discard(task)
+        if not task.cancelled() and (error := task.exception()):
+            if not isinstance(error, SwitchyardError):
+                log.error("a bug in the worker", exc_info=error)
+            self._fail(str(error))
+
+
+async def _until(condition: Callable[[], bool], limit: float) -> None:
+    with contextlib.suppress(TimeoutError):
+        async with asyncio.timeout(limit):
+            while not condition():  # noqa: ASYNC110 - Only a shutdown waits here, for one of many things.
+                await asyncio.sleep(0.01)
