@@ -1,6 +1,7 @@
 package model
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -28,13 +29,15 @@ type task struct {
 	state              state
 	added              time.Time
 	due                time.Time // of a waiting task
+	dueBy              time.Time // if set, the task is due at an unknown time from due to this one
 	expires            time.Time // zero: never
 	started            bool
 	attempt            int32
 	token              []byte // of the last lease
 	old                [][]byte
-	lease              time.Duration
+	lease, timeout     time.Duration
 	until              time.Time // when the lease ends
+	timesOut           time.Time // when the attempt reaches its timeout; zero: never
 	late               bool      // it may end later, because the partition has changed its owner
 	lastError          string    // "" if unknown
 	deadAt             time.Time // zero if unknown
@@ -143,12 +146,38 @@ func (q *queue) advance(now time.Time) {
 
 // runOut ends a lease whose worker did not answer.
 func (q *queue) runOut(t *task, at time.Time) {
-	t.late, t.lastError = false, ""
-	t.met["lease ran out"] = true
-	if t.attempt >= q.maxAttempts(t) {
-		t.state, t.deadAt = dead, at
-	} else {
-		t.state, t.due = waiting, at
+	t.state, t.due, t.lastError = waiting, at, ""
+	least, most := q.backoff(t)
+	switch {
+	case t.late && !t.timesOut.IsZero(): // A new owner postpones both ends, so either may have come first.
+		t.due, t.dueBy = t.until, at.Add(most)
+	case !t.timesOut.IsZero() && !t.until.Before(t.timesOut):
+		t.due, t.dueBy = at.Add(least), at.Add(most)
+		t.lastError = fmt.Sprintf("Timeout: the attempt did not end within its timeout of %v", t.timeout)
+		t.met["timed out"] = true
+	default:
+		t.met["lease ran out"] = true
+	}
+	if t.late = false; t.attempt >= q.maxAttempts(t) {
+		t.state, t.deadAt, t.dueBy = dead, at, time.Time{}
+	}
+}
+
+// backoff returns the bounds of the pause after a task's attempt has failed.
+func (q *queue) backoff(t *task) (least, most time.Duration) {
+	first, jitter := time.Second, 0.25
+	if p := cmp.Or(t.spec.GetRetry(), q.config.GetRetry()); p != nil {
+		first, jitter = p.GetInitialBackoff().AsDuration(), 0
+	}
+	most = first << (t.attempt - 1)
+	return time.Duration(float64(most) * (1 - jitter)), most
+}
+
+// leaseFrom sets the end of a lease that is granted or extended. A timeout cuts it short, but leaves the worker a second to report.
+func (t *task) leaseFrom(start time.Time) {
+	t.until = start.Add(t.lease)
+	if last := t.timesOut.Add(time.Second); !t.timesOut.IsZero() && last.Before(t.until) {
+		t.until = last
 	}
 }
 
@@ -247,10 +276,20 @@ func (q *queue) take(got []*v1.LeasedTask, lease time.Duration, at time.Time) er
 				}
 			}
 		}
-		t.until = g.GetLeaseDeadline().AsTime()
-		if d := t.until.Sub(at); d > t.lease || d < t.lease-grace {
-			return fmt.Errorf("task %s is leased for %v, expected %v", g.GetId(), d, t.lease)
+		t.timeout = cmp.Or(t.spec.GetTimeout(), q.config.GetTimeout()).AsDuration()
+		if got := g.GetTimeout().AsDuration(); got != t.timeout {
+			return fmt.Errorf("task %s has the timeout %v, expected %v", g.GetId(), got, t.timeout)
 		}
+		told, deadline := min(t.lease, cmp.Or(t.timeout, t.lease)), g.GetLeaseDeadline().AsTime()
+		if d := deadline.Sub(at); d > told || d < told-grace {
+			return fmt.Errorf("task %s is leased for %v, expected %v", g.GetId(), d, told)
+		}
+		start := deadline.Add(-told)
+		if t.timesOut, t.dueBy = (time.Time{}), (time.Time{}); t.timeout > 0 {
+			t.timesOut = start.Add(t.timeout)
+			t.met["timeout"] = true
+		}
+		t.leaseFrom(start)
 		if t.token != nil {
 			t.old = append(t.old, t.token)
 		}

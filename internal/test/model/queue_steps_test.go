@@ -238,6 +238,8 @@ func (r *run) set(kind string) error {
 		r.q.config.TimeToLive = c.GetTimeToLive()
 	case "rate_limit":
 		r.q.config.RateLimit, r.q.granted = c.RateLimit, nil
+	case "timeout":
+		r.q.config.Timeout = c.GetTimeout()
 	case "retry":
 		r.q.config.Retry = c.GetRetry()
 	case "scaling":

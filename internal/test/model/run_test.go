@@ -218,10 +218,13 @@ func (r *run) settle() error {
 }
 
 // learn looks after tasks whose states do not follow from the time alone: leases that may end later, because their
-// partition has changed its owner, tasks that are dead as soon as somebody looks, and tasks that a waiting poll is to
-// get. again says that time has passed.
+// partition has changed its owner, tasks that are dead as soon as somebody looks, pauses after timeouts, and tasks that a
+// waiting poll is to get. again says that time has passed.
 func (r *run) learn(now time.Time) (again bool, err error) {
 	for _, t := range r.q.tasks {
+		if !t.dueBy.IsZero() {
+			return true, r.learnDue(t)
+		}
 		late := t.state == leased && t.late && !now.Before(t.until)
 		if !late && !(t.state == dead && t.deadAt.IsZero()) {
 			continue
@@ -269,6 +272,32 @@ func (r *run) learn(now time.Time) (again bool, err error) {
 		}
 	}
 	return false, fmt.Errorf("task %s is ready, and a waiting poll does not get it", r.q.ready(now)[0].spec.GetId())
+}
+
+// learnDue asks for how long a task pauses after a timeout. No worker has got an answer that tells.
+func (r *run) learnDue(t *task) error {
+	resp, err := call(r, r.node().GetTask, &v1.GetTaskRequest{Queue: r.name, Id: t.spec.GetId()})
+	if err != nil {
+		return err
+	}
+	// A waiting poll may have got the task in the meantime.
+	if err := r.pass(0); err != nil || t.dueBy.IsZero() {
+		return err
+	}
+	due, got := time.Now(), resp.GetTask()
+	switch {
+	case got.GetState() == v1.TaskState_TASK_STATE_RETRYING:
+		due = got.GetRunAt().AsTime()
+	case got.GetState() != v1.TaskState_TASK_STATE_READY:
+		return fmt.Errorf("task %s is %v after its timeout", t.spec.GetId(), got.GetState())
+	case t.dueBy.Before(due):
+		due = t.dueBy
+	}
+	if due.Before(t.due.Add(-time.Millisecond)) || due.After(t.dueBy.Add(grace)) {
+		return fmt.Errorf("after its timeout, task %s is due %v, expected %v to %v", t.spec.GetId(), due, t.due, t.dueBy)
+	}
+	t.due, t.dueBy = due, time.Time{}
+	return nil
 }
 
 func (r *run) state(t *task) (v1.TaskState, error) {
@@ -333,12 +362,15 @@ func (r *run) spec() *v1.TaskSpec {
 	if r.r.IntN(3) == 0 {
 		s.KeepCompleted = r.millis(500, 3_600_000)
 	}
+	if r.r.IntN(4) == 0 {
+		s.Timeout = r.millis(300, 1200, 4000, 60_000)
+	}
 	return s
 }
 
 // setting makes a change of one setting, with its name.
 func (r *run) setting() (string, *v1.QueueConfig) {
-	switch r.r.IntN(5) {
+	switch r.r.IntN(6) {
 	case 0:
 		return "max_attempts", &v1.QueueConfig{MaxAttempts: pick[int32](r.r, 0, 1, 2, 5)}
 	case 1:
@@ -347,6 +379,8 @@ func (r *run) setting() (string, *v1.QueueConfig) {
 		return "time_to_live", &v1.QueueConfig{TimeToLive: pick(r.r, nil, r.millis(500), r.millis(100_000))}
 	case 3:
 		return "rate_limit", &v1.QueueConfig{RateLimit: pick(r.r, nil, nil, proto.Float64(0), proto.Float64(0.001), proto.Float64(2), proto.Float64(100))}
+	case 4:
+		return "timeout", &v1.QueueConfig{Timeout: pick(r.r, nil, r.millis(600), r.millis(2000))}
 	}
 	return "retry", &v1.QueueConfig{Retry: &v1.RetryPolicy{InitialBackoff: r.millis(100, 300), Jitter: proto.Float64(0)}}
 }

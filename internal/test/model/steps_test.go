@@ -138,7 +138,8 @@ func (r *run) added(tasks []*v1.TaskSpec, results []*v1.AddTasksResponse_Result,
 			t.met["time to live"] = true
 		}
 		for feature, has := range map[string]bool{"delay": due.After(now), "priority": s.GetPriority() != 0, "own attempts": s.GetMaxAttempts() > 0,
-			"fairness key": s.GetFairnessKey() != "", "own lease": s.GetLeaseTime() != nil, "own retry": s.GetRetry() != nil, "kept": s.GetKeepCompleted() != nil, "paused": r.q.paused,
+			"fairness key": s.GetFairnessKey() != "", "own lease": s.GetLeaseTime() != nil, "own retry": s.GetRetry() != nil, "kept": s.GetKeepCompleted() != nil,
+			"own timeout": s.GetTimeout() != nil, "paused": r.q.paused,
 			"rate limit": r.q.config.RateLimit != nil, "partitions": r.q.config.GetPartitions() > 1, "queue attempts": r.q.config.GetMaxAttempts() > 0} {
 			if has {
 				t.met[feature] = true
@@ -301,10 +302,20 @@ func (r *run) end(kind string) error {
 			if d := req.Extensions[i].GetLeaseTime().AsDuration(); d > 0 {
 				t.lease = d
 			}
-			t.until, t.late = resp.GetResults()[i].GetLeaseDeadline().AsTime(), r.q.unloads
-			if d := t.until.Sub(now); d < t.lease-time.Millisecond || d > t.lease+grace {
-				return fmt.Errorf("the lease of task %s ends in %v, expected %v", t.spec.GetId(), d, t.lease)
+			least, most := t.lease, t.lease
+			if t.timeout > 0 {
+				// A new owner may have postponed the timeout, and an extension does not undo that.
+				if least = min(least, t.timesOut.Sub(now)); !t.late {
+					most = least
+				}
+			} else {
+				t.late = r.q.unloads
 			}
+			d := resp.GetResults()[i].GetLeaseDeadline().AsTime().Sub(now)
+			if d < least-time.Millisecond || d > most+grace {
+				return fmt.Errorf("the lease of task %s ends in %v, expected %v to %v", t.spec.GetId(), d, least, most)
+			}
+			t.leaseFrom(now.Add(max(d-t.lease, 0)))
 			return nil
 		}
 	case "fail":
@@ -377,14 +388,7 @@ func (r *run) fail(tokens [][]byte, of func(int) *task) error {
 			return expectState(got.GetState(), v1.TaskState_TASK_STATE_DEAD)
 		}
 		t.backTo(got.GetRetryAt().AsTime(), t.attempt)
-		first, jitter := time.Second, 0.25
-		for _, p := range []*v1.RetryPolicy{r.q.config.GetRetry(), t.spec.GetRetry()} {
-			if p != nil {
-				first, jitter = p.GetInitialBackoff().AsDuration(), 0
-			}
-		}
-		most := first << (t.attempt - 1)
-		least := time.Duration(float64(most) * (1 - jitter))
+		least, most := r.q.backoff(t)
 		if d := f.GetRetryDelay(); d != nil {
 			most = min(max(d.AsDuration(), 0), 365*24*time.Hour)
 			least = most
