@@ -93,6 +93,7 @@ func (e *Engine) describeStored(ctx context.Context, id routing.Partition) (*v1.
 		rangeID  uint64
 		outgoing int64
 		use      rows.Use
+		kept     rows.KeptCounts
 	}
 	now := e.Now()
 	found, err := queues.ViewRows(ctx, e.Router, e.BucketOf(id), router.CallMR, func(v *storage.View) (s stored, err error) {
@@ -100,7 +101,7 @@ func (e *Engine) describeStored(ctx context.Context, id routing.Partition) (*v1.
 		if err != nil || m == nil {
 			return s, err
 		}
-		s.rangeID, s.use = m.RangeID, m.Use(now)
+		s.rangeID, s.use, s.kept = m.RangeID, m.Use(now), m.Kept
 		if s.outgoing, err = rows.CountMoving(v, m.UID, api.CountedOutgoing); err != nil {
 			return s, err
 		}
@@ -126,8 +127,8 @@ func (e *Engine) describeStored(ctx context.Context, id routing.Partition) (*v1.
 	failure, _ := e.Panics.Of(id, e.Monotonic())
 	return &v1.DescribePartitionResponse{
 		DeadLetters: found.use.Letters, Worked: found.use.Worked,
-		Partition: &v1.PartitionDescription{Partition: id.Number, Counts: stateCountsProto(c), RangeId: int64(found.rangeID), Failure: failure}, Stats: stats,
-		Outgoing: found.outgoing,
+		Partition: &v1.PartitionDescription{Partition: id.Number, Counts: stateCountsProto(c), RangeId: int64(found.rangeID), Failure: failure, Kept: keptProto(found.kept)},
+		Stats:     stats, Outgoing: found.outgoing,
 	}, nil
 }
 
@@ -135,6 +136,7 @@ func (e *Engine) describeStored(ctx context.Context, id routing.Partition) (*v1.
 func describeProto(d *partition.Describe, id routing.Partition) (*v1.PartitionDescription, *v1.QueueStats, []*v1.Poller) {
 	p := &v1.PartitionDescription{
 		Partition: id.Number, Counts: stateCountsProto(d.Counts), RangeId: int64(d.RangeID), LoadedTasks: int64(d.Loaded), WaitingPolls: int32(d.Waiting),
+		Kept: keptProto(d.Kept),
 	}
 	s := &v1.QueueStats{
 		AddRate: d.Rates[partition.StatAdded], DispatchRate: d.Rates[partition.StatDispatched], CompleteRate: d.Rates[partition.StatCompleted],
@@ -176,4 +178,11 @@ func describeProto(d *partition.Describe, id routing.Partition) (*v1.PartitionDe
 
 func stateCountsProto(c partition.StateCounts) *v1.QueueCounts {
 	return &v1.QueueCounts{Ready: c.Ready, Delayed: c.Delayed, Retrying: c.Retrying, Leased: c.Leased, Dead: c.Dead, Held: c.Held, Dependents: c.Dependents}
+}
+
+func keptProto(k rows.KeptCounts) *v1.KeptCounts {
+	if k.Tasks == 0 {
+		return nil
+	}
+	return &v1.KeptCounts{Tasks: k.Tasks, CompletedBytes: k.BodyBytes}
 }

@@ -1465,6 +1465,62 @@ func (x *QueueCounts) GetDependents() int64 {
 	return 0
 }
 
+// KeptCounts says how much is kept of completed tasks.
+type KeptCounts struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Completed tasks that have a result or are kept whole. Each counts for at least 10 minutes after its
+	// completion, even if both have gone earlier.
+	Tasks int64 `protobuf:"varint,1,opt,name=tasks,proto3" json:"tasks,omitempty"`
+	// Size of those that are kept whole, which keep_completed_bytes limits. It does not include results.
+	CompletedBytes int64 `protobuf:"varint,2,opt,name=completed_bytes,json=completedBytes,proto3" json:"completed_bytes,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
+}
+
+func (x *KeptCounts) Reset() {
+	*x = KeptCounts{}
+	mi := &file_switchyard_v1_queue_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *KeptCounts) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*KeptCounts) ProtoMessage() {}
+
+func (x *KeptCounts) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_queue_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use KeptCounts.ProtoReflect.Descriptor instead.
+func (*KeptCounts) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{17}
+}
+
+func (x *KeptCounts) GetTasks() int64 {
+	if x != nil {
+		return x.Tasks
+	}
+	return 0
+}
+
+func (x *KeptCounts) GetCompletedBytes() int64 {
+	if x != nil {
+		return x.CompletedBytes
+	}
+	return 0
+}
+
 type Poller struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	Identity   string                 `protobuf:"bytes,1,opt,name=identity,proto3" json:"identity,omitempty"`
@@ -1486,7 +1542,7 @@ type Poller struct {
 
 func (x *Poller) Reset() {
 	*x = Poller{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[17]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1498,7 +1554,7 @@ func (x *Poller) String() string {
 func (*Poller) ProtoMessage() {}
 
 func (x *Poller) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[17]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1511,7 +1567,7 @@ func (x *Poller) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Poller.ProtoReflect.Descriptor instead.
 func (*Poller) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{17}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Poller) GetIdentity() string {
@@ -1588,7 +1644,7 @@ type WorkerLoad struct {
 
 func (x *WorkerLoad) Reset() {
 	*x = WorkerLoad{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[18]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1600,7 +1656,7 @@ func (x *WorkerLoad) String() string {
 func (*WorkerLoad) ProtoMessage() {}
 
 func (x *WorkerLoad) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[18]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1613,7 +1669,7 @@ func (x *WorkerLoad) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerLoad.ProtoReflect.Descriptor instead.
 func (*WorkerLoad) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{18}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *WorkerLoad) GetHeld() int32 {
@@ -1690,14 +1746,16 @@ type PartitionDescription struct {
 	// Description of a recent bug in the server that affected the partition; empty if there was none.
 	Failure string `protobuf:"bytes,11,opt,name=failure,proto3" json:"failure,omitempty"`
 	// The name of the node that owns it. Empty outside of a cluster, and without the right "operate".
-	Node          string `protobuf:"bytes,12,opt,name=node,proto3" json:"node,omitempty"`
+	Node string `protobuf:"bytes,12,opt,name=node,proto3" json:"node,omitempty"`
+	// Unset if nothing is kept.
+	Kept          *KeptCounts `protobuf:"bytes,13,opt,name=kept,proto3" json:"kept,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *PartitionDescription) Reset() {
 	*x = PartitionDescription{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[19]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1709,7 +1767,7 @@ func (x *PartitionDescription) String() string {
 func (*PartitionDescription) ProtoMessage() {}
 
 func (x *PartitionDescription) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[19]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1722,7 +1780,7 @@ func (x *PartitionDescription) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionDescription.ProtoReflect.Descriptor instead.
 func (*PartitionDescription) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{19}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *PartitionDescription) GetPartition() int32 {
@@ -1809,6 +1867,13 @@ func (x *PartitionDescription) GetNode() string {
 	return ""
 }
 
+func (x *PartitionDescription) GetKept() *KeptCounts {
+	if x != nil {
+		return x.Kept
+	}
+	return nil
+}
+
 // PriorityStats has statistics about the tasks of one priority. Priorities without recent tasks are
 // omitted.
 type PriorityStats struct {
@@ -1830,7 +1895,7 @@ type PriorityStats struct {
 
 func (x *PriorityStats) Reset() {
 	*x = PriorityStats{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[20]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1842,7 +1907,7 @@ func (x *PriorityStats) String() string {
 func (*PriorityStats) ProtoMessage() {}
 
 func (x *PriorityStats) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[20]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1855,7 +1920,7 @@ func (x *PriorityStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PriorityStats.ProtoReflect.Descriptor instead.
 func (*PriorityStats) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{20}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *PriorityStats) GetPriority() int32 {
@@ -1924,7 +1989,7 @@ type QueueStats struct {
 
 func (x *QueueStats) Reset() {
 	*x = QueueStats{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[21]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1936,7 +2001,7 @@ func (x *QueueStats) String() string {
 func (*QueueStats) ProtoMessage() {}
 
 func (x *QueueStats) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[21]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1949,7 +2014,7 @@ func (x *QueueStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueStats.ProtoReflect.Descriptor instead.
 func (*QueueStats) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{21}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *QueueStats) GetBacklogAge() *durationpb.Duration {
@@ -2032,7 +2097,7 @@ type DescribeQueueRequest struct {
 
 func (x *DescribeQueueRequest) Reset() {
 	*x = DescribeQueueRequest{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[22]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2044,7 +2109,7 @@ func (x *DescribeQueueRequest) String() string {
 func (*DescribeQueueRequest) ProtoMessage() {}
 
 func (x *DescribeQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[22]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2057,7 +2122,7 @@ func (x *DescribeQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeQueueRequest.ProtoReflect.Descriptor instead.
 func (*DescribeQueueRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{22}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *DescribeQueueRequest) GetNamespace() string {
@@ -2113,14 +2178,16 @@ type DescribeQueueResponse struct {
 	// The last change of the settings. Unset if they are as the queue was created.
 	LastChange *SettingsChange `protobuf:"bytes,20,opt,name=last_change,json=lastChange,proto3" json:"last_change,omitempty"`
 	// Set with include_fairness_keys.
-	FairnessKeys  *FairnessKeyCounts `protobuf:"bytes,21,opt,name=fairness_keys,json=fairnessKeys,proto3" json:"fairness_keys,omitempty"`
+	FairnessKeys *FairnessKeyCounts `protobuf:"bytes,21,opt,name=fairness_keys,json=fairnessKeys,proto3" json:"fairness_keys,omitempty"`
+	// Unset if nothing is kept.
+	Kept          *KeptCounts `protobuf:"bytes,22,opt,name=kept,proto3" json:"kept,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *DescribeQueueResponse) Reset() {
 	*x = DescribeQueueResponse{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[23]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2132,7 +2199,7 @@ func (x *DescribeQueueResponse) String() string {
 func (*DescribeQueueResponse) ProtoMessage() {}
 
 func (x *DescribeQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[23]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2145,7 +2212,7 @@ func (x *DescribeQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeQueueResponse.ProtoReflect.Descriptor instead.
 func (*DescribeQueueResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{23}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *DescribeQueueResponse) GetQueue() *Queue {
@@ -2225,6 +2292,13 @@ func (x *DescribeQueueResponse) GetFairnessKeys() *FairnessKeyCounts {
 	return nil
 }
 
+func (x *DescribeQueueResponse) GetKept() *KeptCounts {
+	if x != nil {
+		return x.Kept
+	}
+	return nil
+}
+
 type PauseQueueRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Namespace     string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
@@ -2235,7 +2309,7 @@ type PauseQueueRequest struct {
 
 func (x *PauseQueueRequest) Reset() {
 	*x = PauseQueueRequest{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[24]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2247,7 +2321,7 @@ func (x *PauseQueueRequest) String() string {
 func (*PauseQueueRequest) ProtoMessage() {}
 
 func (x *PauseQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[24]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2260,7 +2334,7 @@ func (x *PauseQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseQueueRequest.ProtoReflect.Descriptor instead.
 func (*PauseQueueRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{24}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *PauseQueueRequest) GetNamespace() string {
@@ -2286,7 +2360,7 @@ type PauseQueueResponse struct {
 
 func (x *PauseQueueResponse) Reset() {
 	*x = PauseQueueResponse{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[25]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2298,7 +2372,7 @@ func (x *PauseQueueResponse) String() string {
 func (*PauseQueueResponse) ProtoMessage() {}
 
 func (x *PauseQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[25]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2311,7 +2385,7 @@ func (x *PauseQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseQueueResponse.ProtoReflect.Descriptor instead.
 func (*PauseQueueResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{25}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *PauseQueueResponse) GetQueue() *Queue {
@@ -2331,7 +2405,7 @@ type ResumeQueueRequest struct {
 
 func (x *ResumeQueueRequest) Reset() {
 	*x = ResumeQueueRequest{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[26]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2343,7 +2417,7 @@ func (x *ResumeQueueRequest) String() string {
 func (*ResumeQueueRequest) ProtoMessage() {}
 
 func (x *ResumeQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[26]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2356,7 +2430,7 @@ func (x *ResumeQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeQueueRequest.ProtoReflect.Descriptor instead.
 func (*ResumeQueueRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{26}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ResumeQueueRequest) GetNamespace() string {
@@ -2382,7 +2456,7 @@ type ResumeQueueResponse struct {
 
 func (x *ResumeQueueResponse) Reset() {
 	*x = ResumeQueueResponse{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[27]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2394,7 +2468,7 @@ func (x *ResumeQueueResponse) String() string {
 func (*ResumeQueueResponse) ProtoMessage() {}
 
 func (x *ResumeQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[27]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2407,7 +2481,7 @@ func (x *ResumeQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeQueueResponse.ProtoReflect.Descriptor instead.
 func (*ResumeQueueResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{27}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ResumeQueueResponse) GetQueue() *Queue {
@@ -2433,7 +2507,7 @@ type PurgeQueueRequest struct {
 
 func (x *PurgeQueueRequest) Reset() {
 	*x = PurgeQueueRequest{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[28]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2445,7 +2519,7 @@ func (x *PurgeQueueRequest) String() string {
 func (*PurgeQueueRequest) ProtoMessage() {}
 
 func (x *PurgeQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[28]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2458,7 +2532,7 @@ func (x *PurgeQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeQueueRequest.ProtoReflect.Descriptor instead.
 func (*PurgeQueueRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{28}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *PurgeQueueRequest) GetNamespace() string {
@@ -2501,7 +2575,7 @@ type PurgeQueueResponse struct {
 
 func (x *PurgeQueueResponse) Reset() {
 	*x = PurgeQueueResponse{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[29]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2513,7 +2587,7 @@ func (x *PurgeQueueResponse) String() string {
 func (*PurgeQueueResponse) ProtoMessage() {}
 
 func (x *PurgeQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[29]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2526,7 +2600,7 @@ func (x *PurgeQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeQueueResponse.ProtoReflect.Descriptor instead.
 func (*PurgeQueueResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{29}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *PurgeQueueResponse) GetPurged() int64 {
@@ -2556,7 +2630,7 @@ type ListDeadTasksRequest struct {
 
 func (x *ListDeadTasksRequest) Reset() {
 	*x = ListDeadTasksRequest{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[30]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2568,7 +2642,7 @@ func (x *ListDeadTasksRequest) String() string {
 func (*ListDeadTasksRequest) ProtoMessage() {}
 
 func (x *ListDeadTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[30]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2581,7 +2655,7 @@ func (x *ListDeadTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeadTasksRequest.ProtoReflect.Descriptor instead.
 func (*ListDeadTasksRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{30}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ListDeadTasksRequest) GetNamespace() string {
@@ -2622,7 +2696,7 @@ type ListDeadTasksResponse struct {
 
 func (x *ListDeadTasksResponse) Reset() {
 	*x = ListDeadTasksResponse{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[31]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2634,7 +2708,7 @@ func (x *ListDeadTasksResponse) String() string {
 func (*ListDeadTasksResponse) ProtoMessage() {}
 
 func (x *ListDeadTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[31]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2647,7 +2721,7 @@ func (x *ListDeadTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeadTasksResponse.ProtoReflect.Descriptor instead.
 func (*ListDeadTasksResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{31}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ListDeadTasksResponse) GetTasks() []*Task {
@@ -2686,7 +2760,7 @@ type RedriveDeadTasksRequest struct {
 
 func (x *RedriveDeadTasksRequest) Reset() {
 	*x = RedriveDeadTasksRequest{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[32]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2698,7 +2772,7 @@ func (x *RedriveDeadTasksRequest) String() string {
 func (*RedriveDeadTasksRequest) ProtoMessage() {}
 
 func (x *RedriveDeadTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[32]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2711,7 +2785,7 @@ func (x *RedriveDeadTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RedriveDeadTasksRequest.ProtoReflect.Descriptor instead.
 func (*RedriveDeadTasksRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{32}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *RedriveDeadTasksRequest) GetNamespace() string {
@@ -2765,7 +2839,7 @@ type RedriveDeadTasksResponse struct {
 
 func (x *RedriveDeadTasksResponse) Reset() {
 	*x = RedriveDeadTasksResponse{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[33]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2777,7 +2851,7 @@ func (x *RedriveDeadTasksResponse) String() string {
 func (*RedriveDeadTasksResponse) ProtoMessage() {}
 
 func (x *RedriveDeadTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[33]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2790,7 +2864,7 @@ func (x *RedriveDeadTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RedriveDeadTasksResponse.ProtoReflect.Descriptor instead.
 func (*RedriveDeadTasksResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{33}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *RedriveDeadTasksResponse) GetRedriven() int64 {
@@ -2812,7 +2886,7 @@ type EndWorkerPollsRequest struct {
 
 func (x *EndWorkerPollsRequest) Reset() {
 	*x = EndWorkerPollsRequest{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[34]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2824,7 +2898,7 @@ func (x *EndWorkerPollsRequest) String() string {
 func (*EndWorkerPollsRequest) ProtoMessage() {}
 
 func (x *EndWorkerPollsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[34]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2837,7 +2911,7 @@ func (x *EndWorkerPollsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndWorkerPollsRequest.ProtoReflect.Descriptor instead.
 func (*EndWorkerPollsRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{34}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *EndWorkerPollsRequest) GetNamespace() string {
@@ -2871,7 +2945,7 @@ type EndWorkerPollsResponse struct {
 
 func (x *EndWorkerPollsResponse) Reset() {
 	*x = EndWorkerPollsResponse{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[35]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2883,7 +2957,7 @@ func (x *EndWorkerPollsResponse) String() string {
 func (*EndWorkerPollsResponse) ProtoMessage() {}
 
 func (x *EndWorkerPollsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[35]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2896,7 +2970,7 @@ func (x *EndWorkerPollsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndWorkerPollsResponse.ProtoReflect.Descriptor instead.
 func (*EndWorkerPollsResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{35}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *EndWorkerPollsResponse) GetEnded() int32 {
@@ -2918,7 +2992,7 @@ type QueueScaling_Rule struct {
 
 func (x *QueueScaling_Rule) Reset() {
 	*x = QueueScaling_Rule{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[36]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2930,7 +3004,7 @@ func (x *QueueScaling_Rule) String() string {
 func (*QueueScaling_Rule) ProtoMessage() {}
 
 func (x *QueueScaling_Rule) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[36]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2971,7 +3045,7 @@ type FairnessKeyCounts_Count struct {
 
 func (x *FairnessKeyCounts_Count) Reset() {
 	*x = FairnessKeyCounts_Count{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[37]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2983,7 +3057,7 @@ func (x *FairnessKeyCounts_Count) String() string {
 func (*FairnessKeyCounts_Count) ProtoMessage() {}
 
 func (x *FairnessKeyCounts_Count) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[37]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3025,7 +3099,7 @@ type ListQueuesResponse_Entry struct {
 
 func (x *ListQueuesResponse_Entry) Reset() {
 	*x = ListQueuesResponse_Entry{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[38]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3037,7 +3111,7 @@ func (x *ListQueuesResponse_Entry) String() string {
 func (*ListQueuesResponse_Entry) ProtoMessage() {}
 
 func (x *ListQueuesResponse_Entry) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[38]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3223,7 +3297,11 @@ const file_switchyard_v1_queue_proto_rawDesc = "" +
 	"\bretrying\x18\x06 \x01(\x03R\bretrying\x12\x1e\n" +
 	"\n" +
 	"dependents\x18\a \x01(\x03R\n" +
-	"dependents\"\x87\x02\n" +
+	"dependents\"K\n" +
+	"\n" +
+	"KeptCounts\x12\x14\n" +
+	"\x05tasks\x18\x01 \x01(\x03R\x05tasks\x12'\n" +
+	"\x0fcompleted_bytes\x18\x02 \x01(\x03R\x0ecompletedBytes\"\x87\x02\n" +
 	"\x06Poller\x12\x1a\n" +
 	"\bidentity\x18\x01 \x01(\tR\bidentity\x12<\n" +
 	"\flast_poll_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
@@ -3247,7 +3325,7 @@ const file_switchyard_v1_queue_proto_rawDesc = "" +
 	"\x06silent\x18\x06 \x01(\x05R\x06silent\x12\x1f\n" +
 	"\vpolls_ended\x18\a \x01(\bR\n" +
 	"pollsEnded\x12\x1b\n" +
-	"\tfail_rate\x18\b \x01(\x01R\bfailRate\"\xd9\x03\n" +
+	"\tfail_rate\x18\b \x01(\x01R\bfailRate\"\x88\x04\n" +
 	"\x14PartitionDescription\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\x05R\tpartition\x122\n" +
 	"\x06counts\x18\x02 \x01(\v2\x1a.switchyard.v1.QueueCountsR\x06counts\x12\x19\n" +
@@ -3263,7 +3341,8 @@ const file_switchyard_v1_queue_proto_rawDesc = "" +
 	"\x06parent\x18\n" +
 	" \x01(\x05H\x00R\x06parent\x88\x01\x01\x12\x18\n" +
 	"\afailure\x18\v \x01(\tR\afailure\x12\x12\n" +
-	"\x04node\x18\f \x01(\tR\x04nodeB\t\n" +
+	"\x04node\x18\f \x01(\tR\x04node\x12-\n" +
+	"\x04kept\x18\r \x01(\v2\x19.switchyard.v1.KeptCountsR\x04keptB\t\n" +
 	"\a_parent\"\xe7\x01\n" +
 	"\rPriorityStats\x12\x1a\n" +
 	"\bpriority\x18\x01 \x01(\x05R\bpriority\x12\x14\n" +
@@ -3291,7 +3370,7 @@ const file_switchyard_v1_queue_proto_rawDesc = "" +
 	"\x10include_outgoing\x18\x03 \x01(\bR\x0fincludeOutgoing\x12'\n" +
 	"\x0finclude_workers\x18\n" +
 	" \x01(\bR\x0eincludeWorkers\x122\n" +
-	"\x15include_fairness_keys\x18\x14 \x01(\bR\x13includeFairnessKeys\"\xe5\x05\n" +
+	"\x15include_fairness_keys\x18\x14 \x01(\bR\x13includeFairnessKeys\"\x94\x06\n" +
 	"\x15DescribeQueueResponse\x12*\n" +
 	"\x05queue\x18\x01 \x01(\v2\x14.switchyard.v1.QueueR\x05queue\x122\n" +
 	"\x06counts\x18\x02 \x01(\v2\x1a.switchyard.v1.QueueCountsR\x06counts\x12/\n" +
@@ -3309,7 +3388,8 @@ const file_switchyard_v1_queue_proto_rawDesc = "" +
 	"\boutgoing\x18\f \x03(\v22.switchyard.v1.DescribeQueueResponse.OutgoingEntryR\boutgoing\x12>\n" +
 	"\vlast_change\x18\x14 \x01(\v2\x1d.switchyard.v1.SettingsChangeR\n" +
 	"lastChange\x12E\n" +
-	"\rfairness_keys\x18\x15 \x01(\v2 .switchyard.v1.FairnessKeyCountsR\ffairnessKeys\x1a;\n" +
+	"\rfairness_keys\x18\x15 \x01(\v2 .switchyard.v1.FairnessKeyCountsR\ffairnessKeys\x12-\n" +
+	"\x04kept\x18\x16 \x01(\v2\x19.switchyard.v1.KeptCountsR\x04kept\x1a;\n" +
 	"\rOutgoingEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"G\n" +
@@ -3393,7 +3473,7 @@ func file_switchyard_v1_queue_proto_rawDescGZIP() []byte {
 }
 
 var file_switchyard_v1_queue_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_switchyard_v1_queue_proto_msgTypes = make([]protoimpl.MessageInfo, 40)
+var file_switchyard_v1_queue_proto_msgTypes = make([]protoimpl.MessageInfo, 41)
 var file_switchyard_v1_queue_proto_goTypes = []any{
 	(QueueScaling_Mode)(0),             // 0: switchyard.v1.QueueScaling.Mode
 	(*QueueConfig)(nil),                // 1: switchyard.v1.QueueConfig
@@ -3413,150 +3493,153 @@ var file_switchyard_v1_queue_proto_goTypes = []any{
 	(*ListQueuesRequest)(nil),          // 15: switchyard.v1.ListQueuesRequest
 	(*ListQueuesResponse)(nil),         // 16: switchyard.v1.ListQueuesResponse
 	(*QueueCounts)(nil),                // 17: switchyard.v1.QueueCounts
-	(*Poller)(nil),                     // 18: switchyard.v1.Poller
-	(*WorkerLoad)(nil),                 // 19: switchyard.v1.WorkerLoad
-	(*PartitionDescription)(nil),       // 20: switchyard.v1.PartitionDescription
-	(*PriorityStats)(nil),              // 21: switchyard.v1.PriorityStats
-	(*QueueStats)(nil),                 // 22: switchyard.v1.QueueStats
-	(*DescribeQueueRequest)(nil),       // 23: switchyard.v1.DescribeQueueRequest
-	(*DescribeQueueResponse)(nil),      // 24: switchyard.v1.DescribeQueueResponse
-	(*PauseQueueRequest)(nil),          // 25: switchyard.v1.PauseQueueRequest
-	(*PauseQueueResponse)(nil),         // 26: switchyard.v1.PauseQueueResponse
-	(*ResumeQueueRequest)(nil),         // 27: switchyard.v1.ResumeQueueRequest
-	(*ResumeQueueResponse)(nil),        // 28: switchyard.v1.ResumeQueueResponse
-	(*PurgeQueueRequest)(nil),          // 29: switchyard.v1.PurgeQueueRequest
-	(*PurgeQueueResponse)(nil),         // 30: switchyard.v1.PurgeQueueResponse
-	(*ListDeadTasksRequest)(nil),       // 31: switchyard.v1.ListDeadTasksRequest
-	(*ListDeadTasksResponse)(nil),      // 32: switchyard.v1.ListDeadTasksResponse
-	(*RedriveDeadTasksRequest)(nil),    // 33: switchyard.v1.RedriveDeadTasksRequest
-	(*RedriveDeadTasksResponse)(nil),   // 34: switchyard.v1.RedriveDeadTasksResponse
-	(*EndWorkerPollsRequest)(nil),      // 35: switchyard.v1.EndWorkerPollsRequest
-	(*EndWorkerPollsResponse)(nil),     // 36: switchyard.v1.EndWorkerPollsResponse
-	(*QueueScaling_Rule)(nil),          // 37: switchyard.v1.QueueScaling.Rule
-	(*FairnessKeyCounts_Count)(nil),    // 38: switchyard.v1.FairnessKeyCounts.Count
-	(*ListQueuesResponse_Entry)(nil),   // 39: switchyard.v1.ListQueuesResponse.Entry
-	nil,                                // 40: switchyard.v1.DescribeQueueResponse.OutgoingEntry
-	(*durationpb.Duration)(nil),        // 41: google.protobuf.Duration
-	(*RetryPolicy)(nil),                // 42: switchyard.v1.RetryPolicy
-	(*timestamppb.Timestamp)(nil),      // 43: google.protobuf.Timestamp
-	(*fieldmaskpb.FieldMask)(nil),      // 44: google.protobuf.FieldMask
-	(*Task)(nil),                       // 45: switchyard.v1.Task
-	(*ExplainQueueRequest)(nil),        // 46: switchyard.v1.ExplainQueueRequest
-	(*GetQueueHistoryRequest)(nil),     // 47: switchyard.v1.GetQueueHistoryRequest
-	(*ListQueueHistoriesRequest)(nil),  // 48: switchyard.v1.ListQueueHistoriesRequest
-	(*UpdateTasksRequest)(nil),         // 49: switchyard.v1.UpdateTasksRequest
-	(*GetOperationRequest)(nil),        // 50: switchyard.v1.GetOperationRequest
-	(*ListOperationsRequest)(nil),      // 51: switchyard.v1.ListOperationsRequest
-	(*StopOperationRequest)(nil),       // 52: switchyard.v1.StopOperationRequest
-	(*ListErrorGroupsRequest)(nil),     // 53: switchyard.v1.ListErrorGroupsRequest
-	(*UpdateErrorGroupRequest)(nil),    // 54: switchyard.v1.UpdateErrorGroupRequest
-	(*ExplainQueueResponse)(nil),       // 55: switchyard.v1.ExplainQueueResponse
-	(*GetQueueHistoryResponse)(nil),    // 56: switchyard.v1.GetQueueHistoryResponse
-	(*ListQueueHistoriesResponse)(nil), // 57: switchyard.v1.ListQueueHistoriesResponse
-	(*UpdateTasksResponse)(nil),        // 58: switchyard.v1.UpdateTasksResponse
-	(*GetOperationResponse)(nil),       // 59: switchyard.v1.GetOperationResponse
-	(*ListOperationsResponse)(nil),     // 60: switchyard.v1.ListOperationsResponse
-	(*StopOperationResponse)(nil),      // 61: switchyard.v1.StopOperationResponse
-	(*ListErrorGroupsResponse)(nil),    // 62: switchyard.v1.ListErrorGroupsResponse
-	(*UpdateErrorGroupResponse)(nil),   // 63: switchyard.v1.UpdateErrorGroupResponse
+	(*KeptCounts)(nil),                 // 18: switchyard.v1.KeptCounts
+	(*Poller)(nil),                     // 19: switchyard.v1.Poller
+	(*WorkerLoad)(nil),                 // 20: switchyard.v1.WorkerLoad
+	(*PartitionDescription)(nil),       // 21: switchyard.v1.PartitionDescription
+	(*PriorityStats)(nil),              // 22: switchyard.v1.PriorityStats
+	(*QueueStats)(nil),                 // 23: switchyard.v1.QueueStats
+	(*DescribeQueueRequest)(nil),       // 24: switchyard.v1.DescribeQueueRequest
+	(*DescribeQueueResponse)(nil),      // 25: switchyard.v1.DescribeQueueResponse
+	(*PauseQueueRequest)(nil),          // 26: switchyard.v1.PauseQueueRequest
+	(*PauseQueueResponse)(nil),         // 27: switchyard.v1.PauseQueueResponse
+	(*ResumeQueueRequest)(nil),         // 28: switchyard.v1.ResumeQueueRequest
+	(*ResumeQueueResponse)(nil),        // 29: switchyard.v1.ResumeQueueResponse
+	(*PurgeQueueRequest)(nil),          // 30: switchyard.v1.PurgeQueueRequest
+	(*PurgeQueueResponse)(nil),         // 31: switchyard.v1.PurgeQueueResponse
+	(*ListDeadTasksRequest)(nil),       // 32: switchyard.v1.ListDeadTasksRequest
+	(*ListDeadTasksResponse)(nil),      // 33: switchyard.v1.ListDeadTasksResponse
+	(*RedriveDeadTasksRequest)(nil),    // 34: switchyard.v1.RedriveDeadTasksRequest
+	(*RedriveDeadTasksResponse)(nil),   // 35: switchyard.v1.RedriveDeadTasksResponse
+	(*EndWorkerPollsRequest)(nil),      // 36: switchyard.v1.EndWorkerPollsRequest
+	(*EndWorkerPollsResponse)(nil),     // 37: switchyard.v1.EndWorkerPollsResponse
+	(*QueueScaling_Rule)(nil),          // 38: switchyard.v1.QueueScaling.Rule
+	(*FairnessKeyCounts_Count)(nil),    // 39: switchyard.v1.FairnessKeyCounts.Count
+	(*ListQueuesResponse_Entry)(nil),   // 40: switchyard.v1.ListQueuesResponse.Entry
+	nil,                                // 41: switchyard.v1.DescribeQueueResponse.OutgoingEntry
+	(*durationpb.Duration)(nil),        // 42: google.protobuf.Duration
+	(*RetryPolicy)(nil),                // 43: switchyard.v1.RetryPolicy
+	(*timestamppb.Timestamp)(nil),      // 44: google.protobuf.Timestamp
+	(*fieldmaskpb.FieldMask)(nil),      // 45: google.protobuf.FieldMask
+	(*Task)(nil),                       // 46: switchyard.v1.Task
+	(*ExplainQueueRequest)(nil),        // 47: switchyard.v1.ExplainQueueRequest
+	(*GetQueueHistoryRequest)(nil),     // 48: switchyard.v1.GetQueueHistoryRequest
+	(*ListQueueHistoriesRequest)(nil),  // 49: switchyard.v1.ListQueueHistoriesRequest
+	(*UpdateTasksRequest)(nil),         // 50: switchyard.v1.UpdateTasksRequest
+	(*GetOperationRequest)(nil),        // 51: switchyard.v1.GetOperationRequest
+	(*ListOperationsRequest)(nil),      // 52: switchyard.v1.ListOperationsRequest
+	(*StopOperationRequest)(nil),       // 53: switchyard.v1.StopOperationRequest
+	(*ListErrorGroupsRequest)(nil),     // 54: switchyard.v1.ListErrorGroupsRequest
+	(*UpdateErrorGroupRequest)(nil),    // 55: switchyard.v1.UpdateErrorGroupRequest
+	(*ExplainQueueResponse)(nil),       // 56: switchyard.v1.ExplainQueueResponse
+	(*GetQueueHistoryResponse)(nil),    // 57: switchyard.v1.GetQueueHistoryResponse
+	(*ListQueueHistoriesResponse)(nil), // 58: switchyard.v1.ListQueueHistoriesResponse
+	(*UpdateTasksResponse)(nil),        // 59: switchyard.v1.UpdateTasksResponse
+	(*GetOperationResponse)(nil),       // 60: switchyard.v1.GetOperationResponse
+	(*ListOperationsResponse)(nil),     // 61: switchyard.v1.ListOperationsResponse
+	(*StopOperationResponse)(nil),      // 62: switchyard.v1.StopOperationResponse
+	(*ListErrorGroupsResponse)(nil),    // 63: switchyard.v1.ListErrorGroupsResponse
+	(*UpdateErrorGroupResponse)(nil),   // 64: switchyard.v1.UpdateErrorGroupResponse
 }
 var file_switchyard_v1_queue_proto_depIdxs = []int32{
-	41, // 0: switchyard.v1.QueueConfig.lease_time:type_name -> google.protobuf.Duration
-	42, // 1: switchyard.v1.QueueConfig.retry:type_name -> switchyard.v1.RetryPolicy
-	41, // 2: switchyard.v1.QueueConfig.time_to_live:type_name -> google.protobuf.Duration
+	42, // 0: switchyard.v1.QueueConfig.lease_time:type_name -> google.protobuf.Duration
+	43, // 1: switchyard.v1.QueueConfig.retry:type_name -> switchyard.v1.RetryPolicy
+	42, // 2: switchyard.v1.QueueConfig.time_to_live:type_name -> google.protobuf.Duration
 	3,  // 3: switchyard.v1.QueueConfig.fairness_keys:type_name -> switchyard.v1.FairnessKey
 	4,  // 4: switchyard.v1.QueueConfig.scaling:type_name -> switchyard.v1.QueueScaling
 	2,  // 5: switchyard.v1.QueueConfig.key_overrides:type_name -> switchyard.v1.KeyOverride
-	41, // 6: switchyard.v1.QueueConfig.dead_max_age:type_name -> google.protobuf.Duration
-	41, // 7: switchyard.v1.QueueConfig.timeout:type_name -> google.protobuf.Duration
-	41, // 8: switchyard.v1.QueueConfig.keep_result:type_name -> google.protobuf.Duration
-	41, // 9: switchyard.v1.QueueConfig.keep_completed:type_name -> google.protobuf.Duration
+	42, // 6: switchyard.v1.QueueConfig.dead_max_age:type_name -> google.protobuf.Duration
+	42, // 7: switchyard.v1.QueueConfig.timeout:type_name -> google.protobuf.Duration
+	42, // 8: switchyard.v1.QueueConfig.keep_result:type_name -> google.protobuf.Duration
+	42, // 9: switchyard.v1.QueueConfig.keep_completed:type_name -> google.protobuf.Duration
 	0,  // 10: switchyard.v1.QueueScaling.mode:type_name -> switchyard.v1.QueueScaling.Mode
-	37, // 11: switchyard.v1.QueueScaling.up:type_name -> switchyard.v1.QueueScaling.Rule
-	37, // 12: switchyard.v1.QueueScaling.down:type_name -> switchyard.v1.QueueScaling.Rule
+	38, // 11: switchyard.v1.QueueScaling.up:type_name -> switchyard.v1.QueueScaling.Rule
+	38, // 12: switchyard.v1.QueueScaling.down:type_name -> switchyard.v1.QueueScaling.Rule
 	1,  // 13: switchyard.v1.Queue.config:type_name -> switchyard.v1.QueueConfig
-	43, // 14: switchyard.v1.Queue.created_at:type_name -> google.protobuf.Timestamp
-	43, // 15: switchyard.v1.Queue.updated_at:type_name -> google.protobuf.Timestamp
-	43, // 16: switchyard.v1.Queue.paused_at:type_name -> google.protobuf.Timestamp
-	43, // 17: switchyard.v1.SettingsChange.changed_at:type_name -> google.protobuf.Timestamp
+	44, // 14: switchyard.v1.Queue.created_at:type_name -> google.protobuf.Timestamp
+	44, // 15: switchyard.v1.Queue.updated_at:type_name -> google.protobuf.Timestamp
+	44, // 16: switchyard.v1.Queue.paused_at:type_name -> google.protobuf.Timestamp
+	44, // 17: switchyard.v1.SettingsChange.changed_at:type_name -> google.protobuf.Timestamp
 	1,  // 18: switchyard.v1.SettingsChange.previous:type_name -> switchyard.v1.QueueConfig
-	38, // 19: switchyard.v1.FairnessKeyCounts.top:type_name -> switchyard.v1.FairnessKeyCounts.Count
+	39, // 19: switchyard.v1.FairnessKeyCounts.top:type_name -> switchyard.v1.FairnessKeyCounts.Count
 	1,  // 20: switchyard.v1.CreateQueueRequest.config:type_name -> switchyard.v1.QueueConfig
 	6,  // 21: switchyard.v1.CreateQueueResponse.queue:type_name -> switchyard.v1.Queue
 	1,  // 22: switchyard.v1.UpdateQueueRequest.config:type_name -> switchyard.v1.QueueConfig
-	44, // 23: switchyard.v1.UpdateQueueRequest.update_mask:type_name -> google.protobuf.FieldMask
+	45, // 23: switchyard.v1.UpdateQueueRequest.update_mask:type_name -> google.protobuf.FieldMask
 	6,  // 24: switchyard.v1.UpdateQueueResponse.queue:type_name -> switchyard.v1.Queue
-	39, // 25: switchyard.v1.ListQueuesResponse.queues:type_name -> switchyard.v1.ListQueuesResponse.Entry
-	43, // 26: switchyard.v1.Poller.last_poll_at:type_name -> google.protobuf.Timestamp
-	19, // 27: switchyard.v1.Poller.load:type_name -> switchyard.v1.WorkerLoad
+	40, // 25: switchyard.v1.ListQueuesResponse.queues:type_name -> switchyard.v1.ListQueuesResponse.Entry
+	44, // 26: switchyard.v1.Poller.last_poll_at:type_name -> google.protobuf.Timestamp
+	20, // 27: switchyard.v1.Poller.load:type_name -> switchyard.v1.WorkerLoad
 	17, // 28: switchyard.v1.PartitionDescription.counts:type_name -> switchyard.v1.QueueCounts
-	22, // 29: switchyard.v1.PartitionDescription.stats:type_name -> switchyard.v1.QueueStats
-	21, // 30: switchyard.v1.PartitionDescription.priorities:type_name -> switchyard.v1.PriorityStats
-	18, // 31: switchyard.v1.PartitionDescription.pollers:type_name -> switchyard.v1.Poller
-	41, // 32: switchyard.v1.PriorityStats.backlog_age:type_name -> google.protobuf.Duration
-	41, // 33: switchyard.v1.QueueStats.backlog_age:type_name -> google.protobuf.Duration
-	6,  // 34: switchyard.v1.DescribeQueueResponse.queue:type_name -> switchyard.v1.Queue
-	17, // 35: switchyard.v1.DescribeQueueResponse.counts:type_name -> switchyard.v1.QueueCounts
-	22, // 36: switchyard.v1.DescribeQueueResponse.stats:type_name -> switchyard.v1.QueueStats
-	18, // 37: switchyard.v1.DescribeQueueResponse.pollers:type_name -> switchyard.v1.Poller
-	20, // 38: switchyard.v1.DescribeQueueResponse.partitions:type_name -> switchyard.v1.PartitionDescription
-	21, // 39: switchyard.v1.DescribeQueueResponse.priorities:type_name -> switchyard.v1.PriorityStats
-	5,  // 40: switchyard.v1.DescribeQueueResponse.scaling:type_name -> switchyard.v1.QueueScalingStatus
-	1,  // 41: switchyard.v1.DescribeQueueResponse.settings:type_name -> switchyard.v1.QueueConfig
-	40, // 42: switchyard.v1.DescribeQueueResponse.outgoing:type_name -> switchyard.v1.DescribeQueueResponse.OutgoingEntry
-	7,  // 43: switchyard.v1.DescribeQueueResponse.last_change:type_name -> switchyard.v1.SettingsChange
-	8,  // 44: switchyard.v1.DescribeQueueResponse.fairness_keys:type_name -> switchyard.v1.FairnessKeyCounts
-	6,  // 45: switchyard.v1.PauseQueueResponse.queue:type_name -> switchyard.v1.Queue
-	6,  // 46: switchyard.v1.ResumeQueueResponse.queue:type_name -> switchyard.v1.Queue
-	45, // 47: switchyard.v1.ListDeadTasksResponse.tasks:type_name -> switchyard.v1.Task
-	41, // 48: switchyard.v1.QueueScaling.Rule.window:type_name -> google.protobuf.Duration
-	6,  // 49: switchyard.v1.ListQueuesResponse.Entry.queue:type_name -> switchyard.v1.Queue
-	17, // 50: switchyard.v1.ListQueuesResponse.Entry.counts:type_name -> switchyard.v1.QueueCounts
-	9,  // 51: switchyard.v1.QueueService.CreateQueue:input_type -> switchyard.v1.CreateQueueRequest
-	11, // 52: switchyard.v1.QueueService.UpdateQueue:input_type -> switchyard.v1.UpdateQueueRequest
-	13, // 53: switchyard.v1.QueueService.DeleteQueue:input_type -> switchyard.v1.DeleteQueueRequest
-	15, // 54: switchyard.v1.QueueService.ListQueues:input_type -> switchyard.v1.ListQueuesRequest
-	23, // 55: switchyard.v1.QueueService.DescribeQueue:input_type -> switchyard.v1.DescribeQueueRequest
-	46, // 56: switchyard.v1.QueueService.ExplainQueue:input_type -> switchyard.v1.ExplainQueueRequest
-	47, // 57: switchyard.v1.QueueService.GetQueueHistory:input_type -> switchyard.v1.GetQueueHistoryRequest
-	48, // 58: switchyard.v1.QueueService.ListQueueHistories:input_type -> switchyard.v1.ListQueueHistoriesRequest
-	25, // 59: switchyard.v1.QueueService.PauseQueue:input_type -> switchyard.v1.PauseQueueRequest
-	27, // 60: switchyard.v1.QueueService.ResumeQueue:input_type -> switchyard.v1.ResumeQueueRequest
-	29, // 61: switchyard.v1.QueueService.PurgeQueue:input_type -> switchyard.v1.PurgeQueueRequest
-	31, // 62: switchyard.v1.QueueService.ListDeadTasks:input_type -> switchyard.v1.ListDeadTasksRequest
-	33, // 63: switchyard.v1.QueueService.RedriveDeadTasks:input_type -> switchyard.v1.RedriveDeadTasksRequest
-	49, // 64: switchyard.v1.QueueService.UpdateTasks:input_type -> switchyard.v1.UpdateTasksRequest
-	50, // 65: switchyard.v1.QueueService.GetOperation:input_type -> switchyard.v1.GetOperationRequest
-	51, // 66: switchyard.v1.QueueService.ListOperations:input_type -> switchyard.v1.ListOperationsRequest
-	52, // 67: switchyard.v1.QueueService.StopOperation:input_type -> switchyard.v1.StopOperationRequest
-	53, // 68: switchyard.v1.QueueService.ListErrorGroups:input_type -> switchyard.v1.ListErrorGroupsRequest
-	54, // 69: switchyard.v1.QueueService.UpdateErrorGroup:input_type -> switchyard.v1.UpdateErrorGroupRequest
-	35, // 70: switchyard.v1.QueueService.EndWorkerPolls:input_type -> switchyard.v1.EndWorkerPollsRequest
-	10, // 71: switchyard.v1.QueueService.CreateQueue:output_type -> switchyard.v1.CreateQueueResponse
-	12, // 72: switchyard.v1.QueueService.UpdateQueue:output_type -> switchyard.v1.UpdateQueueResponse
-	14, // 73: switchyard.v1.QueueService.DeleteQueue:output_type -> switchyard.v1.DeleteQueueResponse
-	16, // 74: switchyard.v1.QueueService.ListQueues:output_type -> switchyard.v1.ListQueuesResponse
-	24, // 75: switchyard.v1.QueueService.DescribeQueue:output_type -> switchyard.v1.DescribeQueueResponse
-	55, // 76: switchyard.v1.QueueService.ExplainQueue:output_type -> switchyard.v1.ExplainQueueResponse
-	56, // 77: switchyard.v1.QueueService.GetQueueHistory:output_type -> switchyard.v1.GetQueueHistoryResponse
-	57, // 78: switchyard.v1.QueueService.ListQueueHistories:output_type -> switchyard.v1.ListQueueHistoriesResponse
-	26, // 79: switchyard.v1.QueueService.PauseQueue:output_type -> switchyard.v1.PauseQueueResponse
-	28, // 80: switchyard.v1.QueueService.ResumeQueue:output_type -> switchyard.v1.ResumeQueueResponse
-	30, // 81: switchyard.v1.QueueService.PurgeQueue:output_type -> switchyard.v1.PurgeQueueResponse
-	32, // 82: switchyard.v1.QueueService.ListDeadTasks:output_type -> switchyard.v1.ListDeadTasksResponse
-	34, // 83: switchyard.v1.QueueService.RedriveDeadTasks:output_type -> switchyard.v1.RedriveDeadTasksResponse
-	58, // 84: switchyard.v1.QueueService.UpdateTasks:output_type -> switchyard.v1.UpdateTasksResponse
-	59, // 85: switchyard.v1.QueueService.GetOperation:output_type -> switchyard.v1.GetOperationResponse
-	60, // 86: switchyard.v1.QueueService.ListOperations:output_type -> switchyard.v1.ListOperationsResponse
-	61, // 87: switchyard.v1.QueueService.StopOperation:output_type -> switchyard.v1.StopOperationResponse
-	62, // 88: switchyard.v1.QueueService.ListErrorGroups:output_type -> switchyard.v1.ListErrorGroupsResponse
-	63, // 89: switchyard.v1.QueueService.UpdateErrorGroup:output_type -> switchyard.v1.UpdateErrorGroupResponse
-	36, // 90: switchyard.v1.QueueService.EndWorkerPolls:output_type -> switchyard.v1.EndWorkerPollsResponse
-	71, // [71:91] is the sub-list for method output_type
-	51, // [51:71] is the sub-list for method input_type
-	51, // [51:51] is the sub-list for extension type_name
-	51, // [51:51] is the sub-list for extension extendee
-	0,  // [0:51] is the sub-list for field type_name
+	23, // 29: switchyard.v1.PartitionDescription.stats:type_name -> switchyard.v1.QueueStats
+	22, // 30: switchyard.v1.PartitionDescription.priorities:type_name -> switchyard.v1.PriorityStats
+	19, // 31: switchyard.v1.PartitionDescription.pollers:type_name -> switchyard.v1.Poller
+	18, // 32: switchyard.v1.PartitionDescription.kept:type_name -> switchyard.v1.KeptCounts
+	42, // 33: switchyard.v1.PriorityStats.backlog_age:type_name -> google.protobuf.Duration
+	42, // 34: switchyard.v1.QueueStats.backlog_age:type_name -> google.protobuf.Duration
+	6,  // 35: switchyard.v1.DescribeQueueResponse.queue:type_name -> switchyard.v1.Queue
+	17, // 36: switchyard.v1.DescribeQueueResponse.counts:type_name -> switchyard.v1.QueueCounts
+	23, // 37: switchyard.v1.DescribeQueueResponse.stats:type_name -> switchyard.v1.QueueStats
+	19, // 38: switchyard.v1.DescribeQueueResponse.pollers:type_name -> switchyard.v1.Poller
+	21, // 39: switchyard.v1.DescribeQueueResponse.partitions:type_name -> switchyard.v1.PartitionDescription
+	22, // 40: switchyard.v1.DescribeQueueResponse.priorities:type_name -> switchyard.v1.PriorityStats
+	5,  // 41: switchyard.v1.DescribeQueueResponse.scaling:type_name -> switchyard.v1.QueueScalingStatus
+	1,  // 42: switchyard.v1.DescribeQueueResponse.settings:type_name -> switchyard.v1.QueueConfig
+	41, // 43: switchyard.v1.DescribeQueueResponse.outgoing:type_name -> switchyard.v1.DescribeQueueResponse.OutgoingEntry
+	7,  // 44: switchyard.v1.DescribeQueueResponse.last_change:type_name -> switchyard.v1.SettingsChange
+	8,  // 45: switchyard.v1.DescribeQueueResponse.fairness_keys:type_name -> switchyard.v1.FairnessKeyCounts
+	18, // 46: switchyard.v1.DescribeQueueResponse.kept:type_name -> switchyard.v1.KeptCounts
+	6,  // 47: switchyard.v1.PauseQueueResponse.queue:type_name -> switchyard.v1.Queue
+	6,  // 48: switchyard.v1.ResumeQueueResponse.queue:type_name -> switchyard.v1.Queue
+	46, // 49: switchyard.v1.ListDeadTasksResponse.tasks:type_name -> switchyard.v1.Task
+	42, // 50: switchyard.v1.QueueScaling.Rule.window:type_name -> google.protobuf.Duration
+	6,  // 51: switchyard.v1.ListQueuesResponse.Entry.queue:type_name -> switchyard.v1.Queue
+	17, // 52: switchyard.v1.ListQueuesResponse.Entry.counts:type_name -> switchyard.v1.QueueCounts
+	9,  // 53: switchyard.v1.QueueService.CreateQueue:input_type -> switchyard.v1.CreateQueueRequest
+	11, // 54: switchyard.v1.QueueService.UpdateQueue:input_type -> switchyard.v1.UpdateQueueRequest
+	13, // 55: switchyard.v1.QueueService.DeleteQueue:input_type -> switchyard.v1.DeleteQueueRequest
+	15, // 56: switchyard.v1.QueueService.ListQueues:input_type -> switchyard.v1.ListQueuesRequest
+	24, // 57: switchyard.v1.QueueService.DescribeQueue:input_type -> switchyard.v1.DescribeQueueRequest
+	47, // 58: switchyard.v1.QueueService.ExplainQueue:input_type -> switchyard.v1.ExplainQueueRequest
+	48, // 59: switchyard.v1.QueueService.GetQueueHistory:input_type -> switchyard.v1.GetQueueHistoryRequest
+	49, // 60: switchyard.v1.QueueService.ListQueueHistories:input_type -> switchyard.v1.ListQueueHistoriesRequest
+	26, // 61: switchyard.v1.QueueService.PauseQueue:input_type -> switchyard.v1.PauseQueueRequest
+	28, // 62: switchyard.v1.QueueService.ResumeQueue:input_type -> switchyard.v1.ResumeQueueRequest
+	30, // 63: switchyard.v1.QueueService.PurgeQueue:input_type -> switchyard.v1.PurgeQueueRequest
+	32, // 64: switchyard.v1.QueueService.ListDeadTasks:input_type -> switchyard.v1.ListDeadTasksRequest
+	34, // 65: switchyard.v1.QueueService.RedriveDeadTasks:input_type -> switchyard.v1.RedriveDeadTasksRequest
+	50, // 66: switchyard.v1.QueueService.UpdateTasks:input_type -> switchyard.v1.UpdateTasksRequest
+	51, // 67: switchyard.v1.QueueService.GetOperation:input_type -> switchyard.v1.GetOperationRequest
+	52, // 68: switchyard.v1.QueueService.ListOperations:input_type -> switchyard.v1.ListOperationsRequest
+	53, // 69: switchyard.v1.QueueService.StopOperation:input_type -> switchyard.v1.StopOperationRequest
+	54, // 70: switchyard.v1.QueueService.ListErrorGroups:input_type -> switchyard.v1.ListErrorGroupsRequest
+	55, // 71: switchyard.v1.QueueService.UpdateErrorGroup:input_type -> switchyard.v1.UpdateErrorGroupRequest
+	36, // 72: switchyard.v1.QueueService.EndWorkerPolls:input_type -> switchyard.v1.EndWorkerPollsRequest
+	10, // 73: switchyard.v1.QueueService.CreateQueue:output_type -> switchyard.v1.CreateQueueResponse
+	12, // 74: switchyard.v1.QueueService.UpdateQueue:output_type -> switchyard.v1.UpdateQueueResponse
+	14, // 75: switchyard.v1.QueueService.DeleteQueue:output_type -> switchyard.v1.DeleteQueueResponse
+	16, // 76: switchyard.v1.QueueService.ListQueues:output_type -> switchyard.v1.ListQueuesResponse
+	25, // 77: switchyard.v1.QueueService.DescribeQueue:output_type -> switchyard.v1.DescribeQueueResponse
+	56, // 78: switchyard.v1.QueueService.ExplainQueue:output_type -> switchyard.v1.ExplainQueueResponse
+	57, // 79: switchyard.v1.QueueService.GetQueueHistory:output_type -> switchyard.v1.GetQueueHistoryResponse
+	58, // 80: switchyard.v1.QueueService.ListQueueHistories:output_type -> switchyard.v1.ListQueueHistoriesResponse
+	27, // 81: switchyard.v1.QueueService.PauseQueue:output_type -> switchyard.v1.PauseQueueResponse
+	29, // 82: switchyard.v1.QueueService.ResumeQueue:output_type -> switchyard.v1.ResumeQueueResponse
+	31, // 83: switchyard.v1.QueueService.PurgeQueue:output_type -> switchyard.v1.PurgeQueueResponse
+	33, // 84: switchyard.v1.QueueService.ListDeadTasks:output_type -> switchyard.v1.ListDeadTasksResponse
+	35, // 85: switchyard.v1.QueueService.RedriveDeadTasks:output_type -> switchyard.v1.RedriveDeadTasksResponse
+	59, // 86: switchyard.v1.QueueService.UpdateTasks:output_type -> switchyard.v1.UpdateTasksResponse
+	60, // 87: switchyard.v1.QueueService.GetOperation:output_type -> switchyard.v1.GetOperationResponse
+	61, // 88: switchyard.v1.QueueService.ListOperations:output_type -> switchyard.v1.ListOperationsResponse
+	62, // 89: switchyard.v1.QueueService.StopOperation:output_type -> switchyard.v1.StopOperationResponse
+	63, // 90: switchyard.v1.QueueService.ListErrorGroups:output_type -> switchyard.v1.ListErrorGroupsResponse
+	64, // 91: switchyard.v1.QueueService.UpdateErrorGroup:output_type -> switchyard.v1.UpdateErrorGroupResponse
+	37, // 92: switchyard.v1.QueueService.EndWorkerPolls:output_type -> switchyard.v1.EndWorkerPollsResponse
+	73, // [73:93] is the sub-list for method output_type
+	53, // [53:73] is the sub-list for method input_type
+	53, // [53:53] is the sub-list for extension type_name
+	53, // [53:53] is the sub-list for extension extendee
+	0,  // [0:53] is the sub-list for field type_name
 }
 
 func init() { file_switchyard_v1_queue_proto_init() }
@@ -3571,14 +3654,14 @@ func file_switchyard_v1_queue_proto_init() {
 	file_switchyard_v1_queue_proto_msgTypes[0].OneofWrappers = []any{}
 	file_switchyard_v1_queue_proto_msgTypes[1].OneofWrappers = []any{}
 	file_switchyard_v1_queue_proto_msgTypes[2].OneofWrappers = []any{}
-	file_switchyard_v1_queue_proto_msgTypes[19].OneofWrappers = []any{}
+	file_switchyard_v1_queue_proto_msgTypes[20].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_switchyard_v1_queue_proto_rawDesc), len(file_switchyard_v1_queue_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   40,
+			NumMessages:   41,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -79,7 +79,7 @@ func (q *queue) pack() string {
 	for i, n := range [packedNumbers]int64{
 		q.ready, q.delayed, q.retrying, q.leased, q.dead, q.held, q.oldest, q.heldSince,
 		int64(q.polled), int64(q.known), int64(q.withTasks), int64(q.withIDs),
-		int64(math.Float64bits(q.limits.RateLimit) ^ noRateLimit), int64(q.limits.Concurrency) + 1,
+		int64(math.Float64bits(q.limits.RateLimit) ^ noRateLimit), int64(q.limits.Concurrency) + 1, q.kept, q.keptBytes,
 	} {
 		if n != 0 {
 			present, b = present|1<<i, binary.AppendVarint(b, n)
@@ -89,7 +89,7 @@ func (q *queue) pack() string {
 	return string(b)
 }
 
-const packedNumbers = 14
+const packedNumbers = 16
 
 var noRateLimit = math.Float64bits(-1)
 
@@ -109,6 +109,7 @@ func unpack(key, packed string) (q queue) {
 	q.ready, q.delayed, q.retrying, q.leased, q.dead, q.held, q.oldest, q.heldSince = n[0], n[1], n[2], n[3], n[4], n[5], n[6], n[7]
 	q.polled, q.known, q.withTasks, q.withIDs = int32(n[8]), int32(n[9]), int32(n[10]), int32(n[11])
 	q.limits = Limits{math.Float64frombits(uint64(n[12]) ^ noRateLimit), int32(n[13] - 1)}
+	q.kept, q.keptBytes = n[14], n[15]
 	return q
 }
 
@@ -139,6 +140,9 @@ func (c *census) page(result []byte) (cost int, next []byte, err error) {
 		if flags&flagBare == 0 {
 			part = queue{ready: int64(r.U64()), delayed: int64(r.U64()), retrying: int64(r.U64()),
 				leased: int64(r.U64()), dead: int64(r.U64()), held: int64(r.U64()), oldest: int64(r.U64()), heldSince: int64(r.U64())}
+		}
+		if flags&flagKept != 0 {
+			part.kept, part.keptBytes = int64(r.U64()), int64(r.U64())
 		}
 		id, ok := routing.ParseKey(key)
 		if !ok {

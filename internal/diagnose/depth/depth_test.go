@@ -68,7 +68,7 @@ func TestPage_of_another_version_or_cut_short_is_refused(t *testing.T) {
 	result[0]++
 	_, _, err = (&census{}).page(result)
 	require.ErrorIs(t, err, rows.ErrCorrupt)
-	_, err = read(store(t, 2), append([]byte{readVersion + 1}, readArgs(1, 100, nil)[1:]...), 0)
+	_, err = read(store(t, 2), append([]byte{keptVersion + 1}, readArgs(1, 100, nil)[1:]...), 0)
 	require.ErrorIs(t, err, rows.ErrCorrupt)
 }
 
@@ -140,6 +140,33 @@ func TestJournal_names_what_was_written_or_says_that_it_cannot(t *testing.T) {
 }
 
 func TestCensus_keeps_every_field_of_a_queue(t *testing.T) {
-	q := queue{"n", "q", true, true, 1, 2, 3, 4, 5, 6, 1 << 62, -8, 9, 10, 11, 12, rows.Use{Letters: true, Worked: true}, Limits{0.5, 0}}
+	q := queue{"n", "q", true, true, 1, 2, 3, 4, 5, 6, 1 << 62, -8, 9, 10, 11, 12, rows.Use{Letters: true, Worked: true}, Limits{0.5, 0}, 13, 14}
 	require.Equal(t, q, unpack("n\x00q", q.pack()))
+}
+
+func TestRead_has_kept_tasks_only_for_those_who_ask(t *testing.T) {
+	s := store(t, 1)
+	m := rows.NewMeta(1)
+	m.Tagged, m.Kept = true, rows.KeptCounts{Tasks: 2, BodyBytes: 30}
+	require.NoError(t, s.Put(rows.SpaceMeta, []byte("n:q000:task"), m.Append(nil)))
+	m.Counts.Dead = 1
+	require.NoError(t, s.Put(rows.SpaceMeta, []byte("n:q000:task/1"), m.Append(nil)))
+	for version, want := range map[byte][]int64{keptVersion: {1, 4, 60}, readVersion: {1, 0, 0}} {
+		result, err := read(s, append([]byte{version}, readArgs(1<<60, 100, nil)[1:]...), 0)
+		require.NoError(t, err)
+		var c census
+		_, _, err = c.page(result)
+		require.NoError(t, err)
+		q := c.get("n\x00q000")
+		require.Equal(t, want, []int64{q.dead, q.kept, q.keptBytes})
+	}
+}
+
+func TestSummary_kept_tasks_displace_no_backlog(t *testing.T) {
+	var c census
+	c.put("n\x00waiting", &queue{exists: true, ready: 1})
+	c.put("n\x00many", &queue{exists: true, kept: 100})
+	c.put("n\x00few", &queue{exists: true, kept: 2, keptBytes: 30})
+	require.Equal(t, "waiting", c.summary(1).queues[0].name)
+	require.Equal(t, queue{namespace: OtherQueues, name: OtherQueues, kept: 2, keptBytes: 30}, c.summary(2).others)
 }

@@ -7,18 +7,20 @@ import (
 )
 
 var (
-	labels    = []string{"namespace", "queue"}
-	tasksOf   = prometheus.NewDesc("switchyard_matching_tasks", "Tasks of all queues by state: ready, delayed, retrying, held, leased, dead. States without tasks have no series. Exported by only one node per cluster.", append(labels, "state"), nil)
-	ageOf     = prometheus.NewDesc("switchyard_matching_backlog_age_seconds", "How long the oldest ready task of a queue has been ready; 0 if there is none.", labels, nil)
-	keyAgeOf  = prometheus.NewDesc("switchyard_matching_key_backlog_age_seconds", "How long the oldest task that is held by its key or its group has waited; no series if there is none.", labels, nil)
-	pausedOf  = prometheus.NewDesc("switchyard_matching_queue_paused", "1 if a queue with tasks is paused; no series otherwise.", labels, nil)
-	lettersOf = prometheus.NewDesc("switchyard_matching_queue_dead_letters", "1 if a queue with tasks has taken in dead letters, and workers have taken none of them for an hour and never another task; no series otherwise.", labels, nil)
-	leftOut   = prometheus.NewDesc("switchyard_matching_queues_summed", "Queues with tasks that are summed up as "+OtherQueues+", because there are more than matching.metric_backlogs.", nil, nil)
-	countedAt = prometheus.NewDesc("switchyard_matching_tasks_counted_timestamp_seconds", "When the tasks of all queues were last counted.", nil, nil)
+	labels      = []string{"namespace", "queue"}
+	tasksOf     = prometheus.NewDesc("switchyard_matching_tasks", "Tasks of all queues by state: ready, delayed, retrying, held, leased, dead. States without tasks have no series. Exported by only one node per cluster.", append(labels, "state"), nil)
+	ageOf       = prometheus.NewDesc("switchyard_matching_backlog_age_seconds", "How long the oldest ready task of a queue has been ready; 0 if there is none.", labels, nil)
+	keyAgeOf    = prometheus.NewDesc("switchyard_matching_key_backlog_age_seconds", "How long the oldest task that is held by its key or its group has waited; no series if there is none.", labels, nil)
+	pausedOf    = prometheus.NewDesc("switchyard_matching_queue_paused", "1 if a queue with tasks is paused; no series otherwise.", labels, nil)
+	lettersOf   = prometheus.NewDesc("switchyard_matching_queue_dead_letters", "1 if a queue with tasks has taken in dead letters, and workers have taken none of them for an hour and never another task; no series otherwise.", labels, nil)
+	keptOf      = prometheus.NewDesc("switchyard_matching_kept_tasks", "Completed tasks of a queue that have a result or are kept whole; no series if there are none.", labels, nil)
+	keptBytesOf = prometheus.NewDesc("switchyard_matching_kept_completed_bytes", "Size of the completed tasks that a queue keeps whole, without results; no series if it keeps nothing.", labels, nil)
+	leftOut     = prometheus.NewDesc("switchyard_matching_queues_summed", "Queues with tasks, or kept ones, that are summed up as "+OtherQueues+", because there are more than matching.metric_backlogs.", nil, nil)
+	countedAt   = prometheus.NewDesc("switchyard_matching_tasks_counted_timestamp_seconds", "When the tasks of all queues were last counted.", nil, nil)
 )
 
 func (m *Monitor) Describe(ch chan<- *prometheus.Desc) {
-	for _, d := range [...]*prometheus.Desc{tasksOf, ageOf, keyAgeOf, pausedOf, lettersOf, leftOut, countedAt} {
+	for _, d := range [...]*prometheus.Desc{tasksOf, ageOf, keyAgeOf, pausedOf, lettersOf, keptOf, keptBytesOf, leftOut, countedAt} {
 		ch <- d
 	}
 }
@@ -34,6 +36,13 @@ func (m *Monitor) Collect(ch chan<- prometheus.Metric) {
 	}
 	now := time.Now().UnixNano()
 	show := func(q *queue) {
+		if q.kept > 0 {
+			gauge(keptOf, float64(q.kept), q.namespace, q.name)
+			gauge(keptBytesOf, float64(q.keptBytes), q.namespace, q.name)
+		}
+		if q.tasks() == 0 {
+			return
+		}
 		for _, s := range [...]struct {
 			name string
 			n    int64

@@ -180,6 +180,10 @@ func (m *Monitor) update(ctx context.Context, now time.Time) (*census, error) {
 // page adds a page to a census, and returns where the next one begins. cost is that of the call without its rows.
 func (m *Monitor) page(ctx context.Context, c *census, b shard.BucketID, mode router.Mode, args []byte, cost int) (next []byte, err error) {
 	result, err := m.o.Router.Call(ctx, b, mode, fnRead, args)
+	if err != nil && ctx.Err() == nil {
+		// During an upgrade, the member may not know keptVersion. Alerts need the other numbers all the same.
+		result, err = m.o.Router.Call(ctx, b, mode, fnRead, append([]byte{readVersion}, args[1:]...))
+	}
 	if err != nil {
 		return nil, err
 	}

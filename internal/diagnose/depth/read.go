@@ -17,10 +17,11 @@ import (
 //	result      version 1 | cost 4 | length of next 2 | next | items
 //	item        length of key 2 | key | flags 1 | polled partitions 2 | known partitions 2 | rate limit 8 | concurrency 4, for a queue
 //	            length of key 2 | key | flags 1 | until 8 | ready 8 | delayed 8 | retrying 8 | leased 8 | dead 8 | held 8 | oldest 8 | held since 8, for a partition
+//	            followed by kept tasks 8 | their bytes 8, if it has flagKept
 //
 // start is where the page begins: a space and a key, or nothing for the beginning of the bucket. next is where the next
 // page does, or nothing if this is the last one. The cost is about how many rows were read. Partitions without tasks or
-// recent ids are left out, or have only their flags and until if workers have used them. until is when the item may change
+// recent ids are left out, or are bare if workers have used them or they keep something. until is when the item may change
 // without a write. With a highest cost of oneRow, the page has only the row at start.
 //
 // The two kinds of items differ in their keys, which are those of the rows: only a queue's has a NUL.
@@ -30,12 +31,16 @@ const fnRead = "matching.depth"
 // upgrade.
 const readVersion = 9
 
+// keptVersion is a version of the arguments only. It also asks for what is kept of completed tasks.
+const keptVersion = 10
+
 const (
 	flagPaused     = 1  // of a queue
 	flagNeedsOwner = 2  // of a partition; see rows.Tally
 	flagLetters    = 4  // of a partition; see rows.Use
 	flagWorked     = 8  // likewise
-	flagBare       = 16 // of a partition without tasks or ids, whose item ends here
+	flagBare       = 16 // of a partition without tasks or ids, whose item lacks the numbers from ready to held since
+	flagKept       = 32 // of a partition that keeps completed tasks; only for keptVersion
 )
 
 const oneRow = 1<<31 - 1
@@ -50,7 +55,7 @@ func RegisterFunctions(reg *storage.Registry) (written func(key []byte)) {
 }
 
 func readArgs(wall int64, limit int, start []byte) []byte {
-	a := binary.BigEndian.AppendUint64([]byte{readVersion}, uint64(wall))
+	a := binary.BigEndian.AppendUint64([]byte{keptVersion}, uint64(wall))
 	a = binary.BigEndian.AppendUint32(a, uint32(limit))
 	return append(a, start...)
 }
@@ -60,10 +65,10 @@ func readArgs(wall int64, limit int, start []byte) []byte {
 func read(v rows.View, args []byte, now int64) ([]byte, error) {
 	r := rows.Reader{Rest: args}
 	version, wall, limit, start := r.Byte(), int64(r.U64()), int(r.U32()), r.Rest
-	if r.Bad || version != readVersion {
+	if r.Bad || version != readVersion && version != keptVersion {
 		return nil, rows.Corrupt("arguments of " + fnRead)
 	}
-	p := pager{view: v, wall: max(wall, now), limit: limit, end: []byte{0xff}}
+	p := pager{view: v, wall: max(wall, now), limit: limit, end: []byte{0xff}, kept: version == keptVersion}
 	if len(start) == 0 {
 		start = []byte{byte(rows.SpaceQueues)}
 	}
@@ -94,6 +99,7 @@ type pager struct {
 	end   []byte // of the keys; those of both spaces begin with a namespace
 	next  []byte
 	items []byte
+	kept  bool // see keptVersion
 }
 
 func appendKey(b, key []byte) []byte {
@@ -169,7 +175,9 @@ func (p *pager) partitions(from []byte) error {
 				p.partition(key, &m, rows.Tally{Until: rows.Never}, 0)
 			} else if m.Use(p.wall).Worked {
 				// The other partitions of its queue may never have seen a worker.
-				p.items = binary.BigEndian.AppendUint64(append(appendKey(p.items, key), flagWorked|flagBare), uint64(m.UseUntil(p.wall)))
+				p.item(key, &m, flagWorked|flagBare, m.UseUntil(p.wall))
+			} else if p.keeps(&m) {
+				p.item(key, &m, flagBare, rows.Never)
 			}
 			return true
 		})
@@ -209,8 +217,17 @@ func (p *pager) partition(key []byte, m *rows.Meta, t rows.Tally, heldSince int6
 	if u.Worked {
 		flags |= flagWorked
 	}
+	p.item(key, m, flags, min(t.Until, m.UseUntil(p.wall)), t.Ready, t.Delayed, t.Retrying, t.Leased, t.Dead, t.Held, t.Oldest, heldSince)
+}
+
+func (p *pager) keeps(m *rows.Meta) bool { return p.kept && m.Kept.Tasks > 0 }
+
+func (p *pager) item(key []byte, m *rows.Meta, flags byte, numbers ...int64) {
+	if p.keeps(m) {
+		flags, numbers = flags|flagKept, append(numbers, m.Kept.Tasks, m.Kept.BodyBytes)
+	}
 	p.items = append(appendKey(p.items, key), flags)
-	for _, n := range [...]int64{min(t.Until, m.UseUntil(p.wall)), t.Ready, t.Delayed, t.Retrying, t.Leased, t.Dead, t.Held, t.Oldest, heldSince} {
+	for _, n := range numbers {
 		p.items = binary.BigEndian.AppendUint64(p.items, uint64(n))
 	}
 }

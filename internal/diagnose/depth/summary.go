@@ -25,6 +25,7 @@ type queue struct {
 	polled, known, withTasks, withIDs int32
 	use                               rows.Use
 	limits                            Limits
+	kept, keptBytes                   int64 // see rows.KeptCounts
 }
 
 func (q *queue) tasks() int64 { return q.ready + q.delayed + q.retrying + q.leased + q.dead + q.held }
@@ -36,6 +37,8 @@ func (q *queue) add(o *queue) {
 	q.leased += o.leased
 	q.dead += o.dead
 	q.held += o.held
+	q.kept += o.kept
+	q.keptBytes += o.keptBytes
 	q.oldest, q.heldSince = earlier(q.oldest, o.oldest), earlier(q.heldSince, o.heldSince)
 }
 
@@ -51,13 +54,13 @@ type summary struct {
 	left   int
 }
 
-// summary shows the queues with the most tasks, up to a limit. Empty queues are neither shown nor summed up.
+// summary shows the queues with the most tasks, up to a limit. Empty queues that keep nothing are neither shown nor summed up.
 func (c *census) summary(limit int) summary {
 	c.changed = false
 	s := summary{others: queue{namespace: OtherQueues, name: OtherQueues}}
 	var shown smallestFirst
 	for q := range c.all() {
-		if !q.exists || q.tasks() == 0 {
+		if !q.exists || q.tasks()+q.kept == 0 {
 			continue
 		}
 		if len(shown) < limit {
@@ -80,12 +83,12 @@ func (c *census) summary(limit int) summary {
 	return s
 }
 
-// smaller breaks ties by name, which keeps the selection stable.
+// smaller breaks ties by kept tasks and then by name, which keeps the selection stable.
 func (q *queue) smaller(o *queue) bool {
 	if a, b := q.tasks(), o.tasks(); a != b {
 		return a < b
 	}
-	return cmp.Or(strings.Compare(q.namespace, o.namespace), strings.Compare(q.name, o.name)) > 0
+	return cmp.Or(cmp.Compare(o.kept, q.kept), strings.Compare(q.namespace, o.namespace), strings.Compare(q.name, o.name)) > 0
 }
 
 // smallestFirst is a heap.

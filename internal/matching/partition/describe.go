@@ -21,6 +21,7 @@ type Describe struct {
 	SilentLeases []uint64
 
 	Counts  StateCounts
+	Kept    rows.KeptCounts
 	Use     rows.Use
 	RangeID uint64
 	Loaded  int // ready tasks in memory
@@ -97,7 +98,7 @@ func (c *Partition) describe(d *Describe) {
 		return
 	}
 	d.Counts = c.stateCounts(due.Tasks, c.m.Timers.Retries-due.Retries)
-	d.RangeID, d.Use = c.m.RangeID, c.m.Use(c.wall)
+	d.RangeID, d.Use, d.Kept = c.m.RangeID, c.m.Use(c.wall), c.m.Kept
 	d.Loaded = c.ready.len()
 	d.Waiting = c.pollers.n
 	d.Now = c.wall

@@ -82,6 +82,9 @@ func (q *Queues) DescribeQueue(ctx context.Context, req *v1.DescribeQueueRequest
 			d.Partition.Parent = &n
 		}
 		resp.Partitions = append(resp.Partitions, d.GetPartition())
+		if k := d.GetPartition().GetKept(); k != nil {
+			resp.Kept = &v1.KeptCounts{Tasks: resp.Kept.GetTasks() + k.Tasks, CompletedBytes: resp.Kept.GetCompletedBytes() + k.CompletedBytes}
+		}
 	}
 	resp.Priorities = mergePriorities(all)
 	resp.Scaling = all[0].GetScaling()

@@ -95,6 +95,12 @@ type descriptionView struct {
 	Outgoing           map[string]int64    `json:"outgoing,omitempty"`
 	LastChange         *settingsChangeView `json:"last_change,omitempty"`
 	ReadyByFairnessKey *fairnessCountsView `json:"ready_by_fairness_key,omitempty"`
+	Kept               *keptView           `json:"kept,omitempty"`
+}
+
+type keptView struct {
+	Tasks          int64 `json:"tasks"`
+	CompletedBytes int64 `json:"completed_bytes"`
 }
 
 func viewCounts(c *v1.QueueCounts) countsView {
@@ -149,6 +155,9 @@ func viewDescription(d *v1.DescribeQueueResponse) descriptionView {
 		Outgoing:   d.GetOutgoing(),
 	}
 	v.Counts = new(viewCounts(d.GetCounts()))
+	if k := d.GetKept(); k != nil {
+		v.Kept = &keptView{k.GetTasks(), k.GetCompletedBytes()}
+	}
 	v.LastChange, v.ReadyByFairnessKey = viewSettingsChange(d.GetLastChange()), viewFairnessCounts(d.GetFairnessKeys())
 	for _, p := range d.GetPartitions() {
 		w := partitionView{
