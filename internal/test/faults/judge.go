@@ -93,7 +93,7 @@ func (r *run) judge(res *result) {
 	if res.report.Acknowledged < leastTasks {
 		r.fault("only %d tasks were acknowledged, which proves little", res.report.Acknowledged)
 	}
-	if r.scenario.results && (res.report.Results < leastTasks || res.report.Resumed == 0) {
+	if r.load.results.Load() && (res.report.Results < leastTasks || res.report.Resumed == 0) {
 		r.fault("only %d results and %d checkpoints were seen, which proves little", res.report.Results, res.report.Resumed)
 	}
 	r.say("%v", res.report)

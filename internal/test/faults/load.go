@@ -49,6 +49,12 @@ func newClient(rnd *rand.Rand, recorder *history.Recorder, nodes []*node, queue,
 func (c *client) node() *recorded.Client { return c.nodes[c.at] }
 func (c *client) next()                  { c.at = (c.at + 1) % len(c.nodes) }
 
+func (c *client) sendResults(on bool) {
+	for _, n := range c.nodes {
+		n.Results = on
+	}
+}
+
 // insist repeats, through other nodes, what some tasks' outcome is unknown after. It returns those for
 // which it stays so.
 func insist[T any](ctx context.Context, c *client, tasks []T, do func(*recorded.Client, []T) ([]T, error)) []T {
@@ -96,8 +102,9 @@ type load struct {
 	rate     int // tasks a second that are added
 	seed     uint64
 	mortal   bool // some tasks have a time to live
-	results  bool // see scenario
 
+	// results: see scenario. It may be set while the load runs.
+	results atomic.Bool
 	// hurried: workers complete all that they get, as fast as they can.
 	hurried atomic.Bool
 	// calls is held by who calls the cluster, so that rest can wait for the answers.
@@ -117,7 +124,8 @@ const (
 )
 
 func startLoad(ctx context.Context, recorder *history.Recorder, nodes []*node, rate int, seed uint64, s scenario) *load {
-	l := &load{recorder: recorder, nodes: nodes, rate: rate, seed: seed, mortal: s.mortal, results: s.results}
+	l := &load{recorder: recorder, nodes: nodes, rate: rate, seed: seed, mortal: s.mortal}
+	l.results.Store(s.results)
 	l.adding, l.stopAdding = context.WithCancel(ctx)
 	l.working, l.stopWorking = context.WithCancel(ctx)
 	for i := range producers {
@@ -133,9 +141,7 @@ func startLoad(ctx context.Context, recorder *history.Recorder, nodes []*node, r
 
 func (l *load) client(name string, stream uint64, limit time.Duration) *client {
 	c := newClient(rand.New(rand.NewPCG(l.seed, stream)), l.recorder, l.nodes, mainQueue, name, limit)
-	for _, n := range c.nodes {
-		n.Results = l.results
-	}
+	c.sendResults(l.results.Load())
 	return c
 }
 
@@ -145,7 +151,7 @@ func (l *load) newTask(rnd *rand.Rand) *v1.TaskSpec {
 	if rnd.IntN(20) == 0 {
 		task.RunAt = timestamppb.New(time.Now().Add(time.Duration(200+rnd.IntN(3000)) * time.Millisecond))
 	}
-	if l.results && rnd.IntN(2) == 0 {
+	if l.results.Load() && rnd.IntN(2) == 0 {
 		task.KeepCompleted = durationpb.New(time.Duration(1+rnd.IntN(5000)) * time.Millisecond)
 	}
 	if l.mortal {
@@ -173,7 +179,7 @@ func (l *load) produce(ctx context.Context, c *client) {
 		l.calls.RLock()
 		l.unanswered.Add(int64(len(c.add(ctx, tasks...))))
 		l.calls.RUnlock()
-		if l.results {
+		if l.results.Load() {
 			caller := l.client("caller", c.rnd.Uint64(), callTime)
 			l.workers.Go(func() { l.await(caller, tasks) })
 		}
@@ -221,13 +227,14 @@ func (l *load) work(ctx context.Context, c *client) {
 	var busy sync.WaitGroup
 	defer busy.Wait()
 	for l.working.Err() == nil {
+		c.sendResults(l.results.Load())
 		if l.hurried.Load() {
 			c.complete(ctx, c.poll(ctx, 50, 300*time.Millisecond)...)
 			continue
 		}
 		l.calls.RLock()
 		tasks := c.poll(ctx, 6, time.Second)
-		if l.results {
+		if l.results.Load() {
 			_, _ = c.node().Checkpoint(ctx, tasks[:len(tasks)/2]) // errors are in the history
 		}
 		work := recorded.Plan(c.rnd, tasks)

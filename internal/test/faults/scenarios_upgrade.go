@@ -10,7 +10,11 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"time"
 
+	"github.com/switchyard-dev/switchyard/api/reason"
+	"github.com/switchyard-dev/switchyard/internal/feature"
+	"github.com/switchyard-dev/switchyard/internal/test/history"
 	"github.com/switchyard-dev/switchyard/internal/test/releases"
 )
 
@@ -75,12 +79,58 @@ func (u rolling) change(n *node, program string) error {
 	if err := errors.Join(u.up(n), u.whole()); err != nil {
 		return err
 	}
+	if program == u.program {
+		if err := u.tryResults(n); err != nil {
+			return err
+		}
+	}
 	if u.chance(0.4) {
 		u.killOne()
 	} else {
 		u.flow()
 	}
 	return errors.Join(u.up(u.nodes...), u.whole())
+}
+
+// tryResults asks a node of this version for its level. If that has results, the load uses them from now on, and otherwise
+// the node must refuse them.
+func (u rolling) tryResults(n *node) error {
+	s, err := u.statusIs(n, "it has a level", func(s upgradeStatus) bool { return s.Level > 0 })
+	if err != nil {
+		return err
+	}
+	if results, _ := feature.Named(feature.Results); s.Level < int(results.Level) {
+		return u.eventually(waitLimit, func() error { return u.refusesResults(n) })
+	}
+	u.load.results.Store(true)
+	return u.eventually(waitLimit, func() error {
+		if seen := history.Check(u.recorder.Records(), u.rules()); seen.Results < leastTasks || seen.Resumed == 0 {
+			return fmt.Errorf("only %d results and %d checkpoints are seen", seen.Results, seen.Resumed)
+		}
+		return nil
+	})
+}
+
+// refusesResults tries results on a task of the load, and then abandons it. The history tells whether the task has come back.
+func (u rolling) refusesResults(n *node) error {
+	c := u.client(n)
+	c.Results = true
+	tasks, err := c.Poll(u.ctx, 1, time.Second, leaseTime)
+	if len(tasks) == 0 {
+		return errors.Join(fmt.Errorf("%s hands out no task", n.name), err)
+	}
+	_, checkpoint := c.Checkpoint(u.ctx, tasks)
+	_, result := c.Complete(u.ctx, tasks)
+	_, await := c.Await(u.ctx, []string{tasks[0].Id}, 0)
+	for what, answer := range map[string]error{"a checkpoint": checkpoint, "a result": result, "an await": await} {
+		if answer == nil {
+			u.fault("%s accepts %s before the upgrade is finished", n.name, what)
+		} else if reason.Of(answer) != reason.FeatureNotEnabled {
+			return fmt.Errorf("%s answers %s with: %w", n.name, what, answer)
+		}
+	}
+	u.say("%s answers a result with: %v", n.name, result)
+	return nil
 }
 
 // upgradeStatus is what `cluster upgrade status` prints.
@@ -161,7 +211,7 @@ func (u rolling) finish() (raised bool, err error) {
 	}
 	u.say("the upgrade is finished")
 	u.flow()
-	return before.Pending, nil
+	return before.Pending, u.tryResults(asked)
 }
 
 // oldStaysOut tries the release's program in the place of a node: on its directory, and as a new node.
