@@ -269,11 +269,16 @@ func mayHaveText(data []byte) bool {
 
 func mayHaveFormat(data []byte) bool { return bytes.Contains(data, []byte(`"payloadFormat"`)) }
 
+const valueHint = `wrap the value as {"json": VALUE}, {"text": "TEXT"} or {"payload": "BASE64"}`
+
 // findError finds the field that makes data invalid. It returns err without a path if no single field does, as with a
 // duplicate name.
 func findError(t protoreflect.MessageType, data []byte, err error) error {
+	_, isValue := t.Zero().Interface().(*v1.Value)
 	all, bad := membersOf(data)
-	if bad != nil {
+	if bad != nil && isValue {
+		return &fieldError{"", errors.New(valueHint)}
+	} else if bad != nil {
 		return &fieldError{"", plainError(err)}
 	}
 	// protojson names no path, so each field is parsed alone, and then each item of the list that fails.
@@ -286,7 +291,9 @@ func findError(t protoreflect.MessageType, data []byte, err error) error {
 			continue
 		}
 		f := fieldOf(t.Descriptor(), m.key)
-		if f == nil {
+		if f == nil && isValue {
+			return &fieldError{"", fmt.Errorf("unknown field %.100q; %s", m.key, valueHint)}
+		} else if f == nil {
 			return &fieldError{"", fmt.Errorf("unknown field %.100q", m.key)}
 		}
 		path, value := m.key, m.value
@@ -307,6 +314,9 @@ func findError(t protoreflect.MessageType, data []byte, err error) error {
 		}
 		if f.Kind() == protoreflect.BytesKind && !f.IsList() {
 			return &fieldError{path, errors.New("must be a string in base64")}
+		}
+		if parts := t.Descriptor().Fields().ByName(f.Name() + "_parts"); parts != nil && value[0] == '{' {
+			return &fieldError{path, fmt.Errorf("must be a string; send an object with type, message, stack and details as %q", parts.JSONName())}
 		}
 		if f.Message() == nil || f.IsMap() || f.Message().ParentFile().Package() != t.Descriptor().ParentFile().Package() {
 			return &fieldError{path, plainError(err)}
