@@ -81,6 +81,7 @@ func TestQuotas_onOneNode(t *testing.T) {
 				err = reason.FromItem(added.Results[3].Error)
 				requireOverQuota(t, err, name)
 				require.Positive(t, reason.RetryAfter(err))
+				require.Equal(t, name == "bytes", strings.Contains(err.Error(), "kept results and completed tasks"))
 			}
 			require.InDelta(t, 3100, usageOf(t, s, name).GetBytes(), 100)
 			polled, err := tasks.PollTasks(shortly(t), &v1.PollTasksRequest{Namespace: name, Queue: "q"})

@@ -200,6 +200,10 @@ func (t *tenant) refuse(f *quota.Refusal) error {
 		if advice = "retry in " + f.RetryAfter.String(); f.Resource.Stored() {
 			advice = "process or purge tasks, including dead ones, and retry"
 		}
+		if f.Resource == quota.Bytes {
+			advice += "; kept results and completed tasks count too: lower keep_completed_bytes to drop the tasks, " +
+				"wait for the results' keep_result, or delete their queue"
+		}
 	}
 	return reason.New(codes.ResourceExhausted, reason.QuotaExceeded, meta, "namespace %q would exceed its quota %s=%d; %s", t.name, f.Resource, f.Limit, advice)
 }
