@@ -28,12 +28,11 @@ func (l *heldLease) endAt(at, grace int64) int64 { return min(at-grace, l.TimesO
 // timeLeft returns for how long the worker is told that it has the lease, in nanoseconds.
 func (c *Partition) timeLeft(l *heldLease) int64 { return min(l.Deadline, l.TimesOutAt()) - c.time() }
 
-// timeOut fails an attempt whose worker has not answered by its timeout. It may still complete the task late.
+// timeOut fails an attempt whose worker has not answered by its timeout. Unlike an expired lease, that is final.
 func (c *Partition) timeOut(l *heldLease) {
 	message := fmt.Sprintf("the attempt did not end within its timeout of %v", time.Duration(l.Extensions.Options().Timeout))
 	c.measures.failed(l.taskKind())
 	c.history.finished(l.Identity, c.now, true)
 	c.stats.count(c.now, StatFailed, 1)
 	c.failAttempt(l, &settleItem{ErrorText: api.ErrorTimeout + ": " + message, ErrorParts: rows.ErrorParts{Type: api.ErrorTimeout, Message: message}})
-	c.open().PutRow(rows.SpaceLate, c.m.UID, l.seq, rows.Late(l.Nonce))
 }
