@@ -239,6 +239,7 @@ func copyDeath(t, letter *v1.Task) {
 		// A letter has no parts of its error, but the text is "Type: message", followed by the stack.
 		message, stack, _ := strings.Cut(strings.TrimPrefix(t.LastError, errorType+": "), "\n")
 		t.ErrorParts = &v1.TaskError{Type: errorType, Message: message, Stack: stack}
+		t.ErrorHeadline = letter.ErrorHeadline
 	}
 	FillDeaths(t)
 }
@@ -292,11 +293,15 @@ func (q *Queues) WatchLeases(ctx context.Context, req *v1.WatchLeasesRequest) (*
 			}
 			return err
 		})
-		if reason.Of(err) != reason.StalePartitionCounts {
-			return err
-		}
 		for _, i := range items {
-			results[i] = refusedItem(q.whyOver(ctx, id, tokens[i]))
+			switch reason.Of(err) {
+			case reason.StalePartitionCounts:
+				results[i] = refusedItem(q.whyOver(ctx, id, tokens[i]))
+			case reason.QueueNotFound:
+				results[i] = refusedItem(deletedWithQueue(id.Queue, tokens[i]))
+			default:
+				return err
+			}
 		}
 		return nil
 	})

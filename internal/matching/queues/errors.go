@@ -104,6 +104,16 @@ func GoneError(id string, how rows.Ending) error {
 	return reason.New(codes.FailedPrecondition, reason.TaskAlreadyCompleted, meta, "task %s is already completed", id)
 }
 
+// deletedWithQueue explains a lease of a queue that does not exist.
+func deletedWithQueue(queue string, token []byte) error {
+	t, ok := routing.ParseToken(token)
+	if !ok {
+		return ErrInvalidToken
+	}
+	return reason.New(codes.FailedPrecondition, reason.TaskCancelled, map[string]string{"task": t.ID.String()},
+		"task %s was cancelled, because queue %q was deleted", t.ID, queue)
+}
+
 // QueueFull is the error for a queue that has reached its max_length.
 func QueueFull(queue string, limit int64) error {
 	return reason.New(codes.ResourceExhausted, reason.QueueFull, map[string]string{"queue": queue},
