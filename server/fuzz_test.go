@@ -3,6 +3,7 @@ package server
 import (
 	"bufio"
 	"bytes"
+	"context"
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
@@ -111,3 +112,5 @@ func apiMethods() (all []grpc.MethodDesc) {
 
 // grpcSeeds are streams that do not have exactly one complete, uncompressed message.
 var grpcSeeds = []string{"", "\x00\x00\x00", "\x00\xff\xff\xff\xff", "\x00\x00\x00\x00\x09\x12", "\x01\x00\x00\x00\x00", strings.Repeat("\x00", 10)}
+
+func (noBackend) KeptParents(context.Context, *v1.Task) ([]*v1.TaskRef, error) { return nil, nil }

@@ -20,6 +20,8 @@ type Backend interface {
 	v1.CallServiceServer
 	v1.QueueServiceServer
 	v1.ScheduleServiceServer
+	// KeptParents returns the field after of a task that GetTask has shown as kept whole.
+	KeptParents(context.Context, *v1.Task) ([]*v1.TaskRef, error)
 }
 
 // Services supplies the methods of Backend that the frontend never calls. Embed it next to an

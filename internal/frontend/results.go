@@ -13,6 +13,7 @@ import (
 	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/access"
 	"github.com/switchyard-dev/switchyard/internal/feature"
 )
 
@@ -183,11 +184,43 @@ func (f *Frontend) rerun(ctx context.Context, req *v1.RerunTaskRequest) (*v1.Rer
 	if delete(spec.Headers, api.HeaderDeadLetter); spec.JsonBytes {
 		spec.PayloadFormat = nil
 	}
+	if err := f.keepParents(ctx, t, spec); err != nil {
+		return nil, err
+	}
 	added, err := f.addOne(ctx, req.Namespace, req.Queue, spec)
 	if err != nil {
 		return nil, err
 	}
 	return &v1.RerunTaskResponse{Id: added.Id}, nil
+}
+
+// keepParents gives the copy of a task the same parents. It refuses if the copy could not read what the task has read.
+func (f *Frontend) keepParents(ctx context.Context, t *v1.Task, spec *v1.TaskSpec) (err error) {
+	if spec.After, err = f.backend.KeptParents(ctx, t); err != nil {
+		return err
+	}
+	shortenRefs(spec, t.Queue)
+	if err := mayRefer(access.Viewer(ctx), t.Namespace, spec); err != nil {
+		return err
+	}
+	for _, ref := range spec.After {
+		got, err := f.backend.AwaitTasks(ctx, &v1.AwaitTasksRequest{Namespace: t.Namespace, Queue: cmp.Or(ref.Queue, t.Queue),
+			Tasks: []*v1.AwaitTasksRequest_Item{{Id: ref.Id, Key: ref.Key}}})
+		var parent *v1.Task
+		if err == nil {
+			parent = got.Results[0].Task
+		} else if reason.Of(err) != reason.QueueNotFound {
+			return err
+		}
+		// One that was added later only has the parent's ID.
+		if parent == nil || parent.ResultState == v1.ResultState_RESULT_STATE_EXPIRED || parent.AddedAt.AsTime().After(t.CompletedAt.AsTime()) {
+			return reason.New(codes.FailedPrecondition, reason.TaskNotKept, map[string]string{"task": t.Id, "parent": ref.Id},
+				"task %s cannot be run again, because its parent %s or that task's result is no longer kept; add the tasks anew, and give parents a longer keep_result", t.Id, ref.Id)
+		}
+		// The task has run without this parent's completion, so it ignores failures.
+		spec.IgnoreFailedDependencies = spec.IgnoreFailedDependencies || parent.State != v1.TaskState_TASK_STATE_COMPLETED
+	}
+	return nil
 }
 
 // addOne adds a task that has been checked, and returns its refusal as an error.

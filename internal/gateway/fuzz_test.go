@@ -87,3 +87,5 @@ func FuzzPortGRPCFraming(f *testing.F) {
 		}
 	})
 }
+
+func (noBackend) KeptParents(context.Context, *v1.Task) ([]*v1.TaskRef, error) { return nil, nil }

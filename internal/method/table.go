@@ -18,7 +18,7 @@ var All = []*Method{
 	// The frontend also accepts Add or Work for AwaitTasks.
 	{Name: v1.TaskService_AwaitTasks_FullMethodName, Right: access.Read, Traits: Batch | Waits, Redact: taskContent},
 	{Name: v1.TaskService_AddAndAwait_FullMethodName, Right: access.Add, Traits: Waits, Redact: taskContent, Action: "add a task to %s"},
-	{Name: v1.TaskService_RerunTask_FullMethodName, Right: access.Manage, Reserve: oneTask, Redact: None, Action: "run a task again in %s"},
+	{Name: v1.TaskService_RerunTask_FullMethodName, Right: access.Manage, Traits: Viewer, Reserve: oneTask, Redact: None, Action: "run a task again in %s"},
 	{Name: v1.TaskService_GetTask_FullMethodName, Right: access.Read, Reserve: oneTask, Redact: taskContent},
 	{Name: v1.TaskService_ListTasks_FullMethodName, Right: access.Read, Traits: NotDirect, Reserve: taskPage, Redact: taskContent},
 	{Name: v1.TaskService_ExplainTask_FullMethodName, Right: access.Read, Traits: Viewer, Reserve: taskForecast, Redact: errorsOnly},

@@ -60,7 +60,8 @@ func Parents(s *v1.TaskSpec, queue string) []rows.Parent {
 	return all
 }
 
-func parentsProto(b *rows.Body) (refs []*v1.TaskRef) {
+// ParentsProto reverses Parents.
+func ParentsProto(b *rows.Body) (refs []*v1.TaskRef) {
 	if b.Extensions == "" {
 		return nil
 	}

@@ -123,7 +123,7 @@ func Leased(b *rows.Body, t *v1.LeasedTask) {
 	t.Id, t.Kind, t.Payload, t.PayloadFormat, t.Headers = b.ID.String(), b.Kind, b.Payload, formatProto(b.Format), headerMap(b.Headers)
 	t.Key, t.Sequence = b.Ties.GetKey(), b.Ties.GetSequence()
 	t.Priority, t.FairnessKey = int32(cmp.Or(b.Priority, rows.DefaultPriority)), b.FairKey
-	t.JsonBytes, t.After = jsonBytes(b.Format), parentsProto(b)
+	t.JsonBytes, t.After = jsonBytes(b.Format), ParentsProto(b)
 }
 
 // DescribeOwnSettings adds the settings that a task has instead of its queue's. For the policy, it reverses retryOf.

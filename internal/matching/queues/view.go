@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/convert"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/internal/matching/search"
@@ -75,6 +76,31 @@ func ViewMeta(v rows.View, id routing.Partition) (*rows.Meta, error) {
 	}
 	m := &rows.Meta{}
 	return m, m.Decode(row)
+}
+
+// KeptParents implements frontend.Backend.
+func (q *Queues) KeptParents(ctx context.Context, t *v1.Task) ([]*v1.TaskRef, error) {
+	id, err := ParseUUID(t.GetId())
+	if err != nil {
+		return nil, err
+	}
+	counts, _, err := q.currentCounts(ctx, t.Namespace, t.Queue)
+	if err != nil {
+		return nil, err
+	}
+	for i := range counts.GetRead() {
+		at := routing.Root(t.Namespace, t.Queue).Sibling((likelyHome(id, t.Key, counts) + i) % counts.GetRead())
+		f, err := ViewStored(ctx, q, at, func(v *storage.View, uid uint64) (f rows.Found, err error) {
+			if f, _, err = rows.FindTask(v, uid, id); err == nil {
+				err = f.ReadKeptBody(v, uid)
+			}
+			return f, err
+		})
+		if err != nil || f.Kept.Whole() {
+			return convert.ParentsProto(&f.Body), err
+		}
+	}
+	return nil, TaskNotFound(t.Queue, t.Id)
 }
 
 // A partition that the queue has given up leaves the ids of the tasks that ended there, for as long as ids are remembered
