@@ -374,9 +374,9 @@ func (g *errorRow) Quiet() bool    { return g.GetStatus() == v1.ErrorStatus_ERRO
 func (g *errorRow) Resolved() bool { return g.GetStatus() == v1.ErrorStatus_ERROR_STATUS_RESOLVED }
 func (g *errorRow) Ignored() bool  { return g.GetStatus() == v1.ErrorStatus_ERROR_STATUS_IGNORED }
 
-// Pieces returns the text with its placeholders marked.
+// Pieces returns the type and the text, with its placeholders marked.
 func (g *errorRow) Pieces() []taskview.Piece {
-	return taskview.Placeholders(cmp.Or(g.GetText(), "(no message)"))
+	return taskview.Placeholders(cmp.Or(errorgroup.Typed(g.GetErrorType(), g.GetText()), "(no message)"))
 }
 
 // Kind names the kinds of the tasks.
@@ -487,7 +487,7 @@ func (g *errorRow) textWith(placeholder int, value string) string {
 	if start, shortened := strings.CutSuffix(value, "…"); shortened {
 		return start
 	}
-	pieces := g.Pieces()
+	pieces := taskview.Placeholders(g.GetText())
 	for i, p := range pieces {
 		if !p.Marked {
 			continue

@@ -145,6 +145,17 @@ func TestErrors_showTheirPartsAndTheVersionsOfTheirWorkers(t *testing.T) {
 	awaitText(t, b, "workers?queue=films", "worker-1 version 3")
 }
 
+func TestTopErrors_nameATypeThatTheTextLacks(t *testing.T) {
+	t.Parallel()
+	n := consoletest.Start(t)
+	task, _ := startTask(t, n, &v1.TaskSpec{Kind: "encode"}, "")
+	_, err := n.Tasks.FailTasks(t.Context(), &v1.FailTasksRequest{Queue: "films", Failures: []*v1.FailTasksRequest_Failure{
+		{LeaseToken: task.GetLeaseToken(), Error: "no codec", ErrorParts: &v1.TaskError{Type: "CodecError"}, NotRetryable: true},
+	}})
+	require.NoError(t, err)
+	awaitText(t, n.Browser(), "queue?queue=films", "CodecError: no codec")
+}
+
 func TestForms_setAndKeepTheOptionsOfTasks(t *testing.T) {
 	t.Parallel()
 	n := consoletest.Start(t)

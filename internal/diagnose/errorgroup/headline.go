@@ -23,6 +23,21 @@ func Headline(text string) string {
 	return line
 }
 
+// Typed returns an error as "Type: message", unless it has no type or begins with it, perhaps with its package.
+func Typed(errorType, text string) string {
+	if head, _, _ := strings.Cut(text, ": "); errorType == "" || head == errorType || strings.HasSuffix(head, "."+errorType) {
+		return text
+	} else if text == "" {
+		return errorType
+	}
+	return errorType + ": " + text
+}
+
+// TypedHeadline is Headline with the type of the error.
+func TypedHeadline(errorType, text string) string {
+	return Headline(Typed(strings.Join(strings.Fields(errorType), " "), Headline(text)))
+}
+
 var (
 	// colour matches the escape sequences with which programs colour their output.
 	colour = regexp.MustCompile(`\x1b\[[0-9;:]*[mK]`)

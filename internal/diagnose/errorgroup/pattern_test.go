@@ -193,3 +193,11 @@ func BenchmarkParse(b *testing.B) {
 		})
 	}
 }
+
+func TestTypedHeadline_namesTheTypeOnce(t *testing.T) {
+	for text, want := range map[string]string{"": "Bad", "no\nat f": "Bad: no", "Bad: no": "Bad: no", "pkg.Bad: no": "pkg.Bad: no", "Badly": "Bad: Badly"} {
+		if got := TypedHeadline("Bad", text); got != want {
+			t.Errorf("%q: got %q, want %q", text, got, want)
+		}
+	}
+}

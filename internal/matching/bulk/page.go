@@ -231,9 +231,9 @@ func (r *reader) each(n int, find func(rows.View, int) (rows.Found, bool, error)
 	return nil
 }
 
-// readErrorType completes a task if the operation selects by error group, or takes the error to another queue.
+// readErrorType completes a task if the operation selects by error, or takes the error to another queue.
 func (r *reader) readErrorType(v rows.View, f *rows.Found) error {
-	if r.Filter.ErrorGroup == "" && r.Action != Move {
+	if r.Filter.Error == "" && r.Filter.ErrorGroup == "" && r.Action != Move {
 		return nil
 	}
 	return f.ReadErrorType(v, r.uid)

@@ -317,6 +317,7 @@ func RegisterFunctions(reg *storage.Registry, written func(key []byte)) {
 	reg.RegisterVersioned(FnStickyUseWithin, stickyRows.putWithin, KnownArgs)
 	reg.RegisterVersioned(FnStickyForget, forgetStickyRow, KnownArgs)
 	reg.RegisterRead(fnScan, scanRows)
+	reg.RegisterRead(fnScanText, scanText)
 }
 
 // Queue rows. Arguments: version | hash 4 | key length 2 | key | row.

@@ -16,12 +16,16 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/internal/matching/search"
+	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/router"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 )
 
 // fnScan is the read function of the store that takes one step of a search.
 const fnScan = "matching.scan"
+
+// fnScanText is fnScan for a filter that is not search.Filter.Verbatim.
+const fnScanText = "matching.scan_text"
 
 // Scan asks for one step of a search in a partition.
 type Scan struct {
@@ -73,7 +77,14 @@ func (q *Queues) ScanPartition(ctx context.Context, id routing.Partition, s Scan
 			return ScanPage{}, err
 		}
 	}
-	answer, err := q.router.Call(ctx, q.BucketOf(id), router.CallMR, fnScan, rows.Encode(&args))
+	fn := fnScan
+	if s.Filter.GetErrorContains() != "" || s.Filter.GetPayloadContains() != "" {
+		fn = fnScanText
+	}
+	answer, err := q.router.Call(ctx, q.BucketOf(id), router.CallMR, fn, rows.Encode(&args))
+	if errors.Is(err, shard.FunctionNotFound) { // on a node that has yet to be upgraded
+		answer, err = q.router.Call(ctx, q.BucketOf(id), router.CallMR, fnScan, rows.Encode(&args))
+	}
 	if err != nil {
 		return ScanPage{}, q.StoreError(err)
 	}
@@ -135,8 +146,11 @@ func (r *scanResult) with(tasks []byte) []byte {
 	return append(append(b, head...), tasks...)
 }
 
-// scanRows is fnScan.
-func scanRows(v *storage.View, encoded []byte) ([]byte, error) {
+// scanRows is fnScan, and scanText is fnScanText.
+func scanRows(v *storage.View, encoded []byte) ([]byte, error) { return scanStep(v, encoded, true) }
+func scanText(v *storage.View, encoded []byte) ([]byte, error) { return scanStep(v, encoded, false) }
+
+func scanStep(v *storage.View, encoded []byte, verbatim bool) ([]byte, error) {
 	var args scanArgs
 	var filter v1.TaskFilter
 	if err := errors.Join(rows.Decode(encoded, &args), proto.Unmarshal([]byte(args.filter), &filter)); err != nil {
@@ -155,7 +169,7 @@ func scanRows(v *storage.View, encoded []byte) ([]byte, error) {
 		return (&scanResult{done: true}).with(nil), err
 	}
 	step := search.Step{Filter: FilterOf(&filter), From: rows.Cursor(args.from), Reverse: args.reverse, MaxTasks: int(args.maxScanned), MaxEffort: int(args.maxEffort)}
-	step.Filter.BeforeSeq = args.beforeSeq
+	step.Filter.BeforeSeq, step.Filter.Verbatim = args.beforeSeq, verbatim
 	for seqs := []byte(args.silent); len(seqs) >= 8; seqs = seqs[8:] {
 		step.Filter.SilentLeases = append(step.Filter.SilentLeases, binary.BigEndian.Uint64(seqs))
 	}

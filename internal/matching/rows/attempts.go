@@ -110,9 +110,22 @@ func LastErrorParts(v View, uid uint64, t *StoredTask) (ErrorParts, error) {
 
 // ReadErrorType sets ErrorType.
 func (f *Found) ReadErrorType(v View, uid uint64) error {
+	if f.Gone {
+		return nil
+	}
 	p, err := LastErrorParts(v, uid, &f.StoredTask)
 	f.ErrorType = p.Type
 	return err
+}
+
+// WithErrorTypes returns a copy of some tasks in which ErrorType is set.
+func WithErrorTypes(v View, uid uint64, tasks []Found) (typed []Found, err error) {
+	typed = slices.Clone(tasks)
+	v = ReadAhead(v, len(typed), func(v View, i int) { _ = typed[i].ReadErrorType(v, uid) })
+	for i := 0; i < len(typed) && err == nil; i++ {
+		err = typed[i].ReadErrorType(v, uid)
+	}
+	return typed, err
 }
 
 // ReadErrorType sets ErrorType, after ReadState. Outside of a walk, it stays as it was given to EntryOf.

@@ -3,6 +3,7 @@ package search
 import (
 	"bytes"
 	"cmp"
+	"encoding/json"
 	"slices"
 	"strings"
 
@@ -26,6 +27,8 @@ type Filter struct {
 	Error string
 	// Payload is a part of the payload. It must be in lower case.
 	Payload string
+	// Verbatim compares Error and Payload only with the stored bytes: without the error's type, and without decoding JSON.
+	Verbatim bool
 	// ErrorGroup is the ID of the group or the broad group of the last error.
 	ErrorGroup string
 	// Workers and SilentFor select leased tasks: by their workers, and by the nanoseconds since their last extension.
@@ -141,7 +144,7 @@ func (f *Filter) matchState(e *rows.Entry, c Clock) (bool, error) {
 	if _, silent := slices.BinarySearch(f.SilentLeases, e.Seq); f.Silent && !silent {
 		return false, nil
 	}
-	if failed && f.ErrorGroup != "" {
+	if failed && (f.ErrorGroup != "" || !f.Verbatim && !f.inError(text)) {
 		if err := e.ReadErrorType(); err != nil {
 			return false, err
 		}
@@ -156,8 +159,12 @@ func (f *Filter) matchState(e *rows.Entry, c Clock) (bool, error) {
 			return false, nil
 		}
 	}
-	return (f.Error == "" || strings.Contains(strings.ToLower(text), f.Error)) &&
+	return (f.inError(text) || !f.Verbatim && f.inError(errorgroup.Typed(e.ErrorType, text))) &&
 		(f.ErrorGroup == "" || failed && errorgroup.ParseTyped(e.ErrorType, text).In(f.ErrorGroup)), nil
+}
+
+func (f *Filter) inError(text string) bool {
+	return f.Error == "" || strings.Contains(strings.ToLower(text), f.Error)
 }
 
 func (f *Filter) matchHead(e *rows.Entry, c Clock) (bool, error) {
@@ -182,5 +189,29 @@ func (f *Filter) matchHead(e *rows.Entry, c Clock) (bool, error) {
 		return ok, nil
 	}
 	payload, err := e.Payload()
-	return bytes.Contains(bytes.ToLower(payload), []byte(f.Payload)), err
+	has := func(text []byte) bool { return bytes.Contains(bytes.ToLower(text), []byte(f.Payload)) }
+	return has(payload) || !f.Verbatim && has(unescaped(payload)), err
+}
+
+// unescaped returns JSON with the escapes in its strings decoded, or nil if the payload is not JSON or has none.
+func unescaped(payload []byte) (plain []byte) {
+	if bytes.IndexByte(payload, '\\') < 0 || !json.Valid(payload) {
+		return nil
+	}
+	for {
+		from := bytes.IndexByte(payload, '"')
+		if from < 0 {
+			return append(plain, payload...)
+		}
+		to := from + 1
+		for ; payload[to] != '"'; to++ {
+			if payload[to] == '\\' {
+				to++
+			}
+		}
+		var text string
+		_ = json.Unmarshal(payload[from:to+1], &text) // It is valid.
+		plain = append(append(append(plain, payload[:from+1]...), text...), '"')
+		payload = payload[to+1:]
+	}
 }
