@@ -138,7 +138,7 @@ func (n *Node) UnknownTask(ctx context.Context, at routing.Partition, ids ...rou
 	known, err := queues.ViewStored(ctx, n.Queues, at, func(v *storage.View, uid uint64) (bool, error) {
 		ahead := IDsAhead(v, uid, ids)
 		for _, id := range ids {
-			if _, ok, err := rows.FindTask(ahead, uid, id); ok || err != nil {
+			if _, ok, err := rows.FindOutcome(ahead, uid, id); ok || err != nil {
 				return ok, err
 			}
 		}

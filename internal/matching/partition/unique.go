@@ -55,6 +55,10 @@ func (c *Partition) merge(it *AddItem) (decided, sure bool) {
 	c.received(b, it.receipt())
 	it.Result, it.Into, it.Tried = Merged, &into, true
 	c.rememberMerged(b, it)
+	// This comes second, because the id of a merged add leads on to an older row as to a task.
+	if slices.Contains(v.forgotten, claim.Seq) {
+		c.recallID(b, claim)
+	}
 	c.stats.count(c.now, StatMerged, 1)
 	return true, true
 }
@@ -68,6 +72,20 @@ func (c *Partition) rememberMerged(b *Batch, it *AddItem) {
 	b.PutID(c.m.UID, it.ID, &row)
 	c.ids.add(it.ID, row.AddedAt)
 	b.ended = binary.BigEndian.AppendUint64(append(b.ended, it.ID[:]...), row.Seq)
+}
+
+// recallID makes the id of a forgotten task known again, because an add has got it as its answer; see rows.IDRow.Recalls.
+func (c *Partition) recallID(b *Batch, window *rows.Claim) {
+	id := window.Task.ID
+	// As in forgetID, a new task may have taken the id since it was read.
+	if at, ok := c.ids.get(id); ok && c.early()-at < rows.DedupWindow || !c.m.Tagged {
+		return
+	}
+	// With the time of the first add, the row swallows no new one.
+	row := rows.IDRow{Seq: c.m.NextSeq, AddedAt: window.AddedAt, Ending: rows.EndingMerged, Into: id, Sequence: window.Task.Sequence}
+	c.m.NextSeq++
+	b.PutID(c.m.UID, id, &row)
+	b.ended = binary.BigEndian.AppendUint64(append(b.ended, id[:]...), row.Seq)
 }
 
 // takesPlace reports whether an item that was not merged will supersede a waiting task, and so needs no room.

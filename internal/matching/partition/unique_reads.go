@@ -60,6 +60,8 @@ type claimChange struct {
 type uniqueValue struct {
 	claims unique.Claims
 	more   bool // there are other live tasks between the oldest and the newest
+	// forgotten has the sequence numbers of the tasks of which only their windows are left.
+	forgotten []uint64
 }
 
 // waitingTask is a live task, as it was when lookup look began.
@@ -230,8 +232,15 @@ func (r readValues) Run(v rows.View, uid uint64) (_ Event, err error) {
 		if err != nil {
 			return out, err
 		}
-		out.values[name] = &uniqueValue{claims, more}
+		out.values[name] = &uniqueValue{claims: claims, more: more}
 		for _, claim := range claims {
+			if claim.Kind == rows.ClaimWindow {
+				if row, ok, err := rows.GetID(v, uid, claim.Task.ID); err != nil {
+					return out, err
+				} else if !ok || row.Recalls(claim.Task.ID) {
+					out.values[name].forgotten = append(out.values[name].forgotten, claim.Seq)
+				}
+			}
 			if !withTasks || claim.Kind != rows.ClaimLive {
 				continue
 			}

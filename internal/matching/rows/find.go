@@ -62,6 +62,8 @@ type Found struct {
 	StoredTask
 	Gone  bool   // the task has ended, and only its id is left
 	Ended Ending // how it ended, if it is gone
+	// Recalled says that the task was completed so long ago that it is not known whether it had a result.
+	Recalled bool
 	// Kept is what stays of a completed task, or nil. Its Body is read only on demand.
 	Kept *Kept
 	// Heir is the task that has superseded it.
@@ -94,6 +96,18 @@ func GetID(v View, uid uint64, id routing.TaskID) (row IDRow, ok bool, err error
 func FindTask(v View, uid uint64, id routing.TaskID) (f Found, ok bool, err error) {
 	id, row, ok, err := ResolveID(v, uid, id)
 	if err != nil || !ok {
+		return f, false, err
+	}
+	return findByRow(v, uid, id, row)
+}
+
+// FindOutcome is FindTask that also finds a recalled task; see IDRow.Recalls.
+func FindOutcome(v View, uid uint64, id routing.TaskID) (f Found, ok bool, err error) {
+	id, row, ok, err := ResolveID(v, uid, id)
+	switch {
+	case err == nil && row.Recalls(id):
+		return Found{StoredTask: StoredTask{ID: id, AddedAt: row.AddedAt}, Gone: true, Recalled: true}, true, nil
+	case err != nil || !ok:
 		return f, false, err
 	}
 	return findByRow(v, uid, id, row)

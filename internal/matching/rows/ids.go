@@ -57,6 +57,10 @@ type IDRow struct {
 	ExpiredAt int64
 }
 
+// Recalls reports whether the row of an id stands for a completed task that had been forgotten when an add was merged into
+// its window. Such a row is merged into itself, and so leads to no task.
+func (i *IDRow) Recalls(id routing.TaskID) bool { return i.Ending == EndingMerged && i.Into == id }
+
 func (i *IDRow) hasInto() bool { return i.Ending == EndingMerged || i.Ending == EndingSuperseded }
 
 // Append appends the stored form of i.
