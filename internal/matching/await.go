@@ -178,7 +178,7 @@ func (w *taskWatcher) look(ctx context.Context, r *runner.Runner, last bool) (bo
 
 // read sets the result at a place.
 func (w *taskWatcher) read(v rows.View, p job.Partition, i int) (*rows.Found, error) {
-	f, ok, err := rows.FindTask(v, p.UID(), w.ids[i])
+	f, ok, err := rows.FindOutcome(v, p.UID(), w.ids[i])
 	for hops := 0; ok && err == nil && f.Ended == rows.EndingSuperseded && hops < rows.MaxHeirs; hops++ {
 		heir, known, err := rows.FindTask(v, p.UID(), f.Heir)
 		if err != nil {
@@ -193,6 +193,9 @@ func (w *taskWatcher) read(v rows.View, p job.Partition, i int) (*rows.Found, er
 	} else if !ok {
 		w.results[i] = w.notFound(i)
 		return nil, nil
+	}
+	if err := f.ReadErrorType(v, p.UID()); err != nil {
+		return nil, err
 	}
 	f.Body.Payload = nil
 	task := job.TaskProto(&f, p, w.e.Now())

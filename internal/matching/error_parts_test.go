@@ -105,3 +105,23 @@ func TestErrorGroups_aDeadLetterKeepsItsGroup(t *testing.T) {
 	require.Len(t, resp.GetGroups(), 1)
 	require.Equal(t, group, resp.GetGroups()[0].GetId())
 }
+
+func TestErrorType_isListedAndSearchedWithTheMessage(t *testing.T) {
+	withEnds(t, &v1.QueueConfig{Partitions: 1}, func(f *fixture) {
+		id := f.dieOf("CardDeclined", "")
+		f.dieOf("", "")
+		filter := &v1.TaskFilter{ErrorContains: "carddeclined: no"}
+		found := f.matches(filter)
+		require.Len(f, found, 1)
+		dead, err := f.ListDeadTasks(f.ctx, &v1.ListDeadTasksRequest{Namespace: "default", Queue: "q", PageSize: 10})
+		require.NoError(f, err)
+		awaited, _ := f.awaitLater(&v1.AwaitTasksRequest{}, &v1.TaskSpec{Id: id})()
+		for _, task := range []*v1.Task{found[0], f.get("q", id), dead.GetTasks()[0], awaited[0].GetTask()} {
+			require.Equal(f, "CardDeclined: no luck", task.GetErrorHeadline())
+			require.Equal(f, "no luck", task.GetLastError(), "it decides the group")
+		}
+		_, err = f.UpdateTasks(f.ctx, &v1.UpdateTasksRequest{Namespace: "default", Queue: "q", OperationId: "one", Action: v1.TaskAction_TASK_ACTION_REDRIVE, Filter: filter})
+		require.NoError(f, err)
+		require.Equal(f, id, f.next().GetId())
+	})
+}

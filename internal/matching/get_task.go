@@ -29,9 +29,9 @@ func (e *Engine) PartitionGetTask(ctx context.Context, preq *v1.PartitionGetTask
 	var f rows.Found
 	var from job.Partition
 	task, err := job.Durable(ctx, e.Node, at, func(v *storage.View, p job.Partition) (*v1.Task, error) {
-		found, ok, err := rows.FindTask(v, p.UID(), id)
+		found, ok, err := rows.FindOutcome(v, p.UID(), id)
 		if f, from = found, p; err == nil {
-			err = f.ReadKeptBody(v, p.UID())
+			err = cmp.Or(f.ReadKeptBody(v, p.UID()), f.ReadErrorType(v, p.UID()))
 		}
 		if err != nil {
 			return nil, err

@@ -43,6 +43,9 @@ func (svc *Service) ListPartitionDeadTasks(ctx context.Context, preq *v1.ListPar
 		}
 		dead := rows.Selection{Sources: rows.Sources{Dead: true}, From: from, Before: m.NextSeq, Limit: int(req.GetPageSize()), BodyBytes: api.PageBytes}
 		tasks, next, err := dead.Read(v, m)
+		if err == nil {
+			tasks, err = rows.WithErrorTypes(v, m.UID, tasks)
+		}
 		for i := range tasks {
 			page.Tasks = append(page.Tasks, job.TaskProto(&tasks[i], p, svc.Now()))
 		}

@@ -21,6 +21,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/internal/matching/search"
+	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
@@ -120,6 +121,9 @@ func (q *Queues) fillPage(ctx context.Context, resp *v1.ListTasksResponse, req *
 			full := s.Tasks <= 0 || s.Bytes <= 0
 			began := time.Now()
 			page, err := q.ScanPartition(ctx, id, s)
+			if err == nil {
+				err = q.readErrorTypes(ctx, id, page.Tasks)
+			}
 			if err != nil {
 				return nil, err
 			}
@@ -148,6 +152,16 @@ func (q *Queues) fillPage(ctx context.Context, resp *v1.ListTasksResponse, req *
 		}
 	}
 	return nil, nil
+}
+
+// readErrorTypes completes the tasks of a scan, which come without the types of their errors.
+func (q *Queues) readErrorTypes(ctx context.Context, id routing.Partition, tasks []rows.Found) error {
+	if !slices.ContainsFunc(tasks, func(f rows.Found) bool { return !f.Gone && f.Failed() }) {
+		return nil
+	}
+	typed, err := ViewStored(ctx, q, id, func(v *storage.View, uid uint64) ([]rows.Found, error) { return rows.WithErrorTypes(v, uid, tasks) })
+	copy(tasks, typed)
+	return err
 }
 
 // placeAfter returns where a step has ended. Its cursor is never empty, because an empty one is the start of a walk in

@@ -20,6 +20,9 @@ func EndedTask(f *rows.Found, id routing.Partition) *v1.Task {
 	if f.ExpiredAt != 0 {
 		t.ExpiresAt = Timestamp(f.ExpiredAt)
 	}
+	if f.Recalled {
+		t.ResultState = v1.ResultState_RESULT_STATE_EXPIRED
+	}
 	k := f.Kept
 	if k == nil {
 		return t
@@ -36,7 +39,8 @@ func EndedTask(f *rows.Found, id routing.Partition) *v1.Task {
 	return t
 }
 
-// TaskProto is a task as users see it. maxAttempts is the setting of its queue.
+// TaskProto is a task as users see it. maxAttempts is the setting of its queue. The headline of its error has the type if
+// that has been read.
 func TaskProto(f *rows.Found, id routing.Partition, maxAttempts int32, c search.Clock) *v1.Task {
 	t := EndedTask(f, id)
 	if f.Gone {
@@ -47,7 +51,11 @@ func TaskProto(f *rows.Found, id routing.Partition, maxAttempts int32, c search.
 	if t.Death = deathProto(f, id.Queue); t.Death != nil {
 		t.LastError = t.Death.Error
 	}
-	t.ErrorHeadline = errorgroup.Headline(t.LastError)
+	errorType := f.ErrorType
+	if d, ok := f.Death(); ok && f.State != rows.StoredDead {
+		errorType = d.ErrorType
+	}
+	t.ErrorHeadline = errorgroup.TypedHeadline(errorType, t.LastError)
 	if t.MaxAttempts == 0 {
 		t.MaxAttempts = maxAttempts
 	}
