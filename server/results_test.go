@@ -151,3 +151,54 @@ func TestAwait_leavesRoomForThePollsOfWorkers(t *testing.T) {
 		require.NoError(t, <-answers)
 	}
 }
+
+func TestRerunTask_keepsItsParentsOrRefuses(t *testing.T) {
+	s := inMemory(t, func(*Config) {})
+	run := func(task string) string {
+		id := firstItem(t, s, "add", `{"tasks": [`+task+`]}`, "results")["id"]
+		token := firstItem(t, s, "poll", `{}`, "tasks")["leaseToken"]
+		firstItem(t, s, "complete", `{"leaseTokens": [`+string(token)+`], "results": [{"json": 1}]}`, "results")
+		return string(id)
+	}
+	rerun := func(id string) string {
+		_, text := do(t, s, "POST", "/v1/namespaces/default/queues/q/tasks/"+strings.Trim(id, `"`)+":rerun", `{}`)
+		return text
+	}
+	parent := run(`{"kind": "k"}`)
+	require.NotContains(t, rerun(run(`{"kind": "k", "keepCompleted": "1h", "after": [{"id": `+parent+`}]}`)), "reason")
+	require.Contains(t, string(firstItem(t, s, "poll", `{"leaseTime": "1h"}`, "tasks")["after"]), parent)
+
+	parent = run(`{"kind": "k", "keepResult": "1s"}`)
+	dependent := run(`{"kind": "k", "keepCompleted": "1h", "after": [{"id": ` + parent + `}]}`)
+	await.True(t, "the parent's result expires", func() bool {
+		return strings.Contains(string(firstItem(t, s, "await", `{"tasks": [{"id": `+parent+`}]}`, "results")["task"]), "RESULT_STATE_EXPIRED")
+	})
+	require.Regexp(t, reason.TaskNotKept+".*its parent", rerun(dependent))
+}
+
+func TestHTTP_saysHowToSendValuesAndErrorParts(t *testing.T) {
+	s := inMemory(t, func(*Config) {})
+	for _, c := range [][3]string{
+		{"complete", `{"results": [{"total": 3}]}`, `results\[0\]: unknown field .*; wrap the value as`},
+		{"complete", `{"results": [3]}`, `results\[0\]: wrap the value as`},
+		{"fail", `{"failures": [{"errorParts": {"details": {"code": 1}}}]}`, `errorParts.details: .*wrap the value as`},
+		{"fail", `{"failures": [{"error": {"type": "X"}}]}`, `error: must be a string; .*errorParts`},
+	} {
+		status, text := do(t, s, "POST", "/v1/namespaces/default/queues/q/tasks:"+c[0], c[1])
+		require.Equal(t, http.StatusBadRequest, status)
+		require.Regexp(t, c[2], text)
+	}
+}
+
+func TestKeepResult_ofZeroIsRefusedForTasksAndQueuesAlike(t *testing.T) {
+	s := inMemory(t, func(*Config) {})
+	firstItem(t, s, "add", `{"tasks": [{"kind": "k"}]}`, "results")
+	for _, c := range [][3]string{
+		{"POST", "/q/tasks:add", `{"tasks": [{"kind": "k", "keepResult": "0s"}]}`},
+		{"POST", "", `{"queue": "other", "config": {"keepResult": "0s"}}`},
+		{"PATCH", "/q", `{"config": {"keepResult": "0s"}}`},
+	} {
+		_, text := do(t, s, c[0], "/v1/namespaces/default/queues"+c[1], c[2])
+		require.Contains(t, text, reason.InvalidDuration, c)
+	}
+}

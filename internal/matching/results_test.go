@@ -384,6 +384,7 @@ func TestTimeout_endsAnAttemptHoweverItIsExtended(t *testing.T) {
 			dead := f.get("q", task.GetId())
 			require.Equal(f, v1.TaskState_TASK_STATE_DEAD, dead.GetState())
 			require.Equal(f, "Timeout: the attempt did not end within its timeout of 20s", dead.GetLastError())
+			require.Len(f, f.matches(&v1.TaskFilter{ErrorContains: "Timeout: the"}), 1)
 		})
 	}
 }
@@ -413,5 +414,105 @@ func TestDeadLetter_keepsItsOwnOptionsBesideItsCause(t *testing.T) {
 		f.cancelTask(parent)
 		require.Equal(f, time.Hour, f.poll("letters", 1, time.Minute, time.Minute)[0].GetTimeout().AsDuration())
 		require.Equal(f, parent.GetId(), f.get("letters", dependent.GetId()).GetDeath().GetDependency().GetId())
+	})
+}
+
+func TestTimeout_isNotUndoneByALateCompletion(t *testing.T) {
+	for attempts, want := range map[int32]string{1: reason.TaskDead, 2: reason.LeaseLost} {
+		withEnds(t, &v1.QueueConfig{Partitions: 1, Timeout: durationpb.New(time.Second), MaxAttempts: attempts}, func(f *fixture) {
+			f.add("q", spec(""))
+			l := f.next()
+			time.Sleep(time.Minute)
+			resp, err := f.CompleteTasks(f.ctx, &v1.CompleteTasksRequest{Namespace: "default", Queue: "q", AcceptExpired: true, LeaseTokens: [][]byte{l.GetLeaseToken()}})
+			require.NoError(f, err)
+			require.Equal(f, want, resp.GetResults()[0].GetError().GetReason())
+		})
+	}
+}
+
+func TestWatchLeases_takesTheDeletionOfTheQueueForACancellation(t *testing.T) {
+	withEnds(t, &v1.QueueConfig{Partitions: 4}, func(f *fixture) {
+		f.add("q", spec(""))
+		req := &v1.WatchLeasesRequest{Namespace: "default", Queue: "q", Wait: durationpb.New(time.Minute), LeaseTokens: [][]byte{f.next().GetLeaseToken()}}
+		deleted := make(chan error, 1)
+		time.AfterFunc(time.Second, func() {
+			_, err := f.DeleteQueue(f.ctx, &v1.DeleteQueueRequest{Namespace: "default", Queue: "q", Force: true})
+			deleted <- err
+		})
+		for range 2 { // during the deletion, and after it
+			resp, err := f.WatchLeases(f.ctx, req)
+			require.NoError(f, err)
+			require.Equal(f, reason.TaskCancelled, resp.GetResults()[0].GetError().GetReason())
+		}
+		require.NoError(f, <-deleted)
+		f.createWith("q", nil) // withEnds checks it.
+	})
+}
+
+func TestAwait_knowsThatAnAddWasMergedIntoALongCompletedTask(t *testing.T) {
+	withEnds(t, &v1.QueueConfig{Partitions: 2}, func(f *fixture) {
+		daily := func() *v1.TaskSpec {
+			s := spec("")
+			s.Unique = &v1.Unique{Value: "report", Window: durationpb.New(24 * time.Hour)}
+			return s
+		}
+		first := daily()
+		f.add("q", first)
+		f.completeWith(f.next(), "done")
+		for _, pause := range []time.Duration{3 * time.Hour, 9 * time.Minute} {
+			time.Sleep(pause)
+			merged := daily()
+			require.Equal(f, first.GetId(), f.add("q", merged)[0].GetId())
+			time.Sleep(3 * time.Minute)
+			f.unloadAll("q", 2)
+			results, _ := f.awaitLater(&v1.AwaitTasksRequest{All: true}, first, merged)()
+			require.Equal(f, 2, doneOf(results), results)
+			for _, task := range []*v1.Task{results[0].GetTask(), results[1].GetTask(), f.get("q", first.GetId())} {
+				require.Equal(f, []any{first.GetId(), v1.TaskState_TASK_STATE_COMPLETED, v1.ResultState_RESULT_STATE_EXPIRED},
+					[]any{task.GetId(), task.GetState(), task.GetResultState()})
+			}
+		}
+		require.Empty(f, f.repair("q", false).GetFindings())
+		for range 15 {
+			f.poll("q", 1, time.Minute, time.Minute) // Only a partition in memory forgets IDs.
+		}
+		f.requireForgotten(first)
+
+		f.add("q", daily())
+		require.False(f, f.add("q", first)[0].GetAlreadyAdded(), "the ID is known, but swallows no add")
+	})
+}
+
+func TestResult_staysForADeadDependentButNotForADeadLetter(t *testing.T) {
+	for letters, want := range map[string]v1.ResultState{"": v1.ResultState_RESULT_STATE_KEPT, "dlq": v1.ResultState_RESULT_STATE_EXPIRED} {
+		withEnds(t, &v1.QueueConfig{Partitions: 1, KeepResult: durationpb.New(time.Minute), DeadLetterQueue: letters}, func(f *fixture) {
+			parent, dependent := spec(""), spec("")
+			dependent.After = []*v1.TaskRef{{Id: parent.GetId()}}
+			f.add("q", parent, dependent)
+			f.completeWith(f.next(), "sum")
+			f.fail("q", &v1.FailTasksRequest_Failure{LeaseToken: f.next().GetLeaseToken(), NotRetryable: true})
+			time.Sleep(5 * time.Minute)
+			require.Equal(f, want, f.get("q", parent.GetId()).GetResultState())
+			if letters != "" {
+				require.Empty(f, f.poll(letters, 1, time.Minute, time.Minute)[0].GetAfter())
+			}
+		})
+	}
+}
+
+// matches lists the tasks of "q" that match a filter.
+func (f *fixture) matches(filter *v1.TaskFilter) []*v1.Task {
+	f.Helper()
+	list, err := f.ListTasks(f.ctx, &v1.ListTasksRequest{Namespace: "default", Queue: "q", PageSize: 10, ScanLimit: 100, Filter: filter})
+	require.NoError(f, err)
+	return list.GetTasks()
+}
+
+func TestListTasks_matchesJSONAsStoredAndAsDecoded(t *testing.T) {
+	withEnds(t, &v1.QueueConfig{Partitions: 1}, func(f *fixture) {
+		f.add("q", spec(`{"c":"AT\u0026T","n":["J\u00fcrgen \ud83d\ude00","\"a\/b\\"],"p":"\\u0041x"}`), spec(`no JSON: "AT\u0026T`))
+		for text, want := range map[string]int{`"c":"at&t"`: 1, "JÜRGEN 😀": 1, `"a/b\`: 1, `AT\u0026T`: 2, "Ax": 0} {
+			require.Len(f, f.matches(&v1.TaskFilter{PayloadContains: text}), want, text)
+		}
 	})
 }
