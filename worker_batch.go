@@ -7,6 +7,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/switchyard-dev/switchyard/internal/testclock"
 )
 
 // BatchOptions are the settings of a BatchHandler.
@@ -69,6 +71,17 @@ func (h *batchHandler) HandleTask(ctx context.Context, job *Job) error {
 		return item.err
 	}
 	w := own.source.worker
+	if gather, ok := w.jobsCtx.Value(testclock.GatherKey{}).(testclock.Gather); ok {
+		item.err = ErrRelease // if the test ends first
+		gather(testclock.Member{Handler: h, Size: h.Size, Item: item, Call: func(gathered []any) {
+			items := make([]*BatchItem, len(gathered))
+			for i, item := range gathered {
+				items[i] = item.(*BatchItem)
+			}
+			h.runTogether(w.jobsCtx, items)
+		}})
+		return item.err
+	}
 	// Like any task that waits in the worker, it is handed back if the handlers stay busy.
 	fill, patience := h.Wait, h.Wait+longestSilence
 	if own.Timeout > 0 {
@@ -201,18 +214,22 @@ func (bs *batches) run(w *Worker, b *taskBatch) {
 	b.started = true
 	bs.mu.Unlock()
 	defer close(b.done)
-	if len(b.items) == 0 {
-		return
+	if len(b.items) > 0 {
+		b.handler.runTogether(w.jobsCtx, b.items)
 	}
-	ctx, cancel := context.WithCancelCause(w.jobsCtx)
+}
+
+// runTogether is run with a context that ends when those of all items have.
+func (h *batchHandler) runTogether(parent context.Context, items []*BatchItem) {
+	ctx, cancel := context.WithCancelCause(parent)
 	defer cancel(nil)
 	var ended atomic.Int64
-	for _, item := range b.items {
+	for _, item := range items {
 		defer context.AfterFunc(item.ctx, func() {
-			if int(ended.Add(1)) == len(b.items) {
+			if int(ended.Add(1)) == len(items) {
 				cancel(context.Cause(item.ctx))
 			}
 		})()
 	}
-	b.handler.run(ctx, b.items)
+	h.run(ctx, items)
 }

@@ -7,6 +7,9 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 )
 
 // seat is the place of one handler: what runs there, for the lease renewer.
@@ -54,6 +57,8 @@ func (s *seat) lose(err error) bool {
 	switch {
 	case errors.Is(err, ErrTaskCancelled):
 		err = cancellation{err}
+	case leaseOver(err) && status.Code(err) == codes.DeadlineExceeded: // by a clock that is ahead, as in switchyardtest
+		err = ErrAttemptTimedOut
 	case !errors.Is(err, ErrLeaseLost):
 		err = fmt.Errorf("%w: %w", ErrLeaseLost, err)
 	}

@@ -9,7 +9,7 @@ import (
 	"github.com/switchyard-dev/switchyard"
 )
 
-// Runs are the attempts of a Drain, in their order.
+// Runs are the attempts of a Drain, in their order, and then the tasks that were Unhandled.
 type Runs []Run
 
 // DrainOption is an option of Drain.
@@ -34,10 +34,11 @@ func MaxRuns(n int) DrainOption { return func(o *drainOptions) { o.maxRuns = n }
 
 // Drain runs the handler, usually a *switchyard.Mux, on the tasks that are ready, until there are none. That includes those
 // that the handler adds, and those that waited for the tasks that it completes. A real worker runs them one at a time, and
-// the queues take turns in the order of their names. So a BatchHandler gets each task alone, after its real Wait.
+// the queues take turns in the order of their names. A BatchHandler gets the ready tasks of a queue together, up to its Size
+// and without its Wait.
 //
 // A handler's error does not fail the test; see Runs.RequireCompleted. Its task stays for its retry, like those that are
-// delayed, paused or held back by a rate limit.
+// delayed, paused or held back by a rate limit. Ready tasks for which the Mux has no handler come last, as Unhandled.
 func (s *Server) Drain(t testing.TB, handler switchyard.Handler, opts ...DrainOption) Runs {
 	t.Helper()
 	o := drainOptions{maxRuns: 1000}
@@ -53,10 +54,10 @@ func (s *Server) Drain(t testing.TB, handler switchyard.Handler, opts ...DrainOp
 		if o.skipDelays {
 			next, waiting = s.nextStart(t, queues)
 		}
+		kinds := map[string][]string{}
 		for _, queue := range queues {
-			if run, ok := s.runOne(t, queue, handler); ok {
-				runs = append(runs, run)
-			}
+			r := s.runRound(t, queue, handler, o.maxRuns+1-len(runs))
+			runs, kinds[queue] = append(runs, r.runs...), r.kinds
 			if len(runs) > o.maxRuns {
 				t.Fatalf("tasks were still ready after %d attempts; if they do come to an end, raise MaxRuns:%s", o.maxRuns, listed(runs, Run.located))
 			}
@@ -67,17 +68,36 @@ func (s *Server) Drain(t testing.TB, handler switchyard.Handler, opts ...DrainOp
 		case waiting:
 			skip = max(next.Sub(s.Now()), 0)
 		default:
+			for _, queue := range queues {
+				runs = append(runs, s.unhandled(t, queue, kinds[queue])...)
+			}
 			return runs
 		}
 	}
 }
 
-// queues returns the names of the queues that exist and are wanted.
+// unhandled returns the ready tasks that a worker for these kinds leaves. Without kinds, it takes all.
+func (s *Server) unhandled(t testing.TB, queue string, kinds []string) (runs Runs) {
+	t.Helper()
+	if kinds == nil {
+		return nil
+	}
+	ready := switchyard.TaskFilter{States: []switchyard.TaskState{switchyard.TaskReady}}
+	for task, err := range s.Client.Tasks(t.Context(), queue, ready, switchyard.ListOptions{Payloads: true}) {
+		must(t, err, "list the tasks")
+		if !slices.Contains(kinds, task.Kind) {
+			runs = append(runs, Run{Queue: queue, ID: task.ID, Kind: task.Kind, Payload: task.Payload, Outcome: Unhandled, Task: task})
+		}
+	}
+	return runs
+}
+
+// queues returns the names of the queues that are wanted and not paused.
 func (s *Server) queues(t testing.TB, only []string) (names []string) {
 	t.Helper()
 	for q, err := range s.Client.Queues().List(t.Context()) {
 		must(t, err, "list the queues")
-		if !strings.HasPrefix(q.Name, ownPrefix) && (only == nil || slices.Contains(only, q.Name)) {
+		if !strings.HasPrefix(q.Name, ownPrefix) && !q.Paused && (only == nil || slices.Contains(only, q.Name)) {
 			names = append(names, q.Name)
 		}
 	}
@@ -100,11 +120,14 @@ func (s *Server) nextStart(t testing.TB, queues []string) (first time.Time, ok b
 	return first, ok
 }
 
-// RequireCompleted fails the test unless there was a run, and each has completed its task.
+// RequireCompleted fails the test unless there was a run, each has completed its task, and no task was Unhandled.
 func (runs Runs) RequireCompleted(t testing.TB) {
 	t.Helper()
 	if len(runs) == 0 {
 		t.Fatalf("no task was ready")
+	}
+	if left := slices.DeleteFunc(slices.Clone(runs), func(r Run) bool { return r.Outcome != Unhandled }); len(left) > 0 {
+		t.Fatalf("tasks are still ready; add a handler, or leave their queue out with InQueues:%s", listed(left, Run.located))
 	}
 	if bad := slices.DeleteFunc(slices.Clone(runs), func(r Run) bool { return r.Outcome == Completed }); len(bad) > 0 {
 		t.Fatalf("%d of %d attempts did not complete their task:%s", len(bad), len(runs), listed(bad, Run.located))

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"testing"
 	"time"
 
@@ -109,17 +110,83 @@ func TestRun_reportsAPanicAndASuccessThatCameTooLate(t *testing.T) {
 	require.Equal(t, switchyard.TaskCancelled, r.Task.State)
 }
 
-func TestDrain_waitsForABatchHandler(t *testing.T) {
+func TestDrain_formsBatchesWithoutWaiting(t *testing.T) {
 	yard := switchyardtest.Start(t)
-	add(t, yard, "q", switchyard.Task{Kind: "good"})
-	add(t, yard, "q", switchyard.Task{Kind: "bad"})
-	runs := yard.Drain(t, switchyard.BatchHandler(switchyard.BatchOptions{Wait: 20 * time.Millisecond}, func(_ context.Context, items []*switchyard.BatchItem) error {
-		if items[0].Kind == "bad" {
-			items[0].Done(switchyard.NotRetryable(errors.New("no")))
+	for i, kind := range []string{"row", "other", "row", "row", "row", "row"} {
+		add(t, yard, "q", switchyard.Task{Kind: kind, Payload: fmt.Append(nil, i)})
+	}
+	var batches []string
+	mux := switchyard.NewMux()
+	mux.Handle("other", returning(nil))
+	mux.Handle("row", switchyard.BatchHandler(switchyard.BatchOptions{Size: 3, Wait: day}, func(_ context.Context, items []*switchyard.BatchItem) error {
+		var batch []byte
+		for _, item := range items {
+			batch = append(batch, item.Payload...)
+		}
+		if batches = append(batches, string(batch)); len(items) == 2 {
+			items[1].Done(switchyard.NotRetryable(errors.New("no")))
 		}
 		return nil
-	}), switchyardtest.MaxRuns(2))
-	require.Len(t, runs, 2)
-	runs[0].RequireCompleted(t)
-	runs[1].RequireNotRetryable(t)
+	}))
+	runs := yard.Drain(t, mux, switchyardtest.MaxRuns(6))
+	require.Equal(t, []string{"023", "45"}, batches)
+	require.Len(t, runs, 6)
+	runs[:5].RequireCompleted(t)
+	runs[5].RequireNotRetryable(t)
+	yard.Run(t, mux, switchyard.Task{Kind: "row"}).RequireCompleted(t)
+}
+
+func TestDrain_runsABatchThatAnotherHandlerWaitsFor(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits until a handler counts as stuck")
+	}
+	t.Parallel()
+	yard := switchyardtest.Start(t)
+	add(t, yard, "q", switchyard.Task{Kind: "k"})
+	add(t, yard, "q", switchyard.Task{Kind: "k"})
+	var mu sync.Mutex
+	batch := switchyard.BatchHandler(switchyard.BatchOptions{}, func(context.Context, []*switchyard.BatchItem) error { return nil })
+	yard.Drain(t, switchyard.HandlerFunc(func(ctx context.Context, job *switchyard.Job) error {
+		mu.Lock()
+		defer mu.Unlock()
+		return batch.HandleTask(ctx, job)
+	})).RequireCompleted(t)
+}
+
+func TestDrain_reportsReadyTasksWithoutAHandler(t *testing.T) {
+	yard := switchyardtest.Start(t)
+	add(t, yard, "q", switchyard.Task{Kind: "welcome"})
+	mux := switchyard.NewMux()
+	mux.HandleFunc("welcome", func(ctx context.Context, _ *switchyard.Job) error {
+		_, err := yard.Client.Add(ctx, "mail", switchyard.Task{Kind: "tpis"})
+		return err
+	})
+	for range 2 { // The second time, it is the only task.
+		require.Regexp(t, `^tasks are still ready; .*\n\tqueue mail, task \S+: tpis: no handler for this kind$`, failure(yard.Drain(t, mux).RequireCompleted))
+	}
+	require.Empty(t, yard.Drain(t, mux, switchyardtest.InQueues("q")))
+}
+
+func TestAdvance_timesOutARunningHandler(t *testing.T) {
+	for name, c := range map[string]struct {
+		task  switchyard.Task
+		cause error
+	}{
+		"long lease":     {switchyard.Task{Timeout: time.Hour, LeaseTime: 2 * time.Hour}, switchyard.ErrAttemptTimedOut},
+		"short lease":    {switchyard.Task{Timeout: time.Hour}, switchyard.ErrAttemptTimedOut},
+		"last attempt":   {switchyard.Task{Timeout: time.Hour, MaxAttempts: 1}, switchyard.ErrAttemptTimedOut},
+		"within timeout": {switchyard.Task{Timeout: 3 * time.Hour}, switchyard.ErrLeaseLost},
+	} {
+		t.Run(name, func(t *testing.T) {
+			yard := switchyardtest.Start(t)
+			c.task.Kind = "k"
+			run := yard.Run(t, switchyard.HandlerFunc(func(ctx context.Context, _ *switchyard.Job) error {
+				yard.Advance(t, 90*time.Minute)
+				<-ctx.Done()
+				return context.Cause(ctx)
+			}), c.task)
+			run.RequireFailed(t)
+			require.ErrorIs(t, run.Err, c.cause)
+		})
+	}
 }

@@ -9,12 +9,13 @@ import (
 	"time"
 
 	"github.com/switchyard-dev/switchyard"
+	"github.com/switchyard-dev/switchyard/internal/testclock"
 )
 
 // Outcome is what a worker has made of an attempt.
 type Outcome string
 
-// The outcomes of an attempt. All but the first two are named after what the handler has returned.
+// The outcomes of an attempt. Most are named after what the handler has returned.
 const (
 	Completed    Outcome = "completed"
 	Failed       Outcome = "failed"
@@ -25,6 +26,8 @@ const (
 	// Refused means that the handler has succeeded, but the server has not completed the task: it was cancelled, for
 	// example, or its lease had expired.
 	Refused Outcome = "refused"
+	// Unhandled is no attempt: Drain has left the task ready, because the Mux has no handler for its kind.
+	Unhandled Outcome = "no handler for this kind"
 )
 
 // Run is one attempt of a task.
@@ -54,49 +57,63 @@ func (s *Server) Run(t testing.TB, handler switchyard.Handler, task switchyard.T
 	task.RunAt, task.Delay = time.Time{}, 0
 	_, err = s.Client.Add(t.Context(), queue, task)
 	must(t, err, "add the task")
-	run, ok := s.runOne(t, queue, handler)
-	if !ok {
+	runs := s.runRound(t, queue, handler, 1).runs
+	if len(runs) == 0 {
 		t.Fatalf("the handler got no task: it does not handle the kind %q, or the task waits for others", task.Kind)
 	}
-	return run
+	return runs[0]
 }
 
-// runOne runs a task of a queue, if one is ready.
-func (s *Server) runOne(t testing.TB, queue string, handler switchyard.Handler) (run Run, ok bool) {
-	t.Helper()
+// startTurn starts a real worker that runs a task of a queue, if one is ready. The spy knows its calls by its identity,
+// records them, and stops it after one task.
+func (s *Server) startTurn(t testing.TB, queue string, handler switchyard.Handler) *turn {
 	ctx, stop := context.WithCancel(t.Context())
-	defer stop()
-	// A real worker runs the task. The spy knows its calls by its identity, records them, and stops it after one task.
-	turn, identity := &turn{over: stop}, ownPrefix+switchyard.NewID()
+	turn, identity := &turn{queue: queue, over: stop, joins: make(chan member), ended: make(chan error, 1)}, ownPrefix+switchyard.NewID()
 	s.spy.turns.Store(identity, turn)
-	defer s.spy.turns.Delete(identity)
-	var returned, refusal error
+	gather := testclock.Gather(func(m testclock.Member) {
+		called := make(chan struct{})
+		select {
+		case turn.joins <- member{m, turn, called}:
+		case <-ctx.Done():
+		}
+		select {
+		case <-called:
+		case <-ctx.Done():
+		}
+	})
 	note := func(next switchyard.Handler) switchyard.Handler {
 		return switchyard.HandlerFunc(func(ctx context.Context, job *switchyard.Job) error {
-			turn.handling.Lock()
-			defer turn.handling.Unlock()
 			err := next.HandleTask(ctx, job)
 			turn.mu.Lock()
 			defer turn.mu.Unlock()
-			returned = err
+			turn.returned = err
 			return err
 		})
 	}
-	err := switchyard.NewWorker(s.Client, queue, handler, switchyard.WorkerOptions{
+	worker := switchyard.NewWorker(s.Client, queue, handler, switchyard.WorkerOptions{
 		Identity: identity, Concurrency: 1, Polls: 1, Prefetch: -1, FlushTimeout: time.Minute,
 		Middleware: []switchyard.Middleware{note, switchyard.Recover()},
 		Logger:     slog.New(slog.DiscardHandler), // The run tells what happened.
 		OnError: func(e switchyard.TaskError) {
 			turn.mu.Lock()
 			defer turn.mu.Unlock()
-			refusal = e.Err
+			turn.refusal = e.Err
 		},
-	}).Run(ctx)
-	must(t, err, fmt.Sprintf("work on queue %q", queue))
+	})
+	go func() {
+		defer stop()
+		defer s.spy.turns.Delete(identity)
+		turn.ended <- worker.Run(context.WithValue(ctx, testclock.GatherKey{}, gather))
+	}()
+	return turn
+}
 
+// runOf returns the attempt of a turn that has ended, if it has made one.
+func (s *Server) runOf(t testing.TB, turn *turn) (run Run, ok bool) {
+	t.Helper()
 	turn.mu.Lock()
 	defer turn.mu.Unlock()
-	task := turn.task
+	task, queue, returned, refusal := turn.task, turn.queue, turn.returned, turn.refusal
 	if task == nil {
 		return Run{}, false
 	}
@@ -122,6 +139,7 @@ func (s *Server) runOne(t testing.TB, queue string, handler switchyard.Handler) 
 	if run.Err == nil && turn.failure != nil { // The handler has not returned, or not been called.
 		run.Err = errors.New(turn.failure.GetError())
 	}
+	var err error
 	run.Task, err = s.Client.Get(t.Context(), queue, run.ID, switchyard.ByKey(task.GetKey()))
 	if !errors.Is(err, switchyard.ErrTaskNotFound) && !errors.Is(err, switchyard.ErrQueueNotFound) {
 		must(t, err, "look at the task")
@@ -131,6 +149,9 @@ func (s *Server) runOne(t testing.TB, queue string, handler switchyard.Handler) 
 
 // String describes the run on one line, unless its error has more.
 func (r Run) String() string {
+	if r.Outcome == Unhandled {
+		return fmt.Sprintf("%s: %s", r.Kind, r.Outcome)
+	}
 	text := fmt.Sprintf("%s, attempt %d: %s", r.Kind, r.Attempt, outcomeText(r.Outcome, r.Delay))
 	if r.Err != nil && r.Outcome != Snoozed && r.Outcome != Released {
 		text += ": " + r.Err.Error()

@@ -55,7 +55,7 @@ func Start(t testing.TB, opts ...Option) *Server {
 	}
 	s := &Server{}
 	made, err := serverhook.New(o.config, logger, serverhook.Options{Clock: &s.clock, Around: func(b frontend.Backend) frontend.Backend {
-		s.spy.Backend = b
+		s.spy.Backend, s.spy.clock = b, &s.clock
 		return &s.spy
 	}})
 	must(t, err, "start the server")

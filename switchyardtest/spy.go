@@ -2,22 +2,30 @@ package switchyardtest
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"sync"
+	"time"
 
+	"google.golang.org/grpc/codes"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/frontend"
+	"github.com/switchyard-dev/switchyard/internal/testclock"
 )
 
-// spy stands between the server's frontend and its queues. It notes the adds of all clients, and lets the worker of a
-// turn have one task.
+// spy stands between the server's frontend and its queues. It notes the adds of all clients, lets the worker of a
+// turn have one task, and tells workers of the timeouts that only the test clock has reached.
 type spy struct {
 	frontend.Backend
 
 	turns sync.Map // *turn, by the identity of its worker and by the token of its lease
+
+	clock    *testclock.Clock
+	timeouts sync.Map // the time.Time at which an attempt times out, by the token of its lease
 
 	mu     sync.Mutex
 	added  map[string][]AddedTask // by namespace
@@ -26,15 +34,18 @@ type spy struct {
 
 // turn is a worker's chance to run one task.
 type turn struct {
-	over func() // stops the worker
-	// handling is held while the handler has the task.
-	handling sync.Mutex
+	queue string
+	over  func() // stops the worker
+	joins chan member
+	ended chan error // of the worker
 
-	mu      sync.Mutex
-	polled  bool
-	task    *v1.LeasedTask
-	failure *v1.FailTasksRequest_Failure
-	release *v1.ReleaseTasksRequest
+	mu                sync.Mutex
+	polled            bool
+	kinds             []string // of the poll, if it takes no others
+	returned, refusal error
+	task              *v1.LeasedTask
+	failure           *v1.FailTasksRequest_Failure
+	release           *v1.ReleaseTasksRequest
 }
 
 func (s *spy) turnOf(key string) *turn {
@@ -77,12 +88,9 @@ func (s *spy) addedIn(namespace string) []AddedTask {
 func (s *spy) PollTasks(ctx context.Context, req *v1.PollTasksRequest) (*v1.PollTasksResponse, error) {
 	t := s.turnOf(req.GetIdentity())
 	if t == nil {
-		return s.Backend.PollTasks(ctx, req)
+		return s.poll(ctx, req)
 	}
-	// A worker with one handler that fetches nothing ahead polls again only when it is done with its task, or when the task
-	// waits in a batch handler. Stopping the worker then would release the task.
-	t.handling.Lock()
-	defer t.handling.Unlock()
+	// A worker with one handler that fetches nothing ahead polls again only when it is done with its task.
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.polled {
@@ -90,7 +98,10 @@ func (s *spy) PollTasks(ctx context.Context, req *v1.PollTasksRequest) (*v1.Poll
 		return &v1.PollTasksResponse{}, nil
 	}
 	req.Wait = durationpb.New(0)
-	resp, err := s.Backend.PollTasks(ctx, req)
+	if req.GetOnlyKinds() {
+		t.kinds = slices.Clone(req.GetKinds())
+	}
+	resp, err := s.poll(ctx, req)
 	if err != nil {
 		return nil, err
 	}
@@ -101,6 +112,43 @@ func (s *spy) PollTasks(ctx context.Context, req *v1.PollTasksRequest) (*v1.Poll
 	t.task = proto.CloneOf(resp.GetTasks()[0])
 	s.turns.Store(string(t.task.GetLeaseToken()), t)
 	return resp, nil
+}
+
+func (s *spy) poll(ctx context.Context, req *v1.PollTasksRequest) (*v1.PollTasksResponse, error) {
+	resp, err := s.Backend.PollTasks(ctx, req)
+	for _, task := range resp.GetTasks() {
+		if timeout := task.GetTimeout().AsDuration(); timeout > 0 {
+			s.timeouts.Store(string(task.GetLeaseToken()), s.clock.Now().Add(timeout))
+		}
+	}
+	return resp, err
+}
+
+// markTimeout returns the error of a lease, with the code of a timeout if it has run out and its attempt is past that.
+func (s *spy) markTimeout(token []byte, e *v1.ItemError) *v1.ItemError {
+	at, ok := s.timeouts.Load(string(token))
+	if !ok || s.clock.Now().Before(at.(time.Time)) || !slices.Contains([]string{reason.LeaseLost, reason.TaskDead, reason.TaskMoved, reason.TaskNotFound}, e.GetReason()) {
+		return e
+	}
+	return &v1.ItemError{Code: int32(codes.DeadlineExceeded), Reason: e.GetReason(), Message: e.GetMessage()}
+}
+
+func (s *spy) WatchLeases(ctx context.Context, req *v1.WatchLeasesRequest) (*v1.WatchLeasesResponse, error) {
+	resp, err := s.Backend.WatchLeases(ctx, proto.CloneOf(req))
+	resp = proto.CloneOf(resp) // Results may be shared.
+	for i, result := range resp.GetResults() {
+		result.Error = s.markTimeout(req.GetLeaseTokens()[i], result.GetError())
+	}
+	return resp, err
+}
+
+func (s *spy) ExtendLeases(ctx context.Context, req *v1.ExtendLeasesRequest) (*v1.ExtendLeasesResponse, error) {
+	resp, err := s.Backend.ExtendLeases(ctx, proto.CloneOf(req))
+	resp = proto.CloneOf(resp)
+	for i, result := range resp.GetResults() {
+		result.Error = s.markTimeout(req.GetExtensions()[i].GetLeaseToken(), result.GetError())
+	}
+	return resp, err
 }
 
 func (s *spy) FailTasks(ctx context.Context, req *v1.FailTasksRequest) (*v1.FailTasksResponse, error) {
