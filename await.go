@@ -61,6 +61,25 @@ func (e *TaskFailed) Unwrap() []error {
 	return nil
 }
 
+// TaskPending is the error of an await whose context has ended first, if the
+// server could still say where the task is. It matches the context's error.
+type TaskPending struct {
+	Task *TaskInfo
+	Err  error
+}
+
+// Error returns the context's error, the task's state and its last error.
+func (e *TaskPending) Error() string {
+	text := fmt.Sprintf("%v; the task is %s", e.Err, e.Task.State)
+	if last := cmp.Or(e.Task.ErrorHeadline, e.Task.LastError); last != "" {
+		text += ", and its last error was: " + last
+	}
+	return text
+}
+
+// Unwrap returns Err.
+func (e *TaskPending) Unwrap() error { return e.Err }
+
 // endError returns what awaiting a task that is done ends with.
 func endError(t *TaskInfo) error {
 	switch {
@@ -98,7 +117,8 @@ type Outcome struct {
 // It waits for as long as ctx allows, through failed attempts, lost nodes and
 // restarts; WithTimeout does not apply. If the task is not completed, the error
 // is a *TaskFailed. If its result cannot be read, the error is ErrResultExpired
-// or ErrResultWithheld. The task is returned with these errors too.
+// or ErrResultWithheld. The task is returned with these errors too. When ctx ends,
+// Await takes up to 250 ms more to ask for the task's state; see TaskPending.
 //
 // Concurrent calls share requests, so thousands of them are cheap.
 func (c *Client) Await(ctx context.Context, task TaskRef, opts ...AwaitOption) (*TaskInfo, error) {
@@ -160,6 +180,9 @@ func (c *Client) AwaitEach(ctx context.Context, tasks []TaskRef, opts ...AwaitOp
 					return
 				}
 			}
+		}
+		if err != nil && err == ctx.Err() {
+			c.awaits.lastLook(ctx, waiters)
 		}
 		for i := range waiters {
 			if !yielded[i] && !yield(i, c.awaits.giveUp(&waiters[i], err)) {

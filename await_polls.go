@@ -25,6 +25,8 @@ const (
 	awaitPace      = 2 * time.Millisecond
 	// quietAwaitPoll is long enough for an answer about tasks that were done already.
 	quietAwaitPoll = 250 * time.Millisecond
+	// lastLookLimit is how long an await may outlast its context.
+	lastLookLimit = 250 * time.Millisecond
 )
 
 // waiter is one task that one caller awaits. All but its first fields belong to awaits.mu.
@@ -42,6 +44,8 @@ type waiter struct {
 	outcome     *Outcome
 	// trouble is why the last poll has failed.
 	trouble error
+	// last is what lastLook has found.
+	last *TaskInfo
 }
 
 func (w *waiter) over() bool { return w.gone || w.outcome != nil }
@@ -131,6 +135,38 @@ func (a *awaits) read(w *waiter) (*Outcome, *Progress) {
 	return w.outcome, progressOf(w.progress)
 }
 
+// lastLook asks where the first of the open tasks are, since a poll that waits has said nothing of them.
+func (a *awaits) lastLook(ctx context.Context, waiters []waiter) {
+	c, open := a.client, map[string][]*waiter{}
+	size := c.server.last.Load().batchItems(awaitPollTasks)
+	a.mu.Lock()
+	for i := range waiters {
+		if w := &waiters[i]; w.outcome == nil && w.trouble == nil && len(open[w.ref.Queue]) < size {
+			open[w.ref.Queue] = append(open[w.ref.Queue], w)
+		}
+	}
+	a.mu.Unlock()
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastLookLimit)
+	defer cancel()
+	for queue, waiters := range open {
+		request := &v1.AwaitTasksRequest{Namespace: c.opts.namespace, Queue: queue, Wait: durationpb.New(0)}
+		for _, w := range waiters {
+			request.Tasks = append(request.Tasks, &v1.AwaitTasksRequest_Item{Id: w.ref.ID, Key: w.ref.Key})
+		}
+		response, err := c.tasks.AwaitTasks(ctx, request)
+		if err != nil || len(response.GetResults()) != len(waiters) {
+			return
+		}
+		a.mu.Lock()
+		for i, r := range response.Results {
+			if r.GetTask() != nil {
+				waiters[i].last = taskInfoOf(r.GetTask())
+			}
+		}
+		a.mu.Unlock()
+	}
+}
+
 // giveUp returns the outcome of a waiter whose caller stops because of err.
 func (a *awaits) giveUp(w *waiter, err error) Outcome {
 	a.mu.Lock()
@@ -138,7 +174,9 @@ func (a *awaits) giveUp(w *waiter, err error) Outcome {
 	if w.outcome != nil {
 		return *w.outcome
 	}
-	if w.trouble != nil {
+	if w.last != nil {
+		err = &TaskPending{w.last, err}
+	} else if w.trouble != nil {
 		err = fmt.Errorf("%w; the last try: %v", err, reason.From(w.trouble))
 	}
 	return Outcome{Err: awaitError(w.ref, err)}

@@ -2,10 +2,12 @@ package switchyard
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"reflect"
 	"strings"
+	"unicode"
 
 	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/api/reason"
@@ -27,7 +29,8 @@ const (
 // wrapped, to choose the type and to pass details to whoever awaits the task.
 //
 // Other errors get the name of their outermost Go type, such as "fs.PathError".
-// The types of errors.New and fmt.Errorf do not count.
+// The types of errors.New and fmt.Errorf do not count, and the end of a
+// context's time is "context.DeadlineExceeded".
 type Failure struct {
 	// Type is the class of the error, such as "CardDeclined", with at most 255
 	// bytes. Errors of different types are in different error groups.
@@ -114,7 +117,11 @@ func goType(err error) string {
 			return cmp.Or(e.Reason(), "switchyard.Error")
 		}
 		name := strings.TrimLeft(reflect.TypeOf(e).String(), "*")
-		if pkg, _, _ := strings.Cut(name, "."); pkg != "errors" && pkg != "fmt" {
+		switch pkg, own, _ := strings.Cut(name, "."); {
+		case pkg == "errors" || pkg == "fmt":
+		case strings.IndexFunc(own, unicode.IsUpper) != 0 && errors.Is(e, context.DeadlineExceeded):
+			return "context.DeadlineExceeded" // Packages context, net and http each have a private type for it.
+		default:
 			return name
 		}
 	}

@@ -1,6 +1,7 @@
 package switchyard
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -36,4 +37,8 @@ func TestFailure_leavesOutWhatTheServerWouldRefuse(t *testing.T) {
 		require.Nil(t, sent.Details)
 		require.LessOrEqual(t, len(sent.Type), maxFailureType)
 	}
+}
+
+func TestFailureOf_namesADeadlineAsProgramsKnowIt(t *testing.T) {
+	require.Equal(t, "context.DeadlineExceeded", FailureOf(fmt.Errorf("query: %w", context.DeadlineExceeded)).Type)
 }
