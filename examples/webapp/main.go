@@ -11,7 +11,6 @@ import (
 	"log"
 	"net"
 	"net/http"
-	"os"
 	"os/signal"
 	"syscall"
 	"time"
@@ -28,25 +27,29 @@ func main() {
 	address := flag.String("address", "127.0.0.1:7480", "where Switchyard listens")
 	listen := flag.String("listen", "127.0.0.1:8080", "where to serve the page")
 	flag.Parse()
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
 	client, err := switchyard.Dial(*address)
-	if err != nil {
+	listener, listenErr := net.Listen("tcp", *listen)
+	if err := errors.Join(err, listenErr); err != nil {
 		log.Fatal(err)
 	}
 	defer client.Close()
-	web := &http.Server{Addr: *listen, Handler: routes(client), BaseContext: func(net.Listener) context.Context { return ctx }}
-	go func() {
-		log.Printf("open http://%s", *listen)
-		if err := web.ListenAndServe(); err != http.ErrServerClosed {
-			log.Fatal(err)
-		}
-	}()
-	// The worker could be another process. After a signal, it finishes the reports that it has begun.
-	err = switchyard.NewWorker(client, queue, report(500*time.Millisecond), switchyard.WorkerOptions{}).Run(ctx)
-	if err = errors.Join(err, web.Shutdown(context.Background())); err != nil {
+	log.Printf("open http://%s", listener.Addr())
+	if err := serve(ctx, client, listener, report(500*time.Millisecond)); err != nil {
 		log.Fatal(err)
 	}
+}
+
+// serve runs the page and a worker, which could be another process. When ctx ends, the page stays until begun reports are done.
+func serve(ctx context.Context, client *switchyard.Client, listener net.Listener, handler switchyard.HandlerFunc) error {
+	web := &http.Server{Handler: routes(client)}
+	go web.Serve(listener)
+	err := switchyard.NewWorker(client, queue, handler, switchyard.WorkerOptions{}).Run(ctx)
+	grace, cancel := context.WithTimeout(context.Background(), 2*time.Second)
+	defer cancel()
+	web.Shutdown(grace) // Browsers that still wait after that connect again.
+	return errors.Join(err, web.Close())
 }
 
 // report makes a table of the days in a year's months. The pause stands for a slow query.
@@ -94,10 +97,8 @@ func routes(client *switchyard.Client) http.Handler {
 			fmt.Fprintf(w, "event: progress\ndata: %f %s\n\n", p.Fraction, p.Text)
 			http.NewResponseController(w).Flush()
 		})
-		client.Await(r.Context(), switchyard.TaskRef{Queue: queue, ID: r.PathValue("id")}, show) // The download tells how it went.
-		if r.Context().Err() == nil {                                                            // Otherwise this process is stopping, and the browser connects again.
-			fmt.Fprint(w, "event: end\ndata:\n\n")
-		}
+		client.Await(r.Context(), switchyard.TaskRef{Queue: queue, ID: r.PathValue("id")}, show)
+		fmt.Fprint(w, "event: end\ndata:\n\n") // The download tells how it went.
 	})
 	return http.NewCrossOriginProtection().Handler(mux)
 }
@@ -105,6 +106,8 @@ func routes(client *switchyard.Client) http.Handler {
 func reply(w http.ResponseWriter, text string, err error) {
 	if failed, ok := errors.AsType[*switchyard.TaskFailed](err); ok {
 		http.Error(w, fmt.Sprintf("The report is %s. %s", failed.Task.State, failed.Message), http.StatusGone)
+	} else if errors.Is(err, switchyard.ErrTaskNotFound) || errors.Is(err, switchyard.ErrQueueNotFound) || errors.Is(err, switchyard.ErrResultExpired) {
+		http.Error(w, "There is no such report, or it is no longer kept.", http.StatusNotFound)
 	} else if err != nil {
 		http.Error(w, err.Error(), http.StatusBadGateway)
 	} else {

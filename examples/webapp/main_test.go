@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"net/http"
 	"net/http/httptest"
 	"testing"
 	"time"
@@ -26,7 +27,7 @@ func TestReport_canBeDownloadedForAnHour(t *testing.T) {
 	require.Contains(t, call(yard, "GET", "/reports/"+id+"/events"), "event: end")
 	require.Contains(t, call(yard, "GET", "/reports/"+id), "February,29\n")
 	yard.Advance(t, 2*time.Hour)
-	require.NotContains(t, call(yard, "GET", "/reports/"+id), "February")
+	require.Contains(t, call(yard, "GET", "/reports/"+id), "no longer kept.")
 }
 
 func TestReport_stopsWhenItIsCancelled(t *testing.T) {
@@ -41,4 +42,17 @@ func TestReport_stopsWhenItIsCancelled(t *testing.T) {
 
 func TestReport_givesUpOnABadYear(t *testing.T) {
 	switchyardtest.Start(t).Run(t, report(0), switchyard.Task{Kind: "report", Payload: []byte("soon")}).RequireNotRetryable(t)
+}
+
+func TestServe_answersWhileItStops(t *testing.T) {
+	yard, listener := switchyardtest.Start(t), httptest.NewUnstartedServer(nil).Listener
+	call(yard, "POST", "/reports")
+	ctx, stop := context.WithCancel(t.Context())
+	answer := &http.Response{}
+	require.NoError(t, serve(ctx, yard.Client, listener, func(context.Context, *switchyard.Job) (err error) {
+		stop()
+		answer, err = http.Post("http://"+listener.Addr().String()+"/reports", "", nil)
+		return err
+	}))
+	require.Equal(t, http.StatusOK, answer.StatusCode)
 }
