@@ -129,6 +129,17 @@ func (s Schedules) Put(ctx context.Context, queue, name string, schedule Schedul
 	return s.put(ctx, queue, name, "", &schedule)
 }
 
+// PutOwned is like Put, and gives the schedule an owner; see Declare. With an
+// empty owner, it is Put.
+func (s Schedules) PutOwned(ctx context.Context, owner, queue, name string, schedule Schedule) (*ScheduleInfo, error) {
+	if owner != "" {
+		if err := s.c.require(ctx, "schedule_owners", "the owner of a schedule"); err != nil {
+			return nil, err
+		}
+	}
+	return s.put(ctx, queue, name, owner, &schedule)
+}
+
 func (s Schedules) put(ctx context.Context, queue, name, owner string, schedule *Schedule) (*ScheduleInfo, error) {
 	spec, err := schedule.proto()
 	if err != nil {

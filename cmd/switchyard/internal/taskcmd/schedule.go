@@ -1,17 +1,22 @@
 package taskcmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/switchyard-dev/switchyard"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/cli"
+	"github.com/switchyard-dev/switchyard/internal/feature"
 	"github.com/switchyard-dev/switchyard/internal/input"
 )
 
@@ -28,7 +33,7 @@ func NewScheduleCommand(a *cli.App) *cobra.Command {
 		Example: `  switchyard schedule put reports nightly --cron '30 2 * * *' --time-zone Europe/Berlin
   switchyard schedule list`,
 	}
-	return cli.AsGroup(c, newSchedulePutCommand(a), newScheduleListCommand(a),
+	return cli.AsGroup(c, newSchedulePutCommand(a), newScheduleListCommand(a), newSchedulePruneCommand(a),
 		scheduleVerb(a, "get", "Show a schedule with its last and next runs", showing(switchyard.Schedules.Get)),
 		scheduleVerb(a, "pause", "Pause a schedule", showing(switchyard.Schedules.Pause)),
 		scheduleVerb(a, "resume", "Resume a paused schedule", showing(switchyard.Schedules.Resume)),
@@ -92,7 +97,7 @@ var onlyForAdd = []string{
 
 func newSchedulePutCommand(a *cli.App) *cobra.Command {
 	var s switchyard.Schedule
-	var missed, overlap string
+	var missed, overlap, owner string
 	var start, end cli.ZonedTimeFlag
 	var task addFlags
 	add := task.command(a)
@@ -132,7 +137,7 @@ every deployment. The output has the schedule in words and its next runs.`,
 			s.Task.Payload = []byte(strings.Join(args[2:], ""))
 			s.Task.JSON = isJSON(s.Task.Payload)
 			return withSchedules(c.Context(), a, func(ctx context.Context, schedules switchyard.Schedules) error {
-				info, err := schedules.Put(ctx, args[0], args[1], s)
+				info, err := schedules.PutOwned(ctx, owner, args[0], args[1], s)
 				if err != nil {
 					return err
 				}
@@ -151,6 +156,7 @@ every deployment. The output has the schedule in words and its next runs.`,
 	fs.DurationVar(&s.Grace, "grace", 0, "how late a run can be before it counts as missed (default: 1m)")
 	fs.IntVar(&s.MaxMissed, "max-missed", 0, "limit for --missed all (default: 100)")
 	fs.StringVar(&overlap, "overlap", "allow", "if the previous task has not ended: allow, skip or replace")
+	fs.StringVar(&owner, "owner", "", "`NAME` of the program that declares the schedule, for \"schedule prune\" (default: unchanged)")
 	// The flags are shared, not copied, so add's checks see what the user has set here.
 	add.Flags().VisitAll(func(f *pflag.Flag) {
 		if f.Name == "jitter" {
@@ -177,4 +183,70 @@ func newScheduleListCommand(a *cli.App) *cobra.Command {
 			})
 		},
 	}
+}
+
+// prunedView names schedules as QUEUE/NAME.
+type prunedView struct {
+	Deleted []string `json:"deleted"`
+	Omitted []string `json:"omitted"`
+	Missing []string `json:"missing"`
+}
+
+func newSchedulePruneCommand(a *cli.App) *cobra.Command {
+	var grace time.Duration
+	c := &cobra.Command{
+		Use:   "prune OWNER [QUEUE/NAME...]",
+		Short: "Delete an owner's schedules, except those named",
+		Long: `Keep the named schedules of an owner, and mark its others as omitted. A later
+prune deletes those whose mark is older than --grace, and unmarks those that it
+names. So old and new versions of a program can overlap. Schedules
+without this owner are never touched.`,
+		Example: `  switchyard schedule put reports nightly --cron @daily --owner shop
+  switchyard schedule prune shop reports/nightly`,
+		Args: cli.AtLeast("OWNER"),
+		RunE: func(c *cobra.Command, args []string) error {
+			req := &v1.PruneSchedulesRequest{Namespace: a.Namespace, Owner: args[0], Grace: durationpb.New(grace)}
+			for _, arg := range args[1:] {
+				queue, name, ok := strings.Cut(arg, "/")
+				if !ok {
+					return cli.UsageOf(c, fmt.Errorf("%q is not QUEUE/NAME", arg))
+				}
+				req.Keep = append(req.Keep, &v1.ScheduleRef{Queue: queue, Name: name})
+			}
+			if err := a.Require(c.Context(), feature.ScheduleOwners, "schedule prune"); err != nil {
+				return err
+			}
+			client, err := a.Connect(c.Context(), switchyard.WithFailOnOutage())
+			if err != nil {
+				return err
+			}
+			defer client.Close()
+			ctx, cancel := context.WithTimeout(c.Context(), a.Timeout)
+			defer cancel()
+			resp, err := v1.NewScheduleServiceClient(client.Conn()).PruneSchedules(ctx, req)
+			if err != nil {
+				return err
+			}
+			var lines []string
+			names := func(refs []*v1.ScheduleRef, format string) []string {
+				return cli.Map(refs, func(ref *v1.ScheduleRef) string {
+					name := ref.GetQueue() + "/" + ref.GetName()
+					lines = append(lines, fmt.Sprintf(format, name))
+					return name
+				})
+			}
+			view := prunedView{
+				Deleted: names(resp.GetDeleted(), "deleted %s"),
+				Omitted: names(resp.GetOmitted(), "marked %s; another prune deletes it, once --grace is over"),
+				Missing: names(resp.GetMissing(), "%s does not exist"),
+			}
+			if a.JSON() {
+				return a.PrintJSON(view)
+			}
+			_, err = fmt.Fprintln(a.Stdout, cmp.Or(strings.Join(lines, "\n"), "nothing to prune"))
+			return err
+		},
+	}
+	c.Flags().DurationVar(&grace, "grace", 5*time.Minute, "how long a schedule must have been omitted before it is deleted")
+	return c
 }
