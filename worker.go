@@ -10,6 +10,10 @@ import (
 	"sync/atomic"
 	"time"
 	"unicode/utf8"
+
+	"google.golang.org/grpc/status"
+
+	"github.com/switchyard-dev/switchyard/api/reason"
 )
 
 // WorkerOptions are the settings of a Worker. Zero values select the defaults.
@@ -374,6 +378,9 @@ func (w *Worker) Stats() WorkerStats {
 
 // report tells the hook and the log of something that went wrong with a job.
 func (w *Worker) report(op string, job *Job, err error) {
+	if _, raw := err.(interface{ GRPCStatus() *status.Status }); raw {
+		err = reason.From(err)
+	}
 	if w.opts.OnError != nil {
 		w.opts.OnError(TaskError{Op: op, Job: job, Err: err})
 		return

@@ -12,7 +12,7 @@ import (
 
 const maxQueues = 100
 
-// parseQueues reads QUEUE[=WEIGHT],... The server checks the names, which can have neither separator.
+// parseQueues reads QUEUE[=WEIGHT],... The server checks the names, which can have neither separator, nor a colon.
 func parseQueues(arg string, strict bool) (queues []switchyard.WorkerQueue, err error) {
 	for item := range strings.SplitSeq(arg, ",") {
 		name, weight, weighted := strings.Cut(item, "=")
@@ -25,6 +25,8 @@ func parseQueues(arg string, strict bool) (queues []switchyard.WorkerQueue, err 
 		switch {
 		case name == "" && arg != "":
 			return nil, fmt.Errorf("%q lacks the name of a queue", arg)
+		case strings.Contains(name, ":"):
+			return nil, fmt.Errorf("the name of a queue cannot have a colon; for weights, write %s", strings.ReplaceAll(arg, ":", "="))
 		case weighted && strict:
 			return nil, errors.New("use weights or --strict-order, not both")
 		case len(queues) == maxQueues:

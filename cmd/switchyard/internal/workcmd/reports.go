@@ -1,6 +1,7 @@
 package workcmd
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -137,7 +138,7 @@ func history(job *switchyard.Job) (env []string) {
 	}
 	var parents []string
 	for _, ref := range job.After() {
-		parents = append(parents, strings.TrimPrefix(ref.Queue+"/", job.Queue+"/")+ref.ID)
+		parents = append(parents, cmp.Or(ref.Queue, job.Queue)+"/"+ref.ID)
 	}
 	if after := strings.Join(parents, " "); fitsVariable(after) {
 		env = append(env, "SWITCHYARD_TASK_AFTER="+after)

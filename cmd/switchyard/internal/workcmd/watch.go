@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/switchyard-dev/switchyard"
@@ -30,7 +32,8 @@ type queueWatch struct {
 	queues  []string
 	command func(name string, args ...string) string // suggests one
 	timeout time.Duration
-	retries bool // delayed tasks count as work
+	retries bool     // delayed tasks count as work
+	kinds   []string // if set, other tasks do not count as work
 	handler *commandHandler
 	out     io.Writer
 	told    map[string]string // the last explanation printed for each queue
@@ -75,6 +78,40 @@ func (w *queueWatch) counts(ctx context.Context) (*v1.QueueCounts, error) {
 	return sum, nil
 }
 
+// ownCounts is counts for the worker's kinds. The server has no such counts, so it searches, up to the first task that is work.
+func (w *queueWatch) ownCounts(ctx context.Context) (*v1.QueueCounts, error) {
+	n, err := w.counts(ctx)
+	if err != nil || w.kinds == nil {
+		return n, err
+	}
+	n = &v1.QueueCounts{}
+	counters := map[switchyard.TaskState]*int64{
+		switchyard.TaskReady: &n.Ready, switchyard.TaskLeased: &n.Leased, switchyard.TaskDelayed: &n.Delayed,
+		switchyard.TaskRetrying: &n.Retrying, switchyard.TaskHeld: &n.Held,
+	}
+	filter := switchyard.TaskFilter{Kinds: w.kinds, States: slices.Sorted(maps.Keys(counters))}
+	for _, queue := range w.queues {
+		for task, err := range w.client.Tasks(ctx, queue, filter, switchyard.ListOptions{}) {
+			if reason.Of(err) == reason.QueueNotFound {
+				break
+			} else if err != nil {
+				return nil, err
+			}
+			if count := counters[task.State]; count != nil {
+				*count++
+			}
+			if w.hasWork(n) {
+				return n, nil
+			}
+		}
+	}
+	return n, nil
+}
+
+func (w *queueWatch) hasWork(n *v1.QueueCounts) bool {
+	return n.GetReady()+n.GetLeased() > 0 || w.retries && n.GetDelayed()+n.GetRetrying() > 0
+}
+
 // untilEmpty waits until the queue is empty and returns its last counts, or nil if ctx ends first. It waits up to
 // awayLimit for an unreachable server, but not for a failed store, which does not recover by itself.
 func (w *queueWatch) untilEmpty(ctx context.Context) (*v1.QueueCounts, error) {
@@ -88,7 +125,7 @@ func (w *queueWatch) untilEmpty(ctx context.Context) (*v1.QueueCounts, error) {
 		if w.handler.running.Load() == 0 || time.Since(last) >= busyInterval {
 			last = time.Now()
 			started, running := w.handler.started.Load(), w.handler.running.Load()
-			n, err := w.counts(ctx)
+			n, err := w.ownCounts(ctx)
 			switch {
 			case ctx.Err() != nil:
 				return nil, nil
@@ -100,9 +137,9 @@ func (w *queueWatch) untilEmpty(ctx context.Context) (*v1.QueueCounts, error) {
 				time.Since(answered) > awayLimit:
 				return nil, err
 			}
-			idle := err == nil && n.GetReady() == 0 && n.GetLeased() == 0 && (!w.retries || n.GetDelayed()+n.GetRetrying() == 0)
-			// A command that ran meanwhile may have added a task to a queue that had been counted already.
-			if len(w.queues) > 1 && (running > 0 || w.handler.started.Load() != started) {
+			idle := err == nil && !w.hasWork(n)
+			// A command that ran meanwhile may have added a task to a queue, or a part of one, that had been counted already.
+			if (len(w.queues) > 1 || w.kinds != nil) && (running > 0 || w.handler.started.Load() != started) {
 				idle = false
 			}
 			if !idle || n.GetHeld() != held {

@@ -76,8 +76,8 @@ CMD reports on its task with lines on standard error:
   echo "$SWITCHYARD_REPORT error TYPE DETAILS" >&2      in case CMD then fails
 
 SWITCHYARD_TASK_CHECKPOINT has the last checkpoint, and SWITCHYARD_TASK_AFTER the
-tasks that this one has waited for, as "task wait" takes them. CMD is stopped
-when its task is cancelled or exceeds its timeout.
+tasks that this one has waited for, each as QUEUE/ID for "task wait". CMD is
+stopped when its task is cancelled or exceeds its timeout.
 
 QUEUE can be a list, such as high=3,low. Its queues share --concurrency by their
 weights, or with --strict-order in their order.
@@ -167,8 +167,6 @@ func (f *workFlags) check(c *cobra.Command) error {
 		return fmt.Errorf("--kind takes up to %d kinds that are not empty, with %d bytes in all", api.MaxPollKinds, api.MaxPollKindBytes)
 	case f.onlyKinds && len(f.kinds) == 0:
 		return errors.New("--only-kinds needs --kind")
-	case f.onlyKinds && f.exitWhenEmpty:
-		return errors.New("--only-kinds cannot be combined with --exit-when-empty, which waits for tasks of all kinds")
 	case given("worker-version") && (f.version == "" || len(f.version) > maxVersion || !utf8.ValidString(f.version)):
 		return fmt.Errorf("--worker-version must be 1 to %d bytes of UTF-8", maxVersion)
 	case f.waitForRetries && !f.exitWhenEmpty:
@@ -245,7 +243,7 @@ func work(parent context.Context, a *cli.App, queues []switchyard.WorkerQueue, c
 		worker.StopNow()
 	})()
 	p.Start()
-	watch := &queueWatch{client: client, queues: names, command: a.Command, timeout: a.Timeout, retries: f.waitForRetries,
+	watch := &queueWatch{client: client, queues: names, command: a.Command, timeout: a.Timeout, retries: f.waitForRetries, kinds: h.onlyKinds,
 		handler: h, out: p.Beside(a.Stderr), told: map[string]string{}}
 	var left *v1.QueueCounts
 	watched := make(chan error, 1)
@@ -265,7 +263,10 @@ func work(parent context.Context, a *cli.App, queues []switchyard.WorkerQueue, c
 	finish()
 	watchErr := <-watched
 	p.End()
-	err = cmp.Or(err, watchErr, h.summary(a, queue, left))
+	// A worker that could not start has nothing to sum up for people.
+	if err = cmp.Or(err, watchErr); err == nil || h.json || h.started.Load() > 0 {
+		err = cmp.Or(err, h.summary(a, queue, left))
+	}
 	switch {
 	case err != nil:
 		return err
