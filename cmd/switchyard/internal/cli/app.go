@@ -2,7 +2,9 @@ package cli
 
 import (
 	"cmp"
+	"fmt"
 	"io"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -61,10 +63,27 @@ func (a *App) Bind(root *cobra.Command) {
 		if a.Timeout <= 0 {
 			return Usagef("--timeout must be greater than 0, not %v", a.Timeout)
 		}
+		a.warnOfTimeout(c.Flags())
 		if err := a.applyProfile(c); err != nil {
 			return err
 		}
 		return a.expandFiles()
+	}
+}
+
+// warnOfTimeout warns if --timeout is the only timeout given to a command that has others, which are more often meant.
+func (a *App) warnOfTimeout(flags *pflag.FlagSet) {
+	var others []string
+	for _, other := range [][2]string{{"task-timeout", "each attempt"}, {"wait-timeout", "the wait for a result"}} {
+		if flags.Changed(other[0]) {
+			return
+		}
+		if flags.Lookup(other[0]) != nil {
+			others = append(others, "--"+other[0]+" limits "+other[1])
+		}
+	}
+	if flags.Changed("timeout") && len(others) > 0 {
+		fmt.Fprintf(a.Stderr, "warning: --timeout limits only the requests to the server; %s\n", strings.Join(others, ", and "))
 	}
 }
 

@@ -154,6 +154,9 @@ func (l *taskList) run(ctx context.Context, a *cli.App, conn *cli.Conn, req *v1.
 	if err == nil && l.filter.missesEnded() {
 		fmt.Fprintln(a.Stderr, "Ended tasks were not searched unless they are kept whole, as with --keep-completed.")
 	}
+	if f := req.GetFilter(); err == nil && len(f.GetStates()) == 0 && (f.GetPayloadContains() != "" || l.matched.Load() == 0 && l.filter.Given()) {
+		fmt.Fprintln(a.Stderr, "Completed tasks were not searched; add --state completed or --state all for those that are kept.")
+	}
 	// A search for dead tasks or an error may be in the source queue or in its dead-letter queue.
 	f, forPeople := req.GetFilter(), !l.quiet && !l.jsonl && !a.JSON()
 	if err == nil && forPeople && (slices.Equal(f.GetStates(), []v1.TaskState{v1.TaskState_TASK_STATE_DEAD}) || f.GetErrorGroup() != "" && len(f.GetStates()) == 0) {

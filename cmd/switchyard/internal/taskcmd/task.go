@@ -17,7 +17,7 @@ import (
 func NewTaskCommand(a *cli.App) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "task",
-		Short: "Find, show, await, change or cancel tasks",
+		Short: "Find, show, wait for, change or cancel tasks",
 		Example: `  switchyard task list thumbnails --state retrying
   switchyard task get thumbnails 01976f0e-7d3c-7b1e-a8d4-0f6c1f3b2a10
   switchyard task cancel thumbnails 01976f0e-7d3c-7b1e-a8d4-0f6c1f3b2a10`,
@@ -56,6 +56,9 @@ stays for --keep-result of "add" or of its queue, and the whole task for
 					defer fmt.Fprintln(a.Stderr, "It comes back when a dead dependency is redriven. If that is gone, run it with:", a.Command("queue redrive", args[0], t.GetId()))
 				}
 				switch {
+				case payload && !whole(resp.GetTask()):
+					return cli.Exitf(cli.ExitNotFound, "task %s is %s, and its payload is no longer kept; --keep-completed keeps completed tasks whole",
+						args[1], cli.StateName(resp.GetTask().GetState()))
 				case payload:
 					return a.PrintPayload(resp.GetTask().GetPayload())
 				case a.JSON():

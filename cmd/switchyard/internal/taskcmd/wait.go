@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -64,24 +65,37 @@ func newTaskWaitCommand(a *cli.App) *cobra.Command {
 		Short: "Wait for tasks and print their results",
 		Long: `Wait until the tasks have ended or are dead, through retries and restarts of the
 server, and print their results in the order of the IDs. A task of another queue
-is named as QUEUE/ID. Ctrl-C ends the wait, but not the tasks.
+is named as QUEUE/ID; if all are, QUEUE can be left out. Ctrl-C ends the wait,
+but not the tasks.
 
 If a task is dead, was cancelled or has expired, the exit code is 1, or 6 if
 there are several tasks.`,
 		Example: `  switchyard task wait reports 01976f0e-7d3c-7b1e-a8d4-0f6c1f3b2a10 > report.csv
   switchyard task wait reports $(switchyard task list reports -q) --wait-timeout 1h -o json`,
-		Args: cli.AtLeast("QUEUE", "ID"),
+		Args: func(c *cobra.Command, args []string) error {
+			if len(args) > 0 && strings.Contains(args[0], "/") {
+				return nil
+			}
+			return cli.AtLeast("QUEUE", "ID")(c, args)
+		},
 		RunE: func(c *cobra.Command, args []string) error {
 			if err := flags.check(c); err != nil {
 				return cli.UsageOf(c, err)
 			}
-			if len(args)-1 > maxAwaited {
+			queue := ""
+			if !strings.Contains(args[0], "/") {
+				queue, args = args[0], args[1:]
+			}
+			if len(args) > maxAwaited {
 				return cli.UsageOf(c, errTooManyAwaited)
 			}
-			refs := cli.Map(args[1:], func(arg string) switchyard.TaskRef {
+			refs := cli.Map(args, func(arg string) switchyard.TaskRef {
 				ref := parseRef(arg)
-				return switchyard.TaskRef{ID: ref.ID, Queue: cmp.Or(ref.Queue, args[0]), Key: key}
+				return switchyard.TaskRef{ID: ref.ID, Queue: cmp.Or(ref.Queue, queue), Key: key}
 			})
+			if i := slices.IndexFunc(refs, func(ref switchyard.TaskRef) bool { return ref.Queue == "" }); i >= 0 {
+				return cli.UsageOf(c, fmt.Errorf("%q lacks its queue; write QUEUE/ID", args[i]))
+			}
 			views, err := flags.await(c.Context(), a, refs, progress)
 			if a.JSON() {
 				return cmp.Or(a.PrintJSON(views), err)
@@ -122,6 +136,9 @@ type wait struct {
 	results map[int][]byte
 	next    int
 	errs    []error
+	// resultless counts the completed tasks that never had a result. pending is the first that has not ended.
+	resultless int
+	pending    *switchyard.TaskPending
 
 	// The progress line reads these from its own goroutine.
 	ended, failed atomic.Int64
@@ -140,11 +157,14 @@ func (f *waitFlags) await(parent context.Context, a *cli.App, refs []switchyard.
 	w := &wait{app: a, refs: refs, results: map[int][]byte{}, errs: make([]error, len(refs)),
 		views: cli.Map(refs, func(ref switchyard.TaskRef) awaitedView { return awaitedView{ID: ref.ID, Queue: ref.Queue} })}
 	err := w.run(ctx, progress)
+	if w.resultless > 0 && !a.JSON() {
+		fmt.Fprintf(a.Stderr, "%s completed without a result; a command's output becomes one with \"work --result\"\n", text.Plural(w.resultless, "task"))
+	}
 	switch {
 	case w.ended.Load() == int64(len(refs)) && err == nil:
 		return w.views, w.verdict()
 	case errors.Is(ctx.Err(), context.DeadlineExceeded):
-		return w.views, cli.Exitf(cli.ExitUnavailable, "stopped waiting after %v%s", f.limit, w.rest())
+		return w.views, cli.Exitf(cli.ExitUnavailable, "stopped waiting after %v%s%s", f.limit, w.holdup(), w.rest())
 	case ctx.Err() != nil:
 		return w.views, cli.Exitf(cli.ExitInterrupted, "interrupted%s", w.rest())
 	}
@@ -170,6 +190,9 @@ func (w *wait) run(ctx context.Context, progress bool) error {
 	for i, outcome := range client.AwaitEach(ctx, w.refs, opts...) {
 		if outcome.Task == nil && ctx.Err() != nil {
 			w.results[i] = nil // The results behind it are still printed.
+			if w.pending == nil {
+				w.pending, _ = errors.AsType[*switchyard.TaskPending](outcome.Err)
+			}
 		} else {
 			w.note(i, outcome, errs)
 		}
@@ -207,6 +230,9 @@ func (w *wait) note(i int, o switchyard.Outcome, errs io.Writer) {
 			v.Result = viewValue(t.Result)
 		} else {
 			w.results[i] = t.Result.Data
+		}
+		if err == nil && t.Result.IsZero() {
+			w.resultless++
 		}
 		t.Result = switchyard.Value{} // The client holds on to the task until the whole wait is over.
 		err = cmp.Or(missingResult(t.ID, t.ResultState), err)
@@ -273,6 +299,18 @@ func (w *wait) verdict() error {
 	default:
 		return cli.Exitf(cli.ExitPartly, "%s of %s failed", text.Count(failed), text.Plural(len(w.refs), "task"))
 	}
+}
+
+// holdup tells where the first task is that has not ended, and how to learn why.
+func (w *wait) holdup() string {
+	if w.pending == nil {
+		return "; see: " + w.app.Command("explain", w.refs[0].Queue)
+	}
+	t, last := w.pending.Task, ""
+	if headline := cmp.Or(t.ErrorHeadline, t.LastError); headline != "" {
+		last = " (last error: " + cli.Printable(headline, 200) + ")"
+	}
+	return fmt.Sprintf("; task %s is %s%s; see: %s", t.ID, t.State, last, w.app.Command("explain", t.Queue, t.ID))
 }
 
 // rest tells how to go on waiting for the tasks that have not ended.
