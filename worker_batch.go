@@ -7,8 +7,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
-
-	"github.com/switchyard-dev/switchyard/internal/testclock"
 )
 
 // BatchOptions are the settings of a BatchHandler.
@@ -62,6 +60,13 @@ type batchHandler struct {
 	f func(ctx context.Context, items []*BatchItem) error
 }
 
+// A gatherFunc in the context of Run forms batches in place of the worker, which would wait in real time. It returns when the
+// item's batch has run, or never will. Package switchyardtest spells out the same types, so that the SDK links nothing for tests.
+type (
+	gatherKey  = struct{ SwitchyardtestGather struct{} }
+	gatherFunc = func(handler any, size int, item any, call func(items []any))
+)
+
 // HandleTask keeps the job on its seat until the batch has run, so that all that looks after running jobs applies. The
 // seat no longer counts as a handler, and the batch takes its turn on another one.
 func (h *batchHandler) HandleTask(ctx context.Context, job *Job) error {
@@ -71,15 +76,15 @@ func (h *batchHandler) HandleTask(ctx context.Context, job *Job) error {
 		return item.err
 	}
 	w := own.source.worker
-	if gather, ok := w.jobsCtx.Value(testclock.GatherKey{}).(testclock.Gather); ok {
+	if gather, ok := w.jobsCtx.Value(gatherKey{}).(gatherFunc); ok {
 		item.err = ErrRelease // if the test ends first
-		gather(testclock.Member{Handler: h, Size: h.Size, Item: item, Call: func(gathered []any) {
+		gather(h, h.Size, item, func(gathered []any) {
 			items := make([]*BatchItem, len(gathered))
 			for i, item := range gathered {
 				items[i] = item.(*BatchItem)
 			}
 			h.runTogether(w.jobsCtx, items)
-		}})
+		})
 		return item.err
 	}
 	// Like any task that waits in the worker, it is handed back if the handlers stay busy.

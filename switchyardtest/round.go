@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/switchyard-dev/switchyard"
-	"github.com/switchyard-dev/switchyard/internal/testclock"
 )
 
 // stuckAfter is how long a handler may keep a batch waiting. It may be waiting for that batch, as behind a lock in middleware.
@@ -22,11 +21,17 @@ type round struct {
 	filling [][]member
 }
 
+// gatherKey is the key by which a BatchHandler finds the function that forms its batches; see worker_batch.go in the SDK.
+type gatherKey = struct{ SwitchyardtestGather struct{} }
+
 // member is a turn whose task waits in a batch handler until called is closed.
 type member struct {
-	testclock.Member
-	turn   *turn
-	called chan struct{}
+	// handler is the same for members that can share a call, which takes the items of at most size of them.
+	handler, item any
+	size          int
+	call          func(items []any)
+	turn          *turn
+	called        chan struct{}
 }
 
 // runRound starts at most limit tasks of a queue, and returns when all have ended.
@@ -48,11 +53,11 @@ func (r *round) follow(turn *turn) bool {
 	for {
 		select {
 		case m := <-turn.joins:
-			i := slices.IndexFunc(r.filling, func(batch []member) bool { return batch[0].Handler == m.Handler })
+			i := slices.IndexFunc(r.filling, func(batch []member) bool { return batch[0].handler == m.handler })
 			if i < 0 {
 				i, r.filling = len(r.filling), append(r.filling, nil)
 			}
-			if r.filling[i] = append(r.filling[i], m); len(r.filling[i]) == m.Size {
+			if r.filling[i] = append(r.filling[i], m); len(r.filling[i]) == m.size {
 				r.call(i)
 			}
 			return true
@@ -78,9 +83,9 @@ func (r *round) call(i int) {
 	r.filling = slices.Delete(r.filling, i, i+1)
 	var items []any
 	for _, m := range batch {
-		items = append(items, m.Item)
+		items = append(items, m.item)
 	}
-	batch[0].Call(items)
+	batch[0].call(items)
 	for _, m := range batch {
 		close(m.called)
 		r.follow(m.turn)

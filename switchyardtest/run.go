@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/switchyard-dev/switchyard"
-	"github.com/switchyard-dev/switchyard/internal/testclock"
 )
 
 // Outcome is what a worker has made of an attempt.
@@ -70,17 +69,17 @@ func (s *Server) startTurn(t testing.TB, queue string, handler switchyard.Handle
 	ctx, stop := context.WithCancel(t.Context())
 	turn, identity := &turn{queue: queue, over: stop, joins: make(chan member), ended: make(chan error, 1)}, ownPrefix+switchyard.NewID()
 	s.spy.turns.Store(identity, turn)
-	gather := testclock.Gather(func(m testclock.Member) {
+	gather := func(handler any, size int, item any, call func([]any)) {
 		called := make(chan struct{})
 		select {
-		case turn.joins <- member{m, turn, called}:
+		case turn.joins <- member{handler, item, size, call, turn, called}:
 		case <-ctx.Done():
 		}
 		select {
 		case <-called:
 		case <-ctx.Done():
 		}
-	})
+	}
 	note := func(next switchyard.Handler) switchyard.Handler {
 		return switchyard.HandlerFunc(func(ctx context.Context, job *switchyard.Job) error {
 			err := next.HandleTask(ctx, job)
@@ -103,7 +102,7 @@ func (s *Server) startTurn(t testing.TB, queue string, handler switchyard.Handle
 	go func() {
 		defer stop()
 		defer s.spy.turns.Delete(identity)
-		turn.ended <- worker.Run(context.WithValue(ctx, testclock.GatherKey{}, gather))
+		turn.ended <- worker.Run(context.WithValue(ctx, gatherKey{}, gather))
 	}()
 	return turn
 }
