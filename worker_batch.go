@@ -60,6 +60,13 @@ type batchHandler struct {
 	f func(ctx context.Context, items []*BatchItem) error
 }
 
+// A gatherFunc in the context of Run forms batches in place of the worker, which would wait in real time. It returns when the
+// item's batch has run, or never will. Package switchyardtest spells out the same types, so that the SDK links nothing for tests.
+type (
+	gatherKey  = struct{ SwitchyardtestGather struct{} }
+	gatherFunc = func(handler any, size int, item any, call func(items []any))
+)
+
 // HandleTask keeps the job on its seat until the batch has run, so that all that looks after running jobs applies. The
 // seat no longer counts as a handler, and the batch takes its turn on another one.
 func (h *batchHandler) HandleTask(ctx context.Context, job *Job) error {
@@ -69,6 +76,17 @@ func (h *batchHandler) HandleTask(ctx context.Context, job *Job) error {
 		return item.err
 	}
 	w := own.source.worker
+	if gather, ok := w.jobsCtx.Value(gatherKey{}).(gatherFunc); ok {
+		item.err = ErrRelease // if the test ends first
+		gather(h, h.Size, item, func(gathered []any) {
+			items := make([]*BatchItem, len(gathered))
+			for i, item := range gathered {
+				items[i] = item.(*BatchItem)
+			}
+			h.runTogether(w.jobsCtx, items)
+		})
+		return item.err
+	}
 	// Like any task that waits in the worker, it is handed back if the handlers stay busy.
 	fill, patience := h.Wait, h.Wait+longestSilence
 	if own.Timeout > 0 {
@@ -201,18 +219,22 @@ func (bs *batches) run(w *Worker, b *taskBatch) {
 	b.started = true
 	bs.mu.Unlock()
 	defer close(b.done)
-	if len(b.items) == 0 {
-		return
+	if len(b.items) > 0 {
+		b.handler.runTogether(w.jobsCtx, b.items)
 	}
-	ctx, cancel := context.WithCancelCause(w.jobsCtx)
+}
+
+// runTogether is run with a context that ends when those of all items have.
+func (h *batchHandler) runTogether(parent context.Context, items []*BatchItem) {
+	ctx, cancel := context.WithCancelCause(parent)
 	defer cancel(nil)
 	var ended atomic.Int64
-	for _, item := range b.items {
+	for _, item := range items {
 		defer context.AfterFunc(item.ctx, func() {
-			if int(ended.Add(1)) == len(b.items) {
+			if int(ended.Add(1)) == len(items) {
 				cancel(context.Cause(item.ctx))
 			}
 		})()
 	}
-	b.handler.run(ctx, b.items)
+	h.run(ctx, items)
 }
