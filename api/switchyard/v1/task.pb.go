@@ -1808,7 +1808,7 @@ type CompleteTasksRequest struct {
 	Namespace   string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
 	Queue       string                 `protobuf:"bytes,2,opt,name=queue,proto3" json:"queue,omitempty"`
 	LeaseTokens [][]byte               `protobuf:"bytes,3,rep,name=lease_tokens,json=leaseTokens,proto3" json:"lease_tokens,omitempty"`
-	// Also completes a task whose lease has expired, unless it has been leased again since.
+	// Also completes a task whose lease has expired, unless it has timed out or been leased again since.
 	AcceptExpired bool `protobuf:"varint,4,opt,name=accept_expired,json=acceptExpired,proto3" json:"accept_expired,omitempty"`
 	// Empty, or one for each token; at most 1 MiB each by default. With a larger or an invalid one, the
 	// task becomes dead, and its item has the error RESULT_TOO_LARGE or INVALID_RESULT. Needs the feature

@@ -79,7 +79,7 @@ type TaskServiceClient interface {
 	// the call can be repeated for 10 minutes. Needs the feature "results".
 	AddAndAwait(ctx context.Context, in *AddAndAwaitRequest, opts ...grpc.CallOption) (*AddAndAwaitResponse, error)
 	// RerunTask adds a copy of a completed task that is kept; see keep_completed. The copy is ready at
-	// once, and has neither dependencies nor a unique value.
+	// once, and has no unique value. It keeps its parents, and is refused if one of them is forgotten.
 	RerunTask(ctx context.Context, in *RerunTaskRequest, opts ...grpc.CallOption) (*RerunTaskResponse, error)
 	// GetTask returns a task by its ID.
 	GetTask(ctx context.Context, in *GetTaskRequest, opts ...grpc.CallOption) (*GetTaskResponse, error)
@@ -322,7 +322,7 @@ type TaskServiceServer interface {
 	// the call can be repeated for 10 minutes. Needs the feature "results".
 	AddAndAwait(context.Context, *AddAndAwaitRequest) (*AddAndAwaitResponse, error)
 	// RerunTask adds a copy of a completed task that is kept; see keep_completed. The copy is ready at
-	// once, and has neither dependencies nor a unique value.
+	// once, and has no unique value. It keeps its parents, and is refused if one of them is forgotten.
 	RerunTask(context.Context, *RerunTaskRequest) (*RerunTaskResponse, error)
 	// GetTask returns a task by its ID.
 	GetTask(context.Context, *GetTaskRequest) (*GetTaskResponse, error)
