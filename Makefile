@@ -1,4 +1,4 @@
-# Everything here needs Go, gcc and make; nothing else is installed by hand.
+# Everything here needs Go, gcc, make and Python; nothing else is installed by hand.
 # The tools (buf and its plugins, staticcheck) are pinned in tools/go.mod and
 # built by `go tool`.
 
@@ -67,7 +67,7 @@ release: ## Archives, packages, images, SBOMs and checksums in dist/: make relea
 # ---- tests -----------------------------------------------------------------
 
 .PHONY: test
-test: check unit sequential process ## Everything: checks, unit tests with -race, simulations, process tests
+test: check unit sequential process python ## Everything: checks, unit tests with -race, simulations, process tests, the Python SDK
 
 .PHONY: quick
 quick: vet ## A first answer while you work: vet, and the short tests, without the race detector
@@ -125,6 +125,32 @@ sequential: ## Simulations, explorations and models, without the race detector
 process: ## Process tests: kill -9, torn log, full disk, vanished workers, the data of each release
 	@echo "== process tests"
 	@scripts/test.sh -count=1 $(PROCESS_PACKAGES)
+
+# The Python SDK has an environment of its own, which is made again when its requirements change.
+PYTHON ?= python3
+VENV   := $(abspath sdk/python/.venv)
+IN_SDK := cd sdk/python && PATH="$(VENV)/bin:$(abspath $(BIN)):$$PATH"
+
+$(VENV)/installed: sdk/python/pyproject.toml sdk/python/requirements-dev.txt
+	@$(PYTHON) -m venv --clear $(VENV)
+	@$(VENV)/bin/pip install -q --disable-pip-version-check -r sdk/python/requirements-dev.txt -e sdk/python
+	@touch $@
+
+.PHONY: python
+python: build $(VENV)/installed ## The Python SDK: ruff, mypy and pytest, and the conformance suite of all SDKs
+	@echo "== python"
+	@$(VENV)/bin/ruff check -q --config sdk/python/pyproject.toml $$(git ls-files '*.py')
+	@$(VENV)/bin/ruff format -q --check --config sdk/python/pyproject.toml $$(git ls-files '*.py')
+	@$(IN_SDK) mypy
+	@$(IN_SDK) pytest -q -n 4
+
+.PHONY: python-deep
+python-deep: build $(VENV)/installed ## The wheels, installed outside the checkout, and Celery while processes are killed
+	$(IN_SDK) pytest -m 'packages or deep'
+
+.PHONY: wheels
+wheels: ## The Python SDK and its server in dist/python: make wheels GOOS=darwin GOARCH=arm64
+	$(PYTHON) -m pip wheel -q --no-deps -w $(DIST)/python ./sdk/python ./sdk/python-server
 
 .PHONY: deep
 deep: ## The long forms of explorations, simulations and crash tests
@@ -220,7 +246,7 @@ screenshots: build ## The console's pictures in docs/img, after a company has wo
 	cd $(BROWSER_MODULE) && $(GO) run ./screenshots -binary $(abspath $(BIN)/switchyard) -out $(abspath docs/img) -time $(or $(WORK),1h)
 
 .PHONY: verify
-verify: deep attacks backups proxies browser chaos model mutants schedules upgrades packages kubernetes deployment ## What takes too long for make test: make verify RUNS=5 BESIDE=2
+verify: deep python-deep attacks backups proxies browser chaos model mutants schedules upgrades packages kubernetes deployment ## What takes too long for make test: make verify RUNS=5 BESIDE=2
 
 .PHONY: fuzz
 fuzz: ## Run every fuzz test for FUZZTIME

@@ -244,7 +244,9 @@ class Transport:
                 connection.connect()
             sock = connection.sock
             sock.settimeout(limit)
-            connection.request(method, address.prefix + path, body, headers)
+            # A server that refuses a large request does not read it to its end, but its answer can still be read.
+            with contextlib.suppress(BrokenPipeError, ConnectionResetError, ssl.SSLEOFError):
+                connection.request(method, address.prefix + path, body, headers)
             if interrupt:
                 interrupt.sockets.add(sock)
                 if interrupt.fired:
@@ -260,7 +262,12 @@ class Transport:
         finally:
             if interrupt:
                 interrupt.sockets.discard(sock)
-        if response.will_close or len(idle) >= _IDLE_CONNECTIONS or (interrupt and interrupt.fired):
+        if (
+            response.will_close
+            or response.status == 413
+            or len(idle) >= _IDLE_CONNECTIONS
+            or (interrupt and interrupt.fired)
+        ):
             connection.close()
         else:
             idle.append(connection)

@@ -24,8 +24,8 @@ P = ParamSpec("P")
 R = TypeVar("R")
 T = TypeVar("T")
 
-# Test fixtures find the handlers here.
-apps: weakref.WeakSet[App] = weakref.WeakSet()
+# Test fixtures find the handlers here, the oldest app first.
+apps: weakref.WeakValueDictionary[int, App] = weakref.WeakValueDictionary()
 
 
 class AsyncTask(Task[P, R]):
@@ -50,6 +50,10 @@ class Resource(Generic[T]):
         self._fn = fn
         self._value: list[T] = []
         self.is_async = inspect.isasyncgenfunction(fn)
+
+    @property
+    def is_open(self) -> bool:
+        return bool(self._value)
 
     def __call__(self) -> T:
         if not self._value:
@@ -109,7 +113,7 @@ class App:
         self.add_middlewares: list[Callable[[Prepared[Any]], AbstractContextManager[object]]] = []
         self.queues = Queues(self)
         self._client: Client | None = None
-        apps.add(self)
+        apps[id(self)] = self
 
     @property
     def client(self) -> Client:

@@ -25,6 +25,9 @@ R = TypeVar("R", covariant=True)
 
 Pool = Literal["async", "thread", "process"]
 
+# Test fixtures learn of adds here.
+observers: list[Callable[[Prepared[Any]], None]] = []
+
 
 def new_id() -> str:
     """Return a UUID of version 7, which the server stores faster than a random one."""
@@ -112,6 +115,8 @@ class Prepared(Generic[R]):
     def _added(self, item: _wire.Item) -> Handle[R]:
         handle = self.handle
         handle.id, handle.already_added, handle.merged = item.id, item.already_added, item.merged
+        for observer in observers:
+            observer(self)
         return handle
 
 

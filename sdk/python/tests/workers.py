@@ -1,0 +1,66 @@
+"""The app of the tests that start real workers."""
+
+import asyncio
+import os
+import time
+from pathlib import Path
+
+from switchyard_sdk import App, Cancelled, current_job
+
+app = App("workers")
+hoard = []
+
+
+@app.task
+def double(n: int) -> int:
+    return 2 * n
+
+
+@app.task
+def pid(megabytes: int = 0) -> int:
+    hoard.append(b"x" * (megabytes << 20))
+    return os.getpid()
+
+
+@app.task
+def note(file: str) -> None:
+    with open(file, "a") as notes:
+        print(current_job().queue, file=notes)
+    time.sleep(0.01)
+
+
+def stay(file: str, polite: bool = True) -> None:
+    job = current_job()
+    job.progress(0.5, str(os.getpid()))
+    try:
+        (job.sleep if polite else time.sleep)(1000)
+    except Cancelled as error:
+        Path(file).write_text(error.reason)
+        raise
+
+
+stay_in = {pool: app.task(kind=pool, pool=pool)(stay) for pool in ("thread", "process")}
+
+
+@app.task
+async def stay_async(file: str, polite: bool = True) -> None:
+    job = current_job()
+    job.progress(0.5, str(os.getpid()))
+    try:
+        await asyncio.sleep(1000) if polite else time.sleep(1000)  # noqa: ASYNC251
+    finally:
+        Path(file).write_text(job.cancelled)  # noqa: ASYNC240
+
+
+stay_in["async"] = stay_async
+
+
+@app.task
+def return_early() -> None:
+    current_job().progress(0)
+    while not current_job().cancelled:
+        time.sleep(0.01)
+
+
+if name := os.environ.get("SCHEDULE"):
+    app.schedule(name, double.prepare(21), cron="0 6 * * 1", time_zone="Europe/Berlin", overlap="skip")
