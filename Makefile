@@ -148,6 +148,12 @@ python: build $(VENV)/installed ## The Python SDK: ruff, mypy and pytest, and th
 python-deep: build $(VENV)/installed ## The wheels, installed outside the checkout, and Celery while processes are killed
 	$(IN_SDK) pytest -m 'packages or deep'
 
+.PHONY: django6
+django6: build ## The backend on Django 6, which needs Python 3.12 or newer: make django6 PYTHON312=python3.13
+	$(or $(PYTHON312),python3.12) -m venv sdk/python/.venv-django6
+	sdk/python/.venv-django6/bin/pip install -q 'django>=6.1,<7' pytest pytest-timeout -e sdk/python
+	$(IN_SDK) .venv-django6/bin/pytest tests/test_django.py
+
 .PHONY: wheels
 wheels: ## The Python SDK and its server in dist/python: make wheels GOOS=darwin GOARCH=arm64
 	$(PYTHON) -m pip wheel -q --no-deps -w $(DIST)/python ./sdk/python ./sdk/python-server
@@ -246,7 +252,7 @@ screenshots: build ## The console's pictures in docs/img, after a company has wo
 	cd $(BROWSER_MODULE) && $(GO) run ./screenshots -binary $(abspath $(BIN)/switchyard) -out $(abspath docs/img) -time $(or $(WORK),1h)
 
 .PHONY: verify
-verify: deep python-deep attacks backups proxies browser chaos model mutants schedules upgrades packages kubernetes deployment ## What takes too long for make test: make verify RUNS=5 BESIDE=2
+verify: deep python-deep django6 attacks backups proxies browser chaos model mutants schedules upgrades packages kubernetes deployment ## What takes too long for make test: make verify RUNS=5 BESIDE=2
 
 .PHONY: fuzz
 fuzz: ## Run every fuzz test for FUZZTIME

@@ -2,6 +2,7 @@ import asyncio
 import time
 
 from common import PAYLOAD, SLEEP, count
+
 from switchyard_sdk import App
 
 app = App()

@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import contextlib
+import contextvars
 import inspect
 import weakref
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Iterable, Iterator, Sequence
 from contextlib import AbstractContextManager
 from datetime import timedelta
 from typing import TYPE_CHECKING, Any, Generic, ParamSpec, Protocol, TypeVar, Unpack, overload
+from uuid import UUID
 
 from . import _threads, _wire, schedules
 from ._client import Client
@@ -188,7 +190,7 @@ class App:
         self.resources.append(resource := Resource[T](fn))
         return resource
 
-    def handle(self, queue: str, id: str, key: str = "") -> Handle[Any]:
+    def handle(self, queue: str, id: str | UUID, key: str = "") -> Handle[Any]:
         """Return the handle of any task. Its result is plain JSON."""
         return Handle(self, queue, str(id), key)
 
@@ -198,20 +200,17 @@ class App:
         for prepared in tasks:
             if not isinstance(prepared, Prepared):
                 raise InvalidArguments(f"add_many takes what task.prepare(...) returns, not {prepared!r}")
-        now = [t for t in tasks if t.task.on_commit in (None, False)]
-        answers: dict[int, Handle[R] | ServerError] = {}
-        for group in _groups(now):
-            answers |= zip(map(id, group), self._add_group(group), strict=True)
-        results = [answers.get(id(t)) or t.add() for t in tasks]
-        handles = [r for r in results if isinstance(r, Handle)]
-        if len(handles) < len(results):
-            raise BatchError(results)
-        return handles
+        for prepared in tasks:
+            if prepared.task.on_commit not in (None, False):
+                prepared.add()
+        self._add_now([t for t in tasks if t.task.on_commit in (None, False)], tasks)
+        return [prepared.handle for prepared in tasks]
 
     async def add_many_async(self, tasks: Iterable[Prepared[R]]) -> list[Handle[R]]:
-        import contextvars
-
         tasks, context = list(tasks), contextvars.copy_context()
+        for prepared in tasks:
+            if isinstance(prepared, Prepared) and prepared.task.on_commit not in (None, False):
+                raise InvalidArguments("with `on_commit`, use add_many, which then does not block")
         return await _threads.call(lambda: context.run(self.add_many, tasks))
 
     def add_batch(self, members: Iterable[Prepared[Any]], *, then: Prepared[R]) -> Handle[R]:
@@ -235,6 +234,13 @@ class App:
                 map(id, some), self.client.awaits(queue, False).wait([h._awaited() for h in some], end), strict=True
             )
         return [handle._value(items[id(handle)]) for handle in handles]
+
+    def _add_now(self, tasks: list[Prepared[R]], among: Sequence[Prepared[R]] = ()) -> None:
+        answers: dict[int, Handle[R] | ServerError] = {}
+        for group in _groups(tasks):
+            answers |= zip(map(id, group), self._add_group(group), strict=True)
+        if any(isinstance(answer, ServerError) for answer in answers.values()):
+            raise BatchError([answers.get(id(t), t.handle) for t in among or tasks])
 
     def _add_group(self, group: list[Prepared[R]]) -> list[Handle[R] | ServerError]:
         adds = self.client.adds(group[0].task.queue, group[0].task.sticky_worker)

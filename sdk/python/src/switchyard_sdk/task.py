@@ -11,13 +11,15 @@ from typing import TYPE_CHECKING, Any, Generic, Literal, ParamSpec, TypeVar, Unp
 
 import msgspec
 
-from . import _wire
+from . import _commit, _wire
 from ._codec import Mismatch, Signature
 from .errors import InvalidArguments, Unavailable
 from .handle import Handle
 from .options import TASK_RULES, Options, render
 
 if TYPE_CHECKING:
+    from uuid import UUID
+
     from .app import App
 
 P = ParamSpec("P")
@@ -59,9 +61,7 @@ class Prepared(Generic[R]):
     def add(self) -> Handle[R]:
         """Add the task. Adding it again within ten minutes adds nothing, so this can follow an `Unavailable`."""
         if self.task.on_commit not in (None, False):
-            from ._commit import after_commit
-
-            after_commit(self.task.on_commit, self._add)
+            _commit.after_commit(self.task.on_commit, self)
         else:
             self._add()
         return self.handle
@@ -69,7 +69,11 @@ class Prepared(Generic[R]):
     async def add_async(self) -> Handle[R]:
         task = self.task
         if task.on_commit not in (None, False):
-            return self.add()
+            if not _commit.is_django(task.on_commit):
+                return self.add()
+            from asgiref.sync import sync_to_async  # Django's transactions belong to a thread.
+
+            return await sync_to_async(self.add)()
         adds = task.app.client.adds(task.queue, task.sticky_worker)
         try:
             if not task.app.add_middlewares:
@@ -174,7 +178,7 @@ class Task(Generic[P, R]):
     async def add_async(self, /, *args: P.args, **kwargs: P.kwargs) -> Handle[R]:
         return await self.prepare(*args, **kwargs).add_async()
 
-    def handle(self, id: str) -> Handle[R]:
+    def handle(self, id: str | UUID) -> Handle[R]:
         """Return the handle of a task of this kind that was added before."""
         return Handle(self.app, self.queue, str(id), self.fields.get("key", ""), self.signature.codecs[1])
 

@@ -100,10 +100,10 @@ def error_parts(error: BaseException) -> _wire.ErrorParts:
     while frames and frames.tb_frame.f_code.co_filename == __file__:
         frames = frames.tb_next
     stack = "".join(traceback.format_exception(type(error), error, frames))
-    name, message, details = type(error).__name__, _message(error), None
+    name, message, details = _type_name(error), _message(error), None
     if isinstance(error, NotRetryable | RetryAfter):
         cause = error.__cause__ or error
-        name, message = error.type or type(cause).__name__, message or _message(cause)
+        name, message = error.type or _type_name(cause), message or _message(cause)
         if error.details is not None:
             try:
                 data = dump(error.details)
@@ -111,7 +111,15 @@ def error_parts(error: BaseException) -> _wire.ErrorParts:
                 data = dump(f"the details are not JSON: {_text(str(problem))}")
             small = len(data) <= _TEXT_LIMIT
             details = _wire.Value(msgspec.Raw(data)) if small else _wire.Value(text=_text(data.decode()))
-    return _wire.ErrorParts(_text(str(name))[:60], _text(message), _text(stack), details)
+    return _wire.ErrorParts(
+        _text(str(name)).encode()[-255:].decode(errors="ignore"), _text(message), _text(stack), details
+    )
+
+
+def _type_name(error: BaseException) -> str:
+    kind = type(error)
+    plain = kind.__module__ in ("builtins", "__main__", NotRetryable.__module__)
+    return kind.__name__ if plain else f"{kind.__module__}.{kind.__qualname__}"
 
 
 def _message(error: BaseException) -> str:

@@ -1,0 +1,36 @@
+"""`manage.py switchyard_work`."""
+
+from __future__ import annotations
+
+import os
+import sys
+from typing import Any
+
+from django.core.exceptions import ImproperlyConfigured
+from django.core.management.base import BaseCommand, CommandError, CommandParser
+from django.db import connections
+
+from ....errors import InvalidArguments
+from ....worker import cli, run
+from ..._api import task_backends
+from ...backend import get_app
+from ...worker import BACKEND_VARIABLE
+
+
+class Command(BaseCommand):
+    help = "Runs the tasks of a Switchyard backend until SIGTERM or Ctrl-C."
+
+    def add_arguments(self, parser: CommandParser) -> None:
+        parser.add_argument("--backend", default="default", metavar="ALIAS", help="its name in TASKS")
+        cli.add_arguments(parser)
+
+    def handle(self, *args: Any, **options: Any) -> None:
+        alias = os.environ[BACKEND_VARIABLE] = options["backend"]
+        try:
+            get_app(alias)
+            queues = options["queues"] or dict.fromkeys(sorted(task_backends[alias].queues), 1.0)
+            chosen = cli.options_of({**options, "queues": queues})
+        except (ImproperlyConfigured, InvalidArguments) as error:
+            raise CommandError(error) from None
+        connections.close_all()  # This process only supervises.
+        sys.exit(run("switchyard_sdk.django.worker:load", chosen))

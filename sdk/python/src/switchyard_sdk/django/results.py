@@ -1,0 +1,84 @@
+"""Describes tasks in Django's terms."""
+
+from __future__ import annotations
+
+import builtins
+import hashlib
+from datetime import datetime
+from typing import Any
+
+from django.conf import settings
+from django.utils import timezone
+
+from .. import _wire
+from ._api import base
+
+Status = base.TaskResultStatus
+
+_STATUS = {"leased": Status.RUNNING, "completed": Status.SUCCESSFUL}
+_STATUS |= dict.fromkeys(("delayed", "held", "ready", "retrying"), Status.READY)
+
+
+def queue_label(queue: str) -> str:
+    """Django looks a result up by its ID alone, which has less than 64 characters and must lead to the queue."""
+    return queue if len(queue) <= 26 else "~" + hashlib.sha256(queue.encode()).hexdigest()[:25]
+
+
+def band(priority: int) -> int:
+    """Turn Django's 100 to -100 into 1 to 5."""
+    return 3 - (priority > 0) - (priority > 50) + (priority < 0) + (priority < -50)
+
+
+def local(moment: datetime | None) -> datetime | None:
+    return moment if settings.USE_TZ or moment is None else timezone.make_naive(moment)
+
+
+def error(type: str, traceback: str) -> base.TaskError:
+    if "." not in type:  # Switchyard's own types, such as WorkerCrashed, are no classes.
+        name = "TimeoutError" if type == "Timeout" else type
+        type = "builtins." + (name if hasattr(builtins, name) else "Exception")
+    return base.TaskError(exception_class_path=type, traceback=traceback)
+
+
+def new(task: base.Task[..., Any], queue: str, id: str, args: Any, kwargs: Any) -> base.TaskResult[Any]:
+    return base.TaskResult(
+        task=task,
+        id=f"{id}.{queue_label(queue)}",
+        status=Status.READY,
+        enqueued_at=timezone.now(),
+        started_at=None,
+        last_attempted_at=None,
+        finished_at=None,
+        args=args,
+        kwargs=kwargs,
+        backend=task.backend,
+        errors=[],
+        worker_ids=[],
+    )
+
+
+def update(result: base.TaskResult[Any], **fields: object) -> None:
+    for name, value in fields.items():
+        object.__setattr__(result, name, value)  # It is frozen.
+
+
+def stored(task: base.Task[..., Any], info: _wire.TaskInfo) -> base.TaskResult[Any]:
+    payload = info.decode() if info.json else {}
+    result = new(task, info.queue, info.id, payload.get("args", []), payload.get("kwargs", {}))
+    attempts = info.attempts
+    errors = [error(a.error_type, a.error) for a in attempts if a.error]
+    if info.error_parts and info.error_parts.stack and errors:
+        errors[-1] = error(info.error_parts.type, info.error_parts.stack)
+    update(
+        result,
+        status=_STATUS.get(info.state, Status.FAILED),
+        enqueued_at=local(info.added_at),
+        started_at=local(attempts[0].started_at) if attempts else None,
+        last_attempted_at=local(attempts[-1].started_at) if attempts else None,
+        finished_at=local(info.completed_at or info.dead_at),
+        errors=errors or ([error("", info.last_error)] if info.last_error else []),
+        # The server lists the last ten attempts.
+        worker_ids=[""] * (info.attempt - len(attempts)) + [a.worker_identity for a in attempts],
+        _return_value=info.result.decode() if info.result else None,
+    )
+    return result
