@@ -162,10 +162,11 @@ var Switchyard = Rules{
 		"internal/test/faults":    7,
 		"internal/test/upgrade":   7,
 
-		"internal/test/oldclients": 7,
-		"internal/test/proxies":    7,
-		"internal/test/sdk":        7,
-		"internal/test/hotpath":    7,
+		"internal/test/conformance": 7,
+		"internal/test/oldclients":  7,
+		"internal/test/proxies":     7,
+		"internal/test/sdk":         7,
+		"internal/test/hotpath":     7,
 		// What is shipped: packages and the image, the Helm chart, and the commands of docs/deploy.md.
 		"internal/test/packages":   7,
 		"internal/test/kubernetes": 7,

@@ -1,0 +1,2 @@
+// Goadapter lets the conformance suite drive the Go SDK. docs/protocol.md describes its commands and handlers.
+package main

@@ -1,0 +1,124 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"log"
+	"os"
+	"os/signal"
+	"syscall"
+	"time"
+
+	"github.com/switchyard-dev/switchyard"
+)
+
+const queue = "default"
+
+type seconds float64
+
+func (s seconds) duration() time.Duration { return time.Duration(float64(s) * float64(time.Second)) }
+
+type command struct {
+	Op, ID string
+	Tasks  []struct {
+		Kind    string
+		Payload json.RawMessage
+		Timeout seconds
+	}
+	Slots       int
+	StopTimeout seconds `json:"stop_timeout"`
+}
+
+type message = map[string]any
+
+func main() {
+	timeout, err := time.ParseDuration(os.Getenv("CONFORMANCE_TIMEOUT") + "s")
+	check(err)
+	options := []switchyard.DialOption{switchyard.WithNamespace(os.Getenv("SWITCHYARD_NAMESPACE")), switchyard.WithTimeout(timeout)}
+	if key := os.Getenv("SWITCHYARD_API_KEY"); key != "" {
+		options = append(options, switchyard.WithAPIKey(key))
+	}
+	client, err := switchyard.Dial(os.Getenv("SWITCHYARD_ADDRESS"), options...)
+	check(err)
+	for in := json.NewDecoder(os.Stdin); in.More(); {
+		var c command
+		check(in.Decode(&c))
+		if c.Op == "work" {
+			check(work(client, c))
+			return
+		}
+		check(json.NewEncoder(os.Stdout).Encode(answer(context.Background(), client, c)))
+	}
+}
+
+func answer(ctx context.Context, client *switchyard.Client, c command) message {
+	switch c.Op {
+	case "add":
+		result, err := client.Add(ctx, queue, tasks(c)[0])
+		return unless(err, message{"id": result.ID})
+	case "add_many":
+		results, err := client.AddMany(ctx, queue, tasks(c))
+		if _, partial := errors.AsType[*switchyard.BatchError](err); partial {
+			err = nil
+		}
+		var items []message
+		for _, result := range results {
+			items = append(items, unless(result.Err, message{"id": result.ID}))
+		}
+		return unless(err, message{"items": items})
+	case "await":
+		result, err := switchyard.AwaitResult[any](ctx, client, switchyard.TaskRef{Queue: queue, ID: c.ID})
+		if f, ok := errors.AsType[*switchyard.TaskFailed](err); ok {
+			failure := message{"type": f.Type, "message": f.Message, "details": json.RawMessage(cmp.Or(string(f.Details.Data), "null"))}
+			return message{"state": f.Task.State.String(), "failure": failure}
+		}
+		return unless(err, message{"state": "completed", "result": result})
+	case "cancel":
+		_, err := client.Cancel(ctx, queue, c.ID)
+		return unless(err, message{})
+	}
+	return unless(fmt.Errorf("unknown op %q", c.Op), nil)
+}
+
+func tasks(c command) (tasks []switchyard.Task) {
+	for _, t := range c.Tasks {
+		var payload any = new(any)
+		if t.Kind == "typed" {
+			payload = new(typed)
+		}
+		check(json.Unmarshal(t.Payload, payload))
+		task, err := switchyard.NewTask(t.Kind, payload)
+		check(err)
+		task.Timeout = t.Timeout.duration()
+		tasks = append(tasks, task)
+	}
+	return tasks
+}
+
+func work(client *switchyard.Client, c command) error {
+	go func() {
+		_, _ = io.Copy(io.Discard, os.Stdin)
+		log.Fatal("the suite has gone")
+	}()
+	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
+	defer stop()
+	options := switchyard.WorkerOptions{Concurrency: c.Slots, StopTimeout: c.StopTimeout.duration()}
+	return switchyard.NewWorker(client, queue, handlers(), options).Run(ctx)
+}
+
+func unless(err error, reply message) message {
+	if err != nil {
+		return message{"reason": switchyard.Reason(err), "error": err.Error()}
+	}
+	return reply
+}
+
+func check(err error) {
+	if err != nil {
+		log.Fatal(err)
+	}
+}

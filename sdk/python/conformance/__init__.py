@@ -1,0 +1,1 @@
+"""The adapter through which the conformance suite drives this SDK. docs/protocol.md describes it."""

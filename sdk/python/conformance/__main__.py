@@ -1,0 +1,80 @@
+"""Answers the suite's commands, one JSON line each."""
+
+import json
+import os
+import signal
+import sys
+import threading
+from typing import Any
+
+import msgspec
+
+from switchyard_sdk import BatchError, Handle, Prepared, ServerError, TaskFailed
+from switchyard_sdk.worker import cli
+
+from .handlers import Record, app
+
+Message = dict[str, Any]
+
+
+def prepare(task: Message) -> Prepared[Any]:
+    arguments = task["payload"]
+    if task["kind"] == "typed":
+        arguments = {"record": msgspec.convert(arguments["record"], Record)}
+    return app.tasks[task["kind"]].using(timeout=task.get("timeout")).prepare(**arguments)
+
+
+def added(result: Handle[Any] | ServerError) -> Message:
+    return refused(result) if isinstance(result, ServerError) else {"id": result.id}
+
+
+def refused(error: ServerError) -> Message:
+    return {"reason": error.reason, "error": str(error)}
+
+
+def answer(command: Message) -> Message:
+    match command["op"]:
+        case "add":
+            return added(prepare(command["tasks"][0]).add())
+        case "add_many":
+            try:
+                return {"items": [added(handle) for handle in app.add_many(map(prepare, command["tasks"]))]}
+            except BatchError as error:
+                return {"items": [added(result) for result in error.results]}
+        case "await":
+            try:
+                return {"state": "completed", "result": app.handle("default", command["id"]).result()}
+            except TaskFailed as error:
+                failure = {"type": error.type, "message": error.message, "details": error.details}
+                return {"state": error.state, "failure": failure}
+        case "cancel":
+            app.handle("default", command["id"]).cancel()
+        case "work":
+            threading.Thread(target=die_with_suite, daemon=True).start()
+            flags = [f"--{name}={command['slots']}" for name in ("threads", "concurrency")]
+            flags += [f"--stop-timeout={command['stop_timeout']}", f"--kill-after={command['kill_after']}"]
+            cli.main(["work", "conformance.handlers:app", *flags])
+        case "serve":
+            flags = ["--preload", "--workers=2", "--threads=4", "--bind", command["address"]]
+            os.execv(sys.executable, [sys.executable, "-m", "gunicorn", *flags, "conformance.web:application"])
+        case op:
+            raise ValueError(f"unknown op {op!r}")
+    return {}
+
+
+def die_with_suite() -> None:
+    os.read(0, 1)
+    os.kill(os.getpid(), signal.SIGKILL)
+
+
+def main() -> None:
+    for line in sys.stdin.buffer:
+        try:
+            reply = answer(json.loads(line))
+        except ServerError as error:
+            reply = refused(error)
+        print(json.dumps(reply), flush=True)
+
+
+if __name__ == "__main__":
+    main()
