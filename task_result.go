@@ -67,7 +67,7 @@ func keepOf(d *durationpb.Duration) time.Duration {
 }
 
 // Rerun adds a copy of a completed task that is kept; see Task.KeepCompleted.
-// The copy is ready at once, and has neither dependencies nor a unique value. For
+// The copy is ready at once, keeps its parents, and has no unique value. For
 // any other task, the error is ErrTaskNotKept or ErrTaskNotFound.
 func (c *Client) Rerun(ctx context.Context, queue, id string, opts ...FindOption) (AddResult, error) {
 	if err := c.require(ctx, featureKeepCompleted, "Rerun"); err != nil {

@@ -21,7 +21,7 @@ type drainOptions struct {
 	maxRuns    int
 }
 
-// InQueues makes Drain leave all other queues alone.
+// InQueues makes Drain leave all other queues alone. Without it, Drain leaves only dead-letter queues.
 func InQueues(names ...string) DrainOption {
 	return func(o *drainOptions) { o.queues = append(o.queues, names...) }
 }
@@ -45,7 +45,7 @@ func (s *Server) Drain(t testing.TB, handler switchyard.Handler, opts ...DrainOp
 	for _, opt := range opts {
 		opt(&o)
 	}
-	var runs Runs
+	var runs, left Runs
 	for skip := time.Duration(0); ; {
 		s.Advance(t, skip) // The end of a task takes a moment to reach other queues.
 		queues, before := s.queues(t, o.queues), len(runs)
@@ -62,17 +62,21 @@ func (s *Server) Drain(t testing.TB, handler switchyard.Handler, opts ...DrainOp
 				t.Fatalf("tasks were still ready after %d attempts; if they do come to an end, raise MaxRuns:%s", o.maxRuns, listed(runs, Run.located))
 			}
 		}
-		switch {
-		case len(runs) > before:
-			skip = 0
-		case waiting:
-			skip = max(next.Sub(s.Now()), 0)
-		default:
-			for _, queue := range queues {
-				runs = append(runs, s.unhandled(t, queue, kinds[queue])...)
-			}
-			return runs
+		if skip = 0; len(runs) > before {
+			continue
 		}
+		// They are noted before each jump of the clock, in which they may expire.
+		for _, queue := range queues {
+			for _, r := range s.unhandled(t, queue, kinds[queue]) {
+				if !slices.ContainsFunc(left, func(l Run) bool { return l.Queue == r.Queue && l.ID == r.ID }) {
+					left = append(left, r)
+				}
+			}
+		}
+		if !waiting {
+			return append(runs, left...)
+		}
+		skip = max(next.Sub(s.Now()), 0)
 	}
 }
 
@@ -95,14 +99,16 @@ func (s *Server) unhandled(t testing.TB, queue string, kinds []string) (runs Run
 // queues returns the names of the queues that are wanted and not paused.
 func (s *Server) queues(t testing.TB, only []string) (names []string) {
 	t.Helper()
+	letters := map[string]bool{}
 	for q, err := range s.Client.Queues().List(t.Context()) {
 		must(t, err, "list the queues")
+		letters[q.Config.DeadLetterQueue] = only == nil
 		if !strings.HasPrefix(q.Name, ownPrefix) && !q.Paused && (only == nil || slices.Contains(only, q.Name)) {
 			names = append(names, q.Name)
 		}
 	}
 	slices.Sort(names)
-	return names
+	return slices.DeleteFunc(names, func(name string) bool { return letters[name] })
 }
 
 // nextStart returns when the first task that waits for its time will be ready.

@@ -190,3 +190,13 @@ func TestAdvance_timesOutARunningHandler(t *testing.T) {
 		})
 	}
 }
+
+func TestDrain_leavesDeadLettersAndNoticesUnhandledTasksThatExpire(t *testing.T) {
+	yard, mux := switchyardtest.Start(t), switchyard.NewMux()
+	mux.HandleFunc("pay", func(context.Context, *switchyard.Job) error { return switchyard.NotRetryable(errors.New("no")) })
+	_, err := yard.Client.Queues().Create(t.Context(), "q", switchyard.QueueConfig{DeadLetterQueue: "letters"})
+	require.NoError(t, err)
+	_, err = yard.Client.AddMany(t.Context(), "q", []switchyard.Task{{Kind: "pya", TTL: time.Hour}, {Kind: "pay", Delay: 24 * time.Hour}})
+	require.NoError(t, err)
+	require.Equal(t, "pay, attempt 1: not retryable: no\npya: no handler for this kind", yard.Drain(t, mux, switchyardtest.SkipDelays()).String())
+}

@@ -28,7 +28,7 @@ func main() {
 	listen := flag.String("listen", "127.0.0.1:8080", "where to serve the page")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
-	defer stop()
+	context.AfterFunc(ctx, stop) // A second signal ends the program at once.
 	client, err := switchyard.Dial(*address)
 	listener, listenErr := net.Listen("tcp", *listen)
 	if err := errors.Join(err, listenErr); err != nil {
@@ -46,9 +46,7 @@ func serve(ctx context.Context, client *switchyard.Client, listener net.Listener
 	web := &http.Server{Handler: routes(client)}
 	go web.Serve(listener)
 	err := switchyard.NewWorker(client, queue, handler, switchyard.WorkerOptions{}).Run(ctx)
-	grace, cancel := context.WithTimeout(context.Background(), 2*time.Second)
-	defer cancel()
-	web.Shutdown(grace) // Browsers that still wait after that connect again.
+	time.Sleep(time.Second) // Browsers fetch the last reports. Those that still wait after that connect again.
 	return errors.Join(err, web.Close())
 }
 
@@ -106,7 +104,8 @@ func routes(client *switchyard.Client) http.Handler {
 func reply(w http.ResponseWriter, text string, err error) {
 	if failed, ok := errors.AsType[*switchyard.TaskFailed](err); ok {
 		http.Error(w, fmt.Sprintf("The report is %s. %s", failed.Task.State, failed.Message), http.StatusGone)
-	} else if errors.Is(err, switchyard.ErrTaskNotFound) || errors.Is(err, switchyard.ErrQueueNotFound) || errors.Is(err, switchyard.ErrResultExpired) {
+	} else if errors.Is(err, switchyard.ErrTaskNotFound) || errors.Is(err, switchyard.ErrQueueNotFound) ||
+		errors.Is(err, switchyard.ErrResultExpired) || switchyard.Reason(err) == "INVALID_TASK_ID" {
 		http.Error(w, "There is no such report, or it is no longer kept.", http.StatusNotFound)
 	} else if err != nil {
 		http.Error(w, err.Error(), http.StatusBadGateway)

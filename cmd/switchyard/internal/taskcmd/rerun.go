@@ -16,7 +16,7 @@ func newTaskRerunCommand(a *cli.App) *cobra.Command {
 		Use:   "rerun QUEUE ID",
 		Short: "Run a completed task again",
 		Long: `Add a copy of a completed task, and print the ID of the copy. It is ready at
-once, and has neither dependencies nor a unique value.
+once, keeps its parents, and has no unique value.
 
 The task must have been kept whole, with --keep-completed of "add" or of its
 queue. To retry a dead task, use "queue redrive".`,
