@@ -15,7 +15,10 @@ test quick check unit sequential process deep: export GOGC ?= 400
 # These packages run without the race detector, because they test the shipped binary.
 PROCESS_PACKAGES := ./internal/test/crashtest/... ./internal/test/faults/... ./internal/test/upgrade/...
 
-# So do these, which have much to compute and take one step at a time: simulators, pure rules and models. Package hotpath
+# This runs with the SDKs of other languages, in make python.
+CONFORMANCE := ./internal/test/conformance
+
+# These run without the race detector too. They have much to compute and take one step at a time: simulators, pure rules and models. Package hotpath
 # counts allocations, which the race detector adds to.
 SEQUENTIAL_PACKAGES := ./internal/test/model/... ./internal/test/history ./internal/measure/simulate/... \
 	./internal/matching/partition/... ./internal/matching/scaling ./internal/matching/keyhome ./internal/matching/slots ./internal/shard \
@@ -26,7 +29,7 @@ MIXED_PACKAGES   := ./balance ./internal/shard/engine/raftengine
 SEQUENTIAL_TESTS := ^Test(Members|P2C|Panic|PeakEWMA|Ring|WeightClasses|Window)_
 
 # make quick does not even link these. Nearly all their tests need processes, whole replica sets or long simulations.
-SLOW_PACKAGES := ./examples/... ./internal/test/chaos ./internal/test/crashtest ./internal/test/upgrade ./internal/measure/... \
+SLOW_PACKAGES := $(CONFORMANCE) ./examples/... ./internal/test/chaos ./internal/test/crashtest ./internal/test/upgrade ./internal/measure/... \
 	./internal/shard/engine/raftengine/grouptest ./internal/shard/storage/transferrpc ./internal/shard/rebalancer/routed
 
 # The version that a node announces, and its commit, in case Go does not record them.
@@ -112,7 +115,7 @@ lint: ## staticcheck with the settings of staticcheck.conf
 unit: ## Unit tests with the race detector, fuzz seeds included
 	@echo "== unit tests (-race)"
 	@command -v promtool >/dev/null || echo "promtool is missing, so the alert rules are not tested; it comes with Prometheus"
-	@scripts/test.sh -race $(call all-but,$(PROCESS_PACKAGES) $(SEQUENTIAL_PACKAGES) $(MIXED_PACKAGES))
+	@scripts/test.sh -race $(call all-but,$(CONFORMANCE) $(PROCESS_PACKAGES) $(SEQUENTIAL_PACKAGES) $(MIXED_PACKAGES))
 	@scripts/test.sh -race -skip '$(SEQUENTIAL_TESTS)' $(MIXED_PACKAGES)
 
 .PHONY: sequential
@@ -143,6 +146,7 @@ python: build $(VENV)/installed ## The Python SDK: ruff, mypy and pytest, and th
 	@$(VENV)/bin/ruff format -q --check --config sdk/python/pyproject.toml $$(git ls-files '*.py')
 	@$(IN_SDK) mypy
 	@$(IN_SDK) pytest -q -n 4
+	@SWITCHYARD_PYTHON=$(VENV)/bin/python scripts/test.sh -count=1 $(CONFORMANCE)
 
 .PHONY: python-deep
 python-deep: build $(VENV)/installed ## The wheels, installed outside the checkout, and Celery while processes are killed
