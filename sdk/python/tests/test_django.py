@@ -143,6 +143,10 @@ def test_only_what_is_committed_is_added(manage):
     run(manage, program)
 
 
+def test_djangos_own_runner_gets_a_server(manage):
+    assert manage("test", "shop.tests").wait() == 0
+
+
 def test_a_wrong_backend_is_named(manage):
     command = manage("switchyard_work", "--backend", "other", stderr=subprocess.PIPE, text=True)
     assert "CommandError" in command.communicate()[1]

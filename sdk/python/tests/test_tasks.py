@@ -1,4 +1,5 @@
 import asyncio
+import contextlib
 import dataclasses
 import os
 import pickle
@@ -176,13 +177,49 @@ def test_dependents_read_their_parents_across_queues(app, yard, double):
     assert app.results([first.handle, last.handle]) == [0, 20]
 
 
-@pytest.mark.parametrize("members", [0, 3])
-def test_the_final_task_of_a_batch_runs_last(app, yard, double, members):
-    final = app.add_batch(
-        [double.using(queue="m", delay=60).prepare(n) for n in range(members)], then=double.prepare(9)
-    )
-    assert [a.job.queue for a in yard.drain()] == ["m"] * members + ["default"]
-    assert final.result() == 18
+@pytest.mark.parametrize("members", [0, 3, 1001])
+def test_the_final_task_of_a_batch_has_all_results_or_an_error(app, yard, members):
+    @app.task(queue="sums")
+    def total() -> int:
+        return sum(app.results(current_job().parents))
+
+    yard.start_worker("workers:app")
+    double = app.remote(kind="double")(lambda n: ...)
+    parts = [double.prepare(n) for n in range(members)]
+    final = app.add_batch(parts, then=total.prepare())
+    app.results(part.handle for part in parts)
+    [attempt] = yard.drain(app, allow_dead=True)
+    if members > 1000:
+        assert "a batch passes no results" in attempt.error.message
+    else:
+        assert final.result() == members * (members - 1)
+
+
+def test_drain_gives_up_on_a_task_that_never_ends(app, yard):
+    @app.task
+    def patient():
+        raise Snooze(60)
+
+    patient.add()
+    with pytest.raises(AssertionError, match="patient has run 100 times"):
+        yard.drain()
+
+
+def test_schedules_fire_when_the_test_says_so(app, yard, double):
+    app.schedule("hourly", double.prepare(1), every=3600)
+    yard.put_schedules(app)
+    yard.advance(3601)
+    assert [attempt.job.fire_time is not None for attempt in yard.drain(app)] == [True]
+
+
+def test_middleware_cannot_swallow_a_failure(app, yard):
+    @app.middleware
+    def quiet(job):
+        with contextlib.suppress(ZeroDivisionError):
+            yield
+
+    app.task(max_attempts=1)(lambda: 1 / 0).add()
+    assert [attempt.error.type for attempt in yard.drain(allow_dead=True)] == ["ZeroDivisionError"]
 
 
 def test_an_open_batch_waits_until_it_is_closed(yard, double):

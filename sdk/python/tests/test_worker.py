@@ -27,7 +27,7 @@ def test_a_handler_learns_why_it_must_stop(yard, tmp_path, eventually, pool):
     with pytest.raises(TaskFailed, match="Timeout"):
         stay.using(timeout=2, max_attempts=1).add(str(tmp_path / "timeout")).result()
     last = stay.add(str(tmp_path / "shutdown"))
-    assert started(last) == child
+    assert (started(last) == child) is (pool != "process")
     worker.terminate()
     assert worker.wait() == 0
     assert {f.name: f.read_text() for f in tmp_path.iterdir()} == {r: r for r in ("cancelled", "timeout", "shutdown")}
@@ -40,6 +40,25 @@ def test_a_handler_that_returns_because_of_a_shutdown_has_not_completed(yard):
     worker.send_signal(signal.SIGINT)
     worker.send_signal(signal.SIGTERM)
     assert (worker.wait(), handle.info().state) == (0, "ready")
+
+
+@pytest.mark.parametrize(("task", "state"), [(workers.stay_in["thread"], "ready"), (workers.once, "dead")])
+def test_only_at_most_once_keeps_an_interrupted_task_from_starting_again(yard, tmp_path, task, state):
+    worker = yard.start_worker("workers:app", "--stop-timeout", "0", "--kill-after", "0", "--threads", "1")
+    first, second = workers.app.add_many(task.using(max_attempts=1).prepare(str(tmp_path / "f"), False) for _ in "12")
+    started(first)
+    worker.terminate()
+    assert (worker.wait(), first.info().state, second.info().state) == (0, state, "ready")
+
+
+def test_programs_end_with_the_handler_that_started_them(yard, tmp_path):
+    yard.start_worker("workers:app")
+    os.mkfifo(pipe := tmp_path / "pipe")
+    handle = workers.run_program.add(str(pipe))
+    with pipe.open() as output:
+        started(handle)
+        handle.cancel()
+        assert output.read() == ""  # Its last writer is gone.
 
 
 def test_the_default_timeout_kills_what_ignores_it(yard, tmp_path):

@@ -2,6 +2,7 @@
 
 import asyncio
 import os
+import subprocess
 import time
 from pathlib import Path
 
@@ -40,6 +41,15 @@ def stay(file: str, polite: bool = True) -> None:
 
 
 stay_in = {pool: app.task(kind=pool, pool=pool)(stay) for pool in ("thread", "process")}
+once = app.task(kind="once", at_most_once=True)(stay)
+
+
+@app.task(pool="process")
+def run_program(output: str) -> None:
+    with open(output, "w") as file:
+        program = subprocess.Popen(["sleep", "1000"], stdout=file)
+    current_job().progress(0)
+    program.wait()
 
 
 @app.task

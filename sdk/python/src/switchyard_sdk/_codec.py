@@ -115,7 +115,7 @@ class Signature:
 def _other(value: object) -> object:
     if hasattr(value, "__pydantic_serializer__") and not isinstance(value, type):
         return msgspec.Raw(value.__pydantic_serializer__.to_json(value, by_alias=True))
-    raise TypeError(f"a {type(value).__qualname__} cannot be written as JSON")
+    raise TypeError(f"the type {type(value).__qualname__} cannot be written as JSON")
 
 
 dump = msgspec.json.Encoder(enc_hook=_other).encode

@@ -26,6 +26,8 @@ P = ParamSpec("P")
 R = TypeVar("R")
 T = TypeVar("T")
 
+MAX_PARENTS = 1000
+
 # Test fixtures find the handlers here, the oldest app first.
 apps: weakref.WeakValueDictionary[int, App] = weakref.WeakValueDictionary()
 
@@ -135,12 +137,26 @@ class App:
     @overload
     def task(self, fn: Callable[P, R], /) -> Task[P, R]: ...
     @overload
-    def task(self, /, *, kind: str = "", pool: Pool | None = None, **options: Unpack[Options]) -> Decorator: ...
-    def task(self, fn: Any = None, /, *, kind: str = "", pool: Pool | None = None, **options: Unpack[Options]) -> Any:
+    def task(
+        self, /, *, kind: str = "", pool: Pool | None = None, at_most_once: bool = False, **options: Unpack[Options]
+    ) -> Decorator: ...
+    def task(
+        self,
+        fn: Any = None,
+        /,
+        *,
+        kind: str = "",
+        pool: Pool | None = None,
+        at_most_once: bool = False,
+        **options: Unpack[Options],
+    ) -> Any:
         """Declare a task. Its kind is the name of its function by default, so it can move to another module.
 
         Coroutines run in the pool "async" and other functions in "thread". In "process", each runs alone.
+        With `at_most_once`, a task that has started never runs again: if it fails or is interrupted, it is dead.
         """
+        if at_most_once and options.setdefault("max_attempts", 1) != 1:
+            raise InvalidArguments("`at_most_once` allows only one attempt")
 
         def decorate(fn: Callable[..., Any]) -> Task[..., Any]:
             is_async = inspect.iscoroutinefunction(fn)
@@ -155,7 +171,7 @@ class App:
             if other := self.tasks.get(task.kind):
                 where = f"{other.fn.__module__}.{other.fn.__qualname__}"
                 raise InvalidArguments(f"the kind {task.kind!r} is taken by {where}; give one of them another `kind`")
-            self.tasks[task.kind] = task
+            self.tasks[task.kind], task.at_most_once = task, bool(at_most_once)
             return task
 
         return decorate if fn is None else decorate(fn)
@@ -214,8 +230,15 @@ class App:
         return await _threads.call(lambda: context.run(self.add_many, tasks))
 
     def add_batch(self, members: Iterable[Prepared[Any]], *, then: Prepared[R]) -> Handle[R]:
-        """Add tasks, and a final one that runs when all of them are completed. Return the handle of that one."""
+        """Add tasks, and a final one that runs when all of them are completed. Return the handle of that one.
+
+        Up to 1,000 members are the `parents` of the final task, which can read their results.
+        """
         members = list(members)
+        if any(member.task.on_commit != then.task.on_commit for member in members):
+            raise InvalidArguments("the tasks of a batch must have the same `on_commit`")
+        if len(members) <= MAX_PARENTS and "after" not in then.task.fields:
+            return self.add_many([*members, then._with(after=[member.handle for member in members])])[-1]
         final = then._with(batch_size=len(members))
         try:
             self.add_many([final, *(member._with(member_of=final.handle) for member in members)])

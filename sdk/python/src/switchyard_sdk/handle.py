@@ -40,6 +40,12 @@ class Handle(Generic[R]):
     def __repr__(self) -> str:
         return f"<Handle {self.queue}/{self.id}>"
 
+    if not TYPE_CHECKING:  # A misspelt attribute stays a type error.
+
+        def __getattr__(self, name: str) -> Any:
+            advice = {"get": "result()", "revoke": "cancel()", "state": "info().state", "status": "info().state"}
+            raise AttributeError(f"a handle has no {name!r}" + (f"; use .{advice[name]}" if name in advice else ""))
+
     def result(self, timeout: float | timedelta | None = None) -> R:
         """Wait for the result, through retries and restarts.
 
@@ -129,10 +135,12 @@ class Handle(Generic[R]):
         task = item.task
         if task is None or not item.done:
             state = f"is still {task.state}" if task else "has not ended"
-            advice = f"its last error: {task.last_error}" if task and task.last_error else None
-            raise TimeoutError(
-                f"task {self.id} {state}; {advice or f'see `switchyard explain {self.queue} {self.id}`'}"
-            )
+            advice = f"see `switchyard explain {self.queue} {self.id}`"
+            if task and task.last_error:
+                advice = f"its last error: {task.error_headline or task.last_error}"
+            elif self._app.client.override:
+                advice = "in a test, call yard.drain() first"
+            raise TimeoutError(f"task {self.id} {state}; {advice}")
         if task.state != "completed":
             raise TaskFailed(task)
         if task.result_state == "RESULT_STATE_EXPIRED":

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 import time
+import warnings
 from collections.abc import Sequence
 from contextvars import ContextVar
 from datetime import datetime
@@ -13,13 +14,15 @@ import msgspec
 
 from . import _threads, _wire
 from ._codec import Codec, dump
-from .errors import Cancelled, CancelReason, ServerError
+from .errors import Cancelled, CancelReason, NotRetryable, ServerError
 from .handle import Handle
 
 if TYPE_CHECKING:
     from .app import App
 
 T = TypeVar("T")
+
+BATCH_HEADER = "final-of-batch"
 
 current: ContextVar[Job] = ContextVar("switchyard.job")
 
@@ -101,6 +104,8 @@ class Job:
     @property
     def parents(self) -> Sequence[Handle[Any]]:
         """The tasks in `after`. Their results are kept until this task has ended."""
+        if BATCH_HEADER in self.headers and not self._task.after:
+            raise NotRetryable("a batch passes no results; use `after`, or add_batch with at most 1,000 members")
         return [Handle(self._app, ref.queue or self.queue, ref.id, ref.key) for ref in self._task.after]
 
     @property
@@ -124,6 +129,8 @@ class Job:
     def progress(self, fraction: float | None = None, text: str = "") -> None:
         """Tell callers and the console how far the attempt has come, from 0 to 1. This never waits."""
         if fraction is not None:
+            if fraction >= 2:  # Raising would fail a task for its display.
+                warnings.warn("progress goes from 0 to 1, not in percent", stacklevel=2)
             fraction = None if math.isnan(fraction) else min(max(float(fraction), 0), 1)
         self._host.progress(self, _wire.Progress(fraction, str(text)[:1024].encode(errors="replace").decode()))
 

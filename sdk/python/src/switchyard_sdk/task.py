@@ -15,6 +15,7 @@ from . import _commit, _wire
 from ._codec import Mismatch, Signature
 from .errors import InvalidArguments, Unavailable
 from .handle import Handle
+from .job import BATCH_HEADER
 from .options import TASK_RULES, Options, render
 
 if TYPE_CHECKING:
@@ -107,6 +108,8 @@ class Prepared(Generic[R]):
 
     def _spec(self) -> dict[str, Any]:
         spec = {"kind": self.task.kind, "json": msgspec.Raw(self.payload), **self.task.fields}
+        if "batch_size" in spec:
+            self.headers[BATCH_HEADER] = "true"
         if self.headers:
             spec["headers"] = self.headers
         return spec
@@ -135,6 +138,7 @@ class Task(Generic[P, R]):
         """None for a task that another program runs."""
         self.is_async = inspect.iscoroutinefunction(fn)
         self.signature = Signature(fn)
+        self.at_most_once = False
         self.queue = "default"
         self.sticky_worker = ""
         self.on_commit: Any = None
@@ -154,7 +158,12 @@ class Task(Generic[P, R]):
     if not TYPE_CHECKING:  # A misspelt attribute stays a type error.
 
         def __getattr__(self, name: str) -> Any:
-            advice = {"delay": "add(...)", "apply_async": "using(...).add(...)", "s": "prepare(...)"}.get(name)
+            advice = {
+                "delay": "add(...)",
+                "apply_async": "using(...).add(...)",
+                "s": "prepare(...)",
+                "name": "kind",
+            }.get(name)
             raise AttributeError(f"a task has no {name!r}" + (f"; use .{advice}" if advice else ""))
 
     def using(self, **options: Unpack[Options]) -> Task[P, R]:
@@ -183,6 +192,8 @@ class Task(Generic[P, R]):
         return Handle(self.app, self.queue, str(id), self.fields.get("key", ""), self.signature.codecs[1])
 
     def _apply(self, options: Options) -> None:
+        for name in options.keys() & {"kind", "pool", "at_most_once"}:
+            raise InvalidArguments(f"`{name}` belongs on @app.task, not in `using`")
         new = render(options, TASK_RULES)
         if "headers" in new:
             new["headers"] = self.fields.get("headers", {}) | new["headers"]

@@ -12,6 +12,7 @@ import sys
 import sysconfig
 import tempfile
 import time
+from collections import Counter
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
@@ -33,6 +34,7 @@ R = TypeVar("R")
 
 _START_SECONDS = 60
 _MAX_ATTEMPTS = 10_000
+_MAX_RUNS_OF_ONE = 100
 
 
 def server_program() -> str:
@@ -100,6 +102,11 @@ class Yard:
         """Return what this process has added, of one task or of all. Each has its `args` and its `handle`."""
         return [prepared for prepared in self._added if task is None or prepared.task.fn is task.fn]
 
+    def put_schedules(self, app: App) -> None:
+        """Store the app's schedules, as a worker would, so that `advance` makes them fire."""
+        for schedule in app.schedules:
+            schedule.put(app.client.transport, app.name)
+
     def advance(self, by: options.Duration) -> None:
         """Move the server's clock, and wait until it has done what is due."""
         self._own.client.transport.json("POST", "/v1/clock:advance", {"by": options.duration(by)})
@@ -110,6 +117,9 @@ class Yard:
         `skip_delays` advances the clock to each delayed task and retry. A task that dies raises AssertionError,
         unless you set `allow_dead`. Name apps if several declare the same kind.
         """
+        with contextlib.suppress(RuntimeError):
+            asyncio.get_running_loop()
+            raise TypeError("in a coroutine, use `await yard.drain_async()`")
         attempts: list[Attempt] = []
         with contextlib.ExitStack() as stack:
             runner, has_loop, loop_stack = asyncio.Runner(), False, contextlib.AsyncExitStack()
@@ -172,13 +182,16 @@ class Yard:
     def _work(
         self, only: tuple[App, ...], skip_delays: bool, attempts: list[Attempt]
     ) -> Iterator[tuple[Task[..., Any], Attempt]]:
-        settled = False
+        settled, runs = False, Counter[str]()
         while len(attempts) < _MAX_ATTEMPTS:
             # An app that has added a task comes before others with the same kind, and a newer one before an older.
             ranked = only or (*apps.values(), *dict.fromkeys(prepared.task.app for prepared in self._added))
             tasks = {kind: task for app in ranked for kind, task in app.tasks.items()}
             before = len(attempts)
             for queue, leased in self._poll(tasks):
+                runs[leased.id] += 1
+                if runs[leased.id] > _MAX_RUNS_OF_ONE:
+                    raise AssertionError(f"{leased.kind} has run {_MAX_RUNS_OF_ONE} times; try skip_delays=False")
                 task, host = tasks[leased.kind], _Host()
                 attempts.append(Attempt(Job(task.app, host, queue, leased), progress=host.reported))
                 yield task, attempts[-1]

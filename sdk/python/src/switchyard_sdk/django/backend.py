@@ -8,9 +8,11 @@ import os
 import socket
 import threading
 import traceback
+import warnings
 from collections.abc import Callable
 from typing import Any
 
+from django.core import mail
 from django.core.exceptions import ImproperlyConfigured
 from django.utils import timezone
 from django.utils.module_loading import autodiscover_modules
@@ -36,9 +38,10 @@ class Task(base.Task):  # type: ignore[type-arg]  # That of Django 6 is not gene
     key: str | None = None
     on_commit: bool | str | None = None
     pool: Pool | None = None
+    at_most_once: bool | None = None
 
 
-_TASK_DEFAULTS = {"max_attempts": 1, "retry": None, "timeout": None, "key": None, "on_commit": None, "pool": None}
+_TASK_DEFAULTS = dict.fromkeys(("retry", "timeout", "key", "on_commit", "pool", "at_most_once")) | {"max_attempts": 1}
 _DEFAULTS: dict[str, Any] = {**_TASK_DEFAULTS, "keep": 86400}
 
 # Django makes a backend for each thread, and they share these.
@@ -75,9 +78,11 @@ class Backend(BaseTaskBackend):
 
     def enqueue(self, task: base.Task[..., Any], args: Any, kwargs: Any) -> base.TaskResult[Any]:
         self.validate_task(task)
+        if hasattr(mail, "outbox") and not self.app.client.override:  # Only Django's test runner creates it.
+            warnings.warn("a test adds a task to a real server; use switchyard_sdk.testing.Yard", stacklevel=3)
         inspect.signature(task.func).bind(*[None] * task.takes_context, *args, **kwargs)
         options, keep, start = self._options(task), self._defaults["keep"], task.run_after
-        del options["pool"]
+        del options["pool"], options["at_most_once"]
         ours = self.app.tasks[task.module_path].using(
             queue=task.queue_name,
             priority=results.band(task.priority),

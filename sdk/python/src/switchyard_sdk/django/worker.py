@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import importlib
+import logging
 import os
 from collections.abc import Iterator
 
@@ -23,6 +24,8 @@ def load() -> App:
     autodiscover_modules("tasks")
     if urls := getattr(settings, "ROOT_URLCONF", None):  # Tasks can be declared in any module that views import.
         importlib.import_module(urls)
+    if settings.DEBUG and not logging.root.handlers:  # Django then prints its records itself.
+        logging.getLogger("django").propagate = False
     app = get_app(os.environ.get(BACKEND_VARIABLE, "default"))
 
     @app.middleware

@@ -53,7 +53,7 @@ class Child:
     def run(self) -> None:
         app = self.app
         kinds = [
-            messages.Kind(t.kind, t.queue, t.pool, _wire.seconds(t.fields.get("timeout")))
+            messages.Kind(t.kind, t.queue, t.pool, _wire.seconds(t.fields.get("timeout")), t.at_most_once)
             for t in app.tasks.values()
             if t.pool and t.signature.codecs  # Annotations that cannot work fail now.
         ]
@@ -92,7 +92,7 @@ class Child:
         # The supervisor does the same in the opposite order, so a task never both runs and is given back.
         self.board.state[job._slot] = RUNNING
         if self.board.order[job._slot]:
-            self.end(Outcome(job._slot, "stopped"))
+            self.end(Outcome(job._slot, "released"))
             return False
         return True
 

@@ -11,7 +11,7 @@ from .._http import backoff
 from ..task import Pool
 from . import messages
 from .leases import Lease
-from .messages import RUNNING, Outcome
+from .messages import RUNNING, WAITING, Outcome
 from .options import WorkerOptions
 from .process import Process, describe_exit
 from .reports import Spawn
@@ -56,7 +56,7 @@ class Children:
         if not process.killed:
             task, seconds = culprit.task, self._options.kill_after
             log.error("killing process %d: %s %s has not stopped within %g s", process.pid, task.kind, task.id, seconds)
-            self.retire(process, "it is killed")
+            self.retire(process, "a handler is stuck")
             process.kill_with_stacks()
 
     def dismiss_idle(self) -> None:
@@ -91,11 +91,15 @@ class Children:
             process.ready = self._ever_ready = True
         elif isinstance(message, messages.Done) and 0 < self._options.max_memory < message.peak_memory:
             self.retire(process, f"it has used {message.peak_memory >> 20} MiB")
+        outcomes = message.outcomes if isinstance(message, messages.Done) and "process" in process.pools else ()
+        if any(outcome.verdict == "stopped" for outcome in outcomes):
+            self.retire(process, "its handler was interrupted, and may have left programs running")
         self._receive(process, message)
 
 
 def _last_outcome(process: Process, lease: Lease, how: str) -> Outcome:
     """Only a crash costs an attempt, and only those tasks that were running: any of them may be its cause."""
-    if process.killed or lease.stop or process.board.state[lease.slot] != RUNNING:
-        return Outcome(lease.slot, "stopped")
+    state = process.board.state[lease.slot]
+    if process.killed or lease.stop or state != RUNNING:
+        return Outcome(lease.slot, "released" if state == WAITING else "stopped")
     return Outcome(lease.slot, "failed", error=_wire.ErrorParts("WorkerCrashed", f"the process of the handler {how}"))

@@ -66,7 +66,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         type=int,
         metavar="N",
     )
-    flag("concurrency", "coroutines that run at once in each process", type=int, metavar="N")
+    flag("concurrency", "coroutines that run at once in each process; see also --threads", "-c", type=int, metavar="N")
     flag("threads", "functions that run at once in each process", type=int, metavar="N")
     flag("max-tasks", "replace a process after so many tasks", type=int, metavar="N")
     flag("max-memory", "replace a process once it has used this much", type=size, metavar="SIZE")

@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import logging
 import traceback
+from collections.abc import Iterator
 from typing import Any
 
 import msgspec
@@ -14,7 +15,7 @@ from .._codec import Mismatch, dump
 from ..errors import Cancelled, NotRetryable, RetryAfter, Snooze
 from ..job import Job, current
 from ..task import Task
-from .messages import Outcome
+from .messages import Outcome, Verdict
 
 log = logging.getLogger("switchyard.worker")
 
@@ -26,7 +27,6 @@ def execute(task: Task[..., Any], job: Job, result_bytes: int) -> Outcome:
     current.set(job)
     try:
         if task.app.middlewares:
-            value = None
             with _middleware(task, job):
                 value = task.fn(**_arguments(task, job))
         else:
@@ -40,7 +40,6 @@ async def execute_async(task: Task[..., Any], job: Job, result_bytes: int) -> Ou
     current.set(job)
     try:
         if task.app.middlewares:
-            value = None
             with _middleware(task, job):
                 value = await task.fn(**_arguments(task, job))
         else:
@@ -50,11 +49,20 @@ async def execute_async(task: Task[..., Any], job: Job, result_bytes: int) -> Ou
         return raised(job, error)
 
 
-def _middleware(task: Task[..., Any], job: Job) -> contextlib.ExitStack:
+@contextlib.contextmanager
+def _middleware(task: Task[..., Any], job: Job) -> Iterator[None]:
+    """Middleware can replace an exception, but catching it does not make a success without a result."""
+    failure = None
     with contextlib.ExitStack() as stack:
         for middleware in task.app.middlewares:
             stack.enter_context(middleware(job))
-        return stack.pop_all()
+        try:
+            yield
+        except BaseException as error:
+            failure = error
+            raise
+    if failure:
+        raise failure
 
 
 def _arguments(task: Task[..., Any], job: Job) -> dict[str, Any]:
@@ -87,12 +95,30 @@ def raised(job: Job, error: BaseException) -> Outcome:
     parts = error_parts(error)
     if job._noticed or (isinstance(error, Cancelled) and job.cancelled):
         return Outcome(job._slot, "stopped", error=parts)
-    last = isinstance(error, NotRetryable) or job.attempt == job.max_attempts
-    level, then = (logging.ERROR, "and is dead") if last else (logging.WARNING, "and will be retried")
-    log.log(level, "%s %s has failed in attempt %d, %s", job.kind, job.id, job.attempt, then, exc_info=error)
-    if isinstance(error, NotRetryable):
-        return Outcome(job._slot, "dead", error=parts)
-    return Outcome(job._slot, "failed", error=parts, delay=error.delay if isinstance(error, RetryAfter) else None)
+    verdict: Verdict = "dead" if isinstance(error, NotRetryable) else "failed"
+    outcome = Outcome(job._slot, verdict, error=parts, delay=error.delay if isinstance(error, RetryAfter) else None)
+    log_outcome(job._task, outcome, error)
+    return outcome
+
+
+def log_outcome(task: _wire.Leased, outcome: Outcome, exception: BaseException | None = None) -> None:
+    if outcome.error is None:
+        log.warning("%s %s was interrupted, and will start again", task.kind, task.id)
+        return
+    last = outcome.verdict == "dead" or task.attempt == task.max_attempts
+    level, then = (logging.ERROR, "is dead") if last else (logging.WARNING, "will be retried")
+    error = outcome.error
+    why = "" if exception else f": {error.type}: {error.message}\n{error.stack}".rstrip()
+    log.log(
+        level,
+        "%s %s has failed in attempt %d, and %s%s",
+        task.kind,
+        task.id,
+        task.attempt,
+        then,
+        why,
+        exc_info=exception,
+    )
 
 
 def error_parts(error: BaseException) -> _wire.ErrorParts:

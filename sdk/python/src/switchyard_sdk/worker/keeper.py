@@ -12,8 +12,10 @@ from .. import _threads, _wire
 from .._http import Transport, retryable
 from ..errors import CancelReason, ServerError
 from . import leases
+from .execute import log_outcome
 from .leases import Lease, Timing
-from .messages import WAITING, Outcome
+from .messages import WAITING, Kind, Outcome
+from .options import WorkerOptions
 from .process import Process
 from .reports import Reports, Spawn
 
@@ -46,21 +48,26 @@ class Keeper:
         reports: Reports,
         spawn: Spawn,
         kill: Callable[[Process, Lease], None],
-        timeouts: Mapping[str, float],
-        kill_after: float,
+        kinds: Iterable[Kind],
+        options: WorkerOptions,
         max_items: int,
     ) -> None:
         self.held: dict[str, Lease] = {}
         """By lease token, the oldest first."""
         self._transport, self._reports, self._spawn, self._kill = transport, reports, spawn, kill
-        self._timeouts, self._kill_after, self._max_items = timeouts, kill_after, max_items
+        self._kinds, self._options, self._max_items = {kind.name: kind for kind in kinds}, options, max_items
         self._watched_at = 0.0
 
     def settle(self, lease: Lease, outcome: Outcome) -> None:
         if not lease.reported:
             lease.reported = True
             self.held.pop(lease.task.lease_token, None)
-            self._reports.add(lease.lane.queue, lease.task, leases.settled(lease, outcome))
+            if outcome.verdict == "stopped" or lease.stop:
+                interrupted = outcome.verdict == "stopped"
+                outcome = leases.settled(lease, outcome, self._kinds[lease.task.kind].at_most_once)
+                if lease.stop not in ("cancelled", "lease_lost") and (interrupted or lease.stop == "timeout"):
+                    log_outcome(lease.task, outcome)
+            self._reports.add(lease.lane.queue, lease.task, outcome)
 
     def stop(self, lease: Lease, reason: CancelReason) -> None:
         if lease.stop or lease.reported:
@@ -115,13 +122,13 @@ class Keeper:
 
     def _timing(self, lease: Lease) -> Timing:
         if lease.timing is None:
-            lease.timing = leases.timing(lease, self._timeouts.get(lease.task.kind))
+            lease.timing = leases.timing(lease, self._kinds[lease.task.kind].timeout or self._options.default_timeout)
         return lease.timing
 
     def _step(self, lease: Lease, t: Timing, now: float) -> None:
         process = lease.process
         step = leases.next_step(
-            lease, t, process.board.state[lease.slot] if process else WAITING, now, self._kill_after
+            lease, t, process.board.state[lease.slot] if process else WAITING, now, self._options.kill_after
         )
         if step == "timeout" or step == "lease_lost":
             self.stop(lease, step)

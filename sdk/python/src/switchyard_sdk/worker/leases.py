@@ -83,12 +83,15 @@ def next_step(lease: Lease, t: Timing, state: int, now: float, kill_after: float
     return "lease_lost" if now >= t.expires else None
 
 
-def settled(lease: Lease, outcome: Outcome) -> Outcome:
+def settled(lease: Lease, outcome: Outcome, at_most_once: bool) -> Outcome:
     """Return what the server is told, after the handler has ended with this outcome."""
     if lease.stop == "timeout" and lease.timing:
         stack = outcome.error.stack if outcome.error else ""
         error = _wire.ErrorParts("Timeout", f"took longer than its timeout of {lease.timing.timeout:g}s", stack)
         return Outcome(outcome.slot, "failed", error=error)
+    if outcome.verdict == "stopped" and at_most_once:
+        why = lease.stop or "its process has ended"
+        return Outcome(outcome.slot, "dead", error=_wire.ErrorParts("Interrupted", f"{why}, and it may not run again"))
     if outcome.verdict == "stopped":
         return Outcome(outcome.slot, "released")
     return outcome

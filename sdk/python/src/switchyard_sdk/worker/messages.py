@@ -15,6 +15,7 @@ from ..task import Pool
 from .options import WorkerOptions
 
 Verdict = Literal["completed", "failed", "dead", "released", "stopped"]
+"""A task that is "stopped" was interrupted after its start."""
 
 
 class Outcome(msgspec.Struct, array_like=True, gc=False):
@@ -30,6 +31,7 @@ class Kind(msgspec.Struct, frozen=True):
     queue: str
     pool: Pool
     timeout: float | None
+    at_most_once: bool = False
 
 
 class Launch(msgspec.Struct):

@@ -55,6 +55,7 @@ class Supervisor:
         self._hello: asyncio.Future[messages.Hello] = asyncio.get_running_loop().create_future()
         self._info: _wire.ServerInfo | None = None
         self._token = ""
+        self._warned_at: dict[str, float] = {}
         self._demands: dict[Pool, Demand] = {}
         self._slots: dict[Pool, int] = {"async": options.concurrency, "thread": options.threads, "process": 1}
         self._interrupt = Interrupt()
@@ -92,11 +93,8 @@ class Supervisor:
         transport = self._transport = Transport(hello.settings, None if hello.token is None else lambda: self._token)
         info = self._info = await self._server_info()
         items = info.limits.batch_items
-        timeouts = {kind.name: kind.timeout or options.default_timeout for kind in hello.kinds}
         self._reports = Reports(transport, items, self._spawn, self._pump)
-        self._keeper = Keeper(
-            transport, self._reports, self._spawn, self._children.kill, timeouts, options.kill_after, items
-        )
+        self._keeper = Keeper(transport, self._reports, self._spawn, self._children.kill, hello.kinds, options, items)
 
         queues = options.queues or dict.fromkeys((kind.queue for kind in hello.kinds), 1.0)
         for pool in get_args(Pool):
@@ -145,7 +143,7 @@ class Supervisor:
 
     async def _drain(self) -> None:
         options, keeper, reports = self._options, self._keeper, self._reports
-        log.info("stopping; waiting up to %g s for %d tasks", options.stop_timeout, len(keeper.held))
+        log.info("stopping; waiting up to %g s; tasks held: %d", options.stop_timeout, len(keeper.held))
         self._interrupt.fire()
         keeper.give_back_waiting()
         await _until(lambda: not keeper.held or self._hurry, options.stop_timeout)
@@ -155,7 +153,9 @@ class Supervisor:
         await _until(lambda: not reports.unsent and not any(d.polls for d in self._demands.values()), _FLUSH_SECONDS)
         if left := reports.unsent + len(keeper.held):
             self._fail(f"{left} tasks were not reported, and will run again when their leases expire")
-        log.info("stopped; %d tasks completed, %d attempts failed", reports.counts["complete"], reports.counts["fail"])
+        log.info(
+            "stopped; tasks completed: %d, attempts failed: %d", reports.counts["complete"], reports.counts["fail"]
+        )
 
     def _tick(self) -> None:
         self._ticker = asyncio.get_running_loop().call_later(TICK, self._tick)
@@ -186,7 +186,7 @@ class Supervisor:
     def _settle(self, ended: list[tuple[Lease, Outcome]]) -> None:
         finished = dict.fromkeys(self._demands, 0)
         for lease, outcome in ended:
-            finished[lease.lane.pool] += outcome.verdict != "stopped"
+            finished[lease.lane.pool] += outcome.verdict != "released"
             self._keeper.settle(lease, outcome)
         now = time.monotonic()
         for pool, count in finished.items():
@@ -224,7 +224,7 @@ class Supervisor:
 
     async def _poll(self, demand: Demand, poll: Poll) -> None:
         lane, options, transport = poll.lane, self._options, self._transport
-        wait = options.poll_wait if poll.long else 0
+        wait = options.poll_wait if poll.long and not lane.failures else 0
         request = {
             "identity": self._identity,
             "maxTasks": poll.count,
@@ -246,7 +246,7 @@ class Supervisor:
             demand.answered(poll, 0)
             self._poll_failed(poll, error)
             return
-        if lane.failures > 2:
+        if lane.failures and self._warned_at.pop(lane.queue, 0):
             log.info("polling queue %s again", lane.queue)
         lane.polled, lane.failures = True, 0
         demand.answered(poll, len(polled.tasks))
@@ -269,7 +269,8 @@ class Supervisor:
             return
         lane.failures += 1
         lane.paused_until = time.monotonic() + (error.retry_after or backoff(lane.failures))
-        if lane.failures % 40 == 3:
+        if lane.failures > 2 and time.monotonic() > self._warned_at.get(lane.queue, -60) + 60:
+            self._warned_at[lane.queue] = time.monotonic()
             log.warning("cannot poll queue %s, and will keep trying: %s", lane.queue, error)
 
     def _fail(self, problem: str) -> None:
