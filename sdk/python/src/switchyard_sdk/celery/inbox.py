@@ -1,0 +1,218 @@
+"""The tasks that one channel holds: threads poll for them, and renew their leases until they are acknowledged."""
+
+from __future__ import annotations
+
+import atexit
+import logging
+import math
+import os
+import socket
+import threading
+import time
+from collections import defaultdict
+from collections.abc import Callable
+from dataclasses import dataclass
+
+import msgspec
+
+from .. import _wire
+from .._http import Interrupt, Transport, backoff, retryable
+from ..errors import ServerError
+from ..worker.messages import Outcome
+from . import config, messages
+from .outbox import Outbox
+
+log = logging.getLogger("switchyard.celery")
+
+RELEASED = Outcome(0, "released")
+
+_FOREIGN = Outcome(
+    0, "dead", error=_wire.ErrorParts("InvalidPayload", "Celery reads this queue, and has not sent this")
+)
+_POLL_WAIT = 20
+_POLL_TASKS = 100
+_STOP_SECONDS = 5
+
+_decode_polled = msgspec.json.Decoder(_wire.Polled).decode
+
+
+@dataclass
+class Held:
+    queue: str
+    task: _wire.Leased
+    message: messages.Message
+    renew_at: float
+
+
+class Inbox:
+    """It belongs to one process. `wake` is called, from any thread, when `take` may have something new."""
+
+    def __init__(self, http: Transport, lease_time: float, prefetch: int, wake: Callable[[], None]) -> None:
+        self.pid = os.getpid()
+        self.outbox = Outbox(http)
+        self._http, self._lease_time, self._prefetch, self._wake = http, lease_time, prefetch, wake
+        self._changed = threading.Condition()
+        self._held: dict[str, Held] = {}
+        self._waiting: dict[str, Held] = {}
+        """Those of `_held` that no consumer has seen. Both go by lease token, the oldest first."""
+        self._pollers: dict[str, tuple[threading.Thread, Interrupt]] = {}
+        self._refusal: ServerError | None = None
+        self._closed = threading.Event()
+        threading.Thread(target=self._keep, name="switchyard-leases", daemon=True).start()
+        atexit.register(self.close)
+
+    def __len__(self) -> int:
+        return len(self._waiting)
+
+    def limit(self, prefetch: int) -> None:
+        with self._changed:
+            self._prefetch = prefetch
+            self._notify()
+
+    def consume(self, queue: str) -> None:
+        with self._changed:
+            if queue not in self._pollers:
+                stop = Interrupt()
+                thread = threading.Thread(target=self._poll, args=(queue, stop), name="switchyard-poll", daemon=True)
+                self._pollers[queue] = thread, stop
+                thread.start()
+
+    def cancel(self, queue: str) -> None:
+        with self._changed:
+            if queue not in self._pollers:
+                return
+            thread, stop = self._pollers.pop(queue)
+            stop.fire()
+            self._changed.notify_all()
+            for token in [token for token, held in self._waiting.items() if held.queue == queue]:
+                self.settle(token, RELEASED)
+        thread.join(_STOP_SECONDS)
+
+    def take(self) -> Held | None:
+        with self._changed:
+            if refusal := self._refusal:
+                self._refusal = None
+                raise refusal
+            if not self._waiting or 0 < self._prefetch <= len(self._held) - len(self._waiting):
+                return None
+            if not self._prefetch:
+                self._changed.notify_all()
+            return self._waiting.pop(next(iter(self._waiting)))
+
+    def get(self, queue: str) -> Held | None:
+        """Fetch one task without waiting."""
+        self.outbox.flush()
+        while tasks := self._fetch(queue, {"wait": "0s"}):
+            if held := self._hold(queue, tasks[0]):
+                return held
+        return None
+
+    def settle(self, token: str, outcome: Outcome) -> None:
+        with self._changed:
+            self._waiting.pop(token, None)
+            if held := self._held.pop(token, None):
+                self.outbox.add(held.queue, held.task, outcome)
+                self._notify()
+
+    def close(self) -> None:
+        """Give back what is held, and wait for the server to confirm all."""
+        atexit.unregister(self.close)
+        if self.pid != os.getpid():
+            return
+        for queue in list(self._pollers):
+            self.cancel(queue)
+        for token in list(self._held):
+            self.settle(token, RELEASED)
+        self._closed.set()
+        self.outbox.flush()
+
+    def _notify(self) -> None:
+        self._changed.notify_all()
+        if self._waiting:
+            self._wake()
+
+    def _room(self) -> int:
+        return self._prefetch - len(self._held) if self._prefetch else _POLL_TASKS - len(self._waiting)
+
+    def _poll(self, queue: str, stop: Interrupt) -> None:
+        polled, failures = False, 0
+        while True:
+            with self._changed:
+                self._changed.wait_for(lambda: stop.fired or self._room() > 0)
+                if stop.fired:
+                    return
+                count = min(math.ceil(self._room() / len(self._pollers)), _POLL_TASKS)
+            request = {"maxTasks": count, "wait": _wire.duration(_POLL_WAIT), "queueMustExist": polled}
+            try:
+                tasks = self._fetch(queue, request, stop)
+            except ServerError as error:
+                with self._changed:
+                    # Only the first poll can show a wrong setup. Later, the worker keeps its tasks and tries again.
+                    if not polled and not retryable(error) and error.reason != "WORKER_CANCELLED":
+                        self._refusal = error
+                        self._wake()
+                    failures += 1
+                    if failures % 40 == 3:
+                        log.warning("cannot poll queue %s, and will keep trying: %s", queue, config.advice(error))
+                    self._changed.wait_for(lambda: stop.fired, error.retry_after or backoff(failures))
+                continue
+            polled, failures = True, 0
+            with self._changed:
+                for task in tasks:
+                    if stop.fired:
+                        self.outbox.add(queue, task, RELEASED)
+                    elif held := self._hold(queue, task):
+                        self._waiting[task.lease_token] = held
+                self._notify()
+
+    def _fetch(self, queue: str, request: dict[str, object], stop: Interrupt | None = None) -> list[_wire.Leased]:
+        request |= {
+            "identity": f"{socket.gethostname()}:{self.pid}",
+            "leaseTime": _wire.duration(self._lease_time),
+            "heartbeatSeconds": math.ceil(self._lease_time / 2),
+        }
+        path, wait = self._http.path(queue, "/tasks:poll"), _POLL_WAIT if stop else 0
+        data = self._http.request("POST", path, _wire.encode(request), wait=wait, interrupt=stop)
+        return self._http.parse(data, _decode_polled).tasks
+
+    def _hold(self, queue: str, task: _wire.Leased) -> Held | None:
+        if (message := messages.from_task(task)) is None:
+            log.error("%s %s in queue %s is not a message of Celery's, and is now dead", task.kind, task.id, queue)
+            self.outbox.add(queue, task, _FOREIGN)
+            return None
+        with self._changed:
+            held = self._held[task.lease_token] = Held(queue, task, message, time.monotonic() + self._lease_time / 4)
+        return held
+
+    def _keep(self) -> None:
+        while not self._closed.wait(min(self._lease_time / 10, 0.5)):
+            due: defaultdict[str, list[Held]] = defaultdict(list)
+            with self._changed:
+                # Polls of several queues can together bring more than the prefetch limit.
+                while self._prefetch and self._waiting and self._room() < 0:
+                    self.settle(next(reversed(self._waiting)), RELEASED)
+                now = time.monotonic()
+                for held in self._held.values():
+                    if held.renew_at <= now:
+                        due[held.queue].append(held)
+            for queue, leases in due.items():
+                self._renew(queue, leases)
+
+    def _renew(self, queue: str, leases: list[Held]) -> None:
+        sent, lease_time = time.monotonic(), _wire.duration(self._lease_time)
+        answers = self._http.batch(
+            self._http.path(queue, "/tasks:extend"),
+            [{"leaseToken": held.task.lease_token, "leaseTime": lease_time} for held in leases],
+            lambda extensions: _wire.encode({"extensions": extensions}),
+            deadline=sent + min(self._lease_time / 2, 5),
+        )
+        with self._changed:
+            for held, answer in zip(leases, answers, strict=True):
+                token = held.task.lease_token
+                if not isinstance(answer, ServerError):
+                    held.renew_at = sent + self._lease_time / 4
+                elif token in self._held and answer.reason.startswith(("LEASE_", "TASK_", "QUEUE_NOT_FOUND")):
+                    log.warning("the lease of %s %s is over: %s", held.task.kind, held.task.id, answer)
+                    held.renew_at = math.inf
+                    if token in self._waiting:
+                        self.settle(token, RELEASED)

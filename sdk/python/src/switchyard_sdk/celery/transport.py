@@ -1,0 +1,99 @@
+"""A connection, and its place in Celery's event loop."""
+
+# Kombu is only partly typed.
+# mypy: allow-untyped-calls
+
+from __future__ import annotations
+
+import contextlib
+import os
+import socket
+import time
+from typing import Any, Self
+
+from kombu.transport import virtual
+
+from ..errors import Unavailable
+from . import config
+from .channel import Channel, recoverable
+
+
+class _Bell:
+    """Lets a thread wake the event loop, or whoever waits in `drain_events`."""
+
+    def __init__(self) -> None:
+        self.pid = os.getpid()
+        self.hub: Any = None
+        self.reader, self._writer = socket.socketpair()
+        self._writer.setblocking(False)
+
+    def ring(self) -> None:
+        with contextlib.suppress(OSError):
+            self._writer.send(b".")
+
+    def wait(self, timeout: float | None) -> None:
+        self.reader.settimeout(timeout)
+        with contextlib.suppress(BlockingIOError, TimeoutError):
+            self.reader.recv(4096)
+
+    def close(self) -> None:
+        if self.hub and self.pid == os.getpid():  # A child shares its parent's epoll.
+            self.hub.remove(self.reader)
+        self.reader.close()
+        self._writer.close()
+
+
+class Transport(virtual.Transport):
+    Channel = Channel
+    client: Any
+    channels: Any
+
+    driver_type = driver_name = "switchyard"
+    can_parse_url = True
+    connection_errors: Any = (*virtual.Transport.connection_errors, Unavailable)
+    recoverable_connection_errors = connection_errors
+    implements = virtual.Transport.implements.extend(asynchronous=True)
+
+    def __init__(self, client: Any, **kwargs: Any) -> None:
+        super().__init__(client, **kwargs)
+        self.app, self.options = config.app_of(client), config.options_of(client)
+        self._bell: _Bell | None = None
+
+    @property
+    def bell(self) -> _Bell:
+        if self._bell is None or self._bell.pid != os.getpid():
+            self._bell = _Bell()
+        return self._bell
+
+    def establish_connection(self) -> Self:
+        http = self.app.client.transport
+        patience = (self.client.connect_timeout or http.settings.request_timeout) * max(len(self.client.alt), 1)
+        with recoverable():
+            http.server_info(time.monotonic() + patience)
+        super().establish_connection()
+        return self
+
+    def close_connection(self, connection: Any) -> None:
+        super().close_connection(connection)
+        if self._bell:
+            self._bell.close()
+            self._bell = None
+
+    def drain_events(self, connection: Any, timeout: float | None = None, **kwargs: Any) -> None:
+        """Deliver the messages that have arrived, or else wait for the first."""
+        start = time.monotonic()
+        while not sum(c.deliver() for c in list(self.channels) for _ in range(len(c.inbox or ()) or 1)):
+            left = None if timeout is None else start + timeout - time.monotonic()
+            if left is not None and left <= 0:
+                raise TimeoutError
+            self.bell.wait(left)
+
+    def register_with_event_loop(self, connection: Any, loop: Any) -> None:
+        self.bell.hub = loop
+        loop.add_reader(self.bell.reader, self.on_readable, connection, loop)
+
+    def on_readable(self, connection: Any, loop: Any) -> None:
+        # One message in each turn of the loop, so that the solo pool notices a shutdown between two tasks.
+        self.bell.wait(0)
+        if sum(channel.deliver() for channel in list(self.channels)):
+            self.bell.ring()
