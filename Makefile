@@ -311,9 +311,10 @@ proto: ## Generate api/ from proto/
 BASELINE_PACKAGES = $(patsubst %/testdata/baseline,%,$(shell find . -type d -path '*/testdata/baseline'))
 
 .PHONY: baselines
-baselines: ## At a release: add what is new to the baselines; fails if anything in them was removed or changed
+baselines: $(VENV)/installed ## At a release: add what is new to the baselines; fails if anything in them was removed or changed
 	$(TOOL) buf breaking --against proto/baseline.txtpb
 	$(GO) test -count=1 -run '^TestBaseline_' $(BASELINE_PACKAGES) -baseline.record
+	$(IN_SDK) RECORD_BASELINE=1 pytest -q tests/test_baseline.py
 	$(TOOL) buf build --exclude-source-info -o proto/baseline.txtpb
 
 .PHONY: format
