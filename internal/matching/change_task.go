@@ -97,7 +97,7 @@ func (e *Engine) changeTask(ctx context.Context, h *v1.PartitionHeader, req name
 				case !ok:
 					return f, queues.TaskNotFound(req.GetQueue(), req.GetId())
 				case f.Gone:
-					return f, queues.GoneError(req.GetId(), f.Ended)
+					return f, queues.GoneError(req.GetId(), &f)
 				}
 				return f, nil
 			}, func(f rows.Found, look uint64) (next partition.AnyRequest) {

@@ -125,7 +125,7 @@ func (e *Engine) whyLost(ctx context.Context, r *runner.Runner, t routing.Token)
 		case !ok || f.Seq != t.Seq:
 			why = reason.New(codes.NotFound, reason.TaskNotFound, meta, "task %s does not exist; tasks are remembered for 10 minutes after their end", id)
 		case f.Gone:
-			why = queues.GoneError(id, f.Ended)
+			why = queues.GoneError(id, &f)
 		case f.State == rows.StoredDead:
 			why = reason.New(codes.FailedPrecondition, reason.TaskDead, meta, "task %s is dead after %d attempts; redrive it to run it again", id, f.Attempt)
 		default:

@@ -97,6 +97,17 @@ func (r *Reply) Fields() []any {
 	return []any{(*uint8)(&r.Verdict), &r.Task, (*uint8)(&r.Outcome), &r.Token, &r.Rank, &r.Size}
 }
 
+// SetAge says when the task of a reply was added, and whether its outcome lasts; see rows.Found.Lasts. It needs feature.Results,
+// and is for an ended task and for Find, which have no other use for Rank and Size.
+func (r *Reply) SetAge(addedAt int64, lasts bool) {
+	if r.Rank = -addedAt; lasts {
+		r.Size = 1
+	}
+}
+
+// Age returns what SetAge has set, or zeros. True ranks are not negative.
+func (r *Reply) Age() (addedAt int64, lasts bool) { return max(-r.Rank, 0), r.Rank < 0 && r.Size != 0 }
+
 // Ended returns the reply for a task that has ended.
 func Ended(verb Verb, task rows.Address, how rows.Ending) Reply {
 	// An earlier try of this Close may have released the final task.

@@ -27,6 +27,9 @@ func Receive(s Site, notes []Note) (Plan, []Answer, error) {
 		case f.Gone:
 			// Its outcome takes care of any rows that it still has.
 			answers[i] = Answer{Ended(n.Verb, s.address(f.ID), f.Ended), p.effect(0)}
+			if s.Revives {
+				answers[i].SetAge(f.AddedAt, f.Lasts())
+			}
 			if disown(p.effect(0), n); n.Verb == Watch && f.Kept.HasResult() {
 				p.put(p.effect(0), &rows.ResultReader{Seq: f.Seq, Token: n.Token, Dependent: n.From, Since: s.Now})
 			}

@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/feature"
 	"github.com/switchyard-dev/switchyard/internal/matching/depend"
 	"github.com/switchyard-dev/switchyard/internal/matching/job"
 	"github.com/switchyard-dev/switchyard/internal/matching/outbox"
@@ -163,12 +164,25 @@ func (svc *Service) findIDs(ctx context.Context, at routing.Partition, ids []rou
 		ahead := job.IDsAhead(v, uid, ids)
 		for _, id := range ids {
 			var r depend.Reply
-			if row, ok, err := rows.GetID(ahead, uid, id); err != nil {
+			row, ok, err := rows.GetID(ahead, uid, id)
+			if err != nil {
 				return nil, err
-			} else if row.Ending == rows.EndingMoved {
-				r = depend.Reply{Verdict: depend.Accepted, Outcome: row.Ending.Outcome()}
-			} else if ok {
+			}
+			if ok {
 				r.Verdict = depend.Accepted
+			}
+			if row.Ending == rows.EndingMoved {
+				r.Outcome = row.Ending.Outcome()
+			}
+			if ok && svc.Level.Level() >= feature.ExtensibleRows {
+				f, ok, err := rows.FindOutcome(ahead, uid, id)
+				if err != nil {
+					return nil, err
+				}
+				if ok && !f.Gone {
+					row.AddedAt = rows.Never // Nothing is newer than a task that has not ended.
+				}
+				r.SetAge(row.AddedAt, f.Lasts())
 			}
 			replies = append(replies, rows.Encode(&r))
 		}

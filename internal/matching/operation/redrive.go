@@ -194,7 +194,7 @@ func deadByID(v rows.View, uid uint64, ids []routing.TaskID, letters bool) (c ch
 		switch {
 		case err != nil:
 			return c, err
-		case !ok || f.Ended == rows.EndingMoved: // It may have come back to another partition.
+		case !ok || f.Gone: // Another partition may have a newer task with the id.
 			c.absent = append(c.absent, id.String())
 		case f.State != rows.StoredDead && f.Body.IsLetter():
 			if !letters || f.State == rows.StoredLeased {
@@ -202,7 +202,7 @@ func deadByID(v rows.View, uid uint64, ids []routing.TaskID, letters bool) (c ch
 					"task %s is a dead letter; it can be redriven only into another queue, and not while a worker has it", id)
 			}
 			c.tasks, c.deadAt = append(c.tasks, f.StoredTask), append(c.deadAt, f.AddedAt)
-		case f.Gone || f.State != rows.StoredDead:
+		case f.State != rows.StoredDead:
 			return c, reason.New(codes.NotFound, reason.TaskNotFound, map[string]string{"task": id.String()}, "task %s is not dead; only dead tasks can be redriven", id)
 		default:
 			c.tasks, c.deadAt = append(c.tasks, f.StoredTask), append(c.deadAt, f.DeadAt)

@@ -14,7 +14,6 @@ import (
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
-	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
@@ -147,50 +146,70 @@ func (a *await) askPeer(ctx context.Context, peer v1.MatchingServiceServer, h *v
 	return err
 }
 
-// findMissing searches all partitions for the tasks that were not where they were expected.
+// findMissing searches all partitions for the tasks that were not where they were expected, or whose ids newer tasks have taken.
 func (a *await) findMissing(ctx context.Context) error {
-	var missing []int
+	var missing, old []int
 	for i, r := range a.results {
-		if r.GetTask() == nil || r.Task.State == v1.TaskState_TASK_STATE_MOVED {
+		if r.GetTask() == nil {
 			missing = append(missing, i)
+		} else if outcomeOf(r.Task).reusable(a.q.now()) {
+			old = append(old, i)
 		}
 	}
-	if missing == nil {
-		return nil
+	replaced, err := a.replaced(ctx, old)
+	if missing = append(missing, replaced...); err != nil || missing == nil {
+		return err
 	}
 	return a.q.each(ctx, int32(len(missing)), func(ctx context.Context, k int32) error { return a.find(ctx, missing[k]) })
 }
 
+// replaced returns those of some items whose ids lead to newer tasks than their results. It takes one call to each partition.
+func (a *await) replaced(ctx context.Context, items []int) ([]int, error) {
+	if items == nil {
+		return nil, nil
+	}
+	x, err := a.q.currentExtent(ctx, a.req.GetNamespace(), a.req.GetQueue())
+	if err != nil {
+		return nil, err
+	}
+	items = slices.DeleteFunc(items, func(i int) bool { return !x.doubts(outcomeOf(a.results[i].Task), a.q.now()) })
+	if len(items) == 0 {
+		return nil, nil
+	}
+	ids := make([]routing.TaskID, len(items))
+	for k, i := range items {
+		ids[k], _ = ParseUUID(a.req.GetTasks()[i].GetId()) // AwaitTasks has parsed it
+	}
+	places, err := a.q.locate(ctx, routing.Root(a.req.GetNamespace(), a.req.GetQueue()), x, ids)
+	var replaced []int
+	for k, i := range items {
+		if at, ok := places[ids[k]]; ok && at.replaces(outcomeOf(a.results[i].Task), a.at[i]) {
+			replaced = append(replaced, i)
+		}
+	}
+	return replaced, err
+}
+
 func (a *await) find(ctx context.Context, i int) error {
 	namespace, queue, item := a.req.GetNamespace(), a.req.GetQueue(), a.req.GetTasks()[i]
-	var moved *awaited
-	err := a.q.find(ctx, namespace, queue, item.GetId(), item.GetKey(), func(peer v1.MatchingServiceServer, h *v1.PartitionHeader) error {
-		switch err := a.askPeer(ctx, peer, h, []int{i}, time.Time{}); {
-		case err != nil:
-			return err
-		case a.results[i].GetTask() == nil:
-			return TaskNotFound(queue, item.GetId())
-		case a.results[i].Task.State == v1.TaskState_TASK_STATE_MOVED:
-			moved = a.results[i]
-			return GoneError(item.GetId(), rows.EndingMoved)
+	err := a.q.find(ctx, namespace, queue, item.GetId(), item.GetKey(), func(peer v1.MatchingServiceServer, h *v1.PartitionHeader) (outcome, error) {
+		if err := a.askPeer(ctx, peer, h, []int{i}, time.Time{}); err != nil {
+			return outcome{}, err
+		} else if a.results[i].GetTask() == nil {
+			return outcome{}, TaskNotFound(queue, item.GetId())
 		}
-		return nil
+		return outcomeOf(a.results[i].Task), nil
 	})
-	switch reason.Of(err) {
-	case reason.TaskMoved:
-		a.results[i] = moved
-	case reason.TaskNotFound:
-		a.results[i] = &awaited{Error: reason.Item(err)}
-		id, _ := ParseUUID(item.GetId()) // find has parsed it
-		f, ok, err := a.q.leftBehind(ctx, namespace, queue, id, 1)
-		if ok && !f.Kept.HasResult() {
-			a.results[i] = &awaited{Task: EndedTask(&f, routing.Root(namespace, queue)), Done: true}
-		}
-		return err
-	default:
+	if reason.Of(err) != reason.TaskNotFound {
 		return err
 	}
-	return nil
+	a.results[i] = &awaited{Error: reason.Item(err)}
+	id, _ := ParseUUID(item.GetId()) // find has parsed it
+	f, ok, err := a.q.leftBehind(ctx, namespace, queue, id, 1)
+	if ok && !f.Kept.HasResult() {
+		a.results[i] = &awaited{Task: EndedTask(&f, routing.Root(namespace, queue)), Done: true}
+	}
+	return err
 }
 
 // letterTransit is how long an await waits for tasks that have left their queue to show in its dead-letter queue.

@@ -76,7 +76,9 @@ func (q *Queues) ApplyNotes(ctx context.Context, namespace string, notes []depen
 	for i := range notes {
 		replies[i].Task = notes[i].To
 	}
-	return replies, q.eachNamed(ctx, namespace, notes, func(root routing.Partition, counts *v1.PartitionCounts, _ bool, open []int) error {
+	return replies, q.eachNamed(ctx, namespace, notes, func(root routing.Partition, x extent, open []int) error {
+		// As in find, each task is looked for at its home first.
+		home := func(n *depend.Note) int32 { return likelyHome(n.To.ID, n.ToKey, x.PartitionCounts) }
 		send := func(indices []int, to func(*depend.Note) int32) error {
 			latest := make([]depend.Reply, len(notes))
 			err := q.sendNotes(ctx, root, notes, indices, latest, to)
@@ -85,23 +87,37 @@ func (q *Queues) ApplyNotes(ctx context.Context, namespace string, notes []depen
 					replies[i] = latest[i]
 				}
 			}
-			open = slices.DeleteFunc(open, func(i int) bool { return endsSearch(&replies[i]) })
 			return err
 		}
-		// As in find, each task is looked for at its home first.
-		if err := send(open, func(n *depend.Note) int32 { return likelyHome(n.To.ID, n.ToKey, counts) }); err != nil || len(open) == 0 {
+		err := send(open, home)
+		open = slices.DeleteFunc(open, func(i int) bool {
+			return replies[i].Verdict != depend.Unknown && !x.doubts(repliedOutcome(&replies[i]), q.now())
+		})
+		if err != nil || len(open) == 0 {
 			return err
 		}
-		places, err := q.locate(ctx, root, counts.GetRead(), notes, open)
+		var ids []routing.TaskID
+		for _, i := range open {
+			ids = append(ids, notes[i].To.ID)
+		}
+		places, err := q.locate(ctx, root, x, ids)
 		if err != nil {
 			return err
 		}
-		found := slices.DeleteFunc(slices.Clone(open), func(i int) bool { _, ok := places[notes[i].To.ID]; return !ok })
-		if err := send(found, func(n *depend.Note) int32 { return places[n.To.ID] }); err != nil {
+		var again []int
+		for _, i := range open {
+			n := &notes[i]
+			if at, ok := places[n.To.ID]; ok && (replies[i].Verdict == depend.Unknown || at.replaces(repliedOutcome(&replies[i]), home(n))) {
+				if replies[i] = (depend.Reply{Task: n.To}); at.partition < x.GetRead() {
+					again = append(again, i)
+				}
+			}
+		}
+		if err := send(again, func(n *depend.Note) int32 { return places[n.To.ID].partition }); err != nil {
 			return err
 		}
-		for _, i := range open {
-			if f, ok, err := q.leftBehind(ctx, namespace, root.Queue, notes[i].To.ID, counts.GetRead()); err != nil {
+		for _, i := range slices.DeleteFunc(open, func(i int) bool { return replies[i].Verdict != depend.Unknown }) {
+			if f, ok, err := q.leftBehind(ctx, namespace, root.Queue, notes[i].To.ID, x.GetRead()); err != nil {
 				return err
 			} else if ok {
 				replies[i] = depend.Ended(notes[i].Verb, notes[i].To, f.Ended)
@@ -111,28 +127,47 @@ func (q *Queues) ApplyNotes(ctx context.Context, namespace string, notes []depen
 	})
 }
 
-// endsSearch reports whether a reply is from the partition of its task. One that was moved may have come back to another.
-func endsSearch(r *depend.Reply) bool {
-	return r.Verdict != depend.Unknown && r.Outcome != rows.EndingMoved.Outcome()
+func repliedOutcome(r *depend.Reply) outcome {
+	addedAt, lasts := r.Age()
+	return outcome{addedAt, lasts, r.Outcome == rows.EndingMoved.Outcome()}
 }
 
-// locate asks all partitions at once for the tasks of some notes. It does not send the notes themselves, so it can stop
-// as soon as it has found all tasks, and a partition that is down matters only if one is still missing.
-func (q *Queues) locate(ctx context.Context, root routing.Partition, partitions int32, notes []depend.Note, indices []int) (map[routing.TaskID]int32, error) {
+// place is a partition that knows an id.
+type place struct {
+	partition int32
+	outcome
+}
+
+// rank orders the tasks that have had one id. A moved task can come back within the error of the clocks.
+func (o outcome) rank() int64 {
+	if o.moved {
+		return o.addedAt - rows.ClockError
+	}
+	return o.addedAt
+}
+
+// replaces reports whether a place has a newer task than the one whose outcome partition n has told.
+func (p place) replaces(o outcome, n int32) bool {
+	return p.partition != n && (p.addedAt != 0 || o.moved)
+}
+
+// locate asks all partitions at once for the newest tasks with some ids. It changes nothing, so it can stop as soon as it is sure
+// of all, and a partition that is down matters only until then.
+func (q *Queues) locate(ctx context.Context, root routing.Partition, x extent, ids []routing.TaskID) (map[routing.TaskID]place, error) {
 	var finds []depend.Note
 	var all []int
-	missing, places := map[routing.TaskID]bool{}, map[routing.TaskID]int32{}
-	for _, i := range indices {
-		if to := notes[i].To; !missing[to.ID] {
-			missing[to.ID], all = true, append(all, len(finds))
-			finds = append(finds, depend.Note{Verb: depend.Find, To: to})
+	missing, places := map[routing.TaskID]bool{}, map[routing.TaskID]place{}
+	for _, id := range ids {
+		if !missing[id] {
+			missing[id], all = true, append(all, len(finds))
+			finds = append(finds, depend.Note{Verb: depend.Find, To: rows.Address{Queue: root.Queue, ID: id}})
 		}
 	}
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	var mu sync.Mutex
 	var failed error
-	err := q.each(ctx, partitions, func(ctx context.Context, n int32) error {
+	err := q.each(ctx, x.stored, func(ctx context.Context, n int32) error {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
@@ -141,8 +176,13 @@ func (q *Queues) locate(ctx context.Context, root routing.Partition, partitions 
 		mu.Lock()
 		defer mu.Unlock()
 		for i, r := range replies {
-			if id := finds[i].To.ID; missing[id] && r.Verdict != depend.Unknown {
-				if places[id] = n; endsSearch(&r) {
+			id, o := finds[i].To.ID, repliedOutcome(&r)
+			// Without its age, a task in a partition that was given up must not displace any other.
+			if !missing[id] || r.Verdict == depend.Unknown || o.addedAt == 0 && n >= x.GetRead() {
+				continue
+			}
+			if best, ok := places[id]; !ok || o.rank() > best.rank() {
+				if places[id] = (place{n, o}); !x.doubts(o, q.now()) {
 					delete(missing, id)
 				}
 			}
@@ -160,24 +200,24 @@ func (q *Queues) locate(ctx context.Context, root routing.Partition, partitions 
 
 // Tell applies notes whose addresses are complete.
 func (q *Queues) Tell(ctx context.Context, namespace string, notes []depend.Note) error {
-	return q.eachNamed(ctx, namespace, notes, func(root routing.Partition, _ *v1.PartitionCounts, deleting bool, indices []int) error {
-		if deleting {
+	return q.eachNamed(ctx, namespace, notes, func(root routing.Partition, x extent, indices []int) error {
+		if x.deleting {
 			return nil // Two deletions must not wait for each other.
 		}
 		return q.sendNotes(ctx, root, notes, indices, make([]depend.Reply, len(notes)), func(n *depend.Note) int32 { return n.To.Partition })
 	})
 }
 
-// eachNamed calls fn for each queue that exists, with whether it is being deleted and the indices of its notes.
-func (q *Queues) eachNamed(ctx context.Context, namespace string, notes []depend.Note, fn func(routing.Partition, *v1.PartitionCounts, bool, []int) error) error {
+// eachNamed calls fn for each queue that exists, with the indices of its notes.
+func (q *Queues) eachNamed(ctx context.Context, namespace string, notes []depend.Note, fn func(routing.Partition, extent, []int) error) error {
 	byQueue := map[string][]int{}
 	for i := range notes {
 		byQueue[notes[i].To.Queue] = append(byQueue[notes[i].To.Queue], i)
 	}
 	for _, queue := range slices.Sorted(maps.Keys(byQueue)) {
-		counts, deleting, err := q.currentCounts(ctx, namespace, queue)
+		x, err := q.currentExtent(ctx, namespace, queue)
 		if err == nil {
-			err = fn(routing.Root(namespace, queue), counts, deleting, byQueue[queue])
+			err = fn(routing.Root(namespace, queue), x, byQueue[queue])
 		}
 		if err != nil && reason.Of(err) != reason.QueueNotFound {
 			return err

@@ -88,10 +88,19 @@ func TaskNotFound(queue, id string) error {
 var ErrInvalidCallToken = reason.New(codes.InvalidArgument, reason.InvalidLeaseToken, nil,
 	"the call token is not from this queue; use it as PollCalls returned it")
 
+// goneReasons are those of GoneError.
+var goneReasons = []string{reason.TaskCancelled, reason.TaskMoved, reason.TaskSuperseded, reason.TaskExpired, reason.TaskAlreadyCompleted}
+
+// metaKept is set in the error about a completed task that is remembered for longer than usual.
+const metaKept = "kept"
+
 // GoneError says how a task ended.
-func GoneError(id string, how rows.Ending) error {
+func GoneError(id string, f *rows.Found) error {
 	meta := map[string]string{"task": id}
-	switch how {
+	if f.Lasts() {
+		meta[metaKept] = "true"
+	}
+	switch f.Ended {
 	case rows.EndingCancelled:
 		return reason.New(codes.FailedPrecondition, reason.TaskCancelled, meta, "task %s was cancelled", id)
 	case rows.EndingMoved:

@@ -33,7 +33,9 @@ func (q Inspector) CallOwner(ctx context.Context, id routing.Partition, fn func(
 
 // Find calls fn for the partitions that may have a task, until one does not answer TASK_NOT_FOUND.
 func (q Inspector) Find(ctx context.Context, namespace, queue, task, key string, fn func(v1.MatchingServiceServer, *v1.PartitionHeader) error) error {
-	return q.find(ctx, namespace, queue, task, key, fn)
+	return q.find(ctx, namespace, queue, task, key, func(peer v1.MatchingServiceServer, h *v1.PartitionHeader) (outcome, error) {
+		return outcome{}, fn(peer, h)
+	})
 }
 
 // RunningOperations reads the running operations of a queue from the store.

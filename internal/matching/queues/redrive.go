@@ -6,6 +6,8 @@ import (
 	"slices"
 	"sync"
 
+	"google.golang.org/grpc/codes"
+
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
@@ -116,7 +118,8 @@ func (r *redrive) byID(ctx context.Context, ids []string, limit int64) error {
 		ids = resp.GetNotFound()
 	}
 	if len(ids) > 0 {
-		return TaskNotFound(r.id.Queue, ids[0])
+		return reason.New(codes.NotFound, reason.TaskNotFound, map[string]string{"queue": r.id.Queue, "task": ids[0]},
+			"task %s is not in queue %q, or has ended; only dead tasks can be redriven", ids[0], r.id.Queue)
 	}
 	if limit > 0 {
 		all = earliest(all, limit)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
@@ -345,14 +346,56 @@ func (q *Queues) ReportProgress(ctx context.Context, req *v1.ReportProgressReque
 	return &v1.ReportProgressResponse{Results: results}, nil
 }
 
-// currentCounts returns a queue's counts without relying on a cache. Only a node with a store can tell deleting.
-func (q *Queues) currentCounts(ctx context.Context, namespace, queue string) (counts *v1.PartitionCounts, deleting bool, err error) {
+// extent is where the tasks of a queue can be. Only a node with a store knows more than the counts.
+type extent struct {
+	*v1.PartitionCounts
+	// stored is the number of partitions that may have ids, with those that were given up.
+	stored int32
+	// fixed says that no id has ever had another home.
+	fixed, deleting bool
+}
+
+// currentExtent does not rely on a cache.
+func (q *Queues) currentExtent(ctx context.Context, namespace, queue string) (extent, error) {
 	if q.router == nil {
-		counts, err = q.rootCounts(ctx, namespace, queue, true)
-		return counts, false, err
+		counts, err := q.rootCounts(ctx, namespace, queue, true)
+		return extent{PartitionCounts: counts, stored: counts.GetRead()}, err
 	}
 	row, err := q.GetRow(ctx, namespace, queue)
-	return CountsOf(row), row.GetDeleting(), err
+	counts := CountsOf(row)
+	return extent{counts, max(counts.GetRead(), row.GetLeftPartitions()), row.GetPlacement() == nil, row.GetDeleting()}, err
+}
+
+// outcome is what a partition has said about a task that has ended. It is zero for other answers.
+type outcome struct {
+	addedAt     int64 // unix nanoseconds
+	kept, moved bool
+}
+
+func outcomeOf(t *v1.Task) outcome {
+	if t.GetAddedAt() == nil || t.State == v1.TaskState_TASK_STATE_DEAD || !AwaitOver(&awaited{Task: t}) {
+		return outcome{}
+	}
+	return outcome{t.AddedAt.AsTime().UnixNano(), t.CompletedAt != nil || t.ResultState != 0, t.State == v1.TaskState_TASK_STATE_MOVED}
+}
+
+// refusedOutcome reads an error of GoneError, which does not tell the age of the task.
+func refusedOutcome(err error) outcome {
+	if why := reason.Of(err); slices.Contains(goneReasons, why) {
+		return outcome{1, reason.From(err).Meta()[metaKept] != "", why == reason.TaskMoved}
+	}
+	return outcome{}
+}
+
+// reusable reports whether another task can have taken the id. A moved task can come back at once.
+func (o outcome) reusable(now int64) bool {
+	return o.moved || o.addedAt != 0 && now-o.addedAt >= rows.DedupWindow-rows.ClockError
+}
+
+// doubts reports whether an outcome may hide a newer task with its id in another partition. In a fixed queue that takes an add
+// with another key, which is worth a search only for an outcome that is kept.
+func (x extent) doubts(o outcome, now int64) bool {
+	return x.stored > 1 && o.reusable(now) && (o.moved || o.kept || !x.fixed)
 }
 
 // likelyHome returns the partition where the search for a task begins.
@@ -363,58 +406,63 @@ func likelyHome(id routing.TaskID, key string, counts *v1.PartitionCounts) int32
 	return WritePartition(id, counts.GetWrite())
 }
 
-// find runs fn against the partition where a task's key, or else its id, leads to, and against the
-// others when it is not there: the number of partitions may have changed since it was
-// added.
-func (q *Queues) find(ctx context.Context, namespace, queue, task, key string, fn func(v1.MatchingServiceServer, *v1.PartitionHeader) error) error {
+// find runs fn against the partition of the newest task with an id. It begins where the task's key, or else its id, leads to, and
+// goes on with the others: the number of partitions may have changed since the add. A task in a partition that was given up
+// is not found; see leftBehind.
+func (q *Queues) find(ctx context.Context, namespace, queue, task, key string, fn func(v1.MatchingServiceServer, *v1.PartitionHeader) (outcome, error)) error {
 	id, err := ParseUUID(task)
 	if err != nil {
 		return err
 	}
-	counts, _, err := q.currentCounts(ctx, namespace, queue)
+	x, err := q.currentExtent(ctx, namespace, queue)
 	if err != nil {
 		return err
 	}
-	first := likelyHome(id, key, counts)
-	var moved error
-	for i := range counts.GetRead() {
-		n := (first + i) % counts.GetRead()
-		err = q.callOwner(ctx, routing.Partition{Namespace: namespace, Queue: queue, Number: n}, func(peer v1.MatchingServiceServer) error {
-			return fn(peer, &v1.PartitionHeader{Partition: n})
+	root := routing.Root(namespace, queue)
+	ask := func(n int32) (o outcome, err error) {
+		err = q.callOwner(ctx, root.Sibling(n), func(peer v1.MatchingServiceServer) (err error) {
+			o, err = fn(peer, &v1.PartitionHeader{Partition: n})
+			return err
 		})
-		switch reason.Of(err) {
-		case reason.TaskNotFound:
-		case reason.TaskMoved: // It may have come back to another partition.
-			moved = err
-		case reason.StalePartitionCounts: // given up meanwhile, which happens only to empty ones
+		if reason.Of(err) == reason.StalePartitionCounts { // given up, which happens only to empty ones
 			err = TaskNotFound(queue, task)
-		default:
+		}
+		return o, err
+	}
+	first := likelyHome(id, key, x.PartitionCounts)
+	for i := range x.GetRead() {
+		n := (first + i) % x.GetRead()
+		o, err := ask(n)
+		if reason.Of(err) == reason.TaskNotFound {
+			continue
+		}
+		if !x.doubts(o, q.now()) {
 			return err
 		}
+		places, failed := q.locate(ctx, root, x, []routing.TaskID{id})
+		if at, ok := places[id]; failed != nil || !ok || !at.replaces(o, n) {
+			return cmp.Or(failed, err)
+		} else if at.partition < x.GetRead() {
+			_, err = ask(at.partition)
+			return err
+		}
+		break
 	}
-	return cmp.Or(moved, err)
+	return TaskNotFound(queue, task)
 }
 
 // GetTask looks a task up; see TaskService.
 func (q *Queues) GetTask(ctx context.Context, req *v1.GetTaskRequest) (resp *v1.GetTaskResponse, err error) {
-	err = q.find(ctx, req.GetNamespace(), req.GetQueue(), req.GetId(), req.GetKey(), func(peer v1.MatchingServiceServer, h *v1.PartitionHeader) error {
+	err = q.find(ctx, req.GetNamespace(), req.GetQueue(), req.GetId(), req.GetKey(), func(peer v1.MatchingServiceServer, h *v1.PartitionHeader) (outcome, error) {
 		r, err := peer.PartitionGetTask(ctx, &v1.PartitionGetTaskRequest{Header: h, Request: req})
-		if err != nil {
-			return err
-		}
-		if resp = r.GetResponse(); resp.GetTask().GetState() == v1.TaskState_TASK_STATE_MOVED {
-			return GoneError(req.GetId(), rows.EndingMoved)
-		}
+		resp = r.GetResponse()
 		FillDeaths(resp.GetTask())
-		return nil
+		return outcomeOf(resp.GetTask()), err
 	})
-	if reason.Of(err) == reason.TaskMoved {
-		return resp, nil
-	}
 	if reason.Of(err) == reason.TaskNotFound {
 		id, _ := ParseUUID(req.GetId()) // find has parsed it
 		if f, ok, _ := q.leftBehind(ctx, req.GetNamespace(), req.GetQueue(), id, 1); ok {
-			return &v1.GetTaskResponse{Task: EndedTask(&f, routing.Root(req.GetNamespace(), req.GetQueue()))}, nil
+			resp, err = &v1.GetTaskResponse{Task: EndedTask(&f, routing.Root(req.GetNamespace(), req.GetQueue()))}, nil
 		}
 	}
 	if err != nil {
@@ -426,23 +474,23 @@ func (q *Queues) GetTask(ctx context.Context, req *v1.GetTaskRequest) (resp *v1.
 // CancelTask removes a task; see TaskService.
 func (q *Queues) CancelTask(ctx context.Context, req *v1.CancelTaskRequest) (resp *v1.CancelTaskResponse, err error) {
 	unsure := false // an earlier try may have got through
-	err = q.find(ctx, req.GetNamespace(), req.GetQueue(), req.GetId(), req.GetKey(), func(peer v1.MatchingServiceServer, h *v1.PartitionHeader) error {
+	err = q.find(ctx, req.GetNamespace(), req.GetQueue(), req.GetId(), req.GetKey(), func(peer v1.MatchingServiceServer, h *v1.PartitionHeader) (outcome, error) {
 		r, err := peer.PartitionCancelTask(ctx, &v1.PartitionCancelTaskRequest{Header: h, Request: req})
 		if resp = r.GetResponse(); unsure && reason.Of(err) == reason.TaskCancelled {
 			resp, err = &v1.CancelTaskResponse{State: v1.TaskState_TASK_STATE_CANCELLED}, nil
 		}
 		unsure = unsure || reason.Of(err) == reason.OutcomeUnknown
-		return err
+		return refusedOutcome(err), err
 	})
 	return resp, q.orGone(ctx, req.GetNamespace(), req.GetQueue(), req.GetId(), err)
 }
 
 // RescheduleTask changes when a task can start; see TaskService.
 func (q *Queues) RescheduleTask(ctx context.Context, req *v1.RescheduleTaskRequest) (resp *v1.RescheduleTaskResponse, err error) {
-	err = q.find(ctx, req.GetNamespace(), req.GetQueue(), req.GetId(), req.GetKey(), func(peer v1.MatchingServiceServer, h *v1.PartitionHeader) error {
+	err = q.find(ctx, req.GetNamespace(), req.GetQueue(), req.GetId(), req.GetKey(), func(peer v1.MatchingServiceServer, h *v1.PartitionHeader) (outcome, error) {
 		r, err := peer.PartitionRescheduleTask(ctx, &v1.PartitionRescheduleTaskRequest{Header: h, Request: req})
 		resp = r.GetResponse()
-		return err
+		return refusedOutcome(err), err
 	})
 	return resp, q.orGone(ctx, req.GetNamespace(), req.GetQueue(), req.GetId(), err)
 }
@@ -452,7 +500,7 @@ func (q *Queues) orGone(ctx context.Context, namespace, queue, task string, err 
 	if reason.Of(err) == reason.TaskNotFound {
 		id, _ := ParseUUID(task) // find has parsed it
 		if f, ok, _ := q.leftBehind(ctx, namespace, queue, id, 1); ok {
-			return GoneError(task, f.Ended)
+			return GoneError(task, &f)
 		}
 	}
 	return err

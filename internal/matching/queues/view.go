@@ -84,19 +84,19 @@ func (q *Queues) KeptParents(ctx context.Context, t *v1.Task) ([]*v1.TaskRef, er
 	if err != nil {
 		return nil, err
 	}
-	counts, _, err := q.currentCounts(ctx, t.Namespace, t.Queue)
+	x, err := q.currentExtent(ctx, t.Namespace, t.Queue)
 	if err != nil {
 		return nil, err
 	}
-	for i := range counts.GetRead() {
-		at := routing.Root(t.Namespace, t.Queue).Sibling((likelyHome(id, t.Key, counts) + i) % counts.GetRead())
+	for i := range x.GetRead() {
+		at := routing.Root(t.Namespace, t.Queue).Sibling((likelyHome(id, t.Key, x.PartitionCounts) + i) % x.GetRead())
 		f, err := ViewStored(ctx, q, at, func(v *storage.View, uid uint64) (f rows.Found, err error) {
 			if f, _, err = rows.FindTask(v, uid, id); err == nil {
 				err = f.ReadKeptBody(v, uid)
 			}
 			return f, err
 		})
-		if err != nil || f.Kept.Whole() {
+		if err != nil || f.Kept.Whole() && f.AddedAt == t.GetAddedAt().AsTime().UnixNano() {
 			return convert.ParentsProto(&f.Body), err
 		}
 	}
@@ -106,7 +106,7 @@ func (q *Queues) KeptParents(ctx context.Context, t *v1.Task) ([]*v1.TaskRef, er
 // A partition that the queue has given up leaves the ids of the tasks that ended there, for as long as ids are remembered
 // elsewhere.
 
-// leftBehind finds a task that ended in a partition that the queue has given up.
+// leftBehind finds the newest task that ended in a partition that the queue has given up.
 // The caller has searched the partitions below from.
 func (q *Queues) leftBehind(ctx context.Context, namespace, queue string, task routing.TaskID, from int32) (f rows.Found, ok bool, err error) {
 	if q.router == nil {
@@ -115,8 +115,11 @@ func (q *Queues) leftBehind(ctx context.Context, namespace, queue string, task r
 	row, err := q.GetRow(ctx, namespace, queue)
 	// The queue may have given up or taken back partitions since the caller's search began.
 	read := CountsOf(row).GetRead()
-	for n := min(from, read); n < max(row.GetLeftPartitions(), read) && err == nil && !ok; n++ {
-		f, ok, err = q.endedIn(ctx, routing.Partition{Namespace: namespace, Queue: queue, Number: n}, task)
+	for n := min(from, read); n < max(row.GetLeftPartitions(), read) && err == nil; n++ {
+		here, ended, failed := q.endedIn(ctx, routing.Root(namespace, queue).Sibling(n), task)
+		if err = failed; ended && (!ok || here.AddedAt > f.AddedAt) {
+			f, ok = here, true
+		}
 	}
 	return f, ok, err
 }
@@ -146,7 +149,7 @@ func (q *Queues) whyOver(ctx context.Context, id routing.Partition, token []byte
 	case !ok || f.Seq != t.Seq:
 		return ErrInvalidToken
 	}
-	return GoneError(t.ID.String(), f.Ended)
+	return GoneError(t.ID.String(), &f)
 }
 
 // AttemptsProto returns the last attempts of a task as users see them, including the one that is running.

@@ -165,6 +165,9 @@ func (f *Found) setKept(k *Kept) {
 	}
 }
 
+// Lasts reports whether the task has ended, and can be remembered for longer than OutcomeWindow.
+func (f *Found) Lasts() bool { return f.Kept != nil || f.Recalled }
+
 // ReadKeptBody sets the body of a task that is kept whole.
 func (f *Found) ReadKeptBody(v View, uid uint64) error {
 	if !f.Kept.Whole() {

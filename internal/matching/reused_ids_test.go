@@ -1,0 +1,94 @@
+package matching
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/switchyard-dev/switchyard/api/reason"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+)
+
+// requireStates checks what GetTask and AwaitTasks say about tasks of "q".
+func (f *fixture) requireStates(tasks []*v1.TaskSpec, state v1.TaskState, result string) {
+	f.Helper()
+	results, _ := f.awaitLater(&v1.AwaitTasksRequest{All: true}, tasks...)()
+	for i, s := range tasks {
+		for _, task := range []*v1.Task{f.get("q", s.GetId()), results[i].GetTask()} {
+			require.Equal(f, []any{state, result}, []any{task.GetState(), string(task.GetResult().GetPayload())})
+		}
+	}
+}
+
+func TestID_leadsToItsNewestTask(t *testing.T) {
+	for _, c := range []struct {
+		partitions [3]int32 // for the first add, for the second, and afterwards
+		old, new   string   // the results
+		key        string   // of the second add
+	}{
+		{[3]int32{1, 4, 1}, "old", "new", ""},
+		{[3]int32{1, 4, 8}, "old", "new", ""},
+		{[3]int32{4, 8, 1}, "old", "", ""},
+		{[3]int32{1, 4, 1}, "", "new", ""},
+		{[3]int32{4, 4, 4}, "old", "new", "key"},
+	} {
+		t.Run(fmt.Sprint(c), func(t *testing.T) {
+			withEnds(t, &v1.QueueConfig{Partitions: c.partitions[0]}, func(f *fixture) {
+				run := func(n int, result string) {
+					for range n {
+						if l := f.next(); result == "" {
+							f.complete("q", l)
+						} else {
+							f.completeWith(l, result)
+						}
+					}
+				}
+				tasks := f.addSpecs(16, func(int, *v1.TaskSpec) {})
+				f.setPartitionCount("q", c.partitions[1])
+				time.Sleep(12 * time.Minute)
+				run(len(tasks), c.old)
+				for _, s := range tasks {
+					s.Key = c.key
+					require.False(f, f.add("q", s)[0].GetAlreadyAdded())
+				}
+				f.setPartitionCount("q", c.partitions[2])
+				f.requireStates(tasks, v1.TaskState_TASK_STATE_READY, "")
+
+				f.createWith("other", &v1.QueueConfig{Partitions: 1})
+				cancelled, rest := tasks[:4], tasks[4:]
+				for _, s := range cancelled {
+					f.cancelTask(s)
+				}
+				for _, s := range rest {
+					_, err := f.RescheduleTask(f.ctx, &v1.RescheduleTaskRequest{Namespace: "default", Queue: "q", Id: s.GetId()})
+					require.NoError(f, err)
+				}
+				after := func(parents []*v1.TaskSpec, want v1.TaskState) {
+					for _, s := range parents {
+						dependent := spec("")
+						dependent.After = []*v1.TaskRef{{Id: s.GetId(), Queue: "q"}}
+						require.Nil(f, f.add("other", dependent)[0].GetError())
+						require.Equal(f, want, f.get("other", dependent.GetId()).GetState())
+					}
+				}
+				after(rest, v1.TaskState_TASK_STATE_HELD)
+
+				for range rest {
+					f.bury(f.next())
+				}
+				f.redriveTasks(rest...)
+				run(len(rest), c.new)
+				time.Sleep(5 * time.Minute) // Surplus partitions that keep nothing are given up.
+				f.requireStates(rest, v1.TaskState_TASK_STATE_COMPLETED, c.new)
+				f.requireStates(cancelled, v1.TaskState_TASK_STATE_CANCELLED, "")
+				after(cancelled, v1.TaskState_TASK_STATE_DEAD)
+				for _, s := range cancelled {
+					_, err := f.CancelTask(f.ctx, &v1.CancelTaskRequest{Namespace: "default", Queue: "q", Id: s.GetId()})
+					require.Equal(f, reason.TaskCancelled, reason.Of(err))
+				}
+			})
+		})
+	}
+}
