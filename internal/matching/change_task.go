@@ -90,7 +90,7 @@ func (e *Engine) changeTask(ctx context.Context, h *v1.PartitionHeader, req name
 			var task *rows.StoredTask
 			var refusal error
 			f, err := job.Lookup(ctx, r, func(v *storage.View) (rows.Found, error) {
-				f, ok, err := rows.FindTask(v, r.UID(), id)
+				f, ok, err := rows.FindOutcome(v, r.UID(), id)
 				switch {
 				case err != nil:
 					return f, err

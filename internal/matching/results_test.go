@@ -507,6 +507,12 @@ func TestAwait_knowsThatAnAddWasMergedIntoALongCompletedTask(t *testing.T) {
 					[]any{task.GetId(), task.GetState(), task.GetResultState()})
 			}
 		}
+		dependent := spec("")
+		dependent.After = []*v1.TaskRef{{Id: first.GetId()}}
+		require.Nil(f, f.add("q", dependent)[0].GetError())
+		f.complete("q", f.next())
+		_, err := f.CancelTask(f.ctx, &v1.CancelTaskRequest{Namespace: "default", Queue: "q", Id: first.GetId()})
+		require.Equal(f, reason.TaskAlreadyCompleted, reason.Of(err))
 		require.Empty(f, f.repair("q", false).GetFindings())
 		for range 15 {
 			f.poll("q", 1, time.Minute, time.Minute) // Only a partition in memory forgets IDs.

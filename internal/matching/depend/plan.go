@@ -94,7 +94,7 @@ func (p *planner) check(err error) { p.err = cmp.Or(p.err, err) }
 // find returns a task, or nil if its id is unknown.
 func (p *planner) find(id routing.TaskID) *rows.Found {
 	if _, seen := p.tasks[id]; !seen {
-		f, ok, err := rows.FindTask(p.View, p.UID, id)
+		f, ok, err := rows.FindOutcome(p.View, p.UID, id)
 		p.check(err)
 		// A page of payloads could be large.
 		if f.Body, p.tasks[id] = (rows.Body{RunAt: f.Body.RunAt, ExpiresAt: f.Body.ExpiresAt}), nil; ok {

@@ -129,7 +129,7 @@ func (q *Queues) endedIn(ctx context.Context, id routing.Partition, task routing
 	f, err := ViewRows(ctx, q.router, q.BucketOf(id), router.CallMR, func(v *storage.View) (f rows.Found, err error) {
 		m, err := ViewMeta(v, id)
 		if err == nil && m != nil {
-			f, _, err = rows.FindTask(v, m.UID, task)
+			f, _, err = rows.FindOutcome(v, m.UID, task)
 		}
 		return f, err
 	})
