@@ -454,14 +454,20 @@ func TestDeadLetter_keepsItsOwnOptionsBesideItsCause(t *testing.T) {
 
 func TestTimeout_isNotUndoneByALateCompletion(t *testing.T) {
 	for attempts, want := range map[int32]string{1: reason.TaskDead, 2: reason.LeaseLost} {
-		withEnds(t, &v1.QueueConfig{Partitions: 1, Timeout: durationpb.New(time.Second), MaxAttempts: attempts}, func(f *fixture) {
-			f.add("q", spec(""))
-			l := f.next()
-			time.Sleep(time.Minute)
-			resp, err := f.CompleteTasks(f.ctx, &v1.CompleteTasksRequest{Namespace: "default", Queue: "q", AcceptExpired: true, LeaseTokens: [][]byte{l.GetLeaseToken()}})
-			require.NoError(f, err)
-			require.Equal(f, want, resp.GetResults()[0].GetError().GetReason())
-		})
+		for _, lease := range []time.Duration{5 * time.Second, time.Hour} {
+			withEnds(t, &v1.QueueConfig{Partitions: 1, Timeout: durationpb.New(time.Minute), MaxAttempts: attempts}, func(f *fixture) {
+				f.add("q", spec(""), spec(""))
+				leased := f.poll("q", 2, time.Minute, lease)
+				time.Sleep(10 * time.Second)
+				f.unloadAll("q", 1)
+				f.completeWith(leased[0], "within the timeout")
+				time.Sleep(5 * time.Minute)
+				resp, err := f.CompleteTasks(f.ctx, &v1.CompleteTasksRequest{Namespace: "default", Queue: "q", AcceptExpired: true, LeaseTokens: [][]byte{leased[1].GetLeaseToken()}})
+				require.NoError(f, err)
+				require.Equal(f, want, resp.GetResults()[0].GetError().GetReason())
+				require.Contains(f, resp.GetResults()[0].GetError().GetMessage(), "timeout of 1m0s")
+			})
+		}
 	}
 }
 

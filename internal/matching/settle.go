@@ -1,11 +1,14 @@
 package matching
 
 import (
+	"cmp"
 	"context"
 	"slices"
+	"time"
 
 	"google.golang.org/grpc/codes"
 
+	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/matching/convert"
@@ -71,7 +74,8 @@ func (e *Engine) end(ctx context.Context, h *v1.PartitionHeader, namespace, queu
 	return errs, err
 }
 
-// completeLate completes the tasks of the Lost items whose leases have expired, unless they were leased again.
+// completeLate completes the tasks of the Lost items whose leases have expired, unless they were leased again or their
+// timeouts have passed.
 func (e *Engine) completeLate(ctx context.Context, r *runner.Runner, c *partition.Settle) error {
 	var open []int
 	for i := range c.Items {
@@ -85,9 +89,9 @@ func (e *Engine) completeLate(ctx context.Context, r *runner.Runner, c *partitio
 			remove.Tasks, remove.Complete = nil, nil
 			for _, i := range open {
 				it := &c.Items[i]
-				if t, ok, err := rows.FindLate(v, routing.Token{UID: r.UID(), Seq: it.Seq, Nonce: it.Nonce, ID: it.ID}); err != nil {
+				if t, until, ok, err := rows.FindLate(v, routing.Token{UID: r.UID(), Seq: it.Seq, Nonce: it.Nonce, ID: it.ID}); err != nil {
 					return nil, err
-				} else if ok {
+				} else if ok && e.timeOf(r) < until {
 					found, remove.Tasks = append(found, i), append(remove.Tasks, t.StoredTask)
 					// The history has this attempt already, as one whose lease has expired.
 					remove.Complete = append(remove.Complete, partition.Completion{Result: it.Value, Options: t.Body.Extensions.Options(), Attempt: rows.Attempt{Number: t.Attempt}})
@@ -112,10 +116,33 @@ func (e *Engine) completeLate(ctx context.Context, r *runner.Runner, c *partitio
 	return nil
 }
 
+// timeOf reads the clock of a partition.
+func (e *Engine) timeOf(r *runner.Runner) int64 {
+	c := r.Clock(e.Now())
+	return c.Now - c.Drift
+}
+
+// passedTimeout returns the timeout of a task if its last attempt has run beyond it, and otherwise 0.
+func (e *Engine) passedTimeout(v rows.View, r *runner.Runner, t routing.Token, f *rows.Found) (time.Duration, error) {
+	timeout := cmp.Or(time.Duration(f.Body.Extensions.Options().Timeout), r.Settings().Timeout)
+	if timeout <= 0 || f.Gone {
+		return 0, nil
+	}
+	_, until, _, err := rows.FindLate(v, t)
+	if err = cmp.Or(err, f.ReadErrorType(v, r.UID())); f.ErrorType != api.ErrorTimeout && e.timeOf(r) < until {
+		return 0, err
+	}
+	return timeout, err
+}
+
 // whyLost explains why a lease token is no longer valid.
 func (e *Engine) whyLost(ctx context.Context, r *runner.Runner, t routing.Token) (why, err error) {
 	why, err = job.View(ctx, r, func(v *storage.View) (why, err error) {
 		f, ok, err := rows.FindTask(v, r.UID(), t.ID)
+		if err != nil {
+			return nil, err
+		}
+		timeout, err := e.passedTimeout(v, r, t, &f)
 		if err != nil {
 			return nil, err
 		}
@@ -126,6 +153,12 @@ func (e *Engine) whyLost(ctx context.Context, r *runner.Runner, t routing.Token)
 			why = reason.New(codes.NotFound, reason.TaskNotFound, meta, "task %s does not exist; tasks are remembered for 10 minutes after their end", id)
 		case f.Gone:
 			why = queues.GoneError(id, &f)
+		case f.State == rows.StoredDead && timeout > 0:
+			why = reason.New(codes.FailedPrecondition, reason.TaskDead, meta,
+				"task %s is dead, and its last attempt has run beyond its timeout of %v; redrive it to run it again", id, timeout)
+		case timeout > 0:
+			why = reason.New(codes.FailedPrecondition, reason.LeaseLost, meta,
+				"an attempt of task %s has run beyond its timeout of %v, and another worker may have the task; finish sooner, or raise the timeout", id, timeout)
 		case f.State == rows.StoredDead:
 			why = reason.New(codes.FailedPrecondition, reason.TaskDead, meta, "task %s is dead after %d attempts; redrive it to run it again", id, f.Attempt)
 		default:

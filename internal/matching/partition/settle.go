@@ -273,7 +273,11 @@ func (c *Partition) expireLeases() {
 		text := fmt.Sprintf("lease ran out: worker %q did not answer within %v", l.Identity, time.Duration(l.Duration))
 		b := c.open()
 		c.endLease(b, l)
-		b.PutRow(rows.SpaceLate, c.m.UID, l.seq, rows.Late(l.Nonce))
+		if at := l.TimesOutAt(); at == rows.Never {
+			b.PutRow(rows.SpaceLate, c.m.UID, l.seq, rows.Late(l.Nonce))
+		} else {
+			b.PutRow(rows.SpaceLate, c.m.UID, l.seq, rows.TimedLate{Late: rows.Late(l.Nonce), Until: at + timeoutGrace})
+		}
 		c.noteAttempt(b, l, text, rows.ErrorParts{}, true)
 		c.stats.count(c.now, StatLeaseExpired, 1)
 		c.history.lapsed(l.Identity, c.now)

@@ -317,6 +317,25 @@ type Late uint64
 // Append appends the stored form of l.
 func (l Late) Append(b []byte) []byte { return binary.BigEndian.AppendUint64(b, uint64(l)) }
 
+// TimedLate is a Late for an attempt with a timeout. It needs feature.Timeouts.
+type TimedLate struct {
+	Late
+	Until int64 // when the attempt can no longer complete its task, on the partition's clock
+}
+
+// Append appends the stored form of l.
+func (l TimedLate) Append(b []byte) []byte {
+	return binary.BigEndian.AppendUint64(l.Late.Append(b), uint64(l.Until))
+}
+
+func decodeLate(row []byte) (l TimedLate, ok bool) {
+	r := Reader{Rest: row}
+	if l = (TimedLate{Late(r.U64()), Never}); len(r.Rest) > 0 {
+		l.Until = int64(r.U64())
+	}
+	return l, r.end("late") == nil
+}
+
 // WithNonce returns a row with another nonce, so that the token of its lease is no longer accepted. It returns nil for a
 // row that has none, or cannot be read.
 func WithNonce(space keyspace.Space, row []byte, nonce func() uint64) []byte {
@@ -332,22 +351,23 @@ func WithNonce(space keyspace.Space, row []byte, nonce func() uint64) []byte {
 	return nil
 }
 
-// FindLate returns the task of a token, if its lease has expired and was the last one.
-func FindLate(v View, t routing.Token) (task Found, ok bool, err error) {
-	value, ok, err := v.Get(SpaceLate, appendSeqKey(nil, t.UID, t.Seq))
+// FindLate returns the task of a token, if its lease has expired and was the last one. until is as in TimedLate, or Never.
+func FindLate(v View, t routing.Token) (task Found, until int64, ok bool, err error) {
+	value, _, err := v.Get(SpaceLate, appendSeqKey(nil, t.UID, t.Seq))
+	late, ok := decodeLate(value)
 	// With another nonce, a later worker has had the task, and only that one may still complete it.
-	if err != nil || !ok || len(value) != 8 || binary.BigEndian.Uint64(value) != t.Nonce {
-		return task, false, err
+	if err != nil || !ok || late.Late != Late(t.Nonce) {
+		return task, Never, false, err
 	}
 	f, ok, err := FindTask(v, t.UID, t.ID)
 	// An id can be used again, so only the sequence number proves that this is the same task.
-	return f, ok && !f.Gone && f.Seq == t.Seq && f.State != StoredLeased, err
+	return f, late.Until, ok && !f.Gone && f.Seq == t.Seq && f.State != StoredLeased, err
 }
 
 // late discards what is of no use. Without the row, a task is merely delivered again.
 func (c *checker) late(key, value []byte) {
 	// A task that has outlived a lease is always deferred, so the backlog need not be searched.
-	if len(key) != 16 || len(value) != 8 || c.bodyAt(deferred, LastSeq(key)) == nil {
+	if _, ok := decodeLate(value); len(key) != 16 || !ok || c.bodyAt(deferred, LastSeq(key)) == nil {
 		c.discard("the row leads to no task")
 	}
 }
