@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/fieldmaskpb"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/access"
@@ -119,6 +120,24 @@ func TestTask_saysThatItsResultHasExpired(t *testing.T) {
 	task, path := startTask(t, n, &v1.TaskSpec{Kind: "encode", KeepResult: durationpb.New(time.Second)}, "")
 	completeWith(t, n, task, jsonValue(`"film.mp4"`))
 	require.NotRegexp(t, "film.mp4|result is kept", awaitText(t, n.Browser(), path, "The result has expired.").Text())
+}
+
+func TestTask_linksToItsDeadLetter(t *testing.T) {
+	t.Parallel()
+	n := consoletest.Start(t)
+	task, path := startTask(t, n, &v1.TaskSpec{Kind: "encode"}, "")
+	_, err := n.Queues.UpdateQueue(t.Context(), &v1.UpdateQueueRequest{Queue: "films", Config: &v1.QueueConfig{DeadLetterQueue: "failed"},
+		UpdateMask: &fieldmaskpb.FieldMask{Paths: []string{"dead_letter_queue"}}})
+	require.NoError(t, err)
+	_, err = n.Tasks.FailTasks(t.Context(), &v1.FailTasksRequest{Queue: "films", Failures: []*v1.FailTasksRequest_Failure{
+		{LeaseToken: task.GetLeaseToken(), Error: "no codec", NotRetryable: true},
+	}})
+	require.NoError(t, err)
+	b := n.Browser()
+	p := awaitText(t, b, path, "a dead letter in failed")
+	require.Contains(t, p.Text(), "no codec")
+	require.Regexp(t, "queue=failed", linkTo(t, p, "a dead letter in failed"))
+	require.Regexp(t, task.GetId(), linkTo(t, p, "a dead letter in failed"))
 }
 
 func TestErrors_showTheirPartsAndTheVersionsOfTheirWorkers(t *testing.T) {

@@ -200,6 +200,9 @@ func (w *taskWatcher) read(v rows.View, p job.Partition, i int) (*rows.Found, er
 	f.Body.Payload = nil
 	task := job.TaskProto(&f, p, w.e.Now())
 	task.PayloadFormat, task.JsonBytes, task.Headers = nil, nil, nil
+	if task.State == v1.TaskState_TASK_STATE_DEAD {
+		task.DeadLetterQueue = p.Settings().DeadLetterQueue
+	}
 	result := &v1.AwaitTasksResponse_Result{Task: task}
 	if result.Done = queues.AwaitOver(result); f.Kept.HasResult() && !w.room.Full() {
 		err = readValues(v, p.UID(), &f, task)

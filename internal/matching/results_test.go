@@ -297,20 +297,34 @@ func TestAwait_endsWithEveryOutcome(t *testing.T) {
 	}
 }
 
-func TestAwait_hasTheErrorOfADeadLetter(t *testing.T) {
+func TestAwait_hasTheSameDeathWhateverBecomesOfTheLetter(t *testing.T) {
 	withEnds(t, &v1.QueueConfig{Partitions: 2, DeadLetterQueue: "dlq"}, func(f *fixture) {
-		task, parts := spec(""), &v1.TaskError{Type: "Declined", Message: "no funds", Stack: "at pay"}
+		task, parts := spec(""), &v1.TaskError{Type: "Declined", Message: "no funds", Stack: "at pay", Details: &v1.Value{Payload: []byte("card 7")}}
 		f.add("q", task)
 		early := f.awaitLater(&v1.AwaitTasksRequest{}, task)
 		time.Sleep(time.Second)
 		f.fail("q", &v1.FailTasksRequest_Failure{LeaseToken: f.next().GetLeaseToken(), NotRetryable: true, Error: "Declined: no funds\nat pay", ErrorParts: parts})
-		time.Sleep(time.Minute)
-		before, _ := early()
-		after, _ := f.awaitLater(&v1.AwaitTasksRequest{}, task)()
-		require.Equal(f, v1.TaskState_TASK_STATE_MOVED, after[0].GetTask().GetState())
-		for _, r := range append(before, after...) {
-			require.True(f, r.GetDone() && proto.Equal(parts, r.GetTask().GetErrorParts()), r)
+		first, _ := early()
+		want := first[0].GetTask()
+		require.EqualExportedValues(f, parts, want.GetErrorParts())
+		same := func() {
+			results, _ := f.awaitLater(&v1.AwaitTasksRequest{}, task)()
+			require.True(f, results[0].GetDone())
+			require.EqualExportedValues(f, want.GetDeath(), results[0].GetTask().GetDeath())
+			require.Nil(f, f.get("q", task.GetId()).GetDeath(), "it is no dead letter itself")
+			for _, got := range []*v1.Task{results[0].GetTask(), f.get("q", task.GetId())} {
+				require.Equal(f, v1.TaskState_TASK_STATE_MOVED, got.GetState())
+				require.EqualExportedValues(f, parts, got.GetErrorParts())
+				require.Equal(f, []string{"dlq", "dlq"}, []string{want.DeadLetterQueue, got.DeadLetterQueue})
+				require.Equal(f, []any{"k", want.LastError, want.ErrorHeadline, want.Attempt}, []any{got.Kind, got.LastError, got.ErrorHeadline, got.Attempt})
+			}
 		}
+		time.Sleep(time.Minute)
+		same()
+		f.complete("dlq", f.poll("dlq", 1, time.Minute, time.Minute)...)
+		f.setPartitionCount("q", 1)
+		time.Sleep(8 * time.Minute)
+		same()
 	})
 }
 

@@ -55,7 +55,7 @@ var taskContent = &Redaction{func(id *access.Identity, namespace, queue string, 
 			t.ErrorParts.Details = nil
 		}
 		// The origin of a dead letter is one of its headers.
-		if t.GetDeath() != nil && t.GetState() != v1.TaskState_TASK_STATE_DEAD {
+		if t.GetDeath() != nil && t.GetState() != v1.TaskState_TASK_STATE_DEAD && t.GetState() != v1.TaskState_TASK_STATE_MOVED {
 			t.Death.Queue = ""
 		}
 	}

@@ -3020,7 +3020,7 @@ type Task struct {
 	LeasedAt       *timestamppb.Timestamp `protobuf:"bytes,31,opt,name=leased_at,json=leasedAt,proto3" json:"leased_at,omitempty"`
 	LeaseRenewedAt *timestamppb.Timestamp `protobuf:"bytes,32,opt,name=lease_renewed_at,json=leaseRenewedAt,proto3" json:"lease_renewed_at,omitempty"`
 	// Set for a DEAD task, and for a dead letter that has not failed in this queue. A task that has it
-	// and is not DEAD is a dead letter.
+	// and is not DEAD is a dead letter. Only AwaitTasks sets it also for a MOVED task that has died.
 	Death *Death `protobuf:"bytes,33,opt,name=death,proto3" json:"death,omitempty"`
 	// For SUPERSEDED: the ID of the task in the same queue that stands for this one.
 	SupersededBy string `protobuf:"bytes,34,opt,name=superseded_by,json=supersededBy,proto3" json:"superseded_by,omitempty"`
@@ -3053,9 +3053,12 @@ type Task struct {
 	KeepResult    *durationpb.Duration `protobuf:"bytes,48,opt,name=keep_result,json=keepResult,proto3" json:"keep_result,omitempty"`
 	KeepCompleted *durationpb.Duration `protobuf:"bytes,49,opt,name=keep_completed,json=keepCompleted,proto3" json:"keep_completed,omitempty"`
 	// As it was added.
-	JsonBytes     *bool `protobuf:"varint,50,opt,name=json_bytes,json=jsonBytes,proto3,oneof" json:"json_bytes,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	JsonBytes *bool `protobuf:"varint,50,opt,name=json_bytes,json=jsonBytes,proto3,oneof" json:"json_bytes,omitempty"`
+	// For MOVED, if the task has died: the queue that its dead letter went to. AwaitTasks sets it also for
+	// a DEAD task whose queue has one. Lists do not have it.
+	DeadLetterQueue string `protobuf:"bytes,51,opt,name=dead_letter_queue,json=deadLetterQueue,proto3" json:"dead_letter_queue,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *Task) Reset() {
@@ -3436,6 +3439,13 @@ func (x *Task) GetJsonBytes() bool {
 		return *x.JsonBytes
 	}
 	return false
+}
+
+func (x *Task) GetDeadLetterQueue() string {
+	if x != nil {
+		return x.DeadLetterQueue
+	}
+	return ""
 }
 
 // Death says where and why a task died.
@@ -5329,7 +5339,7 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\x0fOUTCOME_RUNNING\x10\x01\x12\x12\n" +
 	"\x0eOUTCOME_FAILED\x10\x02\x12\x19\n" +
 	"\x15OUTCOME_LEASE_EXPIRED\x10\x03\x12\x15\n" +
-	"\x11OUTCOME_COMPLETED\x10\x04\"\xa9\x12\n" +
+	"\x11OUTCOME_COMPLETED\x10\x04\"\xd5\x12\n" +
 	"\x04Task\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x14\n" +
@@ -5393,7 +5403,8 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"keepResult\x12@\n" +
 	"\x0ekeep_completed\x181 \x01(\v2\x19.google.protobuf.DurationR\rkeepCompleted\x12\"\n" +
 	"\n" +
-	"json_bytes\x182 \x01(\bH\x01R\tjsonBytes\x88\x01\x01\x1a:\n" +
+	"json_bytes\x182 \x01(\bH\x01R\tjsonBytes\x88\x01\x01\x12*\n" +
+	"\x11dead_letter_queue\x183 \x01(\tR\x0fdeadLetterQueue\x1a:\n" +
 	"\fHeadersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x11\n" +

@@ -68,8 +68,14 @@ func (svc *Service) movePage(ctx context.Context, p job.Partition, tasks []rows.
 			} else if linked {
 				continue
 			}
-			if err := f.ReadErrorType(ahead, p.UID()); err != nil {
+			parts, err := rows.LastErrorParts(ahead, p.UID(), &f.StoredTask)
+			if err != nil {
 				return nil, err
+			}
+			if f.ErrorType = parts.Type; deadLetters {
+				pg.Departures = append(pg.Departures, rows.Departure{To: queue, Kind: f.Body.Kind, Attempts: f.Attempt, DeadAt: f.DeadAt,
+					Error: f.LastError, Cause: f.Cause, Parts: parts})
+				size += len(f.LastError) + len(parts.Message) + len(parts.Stack) + len(parts.Details)
 			}
 			spec, err := proto.Marshal(svc.movedSpec(&f, p.ID().Queue, deadLetters))
 			if err != nil {

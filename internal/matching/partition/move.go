@@ -8,8 +8,10 @@ type Move struct {
 	Look  uint64            // BeginLookup.Number
 	Tasks []rows.StoredTask // found by the lookup; result: Changed
 	Specs [][]byte          // for each task, the body of its message
-	Queue string
-	Moved int // result: how many of the first tasks were moved
+	// Departures has one for each task if they leave as dead letters.
+	Departures []rows.Departure
+	Queue      string
+	Moved      int // result: how many of the first tasks were moved
 }
 
 func (r *Move) step(c *Partition) { c.move(r) }
@@ -21,7 +23,11 @@ func (c *Partition) move(m *Move) {
 		if t.Changed = c.changedSince(m.Look, t.Seq) || c.watches.bySeq[t.Seq] > 0; t.Changed {
 			break // The others must not overtake it.
 		}
-		c.moveOut(c.open(), t, m.Queue, m.Specs[i])
+		b := c.open()
+		if c.moveOut(b, t, m.Queue, m.Specs[i]); m.Departures != nil && c.m.Tagged {
+			b.PutID(c.m.UID, t.ID, &rows.IDRow{Seq: t.Seq, AddedAt: t.AddedAt, Loc: t.Loc, Ending: rows.EndingMoved,
+				Sequence: t.Ties.GetSequence(), Departure: &m.Departures[i]})
+		}
 		m.Moved++
 	}
 	c.endLookup()

@@ -3,7 +3,6 @@ package queues
 import (
 	"context"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -14,7 +13,6 @@ import (
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
-	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
 // The calls that wait for something to happen to tasks, which may be in several partitions.
@@ -108,9 +106,6 @@ func (q *Queues) AwaitTasks(ctx context.Context, req *v1.AwaitTasksRequest) (*v1
 		if err := a.ask(ctx, until); err != nil {
 			return nil, err
 		}
-	}
-	if err := a.addDeaths(ctx); err != nil {
-		return nil, err
 	}
 	var room AwaitRoom
 	for i, r := range a.results {
@@ -210,57 +205,6 @@ func (a *await) find(ctx context.Context, i int) error {
 		a.results[i] = &awaited{Task: EndedTask(&f, routing.Root(namespace, queue)), Done: true}
 	}
 	return err
-}
-
-// letterTransit is how long an await waits for tasks that have left their queue to show in its dead-letter queue.
-const letterTransit = time.Second
-
-// addDeaths gives the tasks that have moved to the dead-letter queue the errors with which they died. The queue that they left
-// has only their state.
-func (a *await) addDeaths(ctx context.Context) error {
-	var moved []int
-	for i, r := range a.results {
-		if r.GetTask().GetState() == v1.TaskState_TASK_STATE_MOVED {
-			moved = append(moved, i)
-		}
-	}
-	if moved == nil {
-		return nil
-	}
-	row, err := a.q.GetRow(ctx, a.req.GetNamespace(), a.req.GetQueue())
-	letters, until := row.GetConfig().GetDeadLetterQueue(), time.Now().Add(letterTransit)
-	if err != nil || letters == "" {
-		return err
-	}
-	return a.q.each(ctx, int32(len(moved)), func(ctx context.Context, k int32) error {
-		t := a.results[moved[k]].Task
-		req := &v1.GetTaskRequest{Namespace: t.Namespace, Queue: letters, Id: t.Id, Key: a.req.GetTasks()[moved[k]].GetKey()}
-		for pause := pace.Doubling(10*time.Millisecond, letterTransit/4); ; {
-			resp, err := a.q.GetTask(ctx, req)
-			if why := reason.Of(err); why != reason.TaskNotFound && why != reason.QueueNotFound {
-				copyDeath(t, resp.GetTask())
-				return err
-			}
-			if time.Now().After(until) || !pause.Sleep(ctx) {
-				return ctx.Err()
-			}
-		}
-	})
-}
-
-// copyDeath describes the death of a task, if letter is what has become of it.
-func copyDeath(t, letter *v1.Task) {
-	if letter.GetDeath().GetQueue() != t.Queue {
-		return
-	}
-	t.Kind, t.Death, t.LastError = letter.Kind, letter.Death, letter.Death.Error
-	if errorType := letter.Headers[api.HeaderErrorType]; errorType != "" {
-		// A letter has no parts of its error, but the text is "Type: message", followed by the stack.
-		message, stack, _ := strings.Cut(strings.TrimPrefix(t.LastError, errorType+": "), "\n")
-		t.ErrorParts = &v1.TaskError{Type: errorType, Message: message, Stack: stack}
-		t.ErrorHeadline = letter.ErrorHeadline
-	}
-	FillDeaths(t)
 }
 
 func waitUntil(until time.Time) *durationpb.Duration {

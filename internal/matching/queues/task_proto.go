@@ -23,6 +23,11 @@ func EndedTask(f *rows.Found, id routing.Partition) *v1.Task {
 	if f.Recalled {
 		t.ResultState = v1.ResultState_RESULT_STATE_EXPIRED
 	}
+	if d := f.Departure; d != nil {
+		dead := rows.Found{StoredTask: rows.StoredTask{State: rows.StoredDead, Attempt: d.Attempts, Cause: d.Cause}, LastError: d.Error}
+		t.DeadLetterQueue, t.Kind, t.Attempt, t.DeadAt, t.Death = d.To, d.Kind, d.Attempts, Timestamp(d.DeadAt), deathProto(&dead, id.Queue)
+		t.LastError, t.ErrorHeadline, t.ErrorParts = d.Error, errorgroup.TypedHeadline(d.Parts.Type, d.Error), convert.ErrorPartsProto(d.Parts)
+	}
 	k := f.Kept
 	if k == nil {
 		return t
@@ -80,7 +85,9 @@ func TaskProto(f *rows.Found, id routing.Partition, maxAttempts int32, c search.
 
 // ErrorPartsProto returns Task.error_parts, or nil. Of the error that a dead letter has brought along, only the type is known.
 func ErrorPartsProto(v rows.View, uid uint64, f *rows.Found) (*v1.TaskError, error) {
-	if f.Gone {
+	if f.Departure != nil {
+		return convert.ErrorPartsProto(f.Departure.Parts), nil
+	} else if f.Gone {
 		return nil, nil
 	}
 	if d, ok := f.Death(); ok && f.State != rows.StoredDead {

@@ -468,6 +468,9 @@ func (q *Queues) GetTask(ctx context.Context, req *v1.GetTaskRequest) (resp *v1.
 	if err != nil {
 		return nil, err
 	}
+	if resp.GetTask().GetState() == v1.TaskState_TASK_STATE_MOVED {
+		resp.Task.Death = nil // Callers take a task that has one for a dead letter.
+	}
 	return resp, nil
 }
 

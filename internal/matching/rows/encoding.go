@@ -19,7 +19,8 @@ const (
 	// formatV2 extends version 1 of two rows: ids add the pass of a location in the backlog, bodies add priority,
 	// fairness key and weight. In the timer index, it marks a task as admitted.
 	formatV2 = 2
-	// formatV3 is the shortest version of a lease, and adds ties to version 2 of a body.
+	// formatV3 is the shortest version of a lease, and adds ties to version 2 of a body. It puts a Departure in front
+	// of another version of an id.
 	formatV3 = 3
 	// formatV4 adds ties to a lease.
 	formatV4 = 4

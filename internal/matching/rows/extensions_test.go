@@ -57,10 +57,13 @@ var versionsWithExtensions = map[string]any{
 	"part of an operation 2":  sample(OperationPart{Number: 1}, func(p *OperationPart) { p.Skip(2) }),
 	"meta 7, with blocked":    sample(plainMeta, tagged, held, func(m *Meta) { m.Blocked = 5 }),
 	"id 1, superseded":        &IDRow{Seq: 1, AddedAt: 2, Loc: deferred, Ending: EndingSuperseded, Into: sampleID, Sequence: 3},
-	"outcome 1, outdated":     &OutcomeRow{Number: 1, Seq: 2, ID: sampleID, Outcome: OutcomeOutdated, Next: 3, Heir: sampleID},
-	"body 3, returned":        sample(plainBody, func(b *Body) { b.Ties = &Ties{Unique: "unique", Flags: TieLatest, Replaced: 3, Origin: 4} }),
-	"fires 2, owed":           sample(ScheduleState{Next: 3}, func(s *ScheduleState) { s.SetOwed([]int64{1, 2}) }),
-	"record 2":                &note{"text", sampleExtensions},
+	"id 3": &IDRow{Seq: 1, AddedAt: 2, Loc: deferred, Ending: EndingMoved, Departure: &Departure{
+		"letters", "kind", 3, 4, "error", Cause{CauseDependency, "parents", sampleID}, ErrorParts{"type", "message", "stack", "{}", 2},
+	}},
+	"outcome 1, outdated": &OutcomeRow{Number: 1, Seq: 2, ID: sampleID, Outcome: OutcomeOutdated, Next: 3, Heir: sampleID},
+	"body 3, returned":    sample(plainBody, func(b *Body) { b.Ties = &Ties{Unique: "unique", Flags: TieLatest, Replaced: 3, Origin: 4} }),
+	"fires 2, owed":       sample(ScheduleState{Next: 3}, func(s *ScheduleState) { s.SetOwed([]int64{1, 2}) }),
+	"record 2":            &note{"text", sampleExtensions},
 }
 
 func TestExtensions_behaveLikeAMap(t *testing.T) {

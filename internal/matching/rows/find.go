@@ -66,6 +66,8 @@ type Found struct {
 	Recalled bool
 	// Kept is what stays of a completed task, or nil. Its Body is read only on demand.
 	Kept *Kept
+	// Departure is as in IDRow.
+	Departure *Departure
 	// Heir is the task that has superseded it.
 	Heir      routing.TaskID
 	Body      Body
@@ -132,7 +134,7 @@ func findByRow(v View, uid uint64, id routing.TaskID, row IDRow) (f Found, ok bo
 	f.AdmittedAt, f.ExpiredAt = row.AdmittedAt, row.ExpiredAt
 	// Cancelling or expiring a task rewrites this row, so there is no body to look for.
 	if row.Ending != EndingNone {
-		f.Gone, f.Ended, f.Heir = true, row.Ending, row.Into
+		f.Gone, f.Ended, f.Heir, f.Departure = true, row.Ending, row.Into, row.Departure
 		return f, true, nil
 	}
 	value, ok, err := GetBody(v, uid, &f.Loc, row.Seq)

@@ -55,6 +55,24 @@ type IDRow struct {
 	AdmittedAt int64
 	// ExpiredAt is for EndingExpired: when the task was dropped, or 0 in an older row. It is stored in the place of AdmittedAt.
 	ExpiredAt int64
+	// Departure is set for EndingMoved if the task has left as a dead letter. It needs feature.Results.
+	Departure *Departure
+}
+
+// Departure is what a queue remembers of a task that has died there and left for a dead-letter queue.
+type Departure struct {
+	To, Kind string
+	Attempts int32
+	DeadAt   int64 // unix nanoseconds
+	Error    string
+	Cause    Cause
+	Parts    ErrorParts
+}
+
+func (d *Departure) Fields() []any {
+	c, p := &d.Cause, &d.Parts
+	return []any{&d.To, &d.Kind, &d.Attempts, &d.DeadAt, &d.Error, (*uint8)(&c.Kind), &c.ParentQueue, &c.ParentID,
+		&p.Type, &p.Message, &p.Stack, &p.Details, &p.DetailsFormat}
 }
 
 // Recalls reports whether the row of an id stands for a completed task that had been forgotten when an add was merged into
@@ -65,6 +83,9 @@ func (i *IDRow) hasInto() bool { return i.Ending == EndingMerged || i.Ending == 
 
 // Append appends the stored form of i.
 func (i *IDRow) Append(b []byte) []byte {
+	if i.Departure != nil {
+		b = appendText(append(b, formatV3), Encode(i.Departure))
+	}
 	// Every task has this row, so a location without a pass uses the form that is 8 bytes shorter.
 	version := byte(FormatV1)
 	if i.Loc.Pass != 0 {
@@ -94,7 +115,15 @@ func (i *IDRow) Append(b []byte) []byte {
 func (i *IDRow) Decode(b []byte) error {
 	r := Reader{Rest: b}
 	version := r.Byte()
-	*i = IDRow{Seq: r.U64(), AddedAt: int64(r.U64()), Loc: locationOf(r.Byte()), Ending: Ending(r.Byte())}
+	var departure *Departure
+	if version == formatV3 {
+		departure = new(Departure)
+		if err := Decode(r.strBytes(), departure); err != nil {
+			return err
+		}
+		version = r.Byte()
+	}
+	*i = IDRow{Seq: r.U64(), AddedAt: int64(r.U64()), Loc: locationOf(r.Byte()), Ending: Ending(r.Byte()), Departure: departure}
 	if version == formatV2 {
 		i.Loc.Pass = r.U64()
 	} else if version != FormatV1 {
