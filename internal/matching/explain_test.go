@@ -298,3 +298,18 @@ func TestExplain_namesACancelledTaskThatIsStillStopping(t *testing.T) {
 		})
 	}
 }
+
+func TestExplain_namesTheKindOfAGroupsHeadThatNoWorkerTakes(t *testing.T) {
+	toExplain(t, &v1.QueueConfig{Partitions: 1, Ordered: true}, func(f *fixture) {
+		head, behind := spec(""), spec("")
+		head.Kind, head.Key, behind.Key = "new", "a", "a"
+		f.add("q", head, behind)
+		resp, err := f.PollTasks(f.ctx, &v1.PollTasksRequest{Namespace: "default", Queue: "q", Identity: "old", Kinds: []string{"k"}, OnlyKinds: true, MaxTasks: 1})
+		require.NoError(t, err)
+		require.Empty(t, resp.GetTasks())
+		e := f.explain(behind.Id, nil)
+		require.Equal(t, v1.WaitCause_WAIT_CAUSE_NO_WORKER_OF_KIND, e.GetStart().GetNeverBecause(), e)
+		require.Equal(t, head.Id, e.GetReasons()[0].GetTaskId())
+		require.Contains(t, e.GetReasons()[0].GetText(), "new")
+	})
+}

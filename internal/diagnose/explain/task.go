@@ -141,10 +141,15 @@ func (x *Explainer) taskScene(ctx context.Context, row *v1.StoredQueue, id, key 
 	return sc, task, x.surveyHead(ctx, row, sc, parents)
 }
 
-// surveyHead adds the scene of the first task of the group, if that waits for tasks outside it.
+// surveyHead adds the scene of the first task of the group, if that waits for tasks outside it, or for a worker of its kind.
 func (x *Explainer) surveyHead(ctx context.Context, row *v1.StoredQueue, sc *forecast.Scene, left *int) error {
 	t := sc.Task()
-	if t.Line == nil || t.Line.HeadState != forecast.HeadHeld || *left == 0 {
+	if t.Line == nil || t.Line.Head == "" || *left == 0 {
+		return nil
+	}
+	state := t.Line.HeadState
+	held := state == forecast.HeadHeld
+	if waits := state == forecast.HeadReady || state == forecast.HeadTimed; !held && (!waits || sc.TakesAnyKind()) {
 		return nil
 	}
 	*left--
@@ -152,7 +157,7 @@ func (x *Explainer) surveyHead(ctx context.Context, row *v1.StoredQueue, sc *for
 	if reason.Of(err) == reason.TaskNotFound {
 		return nil
 	}
-	if err == nil && head.Task() != nil {
+	if err == nil && head.Task() != nil && (held || !head.Task().Leased && head.Unhandled()) {
 		sc.Head = head
 	}
 	return err

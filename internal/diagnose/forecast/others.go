@@ -31,7 +31,9 @@ func (w *world) turn(l *Line) Estimate {
 	e := Estimate{AtLeast: l.Cut || l.Unsure || l.HeadState == HeadHeld && w.Head == nil}
 	if w.Head != nil {
 		end := w.endOf(w.Head)
-		if end.Never != NoCause {
+		if end.Never == NoWorkerOfKind {
+			return end
+		} else if end.Never != NoCause {
 			return Estimate{Never: Dependency}
 		}
 		e.Wait, e.AtLeast = end.Wait+float64(l.Before-1)*w.runTime, e.AtLeast || end.AtLeast

@@ -194,6 +194,16 @@ func (sc *Scene) handled() bool {
 	return false
 }
 
+// TakesAnyKind reports whether some worker has named no kinds.
+func (sc *Scene) TakesAnyKind() bool {
+	for _, w := range sc.workers {
+		if w.Present && !w.Named {
+			return true
+		}
+	}
+	return false
+}
+
 // Unhandled reports whether there are workers, and all of them are known to lack a handler for Kind.
 func (sc *Scene) Unhandled() bool { return sc.Basis().Workers > 0 && !sc.handled() }
 
