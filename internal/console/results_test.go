@@ -136,8 +136,8 @@ func TestTask_linksToItsDeadLetter(t *testing.T) {
 	b := n.Browser()
 	p := awaitText(t, b, path, "a dead letter in failed")
 	require.Contains(t, p.Text(), "no codec")
-	require.Regexp(t, "queue=failed", linkTo(t, p, "a dead letter in failed"))
-	require.Regexp(t, task.GetId(), linkTo(t, p, "a dead letter in failed"))
+	require.Regexp(t, "queue=failed", linkTo(t, p, "a dead letter"))
+	require.Regexp(t, task.GetId(), linkTo(t, p, "a dead letter"))
 }
 
 func TestErrors_showTheirPartsAndTheVersionsOfTheirWorkers(t *testing.T) {
