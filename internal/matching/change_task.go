@@ -90,14 +90,14 @@ func (e *Engine) changeTask(ctx context.Context, h *v1.PartitionHeader, req name
 			var task *rows.StoredTask
 			var refusal error
 			f, err := job.Lookup(ctx, r, func(v *storage.View) (rows.Found, error) {
-				f, ok, err := rows.FindTask(v, r.UID(), id)
+				f, ok, err := rows.FindOutcome(v, r.UID(), id)
 				switch {
 				case err != nil:
 					return f, err
 				case !ok:
 					return f, queues.TaskNotFound(req.GetQueue(), req.GetId())
 				case f.Gone:
-					return f, queues.GoneError(req.GetId(), f.Ended)
+					return f, queues.GoneError(req.GetId(), &f)
 				}
 				return f, nil
 			}, func(f rows.Found, look uint64) (next partition.AnyRequest) {
