@@ -265,6 +265,8 @@ type TaskInfo struct {
 	BlockedBy string
 	// SupersededBy is the ID of the task that stands for a superseded one.
 	SupersededBy string
+	// DeadLetterQueue is where a task that has died is moved.
+	DeadLetterQueue string
 	// Attempts are the last 10 attempts since the task was added or redriven, the
 	// oldest first. Only Get sets them.
 	Attempts []Attempt
@@ -358,9 +360,9 @@ func taskInfoOf(t *v1.Task) *TaskInfo {
 		Key:          t.GetKey(),
 		Unique:       t.GetUnique(),
 		Sequence:     t.GetSequence(),
-		SupersededBy: t.GetSupersededBy(),
-		HeldBy:       holdReasons[t.GetHeldBy()],
-		WaitingFor:   int(t.GetWaitingFor()), BatchMembers: int(t.GetBatchMembers()), BlockedBy: t.GetBlockedBy(),
+		SupersededBy: t.GetSupersededBy(), DeadLetterQueue: t.GetDeadLetterQueue(),
+		HeldBy:     holdReasons[t.GetHeldBy()],
+		WaitingFor: int(t.GetWaitingFor()), BatchMembers: int(t.GetBatchMembers()), BlockedBy: t.GetBlockedBy(),
 		Attempts: attemptsOf(t.GetAttempts()), Death: deathOf(t.GetDeath()),
 
 		Format: Format(t.GetPayloadFormat()), Result: valueOf(t.GetResult()), ResultState: resultStates[t.GetResultState()],

@@ -56,6 +56,8 @@ type taskView struct {
 	BlockedBy    string `json:"blocked_by,omitempty"`
 	SupersededBy string `json:"superseded_by,omitempty"`
 
+	DeadLetterQueue string `json:"dead_letter_queue,omitempty"`
+
 	Progress        *progressView `json:"progress,omitempty"`
 	Checkpoint      *valueView    `json:"checkpoint,omitempty"`
 	Result          *valueView    `json:"result,omitempty"`
@@ -109,7 +111,7 @@ func ViewTask(t *v1.Task) taskView {
 		Priority: t.GetPriority(), FairnessKey: t.GetFairnessKey(), FairnessWeight: t.GetFairnessWeight(),
 		Key: t.GetKey(), Unique: t.GetUnique(), Sequence: t.GetSequence(), WaitingFor: t.GetWaitingFor(),
 		BatchMembers: t.GetBatchMembers(), BlockedBy: t.GetBlockedBy(), SupersededBy: t.GetSupersededBy(), Attempts: viewAttempts(t.GetAttempts()),
-		LeaseTime: cli.ViewSeconds(t.GetLeaseTime()), Retry: ViewRetry(t.GetRetry()),
+		LeaseTime: cli.ViewSeconds(t.GetLeaseTime()), Retry: ViewRetry(t.GetRetry()), DeadLetterQueue: t.GetDeadLetterQueue(),
 		Timeout: cli.ViewSeconds(t.GetTimeout()), KeepResult: cli.ViewSeconds(t.GetKeepResult()), KeepCompleted: cli.ViewSeconds(t.GetKeepCompleted()),
 		WorkerVersion: t.GetWorkerVersion(), ErrorType: t.GetErrorParts().GetType(), ErrorDetails: viewValue(valueOf(t.GetErrorParts().GetDetails())),
 		Progress: viewProgress(t.GetProgress()), Checkpoint: viewValue(valueOf(t.GetCheckpoint())), Result: viewValue(valueOf(t.GetResult())),
@@ -203,6 +205,7 @@ func printTask(a *cli.App, task *v1.Task) error {
 	t.Field("Waiting for", waitsFor(task))
 	t.Field("Blocked by", v.BlockedBy)
 	t.Field("Superseded by", v.SupersededBy)
+	t.Field("Dead letter in", v.DeadLetterQueue)
 	if v.BatchMembers > 0 || v.WaitingFor < 0 {
 		t.Field("Members", text.Count(v.BatchMembers)+" joined")
 	}

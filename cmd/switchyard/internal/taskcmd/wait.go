@@ -261,8 +261,8 @@ func (w *wait) failure(e *switchyard.TaskFailed) error {
 		if !strings.HasPrefix(why, e.Type) {
 			why = e.Type + ": " + why
 		}
-		if t.State == switchyard.TaskMoved {
-			where = "; it has moved to another queue" + where
+		if t.DeadLetterQueue != "" {
+			where = "; its dead letter goes to queue " + t.DeadLetterQueue + where
 		}
 		return cli.Exitf(cli.ExitFailed, "task %s is dead: %s%s", t.ID, why, where)
 	case t.State == switchyard.TaskExpired:
