@@ -114,6 +114,7 @@ class TaskInfo(Value, kw_only=True):
     error_headline: str = ""
     error_parts: ErrorParts | None = None
     death: Death | None = None
+    dead_letter_queue: str = ""
     progress: Progress | None = None
     result: Value | None = None
     result_state: str = ""
