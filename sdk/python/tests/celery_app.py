@@ -1,5 +1,6 @@
 """The Celery application of the tests. Its tasks leave their traces in the working directory."""
 
+import ctypes
 import os
 import time
 from pathlib import Path
@@ -48,6 +49,11 @@ def make(address, directory, lease_time=30):
         while not Path(directory, "open").exists():
             time.sleep(0.02)
         return name
+
+    @app.task(name="hog", shared=False)
+    def hog(seconds):
+        note("hog")
+        ctypes.PyDLL(None).sleep(seconds)  # It holds the GIL.
 
     @app.task(name="reject", shared=False)
     def reject(requeue):

@@ -2,6 +2,7 @@ import dataclasses
 import math
 from datetime import UTC, datetime
 from decimal import Decimal
+from pathlib import Path
 from typing import Annotated, Literal, TypedDict
 
 import pydantic
@@ -26,6 +27,10 @@ class User(pydantic.BaseModel):
     friends: list[str] = []
 
 
+class Login(pydantic.BaseModel):
+    password: pydantic.SecretStr
+
+
 def echo_of(app, annotation):
     def echo(value):
         return value
@@ -43,6 +48,7 @@ def echo_of(app, annotation):
         (datetime, datetime(2026, 1, 2, tzinfo=UTC), b'"2026-01-02T00:00:00Z"'),
         (Decimal, Decimal("0.10"), b'"0.10"'),
         (bytes, b"\xff\0", b'"/wA="'),
+        (Path, Path("a/b"), b'"a/b"'),
         (int | None, None, b"null"),
         (tuple[int, str], (1, "a"), b'[1,"a"]'),
     ],
@@ -60,7 +66,7 @@ def test_values_keep_their_types_both_ways(app, yard, annotation, value, written
     [
         (int, "5", "$.value"),
         (int, True, "$.value"),
-        (float, math.nan, "$.value"),
+        (float, math.nan, "JSON has no nan"),
         (Literal["a"], "b", "$.value"),
         (list[Line], [Line(1), Line("2")], "$.value[1].cents"),
         (list[Line], [Line(1, [object()])], "$.value[0].tags[0]"),
@@ -68,6 +74,11 @@ def test_values_keep_their_types_both_ways(app, yard, annotation, value, written
         (User, {"age": -1}, "$.value.age"),
         (pydantic.PositiveInt, 0, "$.value"),
         (str, "\ud800", "$.value"),
+        (str, b"ab", "`bytes` would arrive as `str` - at `$.value`"),
+        (bytes, "abcd", "`str` would arrive as `bytes`"),
+        (list[float | None], [1, math.inf], "JSON has no inf - at `$.value[1]`"),
+        (Line, {"cents": 1, "tgas": []}, "$.value.tgas"),
+        (Login, Login(password="secret"), "$.value.password"),
     ],
 )
 def test_an_argument_that_does_not_fit_is_named(annotation, value, field):

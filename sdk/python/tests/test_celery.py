@@ -135,6 +135,22 @@ def test_a_task_that_outlasts_three_leases_runs_once(yard, app, shop, start_work
     assert runs() == ["slow"]
 
 
+@pytest.mark.parametrize("pool", ["threads", "gevent"])
+def test_a_task_that_holds_the_gil_keeps_its_lease(yard, app, shop, start_worker, runs, eventually, pool):
+    start_worker(yard.address, "-P", pool, lease_time=4)
+    shop.tasks["hog"].delay(9).get(**WAIT)
+    eventually(lambda: not unfinished(app))
+    assert runs() == ["hog"]
+
+
+def test_a_topic_reaches_all_its_queues(app, shop):
+    topic = kombu.Exchange("news", type="topic")
+    keys = {"feeds": "feed.#", "sport": "*.sport", "other": "other"}
+    shop.conf.task_queues = [kombu.Queue(name, topic, routing_key=key) for name, key in keys.items()]
+    shop.tasks["add"].apply_async((1, 2), exchange="news", routing_key="feed.sport")
+    assert {queue.name: queue.counts.ready for queue in app.queues.list()} == {"feeds": 1, "sport": 1}
+
+
 def test_the_task_of_a_killed_worker_runs_again(yard, shop, start_worker, runs, eventually, tmp_path):
     worker = start_worker(yard.address)
     result = shop.tasks["gated"].delay("cut")

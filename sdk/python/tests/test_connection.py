@@ -70,7 +70,7 @@ def test_tls_and_credentials(secure, tmp_path, eventually):
 
     for wrong, reason in [
         ({"api_key": "wrong"}, "UNAUTHENTICATED"),
-        ({"ca": ""}, "TLS"),
+        ({"ca": None}, "SWITCHYARD_CA"),
         ({"api_key": "a\nb"}, "UNAUTH"),
     ]:
         with pytest.raises(ServerError, match=reason):

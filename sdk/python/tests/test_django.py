@@ -89,6 +89,7 @@ def test_a_worker_runs_tasks_and_results_describe_them(manage):
         assert (good.return_value, good.attempts, len(good.id) < 64) == (1.5, 1, True)
         assert good.enqueued_at <= good.started_at <= good.finished_at
         again = divide.get_result(good.id)
+        assert again.task.priority == 100
         assert (again.args, again.kwargs, again.task.queue_name) == ([6], {"b": 4}, settings.LONG)
 
         bad = finished(divide.enqueue(1, 0))

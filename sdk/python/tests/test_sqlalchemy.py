@@ -57,9 +57,9 @@ def test_an_async_session_adds_when_it_commits(yard, ship):
 
 def test_a_refusal_is_raised_and_spares_the_other_tasks(yard, ship):
     session = Session(create_engine("sqlite://"))
-    ship.using(on_commit=session, priority=9).add(1)
+    ship.using(on_commit=session, key="k" * 999).add(1)
     ship.using(on_commit=session).add(2)
-    with pytest.raises(BatchError, match="INVALID_PRIORITY"):
+    with pytest.raises(BatchError, match="INVALID_KEY"):
         session.commit()
     assert ([p.args["order"] for p in yard.added()], session.scalar(text("select 1"))) == ([2], 1)
 

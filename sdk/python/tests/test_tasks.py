@@ -74,6 +74,10 @@ def test_options_reach_the_server(app, double):
         ({"id": "order-7"}, "`id`"),
         ({"headers": {"a": 1}}, "`headers`"),
         ({"after": ["an-id"]}, "expected Handle"),
+        ({"max_attempts": 0}, "1 means no retries"),
+        ({"timeout": 0}, "above 0"),
+        ({"priority": 9}, "from 1"),
+        ({"queue": "a/b"}, "not the name of a queue"),
         ({"priorty": 1}, "use `priority`"),
         ({"unique": Unique("u", mode="last")}, "expected one of"),
     ],
@@ -195,6 +199,12 @@ def test_the_final_task_of_a_batch_has_all_results_or_an_error(app, yard, member
         assert final.result() == members * (members - 1)
 
 
+def test_results_outlast_the_delays_that_drain_skips(app, yard, double):
+    handles = [double.add(1), app.task(lambda: None).add(), double.using(delay=timedelta(days=30)).add(2)]
+    yard.drain()
+    assert app.results(handles) == [2, None, 4]
+
+
 def test_drain_gives_up_on_a_task_that_never_ends(app, yard):
     @app.task
     def patient():
@@ -233,21 +243,23 @@ def test_an_open_batch_waits_until_it_is_closed(yard, double):
 def test_add_many_adds_the_others_when_some_are_refused(app, double):
     huge = app.remote(kind="huge")(lambda text: None).prepare("x" * (30 << 20))
     with pytest.raises(BatchError) as raised:
-        app.add_many([*map(double.prepare, range(2500)), huge, double.using(priority=9).prepare(0), double.prepare(0)])
+        app.add_many(
+            [*map(double.prepare, range(2500)), huge, double.using(key="k" * 999).prepare(0), double.prepare(0)]
+        )
     reasons = [getattr(r, "reason", None) for r in raised.value.results[-4:]]
-    assert reasons == [None, "REQUEST_TOO_LARGE", "INVALID_PRIORITY", None]
+    assert reasons == [None, "REQUEST_TOO_LARGE", "INVALID_KEY", None]
     assert app.queues.describe("default").counts.ready == 2501
 
 
 def test_threads_that_share_a_request_get_their_own_answers(app, double):
     def add(n):
         try:
-            return double.using(priority=n % 2 * 9).add(n).info().decode()["n"]
+            return double.using(key="k" * (n % 2 * 999)).add(n).info().decode()["n"]
         except ServerError as error:
             return error.reason
 
     with ThreadPoolExecutor(16) as pool:
-        assert list(pool.map(add, range(200))) == ["INVALID_PRIORITY" if n % 2 else n for n in range(200)]
+        assert list(pool.map(add, range(200))) == ["INVALID_KEY" if n % 2 else n for n in range(200)]
 
 
 def test_thousands_of_coroutines_wait_in_few_threads(app, yard):

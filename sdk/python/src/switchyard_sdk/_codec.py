@@ -5,11 +5,13 @@ from __future__ import annotations
 import collections.abc
 import dataclasses
 import inspect
+import math
+import os
 import sys
 import types
 import typing
 from collections.abc import Callable, Iterator, Mapping
-from typing import Annotated, Any, NotRequired, Union
+from typing import Annotated, Any, Literal, NotRequired, Union
 
 import msgspec
 
@@ -26,7 +28,7 @@ class Codec:
         if "pydantic" in sys.modules and any(map(_is_pydantic, _parts(annotation, set()))):
             self._dump, self._load = _pydantic(annotation)
         else:
-            self._dump, self._load = dump, msgspec.json.Decoder(annotation).decode
+            self._dump, self._load = dump, msgspec.json.Decoder(annotation, dec_hook=_path).decode
         try:
             self.takes_none = self._load(b"null") is None
         except (ValueError, msgspec.DecodeError):
@@ -39,9 +41,12 @@ class Codec:
         except (TypeError, ValueError, OverflowError, RecursionError, msgspec.EncodeError) as error:
             raise Mismatch(f"{error} - at `{self._unwritable(value, '$', 0)}`") from None
         try:
-            self._load(data)
+            received = self._load(data)
         except (ValueError, msgspec.DecodeError) as error:
-            raise Mismatch(_describe(error)) from None
+            plain = msgspec.json.decode(data)
+            raise Mismatch(_loss(value, plain, "$", "numbers") or _describe(error)) from None
+        if received != value and (loss := _loss(value, received, "$", "types")):
+            raise Mismatch(loss)
         return data
 
     def decode(self, data: bytes | msgspec.Raw) -> Any:
@@ -56,14 +61,7 @@ class Codec:
 
     def _unwritable(self, value: object, path: str, depth: int) -> str:
         """Return the path of the part that cannot be written."""
-        parts: dict[str, object] = {}
-        if isinstance(value, Mapping):
-            parts = {f".{key}": part for key, part in value.items()}
-        elif isinstance(value, list | tuple):
-            parts = {f"[{i}]": part for i, part in enumerate(value)}
-        elif dataclasses.is_dataclass(value):
-            parts = {f".{f.name}": getattr(value, f.name, None) for f in dataclasses.fields(value)}
-        for step, part in parts.items() if depth < 10 else ():
+        for step, part in (_members(value) or {}).items() if depth < 10 else ():
             try:
                 self._dump(part)
             except Exception:
@@ -112,13 +110,60 @@ class Signature:
         return self._codecs
 
 
+def _path(annotation: type, value: object) -> object:
+    if not (isinstance(annotation, type) and issubclass(annotation, os.PathLike) and isinstance(value, str)):
+        raise TypeError(f"cannot read a {annotation.__name__} from this JSON")
+    make: Callable[[str], object] = annotation
+    return make(value)
+
+
 def _other(value: object) -> object:
+    if isinstance(value, os.PathLike):
+        return os.fspath(value)
     if hasattr(value, "__pydantic_serializer__") and not isinstance(value, type):
         return msgspec.Raw(value.__pydantic_serializer__.to_json(value, by_alias=True))
     raise TypeError(f"the type {type(value).__qualname__} cannot be written as JSON")
 
 
 dump = msgspec.json.Encoder(enc_hook=_other).encode
+
+
+def _loss(sent: Any, got: Any, path: str, check: Literal["numbers", "types", "values"]) -> str | None:
+    """Say what JSON has lost of a value that it has not refused. A conversion, as of a tuple to a list, is no loss."""
+    if isinstance(sent, float) and not math.isfinite(sent):
+        return f"JSON has no {sent} - at `{path}`"
+    parts, arrived = _members(sent), _members(got)
+    if parts is None or arrived is None:
+        binary = bytes | bytearray | memoryview
+        if check != "numbers" and isinstance(sent, binary) != isinstance(got, binary):
+            return f"`{type(sent).__name__}` would arrive as `{type(got).__name__}` - at `{path}`"
+        changed = check == "values" and (got is None or type(sent) is type(got)) and sent != got
+        return f"the value would not arrive as it is - at `{path}`" if changed else None
+    if check == "types" and type(sent) is type(got) and hasattr(sent, "__pydantic_validator__"):
+        check = "values"  # It was valid already, so nothing has reason to change.
+    for name, part in parts.items():
+        if name in arrived and (loss := _loss(part, arrived[name], path + name, check)):
+            return loss
+        if name not in arrived and check != "numbers" and isinstance(sent, Mapping) and not isinstance(got, Mapping):
+            return f"there is no such field - at `{path}{name}`"
+    return None
+
+
+def _members(value: Any) -> dict[str, Any] | None:
+    """Return the parts of a value by their paths, or None if it has none."""
+    if isinstance(value, Mapping):
+        return {f".{key}": part for key, part in value.items()}
+    if isinstance(value, list | tuple):
+        return {f"[{i}]": part for i, part in enumerate(value)}
+    if model_fields := getattr(type(value), "__pydantic_fields__", None):
+        names = {name: name for name in model_fields} | {f.alias: name for name, f in model_fields.items() if f.alias}
+        extra = getattr(value, "__pydantic_extra__", None) or {}
+        return {f".{key}": getattr(value, name, None) for key, name in names.items()} | (_members(extra) or {})
+    if isinstance(value, msgspec.Struct):
+        return _members(dict(zip(value.__struct_encode_fields__, msgspec.structs.astuple(value), strict=True)))
+    if dataclasses.is_dataclass(value):
+        return {f".{f.name}": getattr(value, f.name, None) for f in dataclasses.fields(value)}
+    return None
 
 
 def _typed_dict(fields: dict[str, Any]) -> Any:

@@ -285,6 +285,10 @@ class Transport:
         if isinstance(error, ssl.SSLCertVerificationError):
             advice = "set SWITCHYARD_CA to the certificate of its authority"
             return ServerError("TLS", f"cannot verify {address}: {error.verify_message}; {advice}")
+        if "CERTIFICATE" in (getattr(error, "reason", None) or ""):  # OpenSSL's name of the alert.
+            return ServerError(
+                "TLS", f"{address} wants another client certificate ({error}); set client_cert and client_key"
+            )
         advice = "start one with `switchyard dev`, or check SWITCHYARD_ADDRESS and whether it needs https://"
         return Unavailable(f"no answer from a Switchyard server at {address} ({error}); {advice}")
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import contextvars
 import inspect
+import os
 import weakref
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Iterable, Iterator, Sequence
 from contextlib import AbstractContextManager
@@ -85,27 +86,27 @@ class App:
         self,
         name: str = "",
         *,
-        address: str | Sequence[str] = "",
-        namespace: str = "",
-        api_key: str = "",
-        api_key_file: str = "",
+        address: str | Sequence[str] | None = None,
+        namespace: str | None = None,
+        api_key: str | None = None,
+        api_key_file: str | os.PathLike[str] | None = None,
         token: Callable[[], str] | None = None,
-        ca: str = "",
-        client_cert: str = "",
-        client_key: str = "",
+        ca: str | os.PathLike[str] | None = None,
+        client_cert: str | os.PathLike[str] | None = None,
+        client_key: str | os.PathLike[str] | None = None,
         request_timeout: float = 10,
     ) -> None:
         if ":" in name:
             raise InvalidArguments("the first argument of App is its name; pass the server as address=...")
         self.name = name
         self.settings = Settings(
-            address=address if isinstance(address, str) else ",".join(address),
-            namespace=namespace,
-            api_key=api_key.strip(),
-            api_key_file=str(api_key_file),
-            ca=str(ca),
-            client_cert=str(client_cert),
-            client_key=str(client_key),
+            address=address if isinstance(address, str) else ",".join(address or ()),
+            namespace=namespace or "",
+            api_key=(api_key or "").strip(),
+            api_key_file=os.fspath(api_key_file or ""),
+            ca=os.fspath(ca or ""),
+            client_cert=os.fspath(client_cert or ""),
+            client_key=os.fspath(client_key or ""),
             request_timeout=float(request_timeout),
         )
         self.token = token

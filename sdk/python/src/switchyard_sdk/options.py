@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import difflib
 import math
+import re
 import uuid
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
@@ -97,6 +98,38 @@ def duration(value: object) -> str:
     return _wire.duration(exactly(int, float, timedelta)(value))
 
 
+def positive(value: object) -> str:
+    written = duration(value)
+    if float(written[:-1]) <= 0:
+        raise ValueError("it must be above 0; leave it out for the default")
+    return written
+
+
+def attempts(value: object) -> object:
+    if integer(value) < 1 and value != -1:
+        raise ValueError("it counts the first attempt too, so 1 means no retries; -1 is no limit")
+    return value
+
+
+def queue_name(value: object) -> object:
+    if not re.fullmatch(r"(?!\.\.?$)[\w.~-]+", text(value), re.ASCII):
+        raise ValueError(f"{value!r} is not the name of a queue, which has letters, digits and . _ ~ -")
+    return value
+
+
+def _priority(value: object) -> object:
+    if not 1 <= integer(value) <= 5:
+        raise ValueError("it goes from 1 (first) to 5")
+    return value
+
+
+def _id(value: object) -> str:
+    try:
+        return str(uuid.UUID(str(value)))
+    except ValueError:
+        raise ValueError(f"{value!r} is not a UUID; make one with uuid.uuid5, or use `unique`") from None
+
+
 def delay(value: object) -> str:
     written = duration(value)
     return "0s" if written.startswith("-") else written
@@ -138,22 +171,22 @@ def _ref(value: object) -> _wire.Ref:
 
 
 TASK_RULES: dict[str, Rule] = {
-    "queue": text,
-    "id": lambda value: str(uuid.UUID(str(value))),
+    "queue": queue_name,
+    "id": _id,
     "delay": delay,
     "run_at": moment,
-    "time_to_live": duration,
-    "max_attempts": integer,
+    "time_to_live": positive,
+    "max_attempts": attempts,
     "retry": retry,
-    "timeout": duration,
-    "lease_time": duration,
-    "priority": integer,
+    "timeout": positive,
+    "lease_time": positive,
+    "priority": _priority,
     "key": text,
     "unique": _unique,
     "fairness_key": text,
     "fairness_weight": number,
     "headers": lambda headers: {text(name): text(value) for name, value in dict(headers).items()},
-    "keep_result": duration,
+    "keep_result": positive,
     "keep_completed": duration,
     "after": lambda handles: [_ref(h) for h in ([handles] if isinstance(handles, Handle) else handles)],
     "ignore_failed_dependencies": flag,

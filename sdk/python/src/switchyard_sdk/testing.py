@@ -35,6 +35,7 @@ R = TypeVar("R")
 _START_SECONDS = 60
 _MAX_ATTEMPTS = 10_000
 _MAX_RUNS_OF_ONE = 100
+_KEEP = 365 * 86400
 
 
 def server_program() -> str:
@@ -209,7 +210,12 @@ class Yard:
     def _poll(self, tasks: dict[str, Task[..., Any]]) -> Iterator[tuple[str, _wire.Leased]]:
         """Yield a task of each queue that has one."""
         transport, pool = self._own.client.transport, get_args(Pool)[0]
-        queues = {info.name: 1.0 for info in self._own.queues.list()}
+        queues = {}
+        for info in self._own.queues.list():
+            # Skipping a delay must not expire what the test is about to look at.
+            config, queues[info.name] = info.details["queue"].get("config", {}), 1.0
+            if "keepResult" not in config and "keepCompleted" not in config:
+                self._own.queues.update(info.name, keep_result=_KEEP, keep_completed=_KEEP)
         for lane in lanes_of(pool, [Kind(kind, "", pool, None) for kind in tasks], queues):
             poll = {"identity": "drain", "wait": "0s", "leaseTime": "3600s", "kinds": lane.kinds, "onlyKinds": True}
             polled: _wire.Polled = transport.json("POST", transport.path(lane.queue, "/tasks:poll"), poll, _wire.Polled)

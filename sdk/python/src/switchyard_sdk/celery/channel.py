@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import contextlib
 import os
+import sys
 from collections.abc import Iterator
 from queue import Empty
 from typing import Any
@@ -70,6 +71,8 @@ class Channel(virtual.Channel):
                 f"cannot send to the fanout exchange {exchange!r}: Switchyard has no broadcast, "
                 "which revoke, inspect and other remote control need"
             )
+        if "task" in message["headers"] and exchange and exchange not in self.connection.bound:
+            self._bind_all(exchange)
         if "task" in message["headers"] and not self._lookup(exchange, routing_key):
             raise SwitchyardError(
                 f"no queue is bound to exchange {exchange!r} with routing key {routing_key!r} in this process; "
@@ -118,6 +121,17 @@ class Channel(virtual.Channel):
         if (inbox := self.inbox) is not None:
             self._own_inbox = None
             inbox.close()
+
+    def _bind_all(self, exchange: str) -> None:
+        """A broker would know the bindings of all workers. Celery declares only the queue that it sends to."""
+        state = sys.modules.get("celery._state")  # Celery has no public list of its apps.
+        for app in list(state._get_active_apps()) if state else ():
+            if self.connection.client.hostname not in str(app.conf.broker_write_url):
+                continue
+            for queue in list(app.amqp.queues.values()):
+                if exchange in (getattr(bound.exchange, "name", None) for bound in (queue, *queue.bindings)):
+                    queue(self).declare()
+        self.connection.bound.add(exchange)
 
     def _put(self, queue: str, message: messages.Message, **kwargs: Any) -> None:
         # Kombu repeats a failed publish with the same properties. Keeping the ID there adds the task only once.

@@ -1,4 +1,4 @@
-"""The tasks that one channel holds: threads poll for them, and renew their leases until they are acknowledged."""
+"""The tasks that one channel holds: threads poll for them, and a process renews their leases."""
 
 from __future__ import annotations
 
@@ -8,8 +8,6 @@ import math
 import os
 import socket
 import threading
-import time
-from collections import defaultdict
 from collections.abc import Callable
 from dataclasses import dataclass
 
@@ -19,6 +17,7 @@ from .. import _wire
 from .._http import Interrupt, Transport, backoff, retryable
 from ..errors import ServerError
 from ..worker.messages import Outcome
+from ..worker.renewer import Renewer
 from . import config, messages
 from .outbox import Outbox
 
@@ -41,7 +40,6 @@ class Held:
     queue: str
     task: _wire.Leased
     message: messages.Message
-    renew_at: float
 
 
 class Inbox:
@@ -58,6 +56,7 @@ class Inbox:
         self._pollers: dict[str, tuple[threading.Thread, Interrupt]] = {}
         self._refusal: ServerError | None = None
         self._closed = threading.Event()
+        self._renewer = Renewer(http.settings, lease_time)
         threading.Thread(target=self._keep, name="switchyard-leases", daemon=True).start()
         atexit.register(self.close)
 
@@ -111,6 +110,7 @@ class Inbox:
         with self._changed:
             self._waiting.pop(token, None)
             if held := self._held.pop(token, None):
+                self._renewer.drop(token)
                 self.outbox.add(held.queue, held.task, outcome)
                 self._notify()
 
@@ -124,6 +124,8 @@ class Inbox:
         for token in list(self._held):
             self.settle(token, RELEASED)
         self._closed.set()
+        with self._changed:
+            self._renewer.close()
         self.outbox.flush()
 
     def _notify(self) -> None:
@@ -181,38 +183,14 @@ class Inbox:
             self.outbox.add(queue, task, _FOREIGN)
             return None
         with self._changed:
-            held = self._held[task.lease_token] = Held(queue, task, message, time.monotonic() + self._lease_time / 4)
+            held = self._held[task.lease_token] = Held(queue, task, message)
+            self._renewer.hold(queue, task.lease_token)
         return held
 
     def _keep(self) -> None:
-        while not self._closed.wait(min(self._lease_time / 10, 0.5)):
-            due: defaultdict[str, list[Held]] = defaultdict(list)
+        while not self._closed.wait(0.5):
             with self._changed:
                 # Polls of several queues can together bring more than the prefetch limit.
                 while self._prefetch and self._waiting and self._room() < 0:
                     self.settle(next(reversed(self._waiting)), RELEASED)
-                now = time.monotonic()
-                for held in self._held.values():
-                    if held.renew_at <= now:
-                        due[held.queue].append(held)
-            for queue, leases in due.items():
-                self._renew(queue, leases)
-
-    def _renew(self, queue: str, leases: list[Held]) -> None:
-        sent, lease_time = time.monotonic(), _wire.duration(self._lease_time)
-        answers = self._http.batch(
-            self._http.path(queue, "/tasks:extend"),
-            [{"leaseToken": held.task.lease_token, "leaseTime": lease_time} for held in leases],
-            lambda extensions: _wire.encode({"extensions": extensions}),
-            deadline=sent + min(self._lease_time / 2, 5),
-        )
-        with self._changed:
-            for held, answer in zip(leases, answers, strict=True):
-                token = held.task.lease_token
-                if not isinstance(answer, ServerError):
-                    held.renew_at = sent + self._lease_time / 4
-                elif token in self._held and answer.reason.startswith(("LEASE_", "TASK_", "QUEUE_NOT_FOUND")):
-                    log.warning("the lease of %s %s is over: %s", held.task.kind, held.task.id, answer)
-                    held.renew_at = math.inf
-                    if token in self._waiting:
-                        self.settle(token, RELEASED)
+                self._renewer.revive()

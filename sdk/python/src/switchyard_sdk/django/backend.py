@@ -44,6 +44,8 @@ class Task(base.Task):  # type: ignore[type-arg]  # That of Django 6 is not gene
 _TASK_DEFAULTS = dict.fromkeys(("retry", "timeout", "key", "on_commit", "pool", "at_most_once")) | {"max_attempts": 1}
 _DEFAULTS: dict[str, Any] = {**_TASK_DEFAULTS, "keep": 86400}
 
+_PRIORITY = "django-priority"
+
 # Django makes a backend for each thread, and they share these.
 _lock = threading.RLock()
 _apps: dict[str, App] = {}
@@ -87,6 +89,7 @@ class Backend(BaseTaskBackend):
             queue=task.queue_name,
             priority=results.band(task.priority),
             run_at=timezone.make_aware(start) if start and timezone.is_naive(start) else start,
+            headers={_PRIORITY: str(task.priority)} if task.priority else None,
             keep_completed=keep,
             keep_result=keep or None,
             **options,
@@ -115,7 +118,7 @@ class Backend(BaseTaskBackend):
         task = _declared.get((self.alias, info.kind))
         if task is None or info.result_state == "RESULT_STATE_EXPIRED":  # A task that is not kept has no kind.
             raise TaskResultDoesNotExist(result_id)
-        return results.stored(task.using(queue_name=queue), info)
+        return results.stored(task.using(queue_name=queue, priority=int(info.headers.get(_PRIORITY, 0))), info)
 
     def _options(self, task: base.Task[..., Any]) -> dict[str, Any]:
         own = {name: getattr(task, name, None) for name in _TASK_DEFAULTS}

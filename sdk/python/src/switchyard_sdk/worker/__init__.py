@@ -8,7 +8,7 @@ the handlers. So no handler can starve its lease, and one that ignores its time 
     demand      decides what to poll for             execute   one call of a handler
     leases      decides what a held task needs       messages  what the processes tell each other
     keeper      renews and watches leases
-    reports     sends outcomes
+    reports     sends outcomes                       renewer   keeps the leases of a Celery worker
     children    starts, recycles and kills children
     process     the supervisor's end of a child
 """

@@ -25,18 +25,6 @@ TICK = 0.1
 # A watch cannot take in more leases. So new ones wait a little for each other, and all are regrouped now and then.
 _WATCH_GAP = 0.25
 _WATCH_WAIT = 5
-_LEASE_OVER = frozenset(
-    {
-        "LEASE_LOST",
-        "INVALID_LEASE_TOKEN",
-        "TASK_NOT_FOUND",
-        "TASK_ALREADY_COMPLETED",
-        "TASK_DEAD",
-        "TASK_EXPIRED",
-        "TASK_MOVED",
-        "TASK_SUPERSEDED",
-    }
-)
 
 Held = tuple[Lease, Timing]
 
@@ -173,7 +161,7 @@ class Keeper:
         """Stop the handler if the error says that its lease is over."""
         if error.reason in ("TASK_CANCELLED", "QUEUE_NOT_FOUND"):
             self.stop(lease, "cancelled")
-        elif error.reason in _LEASE_OVER:
+        elif error.reason in leases.LEASE_OVER:
             self.stop(lease, "timeout" if time.monotonic() >= lease.received + t.timeout else "lease_lost")
         elif not retryable(error):
             log.debug("cannot renew or watch %s: %s", lease.task.id, error)

@@ -19,6 +19,18 @@ if TYPE_CHECKING:
 
 HEARTBEAT = 15
 _MAX_WAIT = 1.0
+LEASE_OVER = frozenset(
+    {
+        "LEASE_LOST",
+        "INVALID_LEASE_TOKEN",
+        "TASK_NOT_FOUND",
+        "TASK_ALREADY_COMPLETED",
+        "TASK_DEAD",
+        "TASK_EXPIRED",
+        "TASK_MOVED",
+        "TASK_SUPERSEDED",
+    }
+)
 
 Step = Literal["skip", "release", "timeout", "lease_lost", "kill"]
 
