@@ -6,7 +6,7 @@ from dramatiq.brokers.redis import RedisBroker
 from dramatiq.results import Results
 from dramatiq.results.backends.redis import RedisBackend
 
-broker = RedisBroker(url=REDIS)
+broker = RedisBroker(url=REDIS + "?max_connections=1000")
 if RESULTS:
     broker.add_middleware(Results(backend=RedisBackend(url=REDIS), store_results=True))
 dramatiq.set_broker(broker)

@@ -67,7 +67,7 @@ def imports(system: System, _: Fresh) -> Figures:
 
 
 def transports(system: System, fresh: Fresh) -> Figures:
-    for library in ("http.client", "urllib3", "httpx") if system.name == "switchyard" else ():
+    for library in ("switchyard_sdk", "http.client", "urllib3", "httpx") if system.name == "switchyard" else ():
         with fresh() as r:
             r.env["BENCH_LIBRARY"] = library
             yield f"{library}, imported in {import_time(library):.0f} ms", r.calls("transports", "add", 1, 1)[0]

@@ -6,4 +6,5 @@ command -v redis-server >/dev/null || { echo "install redis-server first" >&2; e
 make -s -C "$here/../.." build
 python3 -m venv "$here/.venv"
 "$here/.venv/bin/pip" install -q --disable-pip-version-check -r "$here/requirements.txt" -e "$here/../../sdk/python"
+unset PYTHONDONTWRITEBYTECODE # Imports would include compiling.
 exec "$here/.venv/bin/python" -u "$here/run.py" "$@"

@@ -21,6 +21,10 @@ def sender(library: str) -> Callable[[], object]:
         import urllib3
 
         return functools.partial(urllib3.PoolManager().request, "POST", url, body=BODY)
+    if library == "switchyard_sdk":
+        from switchyard_sdk import App
+
+        return functools.partial(App().client.transport.request, "POST", PATH, BODY)
     connection = http.client.HTTPConnection(ADDRESS)
 
     def send() -> bytes:

@@ -20,7 +20,7 @@ class Client:
     """It belongs to one process: after a fork its connections are shared, and its locks may be held for ever."""
 
     def __init__(self, settings: Settings, token: Callable[[], str] | None) -> None:
-        from ._http import Transport  # With ssl and email, it would double the time to import this package.
+        from ._http import Transport  # A program that only declares tasks need not import it.
 
         self.pid, self.override = os.getpid(), override
         self.transport = Transport(override) if override else Transport(settings.completed(), token)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 from collections.abc import Mapping
 from urllib.parse import urlsplit
 
@@ -61,7 +62,13 @@ def _address(text: str, certificates: bool) -> Address:
         port = url.port or {"https": 443, "http": 80, "": 7480}.get(url.scheme, 0)
     except ValueError:
         url, port = urlsplit(""), 0
-    if not url.hostname or url.scheme not in ("", "http", "https") or url.username or url.query or " " in text:
+    if (
+        not url.hostname
+        or url.scheme not in ("", "http", "https")
+        or url.username
+        or url.query
+        or not re.fullmatch(r"[!-~]+", text)
+    ):
         shown = text.rpartition("@")[2]
         raise InvalidArguments(f"the address {shown!r} is not HOST:PORT or https://HOST:PORT; keys go in api_key")
     if url.scheme == "http" and certificates:

@@ -3,23 +3,24 @@
 from __future__ import annotations
 
 import contextlib
-import http.client
 import logging
 import math
 import random
 import socket
-import ssl
 import time
 from collections.abc import Callable, Sequence
-from pathlib import Path
-from typing import Any, TypeVar
+from typing import TYPE_CHECKING, Any, TypeVar
 from urllib.parse import quote
 
 import msgspec
 
 from . import _wire
 from ._config import Address, Settings, addresses
+from ._connection import Connection, Response
 from .errors import InvalidArguments, ServerError, ServerTooOld, SwitchyardError, Unavailable
+
+if TYPE_CHECKING:
+    import ssl
 
 T = TypeVar("T")
 
@@ -85,7 +86,7 @@ class Transport:
         self.settings = settings
         self._addresses = addresses(settings)
         self._current = random.randrange(len(self._addresses))
-        self._idle: list[list[http.client.HTTPConnection]] = [[] for _ in self._addresses]
+        self._idle: list[list[Connection]] = [[] for _ in self._addresses]
         self._tls = _tls_context(settings) if any(a.tls for a in self._addresses) else None
         self._token = token
         self._key_file = (-1.0, "")
@@ -211,7 +212,8 @@ class Transport:
             return self.settings.api_key
         if time.monotonic() - self._key_file[0] > 1:
             try:
-                self._key_file = time.monotonic(), Path(self.settings.api_key_file).read_text("utf-8-sig").strip()
+                with open(self.settings.api_key_file, encoding="utf-8-sig") as file:
+                    self._key_file = time.monotonic(), file.read(64 << 10).strip()
             except (OSError, UnicodeError) as error:
                 raise ServerError("UNAUTHENTICATED", f"cannot read api_key_file: {error}") from None
         return self._key_file[1]
@@ -229,62 +231,52 @@ class Transport:
         self, at: int, method: str, path: str, body: bytes | None, limit: float, interrupt: Interrupt | None
     ) -> bytes:
         address, idle = self._addresses[at], self._idle[at]
-        headers = {"Content-Type": "application/json"}
-        if key := self.credential():
-            if not (key.isascii() and key.isprintable()):  # http.client would quote it in its error.
-                raise ServerError("UNAUTHENTICATED", "the API key has characters that no key has")
-            headers["Authorization"] = "Bearer " + key
+        request = self._head(address, method, path, len(body or b"")) + (body or b"")
+        connection = None
         try:
-            connection = idle.pop()
-        except IndexError:
-            connection = self._connection(address, min(limit, _FAILOVER_SECONDS))
-        sock = None
-        try:
-            if connection.sock is None:
-                connection.connect()
-            sock = connection.sock
-            sock.settimeout(limit)
-            # A server that refuses a large request does not read it to its end, but its answer can still be read.
-            with contextlib.suppress(BrokenPipeError, ConnectionResetError, ssl.SSLEOFError):
-                connection.request(method, address.prefix + path, body, headers)
+            with contextlib.suppress(IndexError):
+                connection = idle.pop()
+            connection = connection or Connection(
+                address, self._tls if address.tls else None, min(limit, _FAILOVER_SECONDS)
+            )
+            connection.send(request, limit)
             if interrupt:
-                interrupt.sockets.add(sock)
+                interrupt.sockets.add(connection.socket)
                 if interrupt.fired:
                     interrupt.fire()
-            response = connection.getresponse()
-            data = response.read()
+            response = connection.receive()
         except BaseException as error:
-            connection.close()
-            if not isinstance(error, OSError | http.client.HTTPException):
+            if connection:
+                connection.close()
+            if not isinstance(error, OSError):
                 raise
             self._close_idle(at)
             raise self._unreachable(address, error) from error
         finally:
-            if interrupt:
-                interrupt.sockets.discard(sock)
-        if (
-            response.will_close
-            or response.status == 413
-            or len(idle) >= _IDLE_CONNECTIONS
-            or (interrupt and interrupt.fired)
-        ):
-            connection.close()
-        else:
+            if interrupt and connection:
+                interrupt.sockets.discard(connection.socket)
+        if response.reusable and len(idle) < _IDLE_CONNECTIONS and not (interrupt and interrupt.fired):
             idle.append(connection)
+        else:
+            connection.close()
         if response.status != 200:
-            raise _refusal(address, response, data)
+            raise _refusal(address, response)
         self.reached_at = time.monotonic()
-        return data
+        return response.body
 
-    def _connection(self, address: Address, limit: float) -> http.client.HTTPConnection:
-        if address.tls:
-            return http.client.HTTPSConnection(address.host, address.port, timeout=limit, context=self._tls)
-        return http.client.HTTPConnection(address.host, address.port, timeout=limit)
+    def _head(self, address: Address, method: str, path: str, length: int) -> bytes:
+        """Every part of `path` that comes from a user is quoted."""
+        head = f"{method} {address.prefix}{path} HTTP/1.1\r\nHost: {address}\r\nUser-Agent: switchyard-python\r\n"
+        if key := self.credential():
+            if not (key.isascii() and key.isprintable()):
+                raise ServerError("UNAUTHENTICATED", "the API key has characters that no key has")
+            head += f"Authorization: Bearer {key}\r\n"
+        return f"{head}Content-Type: application/json\r\nContent-Length: {length}\r\n\r\n".encode()
 
     def _unreachable(self, address: Address, error: Exception) -> ServerError:
-        if isinstance(error, ssl.SSLCertVerificationError):
+        if problem := getattr(error, "verify_message", None):
             advice = "set SWITCHYARD_CA to the certificate of its authority"
-            return ServerError("TLS", f"cannot verify {address}: {error.verify_message}; {advice}")
+            return ServerError("TLS", f"cannot verify {address}: {problem}; {advice}")
         if "CERTIFICATE" in (getattr(error, "reason", None) or ""):  # OpenSSL's name of the alert.
             return ServerError(
                 "TLS", f"{address} wants another client certificate ({error}); set client_cert and client_key"
@@ -293,17 +285,16 @@ class Transport:
         return Unavailable(f"no answer from a Switchyard server at {address} ({error}); {advice}")
 
 
-def _refusal(address: Address, response: http.client.HTTPResponse, data: bytes) -> ServerError:
-    header = response.getheader("Retry-After", "")
-    retry_after = float(header) if header.isdecimal() else None
+def _refusal(address: Address, response: Response) -> ServerError:
+    status, data, header = response.status, response.body, response.headers.get(b"retry-after", b"")
+    retry_after = float(header) if header.isdigit() else None
     try:
         refusal = msgspec.json.decode(data, type=_wire.Refusal)
     except msgspec.DecodeError:
         pass
     else:
         return ServerError(refusal.reason, refusal.message, refusal.metadata, retry_after)
-    status = response.status
-    problem = f"{address} answers {status} {response.reason}, not like Switchyard: {data[:200].strip()!r}"
+    problem = f"{address} answers with status {status}, not like Switchyard: {data[:200].strip()!r}"
     if status in (404, 408, 429) or status >= 500:  # Proxies say this while they have no node.
         error = Unavailable(problem)
         error.retry_after = retry_after
@@ -313,6 +304,8 @@ def _refusal(address: Address, response: http.client.HTTPResponse, data: bytes) 
 
 
 def _tls_context(settings: Settings) -> ssl.SSLContext:
+    import ssl  # It is slow to import.
+
     try:
         context = ssl.create_default_context(cafile=settings.ca or None)
         if settings.client_cert:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import difflib
 import math
 import re
 import uuid
@@ -206,6 +205,8 @@ def render(options: Mapping[str, Any], rules: Mapping[str, Rule]) -> dict[str, A
     fields = {}
     for name, value in options.items():
         if name not in rules:
+            import difflib
+
             similar = _OTHER_NAMES.get(name) or next(iter(difflib.get_close_matches(name, rules)), None)
             raise InvalidArguments(f"there is no option `{name}`" + (f"; use `{similar}`" if similar else ""))
         if value is not None:

@@ -88,7 +88,7 @@ class Prepared(Generic[R]):
     def _add(self) -> None:
         task = self.task
         try:
-            with self._middleware():
+            with self._middleware() if task.app.add_middlewares else contextlib.nullcontext():
                 self._added(task.app.client.adds(task.queue, task.sticky_worker).add(self._encode()))
         except Unavailable as error:
             error.task_id = self.handle.id
