@@ -3,7 +3,7 @@ import math
 from datetime import UTC, datetime
 from decimal import Decimal
 from pathlib import Path
-from typing import Annotated, Literal, TypedDict
+from typing import Annotated, Any, Literal, TypedDict
 
 import pydantic
 import pytest
@@ -15,6 +15,19 @@ from switchyard_sdk import App, InvalidArguments, ResultUnavailable, TaskFailed
 class Line:
     cents: int
     tags: list[str] = dataclasses.field(default_factory=list)
+
+
+@dataclasses.dataclass
+class RushLine(Line):
+    fee: int = 5
+
+
+@dataclasses.dataclass
+class Link:
+    url: str
+
+    def __post_init__(self):
+        self.url = "https://" + self.url
 
 
 class Address(TypedDict):
@@ -75,6 +88,10 @@ def test_values_keep_their_types_both_ways(app, yard, annotation, value, written
         (pydantic.PositiveInt, 0, "$.value"),
         (str, "\ud800", "$.value"),
         (str, b"ab", "`bytes` would arrive as `str` - at `$.value`"),
+        (Any, datetime.now(UTC), "`datetime` would arrive as `str`"),
+        (Line, RushLine(1), "`RushLine` would arrive as `Line`"),
+        (pydantic.SecretStr, pydantic.SecretStr("secret"), "would not arrive as it is"),
+        (Link, Link("a"), "$.value.url"),
         (bytes, "abcd", "`str` would arrive as `bytes`"),
         (list[float | None], [1, math.inf], "JSON has no inf - at `$.value[1]`"),
         (Line, {"cents": 1, "tgas": []}, "$.value.tgas"),

@@ -33,7 +33,7 @@ def test_an_add_without_a_server_says_what_to_do():
     with socket.socket() as closed:
         closed.bind(("127.0.0.1", 0))
         prepared = App(address=f"127.0.0.1:{closed.getsockname()[1]}", request_timeout=0.1).task(lambda: 0).prepare()
-        with pytest.raises(Unavailable, match="switchyard dev") as raised:
+        with pytest.raises(Unavailable, match="switchyard dev") as raised, pytest.warns(match="fixture `yard`"):
             prepared.add()
     assert raised.value.task_id == prepared.handle.id
 
@@ -84,6 +84,15 @@ def test_tls_and_credentials(secure, tmp_path, eventually):
         finally:
             worker.terminate()
     assert worker.returncode == 0
+
+
+def test_a_key_file_is_read_again_when_its_key_is_refused(secure, tmp_path):
+    settings, key = secure
+    (file := tmp_path / "key").write_text("old")
+    app = App(**settings, api_key_file=file)
+    assert app.client.transport.credential() == "old"
+    file.write_text(key)
+    assert list(app.queues.list()) == []
 
 
 def test_importing_loads_neither_http_nor_asyncio():

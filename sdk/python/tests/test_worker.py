@@ -51,13 +51,14 @@ def test_only_at_most_once_keeps_an_interrupted_task_from_starting_again(yard, t
     assert (worker.wait(), first.info().state, second.info().state) == (0, state, "ready")
 
 
-def test_programs_end_with_the_handler_that_started_them(yard, tmp_path):
-    yard.start_worker("workers:app")
+@pytest.mark.parametrize("end", ["cancel", "kill"])
+def test_programs_end_with_the_handler_that_started_them(yard, tmp_path, end):
+    worker = yard.start_worker("workers:app")
     os.mkfifo(pipe := tmp_path / "pipe")
     handle = workers.run_program.add(str(pipe))
     with pipe.open() as output:
         started(handle)
-        handle.cancel()
+        handle.cancel() if end == "cancel" else worker.kill()
         assert output.read() == ""  # Its last writer is gone.
 
 
@@ -66,6 +67,13 @@ def test_the_default_timeout_kills_what_ignores_it(yard, tmp_path):
     with pytest.raises(TaskFailed, match=r"Timeout.* 0\.3s"):
         workers.stay_in["thread"].using(max_attempts=1).add(str(tmp_path / "f"), polite=False).result()
     assert workers.double.add(1).result() == 2
+
+
+def test_a_stuck_task_with_a_key_is_killed_without_the_usual_grace(yard, tmp_path, eventually):
+    yard.start_worker("workers:app", "--kill-after", "1000")
+    child = workers.pid.add().result()
+    workers.stay_in["thread"].using(key="k", timeout=2, max_attempts=1).add(str(tmp_path / "f"), polite=False)
+    assert eventually(lambda: workers.pid.add().result() != child)
 
 
 def test_a_blocked_loop_gives_back_the_tasks_that_it_cannot_start(yard, tmp_path, eventually):

@@ -41,7 +41,7 @@ def stay(file: str, polite: bool = True) -> None:
 
 
 stay_in = {pool: app.task(kind=pool, pool=pool)(stay) for pool in ("thread", "process")}
-once = app.task(kind="once", at_most_once=True)(stay)
+once = app.task(kind="once", at_most_once=True, pool="thread")(stay)
 
 
 @app.task(pool="process")

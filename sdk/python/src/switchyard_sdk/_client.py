@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import functools
 import os
+import sys
+import warnings
 from collections.abc import Callable
 
 from ._adds import Adds
@@ -24,8 +26,15 @@ class Client:
 
         self.pid, self.override = os.getpid(), override
         self.transport = Transport(override) if override else Transport(settings.completed(), token)
-        self.adds = functools.lru_cache(_QUEUES)(functools.partial(Adds, self.transport))
+        self.adds = functools.lru_cache(_QUEUES)(self._adds)
         self.awaits = functools.lru_cache(_QUEUES)(functools.partial(Awaits, self.transport))
+
+    def _adds(self, queue: str, sticky_worker: str) -> Adds:
+        # Only Django's test runner creates the outbox.
+        testing = "PYTEST_CURRENT_TEST" in os.environ or hasattr(sys.modules.get("django.core.mail"), "outbox")
+        if testing and not self.override:
+            warnings.warn("a test adds tasks to the usual server; use the fixture `yard`, or a Yard", stacklevel=5)
+        return Adds(self.transport, queue, sticky_worker)
 
     def current(self) -> bool:
         # Servers such as uWSGI fork without calling the hooks of os.register_at_fork.

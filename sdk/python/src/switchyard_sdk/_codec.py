@@ -15,13 +15,17 @@ from typing import Annotated, Any, Literal, NotRequired, Union
 
 import msgspec
 
+# Each includes those before it. A time in a result without an annotation is no reason to fail work that is done.
+_Check = Literal["numbers", "bytes", "types", "values"]
+
 
 class Mismatch(Exception):
     """A value does not fit its type. The message names the field."""
 
 
 class Codec:
-    def __init__(self, annotation: Any) -> None:
+    def __init__(self, annotation: Any, check: _Check = "bytes") -> None:
+        self._check = check
         self._annotation = annotation
         self._dump: Callable[[Any], bytes]
         self._load: Callable[[Any], Any]
@@ -42,10 +46,10 @@ class Codec:
             raise Mismatch(f"{error} - at `{self._unwritable(value, '$', 0)}`") from None
         try:
             received = self._load(data)
-        except (ValueError, msgspec.DecodeError) as error:
+        except Exception as error:  # A validator can raise anything.
             plain = msgspec.json.decode(data)
             raise Mismatch(_loss(value, plain, "$", "numbers") or _describe(error)) from None
-        if received != value and (loss := _loss(value, received, "$", "types")):
+        if received != value and (loss := _loss(value, received, "$", self._check)):
             raise Mismatch(loss)
         return data
 
@@ -104,7 +108,7 @@ class Signature:
                     p.name: hints.get(p.name, Any) if p.default is p.empty else NotRequired[hints.get(p.name, Any)]
                     for p in self._signature.parameters.values()
                 }
-                self._codecs = Codec(_typed_dict(fields)), Codec(hints.get("return", Any))
+                self._codecs = Codec(_typed_dict(fields), "types"), Codec(hints.get("return", Any))
             except (NameError, TypeError) as error:
                 raise TypeError(f"{self._fn.__qualname__}: its annotations cannot describe JSON: {error}") from error
         return self._codecs
@@ -128,24 +132,35 @@ def _other(value: object) -> object:
 dump = msgspec.json.Encoder(enc_hook=_other).encode
 
 
-def _loss(sent: Any, got: Any, path: str, check: Literal["numbers", "types", "values"]) -> str | None:
+def _loss(sent: Any, got: Any, path: str, check: _Check) -> str | None:
     """Say what JSON has lost of a value that it has not refused. A conversion, as of a tuple to a list, is no loss."""
     if isinstance(sent, float) and not math.isfinite(sent):
         return f"JSON has no {sent} - at `{path}`"
     parts, arrived = _members(sent), _members(got)
+    same_class, strict = type(sent) is type(got), check in ("types", "values")
+    other_class = f"`{type(sent).__name__}` would arrive as `{type(got).__name__}` - at `{path}`; check the annotation"
     if parts is None or arrived is None:
-        binary = bytes | bytearray | memoryview
-        if check != "numbers" and isinstance(sent, binary) != isinstance(got, binary):
-            return f"`{type(sent).__name__}` would arrive as `{type(got).__name__}` - at `{path}`"
-        changed = check == "values" and (got is None or type(sent) is type(got)) and sent != got
+        binary, origin = bytes | bytearray | memoryview, type(sent).__module__
+        if check == "numbers" or sent == got:
+            return None
+        if isinstance(sent, binary) != isinstance(got, binary):
+            return other_class
+        if strict and isinstance(got, str) and origin in ("datetime", "decimal", "uuid"):
+            return other_class
+        # A validator may tidy a string, but a secret, for one, must stay what it is.
+        comparable = same_class and any("__eq__" in vars(base) for base in type(sent).__mro__[:-1])
+        changed = (got is None or comparable) if check == "values" else comparable and origin != "builtins"
         return f"the value would not arrive as it is - at `{path}`" if changed else None
-    if check == "types" and type(sent) is type(got) and hasattr(sent, "__pydantic_validator__"):
-        check = "values"  # It was valid already, so nothing has reason to change.
+    plain = Mapping, list, tuple
+    if strict and not isinstance(sent, plain) and not isinstance(got, plain):
+        if not same_class:
+            return other_class
+        check = "values"  # It is an instance already, so nothing has reason to change.
     for name, part in parts.items():
         if name in arrived and (loss := _loss(part, arrived[name], path + name, check)):
             return loss
-        if name not in arrived and check != "numbers" and isinstance(sent, Mapping) and not isinstance(got, Mapping):
-            return f"there is no such field - at `{path}{name}`"
+        if name not in arrived and check != "numbers" and not isinstance(got, plain):
+            return f"`{type(got).__name__}` has no such field - at `{path}{name}`"
     return None
 
 

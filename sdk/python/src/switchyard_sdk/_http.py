@@ -89,7 +89,7 @@ class Transport:
         self._idle: list[list[Connection]] = [[] for _ in self._addresses]
         self._tls = _tls_context(settings) if any(a.tls for a in self._addresses) else None
         self._token = token
-        self._key_file = (-1.0, "")
+        self._key_file = (-math.inf, "")
         self.reached_at = -math.inf
         self.root = "/v1/namespaces/" + quote(settings.namespace, safe="")
 
@@ -135,6 +135,10 @@ class Transport:
             try:
                 return self._exchange(at, method, path, body, max(limit, 0.1), interrupt)
             except ServerError as error:
+                if error.reason == "UNAUTHENTICATED" and (used := self._key_file[1]):
+                    self._key_file = -math.inf, used
+                    if self.credential() != used:  # It has just been rotated.
+                        continue
                 if error.reason in _MAYBE_TOO_OLD and path != "/v1/server":
                     self.server_info(deadline)
                 if error.reason in ("UNAVAILABLE", "SHUTTING_DOWN", "NOT_READY", "NO_MAJORITY"):

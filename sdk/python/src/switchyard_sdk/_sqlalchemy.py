@@ -46,6 +46,9 @@ class _Pending:
 
 
 def _add(tasks: list[Prepared[Any]]) -> None:
+    if len(tasks) == 1:
+        tasks[0]._add()
+        return
     for app in dict.fromkeys(prepared.task.app for prepared in tasks):
         app._add_now([prepared for prepared in tasks if prepared.task.app is app])
 

@@ -155,6 +155,7 @@ class App:
 
         Coroutines run in the pool "async" and other functions in "thread". In "process", each runs alone.
         With `at_most_once`, a task that has started never runs again: if it fails or is interrupted, it is dead.
+        Its pool is then "process" by default, so that no neighbour can interrupt it.
         """
         if at_most_once and options.setdefault("max_attempts", 1) != 1:
             raise InvalidArguments("`at_most_once` allows only one attempt")
@@ -167,7 +168,7 @@ class App:
             if inspect.isgeneratorfunction(fn) or inspect.isasyncgenfunction(fn):
                 raise InvalidArguments(f"{fn.__qualname__}: a generator cannot be a task")
             task: Task[..., Any] = (AsyncTask if is_async else Task)(
-                self, fn, kind or fn.__name__, pool or usual, options
+                self, fn, kind or fn.__name__, pool or ("process" if at_most_once else usual), options
             )
             if other := self.tasks.get(task.kind):
                 where = f"{other.fn.__module__}.{other.fn.__qualname__}"
@@ -213,10 +214,7 @@ class App:
 
     def add_many(self, tasks: Iterable[Prepared[R]]) -> list[Handle[R]]:
         """Add tasks in their order and in few requests. If any is refused, raise BatchError; the others are added."""
-        tasks = list(tasks)
-        for prepared in tasks:
-            if not isinstance(prepared, Prepared):
-                raise InvalidArguments(f"add_many takes what task.prepare(...) returns, not {prepared!r}")
+        tasks = _prepared(tasks)
         for prepared in tasks:
             if prepared.task.on_commit not in (None, False):
                 prepared.add()
@@ -224,9 +222,9 @@ class App:
         return [prepared.handle for prepared in tasks]
 
     async def add_many_async(self, tasks: Iterable[Prepared[R]]) -> list[Handle[R]]:
-        tasks, context = list(tasks), contextvars.copy_context()
+        tasks, context = _prepared(tasks), contextvars.copy_context()
         for prepared in tasks:
-            if isinstance(prepared, Prepared) and prepared.task.on_commit not in (None, False):
+            if prepared.task.on_commit not in (None, False):
                 raise InvalidArguments("with `on_commit`, use add_many, which then does not block")
         return await _threads.call(lambda: context.run(self.add_many, tasks))
 
@@ -235,7 +233,7 @@ class App:
 
         Up to 1,000 members are the `parents` of the final task, which can read their results.
         """
-        members = list(members)
+        *members, then = _prepared([*members, then])
         if any(member.task.on_commit != then.task.on_commit for member in members):
             raise InvalidArguments("the tasks of a batch must have the same `on_commit`")
         if len(members) <= MAX_PARENTS and "after" not in then.task.fields:
@@ -275,6 +273,14 @@ class App:
                 specs.append(prepared._encode())
         answers = zip(group, adds.add_many(specs), strict=True)
         return [answer if isinstance(answer, ServerError) else t._added(answer) for t, answer in answers]
+
+
+def _prepared(tasks: Iterable[Prepared[R]]) -> list[Prepared[R]]:
+    tasks = list(tasks)
+    for task in tasks:
+        if not isinstance(task, Prepared):
+            raise InvalidArguments(f"expected what task.prepare(...) returns, not {task!r}")
+    return tasks
 
 
 def _groups(tasks: list[Prepared[R]]) -> Iterator[list[Prepared[R]]]:

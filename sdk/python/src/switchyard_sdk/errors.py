@@ -56,7 +56,7 @@ class BatchError(SwitchyardError):
 
     def __init__(self, results: Sequence[Handle[Any] | ServerError]) -> None:
         errors = [r for r in results if isinstance(r, ServerError)]
-        super().__init__(f"{len(errors)} of {len(results)} tasks were refused; the first: {errors[0]}")
+        super().__init__(f"{len(errors)} of {len(results)} tasks have an error; the first: {errors[0]}")
         self.results = list(results)
 
 

@@ -198,6 +198,8 @@ TASK_RULES: dict[str, Rule] = {
 # What people who come from Celery type.
 _OTHER_NAMES = {"countdown": "delay", "eta": "run_at", "expires": "time_to_live", "max_retries": "max_attempts"}
 _OTHER_NAMES |= {"time_limit": "timeout", "soft_time_limit": "timeout", "task_id": "id", "name": "kind"}
+_OTHER_NAMES |= {"bind": "current_job()", "retry_backoff": "retry", "autoretry_for": "max_attempts"}
+_OTHER_NAMES |= {"rate_limit": "app.queues.create(queue, rate_limit=...)"}
 
 
 def render(options: Mapping[str, Any], rules: Mapping[str, Rule]) -> dict[str, Any]:
@@ -207,7 +209,7 @@ def render(options: Mapping[str, Any], rules: Mapping[str, Rule]) -> dict[str, A
         if name not in rules:
             import difflib
 
-            similar = _OTHER_NAMES.get(name) or next(iter(difflib.get_close_matches(name, rules)), None)
+            similar = _OTHER_NAMES.get(name) or next(iter(difflib.get_close_matches(name, rules, cutoff=0.75)), None)
             raise InvalidArguments(f"there is no option `{name}`" + (f"; use `{similar}`" if similar else ""))
         if value is not None:
             try:

@@ -258,4 +258,4 @@ def _close_apps() -> None:
 
 
 def _plain_environment() -> dict[str, str]:
-    return {name: value for name, value in os.environ.items() if not name.startswith("SWITCHYARD_")}
+    return {name: value for name, value in os.environ.items() if not name.startswith(("SWITCHYARD_", "PYTEST_"))}

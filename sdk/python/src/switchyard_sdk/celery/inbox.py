@@ -144,7 +144,7 @@ class Inbox:
                 if stop.fired:
                     return
                 count = min(math.ceil(self._room() / len(self._pollers)), _POLL_TASKS)
-            request = {"maxTasks": count, "wait": _wire.duration(_POLL_WAIT), "queueMustExist": polled}
+            request = {"maxTasks": count, "wait": _wire.duration(_POLL_WAIT if polled else 0), "queueMustExist": polled}
             try:
                 tasks = self._fetch(queue, request, stop)
             except ServerError as error:

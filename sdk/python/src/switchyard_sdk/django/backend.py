@@ -8,11 +8,9 @@ import os
 import socket
 import threading
 import traceback
-import warnings
 from collections.abc import Callable
 from typing import Any
 
-from django.core import mail
 from django.core.exceptions import ImproperlyConfigured
 from django.utils import timezone
 from django.utils.module_loading import autodiscover_modules
@@ -80,8 +78,6 @@ class Backend(BaseTaskBackend):
 
     def enqueue(self, task: base.Task[..., Any], args: Any, kwargs: Any) -> base.TaskResult[Any]:
         self.validate_task(task)
-        if hasattr(mail, "outbox") and not self.app.client.override:  # Only Django's test runner creates it.
-            warnings.warn("a test adds a task to a real server; use switchyard_sdk.testing.Yard", stacklevel=3)
         inspect.signature(task.func).bind(*[None] * task.takes_context, *args, **kwargs)
         options, keep, start = self._options(task), self._defaults["keep"], task.run_after
         del options["pool"], options["at_most_once"]

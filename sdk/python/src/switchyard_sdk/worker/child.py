@@ -188,24 +188,16 @@ class _NoApp(InvalidArguments):
     pass
 
 
-def _tie_to(supervisor: int) -> None:
-    """Leave the decision to stop to the supervisor, and die with it."""
+def _leave_signals_to_supervisor() -> None:
     # A service manager signals all processes. SIG_IGN would be inherited by the programs that handlers start.
     for number in (signal.SIGTERM, signal.SIGINT, CANCEL_SIGNAL):
         signal.signal(number, lambda *_: None)
     os.register_at_fork(after_in_child=lambda: signal.signal(signal.SIGTERM, signal.SIG_DFL))
-    if sys.platform == "linux":  # This works even while a handler holds the GIL.
-        import ctypes
-
-        pr_set_pdeathsig = 1
-        ctypes.CDLL(None).prctl(pr_set_pdeathsig, signal.SIGKILL)
-    if os.getppid() != supervisor:
-        sys.exit(1)
 
 
 def main() -> None:
     launch = msgspec.json.decode(sys.argv.pop(), type=messages.Launch)
-    _tie_to(launch.supervisor)
+    _leave_signals_to_supervisor()
     os.set_inheritable(launch.socket, False)
     os.set_inheritable(launch.board, False)
     faulthandler.enable()

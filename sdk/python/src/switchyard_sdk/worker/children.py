@@ -54,8 +54,7 @@ class Children:
 
     def kill(self, process: Process, culprit: Lease) -> None:
         if not process.killed:
-            task, seconds = culprit.task, self._options.kill_after
-            log.error("killing process %d: %s %s has not stopped within %g s", process.pid, task.kind, task.id, seconds)
+            log.error("killing process %d: %s %s has not stopped", process.pid, culprit.task.kind, culprit.task.id)
             self.retire(process, "a handler is stuck")
             process.kill_with_stacks()
 

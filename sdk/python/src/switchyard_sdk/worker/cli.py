@@ -66,7 +66,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         type=int,
         metavar="N",
     )
-    flag("concurrency", "coroutines that run at once in each process; see also --threads", "-c", type=int, metavar="N")
+    flag("concurrency", "coroutines that run at once in each process; see also --threads", type=int, metavar="N")
     flag("threads", "functions that run at once in each process", type=int, metavar="N")
     flag("max-tasks", "replace a process after so many tasks", type=int, metavar="N")
     flag("max-memory", "replace a process once it has used this much", type=size, metavar="SIZE")
@@ -111,7 +111,7 @@ def main(argv: Sequence[str] | None = None) -> None:
     )
     work.add_argument("target", metavar="MODULE:APP", help="such as shop.tasks:app")
     work.add_argument("--address", metavar="HOST:PORT", help="the same as SWITCHYARD_ADDRESS")
-    work.add_argument("-n", "--namespace", metavar="NAME", help="the same as SWITCHYARD_NAMESPACE")
+    work.add_argument("--namespace", metavar="NAME", help="the same as SWITCHYARD_NAMESPACE")
     add_arguments(work)
     arguments = parser.parse_args(argv)
     try:

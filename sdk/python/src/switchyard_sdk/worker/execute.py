@@ -107,6 +107,8 @@ def log_outcome(task: _wire.Leased, outcome: Outcome, exception: BaseException |
         return
     last = outcome.verdict == "dead" or task.attempt == task.max_attempts
     level, then = (logging.ERROR, "is dead") if last else (logging.WARNING, "will be retried")
+    if outcome.delay is not None and not last:
+        then += f" in {outcome.delay:g} s"
     error = outcome.error
     why = "" if exception else f": {error.type}: {error.message}\n{error.stack}".rstrip()
     log.log(

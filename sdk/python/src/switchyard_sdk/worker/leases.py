@@ -19,6 +19,8 @@ if TYPE_CHECKING:
 
 HEARTBEAT = 15
 _MAX_WAIT = 1.0
+# A second after a timeout, the server gives the key to the next task.
+_KEY_GRACE = 0.6
 LEASE_OVER = frozenset(
     {
         "LEASE_LOST",
@@ -89,6 +91,8 @@ def next_step(lease: Lease, t: Timing, state: int, now: float, kill_after: float
         # A child may start it at any moment, so it is given back only a step after the child was told to skip it.
         return "release" if lease.skip or lease.process is None else "skip"
     if lease.stop:
+        if lease.task.key and lease.stop in ("timeout", "lease_lost"):
+            kill_after = min(kill_after, _KEY_GRACE)
         return "kill" if now >= lease.stopped_at + kill_after else None
     if now >= lease.received + t.timeout:
         return "timeout"
@@ -99,11 +103,16 @@ def settled(lease: Lease, outcome: Outcome, at_most_once: bool) -> Outcome:
     """Return what the server is told, after the handler has ended with this outcome."""
     if lease.stop == "timeout" and lease.timing:
         stack = outcome.error.stack if outcome.error else ""
-        error = _wire.ErrorParts("Timeout", f"took longer than its timeout of {lease.timing.timeout:g}s", stack)
+        late = ", although the handler went on to return normally" if outcome.verdict == "completed" else ""
+        error = _wire.ErrorParts("Timeout", f"took longer than its timeout of {lease.timing.timeout:g}s{late}", stack)
         return Outcome(outcome.slot, "failed", error=error)
     if outcome.verdict == "stopped" and at_most_once:
         why = lease.stop or "its process has ended"
-        return Outcome(outcome.slot, "dead", error=_wire.ErrorParts("Interrupted", f"{why}, and it may not run again"))
+        return Outcome(
+            outcome.slot,
+            "dead",
+            error=_wire.ErrorParts("Interrupted", f"{why}, and at_most_once forbids another start"),
+        )
     if outcome.verdict == "stopped":
         return Outcome(outcome.slot, "released")
     return outcome

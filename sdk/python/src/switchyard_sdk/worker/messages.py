@@ -40,7 +40,6 @@ class Launch(msgspec.Struct):
     target: str
     options: WorkerOptions
     path: list[str]
-    supervisor: int
     socket: int
     board: int
 

@@ -20,6 +20,9 @@ from .leases import Lease
 from .options import WorkerOptions
 from .runners import CANCEL_SIGNAL, STACK_SIGNAL
 
+# Its input ends when the supervisor dies. It then kills the child, even one that holds the GIL, and its programs.
+_GUARD = "/bin/sh", "-c", "trap '' HUP INT TERM; read line; kill -KILL 0"
+
 
 class Process:
     def __init__(self, pools: list[Pool]) -> None:
@@ -43,20 +46,24 @@ class Process:
 
     async def run(self, target: str, options: WorkerOptions, receive: Callable[[messages.FromChild], None]) -> int:
         """Start the child, pass on its messages until it has ended, and return its exit code."""
-        ours, theirs = socket.socketpair()
+        (ours, theirs), guard = socket.socketpair(), None
         reader, self._writer = await asyncio.open_unix_connection(sock=ours, limit=1 << 20)
         try:
             with theirs, self._file:
                 fds = theirs.fileno(), self._file.fileno()
-                launch = messages.Launch(target, options, [os.getcwd(), *sys.path], os.getpid(), *fds)
-                # In a session of its own, it gets no Ctrl-C, and can be killed with all that it has started.
+                launch = messages.Launch(target, options, [os.getcwd(), *sys.path], *fds)
+                # In a process group of its own, it gets no Ctrl-C, and can be killed with all that it has started.
                 child = await asyncio.create_subprocess_exec(
                     *(sys.executable, "-u", "-P", "-m", "switchyard_sdk.worker.child", _wire.encode(launch)),
                     stdin=asyncio.subprocess.DEVNULL,
                     pass_fds=fds,
-                    start_new_session=True,
+                    process_group=0,
                 )
             self.pid = child.pid
+            with contextlib.suppress(PermissionError):  # The child has ended already, and its group with it.
+                guard = await asyncio.create_subprocess_exec(
+                    *_GUARD, stdin=asyncio.subprocess.PIPE, process_group=self.pid
+                )
             if self.killed:
                 self.kill()
             async with asyncio.TaskGroup() as group:
@@ -69,6 +76,8 @@ class Process:
             self._signal(os.killpg, signal.SIGKILL)
             self._ended = True
             self._writer.close()
+            if guard:
+                await guard.communicate(b"\n")
 
     async def _read(self, reader: asyncio.StreamReader, receive: Callable[[messages.FromChild], None]) -> None:
         while True:

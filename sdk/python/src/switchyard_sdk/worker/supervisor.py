@@ -111,7 +111,9 @@ class Supervisor:
         for pools in wanted[1:]:
             self._children.start(pools)
         kinds = ", ".join(kind.name for kind in hello.kinds)
-        log.info("working on %s at %s; kinds: %s", ", ".join(queues), hello.settings.address, kinds)
+        sizes = ", ".join(f"{pool} {self._slots[pool] * options.processes}" for pool in self._demands)
+        where = f"{', '.join(queues)} in namespace {hello.settings.namespace} at {hello.settings.address}"
+        log.info("working on %s; handlers at once: %s; kinds: %s", where, sizes, kinds)
         self._tick()
         await self._declare_schedules(hello)
 
@@ -224,7 +226,8 @@ class Supervisor:
 
     async def _poll(self, demand: Demand, poll: Poll) -> None:
         lane, options, transport = poll.lane, self._options, self._transport
-        wait = options.poll_wait if poll.long and not lane.failures else 0
+        # The first poll, and one after a failure, only has to show whether polling works.
+        wait = options.poll_wait if poll.long and lane.polled and not lane.failures else 0
         request = {
             "identity": self._identity,
             "maxTasks": poll.count,
