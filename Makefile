@@ -18,13 +18,16 @@ PROCESS_PACKAGES := ./internal/test/crashtest/... ./internal/test/faults/... ./i
 # This runs with the SDKs of other languages, in make python.
 CONFORMANCE := ./internal/test/conformance
 
-# These run without the race detector too. They have much to compute and take one step at a time: simulators, pure rules and models. Package hotpath
-# counts allocations, which the race detector adds to.
+# These run without the race detector too. They have much to compute and take one step at a time: simulators, pure rules and
+# models. Package hotpath counts allocations, which the race detector adds to.
 SEQUENTIAL_PACKAGES := ./internal/test/model/... ./internal/test/history ./internal/measure/simulate/... \
 	./internal/matching/partition/... ./internal/matching/scaling ./internal/matching/keyhome ./internal/matching/slots ./internal/shard \
-	./internal/test/baseline/... ./internal/test/hotpath
+	./internal/test/baseline/... ./internal/test/hotpath ./internal/diagnose/forecast ./internal/matching/schedules/cron ./internal/input
 
-# So do the tests that match SEQUENTIAL_TESTS in MIXED_PACKAGES. All their other tests keep the race detector.
+# The race detector makes these so slow that they have it only in make deep.
+RACE_WHEN_DEEP := ./internal/shard/engine/raftengine/grouptest ./internal/shard/storage/transferrpc ./internal/test/chaos
+
+# In MIXED_PACKAGES, only the tests that match SEQUENTIAL_TESTS run without it.
 MIXED_PACKAGES   := ./balance ./internal/shard/engine/raftengine
 SEQUENTIAL_TESTS := ^Test(Members|P2C|Panic|PeakEWMA|Ring|WeightClasses|Window)_
 
@@ -115,13 +118,13 @@ lint: ## staticcheck with the settings of staticcheck.conf
 unit: ## Unit tests with the race detector, fuzz seeds included
 	@echo "== unit tests (-race)"
 	@command -v promtool >/dev/null || echo "promtool is missing, so the alert rules are not tested; it comes with Prometheus"
-	@scripts/test.sh -race $(call all-but,$(CONFORMANCE) $(PROCESS_PACKAGES) $(SEQUENTIAL_PACKAGES) $(MIXED_PACKAGES))
+	@scripts/test.sh -race $(call all-but,$(CONFORMANCE) $(PROCESS_PACKAGES) $(SEQUENTIAL_PACKAGES) $(RACE_WHEN_DEEP) $(MIXED_PACKAGES))
 	@scripts/test.sh -race -skip '$(SEQUENTIAL_TESTS)' $(MIXED_PACKAGES)
 
 .PHONY: sequential
 sequential: ## Simulations, explorations and models, without the race detector
 	@echo "== sequential tests"
-	@scripts/test.sh $(SEQUENTIAL_PACKAGES)
+	@scripts/test.sh $(SEQUENTIAL_PACKAGES) $(RACE_WHEN_DEEP)
 	@scripts/test.sh -run '$(SEQUENTIAL_TESTS)' $(MIXED_PACKAGES)
 
 .PHONY: process
@@ -164,6 +167,7 @@ wheels: ## The Python SDK and its server in dist/python: make wheels GOOS=darwin
 
 .PHONY: deep
 deep: ## The long forms of explorations, simulations and crash tests
+	@scripts/test.sh -race $(RACE_WHEN_DEEP)
 	@scripts/test.sh -count=1 -timeout 0 ./internal/matching/keyhome ./internal/shard ./internal/shard/engine/raftengine ./internal/shard/engine/wal \
 		./internal/shard/storage ./internal/shard/storage/transferrpc ./internal/measure/simulate/balance ./internal/test/crashtest ./internal/matching/delivery ./examples -deep
 	@scripts/test.sh -count=1 -timeout 0 -run TestScale ./internal/console -deep
