@@ -54,7 +54,7 @@ func (c *Client) ServerInfo(ctx context.Context, require ...string) (ServerInfo,
 }
 
 func (c *Client) serverInfo(ctx context.Context, require []string) (ServerInfo, error) {
-	r, err := v1.NewServerServiceClient(c.conn).GetServerInfo(ctx, &v1.GetServerInfoRequest{Require: require})
+	r, err := v1.NewServerServiceClient(c.hot).GetServerInfo(ctx, &v1.GetServerInfoRequest{Require: require})
 	// Release 1c08e9f6 takes every method that it does not know for an operator's.
 	if why := reason.Of(err); why == reason.AdminOnly || why == reason.AccessDenied {
 		err = reason.New(codes.Unimplemented, reason.UnknownMethod, nil, "the server has no method GetServerInfo; it is older than the client")
