@@ -44,7 +44,7 @@ func TestRequests_stayWithinTheirBudgetsOfAllocations(t *testing.T) {
 	}{
 		{"an add", add("link"), 300, 1, 68},
 		{"an add over gRPC", add("grpc", switchyard.WithGRPCOnly()), 300, 1, 230},
-		{"a task in a batch", func() error { _, err := client.AddMany(ctx, "batches", batch); return err }, 10, len(batch), 5},
+		{"a task in a batch", func() error { _, err := client.AddMany(ctx, "batches", batch); return err }, 100, len(batch), 5},
 		{"an add, a poll and a completion", func() error {
 			err := addWork()
 			if err == nil {
