@@ -160,6 +160,9 @@ class Polled(Message):
     server_time: datetime | None = None
 
 
+decode_polled = msgspec.json.Decoder(Polled).decode
+
+
 class Limits(Message):
     batch_items: int = 1000
     poll_tasks: int = 1000

@@ -17,14 +17,14 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from pathlib import Path
-from typing import Any, Self, TypeVar, get_args
+from typing import Any, Self, TypeVar
 
 from . import _client, _wire, options
 from ._config import Settings
 from .app import App, apps
 from .errors import CancelReason, ServerError, SwitchyardError
 from .job import Job
-from .task import Pool, Prepared, Task, observers
+from .task import Prepared, Task, observers
 from .worker import reports
 from .worker.demand import lanes_of
 from .worker.execute import execute, execute_async
@@ -209,14 +209,15 @@ class Yard:
 
     def _poll(self, tasks: dict[str, Task[..., Any]]) -> Iterator[tuple[str, _wire.Leased]]:
         """Yield a task of each queue that has one."""
-        transport, pool = self._own.client.transport, get_args(Pool)[0]
+        transport = self._own.client.transport
         queues = {}
         for info in self._own.queues.list():
             # Skipping a delay must not expire what the test is about to look at.
             config, queues[info.name] = info.details["queue"].get("config", {}), 1.0
             if "keepResult" not in config and "keepCompleted" not in config:
                 self._own.queues.update(info.name, keep_result=_KEEP, keep_completed=_KEEP)
-        for lane in lanes_of(pool, [Kind(kind, "", pool, None) for kind in tasks], queues):
+        # One pool stands for all, since every handler runs here.
+        for lane in lanes_of("thread", [Kind(kind, "", "thread", None) for kind in tasks], queues):
             poll = {"identity": "drain", "wait": "0s", "leaseTime": "3600s", "kinds": lane.kinds, "onlyKinds": True}
             polled: _wire.Polled = transport.json("POST", transport.path(lane.queue, "/tasks:poll"), poll, _wire.Polled)
             yield from ((lane.queue, leased) for leased in polled.tasks)

@@ -11,8 +11,6 @@ import threading
 from collections.abc import Callable
 from dataclasses import dataclass
 
-import msgspec
-
 from .. import _wire
 from .._http import Interrupt, Transport, backoff, retryable
 from ..errors import ServerError
@@ -31,8 +29,6 @@ _FOREIGN = Outcome(
 _POLL_WAIT = 20
 _POLL_TASKS = 100
 _STOP_SECONDS = 5
-
-_decode_polled = msgspec.json.Decoder(_wire.Polled).decode
 
 
 @dataclass
@@ -175,7 +171,7 @@ class Inbox:
         }
         path, wait = self._http.path(queue, "/tasks:poll"), _POLL_WAIT if stop else 0
         data = self._http.request("POST", path, _wire.encode(request), wait=wait, interrupt=stop)
-        return self._http.parse(data, _decode_polled).tasks
+        return self._http.parse(data, _wire.decode_polled).tasks
 
     def _hold(self, queue: str, task: _wire.Leased) -> Held | None:
         if (message := messages.from_task(task)) is None:

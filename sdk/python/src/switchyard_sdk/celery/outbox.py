@@ -8,14 +8,12 @@ import time
 from collections import defaultdict
 
 from .. import _threads, _wire
-from .._http import Transport, retryable
+from .._http import Transport
 from ..errors import ServerError
 from ..worker.messages import Outcome
-from ..worker.reports import Report, action_of, body
+from ..worker.reports import Report, action_of, body, worth_resending
 
 log = logging.getLogger("switchyard.celery")
-
-_MAY_PASS = ("UNAUTHENTICATED", "DISK_FULL", "STORAGE_FAILED")
 
 
 class Outbox:
@@ -56,7 +54,7 @@ class Outbox:
 
 def _again(report: Report, error: ServerError) -> bool:
     task, outcome = report
-    if retryable(error) or error.reason in _MAY_PASS:
+    if worth_resending(error):
         return True
     if outcome.verdict != "released" and error.reason not in ("TASK_ALREADY_COMPLETED", "TASK_CANCELLED"):
         log.warning("the server has not accepted that %s %s is %s: %s", task.kind, task.id, outcome.verdict, error)

@@ -29,6 +29,11 @@ def action_of(outcome: Outcome) -> str:
     return {"completed": "complete", "released": "release"}.get(outcome.verdict, "fail")
 
 
+def worth_resending(error: ServerError) -> bool:
+    """The work is done, so its report also waits for what an operator has to mend."""
+    return retryable(error) or error.reason in ("UNAUTHENTICATED", "DISK_FULL", "STORAGE_FAILED")
+
+
 def body(reports: Sequence[Report]) -> bytes:
     """Return the request for reports that have one action, and for a release one delay."""
     first, tokens = reports[0][1], [task.lease_token for task, _ in reports]
@@ -111,7 +116,7 @@ class Reports:
     def _refused(self, report: Report, error: ServerError) -> bool:
         """Report whether to send it again."""
         task, outcome = report
-        if retryable(error) or error.reason in ("UNAUTHENTICATED", "DISK_FULL", "STORAGE_FAILED"):
+        if worth_resending(error):
             return True
         if error.reason == "TASK_ALREADY_COMPLETED":  # The answer to an earlier try was lost.
             self.counts["complete"] += outcome.verdict == "completed"

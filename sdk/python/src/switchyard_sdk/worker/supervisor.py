@@ -13,8 +13,6 @@ from datetime import UTC, datetime
 from functools import partial
 from typing import Any, get_args
 
-import msgspec
-
 from .. import _threads, _wire, schedules
 from .._http import Interrupt, Transport, backoff, retryable
 from ..errors import ServerError, SwitchyardError
@@ -34,8 +32,6 @@ log = logging.getLogger("switchyard.worker")
 _MAX_UNSENT = 10_000
 _FLUSH_SECONDS = 2.5
 _PRUNE_SECONDS = 60
-
-_decode_polled = msgspec.json.Decoder(_wire.Polled).decode
 
 
 class Supervisor:
@@ -244,7 +240,7 @@ class Supervisor:
             data = await _threads.call(
                 lambda: transport.request("POST", path, body, wait=wait, interrupt=self._interrupt)
             )
-            polled = transport.parse(data, _decode_polled)
+            polled = transport.parse(data, _wire.decode_polled)
         except ServerError as error:
             demand.answered(poll, 0)
             self._poll_failed(poll, error)
