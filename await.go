@@ -182,6 +182,7 @@ func (c *Client) AwaitEach(ctx context.Context, tasks []TaskRef, opts ...AwaitOp
 			}
 		}
 		if err != nil && err == ctx.Err() {
+			// This lets the error say what state each task is in.
 			c.awaits.lastLook(ctx, waiters)
 		}
 		for i := range waiters {

@@ -96,6 +96,7 @@ func (f *Frontend) checkResults(ctx context.Context, c *call, req *v1.CompleteTa
 	if req.Results = right(req.Results, bad); places == nil {
 		return bad, nil
 	}
+	// If a lease is over, its task has not died of this result, so the caller gets that error instead.
 	resp, err := f.backend.FailTasks(ctx, fail)
 	for k, r := range resp.GetResults() {
 		if e := r.GetError(); e != nil {

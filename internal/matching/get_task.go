@@ -55,6 +55,7 @@ func (e *Engine) PartitionGetTask(ctx context.Context, preq *v1.PartitionGetTask
 	if err != nil {
 		return nil, err
 	}
+	// Progress is only in the partition's memory, so the view cannot have it.
 	addProgress(ctx, from, []*rows.Found{&f}, []*v1.Task{task})
 	return &v1.PartitionGetTaskResponse{Response: &v1.GetTaskResponse{Task: task}}, nil
 }

@@ -52,6 +52,7 @@ func (e *Engine) end(ctx context.Context, h *v1.PartitionHeader, namespace, queu
 		if err := r.Do(ctx, c); err != nil {
 			return err
 		}
+		// An expired lease is no longer in memory, so completing it takes a look at the store.
 		if c.AcceptExpired {
 			if err := e.completeLate(ctx, r, c); err != nil {
 				return err
