@@ -205,20 +205,20 @@ func TestTrouble_theDestinationDiesInThePause(t *testing.T) {
 	s := &stuck{T: t, c: c, r: r, gate: g, load: startLoad(t, r)}
 	t.Cleanup(s.load.end)
 	source := s.master("a").Storage
-	paused := make(chan struct{}, 100)
+	killed := make(chan struct{})
+	kill := sync.OnceFunc(func() {
+		go func() {
+			defer close(killed)
+			s.c.Members("b")[0].Kill()
+		}()
+	})
 	g.hold(func(req *v1.TransferRequest) bool {
 		if req.GetFrom() != "a" || source.BucketRow(bucket).State != shard.Sending {
 			return false
 		}
-		paused <- struct{}{}
+		kill()
 		return true
 	})
-	killed := make(chan struct{})
-	go func() {
-		defer close(killed)
-		<-paused
-		s.c.Members("b")[0].Kill()
-	}()
 	// A move of which nothing is left to be sent in the pause is over too quickly.
 	for moves := 0; ; moves++ {
 		failed, err := r.SendBuckets(testContext(t), []shard.BucketID{bucket}, "b")
