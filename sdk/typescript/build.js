@@ -1,0 +1,23 @@
+// Checks the types, and builds dist/esm and dist/cjs.
+import { execFileSync } from "node:child_process";
+import { cpSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import { createRequire } from "node:module";
+import { build } from "esbuild";
+
+rmSync("dist", { recursive: true, force: true });
+execFileSync(process.execPath, [createRequire(import.meta.url).resolve("typescript/bin/tsc")], { stdio: "inherit" });
+rmSync("dist/esm/worker/thread", { recursive: true });
+cpSync("dist/esm", "dist/cjs", { recursive: true });
+writeFileSync("dist/cjs/package.json", '{ "type": "commonjs", "sideEffects": false }\n');
+
+// The thread's code becomes a string in the worker, so that a bundler cannot leave it behind.
+const common = { target: "es2022", platform: "node" };
+const thread = await build({ ...common, entryPoints: ["src/worker/thread/main.ts"], bundle: true, write: false });
+const define = { THREAD_SOURCE: JSON.stringify(thread.outputFiles[0].text) };
+
+const entryPoints = readdirSync("src", { recursive: true })
+  .filter((file) => file.endsWith(".ts") && !/worker.thread./.test(file))
+  .map((file) => `src/${file}`);
+for (const format of ["esm", "cjs"]) {
+  await build({ ...common, entryPoints, format, define, outdir: `dist/${format}` });
+}

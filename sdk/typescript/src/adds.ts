@@ -1,0 +1,86 @@
+// Concurrent adds share requests.
+import { type Answer, fitting, retryable, type Transport } from "./transport.js";
+
+const MAX_REQUESTS = 2;
+
+interface Waiter {
+  spec: string;
+  /** Its time counts from the call, however long it waits behind others. */
+  deadline: number;
+  resolve: (answer: Answer) => void;
+  reject: (error: unknown) => void;
+}
+
+/** The adds to one queue, or to the sticky queue of one worker. */
+export class Adds {
+  private readonly path: string;
+  private readonly end: string;
+  private readonly waiting: Waiter[] = [];
+  private senders = 0;
+  private starting = false;
+
+  /** Without `shared`, only adds of the same turn of the event loop share a request. */
+  constructor(
+    private readonly transport: Transport,
+    queue: string,
+    stickyWorker: string,
+    private readonly shared: boolean,
+    private readonly idle: () => void,
+  ) {
+    this.path = transport.path(queue, "/tasks:add");
+    this.end = stickyWorker ? `],"stickyWorker":${JSON.stringify(stickyWorker)}}` : "]}";
+  }
+
+  add(spec: string): Promise<Answer> {
+    return new Promise((resolve, reject) => {
+      this.waiting.push({ spec, deadline: this.transport.deadline(), resolve, reject });
+      if (this.starting || (this.shared && this.senders >= MAX_REQUESTS)) return;
+      this.starting = true;
+      this.senders++;
+      queueMicrotask(() => void this.drain());
+    });
+  }
+
+  /** Adds tasks in their order. Once the server is away, the rest are not tried. */
+  async addMany(specs: string[]): Promise<Answer[]> {
+    const answers: Answer[] = [];
+    while (answers.length < specs.length) {
+      const last = answers.at(-1);
+      const some = specs.slice(answers.length, answers.length + fitting(specs, (spec) => spec.length, answers.length));
+      answers.push(...(retryable(last) ? some.map(() => last) : await this.send(some)));
+    }
+    if (!this.senders) this.idle();
+    return answers;
+  }
+
+  private async drain(): Promise<void> {
+    this.starting = false;
+    const waiting = this.shared ? this.waiting : this.waiting.splice(0);
+    while (waiting.length) {
+      const taken = waiting.splice(
+        0,
+        fitting(waiting, ({ spec }) => spec.length),
+      );
+      try {
+        const answers = await this.send(taken.map(({ spec }) => spec));
+        taken.forEach(({ resolve }, i) => resolve(answers[i] as Answer));
+        const error = answers.at(-1);
+        if (retryable(error)) this.expire(waiting, error);
+      } catch (error) {
+        for (const { reject } of taken) reject(error);
+      }
+    }
+    if (!--this.senders) this.idle();
+  }
+
+  /** In an outage, those who have waited long enough fail without a try of their own. */
+  private expire(waiting: Waiter[], error: Answer): void {
+    const time = performance.now();
+    const count = waiting.findLastIndex(({ deadline }) => deadline <= time) + 1;
+    for (const { resolve } of waiting.splice(0, count)) resolve(error);
+  }
+
+  private send(specs: string[]): Promise<Answer[]> {
+    return this.transport.batch(this.path, specs, (some) => `{"tasks":[${some.join()}${this.end}`);
+  }
+}

@@ -1,0 +1,130 @@
+// Waits for tasks share long polls, so thousands of them need few connections.
+import { ServerError } from "./errors.js";
+import { seconds } from "./rules.js";
+import { type Answer, MAX_ITEMS, now, own, retryable, type Transport } from "./transport.js";
+import type * as wire from "./wire.js";
+
+const LONG_WAIT = 20_000;
+/** From so many polls on, they are short, and take the newcomers along when they start again. */
+const LONG_POLLS = 32;
+const SHORT_WAIT = 250;
+/** A wait outlasts restarts and failovers, but not an outage that is longer than this. */
+const OUTAGE = 60_000;
+
+export interface Awaited {
+  id: string;
+  key: string;
+  progressAfter?: string;
+}
+
+interface Waiter {
+  task: Awaited;
+  /** It is gone once the caller has an answer or has given up. */
+  settle: ((answer: wire.Item | Error) => void) | undefined;
+  /** Tells its poll that the caller has given up. */
+  leave?: () => void;
+}
+
+/** The waits for the tasks of one queue. They end when a task is done, or with `progress` has some. */
+export class Awaits {
+  private readonly path: string;
+  private readonly waiting: Waiter[] = [];
+  private polls = 0;
+  private starting = false;
+
+  constructor(
+    private readonly transport: Transport,
+    queue: string,
+    private readonly progress: boolean,
+    private readonly shared: boolean,
+    private readonly idle: () => void,
+  ) {
+    this.path = transport.path(queue, "/tasks:await");
+  }
+
+  async wait(task: Awaited, signals: AbortSignal[]): Promise<wire.Item> {
+    for (const signal of signals) signal.throwIfAborted();
+    const answer = await new Promise<wire.Item | Error>((resolve) => {
+      const abort = (): void => {
+        waiter.settle?.({});
+        waiter.leave?.();
+      };
+      const waiter: Waiter = {
+        task,
+        settle: (answer) => {
+          waiter.settle = undefined;
+          for (const signal of signals) signal.removeEventListener("abort", abort);
+          resolve(answer);
+        },
+      };
+      for (const signal of signals) signal.addEventListener("abort", abort);
+      this.waiting.push(waiter);
+      this.start();
+    });
+    if (answer instanceof Error) throw answer instanceof ServerError ? own(answer) : answer;
+    if (!answer.task) for (const signal of signals) signal.throwIfAborted();
+    return answer;
+  }
+
+  /** Returns what is known of a task now. */
+  async look(task: Awaited): Promise<wire.Item> {
+    const [answer] = await this.transport.batch(this.path, [task], (tasks) => ({ tasks, wait: "0s" }), {
+      deadline: now() + 1000,
+    });
+    if (!this.polls) this.idle();
+    if (answer instanceof ServerError) throw answer;
+    return answer as wire.Item;
+  }
+
+  private start(): void {
+    if (this.starting || (this.shared && this.polls >= LONG_POLLS && this.waiting.length < MAX_ITEMS)) return;
+    this.starting = true;
+    this.polls++;
+    queueMicrotask(() => {
+      this.starting = false;
+      void this.serve();
+    });
+  }
+
+  private async serve(): Promise<void> {
+    for (let mine: Waiter[] = []; ;) {
+      mine = mine.filter((waiter) => waiter.settle);
+      mine.push(...this.waiting.splice(0, MAX_ITEMS - mine.length));
+      if (this.waiting.length) this.start();
+      if (!mine.length) break;
+      await this.poll(mine.filter((waiter) => waiter.settle));
+    }
+    if (!--this.polls) this.idle();
+  }
+
+  private async poll(waiters: Waiter[]): Promise<void> {
+    let left = waiters.length;
+    if (!left) return;
+    // A poll that nobody waits for would keep the process alive.
+    const controller = new AbortController();
+    for (const waiter of waiters) waiter.leave = () => void (--left || controller.abort());
+    const wait = this.shared && this.polls >= LONG_POLLS ? SHORT_WAIT : LONG_WAIT;
+    let answers: Answer[];
+    try {
+      answers = await this.transport.batch(
+        this.path,
+        waiters.map(({ task }) => task),
+        (tasks) => ({ tasks, wait: seconds(wait), withProgress: this.progress }),
+        { wait, deadline: now() + wait + 2000, signal: controller.signal },
+      );
+    } catch (error) {
+      for (const { settle } of waiters) settle?.(error as Error);
+      return;
+    }
+    waiters.forEach(({ task, settle }, i) => {
+      const answer = answers[i] as Answer;
+      if (this.over(task, answer)) settle?.(answer);
+    });
+  }
+
+  private over(task: Awaited, answer: Answer): boolean {
+    if (answer instanceof ServerError) return !retryable(answer) || now() > this.transport.reachedAt + OUTAGE;
+    const updatedAt = this.progress ? answer.task?.progress?.updatedAt : undefined;
+    return !!answer.done || (!!updatedAt && updatedAt !== task.progressAfter);
+  }
+}

@@ -1,0 +1,175 @@
+import { Connection, overrides } from "./connection.js";
+import { BatchError, InvalidInput, ServerError } from "./errors.js";
+import { TaskHandle } from "./handle.js";
+import { around, type Middleware } from "./middleware.js";
+import type { AddOptions, TaskRef } from "./options.js";
+import { Queues } from "./queues.js";
+import * as r from "./rules.js";
+import { Schedules } from "./schedules.js";
+import type { OutputOf, Schema } from "./schema.js";
+import { CONNECTION, type ConnectionOptions, settingsOf } from "./settings.js";
+import type { Arguments, Prepared, Task } from "./task.js";
+import { type Answer, MAX_ITEMS, own, retryable } from "./transport.js";
+
+/** Runs around each call that adds tasks, and can change their `headers`. */
+export type AddMiddleware = Middleware<readonly Prepared[]>;
+
+export interface ClientOptions extends ConnectionOptions {
+  middleware?: readonly AddMiddleware[];
+}
+
+type Handles<T extends readonly Prepared[]> = {
+  -readonly [N in keyof T]: T[N] extends Prepared<infer Result> ? TaskHandle<Result> : never;
+};
+
+const prepared: r.Rule<Prepared> = (value) => {
+  r.expect(typeof (value as Partial<Prepared> | null)?.encode === "function", "what task.prepare() returns", value);
+  return value as Prepared;
+};
+
+function defined<T extends Task>(task: T): T {
+  r.expect(typeof (task as Partial<Task> | null)?.prepare === "function", "what defineTask() returns", task);
+  return task;
+}
+
+/** Adds tasks and manages queues. It connects on first use, keeps no timers, and needs no closing. */
+export class Client {
+  readonly queues: Queues = new Queues(this);
+  readonly schedules: Schedules = new Schedules(this);
+  readonly #options: r.Fields;
+  readonly #middleware: readonly AddMiddleware[];
+  #connection: Connection | undefined;
+  #pinned = false;
+
+  constructor(options: ClientOptions = {}) {
+    this.#options = r.render(options, { ...CONNECTION, middleware: r.list(r.callable) });
+    this.#middleware = (this.#options.middleware as AddMiddleware[] | undefined) ?? [];
+  }
+
+  /** @internal Returns a client that no other test server takes over. */
+  static on(connection: Connection): Client {
+    const client = new Client();
+    client.#connection = connection;
+    client.#pinned = true;
+    return client;
+  }
+
+  /** @internal */
+  get connection(): Connection {
+    const override = this.#pinned ? undefined : overrides().at(-1);
+    return override ?? (this.#connection ??= new Connection(settingsOf(this.#options), this.#options));
+  }
+
+  /** Adds a task, which is on disk when the promise resolves. Concurrent adds share requests. */
+  async add<I extends Schema, O extends Schema>(
+    task: Task<I, O>,
+    ...args: Arguments<I, AddOptions>
+  ): Promise<TaskHandle<OutputOf<O>>> {
+    const one = defined(task).prepare(...args);
+    const send = async (): Promise<TaskHandle<OutputOf<O>>> => {
+      const { connection } = this;
+      const added = this.#added(connection, one, await connection.adds(one.queue, one.stickyWorker).add(one.encode()));
+      if (added instanceof ServerError) throw added;
+      return added;
+    };
+    await one.check();
+    return this.#middleware.length ? around(this.#middleware, [one], send) : send();
+  }
+
+  /** Adds tasks in their order. If one fails its schema, none is sent. If the server refuses some, see BatchError. */
+  async addMany<const T extends readonly Prepared[]>(tasks: T): Promise<Handles<T>> {
+    return (await this.#addAll(await checked(tasks))) as Handles<T>;
+  }
+
+  /**
+   * Adds tasks, and a final one that runs when all of them are completed. It returns the handle of that one.
+   * Up to 1,000 members are the `parents` of the final task, which can read their results.
+   */
+  async addBatch<Result>(members: readonly Prepared[], final: Prepared<Result>): Promise<TaskHandle<Result>> {
+    const tasks = await checked([...r.list(prepared)(members), final]);
+    const after = [...members, ...((final.fields.after as TaskRef[] | undefined) ?? [])];
+    if (after.length <= MAX_ITEMS) {
+      // A member that is merged into another task has the ID of that one.
+      const more = (task: Prepared, added: Map<Prepared, TaskHandle | ServerError>): r.Fields | undefined =>
+        task === final ? { after: after.map((member) => refOf(added.get(member as Prepared), member)) } : undefined;
+      return (await this.#addAll(tasks, more, members.length)).at(-1) as TaskHandle<Result>;
+    }
+    const batch = { batch: refOf(undefined, final) };
+    const more = (task: Prepared): r.Fields => (task === final ? { batchSize: members.length } : batch);
+    return (await this.#addAll([final, ...members], more, 1))[0] as TaskHandle<Result>;
+  }
+
+  /** Returns the handle of a task that was added earlier. Name its queue if that is not the definition's. */
+  handleOf<O extends Schema = Schema>(
+    task: Task<Schema, O> | { queue: string },
+    id: string,
+    options: { queue?: string; key?: string } = {},
+  ): TaskHandle<OutputOf<O>> {
+    const ref = r.render({ queue: task.queue, ...options, id }, { queue: r.queueName, key: r.text, id: r.uuid });
+    if (!ref.id || !ref.queue) throw new InvalidInput("handleOf needs a task and an ID");
+    return new TaskHandle(this, ref as unknown as TaskRef, "output" in task ? task.output : undefined);
+  }
+
+  /** `more` gives a task further fields. The tasks from `barrier` on are sent only if all before them were added. */
+  #addAll(
+    tasks: Prepared[],
+    more?: (task: Prepared, added: Map<Prepared, TaskHandle | ServerError>) => r.Fields | undefined,
+    barrier = tasks.length,
+  ): Promise<TaskHandle[]> {
+    return around(this.#middleware, tasks, async () => {
+      const { connection } = this;
+      const added = new Map<Prepared, TaskHandle | ServerError>();
+      let stop: ServerError | undefined;
+      for (const part of [tasks.slice(0, barrier), tasks.slice(barrier)]) {
+        for (const group of groups(part)) {
+          const [{ queue, stickyWorker }] = group as [Prepared];
+          const specs = group.map((task) => task.encode(more?.(task, added)));
+          const answers = stop ? [] : await connection.adds(queue, stickyWorker).addMany(specs);
+          group.forEach((task, i) => added.set(task, this.#added(connection, task, answers[i] ?? (stop as Answer))));
+          const last = answers.at(-1);
+          if (retryable(last)) stop = last;
+        }
+        stop = [...added.values()].find((result) => result instanceof ServerError);
+      }
+      const results = tasks.map((task) => added.get(task) as TaskHandle);
+      if (stop) throw new BatchError(results);
+      return results;
+    });
+  }
+
+  #added<Result>(connection: Connection, task: Prepared<Result>, answer: Answer): TaskHandle<Result> | ServerError {
+    if (answer instanceof ServerError) return own(answer, task.id);
+    const handle = new TaskHandle<Result>(this, task, task.task.output, answer);
+    connection.added?.(task, handle);
+    return handle;
+  }
+}
+
+async function checked(values: unknown): Promise<Prepared[]> {
+  const tasks = r.list(prepared)(values);
+  if (new Set(tasks).size < tasks.length)
+    throw new InvalidInput("a prepared task is in the list twice; prepare another");
+  for (const [i, task] of tasks.entries()) await task.check(`the input of ${task.task.kind}, at index ${i}`);
+  return tasks;
+}
+
+function refOf(added: TaskHandle | ServerError | undefined, task: TaskRef): TaskRef {
+  const { queue, id, key } = added instanceof TaskHandle ? added : task;
+  return { queue, id, key };
+}
+
+/** Groups tasks by request. One that names other tasks must not overtake them. */
+function groups(tasks: Prepared[]): Prepared[][] {
+  const all: Prepared[][] = [];
+  const open = new Map<string, Prepared[]>();
+  for (const task of tasks) {
+    const name = `${task.queue}/${task.stickyWorker}`;
+    let group = open.get(name);
+    if (!group || ((task.fields.after ?? task.fields.batch) && group !== all.at(-1))) {
+      all.push((group = []));
+      open.set(name, group);
+    }
+    group.push(task);
+  }
+  return all;
+}

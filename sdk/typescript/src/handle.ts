@@ -1,0 +1,152 @@
+import type { Awaited } from "./awaits.js";
+import type { Client } from "./client.js";
+import { messageOf, ResultUnavailable, ServerError, TaskFailed, WaitTimeout } from "./errors.js";
+import { infoOf, type Progress, progressOf, type TaskInfo } from "./info.js";
+import type { TaskRef } from "./options.js";
+import * as r from "./rules.js";
+import { read, type Schema, UNCHECKED } from "./schema.js";
+import { newId } from "./task.js";
+import * as wire from "./wire.js";
+
+export interface WaitOptions {
+  /** Ends the wait with the signal's reason. The task goes on. */
+  signal?: AbortSignal;
+  /** Ends the wait with a WaitTimeout, which says what the task is doing. */
+  timeout?: r.Duration;
+}
+
+const WAIT: r.Rules<WaitOptions> = { signal: r.signal, timeout: r.span };
+const ENDED_OTHERWISE = ["TASK_ALREADY_COMPLETED", "TASK_EXPIRED", "TASK_MOVED", "TASK_SUPERSEDED"];
+
+/** Names a task on the server. To get one in another process, pass its `id` to `client.handleOf`. */
+export class TaskHandle<Result = unknown> implements TaskRef {
+  readonly queue: string;
+  readonly id: string;
+  readonly key: string;
+  /** An earlier add had the same ID. */
+  readonly alreadyAdded: boolean;
+  /** Nothing was added, and `id` is that of the task with the same unique value. */
+  readonly merged: boolean;
+  // These stay out of logs and of JSON.
+  readonly #client: Client;
+  readonly #output: Schema;
+
+  /** @internal */
+  constructor(client: Client, task: TaskRef, output: Schema = UNCHECKED, added: wire.Item = {}) {
+    this.queue = task.queue;
+    this.id = added.id || task.id;
+    this.key = task.key ?? "";
+    this.alreadyAdded = added.alreadyAdded ?? false;
+    this.merged = added.merged ?? false;
+    this.#client = client;
+    this.#output = output;
+  }
+
+  /** Waits for the result, through retries and restarts. It rejects with TaskFailed if the task will not complete. */
+  async result(options: WaitOptions = {}): Promise<Result> {
+    const wait = this.#waits(options, false);
+    const { task } = await wait.next().finally(wait.end);
+    const info = infoOf(task as wire.Task);
+    if (info.state !== "completed") throw new TaskFailed(info);
+    const { result, resultState } = info.raw;
+    const problem = `task ${this.id} is completed, but its result`;
+    if (resultState === "RESULT_STATE_EXPIRED") throw new ResultUnavailable(`${problem} has expired; raise keepResult`);
+    if (resultState === "RESULT_STATE_WITHHELD") throw new ResultUnavailable(`${problem} needs the right "payloads"`);
+    if (this.#output === UNCHECKED) return (info.result ?? null) as Result;
+    try {
+      return (await read(this.#output, wire.parse(result, null), "the schema refuses it")) as Result;
+    } catch (cause) {
+      throw new ResultUnavailable(`${problem} does not fit: ${messageOf(cause)}`, { cause });
+    }
+  }
+
+  /** Yields progress until the task has ended in any way. Reports that follow each other closely may be skipped. */
+  async *progress(options: WaitOptions = {}): AsyncGenerator<Progress, void, undefined> {
+    const wait = this.#waits(options, true);
+    try {
+      for (let last: wire.Progress | undefined; ;) {
+        const { done, task } = await wait.next(last?.updatedAt);
+        if (done || !task?.progress) return;
+        // Workers repeat their last report now and then.
+        if (!last || last.fraction !== task.progress.fraction || last.text !== task.progress.text) {
+          yield progressOf(task.progress);
+        }
+        last = task.progress;
+      }
+    } finally {
+      wait.end();
+    }
+  }
+
+  /** Returns the task's state, progress and error, without waiting. */
+  async info(): Promise<TaskInfo> {
+    const { task } = await this.#call<{ task: wire.Task }>(`?key=${encodeURIComponent(this.key)}`);
+    return infoOf(task);
+  }
+
+  /** Cancels the task, and aborts the signal of its handler. It returns false if the task had ended in another way. */
+  async cancel(): Promise<boolean> {
+    try {
+      await this.#call(":cancel", {});
+    } catch (error) {
+      if (!(error instanceof ServerError)) throw error;
+      if (ENDED_OTHERWISE.includes(error.reason)) return false;
+      if (error.reason !== "TASK_CANCELLED") throw error;
+    }
+    return true;
+  }
+
+  /** Changes when the task starts; by default to now. */
+  async reschedule(options: { delay?: r.Duration; runAt?: Date } = {}): Promise<void> {
+    await this.#call(":reschedule", r.render(options, { delay: r.delay, runAt: r.moment }));
+  }
+
+  /** Says how many members the batch of this final task has. */
+  async closeBatch(size: number): Promise<void> {
+    await this.#call(":closeBatch", { size: r.integer(0)(size) });
+  }
+
+  /** Adds a copy of a completed task that `keepCompleted` has kept. */
+  async rerun(): Promise<TaskHandle<Result>> {
+    return new TaskHandle(this.#client, this, this.#output, await this.#call(":rerun", { newId: newId() }));
+  }
+
+  /** Says why the task waits and when it will start, as the HTTP API does. */
+  explain(): Promise<Record<string, unknown>> {
+    return this.#call(":explain", {});
+  }
+
+  async #call<T>(rest: string, body?: r.Fields): Promise<T> {
+    const { transport } = this.#client.connection;
+    const path = transport.path(this.queue, `/tasks/${this.id}${rest}`);
+    return transport.request(body ? "POST" : "GET", path, body && { key: this.key, ...body });
+  }
+
+  /** Returns a series of waits that share the signal and the timeout. */
+  #waits(options: WaitOptions, progress: boolean): { next: (after?: string) => Promise<wire.Item>; end: () => void } {
+    const { signal, timeout } = r.render(options, WAIT) as { signal?: AbortSignal; timeout?: number };
+    const late = timeout === undefined ? undefined : new AbortController();
+    const timer = late && setTimeout(() => late.abort(), Math.min(timeout ?? 0, r.MAX_TIMER));
+    const signals = [signal, late?.signal].filter((signal) => !!signal);
+    const { connection } = this.#client;
+    const next = async (progressAfter?: string): Promise<wire.Item> => {
+      const task: Awaited = { id: this.id, key: this.key, progressAfter };
+      try {
+        return await connection.awaits(this.queue, progress).wait(task, signals);
+      } catch (error) {
+        if (!late?.signal.aborted || error !== late.signal.reason) throw error;
+      }
+      // One more look tells why, and finds a result that was there all along.
+      const item = await connection.awaits(this.queue, progress).look(task);
+      if (item.done) return item;
+      const { state, error } = infoOf(item.task as wire.Task);
+      const advice = connection.added
+        ? "in a test, call drain() first"
+        : `see \`switchyard explain ${this.queue} ${this.id}\``;
+      throw new WaitTimeout(
+        `task ${this.id} is still ${state}; ${error ? `its last error: ${error.message}` : advice}`,
+      );
+    };
+    return { next, end: () => clearTimeout(timer) };
+  }
+}

@@ -1,0 +1,31 @@
+// The producer. It needs only fetch and Web Crypto.
+export { type AddMiddleware, Client, type ClientOptions } from "./client.js";
+export {
+  BatchError,
+  InvalidInput,
+  type Issue,
+  ResultUnavailable,
+  ServerError,
+  ServerTooOld,
+  SwitchyardError,
+  TaskFailed,
+  Unavailable,
+  WaitTimeout,
+} from "./errors.js";
+export type { TaskHandle, WaitOptions } from "./handle.js";
+export type { Failure, Progress, TaskInfo, TaskState } from "./info.js";
+export type { Job } from "./job.js";
+export type { AddOptions, Retry, TaskDefaults, TaskRef, Unique } from "./options.js";
+export type { QueueInfo, Queues, QueueSettings, TaskFilter } from "./queues.js";
+export type { Duration } from "./rules.js";
+export type { Schedule, ScheduleInfo, ScheduleOptions, Schedules } from "./schedules.js";
+export { type InputOf, type OutputOf, type Schema, unchecked } from "./schema.js";
+export {
+  defineTask,
+  type Handler,
+  type HandlerOptions,
+  type Prepared,
+  type Task,
+  type TaskDefinition,
+} from "./task.js";
+export { type AbortCode, type FailureOptions, NotRetryable, RetryAfter, Snooze, TaskAborted } from "./verdicts.js";

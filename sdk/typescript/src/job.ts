@@ -1,0 +1,39 @@
+import type { Client } from "./client.js";
+import type { TaskHandle } from "./handle.js";
+import type { OutputOf, Schema } from "./schema.js";
+import type { Task } from "./task.js";
+
+/** One attempt of a task, as its handler sees it. */
+export interface Job {
+  readonly id: string;
+  readonly kind: string;
+  readonly queue: string;
+  readonly key: string;
+  readonly headers: Readonly<Record<string, string>>;
+  /** It starts at 1. */
+  readonly attempt: number;
+  /** -1 is no limit. */
+  readonly maxAttempts: number;
+  readonly addedAt: Date;
+  /** The error of the previous attempt. */
+  readonly lastError: string;
+  /** The worker's client, for adding more tasks. */
+  readonly client: Client;
+
+  /** Tells the handler to stop. Its `reason` is a TaskAborted, whose `code` says why. */
+  readonly signal: AbortSignal;
+  /** Throws the signal's reason. It works even while the event loop is blocked, so call it in long computations. */
+  readonly throwIfAborted: () => void;
+
+  /** Reports a fraction from 0 to 1, a text, or both. It does not wait, and can be called often. */
+  readonly progress: (fraction: number | undefined, text?: string) => void;
+  /** The last value that this attempt or an earlier one has saved. */
+  readonly checkpoint: unknown;
+  /** Stores a JSON value durably, for later attempts. */
+  readonly saveCheckpoint: (value: unknown) => Promise<void>;
+
+  /** The tasks that this one has waited for, in the order of `after`. */
+  readonly parents: readonly TaskHandle[];
+  /** Returns the results of all parents, checked by the output schema of `task` if you name one. */
+  readonly parentResults: <O extends Schema = Schema>(task?: Task<Schema, O>) => Promise<OutputOf<O>[]>;
+}

@@ -1,0 +1,130 @@
+// The options of a task. One that is left out has the setting of the queue.
+import * as r from "./rules.js";
+import type { Duration } from "./rules.js";
+
+/** Before attempt n+1, a task waits for `initial * multiplier ** (n - 1)`, at most `max`, less a random `jitter`. */
+export interface Retry {
+  /** 1 s by default. 0 retries at once. */
+  initial?: Duration;
+  max?: Duration;
+  multiplier?: number;
+  jitter?: number;
+}
+
+/** Merges a task with another one that has the same key and value. */
+export interface Unique {
+  value: string;
+  mode?: "keep_first" | "replace" | "debounce" | "run_again";
+  untilStarted?: boolean;
+  window?: Duration;
+  debounce?: Duration;
+  maxDelay?: Duration;
+}
+
+/** Names a task. A handle does, and so does a prepared task. */
+export interface TaskRef {
+  readonly queue: string;
+  readonly id: string;
+  readonly key?: string;
+}
+
+/** The options that a definition or a schedule can have too. */
+export interface TaskDefaults {
+  queue?: string;
+  /** The task is dropped if no worker has started it within this time. */
+  timeToLive?: Duration;
+  /** It counts the first attempt too. 25 by default; -1 is no limit. */
+  maxAttempts?: number;
+  retry?: Retry;
+  /** The limit of each attempt. */
+  timeout?: Duration;
+  /** How soon the task of a dead worker comes back. */
+  leaseTime?: Duration;
+  /** From 1 (first) to 5; 3 by default. */
+  priority?: number;
+  /** What the task works on, for the queue's `keyConcurrency` and `ordered`. */
+  key?: string;
+  unique?: string | Unique;
+  fairnessKey?: string;
+  fairnessWeight?: number;
+  headers?: Record<string, string>;
+  /** An hour by default. */
+  keepResult?: Duration;
+  /** Keeps the whole task after its completion, so that it can be searched and run again. */
+  keepCompleted?: Duration;
+}
+
+export interface AddOptions extends TaskDefaults {
+  /** A UUID. Adding the same one again within ten minutes adds nothing. */
+  id?: string;
+  delay?: Duration;
+  runAt?: Date;
+  /** The task is held until these are completed. */
+  after?: readonly TaskRef[];
+  ignoreFailedDependencies?: boolean;
+  /** Makes this the final task of a batch with so many members, or with -1 of one that is closed later. */
+  batchSize?: number;
+  /** The final task of the batch that this one belongs to. */
+  memberOf?: TaskRef;
+  /** Only the worker with this name runs it. Such a task cannot be awaited, looked up or cancelled. */
+  stickyWorker?: string;
+}
+
+export const attempts: r.Rule = (value) => {
+  const wanted = "1 or more, counting the first attempt, or -1 for no limit";
+  r.expect(value !== 0, wanted, value);
+  return r.integer(-1, Infinity, wanted)(value);
+};
+
+export const retry: r.Rule = (value) => {
+  const policy = r.render(value, { initial: r.duration, max: r.duration, multiplier: r.number, jitter: r.number });
+  const { initial: initialBackoff, max: maxBackoff, ...rest } = policy;
+  return initialBackoff === r.seconds(0) ? { noBackoff: true } : { initialBackoff, maxBackoff, ...rest };
+};
+
+export const headers: r.Rule = (value) =>
+  Object.fromEntries(Object.entries(r.object(value)).map(([name, text]) => [r.text(name), r.text(text)]));
+
+const UNIQUE: r.Rules<Unique> = {
+  value: r.text,
+  mode: r.choice(["keep_first", "replace", "debounce", "run_again"], "MODE_"),
+  untilStarted: r.flag,
+  window: r.duration,
+  debounce: r.duration,
+  maxDelay: r.duration,
+};
+
+const ref: r.Rule<TaskRef> = (value) => {
+  const { queue, id, key } = (value ?? {}) as Partial<TaskRef>;
+  r.expect(queue !== undefined && id !== undefined, "the handle of a task", value);
+  return { queue: r.queueName(queue), id: r.uuid(id), key: r.text(key ?? "") };
+};
+
+export const DEFAULTS: r.Rules<TaskDefaults> = {
+  queue: r.queueName,
+  timeToLive: r.positiveDuration,
+  maxAttempts: attempts,
+  retry,
+  timeout: r.positiveDuration,
+  leaseTime: r.positiveDuration,
+  priority: r.integer(1, 5, "a priority from 1 (first) to 5"),
+  key: r.text,
+  unique: (value) => r.render(typeof value === "string" ? { value } : value, UNIQUE),
+  fairnessKey: r.text,
+  fairnessWeight: r.number,
+  headers,
+  keepResult: r.positiveDuration,
+  keepCompleted: r.duration,
+};
+
+export const ADD: r.Rules<AddOptions> = {
+  ...DEFAULTS,
+  id: r.uuid,
+  delay: r.delay,
+  runAt: r.moment,
+  after: r.list(ref),
+  ignoreFailedDependencies: r.flag,
+  batchSize: r.integer(-1),
+  memberOf: ref,
+  stickyWorker: r.text,
+};

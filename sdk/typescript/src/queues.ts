@@ -1,0 +1,203 @@
+import type { Client } from "./client.js";
+import { ServerError } from "./errors.js";
+import { infoOf, STATES, type TaskInfo, type TaskState } from "./info.js";
+import { attempts, retry, type Retry } from "./options.js";
+import * as r from "./rules.js";
+import type { Duration } from "./rules.js";
+import type * as wire from "./wire.js";
+
+interface Values {
+  leaseTime: Duration;
+  maxAttempts: number;
+  retry: Retry;
+  timeout: Duration;
+  timeToLive: Duration;
+  keepResult: Duration;
+  keepCompleted: Duration;
+  keepCompletedBytes: number;
+  partitions: number;
+  /** Tasks per second, over all workers. */
+  rateLimit: number;
+  /** The same for each fairness key. */
+  keyRateLimit: number;
+  /** Running tasks, over all workers. */
+  concurrency: number;
+  /** The same for each key. */
+  keyConcurrency: number;
+  /** Runs the tasks of each key one at a time, in order. It can be set only when the queue is created. */
+  ordered: boolean;
+  skipDead: boolean;
+  deadMaxAge: Duration;
+  deadMaxCount: number;
+  deadLetterQueue: string;
+  maxLength: number;
+  dropOldest: boolean;
+  maxDependents: number;
+  fairnessKeys: readonly { key: string; weight?: number; rateLimit?: number }[];
+  keyOverrides: readonly { key: string; concurrency?: number }[];
+  /** As in the HTTP API. */
+  scaling: Record<string, unknown>;
+}
+
+/** The settings of a queue. null stands for the default. */
+export type QueueSettings = { [Name in keyof Values]?: Values[Name] | null };
+
+export interface QueueInfo {
+  readonly name: string;
+  readonly paused: boolean;
+  /** `delayed` includes `retrying`. */
+  readonly counts: Readonly<Record<(typeof COUNTS)[number], number>>;
+  /** All that the HTTP API returns, such as `settings`, `stats` and `pollers`. */
+  readonly raw: Record<string, unknown>;
+}
+
+export interface TaskFilter {
+  /** By default, all that have not ended, and the dead ones. */
+  states?: readonly TaskState[];
+  kinds?: readonly string[];
+  key?: string;
+  fairnessKey?: string;
+  addedAfter?: Date;
+  addedBefore?: Date;
+  errorContains?: string;
+  payloadContains?: string;
+}
+
+const COUNTS = ["ready", "delayed", "retrying", "held", "leased", "dead"] as const;
+const count = r.integer(0);
+
+const SETTINGS: r.Rules<Values> = {
+  leaseTime: r.duration,
+  maxAttempts: attempts,
+  retry,
+  timeout: r.duration,
+  timeToLive: r.duration,
+  keepResult: r.duration,
+  keepCompleted: r.duration,
+  keepCompletedBytes: count,
+  partitions: count,
+  rateLimit: r.number,
+  keyRateLimit: r.number,
+  concurrency: count,
+  keyConcurrency: count,
+  ordered: r.flag,
+  skipDead: r.flag,
+  deadMaxAge: r.duration,
+  deadMaxCount: count,
+  deadLetterQueue: r.text,
+  maxLength: count,
+  dropOldest: r.flag,
+  maxDependents: count,
+  fairnessKeys: r.list((entry) => r.render(entry, { key: r.text, weight: r.number, rateLimit: r.number })),
+  keyOverrides: r.list((entry) => r.render(entry, { key: r.text, concurrency: count })),
+  scaling: r.object,
+};
+
+const FILTER: r.Rules<TaskFilter> = {
+  states: r.list(r.choice([...STATES], "TASK_STATE_")),
+  kinds: r.list(r.text),
+  key: r.text,
+  fairnessKey: r.text,
+  addedAfter: r.moment,
+  addedBefore: r.moment,
+  errorContains: r.text,
+  payloadContains: r.text,
+};
+
+interface Entry extends r.Fields {
+  queue: { name: string; paused: boolean };
+  counts?: Record<string, string>;
+}
+
+function queueOf(raw: Entry): QueueInfo {
+  const counts = Object.fromEntries(COUNTS.map((name) => [name, Number(raw.counts?.[name] ?? 0)]));
+  return Object.defineProperty({ name: raw.queue.name, paused: raw.queue.paused, counts }, "raw", {
+    value: raw,
+  }) as QueueInfo;
+}
+
+/** The queues of a client's namespace. Adding a task creates its queue, so you need these only for settings. */
+export class Queues {
+  readonly #client: Client;
+
+  /** @internal */
+  constructor(client: Client) {
+    this.#client = client;
+  }
+
+  /** Creates a queue, or changes these settings of the one that exists. */
+  async create(queue: string, settings: QueueSettings = {}): Promise<void> {
+    const { transport } = this.#client.connection;
+    try {
+      await transport.request("POST", `${transport.root}/queues`, { queue, config: r.render(settings, SETTINGS) });
+    } catch (error) {
+      if (!(error instanceof ServerError) || error.reason !== "QUEUE_ALREADY_EXISTS") throw error;
+      await this.update(queue, settings);
+    }
+  }
+
+  /** Changes these settings, and leaves the others. */
+  async update(queue: string, settings: QueueSettings): Promise<void> {
+    const config = r.render(settings, SETTINGS);
+    for (const [name, value] of Object.entries(settings)) if (value === null) config[name] = null;
+    if (Object.keys(config).length) await this.#call("PATCH", queue, "", { config });
+  }
+
+  async describe(queue: string): Promise<QueueInfo> {
+    return queueOf(await this.#call("GET", queue));
+  }
+
+  async *list(): AsyncGenerator<QueueInfo, void, undefined> {
+    const { transport } = this.#client.connection;
+    for await (const entry of transport.pages<Entry>(`${transport.root}/queues`, "queues")) yield queueOf(entry);
+  }
+
+  /** Says whether the queue is behind, and why. */
+  async explain(queue: string): Promise<{ behind: boolean; cause: string; summary: string } & Record<string, unknown>> {
+    return (await this.#call<{ explanation: never }>("GET", queue, "/explanation")).explanation;
+  }
+
+  async pause(queue: string): Promise<void> {
+    await this.#call("POST", queue, ":pause", {});
+  }
+
+  async resume(queue: string): Promise<void> {
+    await this.#call("POST", queue, ":resume", {});
+  }
+
+  /** Removes the tasks that wait, and returns their number. */
+  async purge(queue: string, options: { includeDead?: boolean } = {}): Promise<number> {
+    const body = r.render(options, { includeDead: r.flag });
+    return Number((await this.#call<{ purged: string }>("POST", queue, ":purge", body)).purged);
+  }
+
+  /** A queue that has tasks needs `force`. */
+  async delete(queue: string, options: { force?: boolean } = {}): Promise<void> {
+    await this.#call("DELETE", queue, r.render(options, { force: r.flag }).force ? "?force=true" : "");
+  }
+
+  async *tasks(queue: string, filter: TaskFilter = {}): AsyncGenerator<TaskInfo, void, undefined> {
+    const { transport } = this.#client.connection;
+    const query = new URLSearchParams({ includePayloads: "true" });
+    for (const [name, values] of Object.entries(r.render(filter, FILTER))) {
+      for (const value of [values].flat()) query.append(`filter.${name}`, value as string);
+    }
+    for await (const task of transport.pages<wire.Task>(transport.path(queue, "/tasks"), "tasks", query)) {
+      yield infoOf(task);
+    }
+  }
+
+  /** Runs dead tasks again, by default all, and returns their number. */
+  async redrive(queue: string, options: { ids?: readonly string[]; toQueue?: string } = {}): Promise<number> {
+    const body = r.render(options, { ids: r.list(r.uuid), toQueue: r.queueName });
+    if (options.ids?.length === 0) return 0;
+    return Number(
+      (await this.#call<{ redriven: string }>("POST", queue, "/dead:redrive", { all: !body.ids, ...body })).redriven,
+    );
+  }
+
+  #call<T>(method: string, queue: string, rest = "", body?: object): Promise<T> {
+    const { transport } = this.#client.connection;
+    return transport.request(method, transport.path(queue, rest), body);
+  }
+}

@@ -1,0 +1,147 @@
+// Definitions of tasks, which producers and workers share.
+import { InvalidInput } from "./errors.js";
+import type { Job } from "./job.js";
+import { stringify } from "./json.js";
+import { ADD, type AddOptions, DEFAULTS, headers, type TaskDefaults, type TaskRef } from "./options.js";
+import * as r from "./rules.js";
+import { declare, type Schedule, type ScheduleOptions } from "./schedules.js";
+import { check, type InputOf, type OutputOf, type Schema, UNCHECKED } from "./schema.js";
+
+export interface TaskDefinition<I extends Schema, O extends Schema> extends TaskDefaults {
+  /** The name that selects the handler. Stored tasks have it, so do not change it. */
+  kind: string;
+  /** Checks the payload, when it is added and before the handler gets it. */
+  input?: I;
+  /** Checks the result, when the handler returns it and before a caller gets it. */
+  output?: O;
+}
+
+/** The input can be left out if it may be undefined or empty. */
+export type Arguments<I extends Schema, Options> =
+  undefined extends InputOf<I>
+    ? [input?: InputOf<I>, options?: Options]
+    : Record<never, never> extends InputOf<I>
+      ? [input?: InputOf<I>, options?: Options]
+      : [input: InputOf<I>, options?: Options];
+
+export interface HandlerOptions {
+  /** An interrupted task is dead, instead of starting again. Set `maxAttempts: 1` too. */
+  atMostOnce?: boolean;
+}
+
+/** A task with its code, for a worker. */
+export interface Handler {
+  readonly task: Task;
+  readonly run: (input: never, job: Job) => unknown;
+  readonly atMostOnce: boolean;
+}
+
+const schema: r.Rule = (value) => {
+  r.expect(typeof (value as Partial<Schema>)["~standard"]?.validate === "function", "a Standard Schema", value);
+  return value;
+};
+
+/** Defines a kind of task. */
+export function defineTask<I extends Schema = Schema, O extends Schema = Schema>(
+  definition: TaskDefinition<I, O>,
+): Task<I, O> {
+  return new Task(definition);
+}
+
+export class Task<I extends Schema = Schema, O extends Schema = Schema> {
+  readonly kind: string;
+  readonly queue: string;
+  readonly input: I;
+  readonly output: O;
+  /** @internal */
+  readonly defaults: r.Fields;
+
+  constructor(definition: TaskDefinition<I, O>) {
+    const rules = { kind: r.text, input: schema, output: schema, ...DEFAULTS };
+    const { kind, input = UNCHECKED, output = UNCHECKED, ...defaults } = r.render(definition, rules);
+    if (!kind) throw new InvalidInput('a task needs a kind, as in defineTask({ kind: "charge" })');
+    this.kind = kind as string;
+    this.queue = (defaults.queue ??= "default") as string;
+    this.input = input as I;
+    this.output = output as O;
+    this.defaults = defaults;
+  }
+
+  /** Gives the task its code. */
+  handle(
+    run: (input: OutputOf<I>, job: Job) => InputOf<O> | PromiseLike<InputOf<O>>,
+    options: HandlerOptions = {},
+  ): Handler {
+    r.callable(run);
+    return { task: this, run, atMostOnce: r.render(options, { atMostOnce: r.flag }).atMostOnce === true };
+  }
+
+  /** Returns one task for `addMany` or `addBatch`. It has its ID already, so it is added only once. */
+  prepare(...[input, options]: Arguments<I, AddOptions>): Prepared<OutputOf<O>> {
+    return new Prepared(this, input, options ? r.render(options, ADD) : {});
+  }
+
+  /** Returns a schedule, for a worker or for `client.schedules.put`. */
+  schedule(name: string, input: InputOf<I>, options: ScheduleOptions): Schedule {
+    return declare(this, name, input, options);
+  }
+}
+
+let lastTime = 0;
+let lastPrefix = "";
+
+/** Returns a UUID of version 7, which the server stores faster than a random one. */
+export function newId(): string {
+  const time = Date.now();
+  if (time !== lastTime) {
+    const hex = time.toString(16).padStart(12, "0");
+    [lastTime, lastPrefix] = [time, `${hex.slice(0, 8)}-${hex.slice(8)}-7`];
+  }
+  return lastPrefix + crypto.randomUUID().slice(15);
+}
+
+/** A task with its input and options. */
+export class Prepared<Result = unknown> implements TaskRef {
+  /** It only carries the type. */
+  declare readonly "~result"?: Result;
+  readonly id: string;
+  readonly queue: string;
+  readonly key: string;
+  /** Middleware can change them. */
+  readonly headers: Record<string, string>;
+  /** @internal */
+  readonly payload: string;
+  /** @internal */
+  readonly stickyWorker: string;
+  /** @internal The other fields of the server's TaskSpec. */
+  readonly fields: r.Fields;
+
+  /** @internal */
+  constructor(
+    readonly task: Task,
+    readonly input: unknown,
+    options: r.Fields,
+  ) {
+    const { id, queue, headers, stickyWorker = "", memberOf, ...fields } = { ...task.defaults, ...options };
+    if (memberOf) fields.batch = memberOf;
+    this.id = (id as string | undefined) ?? newId();
+    this.queue = queue as string;
+    this.key = (fields.key as string | undefined) ?? "";
+    this.headers = { ...(task.defaults.headers as object), ...(headers as object) };
+    this.stickyWorker = stickyWorker as string;
+    this.fields = fields;
+    this.payload = input === undefined ? "{}" : stringify(input, `the input of ${task.kind}`);
+  }
+
+  /** @internal */
+  check(subject = `the input of ${this.task.kind}`): Promise<void> {
+    return check(this.task.input, this.payload, this.input, subject);
+  }
+
+  /** @internal Returns the TaskSpec. */
+  encode(more?: r.Fields): string {
+    const spec: r.Fields = { id: this.id, kind: this.task.kind, ...this.fields, ...more };
+    if (Object.keys(this.headers).length) spec.headers = r.render({ headers: this.headers }, { headers }).headers;
+    return `${JSON.stringify(spec).slice(0, -1)},"json":${this.payload}}`;
+  }
+}

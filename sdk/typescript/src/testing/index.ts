@@ -1,0 +1,87 @@
+// Tests against the real server, with any test runner.
+import { Client } from "../client.js";
+import { Connection, overrides } from "../connection.js";
+import type { TaskHandle } from "../handle.js";
+import * as r from "../rules.js";
+import type { InputOf, OutputOf, Schema } from "../schema.js";
+import { settingsOf } from "../settings.js";
+import type { Handler, Task } from "../task.js";
+import { advance, type Attempt, Drain, type DrainOptions } from "./drain.js";
+import { plainEnvironment, type ServerProcess, startServer } from "./server.js";
+
+export type { Attempt, DrainOptions };
+
+/** A task that this process has added. */
+export interface Added<Input = unknown, Result = unknown> {
+  readonly kind: string;
+  /** As it was passed to `add`. */
+  readonly input: Input;
+  readonly headers: Readonly<Record<string, string>>;
+  readonly handle: TaskHandle<Result>;
+}
+
+export interface TestServerOptions {
+  /** The path of the server; by default `switchyard` on PATH. */
+  program?: string;
+  /** By default every Client of this process uses the server while it is open. Concurrent tests must turn that off. */
+  takeOver?: boolean;
+}
+
+/** Starts an empty server with its data in memory. Close it, or declare it with `await using`. */
+export async function startTestServer(options: TestServerOptions = {}): Promise<TestServer> {
+  const { program = "switchyard", takeOver = true } = r.render(options, {
+    program: r.text,
+    takeOver: r.flag,
+  }) as typeof options;
+  return new TestServer(await startServer(program), takeOver);
+}
+
+class TestServer {
+  readonly address: string;
+  readonly client: Client;
+  readonly #process: ServerProcess;
+  readonly #added: Added[] = [];
+
+  /** @internal */
+  constructor(process: ServerProcess, takeOver: boolean) {
+    this.address = process.address;
+    this.#process = process;
+    const connection = new Connection(settingsOf({ address: this.address, requestTimeout: 60_000 }, () => undefined));
+    connection.added = ({ task, input, headers }, handle) =>
+      this.#added.push({ kind: task.kind, input, headers, handle });
+    this.client = Client.on(connection);
+    if (takeOver) overrides().push(connection);
+  }
+
+  /** The environment for other processes that are to use this server. */
+  get env(): Record<string, string | undefined> {
+    return { ...plainEnvironment(), SWITCHYARD_ADDRESS: this.address };
+  }
+
+  /** Returns what this process has added, of one kind or of all. */
+  added<I extends Schema = Schema, O extends Schema = Schema>(task?: Task<I, O>): Added<InputOf<I>, OutputOf<O>>[] {
+    return this.#added.filter(({ kind }) => !task || kind === task.kind);
+  }
+
+  /** Runs handlers one at a time, until no task is left for them. Time limits do not apply. */
+  async drain(handlers: readonly Handler[], options: DrainOptions = {}): Promise<Attempt[]> {
+    return new Drain(this.client, handlers, options).run();
+  }
+
+  /** Moves the server's clock, and waits until it has done what is due. */
+  advance(by: r.Duration): Promise<void> {
+    return advance(this.client, by);
+  }
+
+  async close(): Promise<void> {
+    const at = overrides().indexOf(this.client.connection);
+    if (at >= 0) overrides().splice(at, 1);
+    await this.#process.stop();
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+}
+
+export type { TestServer };

@@ -1,0 +1,247 @@
+// Requests to the server: failover and retries.
+import { messageOf, ServerError, ServerTooOld, SwitchyardError, Unavailable } from "./errors.js";
+import { type Load, readFile, type Response, type Send } from "./platform.js";
+import { MAX_TIMER, queueName } from "./rules.js";
+import type { Settings } from "./settings.js";
+import * as wire from "./wire.js";
+
+const ANOTHER_ADDRESS = ["UNAVAILABLE", "SHUTTING_DOWN", "NOT_READY", "NO_MAJORITY"];
+const RETRYABLE = [
+  ...ANOTHER_ADDRESS,
+  "DEADLINE_EXCEEDED",
+  "OUTCOME_UNKNOWN",
+  "OVERLOADED",
+  "PARTITION_FAILED",
+  "PARTITION_MOVED",
+  "REQUEST_CANCELLED",
+  "STALE_PARTITION_COUNTS",
+  "WRITES_BLOCKED",
+];
+/** A server without these features rejects the fields and paths that belong to them. */
+const FEATURES = ["results", "progress", "watch_leases", "timeouts", "error_parts", "only_kinds", "schedule_owners"];
+const MAYBE_TOO_OLD = ["INVALID_REQUEST", "UNKNOWN_METHOD", "FEATURE_NOT_ENABLED"];
+/** One item can make the server refuse the whole request for these reasons. */
+const MAYBE_ONE_ITEM = [
+  "INVALID_REQUEST",
+  "REQUEST_TOO_LARGE",
+  "BATCH_TOO_LARGE",
+  "FEATURE_NOT_ENABLED",
+  "UNKNOWN_FEATURE",
+];
+const PROXY_REASONS: Record<number, string> = {
+  401: "UNAUTHENTICATED",
+  403: "ACCESS_DENIED",
+  413: "REQUEST_TOO_LARGE",
+};
+const FAILOVER = 4000;
+const SHORTEST_TRY = 500;
+
+export const MAX_ITEMS = 1000;
+/** In characters, each of which takes at most three bytes. */
+export const MAX_REQUEST = 1 << 20;
+
+export const now = (): number => performance.now();
+export const sleep = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
+export const backoff = (failures: number): number => Math.min(20 * 2 ** failures, 2000) * (0.5 + Math.random() / 2);
+
+export function retryable(error: unknown): error is ServerError {
+  if (!(error instanceof ServerError)) return false;
+  return RETRYABLE.includes(error.reason) || (error.reason === "QUOTA_EXCEEDED" && !!error.retryAfter);
+}
+
+export interface Call {
+  /** How much longer than usual the server may take. */
+  wait?: number;
+  deadline?: number;
+  signal?: AbortSignal;
+  once?: boolean;
+}
+
+export type Answer = wire.Item | ServerError;
+
+export class Transport {
+  /** When a server last answered. */
+  reachedAt = -Infinity;
+  readonly root: string;
+  private current: number;
+  private keyFile = { key: "", readAt: -Infinity };
+
+  constructor(
+    readonly settings: Settings,
+    private readonly send: Send,
+    private readonly load: Load,
+    readonly token?: () => string | Promise<string>,
+  ) {
+    this.root = `/v1/namespaces/${settings.namespace}`;
+    this.current = Math.floor(Math.random() * settings.urls.length);
+  }
+
+  path(queue: string, rest = ""): string {
+    return `${this.root}/queues/${queueName(queue)}${rest}`;
+  }
+
+  /** Repeats a request until it succeeds, is refused for good, or the deadline passes. */
+  async request<T>(method: string, path: string, body?: string | object, call: Call = {}): Promise<T> {
+    const { wait = 0, deadline = this.deadline(wait), signal } = call;
+    const text = typeof body === "object" ? JSON.stringify(body) : body;
+    const { urls } = this.settings;
+    for (let failures = 0; ; failures++) {
+      const key = await this.credential();
+      signal?.throwIfAborted();
+      const at = this.current;
+      const limit = Math.min(Math.max(deadline - now(), SHORTEST_TRY), urls.length > 1 ? wait + FAILOVER : MAX_TIMER);
+      try {
+        return await this.exchange<T>(urls[at] as string, path, { method, body: text, limit, signal }, key);
+      } catch (error) {
+        signal?.throwIfAborted();
+        if (!(error instanceof ServerError)) throw error;
+        if (error.reason === "UNAUTHENTICATED" && this.keyFile.key) {
+          this.keyFile.readAt = -Infinity;
+          if ((await this.credential()) !== key) continue; // It has just been rotated.
+        }
+        if (MAYBE_TOO_OLD.includes(error.reason) && path !== "/v1/server") await this.serverInfo(deadline);
+        if (ANOTHER_ADDRESS.includes(error.reason)) this.current = (at + 1) % urls.length;
+        // There is always a second try, at once: the first may have met a connection that the server had closed,
+        // or have run out of time while the event loop was blocked.
+        const pause = error.retryAfter ?? (failures ? backoff(failures) : 0);
+        if (!retryable(error) || call.once || (pause && now() + pause >= deadline)) throw error;
+        if (pause) await sleep(pause);
+      }
+    }
+  }
+
+  /** Sends items until each has an answer that a retry would not change. No item fails because of another. */
+  async batch<T>(path: string, items: T[], body: (items: T[]) => string | object, call: Call = {}): Promise<Answer[]> {
+    const deadline = call.deadline ?? this.deadline(call.wait);
+    const send = async (some: T[]): Promise<Answer[]> => {
+      try {
+        const { results } = await this.request<{ results?: wire.Item[] }>("POST", path, body(some), {
+          ...call,
+          deadline,
+        });
+        if (results?.length !== some.length) throw unavailable("the answer is not that of a Switchyard server");
+        return results.map((item) =>
+          item.error ? new ServerError(item.error.reason, item.error.message, wire.ms(item.error.retryAfter)) : item,
+        );
+      } catch (error) {
+        if (!(error instanceof ServerError)) throw error;
+        if (some.length === 1 || !MAYBE_ONE_ITEM.includes(error.reason)) return some.map(() => error);
+        const half = some.length >> 1;
+        return [...(await send(some.slice(0, half))), ...(await send(some.slice(half)))];
+      }
+    };
+    const answers = await send(items);
+    for (let failures = 0; answers.some(retryable); failures++) {
+      const again = [...answers.keys()].filter((i) => retryable(answers[i]));
+      const pause = Math.max(...again.map((i) => (answers[i] as ServerError).retryAfter ?? backoff(failures)));
+      if (now() + pause >= deadline) break;
+      await sleep(pause);
+      const repeated = await send(again.map((i) => items[i] as T));
+      again.forEach((i, n) => (answers[i] = repeated[n] as Answer));
+    }
+    return answers;
+  }
+
+  /** Describes the server, or throws ServerTooOld. */
+  async serverInfo(deadline?: number): Promise<wire.ServerInfo> {
+    const info = await this.request<Partial<wire.ServerInfo>>("GET", "/v1/server", undefined, { deadline }).catch(
+      (error: unknown): Partial<wire.ServerInfo> => {
+        if (error instanceof ServerError && error.reason === "UNKNOWN_METHOD") return {};
+        throw error;
+      },
+    );
+    const missing = FEATURES.filter((name) => !info.features?.includes(name));
+    if (!missing.length) return info as wire.ServerInfo;
+    const problem = `the server at ${this.settings.urls.join()} lacks features that this SDK needs (${missing.join(", ")})`;
+    throw missing.every((name) => info.pendingFeatures?.includes(name))
+      ? new ServerTooOld("FEATURE_NOT_ENABLED", `${problem}; run \`switchyard cluster upgrade finish\``)
+      : new ServerTooOld("UNKNOWN_FEATURE", `${problem}; upgrade the server`);
+  }
+
+  /** Yields the entries of a list, page after page. */
+  async *pages<T>(path: string, field: string, query = new URLSearchParams()): AsyncGenerator<T> {
+    do {
+      const page = await this.request<Record<string, unknown>>("GET", `${path}?${query.toString()}`);
+      yield* page[field] as T[];
+      query.set("pageToken", (page.nextPageToken as string | undefined) ?? "");
+    } while (query.get("pageToken"));
+  }
+
+  deadline(wait = 0): number {
+    return now() + wait + this.settings.requestTimeout;
+  }
+
+  async credential(): Promise<string> {
+    const { apiKey, apiKeyFile } = this.settings;
+    try {
+      if (!this.token && apiKeyFile && now() > this.keyFile.readAt + 1000) {
+        this.keyFile = { key: readFile(this.load, "apiKeyFile", apiKeyFile), readAt: now() };
+      }
+      const key: unknown = this.token ? await this.token() : apiKeyFile ? this.keyFile.key : apiKey;
+      if (typeof key === "string" && /^[ -~]*$/.test(key)) return key;
+    } catch (cause) {
+      throw Object.assign(new ServerError("UNAUTHENTICATED", `there is no key: ${messageOf(cause)}`), { cause });
+    }
+    throw new ServerError("UNAUTHENTICATED", "a key or token must be a string of printable ASCII");
+  }
+
+  private async exchange<T>(
+    url: string,
+    path: string,
+    request: Omit<Parameters<Send>[1], "headers">,
+    key: string,
+  ): Promise<T> {
+    const headers: Record<string, string> = { "content-type": "application/json" };
+    if (key) headers.authorization = `Bearer ${key}`;
+    let response: Response;
+    try {
+      response = await this.send(url + path, { ...request, headers });
+    } catch (error) {
+      if (error instanceof SwitchyardError) throw error;
+      const cause = (error as Error | undefined)?.cause ?? error;
+      const why = messageOf(cause) || (cause as { code?: string }).code;
+      const advice = "start one with `switchyard dev`, or check SWITCHYARD_ADDRESS and whether it needs https://";
+      throw unavailable(`no answer from a Switchyard server at ${url} (${why}); ${advice}`);
+    }
+    let answer: { reason?: unknown; message?: string } | null = null;
+    try {
+      answer = JSON.parse(response.text) as typeof answer;
+    } catch {
+      // It is not the server's.
+    }
+    if (response.status !== 200 || typeof answer !== "object" || !answer) throw refusal(url, response, answer);
+    this.reachedAt = now();
+    return answer;
+  }
+}
+
+const unavailable = (problem: string, retryAfter?: number): Unavailable =>
+  new Unavailable("UNAVAILABLE", problem, retryAfter);
+
+function refusal(url: string, response: Response, answer: { reason?: unknown; message?: string } | null): ServerError {
+  const { status, text } = response;
+  const retryAfter = Number(response.retryAfter) * 1000;
+  if (typeof answer?.reason === "string") return new ServerError(answer.reason, answer.message ?? "", retryAfter);
+  const problem = `${url} answers with status ${status}, not like Switchyard: ${JSON.stringify(text.slice(0, 200))}`;
+  // Proxies say this while they have no node.
+  if ([404, 408, 429].includes(status) || status >= 500) return unavailable(problem, retryAfter);
+  return new ServerError(PROXY_REASONS[status] ?? "HTTP_ERROR", problem);
+}
+
+/** Returns a copy, so that callers who have shared a request do not share its error or its stack. */
+export function own(error: ServerError, taskId?: string): ServerError {
+  const copy = new (error.constructor as typeof ServerError)(error.reason, error.detail, error.retryAfter);
+  if (error.cause) copy.cause = error.cause;
+  if (taskId) copy.taskId = taskId;
+  return copy;
+}
+
+/** Returns how many of the first items go into one request. */
+export function fitting<T>(items: readonly T[], size: (item: T) => number, start = 0, most = MAX_ITEMS): number {
+  let count = 0;
+  for (let total = 0; count < most && start + count < items.length; count++) {
+    total += size(items[start + count] as T);
+    if (count && total > MAX_REQUEST) break;
+  }
+  return count;
+}

@@ -1,0 +1,78 @@
+// What handlers throw to decide what becomes of their task, and what tells them to stop.
+import { brand } from "./errors.js";
+import { type Duration, milliseconds } from "./rules.js";
+
+export interface FailureOptions extends ErrorOptions {
+  /** What callers and error groups see as the type. By default it is the name of the cause, or of this class. */
+  type?: string;
+  /** Any JSON value, for callers. */
+  details?: unknown;
+}
+
+/** Makes the task dead without a retry. */
+export class NotRetryable extends Error {
+  static {
+    brand(this, "NotRetryable");
+  }
+
+  readonly type?: string;
+  readonly details?: unknown;
+
+  constructor(message?: string, options: FailureOptions = {}) {
+    super(message, options);
+    this.type = options.type;
+    this.details = options.details;
+  }
+}
+
+/** Fails the attempt, and sets the time until the next one. */
+export class RetryAfter extends Error {
+  static {
+    brand(this, "RetryAfter");
+  }
+
+  readonly delay: number;
+  readonly type?: string;
+  readonly details?: unknown;
+
+  constructor(delay: Duration, message?: string, options: FailureOptions = {}) {
+    super(message, options);
+    this.delay = Math.max(milliseconds(delay), 0);
+    this.type = options.type;
+    this.details = options.details;
+  }
+}
+
+/** Runs the task again later, without using an attempt. */
+export class Snooze extends Error {
+  static {
+    brand(this, "Snooze");
+  }
+
+  readonly delay: number;
+
+  constructor(delay: Duration) {
+    super("the task runs again later");
+    this.delay = Math.max(milliseconds(delay), 0);
+  }
+}
+
+export type AbortCode = "cancelled" | "timeout" | "lease_lost" | "shutdown";
+
+const MESSAGES: Record<AbortCode, string> = {
+  cancelled: "the task was cancelled",
+  timeout: "the attempt has run out of time",
+  lease_lost: "the lease is lost, and another worker may have the task",
+  shutdown: "the worker is stopping",
+};
+
+/** The `reason` of `job.signal`. */
+export class TaskAborted extends Error {
+  static {
+    brand(this, "TaskAborted");
+  }
+
+  constructor(readonly code: AbortCode) {
+    super(MESSAGES[code]);
+  }
+}

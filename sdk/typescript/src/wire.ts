@@ -1,0 +1,109 @@
+// The messages of the HTTP API, as far as this package reads them.
+
+/** A payload, result or checkpoint, in one of three forms. */
+export interface Value {
+  json?: unknown;
+  text?: string;
+  payload?: string;
+}
+
+export interface ErrorParts {
+  type: string;
+  message: string;
+  stack?: string;
+  details?: Value;
+}
+
+export interface Progress {
+  fraction?: number;
+  text?: string;
+  updatedAt?: string;
+}
+
+export interface Ref {
+  id: string;
+  queue?: string;
+  key?: string;
+}
+
+export interface Attempt {
+  number: number;
+  startedAt?: string;
+  endedAt?: string;
+  workerIdentity: string;
+  error: string;
+}
+
+interface Common extends Value {
+  id: string;
+  kind: string;
+  key: string;
+  headers: Record<string, string>;
+  attempt: number;
+  maxAttempts: number;
+  priority: number;
+  addedAt?: string;
+  lastError: string;
+}
+
+export interface Task extends Common {
+  queue: string;
+  state: string;
+  runAt?: string;
+  completedAt?: string;
+  errorHeadline?: string;
+  errorParts?: ErrorParts;
+  death?: { error: string };
+  progress?: Progress;
+  result?: Value;
+  resultState?: string;
+  attempts?: Attempt[];
+}
+
+export interface Leased extends Common {
+  leaseToken: string;
+  leaseDeadline: string;
+  timeout?: string;
+  checkpoint?: Value;
+  after?: Ref[];
+}
+
+export interface Polled {
+  tasks: Leased[];
+  serverTime: string;
+}
+
+/** The result of one item of any batch. */
+export interface Item {
+  error?: { reason: string; message: string; retryAfter?: string };
+  id?: string;
+  alreadyAdded?: boolean;
+  merged?: boolean;
+  task?: Task;
+  done?: boolean;
+}
+
+export interface ServerInfo {
+  features: string[];
+  pendingFeatures?: string[];
+  now: string;
+  limits: { batchItems: number; pollTasks: number; resultBytes: number };
+}
+
+/** Returns the JSON of a value, also if it is not marked as such. It throws if there is none. */
+export function parse(value: Value | undefined, none: unknown): unknown {
+  if (value?.json !== undefined) return value.json;
+  if (value?.text) return JSON.parse(value.text);
+  return value?.payload ? JSON.parse(new TextDecoder("utf-8", { fatal: true }).decode(bytes(value.payload))) : none;
+}
+
+/** Returns the JSON of a value, or else its text or bytes. */
+export function decode(value: Value | undefined): unknown {
+  if (value?.json !== undefined) return value.json;
+  return value?.text ?? (value?.payload ? bytes(value.payload) : undefined);
+}
+
+const bytes = (base64: string): Uint8Array => Uint8Array.from(atob(base64), (char) => char.charCodeAt(0));
+
+/** Reads a duration of a response. */
+export const ms = (duration: string | undefined): number => (duration ? parseFloat(duration) * 1000 : 0);

@@ -1,0 +1,77 @@
+// Process isolation: a child runs the program again, and there the worker only runs handlers.
+import { createHash } from "node:crypto";
+import { writeSync } from "node:fs";
+import { fileURLToPath } from "node:url";
+import { MessageChannel } from "node:worker_threads";
+import type { Client } from "../client.js";
+import { InvalidInput } from "../errors.js";
+import { Desk } from "./desk.js";
+import type { ChildReport, Isolation, Order } from "./messages.js";
+import type { Config } from "./options.js";
+import { spawnThread } from "./spawn.js";
+
+const VARIABLE = "SWITCHYARD_WORKER_CHILD";
+const REPORTS_FD = 4;
+/** These flags of Node.js would make a child take a port, or run something else. */
+const PARENT_ONLY = /^--(inspect|debug|watch|test)/;
+
+// The variable moves out of the environment, since programs that handlers start are not children of a worker.
+const role = ((globalThis as Record<symbol, { signature?: string } | undefined>)[Symbol.for(VARIABLE)] ??= {
+  signature: process.env[VARIABLE],
+});
+Reflect.deleteProperty(process.env, VARIABLE);
+
+/** True in a child of a worker with process isolation. Use it to skip what only the parent should do. */
+export const isWorkerChild: boolean = !!role.signature;
+
+/** It tells the workers of one program apart. */
+function signatureOf({ handlers }: Config): string {
+  return createHash("sha256")
+    .update(JSON.stringify([...handlers.keys()].sort()))
+    .digest("hex");
+}
+
+export function isolationOf(config: Config, client: Client): Isolation {
+  const { entry = process.argv[1], processes, maxMemory } = config;
+  if (!entry || entry === "-" || process.execArgv.some((flag) => /^(-e|-p|--eval|--print)/.test(flag))) {
+    throw new InvalidInput("process isolation needs a program in a file");
+  }
+  const file = entry instanceof URL || entry.startsWith("file:") ? fileURLToPath(entry) : entry;
+  const args = [...process.execArgv.filter((flag) => !PARENT_ONLY.test(flag)), file, ...process.argv.slice(2)];
+  const env: NodeJS.ProcessEnv = { ...process.env, [VARIABLE]: `${config.concurrency}:${signatureOf(config)}` };
+  const { added: testServer, transport } = client.connection;
+  if (testServer) env.SWITCHYARD_ADDRESS = transport.settings.urls.join();
+  return { processes, maxMemory, args, env };
+}
+
+/** Runs handlers until the parent needs this process no more. The program's other workers do nothing here. */
+export function serveParent(client: Client, config: Config): Promise<void> {
+  const [concurrency, signature] = (role.signature ?? "").split(":");
+  if (signature !== signatureOf(config)) return new Promise((resolve) => process.once("beforeExit", () => resolve()));
+  role.signature = "taken";
+  // A service manager may signal every process, but the parent decides when this one stops.
+  for (const name of ["SIGTERM", "SIGINT"]) process.on(name, () => undefined);
+
+  const desk = new Desk(client, { ...config, concurrency: Number(concurrency) }, tell, (started) => tell({ started }));
+  const { port1, port2 } = new MessageChannel();
+  const relay = spawnThread({ board: desk.board.memory, port: port2 });
+  return new Promise((resolve, reject) => {
+    relay.on("error", reject).on("online", () => tell({ ready: true }));
+    port1.on("message", (order: Order) => {
+      if (order.type !== "exit") return desk.receive(order);
+      port1.close();
+      relay.unref();
+      resolve();
+    });
+  });
+}
+
+/** It writes at once, so that the parent knows what had started and ended if the process then crashes. */
+function tell(report: ChildReport): void {
+  const line = Buffer.from(JSON.stringify(report) + "\n");
+  try {
+    for (let written = 0; written < line.length;) written += writeSync(REPORTS_FD, line, written);
+  } catch {
+    process.exit(1); // The parent is gone.
+  }
+}

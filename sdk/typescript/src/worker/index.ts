@@ -1,0 +1,5 @@
+// The worker. It needs Node.js.
+export { isWorkerChild } from "./child.js";
+export type { JobMiddleware } from "./execute.js";
+export type { Logger, WorkerOptions } from "./options.js";
+export { Worker } from "./worker.js";

@@ -1,0 +1,166 @@
+import type { Client } from "../client.js";
+import { ServerError } from "../errors.js";
+import { TaskHandle } from "../handle.js";
+import type { Job } from "../job.js";
+import { stringify } from "../json.js";
+import { expect } from "../rules.js";
+import type { OutputOf, Schema } from "../schema.js";
+import type { Task } from "../task.js";
+import { type AbortCode, NotRetryable, TaskAborted } from "../verdicts.js";
+import * as wire from "../wire.js";
+
+/** What runs a job: a worker's desk, or a test. */
+export interface Surroundings {
+  readonly client: Client;
+  /** Of the reports within so many milliseconds, only the last is passed on. */
+  readonly progressGap: number;
+  stopCode(slot: number): AbortCode | undefined;
+  progress(slot: number, progress: wire.Progress): void;
+}
+
+const MAX_PROGRESS_TEXT = 1024;
+
+/** Replaces halves of surrogate pairs, which the server refuses. */
+export const wellFormed = (text: string): string => text.replace(/\p{Cs}/gu, "\uFFFD");
+
+export class RunningJob implements Job {
+  readonly id: string;
+  readonly kind: string;
+  readonly key: string;
+  readonly attempt: number;
+  readonly maxAttempts: number;
+  readonly headers: Record<string, string>;
+  readonly lastError: string;
+  readonly #surroundings: Surroundings;
+  readonly #slot: number;
+  readonly #task: wire.Leased;
+  #controller: AbortController | undefined;
+  #ended = false;
+  #progressAt = -Infinity;
+  #progressTimer: NodeJS.Timeout | undefined;
+  #unsent: wire.Progress | undefined;
+
+  constructor(
+    surroundings: Surroundings,
+    slot: number,
+    readonly queue: string,
+    task: wire.Leased,
+  ) {
+    this.id = task.id;
+    this.kind = task.kind;
+    this.key = task.key;
+    this.attempt = task.attempt;
+    this.maxAttempts = task.maxAttempts;
+    this.headers = task.headers;
+    this.lastError = task.lastError;
+    this.#surroundings = surroundings;
+    this.#slot = slot;
+    this.#task = task;
+  }
+
+  get client(): Client {
+    return this.#surroundings.client;
+  }
+
+  get addedAt(): Date {
+    return new Date(this.#task.addedAt ?? 0);
+  }
+
+  /** It is made on first use, since that costs more than a short handler. */
+  get signal(): AbortSignal {
+    this.#controller ??= new AbortController();
+    this.#look();
+    return this.#controller.signal;
+  }
+
+  // The functions are properties, so that a handler can take them out of its job.
+  readonly throwIfAborted = (): void => {
+    if (this.#look()) this.signal.throwIfAborted();
+  };
+
+  readonly progress = (fraction: number | undefined, text = ""): void => {
+    if (this.#ended) return;
+    // Throwing would fail a task because of its display.
+    if (Number(fraction) >= 2) warnOfPercent();
+    const known = typeof fraction === "number" && !isNaN(fraction);
+    this.#unsent = { fraction: known ? Math.min(Math.max(fraction, 0), 1) : undefined, text };
+    const { progressGap } = this.#surroundings;
+    if (performance.now() >= this.#progressAt + progressGap) this.#sendProgress();
+    else this.#progressTimer ??= setTimeout(() => this.#sendProgress(), progressGap);
+  };
+
+  readonly saveCheckpoint = async (value: unknown): Promise<void> => {
+    const checkpoint = { json: JSON.parse(stringify(value, "the checkpoint")) as unknown };
+    const { transport } = this.client.connection;
+    const report = { leaseToken: this.#task.leaseToken, checkpoint };
+    const path = transport.path(this.queue, "/tasks:progress");
+    const [answer] = await transport.batch(path, [report], (reports) => ({ reports }));
+    if (answer instanceof ServerError) {
+      if (answer.reason !== "TASK_CANCELLED" && answer.reason !== "LEASE_LOST") throw answer;
+      const { signal } = this;
+      this.abort(answer.reason === "LEASE_LOST" ? "lease_lost" : "cancelled");
+      signal.throwIfAborted();
+    }
+    this.#task.checkpoint = checkpoint;
+  };
+
+  get checkpoint(): unknown {
+    return wire.decode(this.#task.checkpoint);
+  }
+
+  get parents(): TaskHandle[] {
+    return this.#parents();
+  }
+
+  readonly parentResults = async <O extends Schema = Schema>(task?: Task<Schema, O>): Promise<OutputOf<O>[]> => {
+    expect(!task || "output" in task, "what defineTask() returns", task);
+    return Promise.all(this.#parents(task?.output).map((parent) => parent.result()));
+  };
+
+  /** The handler may have seen that it should stop. Then its return does not show that the work is done. */
+  get noticed(): boolean {
+    return this.#controller?.signal.aborted ?? false;
+  }
+
+  abort(code: AbortCode): void {
+    if (!this.noticed) this.#controller?.abort(new TaskAborted(code));
+  }
+
+  /** The slot is about to belong to another task. */
+  end(): void {
+    if (this.#unsent) this.#sendProgress();
+    this.#ended = true;
+  }
+
+  #look(): AbortCode | undefined {
+    const code = this.#ended ? undefined : this.#surroundings.stopCode(this.#slot);
+    if (code) this.abort(code);
+    return code ?? (this.#controller?.signal.reason as TaskAborted | undefined)?.code;
+  }
+
+  #sendProgress(): void {
+    const { fraction, text } = this.#unsent as { fraction?: number; text: unknown };
+    clearTimeout(this.#progressTimer);
+    this.#progressTimer = this.#unsent = undefined;
+    this.#progressAt = performance.now();
+    const shown = typeof text === "string" ? wellFormed(text.slice(0, MAX_PROGRESS_TEXT)) : "";
+    this.#surroundings.progress(this.#slot, { fraction, text: shown });
+  }
+
+  #parents(output?: Schema): TaskHandle[] {
+    const { after = [] } = this.#task;
+    if (!after.length && "final-of-batch" in this.headers) {
+      throw new NotRetryable("a batch passes no results; use `after`, or addBatch with at most 1,000 members");
+    }
+    return after.map(
+      ({ id, queue, key }) => new TaskHandle(this.client, { id, key, queue: queue || this.queue }, output),
+    );
+  }
+}
+
+let warned = false;
+
+function warnOfPercent(): void {
+  if (!warned) process.emitWarning("job.progress() takes a fraction from 0 to 1, not a percentage");
+  warned = true;
+}

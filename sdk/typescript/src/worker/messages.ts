@@ -1,0 +1,74 @@
+// What the supervisor's thread and the handlers' event loop tell each other.
+import type { Settings } from "../settings.js";
+import type { AbortCode } from "../verdicts.js";
+import type * as wire from "../wire.js";
+
+/** A handler that has obeyed its signal is "stopped". The supervisor decides what that means for the task. */
+export type Verdict = "completed" | "failed" | "dead" | "released" | "stopped";
+
+export interface Outcome {
+  verdict: Verdict;
+  /** As JSON. */
+  result?: string;
+  error?: wire.ErrorParts;
+  delay?: number;
+}
+
+/** A task has a slot from the order that brings it to the one report that ends it. */
+export type Order =
+  /** `tasks` is the JSON of an array of Given. */
+  | { type: "tasks"; slots: number[]; tasks: string; resultBytes: number }
+  | { type: "stop"; slot: number; code: AbortCode }
+  | { type: "recall"; slot: number; token: string }
+  | { type: "exit" };
+
+export type Given = [queue: string, task: wire.Leased];
+
+/** A bare slot is a completion without a result, which is cheap to send. */
+export type Report = number | ({ slot: number } & ({ outcome: Outcome } | { progress: wire.Progress }));
+
+/** What only a child process says. */
+export type ChildReport = Report | { ready: true } | { started: number } | { recalled: string } | { memory: number };
+
+export interface Kind {
+  name: string;
+  /** It applies if the server has none for the task. 0 is no limit. */
+  timeout: number;
+  atMostOnce: boolean;
+}
+
+export interface Isolation {
+  processes: number;
+  maxMemory: number;
+  args: string[];
+  env: NodeJS.ProcessEnv;
+}
+
+/** All times are in milliseconds. */
+export interface Plan {
+  settings: Settings;
+  token: string | undefined;
+  kinds: Kind[];
+  queues: [name: string, weight: number][];
+  strictOrder: boolean;
+  concurrency: number;
+  stopTimeout: number;
+  killAfter: number;
+  version: string;
+  stickyWorker: string;
+  isolation: Isolation | undefined;
+}
+
+export type Level = "info" | "warn" | "error";
+
+export type ToThread = { type: "token"; token: string } | { type: "stop"; now: boolean };
+
+export interface Problem {
+  message: string;
+  /** Those of a ServerError. */
+  reason?: string;
+  tooOld?: boolean;
+}
+
+export type FromThread =
+  { type: "log"; level: Level; message: string } | { type: "ready" } | { type: "done"; problem?: Problem };

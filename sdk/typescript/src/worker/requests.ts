@@ -1,0 +1,53 @@
+// What a worker's requests look like. Tests that drain a server send the same.
+import { seconds } from "../rules.js";
+import type { Outcome } from "./messages.js";
+
+// What one poll may list.
+const MAX_KINDS = 100;
+const MAX_KIND_BYTES = 2000;
+
+export interface Ended {
+  task: { leaseToken: string };
+  outcome: Outcome;
+}
+
+/** Splits kinds into groups that one poll can ask for. */
+export function kindGroups(kinds: Iterable<string>): string[][] {
+  const groups: string[][] = [];
+  for (const kind of [...kinds].sort()) {
+    const last = groups.at(-1);
+    if (last && last.length < MAX_KINDS && Buffer.byteLength([...last, kind].join()) < MAX_KIND_BYTES) last.push(kind);
+    else groups.push([kind]);
+  }
+  return groups;
+}
+
+export function actionOf({ verdict }: Outcome): "complete" | "release" | "fail" {
+  return verdict === "completed" ? "complete" : verdict === "failed" || verdict === "dead" ? "fail" : "release";
+}
+
+/** Returns the request for outcomes that have one action, and for a release one delay. */
+export function reportBody(ended: Ended[]): string | object {
+  const { outcome: first } = ended[0] as Ended;
+  const leaseTokens = ended.map(({ task }) => task.leaseToken);
+  switch (actionOf(first)) {
+    case "complete": {
+      // The work is done, so it counts even if the lease ran out in an outage, unless another worker has the task.
+      const head = JSON.stringify({ leaseTokens, acceptExpired: true });
+      if (!ended.some(({ outcome }) => outcome.result)) return head;
+      const results = ended.map(({ outcome }) => (outcome.result ? `{"json":${outcome.result}}` : "{}"));
+      return `${head.slice(0, -1)},"results":[${results.join()}]}`;
+    }
+    case "release":
+      return { leaseTokens, delay: first.delay ? seconds(first.delay) : undefined };
+    case "fail":
+      return {
+        failures: ended.map(({ task, outcome: { error, verdict, delay } }) => ({
+          leaseToken: task.leaseToken,
+          errorParts: error,
+          notRetryable: verdict === "dead",
+          retryDelay: delay === undefined ? undefined : seconds(delay),
+        })),
+      };
+  }
+}

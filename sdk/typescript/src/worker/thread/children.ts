@@ -1,0 +1,163 @@
+// The child processes of a worker with process isolation.
+import { type ChildProcess, spawn } from "node:child_process";
+import type { Duplex } from "node:stream";
+import { now } from "../../transport.js";
+import type { ChildReport, Isolation, Order, Outcome } from "../messages.js";
+import { type Events, Host, type Hosts } from "./host.js";
+import type { Lease } from "./leases.js";
+import { log } from "./log.js";
+import { killGroup, onLines } from "./pipes.js";
+
+const START_LIMIT = 60_000;
+/** A child that keeps dying is started no more often than this. */
+const RESTART_GAP = 500;
+
+const mebibytes = (bytes: number): string => `${Math.round(bytes / (1 << 20))} MiB`;
+
+export class Children implements Hosts {
+  readonly all: Child[] = [];
+  closing = false;
+
+  constructor(
+    readonly events: Events,
+    readonly isolation: Isolation,
+    readonly killAfter: number,
+  ) {
+    for (let i = 0; i < isolation.processes; i++) this.start(0);
+  }
+
+  start(pause: number): void {
+    setTimeout(() => this.closing || this.all.push(new Child(this)), pause);
+  }
+
+  async close(): Promise<void> {
+    this.closing = true;
+    await Promise.all(this.all.map((child) => child.dismiss()));
+  }
+}
+
+class Child extends Host {
+  private readonly process: ChildProcess;
+  private readonly orders: Duplex | undefined;
+  private readonly gone: Promise<void>;
+  private readonly bornAt = now();
+  private readonly running = new WeakSet<Lease>();
+  private deadline: NodeJS.Timeout;
+  private ready = false;
+  private used = false;
+  private retired = false;
+  private dismissed = false;
+  /** What becomes of the running tasks, if the worker has killed the process. */
+  private fate: Outcome | undefined;
+
+  constructor(private readonly family: Children) {
+    super(family.events);
+    const { args, env } = family.isolation;
+    // It leads a group of its own, so that a kill also ends the programs that its handlers have started.
+    this.process = spawn(process.execPath, args, {
+      env,
+      detached: true,
+      windowsHide: true,
+      stdio: ["ignore", "inherit", "inherit", "pipe", "pipe"],
+    });
+    const pipes = (this.process.stdio as unknown[] | undefined)?.slice(3) ?? [];
+    for (const pipe of pipes) onLines(pipe as Duplex, (report) => this.hear(report as ChildReport));
+    this.orders = pipes[0] as Duplex | undefined;
+    this.deadline = setTimeout(() => this.end(), START_LIMIT);
+    this.process.on("exit", () => this.end());
+    this.gone = new Promise<string>((resolve) => {
+      this.process.on("error", (error) => resolve(error.message));
+      this.process.on("close", (code, signal) => resolve(signal ?? `exit code ${code}`));
+    }).then((how) => this.bury(how));
+  }
+
+  get taking(): boolean {
+    return this.ready && !this.retired;
+  }
+
+  send(order: Order): void {
+    this.used = true;
+    this.orders?.write(JSON.stringify(order) + "\n");
+  }
+
+  started(lease: Lease): boolean {
+    return this.running.has(lease);
+  }
+
+  recall({ slot, task }: Lease): void {
+    this.send({ type: "recall", slot, token: task.leaseToken });
+  }
+
+  kill(lease: Lease): void {
+    if (this.fate) return;
+    log("warn", `killing process ${this.process.pid}, because ${String(lease)} has not stopped`);
+    this.fate = { verdict: "stopped" };
+    this.retire();
+    this.end();
+  }
+
+  /** Lets the program end by itself, for a while. */
+  dismiss(): Promise<void> {
+    if (!this.dismissed) {
+      this.dismissed = true;
+      this.send({ type: "exit" });
+      clearTimeout(this.deadline);
+      this.deadline = setTimeout(() => this.end(), this.ready && !this.leases.size ? this.family.killAfter : 0);
+    }
+    return this.gone;
+  }
+
+  private hear(report: ChildReport): void {
+    if (typeof report === "number" || "slot" in report) this.receive(report);
+    else if ("started" in report) this.running.add(this.leases.get(report.started) as Lease);
+    else if ("memory" in report) this.weigh(report.memory);
+    else if ("recalled" in report) {
+      const lease = [...this.leases.values()].find(({ task }) => task.leaseToken === report.recalled);
+      if (lease) this.events.ended(lease, { verdict: "released" });
+    } else if (!this.dismissed) {
+      clearTimeout(this.deadline);
+      this.ready = true;
+      this.events.changed();
+    }
+    if (this.retired && !this.leases.size) void this.dismiss();
+  }
+
+  private weigh(memory: number): void {
+    const { maxMemory } = this.family.isolation;
+    if (!maxMemory || memory <= maxMemory || this.retired) return;
+    const problem = `process ${this.process.pid} uses ${mebibytes(memory)}, and maxMemory is ${mebibytes(maxMemory)}`;
+    if (!this.used) return this.events.fail(`before its first task, ${problem}`);
+    log("warn", `${problem}; replacing it`);
+    this.retire();
+    for (const lease of this.leases.values()) if (!this.started(lease)) this.recall(lease);
+    this.deadline = setTimeout(() => {
+      this.fate ??= { verdict: "failed", error: { type: "WorkerCrashed", message: `killed, because ${problem}` } };
+      this.end();
+    }, this.family.killAfter);
+  }
+
+  private retire(): void {
+    if (!this.retired) this.family.start(Math.max(this.bornAt + RESTART_GAP - now(), 0));
+    this.retired = true;
+  }
+
+  private end(): void {
+    if (this.process.pid) killGroup(this.process.pid);
+  }
+
+  private bury(how: string): void {
+    clearTimeout(this.deadline);
+    this.family.all.splice(this.family.all.indexOf(this), 1);
+    const message = `process ${this.process.pid} has ended with ${how}`;
+    if (!this.ready && !this.dismissed) {
+      const entry = this.family.isolation.args.join(" ");
+      return this.events.fail(`${message} before it ran a worker with the same kinds; see \`entry\` (${entry})`);
+    }
+    if (!this.fate && !this.dismissed) log("error", `${message}; replacing it`);
+    this.retire();
+    const fate = this.fate ?? { verdict: "failed", error: { type: "WorkerCrashed", message } };
+    for (const lease of this.leases.values())
+      this.events.ended(lease, this.started(lease) ? fate : { verdict: "released" });
+    this.events.changed();
+  }
+}

@@ -1,0 +1,112 @@
+// The supervisor's side of a desk.
+import type { MessagePort } from "node:worker_threads";
+import type * as wire from "../../wire.js";
+import type { Board } from "../board.js";
+import type { Order, Outcome, Report } from "../messages.js";
+import type { Lease } from "./leases.js";
+import { log } from "./log.js";
+
+const COMPLETED: Outcome = { verdict: "completed" };
+
+/** What hosts tell the supervisor. */
+export interface Events {
+  ended(lease: Lease, outcome: Outcome): void;
+  progress(lease: Lease, progress: wire.Progress): void;
+  /** There may be room for more tasks. */
+  changed(): void;
+  fail(problem: string): void;
+}
+
+/** Where handlers run. */
+export interface Hosts {
+  readonly all: readonly Host[];
+  close(): Promise<void>;
+}
+
+export abstract class Host {
+  /** Whether it takes more tasks. */
+  abstract readonly taking: boolean;
+  /** By slot. A lease stays here until the desk has reported on it, even if the server was told earlier. */
+  readonly leases = new Map<number, Lease>();
+  private readonly free: number[] = [];
+
+  constructor(protected readonly events: Events) {}
+
+  abstract send(order: Order): void;
+  abstract started(lease: Lease): boolean;
+  /** Releases the task, unless it starts first. */
+  abstract recall(lease: Lease): void;
+  /** Deals with a handler that has not stopped in time. */
+  abstract kill(lease: Lease): void;
+
+  give(leases: Lease[], resultBytes: number): void {
+    const [slots, tasks]: [number[], string[]] = [[], []];
+    for (const lease of leases) {
+      try {
+        tasks.push(JSON.stringify([lease.lane.queue, lease.task]));
+      } catch {
+        const message = `the input of ${lease.task.kind} is nested too deeply`;
+        this.events.ended(lease, { verdict: "dead", error: { type: "InvalidPayload", message } });
+        continue;
+      }
+      lease.host = this;
+      slots.push((lease.slot = this.free.pop() ?? this.leases.size));
+      this.leases.set(lease.slot, lease);
+    }
+    this.send({ type: "tasks", slots, tasks: `[${tasks.join()}]`, resultBytes });
+  }
+
+  protected receive(report: Report): void {
+    const slot = typeof report === "number" ? report : report.slot;
+    const lease = this.leases.get(slot) as Lease;
+    if (typeof report !== "number" && "progress" in report) return this.events.progress(lease, report.progress);
+    this.leases.delete(slot);
+    this.free.push(slot);
+    this.events.ended(lease, typeof report === "number" ? COMPLETED : report.outcome);
+  }
+}
+
+/** Writes an order on the board before the desk gets it, since the desk's event loop may be blocked. */
+export function pass(order: Order, board: Board, port: MessagePort): void {
+  if (order.type === "tasks") for (const slot of order.slots) board.clear(slot);
+  if (order.type === "stop") board.stop(order.slot, order.code);
+  port.postMessage(order);
+}
+
+/** The main thread of this process. */
+export class MainThread extends Host implements Hosts {
+  readonly taking = true;
+  readonly all = [this];
+
+  constructor(
+    events: Events,
+    private readonly board: Board,
+    private readonly port: MessagePort,
+  ) {
+    super(events);
+    port.on("message", (report: Report) => this.receive(report));
+  }
+
+  send(order: Order): void {
+    pass(order, this.board, this.port);
+  }
+
+  started(lease: Lease): boolean {
+    return this.board.started(lease.slot);
+  }
+
+  recall(lease: Lease): void {
+    if (this.board.recall(lease.slot)) this.events.ended(lease, { verdict: "released" });
+  }
+
+  kill(lease: Lease): void {
+    const advice = 'only isolation: "process" can end it';
+    log("warn", `${String(lease)} ignores job.signal, and keeps its slot until it ends; ${advice}`);
+    // A release would start the next task of the key while this one runs.
+    if (!lease.task.key || lease.stop === "timeout") this.events.ended(lease, { verdict: "stopped" });
+  }
+
+  close(): Promise<void> {
+    return Promise.resolve();
+  }
+}

@@ -1,0 +1,182 @@
+// Looks after the tasks that the worker holds: renews their leases, notices cancellations and enforces time limits.
+import { ServerError } from "../../errors.js";
+import { seconds } from "../../rules.js";
+import { type Answer, now, type Transport } from "../../transport.js";
+import type { AbortCode } from "../../verdicts.js";
+import type * as wire from "../../wire.js";
+import type { Outcome } from "../messages.js";
+import { type Lease, nextStep, settled, type Timing, timingOf } from "./leases.js";
+import { log, logFailure } from "./log.js";
+import type { Reports } from "./reports.js";
+
+export const TICK = 100;
+// A watch cannot take in more leases. So new ones wait a little for each other, and all are regrouped now and then.
+const WATCH_GAP = 250;
+const WATCH_WAIT = 5000;
+const LEASE_OVER = [
+  "LEASE_LOST",
+  "INVALID_LEASE_TOKEN",
+  "TASK_NOT_FOUND",
+  "TASK_ALREADY_COMPLETED",
+  "TASK_DEAD",
+  "TASK_EXPIRED",
+  "TASK_MOVED",
+  "TASK_SUPERSEDED",
+];
+
+const timing = (lease: Lease): Timing => (lease.timing ??= timingOf(lease));
+
+export class Keeper {
+  /** The leases whose outcomes are not known yet. */
+  readonly held = new Set<Lease>();
+  private watchedAt = 0;
+
+  constructor(
+    private readonly transport: Transport,
+    private readonly reports: Reports,
+    private readonly killAfter: number,
+    private readonly maxItems: number,
+  ) {}
+
+  settle(lease: Lease, outcome: Outcome): void {
+    if (lease.reported) return;
+    lease.reported = true;
+    this.held.delete(lease);
+    const final = settled(lease, outcome);
+    if (lease.stop !== "cancelled" && lease.stop !== "lease_lost") {
+      logFailure(lease, final);
+      if (outcome.verdict === "stopped" && !final.error)
+        log("warn", `${String(lease)} was interrupted, and will start again`);
+    }
+    this.reports.add(lease.lane.queue, lease.task, final);
+  }
+
+  stop(lease: Lease, code: AbortCode): void {
+    if (lease.stop || lease.reported) return;
+    lease.stop = code;
+    lease.stoppedAt = now();
+    log(code === "cancelled" ? "info" : "warn", `stopping ${String(lease)}: ${code}`);
+    if (!lease.host?.started(lease)) this.recall(lease);
+    if (this.held.has(lease)) lease.host?.send({ type: "stop", slot: lease.slot, code });
+  }
+
+  /** Gives back the tasks that have not started. */
+  recallAll(): void {
+    for (const lease of this.held) if (!lease.host?.started(lease)) this.recall(lease);
+  }
+
+  progress(lease: Lease, progress: wire.Progress): void {
+    Object.assign(timing(lease), { progress, progressSent: false });
+  }
+
+  sweep(time: number): void {
+    const [renew, watch, progress]: [Lease[], Lease[], Lease[]] = [[], [], []];
+    const mayWatch = time >= this.watchedAt + WATCH_GAP;
+    for (const lease of this.held) {
+      if (!lease.timing && time < lease.received + TICK) continue;
+      const t = timing(lease);
+      this.step(lease, t, time);
+      if (lease.reported) continue;
+      if (time >= t.renewAt) {
+        t.renewAt = time + t.interval;
+        t.progressSent = false; // A server forgets progress when it restarts.
+        renew.push(lease);
+      }
+      if (mayWatch && !t.watched && !lease.stop) {
+        t.watched = true;
+        this.watchedAt = time;
+        watch.push(lease);
+      }
+      if (t.progress && !t.progressSent && !t.progressSending) {
+        t.progressSent = t.progressSending = true;
+        progress.push(lease);
+      }
+    }
+    for (const leases of this.requests(renew)) void this.renew(leases);
+    for (const leases of this.requests(watch)) void this.watch(leases);
+    for (const leases of this.requests(progress)) void this.reportProgress(leases);
+  }
+
+  private step(lease: Lease, t: Timing, time: number): void {
+    const step = nextStep(lease, t, lease.host?.started(lease) ?? false, time, this.killAfter);
+    if (step === "recall") this.recall(lease);
+    else if (step === "kill") {
+      lease.killed = true;
+      lease.host?.kill(lease);
+    } else if (step) this.stop(lease, step);
+  }
+
+  private recall(lease: Lease): void {
+    if (lease.host) return lease.host.recall(lease);
+    lease.lane.waiting.splice(lease.lane.waiting.indexOf(lease), 1);
+    this.settle(lease, { verdict: "released" });
+  }
+
+  /** Groups leases by queue, and by what fits into a request. */
+  private requests(leases: Lease[]): Lease[][] {
+    const all: Lease[][] = [];
+    const open = new Map<string, Lease[]>();
+    for (const lease of leases) {
+      let group = open.get(lease.lane.queue);
+      if (!group || group.length >= this.maxItems) {
+        all.push((group = []));
+        open.set(lease.lane.queue, group);
+      }
+      group.push(lease);
+    }
+    return all;
+  }
+
+  private async renew(leases: Lease[]): Promise<void> {
+    const sent = now();
+    const limit = Math.min(5000, ...leases.map((lease) => timing(lease).interval));
+    const answers = await this.send("extend", leases, sent + limit, (some) => ({
+      extensions: some.map(({ task }) => ({ leaseToken: task.leaseToken })),
+    }));
+    leases.forEach((lease, i) => {
+      const [t, answer] = [timing(lease), answers[i]];
+      if (!(answer instanceof ServerError)) t.expires = Math.max(t.expires, sent + t.leaseTime);
+      else if (!this.ended(lease, answer)) t.renewAt = Math.min(t.renewAt, sent + 500);
+    });
+  }
+
+  private async watch(leases: Lease[]): Promise<void> {
+    const body = (some: Lease[]): object => ({
+      leaseTokens: some.map(({ task }) => task.leaseToken),
+      wait: seconds(WATCH_WAIT),
+    });
+    const answers = await this.send("watch", leases, now() + WATCH_WAIT + 2000, body, WATCH_WAIT);
+    leases.forEach((lease, i) => {
+      const answer = answers[i];
+      timing(lease).watched = false;
+      if (answer instanceof ServerError) this.ended(lease, answer);
+    });
+  }
+
+  private async reportProgress(leases: Lease[]): Promise<void> {
+    await this.send("progress", leases, now() + 2000, (some) => ({
+      reports: some.map((lease) => ({ leaseToken: lease.task.leaseToken, progress: timing(lease).progress })),
+    }));
+    for (const lease of leases) timing(lease).progressSending = false;
+  }
+
+  /** Stops the handler if the error says that its lease is over. */
+  private ended(lease: Lease, { reason }: ServerError): boolean {
+    if (reason === "TASK_CANCELLED" || reason === "QUEUE_NOT_FOUND") this.stop(lease, "cancelled");
+    else if (LEASE_OVER.includes(reason)) {
+      this.stop(lease, now() >= lease.received + timing(lease).timeout ? "timeout" : "lease_lost");
+    }
+    return !!lease.stop;
+  }
+
+  private send(
+    action: string,
+    leases: Lease[],
+    deadline: number,
+    body: (some: Lease[]) => object,
+    wait = 0,
+  ): Promise<Answer[]> {
+    const path = this.transport.path((leases[0] as Lease).lane.queue, `/tasks:${action}`);
+    return this.transport.batch(path, leases, body, { deadline, wait });
+  }
+}

@@ -1,0 +1,67 @@
+// The worker's thread. The build bundles this file into a string.
+import { parentPort, workerData } from "node:worker_threads";
+import { ServerError, SwitchyardError } from "../../errors.js";
+import { type Load, nodeSender } from "../../platform.js";
+import { now, retryable, Transport } from "../../transport.js";
+import type * as wire from "../../wire.js";
+import { Board } from "../board.js";
+import type { Plan, Problem, ToThread } from "../messages.js";
+import type { ThreadData } from "../spawn.js";
+import { Children } from "./children.js";
+import { MainThread } from "./host.js";
+import { log, post } from "./log.js";
+import { relay } from "./relay.js";
+import { problemOf, Stop, Supervisor } from "./supervisor.js";
+
+/** The code of a thread is evaluated as CommonJS. */
+declare const require: Load;
+
+const { plan, board: memory, port } = workerData as ThreadData;
+const board = new Board(memory);
+
+async function supervise(plan: Plan): Promise<Problem | undefined> {
+  const stop = new Stop();
+  let { token } = plan;
+  parentPort?.on("message", (message: ToThread) => {
+    if (message.type === "token") token = message.token;
+    else {
+      stop.now ||= message.now;
+      stop.controller.abort();
+    }
+  });
+  const { settings, isolation, killAfter } = plan;
+  const currentToken = token === undefined ? undefined : (): string => token as string;
+  const transport = new Transport(settings, nodeSender(settings, require, true), require, currentToken);
+
+  const stopped = new Promise<undefined>((resolve) =>
+    stop.controller.signal.addEventListener("abort", () => resolve(undefined)),
+  );
+  const info = await Promise.race([reach(transport), stopped]);
+  if (!info) return undefined;
+  post({ type: "ready" });
+  return new Supervisor(plan, transport, info.limits, stop, (events) =>
+    isolation ? new Children(events, isolation, killAfter) : new MainThread(events, board, port),
+  ).run();
+}
+
+async function reach(transport: Transport): Promise<wire.ServerInfo> {
+  for (let patience = 1000; ; patience = Math.min(2 * patience, 30_000)) {
+    try {
+      return await transport.serverInfo(now() + patience);
+    } catch (error) {
+      if (!retryable(error)) throw error;
+      log("warn", `waiting for the server: ${error.message}`);
+    }
+  }
+}
+
+if (plan) {
+  void supervise(plan)
+    .catch((error: unknown): Problem => {
+      if (!(error instanceof SwitchyardError)) throw error;
+      return error instanceof ServerError ? problemOf(error) : { message: error.message };
+    })
+    .then((problem) => post({ type: "done", problem }));
+} else {
+  relay(board, port);
+}

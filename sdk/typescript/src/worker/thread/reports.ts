@@ -1,0 +1,88 @@
+// Sends outcomes to the server. Those that arrive while a request is under way share the next one.
+import { setImmediate as turn } from "node:timers/promises";
+import { ServerError } from "../../errors.js";
+import { fitting, retryable, sleep, type Transport } from "../../transport.js";
+import type * as wire from "../../wire.js";
+import type { Outcome } from "../messages.js";
+import { actionOf, reportBody } from "../requests.js";
+import { log } from "./log.js";
+
+const MAX_REQUESTS = 2;
+/** The work is done, so its report also waits for what an operator has to mend. */
+const MENDABLE = ["UNAUTHENTICATED", "DISK_FULL", "STORAGE_FAILED"];
+
+interface Entry {
+  task: wire.Leased;
+  outcome: Outcome;
+}
+
+interface Line {
+  name: string;
+  queue: string;
+  action: ReturnType<typeof actionOf>;
+  waiting: Entry[];
+  senders: number;
+}
+
+const sizeOf = ({ outcome: { result, error } }: Entry): number =>
+  result?.length ?? (error ? JSON.stringify(error).length : 0);
+
+export class Reports {
+  unsent = 0;
+  /** The outcomes that the server has accepted. */
+  readonly counts = { complete: 0, fail: 0, release: 0 };
+  private readonly lines = new Map<string, Line>();
+
+  constructor(
+    private readonly transport: Transport,
+    private readonly maxItems: number,
+    private readonly sent: () => void,
+  ) {}
+
+  add(queue: string, task: wire.Leased, outcome: Outcome): void {
+    const action = actionOf(outcome);
+    const name = action === "complete" ? queue : `${queue}/${action === "fail" ? action : (outcome.delay ?? 0)}`;
+    let line = this.lines.get(name);
+    if (!line) this.lines.set(name, (line = { name, queue, action, waiting: [], senders: 0 }));
+    this.unsent++;
+    if (line.waiting.push({ task, outcome }) === 1 && line.senders < MAX_REQUESTS) void this.send(line);
+  }
+
+  private async send(line: Line): Promise<void> {
+    const { queue, action, waiting } = line;
+    const path = this.transport.path(queue, `/tasks:${action}`);
+    line.senders++;
+    await turn();
+    while (waiting.length) {
+      const entries = waiting.splice(0, fitting(waiting, sizeOf, 0, this.maxItems));
+      const answers = await this.transport.batch(path, entries, reportBody);
+      const again = entries.filter((entry, i) => {
+        const answer = answers[i];
+        if (answer instanceof ServerError) return this.refused(entry, answer);
+        this.counts[action]++;
+        return false;
+      });
+      this.unsent -= entries.length - again.length;
+      this.sent();
+      if (again.length) {
+        log("warn", `cannot report ${again.length} tasks of queue ${queue} yet`);
+        await sleep(500);
+        waiting.unshift(...again);
+      }
+    }
+    if (!--line.senders) this.lines.delete(line.name);
+  }
+
+  /** Reports whether to send it again. */
+  private refused({ task, outcome }: Entry, error: ServerError): boolean {
+    const { reason, message } = error;
+    if (MENDABLE.includes(reason) || retryable(error)) return true;
+    const completed = outcome.verdict === "completed";
+    if (reason === "TASK_ALREADY_COMPLETED") {
+      if (completed) this.counts.complete++; // The answer to an earlier try was lost.
+    } else if (reason !== "TASK_CANCELLED" && (completed || (reason !== "LEASE_LOST" && reason !== "TASK_DEAD"))) {
+      log("warn", `the server has not accepted that ${task.kind} ${task.id} is ${outcome.verdict}: ${message}`);
+    }
+    return false;
+  }
+}

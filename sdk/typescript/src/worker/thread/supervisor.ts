@@ -1,0 +1,206 @@
+// Moves tasks from the server to the desks, and their outcomes back.
+import { setMaxListeners } from "node:events";
+import { hostname } from "node:os";
+import { ServerError, ServerTooOld } from "../../errors.js";
+import { seconds } from "../../rules.js";
+import { backoff, now, retryable, sleep, type Transport } from "../../transport.js";
+import type * as wire from "../../wire.js";
+import { MAX_PREFETCH } from "../board.js";
+import type { Kind, Outcome, Plan, Problem } from "../messages.js";
+import { Demand, type Lane, lanesOf, type Poll } from "./demand.js";
+import type { Events, Host, Hosts } from "./host.js";
+import { Keeper, TICK } from "./keeper.js";
+import { HEARTBEAT, Lease } from "./leases.js";
+import { log } from "./log.js";
+import { Reports } from "./reports.js";
+
+const POLL_WAIT = 20_000;
+const MAX_UNSENT = 10_000;
+const FLUSH_LIMIT = 2500;
+const WARN_EVERY = 60_000;
+
+export function problemOf(error: ServerError, context = ""): Problem {
+  return { message: context + error.detail, reason: error.reason, tooOld: error instanceof ServerTooOld };
+}
+
+/** A request to stop, which can come before the supervisor exists. */
+export class Stop {
+  readonly controller = new AbortController();
+  now = false;
+
+  constructor() {
+    setMaxListeners(0, this.controller.signal);
+  }
+
+  get wanted(): boolean {
+    return this.controller.signal.aborted;
+  }
+}
+
+export class Supervisor implements Events {
+  private readonly identity = `${hostname().slice(0, 100)}:${process.pid}`;
+  private readonly kinds: Map<string, Kind>;
+  private readonly demand: Demand;
+  private readonly reports: Reports;
+  private readonly keeper: Keeper;
+  private readonly hosts: Hosts;
+  private readonly warnedAt = new Map<string, number>();
+  private problem: Problem | undefined;
+  private finished = 0;
+  private pumping = false;
+
+  constructor(
+    private readonly plan: Plan,
+    private readonly transport: Transport,
+    private readonly limits: wire.ServerInfo["limits"],
+    private readonly stop: Stop,
+    hosts: (events: Events) => Hosts,
+  ) {
+    this.kinds = new Map(plan.kinds.map((kind) => [kind.name, kind]));
+    this.demand = new Demand(lanesOf([...this.kinds.keys()], plan.queues), plan.strictOrder, limits.pollTasks);
+    this.reports = new Reports(transport, limits.batchItems, () => this.changed());
+    this.keeper = new Keeper(transport, this.reports, plan.killAfter, limits.batchItems);
+    this.hosts = hosts(this);
+  }
+
+  /** Works until it is stopped, and returns what has gone wrong. */
+  async run(): Promise<Problem | undefined> {
+    const { queues, settings, concurrency, isolation } = this.plan;
+    const where = `${queues.map(([name]) => name).join(", ")} in namespace ${settings.namespace} at ${settings.urls.join()}`;
+    const size = concurrency * (isolation?.processes ?? 1);
+    log("info", `working on ${where}; handlers at once: ${size}; kinds: ${[...this.kinds.keys()].join(", ")}`);
+    const ticker = setInterval(() => {
+      this.keeper.sweep(now());
+      this.pump();
+    }, TICK);
+    this.pump();
+    if (!this.stop.wanted)
+      await new Promise((resolve) => this.stop.controller.signal.addEventListener("abort", resolve));
+    await this.drain();
+    clearInterval(ticker);
+    await this.hosts.close();
+    return this.problem;
+  }
+
+  ended(lease: Lease, outcome: Outcome): void {
+    if (outcome.verdict !== "released") this.finished++;
+    this.keeper.settle(lease, outcome);
+    this.changed();
+  }
+
+  progress(lease: Lease, progress: wire.Progress): void {
+    this.keeper.progress(lease, progress);
+  }
+
+  /** The outcomes of one turn of the event loop make room together, so that polls are few and large. */
+  changed(): void {
+    if (!this.pumping) setImmediate(() => this.pump());
+    this.pumping = true;
+  }
+
+  fail(problem: string | Problem): void {
+    this.problem ??= typeof problem === "string" ? { message: problem } : problem;
+    this.stop.controller.abort();
+  }
+
+  private async drain(): Promise<void> {
+    const { keeper, reports, demand, plan } = this;
+    log("info", `stopping; waiting up to ${plan.stopTimeout / 1000} s; tasks held: ${keeper.held.size}`);
+    keeper.recallAll();
+    await until(() => !keeper.held.size || this.stop.now, plan.stopTimeout);
+    for (const lease of keeper.held) keeper.stop(lease, "shutdown");
+    await until(() => !keeper.held.size, plan.killAfter + 500);
+    await until(() => !reports.unsent && !demand.polls.size, FLUSH_LIMIT);
+    const left = reports.unsent + keeper.held.size;
+    if (left) this.fail(`tasks that were not reported, and will run again when their leases expire: ${left}`);
+    log("info", `stopped; tasks completed: ${reports.counts.complete}, attempts failed: ${reports.counts.fail}`);
+  }
+
+  /** Gives waiting tasks to the desks, and polls for more. */
+  private pump(): void {
+    const time = now();
+    this.pumping = false;
+    this.demand.finished(this.finished, time);
+    this.finished = 0;
+    const taking = this.hosts.all.filter((host) => host.taking);
+    if (this.stop.wanted || !taking.length) return;
+    let room = this.distribute(taking, time);
+    // While a process is being replaced, its tasks still count.
+    for (const host of this.hosts.all) if (!host.taking) room -= host.leases.size;
+    if (this.reports.unsent < MAX_UNSENT) for (const poll of this.demand.plan(room, time)) void this.poll(poll);
+  }
+
+  /** Returns how many more tasks the hosts have room for. */
+  private distribute(hosts: Host[], time: number): number {
+    const limit = this.plan.concurrency + Math.min(Math.floor(this.demand.prefetch(time) / hosts.length), MAX_PREFETCH);
+    for (let lane; (lane = this.demand.nextWaiting());) {
+      const host = hosts.reduce((best, other) => (other.leases.size < best.leases.size ? other : best));
+      const count = Math.min(limit - host.leases.size, Math.ceil(lane.waiting.length / hosts.length));
+      if (count <= 0) break;
+      host.give(lane.waiting.splice(0, count), this.limits.resultBytes);
+    }
+    return hosts.reduce((room, host) => room + Math.max(limit - host.leases.size, 0), 0);
+  }
+
+  private async poll(poll: Poll): Promise<void> {
+    const { lane } = poll;
+    // The first poll, and one after a failure, only has to show whether polling works.
+    const wait = poll.long && lane.polled && !lane.failures ? POLL_WAIT : 0;
+    const request = {
+      identity: this.identity,
+      maxTasks: poll.count,
+      wait: seconds(wait),
+      kinds: lane.kinds,
+      onlyKinds: true,
+      heartbeatSeconds: HEARTBEAT / 1000,
+      workerVersion: this.plan.version,
+      stickyWorker: this.plan.stickyWorker,
+      queueMustExist: lane.polled, // A poll must not bring back a queue that was deleted.
+    };
+    const path = this.transport.path(lane.queue, "/tasks:poll");
+    let polled: wire.Polled;
+    try {
+      polled = await this.transport.request("POST", path, request, {
+        wait,
+        once: true,
+        signal: this.stop.controller.signal,
+      });
+    } catch (error) {
+      this.demand.answered(poll, 0);
+      if (!this.stop.wanted) this.pollFailed(lane, error);
+      return;
+    }
+    if (this.warnedAt.delete(lane.queue)) log("info", `polling queue ${lane.queue} again`);
+    lane.polled = true;
+    lane.failures = 0;
+    this.demand.answered(poll, polled.tasks.length);
+    const time = now();
+    for (const task of polled.tasks) {
+      const lease = new Lease(task, this.kinds.get(task.kind) as Kind, lane, time, polled.serverTime);
+      this.keeper.held.add(lease);
+      if (this.stop.wanted) this.keeper.settle(lease, { verdict: "released" });
+      else lane.waiting.push(lease);
+    }
+    this.pump();
+  }
+
+  private pollFailed(lane: Lane, error: unknown): void {
+    if (!(error instanceof ServerError)) throw error;
+    const { reason, retryAfter, message } = error;
+    // Only the first poll can show that the worker is set up wrongly. Whatever happens later may pass.
+    const problem = problemOf(error, `cannot poll queue ${lane.queue}: `);
+    if (!lane.polled && reason !== "QUEUE_NOT_FOUND" && reason !== "WORKER_CANCELLED" && !retryable(error)) {
+      return this.fail(problem);
+    }
+    lane.failures++;
+    lane.pausedUntil = now() + (retryAfter ?? backoff(lane.failures));
+    if (lane.failures > 2 && now() > (this.warnedAt.get(lane.queue) ?? -Infinity) + WARN_EVERY) {
+      this.warnedAt.set(lane.queue, now());
+      log("warn", `cannot poll queue ${lane.queue}, and will keep trying: ${message}`);
+    }
+  }
+}
+
+async function until(condition: () => boolean, limit: number): Promise<void> {
+  for (const end = now() + limit; !condition() && now() < end;) await sleep(5);
+}

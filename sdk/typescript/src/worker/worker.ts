@@ -1,0 +1,159 @@
+import { setTimeout as sleep } from "node:timers/promises";
+import { MessageChannel, type Worker as Thread } from "node:worker_threads";
+import type { Client } from "../client.js";
+import { InvalidInput, messageOf, ServerError, ServerTooOld, SwitchyardError } from "../errors.js";
+import * as r from "../rules.js";
+import * as wire from "../wire.js";
+import { isolationOf, isWorkerChild, serveParent } from "./child.js";
+import { Desk } from "./desk.js";
+import type { FromThread, Level, Order, Plan, Problem, ToThread } from "./messages.js";
+import { type Config, configOf, type WorkerOptions } from "./options.js";
+import { keepSchedules } from "./schedules.js";
+import { spawnThread } from "./spawn.js";
+
+const SIGNALS = ["SIGTERM", "SIGINT"];
+const TOKEN_EVERY = 1000;
+
+/** Runs handlers. A thread of its own polls, renews leases and reports, so a busy event loop loses no task. */
+export class Worker {
+  readonly #client: Client;
+  readonly #config: Config;
+  #running: Promise<void> | undefined;
+  #thread: Thread | undefined;
+  #stopping = false;
+
+  constructor(client: Client, options: WorkerOptions) {
+    r.expect(typeof (client as Partial<Client> | null)?.addMany === "function", "a Client before the options", client);
+    this.#client = client;
+    this.#config = configOf(options);
+  }
+
+  /**
+   * Works until it is stopped, and outlasts outages of the server. Without a `signal`, SIGTERM and SIGINT stop it.
+   * It rejects if the server refuses the worker, or if the stop has left a handler running or an outcome unreported.
+   */
+  async run(options: { signal?: AbortSignal } = {}): Promise<void> {
+    const { signal } = r.render(options, { signal: r.signal }) as typeof options;
+    if (this.#running) throw new InvalidInput("the worker is running already");
+    if (isWorkerChild) return serveParent(this.#client, this.#config);
+    if (signal?.aborted) return;
+
+    const stop = (): void => void this.stop();
+    const hurry = (): void => void this.stop({ now: this.#stopping });
+    signal?.addEventListener("abort", stop);
+    if (!signal) for (const name of SIGNALS) process.on(name, hurry);
+    this.#stopping = false;
+    try {
+      await (this.#running = this.#work());
+    } finally {
+      signal?.removeEventListener("abort", stop);
+      for (const name of SIGNALS) process.off(name, hurry);
+      this.#running = this.#thread = undefined;
+    }
+  }
+
+  /** Takes no more tasks, and waits until `run` has ended. With `now`, handlers' signals are aborted at once. */
+  async stop(options: { now?: boolean } = {}): Promise<void> {
+    const now = r.render(options, { now: r.flag }).now === true;
+    this.#stopping = true;
+    this.#tell({ type: "stop", now });
+    await this.#running?.catch(() => undefined); // `run` has the error.
+  }
+
+  async #work(): Promise<void> {
+    const config = this.#config;
+    for (const { name, task } of config.schedules) await task.check(`the input of schedule ${name}`);
+    const plan = await this.#plan();
+    if (this.#stopping) return;
+
+    const { port1, port2 } = new MessageChannel();
+    const desk = new Desk(this.#client, config, (report) => port1.postMessage(report));
+    port1.on("message", (order: Order) => desk.receive(order));
+    const thread = (this.#thread = spawnThread({ plan, board: desk.board.memory, port: port2 }));
+
+    const chores = new AbortController();
+    let failure: Error | undefined;
+    const begin = (chore: Promise<void>): void =>
+      void chore.catch((error: unknown) => {
+        if (chores.signal.aborted) return;
+        failure ??= error as Error;
+        return this.stop();
+      });
+    begin(this.#refreshToken(chores.signal));
+    const problem = await new Promise<Problem | undefined>((resolve) => {
+      thread.on("error", (error) => resolve({ message: `the worker's thread has failed: ${error.stack}` }));
+      thread.on("message", (message: FromThread) => {
+        if (message.type === "log") this.#log(message.level, message.message);
+        else if (message.type === "done") resolve(message.problem);
+        else begin(keepSchedules(this.#client, config, this.#log, chores.signal));
+      });
+    });
+    chores.abort();
+    port1.close();
+    desk.abandon();
+    await thread.terminate();
+
+    if (failure) throw failure;
+    if (problem) throw errorOf(problem);
+    if (desk.busy) throw new SwitchyardError(`handlers that ignore job.signal are still running: ${desk.busy}`);
+  }
+
+  async #plan(): Promise<Plan> {
+    const {
+      handlers,
+      defaultTimeout,
+      queues,
+      strictOrder,
+      concurrency,
+      stopTimeout,
+      killAfter,
+      version,
+      stickyWorker,
+    } = this.#config;
+    const { transport } = this.#client.connection;
+    return {
+      ...{ queues, strictOrder, concurrency, stopTimeout, killAfter, version, stickyWorker },
+      settings: transport.settings,
+      token: transport.token && (await transport.credential()),
+      kinds: [...handlers.values()].map(({ task, atMostOnce }) => {
+        return {
+          name: task.kind,
+          timeout: wire.ms(task.defaults.timeout as string | undefined) || defaultTimeout,
+          atMostOnce,
+        };
+      }),
+      isolation: this.#config.isolation === "process" ? isolationOf(this.#config, this.#client) : undefined,
+    };
+  }
+
+  /** The thread cannot call the client's function itself. */
+  async #refreshToken(signal: AbortSignal): Promise<void> {
+    const { transport } = this.#client.connection;
+    for (let failing = false; transport.token;) {
+      await sleep(TOKEN_EVERY, undefined, { signal });
+      try {
+        this.#tell({ type: "token", token: await transport.credential() });
+        failing = false;
+      } catch (error) {
+        if (!failing) this.#log("warn", `keeping the last token: ${messageOf(error)}`);
+        failing = true;
+      }
+    }
+  }
+
+  #tell(message: ToThread): void {
+    this.#thread?.postMessage(message);
+  }
+
+  readonly #log = (level: Level, message: string): void => {
+    try {
+      this.#config.logger[level](message);
+    } catch (error) {
+      console.error("%s\nThe worker's logger has failed: %s", message, messageOf(error));
+    }
+  };
+}
+
+function errorOf({ message, reason, tooOld }: Problem): Error {
+  return reason ? new (tooOld ? ServerTooOld : ServerError)(reason, message) : new SwitchyardError(message);
+}
