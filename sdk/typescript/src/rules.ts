@@ -17,7 +17,7 @@ export const MAX_TIMER = 2 ** 31 - 1;
 
 export function expect(ok: boolean, wanted: string, value: unknown): asserts ok {
   if (ok) return;
-  const plain = Object(value) === value || value === null ? undefined : String(value as number);
+  const plain = ["number", "boolean", "bigint", "undefined"].includes(typeof value) ? String(value) : undefined;
   const shown = typeof value === "string" ? JSON.stringify(value.slice(0, 60)) : plain;
   throw new InvalidInput(`expected ${wanted}, got ${shown ?? Object.prototype.toString.call(value).slice(8, -1)}`);
 }
