@@ -1,9 +1,9 @@
 import type { Client } from "./client.js";
 import { InvalidInput } from "./errors.js";
 import type { TaskHandle } from "./handle.js";
-import type { TaskDefaults } from "./options.js";
+import { DEFAULTS, type TaskDefaults } from "./options.js";
 import * as r from "./rules.js";
-import { newId, type Prepared, type Task } from "./task.js";
+import { newId, Prepared, type Task } from "./task.js";
 
 /** When a schedule fires. It needs `cron` or `every`. */
 export interface ScheduleOptions {
@@ -54,14 +54,14 @@ const TIMES: r.Rules<ScheduleOptions> = {
   maxMissed: r.integer(1),
   grace: r.duration,
   overlap: r.choice(["allow", "skip", "replace"], "OVERLAP_"),
-  task: r.object,
+  task: (value) => r.render(value, DEFAULTS),
 };
 
 /** @internal */
 export function declare(definition: Task, name: string, input: unknown, options: ScheduleOptions): Schedule {
   const { task: taskOptions, ...times } = r.render(options, TIMES);
   if ("cron" in times === "every" in times) throw new InvalidInput(`schedule ${name} needs either cron or every`);
-  const task = definition.prepare(input, taskOptions as TaskDefaults | undefined);
+  const task = new Prepared(definition, input, (taskOptions as r.Fields | undefined) ?? {});
   return { queue: task.queue, name: r.text(name), task, times };
 }
 
