@@ -87,9 +87,10 @@ export class Awaits {
   }
 
   private async serve(): Promise<void> {
-    for (let mine: Waiter[] = []; ;) {
+    // Without `shared`, a poll has only the waits of the turn that started it.
+    for (let mine: Waiter[] = [], first = true; ; first = false) {
       mine = mine.filter((waiter) => waiter.settle);
-      mine.push(...this.waiting.splice(0, MAX_ITEMS - mine.length));
+      if (first || this.shared) mine.push(...this.waiting.splice(0, MAX_ITEMS - mine.length));
       if (this.waiting.length) this.start();
       if (!mine.length) break;
       await this.poll(mine.filter((waiter) => waiter.settle));
