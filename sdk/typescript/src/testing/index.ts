@@ -79,9 +79,14 @@ class TestServer {
     await this.#process.stop();
   }
 
-  [Symbol.asyncDispose](): Promise<void> {
-    return this.close();
-  }
+  declare [Symbol.asyncDispose]: () => Promise<void>;
 }
+
+// Node.js has the symbol from 20.5 on. Before that, compilers such as esbuild look for the registered one.
+Object.defineProperty(TestServer.prototype, Symbol.asyncDispose ?? Symbol.for("Symbol.asyncDispose"), {
+  value(this: TestServer): Promise<void> {
+    return this.close();
+  },
+});
 
 export type { TestServer };
