@@ -8,7 +8,7 @@ import * as r from "./rules.js";
 import { Schedules } from "./schedules.js";
 import type { OutputOf, Schema } from "./schema.js";
 import { CONNECTION, type ConnectionOptions, settingsOf } from "./settings.js";
-import type { Arguments, Prepared, Task } from "./task.js";
+import { type Arguments, defined, type Prepared, type Task } from "./task.js";
 import { type Answer, MAX_ITEMS, own, retryable } from "./transport.js";
 
 /** Runs around each call that adds tasks, and can change their `headers`. */
@@ -26,11 +26,6 @@ const prepared: r.Rule<Prepared> = (value) => {
   r.expect(typeof (value as Partial<Prepared> | null)?.encode === "function", "what task.prepare() returns", value);
   return value as Prepared;
 };
-
-function defined<T extends Task>(task: T): T {
-  r.expect(typeof (task as Partial<Task> | null)?.prepare === "function", "what defineTask() returns", task);
-  return task;
-}
 
 /** Adds tasks and manages queues. It connects on first use, keeps no timers, and needs no closing. */
 export class Client {

@@ -23,6 +23,13 @@ export function messageOf(error: unknown): string {
   }
 }
 
+export function typeOf(error: unknown): string {
+  const { name, constructor } = Object(error) as { name?: unknown; constructor?: { name: string } };
+  if (typeof name !== "string" || !name) return "Error";
+  // Many subclasses do not set their name.
+  return name === "Error" ? constructor?.name || name : name;
+}
+
 /** The base of all errors that this package throws. */
 export class SwitchyardError extends Error {
   static {

@@ -41,6 +41,12 @@ const schema: r.Rule = (value) => {
   return value;
 };
 
+/** @internal */
+export function defined<T extends Task>(task: T): T {
+  r.expect(typeof (task as Partial<Task> | null)?.prepare === "function", "what defineTask() returns", task);
+  return task;
+}
+
 /** Defines a kind of task. */
 export function defineTask<I extends Schema = Schema, O extends Schema = Schema>(
   definition: TaskDefinition<I, O>,

@@ -1,0 +1,66 @@
+// Turns methods of providers into handlers.
+import { Inject, Injectable } from "@nestjs/common";
+import { ContextIdFactory, ModuleRef, ModulesContainer } from "@nestjs/core";
+import type { Job } from "../job.js";
+import * as r from "../rules.js";
+import type { InputOf, OutputOf, Schema } from "../schema.js";
+import { defined, type Handler, type HandlerOptions, type Task } from "../task.js";
+
+// The marks are on the prototype, so other decorators may replace the method.
+const MARKS = Symbol.for("switchyard.handles");
+
+type Mark = { method: string | symbol; task: Task; options: HandlerOptions };
+type Marked = { [MARKS]?: Mark[] };
+type Provider = Record<string | symbol, (input: unknown, job: Job) => unknown>;
+
+/** Makes a method of a provider the handler of a task. In a request-scoped provider, REQUEST is the Job. */
+export function Handles<I extends Schema, O extends Schema>(
+  task: Task<I, O>,
+  options: HandlerOptions = {},
+): <Method extends (input: OutputOf<I>, job: Job) => InputOf<O> | PromiseLike<InputOf<O>>>(
+  prototype: object,
+  method: string | symbol,
+  descriptor: TypedPropertyDescriptor<Method>,
+) => void {
+  const { kind } = defined(task);
+  return (prototype: Marked, method) => {
+    r.expect(typeof prototype === "object", "@Handles on a method that is not static", prototype);
+    const others = prototype[MARKS]?.filter((mark) => mark.method !== method || mark.task.kind !== kind) ?? [];
+    prototype[MARKS] = [...others, { method, task, options }];
+  };
+}
+
+/** Finds the methods with `@Handles`. In a test: `yard.drain(app.get(TaskHandlers).all())`. */
+@Injectable()
+export class TaskHandlers {
+  constructor(@Inject(ModulesContainer) private readonly modules: ModulesContainer) {}
+
+  all(): Handler[] {
+    const handlers: Handler[] = [];
+    const seen = new Set<unknown>();
+    for (const module of this.modules.values()) {
+      const injector = module.getProviderByKey<ModuleRef>(ModuleRef).instance;
+      for (const wrapper of [...module.providers.values(), ...module.controllers.values()]) {
+        // For a request-scoped class, this is a placeholder with its prototype.
+        const instance: unknown = wrapper.instance;
+        if (!instance || wrapper.isAlias || seen.has(instance)) continue;
+        seen.add(instance);
+        const single = wrapper.isDependencyTreeStatic() && !wrapper.isTransient;
+        for (const { method, task, options } of (Object.getPrototypeOf(instance) as Marked | null)?.[MARKS] ?? []) {
+          const run = async (input: unknown, job: Job): Promise<unknown> => {
+            const provider = single ? (instance as Provider) : await scoped(injector, wrapper.token, job);
+            return (provider[method] as Provider[string])(input, job);
+          };
+          handlers.push(task.handle(run, options));
+        }
+      }
+    }
+    return handlers;
+  }
+}
+
+function scoped(injector: ModuleRef, token: Parameters<ModuleRef["resolve"]>[0], job: Job): Promise<Provider> {
+  const context = ContextIdFactory.create();
+  injector.registerRequestByContextId(job, context);
+  return injector.resolve(token, context);
+}

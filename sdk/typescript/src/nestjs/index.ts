@@ -1,0 +1,4 @@
+// The NestJS module. It needs NestJS 11 or newer.
+export { Handles, TaskHandlers } from "./handlers.js";
+export { SwitchyardModule } from "./module.js";
+export { SWITCHYARD_OPTIONS, type SwitchyardAsyncOptions, type SwitchyardOptions } from "./options.js";

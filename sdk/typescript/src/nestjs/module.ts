@@ -1,0 +1,36 @@
+import { type DynamicModule, Module } from "@nestjs/common";
+import { Client } from "../client.js";
+import * as r from "../rules.js";
+import { TaskHandlers } from "./handlers.js";
+import { SWITCHYARD_OPTIONS, type SwitchyardAsyncOptions, type SwitchyardOptions } from "./options.js";
+import { Runner } from "./runner.js";
+
+/** Makes `Client` injectable in every module. For the worker to drain on SIGTERM, call `app.enableShutdownHooks()`. */
+@Module({})
+export class SwitchyardModule {
+  static forRoot(options: SwitchyardOptions = {}): DynamicModule {
+    return SwitchyardModule.forRootAsync({ useFactory: () => options });
+  }
+
+  static forRootAsync({ imports, inject, useFactory }: SwitchyardAsyncOptions): DynamicModule {
+    r.callable(useFactory);
+    return {
+      module: SwitchyardModule,
+      global: true,
+      imports: imports ?? [],
+      providers: [
+        { provide: SWITCHYARD_OPTIONS, inject, useFactory },
+        { provide: Client, inject: [SWITCHYARD_OPTIONS], useFactory: clientOf },
+        TaskHandlers,
+        Runner,
+      ],
+      exports: [Client, TaskHandlers],
+    };
+  }
+}
+
+function clientOf(options: SwitchyardOptions): Client {
+  const { worker, onWorkerError, ...rest } = r.object(options);
+  r.render({ worker, onWorkerError }, { worker: r.object, onWorkerError: r.callable });
+  return new Client(rest);
+}

@@ -1,0 +1,77 @@
+// Runs the worker for as long as the application lives.
+import { Inject, Injectable, Logger, type OnApplicationBootstrap, type OnModuleDestroy } from "@nestjs/common";
+import { ModulesContainer } from "@nestjs/core";
+import { Client } from "../client.js";
+import { messageOf } from "../errors.js";
+import { isWorkerChild, Worker } from "../worker/index.js";
+import { TaskHandlers } from "./handlers.js";
+import { SWITCHYARD_OPTIONS, type SwitchyardOptions } from "./options.js";
+
+@Injectable()
+export class Runner implements OnApplicationBootstrap, OnModuleDestroy {
+  private readonly logger = new Logger("Switchyard");
+  private readonly stop = new AbortController();
+  private running: Promise<void> | undefined;
+
+  constructor(
+    @Inject(SWITCHYARD_OPTIONS) private readonly options: SwitchyardOptions,
+    @Inject(Client) private readonly client: Client,
+    @Inject(TaskHandlers) private readonly handlers: TaskHandlers,
+    @Inject(ModulesContainer) modules: ModulesContainer,
+  ) {
+    // Nest starts the modules that are farthest from the root first, and destroys them last. It counts global ones as
+    // farthest. Handlers may use any provider, so this module must start last and be destroyed first.
+    for (const module of modules.values()) if (module.providers.has(Runner)) module.distance = -1;
+  }
+
+  onApplicationBootstrap(): void {
+    if (!this.options.worker) return;
+    const { logger } = this;
+    const { handlers = [], ...rest } = this.options.worker;
+    const worker = new Worker(this.client, {
+      logger: {
+        info: (line) => logger.log(line),
+        warn: (line) => logger.warn(line),
+        error: (line) => logger.error(line),
+      },
+      ...rest,
+      handlers: [...this.handlers.all(), ...handlers],
+    });
+    this.running = this.run(worker);
+  }
+
+  async onModuleDestroy(): Promise<void> {
+    this.stop.abort();
+    await this.running;
+  }
+
+  private async run(worker: Worker): Promise<void> {
+    const { signal } = this.stop;
+    try {
+      await worker.run({ signal });
+      // The parent has dismissed this child, whose shutdown hooks should run before it is killed.
+      if (isWorkerChild && !signal.aborted) process.kill(process.pid, "SIGTERM");
+    } catch (error) {
+      this.logger.error(`the worker has failed: ${messageOf(error)}`);
+      // Nothing waits for this, since it may close the application.
+      if (!signal.aborted) void this.fail(error);
+    }
+  }
+
+  private async fail(error: unknown): Promise<void> {
+    try {
+      await (this.options.onWorkerError ?? terminate)(error);
+    } catch (cause) {
+      this.logger.error(`onWorkerError has failed: ${messageOf(cause)}`);
+      terminate();
+    }
+  }
+}
+
+/** An application without its worker must not look healthy. The signal lets its shutdown hooks run. */
+function terminate(): void {
+  process.exitCode = 1;
+  // The first process of a container ignores signals that it has no listener for.
+  if (!process.listenerCount("SIGTERM")) process.exit();
+  process.kill(process.pid, "SIGTERM");
+}

@@ -1,0 +1,55 @@
+import { execFile } from "node:child_process";
+import { fileURLToPath } from "node:url";
+import { promisify } from "node:util";
+import type { Client, Job, TaskAborted } from "@switchyard/sdk";
+import { startTestServer, type TestServer } from "@switchyard/sdk/testing";
+import { Worker, type WorkerOptions } from "@switchyard/sdk/worker";
+import { test as base } from "vitest";
+
+/** They run when the test ends, while its server is still there. */
+export const cleanups: (() => Promise<unknown>)[] = [];
+
+/** A test that names `yard` or `client` gets an empty server. */
+export const test = base.extend<{ yard: TestServer; client: Client }>({
+  // eslint-disable-next-line no-empty-pattern -- Vitest reads the pattern.
+  yard: async ({}, use) => {
+    const yard = await startTestServer();
+    await use(yard);
+    await Promise.all(cleanups.splice(0).map((cleanup) => cleanup())).finally(() => yard.close());
+  },
+  client: ({ yard }, use) => use(yard.client),
+});
+
+export const exec = promisify(execFile);
+export const file = (name: string): string => fileURLToPath(new URL(name, import.meta.url));
+export const quiet = { info() {}, warn() {}, error() {} };
+
+/** Runs a worker until the test ends. */
+export function work(client: Client, options: WorkerOptions) {
+  const worker = new Worker(client, { logger: quiet, ...options });
+  const running = worker.run({ signal: new AbortController().signal });
+  cleanups.push(async () => {
+    await worker.stop({ now: true });
+    await running;
+  });
+  return worker;
+}
+
+/** Returns a promise that `open` resolves. */
+export function gate<T = void>() {
+  let open!: (value: T) => void;
+  return Object.assign(new Promise<T>((resolve) => (open = resolve)), { open });
+}
+
+export function aborted({ signal }: Job): Promise<TaskAborted> {
+  return new Promise((resolve) => {
+    if (signal.aborted) resolve(signal.reason);
+    signal.addEventListener("abort", () => resolve(signal.reason));
+  });
+}
+
+export async function all<T>(items: AsyncIterable<T>): Promise<T[]> {
+  const list: T[] = [];
+  for await (const item of items) list.push(item);
+  return list;
+}
