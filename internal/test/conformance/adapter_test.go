@@ -72,6 +72,9 @@ func (s *scene) adapter(with settings) *adapter {
 
 func (s *scene) worker(with settings) *adapter {
 	s.Helper()
+	if _, lacks := s.language.lacks[works]; lacks {
+		s = &scene{s.T, languages[0], s.server, s.client}
+	}
 	a := s.adapter(with)
 	a.send(object{"op": "work", "slots": cmp.Or(with.slots, 4), "stop_timeout": cmp.Or(with.stopTimeout, 3600), "kill_after": cmp.Or(with.killAfter, 3600)})
 	return a

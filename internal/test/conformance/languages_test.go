@@ -3,6 +3,7 @@ package conformance
 import (
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 )
 
@@ -12,6 +13,7 @@ type capability string
 const (
 	kills capability = "killing a handler"
 	forks capability = "forking"
+	works capability = "a worker"
 )
 
 type language struct {
@@ -24,12 +26,16 @@ type language struct {
 	crashType string
 	// lacks has the reasons why capabilities are missing by design.
 	lacks map[capability]string
+	// variant marks a further way to use the SDK of an earlier row. It is paired only with itself.
+	variant bool
 }
 
-// languages are those under test.
+// languages are those under test. The first is Go.
 var languages []language
 
 func allLanguages(root, bin string) []language {
+	const noFork, needsNode = "a child process starts afresh", "it needs Node.js"
+	script := filepath.Join(root, "sdk", "typescript", "conformance", "main.js")
 	return []language{
 		{
 			name: "go", args: []string{filepath.Join(bin, "goadapter")}, crashType: "panic",
@@ -43,6 +49,24 @@ func allLanguages(root, bin string) []language {
 			// Without cached bytecode, compiling takes most of the suite's time.
 			env: []string{"PYTHONPATH=" + filepath.Join(root, "sdk", "python"), "PYTHONPYCACHEPREFIX=" + bin, "PYTHONDONTWRITEBYTECODE="},
 		},
+		{
+			name: "typescript", runtime: "SWITCHYARD_NODE", args: []string{script}, crashType: "TypeError",
+			lacks: map[capability]string{kills: "handlers share the event loop of the worker's own process", forks: noFork},
+		},
+		{
+			name: "typescript-process", runtime: "SWITCHYARD_NODE", args: []string{script}, crashType: "WorkerCrashed",
+			env:   []string{"CONFORMANCE_ISOLATION=process", "CONFORMANCE_FETCH=1"},
+			lacks: map[capability]string{forks: noFork}, variant: true,
+		},
+		{
+			name: "bun", runtime: "SWITCHYARD_BUN", args: []string{"--no-install", script}, env: []string{"DO_NOT_TRACK=1"},
+			lacks: map[capability]string{works: needsNode, forks: noFork}, variant: true,
+		},
+		{
+			name: "deno", runtime: "SWITCHYARD_DENO", args: []string{"run", "--no-lock", "--allow-env", "--allow-net", script},
+			env:   []string{"DENO_DIR=" + filepath.Join(bin, "deno"), "DENO_NO_UPDATE_CHECK=1"},
+			lacks: map[capability]string{works: needsNode, forks: noFork}, variant: true,
+		},
 	}
 }
 
@@ -53,8 +77,21 @@ func (l language) command() []string {
 	return append([]string{os.Getenv(l.runtime)}, l.args...)
 }
 
-// each runs a scenario, in parallel, for every language that has what it needs.
+// partners returns the languages whose producers are paired with the worker of l.
+func (l language) partners() []language {
+	if l.variant {
+		return []language{l}
+	}
+	return slices.DeleteFunc(slices.Clone(languages), func(other language) bool { return other.variant })
+}
+
+// each runs a scenario, in parallel, for every language that has a worker and what else it needs.
 func each(t *testing.T, scenario func(*scene), needs ...capability) {
+	eachProducer(t, scenario, append(needs, works)...)
+}
+
+// eachProducer is like each, but a language without a worker takes part with that of Go.
+func eachProducer(t *testing.T, scenario func(*scene), needs ...capability) {
 	if testing.Short() {
 		t.Skip("left out by -short: starts real processes")
 	}

@@ -25,9 +25,9 @@ func readFixtures(t *testing.T) (f fixtures) {
 
 func TestPairs_agreeOnPayloadsResultsAndErrors(t *testing.T) {
 	f := readFixtures(t)
-	each(t, func(s *scene) {
+	eachProducer(t, func(s *scene) {
 		s.worker(settings{})
-		for _, l := range languages {
+		for _, l := range s.language.partners() {
 			s.Run("from "+l.name, func(t *testing.T) {
 				s := &scene{t, l, s.server, s.client}
 				producer := s.adapter(settings{})

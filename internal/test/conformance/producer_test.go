@@ -23,7 +23,7 @@ import (
 )
 
 func TestAdd_addsOneTaskWhenItsResponseIsLost(t *testing.T) {
-	each(t, func(s *scene) {
+	eachProducer(t, func(s *scene) {
 		p := s.proxy()
 		producer := s.adapter(settings{address: p.address})
 		p.next("add", loseResponse, pass, loseResponse)
@@ -36,7 +36,7 @@ func TestAdd_addsOneTaskWhenItsResponseIsLost(t *testing.T) {
 }
 
 func TestAdd_outlastsTheErrorsOfAProxy(t *testing.T) {
-	each(t, func(s *scene) {
+	eachProducer(t, func(s *scene) {
 		p := s.proxy()
 		p.next("add", page(http.StatusBadGateway), reset, page(http.StatusServiceUnavailable), page(http.StatusGatewayTimeout))
 		s.holds(s.adapter(settings{address: p.address}).add(echo(1)))
@@ -45,7 +45,7 @@ func TestAdd_outlastsTheErrorsOfAProxy(t *testing.T) {
 }
 
 func TestAdd_waitsAsLongAsTheServerAsks(t *testing.T) {
-	each(t, func(s *scene) {
+	eachProducer(t, func(s *scene) {
 		p := s.proxy()
 		p.next("add", refuse(http.StatusTooManyRequests, codes.ResourceExhausted, reason.QuotaExceeded, map[string]string{reason.RetryAfterKey: "1s"}))
 		s.holds(s.adapter(settings{address: p.address}).add(echo(1)))
@@ -57,7 +57,7 @@ func TestAdd_waitsAsLongAsTheServerAsks(t *testing.T) {
 }
 
 func TestAddMany_reportsARefusedTaskAndAddsTheOthers(t *testing.T) {
-	each(t, func(s *scene) {
+	eachProducer(t, func(s *scene) {
 		items := s.adapter(settings{}).try("add_many", echo(1), echo(strings.Repeat("x", 1<<20)), echo(3)).Items
 		require.Len(s, items, 3)
 		require.Equal(s, reason.PayloadTooLarge, items[1].Reason)
@@ -67,7 +67,7 @@ func TestAddMany_reportsARefusedTaskAndAddsTheOthers(t *testing.T) {
 }
 
 func TestAddMany_repeatsTheTasksThatAreRefusedForNow(t *testing.T) {
-	each(t, func(s *scene) {
+	eachProducer(t, func(s *scene) {
 		quota := newProcess(s.TempDir(), []string{program, "namespace", "create", s.client.Namespace(), "--adds-per-second", "4"},
 			"SWITCHYARD_ADDRESS="+s.server.address, "SWITCHYARD_API_KEY="+s.server.key)
 		require.NoError(s, quota.cmd.Run(), quota.said())
@@ -89,7 +89,7 @@ func TestAddMany_repeatsTheTasksThatAreRefusedForNow(t *testing.T) {
 }
 
 func TestAdd_leavesAnAddressThatRefusesOrHangs(t *testing.T) {
-	each(t, func(s *scene) {
+	eachProducer(t, func(s *scene) {
 		a, b := s.proxy(), s.proxy()
 		producer := s.adapter(settings{address: strings.Join([]string{ports.Address(s), a.address, b.address}, ",")})
 		ids := []string{producer.add(echo(0))}
@@ -105,7 +105,7 @@ func TestAdd_leavesAnAddressThatRefusesOrHangs(t *testing.T) {
 }
 
 func TestAdd_namesTheAddressThatItCannotReach(t *testing.T) {
-	each(t, func(s *scene) {
+	eachProducer(t, func(s *scene) {
 		address := ports.Address(s)
 		await.InTime(s, "the error names the address", time.Second, func(timeout time.Duration) error {
 			r := s.adapter(settings{address: address, timeout: int(timeout.Seconds())}).try("add", echo(1))
@@ -119,7 +119,7 @@ func TestAdd_namesTheAddressThatItCannotReach(t *testing.T) {
 }
 
 func TestAdd_doesNotRepeatAWrongKey(t *testing.T) {
-	each(t, func(s *scene) {
+	eachProducer(t, func(s *scene) {
 		p := s.proxy()
 		r := s.adapter(settings{address: p.address, key: "swyd_wrong"}).try("add", echo(1))
 		require.Equal(s, reason.Unauthenticated, r.Reason, r.Error)
@@ -130,7 +130,7 @@ func TestAdd_doesNotRepeatAWrongKey(t *testing.T) {
 }
 
 func TestProducer_refusesWhatAnOlderServerCannotDo(t *testing.T) {
-	each(t, func(s *scene) {
+	eachProducer(t, func(s *scene) {
 		p := s.proxy()
 		p.age()
 		producer := s.adapter(settings{address: p.address})
@@ -147,7 +147,7 @@ func TestProducer_refusesWhatAnOlderServerCannotDo(t *testing.T) {
 }
 
 func TestProducer_sharesNoConnectionAcrossAFork(t *testing.T) {
-	each(t, func(s *scene) {
+	eachProducer(t, func(s *scene) {
 		p, address := s.proxy(), ports.Address(s)
 		s.worker(settings{})
 		web := s.adapter(settings{address: p.address})
@@ -179,7 +179,7 @@ func TestProducer_sharesNoConnectionAcrossAFork(t *testing.T) {
 }
 
 func TestAwaitAndWorker_outlastARestartOfTheServer(t *testing.T) {
-	each(t, func(s *scene) {
+	eachProducer(t, func(s *scene) {
 		dir := s.TempDir()
 		server, err := startServer(dir, "--data", dir+"/data")
 		require.NoError(s, err)

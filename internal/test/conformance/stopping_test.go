@@ -33,7 +33,7 @@ func (s *scene) startsWithTimeout(kind string, payload object) (id string) {
 }
 
 func TestCancel_reachesTheHandlerThroughAWatch(t *testing.T) {
-	each(t, func(s *scene) {
+	eachProducer(t, func(s *scene) {
 		p := s.proxy()
 		p.always(hang, "extend")
 		s.worker(settings{address: p.address, slots: 1})

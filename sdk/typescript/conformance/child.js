@@ -1,0 +1,5 @@
+// What a child process of the worker runs. Its parent has the settings.
+import { Client } from "@switchyard/sdk";
+import { work } from "./worker.js";
+
+await work(new Client());

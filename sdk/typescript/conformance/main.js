@@ -1,0 +1,56 @@
+// The adapter through which the conformance suite drives this SDK. docs/protocol.md describes it.
+import process from "node:process";
+import { createInterface } from "node:readline";
+import { BatchError, Client, ServerError, TaskFailed } from "@switchyard/sdk";
+import { tasks } from "./tasks.js";
+
+const { CONFORMANCE_TIMEOUT, CONFORMANCE_FETCH } = process.env;
+const client = new Client({ requestTimeout: 1000 * CONFORMANCE_TIMEOUT, fetch: CONFORMANCE_FETCH && fetch });
+
+const argumentsOf = ({ payload, timeout }) => [payload, { timeout: timeout && 1000 * timeout }];
+const handleOf = (id) => client.handleOf({ queue: "default" }, id);
+
+function refused(error) {
+  if (!(error instanceof ServerError)) throw error;
+  return { reason: error.reason, error: error.message };
+}
+
+const added = (result) => (result instanceof Error ? refused(result) : { id: result.id });
+
+const commands = {
+  add: ({ tasks: [task] }) => client.add(tasks[task.kind], ...argumentsOf(task)).then(added),
+  async add_many(command) {
+    try {
+      const handles = await client.addMany(command.tasks.map((task) => tasks[task.kind].prepare(...argumentsOf(task))));
+      return { items: handles.map(added) };
+    } catch (error) {
+      if (!(error instanceof BatchError)) throw error;
+      return { items: error.results.map(added) };
+    }
+  },
+  async await({ id }) {
+    try {
+      return { state: "completed", result: await handleOf(id).result() };
+    } catch (error) {
+      if (!(error instanceof TaskFailed)) throw error;
+      const { state, type, details = null, info } = error;
+      return { state, failure: { type, message: info.error?.message, details } };
+    }
+  },
+  async cancel({ id }) {
+    await handleOf(id).cancel();
+    return {};
+  },
+  async work({ slots, stop_timeout, kill_after }) {
+    // The input must not keep the process alive, so that the suite notices if the stopped worker does.
+    process.stdin.on("end", () => process.kill(process.pid, "SIGKILL")).unref();
+    const { work } = await import("./worker.js");
+    await work(client, { concurrency: slots, stopTimeout: 1000 * stop_timeout, killAfter: 1000 * kill_after });
+  },
+};
+
+createInterface({ input: process.stdin }).on("line", async (line) => {
+  const command = JSON.parse(line);
+  if (command.op === "work") return commands.work(command);
+  console.log(JSON.stringify(await commands[command.op](command).catch(refused)));
+});

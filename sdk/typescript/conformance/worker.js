@@ -1,0 +1,57 @@
+// The handlers, and the worker that runs them.
+import { existsSync } from "node:fs";
+import { setTimeout as sleep } from "node:timers/promises";
+import { NotRetryable, RetryAfter, Snooze } from "@switchyard/sdk";
+import { Worker } from "@switchyard/sdk/worker";
+import { tasks } from "./tasks.js";
+
+const isolation = process.env.CONFORMANCE_ISOLATION;
+
+const announce = (job) => job.progress(0.5, String(process.pid));
+
+const code = {
+  echo: ({ value }) => value,
+  typed: ({ record }) => record,
+  throw({ message }) {
+    throw new Error(message);
+  },
+  fail({ type, message, details, retry_after: seconds }) {
+    const options = { type, details };
+    throw seconds ? new RetryAfter(1000 * seconds, message, options) : new NotRetryable(message, options);
+  },
+  snooze({ seconds }) {
+    throw new Snooze(1000 * seconds);
+  },
+  async checkpoint({ value }, job) {
+    if (job.attempt > 1) return job.checkpoint;
+    await job.saveCheckpoint(value);
+    throw new Error("saved");
+  },
+  async sleep({ seconds }, job) {
+    announce(job);
+    await sleep(1000 * seconds, undefined, { signal: job.signal });
+  },
+  async wait({ file }, job) {
+    announce(job);
+    while (!existsSync(file)) await sleep(20, undefined, { signal: job.signal });
+    return file;
+  },
+  block({ seconds }) {
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1000 * seconds);
+  },
+  spin(_, job) {
+    announce(job);
+    for (;;);
+  },
+  crash(_, job) {
+    if (job.attempt > 1) return;
+    if (isolation) process.kill(process.pid, "SIGKILL");
+    throw new TypeError("crashed");
+  },
+};
+
+export function work(client, options) {
+  const handlers = Object.entries(code).map(([kind, run]) => tasks[kind].handle(run));
+  const entry = isolation && new URL("child.js", import.meta.url);
+  return new Worker(client, { handlers, isolation, entry, ...options }).run();
+}
