@@ -1,4 +1,4 @@
-# Everything here needs Go, gcc, make and Python; nothing else is installed by hand.
+# Everything here needs Go, gcc, make, Python and Node.js; nothing else is installed by hand.
 # The tools (buf and its plugins, staticcheck) are pinned in tools/go.mod and
 # built by `go tool`.
 
@@ -15,7 +15,7 @@ test quick check unit sequential process deep: export GOGC ?= 400
 # These packages run without the race detector, because they test the shipped binary.
 PROCESS_PACKAGES := ./internal/test/crashtest/... ./internal/test/faults/... ./internal/test/upgrade/...
 
-# This runs with the SDKs of other languages, in make python.
+# This runs with the SDKs of other languages, in make conformance.
 CONFORMANCE := ./internal/test/conformance
 
 # These run without the race detector too. They have much to compute and take one step at a time: simulators, pure rules and
@@ -73,7 +73,7 @@ release: ## Archives, packages, images, SBOMs and checksums in dist/: make relea
 # ---- tests -----------------------------------------------------------------
 
 .PHONY: test
-test: check unit sequential process python ## Everything: checks, unit tests with -race, simulations, process tests, the Python SDK
+test: check unit sequential process python typescript conformance ## Everything: checks, unit tests with -race, simulations, process tests, the SDKs
 
 .PHONY: quick
 quick: vet ## A first answer while you work: vet, and the short tests, without the race detector
@@ -143,13 +143,12 @@ $(VENV)/installed: sdk/python/pyproject.toml sdk/python/requirements-dev.txt
 	@touch $@
 
 .PHONY: python
-python: build $(VENV)/installed ## The Python SDK: ruff, mypy and pytest, and the conformance suite of all SDKs
+python: build $(VENV)/installed ## The Python SDK: ruff, mypy and pytest
 	@echo "== python"
 	@$(VENV)/bin/ruff check -q --config sdk/python/pyproject.toml $$(git ls-files '*.py')
 	@$(VENV)/bin/ruff format -q --check --config sdk/python/pyproject.toml $$(git ls-files '*.py')
 	@$(IN_SDK) mypy
 	@$(IN_SDK) pytest -q -n 4
-	@SWITCHYARD_PYTHON=$(VENV)/bin/python scripts/test.sh -count=1 $(CONFORMANCE)
 
 .PHONY: python-deep
 python-deep: build $(VENV)/installed ## The wheels, installed outside the checkout, and Celery while processes are killed
@@ -164,6 +163,38 @@ django6: build ## The backend on Django 6, which needs Python 3.12 or newer: mak
 .PHONY: wheels
 wheels: ## The Python SDK and its server in dist/python: make wheels GOOS=darwin GOARCH=arm64
 	$(PYTHON) -m pip wheel -q --no-deps -w $(DIST)/python ./sdk/python ./sdk/python-server
+
+TYPESCRIPT    := sdk/typescript
+IN_TYPESCRIPT := cd $(TYPESCRIPT) && PATH="$(abspath $(TYPESCRIPT))/node_modules/.bin:$(abspath $(BIN)):$$PATH"
+NODE_FILES     = $$(git ls-files '*.ts' '$(TYPESCRIPT)/*js' 'bench/*js' 'examples/polyglot/*js')
+
+$(TYPESCRIPT)/node_modules/.package-lock.json: $(TYPESCRIPT)/package-lock.json
+	@cd $(TYPESCRIPT) && npm ci --loglevel=error --include=dev --ignore-scripts --no-audit --no-fund
+
+# The build checks the types.
+$(TYPESCRIPT)/dist/cjs/index.js: $(TYPESCRIPT)/node_modules/.package-lock.json $(TYPESCRIPT)/build.js $(shell find $(TYPESCRIPT)/src)
+	@cd $(TYPESCRIPT) && node build.js
+
+.PHONY: typescript
+typescript: build $(TYPESCRIPT)/dist/cjs/index.js ## The TypeScript SDK: tsc, ESLint, Prettier and its tests
+	@echo "== typescript"
+	@$(TYPESCRIPT)/node_modules/.bin/eslint --config $(TYPESCRIPT)/eslint.config.js $(NODE_FILES)
+	@$(TYPESCRIPT)/node_modules/.bin/prettier --log-level warn --config $(TYPESCRIPT)/package.json --check $(NODE_FILES)
+	@$(IN_TYPESCRIPT) vitest run --reporter dot --exclude test/packages.test.ts
+	@$(IN_TYPESCRIPT) node --test --test-reporter dot test/node/*.test.js
+
+.PHONY: typescript-deep
+typescript-deep: build $(TYPESCRIPT)/dist/cjs/index.js ## The npm package, from a tarball and from the last commit, outside the checkout
+	$(IN_TYPESCRIPT) vitest run test/packages.test.ts
+
+.PHONY: npm-package
+npm-package: $(TYPESCRIPT)/node_modules/.package-lock.json ## The TypeScript SDK as a tarball in dist/npm
+	mkdir -p $(DIST)/npm && cd $(TYPESCRIPT) && npm pack --silent --pack-destination $(abspath $(DIST)/npm)
+
+.PHONY: conformance
+conformance: $(VENV)/installed $(TYPESCRIPT)/dist/cjs/index.js ## The conformance suite of all SDKs
+	@echo "== conformance"
+	@SWITCHYARD_PYTHON=$(VENV)/bin/python SWITCHYARD_NODE=node scripts/test.sh -count=1 $(CONFORMANCE)
 
 .PHONY: deep
 deep: ## The long forms of explorations, simulations and crash tests
@@ -260,7 +291,7 @@ screenshots: build ## The console's pictures in docs/img, after a company has wo
 	cd $(BROWSER_MODULE) && $(GO) run ./screenshots -binary $(abspath $(BIN)/switchyard) -out $(abspath docs/img) -time $(or $(WORK),1h)
 
 .PHONY: verify
-verify: deep python-deep django6 attacks backups proxies browser chaos model mutants schedules upgrades packages kubernetes deployment ## What takes too long for make test: make verify RUNS=5 BESIDE=2
+verify: deep python-deep django6 typescript-deep runtimes attacks backups proxies browser chaos model mutants schedules upgrades packages kubernetes deployment ## What takes too long for make test: make verify RUNS=5 BESIDE=2
 
 .PHONY: fuzz
 fuzz: ## Run every fuzz test for FUZZTIME
@@ -315,10 +346,11 @@ proto: ## Generate api/ from proto/
 BASELINE_PACKAGES = $(patsubst %/testdata/baseline,%,$(shell find . -type d -path '*/testdata/baseline'))
 
 .PHONY: baselines
-baselines: $(VENV)/installed ## At a release: add what is new to the baselines; fails if anything in them was removed or changed
+baselines: $(VENV)/installed $(TYPESCRIPT)/dist/cjs/index.js ## At a release: add what is new to the baselines; fails if anything in them was removed or changed
 	$(TOOL) buf breaking --against proto/baseline.txtpb
 	$(GO) test -count=1 -run '^TestBaseline_' $(BASELINE_PACKAGES) -baseline.record
 	$(IN_SDK) RECORD_BASELINE=1 pytest -q tests/test_baseline.py
+	$(IN_TYPESCRIPT) RECORD_BASELINE=1 vitest run test/baseline.test.ts
 	$(TOOL) buf build --exclude-source-info -o proto/baseline.txtpb
 
 .PHONY: format

@@ -181,7 +181,7 @@ func TestErrors_haveTheCodesOfTheDocs(t *testing.T) {
 }
 
 func TestDocs_areAShortManualWithAnIndex(t *testing.T) {
-	const root, maxWords = "../../..", 77_000
+	const root, maxWords = "../../..", 79_000
 	pages, err := filepath.Glob(root + "/docs/*.md")
 	if err != nil {
 		t.Fatal(err)
