@@ -4,6 +4,7 @@ import { InvalidInput } from "./errors.js";
 export type Path = readonly PropertyKey[];
 
 const MAX_DEPTH = 200;
+const HALF_PAIR = /\p{Cs}/u;
 
 export function pathText(path: Path): string {
   return path.map((key, i) => (typeof key === "number" ? `[${key}]` : (i ? "." : "") + String(key))).join("");
@@ -19,7 +20,7 @@ export function stringify(value: unknown, subject: string): string {
 
 /** Says what JSON cannot carry, and leaves its place in `path`. */
 function loss(value: unknown, path: PropertyKey[], parents: object[]): string | undefined {
-  if (typeof value === "string") return /\p{Cs}/u.test(value) ? "the text has half of a surrogate pair" : undefined;
+  if (typeof value === "string") return HALF_PAIR.test(value) ? "the text has half of a surrogate pair" : undefined;
   if (typeof value === "number") return Number.isFinite(value) ? undefined : `JSON has no ${value}`;
   if (typeof value === "boolean" || value === null) return undefined;
   if (typeof value === "bigint") return "JSON has no bigint; use a string";
@@ -38,6 +39,7 @@ function loss(value: unknown, path: PropertyKey[], parents: object[]): string | 
   else {
     for (const key of Array.isArray(value) ? value.keys() : Object.keys(value)) {
       if (fields[key] === undefined && typeof key === "string") continue;
+      if (typeof key === "string" && HALF_PAIR.test(key)) return "a key has half of a surrogate pair";
       path.push(key);
       if ((problem = loss(fields[key], path, parents))) break;
       path.pop();
