@@ -38,10 +38,11 @@ const pathOf = (issue: SchemaIssue): Path =>
 const at = (value: unknown, path: Path): unknown =>
   path.reduce((part, key) => (part != null && Object.hasOwn(part, key) ? (part as never)[key] : undefined), value);
 
-async function validate(schema: Schema, value: unknown): Promise<Validation<unknown>> {
+/** With `maybeNothing`, the value may stand for undefined. */
+async function validate(schema: Schema, value: unknown, maybeNothing = true): Promise<Validation<unknown>> {
   try {
     const outcome = await schema["~standard"].validate(value);
-    if (!outcome.issues) return outcome;
+    if (!outcome.issues || !maybeNothing) return outcome;
     // JSON has no undefined, so it is written as an empty payload or as no result.
     const empty = value === null || (typeof value === "object" && JSON.stringify(value) === "{}");
     const again = empty && (await (async () => schema["~standard"].validate(undefined))().catch(() => outcome));
@@ -55,7 +56,7 @@ async function validate(schema: Schema, value: unknown): Promise<Validation<unkn
 /** Checks `json` as its reader will, which is stricter than checking the `original`. */
 export async function check(schema: Schema, json: string, original: unknown, subject: string): Promise<void> {
   if (schema === UNCHECKED) return;
-  const { issues } = await validate(schema, JSON.parse(json));
+  const { issues } = await validate(schema, JSON.parse(json), original === undefined);
   if (!issues) return;
   throw new InvalidInput(
     subject,
