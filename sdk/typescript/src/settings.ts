@@ -23,7 +23,11 @@ export interface ConnectionOptions {
 }
 
 export const CONNECTION: r.Rules<ConnectionOptions> = {
-  address: (value) => (Array.isArray(value) ? r.list(r.text)(value).join() : r.text(value)),
+  address: (value) => {
+    if (!Array.isArray(value)) return r.text(value);
+    if (!value.length) throw new InvalidInput("name at least one, or leave the option out");
+    return r.list(r.text)(value).join();
+  },
   namespace: r.text,
   apiKey: secret,
   apiKeyFile: r.text,
