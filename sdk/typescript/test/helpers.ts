@@ -10,10 +10,10 @@ import { test as base } from "vitest";
 export const cleanups: (() => Promise<unknown>)[] = [];
 
 /** A test that names `yard` or `client` gets an empty server. */
-export const test = base.extend<{ yard: TestServer; client: Client }>({
-  // eslint-disable-next-line no-empty-pattern -- Vitest reads the pattern.
-  yard: async ({}, use) => {
-    const yard = await startTestServer();
+export const test = base.extend<{ takeOver: boolean; yard: TestServer; client: Client }>({
+  takeOver: true,
+  yard: async ({ takeOver }, use) => {
+    const yard = await startTestServer({ takeOver });
     await use(yard);
     await Promise.all(cleanups.splice(0).map((cleanup) => cleanup())).finally(() => yard.close());
   },

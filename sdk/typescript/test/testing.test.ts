@@ -1,0 +1,80 @@
+import { Client, defineTask, RetryAfter, Snooze } from "@switchyard/sdk";
+import { startTestServer } from "@switchyard/sdk/testing";
+import { afterEach, expect, vi } from "vitest";
+import { all, test } from "./helpers.js";
+
+const task = defineTask({ kind: "task" });
+const other = defineTask({ queue: "others", kind: "other" });
+const echo = task.handle((input) => input);
+afterEach(() => void vi.useRealTimers().unstubAllEnvs());
+
+test("every client uses the newest server, which records what was added", async ({ yard }) => {
+  const client = new Client();
+  {
+    await using inner = await startTestServer();
+    await client.add(task, "inner");
+    await yard.client.add(other);
+    expect(inner.added()).toMatchObject([{ input: "inner" }]);
+  }
+  const handle = await client.add(task, "outer", { headers: { a: "b" } });
+  expect(yard.added(task)).toEqual([{ kind: "task", input: "outer", headers: { a: "b" }, handle }]);
+  expect(yard.added()).toHaveLength(2);
+});
+
+test("drain follows delays, retries, snoozes and the tasks that handlers add", async ({ yard, client }) => {
+  const thrown = [new Error("plain"), new RetryAfter("1d"), new Snooze("30d")];
+  const handler = task.handle(async (_, job) => {
+    if (thrown.length) throw thrown.shift();
+    job.progress(0.5, "half");
+    await job.client.add(other);
+  });
+  await client.add(task, {}, { delay: "7d" });
+  expect(await yard.drain([handler, other.handle(() => 7)])).toMatchObject([
+    { verdict: "failed", error: { message: "plain" }, thrown: expect.any(Error) },
+    { verdict: "failed", delay: 864e5 },
+    { verdict: "released", delay: 30 * 864e5 },
+    { verdict: "completed", progress: [{ fraction: 0.5, text: "half" }], job: { attempt: 3 } },
+    { verdict: "completed", result: 7 },
+  ]);
+});
+
+test("without skipDelays, a task runs once the clock is advanced", async ({ yard, client }) => {
+  await client.add(task, 7, { delay: "1h" });
+  expect(await yard.drain([echo], { skipDelays: false })).toEqual([]);
+  await yard.advance("1h");
+  expect(await yard.drain([echo], { skipDelays: false })).toMatchObject([{ result: 7 }]);
+});
+
+test("skipping a delay expires no result, and other kinds are left alone", async ({ yard, client }) => {
+  const [early] = await client.addMany([task.prepare(1), task.prepare(2, { delay: "30d" }), other.prepare()]);
+  await yard.drain([echo]);
+  expect(await early.result()).toBe(1);
+  expect(await all(client.queues.tasks("others"))).toMatchObject([{ state: "ready" }]);
+});
+
+test("a task that dies fails the drain, with what was thrown as the cause", async ({ yard, client }) => {
+  const cause = new Error("bug");
+  await client.add(task, {}, { maxAttempts: 2 });
+  const draining = yard.drain([task.handle(() => Promise.reject(cause))]);
+  await expect(draining).rejects.toMatchObject({ cause, message: expect.stringContaining("is dead: bug") });
+});
+
+test("a task that never ends fails the drain", async ({ yard, client }) => {
+  await client.add(task);
+  await expect(yard.drain([task.handle(() => Promise.reject(new Snooze(0)))])).rejects.toThrow("100 runs of task");
+});
+
+test("it works under fake timers, and with settings for another server", async () => {
+  vi.useFakeTimers({ now: 0 }).stubEnv("SWITCHYARD_NAMESPACE", "production").stubEnv("SWITCHYARD_LOG_LEVEL", "bad");
+  await using yard = await startTestServer();
+  const handle = await new Client().add(task, 7, { delay: "1h" });
+  await yard.drain([echo]);
+  expect(await handle.result()).toBe(7);
+});
+
+test.for([
+  ["no-such-switchyard", "put `switchyard` on PATH"],
+  [process.execPath, "has not started"],
+])("a program that is no server is an error: %$", async ([program, message]) => {
+  await expect(startTestServer({ program })).rejects.toThrow(message);
+});

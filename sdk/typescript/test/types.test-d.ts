@@ -1,0 +1,83 @@
+// types.test.ts compiles this file. It is never run.
+import { Client, defineTask, type Job, type TaskHandle, unchecked } from "@switchyard/sdk";
+import { Handles } from "@switchyard/sdk/nestjs";
+import type { TestServer } from "@switchyard/sdk/testing";
+import { Worker } from "@switchyard/sdk/worker";
+import { type } from "arktype";
+import * as v from "valibot";
+import { expectTypeOf } from "vitest";
+import { z } from "zod";
+
+declare const client: Client;
+declare const yard: TestServer;
+const parse = defineTask({
+  kind: "parse",
+  input: z.object({ n: z.string().transform(Number) }),
+  output: v.pipe(v.number(), v.transform(String)),
+});
+const ark = defineTask({ kind: "ark", input: type({ n: "string.numeric.parse" }), output: unchecked<boolean>() });
+const bare = defineTask({ kind: "bare" });
+
+// Writers give a schema's input, and readers get its output.
+expectTypeOf(await (await client.add(parse, { n: "1" })).result()).toEqualTypeOf<string>();
+expectTypeOf(await (await client.add(ark, { n: "1" })).result()).toEqualTypeOf<boolean>();
+expectTypeOf(await (await client.add(bare)).result()).toBeUnknown();
+expectTypeOf(await client.addMany([parse.prepare({ n: "1" }), ark.prepare({ n: "1" })])).toEqualTypeOf<
+  [TaskHandle<string>, TaskHandle<boolean>]
+>();
+expectTypeOf(await client.addBatch([bare.prepare()], ark.prepare({ n: "1" }))).toEqualTypeOf<TaskHandle<boolean>>();
+expectTypeOf(client.handleOf(parse, "")).toEqualTypeOf<TaskHandle<string>>();
+expectTypeOf(yard.added(parse)[0]!.input).toEqualTypeOf<{ n: string }>();
+new Worker(client, {
+  handlers: [
+    parse.handle(({ n }) => n),
+    ark.handle(async (input, job) => {
+      expectTypeOf(input).toEqualTypeOf<{ n: number }>();
+      expectTypeOf(await job.parentResults(parse)).toEqualTypeOf<string[]>();
+      return true;
+    }),
+  ],
+});
+
+// @ts-expect-error The schema's output is not its input.
+await client.add(parse, { n: 1 });
+// @ts-expect-error The input is missing.
+await client.add(parse);
+// @ts-expect-error The field is misspelt.
+await client.add(parse, { n: "1", m: 1 });
+// @ts-expect-error The duration has no unit.
+await client.add(bare, {}, { delay: "30" });
+// @ts-expect-error The result has the wrong type.
+parse.handle(async () => "1");
+// @ts-expect-error A schedule's input is checked too.
+parse.schedule("s", { n: 1 }, { every: "1h" });
+// @ts-expect-error A schedule's tasks have no delay.
+bare.schedule("s", {}, { every: "1h", task: { delay: "1s" } });
+
+export class Provider {
+  @Handles(parse)
+  async fits(input: { n: number }, job: Job) {
+    return input.n + job.attempt;
+  }
+
+  @Handles(bare)
+  takesNothing() {}
+
+  // @ts-expect-error The input has the wrong type.
+  @Handles(parse)
+  wrongInput(input: { n: string }) {
+    return input.n.length;
+  }
+
+  // @ts-expect-error The method needs more than the schema gives.
+  @Handles(parse)
+  narrowInput(input: { n: number; m: number }) {
+    return input.m;
+  }
+
+  // @ts-expect-error The result has the wrong type.
+  @Handles(parse)
+  wrongResult() {
+    return "1";
+  }
+}
