@@ -8,21 +8,38 @@ import { InvalidInput } from "../errors.js";
 import { Desk } from "./desk.js";
 import type { ChildReport, Isolation, Order } from "./messages.js";
 import type { Config } from "./options.js";
+import { killGroup } from "./pipes.js";
 import { spawnThread } from "./spawn.js";
 
 const VARIABLE = "SWITCHYARD_WORKER_CHILD";
 const REPORTS_FD = 4;
 /** These flags of Node.js would make a child take a port, or run something else. */
 const PARENT_ONLY = /^--(inspect|debug|watch|test)/;
+const ORPHAN_CHECK = 200;
 
-// The variable moves out of the environment, since programs that handlers start are not children of a worker.
-const role = ((globalThis as Record<symbol, { signature?: string } | undefined>)[Symbol.for(VARIABLE)] ??= {
-  signature: process.env[VARIABLE],
-});
-Reflect.deleteProperty(process.env, VARIABLE);
+interface Role {
+  concurrency: number;
+  /** It is empty once a worker has taken the role. */
+  signature: string;
+  /** These end the runs of the program's other workers. */
+  idle: (() => void)[];
+}
+
+// It is global, since a program may load both the ES and the CommonJS modules.
+const role = ((globalThis as Record<symbol, Role | undefined>)[Symbol.for(VARIABLE)] ??= takeRole());
+
+/** The variable moves out of the environment, since programs that handlers start are not children of a worker. */
+function takeRole(): Role | undefined {
+  const [parent, concurrency, signature] = process.env[VARIABLE]?.split(":") ?? [];
+  if (!signature) return undefined;
+  Reflect.deleteProperty(process.env, VARIABLE);
+  // The relay notices the death of the parent only once the program runs its worker, which may be never.
+  setInterval(() => process.ppid === Number(parent) || killGroup(process.pid), ORPHAN_CHECK).unref();
+  return { concurrency: Number(concurrency), signature, idle: [] };
+}
 
 /** True in a child of a worker with process isolation. Use it to skip what only the parent should do. */
-export const isWorkerChild: boolean = !!role.signature;
+export const isWorkerChild: boolean = !!role;
 
 /** It tells the workers of one program apart. */
 function signatureOf({ handlers }: Config): string {
@@ -38,7 +55,7 @@ export function isolationOf(config: Config, client: Client): Isolation {
   }
   const file = entry instanceof URL || entry.startsWith("file:") ? fileURLToPath(entry) : entry;
   const args = [...process.execArgv.filter((flag) => !PARENT_ONLY.test(flag)), file, ...process.argv.slice(2)];
-  const env: NodeJS.ProcessEnv = { ...process.env, [VARIABLE]: `${config.concurrency}:${signatureOf(config)}` };
+  const env: NodeJS.ProcessEnv = { ...process.env, [VARIABLE]: `${process.pid}:${config.concurrency}:${signatureOf(config)}` };
   const { added: testServer, transport } = client.connection;
   if (testServer) env.SWITCHYARD_ADDRESS = transport.settings.urls.join();
   return { processes, maxMemory, args, env };
@@ -46,13 +63,18 @@ export function isolationOf(config: Config, client: Client): Isolation {
 
 /** Runs handlers until the parent needs this process no more. The program's other workers do nothing here. */
 export function serveParent(client: Client, config: Config): Promise<void> {
-  const [concurrency, signature] = (role.signature ?? "").split(":");
-  if (signature !== signatureOf(config)) return new Promise((resolve) => process.once("beforeExit", () => resolve()));
-  role.signature = "taken";
+  const { concurrency, signature, idle } = role as Role;
+  if (signature !== signatureOf(config)) {
+    return new Promise((resolve) => {
+      idle.push(resolve);
+      process.once("beforeExit", () => resolve());
+    });
+  }
+  (role as Role).signature = "";
   // A service manager may signal every process, but the parent decides when this one stops.
   for (const name of ["SIGTERM", "SIGINT"]) process.on(name, () => undefined);
 
-  const desk = new Desk(client, { ...config, concurrency: Number(concurrency) }, tell, (started) => tell({ started }));
+  const desk = new Desk(client, { ...config, concurrency }, tell, (started) => tell({ started }));
   const { port1, port2 } = new MessageChannel();
   const relay = spawnThread({ board: desk.board.memory, port: port2 });
   return new Promise((resolve, reject) => {
@@ -61,7 +83,7 @@ export function serveParent(client: Client, config: Config): Promise<void> {
       if (order.type !== "exit") return desk.receive(order);
       port1.close();
       relay.unref();
-      resolve();
+      for (const end of [resolve, ...idle]) end();
     });
   });
 }
@@ -72,6 +94,6 @@ function tell(report: ChildReport): void {
   try {
     for (let written = 0; written < line.length;) written += writeSync(REPORTS_FD, line, written);
   } catch {
-    process.exit(1); // The parent is gone.
+    killGroup(process.pid); // The parent is gone.
   }
 }

@@ -35,7 +35,7 @@ export class Worker {
   async run(options: { signal?: AbortSignal } = {}): Promise<void> {
     const { signal } = r.render(options, { signal: r.signal }) as typeof options;
     if (this.#running) throw new InvalidInput("the worker is running already");
-    if (isWorkerChild) return serveParent(this.#client, this.#config);
+    if (isWorkerChild) return (this.#running = serveParent(this.#client, this.#config));
     if (signal?.aborted) return;
 
     const stop = (): void => void this.stop();

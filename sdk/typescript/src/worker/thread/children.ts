@@ -6,7 +6,7 @@ import type { ChildReport, Isolation, Order, Outcome } from "../messages.js";
 import { type Events, Host, type Hosts } from "./host.js";
 import type { Lease } from "./leases.js";
 import { log } from "./log.js";
-import { killGroup, onLines } from "./pipes.js";
+import { killGroup, onLines } from "../pipes.js";
 
 const START_LIMIT = 60_000;
 /** A child that keeps dying is started no more often than this. */
@@ -17,6 +17,8 @@ const mebibytes = (bytes: number): string => `${Math.round(bytes / (1 << 20))} M
 export class Children implements Hosts {
   readonly all: Child[] = [];
   closing = false;
+  /** A child has become ready, so the program is right, and whatever ends a later start may pass. */
+  proven = false;
 
   constructor(
     readonly events: Events,
@@ -116,7 +118,7 @@ class Child extends Host {
       if (lease) this.events.ended(lease, { verdict: "released" });
     } else if (!this.dismissed) {
       clearTimeout(this.deadline);
-      this.ready = true;
+      this.ready = this.family.proven = true;
       this.events.changed();
     }
     if (this.retired && !this.leases.size) void this.dismiss();
@@ -149,7 +151,7 @@ class Child extends Host {
     clearTimeout(this.deadline);
     this.family.all.splice(this.family.all.indexOf(this), 1);
     const message = `process ${this.process.pid} has ended with ${how}`;
-    if (!this.ready && !this.dismissed) {
+    if (!this.family.proven && !this.dismissed) {
       const entry = this.family.isolation.args.join(" ");
       return this.events.fail(`${message} before it ran a worker with the same kinds; see \`entry\` (${entry})`);
     }

@@ -4,7 +4,7 @@ import type { MessagePort } from "node:worker_threads";
 import type { Board } from "../board.js";
 import type { ChildReport, Order } from "../messages.js";
 import { pass } from "./host.js";
-import { killGroup, onLines } from "./pipes.js";
+import { killGroup, onLines } from "../pipes.js";
 
 const ORDERS_FD = 3;
 const WEIGH_EVERY = 200;
