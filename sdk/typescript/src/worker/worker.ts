@@ -21,6 +21,8 @@ export class Worker {
   #running: Promise<void> | undefined;
   #thread: Thread | undefined;
   #stopping = false;
+  /** Ends a run whose thread has not started. */
+  #giveUp: (() => void) | undefined;
 
   constructor(client: Client, options: WorkerOptions) {
     r.expect(typeof (client as Partial<Client> | null)?.addMany === "function", "a Client before the options", client);
@@ -56,15 +58,16 @@ export class Worker {
   async stop(options: { now?: boolean } = {}): Promise<void> {
     const now = r.render(options, { now: r.flag }).now === true;
     this.#stopping = true;
+    this.#giveUp?.();
     this.#tell({ type: "stop", now });
     await this.#running?.catch(() => undefined); // `run` has the error.
   }
 
   async #work(): Promise<void> {
     const config = this.#config;
-    for (const { name, task } of config.schedules) await task.check(`the input of schedule ${name}`);
-    const plan = await this.#plan();
-    if (this.#stopping) return;
+    // The plan waits for the program's schemas and token, which may never answer.
+    const plan = await Promise.race([new Promise<void>((resolve) => (this.#giveUp = resolve)), this.#plan()]);
+    if (!plan || this.#stopping) return;
 
     const { port1, port2 } = new MessageChannel();
     const desk = new Desk(this.#client, config, (report) => port1.postMessage(report));
@@ -99,6 +102,7 @@ export class Worker {
   }
 
   async #plan(): Promise<Plan> {
+    for (const { name, task } of this.#config.schedules) await task.check(`the input of schedule ${name}`);
     const {
       handlers,
       defaultTimeout,
@@ -146,11 +150,10 @@ export class Worker {
   }
 
   readonly #log = (level: Level, message: string): void => {
-    try {
-      this.#config.logger[level](message);
-    } catch (error) {
-      console.error("%s\nThe worker's logger has failed: %s", message, messageOf(error));
-    }
+    // A logger may throw, or return a promise that rejects.
+    new Promise((resolve) => resolve(this.#config.logger[level](message))).catch((error: unknown) =>
+      console.error("%s\nThe worker's logger has failed: %s", message, messageOf(error)),
+    );
   };
 }
 

@@ -107,7 +107,7 @@ export class Supervisor implements Events {
     const { keeper, reports, demand, plan } = this;
     log("info", `stopping; waiting up to ${plan.stopTimeout / 1000} s; tasks held: ${keeper.held.size}`);
     keeper.recallAll();
-    await until(() => !keeper.held.size || this.stop.now, plan.stopTimeout);
+    await until(() => !(keeper.held.size + reports.unsent) || this.stop.now, plan.stopTimeout);
     for (const lease of keeper.held) keeper.stop(lease, "shutdown");
     await until(() => !keeper.held.size, plan.killAfter + 500);
     await until(() => !reports.unsent && !demand.polls.size, FLUSH_LIMIT);
