@@ -15,7 +15,7 @@ export interface WorkerOptions {
   concurrency?: number;
   /** Names, or names with weights. By default, the queues of the handlers' definitions. */
   queues?: readonly string[] | Readonly<Record<string, number>>;
-  /** Takes from a queue only while those before it are empty. */
+  /** Works off a queue only while those before it are empty. A queue that was idle can get one poll ahead. */
   strictOrder?: boolean;
   /** They are stored when the worker starts. */
   schedules?: readonly Schedule[];

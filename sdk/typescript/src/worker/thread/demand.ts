@@ -50,7 +50,10 @@ export class Demand {
     readonly lanes: Lane[],
     private readonly strictOrder: boolean,
     private readonly maxPoll: number,
-  ) {}
+  ) {
+    // A strict order must find each lane empty before it polls the next.
+    for (const lane of lanes) lane.backlog = strictOrder;
+  }
 
   finished(count: number, now: number): void {
     this.recent = this.decayed(now) + count;
