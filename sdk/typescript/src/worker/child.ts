@@ -55,7 +55,10 @@ export function isolationOf(config: Config, client: Client): Isolation {
   }
   const file = entry instanceof URL || entry.startsWith("file:") ? fileURLToPath(entry) : entry;
   const args = [...process.execArgv.filter((flag) => !PARENT_ONLY.test(flag)), file, ...process.argv.slice(2)];
-  const env: NodeJS.ProcessEnv = { ...process.env, [VARIABLE]: `${process.pid}:${config.concurrency}:${signatureOf(config)}` };
+  const env: NodeJS.ProcessEnv = {
+    ...process.env,
+    [VARIABLE]: `${process.pid}:${config.concurrency}:${signatureOf(config)}`,
+  };
   const { added: testServer, transport } = client.connection;
   if (testServer) env.SWITCHYARD_ADDRESS = transport.settings.urls.join();
   return { processes, maxMemory, args, env };
