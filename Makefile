@@ -25,7 +25,8 @@ SEQUENTIAL_PACKAGES := ./internal/test/model/... ./internal/test/history ./inter
 	./internal/test/baseline/... ./internal/test/hotpath ./internal/diagnose/forecast ./internal/matching/schedules/cron ./internal/input
 
 # The race detector makes these so slow that they have it only in make deep.
-RACE_WHEN_DEEP := ./internal/shard/engine/raftengine/grouptest ./internal/shard/storage/transferrpc ./internal/test/chaos
+RACE_WHEN_DEEP := ./internal/shard/engine/raftengine/grouptest ./internal/shard/storage/transferrpc ./internal/test/chaos \
+	./cmd/switchyard ./internal/console ./internal/shard/storage
 
 # In MIXED_PACKAGES, only the tests that match SEQUENTIAL_TESTS run without it.
 MIXED_PACKAGES   := ./balance ./internal/shard/engine/raftengine
@@ -195,6 +196,10 @@ npm-package: $(TYPESCRIPT)/node_modules/.package-lock.json ## The TypeScript SDK
 conformance: $(VENV)/installed $(TYPESCRIPT)/dist/cjs/index.js ## The conformance suite of all SDKs
 	@echo "== conformance"
 	@SWITCHYARD_PYTHON=$(VENV)/bin/python SWITCHYARD_NODE=node scripts/test.sh -count=1 $(CONFORMANCE)
+
+.PHONY: runtimes
+runtimes: $(TYPESCRIPT)/dist/cjs/index.js ## The producer's part of that suite on Bun and Deno, which must be on PATH; conda-forge has both
+	SWITCHYARD_BUN=bun SWITCHYARD_DENO=deno $(GO) test -count=1 $(CONFORMANCE) -run '/(bun|deno)'
 
 .PHONY: deep
 deep: ## The long forms of explorations, simulations and crash tests

@@ -100,6 +100,7 @@ export class Client {
     id: string,
     options: { queue?: string; key?: string } = {},
   ): TaskHandle<OutputOf<O>> {
+    r.object(task);
     const ref = r.render({ queue: task.queue, ...options, id }, { queue: r.queueName, key: r.text, id: r.uuid });
     if (!ref.id || !ref.queue) throw new InvalidInput("handleOf needs a task and an ID");
     return new TaskHandle(this, ref as unknown as TaskRef, "output" in task ? task.output : undefined);

@@ -39,13 +39,24 @@ const at = (value: unknown, path: Path): unknown =>
   path.reduce((part, key) => (part != null && Object.hasOwn(part, key) ? (part as never)[key] : undefined), value);
 
 /** With `maybeNothing`, the value may stand for undefined. */
+interface Zod {
+  safeParseAsync?(value: unknown): Promise<{ data?: unknown; error?: { issues: readonly SchemaIssue[] } }>;
+}
+
+async function apply(schema: Schema & Zod, value: unknown): Promise<Validation<unknown>> {
+  if (schema["~standard"].vendor !== "zod" || !schema.safeParseAsync) return schema["~standard"].validate(value);
+  // Zod's `validate` starts an async refinement twice, and leaves the first promise unhandled.
+  const { data, error } = await schema.safeParseAsync(value);
+  return error ? { issues: error.issues } : { value: data };
+}
+
 async function validate(schema: Schema, value: unknown, maybeNothing = true): Promise<Validation<unknown>> {
   try {
-    const outcome = await schema["~standard"].validate(value);
+    const outcome = await apply(schema, value);
     if (!outcome.issues || !maybeNothing) return outcome;
     // JSON has no undefined, so it is written as an empty payload or as no result.
     const empty = value === null || (typeof value === "object" && JSON.stringify(value) === "{}");
-    const again = empty && (await (async () => schema["~standard"].validate(undefined))().catch(() => outcome));
+    const again = empty && (await apply(schema, undefined).catch(() => outcome));
     return again && !again.issues ? again : outcome;
   } catch (error) {
     // A transform such as BigInt() throws for a value that it cannot take.

@@ -177,12 +177,21 @@ export class Transport {
       if (!this.token && apiKeyFile && now() > this.keyFile.readAt + 1000) {
         this.keyFile = { key: readFile(this.load, "apiKeyFile", apiKeyFile), readAt: now() };
       }
-      const key: unknown = this.token ? await this.token() : apiKeyFile ? this.keyFile.key : apiKey;
+      const key: unknown = this.token ? await this.askForToken(this.token) : apiKeyFile ? this.keyFile.key : apiKey;
       if (typeof key === "string" && /^[ -~]*$/.test(key)) return key;
     } catch (cause) {
       throw Object.assign(new ServerError("UNAUTHENTICATED", `there is no key: ${messageOf(cause)}`), { cause });
     }
     throw new ServerError("UNAUTHENTICATED", "a key or token must be a string of printable ASCII");
+  }
+
+  private async askForToken(token: () => unknown): Promise<unknown> {
+    let timer: ReturnType<typeof setTimeout> | undefined;
+    const late = new Promise((_, reject) => {
+      const limit = Math.min(this.settings.requestTimeout, MAX_TIMER);
+      timer = setTimeout(() => reject(new Error("token() has not answered within requestTimeout")), limit);
+    });
+    return Promise.race([late, (async () => await token())()]).finally(() => clearTimeout(timer));
   }
 
   private async exchange<T>(

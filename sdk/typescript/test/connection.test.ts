@@ -121,3 +121,8 @@ describe("shared requests", () => {
     expect(new Set(sizes)).toEqual(new Set([1]));
   });
 });
+
+test("a token that never comes fails the call", async () => {
+  const client = new Client({ address: "127.0.0.1:1", requestTimeout: 50, token: () => new Promise(() => {}) });
+  await expect(client.queues.describe("a")).rejects.toThrow("token() has not answered");
+});

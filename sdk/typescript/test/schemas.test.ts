@@ -159,3 +159,10 @@ test.for([
   const attempts = await yard.drain([loose.handle(() => result)], { allowDead: true });
   expect(attempts).toMatchObject([{ verdict: "dead", error: { type } }]);
 });
+
+test("an async refinement that throws runs once, and only rejects the add", async ({ client }) => {
+  let runs = 0;
+  const input = z.string().refine(() => Promise.reject(new Error(`run ${++runs} has failed`)));
+  await expect(client.add(defineTask({ kind: "refined", input }), "a")).rejects.toThrow("run 1 has failed");
+  expect(runs).toBe(1);
+});
