@@ -84,8 +84,7 @@ describe("queues", () => {
   });
 
   test.for<[Partial<WorkerOptions>, RegExp]>([
-    // The first polls go to all queues, so one task may be early.
-    [{ queues: ["a", "b"], strictOrder: true }, /^(?=.{16}$)a*b?a*b+$/],
+    [{ queues: ["a", "b"], strictOrder: true }, /^a{8}b{8}$/],
     [{ queues: { a: 3, b: 1 } }, /^(?=.{16}$).*b.*a/],
   ])("%j sets their order", async ([options, pattern], { client }) => {
     const handles = await client.addMany([..."ba".repeat(8)].map((queue) => task.prepare({}, { queue })));
