@@ -11,7 +11,7 @@ const layout = defineTask({
   input: z.object({ text: z.string().max(100_000), limit: z.int().min(1).max(2000) }),
   maxAttempts: 3,
 });
-// draw.go runs this one.
+// main.go runs this one.
 const draw = defineTask({
   kind: "draw",
   queue: "drawings",
