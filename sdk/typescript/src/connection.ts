@@ -21,6 +21,7 @@ export class Connection {
   }
 
   adds(queue: string, sticky: string): Adds {
+    hooks.adding?.(queue);
     return cached(
       this.adders,
       `${queue}/${sticky}`,
@@ -40,6 +41,11 @@ function cached<T>(values: Map<string, T>, name: string, create: (idle: () => vo
   if (!value) values.set(name, (value = create(() => values.get(name) === value && values.delete(name))));
   return value;
 }
+
+/** A child process of a worker listens here, in whichever module format a client was loaded. */
+export const hooks = ((globalThis as Record<symbol, { adding?: (queue: string) => void } | undefined>)[
+  Symbol.for("switchyard.hooks")
+] ??= {});
 
 const OVERRIDES = Symbol.for("switchyard.testServers");
 

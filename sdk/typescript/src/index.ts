@@ -19,7 +19,7 @@ export type { AddOptions, Retry, TaskDefaults, TaskRef, Unique } from "./options
 export type { QueueInfo, Queues, QueueSettings, TaskFilter } from "./queues.js";
 export type { Duration } from "./rules.js";
 export type { Schedule, ScheduleInfo, ScheduleOptions, Schedules } from "./schedules.js";
-export { type InputOf, type OutputOf, type Schema, unchecked } from "./schema.js";
+export { type InputOf, type OutputOf, type Schema, type Travelled, unchecked } from "./schema.js";
 export {
   defineTask,
   type Handler,

@@ -30,6 +30,7 @@ export interface Failure {
   readonly details: unknown;
 }
 
+/** Without `keepCompleted`, only the outcome of a completed task is left: its kind, input and settings are empty. */
 export interface TaskInfo {
   readonly id: string;
   readonly queue: string;
@@ -39,7 +40,7 @@ export interface TaskInfo {
   /** The number of the current or last attempt; 0 before the first. */
   readonly attempt: number;
   readonly maxAttempts: number;
-  /** As it is stored, without the schema's transforms. A task that has ended has it only with `keepCompleted`. */
+  /** As it is stored, without the schema's transforms. */
   readonly input: unknown;
   readonly headers: Record<string, string>;
   readonly addedAt?: Date;

@@ -11,12 +11,16 @@ export interface Retry {
   jitter?: number;
 }
 
-/** Merges a task with another one that has the same key and value. */
+/** Merges a task with a waiting or running one of any kind that has the same queue, key and value. */
 export interface Unique {
   value: string;
+  /** "keep_first" by default. The others replace the content of a task that has not started. */
   mode?: "keep_first" | "replace" | "debounce" | "run_again";
+  /** Merges only into a task that has not started. */
   untilStarted?: boolean;
+  /** Merges into a task that was added within this time, even if it has completed. */
   window?: Duration;
+  /** The task starts so long after the last add, and at most `maxDelay` after the first. */
   debounce?: Duration;
   maxDelay?: Duration;
 }

@@ -44,7 +44,9 @@ export function readFile(load: Load, setting: string, path: string): string {
   if (!files) throw new InvalidInput(`this runtime cannot read the file of ${setting}`);
   try {
     if (files.statSync(path).size > 1 << 20) throw new Error(`${path} has more than 1 MiB`);
-    return files.readFileSync(path, "utf8").trim();
+    const text = files.readFileSync(path, "utf8").trim();
+    if (!text) throw new Error(`${path} is empty`);
+    return text;
   } catch (error) {
     throw new InvalidInput(`cannot read the file of ${setting}: ${messageOf(error)}`);
   }

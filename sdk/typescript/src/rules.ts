@@ -116,19 +116,19 @@ export function list<T>(rule: Rule<T>): Rule<T[]> {
   };
 }
 
-/** What people who come from BullMQ type. */
+/** What people who come from BullMQ type, and the option or call that replaces it. */
 const OTHER_NAMES: Record<string, string | undefined> = {
   attempts: "maxAttempts",
   backoff: "retry",
   connection: "address",
   deduplication: "unique",
-  jobId: "unique",
+  jobId: 'unique: { value, window: "1h" }, which merges tasks of any kind in a queue',
   limiter: "client.queues.create(queue, { rateLimit })",
   lockDuration: "leaseTime",
   name: "kind",
   parent: "after",
   pattern: "cron",
-  removeOnComplete: "keepCompleted",
+  removeOnComplete: "keepCompleted only to keep tasks, since they are removed by default",
   removeOnFail: "client.queues.create(queue, { deadMaxAge })",
   repeat: "task.schedule()",
   tz: "timeZone",
@@ -141,7 +141,7 @@ export function render(options: unknown, rules: Record<string, Rule | undefined>
     const rule = Object.hasOwn(rules, name) ? rules[name] : undefined;
     if (!rule) {
       const other = Object.hasOwn(OTHER_NAMES, name) ? OTHER_NAMES[name] : undefined;
-      const fits = other && (other in rules || other.includes("("));
+      const fits = other && (other.replace(/\W.*/, "") in rules || other.includes("("));
       throw new InvalidInput(`there is no option ${name}; use ${fits ? other : Object.keys(rules).join(", ")}`);
     }
     try {

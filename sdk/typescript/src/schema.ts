@@ -27,9 +27,18 @@ export const UNCHECKED: Schema = {
   "~standard": { version: 1, vendor: "switchyard", validate: (value) => ({ value }) },
 };
 
+/** What is read when T was written: a Date has become a string. */
+export type Travelled<T> = T extends { toJSON(): infer Json }
+  ? Json
+  : T extends string | number | boolean
+    ? T
+    : T extends object
+      ? { [Key in keyof T]: Travelled<T[Key]> }
+      : T;
+
 /** A schema that only gives a type. Values must still be JSON. */
-export function unchecked<T>(): Schema<T> {
-  return UNCHECKED as Schema<T>;
+export function unchecked<T>(): Schema<T, Travelled<T>> {
+  return UNCHECKED as Schema<T, Travelled<T>>;
 }
 
 const pathOf = (issue: SchemaIssue): Path =>
@@ -38,7 +47,6 @@ const pathOf = (issue: SchemaIssue): Path =>
 const at = (value: unknown, path: Path): unknown =>
   path.reduce((part, key) => (part != null && Object.hasOwn(part, key) ? (part as never)[key] : undefined), value);
 
-/** With `maybeNothing`, the value may stand for undefined. */
 interface Zod {
   safeParseAsync?(value: unknown): Promise<{ data?: unknown; error?: { issues: readonly SchemaIssue[] } }>;
 }
@@ -50,6 +58,7 @@ async function apply(schema: Schema & Zod, value: unknown): Promise<Validation<u
   return error ? { issues: error.issues } : { value: data };
 }
 
+/** With `maybeNothing`, the value may stand for undefined. */
 async function validate(schema: Schema, value: unknown, maybeNothing = true): Promise<Validation<unknown>> {
   try {
     const outcome = await apply(schema, value);

@@ -59,6 +59,8 @@ describe("keys and tokens", () => {
     const apiKeyFile = join(directory, "key");
     const refused = { reason: "UNAUTHENTICATED" };
 
+    writeFileSync(apiKeyFile, "\n");
+    await expect(new Client({ address, apiKeyFile }).add(task)).rejects.toThrow("key is empty");
     writeFileSync(apiKeyFile, "stale\n");
     const rotating = new Client({ address, apiKeyFile });
     await expect(rotating.add(task)).rejects.toMatchObject(refused);

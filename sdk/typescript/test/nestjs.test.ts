@@ -163,7 +163,7 @@ test("the worker starts after all providers, and drains before any is destroyed"
 });
 
 test.for<[string, object, ModuleMetadata["providers"], string]>([
-  ["a worker without handlers", { worker: {} }, [], "a worker needs handlers"],
+  ["a worker without handlers", { worker: {} }, [], "needs a method with @Handles"],
   ["two handlers of a kind", { worker: {} }, [Greeter, Heir], "there are two for the kind greet"],
   ["a misspelt option", { adress: "x" }, [], "there is no option adress"],
   ["a worker that is no object", { worker: true }, [Greeter], "worker: expected an object"],

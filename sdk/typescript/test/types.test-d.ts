@@ -18,6 +18,10 @@ const parse = defineTask({
 const ark = defineTask({ kind: "ark", input: type({ n: "string.numeric.parse" }), output: unchecked<boolean>() });
 const bare = defineTask({ kind: "bare" });
 
+const dated = defineTask({ kind: "dated", input: unchecked<{ at: Date; pair: [Date, number]; more?: unknown }>() });
+dated.prepare({ at: new Date(), pair: [new Date(), 1] });
+dated.handle((input) => expectTypeOf(input).toEqualTypeOf<{ at: string; pair: [string, number]; more?: unknown }>());
+
 // Writers give a schema's input, and readers get its output.
 expectTypeOf(await (await client.add(parse, { n: "1" })).result()).toEqualTypeOf<string>();
 expectTypeOf(await (await client.add(ark, { n: "1" })).result()).toEqualTypeOf<boolean>();

@@ -2,7 +2,7 @@
 import { Inject, Injectable, Logger, type OnApplicationBootstrap, type OnModuleDestroy } from "@nestjs/common";
 import { ModulesContainer } from "@nestjs/core";
 import { Client } from "../client.js";
-import { messageOf } from "../errors.js";
+import { InvalidInput, messageOf } from "../errors.js";
 import { isWorkerChild, Worker } from "../worker/index.js";
 import { TaskHandlers } from "./handlers.js";
 import { SWITCHYARD_OPTIONS, type SwitchyardOptions } from "./options.js";
@@ -28,6 +28,8 @@ export class Runner implements OnApplicationBootstrap, OnModuleDestroy {
     if (!this.options.worker) return;
     const { logger } = this;
     const { handlers = [], ...rest } = this.options.worker;
+    const all = [...this.handlers.all(), ...handlers];
+    if (!all.length) throw new InvalidInput("the worker needs a method with @Handles, in a class among `providers`");
     const worker = new Worker(this.client, {
       logger: {
         info: (line) => logger.log(line),
@@ -35,7 +37,7 @@ export class Runner implements OnApplicationBootstrap, OnModuleDestroy {
         error: (line) => logger.error(line),
       },
       ...rest,
-      handlers: [...this.handlers.all(), ...handlers],
+      handlers: all,
     });
     this.running = this.run(worker);
   }

@@ -4,6 +4,7 @@ import { writeSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { MessageChannel } from "node:worker_threads";
 import type { Client } from "../client.js";
+import { hooks } from "../connection.js";
 import { InvalidInput } from "../errors.js";
 import { Desk } from "./desk.js";
 import type { ChildReport, Isolation, Order } from "./messages.js";
@@ -35,6 +36,11 @@ function takeRole(): Role | undefined {
   Reflect.deleteProperty(process.env, VARIABLE);
   // The relay notices the death of the parent only once the program runs its worker, which may be never.
   setInterval(() => process.ppid === Number(parent) || killGroup(process.pid), ORPHAN_CHECK).unref();
+  // Until the first task arrives, no handler runs, so it is the program that adds.
+  hooks.adding = (queue) => {
+    hooks.adding = undefined;
+    process.emitWarning(`every child of the worker adds this task to ${queue} again; check isWorkerChild first`);
+  };
   return { concurrency: Number(concurrency), signature, idle: [] };
 }
 
@@ -83,6 +89,7 @@ export function serveParent(client: Client, config: Config): Promise<void> {
   return new Promise((resolve, reject) => {
     relay.on("error", reject).on("online", () => tell({ ready: true }));
     port1.on("message", (order: Order) => {
+      hooks.adding = undefined;
       if (order.type !== "exit") return desk.receive(order);
       port1.close();
       relay.unref();

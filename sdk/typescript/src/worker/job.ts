@@ -81,7 +81,7 @@ export class RunningJob implements Job {
   readonly progress = (fraction: number | undefined, text = ""): void => {
     if (this.#ended) return;
     // Throwing would fail a task because of its display.
-    if (Number(fraction) >= 2) warnOfPercent();
+    if (typeof fraction === "number" ? fraction >= 2 : fraction !== undefined) warnOfProgress();
     const known = typeof fraction === "number" && !isNaN(fraction);
     this.#unsent = { fraction: known ? Math.min(Math.max(fraction, 0), 1) : undefined, text };
     const { progressGap } = this.#surroundings;
@@ -160,7 +160,7 @@ export class RunningJob implements Job {
 
 let warned = false;
 
-function warnOfPercent(): void {
-  if (!warned) process.emitWarning("job.progress() takes a fraction from 0 to 1, not a percentage");
+function warnOfProgress(): void {
+  if (!warned) process.emitWarning("job.progress() takes a fraction from 0 to 1, not a percentage or an object");
   warned = true;
 }

@@ -8,16 +8,17 @@ import { isolationOf, isWorkerChild, serveParent } from "./child.js";
 import { Desk } from "./desk.js";
 import type { FromThread, Level, Order, Plan, Problem, ToThread } from "./messages.js";
 import { type Config, configOf, type WorkerOptions } from "./options.js";
+import { expectRun, takeSignals } from "./process.js";
 import { keepSchedules } from "./schedules.js";
 import { spawnThread } from "./spawn.js";
 
-const SIGNALS = ["SIGTERM", "SIGINT"];
 const TOKEN_EVERY = 1000;
 
 /** Runs handlers. A thread of its own polls, renews leases and reports, so a busy event loop loses no task. */
 export class Worker {
   readonly #client: Client;
   readonly #config: Config;
+  readonly #started: () => void;
   #running: Promise<void> | undefined;
   #thread: Thread | undefined;
   #stopping = false;
@@ -28,14 +29,17 @@ export class Worker {
     r.expect(typeof (client as Partial<Client> | null)?.addMany === "function", "a Client before the options", client);
     this.#client = client;
     this.#config = configOf(options);
+    this.#started = expectRun();
   }
 
   /**
-   * Works until it is stopped, and outlasts outages of the server. Without a `signal`, SIGTERM and SIGINT stop it.
+   * Works until it is stopped, and outlasts outages of the server. Without a `signal`, SIGTERM and SIGINT stop it,
+   * and `killAfter` later they end the process, unless the program listens for them too.
    * It rejects if the server refuses the worker, or if the stop has left a handler running or an outcome unreported.
    */
   async run(options: { signal?: AbortSignal } = {}): Promise<void> {
     const { signal } = r.render(options, { signal: r.signal }) as typeof options;
+    this.#started();
     if (this.#running) throw new InvalidInput("the worker is running already");
     if (isWorkerChild) return (this.#running = serveParent(this.#client, this.#config));
     if (signal?.aborted) return;
@@ -43,13 +47,14 @@ export class Worker {
     const stop = (): void => void this.stop();
     const hurry = (): void => void this.stop({ now: this.#stopping });
     signal?.addEventListener("abort", stop);
-    if (!signal) for (const name of SIGNALS) process.on(name, hurry);
+    const warn = (message: string): void => this.#log("warn", message);
+    const releaseSignals = signal ? undefined : takeSignals(hurry, Math.min(this.#config.killAfter, r.MAX_TIMER), warn);
     this.#stopping = false;
     try {
       await (this.#running = this.#work());
     } finally {
       signal?.removeEventListener("abort", stop);
-      for (const name of SIGNALS) process.off(name, hurry);
+      releaseSignals?.();
       this.#running = this.#thread = undefined;
     }
   }
@@ -68,6 +73,11 @@ export class Worker {
     // The plan waits for the program's schemas and token, which may never answer.
     const plan = await Promise.race([new Promise<void>((resolve) => (this.#giveUp = resolve)), this.#plan()]);
     if (!plan || this.#stopping) return;
+
+    for (const { task } of config.handlers.values()) {
+      if (config.queues.some(([name]) => name === task.queue)) continue;
+      this.#log("warn", `${task.kind} is defined for the queue ${task.queue}, which \`queues\` leaves out`);
+    }
 
     const { port1, port2 } = new MessageChannel();
     const desk = new Desk(this.#client, config, (report) => port1.postMessage(report));
