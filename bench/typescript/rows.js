@@ -5,7 +5,8 @@ import { build } from "esbuild";
 import { rig } from "./rig.js";
 
 const SECONDS = 1.5;
-const WARM_UP = 0.5;
+/** V8 needs this long to optimize a client that has a core of its own. */
+const WARM_UP = 2;
 
 const all = (clients, ...command) => Promise.all(clients.map((client) => client(...command)));
 const sum = (numbers) => numbers.reduce((a, b) => a + b, 0);
@@ -39,7 +40,7 @@ const add = (call, processes, callers) => (trial) =>
   rig(trial, async ({ clients }) => {
     const producers = await clients(processes);
     for (const producer of producers) await producer("connect");
-    await all(producers, "repeat", call, callers, WARM_UP);
+    await all(producers, "repeat", call, callers, processes > 2 ? 3 * WARM_UP : WARM_UP);
     const reports = await all(producers, "repeat", call, callers, SECONDS);
     assert.equal(await producers[0]("unfinished"), sum(await all(producers, "added")), "some tasks are not stored");
     return sum(reports.map(({ tasks }) => tasks)) / Math.max(...reports.map(({ seconds }) => seconds));

@@ -50,12 +50,12 @@ export const SYSTEMS = [
   {
     name: "graphile-worker",
     server: postgres,
-    backlog: 60_000,
+    backlog: 100_000,
     producer: 'export { makeWorkerUtils } from "graphile-worker";',
     optional: ["pg-native", "typescript"],
     settings: {
-      empty: [graphile(1, 24, 500, 0, 25), graphile(2, 24, 500), graphile(1, 24, 2000, 5), graphile(2, 24, 2000, 5)],
-      sleep: [graphile(1, 500, 1000), graphile(2, 250, 500), graphile(1, 1000, 2000, 5), graphile(2, 500, 1000, 5)],
+      empty: [graphile(1, 24, 500, 0, 25), graphile(2, 24, 500), graphile(2, 24, 2000, 5), graphile(2, 24, 5000, 5)],
+      sleep: [graphile(2, 250, 500), graphile(1, 1000, 2000, 5), graphile(2, 500, 1000, 5), graphile(2, 500, 2000, 5)],
       "add-64": [{ maxPoolSize: 10 }, { maxPoolSize: 3 }, { maxPoolSize: 32 }],
       result: [], // It stores no results.
     },

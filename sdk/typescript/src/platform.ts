@@ -80,7 +80,7 @@ export function fetchSender(settings: Settings, custom: typeof fetch | undefined
 const BAD_CERTIFICATE = /CERT|^UNABLE_TO_VERIFY|^ERR_SSL_TLSV1_ALERT_UNKNOWN_CA$/;
 
 /**
- * Node's own fetch takes several times as much CPU, and has no settings for certificates.
+ * Node's own fetch takes twice as much CPU, and has no settings for certificates.
  * With `halfClose`, a signal closes only the sending side. That ends a poll, and an answer on its way still arrives.
  */
 export function nodeSender(settings: Settings, load: Load, halfClose = false): Send {
