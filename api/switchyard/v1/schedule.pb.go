@@ -1095,7 +1095,9 @@ func (x *RunScheduleRequest) GetTaskId() string {
 type RunScheduleResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// If an earlier request is still waiting, its task stands for both.
-	TaskId        string `protobuf:"bytes,1,opt,name=task_id,json=taskId,proto3" json:"task_id,omitempty"`
+	TaskId string `protobuf:"bytes,1,opt,name=task_id,json=taskId,proto3" json:"task_id,omitempty"`
+	// The key of that task, which a request that names the task needs too.
+	Key           string `protobuf:"bytes,2,opt,name=key,proto3" json:"key,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1133,6 +1135,13 @@ func (*RunScheduleResponse) Descriptor() ([]byte, []int) {
 func (x *RunScheduleResponse) GetTaskId() string {
 	if x != nil {
 		return x.TaskId
+	}
+	return ""
+}
+
+func (x *RunScheduleResponse) GetKey() string {
+	if x != nil {
+		return x.Key
 	}
 	return ""
 }
@@ -1524,9 +1533,10 @@ const file_switchyard_v1_schedule_proto_rawDesc = "" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x12\n" +
 	"\x04name\x18\x03 \x01(\tR\x04name\x12\x17\n" +
-	"\atask_id\x18\x04 \x01(\tR\x06taskId\".\n" +
+	"\atask_id\x18\x04 \x01(\tR\x06taskId\"@\n" +
 	"\x13RunScheduleResponse\x12\x17\n" +
-	"\atask_id\x18\x01 \x01(\tR\x06taskId\"_\n" +
+	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x10\n" +
+	"\x03key\x18\x02 \x01(\tR\x03key\"_\n" +
 	"\x15DeleteScheduleRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x12\n" +

@@ -152,7 +152,7 @@ func (q *Queues) RunSchedule(ctx context.Context, req *v1.RunScheduleRequest) (*
 		}
 	}
 	resp, err := q.changeSchedule(ctx, req, &v1.ChangeScheduleRequest{Change: &v1.ChangeScheduleRequest_Run{Run: req.GetTaskId()}})
-	return &v1.RunScheduleResponse{TaskId: resp.GetTaskId()}, err
+	return &v1.RunScheduleResponse{TaskId: resp.GetTaskId(), Key: resp.GetSchedule().GetSpec().GetTask().GetKey()}, err
 }
 
 // checkRun refuses a run whose task would not appear. The fire does not rely on this; it only keeps the caller from

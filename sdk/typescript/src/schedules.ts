@@ -105,8 +105,8 @@ export class Schedules {
 
   /** Fires a schedule now. Its task follows a moment later. */
   async run(queue: string, name: string): Promise<TaskHandle> {
-    const { taskId } = await this.#call<{ taskId: string }>("POST", queue, name, ":run", { taskId: newId() });
-    return this.#client.handleOf({ queue }, taskId);
+    const fired = await this.#call<{ taskId: string; key?: string }>("POST", queue, name, ":run", { taskId: newId() });
+    return this.#client.handleOf({ queue }, fired.taskId, { key: fired.key });
   }
 
   async delete(queue: string, name: string): Promise<void> {

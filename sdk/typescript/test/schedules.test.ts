@@ -44,6 +44,16 @@ test("a schedule can be run now, and deleted", async ({ client }) => {
   expect(await names(client)).toEqual([]);
 });
 
+test("the handle of a schedule's run finds a task with a key", async ({ client }) => {
+  await client.queues.create("reports", { partitions: 8 });
+  work(client, { handlers });
+  for (const key of ["a", "b", "c", "d"]) {
+    await client.schedules.put(digest.schedule(key, { days: 7 }, { every: "1h", task: { key } }));
+    const handle = await client.schedules.run("reports", key);
+    expect([handle.key, await handle.result()]).toEqual([key, 7]);
+  }
+});
+
 test("a named worker prunes its schedules that are gone from the code, and no others", async ({ yard, client }) => {
   await client.schedules.put(hourly("old"), { owner: "shop" });
   await client.schedules.put(hourly("foreign"));

@@ -165,7 +165,7 @@ class Queues:
     def run_schedule(self, queue: str, name: str) -> Handle[Any]:
         """Fire a schedule now. Its task follows a moment later."""
         fired = self._call("POST", queue, f"/schedules/{quote(name, safe='')}:run", {"taskId": new_id()})
-        return Handle(self._app, queue, fired["taskId"])
+        return Handle(self._app, queue, fired["taskId"], fired.get("key", ""))
 
     def delete_schedule(self, queue: str, name: str) -> None:
         self._call("DELETE", queue, f"/schedules/{quote(name, safe='')}")
