@@ -49,6 +49,11 @@ export class Client {
     return client;
   }
 
+  /** @internal The option, if the program has set it. */
+  get namespace(): string | undefined {
+    return this.#options.namespace as string | undefined;
+  }
+
   /** @internal */
   get connection(): Connection {
     const override = this.#pinned ? undefined : overrides().at(-1);

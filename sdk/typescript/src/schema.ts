@@ -68,7 +68,8 @@ async function validate(schema: Schema, value: unknown, maybeNothing = true): Pr
     const again = empty && (await apply(schema, undefined).catch(() => outcome));
     return again && !again.issues ? again : outcome;
   } catch (error) {
-    // A transform such as BigInt() throws for a value that it cannot take.
+    // BigInt() and JSON.parse() throw these for a value that they cannot take. Other errors say nothing of the value.
+    if (!(error instanceof SyntaxError || error instanceof RangeError)) throw error;
     return { issues: [{ message: messageOf(error) }] };
   }
 }

@@ -25,7 +25,7 @@ export type Arguments<I extends Schema, Options> =
       : [input: InputOf<I>, options?: Options];
 
 export interface HandlerOptions {
-  /** An interrupted task is dead, instead of starting again. Set `maxAttempts: 1` too. */
+  /** An interrupted task is dead, instead of starting again. The definition needs `maxAttempts: 1`. */
   atMostOnce?: boolean;
 }
 
@@ -79,7 +79,11 @@ export class Task<I extends Schema = Schema, O extends Schema = Schema> {
     options: HandlerOptions = {},
   ): Handler {
     r.callable(run);
-    return { task: this, run, atMostOnce: r.render(options, { atMostOnce: r.flag }).atMostOnce === true };
+    const atMostOnce = r.render(options, { atMostOnce: r.flag }).atMostOnce === true;
+    if (atMostOnce && this.defaults.maxAttempts !== 1) {
+      throw new InvalidInput(`atMostOnce needs maxAttempts: 1 in the definition of ${this.kind}`);
+    }
+    return { task: this, run, atMostOnce };
   }
 
   /** Returns one task for `addMany` or `addBatch`. It has its ID already, so it is added only once. */

@@ -104,15 +104,6 @@ test.for<[string, Schema, unknown, string]>([
     "a Date travels as a string",
   ],
   ["a transform that throws", z.string().transform(BigInt), "x", "Cannot convert x to a BigInt"],
-  [
-    "a check that rejects",
-    v.pipeAsync(
-      v.any(),
-      v.checkAsync(() => Promise.reject(new Error("down"))),
-    ),
-    1,
-    "down",
-  ],
   ["an empty object for an optional schema", z.object({ id: z.string() }).optional(), {}, "id: "],
   ["null for an optional schema", z.string().optional(), null, "expected string"],
   ["a missing input", z.object({ id: z.string() }), undefined, "id: "],
@@ -165,4 +156,18 @@ test("an async refinement that throws runs once, and only rejects the add", asyn
   const input = z.string().refine(() => Promise.reject(new Error(`run ${++runs} has failed`)));
   await expect(client.add(defineTask({ kind: "refined", input }), "a")).rejects.toThrow("run 1 has failed");
   expect(runs).toBe(1);
+});
+
+test("a check that cannot run fails an add with its own error, and a task only for one attempt", async ({ yard }) => {
+  const down = new Error("down");
+  const failures = [down, undefined, down];
+  const available = async () => {
+    const failure = failures.shift();
+    if (failure) throw failure;
+    return true;
+  };
+  const task = defineTask({ kind: "task", input: v.pipeAsync(v.any(), v.checkAsync(available)) });
+  await expect(yard.client.add(task, 1)).rejects.toBe(down);
+  await yard.client.add(task, 1);
+  expect(await yard.drain([task.handle(() => {})])).toMatchObject([{ thrown: down }, { verdict: "completed" }]);
 });

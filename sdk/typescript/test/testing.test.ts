@@ -78,3 +78,9 @@ test.for([
 ])("a program that is no server is an error: %$", async ([program, message]) => {
   await expect(startTestServer({ program })).rejects.toThrow(message);
 });
+
+test("drain skips the pauses of a rate limit", async ({ yard, client }) => {
+  await client.queues.create("default", { rateLimit: 0.01 });
+  await client.addMany([1, 2, 3].map((n) => task.prepare(n)));
+  expect(await yard.drain([echo])).toHaveLength(3);
+});

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { Client, defineTask } from "@switchyard/sdk";
 import { Worker } from "@switchyard/sdk/worker";
 import { expect, onTestFinished, vi } from "vitest";
-import { file, gate, quiet, test, work } from "./helpers.js";
+import { aborted, file, gate, quiet, test, work } from "./helpers.js";
 
 const task = defineTask({ kind: "task", retry: { initial: 0 } });
 const handlers = [task.handle(() => "done")];
@@ -36,4 +36,40 @@ test.for([
   vi.stubEnv("BAD_START", join(directory, "bad"));
   work(client, { handlers, isolation: "process", entry: file("programs/troubled.js") });
   expect(await (await client.add(task, input)).result()).toBe(attempt);
+});
+
+test("each isolated worker of a program runs its own handlers", async ({ client }) => {
+  const options = { isolation: "process", entry: file("programs/regions.js"), handlers, logger: quiet } as const;
+  for (const queue of ["eu", "us"]) {
+    work(client, { ...options, queues: [queue] });
+    expect(await (await client.add(task, {}, { queue })).result()).toBe(queue);
+  }
+  await expect(new Worker(client, { ...options, queues: ["us"] }).run()).rejects.toThrow("cannot tell two workers");
+});
+
+test.for([
+  ["tasks that have one attempt", { maxAttempts: 1 }, {}],
+  ["a worker without prefetch", {}, { prefetch: 0 }],
+] as const)("nothing is fetched ahead for %s", async ([, taskOptions, workerOptions], { client }) => {
+  await client.addMany(Array.from({ length: 400 }, () => task.prepare({}, taskOptions)));
+  const [reached, release] = [gate(), gate()];
+  let runs = 0;
+  const handler = task.handle(() => (++runs > 300 ? (reached.open(), release) : undefined));
+  work(client, { handlers: [handler], concurrency: 4, ...workerOptions });
+  await reached;
+  const { ready } = (await client.queues.describe("default")).counts;
+  release.open();
+  expect(ready).toBeGreaterThanOrEqual(100 - 4);
+});
+
+test("an interrupted task with atMostOnce is dead", async ({ client }) => {
+  expect(() => task.handle(() => {}, { atMostOnce: true })).toThrow("needs maxAttempts: 1");
+  const once = defineTask({ kind: "once", maxAttempts: 1 });
+  const started = gate();
+  const worker = work(client, {
+    handlers: [once.handle((_, job) => (started.open(), aborted(job)), { atMostOnce: true })],
+  });
+  const [handle] = await Promise.all([client.add(once), started]);
+  await worker.stop({ now: true });
+  await expect(handle.result()).rejects.toMatchObject({ type: "Interrupted" });
 });

@@ -46,6 +46,8 @@ export class Drain {
   private readonly options: DrainOptions;
   private readonly attempts: Attempt[] = [];
   private readonly runs = new Map<string, number>();
+  /** The clock has moved for a rate limit since the last attempt. */
+  private paced = false;
 
   constructor(
     private readonly client: Client,
@@ -62,7 +64,7 @@ export class Drain {
     for (let settled = false; ;) {
       const before = this.attempts.length;
       for await (const [queue, task] of this.poll()) await this.attempt(queue, task, limits.resultBytes);
-      if (this.attempts.length > before) settled = false;
+      if (this.attempts.length > before) settled = this.paced = false;
       else if (!settled) {
         await advance(this.client, 0); // Dependents are released in the background.
         settled = true;
@@ -129,10 +131,17 @@ export class Drain {
   private async nextDelay(): Promise<number | undefined> {
     const { queues, connection } = this.client;
     let due = Infinity;
-    for await (const { name } of queues.list()) {
+    let pause = 0;
+    for await (const { name, counts, raw } of queues.list()) {
+      const { rateLimit } = (raw.queue as { config?: { rateLimit?: number } }).config ?? {};
+      if (rateLimit && counts.ready) pause = Math.max(pause, 1000 / rateLimit);
       for await (const { kind, runAt } of queues.tasks(name, { states: ["delayed", "retrying"] })) {
         if (runAt && this.handlers.has(kind)) due = Math.min(due, runAt.getTime());
       }
+    }
+    if (pause && !this.paced) {
+      this.paced = true;
+      return pause + 2;
     }
     const { now } = await connection.transport.serverInfo();
     return due === Infinity ? undefined : Math.max(due - Date.parse(now), 0) + 2;

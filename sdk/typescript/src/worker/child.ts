@@ -48,10 +48,23 @@ function takeRole(): Role | undefined {
 export const isWorkerChild: boolean = !!role;
 
 /** It tells the workers of one program apart. */
-function signatureOf({ handlers }: Config): string {
-  return createHash("sha256")
-    .update(JSON.stringify([...handlers.keys()].sort()))
-    .digest("hex");
+function signatureOf({ handlers, queues }: Config, { namespace }: Client): string {
+  const parts = [[...handlers.keys()].sort(), queues.map(([name]) => name).sort(), namespace];
+  return createHash("sha256").update(JSON.stringify(parts)).digest("hex");
+}
+
+const claimed = new Set<string>();
+
+/** Until the returned function is called, no other worker may have children that would be taken for this one's. */
+export function claimChildren(config: Config, client: Client): () => void {
+  const name = `${String(config.entry)}:${signatureOf(config, client)}`;
+  if (claimed.has(name)) {
+    throw new InvalidInput(
+      "a child cannot tell two workers with the same kinds, queues and namespace apart; raise processes, or set entry",
+    );
+  }
+  claimed.add(name);
+  return () => void claimed.delete(name);
 }
 
 export function isolationOf(config: Config, client: Client): Isolation {
@@ -63,7 +76,7 @@ export function isolationOf(config: Config, client: Client): Isolation {
   const args = [...process.execArgv.filter((flag) => !PARENT_ONLY.test(flag)), file, ...process.argv.slice(2)];
   const env: NodeJS.ProcessEnv = {
     ...process.env,
-    [VARIABLE]: `${process.pid}:${config.concurrency}:${signatureOf(config)}`,
+    [VARIABLE]: `${process.pid}:${config.concurrency}:${signatureOf(config, client)}`,
   };
   const { added: testServer, transport } = client.connection;
   if (testServer) env.SWITCHYARD_ADDRESS = transport.settings.urls.join();
@@ -73,7 +86,7 @@ export function isolationOf(config: Config, client: Client): Isolation {
 /** Runs handlers until the parent needs this process no more. The program's other workers do nothing here. */
 export function serveParent(client: Client, config: Config): Promise<void> {
   const { concurrency, signature, idle } = role as Role;
-  if (signature !== signatureOf(config)) {
+  if (signature !== signatureOf(config, client)) {
     return new Promise((resolve) => {
       idle.push(resolve);
       process.once("beforeExit", () => resolve());

@@ -1,5 +1,5 @@
 // One call of a handler: from a payload to an outcome.
-import { messageOf } from "../errors.js";
+import { InvalidInput, messageOf } from "../errors.js";
 import type { Job } from "../job.js";
 import { stringify } from "../json.js";
 import { around, type Middleware } from "../middleware.js";
@@ -52,7 +52,7 @@ async function run({ handler, job, payload, resultBytes }: Call): Promise<Outcom
   }
   if (task.input !== UNCHECKED) {
     input = await read(task.input, input, `the input of ${task.kind}`).catch((error: unknown) => {
-      throw new NotRetryable(messageOf(error), { type: "InvalidPayload" });
+      throw misfit(error, "InvalidPayload");
     });
   }
   const value: unknown = await handler.run(input as never, job);
@@ -67,7 +67,7 @@ async function completion(task: Task, value: unknown, resultBytes: number): Prom
     result = stringify(value ?? null, subject);
     await check(task.output, result, value, subject);
   } catch (error) {
-    throw new NotRetryable(messageOf(error), { type: "InvalidResult" });
+    throw misfit(error, "InvalidResult");
   }
   const size = Buffer.byteLength(result);
   if (size > resultBytes) {
@@ -75,6 +75,11 @@ async function completion(task: Task, value: unknown, resultBytes: number): Prom
     throw new NotRetryable(problem, { type: "ResultTooLarge" });
   }
   return value === undefined ? COMPLETED : { verdict: "completed", result };
+}
+
+/** A value that does not fit never will. A check that has failed to run may pass later. */
+function misfit(error: unknown, type: string): unknown {
+  return error instanceof InvalidInput ? new NotRetryable(error.message, { type }) : error;
 }
 
 /** Describes whatever was thrown, even if reading it throws. */

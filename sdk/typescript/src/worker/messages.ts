@@ -52,6 +52,7 @@ export interface Plan {
   queues: [name: string, weight: number][];
   strictOrder: boolean;
   concurrency: number;
+  prefetch: number;
   stopTimeout: number;
   killAfter: number;
   version: string;

@@ -2,6 +2,7 @@ import { InvalidInput } from "../errors.js";
 import * as r from "../rules.js";
 import type { Schedule } from "../schedules.js";
 import type { Handler } from "../task.js";
+import { MAX_PREFETCH } from "./board.js";
 import type { JobMiddleware } from "./execute.js";
 import type { Level } from "./messages.js";
 
@@ -13,6 +14,8 @@ export interface WorkerOptions {
   handlers: readonly Handler[];
   /** How many handlers run at once in each process; 10 by default. */
   concurrency?: number;
+  /** At most so many tasks wait for fast handlers, in each process: from 0 to 2,000, the default. */
+  prefetch?: number;
   /** Names, or names with weights. By default, the queues of the handlers' definitions. */
   queues?: readonly string[] | Readonly<Record<string, number>>;
   /** Works off a queue only while those before it are empty. A queue that was idle can get one poll ahead. */
@@ -34,9 +37,9 @@ export interface WorkerOptions {
   isolation?: "none" | "process";
   /** How many child processes there are; 1 by default. */
   processes?: number;
-  /** The file that a child process runs. It must run a worker with the same kinds. By default, this program. */
+  /** What a child runs instead of this program: a file that runs a worker with the same kinds, queues and namespace. */
   entry?: string | URL;
-  /** In bytes. A child process that uses more is replaced, and killed if its handlers take over `killAfter`. */
+  /** In bytes. A child that uses more is replaced. It is killed after `killAfter`, or at once at a quarter more. */
   maxMemory?: number;
   /** It shows with attempts and errors. By default it is SWITCHYARD_WORKER_VERSION. */
   version?: string;
@@ -69,6 +72,7 @@ const queues: r.Rule = (value) => {
 const RULES: r.Rules<WorkerOptions> = {
   handlers: handlerList,
   concurrency: r.integer(1, MAX_CONCURRENCY, `a whole number from 1 to ${MAX_CONCURRENCY}`),
+  prefetch: r.integer(0, MAX_PREFETCH, `a whole number from 0 to ${MAX_PREFETCH}`),
   queues,
   strictOrder: r.flag,
   schedules: r.list((value) => {
@@ -101,6 +105,7 @@ const line =
 
 const DEFAULTS = {
   concurrency: 10,
+  prefetch: MAX_PREFETCH,
   strictOrder: false,
   schedules: [] as Schedule[],
   name: "",

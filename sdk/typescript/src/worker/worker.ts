@@ -4,7 +4,7 @@ import type { Client } from "../client.js";
 import { InvalidInput, messageOf, ServerError, ServerTooOld, SwitchyardError } from "../errors.js";
 import * as r from "../rules.js";
 import * as wire from "../wire.js";
-import { isolationOf, isWorkerChild, serveParent } from "./child.js";
+import { claimChildren, isolationOf, isWorkerChild, serveParent } from "./child.js";
 import { Desk } from "./desk.js";
 import type { FromThread, Level, Order, Plan, Problem, ToThread } from "./messages.js";
 import { type Config, configOf, type WorkerOptions } from "./options.js";
@@ -44,6 +44,8 @@ export class Worker {
     if (isWorkerChild) return (this.#running = serveParent(this.#client, this.#config));
     if (signal?.aborted) return;
 
+    const isolated = this.#config.isolation === "process";
+    const releaseChildren = isolated ? claimChildren(this.#config, this.#client) : undefined;
     const stop = (): void => void this.stop();
     const hurry = (): void => void this.stop({ now: this.#stopping });
     signal?.addEventListener("abort", stop);
@@ -55,6 +57,7 @@ export class Worker {
     } finally {
       signal?.removeEventListener("abort", stop);
       releaseSignals?.();
+      releaseChildren?.();
       this.#running = this.#thread = undefined;
     }
   }
@@ -119,6 +122,7 @@ export class Worker {
       queues,
       strictOrder,
       concurrency,
+      prefetch,
       stopTimeout,
       killAfter,
       version,
@@ -126,7 +130,7 @@ export class Worker {
     } = this.#config;
     const { transport } = this.#client.connection;
     return {
-      ...{ queues, strictOrder, concurrency, stopTimeout, killAfter, version, stickyWorker },
+      ...{ queues, strictOrder, concurrency, prefetch, stopTimeout, killAfter, version, stickyWorker },
       settings: transport.settings,
       token: transport.token && (await transport.credential()),
       kinds: [...handlers.values()].map(({ task, atMostOnce }) => {

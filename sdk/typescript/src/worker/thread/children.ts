@@ -12,6 +12,9 @@ const START_LIMIT = 60_000;
 /** A child that keeps dying is started no more often than this. */
 const RESTART_GAP = 500;
 
+/** Up to this multiple of its memory, a child may finish its tasks. */
+const OVERDRAFT = 1.25;
+
 const mebibytes = (bytes: number): string => `${Math.round(bytes / (1 << 20))} MiB`;
 
 export class Children implements Hosts {
@@ -126,16 +129,20 @@ class Child extends Host {
 
   private weigh(memory: number): void {
     const { maxMemory } = this.family.isolation;
-    if (!maxMemory || memory <= maxMemory || this.retired) return;
+    if (!maxMemory || memory <= maxMemory) return;
     const problem = `process ${this.process.pid} uses ${mebibytes(memory)}, and maxMemory is ${mebibytes(maxMemory)}`;
     if (!this.used) return this.events.fail(`before its first task, ${problem}`);
-    log("warn", `${problem}; replacing it`);
-    this.retire();
-    for (const lease of this.leases.values()) if (!this.started(lease)) this.recall(lease);
-    this.deadline = setTimeout(() => {
+    const kill = (): void => {
       this.fate ??= { verdict: "failed", error: { type: "WorkerCrashed", message: `killed, because ${problem}` } };
       this.end();
-    }, this.family.killAfter);
+    };
+    if (!this.retired) {
+      log("warn", `${problem}; replacing it`);
+      this.retire();
+      for (const lease of this.leases.values()) if (!this.started(lease)) this.recall(lease);
+      this.deadline = setTimeout(kill, this.family.killAfter);
+    }
+    if (memory > maxMemory * OVERDRAFT) kill();
   }
 
   private retire(): void {
@@ -154,7 +161,7 @@ class Child extends Host {
     if (!this.family.proven && !this.dismissed) {
       const entry = this.family.isolation.args.join(" ");
       const advice = `a child runs \`${entry}\` again, so check isWorkerChild before opening a port, or set entry`;
-      return this.events.fail(`${message} before it ran a worker with the same kinds; ${advice}`);
+      return this.events.fail(`${message} before it ran a worker with the same kinds and queues; ${advice}`);
     }
     if (!this.fate && !this.dismissed) log("error", `${message}; replacing it`);
     this.retire();

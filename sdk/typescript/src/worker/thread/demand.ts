@@ -4,6 +4,8 @@ import type { Lease } from "./leases.js";
 
 /** A worker fetches ahead what it finishes in half of this time, so fast handlers never wait and slow ones hoard nothing. */
 const RATE_WINDOW = 100;
+/** A crash costs waiting tasks an attempt, so nothing is fetched ahead for this long after a task that has only one. */
+const CAUTION = 60_000;
 const QUICK_POLLS = 2;
 const OVERDUE = 500;
 
@@ -45,6 +47,7 @@ export class Demand {
   readonly polls = new Set<Poll>();
   private recent = 0;
   private recentAt = 0;
+  private cautiousUntil = -Infinity;
 
   constructor(
     readonly lanes: Lane[],
@@ -60,8 +63,12 @@ export class Demand {
     this.recentAt = now;
   }
 
+  fragile(now: number): void {
+    this.cautiousUntil = now + CAUTION;
+  }
+
   prefetch(now: number): number {
-    return Math.floor(this.decayed(now) / 2);
+    return now < this.cautiousUntil ? 0 : Math.floor(this.decayed(now) / 2);
   }
 
   /** Returns the polls to send, if there is room for so many tasks. */

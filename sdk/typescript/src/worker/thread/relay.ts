@@ -7,7 +7,7 @@ import { pass } from "./host.js";
 import { killGroup, onLines } from "../pipes.js";
 
 const ORDERS_FD = 3;
-const WEIGH_EVERY = 200;
+const WEIGH_EVERY = 100;
 
 export function relay(board: Board, port: MessagePort): void {
   const parent = new Socket({ fd: ORDERS_FD });

@@ -5,7 +5,6 @@ import { ServerError, ServerTooOld } from "../../errors.js";
 import { seconds } from "../../rules.js";
 import { backoff, now, retryable, sleep, type Transport } from "../../transport.js";
 import type * as wire from "../../wire.js";
-import { MAX_PREFETCH } from "../board.js";
 import type { Kind, Outcome, Plan, Problem } from "../messages.js";
 import { Demand, type Lane, lanesOf, type Poll } from "./demand.js";
 import type { Events, Host, Hosts } from "./host.js";
@@ -132,7 +131,8 @@ export class Supervisor implements Events {
 
   /** Returns how many more tasks the hosts have room for. */
   private distribute(hosts: Host[], time: number): number {
-    const limit = this.plan.concurrency + Math.min(Math.floor(this.demand.prefetch(time) / hosts.length), MAX_PREFETCH);
+    const { concurrency, prefetch } = this.plan;
+    const limit = concurrency + Math.min(Math.floor(this.demand.prefetch(time) / hosts.length), prefetch);
     for (let lane; (lane = this.demand.nextWaiting());) {
       const host = hosts.reduce((best, other) => (other.leases.size < best.leases.size ? other : best));
       const count = Math.min(limit - host.leases.size, Math.ceil(lane.waiting.length / hosts.length));
@@ -177,6 +177,7 @@ export class Supervisor implements Events {
     const time = now();
     for (const task of polled.tasks) {
       const lease = new Lease(task, this.kinds.get(task.kind) as Kind, lane, time, polled.serverTime);
+      if (task.maxAttempts === 1) this.demand.fragile(time);
       this.keeper.held.add(lease);
       if (this.stop.wanted) this.keeper.settle(lease, { verdict: "released" });
       else lane.waiting.push(lease);
