@@ -49,11 +49,6 @@ export class Client {
     return client;
   }
 
-  /** @internal The option, if the program has set it. */
-  get namespace(): string | undefined {
-    return this.#options.namespace as string | undefined;
-  }
-
   /** @internal */
   get connection(): Connection {
     const override = this.#pinned ? undefined : overrides().at(-1);
@@ -87,6 +82,7 @@ export class Client {
    */
   async addBatch<Result>(members: readonly Prepared[], final: Prepared<Result>): Promise<TaskHandle<Result>> {
     const tasks = await checked([...r.list(prepared)(members), final]);
+    if (final.fields.unique) throw new InvalidInput("a final task cannot be unique: merged, it would not wait");
     const after = [...members, ...((final.fields.after as TaskRef[] | undefined) ?? [])];
     if (after.length <= MAX_ITEMS) {
       // A member that is merged into another task has the ID of that one.

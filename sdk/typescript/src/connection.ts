@@ -11,6 +11,8 @@ export class Connection {
   readonly transport: Transport;
   /** A test server listens here. */
   added?: (task: Prepared, handle: TaskHandle) => void;
+  /** A test server returns an error here if the caller would wait for itself. */
+  deadlock?: () => Error | undefined;
   private readonly shared = canShare();
   private readonly adders = new Map<string, Adds>();
   private readonly awaiters = new Map<string, Awaits>();

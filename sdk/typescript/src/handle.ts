@@ -131,6 +131,8 @@ export class TaskHandle<Result = unknown> implements TaskRef {
     const { connection } = this.#client;
     const next = async (progressAfter?: string): Promise<wire.Item> => {
       const task: Awaited = { id: this.id, key: this.key, progressAfter };
+      const deadlock = connection.deadlock?.();
+      if (deadlock && !(await connection.awaits(this.queue, progress).look(task)).done) throw deadlock;
       try {
         return await connection.awaits(this.queue, progress).wait(task, signals);
       } catch (error) {

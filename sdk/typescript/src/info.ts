@@ -30,16 +30,16 @@ export interface Failure {
   readonly details: unknown;
 }
 
-/** Without `keepCompleted`, only the outcome of a completed task is left: its kind, input and settings are empty. */
+/** Without `keepCompleted`, only the outcome of a completed task is left: its kind, input and settings are gone. */
 export interface TaskInfo {
   readonly id: string;
   readonly queue: string;
-  readonly kind: string;
+  readonly kind?: string;
   readonly key: string;
   readonly state: TaskState;
   /** The number of the current or last attempt; 0 before the first. */
   readonly attempt: number;
-  readonly maxAttempts: number;
+  readonly maxAttempts?: number;
   /** As it is stored, without the schema's transforms. */
   readonly input: unknown;
   readonly headers: Record<string, string>;
@@ -68,7 +68,9 @@ export function infoOf(task: wire.Task): TaskInfo {
   const message = task.errorHeadline || task.lastError || task.death?.error;
   const parts = task.errorParts ?? (message ? { type: "", message } : undefined);
   const info = {
-    ...{ id, queue, kind, key, attempt, maxAttempts, headers },
+    ...{ id, queue, key, attempt, headers },
+    kind: kind || undefined,
+    maxAttempts: maxAttempts || undefined,
     state: task.state.replace("TASK_STATE_", "").toLowerCase(),
     input: wire.decode(task),
     addedAt: date(task.addedAt),

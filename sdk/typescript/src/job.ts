@@ -35,7 +35,7 @@ export interface Job {
   /** The tasks that this one has waited for, in the order of `after`. */
   readonly parents: readonly TaskHandle[];
   /**
-   * Returns the results of all parents, checked by the output schema of `task` if you name one.
+   * Returns the results of all parents, whatever their kinds, checked by the output schema of `task` if you name one.
    * It rejects if one has failed. For parents of several kinds, or that may fail, use `parents`.
    */
   readonly parentResults: <O extends Schema = Schema>(task?: Task<Schema, O>) => Promise<OutputOf<O>[]>;

@@ -58,6 +58,10 @@ async function apply(schema: Schema & Zod, value: unknown): Promise<Validation<u
   return error ? { issues: error.issues } : { value: data };
 }
 
+/** The language throws these for a value that it cannot take, as in new URL(). With a cause, a fetch has failed. */
+const isAboutValue = (error: unknown): boolean =>
+  [TypeError, SyntaxError, RangeError, URIError].some((type) => error instanceof type && !error.cause);
+
 /** With `maybeNothing`, the value may stand for undefined. */
 async function validate(schema: Schema, value: unknown, maybeNothing = true): Promise<Validation<unknown>> {
   try {
@@ -68,8 +72,7 @@ async function validate(schema: Schema, value: unknown, maybeNothing = true): Pr
     const again = empty && (await apply(schema, undefined).catch(() => outcome));
     return again && !again.issues ? again : outcome;
   } catch (error) {
-    // BigInt() and JSON.parse() throw these for a value that they cannot take. Other errors say nothing of the value.
-    if (!(error instanceof SyntaxError || error instanceof RangeError)) throw error;
+    if (!isAboutValue(error)) throw error;
     return { issues: [{ message: messageOf(error) }] };
   }
 }

@@ -188,6 +188,10 @@ describe("dependencies", () => {
     expect(yard.added().map(({ kind }) => kind)).toEqual(["square"]);
   });
 
+  test("a final task cannot be unique", async ({ client }) => {
+    await expect(client.addBatch([], sum.prepare({}, { unique: "a" }))).rejects.toThrow("cannot be unique");
+  });
+
   test("an open batch ends once it is closed", async ({ yard, client }) => {
     const final = await client.add(task, {}, { batchSize: -1 });
     await client.add(square, 2, { memberOf: final });

@@ -190,3 +190,8 @@ test("by default a worker that fails ends the process, after its shutdown hooks"
   expect(ended).toMatchObject({ signal: "SIGTERM", stdout: expect.stringContaining("destroyed") });
   expect(ended.stderr).toContain("the worker has failed: schedule bad");
 });
+
+test("an isolated child runs its shutdown hooks", async ({ yard }) => {
+  const { stdout } = await exec(process.execPath, [file("programs/nest-isolated.js")], { env: yard.env });
+  expect(stdout).toBe("child\nparent\n");
+});

@@ -103,6 +103,7 @@ test.for<[string, Schema, unknown, string]>([
     { at: new Date() },
     "a Date travels as a string",
   ],
+  ["a URL that is none", z.string().transform((text) => new URL(text)), "x", "Invalid URL"],
   ["a transform that throws", z.string().transform(BigInt), "x", "Cannot convert x to a BigInt"],
   ["an empty object for an optional schema", z.object({ id: z.string() }).optional(), {}, "id: "],
   ["null for an optional schema", z.string().optional(), null, "expected string"],

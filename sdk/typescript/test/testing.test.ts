@@ -84,3 +84,12 @@ test("drain skips the pauses of a rate limit", async ({ yard, client }) => {
   await client.addMany([1, 2, 3].map((n) => task.prepare(n)));
   expect(await yard.drain([echo])).toHaveLength(3);
 });
+
+test("a handler that waits for a task which has not run fails the drain, instead of hanging", async ({
+  yard,
+  client,
+}) => {
+  await client.add(task);
+  const waiting = task.handle(async () => (await client.add(other)).result());
+  await expect(yard.drain([waiting, other.handle(() => {})])).rejects.toThrow("one handler at a time");
+});

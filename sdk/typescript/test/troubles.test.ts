@@ -7,6 +7,7 @@ import { expect, onTestFinished, vi } from "vitest";
 import { aborted, file, gate, quiet, test, work } from "./helpers.js";
 
 const task = defineTask({ kind: "task", retry: { initial: 0 } });
+const once = defineTask({ kind: "once", maxAttempts: 1 });
 const handlers = [task.handle(() => "done")];
 
 test("a worker stops while it waits for its first token", async () => {
@@ -50,21 +51,28 @@ test("each isolated worker of a program runs its own handlers", async ({ client 
 test.for([
   ["tasks that have one attempt", { maxAttempts: 1 }, {}],
   ["a worker without prefetch", {}, { prefetch: 0 }],
+  ["a worker with a kind that has one attempt", {}, { handlers: [once.handle(() => {})] }],
 ] as const)("nothing is fetched ahead for %s", async ([, taskOptions, workerOptions], { client }) => {
   await client.addMany(Array.from({ length: 400 }, () => task.prepare({}, taskOptions)));
   const [reached, release] = [gate(), gate()];
   let runs = 0;
   const handler = task.handle(() => (++runs > 300 ? (reached.open(), release) : undefined));
-  work(client, { handlers: [handler], concurrency: 4, ...workerOptions });
+  const others = "handlers" in workerOptions ? workerOptions.handlers : [];
+  work(client, { concurrency: 4, ...workerOptions, handlers: [handler, ...others] });
   await reached;
   const { ready } = (await client.queues.describe("default")).counts;
   release.open();
   expect(ready).toBeGreaterThanOrEqual(100 - 4);
 });
 
+test("a child does not take a worker of another server for its own", async ({ client }) => {
+  const options = { isolation: "process", entry: file("programs/regions.js"), handlers } as const;
+  work(client, { ...options, queues: ["asia"] });
+  expect(await (await client.add(task, {}, { queue: "asia" })).result()).toBe("asia");
+});
+
 test("an interrupted task with atMostOnce is dead", async ({ client }) => {
   expect(() => task.handle(() => {}, { atMostOnce: true })).toThrow("needs maxAttempts: 1");
-  const once = defineTask({ kind: "once", maxAttempts: 1 });
   const started = gate();
   const worker = work(client, {
     handlers: [once.handle((_, job) => (started.open(), aborted(job)), { atMostOnce: true })],

@@ -52,7 +52,7 @@ export class Runner implements OnApplicationBootstrap, OnModuleDestroy {
     try {
       await worker.run({ signal });
       // The parent has dismissed this child, whose shutdown hooks should run before it is killed.
-      if (isWorkerChild && !signal.aborted) process.kill(process.pid, "SIGTERM");
+      if (isWorkerChild && !signal.aborted) signalSelf();
     } catch (error) {
       this.logger.error(`the worker has failed: ${messageOf(error)}`);
       // Nothing waits for this, since it may close the application.
@@ -75,5 +75,12 @@ function terminate(): void {
   process.exitCode = 1;
   // The first process of a container ignores signals that it has no listener for.
   if (!process.listenerCount("SIGTERM")) process.exit();
+  signalSelf();
+}
+
+/** A signal that is on its way does not keep a process alive, but a timer does. */
+function signalSelf(): void {
+  const timer = setTimeout(() => undefined, 10_000);
+  process.once("SIGTERM", () => clearTimeout(timer));
   process.kill(process.pid, "SIGTERM");
 }

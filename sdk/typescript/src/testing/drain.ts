@@ -1,10 +1,12 @@
 // Runs handlers in the test's own event loop, until no task is left for them.
+import { AsyncLocalStorage } from "node:async_hooks";
 import type { Client } from "../client.js";
 import { ServerError, SwitchyardError } from "../errors.js";
 import { type Failure, failureOf, type Progress, progressOf } from "../info.js";
 import type { Job } from "../job.js";
 import * as r from "../rules.js";
 import type { Handler } from "../task.js";
+import { NotRetryable } from "../verdicts.js";
 import type * as wire from "../wire.js";
 import { execute, type JobMiddleware } from "../worker/execute.js";
 import { RunningJob } from "../worker/job.js";
@@ -14,6 +16,14 @@ import { actionOf, kindGroups, reportBody } from "../worker/requests.js";
 const MAX_ATTEMPTS = 10_000;
 const MAX_RUNS_OF_ONE = 100;
 const KEEP = "365d";
+
+/** Its store is set while a handler runs. */
+const draining = new AsyncLocalStorage<{ running: boolean }>();
+
+function deadlock(): Error | undefined {
+  if (!draining.getStore()?.running) return undefined;
+  return new NotRetryable("drain runs one handler at a time, so none can wait for a task; use `after`, or a Worker");
+}
 
 export interface DrainOptions {
   /** Advances the clock to each delayed task and retry; true by default. */
@@ -113,7 +123,10 @@ export class Drain {
     const handler = this.handlers.get(task.kind) as Handler;
     let thrown: unknown;
     const call = { handler, middleware: this.options.middleware ?? [], job, payload: task, resultBytes };
-    const outcome = await execute(call, (error) => (thrown = error));
+    const state = { running: true };
+    client.connection.deadlock = deadlock;
+    const outcome = await draining.run(state, () => execute(call, (error) => (thrown = error)));
+    state.running = false;
 
     const last = outcome.verdict === "failed" && task.attempt === task.maxAttempts;
     this.attempts.push({
@@ -135,7 +148,7 @@ export class Drain {
     for await (const { name, counts, raw } of queues.list()) {
       const { rateLimit } = (raw.queue as { config?: { rateLimit?: number } }).config ?? {};
       if (rateLimit && counts.ready) pause = Math.max(pause, 1000 / rateLimit);
-      for await (const { kind, runAt } of queues.tasks(name, { states: ["delayed", "retrying"] })) {
+      for await (const { kind = "", runAt } of queues.tasks(name, { states: ["delayed", "retrying"] })) {
         if (runAt && this.handlers.has(kind)) due = Math.min(due, runAt.getTime());
       }
     }

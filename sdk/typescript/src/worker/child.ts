@@ -47,9 +47,10 @@ function takeRole(): Role | undefined {
 /** True in a child of a worker with process isolation. Use it to skip what only the parent should do. */
 export const isWorkerChild: boolean = !!role;
 
-/** It tells the workers of one program apart. */
-function signatureOf({ handlers, queues }: Config, { namespace }: Client): string {
-  const parts = [[...handlers.keys()].sort(), queues.map(([name]) => name).sort(), namespace];
+/** It tells the workers of one program apart. Those that have the same one compete for the same tasks. */
+function signatureOf({ handlers, queues }: Config, client: Client): string {
+  const { urls, namespace } = client.connection.transport.settings;
+  const parts = [[...handlers.keys()].sort(), queues.map(([name]) => name).sort(), urls.toSorted(), namespace];
   return createHash("sha256").update(JSON.stringify(parts)).digest("hex");
 }
 
@@ -60,7 +61,7 @@ export function claimChildren(config: Config, client: Client): () => void {
   const name = `${String(config.entry)}:${signatureOf(config, client)}`;
   if (claimed.has(name)) {
     throw new InvalidInput(
-      "a child cannot tell two workers with the same kinds, queues and namespace apart; raise processes, or set entry",
+      "a child cannot tell two workers with the same kinds, queues and server apart; raise processes, or set entry",
     );
   }
   claimed.add(name);
@@ -79,7 +80,8 @@ export function isolationOf(config: Config, client: Client): Isolation {
     [VARIABLE]: `${process.pid}:${config.concurrency}:${signatureOf(config, client)}`,
   };
   const { added: testServer, transport } = client.connection;
-  if (testServer) env.SWITCHYARD_ADDRESS = transport.settings.urls.join();
+  const { urls, namespace } = transport.settings;
+  if (testServer) Object.assign(env, { SWITCHYARD_ADDRESS: urls.join(), SWITCHYARD_NAMESPACE: namespace });
   return { processes, maxMemory, args, env };
 }
 

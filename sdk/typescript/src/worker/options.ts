@@ -14,7 +14,7 @@ export interface WorkerOptions {
   handlers: readonly Handler[];
   /** How many handlers run at once in each process; 10 by default. */
   concurrency?: number;
-  /** At most so many tasks wait for fast handlers, in each process: from 0 to 2,000, the default. */
+  /** At most so many tasks wait for fast handlers, in each process: up to 2,000, which is the default. */
   prefetch?: number;
   /** Names, or names with weights. By default, the queues of the handlers' definitions. */
   queues?: readonly string[] | Readonly<Record<string, number>>;
@@ -37,7 +37,7 @@ export interface WorkerOptions {
   isolation?: "none" | "process";
   /** How many child processes there are; 1 by default. */
   processes?: number;
-  /** What a child runs instead of this program: a file that runs a worker with the same kinds, queues and namespace. */
+  /** What a child runs instead of this program: a file that runs a worker with the same kinds, queues and server. */
   entry?: string | URL;
   /** In bytes. A child that uses more is replaced. It is killed after `killAfter`, or at once at a quarter more. */
   maxMemory?: number;
@@ -131,5 +131,8 @@ export function configOf(options: WorkerOptions): Config {
   const stray = ["processes", "entry", "maxMemory"].find((name) => name in fields);
   if (stray && fields.isolation !== "process") throw new InvalidInput(`${stray} needs isolation: "process"`);
   const own = new Map([...handlers.values()].map(({ task }) => [task.queue, 1]));
-  return { ...DEFAULTS, version: process.env.SWITCHYARD_WORKER_VERSION ?? "", queues: [...own], ...fields, handlers };
+  // A crash costs waiting tasks an attempt, and these have no other.
+  const prefetch = [...handlers.values()].some(({ task }) => task.defaults.maxAttempts === 1) ? 0 : MAX_PREFETCH;
+  const version = process.env.SWITCHYARD_WORKER_VERSION ?? "";
+  return { ...DEFAULTS, version, prefetch, queues: [...own], ...fields, handlers };
 }

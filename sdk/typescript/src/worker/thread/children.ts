@@ -160,8 +160,8 @@ class Child extends Host {
     const message = `process ${this.process.pid} has ended with ${how}`;
     if (!this.family.proven && !this.dismissed) {
       const entry = this.family.isolation.args.join(" ");
-      const advice = `a child runs \`${entry}\` again, so check isWorkerChild before opening a port, or set entry`;
-      return this.events.fail(`${message} before it ran a worker with the same kinds and queues; ${advice}`);
+      const advice = `a child runs \`${entry}\` again; name another file as entry, or skip the rest with isWorkerChild`;
+      return this.events.fail(`${message} before it ran a worker with the same kinds, queues and server; ${advice}`);
     }
     if (!this.fate && !this.dismissed) log("error", `${message}; replacing it`);
     this.retire();
