@@ -1,9 +1,10 @@
 import type { Client } from "./client.js";
-import { InvalidInput } from "./errors.js";
+import { InvalidInput, ServerError } from "./errors.js";
 import type { TaskHandle } from "./handle.js";
 import { DEFAULTS, type TaskDefaults } from "./options.js";
 import * as r from "./rules.js";
 import { newId, Prepared, type Task } from "./task.js";
+import { backoff, now, sleep } from "./transport.js";
 
 /** When a schedule fires. It needs `cron` or `every`. */
 export interface ScheduleOptions {
@@ -103,10 +104,17 @@ export class Schedules {
     await this.#call("POST", queue, name, ":resume", {});
   }
 
-  /** Fires a schedule now. Its task follows a moment later. */
+  /** Fires a schedule now, and waits up to `requestTimeout` until its task is in the queue. */
   async run(queue: string, name: string): Promise<TaskHandle> {
     const fired = await this.#call<{ taskId: string; key?: string }>("POST", queue, name, ":run", { taskId: newId() });
-    return this.#client.handleOf({ queue }, fired.taskId, { key: fired.key });
+    const handle = this.#client.handleOf({ queue }, fired.taskId, { key: fired.key });
+    // The fire is stored, so no error of a lookup may fail this call.
+    const missing = (error: unknown): boolean => error instanceof ServerError && error.reason === "TASK_NOT_FOUND";
+    const deadline = this.#client.connection.transport.deadline();
+    for (let tries = 0; now() < deadline && (await handle.info().then(() => false, missing)); tries++) {
+      await sleep(backoff(tries));
+    }
+    return handle;
   }
 
   async delete(queue: string, name: string): Promise<void> {

@@ -36,23 +36,20 @@ test("each option reaches the server", async ({ client }) => {
   expect(info?.nextFires[0]?.toISOString()).toMatch(/^2090-01-01T21:0/);
 });
 
-test("a schedule can be run now, and deleted", async ({ yard, client }) => {
+test("a schedule can be run now, and deleted", async ({ client }) => {
   await client.schedules.put(hourly("s"));
   work(client, { handlers });
-  const handle = await client.schedules.run("reports", "s");
-  await yard.advance(0); // The task follows a moment later.
-  expect(await handle.result()).toBe(7);
+  expect(await (await client.schedules.run("reports", "s")).result()).toBe(7);
   await client.schedules.delete("reports", "s");
   expect(await names(client)).toEqual([]);
 });
 
-test("the handle of a schedule's run finds a task with a key", async ({ yard, client }) => {
+test("the handle of a schedule's run finds a task with a key", async ({ client }) => {
   await client.queues.create("reports", { partitions: 8 });
   work(client, { handlers });
   for (const key of ["a", "b", "c", "d"]) {
     await client.schedules.put(digest.schedule(key, { days: 7 }, { every: "1h", task: { key } }));
     const handle = await client.schedules.run("reports", key);
-    await yard.advance(0);
     expect([handle.key, await handle.result()]).toEqual([key, 7]);
   }
 });
