@@ -116,22 +116,22 @@ export function list<T>(rule: Rule<T>): Rule<T[]> {
   };
 }
 
-/** What people who come from BullMQ type, and the option or call that replaces it. */
-const OTHER_NAMES: Record<string, string | undefined> = {
-  attempts: "maxAttempts",
-  backoff: "retry",
-  connection: "address",
-  deduplication: "unique",
-  jobId: 'unique: { value, window: "1h" }, which merges tasks of any kind in a queue',
-  limiter: "client.queues.create(queue, { rateLimit })",
-  lockDuration: "leaseTime",
-  name: "kind",
-  parent: "after",
-  pattern: "cron",
-  removeOnComplete: "keepCompleted only to keep tasks, since they are removed by default",
-  removeOnFail: "client.queues.create(queue, { deadMaxAge })",
-  repeat: "task.schedule()",
-  tz: "timeZone",
+/** What people who come from BullMQ type. The advice applies where its `option` exists, or else everywhere. */
+const OTHER_NAMES: Record<string, { option?: string; advice?: string } | undefined> = {
+  attempts: { option: "maxAttempts" },
+  backoff: { option: "retry" },
+  connection: { option: "address" },
+  deduplication: { option: "unique" },
+  jobId: { option: "unique", advice: 'unique: { value, window: "1h" }, which merges tasks of any kind in a queue' },
+  limiter: { advice: "client.queues.create(queue, { rateLimit })" },
+  lockDuration: { option: "leaseTime" },
+  name: { option: "kind" },
+  parent: { option: "after" },
+  pattern: { option: "cron" },
+  removeOnComplete: { option: "keepCompleted", advice: "keepCompleted only to keep tasks, which go by default" },
+  removeOnFail: { advice: "client.queues.create(queue, { deadMaxAge })" },
+  repeat: { advice: "task.schedule()" },
+  tz: { option: "timeZone" },
 };
 
 /** Returns the options that are set. A misspelt one is an error, so that it is never silently left out. */
@@ -141,8 +141,8 @@ export function render(options: unknown, rules: Record<string, Rule | undefined>
     const rule = Object.hasOwn(rules, name) ? rules[name] : undefined;
     if (!rule) {
       const other = Object.hasOwn(OTHER_NAMES, name) ? OTHER_NAMES[name] : undefined;
-      const fits = other && (other.replace(/\W.*/, "") in rules || other.includes("("));
-      throw new InvalidInput(`there is no option ${name}; use ${fits ? other : Object.keys(rules).join(", ")}`);
+      const hint = other && (!other.option || other.option in rules) ? (other.advice ?? other.option) : undefined;
+      throw new InvalidInput(`there is no option ${name}; use ${hint ?? Object.keys(rules).join(", ")}`);
     }
     try {
       if (value != null) fields[name] = rule(value);
