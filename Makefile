@@ -119,6 +119,9 @@ lint: ## staticcheck with the settings of staticcheck.conf
 unit: ## Unit tests with the race detector, fuzz seeds included
 	@echo "== unit tests (-race)"
 	@command -v promtool >/dev/null || echo "promtool is missing, so the alert rules are not tested; it comes with Prometheus"
+	@PATH="$$PATH:/usr/sbin$$(printf ':%s' /usr/lib/postgresql/*/bin)"; \
+	if ! command -v initdb >/dev/null; then echo "PostgreSQL is missing, so the PostgreSQL engine and the queue's model on it are not tested"; \
+	elif ! command -v pgbouncer >/dev/null; then echo "PgBouncer is missing, so the PostgreSQL engine is not tested through a pooler"; fi
 	@scripts/test.sh -race $(call all-but,$(CONFORMANCE) $(PROCESS_PACKAGES) $(SEQUENTIAL_PACKAGES) $(RACE_WHEN_DEEP) $(MIXED_PACKAGES))
 	@scripts/test.sh -race -skip '$(SEQUENTIAL_TESTS)' $(MIXED_PACKAGES)
 

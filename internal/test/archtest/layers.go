@@ -146,6 +146,8 @@ var Switchyard = Rules{
 		// What the releases offered to programs, which must stay.
 		"internal/test/baseline": 0,
 		"internal/test/releases": 0,
+		// PostgreSQL, its standbys and PgBouncer.
+		"internal/test/pgtest": 1,
 		// Clients that try to exhaust a node.
 		"internal/test/hostile": 1,
 		// Clients whose requests are recorded, for tests that judge histories.
