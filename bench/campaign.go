@@ -120,6 +120,11 @@ func (c *campaign) measure(ctx context.Context, s step, queue string) report.Mea
 	}
 	runtime.GC() // what the last system's clients left is not this one's cost
 	m.Version = c.live.server.Version()
+	if s.row.Large {
+		var stop func()
+		ctx, stop = whileDiskHasRoom(ctx, c.dir, c.keepFree)
+		defer stop()
+	}
 	stolen := report.WatchHost()
 	m.Result = s.row.Run(ctx, c.live.server, queue, c.options, c.live.syncs, s.sys.SlowStart)
 	m.Stolen = stolen()
@@ -235,6 +240,7 @@ func progress(r scenario.Result) string {
 		{scenario.Rate, ""}, {scenario.P50, "p50 "}, {scenario.P99, "p99 "}, {scenario.ServerCPU, "server "}, {scenario.ClientCPU, "client "},
 		{scenario.TasksPerSync, "per sync "}, {scenario.ResidentMB, ""}, {scenario.IdleCPU, "idle "}, {scenario.ListPage, "list "},
 		{scenario.ConsolePage, "console "}, {scenario.RestartSmall, "small "}, {scenario.RestartLarge, "large "}, {scenario.Duplicates, "duplicates "},
+		{scenario.PeakMB, "peak "}, {scenario.RestartedMB, "restarted "},
 	} {
 		if v, ok := r.Figures[f.figure]; ok {
 			b.WriteString(f.label + report.Format(f.figure, v) + "  ")

@@ -71,6 +71,7 @@ func fullPlan(systems []system.System, rounds int) []step {
 	once(own, "more-queues")
 	once(peers, "open-loop", "handler", "batch", "drain", "slow")
 	once(peers, "add-shared", "drain-shared", "tls", "memory")
-	once(current, scenario.Names()...)
+	once(func(s system.System) bool { return current(s) && s.Name != system.Postgres }, scenario.Names()...)
+	once(current, scenario.Names()...) // the large rows are last
 	return steps
 }

@@ -24,6 +24,7 @@ type flags struct {
 	rows, systems string
 	rounds, tries int
 	budget        time.Duration
+	keepFree      float64 // GB
 	dir, out      string
 	update        bool
 }
@@ -54,8 +55,10 @@ func parseFlags(args []string) (*flags, error) {
 	s.IntVar(&o.Queues, "queues", o.Queues, "queues of the row queues")
 	s.IntVar(&o.MoreQueues, "more-queues", o.MoreQueues, "queues of the row more-queues")
 	s.DurationVar(&o.Idle, "idle", o.Idle, "how long a server with many queues is watched")
-	s.IntVar(&o.Restart, "restart", o.Restart, "tasks of the row restart, which also measures a tenth of them")
+	s.IntVar(&o.Restart, "restart", o.Restart, "tasks of the rows peak-memory and restart, which also measures a tenth of them")
 	s.DurationVar(&o.Limit, "limit", o.Limit, "stop making queues or a backlog after this time")
+	s.DurationVar(&o.Pin, "pin", o.Pin, "how long the row pinned holds a transaction open")
+	s.Float64Var(&f.keepFree, "keep-free", 10, "stop the rows pinned and peak-memory before the disk has fewer `GB` free")
 	if err := s.Parse(args); err != nil {
 		return nil, err
 	}
@@ -64,7 +67,7 @@ func parseFlags(args []string) (*flags, error) {
 		return nil, fmt.Errorf("unexpected %q: choose with --rows and --systems", s.Arg(0))
 	case min(f.rounds, f.tries, o.Drain, o.Waiting, o.Queues, o.MoreQueues, o.Restart) < 1:
 		return nil, errors.New("counts must be at least 1")
-	case min(o.Duration, o.WarmUp, o.Idle, o.Limit) <= 0:
+	case min(o.Duration, o.WarmUp, o.Idle, o.Limit, o.Pin) <= 0:
 		return nil, errors.New("durations must be positive")
 	case f.update && f.out == "":
 		return nil, errors.New("--update needs --out FILE")

@@ -11,14 +11,14 @@ import (
 
 // Format writes a figure with its unit.
 func Format(figure scenario.Figure, v float64) string {
-	switch figure {
+	switch figure.Kind() {
 	case scenario.Rate, scenario.Offered:
 		if v >= 1000 { // three digits are more than the noise allows
 			unit := math.Pow(10, math.Floor(math.Log10(v))-2)
 			v = math.Round(v/unit) * unit
 		}
 		return count(v) + "/s"
-	case scenario.ResidentMB:
+	case scenario.ResidentMB, scenario.PeakMB, scenario.RestartedMB, scenario.TablesMB, scenario.LiveMB:
 		return count(v) + " MB"
 	case scenario.IdleCPU:
 		return fmt.Sprintf("%.1f %%", v)

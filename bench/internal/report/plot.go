@@ -27,6 +27,7 @@ var looks = map[string]look{
 	system.GRPC:       {"#0a5fc2", "#58a6ff", "8 4"},
 	system.HTTP:       {"#0a5fc2", "#58a6ff", "2 3"},
 	system.Replicas:   {"#0a5fc2", "#58a6ff", "10 3 2 3"},
+	system.Postgres:   {"#0a5fc2", "#58a6ff", "14 4"},
 	system.Before:     {"#0a5fc2", "#58a6ff", "1 6"},
 	system.Floor:      {"#656d76", "#9198a1", "5 4"},
 	system.Asynq:      {"#c8341c", "#ff7b72", "none"},
@@ -34,7 +35,7 @@ var looks = map[string]look{
 	system.Beanstalkd: {"#1a7f37", "#3fb950", "none"},
 	"nats":            {"#8250df", "#bc8cff", "none"},
 	system.RabbitMQ:   {"#9a6700", "#e3b341", "none"},
-	"river":           {"#bf3989", "#f778ba", "none"},
+	system.River:      {"#bf3989", "#f778ba", "none"},
 }
 
 type point struct{ x, y float64 }

@@ -86,7 +86,7 @@ func (f *File) summary(w io.Writer, tables string) {
 	cpu := func(sys string) string { return f.text("add-64", sys, scenario.ServerCPU, scenario.ClientCPU) }
 	fmt.Fprintf(w, "\nRabbitMQ does not confirm completions. Server / client CPU per add with 64 connections: Switchyard %s, asynq %s, floor %s.\n",
 		cpu(system.Switchyard), cpu(system.Asynq), cpu(system.Floor))
-	f.targets(w)
+	f.judge(w, targets())
 }
 
 // brief is text with one unit for all figures, if they have the same.

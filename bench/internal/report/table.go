@@ -70,7 +70,7 @@ func (f *File) Tables(w io.Writer) {
 		fmt.Fprintf(w, "; slowed: p50 %s, p99 %s", duration(f.SlowedDisk.P50), duration(f.SlowedDisk.P99))
 	}
 	fmt.Fprint(w, ". Medians of the rounds.\n\n## Targets\n")
-	f.targets(w)
+	f.judge(w, targets())
 	fmt.Fprint(w, "\n## All systems\n\nA peer is bold where it is ahead of Switchyard. RabbitMQ does not confirm completions.\n")
 	f.grid(w, func(row scenario.Row, s system.System) string {
 		text := f.text(row.Name, s.Name, row.Figures...)
@@ -91,6 +91,7 @@ func (f *File) Tables(w io.Writer) {
 		scenario.Size, scenario.Rate, scenario.ResidentMB, scenario.IdleCPU, scenario.ListPage, scenario.ConsolePage)
 	f.growth(w, []string{"restart"}, []string{"tasks", "restart to first add", "with a tenth of the tasks"},
 		scenario.Size, scenario.RestartLarge, scenario.RestartSmall)
+	f.postgres(w)
 	fmt.Fprint(w, "\n## Versions and settings\n")
 	f.versions(w)
 	f.notes(w)

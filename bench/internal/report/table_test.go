@@ -65,6 +65,20 @@ func TestTables_sayWhereAPeerIsAhead(t *testing.T) {
 	)
 }
 
+func TestTables_compareOnPostgreSQLWithRiverAndWithTheUsualRate(t *testing.T) {
+	expect(t, &File{Measurements: []Measurement{
+		rate("add-64", system.Postgres, 12_000), rate("add-64", system.River, 3000),
+		measured("pinned", system.Postgres, figures{
+			scenario.Size: 600, scenario.Rate.In(scenario.Usual): 4000, scenario.Rate.In(scenario.Pinned): 2000,
+			scenario.Rate.In(scenario.After): 3600, scenario.TablesMB.In(scenario.After): 300, scenario.LiveMB.In(scenario.After): 200,
+		}),
+	}},
+		"| ≥3× | 4.00× | met |",
+		"| ≥0.7× | **0.50×** | **missed** |",
+		"| 60 s after its end | 3,600/s | 0.90× | 300 MB | 200 MB | 1.50× |",
+	)
+}
+
 func TestTables_doNotHideAFailedRound(t *testing.T) {
 	expect(t, &File{Measurements: []Measurement{
 		rate("add-64", "switchyard", 90_000), rate("add-64", "asynq", 10_000),

@@ -95,7 +95,7 @@ func (b bound) reached(f *File, size float64) (float64, bool) {
 
 // better reports whether a is a better value of the figure than b.
 func better(figure scenario.Figure, a, b float64) bool {
-	if figure == scenario.Rate {
+	if figure.Kind() == scenario.Rate {
 		return a > b
 	}
 	return a < b
@@ -103,7 +103,7 @@ func better(figure scenario.Figure, a, b float64) bool {
 
 func (b bound) String() string {
 	sign := "≤"
-	if b.value.figure == scenario.Rate {
+	if b.value.figure.Kind() == scenario.Rate {
 		sign = "≥"
 	}
 	if b.relative() {
@@ -138,9 +138,9 @@ func (t target) line(f *File) []string {
 	return []string{t.title, strings.Join(slices.Compact(limits), ", "), strings.Join(values, ", "), verdict}
 }
 
-func (f *File) targets(w io.Writer) {
+func (f *File) judge(w io.Writer, targets []target) {
 	var lines [][]string
-	for _, t := range targets() {
+	for _, t := range targets {
 		lines = append(lines, t.line(f))
 	}
 	markdown(w, []string{"", "target", "reached", ""}, lines)

@@ -25,7 +25,7 @@ func manyQueues(ctx context.Context, r *run, n int) error {
 	time.Sleep(2 * r.o.Idle) // Flushes, compactions and counting the new queues are not idleness.
 	cpu, start := s.Usage().CPU(), time.Now()
 	time.Sleep(r.o.Idle)
-	r.Figures[IdleCPU] = 100 * cpu().Seconds() / time.Since(start).Seconds()
+	r.Figures[IdleCPU] = 100 * (s.Usage().CPU() - cpu).Seconds() / time.Since(start).Seconds()
 	r.Figures[ResidentMB] = s.Usage().ResidentMB()
 
 	start = time.Now()
@@ -119,7 +119,7 @@ func restart(ctx context.Context, r *run) error {
 			if added < int64(missing) {
 				return errors.New("the backlog was not made in time")
 			}
-			if err := s.Stop(); err != nil {
+			if err := s.Kill(); err != nil {
 				return err
 			}
 			start := time.Now()
@@ -138,4 +138,46 @@ func restart(ctx context.Context, r *run) error {
 	}
 	r.Figures[Size] = float64(r.o.Restart)
 	return r.check(ctx)
+}
+
+// peakMemory reads the node's peak after a backlog was added and has waited, and
+// again after the node was killed and has come back to that backlog.
+func peakMemory(ctx context.Context, r *run) error {
+	s := r.server.(*system.SwitchyardServer)
+	record := r.meter()
+	added, err := r.fill(ctx, r.o.Restart, r.o.Limit)
+	if err != nil {
+		return err
+	}
+	if added < int64(r.o.Restart) {
+		return errors.New("the backlog was not made in time")
+	}
+	if err := record(added); err != nil {
+		return err
+	}
+	peak := func(figure Figure) error {
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-time.After(r.o.Idle):
+		}
+		err := r.check(ctx)
+		if err == nil {
+			r.Figures[figure] = s.PeakMB()
+		}
+		return err
+	}
+	if err := peak(PeakMB); err != nil {
+		return err
+	}
+	if err := s.Kill(); err != nil {
+		return err
+	}
+	if err := s.Resume(ctx); err != nil {
+		return err
+	}
+	if _, err := r.fill(ctx, 1, r.o.Limit); err != nil {
+		return err
+	}
+	return peak(RestartedMB)
 }

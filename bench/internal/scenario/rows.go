@@ -3,6 +3,7 @@ package scenario
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/switchyard-dev/switchyard/bench/internal/system"
@@ -29,16 +30,19 @@ type Row struct {
 	SlowSync, TLS, Relaxed, Fresh bool
 	// Workers is set if tasks are completed.
 	Workers bool
+	// Large is set in the rows that take long and may fill the disk.
+	Large bool
 
-	shared         bool
-	switchyardOnly bool
-	run            func(context.Context, *run) error
+	shared bool
+	only   []string // the systems that it is for; nil means all
+	run    func(context.Context, *run) error
 }
 
 // Rows returns all rows in the order of the tables.
 func Rows() []Row {
 	rate, latency := []Figure{Rate}, []Figure{P50, P99}
 	queues := []Figure{Rate, ResidentMB, IdleCPU, ListPage, ConsolePage}
+	embedded, postgres := []string{system.Switchyard, system.Before}, []string{system.Postgres}
 	return []Row{
 		{Name: "add-1", Title: "one caller, p50 / p99", Figures: latency, Connections: 1, run: closedLoop(1)},
 		{Name: "add-8", Title: "8 connections", Figures: rate, Connections: 8, run: closedLoop(8)},
@@ -55,11 +59,13 @@ func Rows() []Row {
 		{Name: "drain-shared", Title: "drain, one shared client", Figures: rate, Workers: true, shared: true, run: drain},
 		{Name: "add-shared", Title: "64 callers, one shared client", Figures: rate, shared: true, run: closedLoop(adders)},
 		{Name: "memory", Title: "memory with waiting tasks", Figures: []Figure{ResidentMB}, Fresh: true, run: memory},
-		{Name: "queues", Title: "many queues", Figures: queues, switchyardOnly: true,
+		{Name: "queues", Title: "many queues", Figures: queues, only: embedded,
 			run: func(ctx context.Context, r *run) error { return manyQueues(ctx, r, r.o.Queues) }},
-		{Name: "more-queues", Title: "more queues", Figures: queues, switchyardOnly: true,
+		{Name: "more-queues", Title: "more queues", Figures: queues, only: embedded,
 			run: func(ctx context.Context, r *run) error { return manyQueues(ctx, r, r.o.MoreQueues) }},
-		{Name: "restart", Title: "restart to first add", Figures: []Figure{RestartLarge, RestartSmall}, switchyardOnly: true, run: restart},
+		{Name: "restart", Title: "restart to first add", Figures: []Figure{RestartLarge, RestartSmall}, only: embedded, run: restart},
+		{Name: "peak-memory", Title: "a node's peak memory", Figures: []Figure{PeakMB, RestartedMB}, Large: true, only: postgres, run: peakMemory},
+		{Name: "pinned", Title: "a pinned horizon", Figures: []Figure{Rate.In(Pinned)}, Workers: true, Large: true, only: postgres, run: pinned},
 	}
 }
 
@@ -82,13 +88,15 @@ func Get(name string) (Row, error) {
 }
 
 // Compares reports whether the row is for other systems than Switchyard too.
-func (row Row) Compares() bool { return !row.switchyardOnly }
+func (row Row) Compares() bool { return row.only == nil }
 
 // Fits reports whether a system can do the row's work.
 func (row Row) Fits(s system.System) bool {
 	switch {
-	case row.switchyardOnly:
-		return s.Name == system.Switchyard || s.Name == system.Before
+	case row.only != nil:
+		return slices.Contains(row.only, s.Name)
+	case row.Relaxed:
+		return s.Name != system.Postgres // it has no such mode
 	case row.Workers:
 		return s.Workers
 	case row.shared:

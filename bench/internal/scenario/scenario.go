@@ -1,10 +1,12 @@
 package scenario
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/switchyard-dev/switchyard/bench/internal/load"
@@ -22,6 +24,7 @@ type Options struct {
 	Idle       time.Duration // how long a server with many queues is watched
 	Restart    int           // tasks of the large backlog; the small one has a tenth
 	Limit      time.Duration // for making queues or a backlog
+	Pin        time.Duration // how long a transaction pins the horizon
 }
 
 // Defaults are the sizes that the published tables are made with.
@@ -29,6 +32,7 @@ func Defaults() Options {
 	return Options{
 		Duration: 2 * time.Second, WarmUp: 250 * time.Millisecond, Drain: 500_000, Waiting: 100_000,
 		Queues: 200_000, MoreQueues: 1_000_000, Idle: 30 * time.Second, Restart: 5_000_000, Limit: 10 * time.Minute,
+		Pin: 10 * time.Minute,
 	}
 }
 
@@ -37,7 +41,7 @@ type Figure string
 
 // The figures. Times are in microseconds.
 const (
-	Size         Figure = "size" // tasks or queues that the other figures are of
+	Size         Figure = "size" // tasks, queues or seconds of a pin that the other figures are of
 	Rate         Figure = "per_second"
 	Offered      Figure = "offered_per_second"
 	P50          Figure = "p50_us"
@@ -52,7 +56,25 @@ const (
 	RestartSmall Figure = "restart_small_us"
 	RestartLarge Figure = "restart_large_us"
 	Duplicates   Figure = "duplicates"
+	PeakMB       Figure = "peak_mb"
+	RestartedMB  Figure = "restarted_peak_mb"
+	TablesMB     Figure = "tables_mb"
+	LiveMB       Figure = "live_mb"
 )
+
+// The phases of the row pinned. Each has a Rate, TablesMB and LiveMB.
+const (
+	Usual   = "usual"
+	Pinned  = "pinned"
+	Slowest = "slowest" // tenth of the pin; it has only a Rate
+	After   = "after"
+)
+
+// In names the figure of one phase.
+func (f Figure) In(phase string) Figure { return Figure(phase+":") + f }
+
+// Kind returns the figure without its phase.
+func (f Figure) Kind() Figure { return f[strings.IndexByte(string(f), ':')+1:] }
 
 // Result is what one row measured on one system. With an Error, its figures do not count.
 type Result struct {
@@ -75,14 +97,17 @@ type run struct {
 func (row Row) Run(ctx context.Context, server system.Server, queue string, o Options, syncs func() int64, reuse bool) Result {
 	// A system that hangs must not cost the others their time.
 	limit := 30*time.Second + 10*o.Duration
-	if row.switchyardOnly || row.Fresh {
+	if !row.Compares() || row.Fresh {
 		limit += o.Limit + 4*o.Idle
 	}
-	ctx, cancel := context.WithTimeout(ctx, limit)
+	if row.Large {
+		limit += o.WarmUp + 2*o.Pin
+	}
+	ctx, cancel := context.WithTimeoutCause(ctx, limit, fmt.Errorf("not finished within %v", limit))
 	defer cancel()
 	q, err := server.Queue(ctx, queue, row.shared)
 	if err != nil {
-		return Result{Error: err.Error()}
+		return Result{Error: cmp.Or(context.Cause(ctx), err).Error()}
 	}
 	r := &run{Result: Result{Figures: map[Figure]float64{}}, o: o, server: server, q: q, l: load.NewLedger(), syncs: syncs}
 	done := make(chan error, 1)
@@ -96,7 +121,9 @@ func (row Row) Run(ctx context.Context, server system.Server, queue string, o Op
 	select {
 	case err = <-done:
 	case <-ctx.Done(): // not every client library heeds its context
-		return Result{Error: fmt.Sprintf("not finished within %v", limit)}
+	}
+	if ctx.Err() != nil {
+		return Result{Error: context.Cause(ctx).Error()}
 	}
 	if err != nil {
 		r.Error = fmt.Sprintf("%.500s", err)
@@ -121,9 +148,9 @@ func (r *run) meter() func(tasks int64) error {
 		}
 		n := float64(tasks)
 		r.Figures[Size], r.Figures[Rate] = n, n/time.Since(start).Seconds()
-		r.Figures[ClientCPU] = micros(client()) / n
+		r.Figures[ClientCPU] = micros(system.OwnUsage().CPU()-client) / n
 		if r.syncs == nil {
-			r.Figures[ServerCPU] = micros(server()) / n
+			r.Figures[ServerCPU] = micros(r.server.Usage().CPU()-server) / n
 		} else { // the server's CPU time would include the supervisor's
 			r.Figures[TasksPerSync] = n / float64(max(r.syncs()-syncs, 1))
 		}

@@ -6,13 +6,8 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
-	"os/exec"
-	"os/user"
-	"path/filepath"
 	"strconv"
-	"strings"
 	"sync"
-	"syscall"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -23,129 +18,38 @@ import (
 )
 
 var riverSystem = System{
-	Name: "river", Peer: true, Workers: true, SharedClient: true, SlowStart: true, Start: startRiver,
-	Settings: "PostgreSQL with shared_buffers 1 GB and max_wal_size 8 GB; FetchCooldown 1 ms; PollOnly, " +
+	Name: River, Peer: true, Workers: true, SharedClient: true, SlowStart: true, Start: startRiver,
+	Settings: postgresSettings + "; FetchCooldown 1 ms; PollOnly, " +
 		"every 2 ms times the number of clients; batches use InsertManyFast (COPY)",
 }
 
 const (
 	riverFetchCooldown = time.Millisecond
 	riverFetchPoll     = 2 * time.Millisecond
-	riverConns         = 80 // of the shared pool
 	// Notifications serialise commits: at one per millisecond they halve River's
 	// rates, and polling this often makes up for them.
 	riverPollOnly = true
 )
 
-// postgresBinary finds a PostgreSQL program, which Debian keeps out of the path.
-func postgresBinary(name string) (string, error) {
-	found, err := filepath.Glob("/usr/lib/postgresql/*/bin/" + name)
-	if err == nil && len(found) > 0 {
-		return found[len(found)-1], nil
-	}
-	return exec.LookPath(name)
-}
-
 func startRiver(ctx context.Context, env Env) (Server, error) {
-	postgres, err := postgresBinary("postgres")
+	db, err := startPostgres(ctx, env)
 	if err != nil {
 		return nil, err
 	}
-	initdb, err := postgresBinary("initdb")
-	if err != nil {
-		return nil, err
-	}
-	version, err := output(ctx, postgres, "--version")
-	if err != nil {
-		return nil, err
-	}
-	var who *user.User // PostgreSQL refuses to run as root
-	if os.Geteuid() == 0 {
-		if who, err = user.Lookup("postgres"); err != nil {
-			return nil, err
-		}
-		credential, err := credentialOf(who)
-		if err != nil {
-			return nil, err
-		}
-		if err := os.Chown(env.Dir, int(credential.Uid), int(credential.Gid)); err != nil {
-			return nil, err
-		}
-	}
-	data := filepath.Join(env.Dir, "data")
-	initEnv := env
-	initEnv.Supervise = nil
-	p, err := startProcess(initEnv, who, nil, initdb, "-D", data, "-U", "bench", "-A", "trust", "-E", "UTF8", "--locale=C", "--no-sync")
-	if err != nil {
-		return nil, err
-	}
-	select {
-	case <-p.done:
-	case <-time.After(startTimeout):
-		_ = p.stop(syscall.SIGKILL, time.Second)
-		return nil, fmt.Errorf("initdb took longer than %v", startTimeout)
-	}
-	if p.err != nil {
-		return nil, fmt.Errorf("initdb: %w: %s", p.err, p.tail())
-	}
-	ports, err := freePorts(1)
-	if err != nil {
-		return nil, err
-	}
-	commit := "off"
-	if env.Durability == Fsync {
-		commit = "on"
-	}
-	args := []string{postgres, "-D", data, "-p", strconv.Itoa(ports[0]), "-h", "127.0.0.1"}
-	for _, set := range []string{"unix_socket_directories=", "shared_buffers=1GB", "max_wal_size=8GB", "max_connections=1200",
-		"checkpoint_timeout=30min", "wal_buffers=64MB", "synchronous_commit=" + commit, "logging_collector=off"} {
-		args = append(args, "-c", set)
-	}
-	p, err = startProcess(env, who, nil, args...)
-	if err != nil {
-		return nil, err
-	}
-	s := &riverServer{process: p, version: fmt.Sprintf("%s on %s", moduleVersion("github.com/riverqueue/river"), shortPostgresVersion(version))}
-	s.url = fmt.Sprintf("postgres://bench@%s/postgres?sslmode=disable", loopback(ports[0]))
-	err = p.waitFor(ctx, func(ctx context.Context) error {
-		c, err := pgx.Connect(ctx, s.url)
-		if err != nil {
-			return err
-		}
-		return c.Close(ctx)
-	})
-	if err == nil {
-		err = s.connect(ctx)
-	}
-	if err != nil {
+	s := &riverServer{Database: db}
+	if err := s.connect(ctx); err != nil {
 		_ = s.Stop()
 		return nil, err
 	}
 	return s, nil
 }
 
-// shortPostgresVersion makes "PostgreSQL 15.14" of "postgres (PostgreSQL) 15.14 (Debian …)".
-func shortPostgresVersion(line string) string {
-	f := strings.Fields(line)
-	if len(f) < 3 {
-		return line
-	}
-	return "PostgreSQL " + f[2]
-}
-
 type riverServer struct {
-	*process
-	version string
-	url     string
-	pool    *pgxpool.Pool
-	insert  *river.Client[pgx.Tx]
+	*Database
+	insert *river.Client[pgx.Tx]
 }
 
 func (s *riverServer) connect(ctx context.Context) error {
-	var err error
-	if s.pool, err = s.newPool(ctx, riverConns); err != nil {
-		return err
-	}
 	driver := riverpgxv5.New(s.pool)
 	migrator, err := rivermigrate.New(driver, &rivermigrate.Config{Logger: quietLogger()})
 	if err != nil {
@@ -158,19 +62,6 @@ func (s *riverServer) connect(ctx context.Context) error {
 	return err
 }
 
-// newPool returns a pool that has one connection, and opens more when callers wait.
-func (s *riverServer) newPool(ctx context.Context, most int) (*pgxpool.Pool, error) {
-	pool, err := pgxpool.New(context.WithoutCancel(ctx), s.url+"&pool_max_conns="+strconv.Itoa(most))
-	if err != nil {
-		return nil, err
-	}
-	if err := pool.Ping(ctx); err != nil {
-		pool.Close()
-		return nil, err
-	}
-	return pool, nil
-}
-
 func riverInserter(pool *pgxpool.Pool) (*river.Client[pgx.Tx], error) {
 	return river.NewClient(riverpgxv5.New(pool), &river.Config{PollOnly: riverPollOnly, Logger: quietLogger()})
 }
@@ -179,13 +70,8 @@ func quietLogger() *slog.Logger {
 	return slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelError + 1}))
 }
 
-func (s *riverServer) Version() string { return s.version }
-
-func (s *riverServer) Stop() error {
-	if s.pool != nil {
-		s.pool.Close()
-	}
-	return s.stop(syscall.SIGQUIT, 30*time.Second) // immediate, but it frees its shared memory
+func (s *riverServer) Version() string {
+	return moduleVersion("github.com/riverqueue/river") + " on " + s.version
 }
 
 func (s *riverServer) Queue(_ context.Context, name string, shared bool) (Queue, error) {

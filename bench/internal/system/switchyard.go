@@ -27,6 +27,7 @@ func switchyardSystems() []System {
 		form(HTTP, "HTTP/JSON with a lean keep-alive HTTP/1.1 client; a separate worker polls for up to 32 tasks, "+
 			"and one process polls for 500 on each of 4 connections"),
 		form(Replicas, "one replica set of three nodes on the same cores and disk, with the defaults; clients are spread over the nodes"),
+		form(Postgres, "one node with the defaults, on "+postgresSettings),
 		form(Before, "an older server, with the present Go SDK"),
 	}
 }
@@ -36,6 +37,7 @@ type SwitchyardServer struct {
 	form, program, version string
 	env                    Env
 	nodes                  []*process
+	db                     *Database // nil with the embedded engine
 	addrs                  []string
 	client                 *switchyard.Client
 	dialled                atomic.Int64
@@ -51,6 +53,12 @@ func startSwitchyard(ctx context.Context, env Env, form string) (Server, error) 
 		return nil, err
 	}
 	s.version = strings.TrimPrefix(version, "switchyard ")
+	if form == Postgres {
+		if s.db, err = startPostgres(ctx, env); err != nil {
+			return nil, err
+		}
+		s.version += " on " + s.db.version
+	}
 	if err := s.start(ctx); err != nil {
 		_ = s.Stop()
 		return nil, err
@@ -79,7 +87,10 @@ func (s *SwitchyardServer) start(ctx context.Context) error {
 		data, addr := filepath.Join(s.env.Dir, fmt.Sprint("node-", i)), loopback(ports[3*i])
 		args := []string{"dev", "--data", data, "--listen", addr, "--durability", durability}
 		var settings []string
-		if nodes > 1 {
+		if s.db != nil {
+			args = []string{"server", "--postgres-url", s.db.url}
+			settings = []string{"LISTEN=" + addr, "ADMIN_LISTEN=127.0.0.1:0", "LOG_LEVEL=warn"}
+		} else if nodes > 1 {
 			args = []string{"server"}
 			settings = []string{
 				"DATA_DIR=" + data, "LISTEN=" + addr, "ADMIN_LISTEN=127.0.0.1:0", "DURABILITY=" + durability, "LOG_LEVEL=warn",
@@ -137,11 +148,33 @@ func (s *SwitchyardServer) NewClient() (*switchyard.Client, error) {
 // Version implements Server.
 func (s *SwitchyardServer) Version() string { return s.version }
 
-// Usage implements Server.
-func (s *SwitchyardServer) Usage() Usage { return usageOf(s.nodes...) }
+// Usage implements Server. It includes the database.
+func (s *SwitchyardServer) Usage() Usage {
+	if s.db != nil {
+		return usageOf(append([]*process{s.db.process}, s.nodes...)...)
+	}
+	return usageOf(s.nodes...)
+}
+
+// PeakMB returns the most resident memory that the first node has had since it started.
+func (s *SwitchyardServer) PeakMB() float64 {
+	return float64(procNumber(s.nodes[0].cmd.Process.Pid, "status", "VmHWM:")) * 1024 / 1e6
+}
+
+// Database returns the PostgreSQL under the server, or nil.
+func (s *SwitchyardServer) Database() *Database { return s.db }
 
 // Stop implements Server.
-func (s *SwitchyardServer) Stop() (err error) {
+func (s *SwitchyardServer) Stop() error {
+	err := s.Kill()
+	if s.db != nil {
+		err = errors.Join(err, s.db.Stop())
+	}
+	return err
+}
+
+// Kill kills the nodes, and leaves the database running.
+func (s *SwitchyardServer) Kill() (err error) {
 	if s.client != nil {
 		err = s.client.Close()
 	}
@@ -152,7 +185,7 @@ func (s *SwitchyardServer) Stop() (err error) {
 	return err
 }
 
-// Resume starts a stopped server on the data that it has left.
+// Resume starts a killed server on the data that it has left.
 func (s *SwitchyardServer) Resume(ctx context.Context) error { return s.start(ctx) }
 
 // Client returns the client that a shared queue uses.

@@ -105,11 +105,13 @@ const (
 	GRPC       = "switchyard-grpc"
 	HTTP       = "switchyard-http"
 	Replicas   = "switchyard-3"
+	Postgres   = "switchyard-postgres"
 	Before     = "switchyard-before"
 	Floor      = "floor"
 	Asynq      = "asynq"
 	Beanstalkd = "beanstalkd"
 	RabbitMQ   = "rabbitmq"
+	River      = "river"
 )
 
 // All returns the systems in the order of the tables.

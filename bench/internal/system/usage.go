@@ -37,19 +37,23 @@ func usageOf(roots ...*process) Usage {
 	return Usage{pids}
 }
 
-// CPU returns a function that tells how much CPU time the processes have used
-// since now. It leaves out those that have ended meanwhile.
-func (u Usage) CPU() func() time.Duration {
-	before := make([]time.Duration, len(u.pids))
-	for i, pid := range u.pids {
-		before[i] = cpuTime(pid)
+// CPU returns the CPU time that the processes have used so far, with that of their
+// children that have ended. PostgreSQL starts one for each connection and each autovacuum.
+func (u Usage) CPU() (sum time.Duration) {
+	for _, pid := range u.pids {
+		sum += cpuTime(pid) + endedChildrenTime(pid)
 	}
-	return func() (sum time.Duration) {
-		for i, pid := range u.pids {
-			sum += max(cpuTime(pid)-before[i], 0)
-		}
-		return sum
+	return sum
+}
+
+// endedChildrenTime adds cutime and cstime of proc_pid_stat(5).
+func endedChildrenTime(pid int) time.Duration {
+	b, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
+	var user, kernel time.Duration
+	if fields := bytes.Fields(b[bytes.LastIndexByte(b, ')')+1:]); len(fields) > 14 {
+		_, _ = fmt.Sscan(string(fields[13])+" "+string(fields[14]), &user, &kernel)
 	}
+	return (user + kernel) * 10 * time.Millisecond
 }
 
 // cpuTime reads the clock that clock_getcpuclockid(3) names. /proc counts in steps of 10 ms.
