@@ -2,7 +2,6 @@ package node
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"time"
@@ -21,9 +20,8 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/membership"
 	"github.com/switchyard-dev/switchyard/internal/namespaces"
-	"github.com/switchyard-dev/switchyard/internal/shard/engine"
+	"github.com/switchyard-dev/switchyard/internal/shard/engine/pgengine/pgdb"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftengine"
-	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftrpc"
 	"github.com/switchyard-dev/switchyard/internal/shard/rebalancer"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 	"github.com/switchyard-dev/switchyard/internal/storehook"
@@ -57,7 +55,7 @@ type Core interface {
 	Stop(ctx context.Context) error
 }
 
-// Options describes a node. Only Matching, Engine, RootKey and Settings apply to a single node.
+// Options describes a node. Only Matching, Engine, Postgres, RootKey and Settings apply to a single node.
 type Options struct {
 	// ClusterID is empty for a single node.
 	ClusterID, ReplicaSet, Name, Zone string
@@ -76,6 +74,8 @@ type Options struct {
 	Gossip   membership.Options
 	Matching matching.Options
 	Engine   raftengine.Options
+	// Postgres, if it has a URL, keeps the store in the place of a data directory. The sizes in Engine apply to it too.
+	Postgres pgdb.Config
 	Settings
 }
 
@@ -142,19 +142,4 @@ func Functions(quotas *namespaces.Service, register []func(*store.Functions)) *s
 		add(own)
 	}
 	return r
-}
-
-// openEngine opens the engine of the store and registers its metrics. tr is nil for a single node.
-func (p Prepared) openEngine(ctx context.Context, m engine.Machine, tr *raftrpc.Transport, reg prometheus.Registerer) (engine.Engine, error) {
-	// OnFatal is not needed, because the server watches the engine's status.
-	o := p.options.Engine
-	o.Machine, o.Transport, o.ClusterID, o.MinFreeBytes, o.Logger = m, tr, p.options.ClusterID, p.options.MinFreeBytes, p.logger
-	e, err := raftengine.Open(ctx, o)
-	if err != nil {
-		return nil, err
-	}
-	if err := reg.Register(e); err != nil {
-		return nil, errors.Join(fmt.Errorf("cannot register the store metrics: %w", err), e.Close(ctx))
-	}
-	return e, nil
 }

@@ -20,7 +20,7 @@ import (
 // inspectData checks the data directory before the node changes anything. If it has to be migrated, the result is
 // raftengine.Options.Adopt.
 func inspectData(c Options, functions *storage.Registry, rehearse func() error, logger *slog.Logger) (*raftengine.Description, error) {
-	if c.Engine.Memory || !c.Roles.Has(membership.Storage) {
+	if !c.hasDirectory() {
 		return nil, nil
 	}
 	d, err := upgrade.Inspect(c.Engine.Dir, storage.NewInspector(functions))

@@ -39,9 +39,7 @@ func (n *Member) watchNamesake(ctx context.Context) {
 		} else {
 			n.raft.KeepOut(fmt.Errorf("there is another node %q, at %s", other.Name, other.InternalAddress))
 			if n.isCopy(ctx, other) {
-				if err := n.Storage.HoldBack(copied(n.config, other)); err != nil {
-					n.logger.Error("a node is still running on a copy of another node's data", "err", err)
-				}
+				n.Storage.HoldBack(copied(n.config, other))
 				return
 			}
 		}

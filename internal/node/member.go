@@ -131,7 +131,7 @@ func openMember(p Prepared, reg prometheus.Registerer) (_ Core, err error) {
 	}
 	upgrades := upgrade.Options{Gate: &n.level, Storage: n.Storage, Dial: security.dial, Logger: logger}
 	var known *knownNodes
-	if n.Storage != nil && !c.Engine.Memory { // the others need no data directory
+	if c.hasDirectory() {
 		known = loadKnownNodes(c.Engine.Dir, logger)
 		upgrades.Known, upgrades.Remember = known.Nodes, known.setNodes
 	}
@@ -257,8 +257,8 @@ func (n *Member) openStorage(ctx context.Context, p Prepared, link storage.Link,
 		CopyRate:    c.CopyRate,
 		CompareRate: cmp.Or(c.CompareRate, -1), // 0 would select the default
 		OpenEngine: func(ctx context.Context, m engine.Machine) (engine.Engine, error) {
-			e, err := p.openEngine(ctx, m, tr, reg)
-			n.Group, _ = e.(engine.Group)
+			e, err := p.openEngine(ctx, m, tr, n.Address(), reg)
+			n.Group = e
 			return e, err
 		},
 	})

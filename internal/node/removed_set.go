@@ -88,9 +88,7 @@ func (n *Member) checkGeneration(ctx context.Context, latest uint64) bool {
 	why := fmt.Errorf("replica set %[1]s was removed from the store and its name was used again, and this node has data from before that. "+
 		"It stops and keeps its data. To join the new replica set, move %[2]s away, start the node, and if it is not a member run: switchyard shard add-member %[1]s %[3]s",
 		c.ReplicaSet, c.Engine.Dir, c.Name)
-	if err := n.Storage.HoldBack(why); err != nil {
-		n.logger.Error("cannot mark the data directory", "err", err)
-	}
+	n.Storage.HoldBack(why)
 	return false
 }
 

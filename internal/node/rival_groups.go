@@ -133,8 +133,6 @@ func (n *Member) yield(own engine.Claim, neighbours []neighbour) error {
 		"To rejoin, move %[5]s away, start the node, and if it is not a member run: switchyard shard add-member %[1]s %[6]s. "+
 		"To use this data instead of theirs, stop all nodes of the replica set and run: switchyard recover %[5]s",
 		c.ReplicaSet, what, rival.name, rival.address, c.Engine.Dir, c.Name)
-	if err := n.Storage.HoldBack(why); err != nil {
-		n.logger.Error("cannot mark the data directory", "err", err)
-	}
+	n.Storage.HoldBack(why)
 	return &shard.Error{Code: shard.StoreFailed, Err: why}
 }

@@ -52,7 +52,7 @@ func openSingle(p Prepared, reg prometheus.Registerer) (_ Core, err error) {
 		ReplicaSet:  singleReplicaSet,
 		Logger:      logger,
 		OpenEngine: func(ctx context.Context, m engine.Machine) (engine.Engine, error) {
-			return p.openEngine(ctx, m, nil, reg)
+			return p.openEngine(ctx, m, nil, "", reg)
 		},
 	})
 	if err != nil {

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
+
 	"github.com/switchyard-dev/switchyard/internal/feature"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 )
@@ -12,6 +14,12 @@ import (
 // Engine keeps rows and applies commands in one order. All methods may be called
 // from any goroutine.
 type Engine interface {
+	Group
+	TableMaker
+	Verifier
+	// Collector has the metrics.
+	prometheus.Collector
+
 	// Propose asks for cmd to be applied. It does not wait. done is called exactly
 	// once, after the command's rows are visible to View and as durable as the
 	// engine was told to make them, or with an error. It never runs inside Propose,
@@ -31,11 +39,13 @@ type Engine interface {
 	// returned. An error of fn is returned as it is.
 	View(ctx context.Context, fn func(Reader) error) error
 
+	// LongView is View for a function that takes long. Its reader holds on to nothing between reads.
+	LongView(ctx context.Context, fn func(Reader) error) error
+
 	// ReadBarrier returns nil once this member is known to have been the master at a
 	// moment after the call, with every command applied here that was acknowledged
-	// before the call, by whichever master. A View after it is a linearizable read. It
-	// writes nothing: it asks a majority of the members, once for all callers that wait
-	// at the same time, and returns at once in a group of one. Its errors are those of
+	// before the call, by whichever master. A View after it is a linearizable read.
+	// Callers that wait at the same time share the cost. Its errors are those of
 	// ctx and *shard.Error: NonMaster, StoreFailed, StoreClosed.
 	ReadBarrier(ctx context.Context) error
 
@@ -63,6 +73,8 @@ type Engine interface {
 	// NoRoom reports whether only commands that free space should be proposed, because disks are
 	// nearly full. It is cheap.
 	NoRoom() bool
+	// SetMinFreeBytes changes the free space of this member's disk, if it uses one, below which NoRoom is true.
+	SetMinFreeBytes(n uint64)
 
 	// BucketCount returns the number of buckets that the machine had when the rows were created.
 	BucketCount() uint32
@@ -79,7 +91,7 @@ type Engine interface {
 // ReadLease is how long a read lease lasts, and so how stale the rows can be after LeaseBarrier.
 const ReadLease = 500 * time.Millisecond
 
-// Group manages the members of an engine that has several. Its methods may be called
+// Group manages the members of an engine. Its methods may be called
 // from any goroutine. All but Bootstrap, Discard and HoldBack are for the master; others answer NonMaster.
 type Group interface {
 	// Bootstrap makes a group out of engines that were never part of one: this one
@@ -171,8 +183,8 @@ type Command struct {
 // rows on every replica.
 type Machine interface {
 	// Reset tells the machine that the rows are now those of r: once before the first
-	// command, and whenever the engine took over the state of another replica. The
-	// reader must not be used after Reset returned.
+	// command, and whenever the engine took over the state of another replica, which may be older. The
+	// reader must not be used after Reset returned. It may have only the rows of bucket 0; see Status.Shared.
 	Reset(r Reader) error
 	// Apply carries out cmd through tx. When it returns an error, nothing that it wrote
 	// is kept and the error goes to the proposer as it is. An error made by Fatal
@@ -207,12 +219,6 @@ type Reader interface {
 	Scan(from, to []byte, reverse bool, fn func(key, value []byte) bool) error
 }
 
-// CachingReader is a view's Reader that holds on to memory and files between reads, to make the next one faster.
-type CachingReader interface {
-	// DisableCache is for a view that stays open for long. It must come before the first read.
-	DisableCache()
-}
-
 // Tx is what one command reads and writes. Its reads see the rows as they were before
 // the command, never the command's own writes.
 type Tx interface {
@@ -228,14 +234,11 @@ type Tx interface {
 	// Flush makes everything that earlier commands wrote visible to View. A machine
 	// calls it before it lets readers see a change of its own, such as a bucket's state.
 	Flush() error
-}
-
-// Freezer is a Tx that can hold on to a moment.
-type Freezer interface {
 	// Freeze returns the rows as they were before the command, for reading beside the commands that
 	// follow. The reader is for one goroutine; release must be called after its last use, once, and
 	// soon when the engine is closed, which waits for it. Its error says that rows could not be read.
 	Freeze() (r Reader, release func() error, err error)
+	Ingester
 }
 
 // fatal marks an error that must stop the engine.
@@ -313,6 +316,9 @@ type Status struct {
 	Members []Member
 	// Group is the id of the group, empty for a member without data.
 	Group string
+	// Shared is set if the rows are kept outside the members. Any one of them can then be the master, without a majority.
+	// They come and go as they start and stop, and only the master has views: the others know just bucket 0.
+	Shared bool
 	// Former are the names and addresses of all members from before a recovery, for as long as the
 	// recovered member is the only one.
 	Former []Member

@@ -2,14 +2,14 @@ package engine
 
 import "iter"
 
-// TableMaker is an Engine that can take many rows at once, as a sorted table. Its transactions are Ingesters.
+// TableMaker is the part of an Engine that takes many rows at once, as a sorted table.
 type TableMaker interface {
 	// MakeTable encodes rows, whose keys must ascend strictly, as the Args of a command with a Label. It keeps
 	// no key or value, and may be called from any goroutine.
 	MakeTable(rows iter.Seq2[[]byte, []byte]) ([]byte, error)
 }
 
-// Ingester is a Tx that can add a table to the rows without writing them again.
+// Ingester is the part of a Tx that adds a table to the rows, if possible without writing them again.
 //
 // The price is that a table may become durable before the commands that precede it. A member that restarts or
 // installs a snapshot can therefore have its rows too early, though never before the latest command that called

@@ -25,6 +25,12 @@ func descent(group string) (origin string, generation int) {
 	return origin, generation
 }
 
+// Origin returns the group that was bootstrapped, from which a group descends.
+func Origin(group string) string {
+	origin, _ := descent(group)
+	return origin
+}
+
 // Generation returns how many recoveries have led to a group.
 func Generation(group string) int {
 	_, generation := descent(group)

@@ -2,7 +2,7 @@ package engine
 
 import "context"
 
-// Verifier is an Engine that can verify its files. Reading rows does not do that: they may come from
+// Verifier is the part of an Engine that verifies its files. Reading rows does not do that: they may come from
 // a cache, and nothing reads a snapshot until it is needed.
 type Verifier interface {
 	// VerifyFiles verifies the checksums of a part of the files, and starts the repair of what is

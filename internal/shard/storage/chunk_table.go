@@ -28,13 +28,12 @@ func (s *Storage) chunkCommand(b shard.BucketID, transfer, seq uint64, chunk []b
 		return engine.Command{}, errors.New("cannot decode a chunk; the source may be running a newer version")
 	}
 	in := decoder{b: chunk}
-	maker, can := s.eng.(engine.TableMaker)
 	// Only a fresh chunk is sorted and replaces no rows.
-	if fresh := in.flag(); !can || !fresh || len(chunk) < minTableBytes || len(chunk) > maxTableBytes {
+	if fresh := in.flag(); !fresh || len(chunk) < minTableBytes || len(chunk) > maxTableBytes {
 		return engine.Command{Function: fnChunk, Args: chunkArgs(b, transfer, seq, chunk)}, nil
 	}
 	var rows, sum uint64
-	table, err := maker.MakeTable(func(yield func(key, value []byte) bool) {
+	table, err := s.eng.MakeTable(func(yield func(key, value []byte) bool) {
 		key := binary.BigEndian.AppendUint32(nil, uint32(b))
 		for len(in.b) > 0 {
 			_, name, value := in.chunkRow(true)
@@ -53,15 +52,14 @@ func (s *Storage) chunkCommand(b shard.BucketID, transfer, seq uint64, chunk []b
 func (s *Storage) applyTable(tx *Tx, label []byte) ([]byte, error) {
 	in := decoder{b: label}
 	ev, rows, sum := in.chunkEvent(), in.number(), in.fixed64()
-	ingester, can := tx.tx.(engine.Ingester)
-	if in.bad || len(in.b) > 0 || !can {
+	if in.bad || len(in.b) > 0 {
 		return nil, errUnreadable
 	}
 	// Ingesting cannot be undone, so it waits until takeChunk has ruled out a repeated or obsolete chunk.
 	return s.takeChunk(tx, ev, func(taken *shard.Progress) error {
 		taken.Rows += rows
 		taken.Sum += sum
-		return ingester.Ingest()
+		return tx.tx.Ingest()
 	})
 }
 

@@ -105,10 +105,9 @@ type look struct {
 // or the result of the command.
 func (x *looks) begin(tx engine.Tx, cmd *engine.Command, except []shard.BucketID) {
 	at, ok := decodeLook(cmd.Args)
-	freezer, can := tx.(engine.Freezer)
 	// A newer version may have logged a look that this one does not understand. Then this member
 	// has no sums and is reported as missing, which is better than to stop.
-	if !ok || !can {
+	if !ok {
 		return
 	}
 	x.mu.Lock()
@@ -119,7 +118,7 @@ func (x *looks) begin(tx engine.Tx, cmd *engine.Command, except []shard.BucketID
 	if x.last != nil {
 		x.last.cancel() // nobody waits for it any more, and a restart replays many
 	}
-	r, release, err := freezer.Freeze()
+	r, release, err := tx.Freeze()
 	if err != nil {
 		return // the engine has failed
 	}
@@ -257,15 +256,11 @@ func (s *Storage) SumRows(ctx context.Context, id uint64) (*v1.SumRowsResponse, 
 // DiscardRows makes this member discard its rows, because they differ from those of the majority.
 // It leaves service at once, and its next start begins as a new member that the others fill.
 func (s *Storage) DiscardRows(ctx context.Context, reason string) error {
-	g, err := s.group()
-	if err != nil {
-		return err
-	}
 	st := s.eng.Status()
 	// With fewer members, no majority can prove that this one is wrong.
 	if len(st.Members) < minMajority {
 		return &shard.Error{Code: shard.InvalidArguments, ReplicaSet: s.opts.ReplicaSet, Reason: fmt.Sprintf("the group of %d members has no majority without this one", len(st.Members))}
 	}
 	s.opts.Logger.Error("this member's rows differ from the others'; discarding them to be rebuilt", "replica_set", s.opts.ReplicaSet, "member", st.Member, "why", reason)
-	return g.Discard(errors.New(reason))
+	return s.eng.Discard(errors.New(reason))
 }

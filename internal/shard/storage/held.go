@@ -20,10 +20,7 @@ func (s *Storage) hold(ctx context.Context) (*heldView, error) {
 	h := &heldView{release: make(chan struct{}), ended: make(chan error, 1)}
 	opened := make(chan struct{})
 	go func() {
-		h.ended <- s.eng.View(ctx, func(r engine.Reader) error {
-			if c, ok := r.(engine.CachingReader); ok {
-				c.DisableCache()
-			}
+		h.ended <- s.eng.LongView(ctx, func(r engine.Reader) error {
 			h.Reader = r
 			close(opened)
 			<-h.release

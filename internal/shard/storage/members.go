@@ -6,7 +6,6 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
 )
 
@@ -28,50 +27,23 @@ func (s *Storage) Members() []*v1.StorageMember {
 	return out
 }
 
-// group returns the engine as a group, if it can have several members.
-func (s *Storage) group() (engine.Group, error) {
-	g, ok := s.eng.(engine.Group)
-	if !ok {
-		return nil, &shard.Error{Code: shard.InvalidConfig, ReplicaSet: s.opts.ReplicaSet, Reason: "this engine supports only one member"}
-	}
-	return g, nil
-}
-
 // AddMember adds a member to the replica set, on the master; see engine.Group.
 func (s *Storage) AddMember(ctx context.Context, m *v1.StorageMember) error {
 	if err := s.Fenced(); err != nil {
 		return err
 	}
-	g, err := s.group()
-	if err != nil {
-		return err
-	}
-	return g.AddMember(ctx, engine.Member{ID: m.GetId(), Address: m.GetAddress(), Voter: m.GetVoter()})
+	return s.eng.AddMember(ctx, engine.Member{ID: m.GetId(), Address: m.GetAddress(), Voter: m.GetVoter()})
 }
 
 // RemoveMember removes a member from the replica set, on the master; see engine.Group.
 func (s *Storage) RemoveMember(ctx context.Context, id string) error {
-	g, err := s.group()
-	if err != nil {
-		return err
-	}
-	return g.RemoveMember(ctx, id)
+	return s.eng.RemoveMember(ctx, id)
 }
 
 // HoldBack says that this member must not take part and that its data must be kept; see engine.Group.
-func (s *Storage) HoldBack(reason error) error {
-	g, err := s.group()
-	if err == nil {
-		g.HoldBack(reason)
-	}
-	return err
-}
+func (s *Storage) HoldBack(reason error) { s.eng.HoldBack(reason) }
 
 // HandOver makes another member the master, or any other if id is empty; see engine.Group.
 func (s *Storage) HandOver(ctx context.Context, id string) error {
-	g, err := s.group()
-	if err != nil {
-		return err
-	}
-	return g.HandOver(ctx, id)
+	return s.eng.HandOver(ctx, id)
 }

@@ -286,15 +286,11 @@ func (s *Storage) makeGroup(ctx context.Context, members []*v1.StorageMember) er
 	if len(members) == 0 {
 		return nil
 	}
-	g, err := s.group()
-	if err != nil {
-		return err
-	}
 	list := make([]engine.Member, len(members))
 	for i, m := range members {
 		list[i] = engine.Member{ID: m.GetId(), Address: m.GetAddress(), Voter: m.GetVoter()}
 	}
-	return g.Bootstrap(ctx, list)
+	return s.eng.Bootstrap(ctx, list)
 }
 
 // makeBuckets creates the buckets of the ranges. It does nothing if exactly these are here.

@@ -6,7 +6,6 @@ import (
 	"fmt"
 
 	"github.com/switchyard-dev/switchyard/internal/shard"
-	"github.com/switchyard-dev/switchyard/internal/shard/engine"
 )
 
 // maxList is the largest number of buckets that one command changes.
@@ -130,8 +129,8 @@ func (s *Storage) applySteps(tx *Tx, args []byte) ([]byte, error) {
 			tx.wipe(it.bucket)
 		}
 		// Nothing uses the rows of a RECEIVING bucket, so it does no harm if they are there too early.
-		if ingester, ok := tx.tx.(engine.Ingester); ok && st.kind == shard.EventReceive {
-			ingester.ExpectTables()
+		if st.kind == shard.EventReceive {
+			tx.tx.ExpectTables()
 		}
 		if err := putRow(tx, it.bucket, out[i].row); err != nil {
 			return nil, err

@@ -10,10 +10,7 @@ import (
 
 // VerifyFiles verifies a part of this member's files; see engine.Verifier.
 func (s *Storage) VerifyFiles(ctx context.Context, from, rate uint64) (engine.Verified, error) {
-	if v, ok := s.eng.(engine.Verifier); ok {
-		return v.VerifyFiles(ctx, from, rate)
-	}
-	return engine.Verified{}, nil
+	return s.eng.VerifyFiles(ctx, from, rate)
 }
 
 // runScrub verifies this member's files as often and as fast as rows are compared. The engine reports

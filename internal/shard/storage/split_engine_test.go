@@ -67,7 +67,13 @@ func (t *scriptTx) DeleteRange(from, to []byte) {
 	})
 }
 
-func (*scriptTx) Flush() error { return nil }
+func (*scriptTx) Flush() error  { return nil }
+func (*scriptTx) ExpectTables() {}
+func (*scriptTx) Ingest() error { return errors.ErrUnsupported }
+
+func (*scriptTx) Freeze() (engine.Reader, func() error, error) {
+	return nil, nil, errors.ErrUnsupported
+}
 
 func (e *scriptEngine) Propose(cmd engine.Command, done func([]byte, error)) {
 	tx := &scriptTx{scriptReader: maps.Clone(e.rows)}

@@ -173,11 +173,7 @@ func (s *Storage) SetRates(copying, comparing int64) {
 }
 
 // SetMinFreeBytes changes the free disk space below which NoRoom is true, if the engine watches a disk.
-func (s *Storage) SetMinFreeBytes(n uint64) {
-	if e, ok := s.eng.(interface{ SetMinFreeBytes(uint64) }); ok {
-		e.SetMinFreeBytes(n)
-	}
-}
+func (s *Storage) SetMinFreeBytes(n uint64) { s.eng.SetMinFreeBytes(n) }
 
 // start begins the background work. Every member starts what only a master does, because mastership
 // can change at any time; each task checks that this member is the master before it acts.

@@ -44,7 +44,7 @@ func (e *Engine) shutdown(ctx context.Context) error {
 	e.leaveOffice(ctx)
 	e.closing.Store(true)
 	rows := e.rows.Load()
-	rows.views.close()
+	rows.views.Close()
 	// hard outlives ctx by closeGrace. Up to ctx, Close is patient with commands; up to hard, with
 	// what holds the files open. Releasing them earlier would pull the store away from under a
 	// reader.
@@ -68,9 +68,9 @@ func (e *Engine) shutdown(ctx context.Context) error {
 	// Until it stopped, Raft could still install a snapshot with other rows.
 	if now := e.rows.Load(); now != rows {
 		rows = now
-		rows.views.close()
+		rows.views.Close()
 	}
-	if err := rows.views.wait(hard); err != nil {
+	if err := rows.views.Wait(hard); err != nil {
 		return fmt.Errorf("views of the store are still open: %w", err)
 	}
 	if err := e.waitOld(hard); err != nil {
@@ -189,7 +189,7 @@ func (e *Engine) release() error {
 		e.stopBackground()
 	}
 	if e.fsm != nil {
-		errs = append(errs, e.fsm.batch.Close())
+		errs = append(errs, e.fsm.tx.Batch.Close())
 	}
 	if e.log != nil {
 		errs = append(errs, e.log.Close())

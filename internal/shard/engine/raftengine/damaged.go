@@ -17,6 +17,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/internal/feature"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
+	"github.com/switchyard-dev/switchyard/internal/shard/engine/pebblerows"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftrpc"
 )
 
@@ -220,7 +221,7 @@ func (e *Engine) openStandIn() (err error) {
 
 func (e *Engine) runWithoutRows(at position) error {
 	db := e.rows.Load().db
-	if err := e.opts.Machine.Reset(&reader{src: db}); err != nil {
+	if err := e.opts.Machine.Reset(pebblerows.NewReader(db, false)); err != nil {
 		return err
 	}
 	e.fsm = newFSM(e, db, at, nil)

@@ -208,7 +208,7 @@ func (e *Engine) tableBytes() uint64 {
 	if rows == nil {
 		return 0
 	}
-	defer rows.views.leave()
+	defer rows.views.Leave()
 	m := rows.db.Metrics()
 	return uint64(m.Total().TablesSize)
 }
@@ -219,7 +219,7 @@ func (e *Engine) inMemory() uint64 {
 	if rows == nil {
 		return 0
 	}
-	defer rows.views.leave()
+	defer rows.views.Leave()
 	return rows.db.Metrics().MemTable.Size
 }
 

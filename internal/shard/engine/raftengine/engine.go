@@ -14,6 +14,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
+	"github.com/switchyard-dev/switchyard/internal/shard/engine/pebblerows"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftrpc"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/wal"
 )
@@ -32,7 +33,7 @@ const trailing = 64
 // ready.
 const readyTimeout = 30 * time.Second
 
-// Engine is a member of a Raft group. It implements engine.Engine and engine.Group.
+// Engine is a member of a Raft group. It implements engine.Engine.
 type Engine struct {
 	opts    Options
 	dir     string
@@ -124,7 +125,6 @@ type Engine struct {
 
 var (
 	_ engine.Engine = (*Engine)(nil)
-	_ engine.Group  = (*Engine)(nil)
 	_ raftrpc.Host  = (*Engine)(nil)
 )
 
@@ -166,6 +166,14 @@ func (e *Engine) Propose(cmd engine.Command, done func([]byte, error)) {
 }
 
 func (e *Engine) View(ctx context.Context, fn func(engine.Reader) error) error {
+	return e.view(ctx, true, fn)
+}
+
+func (e *Engine) LongView(ctx context.Context, fn func(engine.Reader) error) error {
+	return e.view(ctx, false, fn)
+}
+
+func (e *Engine) view(ctx context.Context, brief bool, fn func(engine.Reader) error) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
@@ -176,14 +184,14 @@ func (e *Engine) View(ctx context.Context, fn func(engine.Reader) error) error {
 	if rows == nil {
 		return errClosed()
 	}
-	defer rows.views.leave()
+	defer rows.views.Leave()
 	snap := rows.db.NewSnapshot()
 	// The machine may still judge by the rows of before, and would take a bucket that is not in the new
 	// ones for an empty one. Looked at after the snapshot was taken, so that none of new rows slips through.
 	if e.installing.Load() {
 		return errors.Join(&shard.Error{Code: shard.OutOfSync, Reason: "this member is installing a snapshot"}, snap.Close())
 	}
-	r := &reader{src: snap, cursors: cursors{keep: true}}
+	r := pebblerows.NewReader(snap, brief)
 	err := fn(r)
 	// An error of the engine comes first: fn may have ignored a read that failed, and its result
 	// would be wrong.
@@ -195,12 +203,12 @@ func (e *Engine) View(ctx context.Context, fn func(engine.Reader) error) error {
 
 // endRead releases a snapshot of the rows. If a read has failed, the engine fails too: this
 // member's disk is at fault, and another member can probably serve the same read.
-func (e *Engine) endRead(r *reader, snap *pebble.Snapshot) error {
-	err := errors.Join(r.note(r.release()), r.note(r.cursors.close()), snap.Close())
-	if r.failed == nil {
+func (e *Engine) endRead(r *pebblerows.Reader, snap *pebble.Snapshot) error {
+	failed, err := r.Close(), snap.Close()
+	if failed == nil {
 		return err
 	}
-	e.fail(fmt.Errorf("rows: %w", r.failed))
+	e.fail(fmt.Errorf("rows: %w", failed))
 	return e.failure()
 }
 

@@ -128,7 +128,7 @@ func TestRows_panicOfTheEngineInACommandEndsIt(t *testing.T) {
 		t.Fatalf("a panic of the machine itself: %v", err)
 	}
 	mustCall(t, e, "add", "a")
-	machine.hook = func(*engine.Command) { e.fsm.tx.src = brokenTable{e.fsm.db} }
+	machine.hook = func(*engine.Command) { e.fsm.tx.SetSource(brokenTable{e.fsm.db}) }
 	_, err := call(t, e, "add", "b")
 	wantCode(t, err, shard.StoreFailed)
 	fatal.wait(t)

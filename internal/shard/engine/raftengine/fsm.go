@@ -12,6 +12,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
+	"github.com/switchyard-dev/switchyard/internal/shard/engine/pebblerows"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftrpc"
 )
 
@@ -21,7 +22,6 @@ type fsm struct {
 	e     *Engine
 	db    *pebble.DB
 	tx    tx
-	batch *pebble.Batch
 	names engine.Names
 	cmd   engine.Command
 	index uint64 // of cmd
@@ -55,8 +55,8 @@ type result struct {
 var _ raft.BatchingFSM = (*fsm)(nil)
 
 func newFSM(e *Engine, db *pebble.DB, at position, stretches []raftrpc.Stretch) *fsm {
-	f := &fsm{e: e, db: db, batch: newBatch(db), at: at}
-	f.tx = tx{reader: reader{src: db}, f: f}
+	f := &fsm{e: e, db: db, at: at}
+	f.tx = tx{pebblerows.NewTx(db, f.commit), f}
 	f.applied.Store(at.index)
 	f.appliedTerm.Store(at.term)
 	f.stretches.Store(&stretches)
@@ -115,7 +115,7 @@ func (f *fsm) apply(l *raft.Log, p *proposal) error {
 		return nil
 	}
 	f.e.logged.Add(int64(len(l.Data) + len(l.Extensions)))
-	f.tx.mark()
+	f.tx.Mark()
 	switch l.Type {
 	case raft.LogConfiguration:
 		// The members are kept in the rows, in the same batch as the position. So a start or a
@@ -145,11 +145,11 @@ func (f *fsm) apply(l *raft.Log, p *proposal) error {
 		f.cmd.Args, f.index = l.Data, l.Index
 		value, err := f.e.opts.Machine.Apply(&f.tx, &f.cmd)
 		f.cmd.Args = nil
-		relErr := f.tx.release()
+		relErr := f.tx.Release()
 		// An error of the command is a result like any other: every member gets the same one, and
 		// none keeps its writes.
 		if err != nil {
-			if rbErr := f.tx.rollback(); rbErr != nil {
+			if rbErr := f.tx.Rollback(); rbErr != nil {
 				relErr = errors.Join(relErr, rbErr)
 			}
 		}
@@ -174,7 +174,7 @@ func (f *fsm) apply(l *raft.Log, p *proposal) error {
 		f.changeMaster(l)
 	}
 	f.at.index, f.at.term = l.Index, l.Term
-	if f.batch.Len() >= maxBatchBytes {
+	if f.tx.Batch.Len() >= pebblerows.MaxBatchBytes {
 		return f.commit()
 	}
 	return nil
@@ -188,19 +188,19 @@ func (f *fsm) commit() error {
 	}
 	// The position is part of the same batch. Pebble keeps or loses both together, so after a crash
 	// the rows say exactly which entries they include.
-	op := f.batch.SetDeferred(len(appliedKey), positionSize)
+	op := f.tx.Batch.SetDeferred(len(appliedKey), positionSize)
 	copy(op.Key, appliedKey)
 	f.at.encode((*[positionSize]byte)(op.Value))
-	size := f.batch.Len()
+	size := f.tx.Batch.Len()
 	start := time.Now()
 	f.timer.begin()
 	// Not synced: the log has these entries on disk, and a restart applies them again.
-	err := f.batch.Commit(pebble.NoSync)
+	err := f.tx.Batch.Commit(pebble.NoSync)
 	f.timer.end()
 	if err != nil {
 		return fmt.Errorf("rows: %w", err)
 	}
-	f.batch.Reset()
+	f.tx.Batch.Reset()
 	f.e.metrics.commit(size, time.Since(start))
 	f.appliedTerm.Store(f.at.term)
 	f.applied.Store(f.at.index)

@@ -233,7 +233,7 @@ func closeAnyhow(t testing.TB, e *Engine) {
 	e.closed.Do(func() {
 		e.closing.Store(true)
 		e.queue.abort(errClosed(), true)
-		e.rows.Load().views.close()
+		e.rows.Load().views.Close()
 		if err := e.release(); err != nil {
 			t.Error(err)
 		}

@@ -5,14 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"iter"
-	"sync"
 	"syscall"
 
 	"github.com/cockroachdb/pebble/v2"
-	"github.com/cockroachdb/pebble/v2/sstable"
 	"github.com/hashicorp/raft"
 
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
+	"github.com/switchyard-dev/switchyard/internal/shard/engine/pebblerows"
 )
 
 // A table is the data of an ordinary log entry, so Raft alone brings it to every member. The log keeps it in a side
@@ -24,50 +23,10 @@ const (
 	ingestName = "ingest.tmp"
 	// minIngestBytes is the size from which a table is worth a file and its syncs.
 	minIngestBytes = 128 << 10
-	// tableFormat is part of the log's format, so it must not follow Pebble's newest.
-	tableFormat = sstable.TableFormatPebblev7
 )
-
-var (
-	_ engine.TableMaker = (*Engine)(nil)
-	_ engine.Ingester   = (*tx)(nil)
-)
-
-// tableOptions are for reading and writing tables outside of a store.
-var tableOptions = sync.OnceValue(func() *pebble.Options {
-	o := &pebble.Options{Logger: noLog{}}
-	setTableLayout(o)
-	o.EnsureDefaults()
-	return o
-})
-
-// tableBuffer collects a table in memory.
-type tableBuffer struct{ data []byte }
-
-var tableBuffers = sync.Pool{New: func() any { return new(tableBuffer) }}
-
-func (b *tableBuffer) Write(p []byte) error {
-	b.data = append(b.data, p...)
-	return nil
-}
-func (*tableBuffer) Finish() error { return nil }
-func (*tableBuffer) Abort()        {}
 
 func (e *Engine) MakeTable(rows iter.Seq2[[]byte, []byte]) ([]byte, error) {
-	buf := tableBuffers.Get().(*tableBuffer)
-	defer tableBuffers.Put(buf)
-	buf.data = buf.data[:0]
-	w := sstable.NewWriter(buf, tableOptions().MakeWriterOptions(0, tableFormat))
-	for key, value := range rows {
-		if err := w.Set(key, value); err != nil {
-			return nil, errors.Join(err, w.Close())
-		}
-	}
-	if err := w.Close(); err != nil {
-		return nil, err
-	}
-	// Raft keeps the table long after the buffer has gone back to the pool.
-	return append([]byte(nil), buf.data...), nil
+	return pebblerows.MakeTable(rows)
 }
 
 // sideloads reports whether the log should keep the data of an entry in a file of its own.
@@ -104,13 +63,12 @@ func (t *tx) Ingest() error {
 	if err := t.Flush(); err != nil {
 		return err
 	}
-	t.begin()
-	linked, err := t.f.linkTable()
-	if err == nil && !linked {
-		err = t.putTable(t.f.cmd.Args)
-	}
-	t.inside = false
-	return t.note(err)
+	return t.Guard(func() error {
+		if linked, err := t.f.linkTable(); linked || err != nil {
+			return err
+		}
+		return t.PutTable(t.f.cmd.Args)
+	})
 }
 
 // linkTable gives the side file of the current entry to Pebble, and reports whether that was possible.
@@ -156,31 +114,6 @@ func (f *fsm) linkTable() (bool, error) {
 	}
 	e.metrics.ingested.Add(int64(len(f.cmd.Args)))
 	return true, nil
-}
-
-// putTable writes the rows of a table like those of any other command.
-func (t *tx) putTable(table []byte) (err error) {
-	r, err := sstable.NewMemReader(table, tableOptions().MakeReaderOptions())
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, r.Close()) }()
-	it, err := r.NewIter(sstable.NoTransforms, nil, nil, sstable.AssertNoBlobHandles)
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, it.Close()) }()
-	for row := it.First(); row != nil; row = it.Next() {
-		value, _, err := row.Value(nil)
-		if err != nil {
-			return err
-		}
-		k, v := t.Put(len(row.K.UserKey), len(value))
-		copy(k, row.K.UserKey)
-		copy(v, value)
-	}
-	// The iterator also returns nil when it fails, which must not pass for the end of the table.
-	return it.Error()
 }
 
 // Ingested returns how many bytes of tables have become rows without being written again, since Open.

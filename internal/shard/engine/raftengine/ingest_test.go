@@ -24,9 +24,9 @@ type loader struct {
 func (l *loader) Apply(tx engine.Tx, cmd *engine.Command) ([]byte, error) {
 	switch cmd.Function {
 	case "table":
-		return nil, tx.(engine.Ingester).Ingest()
+		return nil, tx.Ingest()
 	case "wipe", "add":
-		tx.(engine.Ingester).ExpectTables()
+		tx.ExpectTables()
 	}
 	return l.book.Apply(tx, cmd)
 }

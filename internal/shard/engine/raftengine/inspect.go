@@ -14,6 +14,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
+	"github.com/switchyard-dev/switchyard/internal/shard/engine/pebblerows"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftrpc"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/wal"
 )
@@ -107,7 +108,7 @@ func (i *inspection) rows(r *recovery, dir string) error {
 		return nil
 	}
 	if v, newer := newerRows(r.fs, dir); newer {
-		return fmt.Errorf("the rows have Pebble's format %d, but this version of Switchyard supports %d; %s", v, rowsFormat, useNewer)
+		return fmt.Errorf("the rows have Pebble's format %d, but this version of Switchyard supports %d; %s", v, pebblerows.Format, useNewer)
 	}
 	db, err := r.openRows(dir, true)
 	if err != nil {
@@ -116,9 +117,9 @@ func (i *inspection) rows(r *recovery, dir string) error {
 	defer func() { _ = db.Close() }()
 	i.at, _ = loadPosition(db)
 	i.members, _, _ = loadConfig(db)
-	rows := &reader{src: db}
+	rows := pebblerows.NewReader(db, false)
 	err = i.in.InspectRows(rows)
-	if rows.release() != nil || rows.failed != nil {
+	if rows.Close() != nil {
 		return nil
 	}
 	return err
@@ -146,5 +147,5 @@ func (i *inspection) entry(l *raft.Log) (err error) {
 func newerRows(fsys vfs.FS, dir string) (format uint64, newer bool) {
 	marker, _ := atomicfs.ReadMarker(fsys, dir, "format-version") // "" if it cannot be read
 	format, _ = strconv.ParseUint(marker, 10, 64)
-	return format, format > uint64(rowsFormat)
+	return format, format > uint64(pebblerows.Format)
 }

@@ -7,6 +7,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/hashicorp/raft"
+
+	"github.com/switchyard-dev/switchyard/internal/shard/engine/pebblerows"
 )
 
 // installSnapshot replaces the rows by those of a snapshot from another member. It runs on the
@@ -131,16 +133,16 @@ func (f *fsm) restart(db *pebble.DB, at position) error {
 	if err != nil {
 		return err
 	}
-	if err := f.batch.Close(); err != nil {
+	if err := f.tx.Batch.Close(); err != nil {
 		return err
 	}
-	f.db, f.batch, f.at = db, newBatch(db), at
-	f.tx.src, f.gate = db, tableGate{}
+	f.db, f.at = db, at
+	f.tx.Tx, f.gate = pebblerows.NewTx(db, f.commit), tableGate{}
 	f.stretches.Store(&stretches)
 	f.appliedTerm.Store(at.term)
 	f.applied.Store(at.index)
 	// The machine may keep things in memory that it has read from the old rows.
-	if err := resetMachine(f.e.opts.Machine, db); err != nil {
+	if err := pebblerows.ResetMachine(f.e.opts.Machine, db); err != nil {
 		return fmt.Errorf("cannot use the received snapshot: %w", err)
 	}
 	return f.e.noteLevel()

@@ -203,7 +203,7 @@ func (e *Engine) Collect(ch chan<- prometheus.Metric) {
 	if rows == nil {
 		return
 	}
-	defer rows.views.leave()
+	defer rows.views.Leave()
 	pm := rows.db.Metrics()
 	gauge(descDisk, float64(pm.DiskSpaceUsage()))
 	gauge(descMemTable, float64(pm.MemTable.Size))

@@ -12,6 +12,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
+	"github.com/switchyard-dev/switchyard/internal/shard/engine/pebblerows"
 )
 
 // Open opens the engine's directory, or creates it. Without a transport it replays the log and
@@ -177,7 +178,7 @@ func (e *Engine) open(ctx context.Context) error {
 	// The system clock may have been set back since the last run, but the times of commands never
 	// decrease.
 	e.clock.last = at.time
-	if err := resetMachine(e.opts.Machine, r.db); err != nil {
+	if err := pebblerows.ResetMachine(e.opts.Machine, r.db); err != nil {
 		return err
 	}
 	if err := e.noteLevel(); err != nil {

@@ -40,7 +40,7 @@ func (e *Engine) reclaim(r *reclaimer) {
 	if rows == nil {
 		return
 	}
-	defer rows.views.leave()
+	defer rows.views.Leave()
 	m := rows.db.Metrics()
 	flush, snapshot := r.next(uint64(m.Total().TablesSize), m.Flush.Count)
 	if logged := e.logged.Load(); flush && logged != r.logged {

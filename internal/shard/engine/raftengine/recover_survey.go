@@ -9,6 +9,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"github.com/switchyard-dev/switchyard/internal/shard/engine/pebblerows"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftrpc"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/wal"
 )
@@ -160,20 +161,13 @@ func (r *recovery) newestSnapshot(dir string) string {
 	return r.fs.PathJoin(snapshots, slices.Max(names), snapshotRows)
 }
 
-// noLog discards Pebble's log lines. Its errors are returned as well.
-type noLog struct{}
-
-func (noLog) Infof(string, ...any)              {}
-func (noLog) Errorf(string, ...any)             {}
-func (noLog) Fatalf(format string, args ...any) { panic(fmt.Sprintf("rows: "+format, args...)) }
-
 func (r *recovery) openRows(dir string, readOnly bool) (*pebble.DB, error) {
 	fsys := r.fs
 	if readOnly {
 		fsys = unlockedFS{fsys}
 	}
 	db, err := pebble.Open(dir, &pebble.Options{
-		FS: fsys, Logger: noLog{}, FormatMajorVersion: rowsFormat, DisableWAL: true, ReadOnly: readOnly, ErrorIfNotExists: readOnly,
+		FS: fsys, Logger: pebblerows.NoLog{}, FormatMajorVersion: pebblerows.Format, DisableWAL: true, ReadOnly: readOnly, ErrorIfNotExists: readOnly,
 		// Reads return the corruption too. Without a listener, Pebble makes it fatal for the process.
 		EventListener: &pebble.EventListener{DataCorruption: func(pebble.DataCorruptionInfo) {}},
 	})

@@ -11,6 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/switchyard-dev/switchyard/internal/shard"
+	"github.com/switchyard-dev/switchyard/internal/shard/engine/pebblerows"
 )
 
 // rows is the Pebble store with the rows. An engine has one at a time. It gets another one when it
@@ -19,7 +20,7 @@ type rows struct {
 	db  *pebble.DB
 	dir string
 	// views counts the readers.
-	views useCount
+	views pebblerows.UseCount
 	// retired is set when another store has replaced this one. gone is closed when this one has
 	// then been closed and removed.
 	retired atomic.Bool
@@ -30,7 +31,7 @@ type rows struct {
 func (e *Engine) openRows(dir string) (*rows, error) {
 	r := &rows{dir: dir, gone: make(chan struct{})}
 	var err error
-	r.db, err = openPebble(dir, e.pebbleOptions(compactionFS{e.fs, e.room}, r))
+	r.db, err = pebblerows.Open(dir, e.pebbleOptions(compactionFS{e.fs, e.room}, r))
 	if err != nil {
 		return nil, &shard.Error{Code: shard.StoreFailed, Reason: "the rows in " + dir + " cannot be opened", Err: rowsDamage(e.fs, dir, err)}
 	}
@@ -54,7 +55,7 @@ func (e *Engine) checkDirectory(r *rows) error {
 func (e *Engine) enter() *rows {
 	for {
 		r := e.rows.Load()
-		if r.views.enter() {
+		if r.views.Enter() {
 			return r
 		}
 		// Between the two steps above the rows may have been replaced. replaceRows stores the new
@@ -106,13 +107,13 @@ func (e *Engine) replaceRows(with *rows) {
 	// find the new ones here. See enter.
 	old := e.rows.Swap(with)
 	old.retired.Store(true)
-	old.views.close()
+	old.views.Close()
 	e.oldMu.Lock()
 	e.old = append(e.old, old)
 	e.oldMu.Unlock()
 	go func() {
 		defer close(old.gone)
-		_ = old.views.wait(context.Background())
+		_ = old.views.Wait(context.Background())
 		err := errors.Join(old.db.Close(), e.fs.RemoveAll(old.dir))
 		if err != nil {
 			e.opts.Logger.Warn("cannot remove obsolete rows; will retry on restart", "directory", old.dir, "error", err)

@@ -25,9 +25,7 @@ const (
 	reportTime = time.Second
 )
 
-var _ engine.Verifier = (*Engine)(nil)
-
-// VerifyFiles implements engine.Verifier for the tables of the rows and of the newest snapshot, and then
+// VerifyFiles verifies the tables of the rows and of the newest snapshot, and then
 // those of the log. It goes from the newest table to the oldest, so that it ends however fast new ones are written.
 func (e *Engine) VerifyFiles(ctx context.Context, from, rate uint64) (v engine.Verified, err error) {
 	if v.RowsDamage = e.damageNow(); v.RowsDamage != "" {
@@ -102,7 +100,7 @@ func (e *Engine) liveTables() (dir string, numbers []uint64, err error) {
 	if r == nil {
 		return "", nil, errClosed()
 	}
-	defer r.views.leave()
+	defer r.views.Leave()
 	numbers, err = tablesOf(r.db)
 	return r.dir, numbers, err
 }

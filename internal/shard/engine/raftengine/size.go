@@ -11,7 +11,7 @@ func (e *Engine) Size(from, to []byte) (int64, error) {
 	if rows == nil {
 		return 0, errClosed()
 	}
-	defer rows.views.leave()
+	defer rows.views.Leave()
 	n, err := rows.db.EstimateDiskUsage(from, to)
 	return int64(n), err
 }

@@ -392,7 +392,7 @@ func (c *checkpoint) Persist(s raft.SnapshotSink) error {
 	if rows == nil {
 		return errClosed()
 	}
-	defer rows.views.leave()
+	defer rows.views.Leave()
 	// A checkpoint consists of tables, so rows that are only in memory would be missing from it.
 	// The log is about to lose them.
 	if err := c.e.flush(rows); err != nil {

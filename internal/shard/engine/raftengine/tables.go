@@ -1,7 +1,6 @@
 package raftengine
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -12,9 +11,9 @@ import (
 	"strings"
 
 	"github.com/cockroachdb/pebble/v2"
-	"github.com/cockroachdb/pebble/v2/sstable"
-	"github.com/cockroachdb/pebble/v2/sstable/block"
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/switchyard-dev/switchyard/internal/shard/engine/pebblerows"
 )
 
 func tableName(number uint64) string { return fmt.Sprintf("%06d.sst", number) }
@@ -44,57 +43,11 @@ func verifyTable(fsys vfs.FS, path string, pace func(bytes int) error) error {
 	if err != nil {
 		return err
 	}
-	err = verifyBlocks(f, pace)
+	err = pebblerows.VerifyTable(f, pace)
 	if isDamage(err) {
 		return damage(fmt.Errorf("table %s is corrupt: %w", path, err))
 	}
 	return err
-}
-
-// verifyBlocks does the work of verifyTable, and closes f. Pebble's own ValidateBlockChecksums skips
-// value blocks, and decompresses all others.
-func verifyBlocks(f vfs.File, pace func(bytes int) error) error {
-	readable, err := sstable.NewSimpleReadable(f)
-	if err != nil {
-		return errors.Join(err, f.Close())
-	}
-	// NewReader and Layout verify what they read: the footer, the properties and the indexes.
-	r, err := sstable.NewReader(context.Background(), readable, tableOptions().MakeReaderOptions())
-	if err != nil {
-		return errors.Join(err, f.Close())
-	}
-	defer func() { _ = r.Close() }()
-	l, err := r.Layout()
-	if err != nil {
-		return err
-	}
-	var blocks []block.Handle
-	for _, b := range l.Data {
-		blocks = append(blocks, b.Handle)
-	}
-	for _, b := range l.Filter {
-		blocks = append(blocks, b.Handle)
-	}
-	var buf []byte
-	for _, b := range slices.Concat(blocks, l.ValueBlock, []block.Handle{l.RangeDel, l.RangeKey, l.BlobReferenceIndex}) {
-		if b.Length == 0 {
-			continue
-		}
-		size := int(b.Length) + block.TrailerLen
-		buf = slices.Grow(buf[:0], size)[:size]
-		if _, err := f.ReadAt(buf, int64(b.Offset)); err != nil {
-			return err
-		}
-		if err := block.ValidateChecksum(r.BlockReader().ChecksumType(), buf, b); err != nil {
-			return err
-		}
-		if pace != nil {
-			if err := pace(size); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
 }
 
 // verifyIfTable is verifyTable for any file of a snapshot. The others are verified when it is opened.

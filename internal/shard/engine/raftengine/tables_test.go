@@ -12,6 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/stretchr/testify/require"
 
+	"github.com/switchyard-dev/switchyard/internal/shard/engine/pebblerows"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/wal"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
 )
@@ -35,7 +36,7 @@ func flip(t *testing.T, dir, pattern string, at int64) string {
 func TestVerifyTable_findsDamageInEveryKindOfBlock(t *testing.T) {
 	mem := vfs.NewMem()
 	o := new(Engine).pebbleOptions(mem, nil)
-	o.Logger, o.EventListener = noLog{}, nil
+	o.Logger, o.EventListener = pebblerows.NoLog{}, nil
 	db, err := pebble.Open("", o)
 	require.NoError(t, err)
 	require.NoError(t, db.Set([]byte("a"), []byte("an old value, which a reader keeps alive"), pebble.NoSync))

@@ -1,4 +1,4 @@
-package raftengine
+package pebblerows
 
 import (
 	"strings"
@@ -30,7 +30,7 @@ func TestOpen_leavesCompactionsThatAreDueForLater(t *testing.T) {
 	var opened atomic.Bool
 	go func() {
 		defer opened.Store(true)
-		db, err = openPebble("rows", &pebble.Options{FS: slow, DisableWAL: true, EventListener: events})
+		db, err = Open("rows", &pebble.Options{FS: slow, DisableWAL: true, EventListener: events})
 	}()
 	await.True(t, "the rows are open", opened.Load)
 	require.NoError(t, err)

@@ -1,4 +1,4 @@
-package raftengine
+package pebblerows
 
 import (
 	"strings"
@@ -9,11 +9,11 @@ import (
 // emptyPebbleLog is the size of a write-ahead log of Pebble that was closed without a record.
 const emptyPebbleLog = 11
 
-// openPebble is pebble.Open in a time that does not depend on the number of rows.
+// Open is pebble.Open in a time that does not depend on the number of rows.
 //
 // Pebble leaves an empty write-ahead log even though that is disabled. When it finds one, it flushes, which begins any
 // compaction that is due, and then waits for that to end. After a crash under load, this takes seconds.
-func openPebble(dir string, o *pebble.Options) (*pebble.DB, error) {
+func Open(dir string, o *pebble.Options) (*pebble.DB, error) {
 	// An error here only makes the start slower, or else Pebble meets it too.
 	names, _ := o.FS.List(dir)
 	for _, name := range names {

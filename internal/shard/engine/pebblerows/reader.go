@@ -1,4 +1,4 @@
-package raftengine
+package pebblerows
 
 import (
 	"cmp"
@@ -10,8 +10,8 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
 )
 
-// reader reads rows from Pebble. It is for one goroutine. src is the database or a snapshot of it.
-type reader struct {
+// Reader reads rows from Pebble. It is for one goroutine. src is the database or a snapshot of it.
+type Reader struct {
 	src     pebble.Reader
 	closer  io.Closer // of the value that was returned last
 	cursors cursors
@@ -23,10 +23,20 @@ type reader struct {
 	inside bool
 }
 
-func (r *reader) DisableCache() { r.cursors.keep = false }
+// NewReader returns a reader of src. With brief set, src must not change, and the reader holds on to memory and files
+// between reads to make the next one faster.
+func NewReader(src pebble.Reader, brief bool) *Reader {
+	return &Reader{src: src, cursors: cursors{keep: brief}}
+}
+
+// Close releases what the reader holds. It returns the first error of any read, even if the caller has ignored that.
+func (r *Reader) Close() error {
+	_, _ = r.note(r.Release()), r.note(r.cursors.close())
+	return r.failed
+}
 
 // note records the first error.
-func (r *reader) note(err error) error {
+func (r *Reader) note(err error) error {
 	if err != nil && r.failed == nil {
 		r.failed = err
 	}
@@ -34,7 +44,7 @@ func (r *reader) note(err error) error {
 }
 
 // begin must be called before each call of Pebble.
-func (r *reader) begin() {
+func (r *Reader) begin() {
 	if r.inside {
 		r.note(errPanicked)
 	}
@@ -44,17 +54,17 @@ func (r *reader) begin() {
 // errPanicked is recorded when the caller has recovered from a panic of Pebble and continues.
 var errPanicked = errors.New("panic while reading rows")
 
-func (r *reader) Get(key []byte) ([]byte, bool, error) {
+func (r *Reader) Get(key []byte) ([]byte, bool, error) {
 	r.begin()
 	v, ok, err := r.get(key)
 	r.inside = false
 	return v, ok, r.note(err)
 }
 
-func (r *reader) get(key []byte) ([]byte, bool, error) {
+func (r *Reader) get(key []byte) ([]byte, bool, error) {
 	// Pebble keeps a block in memory for as long as a value in it is in use, so there is never more
 	// than one.
-	if err := r.release(); err != nil {
+	if err := r.Release(); err != nil {
 		return nil, false, err
 	}
 	if r.cursors.takesGet() {
@@ -71,15 +81,15 @@ func (r *reader) get(key []byte) ([]byte, bool, error) {
 	return v, true, nil
 }
 
-func (r *reader) Scan(from, to []byte, reverse bool, fn func(key, value []byte) bool) error {
+func (r *Reader) Scan(from, to []byte, reverse bool, fn func(key, value []byte) bool) error {
 	r.begin()
 	err := r.scan(from, to, reverse, fn)
 	r.inside = false
 	return r.note(err)
 }
 
-func (r *reader) scan(from, to []byte, reverse bool, fn func(key, value []byte) bool) (err error) {
-	if err := r.release(); err != nil {
+func (r *Reader) scan(from, to []byte, reverse bool, fn func(key, value []byte) bool) (err error) {
+	if err := r.Release(); err != nil {
 		return err
 	}
 	// The bounds let Pebble skip tables and tombstones outside the range, in both directions.
@@ -111,15 +121,15 @@ func (r *reader) scan(from, to []byte, reverse bool, fn func(key, value []byte) 
 	return it.Error()
 }
 
-// resetMachine tells the machine about its rows. The last value that it has read must be released, or
+// ResetMachine tells the machine about its rows. The last value that it has read must be released, or
 // Pebble panics when the rows are closed.
-func resetMachine(m engine.Machine, rows pebble.Reader) error {
-	r := &reader{src: rows}
-	return cmp.Or(m.Reset(r), r.release())
+func ResetMachine(m engine.Machine, rows pebble.Reader) error {
+	r := &Reader{src: rows}
+	return cmp.Or(m.Reset(r), r.Release())
 }
 
-// release returns the last value to Pebble.
-func (r *reader) release() error {
+// Release returns the last value to Pebble.
+func (r *Reader) Release() error {
 	if r.closer == nil {
 		return nil
 	}

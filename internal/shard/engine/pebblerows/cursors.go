@@ -1,4 +1,4 @@
-package raftengine
+package pebblerows
 
 import (
 	"bytes"

@@ -1,4 +1,4 @@
-package raftengine
+package pebblerows
 
 import (
 	"fmt"
@@ -11,8 +11,8 @@ import (
 )
 
 func TestCursors_findWhatSingleReadsFind(t *testing.T) {
-	o := &pebble.Options{FS: vfs.NewMem(), Logger: noLog{}, FormatMajorVersion: pebble.FormatNewest}
-	setTableLayout(o)
+	o := &pebble.Options{FS: vfs.NewMem(), Logger: NoLog{}, FormatMajorVersion: pebble.FormatNewest}
+	SetTableLayout(o)
 	for i := range o.Levels {
 		o.Levels[i].BlockSize = 128
 	}
@@ -29,7 +29,7 @@ func TestCursors_findWhatSingleReadsFind(t *testing.T) {
 		require.NoError(t, db.DeleteRange(key(n), key(n+20), nil))
 	}
 	// Reads mostly move on a little, which is when Pebble takes its short cuts.
-	read := func(r *reader, seed uint64) (found []string) {
+	read := func(r *Reader, seed uint64) (found []string) {
 		rng, at := rand.New(rand.NewPCG(seed, 2)), 500
 		get := func(k []byte) {
 			v, ok, _ := r.Get(k)
@@ -45,16 +45,16 @@ func TestCursors_findWhatSingleReadsFind(t *testing.T) {
 			}))
 		}
 		require.NoError(t, r.failed)
-		require.NoError(t, r.release())
+		require.NoError(t, r.Release())
 		require.NoError(t, r.cursors.close())
 		return found
 	}
 	for seed := range uint64(6) {
 		write()
 		snap := db.NewSnapshot()
-		want := read(&reader{src: snap}, seed)
+		want := read(&Reader{src: snap}, seed)
 		write()
-		require.Equal(t, want, read(&reader{src: snap, cursors: cursors{keep: true}}, seed))
+		require.Equal(t, want, read(&Reader{src: snap, cursors: cursors{keep: true}}, seed))
 		require.NoError(t, snap.Close())
 		require.NoError(t, db.Flush())
 	}

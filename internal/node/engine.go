@@ -1,0 +1,67 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/switchyard-dev/switchyard/internal/membership"
+	"github.com/switchyard-dev/switchyard/internal/shard/engine"
+	"github.com/switchyard-dev/switchyard/internal/shard/engine/pgengine"
+	"github.com/switchyard-dev/switchyard/internal/shard/engine/pgengine/pgdb"
+	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftengine"
+	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftrpc"
+)
+
+// hasDirectory reports whether the node keeps anything on a disk.
+func (o Options) hasDirectory() bool {
+	return o.Roles.Has(membership.Storage) && !o.Engine.Memory && o.Postgres.URL == ""
+}
+
+// openEngine opens the engine of the store and registers its metrics. tr and address are empty for a single node.
+func (p Prepared) openEngine(ctx context.Context, m engine.Machine, tr *raftrpc.Transport, address string, reg prometheus.Registerer) (e engine.Engine, err error) {
+	if p.options.Postgres.URL != "" {
+		o := p.options.postgres()
+		o.Machine, o.Address, o.Logger = m, address, p.logger
+		e, err = pgengine.Open(ctx, o)
+	} else {
+		// OnFatal is not needed, because the server watches the engine's status.
+		o := p.options.Engine
+		o.Machine, o.Transport, o.ClusterID, o.MinFreeBytes, o.Logger = m, tr, p.options.ClusterID, p.options.MinFreeBytes, p.logger
+		e, err = raftengine.Open(ctx, o)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if err := reg.Register(e); err != nil {
+		return nil, errors.Join(fmt.Errorf("cannot register the store metrics: %w", err), e.Close(ctx))
+	}
+	return e, nil
+}
+
+func (o Options) postgres() pgengine.Options {
+	e := o.Engine
+	p := pgengine.Options{
+		Database: o.Postgres, ClusterID: o.ClusterID, ReplicaSet: singleReplicaSet, BucketCount: cmp.Or(e.BucketCount, raftengine.DefaultBucketCount),
+		MaxInFlight: e.MaxInFlight, MaxInFlightBytes: e.MaxInFlightBytes, CheckpointBytes: e.SnapshotBytes, CacheBytes: e.CacheBytes, MemTableBytes: e.MemTableBytes,
+	}
+	if o.ClusterID != "" {
+		p.ReplicaSet, p.Name = o.ReplicaSet, o.Name
+	}
+	return p
+}
+
+// CheckPostgres returns why a node could not start with its database. It only reads, so the node may be running.
+func CheckPostgres(ctx context.Context, o Options) (pgdb.Report, error) {
+	db, err := pgdb.Connect(ctx, o.Postgres)
+	if err != nil {
+		return pgdb.Report{}, err
+	}
+	defer db.Close()
+	report, err := db.Check(ctx)
+	p := o.postgres()
+	return report, db.Explain(cmp.Or(err, p.CheckOwner(report.Store)))
+}

@@ -1,0 +1,64 @@
+// Package pebblerows is what the engines share: they keep their rows in Pebble, and apply logged commands to them.
+package pebblerows
+
+import (
+	"fmt"
+
+	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/bloom"
+)
+
+// Format is Pebble's format of the rows. Pebble raises the format of a store when it opens it, and for good. So this is
+// not simply its newest one: an update of the library would then keep a node from going back to an earlier release.
+const Format = pebble.FormatValueSeparation
+
+// Options are tuned for rows that are written once, read once in order, and then deleted,
+// 100,000 and more of them a second.
+func Options(cacheBytes int64, memTableBytes uint64) *pebble.Options {
+	po := &pebble.Options{
+		FormatMajorVersion: Format,
+		DisableWAL:         true, // the engine's log is the write-ahead log
+		// Pebble takes the memtables out of the cache: the current one, and one that it keeps for reuse.
+		// Without room for them, a store that has seen many writes would cache nothing.
+		CacheSize:    cacheBytes + 2*int64(memTableBytes),
+		MemTableSize: memTableBytes,
+		// While a flush waits for a busy disk, a few more memtables keep applying from stopping
+		// immediately.
+		MemTableStopWritesThreshold: 4,
+		// Compact early. What a drained queue leaves behind is tombstones, and every scan pays for
+		// them until they meet their rows in a deeper level.
+		L0CompactionThreshold: 4,
+		// This limit must not be reached on a disk without space for compactions. It would stop
+		// deletions too, which are the only way to make room.
+		L0StopWritesThreshold: 1000,
+		LBaseMaxBytes:         64 << 20,
+		CompactionConcurrencyRange: func() (int, int) {
+			return 1, 2
+		},
+	}
+	po.TargetFileSizes[0] = 8 << 20
+	SetTableLayout(po)
+	// Pebble would rely on its own write-ahead log for a table that waits among the memtables.
+	po.Experimental.DisableIngestAsFlushable = func() bool { return true }
+	// Tables with many tombstones are compacted even if nothing else requires it.
+	po.Experimental.NumDeletionsThreshold = 64
+	po.Experimental.DeletionSizeRatioThreshold = 0.3
+	po.Experimental.TombstoneDenseCompactionThreshold = 0.05
+	return po
+}
+
+// SetTableLayout sets the blocks and filters of tables.
+func SetTableLayout(po *pebble.Options) {
+	for i := range po.Levels {
+		po.Levels[i].BlockSize = 16 << 10
+		po.Levels[i].FilterPolicy = bloom.FilterPolicy(10)
+		po.Levels[i].FilterType = pebble.TableFilter
+	}
+}
+
+// NoLog discards Pebble's log lines. Its errors are returned as well.
+type NoLog struct{}
+
+func (NoLog) Infof(string, ...any)              {}
+func (NoLog) Errorf(string, ...any)             {}
+func (NoLog) Fatalf(format string, args ...any) { panic(fmt.Sprintf("rows: "+format, args...)) }

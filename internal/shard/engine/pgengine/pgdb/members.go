@@ -1,0 +1,41 @@
+package pgdb
+
+import (
+	"context"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/switchyard-dev/switchyard/internal/shard/engine"
+)
+
+// memberTime is how long a node counts as a member after it has last announced itself.
+const memberTime = 10 * time.Second
+
+// Announce says that a node is running, and forgets those that are not. It does not wait for the disk or for a standby.
+func (db *DB) Announce(ctx context.Context, m engine.Member) error {
+	_, err := db.urgent.Exec(ctx, db.sql(`
+		WITH gone AS (DELETE FROM @.members WHERE identity IN (
+			SELECT identity FROM @.members WHERE identity <> $1 AND seen < now() - $4::interval FOR UPDATE SKIP LOCKED))
+		INSERT INTO @.members SELECT $1, $2, $3, now() FROM set_config('synchronous_commit', 'off', true)
+		ON CONFLICT (identity) DO UPDATE SET seen = now()`), m.Identity, m.ID, m.Address, memberTime)
+	return err
+}
+
+// Leave removes a member at once.
+func (db *DB) Leave(ctx context.Context, identity string) error {
+	_, err := db.urgent.Exec(ctx, db.sql(`DELETE FROM @.members USING set_config('synchronous_commit', 'off', true) WHERE identity = $1`), identity)
+	return err
+}
+
+// Members returns the running nodes by name. Of several with one name, it has the one that was seen last.
+func (db *DB) Members(ctx context.Context) ([]engine.Member, error) {
+	rows, _ := db.urgent.Query(ctx, db.sql(`
+		SELECT DISTINCT ON (name) name, identity, address, greatest(now() - seen, '0') FROM @.members
+		WHERE seen >= now() - $1::interval ORDER BY name, seen DESC`), memberTime)
+	return pgx.CollectRows(rows, func(row pgx.CollectableRow) (engine.Member, error) {
+		m := engine.Member{Voter: true}
+		err := row.Scan(&m.ID, &m.Identity, &m.Address, &m.Silent)
+		return m, err
+	})
+}

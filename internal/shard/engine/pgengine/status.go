@@ -1,0 +1,133 @@
+package pgengine
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/switchyard-dev/switchyard/internal/feature"
+	"github.com/switchyard-dev/switchyard/internal/shard"
+	"github.com/switchyard-dev/switchyard/internal/shard/engine"
+)
+
+// known is what a member has learned about its group.
+type known struct {
+	lineage string
+	// master is another member, or empty.
+	master         string
+	term, commands int64
+	members        []engine.Member
+	level          feature.Level
+	elected        []time.Time
+	// stopped says which commits were lost. unreachable says why the database cannot be used, and ended why the last
+	// attempt to lead has failed.
+	stopped, unreachable, ended string
+}
+
+func (e *Engine) update(change func(*known)) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	change(&e.known)
+	close(e.changed)
+	e.changed = make(chan struct{})
+}
+
+// change returns a channel that is closed at the next update.
+func (e *Engine) change() <-chan struct{} {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return e.changed
+}
+
+func (e *Engine) leadership() engine.Leadership {
+	if t := e.serving(); t != nil {
+		return engine.Leadership{Here: true, Master: e.self.ID, Term: uint64(t.first.Term)}
+	}
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return engine.Leadership{Master: e.known.master, Term: uint64(e.known.term)}
+}
+
+func (e *Engine) Watch(fn func(engine.Leadership)) (stop func()) {
+	stopping := make(chan struct{})
+	var running sync.WaitGroup
+	running.Go(func() {
+		var told engine.Leadership
+		for first := true; ; first = false {
+			changed := e.change()
+			if now := e.leadership(); first || now != told {
+				if told.Here && now.Here {
+					fn(engine.Leadership{Term: now.Term})
+				}
+				fn(now)
+				told = now
+			}
+			select {
+			case <-changed:
+			case <-stopping:
+				return
+			}
+		}
+	})
+	return sync.OnceFunc(func() {
+		close(stopping)
+		running.Wait()
+	})
+}
+
+func (e *Engine) Status() engine.Status {
+	e.mu.Lock()
+	k := e.known
+	e.mu.Unlock()
+	s := engine.Status{
+		State: engine.Replica, Shared: true, Member: e.self.ID, Master: k.master, Term: uint64(k.term), Group: k.lineage, Members: slices.Clone(k.members),
+		Applied: uint64(k.commands), Logged: uint64(k.commands), Level: max(k.level, feature.Base), Started: e.began, Elected: k.elected,
+	}
+	if trouble := cmp.Or(k.unreachable, k.ended); trouble != "" {
+		s.Warning, s.WarningCode = trouble, shard.StoreFailed
+	}
+	switch t := e.serving(); {
+	case k.stopped != "":
+		s.State, s.Master, s.WarningCode = engine.Damaged, "", shard.LostCommits
+		s.Warning = fmt.Sprintf("%s has lost commits, so the replica set has stopped: %s; see docs/postgres.md#lost-commits", e.db, k.stopped)
+	case t != nil:
+		t.describe(&s)
+	case k.lineage == "":
+		s.State, s.Voteless, s.Incomplete, s.Members = engine.Starting, true, true, nil
+		s.Warning, s.WarningCode = cmp.Or(s.Warning, engine.WarningNoGroup), cmp.Or(s.WarningCode, shard.LowRedundancy)
+	}
+	s.Committed = s.Logged
+	for i := range s.Members {
+		s.Members[i].Acknowledged = s.Logged // Nothing is sent to members, so none is behind.
+	}
+	if e.closing.Load() {
+		s.State = engine.Closed
+	}
+	if f := e.failed.Load(); f != nil {
+		s.State, s.Err = engine.Failed, f
+	}
+	return s
+}
+
+// describe adds what only the master knows.
+func (t *term) describe(s *engine.Status) {
+	s.State, s.Master, s.Term = engine.Master, s.Member, uint64(t.first.Term)
+	s.Applied = uint64(t.visible.Load())
+	s.Logged, s.SnapshotAt, s.LogBytes = uint64(t.logged.Load()), uint64(t.flushed.Load()), t.unflushedBytes.Load()
+	s.InFlight, s.InFlightBytes = t.queue.inFlight()
+	s.StateBytes, s.SyncTime = t.fs.bytes.Load(), time.Duration(t.commitTime.Load())
+	if waited := t.waiting(); waited >= t.e.opts.Silence {
+		s.DiskStalled, s.WarningCode = true, shard.StoreFailed
+		s.Warning = fmt.Sprintf("%s has not acknowledged a commit for %v; check its disk, its locks and its synchronous standby", t.e.db, waited.Round(time.Second))
+		if err := t.commitErr.Load(); err != nil {
+			s.Warning += ": " + (*err).Error()
+		}
+	} else if damage := t.damage.Load(); damage != nil {
+		s.Warning, s.WarningCode = *damage+"; restore a backup", shard.StoreFailed
+	} else if p := t.pinned.Load(); p != nil && s.Warning == "" && p.held >= pinAlert*t.e.opts.Silence {
+		s.WarningCode = shard.HorizonPinned
+		s.Warning = fmt.Sprintf("%s has kept PostgreSQL from reusing space for %v, so the tables grow until it ends; see docs/postgres.md#space", p.Holder, p.held.Round(time.Second))
+	}
+}

@@ -1,0 +1,196 @@
+package pgengine
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/switchyard-dev/switchyard/internal/shard"
+	"github.com/switchyard-dev/switchyard/internal/shard/engine"
+	"github.com/switchyard-dev/switchyard/internal/shard/engine/pebblerows"
+	"github.com/switchyard-dev/switchyard/internal/shard/engine/pgengine/pgdb"
+	"github.com/switchyard-dev/switchyard/retry/pace"
+)
+
+// term is one time in office of this member. Whatever goes wrong ends it, and the next one starts from the database again.
+type term struct {
+	e     *Engine
+	first pgdb.Entry
+	ctx   context.Context
+	end   context.CancelCauseFunc
+	// stopped is closed when the term no longer uses the machine, and has answered all its callers.
+	stopped chan struct{}
+
+	queue     queue
+	resigning chan string
+	// lastTime is that of the last command, in nanoseconds.
+	lastTime int64
+	// confirmed is the last entry that was acknowledged, and logged counts the commands up to it.
+	confirmed, logged atomic.Int64
+	// These are uptimes: when that entry was sent, and when the commit in flight began, or 0.
+	ledAt, waitingSince atomic.Int64
+	commitTime          atomic.Int64
+	commitErr           atomic.Pointer[error]
+
+	fs    *tableFS
+	rows  *pebble.DB
+	views pebblerows.UseCount
+	// visible counts the commands whose rows are visible, and visibleSeq is the last entry that has no others.
+	visible, visibleSeq atomic.Int64
+	// summaryDue is set by commands that may have changed bucket 0.
+	summaryDue atomic.Bool
+
+	checkpoints
+	pinned atomic.Pointer[pin]
+	// damage describes a file that was found to be damaged before anything needed it.
+	damage atomic.Pointer[string]
+}
+
+// beginTerm starts the term of an entry that was sent at that uptime, and has been acknowledged.
+func (e *Engine) beginTerm(first pgdb.Entry, sent time.Duration) *term {
+	t := &term{e: e, first: first, stopped: make(chan struct{}), resigning: make(chan string)}
+	t.ctx, t.end = context.WithCancelCause(e.life)
+	t.queue = queue{maxCount: e.opts.MaxInFlight, maxBytes: e.opts.MaxInFlightBytes, ready: make(chan struct{}, 1)}
+	t.flushDue, t.saving = make(chan struct{}, 1), make(chan struct{}, 1)
+	t.noteCommit(first.Seq, sent)
+	t.logged.Store(first.Commands)
+	e.terms.Go(t.run)
+	return t
+}
+
+func (t *term) lastConfirmed() pgdb.Position {
+	p := t.first.Position
+	p.Seq = t.confirmed.Load()
+	return p
+}
+
+func (t *term) run() {
+	e := t.e
+	context.AfterFunc(t.ctx, t.noteEnd)
+	// The journal must go on while the rows are loaded, or while they wait for a flush. Else another member would take over.
+	entries := make(chan committed, e.opts.MaxInFlight)
+	var running sync.WaitGroup
+	running.Go(func() {
+		t.write(entries)
+		t.queue.abort(e.notMaster())
+	})
+	a := &applier{t: t}
+	if err := a.load(); err != nil {
+		t.fault(err)
+	} else {
+		t.serve()
+		running.Go(t.takeCheckpoints)
+		running.Go(t.saveSummaries)
+		running.Go(t.vacuum)
+	}
+	for entry := range entries {
+		a.applyEntry(entry)
+	}
+	running.Wait()
+	close(t.stopped)
+	e.wakeUp()
+	t.views.Close()
+	_ = t.views.Wait(context.Background())
+	if err := a.close(); err != nil {
+		e.opts.Logger.Warn("cannot close the rows", "error", err)
+	}
+}
+
+func (t *term) serve() {
+	const kept = 8
+	e := t.e
+	e.master.Store(t)
+	e.update(func(k *known) {
+		k.ended, k.elected = "", append(slices.Clone(k.elected[max(len(k.elected)-kept+1, 0):]), time.Now())
+	})
+	e.metrics.elected.Inc()
+	e.opts.Logger.Info("this node is the master", "replica_set", e.opts.ReplicaSet, "term", t.first.Term)
+}
+
+func (t *term) noteEnd() {
+	e, why := t.e, context.Cause(t.ctx)
+	if e.life.Err() == nil && !errors.Is(why, errResigned) {
+		e.opts.Logger.Warn("this node is no longer the master", "replica_set", e.opts.ReplicaSet, "term", t.first.Term, "why", why)
+	}
+	e.update(func(*known) {})
+}
+
+// fault ends the term after an error of its rows. One made by engine.Fatal ends the engine.
+func (t *term) fault(err error) {
+	if t.ctx.Err() != nil {
+		return // The error follows from that.
+	}
+	if err = t.e.db.Explain(err); engine.IsFatal(err) {
+		t.e.fail(err)
+		return
+	}
+	if !errors.Is(err, pgdb.ErrFenced) {
+		t.e.update(func(k *known) { k.ended = err.Error() })
+	}
+	t.end(err)
+}
+
+// leave ends a term that has no commands in flight, so that the next one can begin at once.
+func (t *term) leave(ctx context.Context, successor string) {
+	ctx, cancel := context.WithTimeout(ctx, t.e.opts.Silence)
+	defer cancel()
+	defer t.end(errResigned)
+	// A successor is waiting, and applies a short journal sooner than it is flushed.
+	if successor == "" {
+		_ = t.checkpoint(ctx, true)
+	}
+	_ = t.saveSummary(ctx)
+	select {
+	case t.resigning <- successor:
+	case <-t.ctx.Done():
+	case <-ctx.Done():
+	}
+	select {
+	case <-t.ctx.Done():
+	case <-ctx.Done():
+	}
+}
+
+// patience is how many times Options.Silence a statement on files may take before it is repeated on another connection.
+const patience = 15
+
+// persist repeats a statement until it succeeds, is refused for good, or the term or ctx ends.
+func (t *term) persist(ctx context.Context, statement func(context.Context) error) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(t.ctx, cancel)()
+	for pause := pace.Doubling(t.e.opts.beat()/20, t.e.opts.Silence/2); t.ctx.Err() == nil; {
+		attempt, cancel := context.WithTimeout(ctx, patience*t.e.opts.Silence)
+		err := statement(attempt)
+		cancel()
+		if err == nil || ctx.Err() != nil || errors.Is(err, pgdb.ErrFenced) || errors.Is(err, pgdb.ErrMissing) {
+			return err
+		}
+		t.e.metrics.errors.Inc()
+		t.e.warnings.Warn("a statement has failed; retrying", "error", t.e.db.Explain(err))
+		pause.Sleep(ctx)
+	}
+	return context.Cause(t.ctx)
+}
+
+// snapshot returns a reader of the present rows. t may be nil.
+func (t *term) snapshot(brief bool) (_ engine.Reader, release func() error, _ error) {
+	if t == nil || !t.views.Enter() {
+		return nil, nil, errNoRows
+	}
+	snap := t.rows.NewSnapshot()
+	r := pebblerows.NewReader(snap, brief)
+	return r, func() error {
+		defer t.views.Leave()
+		if err := errors.Join(r.Close(), snap.Close()); err != nil {
+			t.fault(err)
+			return t.e.refusal(&shard.Error{Code: shard.OutOfSync, Reason: "the rows cannot be read", Err: err})
+		}
+		return nil
+	}, nil
+}
