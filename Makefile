@@ -234,6 +234,11 @@ ifneq ($(or $(filter-out store,$(SCENARIO)),$(if $(SCENARIO),,all)),)
 	$(GO) run ./internal/test/faults -seed $(SEED) -runs $(RUNS) -beside $(BESIDE) -deliver $(DELIVER) -page "$(PAGE)" $(filter-out store,$(SCENARIO))
 endif
 
+.PHONY: postgres
+postgres: ## The scenarios of make chaos that apply to PostgreSQL, and its own: directly, and through PgBouncer
+	$(GO) run ./internal/test/faults -engine postgres -seed $(SEED) -runs $(RUNS) -beside $(BESIDE) -deliver $(DELIVER) $(SCENARIO)
+	$(GO) run ./internal/test/faults -engine pgbouncer -seed $(SEED) -runs $(RUNS) -beside $(BESIDE) -deliver $(DELIVER) $(SCENARIO)
+
 .PHONY: mutants
 mutants: ## Put known faults back, one at a time: the scenarios must catch each within ten runs
 	$(GO) run ./internal/test/faults -mutants

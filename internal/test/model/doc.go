@@ -5,7 +5,8 @@
 // the settings of their queue change, partitions come and go, and nodes restart. A small model
 // (model_test.go) says after each operation which answers are right. Frontends, engines and the store
 // are the real ones and run in virtual time, so minutes pass in milliseconds, and every answer can be
-// judged by an exact time.
+// judged by an exact time. The store is in memory, or on PostgreSQL, where far fewer programs run in
+// the same time.
 //
 // A second kind of program (world*_test.go) is about tasks that affect each other: through keys, unique
 // values, dependencies, schedules, dead letters and the limits of two queues. Nodes are killed in the middle
@@ -21,5 +22,5 @@
 //
 //	go test ./internal/test/model -model.seed 4711 -model.programs 1
 //	go test ./internal/test/model -run Programs -model.time 10m -timeout 0
-//	go test ./internal/test/model -run Features -model.pairs -timeout 0 -v
+//	go test ./internal/test/model -run Features -skip PostgreSQL -model.pairs -timeout 0 -v
 package model

@@ -15,8 +15,6 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/frontend"
 	"github.com/switchyard-dev/switchyard/internal/matching"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
-	"github.com/switchyard-dev/switchyard/internal/shard/engine"
-	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftengine"
 	"github.com/switchyard-dev/switchyard/internal/shard/router"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 )
@@ -24,7 +22,7 @@ import (
 // buckets is how many buckets the store has.
 const buckets = 4
 
-// cluster is some nodes over one store in memory.
+// cluster is some nodes over one store.
 type cluster struct {
 	storage  *storage.Storage
 	fuse     fuse
@@ -49,15 +47,13 @@ func (c *cluster) node(i int) *node {
 	return c.nodes[i%len(c.nodes)]
 }
 
-func newCluster(n int, idle time.Duration) (*cluster, error) {
+func newCluster(open opener, n int, idle time.Duration) (*cluster, error) {
 	ctx := context.Background()
 	registry := storage.NewRegistry()
 	matching.RegisterFunctions(registry)
 	s, err := storage.Open(ctx, storage.Options{
 		Registry: registry, BucketCount: buckets, ReplicaSet: "main", Logger: slog.New(slog.DiscardHandler),
-		OpenEngine: func(ctx context.Context, m engine.Machine) (engine.Engine, error) {
-			return raftengine.Open(ctx, raftengine.Options{Memory: true, Machine: m, BucketCount: buckets, Logger: slog.New(slog.DiscardHandler)})
-		},
+		OpenEngine: open,
 	})
 	if err != nil {
 		return nil, err

@@ -19,7 +19,11 @@ var (
 	timeFlag     = flag.Duration("model.time", 5*time.Second, "time for each size of cluster")
 )
 
-func TestPrograms_on_one_node_and_on_three(t *testing.T) {
+func TestPrograms_on_one_node_and_on_three(t *testing.T) { testPrograms(t, inMemory) }
+
+func TestPrograms_onPostgreSQL(t *testing.T) { testPrograms(t, onPostgres(t)) }
+
+func testPrograms(t *testing.T, open opener) {
 	if testing.Short() {
 		*timeFlag = time.Second
 	}
@@ -28,8 +32,8 @@ func TestPrograms_on_one_node_and_on_three(t *testing.T) {
 	defer time.AfterFunc(*timeFlag, func() { close(half) }).Stop()
 	defer time.AfterFunc(2**timeFlag, func() { close(whole) }).Stop()
 	inBubble(t, func(t *testing.T) {
-		test(t, 1, half)
-		test(t, 3, whole)
+		test(t, open, 1, half)
+		test(t, open, 3, whole)
 	})
 }
 
@@ -45,7 +49,7 @@ func inBubble(t *testing.T, test func(*testing.T)) {
 const perCluster = 20
 
 // test runs programs until elapsed is closed.
-func test(t *testing.T, nodes int, elapsed <-chan struct{}) {
+func test(t *testing.T, open opener, nodes int, elapsed <-chan struct{}) {
 	over := func() bool {
 		select {
 		case <-elapsed:
@@ -62,7 +66,7 @@ func test(t *testing.T, nodes int, elapsed <-chan struct{}) {
 		if seed/perCluster%2 == 1 {
 			idle = time.Second
 		}
-		c, err := newCluster(nodes, idle)
+		c, err := newCluster(open, nodes, idle)
 		if err != nil {
 			t.Fatal(err)
 		}

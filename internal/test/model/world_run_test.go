@@ -209,10 +209,10 @@ func (t *trial) rest() {
 }
 
 // try carries out a program. The seed chooses the cluster and the queues.
-func try(seed uint64, ops []operation) (t *trial, err error) {
+func try(open opener, seed uint64, ops []operation) (t *trial, err error) {
 	t = &trial{r: rand.New(rand.NewPCG(seed, 2)), likes: map[string]bool{}}
 	t.reached = map[string]bool{}
-	if t.c, err = newCluster(pick(t.r, 1, 3), pick(t.r, 5*time.Minute, 5*time.Second)); err != nil {
+	if t.c, err = newCluster(open, pick(t.r, 1, 3), pick(t.r, 5*time.Minute, 5*time.Second)); err != nil {
 		return t, err
 	}
 	t.begin = time.Now()

@@ -69,6 +69,20 @@ var pairsFlag = flag.Bool("model.pairs", false, "run further programs until ever
 const mostPrograms = 2000
 
 func TestFeatures_workTogether(t *testing.T) {
+	if testing.Short() {
+		testFeatures(t, inMemory, 3, nil)
+	} else {
+		testFeatures(t, inMemory, cmp.Or(*programsFlag, 25), rules)
+	}
+}
+
+// The rules do not depend on the engine, so a few programs will do.
+func TestFeatures_workTogetherOnPostgreSQL(t *testing.T) {
+	testFeatures(t, onPostgres(t), cmp.Or(*programsFlag, 3), nil)
+}
+
+// testFeatures runs so many programs, and more until they have reached the rules.
+func testFeatures(t *testing.T, open opener, programs int, rules []string) {
 	pairs := map[[2]string]int{}
 	for i, a := range worldFeatures {
 		for _, b := range worldFeatures[:i] {
@@ -79,11 +93,7 @@ func TestFeatures_workTogether(t *testing.T) {
 		return slices.DeleteFunc(slices.Collect(maps.Keys(pairs)), func(p [2]string) bool { return pairs[p] > 0 })
 	}
 	unreached := slices.Clone(rules)
-	programs := cmp.Or(*programsFlag, 25)
-	if testing.Short() {
-		programs = 3
-	}
-	if testing.Short() || *programsFlag == 1 {
+	if *programsFlag == 1 {
 		unreached = nil
 	}
 	inBubble(t, func(t *testing.T) {
@@ -94,13 +104,13 @@ func TestFeatures_workTogether(t *testing.T) {
 			}
 			seed := *seedFlag + uint64(n)
 			ops := program(seed, worldSteps, 30)
-			tr, err := try(seed, ops)
+			tr, err := try(open, seed, ops)
 			unreached = slices.DeleteFunc(unreached, func(rule string) bool { return tr.reached[rule] })
 			if tr.countPairs(pairs); err == nil {
 				continue
 			}
 			shrink(ops, func(less []operation) bool {
-				smaller, fault := try(seed, less)
+				smaller, fault := try(open, seed, less)
 				if fault != nil {
 					tr, err = smaller, fault
 				}
