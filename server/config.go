@@ -62,6 +62,8 @@ type Config struct {
 	DataDir string `yaml:"data_dir"`
 	// Memory keeps all data in memory. It is lost when the node stops.
 	Memory bool `yaml:"memory"`
+	// Postgres keeps all data in PostgreSQL, in the place of DataDir.
+	Postgres PostgresConfig `yaml:"postgres"`
 	// Durability is "fsync" or "interval".
 	Durability string `yaml:"durability"`
 	// SyncInterval is the time between syncs of the log with durability
@@ -267,14 +269,14 @@ func (c Config) Validate() error {
 			return fmt.Errorf("roles: %q is not a role; use frontend, matching and storage", r)
 		}
 	}
-	if err := cmp.Or(c.Admin.validate(), c.Health.validate(), c.Console.validate(), c.validateAccess(), c.validateCluster(), c.Tracing.validate()); err != nil {
+	if err := cmp.Or(c.Admin.validate(), c.Health.validate(), c.Console.validate(), c.validateAccess(), c.validateCluster(), c.validatePostgres(), c.Tracing.validate()); err != nil {
 		return err
 	}
 	if t := c.TLS; t != (TLSConfig{}) && (t.Cert == "" || t.Key == "") {
 		return errors.New("tls: set both cert and key")
 	}
-	if c.DataDir == "" && !c.Memory {
-		return errors.New("data_dir: required; set a directory, or set memory: true")
+	if c.DataDir == "" && !c.Memory && c.Postgres.URL == "" {
+		return errors.New("data_dir: required; set a directory, postgres.url or memory: true")
 	}
 	if c.Durability != DurabilityFsync && c.Durability != DurabilityInterval {
 		return fmt.Errorf("durability: %q is unknown; use fsync or interval", c.Durability)

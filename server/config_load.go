@@ -206,7 +206,7 @@ func fieldNamed(v reflect.Value, name string) reflect.Value {
 // nearest suggests the setting that name was probably meant to be.
 func nearest(name string) string {
 	best, bestDistance := "", len(name)/2+1
-	candidates := []string{"log", "matching", "storage", "limits", "node", "cluster", "rebalancer", "tracing"}
+	candidates := []string{"log", "matching", "storage", "limits", "node", "cluster", "rebalancer", "tracing", "postgres"}
 	for _, s := range Settings() {
 		candidates = append(candidates, s.Name)
 	}

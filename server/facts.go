@@ -118,7 +118,7 @@ func (c Config) withoutSecrets() map[string]string {
 		case s.Name == "access.rules":
 			value = text.Plural(v.Len(), "rule") // They name people.
 		case value == "" || s.isPath():
-		case secretName.MatchString(s.Name):
+		case secretName.MatchString(s.Name), s.Name == "postgres.url":
 			value = "REDACTED"
 		case err == nil && u.Host != "":
 			value = u.Scheme + "://" + u.Host // Any other part of a URL may be a credential.

@@ -23,6 +23,7 @@ func NewDevCommand(a *cli.App) *cobra.Command {
 	var flags server.Config
 	var addressFile string
 	var testClock, withParent bool
+	var postgres func() []string
 	c := &cobra.Command{
 		Use:   "dev",
 		Short: "Run a local development server",
@@ -45,7 +46,7 @@ when the suite is killed.`,
 			if err := notForServers(c, "use --listen to choose where this server listens"); err != nil {
 				return err
 			}
-			cfg, err := server.LoadConfig("", devEnviron())
+			cfg, err := server.LoadConfig("", append(devEnviron(), postgres()...))
 			if err != nil {
 				return cli.UsageOf(c, err)
 			}
@@ -82,6 +83,7 @@ when the suite is killed.`,
 			return serve(c.Context(), a, cfg, serving{addressFile: addressFile, banner: devBanner, test: test, withParent: withParent})
 		},
 	}
+	postgres = cli.PostgresFlags(c)
 	def := server.DefaultConfig()
 	f := c.Flags()
 	f.StringVar(&flags.Listen, "listen", def.Listen, "`HOST:PORT` to listen on; port 0 picks a free port")
@@ -129,6 +131,7 @@ func devEnviron() []string {
 
 func NewServerCommand(a *cli.App) *cobra.Command {
 	var config, addressFile string
+	var postgres func() []string
 	c := &cobra.Command{
 		Use:   "server",
 		Short: "Run a server with a configuration file",
@@ -143,13 +146,15 @@ docs/configuration.md lists all settings.`,
 			if err := notForServers(c, "set listen in the configuration to choose where this server listens"); err != nil {
 				return err
 			}
-			cfg, err := server.LoadConfig(config, os.Environ())
+			environ := append(os.Environ(), postgres()...)
+			cfg, err := server.LoadConfig(config, environ)
 			if err != nil {
 				return &cli.ExitError{Code: cli.ExitUsage, Err: err}
 			}
-			return serve(c.Context(), a, cfg, serving{configFile: config, addressFile: addressFile})
+			return serve(c.Context(), a, cfg, serving{configFile: config, environ: environ, addressFile: addressFile})
 		},
 	}
+	postgres = cli.PostgresFlags(c)
 	c.Flags().StringVar(&config, "config", "", "configuration `FILE` (YAML)")
 	c.Flags().StringVar(&addressFile, "address-file", "", "write the address to this `FILE` once the server accepts calls (for scripts)")
 	return c
@@ -161,6 +166,8 @@ const readyInterval = 2 * time.Millisecond
 // serving is how a server is run, apart from its configuration.
 type serving struct {
 	configFile, addressFile string
+	// environ overrides configFile when that is reloaded.
+	environ []string
 	// banner, if set, is called once the server is ready.
 	banner     func(a *cli.App, cfg server.Config, addr, console string)
 	test       serverhook.Options
@@ -200,7 +207,7 @@ func serve(parent context.Context, a *cli.App, cfg server.Config, how serving) e
 		}
 		s := made.(*server.Server)
 		if how.configFile != "" {
-			s.SetConfigSource(func() (server.Config, error) { return server.LoadConfig(how.configFile, os.Environ()) })
+			s.SetConfigSource(func() (server.Config, error) { return server.LoadConfig(how.configFile, how.environ) })
 			go reloadOn(ctx, hangups, s)
 		}
 		started <- s
