@@ -171,7 +171,7 @@ func (c *check) members(info router.Info) (found []*v1.StoreFinding) {
 			}
 		}
 		for _, g := range groupOf(set) {
-			if !slices.Contains(set.Forgotten, g.GetId()) && !slices.ContainsFunc(set.Members, func(m router.MemberInfo) bool { return m.ID == g.GetId() }) {
+			if !set.Status.Shared && !slices.Contains(set.Forgotten, g.GetId()) && !slices.ContainsFunc(set.Members, func(m router.MemberInfo) bool { return m.ID == g.GetId() }) {
 				found = append(found, unseen(set.Name, g))
 			}
 		}
@@ -195,8 +195,8 @@ func (c *check) members(info router.Info) (found []*v1.StoreFinding) {
 func (c *check) member(set *router.ReplicaSetInfo, m *router.MemberInfo) *v1.StoreFinding {
 	f := &v1.StoreFinding{Severity: severityError, Kind: kindUnreachable, ReplicaSet: set.Name, Member: m.ID}
 	switch {
-	case m.Err != nil && !set.Belongs(m.ID):
-		return nil // it was taken out
+	case m.Err != nil && (!set.Belongs(m.ID) || set.Status.Shared):
+		return nil // it was taken out, or has no rows
 	case m.Err != nil:
 		f.Text = "it does not answer, so its rows cannot be checked: " + m.Err.Error()
 		f.Repair = "start its node; if the node is lost permanently, remove it with: switchyard shard remove-member " + set.Name + " " + m.ID

@@ -117,7 +117,7 @@ func (s *Service) describeStore(info router.Info) *v1.DescribeStoreResponse {
 func replicaSetStatus(f *router.ReplicaSetInfo) *v1.ReplicaSetStatus {
 	set := &v1.ReplicaSetStatus{
 		Name: f.Name, Master: f.Master, Weight: f.Weight, Locked: f.Locked, Buckets: map[string]uint32{}, Moves: f.Moves,
-		Applied: f.Status.Applied, StateBytes: f.Status.StateBytes, Bootstrapped: part(f),
+		Applied: f.Status.Applied, StateBytes: f.Status.StateBytes, Bootstrapped: part(f), Shared: f.Status.Shared,
 	}
 	slices.SortFunc(set.Moves, func(a, b *v1.BucketMove) int { return cmp.Compare(a.GetBucket(), b.GetBucket()) })
 	for state, n := range f.Buckets {

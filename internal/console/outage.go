@@ -58,7 +58,7 @@ func adviceFor(set *v1.ReplicaSetStatus) (advice, bool) {
 	}
 	majority := all/2 + 1
 	missing := majority - (all - len(away))
-	if set.GetMaster() != "" || len(away) == 0 || missing <= 0 {
+	if set.GetMaster() != "" || set.GetShared() && len(away) < all || len(away) == 0 || missing <= 0 {
 		return advice{}, false
 	}
 	list := func(last string) string {

@@ -19,8 +19,8 @@ func (n *Member) CanStop() error {
 // canStop judges by a member's status and the nodes in view. planned is the number of members in the configuration, or 0.
 func canStop(s engine.Status, nodes []membership.Node, planned int) error {
 	voters := slices.DeleteFunc(slices.Clone(s.Members), func(m engine.Member) bool { return !m.Voter })
-	// Staying helps nobody if the member has no vote, or is not part of a majority.
-	if s.Master == "" || !slices.ContainsFunc(voters, func(m engine.Member) bool { return m.ID == s.Member }) {
+	// Staying helps nobody if the member has no vote, or is not part of a majority, or none is needed.
+	if s.Master == "" || s.Shared || !slices.ContainsFunc(voters, func(m engine.Member) bool { return m.ID == s.Member }) {
 		return nil
 	}
 	for _, m := range voters {

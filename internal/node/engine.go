@@ -13,7 +13,6 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/pgengine"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/pgengine/pgdb"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftengine"
-	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftrpc"
 )
 
 // hasDirectory reports whether the node keeps anything on a disk.
@@ -21,16 +20,22 @@ func (o Options) hasDirectory() bool {
 	return o.Roles.Has(membership.Storage) && !o.Engine.Memory && o.Postgres.URL == ""
 }
 
-// openEngine opens the engine of the store and registers its metrics. tr and address are empty for a single node.
-func (p Prepared) openEngine(ctx context.Context, m engine.Machine, tr *raftrpc.Transport, address string, reg prometheus.Registerer) (e engine.Engine, err error) {
+// openEngine opens the engine of the store and registers its metrics. n is nil for a single node.
+func (p Prepared) openEngine(ctx context.Context, m engine.Machine, n *Member, reg prometheus.Registerer) (e engine.Engine, err error) {
 	if p.options.Postgres.URL != "" {
 		o := p.options.postgres()
-		o.Machine, o.Address, o.Logger = m, address, p.logger
+		o.Machine, o.Logger = m, p.logger
+		if n != nil {
+			o.Address, o.Reach = n.Address(), n.reach
+		}
 		e, err = pgengine.Open(ctx, o)
 	} else {
 		// OnFatal is not needed, because the server watches the engine's status.
 		o := p.options.Engine
-		o.Machine, o.Transport, o.ClusterID, o.MinFreeBytes, o.Logger = m, tr, p.options.ClusterID, p.options.MinFreeBytes, p.logger
+		o.Machine, o.ClusterID, o.MinFreeBytes, o.Logger = m, p.options.ClusterID, p.options.MinFreeBytes, p.logger
+		if n != nil {
+			o.Transport = n.raft
+		}
 		e, err = raftengine.Open(ctx, o)
 	}
 	if err != nil {
@@ -40,6 +45,18 @@ func (p Prepared) openEngine(ctx context.Context, m engine.Machine, tr *raftrpc.
 		return nil, errors.Join(fmt.Errorf("cannot register the store metrics: %w", err), e.Close(ctx))
 	}
 	return e, nil
+}
+
+// reach returns how many nodes this one is in contact with, or -1 while another node has its name.
+func (n *Member) reach() int {
+	t := n.topology.Load()
+	if t == nil {
+		return 0
+	}
+	if _, taken := t.members.Namesake(); taken && !isClosed(t.members.Joined()) {
+		return -1
+	}
+	return len(t.members.View().Nodes())
 }
 
 func (o Options) postgres() pgengine.Options {

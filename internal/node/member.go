@@ -195,8 +195,11 @@ func openMember(p Prepared, reg prometheus.Registerer) (_ Core, err error) {
 	n.looking.Go(func() { n.watchMajorities(look) })
 	n.looking.Go(func() { t.forgetOutsiders(look, n.Router) })
 	if n.Storage != nil {
-		n.looking.Go(func() { n.watchNamesake(look) })
-		n.looking.Go(func() { n.watchRivals(look) })
+		// Nodes that share their rows cannot have copies of them.
+		if !n.Storage.Status().Shared {
+			n.looking.Go(func() { n.watchNamesake(look) })
+			n.looking.Go(func() { n.watchRivals(look) })
+		}
 		n.looking.Go(func() { n.dropStaleBuckets(look) })
 		n.looking.Go(func() { n.watchRemoval(look, lift) })
 	}
@@ -257,7 +260,7 @@ func (n *Member) openStorage(ctx context.Context, p Prepared, link storage.Link,
 		CopyRate:    c.CopyRate,
 		CompareRate: cmp.Or(c.CompareRate, -1), // 0 would select the default
 		OpenEngine: func(ctx context.Context, m engine.Machine) (engine.Engine, error) {
-			e, err := p.openEngine(ctx, m, tr, n.Address(), reg)
+			e, err := p.openEngine(ctx, m, n, reg)
 			n.Group = e
 			return e, err
 		},

@@ -12,6 +12,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/membership"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
+	"github.com/switchyard-dev/switchyard/internal/shard/router"
 	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
@@ -122,7 +123,7 @@ func (n *Member) Ready(now time.Time) error {
 		part := slices.ContainsFunc(s.Members, func(m engine.Member) bool { return m.ID == s.Member })
 		if n.ownMaster.missing(now, part && s.State == engine.Replica && s.Master == "") {
 			return reason.New(codes.Unavailable, reason.NotReady, nil,
-				"replica set %s has no master that this node can reach; more than half of its members must be running and connected; %s", set, n.outlook.Load().waits)
+				"replica set %s has no master that this node can reach; %s; %s", set, router.WhatElects(s.Shared), cmp.Or(s.Warning, n.outlook.Load().waits))
 		}
 	}
 	if n.anyMaster.missing(now, !n.Router.HasMaster()) {

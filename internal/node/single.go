@@ -52,7 +52,7 @@ func openSingle(p Prepared, reg prometheus.Registerer) (_ Core, err error) {
 		ReplicaSet:  singleReplicaSet,
 		Logger:      logger,
 		OpenEngine: func(ctx context.Context, m engine.Machine) (engine.Engine, error) {
-			return p.openEngine(ctx, m, nil, "", reg)
+			return p.openEngine(ctx, m, nil, reg)
 		},
 	})
 	if err != nil {
@@ -133,6 +133,9 @@ func (n *Single) Status() error {
 		return s.Err
 	case engine.Closed:
 		return reason.New(codes.Unavailable, reason.ShuttingDown, nil, "the store is closed")
+	}
+	if s.Warning != "" {
+		return reason.New(codes.Unavailable, reason.NotReady, nil, "%s", s.Warning)
 	}
 	return reason.New(codes.Unavailable, reason.NotReady, nil, "the store is %v and does not accept writes yet", s.State)
 }

@@ -68,11 +68,16 @@ func (t *topology) addresses(set string) map[string]string {
 
 // forget removes the nodes of a replica set that are no longer alive.
 func (t *topology) forget(set string) {
+	t.forgetIf(func(n membership.Node) bool { return n.ReplicaSet == set })
+}
+
+// forgetIf removes those nodes that are no longer alive for which gone is true.
+func (t *topology) forgetIf(gone func(membership.Node) bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	view := t.members.View()
 	for name, n := range t.nodes {
-		if _, alive := view.Node(name); n.ReplicaSet == set && !alive {
+		if _, alive := view.Node(name); gone(n) && !alive {
 			delete(t.nodes, name)
 		}
 	}
@@ -93,19 +98,24 @@ func (t *topology) missing() (sets []string) {
 }
 
 // forgetOutsiders drops the stopped nodes of replica sets that were never added. Whatever needs an answer from every
-// replica set, such as a doubling, would otherwise wait for them until this node restarts.
+// replica set, such as a doubling, would otherwise wait for them until this node restarts. The same goes for nodes
+// that have left a replica set with shared rows.
 func (t *topology) forgetOutsiders(ctx context.Context, r *router.Router) {
 	for pace.Sleep(ctx, outsiderPause) {
 		// A replica set with buckets is no outsider, and asking all members costs more than looking at the routes.
 		missing := t.missing()
 		for b := shard.BucketID(1); len(missing) > 0 && uint32(b) <= r.BucketCount(); b++ {
 			if set, err := r.Route(b); err == nil {
-				missing = slices.DeleteFunc(missing, func(name string) bool { return name == set })
+				missing = slices.DeleteFunc(missing, func(name string) bool { return name == set && !r.Shared(set) })
 			}
 		}
 		if len(missing) > 0 {
-			for _, set := range r.Info(ctx).Outsiders {
+			info := r.Info(ctx)
+			for _, set := range info.Outsiders {
 				t.forget(set)
+			}
+			for _, set := range info.ReplicaSets {
+				t.forgetIf(func(n membership.Node) bool { return slices.Contains(set.Departed, n.Name) })
 			}
 		}
 	}

@@ -1111,7 +1111,9 @@ type ReplicaSetStatus struct {
 	// The former name of target, with the same value.
 	//
 	// Deprecated: Marked as deprecated in switchyard/v1/cluster.proto.
-	Perfect       *uint32 `protobuf:"varint,12,opt,name=perfect,proto3,oneof" json:"perfect,omitempty"`
+	Perfect *uint32 `protobuf:"varint,12,opt,name=perfect,proto3,oneof" json:"perfect,omitempty"`
+	// The rows are kept in PostgreSQL, so one running member is enough.
+	Shared        bool `protobuf:"varint,13,opt,name=shared,proto3" json:"shared,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1229,6 +1231,13 @@ func (x *ReplicaSetStatus) GetPerfect() uint32 {
 		return *x.Perfect
 	}
 	return 0
+}
+
+func (x *ReplicaSetStatus) GetShared() bool {
+	if x != nil {
+		return x.Shared
+	}
+	return false
 }
 
 // ReplicaStatus is the state of a member of a replica set.
@@ -4848,7 +4857,7 @@ const file_switchyard_v1_cluster_proto_rawDesc = "" +
 	"\vreplica_set\x18\x03 \x01(\tR\n" +
 	"replicaSet\x12\x12\n" +
 	"\x04text\x18\x04 \x01(\tR\x04text\x12\x16\n" +
-	"\x06member\x18\x05 \x01(\tR\x06member\"\x91\x04\n" +
+	"\x06member\x18\x05 \x01(\tR\x06member\"\xa9\x04\n" +
 	"\x10ReplicaSetStatus\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06master\x18\x02 \x01(\tR\x06master\x12\x16\n" +
@@ -4863,7 +4872,8 @@ const file_switchyard_v1_cluster_proto_rawDesc = "" +
 	"\x06target\x18\n" +
 	" \x01(\rH\x00R\x06target\x88\x01\x01\x12\"\n" +
 	"\fbootstrapped\x18\v \x01(\bR\fbootstrapped\x12!\n" +
-	"\aperfect\x18\f \x01(\rB\x02\x18\x01H\x01R\aperfect\x88\x01\x01\x1a:\n" +
+	"\aperfect\x18\f \x01(\rB\x02\x18\x01H\x01R\aperfect\x88\x01\x01\x12\x16\n" +
+	"\x06shared\x18\r \x01(\bR\x06shared\x1a:\n" +
 	"\fBucketsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\rR\x05value:\x028\x01B\t\n" +

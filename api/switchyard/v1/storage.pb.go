@@ -843,7 +843,9 @@ type DiscoverResponse struct {
 	// The Raft group whose data this member has. Terms of different groups cannot be compared.
 	Group string `protobuf:"bytes,11,opt,name=group,proto3" json:"group,omitempty"`
 	// The generation of the replica set according to this member's rows; see StorageInfoResponse.
-	Generation    uint64 `protobuf:"varint,12,opt,name=generation,proto3" json:"generation,omitempty"`
+	Generation uint64 `protobuf:"varint,12,opt,name=generation,proto3" json:"generation,omitempty"`
+	// See StorageInfoResponse.
+	Shared        bool `protobuf:"varint,13,opt,name=shared,proto3" json:"shared,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -960,6 +962,13 @@ func (x *DiscoverResponse) GetGeneration() uint64 {
 		return x.Generation
 	}
 	return 0
+}
+
+func (x *DiscoverResponse) GetShared() bool {
+	if x != nil {
+		return x.Shared
+	}
+	return false
 }
 
 type StorageInfoRequest struct {
@@ -1254,7 +1263,9 @@ type StorageInfoResponse struct {
 	// How long ago it became master, for the last few times since it started, oldest first.
 	Elected []*durationpb.Duration `protobuf:"bytes,35,rep,name=elected,proto3" json:"elected,omitempty"`
 	// The code of package shard that classifies warning. Releases up to 1c08e9f6 do not send it.
-	WarningCode   int32 `protobuf:"varint,36,opt,name=warning_code,json=warningCode,proto3" json:"warning_code,omitempty"`
+	WarningCode int32 `protobuf:"varint,36,opt,name=warning_code,json=warningCode,proto3" json:"warning_code,omitempty"`
+	// The rows are kept outside the members. Any one of them can be the master, and only the master reads rows.
+	Shared        bool `protobuf:"varint,37,opt,name=shared,proto3" json:"shared,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1539,6 +1550,13 @@ func (x *StorageInfoResponse) GetWarningCode() int32 {
 		return x.WarningCode
 	}
 	return 0
+}
+
+func (x *StorageInfoResponse) GetShared() bool {
+	if x != nil {
+		return x.Shared
+	}
+	return false
 }
 
 // AppliedMark says that a member had applied a command some time ago.
@@ -5300,7 +5318,7 @@ const file_switchyard_v1_storage_proto_rawDesc = "" +
 	"\x05first\x18\x01 \x01(\rR\x05first\x12\x12\n" +
 	"\x04last\x18\x02 \x01(\rR\x04last\x12\x14\n" +
 	"\x05state\x18\x03 \x01(\rR\x05state\x12\x12\n" +
-	"\x04peer\x18\x04 \x01(\tR\x04peer\"\xf3\x02\n" +
+	"\x04peer\x18\x04 \x01(\tR\x04peer\"\x8b\x03\n" +
 	"\x10DiscoverResponse\x12\x16\n" +
 	"\x06member\x18\x01 \x01(\tR\x06member\x12\x16\n" +
 	"\x06master\x18\x02 \x01(\tR\x06master\x12\x12\n" +
@@ -5318,7 +5336,8 @@ const file_switchyard_v1_storage_proto_rawDesc = "" +
 	"\x05group\x18\v \x01(\tR\x05group\x12\x1e\n" +
 	"\n" +
 	"generation\x18\f \x01(\x04R\n" +
-	"generation\"\x14\n" +
+	"generation\x12\x16\n" +
+	"\x06shared\x18\r \x01(\bR\x06shared\"\x14\n" +
 	"\x12StorageInfoRequest\"\xeb\x01\n" +
 	"\rStorageMember\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
@@ -5337,7 +5356,7 @@ const file_switchyard_v1_storage_proto_rawDesc = "" +
 	"\x04rows\x18\x05 \x01(\x04R\x04rows\x12\x14\n" +
 	"\x05bytes\x18\x06 \x01(\x04R\x05bytes\x12+\n" +
 	"\x03age\x18\a \x01(\v2\x19.google.protobuf.DurationR\x03age\x12\x14\n" +
-	"\x05error\x18\b \x01(\tR\x05error\"\x86\f\n" +
+	"\x05error\x18\b \x01(\tR\x05error\"\x9e\f\n" +
 	"\x13StorageInfoResponse\x12\x1f\n" +
 	"\vreplica_set\x18\x01 \x01(\tR\n" +
 	"replicaSet\x12\x1d\n" +
@@ -5382,7 +5401,8 @@ const file_switchyard_v1_storage_proto_rawDesc = "" +
 	"\x06uptime\x18! \x01(\v2\x19.google.protobuf.DurationR\x06uptime\x126\n" +
 	"\tsync_time\x18\" \x01(\v2\x19.google.protobuf.DurationR\bsyncTime\x123\n" +
 	"\aelected\x18# \x03(\v2\x19.google.protobuf.DurationR\aelected\x12!\n" +
-	"\fwarning_code\x18$ \x01(\x05R\vwarningCode\x1a:\n" +
+	"\fwarning_code\x18$ \x01(\x05R\vwarningCode\x12\x16\n" +
+	"\x06shared\x18% \x01(\bR\x06shared\x1a:\n" +
 	"\fBucketsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\rR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\rR\x05value:\x028\x01\x1a>\n" +

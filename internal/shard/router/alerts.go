@@ -160,12 +160,16 @@ func (i *inspector) members(f inspection) (answering int) {
 			}
 			i.memberAlert(level, shard.HighReplicationLag, f.Name, m.ID, " is %v (%d commands) behind its master", m.LagTime.Round(100*time.Millisecond), m.Lag)
 		}
-		if m.Warning != "" && f.Belongs(m.ID) { // a node that does not belong has its alert already
+		// A node that does not belong has its alert already, and lost commits get one for the whole replica set.
+		if m.Warning != "" && f.Belongs(m.ID) && m.WarningCode != shard.LostCommits {
 			i.memberAlert(Yellow, m.WarningCode, f.Name, m.ID, ": %s", m.Warning)
 		}
 		for _, a := range m.Alerts {
 			i.alert(min(Level(a.GetLevel()), Red), shard.Code(a.GetCode()), f.Name, "member %s: %s", m.ID, a.GetText())
 		}
+	}
+	if f.Status.Shared {
+		return answering
 	}
 	i.nearest(f, answering)
 	if len(f.Group) == 0 && len(intact) == 0 {
@@ -228,7 +232,17 @@ func (i *inspector) nearest(f inspection, answering int) {
 // noMaster adds an alert that explains why a replica set has no master although members answer.
 func (i *inspector) noMaster(f inspection, answering int) {
 	st := f.Status
+	lost := slices.IndexFunc(f.Members, func(m MemberInfo) bool { return m.WarningCode == shard.LostCommits })
 	switch r := f.Remains; {
+	case lost >= 0:
+		i.alert(Red, shard.LostCommits, f.Name, "%s", f.Members[lost].Warning)
+		return
+	case r.Shared && f.Masterless >= longElection/2:
+		i.alert(Red, shard.MissingMaster, f.Name, "it has no master; %s; see its members' warnings", WhatElects(true))
+		return
+	case r.Shared:
+		i.alert(Orange, shard.MissingMaster, f.Name, "it currently has no master; a member should take over within seconds")
+		return
 	case len(r.Holders) == 0 && len(r.Damaged) > 0:
 		i.alert(Red, shard.MissingMaster, f.Name, "it has no master: the data on %s is damaged; %s", strings.Join(r.Damaged, " and "), WhatHelpsDamaged)
 		return

@@ -3,6 +3,7 @@ package router
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -123,6 +124,8 @@ type ReplicaSetInfo struct {
 	Group []*v1.StorageMember
 	// Forgotten are the members that have stopped because they hold committed log entries that the others lack.
 	Forgotten []string
+	// Departed are the nodes that have left a replica set with shared rows by stopping. They are not among Members.
+	Departed []string
 }
 
 // Belongs reports whether a node is a member of the group, according to the master. It is true if
@@ -351,14 +354,32 @@ func inspect(ctx context.Context, s *replicaSet) inspection {
 		for i := range out.Members {
 			// The members did not reply at the same instant, so a replica may even seem to be ahead
 			// of its master.
-			if m := &out.Members[i]; m.Err == nil && m.Applied < info.GetApplied() {
+			if m := &out.Members[i]; m.Err == nil && m.Applied < info.GetApplied() && !info.GetShared() {
 				m.Lag = info.GetApplied() - m.Applied
 				// A master that replies late must not make its replicas look slow.
 				m.LagTime = max(behind(info.GetHistory(), m.Applied)-took[best], 0)
 			}
 		}
 	}
+	if out.Status.Shared && out.Status.Group != "" {
+		out.followComings()
+	}
 	return out
+}
+
+// followComings accounts for members that come and go by themselves, sooner than the others notice.
+func (s *ReplicaSetInfo) followComings() {
+	s.Members = slices.DeleteFunc(s.Members, func(m MemberInfo) bool {
+		switch listed := slices.ContainsFunc(s.Group, func(g *v1.StorageMember) bool { return g.GetId() == m.ID }); {
+		case listed:
+		case m.Err != nil && !errors.Is(m.Err, shard.InvalidConfig):
+			s.Departed = append(s.Departed, m.ID)
+			return true
+		case m.Group == s.Status.Group && len(s.Members) > 1: // A single node has another name in its group.
+			s.Group = append(slices.Clip(s.Group), &v1.StorageMember{Id: m.ID, Address: m.Address, Voter: true})
+		}
+		return false
+	})
 }
 
 // forgotten returns the members of a group that hold what the others have forgotten. One that was filled anew has another
@@ -409,7 +430,7 @@ func (m *member) inspect(ctx context.Context) (info *v1.StorageInfoResponse, ran
 
 func engineStatus(info *v1.StorageInfoResponse) engine.Status {
 	st := engine.Status{
-		State: engine.State(info.GetEngineState()), Warning: info.GetWarning(), WarningCode: warningCode(info), Group: info.GetGroup(),
+		State: engine.State(info.GetEngineState()), Warning: info.GetWarning(), WarningCode: warningCode(info), Group: info.GetGroup(), Shared: info.GetShared(),
 		Applied: info.GetApplied(), Logged: info.GetLogged(), InFlight: int(info.GetInFlight()), InFlightBytes: info.GetInFlightBytes(),
 		SnapshotAt: info.GetSnapshotAt(), LogBytes: info.GetLogBytes(), StateBytes: info.GetStateBytes(),
 	}

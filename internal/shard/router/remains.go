@@ -30,6 +30,8 @@ type Remains struct {
 	// Replaced are those that were started with the data that they had before they were replaced. It
 	// gives them no vote.
 	Replaced []string
+	// Shared is set if the members keep no data themselves; see engine.Status.
+	Shared bool
 }
 
 // RemainsOf combines the reports of members, by id; nil for one that does not answer.
@@ -52,6 +54,10 @@ func RemainsOf(said map[string]*v1.StorageInfoResponse) (r Remains) {
 	}
 	slices.Sort(r.Holders)
 	slices.Sort(r.Damaged)
+	if r.Shared = latest.GetShared(); r.Shared {
+		r.Voters, r.Present = len(r.Holders), len(r.Holders)
+		return r
+	}
 	for _, m := range latest.GetMembers() {
 		if !m.GetVoter() {
 			continue
@@ -148,6 +154,14 @@ func HasBuckets(info *v1.StorageInfoResponse) bool {
 		}
 	}
 	return false
+}
+
+// WhatElects says what a replica set needs in order to have a master.
+func WhatElects(shared bool) string {
+	if shared {
+		return "one of its members must be able to write to its database"
+	}
+	return "more than half of its members must be running and connected"
 }
 
 // WhatHelpsDamaged is what to do when nobody who answers has data that can be used, and some members have

@@ -175,6 +175,10 @@ func (r *Router) wait(ctx context.Context, t *try, b shard.BucketID, pause time.
 func (r *Router) once(ctx context.Context, t *try, q *request) {
 	s := t.set
 	t.setSeq = s.seq.Load()
+	if s.shared.Load() {
+		r.askMaster(ctx, t, q)
+		return
+	}
 	if q.mode.masterFirst() {
 		r.askMaster(ctx, t, q)
 		// Only CallRO may be answered by a replica instead, and only if the master itself is the

@@ -36,6 +36,8 @@ type replicaSet struct {
 
 	verdict   majorityCheck
 	hadMaster atomic.Bool // a member has named one, so it was created, even if no other replica set has recorded that yet
+	// shared is set if only the master reads rows; see engine.Status.
+	shared atomic.Bool
 
 	mu         sync.Mutex
 	vacant     time.Time // since when there has been no master that answers; zero while there is one
@@ -195,6 +197,9 @@ func (s *replicaSet) member(id string) *member {
 // heard updates the master with what a member reports.
 func (s *replicaSet) heard(m *member, resp *v1.DiscoverResponse) {
 	news := m.setUp(true, nil)
+	if resp.GetGroup() != "" {
+		s.shared.Store(resp.GetShared())
+	}
 	if resp.GetMaster() != "" {
 		s.hadMaster.Store(true)
 	}
@@ -266,6 +271,12 @@ func (r *Router) Generation(set string) uint64 {
 	return s.generation
 }
 
+// Shared reports whether the members of a replica set share their rows; see engine.Status.
+func (r *Router) Shared(set string) bool {
+	s := r.set(set)
+	return s != nil && s.shared.Load()
+}
+
 // hint records that m has denied being the master, and which member it named instead. It reports
 // whether there is another member to try at once.
 func (s *replicaSet) hint(m *member, master string) bool {
@@ -315,7 +326,7 @@ func (s *replicaSet) noMaster(b shard.BucketID) error {
 		// or a network that somebody has to repair.
 		if up {
 			return &shard.Error{Code: shard.MissingMaster, Bucket: b, ReplicaSet: s.name,
-				Reason: "its members answer, but none of them is the master; more than half of them must be running and connected"}
+				Reason: "its members answer, but none of them is the master; " + WhatElects(s.shared.Load())}
 		}
 		if why != nil {
 			last = why

@@ -14,13 +14,14 @@ import (
 )
 
 // After "switchyard recover", a replica set may claim buckets that have moved away. It is therefore fenced until
-// DropStaleBuckets has succeeded. It accepts no members meanwhile, so only the recovered member needs the fence.
+// DropStaleBuckets has succeeded. It accepts no members meanwhile, so only the recovered member needs the fence, or all
+// that share their rows.
 // The rules are in shard/stale.go.
 
 // needsFence reports whether this member was recovered and has not dropped its stale buckets since.
 func (s *Storage) needsFence() bool {
-	c := s.Status().Claim()
-	return s.opts.Link != nil && c.Alone && engine.Generation(c.Group) > 0 && s.metadata.get(metaUnfenced) != c.Group
+	st := s.Status()
+	return s.opts.Link != nil && (st.Shared || st.Claim().Alone) && engine.Generation(st.Group) > 0 && s.metadata.get(metaUnfenced) != st.Group
 }
 
 func (s *Storage) fenceRecovered(why string) {
@@ -50,6 +51,9 @@ func (s *Storage) DropStaleBuckets(ctx context.Context, others []string) error {
 }
 
 func (s *Storage) dropStale(ctx context.Context, others []string) error {
+	if s.Status().Shared && !s.needsFence() {
+		return nil // Another member has been the master.
+	}
 	// Only the replayed log shows whether an earlier start has completed the recovery.
 	if err := s.eng.ReadBarrier(ctx); err != nil || !s.needsFence() {
 		return err

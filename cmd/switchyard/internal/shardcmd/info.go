@@ -49,6 +49,7 @@ type setView struct {
 	Master       string            `json:"master,omitempty"`
 	Weight       float64           `json:"weight"`
 	Locked       bool              `json:"locked"`
+	Shared       bool              `json:"shared,omitempty"`
 	Owned        uint32            `json:"owned"`
 	Target       *uint32           `json:"target,omitempty"`
 	Perfect      *uint32           `json:"perfect,omitempty"` // the former name of target
@@ -61,7 +62,7 @@ type setView struct {
 func viewSet(s *v1.ReplicaSetStatus) setView {
 	v := setView{
 		Name: s.GetName(), Bootstrapped: s.GetBootstrapped(), Master: s.GetMaster(), Weight: s.GetWeight(), Locked: s.GetLocked(),
-		Target: s.Target, Perfect: s.Target, Buckets: s.GetBuckets(), StateBytes: s.GetStateBytes(), Members: []replicaView{},
+		Shared: s.GetShared(), Target: s.Target, Perfect: s.Target, Buckets: s.GetBuckets(), StateBytes: s.GetStateBytes(), Members: []replicaView{},
 		Moves: cli.Map(s.GetMoves(), viewMove),
 	}
 	for state, n := range s.GetBuckets() {
@@ -182,6 +183,9 @@ func setRow(v setView) []string {
 	// A member that does not answer may be the one with the data.
 	if !v.Bootstrapped && !slices.ContainsFunc(v.Members, func(m replicaView) bool { return m.Error != "" }) {
 		notes = append(notes, "not part of the store")
+	}
+	if v.Shared {
+		notes = append(notes, "in PostgreSQL")
 	}
 	if v.Locked {
 		notes = append(notes, "locked")

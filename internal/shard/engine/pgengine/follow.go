@@ -8,7 +8,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/switchyard-dev/switchyard/internal/shard/engine"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/pgengine/pgdb"
 )
 
@@ -25,6 +24,8 @@ type follower struct {
 	term *term
 	// reached is when the database has last answered, and announced when it was last told of this member.
 	reached, announced time.Time
+	// outreached is since when this master has reached fewer nodes than another member, or zero.
+	outreached time.Time
 }
 
 // follow watches the journal for as long as the engine lives, also while this member is the master.
@@ -88,8 +89,9 @@ func (f *follower) step() error {
 		}
 	case takeOver:
 		f.takeOver(l)
-		return nil
 	}
+	ctx, cancel = context.WithTimeout(e.life, f.silence)
+	defer cancel()
 	if f.term == nil && l.Summary > e.applied {
 		if err := e.readSummary(ctx); err != nil {
 			return err
@@ -102,7 +104,32 @@ func (f *follower) step() error {
 		return nil
 	}
 	f.announced = now
+	defer f.checkReach(now)
 	return e.announce(ctx)
+}
+
+// checkReach hands over if another member has reached more nodes for a while.
+func (f *follower) checkReach(now time.Time) {
+	e := f.e
+	own, others := e.opts.Reach(), e.successors()
+	switch {
+	case e.serving() == nil:
+		f.outreached = time.Time{}
+	case own < 0:
+		f.term.end(errors.New("another node has its name"))
+	case len(others) == 0 || others[0].Reach <= own:
+		f.outreached = time.Time{}
+	case f.outreached.IsZero():
+		f.outreached = now
+	case now.Sub(f.outreached) >= f.silence:
+		f.outreached = time.Time{}
+		e.following.Go(func() {
+			ctx, cancel := context.WithTimeout(e.life, patience*f.silence)
+			defer cancel()
+			e.opts.Logger.Warn("handing over to a node that reaches more of the cluster", "node", others[0].ID, "reaches", others[0].Reach, "reached_here", own)
+			_ = e.HandOver(ctx, others[0].ID) // The next check finds out.
+		})
+	}
 }
 
 // checkTerm takes the machine back from a term that has ended.
@@ -172,7 +199,7 @@ func (f *follower) cannotReach(err error) {
 // takeOver tries to begin a term. If that succeeds without an answer, the next look finds the entry, and another one begins.
 func (f *follower) takeOver(l pgdb.Look) {
 	e := f.e
-	if e.closing.Load() {
+	if e.closing.Load() || e.opts.Reach() < 0 {
 		return
 	}
 	ctx, cancel := context.WithTimeout(e.life, f.silence)
@@ -198,15 +225,16 @@ func (f *follower) takeOver(l pgdb.Look) {
 
 // announce tells the others that this member is running, and learns which of them are.
 func (e *Engine) announce(ctx context.Context) error {
-	if err := e.db.Announce(ctx, e.self); err != nil {
+	self := pgdb.Member{Member: e.self, Reach: e.opts.Reach()}
+	if err := e.db.Announce(ctx, self); err != nil {
 		return err
 	}
 	members, err := e.db.Members(ctx)
 	if err != nil {
 		return err
 	}
-	if e.opts.single() || !slices.ContainsFunc(members, func(m engine.Member) bool { return m.ID == e.self.ID }) {
-		members = []engine.Member{e.self}
+	if e.opts.single() || !slices.ContainsFunc(members, named(self.ID)) {
+		members = []pgdb.Member{self}
 	}
 	e.update(func(k *known) { k.members = members })
 	return nil

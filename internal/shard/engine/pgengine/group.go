@@ -8,6 +8,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
+	"github.com/switchyard-dev/switchyard/internal/shard/engine/pgengine/pgdb"
 )
 
 func invalid(format string, args ...any) error {
@@ -34,21 +35,34 @@ func (e *Engine) Bootstrap(ctx context.Context, members []engine.Member) error {
 	return nil
 }
 
-// others returns the other running members, the one that was seen last first. It is for the master.
-func (e *Engine) others(ctx context.Context) ([]engine.Member, error) {
+// others returns the other members as of now. It is for the master.
+func (e *Engine) others(ctx context.Context) ([]pgdb.Member, error) {
 	if e.serving() == nil {
 		return nil, e.notMaster()
 	}
 	if err := e.announce(ctx); err != nil {
 		return nil, &shard.Error{Code: shard.MissingMaster, Err: e.db.Explain(err)}
 	}
-	others := slices.DeleteFunc(e.Status().Members, named(e.self.ID))
-	slices.SortFunc(others, func(a, b engine.Member) int { return cmp.Compare(a.Silent, b.Silent) })
-	return others, nil
+	return e.knownOthers(), nil
 }
 
-func named(id string) func(engine.Member) bool {
-	return func(m engine.Member) bool { return m.ID == id }
+func (e *Engine) knownOthers() []pgdb.Member {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return slices.DeleteFunc(slices.Clone(e.known.members), named(e.self.ID))
+}
+
+// successors returns the other members that could take over, the best first.
+func (e *Engine) successors() []pgdb.Member {
+	all := slices.DeleteFunc(e.knownOthers(), func(m pgdb.Member) bool { return m.Silent >= e.opts.Silence || m.Reach < 0 })
+	slices.SortFunc(all, func(a, b pgdb.Member) int {
+		return cmp.Or(cmp.Compare(b.Reach, a.Reach), cmp.Compare(a.Silent, b.Silent))
+	})
+	return all
+}
+
+func named(id string) func(pgdb.Member) bool {
+	return func(m pgdb.Member) bool { return m.ID == id }
 }
 
 // AddMember only confirms that a node is a member, which it becomes by starting.
@@ -80,11 +94,11 @@ func (e *Engine) RemoveMember(ctx context.Context, id string) error {
 }
 
 func (e *Engine) HandOver(ctx context.Context, id string) error {
-	others, err := e.others(ctx)
-	if err != nil || id == e.self.ID {
+	if _, err := e.others(ctx); err != nil || id == e.self.ID {
 		return err
 	}
-	i := slices.IndexFunc(others, func(m engine.Member) bool { return (id == "" || m.ID == id) && m.Silent < e.opts.Silence })
+	others := e.successors()
+	i := slices.IndexFunc(others, func(m pgdb.Member) bool { return id == "" || m.ID == id })
 	if i < 0 {
 		return &shard.Error{Code: shard.UnreachableReplica, Reason: cmp.Or(id, "another member") + " is not running"}
 	}
@@ -101,7 +115,10 @@ func (e *Engine) HandOver(ctx context.Context, id string) error {
 		return err
 	}
 	t.leave(ctx, others[i].ID)
-	return e.awaitMaster(ctx, others[i].ID)
+	if err := e.awaitMaster(ctx, ""); err != nil || e.serving() == nil {
+		return err
+	}
+	return &shard.Error{Code: shard.UnreachableReplica, Reason: others[i].ID + " has not taken over"}
 }
 
 func (e *Engine) Discard(error) error { return invalid("this member has no data of its own") }

@@ -34,6 +34,9 @@ type Options struct {
 	ClusterID string
 	// Name and Address are those of a node in a cluster.
 	Name, Address string
+	// Reach returns how many nodes of the cluster this one is in contact with, or a negative number if it must not lead. The
+	// database would let a master go on that nobody can call, so one hands over to a member that reaches more.
+	Reach func() int
 	// Silence is how long the journal must stand still before another member takes over (default 2 s). The other
 	// intervals follow from it.
 	Silence time.Duration
@@ -54,6 +57,9 @@ func (o *Options) setDefaults() {
 	o.MaxInFlight, o.MaxInFlightBytes = cmp.Or(o.MaxInFlight, 16384), cmp.Or(o.MaxInFlightBytes, 256<<20)
 	o.CheckpointBytes = min(cmp.Or(o.CheckpointBytes, maxCheckpointBytes), maxCheckpointBytes)
 	o.CacheBytes, o.MemTableBytes = cmp.Or(o.CacheBytes, 64<<20), cmp.Or(o.MemTableBytes, 64<<20)
+	if o.Reach == nil {
+		o.Reach = func() int { return 0 }
+	}
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 }
 

@@ -3,13 +3,13 @@ package pgengine
 import (
 	"cmp"
 	"fmt"
-	"slices"
 	"sync"
 	"time"
 
 	"github.com/switchyard-dev/switchyard/internal/feature"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
+	"github.com/switchyard-dev/switchyard/internal/shard/engine/pgengine/pgdb"
 )
 
 // known is what a member has learned about its group.
@@ -18,7 +18,7 @@ type known struct {
 	// master is another member, or empty.
 	master         string
 	term, commands int64
-	members        []engine.Member
+	members        []pgdb.Member
 	level          feature.Level
 	elected        []time.Time
 	// stopped says which commits were lost. unreachable says why the database cannot be used, and ended why the last
@@ -82,7 +82,7 @@ func (e *Engine) Status() engine.Status {
 	k := e.known
 	e.mu.Unlock()
 	s := engine.Status{
-		State: engine.Replica, Shared: true, Member: e.self.ID, Master: k.master, Term: uint64(k.term), Group: k.lineage, Members: slices.Clone(k.members),
+		State: engine.Replica, Shared: true, Member: e.self.ID, Master: k.master, Term: uint64(k.term), Group: k.lineage,
 		Applied: uint64(k.commands), Logged: uint64(k.commands), Level: max(k.level, feature.Base), Started: e.began, Elected: k.elected,
 	}
 	if trouble := cmp.Or(k.unreachable, k.ended); trouble != "" {
@@ -95,12 +95,13 @@ func (e *Engine) Status() engine.Status {
 	case t != nil:
 		t.describe(&s)
 	case k.lineage == "":
-		s.State, s.Voteless, s.Incomplete, s.Members = engine.Starting, true, true, nil
+		s.State, s.Voteless, s.Incomplete, k.members = engine.Starting, true, true, nil
 		s.Warning, s.WarningCode = cmp.Or(s.Warning, engine.WarningNoGroup), cmp.Or(s.WarningCode, shard.LowRedundancy)
 	}
 	s.Committed = s.Logged
-	for i := range s.Members {
-		s.Members[i].Acknowledged = s.Logged // Nothing is sent to members, so none is behind.
+	for _, m := range k.members {
+		m.Acknowledged = s.Logged // Nothing is sent to members, so none is behind.
+		s.Members = append(s.Members, m.Member)
 	}
 	if e.closing.Load() {
 		s.State = engine.Closed

@@ -33,11 +33,11 @@ type sweeper struct {
 	t                          *term
 	xid                        string
 	pinnedAt, smallAt, retryAt time.Time
-	shrinkPause                time.Duration
+	shrinkPause                pace.Pause
 }
 
 func (t *term) vacuum() {
-	s := sweeper{t: t}
+	s := sweeper{t: t, shrinkPause: pace.Doubling(t.e.opts.Silence/2, maxShrinkPause*t.e.opts.Silence)}
 	for pace.Sleep(t.ctx, t.e.opts.Silence) {
 		if err := s.sweep(t.ctx); err != nil && t.ctx.Err() == nil {
 			t.e.metrics.errors.Inc()
@@ -65,7 +65,8 @@ func (s *sweeper) sweep(ctx context.Context) error {
 	}
 	if held := now.Sub(s.pinnedAt); held >= pinPause*o.Silence {
 		t.pinned.Store(&pin{oldest, held})
-		s.retryAt, s.shrinkPause = time.Time{}, 0
+		s.retryAt = time.Time{}
+		s.shrinkPause.Reset()
 		return nil
 	}
 	t.pinned.Store(nil)
@@ -73,11 +74,10 @@ func (s *sweeper) sweep(ctx context.Context) error {
 	slack, live := 4*o.CheckpointBytes, t.fs.bytes.Load()
 	journal, chunks := sizes.Journal > slack+2*t.unflushedBytes.Load(), sizes.Chunks > slack+2*live
 	if !journal && !chunks {
-		s.shrinkPause = 0
+		s.shrinkPause.Reset()
 	} else if now.After(s.retryAt) {
 		err = s.shrink(ctx, journal, chunks)
-		s.shrinkPause = min(max(2*s.shrinkPause, o.Silence/2), maxShrinkPause*o.Silence)
-		s.retryAt = time.Now().Add(s.shrinkPause)
+		s.retryAt = time.Now().Add(s.shrinkPause.Next())
 	}
 	if t.deadJournal.Swap(0) > 0 {
 		err = errors.Join(err, db.Vacuum(ctx, pgdb.JournalTable, false))

@@ -102,7 +102,7 @@ func (w *watcher) look() (*v1.DiscoverResponse, bool) {
 	master, term, group := s.role()
 	n := w.storage.BucketCount()
 	resp := &v1.DiscoverResponse{
-		Member: s.opts.Member, Master: master, Term: term, Group: group,
+		Member: s.opts.Member, Master: master, Term: term, Group: group, Shared: s.storage.Status().Shared,
 		ReplicaSet: s.storage.ReplicaSet(), ClusterId: s.storage.ClusterID(), BucketCount: n,
 	}
 	resp.Generation, _ = s.storage.Generation()

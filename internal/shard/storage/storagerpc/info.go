@@ -31,7 +31,7 @@ func (s *Server) info(seen Storage) *v1.StorageInfoResponse {
 	on, version := s.storage.Rebalancing()
 	resp := &v1.StorageInfoResponse{
 		ReplicaSet: s.storage.ReplicaSet(), ClusterId: s.storage.ClusterID(), BucketCount: seen.BucketCount(),
-		Member: s.opts.Member, Master: master, Term: term, Group: group,
+		Member: s.opts.Member, Master: master, Term: term, Group: group, Shared: st.Shared,
 		EngineState: uint32(st.State), Warning: st.Warning, WarningCode: int32(st.WarningCode), Incomplete: st.Incomplete,
 		Applied: st.Applied, Logged: st.Logged, SnapshotAt: st.SnapshotAt,
 		LogBytes: st.LogBytes, StateBytes: max(s.storage.Size(), st.StateBytes),

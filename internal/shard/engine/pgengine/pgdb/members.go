@@ -12,13 +12,20 @@ import (
 // memberTime is how long a node counts as a member after it has last announced itself.
 const memberTime = 10 * time.Second
 
+// Member is a running node.
+type Member struct {
+	engine.Member
+	// Reach is how many nodes of its cluster it is in contact with.
+	Reach int
+}
+
 // Announce says that a node is running, and forgets those that are not. It does not wait for the disk or for a standby.
-func (db *DB) Announce(ctx context.Context, m engine.Member) error {
+func (db *DB) Announce(ctx context.Context, m Member) error {
 	_, err := db.urgent.Exec(ctx, db.sql(`
 		WITH gone AS (DELETE FROM @.members WHERE identity IN (
 			SELECT identity FROM @.members WHERE identity <> $1 AND seen < now() - $4::interval FOR UPDATE SKIP LOCKED))
-		INSERT INTO @.members SELECT $1, $2, $3, now() FROM set_config('synchronous_commit', 'off', true)
-		ON CONFLICT (identity) DO UPDATE SET seen = now()`), m.Identity, m.ID, m.Address, memberTime)
+		INSERT INTO @.members SELECT $1, $2, $3, $5, now() FROM set_config('synchronous_commit', 'off', true)
+		ON CONFLICT (identity) DO UPDATE SET seen = now(), reach = $5`), m.Identity, m.ID, m.Address, memberTime, m.Reach)
 	return err
 }
 
@@ -29,13 +36,13 @@ func (db *DB) Leave(ctx context.Context, identity string) error {
 }
 
 // Members returns the running nodes by name. Of several with one name, it has the one that was seen last.
-func (db *DB) Members(ctx context.Context) ([]engine.Member, error) {
+func (db *DB) Members(ctx context.Context) ([]Member, error) {
 	rows, _ := db.urgent.Query(ctx, db.sql(`
-		SELECT DISTINCT ON (name) name, identity, address, greatest(now() - seen, '0') FROM @.members
+		SELECT DISTINCT ON (name) name, identity, address, reach, greatest(now() - seen, '0') FROM @.members
 		WHERE seen >= now() - $1::interval ORDER BY name, seen DESC`), memberTime)
-	return pgx.CollectRows(rows, func(row pgx.CollectableRow) (engine.Member, error) {
-		m := engine.Member{Voter: true}
-		err := row.Scan(&m.ID, &m.Identity, &m.Address, &m.Silent)
+	return pgx.CollectRows(rows, func(row pgx.CollectableRow) (Member, error) {
+		m := Member{Member: engine.Member{Voter: true}}
+		err := row.Scan(&m.ID, &m.Identity, &m.Address, &m.Reach, &m.Silent)
 		return m, err
 	})
 }

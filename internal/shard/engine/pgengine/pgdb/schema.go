@@ -65,6 +65,7 @@ CREATE TABLE @.members (
 	identity text PRIMARY KEY,
 	name     text NOT NULL,
 	address  text NOT NULL,
+	reach    integer NOT NULL,
 	seen     timestamptz NOT NULL
 );
 INSERT INTO @.store (version) VALUES (0);
