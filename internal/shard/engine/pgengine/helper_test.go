@@ -103,7 +103,8 @@ func join(t *testing.T, db pgdb.Config, name string, change ...func(*Options)) *
 	e, err := Open(t.Context(), o)
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, e.Close(context.Background())) })
-	return &member{e, t, o.Machine.(*list)}
+	list, _ := o.Machine.(*list)
+	return &member{e, t, list}
 }
 
 func bootstrap(t *testing.T, db pgdb.Config, name string, change ...func(*Options)) *member {
