@@ -275,7 +275,7 @@ func (c Config) Validate() error {
 	if t := c.TLS; t != (TLSConfig{}) && (t.Cert == "" || t.Key == "") {
 		return errors.New("tls: set both cert and key")
 	}
-	if c.DataDir == "" && !c.Memory && c.Postgres.URL == "" {
+	if c.DataDir == "" && !c.Memory && !c.Postgres.given() {
 		return errors.New("data_dir: required; set a directory, postgres.url or memory: true")
 	}
 	if c.Durability != DurabilityFsync && c.Durability != DurabilityInterval {

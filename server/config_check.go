@@ -25,11 +25,12 @@ type ConfigReport struct {
 }
 
 // CheckConfig returns all that is wrong with a configuration, where [LoadConfig] and [New] stop at the first problem. It
-// also checks the files, addresses and data directory that the configuration names, as the current user on this machine.
-// It writes nothing and takes no lock or port, so the node may be running. ctx bounds the lookups of host names.
+// also checks the files, addresses and data directory or database that the configuration names, as the current user on this machine.
+// It writes nothing and takes no lock or port, so the node may be running. ctx bounds the lookups of host names, and the
+// calls to PostgreSQL.
 func CheckConfig(ctx context.Context, path string, environ []string) ConfigReport {
 	k := configCheck{now: time.Now(), lookUp: func(host string) ([]net.IP, error) { return net.DefaultResolver.LookupIP(ctx, "ip", host) }}
-	return k.run(path, environ)
+	return k.run(ctx, path, environ)
 }
 
 // configCheck collects the problems of a configuration.
@@ -52,7 +53,7 @@ func (k *configCheck) warnf(format string, args ...any) {
 	k.Warnings = append(k.Warnings, fmt.Sprintf(format, args...))
 }
 
-func (k *configCheck) run(path string, environ []string) ConfigReport {
+func (k *configCheck) run(ctx context.Context, path string, environ []string) ConfigReport {
 	var err error
 	if k.c, err = readConfig(path, environ); err != nil && !k.readLeniently(path, environ) {
 		return k.ConfigReport
@@ -71,6 +72,7 @@ func (k *configCheck) run(path string, environ []string) ConfigReport {
 	k.checkCertificates()
 	k.checkAccess()
 	k.checkData()
+	k.checkPostgres(ctx)
 	k.checkRisks()
 	return k.ConfigReport
 }
@@ -159,7 +161,7 @@ func (c Config) allInvalid() []error {
 func unitsOfConfig() (units [][]int) {
 	for _, s := range Settings() {
 		unit := s.index[:min(len(s.index), 2)]
-		if group, _, _ := strings.Cut(s.Name, "."); group == "tls" || group == "access" {
+		if group, _, _ := strings.Cut(s.Name, "."); group == "tls" || group == "access" || group == "postgres" {
 			unit = unit[:1]
 		}
 		units = append(units, unit)

@@ -2,6 +2,7 @@ package server
 
 import (
 	"cmp"
+	"context"
 	"crypto/x509"
 	"errors"
 	"fmt"
@@ -205,7 +206,7 @@ func (k *configCheck) checkAccess() {
 		case c.Access.AllowAnonymous:
 			k.warnf("access.allow_anonymous: until there is an API key, anyone who reaches %s has full access", address)
 		case c.admitsAnonymous(address):
-		case !c.clustered() && (c.Memory || errors.Is(err, fs.ErrNotExist)):
+		case !c.clustered() && !c.onPostgres() && (c.Memory || errors.Is(err, fs.ErrNotExist)):
 			k.fail(errOpen(address))
 		default:
 			k.warnf("access.root_key_file: not set, so %s is usable only if the store has API keys", address)
@@ -215,7 +216,7 @@ func (k *configCheck) checkAccess() {
 
 func (k *configCheck) checkData() {
 	c := k.c
-	if c.Memory || c.DataDir == "" || !c.has(RoleStorage) {
+	if c.Memory || c.DataDir == "" || !c.has(RoleStorage) || c.onPostgres() {
 		return
 	}
 	// The node creates the directories that are missing.
@@ -239,5 +240,29 @@ func (k *configCheck) checkData() {
 	}
 	if !filepath.IsAbs(c.DataDir) {
 		k.warnf("data_dir: %s is relative, so a node that is started in another directory begins without its data", c.DataDir)
+	}
+}
+
+func (k *configCheck) checkPostgres(ctx context.Context) {
+	c := k.c
+	if !c.onPostgres() || c.validatePostgres() != nil {
+		return
+	}
+	k.fail(c.refuseUnusedStore())
+	k.checkPrivate("postgres.url_file", c.Postgres.URLFile)
+	c.Access.RootKeyFile = "" // checkAccess has reported its problems.
+	o, err := c.nodeOptions()
+	if err != nil {
+		k.fail(err)
+		return
+	}
+	report, err := node.CheckPostgres(ctx, o)
+	if err != nil {
+		k.failf("postgres: %w", err)
+	} else if report.Stopped != "" {
+		k.failf("postgres: the replica set has stopped: %s; see docs/postgres.md#lost-commits", report.Stopped)
+	}
+	for _, w := range report.Warnings {
+		k.warnf("postgres: %s", w)
 	}
 }

@@ -30,7 +30,7 @@ func checked(t *testing.T, text string, now time.Time, environ ...string) Config
 		}
 		return nil, errors.New("no such host " + host)
 	}}
-	return k.run(path, environ)
+	return k.run(t.Context(), path, environ)
 }
 
 // requireEach requires one entry for each fragment, and no others.

@@ -20,7 +20,6 @@ func (c Config) nodeOptions() (o node.Options, err error) {
 		ClusterID: cl.ID, ReplicaSet: cl.ReplicaSet, Name: c.Node.Name, Zone: c.Node.Zone, Roles: c.roles(), Shape: admin.Shape(cl.Bootstrap),
 		PublicAddress: cmp.Or(c.Advertise, c.Listen), Listen: cl.Listen, Advertise: cl.Advertise,
 		TLS: certs.Files(cl.TLS), MaxConns: conns.cluster, MemoryBytes: c.Connections.MemoryBytes, Settings: c.nodeSettings(),
-		Postgres: c.database(),
 		Gossip: membership.Options{
 			Listen: cl.Gossip, Advertise: cl.GossipAdvertise, Seeds: cl.Seeds, Secret: cl.Secret,
 			Detection: cl.Detection, Align: cl.AlignChanges, MaxConns: conns.gossip,
@@ -63,6 +62,9 @@ func (c Config) nodeOptions() (o node.Options, err error) {
 		o.Engine.Durability = raftengine.Interval
 	}
 	o.Spread, _ = c.Matching.Spread.gradual() // Validate has checked it.
+	if o.Postgres, err = c.database(); err != nil {
+		return o, err
+	}
 	o.RootKey, err = rootKey(c.Access.RootKeyFile)
 	return o, err
 }

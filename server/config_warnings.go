@@ -21,7 +21,7 @@ const bareTilde = "data_dir is a bare ~, which YAML reads as no value, not as th
 // expandPaths expands ~ and $HOME in the settings that are paths.
 func (c *Config) expandPaths() error {
 	// No other path can be the home directory, so there a bare ~ can only mean null.
-	if c.tildeDataDir = c.tildeDataDir && !c.Memory; c.tildeDataDir && !textfile.InUse(c.DataDir) {
+	if c.tildeDataDir = c.tildeDataDir && !c.Memory && !c.Postgres.given(); c.tildeDataDir && !textfile.InUse(c.DataDir) {
 		return fmt.Errorf("%s; write a path such as ~/switchyard-data, or remove the line to use %s", bareTilde, c.DataDir)
 	}
 	for _, s := range Settings() {
@@ -47,6 +47,7 @@ func (c Config) Warnings(environ []string) (warnings []string) {
 	if c.tildeDataDir {
 		warnings = append(warnings, fmt.Sprintf("%s; the data is in %s, so write that", bareTilde, c.DataDir))
 	}
+	warnings = append(warnings, c.postgresWarnings()...)
 	all := Settings()
 	for _, s := range all {
 		switch text, _ := reflect.ValueOf(c).FieldByIndex(s.index).Interface().(string); {

@@ -49,6 +49,8 @@ func (s *Server) newConsole(g gateway.Options) (*console.Console, error) {
 	}
 	if c.Memory {
 		o.Data, o.Durability = "in memory", "lost when the server stops"
+	} else if c.onPostgres() {
+		o.Data, o.Durability = c.DatabaseName(), "committed before every answer"
 	} else if c.Durability == DurabilityInterval {
 		o.Durability = fmt.Sprintf("synced every %v", c.SyncInterval)
 	}

@@ -73,7 +73,12 @@ func (s *Server) facts(gate gateway.Gate, registry prometheus.Gatherer) doctor.N
 		return n
 	}
 	n.MemoryBudget += uint64(c.Storage.BlockCacheBytes + c.Storage.MemtableBytes + c.Storage.InFlightBytes)
-	if n.Durability = "memory"; !c.Memory {
+	switch {
+	case c.Memory:
+		n.Durability = "memory"
+	case c.onPostgres():
+		n.Durability = "postgres"
+	default:
 		usage, _ := vfs.Default.GetDiskUsage(c.DataDir) // Zeros stand for unknown.
 		n.Durability, n.Disk = c.Durability, &doctor.Disk{
 			Bytes: usage.TotalBytes, FreeBytes: usage.AvailBytes, Full: metric["switchyard_store_disk_full"] > 0,

@@ -31,6 +31,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/plainhttp"
 	"github.com/switchyard-dev/switchyard/internal/port"
 	"github.com/switchyard-dev/switchyard/internal/serverhook"
+	"github.com/switchyard-dev/switchyard/internal/shard/engine/pgengine/pgdb"
 	"github.com/switchyard-dev/switchyard/store"
 )
 
@@ -61,6 +62,7 @@ type Server struct {
 	reloading  sync.Mutex
 	source     func() (Config, error) // guarded by reloading
 	rootKeySum [sha256.Size]byte
+	database   pgdb.Config
 
 	status   atomic.Pointer[error] // why the node was not ready at the last look
 	stopping atomic.Bool
@@ -80,7 +82,7 @@ func New(config Config, logger *slog.Logger, register ...func(*store.Functions))
 }
 
 func create(config Config, logger *slog.Logger, test serverhook.Options, register []func(*store.Functions)) (*Server, error) {
-	if err := config.Validate(); err != nil {
+	if err := cmp.Or(config.Validate(), config.refuseUnusedStore()); err != nil {
 		return nil, fmt.Errorf("server: %w", err)
 	}
 	logger = cmp.Or(logger, slog.New(slog.DiscardHandler))
@@ -181,6 +183,7 @@ func newServer(config Config, logger *slog.Logger, test serverhook.Options, open
 	}
 	root, _ := rootKey(config.Access.RootKeyFile) // the core has reported any error
 	s.tokens, s.audit, s.rootKeySum = gate.Tokens, gate.Audit, sha256.Sum256([]byte(root))
+	s.database, _ = config.database() // likewise
 	if err := s.refuseOpen(gate); err != nil {
 		return nil, err
 	}
@@ -308,7 +311,11 @@ func (s *Server) Run(ctx context.Context) error {
 		go func() { ended <- s.http.Serve(p.HTTP1()) }()
 	}
 	s.probes.node.Store(s)
-	s.logger.Info("serving", "addr", s.Addr(), "admin", s.AdminAddr(), "durability", s.config.Durability, "memory", s.config.Memory)
+	data := []any{"durability", s.config.Durability, "memory", s.config.Memory}
+	if s.config.onPostgres() {
+		data = []any{"data", s.config.DatabaseName()}
+	}
+	s.logger.Info("serving", append([]any{"addr", s.Addr(), "admin", s.AdminAddr()}, data...)...)
 	if address := s.ConsoleURL(); address != "" {
 		s.logger.Info("serving the console", "url", address)
 	}

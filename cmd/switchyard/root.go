@@ -11,6 +11,7 @@ import (
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/configcmd"
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/doctorcmd"
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/explaincmd"
+	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/postgrescmd"
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/queuecmd"
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/servercmd"
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/shardcmd"
@@ -49,7 +50,7 @@ failure; 8 failed tasks are waiting for a retry; 130 interrupted.`,
 			servercmd.NewDevCommand(a), servercmd.NewServerCommand(a), servercmd.NewInfoCommand(a), servercmd.NewReloadCommand(a),
 			servercmd.NewHealthCommand(a), servercmd.NewClockCommand(a),
 			servercmd.NewCheckCommand(a), servercmd.NewRecoverCommand(a), accesscmd.NewCertCommand(a), accesscmd.NewAccessCommand(a),
-			configcmd.NewConfigCommand(a), doctorcmd.NewDoctorCommand(a),
+			configcmd.NewConfigCommand(a), doctorcmd.NewDoctorCommand(a), postgrescmd.NewPostgresCommand(a),
 			backupcmd.NewBackupCommand(a), backupcmd.NewRestoreCommand(a),
 		},
 		"tasks": {

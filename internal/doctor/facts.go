@@ -21,7 +21,7 @@ type Node struct {
 	// LoopbackGossip is the address that it gives other nodes for gossip, if only its own machine can reach that one
 	// although it has an address for other machines.
 	LoopbackGossip string `json:"loopback_gossip,omitempty"`
-	// Durability is "fsync", "interval" or "memory", and empty for a node without storage.
+	// Durability is "fsync", "interval", "memory" or "postgres", and empty for a node without storage.
 	Durability string `json:"durability,omitempty"`
 	// Disk is nil for a node that stores nothing on one.
 	Disk *Disk `json:"disk,omitempty"`

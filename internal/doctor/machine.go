@@ -28,7 +28,11 @@ func judgeSync(r *report, f Facts) string {
 	var slowest time.Duration
 	for _, m := range f.Members {
 		if slowest = max(slowest, m.SyncTime); m.SyncTime > slowSync {
-			r.add(Warning, m.Name, "every write waits for this; give the data directory an SSD of its own", "a sync of its log takes %s", text.Duration(m.SyncTime))
+			advice := "give the data directory an SSD of its own"
+			if m.Node != nil && m.Node.Durability == "postgres" {
+				advice = "check PostgreSQL's disk, its synchronous standby and the network to it"
+			}
+			r.add(Warning, m.Name, "every write waits for this; "+advice, "a sync of its log takes %s", text.Duration(m.SyncTime))
 		}
 		if m.Node == nil {
 			continue

@@ -13,7 +13,6 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/switchyard-dev/switchyard/api/reason"
-	"github.com/switchyard-dev/switchyard/internal/redact"
 	"github.com/switchyard-dev/switchyard/server"
 )
 
@@ -61,7 +60,7 @@ func (a *App) Finish(err error) int {
 	code, text := a.Explain(err)
 	if text != "" {
 		text = strings.TrimPrefix(strings.TrimSpace(text), "switchyard: ")
-		fmt.Fprintln(a.Stderr, "switchyard: "+Printable(strings.ReplaceAll(redact.String(text), "\n", " "), Unlimited))
+		fmt.Fprintln(a.Stderr, "switchyard: "+Printable(strings.ReplaceAll(Redact(text), "\n", " "), Unlimited))
 	}
 	return code
 }

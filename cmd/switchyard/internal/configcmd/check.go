@@ -8,7 +8,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/cli"
-	"github.com/switchyard-dev/switchyard/internal/redact"
 	"github.com/switchyard-dev/switchyard/internal/text"
 	"github.com/switchyard-dev/switchyard/server"
 )
@@ -35,8 +34,8 @@ func newCheckCommand(a *cli.App) *cobra.Command {
 		Use:   "check FILE",
 		Short: "List all problems of a configuration file without starting a server",
 		Long: `List all problems of a configuration file: its settings, the certificates and
-keys that it names, its addresses and its data directory. The command starts
-nothing and writes nothing, so the node may be running.
+keys that it names, its addresses and its data directory or database. The
+command starts nothing and writes nothing, so the node may be running.
 
 Run it as the node does: on its machine, as its user, and with its SWITCHYARD_
 variables. The exit code is 2 if the configuration is invalid.`,
@@ -50,7 +49,7 @@ variables. The exit code is 2 if the configuration is invalid.`,
 			ctx, cancel := context.WithTimeout(c.Context(), a.Timeout)
 			defer cancel()
 			r := server.CheckConfig(ctx, args[0], os.Environ())
-			v := reportView{args[0], len(r.Errors) == 0, cli.Map(r.Errors, redact.String), cli.Map(r.Warnings, redact.String)}
+			v := reportView{args[0], len(r.Errors) == 0, cli.Map(r.Errors, cli.Redact), cli.Map(r.Warnings, cli.Redact)}
 			if err := printReport(a, v); err != nil {
 				return err
 			}

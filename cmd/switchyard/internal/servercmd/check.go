@@ -29,7 +29,10 @@ server removes it at startup.
 --repair truncates the log where the damage begins. Everything acknowledged
 after that point is LOST. The removed part is saved in .bad files. If you have a
 backup, restore it instead. Stop the server first. Cluster nodes cannot be
-repaired this way: the other members rebuild them.`,
+repaired this way: the other members rebuild them.
+
+This command is only for data directories. For data in PostgreSQL, see
+"switchyard postgres check".`,
 		Example: `  switchyard check ./switchyard-data
   switchyard check ./switchyard-data --repair`,
 		Args: cli.ExactArgs("DIR"),

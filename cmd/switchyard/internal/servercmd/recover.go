@@ -33,7 +33,10 @@ and add them with "switchyard shard add-member". Never start them with old data.
 
 DIR is the node's data directory, or the "damaged" directory inside it, which is
 then put back into use. --repair recovers what it can from damaged data. The
-command deletes nothing: it sets aside what it does not use.`,
+command deletes nothing: it sets aside what it does not use.
+
+This command is only for data directories. For data in PostgreSQL, see
+"switchyard postgres accept-loss".`,
 		Example: `  switchyard recover /var/lib/switchyard
   switchyard recover /var/lib/switchyard --repair
   switchyard recover /var/lib/switchyard/damaged`,

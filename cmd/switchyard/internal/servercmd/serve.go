@@ -23,12 +23,12 @@ func NewDevCommand(a *cli.App) *cobra.Command {
 	var flags server.Config
 	var addressFile string
 	var testClock, withParent bool
-	var postgres func() []string
+	var postgres cli.PostgresFlags
 	c := &cobra.Command{
 		Use:   "dev",
 		Short: "Run a local development server",
 		Long: `Run a server with all roles in one process. It listens on the loopback address
-and stores its data in ./switchyard-data.
+and stores its data in ./switchyard-data, or with --postgres-url in PostgreSQL.
 
 The environment variables of "switchyard server" (SWITCHYARD_DATA_DIR,
 SWITCHYARD_LOG_LEVEL, …) apply too, but flags override them. Ctrl-C shuts the
@@ -40,13 +40,14 @@ when the suite is killed.`,
 		Example: `  switchyard dev
   switchyard dev --data /var/tmp/queue --listen 127.0.0.1:9000
   switchyard dev --memory --listen 127.0.0.1:0 --address-file addr.txt
+  switchyard dev --postgres-url postgres://localhost/switchyard
   switchyard dev --test-clock --exit-with-parent`,
 		Args: cli.ExactArgs(),
 		RunE: func(c *cobra.Command, _ []string) error {
 			if err := notForServers(c, "use --listen to choose where this server listens"); err != nil {
 				return err
 			}
-			cfg, err := server.LoadConfig("", append(devEnviron(), postgres()...))
+			cfg, err := server.LoadConfig("", append(devEnviron(), postgres...))
 			if err != nil {
 				return cli.UsageOf(c, err)
 			}
@@ -83,7 +84,7 @@ when the suite is killed.`,
 			return serve(c.Context(), a, cfg, serving{addressFile: addressFile, banner: devBanner, test: test, withParent: withParent})
 		},
 	}
-	postgres = cli.PostgresFlags(c)
+	postgres.Bind(c)
 	def := server.DefaultConfig()
 	f := c.Flags()
 	f.StringVar(&flags.Listen, "listen", def.Listen, "`HOST:PORT` to listen on; port 0 picks a free port")
@@ -131,14 +132,14 @@ func devEnviron() []string {
 
 func NewServerCommand(a *cli.App) *cobra.Command {
 	var config, addressFile string
-	var postgres func() []string
+	var postgres cli.PostgresFlags
 	c := &cobra.Command{
 		Use:   "server",
 		Short: "Run a server with a configuration file",
 		Long: `Run a server. The configuration file overrides the defaults, and environment
 variables override the file. The variable of a setting is SWITCHYARD_ and its
 name in capitals, with underscores for dots: log.level is SWITCHYARD_LOG_LEVEL.
-docs/configuration.md lists all settings.`,
+Flags override both. docs/configuration.md lists all settings.`,
 		Example: `  switchyard server --config /etc/switchyard.yaml
   SWITCHYARD_DATA_DIR=/var/lib/switchyard switchyard server`,
 		Args: cli.ExactArgs(),
@@ -146,7 +147,7 @@ docs/configuration.md lists all settings.`,
 			if err := notForServers(c, "set listen in the configuration to choose where this server listens"); err != nil {
 				return err
 			}
-			environ := append(os.Environ(), postgres()...)
+			environ := append(os.Environ(), postgres...)
 			cfg, err := server.LoadConfig(config, environ)
 			if err != nil {
 				return &cli.ExitError{Code: cli.ExitUsage, Err: err}
@@ -154,7 +155,7 @@ docs/configuration.md lists all settings.`,
 			return serve(c.Context(), a, cfg, serving{configFile: config, environ: environ, addressFile: addressFile})
 		},
 	}
-	postgres = cli.PostgresFlags(c)
+	postgres.Bind(c)
 	c.Flags().StringVar(&config, "config", "", "configuration `FILE` (YAML)")
 	c.Flags().StringVar(&addressFile, "address-file", "", "write the address to this `FILE` once the server accepts calls (for scripts)")
 	return c
@@ -272,7 +273,7 @@ func serverProblem(cfg server.Config, err error) error {
 		err = full
 	case reason.Of(err) == reason.StorageFailed:
 		code = cli.ExitStore
-		if !cfg.Memory {
+		if !cfg.Memory && cfg.DatabaseName() == "" {
 			err = fmt.Errorf("%w; check the data with: switchyard check %s", err, cfg.DataDir)
 		}
 	}
@@ -281,7 +282,9 @@ func serverProblem(cfg server.Config, err error) error {
 
 func devBanner(a *cli.App, cfg server.Config, addr, console string) {
 	data := "in memory (lost when the server stops)"
-	if !cfg.Memory {
+	if name := cfg.DatabaseName(); name != "" {
+		data = name
+	} else if !cfg.Memory {
 		data = cfg.DataDir
 		if cfg.Durability == server.DurabilityInterval {
 			data += fmt.Sprintf("  (log synced every %v)", cfg.SyncInterval)
