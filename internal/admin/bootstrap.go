@@ -286,7 +286,7 @@ func (s *Service) AddReplicaSet(ctx context.Context, req *v1.AddReplicaSetReques
 			return nil, err
 		case f.ClusterID != "" && !slices.Contains(known, req.GetName()):
 			return nil, &plain{&shard.Error{Code: shard.NonEmpty, ReplicaSet: req.GetName()},
-				"replica set " + req.GetName() + " was removed from the store, but its nodes still have their old data; start them with empty data directories, then add it again"}
+				"replica set " + req.GetName() + " was removed from the store, but its nodes still have their old data; start them with empty data directories or an empty schema, then add it again"}
 		case f.ClusterID != "":
 			return nil, &shard.Error{Code: shard.NonEmpty, ReplicaSet: req.GetName(), Reason: "it is already part of cluster " + f.ClusterID}
 		case len(f.Buckets) > 0:

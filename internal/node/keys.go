@@ -9,7 +9,6 @@ import (
 
 	"github.com/switchyard-dev/switchyard/internal/access/keys"
 	"github.com/switchyard-dev/switchyard/internal/feature"
-	"github.com/switchyard-dev/switchyard/internal/membership"
 	"github.com/switchyard-dev/switchyard/internal/shard/router"
 )
 
@@ -26,7 +25,7 @@ type followedKeys struct {
 // openKeys makes the service of the API keys.
 func openKeys(c Options, r *router.Router, level *feature.Gate, logger *slog.Logger) (*followedKeys, error) {
 	o := keys.Options{Router: r, Root: c.RootKey, Level: level, Logger: logger}
-	if !c.Engine.Memory && c.Roles.Has(membership.Storage) { // the other nodes need no data directory
+	if c.hasDirectory() {
 		o.File = filepath.Join(c.Engine.Dir, AccessFile)
 	}
 	s, err := keys.New(o)

@@ -146,7 +146,7 @@ func (n *Member) hasPlace(s engine.Status) error {
 		return notReady("replica set %s was created again or recovered without this node, whose data may include tasks that exist nowhere else; "+
 			"keep its data directory, and see \"Data that nobody may use\" in docs/recovery.md", set)
 	case o.place == placeGone:
-		return notReady("replica set %s was removed from the store; stop this node, or start it with an empty data directory and add the replica set again with: switchyard cluster add-set %s", set, set)
+		return notReady("replica set %s was removed from the store; stop this node, or start it with an empty data directory or schema and add the replica set again with: switchyard cluster add-set %s", set, set)
 	case !s.Voteless && o.place == placeUnknown && n.Bucketless():
 		return notReady("replica set %s has no buckets; checking whether it is still part of the store", set)
 	case !s.Voteless || o.place == placeNone:

@@ -1,6 +1,8 @@
 package pgengine
 
 import (
+	"fmt"
+	"os"
 	"strings"
 	"sync"
 	"testing"
@@ -11,6 +13,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/pgengine/pgdb"
+	"github.com/switchyard-dev/switchyard/internal/test/await"
 	"github.com/switchyard-dev/switchyard/internal/test/pgtest"
 )
 
@@ -111,4 +114,18 @@ func FuzzUnseal(f *testing.F) {
 		_, err := unseal(body)
 		require.ErrorIs(t, err, errDamaged)
 	})
+}
+
+func TestOpen_readsTheDumpOfEachVersion(t *testing.T) {
+	t.Parallel()
+	for version := 1; version <= pgdb.Version; version++ {
+		name := fmt.Sprint("version_", version)
+		dump, err := os.ReadFile("testdata/" + name + ".sql")
+		require.NoError(t, err)
+		db := fresh(t, pgtest.Shared(t).URL())
+		execute(t, db, strings.ReplaceAll(string(dump), name, db.Schema))
+		m := join(t, db, "b")
+		await.True(t, "bucket 0 is known", func() bool { return m.list.note.Load() == "in the summary" })
+		assert.Equal(t, []string{"in a table", "in the journal"}, m.items())
+	}
 }
