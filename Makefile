@@ -217,12 +217,14 @@ deep: ## The long forms of explorations, simulations and crash tests
 # process, for DURATION; the others are clusters of real processes (go run ./internal/test/faults -h). All of
 # them when it is empty. BESIDE=2 runs two clusters side by side; PAGE=docs/reliability.md puts the figures there.
 # DELIVER is how soon after the faults all tasks must have been delivered; a busy machine needs more.
+# ENGINE=postgres puts the clusters on PostgreSQL, and ENGINE=pgbouncer reaches that through PgBouncer.
 SEED     ?= $(shell date +%s)
 DURATION ?= 2m
 RUNS     ?= 1
 BESIDE   ?= 1
 DELIVER  ?= 10s
 SCENARIO ?=
+ENGINE   ?= raft
 PAGE     ?=
 
 .PHONY: chaos
@@ -231,7 +233,7 @@ ifneq ($(or $(filter store,$(SCENARIO)),$(if $(SCENARIO),,all)),)
 	$(GO) test -count=1 -timeout 0 -v -run '_long$$' ./internal/test/chaos -seed $(SEED) -duration $(DURATION)
 endif
 ifneq ($(or $(filter-out store,$(SCENARIO)),$(if $(SCENARIO),,all)),)
-	$(GO) run ./internal/test/faults -seed $(SEED) -runs $(RUNS) -beside $(BESIDE) -deliver $(DELIVER) -page "$(PAGE)" $(filter-out store,$(SCENARIO))
+	$(GO) run ./internal/test/faults -engine $(ENGINE) -seed $(SEED) -runs $(RUNS) -beside $(BESIDE) -deliver $(DELIVER) -page "$(PAGE)" $(filter-out store,$(SCENARIO))
 endif
 
 .PHONY: postgres
@@ -244,9 +246,10 @@ mutants: ## Put known faults back, one at a time: the scenarios must catch each 
 	$(GO) run ./internal/test/faults -mutants
 
 .PHONY: model
-model: ## Random programs over all features of a queue against a small model, on one node and on three
-	$(GO) test -count=1 -timeout 0 ./internal/test/model -model.seed $(SEED) -run Programs -model.time 5m
-	$(GO) test -count=1 -timeout 0 ./internal/test/model -model.seed $(SEED) -run Features -model.programs 1000 -model.pairs -v
+model: ## Random programs over all features of a queue against a small model, on one node and on three, on both engines
+	$(GO) test -count=1 -timeout 0 ./internal/test/model -model.seed $(SEED) -run Programs -skip PostgreSQL -model.time 5m
+	$(GO) test -count=1 -timeout 0 ./internal/test/model -model.seed $(SEED) -run Features -skip PostgreSQL -model.programs 1000 -model.pairs -v
+	$(GO) test -count=1 -timeout 0 ./internal/test/model -model.seed $(SEED) -run PostgreSQL -model.time 3m -model.programs 100
 
 .PHONY: schedules
 schedules: ## 10,000 schedules on real processes, a kill every minute, each fire once: make schedules DURATION=1h
@@ -304,7 +307,7 @@ screenshots: build ## The console's pictures in docs/img, after a company has wo
 	cd $(BROWSER_MODULE) && $(GO) run ./screenshots -binary $(abspath $(BIN)/switchyard) -out $(abspath docs/img) -time $(or $(WORK),1h)
 
 .PHONY: verify
-verify: deep python-deep django6 typescript-deep runtimes attacks backups proxies browser chaos model mutants schedules upgrades packages kubernetes deployment ## What takes too long for make test: make verify RUNS=5 BESIDE=2
+verify: deep python-deep django6 typescript-deep runtimes attacks backups proxies browser chaos postgres model mutants schedules upgrades packages kubernetes deployment ## What takes too long for make test: make verify RUNS=5 BESIDE=2
 
 .PHONY: fuzz
 fuzz: ## Run every fuzz test for FUZZTIME

@@ -243,6 +243,7 @@ var Switchyard = Rules{
 		".":                                "the SDK is one import",
 		"api/switchyard/v1":                "generated",
 		"internal/matching/partition":      "the features of the state machine share a batch",
+		"internal/test/faults":             "a file for each group of scenarios",
 		"internal/shard/storage":           "see its doc.go",
 		"internal/shard/engine/raftengine": "see its doc.go",
 	},

@@ -29,6 +29,9 @@ type cluster struct {
 	nodes   []*node
 	wires   *wires
 	buckets int // bucket_count in the configuration of new nodes
+
+	engine    string // see -engine
+	databases []*database
 }
 
 // Ports of every node, on an address of its own. Those with "front" are the wires' ends.
@@ -39,6 +42,7 @@ const (
 	internalFront
 	gossipFront
 	adminPort
+	databaseFronts // and those above it, on the address of the first node
 )
 
 // newCluster prepares nodes, the first of which are members of one replica set, s1. The others are
@@ -103,10 +107,14 @@ func (c *cluster) configureAs(n *node, name, data string) error {
 	for _, m := range c.nodes {
 		seeds = append(seeds, m.at(gossipFront))
 	}
+	store := "data_dir: " + data
+	if n.database != nil {
+		store = fmt.Sprintf("postgres: {url: %q}", n.database.url)
+	}
 	file := filepath.Join(c.dir, n.name+".yaml")
 	n.args = []string{"server", "--config", file}
 	return os.WriteFile(file, fmt.Appendf(nil, `listen: %s
-data_dir: %s
+%s
 bucket_count: %d
 node:
   name: %s
@@ -118,7 +126,7 @@ cluster:
   gossip_advertise: %s
   seeds: [%s]
   replica_set: %s
-`, n.addr, data, c.buckets, name, c.id, n.internal, n.at(internalFront), n.at(gossipPort), n.at(gossipFront), strings.Join(seeds, ", "), n.set), 0o600)
+`, n.addr, store, c.buckets, name, c.id, n.internal, n.at(internalFront), n.at(gossipPort), n.at(gossipFront), strings.Join(seeds, ", "), n.set), 0o600)
 }
 
 func (n *node) at(port int) string {
@@ -169,6 +177,9 @@ func (c *cluster) close() {
 		n.admin.Close()
 	}
 	c.wires.close()
+	for _, d := range c.databases {
+		d.close(c.dir)
+	}
 }
 
 const (

@@ -4,6 +4,7 @@
 // clients saw. docs/reliability.md describes the tests and their results.
 //
 //	make chaos SCENARIO=stale SEED=7 RUNS=10
+//	make chaos SCENARIO=failover ENGINE=postgres
 //
 // Every run has its own cluster on loopback addresses, and producers and workers that use one
 // queue. For some seconds, the run injects faults that are determined by the seed. Then all faults

@@ -16,7 +16,7 @@ func TestScenarios_short(t *testing.T) {
 	if testing.Short() {
 		t.Skip("left out by -short: starts real processes")
 	}
-	o := options{seed: 1, runs: 1, beside: 2, lasts: 4 * time.Second, soon: waitLimit, dir: t.ArtifactDir()}
+	o := options{engine: onRaft, seed: 1, runs: 1, beside: 2, lasts: 4 * time.Second, soon: waitLimit, dir: t.ArtifactDir()}
 	var out strings.Builder
 	right, err := o.run(t.Context(), &out, []string{"kill", "repeat", "stale"})
 	t.Log(out.String())

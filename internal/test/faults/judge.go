@@ -35,6 +35,7 @@ type result struct {
 	delivered time.Duration // until nothing was left
 	emptied   bool          // nothing was left in the end
 	gap       time.Duration // the longest time without an acknowledged add, from the first fault on
+	figures   string        // what the scenario has measured by itself
 }
 
 func (res *result) right() bool {

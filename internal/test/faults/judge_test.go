@@ -47,3 +47,20 @@ func TestSlowestPercent_countsThoseWhoGotNoAnswer(t *testing.T) {
 		t.Errorf("all clients are stuck: %v, want 1 s", got)
 	}
 }
+
+func TestLongestCall_countsAllTriesOfCallsThatBeganInTime(t *testing.T) {
+	var records []history.Record
+	try := func(task string, outcome history.Outcome, start, end time.Duration) {
+		x := added(outcome, start, end)
+		x.Task = task
+		records = append(records, x)
+	}
+	try("early", history.OK, 1, 900)
+	try("quick", history.OK, 1000, 1010)
+	try("repeated", history.Unknown, 1900, 2100)
+	try("repeated", history.OK, 2200, 2400)
+	try("late", history.OK, 2100, 5000)
+	if got := longestCall(records, int64(time.Second), int64(2*time.Second)); got != 500*time.Millisecond {
+		t.Errorf("%v, want 500 ms", got)
+	}
+}

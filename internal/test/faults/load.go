@@ -114,6 +114,7 @@ type load struct {
 
 	adding, working         context.Context
 	stopAdding, stopWorking context.CancelFunc
+	stopCalls               context.CancelFunc
 	producers, workers      sync.WaitGroup
 }
 
@@ -126,6 +127,7 @@ const (
 func startLoad(ctx context.Context, recorder *history.Recorder, nodes []*node, rate int, seed uint64, s scenario) *load {
 	l := &load{recorder: recorder, nodes: nodes, rate: rate, seed: seed, mortal: s.mortal}
 	l.results.Store(s.results)
+	ctx, l.stopCalls = context.WithCancel(ctx)
 	l.adding, l.stopAdding = context.WithCancel(ctx)
 	l.working, l.stopWorking = context.WithCancel(ctx)
 	for i := range producers {
@@ -283,4 +285,10 @@ func (l *load) end() {
 	l.endProducers()
 	l.stopWorking()
 	l.workers.Wait()
+}
+
+// abort is end without waiting for answers.
+func (l *load) abort() {
+	l.stopCalls()
+	l.end()
 }

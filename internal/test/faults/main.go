@@ -32,6 +32,7 @@ func main() {
 	}
 	var o options
 	flag.Uint64Var(&o.seed, "seed", 1, "seed of the first run; each further run has the next one")
+	flag.StringVar(&o.engine, "engine", onRaft, "where the replica sets are: raft, postgres, or pgbouncer for PostgreSQL behind PgBouncer")
 	flag.IntVar(&o.runs, "runs", 1, "runs of each scenario")
 	flag.IntVar(&o.beside, "beside", 1, "how many clusters run side by side")
 	flag.DurationVar(&o.lasts, "time", 12*time.Second, "how long there are faults in a run")
@@ -48,7 +49,7 @@ func main() {
 	flag.Parse()
 	wanted := flag.Args()
 	if len(wanted) == 0 && !*mutants && o.schedules == 0 {
-		wanted = unnamed(*fromHistory)
+		wanted = unnamed(*fromHistory, o.engine)
 	}
 	if *mutants || o.schedules == 0 && needMounts(wanted) {
 		code, done, err := withMounts()
@@ -88,6 +89,7 @@ func needMounts(wanted []string) bool {
 // options are what the command is asked for.
 type options struct {
 	seed            uint64
+	engine          string
 	runs, beside    int
 	schedules       int
 	lasts           time.Duration
@@ -118,9 +120,14 @@ func (o options) builder() (b *builder, clean func(), err error) {
 
 // run runs scenarios, and tells of each run in a line.
 func (o options) run(ctx context.Context, out io.Writer, wanted []string) (right bool, err error) {
+	if !slices.Contains([]string{onRaft, onPostgres, onPgBouncer}, o.engine) {
+		return false, fmt.Errorf("there is no engine %q; -h lists them", o.engine)
+	}
 	for _, name := range wanted {
-		if _, _, ok := find(name); !ok {
+		if s, _, ok := find(name); !ok {
 			return false, fmt.Errorf("there is no scenario %q; -h lists them", name)
+		} else if s.needs == raftEngine && o.engine != onRaft {
+			return false, fmt.Errorf("scenario %q runs only on Raft", name)
 		}
 	}
 	b, clean, err := o.builder()
@@ -193,7 +200,7 @@ func (o options) once(ctx context.Context, out io.Writer, program string, s scen
 	}
 	text := fmt.Sprintf("%-16s seed %-4d %v\n", name, seed, res)
 	if !res.right() {
-		text += res.explain() + fmt.Sprintf("    kept: %s; again: make chaos SCENARIO=%s SEED=%d\n", dir, name, seed)
+		text += res.explain() + fmt.Sprintf("    kept: %s; again: make chaos SCENARIO=%s SEED=%d ENGINE=%s\n", dir, name, seed, o.engine)
 	} else if !o.keep {
 		err = os.RemoveAll(dir)
 	}

@@ -28,10 +28,11 @@ import (
 // methods may be called concurrently.
 type node struct {
 	name, set string
-	addr      string // for clients
-	internal  string // where it listens for other nodes, who reach it through the wires
-	data      string // its directory
-	output    string // the file that has what it prints
+	addr      string    // for clients
+	internal  string    // where it listens for other nodes, who reach it through the wires
+	data      string    // its directory
+	database  *database // which it has instead of a directory; nil on Raft
+	output    string    // the file that has what it prints
 	program   string
 	args      []string
 	wires     *wires

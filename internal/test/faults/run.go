@@ -46,6 +46,7 @@ type run struct {
 
 	// violations are those in the histories that a scenario keeps by itself.
 	violations []history.Violation
+	figures    string // see result
 }
 
 // Times of a run.
@@ -149,6 +150,7 @@ func (o options) perform(ctx context.Context, s scenario, variant string, seed u
 		return untested(err)
 	}
 	defer r.close()
+	r.engine = s.engineOf(o.engine)
 	if err := r.prepare(); err != nil {
 		return untested(err)
 	}
@@ -169,6 +171,11 @@ func (o options) perform(ctx context.Context, s scenario, variant string, seed u
 
 // prepare starts the cluster and makes the queue.
 func (r *run) prepare() error {
+	if r.engine != onRaft && r.scenario.needs != bothEngines {
+		if err := r.useDatabase(r.scenario.standby); err != nil {
+			return err
+		}
+	}
 	if r.scenario.before != nil {
 		if err := r.scenario.before(r); err != nil {
 			return err
@@ -230,7 +237,7 @@ func (r *run) heal() *result {
 			r.fault("%v", err)
 		}
 	}
-	res := &result{scenario: r.scenario.name, seed: r.seed}
+	res := &result{scenario: r.scenario.name, seed: r.seed, figures: r.figures}
 	healed, since := time.Now(), r.recorder.Now()
 	r.say("healed")
 

@@ -21,8 +21,28 @@ type scenario struct {
 	mortal   bool // some tasks have a time to live
 	results  bool // workers store checkpoints and results, and producers wait for these
 	releases bool // needs programs from git history, so it runs only if it is named, or with -releases
+	needs    engines
+	standby  standby // of its database
 	before   func(r *run) error
 	do       func(r *run)
+}
+
+// engines are what a scenario runs on.
+type engines int
+
+const (
+	anyEngine  engines = iota
+	raftEngine         // It is about disks, majorities, or releases without another engine.
+	postgresEngine
+	bothEngines // It begins on Raft, and starts databases by itself.
+)
+
+// engineOf returns the engine that a run has.
+func (s scenario) engineOf(chosen string) string {
+	if chosen == onRaft && (s.needs == postgresEngine || s.needs == bothEngines) {
+		return onPostgres
+	}
+	return chosen
 }
 
 const usualRate = 250
@@ -54,23 +74,23 @@ var scenarios = []scenario{
 	{name: "two", what: "one member stays down while the other two serve", do: two},
 	{name: "repeat", what: "producers repeat adds with the same ids while masters are killed or frozen", do: repeats},
 	{name: "pause", what: "one node is frozen and another killed, in turn", do: pauses},
-	{name: "stale", what: "a master is frozen and removed, and resumes after another removed node has rejoined as a new member", spares: 2, do: stale},
-	{name: "flip", what: "a bit flips in a member's log, tables, snapshot or metadata, then others are killed", variants: damages, do: flips},
-	{name: "spared", what: "a member finds a damaged table and stops to be rebuilt, and another loses its disk before it is back", do: spared},
-	{name: "rollback", what: "a member starts from an older copy of its directory, then others are killed", do: rollbacks},
-	{name: "forget", what: "a member that started from an older copy elects one that was down, while the third, which has more data, is dead or frozen", do: forgets},
-	{name: "copy", what: "a copy of a member's directory is started beside it, or in its place on another machine", spares: 1, variants: []string{"beside", "moved"}, do: copies},
-	{name: "rival", what: "a member is recovered while the others still run, or they return with their old data afterwards", variants: []string{"early", "return"}, do: rivals},
-	{name: "lost", what: "a member loses its directory, and gets it back after it has rejoined as a new member", do: losses},
-	{name: "power", what: "what was not synced is lost: on all nodes, or on one while another is behind", mounts: true, before: ownDisks, do: power},
-	{name: "full", what: "a member's disk is full for a while", mounts: true, before: smallDisk, do: fullDisk},
-	{name: "errors", what: "reads, writes or opens fail on one member, in its log or its rows", variants: diskErrorNames(), steered: true, before: (*run).steerAll, do: failures},
-	{name: "slow", what: "one member's disk is slow", steered: true, rate: 500, before: (*run).steerAll, do: slowMember},
+	{name: "stale", what: "a master is frozen and removed, and resumes after another removed node has rejoined as a new member", needs: raftEngine, spares: 2, do: stale},
+	{name: "flip", what: "a bit flips in a member's log, tables, snapshot or metadata, then others are killed", needs: raftEngine, variants: damages, do: flips},
+	{name: "spared", what: "a member finds a damaged table and stops to be rebuilt, and another loses its disk before it is back", needs: raftEngine, do: spared},
+	{name: "rollback", what: "a member starts from an older copy of its directory, then others are killed", needs: raftEngine, do: rollbacks},
+	{name: "forget", what: "a member that started from an older copy elects one that was down, while the third, which has more data, is dead or frozen", needs: raftEngine, do: forgets},
+	{name: "copy", what: "a copy of a member's directory is started beside it, or in its place on another machine", needs: raftEngine, spares: 1, variants: []string{"beside", "moved"}, do: copies},
+	{name: "rival", what: "a member is recovered while the others still run, or they return with their old data afterwards", needs: raftEngine, variants: []string{"early", "return"}, do: rivals},
+	{name: "lost", what: "a member loses its directory, and gets it back after it has rejoined as a new member", needs: raftEngine, do: losses},
+	{name: "power", what: "what was not synced is lost: on all nodes, or on one while another is behind", needs: raftEngine, mounts: true, before: ownDisks, do: power},
+	{name: "full", what: "a member's disk is full for a while", needs: raftEngine, mounts: true, before: smallDisk, do: fullDisk},
+	{name: "errors", what: "reads, writes or opens fail on one member, in its log or its rows", needs: raftEngine, variants: diskErrorNames(), steered: true, before: (*run).steerAll, do: failures},
+	{name: "slow", what: "one member's disk is slow", needs: raftEngine, steered: true, rate: 500, before: (*run).steerAll, do: slowMember},
 	{name: "clock", what: "the system clock of one node jumps forward and back", steered: true, clocks: true, before: (*run).steerAll, do: clocks},
 	{name: "start", what: "a node starts with a wrong clock, which is corrected later", steered: true, clocks: true, before: (*run).steerAll, do: wrongStarts},
 	{name: "cut", what: "connections and gossip are cut or slow, in one direction or both, and nodes are killed", do: cuts},
 	{name: "apart", what: "a node loses its gossip, and perhaps its connections, so that two nodes own a partition", variants: []string{"gossip", "wire", "wires", "dies"}, do: aparts},
-	{name: "members", what: "members are added and removed while nodes fail", spares: 2, do: members},
+	{name: "members", what: "members are added and removed while nodes fail", needs: raftEngine, spares: 2, do: members},
 	{name: "rebalance", what: "replica sets are added, and buckets move back and forth while masters fail", spares: 2, before: newSets, do: rebalance},
 	{name: "drain", what: "a replica set is added, drained and removed, then its old directory comes back", spares: 1, before: newSets, do: drains},
 	{name: "double", what: "`bucket_count` is doubled twice, with nodes killed during and between the steps", before: usualTables, do: doublings},
@@ -86,18 +106,26 @@ var scenarios = []scenario{
 	{name: "roll", what: "rolling restarts, during which no call may fail", do: rolls},
 	{name: "stop", what: "nodes are killed while they shut down", do: stops},
 	{name: "dev", what: "`switchyard dev` is killed every second", alone: true, before: dev("fsync"), do: everySecond},
-	{name: "interval", what: "the same with `--durability interval`", alone: true, before: dev("interval"), do: everySecond},
-	{name: "upgrade", what: "nodes go from the newest release to this version one at a time, back, and forward again, with kills in between; then the upgrade is finished", releases: true, rate: 30, before: newestRelease, do: rollingUpgrade},
-	{name: "migrate", what: "all nodes of the first release are stopped or killed, and this version takes their directories", variants: []string{"stop", "kill", "interrupted", "lagging", "beside"}, releases: true, before: firstRelease, do: migration},
-	{name: "migrate-dev", what: "the same with `switchyard dev`", variants: []string{"stop", "kill", "interrupted"}, alone: true, releases: true, before: firstRelease, do: migration},
+	{name: "interval", what: "the same with `--durability interval`", needs: raftEngine, alone: true, before: dev("interval"), do: everySecond},
+	{name: "outage", what: "PostgreSQL or its pooler is killed or stopped, sometimes with the master, and started again", needs: postgresEngine, do: outages},
+	{name: "reset", what: "connections to PostgreSQL break at random, with requests or answers under way", needs: postgresEngine, do: resets},
+	{name: "thaw", what: "a master is frozen until another leads, and then goes on", needs: postgresEngine, do: thaws},
+	{name: "stranded", what: "a master is cut off from PostgreSQL, but not from clients and other nodes", needs: postgresEngine, do: strands},
+	{name: "failover", what: "a synchronous standby is promoted, with or without lag", variants: []string{"current", "lag", "long"}, needs: postgresEngine, standby: synchronous, do: failovers},
+	{name: "loss", what: "an asynchronous standby that lags is promoted, perhaps as the master dies; the replica set stops until the loss is accepted", variants: []string{"primary", "master"}, needs: postgresEngine, standby: asynchronous, do: lostCommits},
+	{name: "journey", what: "a cluster moves from Raft to one database, spreads to three, has all nodes replaced, and moves back", needs: bothEngines, spares: 3, do: journeys},
+	{name: "upgrade", what: "nodes go from the newest release to this version one at a time, back, and forward again, with kills in between; then the upgrade is finished", needs: raftEngine, releases: true, rate: 30, before: newestRelease, do: rollingUpgrade},
+	{name: "migrate", what: "all nodes of the first release are stopped or killed, and this version takes their directories", needs: raftEngine, variants: []string{"stop", "kill", "interrupted", "lagging", "beside"}, releases: true, before: firstRelease, do: migration},
+	{name: "migrate-dev", what: "the same with `switchyard dev`", needs: raftEngine, variants: []string{"stop", "kill", "interrupted"}, alone: true, releases: true, before: firstRelease, do: migration},
 }
 
-// unnamed returns what runs if no scenario is named: each variant of those that need releases, or all the others.
-func unnamed(releases bool) (names []string) {
+// unnamed returns what runs if no scenario is named: those of the engine that need releases, or all its others. Of those
+// that need releases or PostgreSQL, each variant runs.
+func unnamed(releases bool, engine string) (names []string) {
 	for _, s := range scenarios {
 		switch {
-		case s.releases != releases:
-		case releases && len(s.variants) > 0:
+		case s.releases != releases, s.engineOf(engine) != engine, s.needs == raftEngine && engine != onRaft:
+		case (releases || s.needs == postgresEngine) && len(s.variants) > 0:
 			for _, variant := range s.variants {
 				names = append(names, s.name+":"+variant)
 			}

@@ -150,7 +150,7 @@ func rewound(from *history.Recorder, b taken) *history.Recorder {
 // restore fills a new cluster from a backup, lets workers empty it, and judges the histories.
 func (t *tied) restore(b taken) (err error) {
 	r := &run{scenario: t.scenario, seed: t.seed, ctx: t.ctx, rnd: t.fork(), began: t.began, recorder: t.recorder, log: t.log, load: t.load}
-	if err := r.startTarget(filepath.Join(t.dir, "restored"), t.program, t.variant == "three"); err != nil {
+	if err := r.startTarget(filepath.Join(t.dir, "restored"), t.program, t.engine, t.variant == "three"); err != nil {
 		return err
 	}
 	defer r.close()
@@ -196,7 +196,7 @@ func (t *tied) restore(b taken) (err error) {
 }
 
 // startTarget starts a single node, or a cluster of three replica sets.
-func (r *run) startTarget(dir, program string, three bool) (err error) {
+func (r *run) startTarget(dir, program, engine string, three bool) (err error) {
 	nodes := map[bool]int{true: 3, false: 1}[three]
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		return err
@@ -204,11 +204,17 @@ func (r *run) startTarget(dir, program string, three bool) (err error) {
 	if r.cluster, err = newCluster(dir, program, nodes); err != nil {
 		return err
 	}
-	r.id = "restored"
+	if r.id, r.engine = "restored", engine; engine != onRaft {
+		if err := r.useDatabase(noStandby); err != nil {
+			r.close()
+			return err
+		}
+	}
 	for i, n := range r.nodes {
 		n.set = fmt.Sprint("s", i+1)
 		if err = errors.Join(err, r.configure(n)); !three {
-			n.args, n.env = []string{"dev", "--data", n.data, "--listen", n.addr}, append(n.env, fmt.Sprint("SWITCHYARD_BUCKET_COUNT=", r.buckets))
+			n.runAlone()
+			n.env = append(n.env, fmt.Sprint("SWITCHYARD_BUCKET_COUNT=", r.buckets))
 		}
 		err = errors.Join(err, n.start())
 	}

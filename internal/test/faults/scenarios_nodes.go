@@ -14,6 +14,7 @@ import (
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/test/history"
+	"github.com/switchyard-dev/switchyard/internal/test/pgtest"
 	"github.com/switchyard-dev/switchyard/internal/test/recorded"
 )
 
@@ -186,9 +187,11 @@ func stale(r *run) {
 	}
 }
 
-// anew starts a node that does not run with an empty directory.
+// anew starts a node that does not run with an empty directory, or without its replica set's schema.
 func (r *run) anew(n *node) {
-	if _, err := n.setAside(); err != nil {
+	if n.database != nil {
+		r.must(pgtest.Exec(n.database.primary.URL(), "drop schema "+n.schema()+" cascade"))
+	} else if _, err := n.setAside(); err != nil {
 		r.fault("%v", err)
 	}
 	r.start(n)

@@ -348,7 +348,9 @@ func aparts(r *run) {
 func dev(durability string) func(*run) error {
 	return func(r *run) error {
 		n := r.nodes[0]
-		n.args = []string{"dev", "--data", n.data, "--listen", n.addr, "--durability", durability}
+		if n.runAlone(); n.database == nil {
+			n.args = append(n.args, "--durability", durability)
+		}
 		return nil
 	}
 }

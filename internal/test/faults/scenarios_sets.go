@@ -249,40 +249,46 @@ func (r *run) slowWires(by time.Duration) {
 	r.atEnd(r.wires.slow(by/2, ways...)) // each way is in the list twice
 }
 
+// drained tells whether a replica set has no buckets left.
+func (r *run) drained(set string) error {
+	return r.askCluster(r.ctx, func(ctx context.Context, s v1.ClusterServiceClient) error {
+		buckets, err := s.DescribeBuckets(ctx, &v1.DescribeBucketsRequest{})
+		if err == nil && len(buckets.GetSilent()) > 0 {
+			err = fmt.Errorf("%v are silent", buckets.GetSilent())
+		}
+		for _, p := range buckets.GetPlaces() {
+			if p.GetReplicaSet() == set {
+				err = fmt.Errorf("buckets %d to %d are still there, %s", p.GetFirst(), p.GetLast(), p.GetState())
+			}
+		}
+		return err
+	})
+}
+
+func (r *run) removeSet(set string) {
+	r.operate("remove "+set, "NO_SUCH_REPLICASET", func(ctx context.Context, s v1.ClusterServiceClient) error {
+		_, err := s.RemoveReplicaSet(ctx, &v1.RemoveReplicaSetRequest{Name: set})
+		return err
+	})
+}
+
 // drains adds a replica set, drains it and removes it. Its old directory may come back by mistake.
 func drains(r *run) {
 	r.setQueue(mainQueue, 8)
 	defer r.ballast(100)()
 	n := r.nodes[len(r.nodes)-1]
-	drained := func() error {
-		return r.askCluster(r.ctx, func(ctx context.Context, s v1.ClusterServiceClient) error {
-			buckets, err := s.DescribeBuckets(ctx, &v1.DescribeBucketsRequest{})
-			if err == nil && len(buckets.GetSilent()) > 0 {
-				err = fmt.Errorf("%v are silent", buckets.GetSilent())
-			}
-			for _, p := range buckets.GetPlaces() {
-				if p.GetReplicaSet() == n.set {
-					err = fmt.Errorf("buckets %d to %d are still there, %s", p.GetFirst(), p.GetLast(), p.GetState())
-				}
-			}
-			return err
-		})
-	}
 	for r.more() {
 		r.amid(func() { r.operate("add "+n.set, exists, addSet(n.set)) }, "s1")
 		r.amid(func() { r.send(n.set) }, []string{"s1", n.set}[r.rnd.IntN(2)])
 		r.amid(func() { r.operate("drain "+n.set, "", weigh(n.set, 0)) }, []string{"s1", n.set}[r.rnd.IntN(2)])
-		if err := r.eventually(waitLimit, drained); err != nil {
+		if err := r.eventually(waitLimit, func() error { return r.drained(n.set) }); err != nil {
 			r.fault("%s is not drained: %v", n.set, err)
 			return
 		}
 		if _, err := n.stop(); err != nil {
 			r.fault("%v", err)
 		}
-		r.operate("remove "+n.set, "NO_SUCH_REPLICASET", func(ctx context.Context, s v1.ClusterServiceClient) error {
-			_, err := s.RemoveReplicaSet(ctx, &v1.RemoveReplicaSetRequest{Name: n.set})
-			return err
-		})
+		r.removeSet(n.set)
 		if r.chance(0.5) {
 			n.excuse(true) // it may refuse
 			r.start(n)

@@ -15,9 +15,9 @@ func (res *result) String() string {
 	if !res.right() {
 		verdict = "WRONG"
 	}
-	return fmt.Sprintf("%s  tasks %d, lost %d, back %d, second %d, crashes %d; first add %.2f s, all serve %.2f s, all delivered %.2f s, longest gap %.1f s; took %.0f s",
+	return fmt.Sprintf("%s  tasks %d, lost %d, back %d, second %d, crashes %d; first add %.2f s, all serve %.2f s, all delivered %.2f s, longest gap %.1f s; took %.0f s%s",
 		verdict, res.report.Acknowledged, res.count(lost...), res.count(back...), res.count(second...), res.crashes,
-		res.firstAdd.Seconds(), res.serving.Seconds(), res.delivered.Seconds(), res.gap.Seconds(), res.took.Seconds())
+		res.firstAdd.Seconds(), res.serving.Seconds(), res.delivered.Seconds(), res.gap.Seconds(), res.took.Seconds(), strings.TrimSuffix("; "+res.figures, "; "))
 }
 
 // complaints is all that is wrong.

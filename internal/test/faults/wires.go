@@ -32,7 +32,7 @@ type wires struct {
 	pids    map[int]string    // the nodes that run
 	senders map[string]string // the nodes by the address from which they gossip
 	ways    map[way]*state
-	open    map[io.Closer]struct{}
+	open    map[io.Closer]way // with the way of a connection that a node has made
 	done    sync.WaitGroup
 }
 
@@ -48,7 +48,7 @@ type state struct {
 func gossipOf(node string) string { return node + "~" }
 
 func newWires() *wires {
-	w := &wires{pids: map[int]string{}, senders: map[string]string{}, ways: map[way]*state{}, open: map[io.Closer]struct{}{}}
+	w := &wires{pids: map[int]string{}, senders: map[string]string{}, ways: map[way]*state{}, open: map[io.Closer]way{}}
 	w.changed = sync.NewCond(&w.mu)
 	return w
 }
@@ -73,7 +73,7 @@ func (w *wires) keep(c io.Closer) bool {
 		c.Close()
 		return false
 	}
-	w.open[c] = struct{}{}
+	w.open[c] = way{}
 	return true
 }
 
@@ -118,6 +118,19 @@ func (w *wires) cut(ways ...way) (heal func()) {
 func (w *wires) slow(by time.Duration, ways ...way) (heal func()) {
 	w.change(ways, func(s *state) { s.delay += by })
 	return sync.OnceFunc(func() { w.change(ways, func(s *state) { s.delay -= by }) })
+}
+
+// reset breaks the connections that were made along a way, and counts them. What the caller has sent may still arrive.
+func (w *wires) reset(x way) (broken int) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for c, made := range w.open {
+		if made == x {
+			c.Close()
+			broken++
+		}
+	}
+	return broken
 }
 
 // pass waits as long as the way is slow or cut.
@@ -209,6 +222,9 @@ func (w *wires) relay(left net.Conn, to, port string) {
 	if strings.HasSuffix(to, gossipOf("")) {
 		from = gossipOf(from)
 	}
+	w.mu.Lock()
+	w.open[left] = way{from, to}
+	w.mu.Unlock()
 	w.pass(way{from, to})
 	right, err := net.DialTimeout("tcp", port, time.Second)
 	if err != nil || !w.keep(right) {
