@@ -21,6 +21,7 @@ import (
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
+	"github.com/switchyard-dev/switchyard/internal/test/pgtest"
 )
 
 type ruleFile struct{ Groups []ruleGroup }
@@ -139,6 +140,9 @@ func TestDeploy_usesOnlyWhatANodeExports(t *testing.T) {
 	})
 
 	for _, r := range append(alertRules(t), dashboardQueries(t)...) {
+		if strings.HasPrefix(r.Expr, postgresMetric) {
+			continue
+		}
 		labels := []string{"instance"}
 		for _, s := range selector.FindAllStringSubmatch(r.Expr, -1) {
 			has := metrics[s[1]]
@@ -157,6 +161,25 @@ func TestDeploy_usesOnlyWhatANodeExports(t *testing.T) {
 		}
 		for _, g := range grouping.FindAllStringSubmatch(r.Expr, -1) {
 			require.Subset(t, labels, strings.Split(g[1], ", "), r.Expr)
+		}
+	}
+}
+
+const postgresMetric = "switchyard_postgres_"
+
+func TestDeploy_andTheManualHaveTheMetricsOfANodeOnPostgres(t *testing.T) {
+	url := pgtest.New(t).URL()
+	s, stop := startReal(t, func(c *Config) { c.Postgres.URL, c.BucketCount = url, 10 })
+	defer stop()
+	metrics := exported(t, s)
+	for _, r := range alertRules(t) {
+		if strings.HasPrefix(r.Expr, postgresMetric) {
+			require.Contains(t, metrics, selector.FindString(r.Expr))
+		}
+	}
+	for name := range metrics {
+		if strings.HasPrefix(name, postgresMetric) {
+			require.Contains(t, page(t, "monitoring.md"), "`"+name+"`")
 		}
 	}
 }

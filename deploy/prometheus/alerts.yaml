@@ -282,6 +282,24 @@ groups:
           description: Open connections outlive it, so the failure may show only at the next restart.
           runbook_url: https://github.com/switchyard-dev/switchyard/blob/main/docs/runbooks.md#certificate-expiring
 
+  - name: switchyard-postgres
+    rules:
+      - alert: SwitchyardPostgresLostCommits
+        expr: switchyard_postgres_lost_commits > 0
+        labels: {severity: critical}
+        annotations:
+          summary: PostgreSQL has lost commits, so the replica set of {{ $labels.instance }} has stopped.
+          description: Keep the data of the old primary. See "Lost commits" in docs/postgres.md.
+          runbook_url: https://github.com/switchyard-dev/switchyard/blob/main/docs/runbooks.md#lost-commits
+
+      - alert: SwitchyardPostgresHorizonPinned
+        expr: switchyard_postgres_horizon_pinned_seconds > 600
+        labels: {severity: warning}
+        annotations:
+          summary: A transaction has kept the database of {{ $labels.instance }} from reusing space for {{ $value | humanizeDuration }}.
+          description: The tables grow until it ends. `switchyard shard info` names it.
+          runbook_url: https://github.com/switchyard-dev/switchyard/blob/main/docs/runbooks.md#horizon-pinned
+
   - name: switchyard-backups
     rules:
       # This leaves a nightly backup two hours to vary. The newest value counts, since a node may not know it yet.

@@ -233,3 +233,17 @@ tests:
     promql_expr_test:
       - {expr: *jobs, eval_time: 115m}
       - {expr: *jobs, eval_time: 125m, exp_samples: [{labels: '{alertname="SwitchyardCertificateExpiring",job="forgotten"}', value: 1}]}
+
+  - name: a failover of PostgreSQL that lost commits, and transactions of five minutes and of an hour
+    interval: 1m
+    input_series:
+      - {series: 'switchyard_postgres_lost_commits{job="failover"}', values: 0x14 1x5}
+      - {series: 'switchyard_postgres_horizon_pinned_seconds{job="short"}', values: 0+60x5 0+60x5 0+60x5}
+      - {series: 'switchyard_postgres_horizon_pinned_seconds{job="long"}', values: 0+60x60}
+    promql_expr_test:
+      - {expr: *jobs, eval_time: 10m}
+      - expr: *jobs
+        eval_time: 15m
+        exp_samples:
+          - {labels: '{alertname="SwitchyardPostgresLostCommits",job="failover"}', value: 1}
+          - {labels: '{alertname="SwitchyardPostgresHorizonPinned",job="long"}', value: 1}
