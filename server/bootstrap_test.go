@@ -65,6 +65,19 @@ func TestBootstrap_continuesAfterAnInterruptionAndTakesMoreMembers(t *testing.T)
 	require.Len(t, c.nodes["c"].member.Storage.Status().Members, 3)
 }
 
+func TestConfig_advertisedAddressesCanBeMadeOfTheGossipAddress(t *testing.T) {
+	load := func(gossip string) (Config, error) {
+		return LoadConfig("", []string{"SWITCHYARD_ADVERTISE={ip}:1", "SWITCHYARD_CLUSTER_ADVERTISE={ip}.nodes:2", "SWITCHYARD_CLUSTER_GOSSIP_ADVERTISE=" + gossip})
+	}
+	for gossip, want := range map[string]string{"[10.0.0.1]:3": "10.0.0.1:1 10-0-0-1.nodes:2", "[fd00::]:3": "[fd00::]:1 fd00--0.nodes:2"} {
+		c, err := load(gossip)
+		require.NoError(t, err)
+		require.Equal(t, want, c.Advertise+" "+c.Cluster.Advertise)
+	}
+	_, err := load("host:3")
+	require.ErrorContains(t, err, "must have an IP address")
+}
+
 func TestBootstrap_oneFileServesAllHosts(t *testing.T) {
 	c := DefaultConfig()
 	c.Listen, c.Cluster.Listen, c.Cluster.Gossip = ":7480", "0.0.0.0:7481", "10.0.0.1:7482"

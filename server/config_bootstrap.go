@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"net"
+	"net/netip"
 	"slices"
 	"strings"
 
@@ -53,5 +54,28 @@ func (c *Config) nameAfterHost(host string) {
 		if _, port, _ := net.SplitHostPort(listen); *advertise == "" && anyHost(listen) {
 			*advertise = net.JoinHostPort(host, port)
 		}
+	}
+}
+
+// ipMark stands for the IP address of cluster.gossip_advertise in the other advertised addresses.
+const ipMark = "{ip}"
+
+// expandIP replaces ipMark. Within a host name, the address has dashes, as in the name that Kubernetes' DNS gives a pod of a
+// Deployment.
+func (c *Config) expandIP() {
+	gossip, _, _ := net.SplitHostPort(c.Cluster.GossipAdvertise)
+	ip, err := netip.ParseAddr(gossip)
+	if err != nil {
+		return // Validate refuses a mark that is left.
+	}
+	label := strings.NewReplacer(".", "-", ":", "-").Replace(ip.String())
+	if strings.HasSuffix(label, "-") {
+		label += "0"
+	}
+	for _, address := range []*string{&c.Advertise, &c.Cluster.Advertise} {
+		if port, alone := strings.CutPrefix(*address, ipMark+":"); alone {
+			*address = net.JoinHostPort(ip.String(), port)
+		}
+		*address = strings.ReplaceAll(*address, ipMark, label)
 	}
 }

@@ -64,6 +64,7 @@ func (k *configCheck) run(ctx context.Context, path string, environ []string) Co
 	k.try((*Config).expandPaths)
 	host, _ := os.Hostname()
 	k.c.nameAfterHost(host)
+	k.c.expandIP()
 	k.Warnings = k.c.Warnings(environ)
 	for _, err := range k.c.allInvalid() {
 		k.fail(err)

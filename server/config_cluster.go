@@ -164,6 +164,9 @@ func (c Config) validateCluster() error {
 	if r := c.Rebalancer; !(r.Threshold > 0) || r.MaxSending < 1 || r.MaxReceiving < 1 || r.MaxSendingBytes < 1 || !(r.BusyShare > 0 && r.BusyShare <= 1) {
 		return errors.New("rebalancer: threshold must be more than 0, max_sending, max_receiving and max_sending_bytes at least 1, and busy_share more than 0 and at most 1")
 	}
+	if strings.Contains(c.Advertise+c.Cluster.Advertise, ipMark) {
+		return errors.New("cluster.gossip_advertise: must have an IP address, for the " + ipMark + " in advertise or cluster.advertise")
+	}
 	if c.Advertise != "" {
 		if err := checkAddress(c.Advertise); err != nil {
 			return fmt.Errorf("advertise: %w", err)

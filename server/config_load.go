@@ -88,6 +88,7 @@ func LoadConfig(path string, environ []string) (Config, error) {
 	}
 	host, _ := os.Hostname() // Without one, Validate says what is missing.
 	c.nameAfterHost(host)
+	c.expandIP()
 	if err := c.Validate(); err != nil {
 		return Config{}, fmt.Errorf("configuration: %w", err)
 	}

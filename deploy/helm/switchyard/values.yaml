@@ -15,6 +15,15 @@ clusterId: ""
 # Each replica set is a StatefulSet. Raise either number to grow; see docs/kubernetes.md before you lower one.
 replicaSets: 1
 members: 3
+# Replica sets that have been drained, and get no pods, such as [s1].
+removedSets: []
+
+# Databases. A replica set in one is a Deployment without a data volume, and may have an even number of members.
+# After you change a URL, restart its pods.
+postgres: []
+# - secret: {name: SECRET, key: KEY}  # has the URL; or give it as url
+#   replicaSets: [s2, s3]             # defaults to all that no other entry names
+#   schemaPrefix: switchyard          # the schema of s2 is switchyard_s2
 
 # A Secret with the keys cluster-secret and root-key. Without one, the chart generates it and keeps it across upgrades.
 # Tools that only render the chart, such as Argo CD, need it.

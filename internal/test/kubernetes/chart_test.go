@@ -20,9 +20,10 @@ import (
 
 // variants are arguments of helm that together render every template.
 var variants = map[string][]string{
-	"default": nil,
-	"all":     {"--values", "testdata/all.yaml"},
-	"others":  {"--set", "backup.enabled=true,serviceMonitor.enabled=true,networkPolicy.enabled=false,tls.enabled=true,tls.certManager.enabled=true,tls.certManager.issuerRef.name=own"},
+	"default":  nil,
+	"all":      {"--values", "testdata/all.yaml"},
+	"postgres": {"--values", "testdata/postgres.yaml"},
+	"others":   {"--set", "backup.enabled=true,serviceMonitor.enabled=true,networkPolicy.enabled=false,tls.enabled=true,tls.certManager.enabled=true,tls.certManager.issuerRef.name=own"},
 }
 
 func TestChart_passesLint(t *testing.T) {
@@ -38,6 +39,8 @@ func TestChart_refusesBadValues(t *testing.T) {
 		"replicaSet=2": "replicaSet", "replicaSets=0": "replicaSets", "members=2": "members", "clusterId=a b": "clusterId",
 		"backup.location=/mnt": "location", "backup.apiKey.name=x": "apiKey", "tls.certManager.enabled=true": "need tls.enabled",
 		"nameOverride=" + strings.Repeat("a", 40): "too long",
+		"postgres[0].schemaPrefix=a":              "url", "postgres[0].url=a,postgres[1].url=b": "several entries", "postgres[0].url=a,postgres[0].replicaSets={1}": "replicaSets",
+		"postgres[0].url=a,postgres[0].replicaSets={s2},replicaSets=2,members=2": "must be odd", "removedSets={s1}": "no replica set",
 	} {
 		_, err := try("", "helm", "template", "sy", chart, "--set", values)
 		require.Error(t, err, values)
@@ -129,7 +132,7 @@ func TestAPIServer_admitsTheChartAndItsPodsAsRestricted(t *testing.T) {
 			_, err = try(podOf(t, o), create...)
 			require.NoError(t, err)
 		}
-		require.Equal(t, map[string]int{"default": 1, "all": 4, "others": 3}[name], pods)
+		require.Equal(t, map[string]int{"default": 1, "all": 4, "others": 3, "postgres": 3}[name], pods)
 	}
 
 	t.Run("budgets select their replica set, and services all nodes", func(t *testing.T) {
@@ -141,6 +144,12 @@ func TestAPIServer_admitsTheChartAndItsPodsAsRestricted(t *testing.T) {
 				`go-template={{range $k, $v := or .spec.selector.matchLabels .spec.selector}}{{$k}}={{$v}},{{end}}`)
 			pods := run(t, "kubectl", "get", "--namespace=all-ns", "pods", "--output", "name", "--selector", strings.TrimSuffix(selector, ","))
 			require.Equal(t, want, strings.Join(strings.Fields(pods), " "), name)
+		}
+	})
+	t.Run("a replica set cannot change its engine", func(t *testing.T) {
+		for _, args := range [][]string{{"--namespace=default-ns", "--set", "postgres[0].url=a"}, {"--namespace=postgres-ns", "--set", "replicaSets=4"}} {
+			_, err := try("", append([]string{"helm", "upgrade", "sy", chart}, args...)...)
+			require.ErrorContains(t, err, "would change its engine")
 		}
 	})
 	t.Run("growing keeps the secrets and the running pods", func(t *testing.T) {

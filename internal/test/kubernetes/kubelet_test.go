@@ -97,6 +97,9 @@ func (c *cluster) create(name, owner string) *pod {
 	require.NoError(c.t, c.objects[i].template().Decode(&template))
 	p := &pod{name: name, host: name + "." + c.objects[i].Spec.ServiceName, root: filepath.Join(c.dir, name), spec: template.Spec}
 	p.namespace, p.ip, p.detach = c.attach()
+	if c.objects[i].Kind == "Deployment" {
+		p.host = strings.ReplaceAll(p.ip, ".", "-") + ".sy-nodes" // as CoreDNS names an endpoint without a host name
+	}
 	write := func(path, text string, mode uint32) {
 		path = filepath.Join(p.root, path)
 		require.NoError(c.t, os.MkdirAll(filepath.Dir(path), 0o755))
@@ -177,7 +180,7 @@ func (c *cluster) runJob(name string) (output string) {
 	return output
 }
 
-// start runs pods of StatefulSets, each at a new address.
+// start runs pods of StatefulSets or Deployments, each at a new address.
 func (c *cluster) start(names ...string) {
 	for _, name := range names {
 		p := c.create(name, name[:strings.LastIndexByte(name, '-')])

@@ -37,7 +37,7 @@ type object struct {
 
 // template returns the template of the object's pods, or nil.
 func (o object) template() *yaml.Node {
-	return map[string]*yaml.Node{"StatefulSet": &o.Spec.Template, "CronJob": &o.Spec.JobTemplate.Spec.Template}[o.Kind]
+	return map[string]*yaml.Node{"StatefulSet": &o.Spec.Template, "Deployment": &o.Spec.Template, "CronJob": &o.Spec.JobTemplate.Spec.Template}[o.Kind]
 }
 
 type podSpec struct {

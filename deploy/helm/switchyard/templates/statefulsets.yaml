@@ -3,8 +3,14 @@
 {{- if or (gt (len $name) 40) (gt (len (printf "%s-s1000-0.%s:7481" $name $domain)) 100) }}
 {{- fail "the pods' names would be too long; set a shorter nameOverride" }}
 {{- end }}
-{{- range $i := until (int .Values.replicaSets) }}
-{{- $set := printf "s%d" (add1 $i) }}
+{{- range $set := include "switchyard.sets" . | splitList " " }}
+{{- $database := include "switchyard.database" (list $ $set) | fromJson }}
+{{- if and (not $database) (eq (mod $.Values.members 2) 0) }}
+{{- fail "members must be odd, unless all replica sets are in PostgreSQL" }}
+{{- end }}
+{{- if lookup "apps/v1" (ternary "Deployment" "StatefulSet" (empty $database)) $.Release.Namespace (print $name "-" $set) }}
+{{- fail (printf "replica set %s would change its engine and start without its tasks; see docs/kubernetes.md#postgresql" $set) }}
+{{- end }}
 {{- $members := set (include "switchyard.nodeLabels" $ | fromYaml) "switchyard/replica-set" $set }}
 {{- $selector := dict "matchLabels" $members | toJson }}
 {{- with $ }}
@@ -18,14 +24,20 @@ spec:
   selector: {{ $selector }}
 ---
 apiVersion: apps/v1
-kind: StatefulSet
+kind: {{ if $database }}Deployment{{ else }}StatefulSet{{ end }}
 metadata:
   {{- include "switchyard.metadata" (list . (print "-" $set)) | nindent 2 }}
 spec:
+  {{- if $database }}
+  replicas: {{ .Values.members }}
+  # A new replica set waits for exactly its members, and one more pod might not find a machine.
+  strategy: {type: RollingUpdate, rollingUpdate: {maxSurge: 0, maxUnavailable: 1}}
+  {{- else }}
   serviceName: {{ $name }}-nodes
   replicas: {{ .Values.members }}
   # The nodes of a new or stopped cluster only become ready together. Updates still replace one pod at a time.
   podManagementPolicy: Parallel
+  {{- end }}
   minReadySeconds: 5
   selector: {{ $selector }}
   template:
@@ -54,8 +66,17 @@ spec:
             - {name: POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
             - {name: SWITCHYARD_NODE_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
             - {name: SWITCHYARD_CLUSTER_REPLICA_SET, value: {{ $set }}}
+            {{- if $database }}
+            {{- /* Such a pod has no name in the DNS but the one made of its address, which the certificate covers. */}}
+            {{- $host := ternary (print "{ip}." $domain) "{ip}" .Values.tls.enabled }}
+            - {name: SWITCHYARD_POSTGRES_URL, valueFrom: {secretKeyRef: {{ toJson $database.secret }}}}
+            - {name: SWITCHYARD_POSTGRES_SCHEMA, value: "{{ $database.schemaPrefix }}_{{ $set }}"}
+            - {name: SWITCHYARD_ADVERTISE, value: "{{ $host }}:7480"}
+            - {name: SWITCHYARD_CLUSTER_ADVERTISE, value: "{{ $host }}:7481"}
+            {{- else }}
             - {name: SWITCHYARD_ADVERTISE, value: "$(SWITCHYARD_NODE_NAME).{{ $domain }}:7480"}
             - {name: SWITCHYARD_CLUSTER_ADVERTISE, value: "$(SWITCHYARD_NODE_NAME).{{ $domain }}:7481"}
+            {{- end }}
             - {name: SWITCHYARD_CLUSTER_GOSSIP_ADVERTISE, value: "[$(POD_IP)]:7482"}
             - {name: SWITCHYARD_CLUSTER_SECRET, valueFrom: {secretKeyRef: {name: {{ include "switchyard.secret" . | quote }}, key: cluster-secret}}}
             - {name: SWITCHYARD_HEALTH_LISTEN, value: ":7483"}
@@ -84,7 +105,9 @@ spec:
                 command: [/switchyard, health, --can-stop, --wait, {{ int .Values.preStop.waitSeconds }}s, --then-pause, {{ int .Values.preStop.pauseSeconds }}s]
           resources: {{ toJson .Values.resources }}
           volumeMounts:
+            {{- if not $database }}
             - {name: data, mountPath: /data}
+            {{- end }}
             - {name: config, mountPath: /config, readOnly: true}
             - {name: secrets, mountPath: /secrets, readOnly: true}
             {{- if .Values.tls.enabled }}
@@ -102,6 +125,7 @@ spec:
         {{- range .Values.extraVolumes }}
         - {{ toJson . }}
         {{- end }}
+  {{- if not $database }}
   volumeClaimTemplates:
     - apiVersion: v1
       kind: PersistentVolumeClaim
@@ -112,5 +136,6 @@ spec:
         {{- with .Values.persistence.storageClass }}
         storageClassName: {{ quote . }}
         {{- end }}
+  {{- end }}
 {{- end }}
 {{- end }}
