@@ -237,7 +237,7 @@ func (i *inspector) noMaster(f inspection, answering int) {
 	case lost >= 0:
 		i.alert(Red, shard.LostCommits, f.Name, "%s", f.Members[lost].Warning)
 		return
-	case r.Shared && f.Masterless >= longElection/2:
+	case r.Shared && (f.Masterless >= longElection/2 || slices.ContainsFunc(f.Members, func(m MemberInfo) bool { return m.WarningCode == shard.StoreFailed })):
 		i.alert(Red, shard.MissingMaster, f.Name, "it has no master; %s; see its members' warnings", WhatElects(true))
 		return
 	case r.Shared:

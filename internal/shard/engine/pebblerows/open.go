@@ -27,3 +27,17 @@ func Open(dir string, o *pebble.Options) (*pebble.DB, error) {
 	}
 	return pebble.Open(dir, o)
 }
+
+// unusedKey is in the engines' own space, and never has a row.
+var unusedKey = []byte{0, 0, 0, 0, 0, 'u'}
+
+// PrimeCheckpoint must be called before a checkpoint. If it returns true, db has to be flushed in between.
+//
+// Until Pebble 2.1 has changed its tables after it was opened, it gives a checkpoint an empty manifest, and reports no error.
+// So this makes sure that a flush has something to write.
+func PrimeCheckpoint(db *pebble.DB) (bool, error) {
+	if db.Metrics().Flush.Count > 0 {
+		return false, nil
+	}
+	return true, db.Delete(unusedKey, pebble.NoSync)
+}

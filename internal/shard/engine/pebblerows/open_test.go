@@ -1,6 +1,7 @@
 package pebblerows
 
 import (
+	"errors"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -50,4 +51,29 @@ func (h heldTables) Create(name string, category vfs.DiskWriteCategory) (vfs.Fil
 		<-h.allowed
 	}
 	return h.FS.Create(name, category)
+}
+
+func TestPrimeCheckpoint_makesOneOfUnchangedRowsComplete(t *testing.T) {
+	open := func(disk vfs.FS, dir string) *pebble.DB {
+		o := Options(1<<20, 1<<20)
+		o.FS, o.Logger = disk, NoLog{}
+		db, err := Open(dir, o)
+		require.NoError(t, err)
+		return db
+	}
+	disk := vfs.NewMem()
+	db := open(disk, "rows")
+	require.NoError(t, db.Set([]byte("key"), nil, pebble.NoSync))
+	require.NoError(t, errors.Join(db.Flush(), db.Close()))
+
+	db = open(disk, "rows")
+	flush, err := PrimeCheckpoint(db)
+	require.True(t, flush)
+	require.NoError(t, errors.Join(err, db.Flush(), db.Checkpoint("copy"), db.Close()))
+
+	db = open(disk, "copy")
+	r := NewReader(db, false)
+	_, found, _ := r.Get([]byte("key"))
+	require.NoError(t, errors.Join(r.Close(), db.Close()))
+	require.True(t, found)
 }

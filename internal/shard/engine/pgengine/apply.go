@@ -69,7 +69,7 @@ func (a *applier) load() (err error) {
 	t.lastTime = a.time
 	t.visibleSeq.Store(t.first.Seq)
 	t.summaryDue.Store(true)
-	t.visible.Store(a.commands)
+	defer t.visible.Store(a.commands)
 	return a.settle()
 }
 
@@ -159,7 +159,7 @@ func (a *applier) apply(p *proposal) error {
 
 // settle makes all commands visible.
 func (a *applier) settle() (err error) {
-	if a.commands != a.t.visible.Load() || !a.Batch.Empty() {
+	if a.commands != a.t.visible.Load() {
 		err = a.commit()
 	}
 	if a.system {

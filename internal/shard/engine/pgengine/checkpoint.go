@@ -101,8 +101,15 @@ func (t *term) openCheckpoint() error {
 			return err
 		}
 	}
-	o := pebblerows.Options(e.opts.CacheBytes, e.opts.MemTableBytes)
-	o.FS, o.Logger, o.MaxManifestFileSize, o.ErrorIfNotExists = t.fs, pebblerows.NoLog{}, maxManifestBytes, c.Body != nil
+	o := t.pebbleOptions(e.opts.CacheBytes, e.opts.MemTableBytes)
+	o.ErrorIfNotExists = c.Body != nil
+	t.rows, err = pebblerows.Open(rowsDir, o)
+	return err
+}
+
+func (t *term) pebbleOptions(cacheBytes int64, memTableBytes uint64) *pebble.Options {
+	o := pebblerows.Options(cacheBytes, memTableBytes)
+	o.FS, o.Logger, o.MaxManifestFileSize = t.fs, pebblerows.NoLog{}, maxManifestBytes
 	// Pebble holds its lock during these calls.
 	o.EventListener = &pebble.EventListener{
 		BackgroundError: func(err error) {
@@ -112,8 +119,7 @@ func (t *term) openCheckpoint() error {
 		},
 		DataCorruption: func(info pebble.DataCorruptionInfo) { t.fault(fmt.Errorf("%w: %w", errDamaged, info.Details)) },
 	}
-	t.rows, err = pebblerows.Open(rowsDir, o)
-	return err
+	return o
 }
 
 func (t *term) restoreFile(name string, content []byte, present []int64) error {
@@ -169,7 +175,9 @@ func (t *term) checkpoint(ctx context.Context, flush bool) error {
 		return errNoRows
 	}
 	defer t.views.Leave()
-	if flush {
+	if primed, err := pebblerows.PrimeCheckpoint(t.rows); err != nil {
+		return err
+	} else if flush || primed {
 		if err := t.flush(ctx); err != nil {
 			return err
 		}
@@ -247,7 +255,23 @@ func (t *term) copyRows(c *pgdb.Checkpoint) (files map[int64]int64, err error) {
 		fields = appendField(appendField(fields, []byte(name)), content)
 	}
 	c.Body = seal(nil, fields)
-	return files, nil
+	return files, t.checkCopy()
+}
+
+// checkCopy opens the copy as the next master would. It is about to replace the only other one.
+func (t *term) checkCopy() error {
+	o := t.pebbleOptions(1<<20, 1<<20)
+	o.ReadOnly = true
+	rows, err := pebble.Open(copyDir, o)
+	if err != nil {
+		return err
+	}
+	r := pebblerows.NewReader(rows, false)
+	commands, _, err := readPosition(r)
+	if err = errors.Join(err, r.Close(), rows.Close()); err == nil && commands < t.flushed.Load() {
+		err = fmt.Errorf("it has %d of %d commands", commands, t.flushed.Load())
+	}
+	return err
 }
 
 // collect deletes the entries that a checkpoint includes, and the files that neither it nor a reader needs.

@@ -31,7 +31,7 @@
 //	engine.go, open.go, group.go, status.go   engine.Engine
 //	follow.go, watch.go                       watching the journal; the rules for taking over and stopping
 //	term.go, queue.go, write.go, body.go      a master's time in office, and its commits
-//	apply.go                                  from commands to rows
+//	apply.go, view.go                         from commands to rows, and reading them
 //	table_fs.go, checkpoint.go, summary.go    from rows to the database
 //	vacuum.go                                 giving space back
 package pgengine

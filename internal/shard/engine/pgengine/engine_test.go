@@ -68,6 +68,42 @@ func TestGroup_anyMemberGoesOnFromTheDatabase(t *testing.T) {
 	}
 }
 
+func TestCheckpoint_ofAMasterThatHasWrittenNothingKeepsTheRows(t *testing.T) {
+	t.Parallel()
+	db := fresh(t, pgtest.Shared(t).URL())
+	m := bootstrap(t, db, "a", patient)
+	m.must("add", "kept")
+	for _, flush := range []bool{false, true, false} {
+		require.NoError(t, m.Close(t.Context()))
+		m = join(t, db, "a", patient)
+		require.Equal(t, []string{"kept"}, m.items())
+		require.NoError(t, m.serving().checkpoint(t.Context(), flush))
+	}
+	m.crash()
+	assert.Equal(t, []string{"kept"}, join(t, db, "b").items())
+}
+
+func TestView_thatOutlastsItsTermSendsItsCallerToTheNextMaster(t *testing.T) {
+	t.Parallel()
+	db := fresh(t, pgtest.Shared(t).URL())
+	a := bootstrap(t, db, "a", patient)
+	join(t, db, "b", patient)
+	a.must("add", noise(500_000))
+	require.NoError(t, a.serving().checkpoint(t.Context(), true))
+	fs := a.serving().fs
+	err := a.View(t.Context(), func(r engine.Reader) error {
+		require.NoError(t, a.HandOver(t.Context(), "b"))
+		for i := range fs.cache {
+			fs.cache[i].Store(nil)
+		}
+		err := scan(r, new([]string))
+		assert.ErrorIs(t, err, shard.NonMaster)
+		assert.NotErrorIs(t, err, context.Canceled)
+		return nil
+	})
+	assert.ErrorIs(t, err, shard.NonMaster)
+}
+
 func (m *member) leadAndClose() error {
 	m.await(engine.Master)
 	return m.Close(m.t.Context())

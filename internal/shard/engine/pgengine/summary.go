@@ -55,7 +55,8 @@ func (e *Engine) readSummary(ctx context.Context) error {
 		return err
 	}
 	rows, err := unseal(body)
-	if err == nil {
+	// It is only a copy, so damage must not keep a member from starting.
+	if err == nil || errors.Is(err, errDamaged) {
 		err = e.opts.Machine.Reset(summary(rows))
 	}
 	if err != nil {

@@ -10,7 +10,6 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/pebblerows"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/pgengine/pgdb"
@@ -176,21 +175,4 @@ func (t *term) persist(ctx context.Context, statement func(context.Context) erro
 		pause.Sleep(ctx)
 	}
 	return context.Cause(t.ctx)
-}
-
-// snapshot returns a reader of the present rows. t may be nil.
-func (t *term) snapshot(brief bool) (_ engine.Reader, release func() error, _ error) {
-	if t == nil || !t.views.Enter() {
-		return nil, nil, errNoRows
-	}
-	snap := t.rows.NewSnapshot()
-	r := pebblerows.NewReader(snap, brief)
-	return r, func() error {
-		defer t.views.Leave()
-		if err := errors.Join(r.Close(), snap.Close()); err != nil {
-			t.fault(err)
-			return t.e.refusal(&shard.Error{Code: shard.OutOfSync, Reason: "the rows cannot be read", Err: err})
-		}
-		return nil
-	}, nil
 }

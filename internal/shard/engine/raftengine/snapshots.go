@@ -12,6 +12,8 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
+
+	"github.com/switchyard-dev/switchyard/internal/shard/engine/pebblerows"
 )
 
 const (
@@ -393,6 +395,9 @@ func (c *checkpoint) Persist(s raft.SnapshotSink) error {
 		return errClosed()
 	}
 	defer rows.views.Leave()
+	if _, err := pebblerows.PrimeCheckpoint(rows.db); err != nil {
+		return err
+	}
 	// A checkpoint consists of tables, so rows that are only in memory would be missing from it.
 	// The log is about to lose them.
 	if err := c.e.flush(rows); err != nil {
