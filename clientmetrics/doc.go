@@ -6,6 +6,6 @@
 //	client, err := grpcretry.New(grpcretry.Config{Observe: metrics.Method})
 //	metrics.WatchBudget(client.Budget())
 //
-// docs/client.md lists all metrics. Their names are stable. For other
+// README.md lists all metrics. Their names are stable. For other
 // monitoring systems, implement retry.Observer and read balance.Registry.
 package clientmetrics

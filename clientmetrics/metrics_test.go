@@ -131,7 +131,7 @@ func value(t *testing.T, g prometheus.Gatherer, metric string) float64 {
 
 // The page lists every metric, and no other.
 func TestDocs_listAllMetrics(t *testing.T) {
-	page, err := os.ReadFile("../docs/client.md")
+	page, err := os.ReadFile("README.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -146,12 +146,12 @@ func TestDocs_listAllMetrics(t *testing.T) {
 	for d := range out {
 		name := regexp.MustCompile(`fqName: "([^"]+)"`).FindStringSubmatch(d.String())[1]
 		if !documented[name] {
-			t.Errorf("docs/client.md does not list %s", name)
+			t.Errorf("README.md does not list %s", name)
 		}
 		delete(documented, name)
 	}
 	for name := range documented {
-		t.Errorf("docs/client.md lists %s, which does not exist", name)
+		t.Errorf("README.md lists %s, which does not exist", name)
 	}
 }
 

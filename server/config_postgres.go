@@ -4,13 +4,9 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"net"
 	"os"
 	"path/filepath"
-	"strconv"
 	"strings"
-
-	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/pgengine/pgdb"
 )
@@ -74,12 +70,8 @@ func (c Config) DatabaseName() string {
 	if !c.onPostgres() {
 		return ""
 	}
-	if d, err := c.database(); err == nil {
-		if p, err := pgconn.ParseConfig(d.URL); err == nil {
-			return fmt.Sprintf("schema %s of PostgreSQL database %s at %s", d.Schema, cmp.Or(p.Database, p.User), net.JoinHostPort(p.Host, strconv.Itoa(int(p.Port))))
-		}
-	}
-	return "PostgreSQL"
+	d, _ := c.database() // The name of one that is not valid says only that it is PostgreSQL.
+	return d.String()
 }
 
 func (c Config) validatePostgres() (err error) {

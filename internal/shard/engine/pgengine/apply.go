@@ -69,7 +69,6 @@ func (a *applier) load() (err error) {
 	t.lastTime = a.time
 	t.visibleSeq.Store(t.first.Seq)
 	t.summaryDue.Store(true)
-	defer t.visible.Store(a.commands)
 	return a.settle()
 }
 

@@ -46,6 +46,16 @@ func (c Config) Validate() error {
 	return err
 }
 
+// String names the schema, the database and its host, without the password.
+func (c Config) String() string {
+	p, err := c.parse()
+	if err != nil {
+		return "PostgreSQL"
+	}
+	conn := p.ConnConfig
+	return fmt.Sprintf("schema %s of PostgreSQL database %s at %s", c.Schema, cmp.Or(conn.Database, conn.User), net.JoinHostPort(conn.Host, strconv.Itoa(int(conn.Port))))
+}
+
 func (c Config) parse() (*pgxpool.Config, error) {
 	if c.Schema == "" || len(c.Schema) > maxSchemaName || strings.HasPrefix(c.Schema, "pg_") || strings.ContainsFunc(c.Schema, func(r rune) bool { return r < ' ' }) {
 		return nil, fmt.Errorf("the PostgreSQL schema %q must have 1 to %d bytes, no control characters, and must not begin with pg_", c.Schema, maxSchemaName)
@@ -99,9 +109,7 @@ func Connect(ctx context.Context, c Config) (_ *DB, err error) {
 	if err != nil {
 		return nil, err
 	}
-	conn := p.ConnConfig
-	db := &DB{config: c, name: fmt.Sprintf("schema %s of PostgreSQL database %s at %s",
-		c.Schema, cmp.Or(conn.Database, conn.User), net.JoinHostPort(conn.Host, strconv.Itoa(int(conn.Port))))}
+	db := &DB{config: c, name: c.String()}
 	urgent := p.Copy()
 	urgent.MaxConns, p.MaxConns = urgentConns, bulkConns
 	// The pools outlive ctx.
@@ -119,7 +127,6 @@ func Connect(ctx context.Context, c Config) (_ *DB, err error) {
 	return db, nil
 }
 
-// String names the schema, the database and its host, without the password.
 func (db *DB) String() string { return db.name }
 
 // Close closes the connections, once they are no longer used.
