@@ -297,3 +297,9 @@ func dialable(addr string) error {
 	}
 	return conn.Close()
 }
+
+func (c *cluster) useDefaultSizes() {
+	for _, n := range c.nodes {
+		n.env = slices.DeleteFunc(n.env, func(e string) bool { return strings.HasPrefix(e, "SWITCHYARD_STORAGE_") })
+	}
+}

@@ -113,7 +113,7 @@ var scenarios = []scenario{
 	{name: "stranded", what: "a master is cut off from PostgreSQL, but not from clients and other nodes", needs: postgresEngine, do: strands},
 	{name: "failover", what: "a synchronous standby is promoted, with or without lag", variants: []string{"current", "lag", "long"}, needs: postgresEngine, standby: synchronous, do: failovers},
 	{name: "loss", what: "an asynchronous standby that lags is promoted, perhaps as the master dies; the replica set stops until the loss is accepted", variants: []string{"primary", "master"}, needs: postgresEngine, standby: asynchronous, do: lostCommits},
-	{name: "journey", what: "a cluster moves from Raft to one database, spreads to three, has all nodes replaced, and moves back", needs: bothEngines, spares: 3, do: journeys},
+	{name: "journey", what: "a cluster moves from Raft to one database, spreads to three, has all nodes replaced, and moves back", needs: bothEngines, spares: 3, before: usualSizes, do: journeys},
 	{name: "upgrade", what: "nodes go from the newest release to this version one at a time, back, and forward again, with kills in between; then the upgrade is finished", needs: raftEngine, releases: true, rate: 30, before: newestRelease, do: rollingUpgrade},
 	{name: "migrate", what: "all nodes of the first release are stopped or killed, and this version takes their directories", needs: raftEngine, variants: []string{"stop", "kill", "interrupted", "lagging", "beside"}, releases: true, before: firstRelease, do: migration},
 	{name: "migrate-dev", what: "the same with `switchyard dev`", needs: raftEngine, variants: []string{"stop", "kill", "interrupted"}, alone: true, releases: true, before: firstRelease, do: migration},

@@ -21,6 +21,12 @@ type journey struct {
 	longest []string // the longest pause of each step
 }
 
+// usualSizes is for scenarios that judge pauses. The tiny memtables of the others stall writes during a move.
+func usualSizes(r *run) error {
+	r.useDefaultSizes()
+	return nil
+}
+
 func journeys(r *run) {
 	j := &journey{run: r}
 	r.setQueue(mainQueue, 8)

@@ -8,8 +8,6 @@ import (
 	"io"
 	"math/rand/v2"
 	"os"
-	"slices"
-	"strings"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -52,10 +50,7 @@ func (o options) fire(ctx context.Context, out io.Writer, _ []string) (right boo
 			err = os.RemoveAll(dir)
 		}
 	}()
-	for _, n := range c.nodes {
-		// The tiny tables of the short scenarios do not suit the backlog of an hour.
-		n.env = slices.DeleteFunc(n.env, func(e string) bool { return strings.HasPrefix(e, "SWITCHYARD_STORAGE_") })
-	}
+	c.useDefaultSizes() // The tiny tables of the short scenarios do not suit the backlog of an hour.
 	if err := c.boot(ctx, len(c.nodes)); err != nil {
 		return false, err
 	}
