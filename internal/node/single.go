@@ -92,9 +92,14 @@ func openSingle(p Prepared, reg prometheus.Registerer) (_ Core, err error) {
 	access.follow()
 	quotas.Start(r, queues.Queues)
 	upgrades := upgrade.New(upgrade.Options{Gate: level, Storage: store, Router: r, Logger: logger})
-	// A single node has no cluster ID, so its backups are named after its member's, which is random.
+	// A single node has no cluster ID, so its backups are named after a random one that is kept with its data.
+	st := store.Status()
+	id := st.Member
+	if st.Shared {
+		id = engine.Origin(st.Group)
+	}
 	backups := backup.New(backup.Options{
-		Router: r, Queues: queues.Queues, Cluster: fmt.Sprintf("%s%.8s", backup.SinglePrefix, store.Status().Member), Level: level,
+		Router: r, Queues: queues.Queues, Cluster: fmt.Sprintf("%s%.8s", backup.SinglePrefix, id), Level: level,
 		Migrating: upgrades.Ready, Restored: queues.OwnershipChanged, Logger: logger,
 	})
 	return &Single{Engine: queues, Storage: store, cluster: operators, keys: access, quotas: quotas, upgrades: upgrades, backups: backups}, nil

@@ -375,7 +375,7 @@ func (s *ReplicaSetInfo) followComings() {
 		case m.Err != nil && !errors.Is(m.Err, shard.InvalidConfig):
 			s.Departed = append(s.Departed, m.ID)
 			return true
-		case m.Group == s.Status.Group && len(s.Members) > 1: // A single node has another name in its group.
+		case m.Group == s.Status.Group:
 			s.Group = append(slices.Clip(s.Group), &v1.StorageMember{Id: m.ID, Address: m.Address, Voter: true})
 		}
 		return false

@@ -215,7 +215,7 @@ func (e *Engine) Close(ctx context.Context) (err error) {
 		select {
 		case <-released:
 		case <-ctx.Done():
-			err = fmt.Errorf("commands or views of the store are still in progress: %w", ctx.Err())
+			err = fmt.Errorf("PostgreSQL does not answer, or views of the store are still open: %w", ctx.Err())
 		}
 	})
 	return err

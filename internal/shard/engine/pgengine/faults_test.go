@@ -177,6 +177,7 @@ func withStandby(t *testing.T, synchronous bool) (primary, standby *pgtest.Serve
 func TestFailover_toASynchronousStandbyLosesNothing(t *testing.T) {
 	t.Parallel()
 	primary, standby, db := withStandby(t, true)
+	execute(t, db, "ALTER ROLE CURRENT_USER SET client_min_messages = error")
 	a := bootstrap(t, db, "a", func(o *Options) { o.Silence = 2 * time.Second })
 	b := join(t, db, "b", patient)
 	a.must("add", "acknowledged")
@@ -196,6 +197,23 @@ func TestFailover_toASynchronousStandbyLosesNothing(t *testing.T) {
 	assert.Subset(t, items, []string{"acknowledged", "later"})
 	assert.True(t, err != nil || slices.Contains(items, "waiting"), "an acknowledged command is lost")
 	b.await(engine.Replica)
+}
+
+func TestFailover_isNotUndoneByTheReturnOfTheFormerPrimary(t *testing.T) {
+	t.Parallel()
+	primary, standby, db := withStandby(t, true)
+	a := bootstrap(t, db, "a", patient)
+	a.must("add", "before")
+	require.NoError(t, primary.Kill())
+	require.NoError(t, standby.Promote())
+	a.must("add", "after")
+	require.NoError(t, primary.Restart())
+	a.db.Reconnect()
+	l, err := a.db.Look(t.Context(), a.serving().lastConfirmed())
+	require.NoError(t, err)
+	require.True(t, l.Contains)
+	require.NoError(t, a.serving().checkpoint(t.Context(), true))
+	assert.Equal(t, []string{"before", "after"}, a.items())
 }
 
 func TestFailover_thatLosesCommitsStopsTheGroupUntilThatIsAccepted(t *testing.T) {

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/switchyard-dev/switchyard/internal/shard/engine"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/pgengine/pgdb"
 )
 
@@ -78,7 +79,11 @@ func (f *follower) step() error {
 	f.publish(l, now)
 	switch next {
 	case restart:
-		e.fail(e.db.Explain(errors.New("it was created anew, or its lost commits were accepted; start this node again")))
+		what := "it was created anew"
+		if engine.Rivals(l.Lineage, f.lineage) {
+			what = "its lost commits were accepted"
+		}
+		e.fail(e.db.Explain(errors.New(what + "; start this node again")))
 	case yield:
 		e.fail(e.db.Explain(errors.New("another server is using it; stop that one, choose another schema, or run both as a cluster")))
 	case reportLoss:
@@ -218,7 +223,7 @@ func (f *follower) takeOver(l pgdb.Look) {
 		e.metrics.errors.Inc()
 		f.announced = time.Time{}
 		e.update(func(k *known) {
-			k.ended = "cannot commit; check the database's disk, its locks and its synchronous standby: " + e.db.Explain(err).Error()
+			k.ended = "cannot commit to " + e.db.Explain(err).Error()
 		})
 	}
 }

@@ -19,6 +19,8 @@ import (
 const (
 	// maxArgs bounds the arguments of one command.
 	maxArgs = 64 << 20
+	// openTime is how long a start may take. A commit waits for a missing standby without end.
+	openTime = 30 * time.Second
 	// maxCheckpointBytes bounds Options.CheckpointBytes, because a new master has to apply that much before it serves.
 	maxCheckpointBytes = 32 << 20
 )
@@ -87,6 +89,8 @@ func (o *Options) CheckOwner(s pgdb.Store) error {
 // Open checks the database, creates or migrates the schema, and joins the group. A single node is the master when it returns.
 func Open(ctx context.Context, o Options) (*Engine, error) {
 	o.setDefaults()
+	ctx, cancel := context.WithTimeout(ctx, openTime)
+	defer cancel()
 	db, err := pgdb.Connect(ctx, o.Database)
 	if err != nil {
 		return nil, err
@@ -103,7 +107,10 @@ func Open(ctx context.Context, o Options) (*Engine, error) {
 	e.following.Go(e.follow)
 	if o.single() {
 		if err := e.awaitMaster(ctx, e.self.ID); err != nil {
-			return nil, errors.Join(err, e.Close(ctx))
+			closing, cancel := context.WithTimeout(context.WithoutCancel(ctx), o.Silence)
+			defer cancel()
+			_ = e.Close(closing) // The first error says more.
+			return nil, err
 		}
 	}
 	return e, nil
@@ -144,7 +151,7 @@ func (e *Engine) join(ctx context.Context) error {
 	e.bucketCount = store.BucketCount
 	e.self = engine.Member{ID: o.Name, Address: o.Address, Identity: o.Name + "#" + newID(), Voter: true}
 	if o.single() {
-		e.self.ID = engine.Origin(store.Lineage) // Backups are named after it, so it has to outlast the process.
+		e.self.ID = o.ReplicaSet
 	}
 	e.known.lineage, e.known.stopped = store.Lineage, store.Stopped
 	return e.announce(ctx)

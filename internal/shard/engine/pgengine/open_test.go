@@ -53,6 +53,17 @@ func TestOpen_refusesASchemaThatIsNotItsOwn(t *testing.T) {
 	}
 }
 
+func TestOpen_hidesAPasswordInTheWrongPlace(t *testing.T) {
+	for _, url := range []string{
+		"postgres://sy@127.0.0.1:1/sy&password=SeCrEt", "postgres://sy%3ASeCrEt@127.0.0.1:1/sy", "host=127.0.0.1 port=1 user=sy;password=SeCrEt",
+		"host=127.0.0.1 port=1 dbname=sy;password=SeCrEt", "postgres://sy:1/SeCrEt@127.0.0.1:1/sy", "postgres://sy:SeCrEt%@127.0.0.1:1/sy",
+	} {
+		_, err := Open(t.Context(), options(t, pgdb.Config{URL: url, Schema: "s"}, "a"))
+		require.ErrorContains(t, err, "URL is not valid")
+		assert.NotContains(t, err.Error(), "SeCrEt")
+	}
+}
+
 func TestEngine_failsWhenItsSchemaChangesUnderIt(t *testing.T) {
 	t.Parallel()
 	for _, change := range []string{"UPDATE @.store SET version = 99", "DROP TABLE @.store"} {

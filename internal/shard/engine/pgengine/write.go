@@ -119,6 +119,9 @@ func (w *writer) commit(entry pgdb.Entry) error {
 			unsure = true
 			t.commitErr.Store(&err)
 			e.metrics.errors.Inc()
+			if pause.First() && t.ctx.Err() == nil {
+				e.warnings.Warn("a commit has failed or has had no answer; retrying", "error", e.db.Explain(err))
+			}
 			pause.Sleep(t.ctx)
 		}
 	}

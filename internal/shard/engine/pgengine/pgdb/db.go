@@ -7,13 +7,13 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
 	"time"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
 )
 
@@ -46,14 +46,18 @@ func (c Config) Validate() error {
 	return err
 }
 
-// String names the schema, the database and its host, without the password.
+// String names the schema, the database and its hosts, without the password.
 func (c Config) String() string {
 	p, err := c.parse()
 	if err != nil {
 		return "PostgreSQL"
 	}
 	conn := p.ConnConfig
-	return fmt.Sprintf("schema %s of PostgreSQL database %s at %s", c.Schema, cmp.Or(conn.Database, conn.User), net.JoinHostPort(conn.Host, strconv.Itoa(int(conn.Port))))
+	hosts := []string{net.JoinHostPort(conn.Host, strconv.Itoa(int(conn.Port)))}
+	for _, f := range conn.Fallbacks {
+		hosts = append(hosts, net.JoinHostPort(f.Host, strconv.Itoa(int(f.Port))))
+	}
+	return fmt.Sprintf("schema %s of PostgreSQL database %s at %s", c.Schema, cmp.Or(conn.Database, conn.User), strings.Join(slices.Compact(hosts), ","))
 }
 
 func (c Config) parse() (*pgxpool.Config, error) {
@@ -61,9 +65,9 @@ func (c Config) parse() (*pgxpool.Config, error) {
 		return nil, fmt.Errorf("the PostgreSQL schema %q must have 1 to %d bytes, no control characters, and must not begin with pg_", c.Schema, maxSchemaName)
 	}
 	p, err := pgxpool.ParseConfig(c.URL)
-	// The parser quotes the text, and cannot find the password in one that it does not understand. An unescaped character
-	// can also move a part of the password into a name that errors would show.
-	if err != nil || c.URL == "" || strings.Contains(p.ConnConfig.Host+p.ConnConfig.Database, "@") {
+	// The parser quotes the text, and cannot find the password in one that it does not understand. A wrong separator
+	// can also move the password into a name that errors would show.
+	if err != nil || c.URL == "" || strings.ContainsAny(p.ConnConfig.Host+p.ConnConfig.Database, "@&;=") || strings.ContainsAny(p.ConnConfig.User, ":&;=") {
 		why := ""
 		if file := new(os.PathError); errors.As(err, &file) {
 			why = " (" + file.Error() + ")"
@@ -76,23 +80,8 @@ func (c Config) parse() (*pgxpool.Config, error) {
 	conn.DefaultQueryExecMode = pgx.QueryExecModeCacheDescribe
 	conn.RuntimeParams["application_name"] = cmp.Or(conn.RuntimeParams["application_name"], "switchyard")
 	conn.OnNotice = noteCancelledWait
-	if conn.ValidateConnect == nil {
-		conn.ValidateConnect = refuseStandby
-	}
 	p.MinConns, p.MinIdleConns, p.MaxConnIdleTime = 0, 0, time.Minute
 	return p, nil
-}
-
-// errReadOnly is the error for a server that takes no writes.
-var errReadOnly = errors.New("the server is a read-only standby, or is set to read-only; give the address of the primary")
-
-// refuseStandby also makes a URL with several hosts find the primary.
-func refuseStandby(ctx context.Context, conn *pgconn.PgConn) error {
-	results, err := conn.Exec(ctx, "SHOW transaction_read_only").ReadAll()
-	if err == nil && string(results[0].Rows[0][0]) == "on" {
-		return errReadOnly
-	}
-	return err
 }
 
 // DB is a schema in a database. Its methods may be called from any goroutine.
@@ -101,6 +90,7 @@ type DB struct {
 	name         string
 	urgent, bulk *pgxpool.Pool
 	statements   sync.Map
+	primary      primary
 }
 
 // Connect connects to the database, and changes nothing.
@@ -110,6 +100,7 @@ func Connect(ctx context.Context, c Config) (_ *DB, err error) {
 		return nil, err
 	}
 	db := &DB{config: c, name: c.String()}
+	p.ConnConfig.ValidateConnect = db.admit
 	urgent := p.Copy()
 	urgent.MaxConns, p.MaxConns = urgentConns, bulkConns
 	// The pools outlive ctx.

@@ -1,6 +1,7 @@
 package pgdb
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -60,8 +61,12 @@ func (db *DB) Explain(err error) error {
 		advice = "; the role lacks a right: it needs CONNECT and CREATE on the database, or an existing schema that it owns; see docs/postgres.md#rights"
 	case hasCode(err, diskFull):
 		advice = "; give PostgreSQL more disk space"
+	case errors.Is(err, errReplaced):
+		cause = errReplaced
 	case errors.As(err, &connect):
 		advice = "; check the URL, and that PostgreSQL is running"
+	case errors.Is(err, context.DeadlineExceeded):
+		advice = "; check its disk, its locks and its synchronous standby"
 	}
 	// An attempt to connect has a line for each host, with and without TLS.
 	lines := strings.Split(strings.ReplaceAll(cause.Error(), "\t", ""), "\n")

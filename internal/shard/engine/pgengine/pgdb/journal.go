@@ -37,6 +37,9 @@ func noteCancelledWait(conn *pgconn.PgConn, n *pgconn.Notice) {
 	}
 }
 
+// hearWarnings makes that warning arrive whatever the role's settings. It lasts until the commit.
+const hearWarnings = `set_config('client_min_messages', 'warning', true)`
+
 // commit runs a statement that inserts one row, unless it is fenced.
 func (db *DB) commit(ctx context.Context, statement string, args ...any) error {
 	conn, err := db.urgent.Acquire(ctx)
@@ -69,7 +72,7 @@ func (db *DB) Reconnect() {
 func (db *DB) Append(ctx context.Context, e *Entry) error {
 	return db.commit(ctx, `
 		INSERT INTO @.journal SELECT seq + 1, term, writer, $3, $4, $5, $6
-		FROM (SELECT seq, term, writer FROM @.journal WHERE seq = $1 AND writer = $2 FOR KEY SHARE) last
+		FROM (SELECT seq, term, writer FROM @.journal WHERE seq = $1 AND writer = $2 FOR KEY SHARE) last, `+hearWarnings+`
 		ON CONFLICT DO NOTHING`, e.Seq-1, e.Writer, e.Commands, e.Confirmed, e.Successor, e.Body)
 }
 
@@ -78,7 +81,7 @@ func (db *DB) TakeOver(ctx context.Context, last Position, writer int64, member,
 	return db.commit(ctx, `
 		WITH first AS (
 			INSERT INTO @.journal SELECT seq + 1, term + 1, $3, commands, 0
-			FROM (SELECT seq, term, commands FROM @.journal WHERE seq = $1 AND writer = $2 FOR KEY SHARE) last
+			FROM (SELECT seq, term, commands FROM @.journal WHERE seq = $1 AND writer = $2 FOR KEY SHARE) last, `+hearWarnings+`
 			WHERE EXISTS (SELECT FROM @.store WHERE stopped = '' AND lineage = $5 AND version = $6)
 			ON CONFLICT DO NOTHING RETURNING term, seq, writer)
 		INSERT INTO @.terms SELECT term, seq, writer, $4 FROM first`, last.Seq, last.Writer, writer, member, lineage, Version)
