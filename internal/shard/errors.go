@@ -120,7 +120,7 @@ const (
 	DiskFull Code = 112
 	// RequestIDUsed: a different call with the same request id has taken effect. This one has not.
 	RequestIDUsed Code = 113
-	// LostCommits: the database of a replica set has lost commits, and the set has stopped. Only alerts have this code.
+	// LostCommits: the database of a replica set has lost commits, and the set has stopped. Nothing was done.
 	LostCommits Code = 114
 	// HorizonPinned: a transaction keeps the database from reusing space. Only alerts have this code.
 	HorizonPinned Code = 115
@@ -180,7 +180,7 @@ var codeTable = map[Code]codeInfo{
 	WritesBlocked:     {"WRITES_BLOCKED", reason.WritesBlocked, "an operator has blocked writes; allow them again with: switchyard shard readonly off BUCKETS"},
 	DiskFull:          {"DISK_FULL", reason.DiskFull, "the disk is nearly full"},
 	RequestIDUsed:     {"REQUEST_ID_USED", reason.Internal, "an earlier call with this request ID has taken effect"},
-	LostCommits:       {"LOST_COMMITS", reason.StorageFailed, "the database has lost commits"},
+	LostCommits:       {"LOST_COMMITS", reason.NoMajority, "the replica set can have no master"},
 	HorizonPinned:     {"HORIZON_PINNED", reason.Internal, "a transaction keeps the database from reusing space"},
 }
 

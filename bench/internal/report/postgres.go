@@ -22,6 +22,9 @@ func postgresTargets() []target {
 		{"pinned for ten minutes, to the usual rate", 600, []bound{
 			{own("pinned", scenario.Rate.In(scenario.Pinned)), own("pinned", scenario.Rate.In(scenario.Usual)), 0.7},
 		}},
+		{"a minute after its end, likewise", 600, []bound{
+			{own("pinned", scenario.Rate.In(scenario.After)), own("pinned", scenario.Rate.In(scenario.Usual)), 0.9},
+		}},
 		{"peak memory, 5,000,000 tasks, after a restart", 5_000_000, []bound{peak(scenario.PeakMB), peak(scenario.RestartedMB)}},
 	}
 }

@@ -147,6 +147,8 @@ func (i *inspector) members(f inspection) (answering int) {
 			if !m.Incomplete && m.State != engine.Failed && m.State != engine.Damaged {
 				intact = append(intact, m.ID)
 			}
+		} else if f.Status.Shared {
+			i.alert(Yellow, shard.LowRedundancy, f.Name, "node %s is running but does not use the replica set's database; give all its nodes the same postgres.url and postgres.schema", m.ID)
 		} else {
 			i.alert(Yellow, shard.LowRedundancy, f.Name, "node %s is running but is not a member, because it was not added yet or was removed; add it with: switchyard shard add-member %s %s; or stop it", m.ID, f.Name, m.ID)
 		}

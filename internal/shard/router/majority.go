@@ -44,6 +44,7 @@ type majorityCheck struct {
 // majorityLoss is the finding that a replica set cannot elect a master.
 type majorityLoss struct {
 	at     time.Time
+	code   shard.Code
 	why    string
 	silent []*member // those that could not be reached
 }
@@ -98,8 +99,8 @@ func (s *replicaSet) lacksMaster() bool {
 }
 
 // noMajority returns an error if the replica set has no master and cannot elect one, because too few of
-// its members have their data and answer. It returns nil if that is not certain. It can take
-// majorityCheckTime.
+// its members have their data and answer, or its database has lost commits. It returns nil if that is not
+// certain. It can take majorityCheckTime.
 func (s *replicaSet) noMajority(b shard.BucketID) error {
 	if !s.lacksMaster() {
 		return nil
@@ -112,7 +113,7 @@ func (s *replicaSet) noMajority(b shard.BucketID) error {
 	if loss == nil || !s.lacksMaster() {
 		return nil
 	}
-	return &shard.Error{Code: shard.NoMajority, Bucket: b, ReplicaSet: s.name, Reason: loss.why}
+	return &shard.Error{Code: loss.code, Bucket: b, ReplicaSet: s.name, Reason: loss.why}
 }
 
 // judgeMajority asks the members, unless that has just been done.
@@ -137,7 +138,7 @@ func (s *replicaSet) untilMajorityCheck() time.Duration {
 }
 
 func (s *replicaSet) askForMajority() *majorityLoss {
-	loss := &majorityLoss{at: time.Now()}
+	loss := &majorityLoss{at: time.Now(), code: shard.NoMajority}
 	// The result is for all callers, so none of their contexts applies.
 	ctx, cancel := context.WithTimeout(context.Background(), majorityCheckTime)
 	defer cancel()
@@ -153,6 +154,12 @@ func (s *replicaSet) askForMajority() *majorityLoss {
 		})
 	}
 	wg.Wait()
+	for _, info := range infos {
+		if warningCode(info) == shard.LostCommits {
+			loss.code, loss.why = shard.LostCommits, info.GetWarning()
+			return loss
+		}
+	}
 	said := map[string]*v1.StorageInfoResponse{}
 	// Silence alone may be due to a pause of this process. A member that has lost its master confirms it.
 	confirmed := slices.ContainsFunc(infos, func(i *v1.StorageInfoResponse) bool { return i != nil && i.GetMaster() == "" })

@@ -423,7 +423,7 @@ func because(e *shard.Error, cause error) error {
 // advice is what to do about a temporary state that outlasts a call.
 var advice = map[shard.Code]string{
 	shard.TransferIsInProgress:  "the bucket accepts no writes during the handover; use a longer timeout, and check for a stuck move",
-	shard.MissingMaster:         "check whether more than half of the replica set's members are running",
+	shard.MissingMaster:         "check whether more than half of the replica set's members are running, or can reach its database",
 	shard.UnreachableMaster:     "check whether the master is running and can be reached from here",
 	shard.UnreachableReplicaSet: "check whether its nodes are running and can be reached from here",
 	shard.NoRouteToBucket:       "check the replica sets that do not answer",

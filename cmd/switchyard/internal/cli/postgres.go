@@ -35,9 +35,12 @@ func (p *PostgresFlags) Bind(c *cobra.Command) {
 
 var urlPassword = regexp.MustCompile(`(postgres(?:ql)?://?[^\s:]*:)\S+@`)
 
+var passwordParameter = regexp.MustCompile(`(password *= *)(?:'(?:\\.|[^'])*'|[^\s&"]+)`)
+
 // Redact hides API keys, tokens and the passwords of PostgreSQL URLs. An error quotes a URL that was put in the wrong place.
 func Redact(text string) string {
-	return urlPassword.ReplaceAllStringFunc(redact.String(text), func(url string) string {
+	text = passwordParameter.ReplaceAllString(redact.String(text), "${1}REDACTED")
+	return urlPassword.ReplaceAllStringFunc(text, func(url string) string {
 		if strings.HasSuffix(url, "//user:password@") {
 			return url // This is the example in an error.
 		}

@@ -61,6 +61,9 @@ func (c Config) String() string {
 }
 
 func (c Config) parse() (*pgxpool.Config, error) {
+	if strings.ContainsAny(c.Schema, ":=") {
+		return nil, errors.New("the PostgreSQL schema must be a name, not a URL")
+	}
 	if c.Schema == "" || len(c.Schema) > maxSchemaName || strings.HasPrefix(c.Schema, "pg_") || strings.ContainsFunc(c.Schema, func(r rune) bool { return r < ' ' }) {
 		return nil, fmt.Errorf("the PostgreSQL schema %q must have 1 to %d bytes, no control characters, and must not begin with pg_", c.Schema, maxSchemaName)
 	}

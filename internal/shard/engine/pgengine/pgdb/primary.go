@@ -10,7 +10,7 @@ import (
 
 var (
 	errReadOnly = errors.New("the server is a read-only standby, or is set to read-only; give the address of the primary")
-	errReplaced = errors.New("the server is a former primary, whose standby has been promoted; stop it, or make it a standby")
+	errReplaced = errors.New("the server is from before the last failover; stop it if it is the former primary, or restart this node if you have gone back to it")
 )
 
 // primary is the newest one that has been seen. A promotion keeps the system, and begins a later timeline.

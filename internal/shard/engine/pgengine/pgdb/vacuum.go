@@ -63,7 +63,8 @@ func (db *DB) OldestPin(ctx context.Context) (p Pin, err error) {
 		SELECT x::text, holder FROM (
 			SELECT x, rank, format('process %s (role %s, application %L, database %s)', pid, usename, application_name, coalesce(datname, 'none: a standby')) AS holder
 			FROM pg_stat_activity, LATERAL (VALUES (backend_xid, 0), (backend_xmin, 1)) v(x, rank)
-			WHERE application_name IS DISTINCT FROM current_setting('application_name') AND pid NOT IN (SELECT pid FROM pg_stat_progress_vacuum)
+			WHERE pid <> pg_backend_pid() AND (usename, application_name) IS DISTINCT FROM (current_user, 'switchyard')
+				AND pid NOT IN (SELECT pid FROM pg_stat_progress_vacuum)
 				AND (rank = 0 OR datname IS NULL OR datname = current_database())
 			UNION ALL SELECT transaction, 0, format('prepared transaction %L', gid) FROM pg_prepared_xacts
 			UNION ALL SELECT xmin, 1, format('replication slot %s', slot_name) FROM pg_replication_slots
