@@ -88,7 +88,10 @@ func TestView_thatOutlastsItsTermSendsItsCallerToTheNextMaster(t *testing.T) {
 	db := fresh(t, pgtest.Shared(t).URL())
 	a := bootstrap(t, db, "a", patient)
 	join(t, db, "b", patient)
-	a.must("add", noise(500_000))
+	// The first block may be cached, because it has the rows of bucket 0 too.
+	for range 4 {
+		a.must("add", noise(100_000))
+	}
 	require.NoError(t, a.serving().checkpoint(t.Context(), true))
 	fs := a.serving().fs
 	err := a.View(t.Context(), func(r engine.Reader) error {
