@@ -91,7 +91,8 @@ type Engine interface {
 // ReadLease is how long a read lease lasts, and so how stale the rows can be after LeaseBarrier.
 const ReadLease = 500 * time.Millisecond
 
-// Group manages the members of an engine. Its methods may be called
+// Group manages the members of an engine. With Status.Shared, they join and leave by starting and stopping, so AddMember
+// only confirms that, and there is no data to discard or to hold back. Its methods may be called
 // from any goroutine. All but Bootstrap, Discard and HoldBack are for the master; others answer NonMaster.
 type Group interface {
 	// Bootstrap makes a group out of engines that were never part of one: this one

@@ -54,6 +54,7 @@ func (e *Engine) wakeUp() {
 	}
 }
 
+// step looks at the journal once, and does what watch decides. An error is one of the database.
 func (f *follower) step() error {
 	e := f.e
 	ctx, cancel := context.WithTimeout(e.life, f.silence)
@@ -73,6 +74,7 @@ func (f *follower) step() error {
 		l.Stopped = fmt.Sprintf("at %s, node %s found that the journal lacks entry %d of term %d, which had been acknowledged",
 			now.UTC().Format(time.RFC3339), f.name, f.acknowledged.Seq, f.acknowledged.Term)
 	}
+	// The term ends before the loss is recorded, because that write may fail or wait.
 	if f.term != nil && l.Stopped != "" {
 		f.term.end(errStopped)
 	}
@@ -95,8 +97,10 @@ func (f *follower) step() error {
 	case takeOver:
 		f.takeOver(l)
 	}
+	// An attempt to take over may have used up the first limit.
 	ctx, cancel = context.WithTimeout(e.life, f.silence)
 	defer cancel()
+	// While a term runs, the machine is its own.
 	if f.term == nil && l.Summary > e.applied {
 		if err := e.readSummary(ctx); err != nil {
 			return err
