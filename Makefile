@@ -255,9 +255,13 @@ model: ## Random programs over all features of a queue against a small model, on
 schedules: ## 10,000 schedules on real processes, a kill every minute, each fire once: make schedules DURATION=1h
 	$(GO) run ./internal/test/faults -seed $(SEED) -schedules 10000 -time $(DURATION)
 
+.PHONY: old-clients
+old-clients: $(VENV)/installed ## The command lines, examples and SDKs of the releases, against this server
+	$(GO) test -count=1 -timeout 0 ./internal/test/oldclients -releases
+
 .PHONY: upgrades
-upgrades: ## The releases, built from git history: their data, their clients, and ten rolling upgrades under load
-	$(GO) test -count=1 -timeout 0 ./internal/test/upgrade ./internal/test/oldclients -releases
+upgrades: old-clients ## The releases, built from git history: their data, their clients, and ten rolling upgrades under load
+	$(GO) test -count=1 -timeout 0 ./internal/test/upgrade -releases
 	$(GO) run ./internal/test/faults -seed $(SEED) -deliver $(DELIVER) -releases
 	$(GO) run ./internal/test/faults -seed $(SEED) -deliver $(DELIVER) -beside $(BESIDE) -runs 10 upgrade
 
@@ -359,7 +363,7 @@ proto: ## Generate api/ from proto/
 	$(GO) generate ./internal/matching/peers
 
 # Every package with a directory testdata/baseline has tests that record into it.
-BASELINE_PACKAGES = $(patsubst %/testdata/baseline,%,$(shell find . -type d -path '*/testdata/baseline'))
+BASELINE_PACKAGES = $(sort $(patsubst %/testdata/baseline/,./%,$(dir $(shell git ls-files -co --exclude-standard '*/testdata/baseline/*'))))
 
 .PHONY: baselines
 baselines: $(VENV)/installed $(TYPESCRIPT)/dist/cjs/index.js ## At a release: add what is new to the baselines; fails if anything in them was removed or changed
@@ -368,6 +372,10 @@ baselines: $(VENV)/installed $(TYPESCRIPT)/dist/cjs/index.js ## At a release: ad
 	$(IN_SDK) RECORD_BASELINE=1 pytest -q tests/test_baseline.py
 	$(IN_TYPESCRIPT) RECORD_BASELINE=1 vitest run test/baseline.test.ts
 	$(TOOL) buf build --exclude-source-info -o proto/baseline.txtpb
+
+.PHONY: record-release
+record-release: ## Record COMMIT, by default HEAD, as a release: the list, the baselines and its data
+	@scripts/record-release.sh $(or $(COMMIT),HEAD)
 
 .PHONY: format
 format: ## gofmt all Go files, buf format all proto files

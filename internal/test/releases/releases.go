@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 )
 
@@ -21,6 +22,12 @@ func Commits() []string {
 		commits = append(commits, strings.Fields(line)...)
 	}
 	return commits
+}
+
+// Since returns a released commit and the later ones.
+func Since(commit string) []string {
+	all := Commits()
+	return all[slices.Index(all, commit):]
 }
 
 // Source returns a directory with the files of a commit, which the caller must not change. The working directory

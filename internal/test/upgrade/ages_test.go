@@ -32,7 +32,7 @@ func patient(t *testing.T, commit string) (program string) {
 	raised := strings.NewReplacer("time.Millisecond, year}", "time.Millisecond, 100 * year}", "0, 10 * year}", "0, 100 * year}").Replace(string(text))
 
 	dir := t.TempDir()
-	changed, overlay, program := filepath.Join(dir, "limits.go"), filepath.Join(dir, "overlay.json"), filepath.Join(dir, "switchyard")
+	changed, overlay, program := filepath.Join(dir, "limits.go"), filepath.Join(dir, "overlay.json"), filepath.Join(source, "..", "patient")
 	require.NoError(t, os.WriteFile(changed, []byte(raised), 0o600))
 	require.NoError(t, os.WriteFile(overlay, []byte(encode(map[string]any{"Replace": map[string]string{limits: changed}})), 0o600))
 	build := exec.Command("go", "build", "-buildvcs=false", "-overlay", overlay, "-o", program, "./cmd/switchyard")

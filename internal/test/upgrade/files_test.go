@@ -14,31 +14,87 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/switchyard-dev/switchyard/internal/test/pgtest"
+	"github.com/switchyard-dev/switchyard/internal/test/releases"
 )
 
-var store = flag.String("store", "", "the release whose directory and report TestStore writes into testdata")
+var store = flag.String("store", "", "the release whose files the tests named TestStore... write into testdata")
+
+// The files of a release in testdata are named after its commit, and end like this.
+const (
+	directoryFile  = ".tar.gz"
+	reportFile     = ".json" // also that of the backup
+	backupFile     = ".backup.tar.gz"
+	dumpFile       = ".postgres.sql.gz"
+	dumpReportFile = ".postgres.json"
+)
 
 func TestStore(t *testing.T) {
+	needsStoring(t, directoryFile)
+	archive, r := fill(t, *store, nil)
+	save(t, reportFile, r.lines())
+	save(t, directoryFile, archive)
+}
+
+// TestStoreBackup keeps a backup of that directory that is encrypted, and has changes on top of an earlier one.
+func TestStoreBackup(t *testing.T) {
+	needsStoring(t, backupFile)
+	program, err := releases.Program(t.Context(), *store)
+	require.NoError(t, err)
+	archive, r := stored(t, *store)
+	u := open(t, program, *store, archive, r)
+	target := t.TempDir()
+	require.NoError(t, os.Mkdir(filepath.Join(target, "data"), 0o700))
+	key := filepath.Join(target, "data", "key")
+	u.run("backup key " + key)
+	for _, command := range []string{"create", "create", "prune --keep-last 1"} {
+		u.run("backup " + command + " " + filepath.Join(target, "data") + " --key-file " + key)
+	}
+	save(t, backupFile, pack(t, target))
+}
+
+func TestStoreDump(t *testing.T) {
+	needsStoring(t, dumpFile)
+	dump, r := fill(t, *store, pgtest.New(t))
+	save(t, dumpReportFile, r.lines())
+	save(t, dumpFile, dump)
+}
+
+// needsStoring skips a test unless it is asked to write a file that is missing.
+func needsStoring(t *testing.T, ending string) {
 	if *store == "" {
 		t.Skip("needs -store COMMIT")
 	}
-	archive, r := fill(t, *store)
-	// One line for each answer, step and task.
-	text := regexp.MustCompile(`\{"(method|command)":|\{"namespace":"[^"]*","queue":"[^"]*",("stickyWorker":"[^"]*",)?"id":"[^"]*","content"`).ReplaceAllString(encode(r), "\n$0")
-	name := filepath.Join("testdata", *store)
-	require.NoError(t, os.WriteFile(name+".tar.gz", archive, 0o644))
-	require.NoError(t, os.WriteFile(name+".json", []byte(text+"\n"), 0o644))
+	if _, err := os.Stat(filepath.Join("testdata", *store+ending)); err == nil {
+		t.Skip("the files of a release never change")
+	}
 }
 
-// stored returns what TestStore has written.
+func save(t *testing.T, ending string, content []byte) {
+	require.NoError(t, os.WriteFile(filepath.Join("testdata", *store+ending), content, 0o644))
+}
+
+// lines returns the report as JSON, with one line for each answer, step and task.
+func (r report) lines() []byte {
+	starts := regexp.MustCompile(`\{"(method|command)":|\{"namespace":"[^"]*","queue":"[^"]*",("stickyWorker":"[^"]*",)?"id":"[^"]*","content"`)
+	return []byte(starts.ReplaceAllString(encode(r), "\n$0") + "\n")
+}
+
+func fixture(t *testing.T, commit, ending string) []byte {
+	content, err := os.ReadFile(filepath.Join("testdata", commit+ending))
+	require.NoError(t, err, "for a new release, run: make record-release COMMIT=%s", commit)
+	return content
+}
+
+func storedReport(t *testing.T, commit, ending string) (r report) {
+	require.NoError(t, json.Unmarshal(fixture(t, commit, ending), &r))
+	return r
+}
+
+// stored returns the directory of a release, and its report.
 func stored(t *testing.T, commit string) (archive []byte, r report) {
-	name := filepath.Join("testdata", commit)
-	archive, err := os.ReadFile(name + ".tar.gz")
-	require.NoError(t, err, "for a new release, run: go test ./internal/test/upgrade -run Store -store %s", commit)
-	text, err := os.ReadFile(name + ".json")
-	require.NoError(t, err)
-	require.NoError(t, json.Unmarshal(text, &r))
-	return archive, r
+	return fixture(t, commit, directoryFile), storedReport(t, commit, reportFile)
 }
 
 // pack returns the files of a node's data directory as a tar.gz.

@@ -133,7 +133,9 @@ func (f *filler) dependencies(namespace string) {
 	orphan := waiting(`"kind":"orphan"`, f.add(parents, `"kind":"parent"`))
 	f.dead(f.fail(parents, `"error":"takes its child along","notRetryable":true`))
 	f.reaches(orphan, v1.TaskState_TASK_STATE_DEAD)
-	f.dead(orphan)
+	if !f.since(third) { // From then on it returns with its parent.
+		f.dead(orphan)
+	}
 
 	member(final)
 	member(final)

@@ -10,19 +10,27 @@ import (
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
+	"github.com/switchyard-dev/switchyard/internal/test/pgtest"
 	"github.com/switchyard-dev/switchyard/internal/test/releases"
 )
 
-// second is the release that brought most features, and changed the meaning of some fields.
-const second = "1c08e9f6"
+const (
+	// second is the release that brought most features, and changed the meaning of some fields.
+	second = "1c08e9f6"
+	// third brought results, backups and PostgreSQL.
+	third = "e1517758"
+)
 
 // fill lets a release use every feature that it stores, twice: before a clean stop, which leaves rows, and before
-// kill -9, which leaves entries in the log. It returns the packed directory and the report.
-func fill(t *testing.T, commit string) (archive []byte, r report) {
+// kill -9, which leaves entries in the log. It returns the packed directory, or the dump if there is a database, and the report.
+func fill(t *testing.T, commit string, database *pgtest.Server) (archive []byte, r report) {
 	require.Contains(t, releases.Commits(), commit, "add it to releases.txt first")
 	f := &filler{node: newNode(t, patient(t, commit)), commit: commit}
-	f.env, f.buckets = agesAllowed, 250
+	f.env, f.buckets, f.database = agesAllowed, 250, database
 	f.start()
+	if f.since(third) {
+		f.restored()
+	}
 	if f.since(second) {
 		f.key = f.run("access bootstrap")
 	}
@@ -44,12 +52,20 @@ func fill(t *testing.T, commit string) (archive []byte, r report) {
 	if !f.since(second) {
 		f.oddities()
 	}
+	if f.since(third) {
+		f.backedUp()
+		f.Level = f.call("ServerService/GetServerInfo", `{}`).(*v1.GetServerInfoResponse).Level
+	}
 	f.answer()
 	if f.since(second) {
 		f.runningOperation()
 	}
 	f.end(syscall.SIGKILL)
-	archive = pack(t, f.dir)
+	if database != nil {
+		archive = dump(t, database)
+	} else {
+		archive = pack(t, f.dir)
+	}
 
 	f.start()
 	f.noteOrder("rows")
@@ -75,6 +91,12 @@ func (f *filler) namespace(name string) {
 		f.failures(name)
 		f.operations(name)
 		f.accessKeys(name)
+	}
+	if f.since(third) {
+		f.results(name)
+		f.attempts(name)
+		f.successors(name)
+		f.declared(name)
 	}
 	f.question("QueueService/ListQueues", fmt.Sprintf(`{"namespace":%q}`, name))
 	f.run(fmt.Sprintf("shard call kv.put %s Zoë", name))

@@ -23,8 +23,7 @@ type filler struct {
 
 // since tells whether the release is a certain one or later.
 func (f *filler) since(commit string) bool {
-	all := releases.Commits()
-	return slices.Index(all, f.commit) >= slices.Index(all, commit)
+	return slices.Contains(releases.Since(commit), f.commit)
 }
 
 // question notes a call whose answer goes into the report when the directory is full.
@@ -74,7 +73,7 @@ func (f *filler) send(q queue, fields string) (id string) {
 func (f *filler) add(q queue, fields string) *task {
 	content := decode(f.t, "{"+fields+"}").(map[string]any)
 	maps.DeleteFunc(content, func(name string, _ any) bool {
-		return !slices.Contains(strings.Fields("kind payload payloadFormat headers priority fairnessKey key maxAttempts"), name)
+		return !slices.Contains(strings.Fields("kind payload payloadFormat headers priority fairnessKey key maxAttempts timeout jsonBytes"), name)
 	})
 	t := &task{queue: q, ID: f.send(q, fields), Content: content}
 	f.Tasks = append(f.Tasks, t)
@@ -95,8 +94,11 @@ func (f *filler) take(q queue, lease string) *task {
 
 // fail fails the next task of a queue.
 func (f *filler) fail(q queue, failure string) *task {
-	t := f.take(q, ages)
-	f.call("TaskService/FailTasks", q.request(`"failures":[{"leaseToken":%s,%s}]`, encode(t.Lease), failure))
+	return f.failLeased(f.take(q, ages), failure)
+}
+
+func (f *filler) failLeased(t *task, failure string) *task {
+	f.call("TaskService/FailTasks", t.request(`"failures":[{"leaseToken":%s,%s}]`, encode(t.Lease), failure))
 	t.Lease = nil
 	return t
 }
@@ -109,9 +111,14 @@ func (f *filler) finish(q queue) *task {
 	return t
 }
 
-// ended notes that a task is not to be delivered.
-func (f *filler) ended(t *task) {
+// drop notes that a task is not to be delivered.
+func (f *filler) drop(t *task) {
 	f.Tasks = slices.DeleteFunc(f.Tasks, func(other *task) bool { return other == t })
+}
+
+// ended is drop for a task that its queue soon forgets.
+func (f *filler) ended(t *task) {
+	f.drop(t)
 	f.Answers = append(f.Answers, exchange{Method: "TaskService/GetTask", Request: json.RawMessage(t.request(`"id":%q`, t.ID)), Fleeting: true})
 }
 

@@ -20,17 +20,19 @@ import (
 	"google.golang.org/protobuf/reflect/protoregistry"
 
 	"github.com/switchyard-dev/switchyard/internal/test/await"
+	"github.com/switchyard-dev/switchyard/internal/test/pgtest"
 	"github.com/switchyard-dev/switchyard/internal/test/recorded"
 )
 
 // node is a single server that can be started again and again on one directory.
 type node struct {
-	t       *testing.T
-	program string
-	dir     string // has the data directory and the log
-	env     []string
-	buckets int
-	key     string // the API key of all calls, if the directory has keys
+	t        *testing.T
+	program  string
+	dir      string // has the data directory and the log
+	env      []string
+	buckets  int
+	key      string         // the API key of all calls, if the directory has keys
+	database *pgtest.Server // has the data instead of the directory, if set
 
 	addr   string
 	conn   *grpc.ClientConn
@@ -69,7 +71,11 @@ func (n *node) start() {
 	require.NoError(n.t, err)
 	defer log.Close()
 	addressFile := filepath.Join(n.t.TempDir(), "address")
-	cmd := n.command([]string{"dev", "--data", "data", "--listen", "127.0.0.1:0", "--address-file", addressFile, "--log-level", "info"},
+	store := "--data=data"
+	if n.database != nil {
+		store = "--postgres-url=" + n.database.URL()
+	}
+	cmd := n.command([]string{"dev", store, "--listen", "127.0.0.1:0", "--address-file", addressFile, "--log-level", "info"},
 		append(n.env, fmt.Sprint("SWITCHYARD_BUCKET_COUNT=", n.buckets))...)
 	cmd.Stdout, cmd.Stderr = log, log
 	require.NoError(n.t, cmd.Start())
@@ -131,6 +137,16 @@ func (n *node) run(line string) string {
 	return out
 }
 
+// check lets the program inspect the data of a server that does not run.
+func (n *node) check() {
+	n.t.Helper()
+	if n.database != nil {
+		n.run("postgres check --postgres-url " + n.database.URL())
+	} else {
+		n.run("check data")
+	}
+}
+
 // invoke calls a method, such as "TaskService/GetTask", with a request in JSON. It uses gRPC, because some names of
 // the first release cannot stand in the path of a URL.
 func (n *node) invoke(key, method, request string) (proto.Message, error) {
@@ -173,6 +189,6 @@ func (n *node) call(method, request string) proto.Message {
 	n.t.Helper()
 	answer, err := n.invoke(n.key, method, request)
 	require.NoError(n.t, err, "%s %.300s", method, request)
-	require.NotContains(n.t, protojson.Format(answer), `"reason"`, "%s %.300s", method, request)
+	require.NotRegexp(n.t, `"error":\s*\{`, protojson.Format(answer), "%s %.300s", method, request)
 	return answer
 }

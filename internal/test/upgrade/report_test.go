@@ -20,6 +20,8 @@ import (
 type report struct {
 	Buckets int    `json:"buckets"`
 	Key     string `json:"key,omitempty"`
+	// Level is the feature level, from the first release that has one.
+	Level uint32 `json:"level,omitempty"`
 	// Answers are what the release said. None of the questions changes anything.
 	Answers []exchange `json:"answers"`
 	// Steps try what no question shows, and make the tasks ready that wait for a time or for an operator.
@@ -52,8 +54,23 @@ type task struct {
 // withZeros writes the fields that have no value too, so that a 0 that becomes a 1 is a change and not an addition.
 var withZeros = protojson.MarshalOptions{EmitDefaultValues: true}
 
-// laterFields are those that no release has. Its answers are written with today's messages, and so get zeros for them.
-var laterFields = map[string]bool{"dependents": true, "description": true, "errorGroup": true, "errorHeadline": true}
+// dropLaterFields takes out of an answer what the second release did not have. Its answers were written with later
+// messages, and so have zeros for those fields.
+func dropLaterFields(answer any) {
+	switch v := answer.(type) {
+	case map[string]any:
+		for name, field := range v {
+			if (field == "" || field == "0") && slices.Contains([]string{"dependents", "description", "errorGroup", "errorHeadline"}, name) {
+				delete(v, name)
+			}
+			dropLaterFields(field)
+		}
+	case []any:
+		for _, item := range v {
+			dropLaterFields(item)
+		}
+	}
+}
 
 // ask returns the answer to an exchange. That of a call which fails is its code.
 func (n *node) ask(e exchange, format protojson.MarshalOptions) any {
@@ -134,9 +151,6 @@ func changes(path string, was, is any) (list []string) {
 			return list
 		}
 	default:
-		if (was == "" || was == "0") && laterFields[path[strings.LastIndexByte(path, '.')+1:]] {
-			return nil
-		}
 		// The time in which no server ran does not count towards a lease.
 		if was == is || strings.HasSuffix(path, ".leaseDeadline") && is != nil && fmt.Sprint(is) > fmt.Sprint(was) {
 			return nil

@@ -1,6 +1,7 @@
 package upgrade
 
 import (
+	"cmp"
 	"flag"
 	"fmt"
 	"os/exec"
@@ -35,7 +36,7 @@ func TestDirectories_ofEveryReleaseOpenWholeAndDrain(t *testing.T) {
 				if !*fromHistory {
 					t.Skip("needs -releases")
 				}
-				archive, r := fill(t, commit)
+				archive, r := fill(t, commit, nil)
 				// Only such a directory must still know the tasks that have ended.
 				for i := range r.Answers {
 					r.Answers[i].Fleeting = false
@@ -60,11 +61,16 @@ type upgraded struct {
 	commit string
 }
 
-func open(t *testing.T, program, commit string, archive []byte, r report) upgraded {
+func newUpgraded(t *testing.T, program, commit string, r report) upgraded {
 	u := upgraded{newNode(t, program), r, commit}
 	u.buckets, u.key = r.Buckets, r.Key
+	return u
+}
+
+func open(t *testing.T, program, commit string, archive []byte, r report) upgraded {
+	u := newUpgraded(t, program, commit, r)
 	unpack(t, archive, u.dir)
-	u.run("check data")
+	u.check()
 	u.start()
 	return u
 }
@@ -74,8 +80,9 @@ func (u upgraded) finish() upgraded {
 	status := func() map[string]any { return decode(u.t, u.run("cluster upgrade status -o json")).(map[string]any) }
 	before := status()
 	assert.Equal(u.t, before["level"] != before["newest_level"], before["pending"], "%v", before)
-	if u.commit == second { // A directory of the first has no way back, so its migration raises the level.
-		assert.EqualValues(u.t, 2, before["level"], "opening a directory must not raise its level")
+	// A directory of the first has no way back, so its migration raises the level.
+	if u.commit != releases.Commits()[0] {
+		assert.EqualValues(u.t, cmp.Or(u.Level, 2), before["level"], "opening a directory must not raise its level")
 	}
 	u.run("cluster upgrade finish")
 	u.stop()
@@ -98,6 +105,9 @@ func (u upgraded) compare(wanted func(exchange) bool) {
 		if u.commit == releases.Commits()[0] {
 			redefine(e.Answer, answer)
 		}
+		if u.commit == second {
+			dropLaterFields(e.Answer)
+		}
 		assert.Empty(u.t, changes("", lasting(e.Answer), answer), "%s%s %s", e.Command, e.Method, e.Request)
 	}
 }
@@ -110,7 +120,7 @@ func (u upgraded) verify() {
 	u.drain(u.Tasks)
 	u.run("shard check")
 	u.stop()
-	u.run("check data")
+	u.check()
 }
 
 // redefine changes an answer of the first release where the second gave a field another meaning.

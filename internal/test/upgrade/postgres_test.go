@@ -1,0 +1,52 @@
+package upgrade
+
+import (
+	"bytes"
+	"compress/gzip"
+	"errors"
+	"io"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/switchyard-dev/switchyard/internal/test/pgtest"
+	"github.com/switchyard-dev/switchyard/internal/test/releases"
+)
+
+func TestDumps_ofEveryReleaseOpenWholeAndDrain(t *testing.T) {
+	if testing.Short() {
+		t.Skip("left out by -short: starts real processes")
+	}
+	program := build(t)
+	for _, commit := range releases.Since(third) {
+		t.Run(commit, func(t *testing.T) {
+			t.Run("as it is", func(t *testing.T) { openDump(t, program, commit).verify() })
+			t.Run("finished", func(t *testing.T) { openDump(t, program, commit).finish().verify() })
+		})
+	}
+}
+
+// openDump starts today's program on a new database with the dump of a release.
+func openDump(t *testing.T, program, commit string) upgraded {
+	zipped, err := gzip.NewReader(bytes.NewReader(fixture(t, commit, dumpFile)))
+	require.NoError(t, err)
+	dump, err := io.ReadAll(zipped)
+	require.NoError(t, err)
+	u := newUpgraded(t, program, commit, storedReport(t, commit, dumpReportFile))
+	u.database = pgtest.New(t)
+	require.NoError(t, u.database.Load(dump))
+	u.check()
+	u.start()
+	return u
+}
+
+// dump returns the compressed dump of a database.
+func dump(t *testing.T, database *pgtest.Server) []byte {
+	text, err := database.Dump()
+	require.NoError(t, err)
+	var out bytes.Buffer
+	zipped := gzip.NewWriter(&out)
+	_, err = zipped.Write(text)
+	require.NoError(t, errors.Join(err, zipped.Close()))
+	return out.Bytes()
+}
