@@ -21,7 +21,7 @@ import (
 type example struct {
 	// dials is set if it takes -address. The others start their own servers.
 	dials bool
-	// prints are patterns that its output must match.
+	// prints are patterns that its output must match. One without any serves until it is stopped, and is only built.
 	prints []string
 }
 
@@ -31,6 +31,8 @@ var examples = map[string]example{
 	"grpcclient": {false, []string{`^600 calls, 0 failed$`}},
 	"httpclient": {false, []string{`^300 requests, 0 failed$`}},
 	"bands":      {false, []string{`\S`}},
+	"polyglot":   {},
+	"webapp":     {},
 }
 
 // unportable are the examples that no longer compile, with a package that they miss.
@@ -80,7 +82,7 @@ func TestDocumentedExamples_passWithTheCurrentModule(t *testing.T) {
 			if path == "examples" || path == "internal" {
 				return fs.SkipDir
 			}
-			if err == nil && strings.HasPrefix(d.Name(), "example") && strings.HasSuffix(path, "_test.go") {
+			if err == nil && strings.HasPrefix(d.Name(), "example_") && strings.HasSuffix(path, "_test.go") {
 				copyFile(t, filepath.Join(source, path), filepath.Join(module, path))
 				reword(t, filepath.Join(module, path))
 				copyHelper(t, filepath.Dir(path), module)
@@ -127,6 +129,9 @@ func runExample(t *testing.T, module, name string) {
 	program := filepath.Join(t.TempDir(), name)
 	out, err := run(t, module, "go", "build", "-buildvcs=false", "-o", program, "./examples/"+name)
 	require.NoError(t, err, out)
+	if examples[name].prints == nil {
+		return
+	}
 	var args []string
 	if examples[name].dials {
 		args = []string{"-address", startServer(t)}

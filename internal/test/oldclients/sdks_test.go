@@ -1,0 +1,66 @@
+package oldclients
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/switchyard-dev/switchyard/internal/test/releases"
+)
+
+// firstWithSDKs is the release that brought the Python and TypeScript SDKs.
+const firstWithSDKs = "e1517758"
+
+// forEachSDK runs the tests of a release's SDK against the current server twice: with that SDK, as a deployed program,
+// and with the current one, as a program whose dependency was updated. dir is a copy of the release's directory, and from
+// is the directory whose sources are to be used.
+func forEachSDK(t *testing.T, language string, test func(t *testing.T, dir, from string)) {
+	skipUnlessEnabled(t)
+	for _, commit := range releases.Since(firstWithSDKs) {
+		source, err := releases.Source(t.Context(), commit)
+		require.NoError(t, err)
+		for name, tree := range map[string]string{"own": source, "current": root} {
+			t.Run(commit+"/"+name, func(t *testing.T) {
+				copied := t.TempDir()
+				require.NoError(t, os.CopyFS(copied, os.DirFS(source)))
+				test(t, filepath.Join(copied, "sdk", language), filepath.Join(tree, "sdk", language))
+			})
+		}
+	}
+}
+
+// runWithServer runs a program that finds the current server on its path.
+func runWithServer(t *testing.T, dir string, env []string, program string, args ...string) string {
+	t.Helper()
+	cmd := exec.CommandContext(t.Context(), program, args...)
+	cmd.Dir = dir
+	cmd.Env = append(append(cmd.Environ(), env...), "PATH="+filepath.Dir(currentProgram(t))+":"+venv()+":"+os.Getenv("PATH"))
+	out, err := cmd.CombinedOutput()
+	require.NoError(t, err, "%s", out)
+	return string(out)
+}
+
+// venv has the programs of the Python environment that the Makefile sets up.
+func venv() string { return filepath.Join(root, "sdk", "python", ".venv", "bin") }
+
+func TestPython_programsOfAReleasePassWithItsSDKAndTheCurrentOne(t *testing.T) {
+	forEachSDK(t, "python", func(t *testing.T, dir, from string) {
+		python, env := filepath.Join(venv(), "python"), []string{"PYTHONPATH=" + filepath.Join(from, "src"), "PYTHONPYCACHEPREFIX=" + t.TempDir(), "PYTHONDONTWRITEBYTECODE="}
+		require.Contains(t, runWithServer(t, dir, env, python, "-c", "import switchyard_sdk as s; print(s.__file__)"), from)
+		require.Contains(t, runWithServer(t, dir, env, python, "-m", "pytest", "-q", "-n", "4"), " passed")
+	})
+}
+
+func TestTypeScript_programsOfAReleasePassWithItsSDKAndTheCurrentOne(t *testing.T) {
+	forEachSDK(t, "typescript", func(t *testing.T, dir, from string) {
+		require.NoError(t, os.RemoveAll(filepath.Join(dir, "src")))
+		require.NoError(t, os.CopyFS(filepath.Join(dir, "src"), os.DirFS(filepath.Join(from, "src"))))
+		copyFile(t, filepath.Join(from, "build.js"), filepath.Join(dir, "build.js"))
+		runWithServer(t, dir, nil, "npm", "ci", "--include=dev", "--ignore-scripts", "--no-audit", "--no-fund")
+		runWithServer(t, dir, nil, "node", "build.js")
+		require.Contains(t, runWithServer(t, dir, nil, "npx", "vitest", "run", "--exclude", "test/packages.test.ts"), " passed")
+	})
+}
