@@ -235,10 +235,16 @@ func TestUpgrade_aSingleNodeKeepsTheOldFormatsUntilItIsFinished(t *testing.T) {
 	assert.Equal(t, reason.FeatureNotEnabled, reason.Of(err))
 	assert.ErrorContains(t, err, "switchyard cluster upgrade finish")
 
-	for _, from := range []feature.Level{feature.Base, feature.Newest} {
-		finished, err := v1.NewUpgradeServiceClient(conn).FinishUpgrade(t.Context(), &v1.FinishUpgradeRequest{})
+	// A program that was written for an earlier release may name that one's level.
+	for _, c := range []struct{ asked, from, to feature.Level }{
+		{feature.ExtensibleRows, feature.Base, feature.ExtensibleRows},
+		{0, feature.ExtensibleRows, feature.Newest},
+		{0, feature.Newest, feature.Newest},
+		{feature.ExtensibleRows, feature.Newest, feature.Newest},
+	} {
+		finished, err := v1.NewUpgradeServiceClient(conn).FinishUpgrade(t.Context(), &v1.FinishUpgradeRequest{Level: uint32(c.asked)})
 		require.NoError(t, err)
-		assert.Equal(t, []uint32{uint32(from), uint32(feature.Newest)}, []uint32{finished.PreviousLevel, finished.Level})
+		assert.Equal(t, []uint32{uint32(c.from), uint32(c.to)}, []uint32{finished.PreviousLevel, finished.Level})
 	}
 	assert.EqualValues(t, queuerows.MetaVersion, metaVersion(), "a partition that is loaded follows at once")
 	_, err = v1.NewServerServiceClient(conn).GetServerInfo(t.Context(), needsRows)

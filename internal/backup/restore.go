@@ -109,6 +109,10 @@ func (s *Service) check(ctx context.Context, begin *v1.RestoreBackupRequest_Begi
 	if err := frontend.Require(s.o.Level, feature.Restores); err != nil {
 		return nil, err
 	}
+	// Older nodes may still join a store of a lower level, and would misread the rows.
+	if level := s.o.Level.Level(); from.GetFeatureLevel() > uint32(level) {
+		return nil, refused("the backup has feature level %d, and this store only %d; first run: %s", from.GetFeatureLevel(), level, feature.FinishCommand)
+	}
 	if st.GetPhase() != v1.StoredRestore_PHASE_LOADING {
 		err = s.checkEmpty(ctx)
 	}

@@ -188,6 +188,21 @@ func TestRestore_refusesWhatDoesNotFitAndChangesNothing(t *testing.T) {
 	assert.Nil(t, st.restore)
 }
 
+func TestRestore_needsAStoreAtTheLevelOfTheBackup(t *testing.T) {
+	gate := new(feature.Gate)
+	gate.Raise(feature.ExtensibleRows)
+	o := newTarget(t).o
+	o.Level = gate
+	s := New(o)
+	defer s.Stop()
+	begin := &v1.RestoreBackupRequest_Begin{Id: "id", Source: &v1.BackupSource{Cluster: "old", BucketCount: buckets, FeatureLevel: uint32(feature.Fourth)}}
+	_, err := s.check(t.Context(), begin)
+	assert.ErrorContains(t, err, feature.FinishCommand)
+	gate.Raise(feature.Fourth)
+	_, err = s.check(t.Context(), begin)
+	assert.NoError(t, err)
+}
+
 func TestRestore_keepsTheRowOfAClientThatCameAfterTheCheck(t *testing.T) {
 	x := newTarget(t)
 	require.NoError(t, x.put(1))

@@ -10,11 +10,14 @@ const (
 	First Level = 1
 	// Base is the level of release 1c08e9f6, and of every store that has not recorded one.
 	Base Level = 2
-	// ExtensibleRows is the first level that is recorded and announced. Its rows can have tagged extensions.
+	// ExtensibleRows is the level of release e1517758, and the first that is recorded and announced. Its rows can have tagged
+	// extensions.
 	ExtensibleRows Level = 3
+	// Fourth is the only level that no release has, and so the only one that may gain features.
+	Fourth Level = 4
 
 	// Newest is the highest level that this program supports.
-	Newest = ExtensibleRows
+	Newest = Fourth
 )
 
 // Release names the release whose highest level this is, for the two that do not announce their version. Otherwise it

@@ -117,9 +117,9 @@ func (s *Service) DescribeUpgrade(ctx context.Context, _ *v1.DescribeUpgradeRequ
 }
 
 func (s *Service) FinishUpgrade(ctx context.Context, req *v1.FinishUpgradeRequest) (*v1.FinishUpgradeResponse, error) {
-	const to = feature.Newest
-	if level := req.GetLevel(); level != 0 && level != uint32(to) {
-		return nil, reason.New(codes.InvalidArgument, reason.InvalidRequest, nil, "this node can raise the level only to %d, not to %d", to, level)
+	to := cmp.Or(feature.Level(req.GetLevel()), feature.Newest)
+	if to < feature.ExtensibleRows || to > feature.Newest {
+		return nil, reason.New(codes.InvalidArgument, reason.InvalidRequest, nil, "this node can raise the level to one from %d to %d, not to %d", feature.ExtensibleRows, feature.Newest, to)
 	}
 	ctx, cancel := context.WithTimeout(ctx, finishTime)
 	defer cancel()
@@ -141,17 +141,28 @@ func (s *Service) FinishUpgrade(ctx context.Context, req *v1.FinishUpgradeReques
 	if err := s.raiseAll(ctx, to); err != nil {
 		return nil, err
 	}
-	return &v1.FinishUpgradeResponse{PreviousLevel: uint32(from), Level: uint32(to)}, nil
+	return &v1.FinishUpgradeResponse{PreviousLevel: uint32(from), Level: uint32(max(from, to))}, nil
 }
 
-// BeginAtNewest puts a store that has just been created at the newest level, if all nodes support that.
+// commonLevel returns the highest level that all nodes are known to support.
+func commonLevel(nodes []Record) feature.Level {
+	level := feature.Newest
+	for _, n := range nodes {
+		level = min(level, n.Max)
+	}
+	return level
+}
+
+// BeginAtNewest puts a store that has just been created at the newest level that all nodes support.
 func (s *Service) BeginAtNewest(ctx context.Context) {
 	// Nobody is asked whether it answers, because that would leave a new cluster behind for no good reason.
+	nodes := s.records()
 	var err error
-	if older := behind(s.records(), feature.Newest, nil); len(older) > 0 {
+	if level := commonLevel(nodes); level > feature.Base {
+		err = s.raiseAll(ctx, level)
+	}
+	if older := behind(nodes, feature.Newest, nil); err == nil && len(older) > 0 {
 		err = fmt.Errorf("node %s does not support it", older[0].Name)
-	} else {
-		err = s.raiseAll(ctx, feature.Newest)
 	}
 	if err != nil {
 		s.o.Logger.Warn("the new store is not at the newest feature level; see: switchyard cluster upgrade status", "err", err)

@@ -6,6 +6,7 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/feature"
 	"github.com/switchyard-dev/switchyard/internal/shard/router"
 )
 
@@ -34,5 +35,11 @@ func TestMasterless_goesByTheSetsThatTheStoreKnows(t *testing.T) {
 		} else if assert.Len(t, got, 1, name) {
 			assert.Contains(t, got[0], c.want, name)
 		}
+	}
+}
+
+func TestCommonLevel_isThatOfTheOldestNode(t *testing.T) {
+	for _, oldest := range []feature.Level{0, feature.Base, feature.ExtensibleRows, feature.Newest} {
+		assert.Equal(t, oldest, commonLevel([]Record{{Max: feature.Newest + 1}, {Max: oldest}, {Max: feature.Newest}}))
 	}
 }

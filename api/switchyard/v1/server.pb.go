@@ -654,7 +654,7 @@ type FinishUpgradeRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Names of nodes that are down and are not to count. They cannot rejoin without an upgrade.
 	Without []string `protobuf:"bytes,1,rep,name=without,proto3" json:"without,omitempty"`
-	// The level to raise to. 0 stands for the newest one, and clients can ask for no other.
+	// The level to raise to. 0 stands for the newest one. A level is never lowered.
 	Level         uint32 `protobuf:"varint,2,opt,name=level,proto3" json:"level,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

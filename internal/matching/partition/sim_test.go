@@ -308,7 +308,7 @@ func runSim(t *testing.T, seed uint64, rough bool, o partitiontest.Options) {
 	s := &sim{t: t, rng: rand.New(rand.NewPCG(seed, 2)), rough: rough, tasks: map[routing.TaskID]*simTask{}}
 	s.picky = seed%3 == 2
 	s.operations = map[*partitiontest.Runner]*simOperation{}
-	o.Seed, o.Begin, o.Level = seed, s.begin, feature.Newest-feature.Level(seed/2%2)
+	o.Seed, o.Begin, o.Level = seed, s.begin, []feature.Level{feature.Newest, feature.Base}[seed/2%2]
 	o.SameProcess = func() bool { return s.rng.IntN(2) == 0 }
 	o.Settings = partition.Settings{LeaseTime: 10 * time.Second, MaxAttempts: 3,
 		Retry: rows.RetryPolicy{Initial: time.Second, Max: 20 * time.Second, Multiplier: 2, Jitter: 0.25}}
