@@ -10,6 +10,8 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/client/coalesce"
+	"github.com/switchyard-dev/switchyard/internal/client/errclass"
 	"github.com/switchyard-dev/switchyard/internal/link"
 )
 
@@ -52,12 +54,12 @@ func (c *Client) add(ctx context.Context, queue string, task *Task) (AddResult, 
 	}
 	tries := c.attempts(opAdd)
 	defer func() { tries.end(err) }()
-	var past pastTries
+	var past errclass.PastTries
 	for try := 1; ; try++ {
 		err = a.add(ctx, call)
 		if errors.Is(err, errAbandoned) { // the call still belongs to its request
 			err = ctx.Err()
-			return AddResult{}, addError(ctx, queue, past.explain(err))
+			return AddResult{}, addError(ctx, queue, past.Explain(err))
 		}
 		if err == nil {
 			err = call.outcomes[0].err
@@ -69,9 +71,9 @@ func (c *Client) add(ctx context.Context, queue string, task *Task) (AddResult, 
 		}
 		if !c.repeats(err, try) || !call.again(ctx, &tries, err) {
 			call.recycle()
-			return AddResult{}, addError(ctx, queue, past.explain(err))
+			return AddResult{}, addError(ctx, queue, past.Explain(err))
 		}
-		past.note(err)
+		past.Note(err)
 	}
 }
 
@@ -147,7 +149,7 @@ type adder struct {
 	client *Client
 	// prefix is the encoded start of each request.
 	prefix []byte
-	share  batcher[*addCall]
+	share  coalesce.Batcher[*addCall]
 }
 
 // Adders without work are dropped when there are more than this.
@@ -175,21 +177,21 @@ func (c *Client) adder(queue string) (*adder, error) {
 		for name, other := range c.adders {
 			// One that is picked up at this moment by a caller works on; it just
 			// shares nothing with its successor.
-			if other.share.idle() {
+			if other.share.Idle() {
 				delete(c.adders, name)
 			}
 		}
 	}
 	a = &adder{client: c, prefix: appendQueuePrefix(nil, c.opts.namespace, queue)}
-	a.share = batcher[*addCall]{
-		limits: shareLimits{
-			tasks:    c.opts.sharing.MaxTasks,
-			bytes:    min(c.opts.sharing.MaxBytes, 1<<30), // so that weights cannot overflow
-			requests: c.opts.sharing.MaxRequests,
-			gather:   true,
+	a.share = coalesce.Batcher[*addCall]{
+		Limits: coalesce.Limits{
+			Tasks:    c.opts.sharing.MaxTasks,
+			Bytes:    min(c.opts.sharing.MaxBytes, 1<<30), // so that weights cannot overflow
+			Requests: c.opts.sharing.MaxRequests,
+			Gather:   true,
 		},
-		send:    a.send,
-		running: &c.flights,
+		Send:    a.send,
+		Running: &c.flights,
 	}
 	c.adders[queue] = a
 	return a, nil
@@ -209,8 +211,8 @@ func (a *adder) add(ctx context.Context, call *addCall) error {
 		call.deadline = deadline
 	}
 	tasks := len(call.outcomes)
-	if a.share.submit(call, tasks, a.weight(call), true) {
-		defer a.share.landed(tasks)
+	if a.share.Submit(call, tasks, a.weight(call), true) {
+		defer a.share.Landed(tasks)
 		return a.sendOwn(ctx, call)
 	}
 	select {
@@ -218,7 +220,7 @@ func (a *adder) add(ctx context.Context, call *addCall) error {
 		return call.err
 	case <-ctx.Done():
 	}
-	if a.share.withdraw(func(other *addCall) bool { return other == call }) {
+	if a.share.Withdraw(func(other *addCall) bool { return other == call }) {
 		return ctx.Err()
 	}
 	select {
@@ -232,7 +234,7 @@ func (a *adder) add(ctx context.Context, call *addCall) error {
 // weight returns how many bytes of a shared request a call takes up. Dependencies weigh
 // so much that a request is full before it has more of them than the server allows.
 func (a *adder) weight(call *addCall) int {
-	return max(len(call.encoded), call.dependencies*(a.share.limits.bytes/api.MaxRequestDependencies+1))
+	return max(len(call.encoded), call.dependencies*(a.share.Limits.Bytes/api.MaxRequestDependencies+1))
 }
 
 // sendOwn sends a call alone, under its caller's context.

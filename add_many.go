@@ -3,7 +3,6 @@ package switchyard
 import (
 	"context"
 	"errors"
-	"math/rand/v2"
 	"slices"
 	"sync"
 	"time"
@@ -13,6 +12,8 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/api/reason"
+	"github.com/switchyard-dev/switchyard/internal/client/errclass"
+	"github.com/switchyard-dev/switchyard/internal/client/taskid"
 )
 
 // AddMany adds tasks to a queue. The results are in the order of the tasks.
@@ -50,7 +51,7 @@ func (c *Client) addMany(ctx context.Context, queue string, tasks []Task) ([]Add
 	m := manyAdds{adder: a, queue: queue, tasks: tasks, results: make([]AddResult, len(tasks))}
 	fillIDs(tasks, m.results)
 	// What a quota has refused is in the results, whether that was single tasks or whole requests.
-	if err := m.run(ctx); err != nil && !overQuota(err) {
+	if err := m.run(ctx); err != nil && !errclass.OverQuota(err) {
 		return m.finish(addError(ctx, queue, err))
 	}
 	return m.finish(nil)
@@ -68,17 +69,17 @@ func fillIDs(tasks []Task, results []AddResult) {
 	if missing == 0 {
 		return
 	}
-	text := make([]byte, missing*idLength)
+	text := make([]byte, missing*taskid.Length)
 	now := time.Now().UnixNano()
 	for i := range results {
 		if results[i].ID != "" {
 			continue
 		}
-		id := text[:idLength:idLength]
-		text = text[idLength:]
-		putID((*[idLength]byte)(id), nextIDTime(&lastIDTime, now), rand.Uint64())
+		id := text[:taskid.Length:taskid.Length]
+		text = text[taskid.Length:]
+		taskid.Put((*[taskid.Length]byte)(id), now)
 		// Nothing writes to these bytes any more.
-		results[i].ID = unsafe.String(&id[0], idLength)
+		results[i].ID = unsafe.String(&id[0], taskid.Length)
 	}
 }
 
@@ -96,10 +97,10 @@ type manyAdds struct {
 
 // run sends all tasks, in requests of the allowed size, a few at once.
 func (m *manyAdds) run(ctx context.Context) error {
-	limits := m.adder.share.limits
+	limits := m.adder.share.Limits
 	m.known = make([]bool, len(m.tasks))
 	// Twice what is on its way, so that the next is encoded meanwhile.
-	window := make(chan struct{}, 2*limits.requests)
+	window := make(chan struct{}, 2*limits.Requests)
 	var wg sync.WaitGroup
 	var mu sync.Mutex
 	var first error
@@ -109,7 +110,7 @@ func (m *manyAdds) run(ctx context.Context) error {
 	send := func(call *addCall, items []int) {
 		if err := m.send(ctx, call, items); err != nil {
 			mu.Lock()
-			if first == nil || overQuota(first) {
+			if first == nil || errclass.OverQuota(first) {
 				first = err
 			}
 			mu.Unlock()
@@ -169,9 +170,9 @@ func (m *manyAdds) stopKeys(items []int) {
 // cut encodes tasks from next on until a request is full. Tasks that cannot be
 // encoded get their result at once.
 func (m *manyAdds) cut(next int) (call *addCall, items []int, after int) {
-	limits := m.adder.share.limits
+	limits := m.adder.share.Limits
 	call = m.adder.client.newAddCall(0)
-	for ; next < len(m.tasks) && len(items) < limits.tasks && len(call.encoded) < limits.bytes; next++ {
+	for ; next < len(m.tasks) && len(items) < limits.Tasks && len(call.encoded) < limits.Bytes; next++ {
 		if len(items) > 0 && call.dependencies+len(m.tasks[next].After) > api.MaxRequestDependencies {
 			break
 		}
@@ -201,22 +202,22 @@ func (m *manyAdds) send(ctx context.Context, call *addCall, items []int) error {
 	var err error
 	tries := m.adder.client.attempts(opAdd)
 	defer func() { tries.end(err) }()
-	var past pastTries
+	var past errclass.PastTries
 	for try := 1; ; try++ {
 		err = m.adder.add(ctx, call)
 		if errors.Is(err, errAbandoned) {
 			err = ctx.Err()
-			return past.explain(err)
+			return past.Explain(err)
 		}
 		if err != nil {
 			if !m.adder.client.repeats(err, try) || !call.again(ctx, &tries, err) {
 				call.recycle()
-				if !past.unsure {
+				if !past.Unsure {
 					m.refuse(err, items...)
 				}
-				return past.explain(err)
+				return past.Explain(err)
 			}
-			past.note(err)
+			past.Note(err)
 			continue
 		}
 		again := items[:0:0]
@@ -224,8 +225,8 @@ func (m *manyAdds) send(ctx context.Context, call *addCall, items []int) error {
 			outcome := &call.outcomes[i]
 			result := &m.results[item]
 			*result = outcome.result(m.queue, &m.tasks[item], result.ID, try)
-			if overQuota(outcome.err) {
-				result.Err = past.explain(outcome.err)
+			if errclass.OverQuota(outcome.err) {
+				result.Err = past.Explain(outcome.err)
 			}
 			m.known[item] = true
 			if m.adder.client.repeats(outcome.err, try) {
@@ -242,8 +243,8 @@ func (m *manyAdds) send(ctx context.Context, call *addCall, items []int) error {
 		items = again
 		call.reset(0)
 		for _, item := range items {
-			past.note(m.results[item].Err)
-			if refusedForNow(m.results[item].Err) {
+			past.Note(m.results[item].Err)
+			if errclass.RefusedForNow(m.results[item].Err) {
 				m.known[item] = false // the next try may add it without an answer
 			}
 			m.encode(call, item) // it was encoded before
@@ -253,7 +254,7 @@ func (m *manyAdds) send(ctx context.Context, call *addCall, items []int) error {
 
 // refuse makes err the result of items, if it says that its request had no effect.
 func (m *manyAdds) refuse(err error, items ...int) {
-	if overQuota(err) || refusedForNow(err) {
+	if errclass.OverQuota(err) || errclass.RefusedForNow(err) {
 		err = reason.From(err)
 		for _, item := range items {
 			m.results[item].Err, m.known[item] = err, true

@@ -4,6 +4,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 
 	"github.com/switchyard-dev/switchyard/api/reason"
@@ -45,4 +46,20 @@ func TestAddMany_aTaskIsRetriedWithItsDependency(t *testing.T) {
 	client, id := dialFake(t, refusing(t, ErrOverloaded, ErrTaskNotFound)), NewID()
 	_, err := client.AddMany(t.Context(), "q", []Task{{Kind: "k", ID: id}, {Kind: "k", After: []TaskRef{{ID: id}}}})
 	require.NoError(t, err)
+}
+
+func TestFillIDs_keepsThoseThatAreThere(t *testing.T) {
+	results := make([]AddResult, 4)
+	fillIDs([]Task{{}, {ID: "mine"}, {}, {}}, results)
+	if results[1].ID != "mine" {
+		t.Errorf("given id became %q", results[1].ID)
+	}
+	if !(results[0].ID < results[2].ID && results[2].ID < results[3].ID) {
+		t.Errorf("made ids are not in order: %v", results)
+	}
+	for _, i := range []int{0, 2, 3} {
+		if _, err := uuid.Parse(results[i].ID); err != nil {
+			t.Error(err)
+		}
+	}
 }

@@ -205,9 +205,7 @@ func TestAdd_endsWithItsContext(t *testing.T) {
 		t.Fatal(err)
 	}
 	await.True(t, "the others wait", func() bool {
-		adder.share.mu.Lock()
-		defer adder.share.mu.Unlock()
-		return adder.share.flyingTasks+len(adder.share.waiting) == callers
+		return adder.share.Tasks() == callers
 	})
 	cancel()
 	await.True(t, "those whose context ended have left", func() bool { return left.Load() == callers/2 })
@@ -479,5 +477,41 @@ func BenchmarkAdd(b *testing.B) {
 				b.Fatal(err)
 			}
 		}
+	})
+}
+
+// A server with a slow disk answers all requests that share a sync at once.
+// Callers that come right back must meet in the next request.
+func TestAdd_callersOfASlowServerShareRequests(t *testing.T) {
+	const callers, rounds = 64, 25
+	f := startFake(t, func(f *fakeServer) { f.syncTime = 3 * time.Millisecond })
+	client := dialFake(t, f)
+	if _, err := client.Add(t.Context(), "q", Task{Kind: "first"}); err != nil {
+		t.Fatal(err)
+	}
+	// The client waits only microseconds for callers, so on a busy machine it can take several tries.
+	await.NoError(t, "the callers meet", func() error {
+		before := f.count("AddTasks")
+		var wg sync.WaitGroup
+		var failed atomic.Int64
+		for range callers {
+			wg.Go(func() {
+				for range rounds {
+					if _, err := client.Add(context.Background(), "q", Task{Kind: "k"}); err != nil {
+						failed.Add(1)
+					}
+				}
+			})
+		}
+		wg.Wait()
+		if failed.Load() > 0 {
+			t.Fatalf("%d adds failed", failed.Load())
+		}
+		// All callers in one request per round would make 25 requests. Two groups
+		// that take turns would make 50 and twice the time.
+		if requests := f.count("AddTasks") - before; requests > rounds*8/5 {
+			return fmt.Errorf("%d requests for %d rounds of %d callers", requests, rounds, callers)
+		}
+		return nil
 	})
 }

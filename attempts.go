@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/switchyard-dev/switchyard/api/reason"
+	"github.com/switchyard-dev/switchyard/internal/client/errclass"
 	"github.com/switchyard-dev/switchyard/retry"
 	"github.com/switchyard-dev/switchyard/retry/pace"
 )
@@ -73,7 +74,7 @@ func (a *attempts) again(ctx context.Context, err error) bool {
 // againBefore is like again, for a call with a deadline of its own. The zero time means none.
 func (a *attempts) againBefore(ctx context.Context, deadline time.Time, err error) bool {
 	outcome := retry.Outcome{Class: retry.Retryable, Err: err}
-	if refusedForNow(err) {
+	if errclass.RefusedForNow(err) {
 		outcome.Class = retry.Requeueable
 	}
 	a.call.Retrier = a.client.retrier(a.op)

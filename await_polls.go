@@ -13,6 +13,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/client/polling"
 	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
@@ -262,7 +263,7 @@ func (a *awaits) run(ctx context.Context, pool *awaitPool, poll *awaitPoll) {
 	for again := true; again; {
 		request := a.request(pool, poll)
 		start := time.Now()
-		bounded, cancel := context.WithTimeout(ctx, awaitPollWait+pollGrace)
+		bounded, cancel := context.WithTimeout(ctx, awaitPollWait+polling.Grace)
 		response := new(v1.AwaitTasksResponse)
 		err := c.hot.Invoke(bounded, v1.TaskService_AwaitTasks_FullMethodName, request, response)
 		cancel()

@@ -12,6 +12,8 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/client/errclass"
+	"github.com/switchyard-dev/switchyard/internal/client/polling"
 )
 
 // Call is a request that waits for the answer of a worker. See Client.Call.
@@ -56,7 +58,7 @@ func (c *Client) Call(ctx context.Context, queue string, call Call) (_ []byte, e
 		timeout = call.Timeout
 		request.Timeout = durationpb.New(call.Timeout)
 	}
-	callCtx, cancel := context.WithTimeout(ctx, max(timeout, 0)+pollGrace)
+	callCtx, cancel := context.WithTimeout(ctx, max(timeout, 0)+polling.Grace)
 	defer cancel()
 	tries := c.attempts("call queue")
 	defer func() { tries.end(err) }()
@@ -70,7 +72,7 @@ func (c *Client) Call(ctx context.Context, queue string, call Call) (_ []byte, e
 		case c.ctx.Err() != nil:
 			return nil, ErrClientClosed
 		// Only what certainly never reached a worker is tried again.
-		case !refusedForNow(err) || !tries.again(callCtx, err):
+		case !errclass.RefusedForNow(err) || !tries.again(callCtx, err):
 			return nil, callError(ctx, "call queue", quote(queue), err)
 		}
 	}
@@ -116,7 +118,7 @@ func (c *Client) addSticky(ctx context.Context, queue, worker string, tasks []Ta
 		case err == nil:
 		case why == reason.StickyWorkerUnavailable:
 			return cmp.Or(unsure, err) // the caller takes it to mean that nothing was done
-		case !refusedForNow(err):
+		case !errclass.RefusedForNow(err):
 			unsure = err
 		}
 		return err

@@ -14,6 +14,8 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/client/errclass"
+	"github.com/switchyard-dev/switchyard/internal/client/polling"
 )
 
 // IncomingCall is a call that a worker is handling.
@@ -100,7 +102,7 @@ func (w *CallWorker) Run(ctx context.Context) error {
 	var handlers sync.WaitGroup
 	defer handlers.Wait()
 	tries := w.client.attempts("poll for calls of queue")
-	waits := pollWait{wanted: w.opts.PollWait}
+	waits := polling.Wait{Wanted: w.opts.PollWait}
 	for {
 		n := takeSeats(ctx, seats)
 		if n == 0 {
@@ -108,9 +110,9 @@ func (w *CallWorker) Run(ctx context.Context) error {
 		}
 		start := time.Now()
 		tries.nextPoll()
-		wait := waits.next(start)
+		wait := waits.Next(start)
 		calls, err := w.poll(ctx, n, wait)
-		waits.polled(start, time.Now(), err)
+		waits.Polled(start, time.Now(), err)
 		for _, call := range calls {
 			handlers.Go(func() {
 				defer func() { <-seats }()
@@ -158,7 +160,7 @@ func takeSeats(ctx context.Context, seats chan struct{}) int {
 }
 
 func (w *CallWorker) poll(ctx context.Context, n int, wait time.Duration) ([]*callWithDeadline, error) {
-	ctx, cancel := context.WithTimeout(ctx, wait+pollGrace)
+	ctx, cancel := context.WithTimeout(ctx, wait+polling.Grace)
 	defer cancel()
 	response, err := w.client.calls.PollCalls(ctx, &v1.PollCallsRequest{
 		Namespace: w.client.opts.namespace, Queue: w.queue, Identity: w.opts.Identity, MaxCalls: int32(n), Wait: durationpb.New(wait),
@@ -208,7 +210,7 @@ func (w *CallWorker) serve(ctx context.Context, c *callWithDeadline) {
 				return
 			}
 		}
-		if !transient(err) || !tries.again(sendCtx, err) {
+		if !errclass.Transient(err) || !tries.again(sendCtx, err) {
 			tries.end(err)
 			w.log.write(slog.LevelWarn, "answer", "cannot deliver the answer to a call", "kind", c.GetKind(), "error", err)
 			return

@@ -20,6 +20,9 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/balance/grpcbalance"
 	"github.com/switchyard-dev/switchyard/internal/certs"
+	"github.com/switchyard-dev/switchyard/internal/client/coalesce"
+	"github.com/switchyard-dev/switchyard/internal/client/errclass"
+	"github.com/switchyard-dev/switchyard/internal/client/transport"
 	"github.com/switchyard-dev/switchyard/internal/link"
 )
 
@@ -42,7 +45,7 @@ type Client struct {
 	// ctx ends with Close; shared requests run under it.
 	ctx     context.Context
 	cancel  context.CancelFunc
-	flights group
+	flights coalesce.Group
 	// outageLogged is when an outage was last logged, in unix nanoseconds.
 	outageLogged atomic.Int64
 	retriers     sync.Map // operation → *retry.Retrier
@@ -102,28 +105,28 @@ func Dial(target string, opts ...DialOption) (*Client, error) {
 		),
 	}
 	if o.apiKey != nil {
-		grpcOpts = append(grpcOpts, grpc.WithPerRPCCredentials(apiKey(o.apiKey)))
+		grpcOpts = append(grpcOpts, grpc.WithPerRPCCredentials(transport.APIKey(o.apiKey)))
 	}
 	if target == "" {
 		return nil, errors.New(`switchyard: the target is empty; set the address of the server, such as "127.0.0.1:7480"`)
 	}
-	for _, t := range splitTargets(target) {
+	for _, t := range transport.SplitTargets(target) {
 		if scheme, rest, ok := strings.Cut(t, "://"); ok && slices.Contains(urlSchemes, scheme) && resolver.Get(scheme) == nil {
 			host, _, _ := strings.Cut(rest, "/")
 			return nil, fmt.Errorf("switchyard: the target %q is a URL; use its host and port: %s", t, host)
 		}
 	}
-	if list := splitTargets(target); len(list) > 1 {
-		target = listScheme + ":///" + strings.Join(list, ",")
-		grpcOpts = append(grpcOpts, grpc.WithResolvers(listResolver{}))
+	if list := transport.SplitTargets(target); len(list) > 1 {
+		target = transport.ListScheme + ":///" + strings.Join(list, ",")
+		grpcOpts = append(grpcOpts, grpc.WithResolvers(transport.ListResolver{}))
 	}
-	if strings.HasPrefix(target, listScheme+":/") || strings.HasPrefix(target, "dns:/") {
+	if strings.HasPrefix(target, transport.ListScheme+":/") || strings.HasPrefix(target, "dns:/") {
 		grpcOpts = append(grpcOpts, grpc.WithDefaultServiceConfig(balanced))
 	}
 	// Ours come last, so that they see only what the transport returns.
-	grpcOpts = append(append(grpcOpts, o.grpc...), grpc.WithChainUnaryInterceptor(unmarkedAsUnavailable))
+	grpcOpts = append(append(grpcOpts, o.grpc...), grpc.WithChainUnaryInterceptor(transport.UnmarkedAsUnavailable(newCodec())))
 	if o.renewal != nil {
-		grpcOpts = append(grpcOpts, grpc.WithChainUnaryInterceptor(o.renewal.intercept))
+		grpcOpts = append(grpcOpts, grpc.WithChainUnaryInterceptor(o.renewal.Intercept))
 	}
 	conn, err := grpc.NewClient(target, grpcOpts...)
 	if err != nil {
@@ -145,7 +148,7 @@ func Dial(target string, opts ...DialOption) (*Client, error) {
 		c.tasks, c.calls = v1.NewTaskServiceClient(c.hot), v1.NewCallServiceClient(c.hot)
 	} else if o.linkFits(target) {
 		c.link = newLink(target, &o)
-		c.hot = &linkOrGRPC{link: c.link, grpc: conn, renewal: o.renewal}
+		c.hot = &transport.LinkOrGRPC{Link: c.link, GRPC: conn, Renewal: o.renewal}
 	}
 	return c, nil
 }
@@ -210,7 +213,7 @@ func (c *Client) do(ctx context.Context, op, what string, call func(ctx context.
 	defer cancel()
 	tries := c.attempts(op)
 	defer func() { tries.end(err) }()
-	var past pastTries
+	var past errclass.PastTries
 	for try := 1; ; try++ {
 		err := call(ctx, try > 1)
 		if err == nil {
@@ -220,42 +223,8 @@ func (c *Client) do(ctx context.Context, op, what string, call func(ctx context.
 			return ErrClientClosed
 		}
 		if !c.repeats(err, try) || !tries.again(ctx, err) {
-			return callError(ctx, op, what, past.explain(err))
+			return callError(ctx, op, what, past.Explain(err))
 		}
-		past.note(err)
+		past.Note(err)
 	}
-}
-
-// listResolver resolves a list of addresses to itself.
-type listResolver struct{}
-
-const listScheme = "switchyard-list"
-
-func (listResolver) Scheme() string { return listScheme }
-
-func (listResolver) Build(target resolver.Target, cc resolver.ClientConn, o resolver.BuildOptions) (resolver.Resolver, error) {
-	var state resolver.State
-	for _, address := range splitTargets(target.Endpoint()) {
-		a := resolver.Address{Addr: address}
-		// Unless the user has chosen a name, gRPC would expect the whole list in every certificate.
-		if strings.Contains(o.Authority, ",") {
-			a.ServerName = address
-		}
-		state.Endpoints = append(state.Endpoints, resolver.Endpoint{Addresses: []resolver.Address{a}})
-	}
-	return listResolver{}, cc.UpdateState(state)
-}
-
-func (listResolver) ResolveNow(resolver.ResolveNowOptions) {}
-
-func (listResolver) Close() {}
-
-func splitTargets(target string) []string {
-	var out []string
-	for part := range strings.SplitSeq(target, ",") {
-		if part = strings.TrimSpace(part); part != "" {
-			out = append(out, part)
-		}
-	}
-	return out
 }

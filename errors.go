@@ -81,48 +81,6 @@ func (e *BatchError) Error() string {
 // Unwrap returns the first error.
 func (e *BatchError) Unwrap() error { return e.First }
 
-// transient says whether the same call may succeed soon without anybody acting.
-// Whether the failed one took effect is not known.
-func transient(err error) bool {
-	if err == nil {
-		return false
-	}
-	if overQuota(err) {
-		return reason.RetryAfter(err) > 0
-	}
-	var e *Error
-	if errors.As(err, &e) {
-		return transientReason(e.Code(), e.Reason())
-	}
-	s, ok := status.FromError(err)
-	if !ok {
-		return false
-	}
-	if s.Code() == codes.ResourceExhausted && len(s.Details()) == 0 {
-		return false // gRPC's own: a message over the size limit stays so
-	}
-	return transientReason(s.Code(), reason.Of(err))
-}
-
-func transientReason(code codes.Code, r string) bool {
-	if r == reason.StorageFailed {
-		return false // an operator has to act
-	}
-	return code == codes.Unavailable || reason.Retryable(r)
-}
-
-func overQuota(err error) bool { return reason.Of(err) == reason.QuotaExceeded }
-
-// refusedForNow says whether a call had no effect and may succeed soon.
-func refusedForNow(err error) bool {
-	return reason.Retryable(reason.Of(err)) || overQuota(err) && transient(err)
-}
-
-// fullDisk says whether the server refused tasks because its disks are full.
-func fullDisk(err error) bool {
-	return reason.Of(err) == reason.DiskFull
-}
-
 // callError turns what gRPC returned into the error for the user: what was
 // tried, the server's reason, and the end of the context if that was it.
 func callError(ctx context.Context, op, what string, err error) error {

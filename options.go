@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/switchyard-dev/switchyard/internal/client/transport"
 	"github.com/switchyard-dev/switchyard/retry"
 )
 
@@ -61,7 +62,7 @@ type dialOptions struct {
 	tls        func() *tls.Config
 	apiKey     func(context.Context) (string, error)
 	apiKeyErr  error
-	renewal    renewal // nil for a key that does not change
+	renewal    transport.Renewal // nil for a key that does not change
 	timeout    time.Duration
 	maxMessage int
 	sharing    AddBatching
@@ -142,7 +143,7 @@ func WithTLSSource(source func() *tls.Config) DialOption {
 // WithAPIKey sends an API key with every call. Use it with TLS, because otherwise
 // everybody on the way can read the key. White space around it is ignored.
 func WithAPIKey(key string) DialOption {
-	key, err := cleanKey(key)
+	key, err := transport.CleanKey(key)
 	return func(o *dialOptions) {
 		o.apiKey, o.apiKeyErr, o.renewal = func(context.Context) (string, error) { return key, nil }, err, nil
 	}
@@ -152,7 +153,9 @@ func WithAPIKey(key string) DialOption {
 // call, from many goroutines, so it must be fast. While it fails, or returns
 // an expired token, calls are retried as if the server were unavailable.
 func WithAPIKeySource(source func(context.Context) (string, error)) DialOption {
-	return func(o *dialOptions) { o.apiKey, o.apiKeyErr, o.renewal = checkedSource(source), nil, awaitRenewal }
+	return func(o *dialOptions) {
+		o.apiKey, o.apiKeyErr, o.renewal = transport.CheckedSource(source), nil, transport.AwaitRenewal
+	}
 }
 
 // WithTimeout limits calls whose context has no deadline. The default is
@@ -223,3 +226,18 @@ func defaultIdentity() string {
 // By default they are logged, and the call is retried until an operator has
 // acted or its context ends. Workers keep polling either way.
 func WithFailOnOutage() DialOption { return func(o *dialOptions) { o.failOnOutage = true } }
+
+// TokenSource returns a bearer token, such as a JWT from an OpenID Connect issuer, and the time at
+// which it expires. The zero time stands for never.
+type TokenSource func(context.Context) (token string, expires time.Time, err error)
+
+// WithTokenSource sends a token with every call, in place of an API key. The client keeps a token
+// for half of its remaining lifetime, and then asks source again, one call at a time. If that
+// fails, it uses the old token until it expires, by its own clock or by the server's; after that,
+// calls are retried as if the server were unavailable.
+func WithTokenSource(source TokenSource) DialOption {
+	cache := transport.NewTokenCache(source)
+	return func(o *dialOptions) {
+		o.apiKey, o.apiKeyErr, o.renewal = transport.CheckedSource(cache.Get), nil, cache.AwaitRenewal
+	}
+}

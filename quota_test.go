@@ -84,5 +84,5 @@ func TestAddMany_splitsRequestsWithTooManyDependencies(t *testing.T) {
 	require.EqualValues(t, 2, requests.Load())
 	a, err := c.adder("q")
 	require.NoError(t, err)
-	require.Greater(t, 2*a.weight(&addCall{dependencies: api.MaxRequestDependencies/2 + 1}), a.share.limits.bytes, "two such calls share no request")
+	require.Greater(t, 2*a.weight(&addCall{dependencies: api.MaxRequestDependencies/2 + 1}), a.share.Limits.Bytes, "two such calls share no request")
 }

@@ -3,6 +3,7 @@ package switchyard
 import (
 	"github.com/switchyard-dev/switchyard/api"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/client/taskid"
 )
 
 // OpenBatch is the Task.BatchSize of a batch whose size is not known yet.
@@ -73,3 +74,12 @@ var holdReasons = map[v1.HoldReason]HoldReason{
 	v1.HoldReason_HOLD_REASON_DEPENDENCY:      HeldByDependency,
 	v1.HoldReason_HOLD_REASON_RUN_AGAIN:       HeldByRunAgain,
 }
+
+// NewID returns a new task ID, which is a UUID of version 7. The IDs of a
+// process are strictly increasing, even if the system clock is set back. NewID
+// is safe for concurrent use.
+//
+// The random part comes from the ChaCha8 generator of the Go runtime, which the
+// operating system seeds. IDs do not collide, but they must not be used as
+// secrets.
+func NewID() string { return taskid.New() }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"io"
-	"strconv"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -13,28 +12,9 @@ import (
 	"google.golang.org/grpc/codes"
 
 	"github.com/switchyard-dev/switchyard/api/reason"
+	"github.com/switchyard-dev/switchyard/internal/client/errclass"
+	"github.com/switchyard-dev/switchyard/internal/client/transport"
 )
-
-func TestTokenSource_renewsEarlyAndOutlastsFailures(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var failure error
-		calls := 0
-		cache := newTokenCache(func(context.Context) (string, time.Time, error) {
-			calls++
-			return strconv.Itoa(calls), time.Now().Add(time.Hour), failure
-		})
-		for _, step := range []struct {
-			minutes time.Duration
-			failure error
-			want    string
-		}{{0, nil, "1"}, {29, nil, "1"}, {2, nil, "2"}, {31, io.EOF, "2"}, {0, io.EOF, "2"}, {30, io.EOF, reason.NotReady}, {1, nil, "5"}} {
-			time.Sleep(step.minutes * time.Minute)
-			failure = step.failure
-			token, err := cache.get(t.Context())
-			require.Equal(t, step.want, token+reason.Of(err))
-		}
-	})
-}
 
 func TestAPIKey_isTrimmedAndChecked(t *testing.T) {
 	_, err := dialFake(t, startFake(t), WithGRPCOnly(), WithAPIKey("key\r\n")).Add(t.Context(), "q", Task{Kind: "k"})
@@ -72,15 +52,15 @@ func TestTokenSource_waitsForANewTokenWhenTheServerFindsTheOldOneExpired(t *test
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			calls, expires := 0, time.Now().Add(time.Hour)
-			cache := newTokenCache(func(context.Context) (string, time.Time, error) {
+			cache := transport.NewTokenCache(func(context.Context) (string, time.Time, error) {
 				if calls++; calls > 1 {
 					return "t", expires, c.failure
 				}
 				return "t", expires, nil
 			})
 			call := func(answer error) error {
-				return cache.awaitRenewal(func() error {
-					_, err := cache.get(t.Context())
+				return cache.AwaitRenewal(func() error {
+					_, err := cache.Get(t.Context())
 					return cmp.Or(err, answer)
 				})
 			}
@@ -89,8 +69,8 @@ func TestTokenSource_waitsForANewTokenWhenTheServerFindsTheOldOneExpired(t *test
 			for range 2 {
 				err := call(c.refusal)
 				require.Equal(t, c.ends, final(err), name)
-				require.Equal(t, !c.ends, transient(err), name)
-				time.Sleep(tokenRetry)
+				require.Equal(t, !c.ends, errclass.Transient(err), name)
+				time.Sleep(transport.TokenRetry)
 			}
 			require.Equal(t, !c.ends, calls > 1, "%s: the source is asked again", name)
 		})

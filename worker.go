@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/switchyard-dev/switchyard/api/reason"
+	"github.com/switchyard-dev/switchyard/internal/client/polling"
 )
 
 // WorkerOptions are the settings of a Worker. Zero values select the defaults.
@@ -223,7 +224,7 @@ type Worker struct {
 	stopping chan struct{} // closed when no more tasks start
 	// fatal gets the error that ends Run.
 	fatal chan error
-	pulse pulse
+	pulse polling.Pulse
 	// shorter pokes the lease renewer when leases became shorter.
 	shorter  chan struct{}
 	minLease atomic.Int64
@@ -297,7 +298,7 @@ func (w *Worker) Run(ctx context.Context) error {
 	pollers.Go(func() { w.log.watch(pollCtx, w.client.conn) })
 	if turns := w.jobs.turns; turns != nil {
 		for i, s := range w.sources {
-			pollers.Go(func() { s.poll(pollCtx, turns.lanes[i]) })
+			pollers.Go(func() { s.poll(pollCtx, turns.Lanes[i]) })
 		}
 	} else {
 		for range w.opts.Polls {

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/switchyard-dev/switchyard/internal/client/polling"
 )
 
 // dispatch is the worker's store of fetched tasks, between the polls that fill
@@ -33,7 +35,7 @@ type dispatch struct {
 	// shyUntil is set while nothing is prefetched, because that has cost tasks too much of their timeouts.
 	shyUntil time.Time
 	// turns is nil unless the worker has several queues.
-	turns *turns
+	turns *polling.Turns
 	// calls of batch handlers go before all tasks, and wanted tasks are missing in the batches that are filling.
 	calls  []*Job
 	wanted int
@@ -136,12 +138,12 @@ func (d *dispatch) wakePoller() {
 		return
 	}
 	for room := d.space(); room > 0 && !d.stopping; room = d.space() {
-		l := d.turns.pick(min(room, maxPollTasks), time.Now())
+		l := d.turns.Pick(min(room, maxPollTasks), time.Now())
 		if l == nil {
 			return
 		}
-		d.asked += l.asked
-		l.orders <- l.asked
+		d.asked += l.Asked
+		l.Orders <- l.Asked
 	}
 }
 
@@ -184,7 +186,7 @@ func (d *dispatch) take(now time.Time) (job *Job, late []*Job) {
 			continue
 		}
 		d.waiting--
-		if !d.losesTime(job, now) && leaseLeft(job.deadline, now) >= minimumLeft(job.lease) {
+		if !d.losesTime(job, now) && polling.LeaseLeft(job.deadline, now) >= minimumLeft(job.lease) {
 			return job, late
 		}
 		late = append(late, job)
@@ -250,15 +252,15 @@ func (d *dispatch) reserve() int {
 
 // reserveFor is reserve for one of several queues, or for the only one if l is nil. mayWait says that the poll may wait
 // at the server.
-func (d *dispatch) reserveFor(l *lane) (n int, mayWait bool) {
+func (d *dispatch) reserveFor(l *polling.Lane) (n int, mayWait bool) {
 	if l == nil {
 		return d.reserve(), true
 	}
 	d.mu.Lock()
-	idle := l.idle
+	idle := l.Idle
 	d.mu.Unlock()
 	if n = 1; !idle {
-		n = <-l.orders
+		n = <-l.Orders
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -297,13 +299,13 @@ func (d *dispatch) ask() int {
 
 // deliver ends a reservation and hands over what the poll brought. It returns
 // false, and takes nothing, when the worker stops.
-func (d *dispatch) deliver(l *lane, reserved int, jobs []Job, now time.Time) bool {
+func (d *dispatch) deliver(l *polling.Lane, reserved int, jobs []Job, now time.Time) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	batch := jobBatch{jobs: jobs, received: now}
 	if l != nil {
-		if reserved = d.turns.polled(l, len(jobs)); d.turns.strict {
-			batch.rank = l.rank
+		if reserved = d.turns.Polled(l, len(jobs)); d.turns.Strict {
+			batch.rank = l.Rank
 		}
 	}
 	d.asked -= reserved
@@ -394,7 +396,7 @@ func (d *dispatch) overdue(now time.Time) []*Job {
 	}
 	keep := d.waiting
 	if d.turns != nil {
-		d.asked -= d.turns.lapse(now)
+		d.asked -= d.turns.Lapse(now)
 		keep = d.ahead() + max(d.concurrency-d.running, 0)
 		defer d.wakePoller()
 	}
@@ -450,8 +452,8 @@ func (d *dispatch) stop() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.turns != nil && !d.stopping {
-		for _, l := range d.turns.lanes {
-			close(l.orders)
+		for _, l := range d.turns.Lanes {
+			close(l.Orders)
 		}
 	}
 	d.stopping = true

@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync"
 	"time"
+
+	"github.com/switchyard-dev/switchyard/internal/client/polling"
 )
 
 // With WorkerOptions.TasksPerKey, a poll can bring several tasks of one key: a group. Only its first job
@@ -36,7 +38,7 @@ type groupSeat struct {
 func (s *groupSeat) leased() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.ctx.Err() == nil && leaseLeft(s.job.deadline, time.Now()) > 0
+	return s.ctx.Err() == nil && polling.LeaseLeft(s.job.deadline, time.Now()) > 0
 }
 
 // serveGroup runs the jobs of a group in order, until one of them does not succeed or the worker stops.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/client/errclass"
 )
 
 // The lease renewer looks after leases: one goroutine for all seats, so that a task
@@ -79,7 +80,7 @@ func (w *Worker) keep(ctx context.Context, wg *sync.WaitGroup) {
 	every := w.keepInterval()
 	timer := time.NewTimer(every)
 	defer timer.Stop()
-	w.pulse.beat(time.Now(), every)
+	w.pulse.Beat(time.Now(), every)
 	for {
 		select {
 		case <-ctx.Done():
@@ -89,7 +90,7 @@ func (w *Worker) keep(ctx context.Context, wg *sync.WaitGroup) {
 		}
 		now := time.Now()
 		every = w.keepInterval()
-		w.pulse.beat(now, every)
+		w.pulse.Beat(now, every)
 		for _, job := range w.jobs.overdue(now) {
 			w.late(job)
 		}
@@ -148,7 +149,7 @@ func (w *Worker) extend(ctx context.Context, queue string, batch []extension) {
 		}
 		// An error of the whole request, a lost connection say, says nothing of
 		// this lease.
-		w.extended(e, itemErr, err == nil && itemErr != nil && !transient(itemErr), start)
+		w.extended(e, itemErr, err == nil && itemErr != nil && !errclass.Transient(itemErr), start)
 	}
 }
 

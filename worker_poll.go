@@ -17,14 +17,15 @@ import (
 	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/client/polling"
 	"github.com/switchyard-dev/switchyard/internal/link"
 )
 
 // poll fetches tasks until the worker stops. Several of these run at once. l is nil unless the worker has several queues.
-func (s *source) poll(ctx context.Context, l *lane) {
+func (s *source) poll(ctx context.Context, l *polling.Lane) {
 	w := s.worker
 	tries := w.client.attempts("poll queue")
-	waits := pollWait{wanted: w.opts.PollWait}
+	waits := polling.Wait{Wanted: w.opts.PollWait}
 	for {
 		n, mayWait := w.jobs.reserveFor(l)
 		if n == 0 {
@@ -34,11 +35,11 @@ func (s *source) poll(ctx context.Context, l *lane) {
 		tries.nextPoll()
 		var wait time.Duration
 		if mayWait {
-			wait = waits.next(start)
+			wait = waits.Next(start)
 		}
 		jobs, err := s.fetch(ctx, n, wait)
 		end := time.Now()
-		waits.polled(start, end, err)
+		waits.Polled(start, end, err)
 		if !w.jobs.deliver(l, n, jobs, end) {
 			for i := range jobs {
 				w.results.release(&jobs[i])
@@ -55,7 +56,7 @@ func (s *source) poll(ctx context.Context, l *lane) {
 				s.abort(err)
 				return
 			}
-			w.log.write(slog.LevelWarn, "poll", "cannot poll; retrying", "error", err, "wait", waits.next(end).Round(time.Millisecond))
+			w.log.write(slog.LevelWarn, "poll", "cannot poll; retrying", "error", err, "wait", waits.Next(end).Round(time.Millisecond))
 		}
 		if !tries.polled(ctx, err, len(jobs) == 0 && end.Sub(start) < wait/2) {
 			return
@@ -90,10 +91,6 @@ func final(err error) bool {
 	}
 	return false
 }
-
-// pollGrace is how long after its wait a poll is given up. The server ends it
-// itself; this is for one that does not.
-const pollGrace = 10 * time.Second
 
 // lastAnswer has a poll that the worker's stop ends wait for its answer: it may bring tasks
 // that were leased a moment before. They are handed back, instead of waiting for their leases to
@@ -181,7 +178,7 @@ func (s *source) introduce(request *v1.PollTasksRequest, now time.Time) bool {
 // fetch makes one poll.
 func (s *source) fetch(ctx context.Context, n int, wait time.Duration) ([]Job, error) {
 	w := s.worker
-	ctx, cancel := context.WithTimeout(ctx, wait+pollGrace)
+	ctx, cancel := context.WithTimeout(ctx, wait+polling.Grace)
 	defer cancel()
 	request := &v1.PollTasksRequest{
 		Namespace: w.client.opts.namespace,
@@ -210,7 +207,7 @@ func (s *source) fetch(ctx context.Context, n int, wait time.Duration) ([]Job, e
 	}
 	w.fetched.Add(int64(len(response.jobs)))
 	received := time.Now()
-	old := w.pulse.stoodStill(start, received)
+	old := w.pulse.StoodStill(start, received)
 	for i := range response.jobs {
 		job := &response.jobs[i]
 		job.Queue, job.source, job.received = s.queue, s, received.Add(-old)

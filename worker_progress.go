@@ -7,6 +7,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/client/errclass"
 )
 
 // maxProgressText is how much of a text the server keeps.
@@ -70,7 +71,7 @@ func (s *source) sendProgress(ctx context.Context, wg *sync.WaitGroup, reports [
 			}
 			response, err := c.tasks.ReportProgress(ctx, request)
 			for i := range part {
-				if results := response.GetResults(); transient(err) || i < len(results) && transient(reason.FromItem(results[i].GetError())) {
+				if results := response.GetResults(); errclass.Transient(err) || i < len(results) && errclass.Transient(reason.FromItem(results[i].GetError())) {
 					part[i].again()
 				}
 			}

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/switchyard-dev/switchyard/internal/client/polling"
 )
 
 // WorkerQueue is one of the queues of NewMultiWorker.
@@ -23,9 +25,9 @@ type WorkerQueue struct {
 //
 // It has one poll for each queue, whatever WorkerOptions.Polls is.
 func NewMultiWorker(client *Client, queues []WorkerQueue, handler Handler, opts WorkerOptions) *Worker {
-	names := make([]string, len(queues))
+	names, weights := make([]string, len(queues)), make([]int, len(queues))
 	for i, q := range queues {
-		names[i] = q.Name
+		names[i], weights[i] = q.Name, q.Weight
 	}
 	w := newWorker(client, strings.Join(names, ","), handler, opts)
 	if w.optsErr = cmp.Or(w.optsErr, checkQueues(queues, opts.StrictOrder)); w.optsErr != nil {
@@ -35,7 +37,7 @@ func NewMultiWorker(client *Client, queues []WorkerQueue, handler Handler, opts 
 		w.addSource(name, handler)
 	}
 	if len(queues) > 1 {
-		w.jobs.turns = newTurns(queues, opts.StrictOrder)
+		w.jobs.turns = polling.NewTurns(weights, opts.StrictOrder)
 	}
 	return w
 }

@@ -18,6 +18,8 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/client/coalesce"
+	"github.com/switchyard-dev/switchyard/internal/client/errclass"
 	"github.com/switchyard-dev/switchyard/internal/link"
 )
 
@@ -65,7 +67,7 @@ type results struct {
 	ctx    context.Context
 
 	completions, failures, releases, errors atomic.Int64
-	running                                 group
+	running                                 coalesce.Group
 
 	mu sync.Mutex
 	// open results that the server has not acknowledged, and the size of their values.
@@ -78,7 +80,7 @@ type results struct {
 // resultQueue is one kind of ending.
 type resultQueue struct {
 	op    string
-	share batcher[ack]
+	share coalesce.Batcher[ack]
 	done  *atomic.Int64
 	// call makes one request; errs has an entry per item, or is nil if none
 	// failed.
@@ -105,17 +107,17 @@ func (r *results) connect(s *source) {
 			}
 			return false
 		}
-		q.share = batcher[ack]{
-			limits:  shareLimits{tasks: maxResultBatch, bytes: maxResultBytes, requests: 2},
-			send:    func(acks []ack) { r.sendInParts(q, acks) },
-			running: &r.running,
+		q.share = coalesce.Batcher[ack]{
+			Limits:  coalesce.Limits{Tasks: maxResultBatch, Bytes: maxResultBytes, Requests: 2},
+			Send:    func(acks []ack) { r.sendInParts(q, acks) },
+			Running: &r.running,
 		}
 	}
 	setUp(&s.complete, "complete", &r.completions, s.callComplete, ErrTaskAlreadyCompleted)
 	// Once failed or released, the token is one of an older attempt.
 	setUp(&s.fail, "fail", &r.failures, s.callFail, ErrLeaseLost, ErrTaskDead, ErrTaskMoved)
 	setUp(&s.releases, "release", &r.releases, s.callRelease, ErrLeaseLost)
-	s.releases.share.send = s.sendReleases
+	s.releases.share.Send = s.sendReleases
 }
 
 // start readies r and returns the function that ends it, whatever is on its way.
@@ -173,7 +175,7 @@ func (r *results) stopped(job *Job) {
 
 func (r *results) take(q *resultQueue, a ack, wait bool) {
 	if r.admit(q, wait, a) {
-		q.share.submit(a, 1, a.size(), false)
+		q.share.Submit(a, 1, a.size(), false)
 	}
 }
 
@@ -307,7 +309,7 @@ func (r *results) send(q *resultQueue, acks []ack) {
 // again says whether a request that failed as a whole is to be sent again.
 func (r *results) again(err error) bool {
 	return r.ctx.Err() == nil && r.worker.client.ctx.Err() == nil &&
-		(transient(err) || status.Code(err) == codes.DeadlineExceeded || fromProxy(err))
+		(errclass.Transient(err) || status.Code(err) == codes.DeadlineExceeded || fromProxy(err))
 }
 
 // fromProxy reports whether something in front of the server has turned a request away.
@@ -323,7 +325,7 @@ func (r *results) sort(q *resultQueue, acks []ack, errs []error, try int) (again
 		switch {
 		case err == nil, try > 1 && q.repeated(err):
 			continue
-		case transient(err) && (try == 1 || time.Now().Before(acks[i].job.deadline)), try == 1 && r.worker.client.refusedFeature(err):
+		case errclass.Transient(err) && (try == 1 || time.Now().Before(acks[i].job.deadline)), try == 1 && r.worker.client.refusedFeature(err):
 			again = append(again, acks[i])
 		default:
 			r.lost(q, acks[i], err)

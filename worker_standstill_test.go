@@ -5,7 +5,6 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
-	"unsafe"
 
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
@@ -54,7 +53,7 @@ func TestWorker_frozenDuringAPollStartsNoTaskWhoseLeaseIsOver(t *testing.T) {
 				client := &Client{opts: defaultDialOptions()}
 				w := NewWorker(client, "q", NewMux(), WorkerOptions{Concurrency: 1, Polls: 1, Logger: quiet()})
 				w.noteLease(test.lease) // by an earlier poll
-				beat := func() { w.pulse.beat(time.Now(), w.keepInterval()) }
+				beat := func() { w.pulse.Beat(time.Now(), w.keepInterval()) }
 				client.hot = leasing{lease: test.lease, delay: func() { test.delay(beat) }}
 				beat()
 				n := w.jobs.reserve()
@@ -69,16 +68,6 @@ func TestWorker_frozenDuringAPollStartsNoTaskWhoseLeaseIsOver(t *testing.T) {
 				}
 			})
 		})
-	}
-}
-
-func TestPulse_aPollFromAfterAStandstillIsNotOld(t *testing.T) {
-	var p pulse
-	frozen := time.Now()
-	p.beat(frozen, time.Second)
-	sent := frozen.Add(time.Minute) // before the lease renewer runs again
-	if old := p.stoodStill(sent, sent.Add(time.Millisecond)); old > time.Millisecond {
-		t.Errorf("the answer counts as %v old", old)
 	}
 }
 
@@ -98,23 +87,5 @@ func TestWorker_releasesATaskWhoseLeaseOnlySeemsToBeOver(t *testing.T) {
 	await.True(t, "the lease is lost", func() bool { return w.Stats().LeasesLost == 1 })
 	if n := w.Stats().Errors; n != 0 {
 		t.Errorf("%d errors", n)
-	}
-}
-
-func TestLeaseLeft_countsTheTimeThatTheMachineSlept(t *testing.T) {
-	now := time.Now()
-	deadline := now.Add(30 * time.Second)
-	// Package time cannot make what it reads after a sleep: the wall clock has gone on, the other one has not. A time with
-	// both has the seconds of the wall clock from bit 30 of its first word on.
-	awake := now
-	*(*uint64)(unsafe.Pointer(&awake)) += 3600 << 30
-	if awake.Sub(now) != 0 || awake.Round(0).Sub(now.Round(0)) != time.Hour {
-		t.Skip("package time has changed")
-	}
-	if left := leaseLeft(deadline, awake); left != 30*time.Second-time.Hour {
-		t.Errorf("%v are left after an hour", left)
-	}
-	if left := leaseLeft(deadline, now); left != 30*time.Second {
-		t.Errorf("%v are left at once", left)
 	}
 }

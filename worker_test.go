@@ -7,6 +7,7 @@ import (
 	"io"
 	"log/slog"
 	"runtime"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"sync"
@@ -15,6 +16,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/require"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -481,4 +483,21 @@ func BenchmarkWorker(b *testing.B) {
 		b.StartTimer()
 	}
 	b.ReportMetric(float64(b.N)*batch/b.Elapsed().Seconds(), "tasks/s")
+}
+
+func TestMultiWorker_refusesQueuesThatMakeNoSense(t *testing.T) {
+	client := &Client{opts: defaultDialOptions()}
+	for want, queues := range map[string][]WorkerQueue{
+		"0 queues": nil, "twice": {{Name: "a"}, {Name: "a"}}, "at least 1": {{Name: "a", Weight: -1}}, "StrictOrder": {{Name: "a", Weight: 2}},
+	} {
+		require.ErrorContains(t, NewMultiWorker(client, queues, NewMux(), WorkerOptions{StrictOrder: true, Logger: quiet()}).Run(t.Context()), want)
+	}
+}
+
+func TestWorker_versionIsTheCommitOrElseThatOfTheModule(t *testing.T) {
+	require.Empty(t, versionOf(&debug.BuildInfo{Main: debug.Module{Version: "(devel)"}}))
+	info := &debug.BuildInfo{Main: debug.Module{Version: "v1.2.3"}}
+	require.Equal(t, "v1.2.3", versionOf(info))
+	info.Settings = []debug.BuildSetting{{Key: "vcs.revision", Value: "0123456789abcdef"}, {Key: "vcs.modified", Value: "true"}}
+	require.Equal(t, "0123456789ab+dirty", versionOf(info))
 }

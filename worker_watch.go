@@ -13,6 +13,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/client/polling"
 )
 
 // The watcher looks after the tasks that take a while: it learns of their cancellation, and sends their progress. It
@@ -117,7 +118,7 @@ func (s *source) renewWatch(ctx context.Context, wg *sync.WaitGroup, jobs []*Job
 	for _, job := range jobs {
 		state.jobs[job] = true
 	}
-	requests, cancel := context.WithTimeout(ctx, watchWait+pollGrace)
+	requests, cancel := context.WithTimeout(ctx, watchWait+polling.Grace)
 	state.cancel = cancel
 	for part := range slices.Chunk(jobs, server.batchItems(maxResultBatch)) {
 		a := watchAnswer{source: s, round: state.round}

@@ -1,10 +1,14 @@
-package switchyard
+package polling
 
 import (
 	"time"
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 )
+
+// Grace is how long after its wait a poll is given up. The server ends it
+// itself; this is for one that does not.
+const Grace = 10 * time.Second
 
 const (
 	// earliestCutoff tells a timeout from a refusal.
@@ -13,29 +17,29 @@ const (
 	shortWaitFor = 10 * time.Minute
 )
 
-// pollWait keeps a series of polls below the timeout of a proxy. One poll that is cut off may have met a restart, so it takes
+// Wait keeps a series of polls below the timeout of a proxy. One poll that is cut off may have met a restart, so it takes
 // a second one after about the same time.
-type pollWait struct {
-	wanted     time.Duration
+type Wait struct {
+	Wanted     time.Duration
 	cutoff     time.Duration // when the last poll was cut off; 0 once a poll has lasted longer
 	shortUntil time.Time
 }
 
-// next returns how long a poll that begins now may wait.
-func (p *pollWait) next(now time.Time) time.Duration {
+// Next returns how long a poll that begins now may wait.
+func (p *Wait) Next(now time.Time) time.Duration {
 	if now.Before(p.shortUntil) {
-		return min(p.wanted, p.cutoff/2)
+		return min(p.Wanted, p.cutoff/2)
 	}
-	return p.wanted
+	return p.Wanted
 }
 
-// polled takes the outcome of a poll.
-func (p *pollWait) polled(start, end time.Time, err error) {
+// Polled takes the outcome of a poll.
+func (p *Wait) Polled(start, end time.Time, err error) {
 	took := end.Sub(start)
 	switch {
 	case err == nil && took > p.cutoff:
 		p.cutoff, p.shortUntil = 0, time.Time{}
-	case err == nil, reason.Of(err) != "", took < earliestCutoff, took >= p.next(start)+pollGrace: // nobody has cut it off
+	case err == nil, reason.Of(err) != "", took < earliestCutoff, took >= p.Next(start)+Grace: // nobody has cut it off
 	default:
 		if (took - p.cutoff).Abs() < took/4 {
 			p.shortUntil = end.Add(shortWaitFor)

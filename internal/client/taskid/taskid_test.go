@@ -1,4 +1,4 @@
-package switchyard
+package taskid
 
 import (
 	"regexp"
@@ -13,7 +13,7 @@ import (
 
 func TestNewID_isAUUIDOfVersion7OfNow(t *testing.T) {
 	before := time.Now().Add(-time.Millisecond)
-	id := NewID()
+	id := New()
 	if !regexp.MustCompile(`^[0-9a-f]{8}-[0-9a-f]{4}-7[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}$`).MatchString(id) {
 		t.Fatalf("%q is no UUID of version 7", id)
 	}
@@ -34,7 +34,7 @@ func TestNewID_increasesAndNeverRepeats(t *testing.T) {
 	for g := range all {
 		wg.Go(func() {
 			for range each {
-				all[g] = append(all[g], NewID())
+				all[g] = append(all[g], New())
 			}
 		})
 	}
@@ -70,25 +70,9 @@ func TestNextIDTime_goesOnWhenTheClockGoesBack(t *testing.T) {
 	}
 }
 
-func TestFillIDs_keepsThoseThatAreThere(t *testing.T) {
-	results := make([]AddResult, 4)
-	fillIDs([]Task{{}, {ID: "mine"}, {}, {}}, results)
-	if results[1].ID != "mine" {
-		t.Errorf("given id became %q", results[1].ID)
-	}
-	if !(results[0].ID < results[2].ID && results[2].ID < results[3].ID) {
-		t.Errorf("made ids are not in order: %v", results)
-	}
-	for _, i := range []int{0, 2, 3} {
-		if _, err := uuid.Parse(results[i].ID); err != nil {
-			t.Error(err)
-		}
-	}
-}
-
 func BenchmarkNewID(b *testing.B) {
 	b.ReportAllocs()
 	for b.Loop() {
-		NewID()
+		New()
 	}
 }

@@ -1,4 +1,4 @@
-package switchyard
+package coalesce
 
 import (
 	"runtime"
@@ -6,16 +6,16 @@ import (
 	"time"
 )
 
-// shareLimits bounds how items share requests.
-type shareLimits struct {
-	// tasks and bytes after which a request takes no further item.
-	tasks, bytes int
-	// requests on their way at once.
-	requests int
-	// gather: whose items come from callers that wait for the result and then
+// Limits bounds how items share requests.
+type Limits struct {
+	// Tasks and Bytes after which a request takes no further item.
+	Tasks, Bytes int
+	// Requests on their way at once.
+	Requests int
+	// Gather: whose items come from callers that wait for the result and then
 	// come back with the next one, so that it pays to let them come back before
 	// the next request is cut.
-	gather bool
+	Gather bool
 }
 
 // From this much on, a request is worth its own flight whatever else is on its
@@ -25,7 +25,7 @@ const (
 	bulkBytes = 256 << 10
 )
 
-// batcher lets items of many goroutines travel in shared requests: what arrives
+// Batcher lets items of many goroutines travel in shared requests: what arrives
 // while a request is on its way waits and goes with the next one. An item that
 // finds nothing on its way goes at once.
 //
@@ -36,15 +36,15 @@ const (
 // two of 32 in two.
 //
 // Each request in the air is a flight. A flight is a goroutine of its own, or
-// the submitting one (see submit), and carries request after request while
+// the submitting one (see Submit), and carries request after request while
 // items wait.
-type batcher[T any] struct {
-	limits shareLimits
-	// send carries a batch and hands out the results. It returns when the answer
+type Batcher[T any] struct {
+	Limits Limits
+	// Send carries a batch and hands out the results. It returns when the answer
 	// is there.
-	send func(batch []T)
-	// running counts the goroutines.
-	running *group
+	Send func(batch []T)
+	// Running counts the goroutines.
+	Running *Group
 
 	mu      sync.Mutex
 	waiting []shared[T]
@@ -63,10 +63,10 @@ type shared[T any] struct {
 	tasks, bytes int
 }
 
-// submit takes an item to be sent. With inline, it may return true instead: then
+// Submit takes an item to be sent. With inline, it may return true instead: then
 // nothing is on the way, and the caller must send the item itself, without a
-// hand-over to another goroutine, and call landed afterwards.
-func (s *batcher[T]) submit(item T, tasks, bytes int, inline bool) (carry bool) {
+// hand-over to another goroutine, and call Landed afterwards.
+func (s *Batcher[T]) Submit(item T, tasks, bytes int, inline bool) (carry bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if inline && len(s.waiting) == 0 && s.boarding == 0 && s.mayFly(tasks, bytes) {
@@ -83,8 +83,8 @@ func (s *batcher[T]) submit(item T, tasks, bytes int, inline bool) (carry bool) 
 	return false
 }
 
-// landed ends a flight that submit left to its caller.
-func (s *batcher[T]) landed(tasks int) {
+// Landed ends a flight that Submit left to its caller.
+func (s *Batcher[T]) Landed(tasks int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.flights--
@@ -94,9 +94,9 @@ func (s *batcher[T]) landed(tasks int) {
 	}
 }
 
-// withdraw takes back the item for which is returns true. It returns false when
+// Withdraw takes back the item for which is returns true. It returns false when
 // it is on its way already.
-func (s *batcher[T]) withdraw(is func(T) bool) bool {
+func (s *Batcher[T]) Withdraw(is func(T) bool) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for i := range s.waiting {
@@ -112,36 +112,43 @@ func (s *batcher[T]) withdraw(is func(T) bool) bool {
 	return false
 }
 
-// idle says whether nothing waits and nothing is on its way.
-func (s *batcher[T]) idle() bool {
+// Idle says whether nothing waits and nothing is on its way.
+func (s *Batcher[T]) Idle() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.flights == 0 && len(s.waiting) == 0
 }
 
+// Tasks returns how many tasks wait or are on their way.
+func (s *Batcher[T]) Tasks() int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.tasks + s.flyingTasks
+}
+
 // mayFly says whether a request with that much may start now.
-func (s *batcher[T]) mayFly(tasks, bytes int) bool {
+func (s *Batcher[T]) mayFly(tasks, bytes int) bool {
 	switch {
 	case s.flights == 0:
 		return true
-	case s.flights >= s.limits.requests:
+	case s.flights >= s.Limits.Requests:
 		return false
 	}
 	return s.flyingTasks <= 1 || tasks >= 2*s.flyingTasks ||
-		tasks >= min(bulkTasks, s.limits.tasks) || bytes >= min(bulkBytes, s.limits.bytes)
+		tasks >= min(bulkTasks, s.Limits.Tasks) || bytes >= min(bulkBytes, s.Limits.Bytes)
 }
 
 // takeOff starts a flight of its own goroutine. Called with mu held.
-func (s *batcher[T]) takeOff() {
+func (s *Batcher[T]) takeOff() {
 	s.flights++
 	s.boarding++
-	s.running.Add(1)
+	s.Running.Add(1)
 	go s.fly()
 }
 
 // fly carries batches until nothing may be sent.
-func (s *batcher[T]) fly() {
-	defer s.running.Done()
+func (s *Batcher[T]) fly() {
+	defer s.Running.Done()
 	s.mu.Lock()
 	for {
 		batch, tasks := s.board()
@@ -160,13 +167,13 @@ func (s *batcher[T]) fly() {
 		s.mu.Unlock()
 
 		start := time.Now()
-		s.send(batch)
+		s.Send(batch)
 		took := time.Since(start)
 
 		s.mu.Lock()
 		s.flyingTasks -= tasks
 		s.boarding++
-		if s.limits.gather && len(batch) > 1 {
+		if s.Limits.Gather && len(batch) > 1 {
 			s.await(len(s.waiting)+len(batch), took)
 		}
 		clear(batch)
@@ -175,7 +182,7 @@ func (s *batcher[T]) fly() {
 }
 
 // board takes the items of the next request. Called with mu held.
-func (s *batcher[T]) board() (batch []T, tasks int) {
+func (s *Batcher[T]) board() (batch []T, tasks int) {
 	s.flights-- // itself
 	may := len(s.waiting) > 0 && s.mayFly(s.tasks, s.bytes)
 	s.flights++
@@ -186,7 +193,7 @@ func (s *batcher[T]) board() (batch []T, tasks int) {
 	bytes, n := 0, 0
 	for n < len(s.waiting) {
 		next := &s.waiting[n]
-		if n > 0 && (tasks+next.tasks > s.limits.tasks || bytes+next.bytes > s.limits.bytes) {
+		if n > 0 && (tasks+next.tasks > s.Limits.Tasks || bytes+next.bytes > s.Limits.Bytes) {
 			break
 		}
 		batch = append(batch, next.item)
@@ -209,7 +216,7 @@ func (s *batcher[T]) board() (batch []T, tasks int) {
 // ready to run. It gives up when nobody came for a moment, and after a quarter of
 // what the last request took in any case: then waiting costs more than it can
 // bring. Called with mu held.
-func (s *batcher[T]) await(want int, took time.Duration) {
+func (s *Batcher[T]) await(want int, took time.Duration) {
 	limit := min(took/4, 500*time.Microsecond)
 	maxGap := min(max(took/16, 20*time.Microsecond), limit)
 	start := time.Now()
@@ -228,15 +235,15 @@ func (s *batcher[T]) await(want int, took time.Duration) {
 	}
 }
 
-// group counts goroutines. Unlike a sync.WaitGroup it may grow from zero while
+// Group counts goroutines. Unlike a sync.WaitGroup it may grow from zero while
 // somebody waits.
-type group struct {
+type Group struct {
 	mu   sync.Mutex
 	n    int
 	none chan struct{} // made by wait, closed at zero
 }
 
-func (g *group) Add(n int) {
+func (g *Group) Add(n int) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.n += n
@@ -246,10 +253,10 @@ func (g *group) Add(n int) {
 	}
 }
 
-func (g *group) Done() { g.Add(-1) }
+func (g *Group) Done() { g.Add(-1) }
 
 // Wait returns when no goroutine is left.
-func (g *group) Wait() {
+func (g *Group) Wait() {
 	g.mu.Lock()
 	if g.n == 0 {
 		g.mu.Unlock()

@@ -1,22 +1,22 @@
-package switchyard
+package polling
 
 import (
 	"sync"
 	"time"
 )
 
-// pulse finds out for how long the process stood still: it was stopped, or its machine slept. An answer that
+// Pulse finds out for how long the process stood still: it was stopped, or its machine slept. An answer that
 // arrived meanwhile looks as if it had just come, though the leases in it may be over and their tasks with
 // other workers. The lease renewer beats ten times in the shortest lease, and once a second at least.
-type pulse struct {
+type Pulse struct {
 	mu       sync.Mutex
 	last     time.Time     // of the wall clock, since the other one stands still while the machine sleeps
 	every    time.Duration // until the next beat
 	from, to time.Time     // the last standstill
 }
 
-// beat notes that the process runs, and when the next beat is due.
-func (p *pulse) beat(now time.Time, every time.Duration) {
+// Beat notes that the process runs, and when the next beat is due.
+func (p *Pulse) Beat(now time.Time, every time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.note(now.Round(0))
@@ -25,7 +25,7 @@ func (p *pulse) beat(now time.Time, every time.Duration) {
 
 // note looks for a beat that is late by as much as it was to take. A busy machine may also be the reason, and then
 // leases are taken to end a little early. A shorter standstill leaves most of each lease.
-func (p *pulse) note(now time.Time) {
+func (p *Pulse) note(now time.Time) {
 	if p.last.IsZero() || now.Sub(p.last) < 2*p.every {
 		return
 	}
@@ -36,9 +36,9 @@ func (p *pulse) note(now time.Time) {
 	p.to = now
 }
 
-// stoodStill returns how long the process stood still since start, at most: an answer to a request from then
+// StoodStill returns how long the process stood still since start, at most: an answer to a request from then
 // may be that old.
-func (p *pulse) stoodStill(start, now time.Time) time.Duration {
+func (p *Pulse) StoodStill(start, now time.Time) time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.note(now.Round(0)) // this goroutine may be running again before the lease renewer
@@ -46,8 +46,8 @@ func (p *pulse) stoodStill(start, now time.Time) time.Duration {
 	return max(min(p.to.Sub(p.from), p.to.Sub(start.Round(0))), 0)
 }
 
-// leaseLeft is how long a lease lasts at least. The clock that measures durations stands still while the machine sleeps,
+// LeaseLeft is how long a lease lasts at least. The clock that measures durations stands still while the machine sleeps,
 // and the wall clock may be set back, so the one that has gone further is believed.
-func leaseLeft(deadline, now time.Time) time.Duration {
+func LeaseLeft(deadline, now time.Time) time.Duration {
 	return min(deadline.Sub(now), deadline.Round(0).Sub(now.Round(0)))
 }

@@ -1,4 +1,4 @@
-package switchyard
+package taskid
 
 import (
 	"math/rand/v2"
@@ -6,25 +6,22 @@ import (
 	"time"
 )
 
-// idLength is the length of a UUID as text.
-const idLength = 36
+// Length is the length of a UUID as text.
+const Length = 36
 
 // lastIDTime is the time part of the newest id of this process: milliseconds
 // since 1970 times 4096, plus a fraction of the millisecond.
 var lastIDTime atomic.Uint64
 
-// NewID returns a new task ID, which is a UUID of version 7. The IDs of a
-// process are strictly increasing, even if the system clock is set back. NewID
-// is safe for concurrent use.
-//
-// The random part comes from the ChaCha8 generator of the Go runtime, which the
-// operating system seeds. IDs do not collide, but they must not be used as
-// secrets.
-func NewID() string {
-	var text [idLength]byte
-	putID(&text, nextIDTime(&lastIDTime, time.Now().UnixNano()), rand.Uint64())
+// New returns the next id.
+func New() string {
+	var text [Length]byte
+	Put(&text, time.Now().UnixNano())
 	return string(text[:])
 }
+
+// Put writes the next id at now, in nanoseconds since 1970. It lets many ids share one allocation.
+func Put(dst *[Length]byte, now int64) { putID(dst, nextIDTime(&lastIDTime, now), rand.Uint64()) }
 
 // nextIDTime returns the time part of the next id at now, in nanoseconds since
 // 1970: later than the last one, by force if need be.
@@ -45,7 +42,7 @@ func nextIDTime(last *atomic.Uint64, now int64) uint64 {
 const hexDigits = "0123456789abcdef"
 
 // putID writes the UUID with the time part t and 62 bits of random.
-func putID(dst *[idLength]byte, t, random uint64) {
+func putID(dst *[Length]byte, t, random uint64) {
 	ms, fraction := t>>12, t&0xfff
 	putHex(dst[0:8], ms>>16)
 	dst[8] = '-'
