@@ -12,15 +12,19 @@ import (
 	"math/big"
 	"net"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/require"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/resolver"
 	"google.golang.org/grpc/resolver/manual"
 	"google.golang.org/grpc/status"
+	"google.golang.org/grpc/test/bufconn"
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
@@ -226,5 +230,54 @@ func TestWithTLS_encryptsWithoutAConfig(t *testing.T) {
 	WithTLS(nil)(&o)
 	if o.tls == nil || o.tls() == nil {
 		t.Error("the connection would not be encrypted")
+	}
+}
+
+// mutedConn loses what is written while muted returns true.
+type mutedConn struct {
+	net.Conn
+	muted func() bool
+}
+
+func (c mutedConn) Write(p []byte) (int, error) {
+	if c.muted() {
+		return len(p), nil
+	}
+	return c.Conn.Write(p)
+}
+
+func TestDial_retriesElsewhereWhenAnAddressGoesSilent(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, server := bufconn.Listen(1<<16), grpc.NewServer(grpc.UnknownServiceHandler(unknownMethod))
+		go func() { _ = server.Serve(l) }()
+		defer server.Stop()
+		var silent atomic.Bool
+		client, err := Dial("a:1,b:1", WithTimeout(6*time.Second), WithGRPC(grpc.WithContextDialer(func(ctx context.Context, address string) (net.Conn, error) {
+			if address == "a:1" && silent.Load() {
+				return nil, net.ErrClosed
+			}
+			c, err := l.DialContext(ctx)
+			return mutedConn{c, func() bool { return address == "a:1" && silent.Load() }}, err
+		})))
+		require.NoError(t, err)
+		defer client.Close()
+		client.Conn().Connect()
+		synctest.Wait()
+		silent.Store(true)
+		for range 20 {
+			err := client.do(t.Context(), "call", "", func(ctx context.Context, _ bool) error {
+				_, err := client.QueueService().ListQueues(ctx, nil)
+				return err
+			})
+			require.Equal(t, codes.Unimplemented, status.Code(err), "the server did not answer: %v", err)
+		}
+	})
+}
+
+func TestWithAddSharing_setsTheBatching(t *testing.T) {
+	o := defaultDialOptions()
+	WithAddSharing(AddSharing{MaxTasks: 7, MaxBytes: 8, MaxRequests: 9})(&o)
+	if want := (AddBatching{MaxTasks: 7, MaxBytes: 8, MaxRequests: 9}); o.sharing != want {
+		t.Errorf("got %+v, want %+v", o.sharing, want)
 	}
 }

@@ -2,7 +2,12 @@ package switchyard
 
 import (
 	"context"
+	"errors"
+	"slices"
 	"time"
+
+	"github.com/switchyard-dev/switchyard/api/reason"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 )
 
 // Job is one attempt to process a task. It belongs to the handler until the
@@ -97,3 +102,139 @@ type HandlerFunc func(ctx context.Context, job *Job) error
 
 // HandleTask calls f.
 func (f HandlerFunc) HandleTask(ctx context.Context, job *Job) error { return f(ctx, job) }
+
+// jobExtras has what few jobs need.
+type jobExtras struct {
+	result, checkpoint Value
+	after              []TaskRef
+	// run is set for a turn of a batch handler, which waits for a seat like a job.
+	run func()
+}
+
+// own returns the job that the worker knows, because middleware may pass on a copy.
+func (j *Job) own() *Job {
+	if j.origin != nil {
+		return j.origin
+	}
+	return j
+}
+
+func (j *Job) extras() *jobExtras {
+	if j = j.own(); j.more == nil {
+		j.more = new(jobExtras)
+	}
+	return j.more
+}
+
+// SetResult sets what Client.Await returns if the handler succeeds. It copies
+// the value, and replaces an earlier one. See also HandleResult.
+//
+// The result is stored in the same write as the completion. One that is not
+// valid in its format or above the server's limit, by default 1 MiB, makes the
+// task dead. With a server that cannot store results, the task is just completed.
+func (j *Job) SetResult(result Value) { j.extras().result = result.clone() }
+
+// SetResultJSON is like SetResult, and encodes v as JSON. Its error makes the
+// task dead if the handler returns it.
+func (j *Job) SetResultJSON(v any) error {
+	result, err := JSONValue(v)
+	if err != nil {
+		return invalidResult(v, err)
+	}
+	j.extras().result = result
+	return nil
+}
+
+// Result returns what SetResult has set, for middleware and tests.
+func (j *Job) Result() Value {
+	if more := j.own().more; more != nil {
+		return more.result
+	}
+	return Value{}
+}
+
+// SetProgress says how far the handler has come, for Client.Get, OnProgress and
+// the console. The fraction is 0 to 1, or UnknownFraction. A text of more than
+// 256 bytes loses its middle.
+//
+// It never waits, and can be called often and from any goroutine: the worker
+// sends the latest report a few times per second. Progress is not durable, and
+// ends with the attempt.
+func (j *Job) SetProgress(fraction float64, text string) {
+	if j = j.own(); j.seat != nil {
+		j.seat.setProgress(j, fraction, text)
+	}
+}
+
+// Checkpoint returns the last checkpoint of this or an earlier attempt, or the
+// zero Value.
+func (j *Job) Checkpoint() Value {
+	if more := j.own().more; more != nil {
+		return more.checkpoint
+	}
+	return Value{}
+}
+
+// SetCheckpoint stores a value from which later attempts can go on. It is
+// durable when the call returns. By default it can have up to 64 KiB; above
+// that, the error is ErrCheckpointTooLarge. Calls for one job must not overlap.
+func (j *Job) SetCheckpoint(ctx context.Context, checkpoint Value) error {
+	if checkpoint.IsZero() {
+		return errors.New("switchyard: the checkpoint is the zero Value")
+	}
+	if j = j.own(); j.source != nil { // A test may have made the job.
+		if err := j.source.storeCheckpoint(ctx, j, checkpoint); err != nil {
+			return err
+		}
+	}
+	j.extras().checkpoint = checkpoint.clone()
+	return nil
+}
+
+func (s *source) storeCheckpoint(ctx context.Context, job *Job, checkpoint Value) error {
+	c := s.worker.client
+	if !c.facts(ctx).has(featureProgress) {
+		if err := c.require(ctx, featureProgress, "checkpoints"); err != nil {
+			return err
+		}
+	}
+	request := &v1.ReportProgressRequest{Namespace: c.opts.namespace, Queue: s.queue,
+		Reports: []*v1.ReportProgressRequest_Report{{LeaseToken: job.token, Checkpoint: checkpoint.proto()}}}
+	return c.do(ctx, "store a checkpoint of task", job.ID, func(ctx context.Context, _ bool) error {
+		if size := len(checkpoint.Data); size > c.requestRoom(c.peekFacts()) {
+			return reason.New(reason.Code(reason.CheckpointTooLarge), reason.CheckpointTooLarge, nil, "the checkpoint has %d bytes, more than fit into a request", size)
+		}
+		response, err := c.tasks.ReportProgress(ctx, request)
+		if err != nil {
+			return err
+		}
+		if len(response.GetResults()) != 1 {
+			return errResultCount
+		}
+		return reason.FromItem(response.Results[0].GetError())
+	})
+}
+
+// After returns the tasks that this one has waited for; see Task.After.
+func (j *Job) After() []TaskRef {
+	var refs []TaskRef
+	if more := j.own().more; more != nil {
+		refs = slices.Clone(more.after)
+	}
+	for i := range refs {
+		if refs[i].Queue == "" {
+			refs[i].Queue = j.own().Queue
+		}
+	}
+	return refs
+}
+
+// Parents returns the outcomes of the tasks of After, as Client.AwaitAll does.
+// Their results are kept until this task has ended. See also ParentResults.
+func (j *Job) Parents(ctx context.Context) ([]Outcome, error) {
+	refs := j.After()
+	if len(refs) == 0 {
+		return nil, nil
+	}
+	return j.own().source.worker.client.AwaitAll(ctx, refs)
+}

@@ -85,3 +85,17 @@ func TestOlderServer_stillGetsEveryOutcomeOfAWorker(t *testing.T) {
 type writerFunc func([]byte)
 
 func (f writerFunc) Write(p []byte) (int, error) { f(p); return len(p), nil }
+
+func TestPurgeWith_sendsNoPurgeToAServerThatWouldRemoveDeadLetters(t *testing.T) {
+	f := startFake(t)
+	queues := dialFake(t, f).Queues()
+	_, err := queues.Create(t.Context(), "q", QueueConfig{})
+	require.NoError(t, err)
+
+	_, err = queues.PurgeWith(t.Context(), "q", PurgeOptions{KeepDeadLetters: true})
+	require.Error(t, err)
+	require.Zero(t, f.count("PurgeQueue"))
+
+	_, _ = queues.PurgeWith(t.Context(), "q", PurgeOptions{})
+	require.Equal(t, 1, f.count("PurgeQueue"))
+}

@@ -241,3 +241,13 @@ func WithTokenSource(source TokenSource) DialOption {
 		o.apiKey, o.apiKeyErr, o.renewal = transport.CheckedSource(cache.Get), nil, cache.AwaitRenewal
 	}
 }
+
+// AddSharing is the former name of AddBatching.
+//
+// Deprecated: Use [AddBatching].
+type AddSharing = AddBatching
+
+// WithAddSharing is the former name of WithAddBatching.
+//
+// Deprecated: Use [WithAddBatching].
+func WithAddSharing(sharing AddSharing) DialOption { return WithAddBatching(sharing) }

@@ -413,3 +413,19 @@ func pages[T any](fetch func(token string) (page []T, next string, err error)) i
 		}
 	}
 }
+
+// EndPolls ends all waiting polls of a worker, identified by its identity, in
+// all partitions of a queue and in its sticky queues. It returns their number.
+//
+// These polls return without tasks, or with the tasks that they already have.
+// New polls of the worker are rejected for 30 s. A Worker of this package ends
+// its own polls when it stops.
+func (q Queues) EndPolls(ctx context.Context, name, identity string) (int, error) {
+	var ended int
+	err := q.c.do(ctx, "end polls of queue", quote(name), func(ctx context.Context, _ bool) error {
+		response, err := q.c.queues.EndWorkerPolls(ctx, &v1.EndWorkerPollsRequest{Namespace: q.c.opts.namespace, Queue: name, Identity: identity})
+		ended = int(response.GetEnded())
+		return err
+	})
+	return ended, err
+}

@@ -1,8 +1,13 @@
 package switchyard
 
 import (
+	"cmp"
 	"context"
+	"errors"
+	"fmt"
 	"slices"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -63,4 +68,162 @@ func (c *Client) serverInfo(ctx context.Context, require []string) (ServerInfo, 
 		Version: r.GetVersion(), Level: int(r.GetLevel()), NewestLevel: int(r.GetNewestLevel()), Features: r.GetFeatures(),
 		PendingFeatures: r.GetPendingFeatures(), Limits: r.GetLimits(), Now: timeOf(r.GetNow()), TestClock: r.GetTestClock(),
 	}, err
+}
+
+// The features that the client asks about, by the names that servers give them.
+const (
+	featureResults       = "results"
+	featureKeepCompleted = "keep_completed"
+	featureProgress      = "progress"
+	featureWatchLeases   = "watch_leases"
+	featureTimeouts      = "timeouts"
+	featureErrorParts    = "error_parts"
+	featureOnlyKinds     = "only_kinds"
+)
+
+const (
+	// factsLast is how long an answer is believed. The level of a cluster can rise, and its limits can change.
+	factsLast = 30 * time.Second
+	// factsWait is how long a server may take to answer, and the pause after one has not.
+	factsWait = 3 * time.Second
+	// requestSlack is the room in a request for all but its results.
+	requestSlack = 1 << 10
+)
+
+// facts is what the client believes about its server.
+type facts struct {
+	ServerInfo
+	// known is false until a server has answered.
+	known bool
+	stale time.Time
+}
+
+// has assumes the best of a server that has not answered. If that is wrong, it ignores the request's new fields or
+// refuses them; see Client.refusedFeature.
+func (f *facts) has(feature string) bool { return f == nil || !f.known || f.Has(feature) }
+
+// batchItems returns how many items a request may have, up to most.
+func (f *facts) batchItems(most int) int {
+	if f == nil {
+		return most
+	}
+	return min(most, cmp.Or(int(f.Limits.GetBatchItems()), most))
+}
+
+// factsCache asks the server when somebody needs to know, and from then on in the background.
+type factsCache struct {
+	last atomic.Pointer[facts]
+
+	mu     sync.Mutex
+	asking chan struct{} // closed with the answer
+}
+
+// peekFacts never waits, so it returns nil at first.
+func (c *Client) peekFacts() *facts {
+	f := c.server.last.Load()
+	if f == nil || time.Now().After(f.stale) {
+		c.askFacts()
+	}
+	return f
+}
+
+// facts waits for the first answer, but not for long. It can return nil.
+func (c *Client) facts(ctx context.Context) *facts {
+	if c.server.last.Load() == nil {
+		select {
+		case <-c.askFacts():
+		case <-ctx.Done():
+		}
+	}
+	return c.peekFacts()
+}
+
+func (c *Client) askFacts() <-chan struct{} {
+	s := &c.server
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.asking != nil {
+		return s.asking
+	}
+	answered := make(chan struct{})
+	s.asking = answered
+	c.flights.Add(1)
+	go func() {
+		defer c.flights.Done()
+		ctx, cancel := context.WithTimeout(c.ctx, factsWait)
+		defer cancel()
+		info, err := c.serverInfo(ctx, nil)
+		var f facts
+		if err == nil || errors.Is(reason.From(err), ErrUnknownMethod) {
+			f = facts{info, true, time.Now().Add(factsLast)}
+		} else {
+			if last := s.last.Load(); last != nil {
+				f = *last
+			}
+			f.stale = time.Now().Add(factsWait)
+		}
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.last.Store(&f)
+		s.asking = nil
+		close(answered)
+	}()
+	return answered
+}
+
+// refusedFeature reports whether a request has failed because it relied on a feature. The client then does without
+// all of them for a while.
+func (c *Client) refusedFeature(err error) bool {
+	if reason.Of(err) != reason.FeatureNotEnabled {
+		return false
+	}
+	c.server.last.Store(&facts{known: true, stale: time.Now().Add(factsWait)})
+	return true
+}
+
+// require returns an error unless the server is known to have a feature. what needs it.
+func (c *Client) require(ctx context.Context, feature, what string) error {
+	if f := c.facts(ctx); f != nil && f.Has(feature) {
+		return nil
+	}
+	info, err := c.ServerInfo(ctx, feature)
+	if errors.Is(err, ErrUnknownMethod) {
+		err = reason.New(codes.Unimplemented, reason.UnknownFeature, nil, "the server has no feature %q; it is older than the client", feature)
+	}
+	if err != nil {
+		return fmt.Errorf("cannot use %s: %w", what, err)
+	}
+	c.server.last.Store(&facts{info, true, time.Now().Add(factsLast)})
+	return nil
+}
+
+// requireSettings checks the settings of a task or a queue that an older server would silently ignore.
+func (c *Client) requireSettings(ctx context.Context, timeout, keepResult, keepCompleted bool) (err error) {
+	if timeout {
+		err = c.require(ctx, featureTimeouts, "Timeout")
+	}
+	if keepResult && err == nil {
+		err = c.require(ctx, featureResults, "KeepResult")
+	}
+	if keepCompleted && err == nil {
+		err = c.require(ctx, featureKeepCompleted, "KeepCompleted")
+	}
+	return err
+}
+
+func (c *Client) requireForTask(ctx context.Context, t *Task) error {
+	return c.requireSettings(ctx, t.Timeout != 0, t.KeepResult != 0, t.KeepCompleted != 0)
+}
+
+func (c *Client) requireForQueue(ctx context.Context, q *QueueConfig) error {
+	return c.requireSettings(ctx, q.Timeout != 0, q.KeepResult != 0, q.KeepCompleted != 0 || q.KeepCompletedBytes != 0)
+}
+
+// requestRoom returns how many bytes of items fit into a request.
+func (c *Client) requestRoom(f *facts) int {
+	limit := 16 << 20 // the servers' default
+	if f != nil {
+		limit = cmp.Or(int(f.Limits.GetRequestBytes()), limit)
+	}
+	return min(limit, c.opts.maxMessage) - requestSlack
 }

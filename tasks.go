@@ -4,6 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
+	"math"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 )
@@ -42,4 +47,188 @@ func (c *Client) Cancel(ctx context.Context, queue, id string, opts ...FindOptio
 		state = TaskCancelled
 	}
 	return state, err
+}
+
+// Reschedule changes when a waiting task can start, and returns the state that
+// it had. The zero time means now. The task keeps its attempts, and still waits
+// for its dependencies and its key. If it is not waiting, the error says why,
+// for example ErrTaskLeased or ErrTaskDead.
+func (c *Client) Reschedule(ctx context.Context, queue, id string, at time.Time, opts ...FindOption) (TaskState, error) {
+	request := &v1.RescheduleTaskRequest{Namespace: c.opts.namespace, Queue: queue, Id: id, Key: keyOf(opts)}
+	if !at.IsZero() {
+		request.RunAt = timestamppb.New(at)
+	}
+	var state TaskState
+	err := c.do(ctx, "reschedule task", id+" of queue "+quote(queue), func(ctx context.Context, _ bool) error {
+		response, err := c.tasks.RescheduleTask(ctx, request)
+		state = taskStateOf(response.GetState())
+		return err
+	})
+	return state, err
+}
+
+// Rerun adds a copy of a completed task that is kept; see Task.KeepCompleted.
+// The copy is ready at once, keeps its parents, and has no unique value. For
+// any other task, the error is ErrTaskNotKept or ErrTaskNotFound.
+func (c *Client) Rerun(ctx context.Context, queue, id string, opts ...FindOption) (AddResult, error) {
+	if err := c.require(ctx, featureKeepCompleted, "Rerun"); err != nil {
+		return AddResult{}, err
+	}
+	// With the ID, the server recognises a retry.
+	request := &v1.RerunTaskRequest{Namespace: c.opts.namespace, Queue: queue, Id: id, Key: keyOf(opts), NewId: NewID()}
+	var result AddResult
+	err := c.do(ctx, "rerun task", id+" of queue "+quote(queue), func(ctx context.Context, _ bool) error {
+		response, err := c.tasks.RerunTask(ctx, request)
+		if err == nil {
+			result = AddResult{ID: response.GetId(), queue: queue, key: request.Key}
+		}
+		return err
+	})
+	return result, err
+}
+
+// TaskFilter selects tasks. A task must meet all conditions that are set, so
+// the zero value selects all tasks that have not ended. Of a task that has
+// ended and is not kept, only the ID, the state and the time of the add are
+// remembered, so it meets no other condition.
+type TaskFilter struct {
+	// States selects tasks in any of these states.
+	States []TaskState
+	// Kinds selects tasks of any of these kinds, at most 100.
+	Kinds []string
+	// Headers selects tasks that have all of these headers. An empty value
+	// stands for any. It needs the right "payloads".
+	Headers map[string]string
+	// Key selects the tasks of one key, which are a group in an ordered queue.
+	Key         string
+	FairnessKey string
+	// AddedAfter is inclusive, and AddedBefore is not. Both are compared with
+	// the server's clock.
+	AddedAfter, AddedBefore time.Time
+	// MinAttempts and MaxAttempts are inclusive bounds of TaskInfo.Attempt. A
+	// MaxAttempts of 0 selects tasks that have had no attempt; nil is no bound.
+	MinAttempts int
+	MaxAttempts *int
+	// ErrorContains selects tasks whose last error contains this text, in upper
+	// or lower case.
+	ErrorContains string
+	// ErrorGroup selects the tasks of the error group with this ID; see
+	// Queues.ErrorGroups.
+	ErrorGroup string
+	// Workers selects the tasks that are leased to any of these identities, at
+	// most 100.
+	Workers []string
+	// Silent selects the tasks of the workers that Queues.Explain calls silent.
+	Silent bool
+	// SilentFor selects leased tasks whose lease was last granted or extended at
+	// least so long ago, even if the worker is alive. It is 0, or at least 1 s.
+	SilentFor time.Duration
+	// PayloadContains selects tasks whose payload contains this text, in upper or
+	// lower case; at most 1024 bytes. It needs the right "payloads".
+	PayloadContains string
+}
+
+func (f *TaskFilter) proto() *v1.TaskFilter {
+	p := &v1.TaskFilter{Kinds: f.Kinds, Headers: f.Headers, Key: f.Key, FairnessKey: f.FairnessKey,
+		MinAttempts: saturate(f.MinAttempts), ErrorContains: f.ErrorContains, ErrorGroup: f.ErrorGroup,
+		Workers: f.Workers, Silent: f.Silent, SilentFor: durationProto(f.SilentFor), PayloadContains: f.PayloadContains}
+	for _, s := range f.States {
+		p.States = append(p.States, v1.TaskState(saturate(int(s))))
+	}
+	if !f.AddedAfter.IsZero() {
+		p.AddedAfter = timestamppb.New(f.AddedAfter)
+	}
+	if !f.AddedBefore.IsZero() {
+		p.AddedBefore = timestamppb.New(f.AddedBefore)
+	}
+	if f.MaxAttempts != nil {
+		n := saturate(*f.MaxAttempts)
+		p.MaxAttempts = &n
+	}
+	return p
+}
+
+// requireForFilter keeps an older server from ignoring a condition, and selecting too many tasks.
+func (c *Client) requireForFilter(ctx context.Context, f *TaskFilter) error {
+	if f.PayloadContains == "" {
+		return nil
+	}
+	return c.require(ctx, featureKeepCompleted, "PayloadContains")
+}
+
+// saturate keeps a number that is out of range from turning into a valid one.
+func saturate(n int) int32 { return int32(min(max(n, math.MinInt32), math.MaxInt32)) }
+
+// ListOptions say how tasks are listed. The zero value is ready to use.
+type ListOptions struct {
+	// Reverse lists in the opposite order, from the end.
+	Reverse bool
+	// Payloads returns the payloads too, if the caller has the right "payloads".
+	Payloads bool
+	// PageSize is the maximum number of tasks in a page. 0 means 100.
+	PageSize int
+	// ScanLimit is the maximum number of tasks that the server looks at for one
+	// page. 0 means 1,000,000, which is also the most.
+	ScanLimit int
+	// PageToken is where to begin: the Next or Previous of a page that had the
+	// same queue, filter and Reverse.
+	PageToken string
+}
+
+// TaskPage is a part of a list of tasks.
+type TaskPage struct {
+	// Tasks can be few or none, even if more follow. They have no WaitingFor,
+	// BatchMembers, BlockedBy or Attempts, which Get returns.
+	Tasks []*TaskInfo
+	// Scanned is the number of tasks that were looked at for this page.
+	Scanned int64
+	// StoppedEarly says that the page is not full because the server reached its
+	// limit of tasks or time.
+	StoppedEarly bool
+	// Next and Previous are tokens for the pages after and before this one. They
+	// are empty at the end and at the start of the list.
+	Next, Previous string
+}
+
+// TaskPage returns one page of the tasks of a queue that match a filter. It is
+// for programs that show pages or progress; Tasks is simpler. The server ends a
+// page after about half a second. If the filter is invalid, the error is an
+// *Error with the reason INVALID_FILTER.
+func (c *Client) TaskPage(ctx context.Context, queue string, filter TaskFilter, opts ListOptions) (*TaskPage, error) {
+	if err := c.requireForFilter(ctx, &filter); err != nil {
+		return nil, err
+	}
+	request := &v1.ListTasksRequest{Namespace: c.opts.namespace, Queue: queue, Filter: filter.proto(), Reverse: opts.Reverse,
+		IncludePayloads: opts.Payloads, PageSize: saturate(opts.PageSize), ScanLimit: saturate(opts.ScanLimit), PageToken: opts.PageToken}
+	var response *v1.ListTasksResponse
+	err := c.do(ctx, "list the tasks of queue", quote(queue), func(ctx context.Context, _ bool) (err error) {
+		response, err = c.tasks.ListTasks(ctx, request)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	page := &TaskPage{Scanned: response.GetScanned(), StoppedEarly: response.GetStoppedEarly(),
+		Next: response.GetNextPageToken(), Previous: response.GetPreviousPageToken()}
+	for _, task := range response.GetTasks() {
+		page.Tasks = append(page.Tasks, taskInfoOf(task))
+	}
+	return page, nil
+}
+
+// Tasks iterates over the tasks of a queue that match a filter, partition by
+// partition. It ends after an error. The list is not a snapshot: a task that
+// changes its state meanwhile can come twice or not at all.
+func (c *Client) Tasks(ctx context.Context, queue string, filter TaskFilter, opts ListOptions) iter.Seq2[*TaskInfo, error] {
+	return pages(func(token string) ([]*TaskInfo, string, error) {
+		opts := opts // The sequence may be used more than once.
+		if token != "" {
+			opts.PageToken = token
+		}
+		page, err := c.TaskPage(ctx, queue, filter, opts)
+		if err != nil {
+			return nil, "", err
+		}
+		return page.Tasks, page.Next, nil
+	})
 }

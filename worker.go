@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"runtime"
+	"runtime/debug"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -391,4 +392,35 @@ func (w *Worker) report(op string, job *Job, err error) {
 		text = "a task's lease was lost"
 	}
 	w.log.write(slog.LevelWarn, text, text, "op", op, "id", job.ID, "kind", job.Kind, "error", err)
+}
+
+// maxVersion is the length of the longest version that servers accept.
+const maxVersion = 64
+
+// programVersion is the default of WorkerOptions.Version.
+var programVersion = sync.OnceValue(func() string {
+	info, ok := debug.ReadBuildInfo()
+	if !ok {
+		return ""
+	}
+	return versionOf(info)
+})
+
+func versionOf(info *debug.BuildInfo) string {
+	var commit, dirty string
+	for _, s := range info.Settings {
+		switch {
+		case s.Key == "vcs.revision":
+			commit = s.Value[:min(12, len(s.Value))]
+		case s.Key == "vcs.modified" && s.Value == "true":
+			dirty = "+dirty"
+		}
+	}
+	switch version := info.Main.Version; {
+	case commit != "":
+		return commit + dirty
+	case version != "(devel)":
+		return version[:min(maxVersion, len(version))]
+	}
+	return ""
 }
