@@ -1,83 +1,109 @@
 #!/bin/sh
-# A first look at Switchyard: builds it, starts a server in a temporary directory,
-# adds a task for every Go file of this repository, counts the words of each
-# with one `wc` per task, tells how fast that went and leaves nothing behind.
-# Needs Go, a shell and coreutils.
+# A first look at Switchyard: adds tasks, kills the server, starts it again, and
+# gets every result, one of them after a retry. It runs each command exactly as
+# it shows it, checks the outcome, and leaves nothing behind.
+#
+# Usage: demo.sh [PROGRAM]    without PROGRAM, it runs `make build` first
 set -eu
-cd "$(dirname "$0")/.."
+
+program=${1:-}
+if [ -z "$program" ]; then
+	make -s --no-print-directory -C "$(dirname "$0")/.." build
+	program=$(dirname "$0")/../bin/switchyard
+fi
+case $program in /*) ;; *) program=$PWD/$program ;; esac
 
 tmp=$(mktemp -d)
+case $tmp in /*) ;; *) tmp=$PWD/$tmp ;; esac
 server=
 cleanup() {
-	trap '' INT TERM
+	trap '' HUP INT PIPE TERM
 	if [ -n "$server" ]; then
-		kill "$server" 2>/dev/null || true
+		kill -9 "$server" 2>/dev/null || true
 		wait "$server" 2>/dev/null || true
 	fi
+	cd /
 	rm -rf "$tmp"
 }
 trap cleanup EXIT
+trap 'exit 129' HUP
 trap 'exit 130' INT
+trap 'exit 141' PIPE
 trap 'exit 143' TERM
+cd "$tmp"
+ln -s "$program" switchyard
+PATH=$tmp:$PATH
 
-say() { printf '\n== %s\n' "$*"; }
+# The user's settings could send the commands to a real server.
+while IFS='=' read -r name _; do
+	case $name in
+	*[!A-Za-z0-9_]*) ;;
+	SWITCHYARD_*) unset "$name" ;;
+	esac
+done <<EOF
+$(env)
+EOF
+export SWITCHYARD_PROFILES_FILE="$tmp/no-profiles"
+export SWITCHYARD_LISTEN=127.0.0.1:0
 
-say 'Build'
-go build -o "$tmp/switchyard" ./cmd/switchyard
-echo 'go build -o switchyard ./cmd/switchyard'
-
-say 'Start a server: switchyard dev'
-"$tmp/switchyard" dev --data "$tmp/data" --listen 127.0.0.1:0 --address-file "$tmp/address" >"$tmp/server.log" 2>&1 &
-server=$!
-tries=0
-while [ ! -s "$tmp/address" ]; do
-	tries=$((tries + 1))
-	if [ "$tries" -gt 300 ] || ! kill -0 "$server" 2>/dev/null; then
-		echo 'The server did not start:' >&2
-		cat "$tmp/server.log" >&2
-		exit 1
-	fi
-	sleep 0.1
-done
-SWITCHYARD_ADDRESS=$(cat "$tmp/address")
-export SWITCHYARD_ADDRESS
-echo "It listens on $SWITCHYARD_ADDRESS and syncs every write to the disk before it answers."
-
-# The names of all Go files below a directory, without hidden directories.
-go_files() {
-	for entry in "$1"/*; do
-		if [ -d "$entry" ]; then
-			go_files "$entry"
-		else
-			case $entry in
-			*.go) echo "${entry#./}" ;;
-			esac
-		fi
-	done
+fail() {
+	printf 'The demo failed: %s\n' "$1" >&2
+	cat log >&2
+	exit 1
 }
 
-say 'A task for every Go file: switchyard add words --files -'
-go_files . >"$tmp/files"
-"$tmp/switchyard" add words --files - --progress <"$tmp/files"
-"$tmp/switchyard" queue list
+# run COMMAND shows a command, runs it, and shows its output, which stays in $output.
+run() {
+	printf '$ %s\n' "$1"
+	status=0
+	eval "$1" >output 2>&1 || status=$?
+	fold -s -w 80 output
+	output=$(cat output)
+	[ "$status" -eq 0 ] || fail "the command exited with $status"
+}
 
-say 'Process them: switchyard work words --exit-when-empty -- sh -c '"'"'wc -w "$(cat)"'"'"
-"$tmp/switchyard" work words --exit-when-empty --progress -- sh -c 'wc -w "$(cat)"' >"$tmp/counts"
-"$tmp/switchyard" queue list
+start_server() {
+	rm -f address
+	run 'switchyard dev --address-file address >log 2>&1 & server=$!'
+	tries=0
+	until [ -s address ]; do
+		tries=$((tries + 1))
+		if [ "$tries" -gt 1200 ] || ! kill -0 "$server" 2>/dev/null; then
+			fail 'the server did not start'
+		fi
+		sleep 0.1
+	done
+	SWITCHYARD_ADDRESS=$(cat address)
+	export SWITCHYARD_ADDRESS
+}
 
-say 'What was done'
-tasks=0
-words=0
-while read -r n _; do
-	tasks=$((tasks + 1))
-	words=$((words + n))
-done <"$tmp/counts"
-files=$(wc -l <"$tmp/files")
-if [ "$tasks" -ne "$files" ]; then
-	echo "$files tasks were added, but $tasks were processed." >&2
+cat >square <<'EOF'
+n=$(cat)
+if [ "$n" = 12 ] && [ "$SWITCHYARD_TASK_ATTEMPT" = 1 ]; then
 	exit 1
 fi
-echo "$tasks files, $words words. The longest:"
-sort -rn "$tmp/counts" | head -n 3
+echo "$n squared is $((n * n)) (attempt $SWITCHYARD_TASK_ATTEMPT)"
+EOF
 
-say 'Stop the server and remove its data'
+echo '# Start a server and add three tasks.'
+start_server
+run 'for n in 11 12 13; do switchyard add squares $n; done >ids'
+
+printf '\n# Kill the server and start it again.\n'
+echo '$ kill -9 $server'
+status=0
+# Some shells would announce the death of their child.
+{ kill -9 "$server" && wait "$server"; } 2>/dev/null || status=$?
+server=
+[ "$(kill -l "$status")" = KILL ] || fail 'the server had already ended'
+start_server
+run 'switchyard queue list'
+
+printf '\n# Run a script for each task. This one fails the first time it gets 12.\n'
+run 'switchyard work squares --result text --exit-when-empty --wait-for-retries \
+    -- sh square >/dev/null'
+run 'switchyard task wait squares $(cat ids) --wait-timeout 1m'
+[ "$output" = '11 squared is 121 (attempt 1)
+12 squared is 144 (attempt 2)
+13 squared is 169 (attempt 1)' ] || fail 'these are not the expected results'
+echo '# All three tasks survived the crash, and the one that failed was retried.'
