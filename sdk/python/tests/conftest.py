@@ -1,8 +1,16 @@
+import os
 import time
 
 import pytest
 
 from switchyard_sdk import App
+
+
+def pytest_configure():
+    # The settings of whoever runs the tests would change what they see, and could send their calls to a real server.
+    for name in list(os.environ):
+        if name.startswith("SWITCHYARD_"):
+            del os.environ[name]
 
 
 @pytest.fixture

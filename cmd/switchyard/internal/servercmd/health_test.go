@@ -3,14 +3,18 @@ package servercmd
 import (
 	"bytes"
 	"context"
+	"os"
 	"testing"
 
 	"github.com/spf13/cobra"
 	"github.com/stretchr/testify/require"
 
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/cli"
+	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/testenv"
 	"github.com/switchyard-dev/switchyard/server"
 )
+
+func TestMain(m *testing.M) { os.Exit(testenv.Isolated{M: m}.Run()) }
 
 func TestHealth_exitsWithOneUntilTheNodeIsReady(t *testing.T) {
 	config := server.DefaultConfig()
@@ -18,11 +22,10 @@ func TestHealth_exitsWithOneUntilTheNodeIsReady(t *testing.T) {
 	s, err := server.New(config, nil)
 	require.NoError(t, err)
 	t.Setenv("SWITCHYARD_HEALTH_LISTEN", s.HealthAddr())
-	t.Setenv("SWITCHYARD_PROFILES_FILE", t.TempDir()+"/none")
 	expect := func(code int, text string, args ...string) {
 		t.Helper()
 		var out bytes.Buffer
-		a, root := &cli.App{Stdout: &out, Stderr: &out, Getenv: func(string) string { return "" }}, &cobra.Command{SilenceErrors: true, SilenceUsage: true}
+		a, root := &cli.App{Stdout: &out, Stderr: &out, Getenv: os.Getenv}, &cobra.Command{SilenceErrors: true, SilenceUsage: true}
 		a.Bind(root)
 		root.AddCommand(NewHealthCommand(a))
 		root.SetArgs(append([]string{"health"}, args...))

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/testenv"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
 	"go.uber.org/goleak"
 )
@@ -33,7 +34,7 @@ func TestMain(m *testing.M) {
 }
 
 func shell(script string) *Runner {
-	return &Runner{Args: []string{"sh", "-c", script}, Env: os.Environ(), DeadExitCode: DefaultDeadExitCode, KillDelay: 100 * time.Millisecond}
+	return &Runner{Args: []string{"sh", "-c", script}, Env: testenv.Environ(), DeadExitCode: DefaultDeadExitCode, KillDelay: 100 * time.Millisecond}
 }
 
 func TestRun_givesThePayloadAndTheTask(t *testing.T) {
