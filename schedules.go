@@ -79,8 +79,8 @@ type ScheduleInfo struct {
 	// Description is Cron or Every in English, such as "Every day at 02:30".
 	// Its wording can change, and servers of earlier versions leave it empty.
 	Description string
-	// Warnings say what is ambiguous or contradictory in the settings. A new
-	// schedule would be refused for it, but this one can be put again.
+	// Warnings say what is ambiguous or contradictory in the settings. A put
+	// also logs them. Their wording can change.
 	Warnings  []string
 	Paused    bool
 	CreatedAt time.Time
@@ -148,9 +148,16 @@ func (s Schedules) put(ctx context.Context, queue, name, owner string, schedule 
 	if err := s.c.requireForTask(ctx, &schedule.Task); err != nil {
 		return nil, err
 	}
-	return s.call(ctx, "put schedule", queue, name, func(ctx context.Context) (scheduleResponse, error) {
+	info, err := s.call(ctx, "put schedule", queue, name, func(ctx context.Context) (scheduleResponse, error) {
 		return s.service.PutSchedule(ctx, &v1.PutScheduleRequest{Namespace: s.c.opts.namespace, Queue: queue, Name: name, Spec: spec, Owner: owner})
 	})
+	if err != nil {
+		return nil, err
+	}
+	for _, warning := range info.Warnings {
+		s.c.opts.logger.Warn("a schedule may not do what is intended", "queue", queue, "schedule", name, "warning", warning)
+	}
+	return info, nil
 }
 
 // Get returns a schedule, or ErrScheduleNotFound.

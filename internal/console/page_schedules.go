@@ -392,10 +392,19 @@ func createSchedule(r *request, _ *entry) (*view, error) {
 	if err == nil || reason.From(err).Code() != codes.NotFound {
 		return nil, cmp.Or(err, invalid("%s already has a schedule with this name", queue))
 	}
-	if _, err := r.schedules.PutSchedule(r.ctx, &v1.PutScheduleRequest{Namespace: r.Namespace, Queue: queue, Name: name, Spec: spec}); err != nil {
+	put, err := r.schedules.PutSchedule(r.ctx, &v1.PutScheduleRequest{Namespace: r.Namespace, Queue: queue, Name: name, Spec: spec})
+	if err != nil {
 		return nil, err
 	}
-	return r.done(r.URL("schedules"), "Created %s.", name), nil
+	return r.done(r.URL("schedules"), "Created %s.%s", name, warningsOf(put)), nil
+}
+
+// warningsOf returns sentences to follow a notice. The list has them too, but the schedule may be on another page of it.
+func warningsOf(put *v1.PutScheduleResponse) (sentences string) {
+	for _, warning := range put.GetSchedule().GetWarnings() {
+		sentences += " Warning: " + warning + "."
+	}
+	return sentences
 }
 
 // editedSpec returns the spec of the schedule that the URL names. Without the right to see its payload and headers, saving
@@ -437,8 +446,12 @@ func editSchedule(r *request, e *entry) (*view, error) {
 	if err == nil {
 		err = r.applyToSchedule(spec)
 	}
-	if err == nil {
-		_, err = r.schedules.PutSchedule(r.ctx, &v1.PutScheduleRequest{Namespace: r.Namespace, Queue: r.Query.Get("queue"), Name: r.Query.Get("name"), Spec: spec})
+	if err != nil {
+		return nil, err
 	}
-	return r.afterSchedule("Saved", err)
+	put, err := r.schedules.PutSchedule(r.ctx, &v1.PutScheduleRequest{Namespace: r.Namespace, Queue: r.Query.Get("queue"), Name: r.Query.Get("name"), Spec: spec})
+	if err != nil {
+		return nil, err
+	}
+	return r.done(r.backToSchedules(), "Saved %s.%s", r.Query.Get("name"), warningsOf(put)), nil
 }

@@ -82,17 +82,15 @@ func (f *Frontend) pruneSchedules(ctx context.Context, req *v1.PruneSchedulesReq
 	return f.backend.PruneSchedules(ctx, req)
 }
 
-// putSchedule refuses doubtful settings, unless the schedule has them already.
+// putSchedule refuses a cron line that would be misread, unless the schedule has it already. Other doubts are only warnings.
 func (f *Frontend) putSchedule(ctx context.Context, req *v1.PutScheduleRequest) (*v1.PutScheduleResponse, error) {
-	if doubts := schedules.Doubts(req.Spec); len(doubts) > 0 {
+	if line, err := cron.Parse(req.Spec.Cron); err == nil && line.Misread {
 		stored, err := f.backend.GetSchedule(ctx, &v1.GetScheduleRequest{Namespace: req.Namespace, Queue: req.Queue, Name: req.Name})
 		if err != nil && reason.From(err).Code() != codes.NotFound {
 			return nil, err
 		}
-		for _, d := range doubts {
-			if !d.IsIn(stored.GetSchedule().GetSpec()) {
-				return nil, invalid(reason.InvalidSchedule, d.Field, "%s", d.Text)
-			}
+		if stored.GetSchedule().GetSpec().GetCron() != req.Spec.Cron {
+			return nil, invalid(reason.InvalidSchedule, "cron", "cron %.100q is ambiguous: %v", req.Spec.Cron, line.Doubt)
 		}
 	}
 	return f.backend.PutSchedule(ctx, req)

@@ -75,13 +75,17 @@ export class Schedules {
     this.#client = client;
   }
 
-  /** Creates a schedule, or replaces the one with its queue and name. */
+  /** Creates a schedule, or replaces the one with its queue and name. It prints the server's warnings. */
   async put(schedule: Schedule, options: { owner?: string } = {}): Promise<void> {
     r.expect(!!(schedule as Partial<Schedule> | null)?.times, "what task.schedule() returns", schedule);
     const { queue, name, task, times } = schedule;
     await task.check(`the input of schedule ${name}`);
     const spec = { ...times, task: JSON.parse(task.encode({ id: undefined })) as unknown };
-    await this.#call("POST", queue, name, ":put", { spec, ...r.render(options, { owner: r.queueName }) });
+    const body = { spec, ...r.render(options, { owner: r.queueName }) };
+    const put = await this.#call<{ schedule?: { warnings?: string[] } }>("POST", queue, name, ":put", body);
+    for (const warning of put.schedule?.warnings ?? []) {
+      console.warn("switchyard: schedule %s/%s: %s", queue, name, warning);
+    }
   }
 
   /** Lists the schedules of a queue, or of all. */

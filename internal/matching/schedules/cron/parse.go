@@ -15,6 +15,8 @@ import (
 type Line struct {
 	// Doubt says why the line may not mean what its author thinks, or is nil.
 	Doubt error
+	// Misread says that the doubt is grave: the line would fire at other times than its author has in mind.
+	Misread bool
 	// Recent says that programs below feature level 3 cannot read the line.
 	Recent bool
 
@@ -102,27 +104,44 @@ func parse(text string) (*Line, error) {
 		return nil, errors.New("the shorthands are @hourly, @daily, @weekly, @monthly and @yearly")
 	}
 	fields := strings.Fields(text)
-	l.Doubt = doubtAboutPositions(fields)
+	l.doubtPositions(fields)
+	misplaced := l.Doubt
 	if err := l.read(fields); err != nil {
 		// Fields that are out of place explain an error better than the field in which it shows.
-		return nil, cmp.Or(doubtAboutPositions(fields), err)
+		return nil, cmp.Or(misplaced, err)
 	}
 	return l, nil
 }
 
-func doubtAboutPositions(fields []string) error {
-	for _, f := range fields {
-		if strings.Trim(f, ",-/") != f {
-			return fmt.Errorf("%.40q is incomplete, and a blank starts the next field; write lists and ranges without blanks, as in 8,18", f)
+// doubt keeps the first of the gravest doubts.
+func (l *Line) doubt(misread bool, why error) {
+	if l.Doubt == nil || misread && !l.Misread {
+		l.Doubt, l.Misread = why, misread
+	}
+}
+
+func (l *Line) doubtPositions(fields []string) {
+	const joiners = ",-/"
+	// A stray comma shifts the fields only if the line has one to spare, and the neighbour could belong to the same list.
+	continues := func(i int) bool {
+		return len(fields) > 5 && i >= 0 && i < len(fields) && fields[i] != "*" && fields[i] != "?"
+	}
+	for i, f := range fields {
+		if left, right := strings.TrimLeft(f, joiners) != f, strings.TrimRight(f, joiners) != f; left || right {
+			l.doubt(left && continues(i-1) || right && continues(i+1),
+				fmt.Errorf("%.40q is incomplete, and a blank starts the next field; write lists and ranges without blanks, as in 8,18", f))
 		}
 	}
 	// AWS requires a "?" in one of its day fields. With seconds in front, those would be the hour and the month.
 	if len(fields) == 6 && (fields[2] == "?" || fields[4] == "?") {
-		return errors.New("it looks like the AWS format, but here six fields begin with the second; " +
-			"drop the year at the end, and write weekdays as names, because 1 is Monday here")
+		l.doubt(true, errors.New("it looks like the AWS format, but here six fields begin with the second; "+
+			"drop the year at the end, and write weekdays as names, because 1 is Monday here"))
 	}
-	return nil
 }
+
+// crontabWeekdays matches a weekday field that counts from Sunday as 0, as Spring does in lines that look like those of
+// Quartz: Quartz has no 0, 1-5 is the working week, and 1-7 is every day in both.
+var crontabWeekdays = regexp.MustCompile(`\b0\b|^(1-5|1,2,3,4,5|1-7|1,2,3,4,5,6,7)$`)
 
 func (l *Line) read(fields []string) error {
 	quartz := len(fields) == 7 || len(fields) == 6 && fields[3] == "?"
@@ -147,7 +166,8 @@ func (l *Line) read(fields []string) error {
 				return fmt.Errorf("%s %.40q: %w", f.name, item, err)
 			}
 			if quartz && f == weekdayField && numbersWeekday(item) {
-				l.Doubt = cmp.Or(l.Doubt, errors.New("it looks like the Quartz format, where 1 is Sunday, but here 1 is Monday; "+
+				misread := len(fields) == 7 || !crontabWeekdays.MatchString(fields[i])
+				l.doubt(misread, errors.New("it looks like the Quartz format, where 1 is Sunday, but here 1 is Monday; "+
 					"write weekdays as names, such as MON-FRI or FRI#3"))
 			}
 		}
@@ -212,7 +232,8 @@ func (l *Line) readRange(f *field, item string, into *set) (err error) {
 	if from == "*" || from == "?" {
 		l.bothDays = l.bothDays || step == 1 && (f == dayField || f == weekdayField)
 		if ranged {
-			l.Doubt = cmp.Or(l.Doubt, fmt.Errorf("%s %.40q: a range cannot begin with %s", f.name, item, from))
+			// The end of the range is ignored.
+			l.doubt(to != strconv.Itoa(f.high), fmt.Errorf("%s %.40q: a range cannot begin with %s", f.name, item, from))
 		}
 	} else {
 		if first, err = l.value(f, from); err == nil && ranged {

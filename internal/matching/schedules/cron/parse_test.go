@@ -57,6 +57,18 @@ func TestParse_doubtsWhatIsAmbiguous(t *testing.T) {
 	}
 }
 
+func TestParse_tellsMisreadLinesFromThoseThatAreOnlyOdd(t *testing.T) {
+	for misread, lines := range map[bool][]string{
+		true:  {"0 8, 18 * * *", "0 8 ,18 * * *", "0 *-5 * * *", "0, *-5 * * *", "0 15 10 ? * 6#3", "0 0 9 ? * 2-6", "0 0 9 ? * 1-5 *", "0 12, * * ? *"},
+		false: {"0 8,18, * * *", "0, 8 * * *", "0 0 8,18, * * *", "0 0 8 * * MON,", ",0 0 8 * * *", "0 *-23 * * *", "0 0 9 ? * 1-5", "0 0 9 ? * 6,0"},
+	} {
+		for _, text := range lines {
+			require.Error(t, parsed(t, text).Doubt, text)
+			require.Equal(t, misread, parsed(t, text).Misread, text)
+		}
+	}
+}
+
 // releasedParser is how the releases below feature level 3 read lines.
 var releasedParser = released.MustNewParser(released.SecondOptional | released.Minute | released.Hour | released.Dom | released.Month |
 	released.Dow | released.Descriptor | released.Extended | released.DowOrDom | released.StepWildcard | released.StrictDays).WithMaxSearchYears(41)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import logging
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, Literal, TypedDict
 from urllib.parse import quote
@@ -15,6 +16,8 @@ from .options import Duration
 if TYPE_CHECKING:
     from ._http import Transport
     from .task import Prepared
+
+_log = logging.getLogger("switchyard")
 
 
 class Times(TypedDict, total=False):
@@ -53,7 +56,9 @@ class Schedule(msgspec.Struct, frozen=True):
 
     def put(self, transport: Transport, owner: str) -> None:
         path = transport.path(self.queue, f"/schedules/{quote(self.name, safe='')}:put")
-        transport.json("POST", path, {"spec": msgspec.Raw(self.spec), "owner": owner})
+        put: dict[str, Any] = transport.json("POST", path, {"spec": msgspec.Raw(self.spec), "owner": owner})
+        for warning in put.get("schedule", {}).get("warnings", ()):
+            _log.warning("schedule %s/%s: %s", self.queue, self.name, warning)
 
 
 def declare(name: str, task: Prepared[Any], times: Times) -> Schedule:
