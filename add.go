@@ -6,6 +6,7 @@ import (
 	"errors"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/switchyard-dev/switchyard/api"
@@ -66,6 +67,7 @@ func (c *Client) add(ctx context.Context, queue string, task *Task) (AddResult, 
 		}
 		if err == nil {
 			result := call.outcomes[0].result(queue, task, id, try)
+			a.logWarning(&result)
 			call.recycle()
 			return result, nil
 		}
@@ -85,9 +87,17 @@ func (o *addOutcome) result(queue string, task *Task, id string, try int) AddRes
 		AlreadyAdded: o.alreadyAdded && (try == 1 || task.ID != ""),
 		Merged:       o.merged,
 		Sequence:     o.sequence,
+		Warning:      o.warning,
 		Err:          o.err,
 		queue:        queue,
 		key:          task.Key,
+	}
+}
+
+// logWarning logs the first warning about the adds to a queue. A producer is likely to get the same one again and again.
+func (a *adder) logWarning(r *AddResult) {
+	if r.Warning != "" && !a.warned.Swap(true) {
+		a.client.opts.logger.Warn("an add may not do what is intended", "queue", r.queue, "id", r.ID, "warning", r.Warning)
 	}
 }
 
@@ -150,6 +160,7 @@ type adder struct {
 	// prefix is the encoded start of each request.
 	prefix []byte
 	share  coalesce.Batcher[*addCall]
+	warned atomic.Bool
 }
 
 // Adders without work are dropped when there are more than this.

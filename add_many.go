@@ -225,6 +225,7 @@ func (m *manyAdds) send(ctx context.Context, call *addCall, items []int) error {
 			outcome := &call.outcomes[i]
 			result := &m.results[item]
 			*result = outcome.result(m.queue, &m.tasks[item], result.ID, try)
+			m.adder.logWarning(result)
 			if errclass.OverQuota(outcome.err) {
 				result.Err = past.Explain(outcome.err)
 			}

@@ -327,6 +327,7 @@ type addOutcome struct {
 	// id is set only after a merge. Otherwise it is the one that the client made.
 	id       string
 	sequence uint64
+	warning  string
 	err      error
 }
 
@@ -344,6 +345,8 @@ func (o *addOutcome) decode(data []byte) error {
 			o.merged = value != 0
 		case 5:
 			o.sequence = value
+		case 6:
+			o.warning = string(bytes)
 		}
 		return err
 	})

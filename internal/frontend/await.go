@@ -110,7 +110,7 @@ func (f *Frontend) AddAndAwait(ctx context.Context, req *v1.AddAndAwaitRequest) 
 	if err != nil {
 		return nil, err
 	}
-	resp = &v1.AddAndAwaitResponse{Task: &v1.Task{Id: added.Id, Namespace: req.Namespace, Queue: req.Queue}, AlreadyAdded: added.AlreadyAdded, Merged: added.Merged}
+	resp = &v1.AddAndAwaitResponse{Task: &v1.Task{Id: added.Id, Namespace: req.Namespace, Queue: req.Queue}, AlreadyAdded: added.AlreadyAdded, Merged: added.Merged, Warning: added.Warning}
 	got, err := c.awaitTasks(ctx, &v1.AwaitTasksRequest{
 		Namespace: req.Namespace, Queue: req.Queue, Tasks: []*v1.AwaitTasksRequest_Item{{Id: added.Id, Key: key}},
 		Wait: durationpb.New(max(req.Wait.AsDuration()-time.Since(c.start), 0)),

@@ -26,6 +26,10 @@ import (
 	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
+// deadlineIgnored names no task, so that clients can show it once for many adds.
+const deadlineIgnored = "the time to live was ignored, because it ends before the task with the same unique value starts; " +
+	"choose a longer time_to_live, or the mode replace"
+
 func (e *Engine) PartitionAddTasks(ctx context.Context, preq *v1.PartitionAddTasksRequest) (*v1.PartitionAddTasksResponse, error) {
 	req := preq.GetRequest()
 	id, err := job.PartitionOf(preq.GetHeader(), req.GetNamespace(), req.GetQueue())
@@ -109,11 +113,11 @@ func (e *Engine) PartitionAddTasks(ctx context.Context, preq *v1.PartitionAddTas
 	for i := range a.Items {
 		res := &results[i]
 		res.Id, res.Sequence = req.GetTasks()[i].GetId(), a.Items[i].Ties.GetSequence()
-		if into := a.Items[i].Into; a.Items[i].Result == partition.StartsTooLate {
-			res.Error = reason.Item(reason.New(codes.InvalidArgument, reason.InvalidTime, map[string]string{"field": "time_to_live"},
-				"task %s has the same unique value, and starts only after this add's time to live has ended; choose a longer time_to_live, or the mode replace", into.ID))
-		} else if into != nil {
+		if into := a.Items[i].Into; into != nil {
 			res.Id, res.Merged, res.Sequence = into.ID.String(), true, into.Sequence
+			if a.Items[i].DeadlineIgnored {
+				res.Warning = new(deadlineIgnored)
+			}
 		}
 		// A try that is repeated finds what an earlier one has added. Nobody had added it before this call.
 		res.AlreadyAdded = a.Items[i].Result == partition.AlreadyAdded && !a.Items[i].Tried
@@ -257,7 +261,7 @@ func (e *Engine) addTo(ctx context.Context, r *runner.Runner, a *partition.Add) 
 		for i := range a.Items {
 			wrote = wrote || a.Items[i].Tried
 			undecided = undecided || a.Items[i].Result == partition.NeedsLookup
-			if res := a.Items[i].Result; res != partition.Elsewhere && res != partition.Full && res != partition.StartsTooLate {
+			if res := a.Items[i].Result; res != partition.Elsewhere && res != partition.Full {
 				here++
 			}
 		}

@@ -75,14 +75,32 @@ func TestMerge_takesTheDeadlineOfTheNewerAdd(t *testing.T) {
 	})
 }
 
-func TestMerge_isRefusedIfTheTaskStartsAfterTheNewDeadline(t *testing.T) {
-	withEnds(t, nil, func(f *fixture) {
-		first := uniqueSpec("old", v1.Unique_MODE_RUN_AGAIN)
-		first.Delay = durationpb.New(time.Hour)
-		got := f.add("q", first, withTTL(uniqueSpec("new", v1.Unique_MODE_RUN_AGAIN), time.Minute))[1]
-		require.Equal(f, reason.InvalidTime, got.GetError().GetReason())
-		require.Equal(f, "old", string(f.get("q", first.GetId()).GetPayload()))
-	})
+func TestMerge_warnsAndKeepsTheDeadlineIfTheTaskStartsAfterTheNewOne(t *testing.T) {
+	for _, mode := range []v1.Unique_Mode{v1.Unique_MODE_RUN_AGAIN, v1.Unique_MODE_DEBOUNCE} {
+		withEnds(t, nil, func(f *fixture) {
+			version := func(payload string, ttl time.Duration) *v1.TaskSpec {
+				s := withTTL(uniqueSpec(payload, mode), ttl)
+				if mode == v1.Unique_MODE_DEBOUNCE {
+					s.Unique.Debounce = durationpb.New(time.Second)
+				}
+				return s
+			}
+			first := version("old", time.Hour)
+			first.Delay = durationpb.New(5 * time.Minute)
+			got := f.add("q", first, version("newer", 10*time.Minute), version("newest", time.Minute))
+			require.Nil(f, got[1].Warning)
+			require.True(f, got[2].GetMerged())
+			require.Equal(f, deadlineIgnored, got[2].GetWarning())
+
+			time.Sleep(4 * time.Minute)
+			require.Equal(f, v1.TaskState_TASK_STATE_DELAYED, f.state(first))
+			time.Sleep(2 * time.Minute)
+			require.Equal(f, v1.TaskState_TASK_STATE_READY, f.state(first))
+			require.Equal(f, "newest", string(f.get("q", first.GetId()).GetPayload()))
+			time.Sleep(6 * time.Minute)
+			require.Equal(f, v1.TaskState_TASK_STATE_EXPIRED, f.state(first))
+		})
+	}
 }
 
 func TestReplace_takesTheStartTimeAndTheMoreUrgentPriority(t *testing.T) {

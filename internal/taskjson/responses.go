@@ -44,6 +44,9 @@ func (w *writer) added(m *v1.AddTasksResponse) {
 		w.itemError(`,"error":`, r.GetError())
 		w.bool(`,"merged":`, r.GetMerged())
 		w.uint64(`,"sequence":`, r.GetSequence())
+		if r != nil && r.Warning != nil {
+			w.string(`,"warning":`, r.GetWarning())
+		}
 		w.raw("}")
 	}
 	w.raw("]")

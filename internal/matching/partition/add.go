@@ -46,6 +46,8 @@ type AddItem struct {
 	Dependencies *Dependencies
 	// Hold says what the task has to wait for, apart from its time and its key.
 	Hold rows.HoldReasons
+	// DeadlineIgnored is a result: Into has kept its own deadline, because it starts after that of the item.
+	DeadlineIgnored bool
 	// QueueTTL says that the time to live in Body is the queue's.
 	QueueTTL bool
 	// Stray says that the partition is not the home of the task's key, and accepts it because it still holds that key.
@@ -101,8 +103,6 @@ const (
 	DependencyRefused
 	// TooEarly means that a moved task has to be sent again, behind one of its key that needs another id.
 	TooEarly
-	// StartsTooLate means that the task was refused because the one with its unique value starts after its deadline.
-	StartsTooLate
 )
 
 func (c *Partition) add(a *Add) {

@@ -23,7 +23,7 @@ func (c *Partition) uniqueNow() unique.Now {
 	return unique.Now{Wall: c.wall, Early: c.early(), Own: c.time()}
 }
 
-// merge merges an item into the task that stands for its value, if there is one, or refuses it. Unless sure is set, that is
+// merge merges an item into the task that stands for its value, if there is one. Unless sure is set, that is
 // left to another round.
 func (c *Partition) merge(it *AddItem) (decided, sure bool) {
 	v, rule := c.unique.round.values[it.Ties.UniqueName()], it.rule()
@@ -34,6 +34,7 @@ func (c *Partition) merge(it *AddItem) (decided, sure bool) {
 		return false, !v.outdated()
 	}
 	into, b := claim.Task, c.open()
+	it.DeadlineIgnored = false // An item is decided anew if its write fails.
 	if rule.Mode != unique.KeepFirst {
 		t := c.waitingTask(claim)
 		if t == nil {
@@ -45,10 +46,7 @@ func (c *Partition) merge(it *AddItem) (decided, sure bool) {
 		if _, key, _ := rows.BodyShare(it.Body); t.Blocked() || len(key) > 0 && string(key) != t.Body.FairKey {
 			return false, true
 		}
-		if !c.replace(b, t, it) {
-			it.Result, it.Into = StartsTooLate, &into
-			return true, true
-		}
+		c.replace(b, t, it)
 		c.takeTurns(b, refOf(&t.StoredTask), false)
 	}
 	// A merge is the effect of its message too. Without a receipt, the source would send it again.

@@ -14,9 +14,8 @@ type replacedBody struct {
 	batch uint64
 }
 
-// replace gives a task that has not started what an item asks for. It reports false, and changes nothing, if the task would start
-// after the item's deadline.
-func (c *Partition) replace(b *Batch, t *waitingTask, it *AddItem) bool {
+// replace gives a task that has not started what an item asks for.
+func (c *Partition) replace(b *Batch, t *waitingTask, it *AddItem) {
 	var newer rows.Body
 	if err := newer.Decode(it.Body); err != nil {
 		// This process has just encoded it, so the cause is a bug and not the user's input.
@@ -37,7 +36,11 @@ func (c *Partition) replace(b *Batch, t *waitingTask, it *AddItem) bool {
 	if it.QueueTTL && t.Held.Reasons&^rows.HeldByKey != 0 {
 		newer.ExpiresAt = 0
 	} else if newer.ExpiresAt != 0 && at > c.wall && at >= newer.ExpiresAt && it.rule().Mode != unique.Replace {
-		return false
+		// The item's deadline would end the task before its start, and with it the earlier adds that it stands for.
+		newer.ExpiresAt, it.DeadlineIgnored = t.Body.ExpiresAt, true
+		if newer.ExpiresAt != 0 && at >= newer.ExpiresAt {
+			at, runAt = was, t.Body.RunAt
+		}
 	}
 	if newer.ExpiresAt != t.Body.ExpiresAt {
 		c.claimWaiting(b, refOf(&t.StoredTask), t.AddedAt, newer.ExpiresAt)
@@ -57,7 +60,6 @@ func (c *Partition) replace(b *Batch, t *waitingTask, it *AddItem) bool {
 	if p := cmp.Or(newer.Priority, rows.DefaultPriority); p < cmp.Or(t.Body.Priority, rows.DefaultPriority) {
 		c.setPriority(b, &t.Found, p)
 	}
-	return true
 }
 
 // takeContent writes the content, the deadline and the retry settings of a newer body into a task.

@@ -94,6 +94,19 @@ def test_a_merged_add_gives_the_other_task(yard, double):
     assert (second.merged, second.id, first.result()) == (True, first.id, 4)
 
 
+def test_the_warning_about_an_add_is_returned_and_logged_once(yard, double, caplog):
+    assert double.using(unique="u", delay=3600).add(1).warning == ""
+    for n in range(2):
+        assert "was ignored" in double.using(unique=Unique("u", "run_again"), time_to_live=60).add(n).warning
+    assert caplog.text.count("was ignored") == 1
+
+
+def test_the_warning_about_a_schedule_is_logged(app, yard, double, caplog):
+    app.schedule("hourly", double.prepare(1), every=3600, missed="all", overlap="skip")
+    yard.put_schedules(app)
+    assert "all but one" in caplog.text
+
+
 def test_handlers_choose_what_happens_next(app, yard):
     script = [Snooze(3600), ValueError("odd"), RetryAfter(600, "later"), NotRetryable("no", type="Card", details=[51])]
 

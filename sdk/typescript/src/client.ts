@@ -31,6 +31,7 @@ const prepared: r.Rule<Prepared> = (value) => {
 export class Client {
   readonly queues: Queues = new Queues(this);
   readonly schedules: Schedules = new Schedules(this);
+  #warned = false;
   readonly #options: r.Fields;
   readonly #middleware: readonly AddMiddleware[];
   #connection: Connection | undefined;
@@ -137,6 +138,10 @@ export class Client {
   #added<Result>(connection: Connection, task: Prepared<Result>, answer: Answer): TaskHandle<Result> | ServerError {
     if (answer instanceof ServerError) return own(answer, task.id);
     const handle = new TaskHandle<Result>(this, task, task.task.output, answer);
+    if (handle.warning && !this.#warned) {
+      this.#warned = true;
+      console.warn("switchyard: add to %s: %s", handle.queue, handle.warning);
+    }
     connection.added?.(task, handle);
     return handle;
   }

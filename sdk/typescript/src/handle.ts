@@ -27,6 +27,8 @@ export class TaskHandle<Result = unknown> implements TaskRef {
   readonly alreadyAdded: boolean;
   /** Nothing was added, and `id` is that of the task with the same unique value. */
   readonly merged: boolean;
+  /** Which part of the add could not be honoured, if any. A client also prints its first one. */
+  declare readonly warning?: string;
   // These stay out of logs and of JSON.
   readonly #client: Client;
   readonly #output: Schema;
@@ -38,6 +40,7 @@ export class TaskHandle<Result = unknown> implements TaskRef {
     this.key = task.key ?? "";
     this.alreadyAdded = added.alreadyAdded ?? false;
     this.merged = added.merged ?? false;
+    if (added.warning) this.warning = added.warning;
     this.#client = client;
     this.#output = output;
   }

@@ -79,6 +79,7 @@ export interface Item {
   id?: string;
   alreadyAdded?: boolean;
   merged?: boolean;
+  warning?: string;
   task?: Task;
   done?: boolean;
 }

@@ -1,5 +1,5 @@
 import { type AddMiddleware, type AddOptions, BatchError, Client, defineTask, NotRetryable } from "@switchyard/sdk";
-import { describe, expect } from "vitest";
+import { describe, expect, onTestFinished, vi } from "vitest";
 import { z } from "zod";
 import { all, test } from "./helpers.js";
 
@@ -228,4 +228,17 @@ describe("middleware", () => {
     await expect(adding).rejects.toThrow(message);
     expect(yard.added()).toEqual([]);
   });
+});
+
+test("the server's warnings about adds and schedules are printed", async ({ client }) => {
+  const warn = vi.spyOn(console, "warn").mockReturnValue();
+  onTestFinished(() => warn.mockRestore());
+  expect((await client.add(task, {}, { unique: "u", delay: "1h" })).warning).toBeUndefined();
+  for (let i = 0; i < 2; i++) {
+    const handle = await client.add(task, {}, { unique: { value: "u", mode: "run_again" }, timeToLive: "1m" });
+    expect(handle.warning).toContain("was ignored");
+  }
+  expect(warn).toHaveBeenCalledOnce();
+  await client.schedules.put(task.schedule("hourly", {}, { every: "1h", missed: "all", overlap: "skip" }));
+  expect(String(warn.mock.lastCall)).toContain("all but one");
 });

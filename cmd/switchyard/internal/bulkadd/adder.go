@@ -23,6 +23,8 @@ type Outcome struct {
 	AlreadyAdded bool
 	// Merged is set if another task has the same unique value.
 	Merged bool
+	// Warning is that of the server about an item that it has accepted.
+	Warning string
 	// Err is set if the item was rejected.
 	Err error
 }
@@ -34,6 +36,8 @@ type Adder struct {
 	Send func(ctx context.Context, items []Item) ([]Outcome, error)
 	// OnRefused, if set, is called for each rejected item, possibly concurrently.
 	OnRefused func(Item, error)
+	// OnWarning is called like OnRefused, for each item with a warning.
+	OnWarning func(Item, string)
 	// BatchItems and BatchBytes limit a batch; an item larger than BatchBytes
 	// travels alone. 0 means the default.
 	BatchItems, BatchBytes int
@@ -176,6 +180,9 @@ func (a *Adder) drain(ctx context.Context) {
 			return
 		}
 		for i, o := range outcomes {
+			if o.Warning != "" && a.OnWarning != nil {
+				a.OnWarning(batch[i], o.Warning)
+			}
 			switch {
 			case o.Err != nil:
 				a.refused.Add(1)

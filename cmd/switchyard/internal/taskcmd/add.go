@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
 	"time"
 
@@ -280,6 +281,7 @@ type addedView struct {
 	ID           string `json:"id"`
 	AlreadyAdded bool   `json:"already_added"`
 	Merged       bool   `json:"merged,omitempty"`
+	Warning      string `json:"warning,omitempty"`
 	// Sequence is a string because it is too large for many JSON parsers.
 	Sequence uint64 `json:"sequence,omitempty,string"`
 	// With --wait.
@@ -308,7 +310,10 @@ func addOne(parent context.Context, a *cli.App, wait waitFlags, progress bool,
 	case result.AlreadyAdded:
 		fmt.Fprintln(a.Stderr, "The task already exists; nothing was added.")
 	}
-	view := addedView{ID: result.ID, AlreadyAdded: result.AlreadyAdded, Merged: result.Merged, Sequence: result.Sequence}
+	if result.Warning != "" {
+		printWarning(a.Stderr, result.Warning)
+	}
+	view := addedView{ID: result.ID, AlreadyAdded: result.AlreadyAdded, Merged: result.Merged, Warning: result.Warning, Sequence: result.Sequence}
 	if !wait.wanted {
 		return a.Done(view, "%s", result.ID)
 	}
@@ -317,4 +322,9 @@ func addOne(parent context.Context, a *cli.App, wait waitFlags, progress bool,
 		return cmp.Or(a.PrintJSON(view), err)
 	}
 	return err
+}
+
+// printWarning prints a warning of the server.
+func printWarning(to io.Writer, warning string) {
+	fmt.Fprintln(to, "Warning:", cli.Printable(warning, 1000))
 }

@@ -29,6 +29,8 @@ type addSummaryView struct {
 	Complete     bool    `json:"complete"`
 	Seconds      float64 `json:"seconds"`
 	Rate         float64 `json:"rate"`
+	// Warnings has each warning of the server once.
+	Warnings []string `json:"warnings,omitempty"`
 	// With --wait.
 	Tasks []awaitedView `json:"tasks,omitzero"`
 }
@@ -82,6 +84,15 @@ func addStream(parent context.Context, a *cli.App, queue string, newReader func(
 			fmt.Fprintf(errs, "switchyard: %s %d was rejected: %s\n", noun, item.Number, msg)
 		}
 	}
+	var warnings []string
+	adder.OnWarning = func(item bulkadd.Item, warning string) {
+		mu.Lock()
+		defer mu.Unlock()
+		if len(warnings) < maxRefusedShown && !slices.Contains(warnings, warning) {
+			warnings = append(warnings, warning)
+			printWarning(errs, fmt.Sprintf("%s %d, and perhaps others: %s", noun, item.Number, warning))
+		}
+	}
 	err = adder.Run(ctx, src)
 	took := time.Since(start)
 	p.End()
@@ -94,7 +105,7 @@ func addStream(parent context.Context, a *cli.App, queue string, newReader func(
 	v := addSummaryView{
 		Queue: queue, Added: s.Added, AlreadyAdded: s.AlreadyAdded, Merged: s.Merged, Refused: s.Refused, Unknown: s.Unknown,
 		NotAdded: s.Read - s.Added - s.AlreadyAdded - s.Merged - s.Refused - s.Unknown,
-		Complete: err == nil, Seconds: took.Seconds(), Rate: float64(s.Added) / took.Seconds(),
+		Complete: err == nil, Seconds: took.Seconds(), Rate: float64(s.Added) / took.Seconds(), Warnings: warnings,
 	}
 	if !a.JSON() {
 		out := a.Stdout
@@ -187,7 +198,7 @@ func addBatch(ctx context.Context, client *switchyard.Client, queue string, task
 	}
 	outcomes := make([]bulkadd.Outcome, len(results))
 	for i, r := range results {
-		outcomes[i] = bulkadd.Outcome{ID: r.ID, Key: tasks[i].Key, AlreadyAdded: r.AlreadyAdded, Merged: r.Merged, Err: r.Err}
+		outcomes[i] = bulkadd.Outcome{ID: r.ID, Key: tasks[i].Key, AlreadyAdded: r.AlreadyAdded, Merged: r.Merged, Warning: r.Warning, Err: r.Err}
 		if r.ID == "" && r.Err == nil {
 			outcomes[i].Err = err
 		}

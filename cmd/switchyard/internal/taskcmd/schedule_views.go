@@ -103,7 +103,7 @@ func scheduleTime(s *switchyard.ScheduleInfo, at time.Time) string {
 
 func printSchedule(a *cli.App, s *switchyard.ScheduleInfo) error {
 	for _, warning := range s.Warnings {
-		fmt.Fprintln(a.Stderr, "Warning:", cli.Printable(warning, 1000))
+		printWarning(a.Stderr, warning)
 	}
 	v := viewSchedule(s)
 	if a.JSON() {

@@ -130,6 +130,7 @@ class Item(Message):
     id: str = ""
     already_added: bool = False
     merged: bool = False
+    warning: str = ""
     task: TaskInfo | None = None
     done: bool = False
 

@@ -27,7 +27,7 @@ class _Got(_wire.Message):
 class Handle(Generic[R]):
     """Names a task on the server. To get one in another process, pass its `id` to `Task.handle`."""
 
-    __slots__ = ("_app", "_codec", "already_added", "id", "key", "merged", "queue")
+    __slots__ = ("_app", "_codec", "already_added", "id", "key", "merged", "queue", "warning")
 
     def __init__(self, app: App, queue: str, id: str, key: str = "", codec: Codec | None = None) -> None:
         self._app, self._codec = app, codec
@@ -36,6 +36,8 @@ class Handle(Generic[R]):
         """An earlier add had the same ID."""
         self.merged = False
         """Nothing was added, and `id` is that of the task with the same unique value."""
+        self.warning = ""
+        """Which part of the add could not be honoured. It is also logged, once for each queue."""
 
     def __repr__(self) -> str:
         return f"<Handle {self.queue}/{self.id}>"

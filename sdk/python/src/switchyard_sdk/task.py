@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import contextlib
+import functools
 import inspect
+import logging
 import os
 import time
 from collections.abc import Callable, Iterator
@@ -36,6 +38,11 @@ def new_id() -> str:
     """Return a UUID of version 7, which the server stores faster than a random one."""
     t, r = f"{time.time_ns() // 1_000_000:012x}", os.urandom(10).hex()
     return f"{t[:8]}-{t[8:]}-7{r[:3]}-{'89ab'[int(r[3], 16) & 3]}{r[4:7]}-{r[7:19]}"
+
+
+@functools.lru_cache(maxsize=1000)
+def _warn_once(queue: str, warning: str) -> None:
+    logging.getLogger("switchyard").warning("add to %s: %s", queue, warning)
 
 
 class Prepared(Generic[R]):
@@ -122,6 +129,9 @@ class Prepared(Generic[R]):
     def _added(self, item: _wire.Item) -> Handle[R]:
         handle = self.handle
         handle.id, handle.already_added, handle.merged = item.id, item.already_added, item.merged
+        handle.warning = item.warning
+        if item.warning:
+            _warn_once(handle.queue, item.warning)
         for observer in observers:
             observer(self)
         return handle
