@@ -30,6 +30,16 @@ groups:
           description: See whether its workers run and reach the server. `switchyard queue describe` lists those that polled lately.
           runbook_url: https://github.com/switchyard-dev/switchyard/blob/main/docs/runbooks.md#no-workers
 
+      # Five minutes let a deployment bring the workers for a new kind. The range bridges a lost report between nodes.
+      - alert: SwitchyardUnhandledKind
+        expr: max by (job, namespace, queue) (max_over_time(switchyard_matching_unhandled_tasks[1m])) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Tasks wait in {{ $labels.namespace }}/{{ $labels.queue }} whose kind none of its workers handles.
+          description: '`switchyard explain` names the kind. Start a worker that handles it, or cancel or move the tasks.'
+          runbook_url: https://github.com/switchyard-dev/switchyard/blob/main/docs/runbooks.md#unhandled-kind
+
       # Short leases expire before this fires.
       - alert: SwitchyardSilentWorkers
         expr: max by (job, namespace, queue) (switchyard_matching_silent_tasks) > 0

@@ -247,3 +247,18 @@ tests:
         exp_samples:
           - {labels: '{alertname="SwitchyardPostgresLostCommits",job="failover"}', value: 1}
           - {labels: '{alertname="SwitchyardPostgresHorizonPinned",job="long"}', value: 1}
+
+  - name: a kind has no worker, for good or during a deployment
+    interval: 15s
+    input_series:
+      # Another node takes over the count, after a gap.
+      - {series: 'switchyard_matching_unhandled_tasks{instance="n1",queue="misspelt"}', values: 3x11 stale}
+      - {series: 'switchyard_matching_unhandled_tasks{instance="n2",queue="misspelt"}', values: _x14 3x20 stale}
+      - {series: 'switchyard_matching_unhandled_tasks{instance="n1",queue="deployed"}', values: 50x11 stale}
+    promql_expr_test:
+      - {expr: *alerts, eval_time: 4m}
+      - expr: *alerts
+        eval_time: 5m
+        exp_samples:
+          - {labels: '{alertname="SwitchyardUnhandledKind",queue="misspelt"}', value: 1}
+      - {expr: *alerts, eval_time: 10m}

@@ -8,8 +8,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	"google.golang.org/protobuf/types/known/durationpb"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
@@ -129,4 +131,69 @@ func TestExplain_namesTheKindThatNoWorkerTakes(t *testing.T) {
 			})
 		})
 	}
+}
+
+// withUnhandled runs a test in virtual time on three nodes, where queue q has four partitions. want lets some minutes pass,
+// and requires a value of the metric from the second one on.
+func withUnhandled(t *testing.T, test func(f *fixture, want func(tasks, minutes int))) {
+	inBubble(t, func(t *testing.T) {
+		var regs []*prometheus.Registry
+		_, fs := newCluster(t, 3, func(id routing.Partition) int { return int(id.Number) % 3 }, func(o *Options) {
+			regs = append(regs, prometheus.NewRegistry())
+			o.Registerer = regs[len(regs)-1]
+		})
+		f := fs[1]
+		f.ctx = t.Context()
+		f.makeQueue("q", 4)
+		test(f, func(tasks, minutes int) {
+			for i := range 4 * minutes {
+				if time.Sleep(15 * time.Second); i >= 4 {
+					require.EqualValues(t, tasks, values(t, regs[0])["unhandled_tasks q"], "after %d s", 15*(i+1))
+				}
+			}
+		})
+	})
+}
+
+// stayBusyWith has a worker take one task of a kind, and show life without ever polling again.
+func (f *fixture) stayBusyWith(kind string) (stop func()) {
+	req := pollRequest("q", 1, time.Minute)
+	req.Identity, req.Kinds, req.OnlyKinds, req.LeaseTime = "busy with "+kind, []string{kind}, true, durationpb.New(time.Minute)
+	resp, err := f.PollTasks(f.ctx, req)
+	require.NoError(f, err)
+	require.Len(f, resp.GetTasks(), 1)
+	stopped := make(chan struct{})
+	go func() {
+		for {
+			select {
+			case stopped <- struct{}{}:
+				return
+			case <-time.After(10 * time.Second):
+				f.showLife(resp.GetTasks()[0])
+			}
+		}
+	}()
+	return func() { <-stopped }
+}
+
+func TestUnhandledTasks_areCountedUntilAWorkerOfTheirKindComes(t *testing.T) {
+	withUnhandled(t, func(f *fixture, want func(tasks, minutes int)) {
+		f.addTo("q", 1, tasksOfKind("new", 3)...)
+		want(0, 2)
+		_, stop := f.workOnKind("old")
+		defer stop()
+		want(3, 20)
+		defer f.stayBusyWith("new")()
+		want(0, 10)
+	})
+}
+
+func TestUnhandledTasks_areCountedWhileAllWorkersAreBusy(t *testing.T) {
+	withUnhandled(t, func(f *fixture, want func(tasks, minutes int)) {
+		f.add("q", tasksOfKind("old", 1)...)
+		defer f.stayBusyWith("old")()
+		f.addTo("q", 1, append(tasksOfKind("old", 5), tasksOfKind("new", 3)...)...)
+		want(3, 20)
+		require.Contains(f, f.explainQueue("q").GetSummary(), `no worker has a handler for kind "new"`)
+	})
 }

@@ -74,6 +74,9 @@ func (h *host) report(c *partition.Partition, leaving bool) {
 	if !leaving {
 		r = workersProto(c.Workers())
 	}
+	// Tasks that nobody takes cause no turns, but have to be in every report.
+	untaken := len(r.GetKinds().GetWaiting()) > 0
+	a.turned.Store(untaken)
 	seen := c.Observe()
 	r.LongestWaitSeconds, seen.Measures.LongestWait = time.Duration(seen.Measures.LongestWait).Seconds(), 0
 	events := seen.Events
@@ -91,7 +94,7 @@ func (h *host) report(c *partition.Partition, leaving bool) {
 	a.reportedAt = a.at
 	released := events[partition.StatSnoozed] + events[partition.StatReleased]
 	r.Released, a.released = released-a.released, released
-	if r.Added+r.Completed+r.Failed+r.Released > 0 || r.LeaseSeconds > 0 || len(r.Workers) > 0 || r.Silent != nil || r.Throttled > 0 {
+	if r.Added+r.Completed+r.Failed+r.Released > 0 || r.LeaseSeconds > 0 || len(r.Workers) > 0 || r.Silent != nil || r.Throttled > 0 || untaken {
 		h.e.trends.Add(r, leaving)
 	}
 }
@@ -105,6 +108,12 @@ func workersProto(w partition.Workers) *v1.QueueActivity {
 	}
 	for identity := range w.Identities {
 		a.Workers = append(a.Workers, trend.WorkerID(identity))
+	}
+	if k := w.Kinds; k != nil {
+		a.Kinds = &v1.KindActivity{Waiting: k.Waiting}
+		for kind := range k.Taken {
+			a.Kinds.Taken = append(a.Kinds.Taken, trend.KindID(kind))
+		}
 	}
 	if s := w.Silent; s.Tasks > 0 {
 		names := slices.Sorted(maps.Keys(s.Identities))

@@ -176,6 +176,8 @@ type book struct {
 	orders map[string]order
 	// silent has the tasks of silent workers at the last tick. Few queues have any, so it is not part of each ring.
 	silent map[Name]int32
+	// unhandled likewise has the ready tasks of kinds that no worker takes.
+	unhandled map[Name]int32
 }
 
 // ticks returns how many ticks of a minute were entered.
@@ -281,7 +283,7 @@ func (b *book) enter(end time.Time, reports activities) {
 	}
 	var minutes []lag.Minute
 	var nth uint8
-	b.silent = map[Name]int32{}
+	b.silent, b.unhandled = map[Name]int32{}, map[Name]int32{}
 	for name, r := range b.rings {
 		s := r.at(now)
 		if s == nil { // The clock was set back by an hour.
@@ -331,6 +333,9 @@ func (b *book) enter(end time.Time, reports activities) {
 		r.harm = pack(lag.Harm(&state, &e))
 		if n := state.Silent.Tasks; n > 0 {
 			b.silent[name] = int32(min(n, math.MaxInt32))
+		}
+		for _, k := range Unhandled(a) {
+			b.unhandled[name] = int32(min(int64(b.unhandled[name])+k.Tasks, math.MaxInt32))
 		}
 		r.inUse = e.Wanted > 0 || state.Workers > 0 || c.hasWork() || c.Delayed || c.Dead
 	}

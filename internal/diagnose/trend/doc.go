@@ -16,5 +16,6 @@
 //	book.go       the rings of minutes, and their compact form
 //	recorder.go   the steps above
 //	wire.go       reports and histories as messages between nodes
-//	metrics.go    the workers that each queue wants, for Prometheus
+//	kinds.go      the kinds that wait, and that no worker takes
+//	metrics.go    the workers that each queue wants, and its silent and unhandled tasks, for Prometheus
 package trend

@@ -16,9 +16,14 @@ var silentOf = prometheus.NewDesc("switchyard_matching_silent_tasks",
 	"Leased tasks whose workers give no sign of life. Queues without any have no series. Exported by only one node per cluster.",
 	[]string{"namespace", "queue"}, nil)
 
+var unhandledOf = prometheus.NewDesc("switchyard_matching_unhandled_tasks",
+	"Ready tasks of kinds that none of a queue's running workers takes; a lower bound. Queues without any have no series. Exported by only one node per cluster.",
+	[]string{"namespace", "queue"}, nil)
+
 func (r *Recorder) Describe(ch chan<- *prometheus.Desc) {
 	ch <- wantedOf
 	ch <- silentOf
+	ch <- unhandledOf
 }
 
 // sample is the value of a gauge for one queue.
@@ -28,7 +33,7 @@ type sample struct {
 }
 
 func (r *Recorder) Collect(ch chan<- prometheus.Metric) {
-	var wanted, silent []sample
+	var wanted, silent, unhandled []sample
 	r.mu.Lock()
 	if r.o.OwnsHome() && !r.judged.IsZero() {
 		for name, ring := range r.book.rings {
@@ -36,6 +41,9 @@ func (r *Recorder) Collect(ch chan<- prometheus.Metric) {
 			// an autoscaler might keep them.
 			if ring.inUse {
 				wanted = append(wanted, sample{name, int32(min(ring.wanted.value(), math.MaxInt32))})
+			}
+			if n := r.book.unhandled[name]; n > 0 && !ring.count.Paused {
+				unhandled = append(unhandled, sample{name, n})
 			}
 			if n := r.book.silent[name]; n > 0 {
 				silent = append(silent, sample{name, n})
@@ -45,6 +53,7 @@ func (r *Recorder) Collect(ch chan<- prometheus.Metric) {
 	r.mu.Unlock()
 	r.export(ch, wantedOf, wanted)
 	r.export(ch, silentOf, silent)
+	r.export(ch, unhandledOf, unhandled)
 }
 
 // export sends the largest samples of a gauge, and the sum of the others.

@@ -34,6 +34,7 @@ func Merge(sum, a *v1.QueueActivity) {
 	sum.Unthrottled += a.GetUnthrottled()
 	sum.ThrottledRate += a.GetThrottledRate()
 	sum.ThrottledForGood = sum.ThrottledForGood || a.GetThrottledForGood()
+	sum.Kinds = mergeKinds(sum, a) // This needs the workers of both as they were.
 	if len(a.GetWorkers()) > 0 {
 		// Most workers are known to several partitions.
 		sum.Workers = union(sum.Workers, a.GetWorkers())

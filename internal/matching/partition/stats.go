@@ -202,6 +202,7 @@ type pollerRecord struct {
 	onlyKinds bool      // likewise
 	kinds     *kindList // what it has named last, at the time namedAt
 	namedAt   int64
+	busyAt    int64 // see noteBusyWorkers
 	// lapsedAt is when a lease of it expired, or 0 if it has polled since.
 	lapsedAt int64
 	lost     int32 // leases that have expired since it last polled
@@ -261,7 +262,7 @@ func (h *pollerHistory) ended(identity string, now int64) {
 func (h *pollerHistory) prune(now, keep int64) {
 	maps.DeleteFunc(h.left, func(_ string, last int64) bool { return now-last > goneTTL })
 	for id, r := range h.by {
-		switch silent := now - r.last; {
+		switch silent := now - max(r.last, r.busyAt); {
 		case r.waiting > 0:
 		case silent > keep:
 			delete(h.by, id)

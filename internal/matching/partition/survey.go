@@ -122,26 +122,13 @@ func (c *Partition) surveyRefused(a *meter.Activity) {
 		}
 	}
 	a.Refused = map[string]int64{}
-	count := func(t *task) {
-		if t.gone || c.wall-t.readyAt < lingersAfter {
-			return
-		}
+	c.eachLingering(func(t *task) {
 		a.Lingering++
 		if kind := rows.BodyKind(t.body); a.Refused[string(kind)] > 0 ||
 			len(a.Refused) < surveyedKinds && !slices.ContainsFunc(taken, func(l *kindList) bool { return hasKind(l.kinds, t.body) }) {
 			a.Refused[string(kind)]++
 		}
-	}
-	for i := range q.lanes {
-		q.lanes[i].each(func(k *keyQueue) {
-			for n := range k.count {
-				count(k.at(n))
-			}
-		})
-	}
-	for _, t := range q.due {
-		count(t)
-	}
+	})
 }
 
 // surveyTokens reports how far the rate limits are used up.

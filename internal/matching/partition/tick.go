@@ -74,6 +74,7 @@ func (c *Partition) sweep() {
 		c.startSweep()
 		c.sweepPasses()
 		c.sweepUsedUp()
+		c.noteBusyWorkers()
 		c.history.prune(c.now, goneTTL)
 		c.history.pruneKinds()
 		c.sweepFilters()

@@ -23,9 +23,12 @@ type Workers struct {
 	Completed bool
 	// Silent has the leases of silent workers. The other fields leave them out.
 	Silent Silence
+	// Kinds is nil if one of the workers may take every kind.
+	Kinds *Kinds
 }
 
-// Workers returns who works on the partition now. It visits every lease and every poll.
+// Workers returns who works on the partition now. It visits every lease and every poll, and may visit every ready task
+// in memory.
 func (c *Partition) Workers() Workers {
 	w := Workers{Identities: map[string]struct{}{}, OutOfSlots: c.outOfSlots() && c.ready.len() > 0, Throttle: c.throttle()}
 	_, w.RateLimited = c.ready.limitedUntil()
@@ -58,6 +61,7 @@ func (c *Partition) Workers() Workers {
 	if !killed {
 		c.addHanging(&w)
 	}
+	w.Kinds = c.kindsOf(w.Identities)
 	return w
 }
 
