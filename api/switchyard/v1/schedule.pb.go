@@ -297,8 +297,7 @@ type Schedule struct {
 	// The cron line or the interval in English, such as "Every day at 02:30", without the time zone.
 	// It is meant for people, and its wording can change.
 	Description string `protobuf:"bytes,14,opt,name=description,proto3" json:"description,omitempty"`
-	// What is ambiguous or contradictory in the spec. A new schedule would be refused for it. This one
-	// keeps its meaning, and can be put again.
+	// What is ambiguous or contradictory in the spec. They are meant for people, and their wording can change.
 	Warnings []string `protobuf:"bytes,15,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	// The program that declares it; empty for none.
 	Owner string `protobuf:"bytes,16,opt,name=owner,proto3" json:"owner,omitempty"`

@@ -2672,8 +2672,9 @@ type AddAndAwaitResponse struct {
 	Task *Task `protobuf:"bytes,1,opt,name=task,proto3" json:"task,omitempty"`
 	Done bool  `protobuf:"varint,2,opt,name=done,proto3" json:"done,omitempty"`
 	// As in AddTasksResponse.
-	AlreadyAdded  bool `protobuf:"varint,3,opt,name=already_added,json=alreadyAdded,proto3" json:"already_added,omitempty"`
-	Merged        bool `protobuf:"varint,4,opt,name=merged,proto3" json:"merged,omitempty"`
+	AlreadyAdded  bool    `protobuf:"varint,3,opt,name=already_added,json=alreadyAdded,proto3" json:"already_added,omitempty"`
+	Merged        bool    `protobuf:"varint,4,opt,name=merged,proto3" json:"merged,omitempty"`
+	Warning       *string `protobuf:"bytes,5,opt,name=warning,proto3,oneof" json:"warning,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2734,6 +2735,13 @@ func (x *AddAndAwaitResponse) GetMerged() bool {
 		return x.Merged
 	}
 	return false
+}
+
+func (x *AddAndAwaitResponse) GetWarning() string {
+	if x != nil && x.Warning != nil {
+		return *x.Warning
+	}
+	return ""
 }
 
 type RerunTaskRequest struct {
@@ -4552,7 +4560,10 @@ type AddTasksResponse_Result struct {
 	// No task was added, because another one has the same unique value.
 	Merged bool `protobuf:"varint,4,opt,name=merged,proto3" json:"merged,omitempty"`
 	// For tasks with a key: grows with each task of the key, with gaps.
-	Sequence      uint64 `protobuf:"varint,5,opt,name=sequence,proto3" json:"sequence,omitempty"`
+	Sequence uint64 `protobuf:"varint,5,opt,name=sequence,proto3" json:"sequence,omitempty"`
+	// Set if the add has succeeded, but a part of it could not be honoured. It is meant for people, and its
+	// wording can change. The answer to a repeated add does not have it.
+	Warning       *string `protobuf:"bytes,6,opt,name=warning,proto3,oneof" json:"warning,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4620,6 +4631,13 @@ func (x *AddTasksResponse_Result) GetSequence() uint64 {
 		return x.Sequence
 	}
 	return 0
+}
+
+func (x *AddTasksResponse_Result) GetWarning() string {
+	if x != nil && x.Warning != nil {
+		return *x.Warning
+	}
+	return ""
 }
 
 type FailTasksRequest_Failure struct {
@@ -5153,15 +5171,18 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12-\n" +
 	"\x05tasks\x18\x03 \x03(\v2\x17.switchyard.v1.TaskSpecR\x05tasks\x12#\n" +
-	"\rsticky_worker\x18\x04 \x01(\tR\fstickyWorker\"\xf8\x01\n" +
+	"\rsticky_worker\x18\x04 \x01(\tR\fstickyWorker\"\xa3\x02\n" +
 	"\x10AddTasksResponse\x12@\n" +
-	"\aresults\x18\x01 \x03(\v2&.switchyard.v1.AddTasksResponse.ResultR\aresults\x1a\xa1\x01\n" +
+	"\aresults\x18\x01 \x03(\v2&.switchyard.v1.AddTasksResponse.ResultR\aresults\x1a\xcc\x01\n" +
 	"\x06Result\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12#\n" +
 	"\ralready_added\x18\x02 \x01(\bR\falreadyAdded\x12.\n" +
 	"\x05error\x18\x03 \x01(\v2\x18.switchyard.v1.ItemErrorR\x05error\x12\x16\n" +
 	"\x06merged\x18\x04 \x01(\bR\x06merged\x12\x1a\n" +
-	"\bsequence\x18\x05 \x01(\x04R\bsequence\"\xeb\x03\n" +
+	"\bsequence\x18\x05 \x01(\x04R\bsequence\x12\x1d\n" +
+	"\awarning\x18\x06 \x01(\tH\x00R\awarning\x88\x01\x01B\n" +
+	"\n" +
+	"\b_warning\"\xeb\x03\n" +
 	"\x10PollTasksRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x1a\n" +
@@ -5309,12 +5330,15 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12+\n" +
 	"\x04task\x18\x03 \x01(\v2\x17.switchyard.v1.TaskSpecR\x04task\x12-\n" +
-	"\x04wait\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\x04wait\"\x8f\x01\n" +
+	"\x04wait\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\x04wait\"\xba\x01\n" +
 	"\x13AddAndAwaitResponse\x12'\n" +
 	"\x04task\x18\x01 \x01(\v2\x13.switchyard.v1.TaskR\x04task\x12\x12\n" +
 	"\x04done\x18\x02 \x01(\bR\x04done\x12#\n" +
 	"\ralready_added\x18\x03 \x01(\bR\falreadyAdded\x12\x16\n" +
-	"\x06merged\x18\x04 \x01(\bR\x06merged\"\x7f\n" +
+	"\x06merged\x18\x04 \x01(\bR\x06merged\x12\x1d\n" +
+	"\awarning\x18\x05 \x01(\tH\x00R\awarning\x88\x01\x01B\n" +
+	"\n" +
+	"\b_warning\"\x7f\n" +
 	"\x10RerunTaskRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x0e\n" +
@@ -5822,8 +5846,10 @@ func file_switchyard_v1_task_proto_init() {
 	file_switchyard_v1_task_proto_msgTypes[2].OneofWrappers = []any{}
 	file_switchyard_v1_task_proto_msgTypes[4].OneofWrappers = []any{}
 	file_switchyard_v1_task_proto_msgTypes[11].OneofWrappers = []any{}
+	file_switchyard_v1_task_proto_msgTypes[29].OneofWrappers = []any{}
 	file_switchyard_v1_task_proto_msgTypes[33].OneofWrappers = []any{}
 	file_switchyard_v1_task_proto_msgTypes[37].OneofWrappers = []any{}
+	file_switchyard_v1_task_proto_msgTypes[49].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
