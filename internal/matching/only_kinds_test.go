@@ -190,7 +190,7 @@ func TestUnhandledTasks_areCountedUntilAWorkerOfTheirKindComes(t *testing.T) {
 
 func TestUnhandledTasks_areCountedWhileAllWorkersAreBusy(t *testing.T) {
 	withUnhandled(t, func(f *fixture, want func(tasks, minutes int)) {
-		f.add("q", tasksOfKind("old", 1)...)
+		f.addTo("q", 2, tasksOfKind("old", 1)...) // Only this partition is kept in memory by a lease.
 		defer f.stayBusyWith("old")()
 		f.addTo("q", 1, append(tasksOfKind("old", 5), tasksOfKind("new", 3)...)...)
 		want(3, 20)

@@ -34,6 +34,8 @@ type Options struct {
 	OwnsHome func() bool
 	// Ask makes the partitions of this node call Add soon.
 	Ask func()
+	// Load has partitions loaded by their owners, or kept in memory.
+	Load func(context.Context, []routing.Partition)
 	// Queues is how many queues have a history; with 0, nothing is recorded.
 	Queues int
 	// MetricQueues is how many of them have a metric of their own. The others are summed up under the name Other.
@@ -99,7 +101,7 @@ func (r *Recorder) Run(ctx context.Context) {
 		for _, step := range [...]struct {
 			after time.Duration
 			do    func(context.Context, time.Time)
-		}{{0, r.ask}, {sendAfter, r.send}, {enterAfter, r.enter}, {copyAfter, r.follow}} {
+		}{{0, r.ask}, {sendAfter, r.send}, {enterAfter, r.enter}, {copyAfter, r.follow}, {copyAfter, r.keepUnhandled}} {
 			if wait := min(time.Until(end.Add(step.after)), tick); wait > 0 && !pace.Sleep(ctx, wait) || ctx.Err() != nil {
 				return
 			}
@@ -222,6 +224,24 @@ func (r *Recorder) enter(ctx context.Context, end time.Time) {
 			r.warned = now
 			r.o.Logger.Warn("more queues are in use than have a history; raise matching.history_queues", "limit", r.o.Queues)
 		}
+	}
+}
+
+// keepUnhandled keeps queues with unhandled kinds in memory, by way of their roots. If all workers are busy, no poll does, and
+// a partition that is unloaded stops reporting its tasks.
+func (r *Recorder) keepUnhandled(ctx context.Context, end time.Time) {
+	var roots []routing.Partition
+	r.mu.Lock()
+	for name := range r.book.unhandled {
+		if r.judged.Equal(end) && len(roots) < pageQueues {
+			roots = append(roots, routing.Root(name.Namespace, name.Queue))
+		}
+	}
+	r.mu.Unlock()
+	if len(roots) > 0 {
+		ctx, cancel := context.WithTimeout(ctx, callTime)
+		defer cancel()
+		r.o.Load(ctx, roots)
 	}
 }
 
