@@ -322,21 +322,20 @@ func TestOutbox_aPartitionThatIsDownBlocksNoOtherAndALateRequestHasNoEffect(t *t
 }
 
 func TestAlarm_loadsAPartitionWithoutACallOnWhicheverNodeOwnsIt(t *testing.T) {
-	t.Parallel()
-	ring, fs := newCluster(t, 2, func(routing.Partition) int { return 0 }, nil)
-	began := time.Now()
-	for queue, delay := range map[string]time.Duration{"soon": 2 * time.Second, "later": time.Hour} {
-		s := spec("p")
-		s.Delay = durationpb.New(delay)
-		fs[0].add(queue, s)
-	}
-	require.NoError(t, fs[0].Stop(fs[0].ctx))
-	if fs[1].pending("soon", 0).Alarm == 0 && time.Since(began) > 2*time.Second {
-		t.Skip("the task came due before its node had stopped")
-	}
-	ring.setOwner(func(routing.Partition) int { return 1 })
-	await.True(t, "the partition is loaded", func() bool { return fs[1].isLoaded("soon", 0) })
-	require.False(t, fs[1].isLoaded("later", 0))
+	// In virtual time, the task cannot come due before its node has stopped.
+	inBubble(t, func(t *testing.T) {
+		ring, fs := newCluster(t, 2, func(routing.Partition) int { return 0 }, nil)
+		for queue, delay := range map[string]time.Duration{"soon": 2 * time.Second, "later": time.Hour} {
+			s := spec("p")
+			s.Delay = durationpb.New(delay)
+			fs[0].add(queue, s)
+		}
+		require.NoError(t, fs[0].Stop(fs[0].ctx))
+		require.NotZero(t, fs[1].pending("soon", 0).Alarm)
+		ring.setOwner(func(routing.Partition) int { return 1 })
+		await.True(t, "the partition is loaded", func() bool { return fs[1].isLoaded("soon", 0) })
+		require.False(t, fs[1].isLoaded("later", 0))
+	})
 }
 
 func TestOutbox_addsMergeAndACancelWaitsForItsAdd(t *testing.T) {

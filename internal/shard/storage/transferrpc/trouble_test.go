@@ -1,9 +1,11 @@
 package transferrpc_test
 
 import (
+	"cmp"
 	"context"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -206,32 +208,38 @@ func TestTrouble_theDestinationDiesInThePause(t *testing.T) {
 	t.Cleanup(s.load.end)
 	source := s.master("a").Storage
 	killed := make(chan struct{})
+	var dying atomic.Bool
 	kill := sync.OnceFunc(func() {
+		dying.Store(true)
 		go func() {
 			defer close(killed)
 			s.c.Members("b")[0].Kill()
 		}()
 	})
+	ctx := testContext(t)
+	paused := func() bool { return source.BucketRow(bucket).State == shard.Sending }
 	g.hold(func(req *v1.TransferRequest) bool {
-		if req.GetFrom() != "a" || source.BucketRow(bucket).State != shard.Sending {
+		if req.GetKind() != v1.TransferKind_TRANSFER_KIND_CHUNK {
 			return false
+		}
+		// A chunk passes only after a whole further write. So each round leaves something for the next, up to the pause.
+		for next := s.load.written.Load() + 2; !paused(); time.Sleep(time.Millisecond) {
+			if s.load.written.Load() >= next || ctx.Err() != nil {
+				return false
+			}
 		}
 		kill()
 		return true
 	})
-	// A move of which nothing is left to be sent in the pause is over too quickly.
-	for moves := 0; ; moves++ {
-		failed, err := r.SendBuckets(testContext(t), []shard.BucketID{bucket}, "b")
-		if err != nil {
+	// On a slow machine, the source can give the pause up before it has sent anything in it.
+	for !dying.Load() {
+		failed, err := r.SendBuckets(ctx, []shard.BucketID{bucket}, "b")
+		if err = cmp.Or(err, ctx.Err()); err != nil {
 			t.Fatal(err)
 		}
-		if failed[bucket] != nil {
-			break
+		if failed[bucket] == nil {
+			t.Fatal("the move ended well without its last chunk")
 		}
-		if moves > 50 {
-			t.Skip("nothing was written in any of the pauses")
-		}
-		send(t, r, "a")
 	}
 	<-killed
 	g.release()
