@@ -80,7 +80,8 @@ func TestOnlyKinds_refusedTasksKeepNoShareOfALimit(t *testing.T) {
 				for _, kind := range []string{"old", "new"} {
 					done, stop := f.workOnKind(kind)
 					defer stop()
-					time.Sleep(time.Minute)
+					// The limits allow 16 tasks in 16 s. At first, the partitions also have to learn what is refused.
+					time.Sleep(map[string]time.Duration{"old": time.Minute, "new": 25 * time.Second}[kind])
 					require.EqualValues(f, 16, done.Load(), kind)
 				}
 			})

@@ -61,6 +61,9 @@ type Ledger struct {
 	line     []waiter // partitions whose polls wait, in the order in which they came
 	missedAt int64    // when a partition without polls was refused
 	recallAt int64    // no Recall before this
+	// overtaking lets partitions pass those in line that have missed their turn. These may be waiting for the tokens of a
+	// fairness key, which one behind them has borrowed: if neither line gave way, nobody could start a task.
+	overtaking bool
 }
 
 type account struct {
@@ -71,6 +74,7 @@ type account struct {
 
 type waiter struct {
 	partition int32
+	due       int64 // when it was told to ask again
 	until     int64 // it leaves the line if it has not asked again by then
 }
 
@@ -81,6 +85,8 @@ const (
 	minWait = time.Millisecond
 	// lineGrace is how late a partition may be without losing its place in line.
 	lineGrace = int64(time.Second)
+	// turnTime is how late it may be before others can pass it; see Ledger.overtaking.
+	turnTime = int64(200 * time.Millisecond)
 	// recallAfter is how long a partition is left alone with what it holds, and recallPause the time between two
 	// questions to partitions.
 	recallAfter = int64(time.Second)
@@ -97,7 +103,7 @@ const (
 
 // NewLedger continues from what is stored. Of a queue that never had a limit, pass nil: it begins with one task.
 func NewLedger(now int64, rate float64, from *State, accounts map[int32]Account) *Ledger {
-	l := &Ledger{rate: rate, state: State{Free: 1, At: now}, accounts: make(map[int32]*account, len(accounts)), missedAt: now - missedFor - 1}
+	l := &Ledger{rate: rate, state: State{Free: 1, At: now}, accounts: make(map[int32]*account, len(accounts)), missedAt: now - missedFor - 1, overtaking: true}
 	if from != nil {
 		l.state = *from
 	}
@@ -139,13 +145,19 @@ func (l *Ledger) refill(now int64) {
 	l.state.Free = min(l.state.Free, max(l.room()-float64(l.held), 0))
 }
 
-// ahead returns how many partitions are before one in line.
-func (l *Ledger) ahead(now int64, partition int32) int {
+// ahead returns how many partitions go before one, and when the turn of the last of them ends.
+func (l *Ledger) ahead(now int64, partition int32) (n int, until int64) {
 	l.line = slices.DeleteFunc(l.line, func(w waiter) bool { return w.until < now })
-	if i := slices.IndexFunc(l.line, func(w waiter) bool { return w.partition == partition }); i >= 0 {
-		return i
+	until = now
+	for _, w := range l.line {
+		if w.partition == partition {
+			break
+		}
+		if !l.overtaking || now < w.due+turnTime {
+			n, until = n+1, max(until, w.due+turnTime)
+		}
 	}
-	return len(l.line)
+	return n, until
 }
 
 // free returns how many tasks a partition may be granted now, and if there is none, how long that will last.
@@ -154,11 +166,15 @@ func (l *Ledger) free(now int64, partition int32) (n int, wait time.Duration) {
 	if l.rate <= 0 {
 		return 0, maxWait
 	}
-	ahead := l.ahead(now, partition)
+	ahead, until := l.ahead(now, partition)
 	if n = int(min(l.state.Free+almost, math.MaxInt32)) - ahead; n > 0 {
 		return n, 0
 	}
 	seconds := (float64(ahead+1) - l.state.Free) / l.rate
+	if l.overtaking {
+		// Those ahead may leave the next task unused.
+		seconds = min(seconds, max((1-l.state.Free)/l.rate, time.Duration(until-now).Seconds()))
+	}
 	// Converting a large number would make it negative.
 	if seconds >= maxWait.Seconds() {
 		return 0, maxWait
@@ -168,14 +184,14 @@ func (l *Ledger) free(now int64, partition int32) (n int, wait time.Duration) {
 
 // join puts a partition in line, or keeps its place.
 func (l *Ledger) join(now int64, partition int32, wait time.Duration) {
-	until := now + int64(wait) + lineGrace
+	w := waiter{partition, now + int64(wait), now + int64(wait) + lineGrace}
 	for i := range l.line {
 		if l.line[i].partition == partition {
-			l.line[i].until = until
+			l.line[i] = w
 			return
 		}
 	}
-	l.line = append(l.line, waiter{partition, until})
+	l.line = append(l.line, w)
 }
 
 func (l *Ledger) leave(partition int32) {
@@ -234,7 +250,7 @@ func (l *Ledger) Ask(now int64, partition int32, q Ask) (answer Answer, changed 
 	if n = min(n, q.Want, l.largestGrant()); n <= 0 {
 		if q.Polls {
 			// What others hold may come back at any moment, and nobody can have it before the first in line has asked.
-			if l.held > 0 && l.ahead(now, partition) == 0 {
+			if ahead, _ := l.ahead(now, partition); l.held > 0 && ahead == 0 {
 				wait = min(wait, time.Duration(recallPause))
 			}
 			l.join(now, partition, wait)

@@ -102,6 +102,9 @@ func (l *Lender) Ready(now int64) (bool, time.Duration) {
 	return ok, wait
 }
 
+// Leave takes the root itself out of line.
+func (l *Lender) Leave() { l.ledger.leave(0) }
+
 // Use counts a task that the root itself has started, after Ready.
 func (l *Lender) Use() { l.ledger.Use() }
 

@@ -246,6 +246,9 @@ func (c *Partition) lendTokens(r *LendTokens) {
 			continue
 		}
 		b := q.bucketAt(want.Key, rate)
+		if c.refusesKey(want.Key) {
+			b.lending(c.now).Leave()
+		}
 		if r.Loans[i] = b.lending(c.now).Lend(c.now, r.From, r.Ask.Serial, want.Tokens); r.Loans[i].Tokens > 0 {
 			c.storeTokens(c.open(), want.Key, want.Weight, b)
 		}

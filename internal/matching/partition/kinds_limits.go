@@ -85,6 +85,20 @@ func (c *Partition) keyInDemand(k *keyQueue) bool {
 	})
 }
 
+// refusesKey reports whether no task of a key is in demand here, at any priority. A root then needs no turn at its tokens.
+func (c *Partition) refusesKey(key string) bool {
+	for p := range c.ready.lanes {
+		k := c.ready.lanes[p].keys[key]
+		if key == "" {
+			k = c.ready.lanes[p].plain
+		}
+		if k != nil && c.keyInDemand(k) {
+			return false
+		}
+	}
+	return c.selective()
+}
+
 func (f *kindFilter) takesFrom(k *keyQueue) bool { return f.firstDue(k.due, 0, f.firstFresh(k)) != nil }
 
 // withholdsFrom reports whether a poll with a filter would put tasks here in demand.
