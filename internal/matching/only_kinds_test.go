@@ -134,7 +134,7 @@ func TestExplain_namesTheKindThatNoWorkerTakes(t *testing.T) {
 	}
 }
 
-// withUnhandled runs a test in virtual time on three nodes, where queue q has four partitions. want lets some minutes pass,
+// withUnhandled runs a test in virtual time on three nodes, where queue q has five partitions. want lets some minutes pass,
 // and requires a value of the metric from the second one on.
 func withUnhandled(t *testing.T, test func(f *fixture, want func(tasks, minutes int))) {
 	inBubble(t, func(t *testing.T) {
@@ -145,7 +145,7 @@ func withUnhandled(t *testing.T, test func(f *fixture, want func(tasks, minutes 
 		})
 		f := fs[1]
 		f.ctx = t.Context()
-		f.makeQueue("q", 4)
+		f.makeQueue("q", 5)
 		test(f, func(tasks, minutes int) {
 			for i := range 4 * minutes {
 				if time.Sleep(15 * time.Second); i >= 4 {
@@ -191,7 +191,7 @@ func TestUnhandledTasks_areCountedUntilAWorkerOfTheirKindComes(t *testing.T) {
 
 func TestUnhandledTasks_areCountedWhileAllWorkersAreBusy(t *testing.T) {
 	withUnhandled(t, func(f *fixture, want func(tasks, minutes int)) {
-		f.addTo("q", 2, tasksOfKind("old", 1)...) // Only this partition is kept in memory by a lease.
+		f.addTo("q", 4, tasksOfKind("old", 1)...) // Only this partition is kept in memory by a lease.
 		defer f.stayBusyWith("old")()
 		f.addTo("q", 1, append(tasksOfKind("old", 5), tasksOfKind("new", 3)...)...)
 		want(3, 20)

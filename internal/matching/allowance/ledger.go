@@ -54,15 +54,13 @@ type State struct {
 // Ledger grants the allowances of a queue. All times are in nanoseconds of one clock that continues from owner to owner of
 // the root.
 type Ledger struct {
-	rate     float64 // tasks per second
-	state    State
-	held     uint64 // over all accounts
-	accounts map[int32]*account
-	line     []waiter // partitions whose polls wait, in the order in which they came
-	missedAt int64    // when a partition without polls was refused
-	recallAt int64    // no Recall before this
-	// overtaking lets partitions pass those in line that have missed their turn. These may be waiting for the tokens of a
-	// fairness key, which one behind them has borrowed: if neither line gave way, nobody could start a task.
+	rate       float64 // tasks per second
+	state      State
+	held       uint64 // over all accounts
+	accounts   map[int32]*account
+	line       []waiter // partitions whose polls wait, in the order in which they came
+	missedAt   int64    // when a partition without polls was refused
+	recallAt   int64    // no Recall before this
 	overtaking bool
 }
 
@@ -85,7 +83,7 @@ const (
 	minWait = time.Millisecond
 	// lineGrace is how late a partition may be without losing its place in line.
 	lineGrace = int64(time.Second)
-	// turnTime is how late it may be before others can pass it; see Ledger.overtaking.
+	// turnTime is how late it may be before others can pass it; see SetOvertaking.
 	turnTime = int64(200 * time.Millisecond)
 	// recallAfter is how long a partition is left alone with what it holds, and recallPause the time between two
 	// questions to partitions.
@@ -103,7 +101,7 @@ const (
 
 // NewLedger continues from what is stored. Of a queue that never had a limit, pass nil: it begins with one task.
 func NewLedger(now int64, rate float64, from *State, accounts map[int32]Account) *Ledger {
-	l := &Ledger{rate: rate, state: State{Free: 1, At: now}, accounts: make(map[int32]*account, len(accounts)), missedAt: now - missedFor - 1, overtaking: true}
+	l := &Ledger{rate: rate, state: State{Free: 1, At: now}, accounts: make(map[int32]*account, len(accounts)), missedAt: now - missedFor - 1}
 	if from != nil {
 		l.state = *from
 	}
@@ -125,6 +123,10 @@ func (l *Ledger) SetRate(now int64, rate float64) {
 	}
 	l.refill(now)
 }
+
+// SetOvertaking lets partitions pass those in line that have missed their turn. It is for queues whose fairness keys have
+// limits too: the first in line may wait for tokens that one behind it has borrowed, and then nobody could start a task.
+func (l *Ledger) SetOvertaking(on bool) { l.overtaking = on }
 
 // State returns what is to be stored after a change.
 func (l *Ledger) State() State { return l.state }

@@ -9,6 +9,7 @@ import (
 
 func TestLedger_aPartitionThatMissesItsTurnHoldsNobodyUp(t *testing.T) {
 	l := NewLedger(0, 1, &State{}, nil)
+	l.SetOvertaking(true)
 	ask := func(at time.Duration, partition int32) Answer {
 		a, _ := l.Ask(int64(at), partition, Ask{Report: Report{UID: 1}, Rate: 1, Want: 1, Polls: true})
 		return a

@@ -140,6 +140,7 @@ func (c *Partition) seekAllowance() {
 		return
 	}
 	if l.ledger != nil {
+		l.ledger.SetOvertaking(len(c.ready.buckets) > 0)
 		if c.pollers.n > 0 && c.ready.next() != nil && c.pollsWait() && c.inDemand() {
 			l.ledger.Join(c.time())
 		}

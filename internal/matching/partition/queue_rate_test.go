@@ -209,9 +209,17 @@ func TestRateLimit_holds_from_the_moment_that_all_partitions_have_heard_of_it(t 
 }
 
 func TestRateLimit_is_used_in_full_by_a_single_worker(t *testing.T) {
+	usedInFullByASingleWorker(t, nil)
+}
+
+func TestRateLimit_is_used_in_full_beside_the_limit_of_a_key(t *testing.T) {
+	usedInFullByASingleWorker(t, ptr(100.0))
+}
+
+func usedInFullByASingleWorker(t *testing.T, keyLimit *float64) {
 	for _, c := range []struct{ wait, busy time.Duration }{{2 * time.Second, 0}, {20 * time.Second, 0}, {2 * time.Second, 7 * time.Second}} {
 		q := partitiontest.New(partitiontest.Options{Partitions: []int32{0, 1, 2, 3}, Seed: 1, Settings: partition.Settings{
-			LeaseTime: time.Hour, MaxAttempts: 1, Fairness: partition.Fairness{Limit: ptr(0.2)},
+			LeaseTime: time.Hour, MaxAttempts: 1, Fairness: partition.Fairness{Limit: ptr(0.2), KeyLimit: keyLimit},
 		}})
 		for _, r := range q.All() {
 			r.Add(nil, make([]rows.Body, 50)...)
