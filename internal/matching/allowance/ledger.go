@@ -256,6 +256,9 @@ func (l *Ledger) Ask(now int64, partition int32, q Ask) (answer Answer, changed 
 				wait = min(wait, time.Duration(recallPause))
 			}
 			l.join(now, partition, wait)
+		} else if l.overtaking && slices.ContainsFunc(l.line, func(w waiter) bool { return w.partition == partition }) {
+			// It was told to ask ahead of its turn, which must not cost it its place if its polls are elsewhere just then.
+			l.join(now, partition, wait)
 		}
 		l.missedAt = now
 		answer.Wait = wait

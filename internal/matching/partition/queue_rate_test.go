@@ -209,17 +209,9 @@ func TestRateLimit_holds_from_the_moment_that_all_partitions_have_heard_of_it(t 
 }
 
 func TestRateLimit_is_used_in_full_by_a_single_worker(t *testing.T) {
-	usedInFullByASingleWorker(t, nil)
-}
-
-func TestRateLimit_is_used_in_full_beside_the_limit_of_a_key(t *testing.T) {
-	usedInFullByASingleWorker(t, ptr(100.0))
-}
-
-func usedInFullByASingleWorker(t *testing.T, keyLimit *float64) {
 	for _, c := range []struct{ wait, busy time.Duration }{{2 * time.Second, 0}, {20 * time.Second, 0}, {2 * time.Second, 7 * time.Second}} {
 		q := partitiontest.New(partitiontest.Options{Partitions: []int32{0, 1, 2, 3}, Seed: 1, Settings: partition.Settings{
-			LeaseTime: time.Hour, MaxAttempts: 1, Fairness: partition.Fairness{Limit: ptr(0.2), KeyLimit: keyLimit},
+			LeaseTime: time.Hour, MaxAttempts: 1, Fairness: partition.Fairness{Limit: ptr(0.2)},
 		}})
 		for _, r := range q.All() {
 			r.Add(nil, make([]rows.Body, 50)...)
@@ -240,6 +232,37 @@ func usedInFullByASingleWorker(t *testing.T, keyLimit *float64) {
 		q.Pass(length)
 		require.InDelta(t, int(length/max(c.busy, 5*time.Second)), got, 1, "%+v", c)
 		require.Len(t, from, 4, "%+v", c)
+	}
+}
+
+func TestRateLimit_is_used_and_shared_beside_the_limit_of_a_key(t *testing.T) {
+	for _, c := range []struct{ queue, key float64 }{{0.2, 1}, {0.2, 100}, {1, 1}, {1, 100}} {
+		for _, wait := range []time.Duration{2 * time.Second, 3 * time.Second, 20 * time.Second} {
+			q := partitiontest.New(partitiontest.Options{Partitions: []int32{0, 1, 2, 3}, Seed: 1, Settings: partition.Settings{
+				LeaseTime: time.Hour, MaxAttempts: 1, Fairness: partition.Fairness{Limit: &c.queue, KeyLimit: &c.key},
+			}})
+			for _, r := range q.All() {
+				r.Add(nil, make([]rows.Body, 250)...)
+			}
+			var from [4]float64
+			var poll func(n int32)
+			poll = func(n int32) {
+				q.At(n%4).Poll(1, wait, func(tasks []partitiontest.Task) {
+					pause := 100 * time.Millisecond
+					for _, task := range tasks {
+						from[task.Partition]++
+						pause = 0
+					}
+					q.Clock.After(pause, func() { poll(n + 1) })
+				})
+			}
+			poll(0)
+			q.Pass(200 * time.Second)
+			t.Log(c, wait, from)
+			allowed := 200 * c.queue
+			require.InEpsilon(t, allowed, from[0]+from[1]+from[2]+from[3], 0.15)
+			require.Greater(t, min(from[0], from[1], from[2], from[3]), allowed/8)
+		}
 	}
 }
 
