@@ -114,7 +114,7 @@ func TestExplain_namesTheKindThatNoWorkerTakes(t *testing.T) {
 				f.add("q", tasksOfKind("old", 8)...)
 				_, stop := f.workOnKind("old")
 				defer stop()
-				time.Sleep(3 * time.Minute)
+				time.Sleep(3*time.Minute + 1500*time.Millisecond) // At a full minute, the worker is between two polls.
 				e := f.explainQueue("q")
 				require.Equal(f, v1.QueueExplanation_CAUSE_NO_WORKER_OF_KIND, e.GetCause(), "%v", e)
 				require.Equal(f, `no worker has a handler for kind "new" (8 tasks waiting)`, e.GetSummary())
