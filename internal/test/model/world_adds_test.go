@@ -175,14 +175,16 @@ func (t *trial) added(j, final *job, result *v1.AddTasksResponse_Result) {
 	apart := func(o *job) bool {
 		return replaces(j.Unique) && (o.blocked() || j.FairnessKey != "" && o.FairnessKey != j.FairnessKey)
 	}
-	if len(standIns) > 0 && (result.Merged || result.GetError().GetReason() == reason.InvalidTime || !slices.ContainsFunc(standIns, apart)) {
-		if result.GetError().GetReason() == reason.InvalidTime {
-			t.require(slices.ContainsFunc(standIns, func(o *job) bool { return o.tooLateFor(j) }), "%v could honour the deadline of %v", standIns, j)
-			return
-		}
+	if len(standIns) > 0 && (result.Merged || !slices.ContainsFunc(standIns, apart)) {
 		i := slices.IndexFunc(standIns, func(o *job) bool { return o.Id == result.GetId() })
 		t.require(result.GetMerged() && i >= 0 && !apart(standIns[i]), "%v should be merged into one of %v", j, standIns)
-		t.merge(standIns[i], j)
+		into := standIns[i]
+		deadline, expires, late := into.deadline, into.expires, into.tooLateFor(j)
+		t.require(late || result.Warning == nil, "%v could honour the deadline of %v", into, j)
+		// The answer to a repeated add has no warning.
+		if t.merge(into, j); result.Warning != nil || late && result.AlreadyAdded {
+			into.deadline, into.expires = deadline, expires
+		}
 		return
 	}
 	full, fullAt := t.full(j.site), j.site.fullAt
