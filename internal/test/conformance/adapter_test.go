@@ -2,16 +2,21 @@ package conformance
 
 import (
 	"cmp"
+	"context"
 	"encoding/json"
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
 	"syscall"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/switchyard-dev/switchyard/internal/test/await"
+	"github.com/switchyard-dev/switchyard/internal/test/harness"
 )
 
 // settings are those of an adapter. By default it goes straight to the server, and nothing times out. Times are in seconds.
@@ -38,7 +43,7 @@ type reply struct {
 
 // adapter is a process that uses the SDK of the scene's language.
 type adapter struct {
-	*process
+	*harness.Process
 	s       *scene
 	in      io.Writer
 	out     *os.File
@@ -47,24 +52,33 @@ type adapter struct {
 
 func (s *scene) adapter(with settings) *adapter {
 	s.Helper()
-	p := newProcess(s.TempDir(), s.language.command(), append([]string{
-		"SWITCHYARD_ADDRESS=" + cmp.Or(with.address, s.server.address),
-		"SWITCHYARD_API_KEY=" + cmp.Or(with.key, s.server.key),
+	home, command := s.TempDir(), s.language.command()
+	cmd := harness.Command(context.Background(), command[0], command[1:]...)
+	cmd.Env = slices.Concat(cmd.Env, s.language.env, []string{
+		"HOME=" + home, "XDG_RUNTIME_DIR=" + home,
+		"SWITCHYARD_ADDRESS=" + cmp.Or(with.address, s.server.Addr),
+		"SWITCHYARD_API_KEY=" + cmp.Or(with.key, s.server.Key),
 		"SWITCHYARD_NAMESPACE=" + s.client.Namespace(),
 		fmt.Sprint("CONFORMANCE_TIMEOUT=", cmp.Or(with.timeout, int(await.Limit.Seconds()))),
-	}, s.language.env...)...)
-	in, err := p.cmd.StdinPipe()
+	})
+	in, err := cmd.StdinPipe()
 	require.NoError(s, err)
 	out, theirs, err := os.Pipe()
 	require.NoError(s, err)
 	defer theirs.Close()
-	p.cmd.Stdout = theirs
-	require.NoError(s, p.start())
+	log, err := os.Create(filepath.Join(home, "log"))
+	require.NoError(s, err)
+	// Output to what is not a file goes through a pipe. So the adapter has ended only when all children that inherited
+	// the pipe have too, and the harness cannot hide one that stays by killing it.
+	cmd.Stdout, cmd.Stderr = theirs, struct{ io.Writer }{log}
+	p, err := harness.Spawn(cmd, log.Name())
+	require.NoError(s, err)
 	s.Cleanup(func() {
-		p.end(os.Kill)
+		p.Kill()
 		out.Close()
+		log.Close()
 		if s.Failed() {
-			s.Logf("an adapter for %s said:\n%s", s.language.name, p.said())
+			s.Logf("an adapter for %s said:\n%s", s.language.name, p.Log())
 		}
 	})
 	return &adapter{p, s, in, out, json.NewDecoder(out)}
@@ -116,11 +130,28 @@ func (a *adapter) do(op, id string) reply {
 
 func (a *adapter) terminate() {
 	a.s.Helper()
-	require.NoError(a.s, a.cmd.Process.Signal(syscall.SIGTERM))
+	require.NoError(a.s, a.Signal(syscall.SIGTERM))
 }
 
 func (a *adapter) exitCode() int {
 	a.s.Helper()
-	await.True(a.s, "the adapter and its children have ended", a.ended)
-	return a.cmd.ProcessState.ExitCode()
+	code, err := a.Wait(await.Limit)
+	require.NoError(a.s, err, "the adapter or one of its children has not ended")
+	return code
+}
+
+// end signals the adapter alone, and reports whether it and its children are gone in time.
+func (a *adapter) end(signal os.Signal) bool {
+	_, err := a.Stop(signal, await.Limit)
+	return err == nil
+}
+
+func exists(pid string) bool {
+	n, _ := strconv.Atoi(pid)
+	p, err := os.FindProcess(n)
+	if err != nil {
+		return false
+	}
+	defer p.Release()
+	return p.Signal(syscall.Signal(0)) == nil
 }

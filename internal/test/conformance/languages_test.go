@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 )
 
 // A capability is something that not every language can have.
@@ -33,12 +35,12 @@ type language struct {
 // languages are those under test. The first is Go.
 var languages []language
 
-func allLanguages(root, bin string) []language {
+func allLanguages(root, goAdapter string) []language {
 	const noFork, needsNode = "a child process starts afresh", "it needs Node.js"
 	script := filepath.Join(root, "sdk", "typescript", "conformance", "main.js")
 	return []language{
 		{
-			name: "go", args: []string{filepath.Join(bin, "goadapter")}, crashType: "panic",
+			name: "go", args: []string{goAdapter}, crashType: "panic",
 			lacks: map[capability]string{
 				kills: "handlers are goroutines of the worker's own process",
 				forks: "the runtime cannot go on after a fork",
@@ -47,7 +49,7 @@ func allLanguages(root, bin string) []language {
 		{
 			name: "python", runtime: "SWITCHYARD_PYTHON", args: []string{"-m", "conformance"}, crashType: "WorkerCrashed",
 			// Without cached bytecode, compiling takes most of the suite's time.
-			env: []string{"PYTHONPATH=" + filepath.Join(root, "sdk", "python"), "PYTHONPYCACHEPREFIX=" + bin, "PYTHONDONTWRITEBYTECODE="},
+			env: []string{"PYTHONPATH=" + filepath.Join(root, "sdk", "python"), "PYTHONPYCACHEPREFIX=" + scratch, "PYTHONDONTWRITEBYTECODE="},
 		},
 		{
 			name: "typescript", runtime: "SWITCHYARD_NODE", args: []string{script}, crashType: "TypeError",
@@ -64,7 +66,7 @@ func allLanguages(root, bin string) []language {
 		},
 		{
 			name: "deno", runtime: "SWITCHYARD_DENO", args: []string{"run", "--no-lock", "--allow-env", "--allow-net", script},
-			env:   []string{"DENO_DIR=" + filepath.Join(bin, "deno"), "DENO_NO_UPDATE_CHECK=1"},
+			env:   []string{"DENO_DIR=" + filepath.Join(scratch, "deno"), "DENO_NO_UPDATE_CHECK=1"},
 			lacks: map[capability]string{works: needsNode, forks: noFork}, variant: true,
 		},
 	}
@@ -96,6 +98,7 @@ func eachProducer(t *testing.T, scenario func(*scene), needs ...capability) {
 		t.Skip("left out by -short: starts real processes")
 	}
 	t.Parallel()
+	require.NoError(t, setUp())
 languages:
 	for _, l := range languages {
 		for _, need := range needs {

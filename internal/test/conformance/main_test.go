@@ -1,61 +1,63 @@
 package conformance
 
 import (
+	"context"
 	"flag"
 	"fmt"
 	"os"
-	"os/exec"
-	"path/filepath"
+	"sync"
 	"testing"
+
+	"github.com/switchyard-dev/switchyard/internal/test/harness"
 )
 
 var (
-	// program is the path of the built switchyard program.
-	program string
+	// scratch is a directory that lasts as long as the tests.
+	scratch string
 	// shared serves all scenarios that leave it running, each in its own namespace.
-	shared *server
+	shared *harness.Node
 )
 
 func TestMain(m *testing.M) {
 	_ = flag.Set("test.parallel", "8") // Scenarios mostly wait. The command line overrides this.
-	flag.Parse()
-	if err := run(m); err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		os.Exit(1)
+	failed := m.Run() != 0
+	if shared != nil {
+		if shared.Close(); failed {
+			fmt.Printf("the shared server said:\n%s\n", shared.Log())
+		}
 	}
+	_ = os.RemoveAll(scratch)
 }
 
-func run(m *testing.M) error {
-	if testing.Short() {
-		m.Run()
-		return nil
-	}
-	root, err := filepath.Abs("../../..")
+// setUp builds the programs, finds the languages and starts the shared server.
+var setUp = sync.OnceValue(func() error {
+	root, err := harness.Root()
 	if err != nil {
 		return err
 	}
-	dir, err := os.MkdirTemp("", "conformance")
+	program, err := harness.Build(harness.Server)
 	if err != nil {
 		return err
 	}
-	defer os.RemoveAll(dir)
-	if out, err := exec.Command("go", "build", "-o", dir, filepath.Join(root, "cmd", "switchyard"), "./goadapter").CombinedOutput(); err != nil {
-		return fmt.Errorf("building the programs: %w\n%s", err, out)
+	goAdapter, err := harness.Build("./internal/test/conformance/goadapter")
+	if err != nil {
+		return err
 	}
-	program = filepath.Join(dir, "switchyard")
-	for _, l := range allLanguages(root, dir) {
+	if scratch, err = os.MkdirTemp("", "conformance"); err != nil {
+		return err
+	}
+	for _, l := range allLanguages(root, goAdapter) {
 		if l.command()[0] == "" {
 			fmt.Printf("%s is not tested: %s is not set\n", l.name, l.runtime)
 		} else {
 			languages = append(languages, l)
 		}
 	}
-	if shared, err = startServer(dir, "--memory"); err != nil {
+	if shared, err = harness.NewNode(program, scratch, "dev", "--exit-with-parent", "--memory"); err != nil {
 		return err
 	}
-	defer shared.close()
-	if m.Run() != 0 {
-		fmt.Printf("the shared server said:\n%s\n", shared.said())
+	if err := shared.RequireKey(context.Background()); err != nil {
+		return err
 	}
-	return nil
-}
+	return shared.Start(context.Background())
+})

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"os"
 	"strings"
 	"sync"
 	"syscall"
@@ -19,6 +18,7 @@ import (
 	"github.com/switchyard-dev/switchyard"
 	"github.com/switchyard-dev/switchyard/api/reason"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
+	"github.com/switchyard-dev/switchyard/internal/test/harness"
 	"github.com/switchyard-dev/switchyard/internal/test/ports"
 )
 
@@ -68,9 +68,8 @@ func TestAddMany_reportsARefusedTaskAndAddsTheOthers(t *testing.T) {
 
 func TestAddMany_repeatsTheTasksThatAreRefusedForNow(t *testing.T) {
 	eachProducer(t, func(s *scene) {
-		quota := newProcess(s.TempDir(), []string{program, "namespace", "create", s.client.Namespace(), "--adds-per-second", "4"},
-			"SWITCHYARD_ADDRESS="+s.server.address, "SWITCHYARD_API_KEY="+s.server.key)
-		require.NoError(s, quota.cmd.Run(), quota.said())
+		_, err := s.server.Run(s.Context(), "namespace", "create", s.client.Namespace(), "--adds-per-second", "4")
+		require.NoError(s, err)
 		p := s.proxy()
 		producer := s.adapter(settings{address: p.address})
 		var ids []string
@@ -180,10 +179,9 @@ func TestProducer_sharesNoConnectionAcrossAFork(t *testing.T) {
 
 func TestAwaitAndWorker_outlastARestartOfTheServer(t *testing.T) {
 	eachProducer(t, func(s *scene) {
-		dir := s.TempDir()
-		server, err := startServer(dir, "--data", dir+"/data")
-		require.NoError(s, err)
-		s.Cleanup(server.close)
+		server := harness.Prepare(s, shared.Program, "dev", "--exit-with-parent")
+		require.NoError(s, server.RequireKey(s.Context()))
+		require.NoError(s, server.Start(s.Context()))
 		s = newScene(s.T, s.language, server)
 		p := s.proxy()
 		payload, open := s.gate()
@@ -194,10 +192,10 @@ func TestAwaitAndWorker_outlastARestartOfTheServer(t *testing.T) {
 		caller.send(object{"op": "await", "id": id})
 		p.sees(1, "await")
 
-		require.True(s, server.end(os.Kill))
+		server.Kill()
 		open()
 		p.sees(2, "await")
-		require.NoError(s, server.start())
+		require.NoError(s, server.Start(s.Context()))
 		require.JSONEq(s, s.json(payload["file"]), string(caller.receive().Result))
 		s.is(id, switchyard.TaskCompleted, 1)
 		s.ends(caller.add(echo(1)), switchyard.TaskCompleted, 1)

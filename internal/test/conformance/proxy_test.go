@@ -93,7 +93,7 @@ func (p *proxy) serve(w http.ResponseWriter, r *http.Request, transport *http.Tr
 	x := &exchange{request: request{call, r.Context().Value(connKey{}).(*conn), time.Now()}, w: w, r: r, body: body}
 	x.forward = func(w http.ResponseWriter) {
 		out := r.Clone(r.Context())
-		out.RequestURI, out.URL.Scheme, out.URL.Host = "", "http", p.s.server.address
+		out.RequestURI, out.URL.Scheme, out.URL.Host = "", "http", p.s.server.Addr
 		out.Body, out.ContentLength = io.NopCloser(bytes.NewReader(body)), int64(len(body))
 		if len(body) == 0 {
 			out.Body = nil

@@ -14,6 +14,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
+	"github.com/switchyard-dev/switchyard/internal/test/harness"
 )
 
 const queue = "default"
@@ -26,13 +27,13 @@ var namespaces atomic.Int64
 type scene struct {
 	*testing.T
 	language language
-	server   *server
+	server   *harness.Node
 	client   *switchyard.Client
 }
 
-func newScene(t *testing.T, l language, server *server) *scene {
+func newScene(t *testing.T, l language, server *harness.Node) *scene {
 	namespace := fmt.Sprint("n", namespaces.Add(1))
-	client, err := switchyard.Dial(server.address, switchyard.WithNamespace(namespace), switchyard.WithAPIKey(server.key), switchyard.WithTimeout(await.Limit))
+	client, err := switchyard.Dial(server.Addr, switchyard.WithNamespace(namespace), switchyard.WithAPIKey(server.Key), switchyard.WithTimeout(await.Limit))
 	require.NoError(t, err)
 	t.Cleanup(func() { client.Close() })
 	_, err = client.Queues().Create(t.Context(), queue, switchyard.QueueConfig{

@@ -62,7 +62,7 @@ func TestWorker_exitsIfItsKeyIsWrong(t *testing.T) {
 	each(t, func(s *scene) {
 		worker := s.worker(settings{key: "swyd_wrong"})
 		require.Positive(s, worker.exitCode())
-		require.Contains(s, worker.said(), reason.Unauthenticated)
+		require.Contains(s, worker.Log(), reason.Unauthenticated)
 	})
 }
 
@@ -72,13 +72,13 @@ func TestWorker_servesAnOlderServerOrTakesNothingFromIt(t *testing.T) {
 		p.age()
 		id := s.add("echo", object{"value": 1})
 		worker := s.worker(settings{address: p.address})
-		s.until(id, "or the worker has ended", func(task *switchyard.TaskInfo) bool { return hasEnded(task) || worker.ended() })
-		if !worker.ended() {
+		s.until(id, "or the worker has ended", func(task *switchyard.TaskInfo) bool { return hasEnded(task) || !worker.Running() })
+		if worker.Running() {
 			s.is(id, switchyard.TaskCompleted, 1)
 			return
 		}
 		require.Positive(s, worker.exitCode())
-		require.Contains(s, worker.said(), reason.UnknownFeature)
+		require.Contains(s, worker.Log(), reason.UnknownFeature)
 		s.is(id, switchyard.TaskReady, 0)
 	})
 }

@@ -43,15 +43,18 @@ type victim struct {
 	admin  string
 }
 
-func newVictim(t *testing.T, env ...string) victim {
+func newVictim(t *testing.T, env ...string) victim { return newVictimUnder(t, nil, env...) }
+
+func newVictimUnder(t *testing.T, under []string, env ...string) victim {
 	if !*attacks {
 		t.Skip("runs with -attacks: make attacks")
 	}
 	n := newNode(t, t.TempDir())
 	admin := ports.Address(t)
-	n.env = append(env, "SWITCHYARD_ADMIN_LISTEN="+admin, fmt.Sprint("SWITCHYARD_CONNECTIONS_MEMORY_BYTES=", budgetMiB<<20))
+	n.Env = append(env, "SWITCHYARD_ADMIN_LISTEN="+admin, fmt.Sprint("SWITCHYARD_CONNECTIONS_MEMORY_BYTES=", budgetMiB<<20))
+	n.Under = under
 	n.start()
-	conn, err := grpc.NewClient(n.addr, grpc.WithTransportCredentials(insecure.NewCredentials()))
+	conn, err := grpc.NewClient(n.Addr, grpc.WithTransportCredentials(insecure.NewCredentials()))
 	require.NoError(t, err)
 	t.Cleanup(func() { conn.Close() })
 	return victim{n, v1.NewTaskServiceClient(conn), v1.NewQueueServiceClient(conn), admin}
@@ -101,7 +104,7 @@ func (v victim) operate() time.Duration {
 
 // mib returns a field of the process's status.
 func (v victim) mib(field string) (n int) {
-	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", v.cmd.Process.Pid))
+	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", v.Pid()))
 	require.NoError(v.t, err)
 	_, rest, _ := strings.Cut(string(status), field+":")
 	_, err = fmt.Sscan(rest, &n)
@@ -126,7 +129,7 @@ func (v victim) attack(connections int, m manner, data []byte) {
 	var dialing sync.Mutex // Thousands at once would overflow the kernel's backlog, and never reach the node.
 	send := func() {
 		dialing.Lock()
-		c, err := new(net.Dialer).DialContext(ctx, "tcp", v.addr)
+		c, err := new(net.Dialer).DialContext(ctx, "tcp", v.Addr)
 		dialing.Unlock()
 		if err != nil {
 			if ctx.Err() == nil {
@@ -283,7 +286,7 @@ func TestAttacks_unreadPollsStayWithinTheBudget(t *testing.T) {
 
 // othersGetTasks checks that another owner gets large tasks without any error: in its own namespace, and from the attacked queue.
 func (v victim) othersGetTasks() {
-	conn, err := grpc.NewClient(v.addr, grpc.WithTransportCredentials(insecure.NewCredentials()),
+	conn, err := grpc.NewClient(v.Addr, grpc.WithTransportCredentials(insecure.NewCredentials()),
 		grpc.WithContextDialer(func(ctx context.Context, addr string) (net.Conn, error) {
 			return elsewhere.DialContext(ctx, "tcp", addr)
 		}))
@@ -320,11 +323,10 @@ func TestAttacks_unknownFieldsAreNotKept(t *testing.T) {
 }
 
 func TestAttacks_connectionsLeaveDescriptorsForTheStore(t *testing.T) {
-	limitDescriptors(t, 128)
-	v := newVictim(t, "SWITCHYARD_STORAGE_MEMTABLE_BYTES=1048576", "SWITCHYARD_STORAGE_SNAPSHOT_LOG_BYTES=8388608")
+	v := newVictimUnder(t, withDescriptors(128), "SWITCHYARD_STORAGE_MEMTABLE_BYTES=1048576", "SWITCHYARD_STORAGE_SNAPSHOT_LOG_BYTES=8388608")
 	v.add("q", "", 0)
 	for range 300 {
-		hostile.Send(t, v.addr, hostile.HTTP("GET /healthz", nil, 0))
+		hostile.Send(t, v.Addr, hostile.HTTP("GET /healthz", nil, 0))
 	}
 	for range 40 {
 		v.add("q", "", 1<<20)
@@ -335,7 +337,7 @@ func TestAttacks_connectionsLeaveDescriptorsForTheStore(t *testing.T) {
 var elsewhere = &net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 2)}}
 
 func (v victim) sendFromElsewhere(data []byte) net.Conn {
-	c, err := elsewhere.Dial("tcp", v.addr)
+	c, err := elsewhere.Dial("tcp", v.Addr)
 	require.NoError(v.t, err)
 	v.t.Cleanup(func() { c.Close() })
 	require.NoError(v.t, c.SetDeadline(time.Now().Add(await.Limit)))

@@ -75,10 +75,10 @@ func TestTornTail_isCutOffAndNothingIsLost(t *testing.T) {
 		}
 		torn++
 		n.start()
-		if strings.Contains(n.output.String(), "incomplete write") {
+		if strings.Contains(n.Log(), "incomplete write") {
 			warned++
 		}
-		n.kill()
+		n.Kill()
 	})
 	t.Logf("torn %d times", torn)
 	if torn < 3 || warned != torn {
@@ -95,7 +95,7 @@ func TestFlippedBit_isReportedAndNeverSkipped(t *testing.T) {
 	n := newNode(t, t.TempDir())
 	n.start()
 	recorder := history.NewRecorder()
-	c := recorded.New(dial(t, n.addr), recorder, "flip", "producer")
+	c := recorded.New(dial(t, n.Addr), recorder, "flip", "producer")
 	const batches, perBatch = 50, 20
 	for range batches {
 		var tasks []*switchyardv1.TaskSpec
@@ -106,7 +106,7 @@ func TestFlippedBit_isReportedAndNeverSkipped(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	n.kill()
+	n.Kill()
 
 	report := logReport(t, n.data)
 	segment := report.Segments[0]
@@ -122,12 +122,14 @@ func TestFlippedBit_isReportedAndNeverSkipped(t *testing.T) {
 		bit := byte(1) << rnd.IntN(8)
 		flip(t, segment.File, at, bit)
 		n.launch()
-		code, err := n.exitCode(startTimeout)
-		said := n.output.String()
+		code, err := n.Wait(startTimeout)
+		said := n.Log()
 		switch {
 		case err != nil:
 			t.Errorf("bit %#x of byte %d flipped: %v; it said:\n%s", bit, at, err, said)
-			n.kill()
+			n.Kill()
+		case code < 0:
+			t.Errorf("bit %#x of byte %d flipped: %v; it said:\n%s", bit, at, n.State(), said)
 		case code == 0:
 			t.Errorf("bit %#x of byte %d flipped: the server stopped as if all were well; it said:\n%s", bit, at, said)
 		case !strings.Contains(said, segment.File) || !strings.Contains(said, "damaged"):
@@ -141,7 +143,7 @@ func TestFlippedBit_isReportedAndNeverSkipped(t *testing.T) {
 
 	// The refused starts have changed nothing.
 	n.start()
-	worker := recorded.New(dial(t, n.addr), recorder, "flip", "worker")
+	worker := recorded.New(dial(t, n.Addr), recorder, "flip", "worker")
 	var got int
 	await.NoError(t, "all tasks", func() error {
 		tasks, err := worker.Poll(t.Context(), 500, time.Second, 0)
@@ -165,10 +167,10 @@ func TestFlippedBit_isReportedAndNeverSkipped(t *testing.T) {
 func TestDamagedTable_isReportedAndNeverServed(t *testing.T) {
 	processTest(t)
 	n := newNode(t, t.TempDir())
-	n.env = busyStore
+	n.Env = busyStore
 	n.start()
 	recorder := history.NewRecorder()
-	c := recorded.New(dial(t, n.addr), recorder, "table", "producer")
+	c := recorded.New(dial(t, n.Addr), recorder, "table", "producer")
 	for range 40 {
 		var tasks []*switchyardv1.TaskSpec
 		for range 200 {
@@ -195,8 +197,8 @@ func TestDamagedTable_isReportedAndNeverServed(t *testing.T) {
 
 	// It may notice at once or when it reads them; it must not serve them.
 	n.launch()
-	if n.waitReady(startTimeout) == nil {
-		worker := recorded.New(dial(t, n.addr), recorder, "table", "worker")
+	if n.waitReady() == nil {
+		worker := recorded.New(dial(t, n.Addr), recorder, "table", "worker")
 		for range 100 {
 			tasks, err := worker.Poll(t.Context(), 200, 100*time.Millisecond, 0)
 			if err != nil {
@@ -212,8 +214,8 @@ func TestDamagedTable_isReportedAndNeverServed(t *testing.T) {
 	await.NoError(t, "the server to say what is damaged", func() error {
 		return n.said(".sst is corrupt")
 	})
-	n.kill()
-	t.Logf("it says: %s", n.output)
+	n.Kill()
+	t.Logf("it says: %s", n.Tail())
 	for _, v := range history.Check(recorder.Records(), history.Options{ClockError: clockError}).Violations {
 		if v.Kind != history.Lost { // it is on the disk, unreadable, and the server says so
 			t.Error(v)

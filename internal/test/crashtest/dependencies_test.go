@@ -25,7 +25,7 @@ func TestKill_theLastTaskOfAFanRunsOnceAndAfterAllOthers(t *testing.T) {
 	}
 	n := newNode(t, t.TempDir())
 	n.start()
-	client, err := switchyard.Dial(n.addr)
+	client, err := switchyard.Dial(n.Addr)
 	require.NoError(t, err)
 	defer client.Close()
 	var workers sync.WaitGroup
@@ -34,7 +34,7 @@ func TestKill_theLastTaskOfAFanRunsOnceAndAfterAllOthers(t *testing.T) {
 	defer stop()
 	crash := func() {
 		time.Sleep(rand.N(40 * time.Millisecond)) // only varies where the kill hits
-		n.kill()
+		n.Kill()
 		n.start()
 	}
 	// A handler returns only after the test has seen its task, so nothing can be seen before its parents.

@@ -14,6 +14,7 @@ import (
 	"github.com/switchyard-dev/switchyard/api/reason"
 	switchyardv1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
+	"github.com/switchyard-dev/switchyard/internal/test/harness"
 	"github.com/switchyard-dev/switchyard/internal/test/history"
 	"github.com/switchyard-dev/switchyard/internal/test/recorded"
 )
@@ -31,6 +32,7 @@ func inNamespace(t *testing.T) bool {
 		}
 		return true
 	}
+	harness.Program(t) // A first build must not count against the time limit below.
 	again := exec.Command(os.Args[0], "-test.run", "^"+t.Name()+"$", "-test.v", "-test.timeout", "3m")
 	again.Env = append(os.Environ(), insideNamespace+"=1")
 	attributes := &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNS}
@@ -84,6 +86,7 @@ func fill(t *testing.T, dir string) string {
 
 func TestFullDisk_refusesAddsAndNothingElse(t *testing.T) {
 	processTest(t)
+	t.Parallel()
 	if !inNamespace(t) {
 		return
 	}
@@ -91,7 +94,7 @@ func TestFullDisk_refusesAddsAndNothingElse(t *testing.T) {
 	n := newNode(t, filepath.Join(disk, "data"))
 	n.start()
 	recorder := history.NewRecorder()
-	c := recorded.New(dial(t, n.addr), recorder, "full", "producer")
+	c := recorded.New(dial(t, n.Addr), recorder, "full", "producer")
 
 	batch := func() (tasks []*switchyardv1.TaskSpec) {
 		for range 100 {
@@ -123,7 +126,7 @@ func TestFullDisk_refusesAddsAndNothingElse(t *testing.T) {
 	await.NoError(t, "adds to be refused", refused)
 
 	// Nor does a refused add create a queue, which takes space too.
-	other := recorded.New(dial(t, n.addr), recorder, "other", "producer")
+	other := recorded.New(dial(t, n.Addr), recorder, "other", "producer")
 	if _, err := other.Add(t.Context(), batch()); reason.Of(err) != reason.DiskFull {
 		t.Errorf("the answer to an add to a new queue is %v", err)
 	}
@@ -132,10 +135,10 @@ func TestFullDisk_refusesAddsAndNothingElse(t *testing.T) {
 	}
 
 	// A disk without a free byte does not keep it from starting, nor workers from working.
-	n.kill()
+	n.Kill()
 	n.start()
-	c = recorded.New(dial(t, n.addr), recorder, "full", "producer")
-	worker := recorded.New(dial(t, n.addr), recorder, "full", "worker")
+	c = recorded.New(dial(t, n.Addr), recorder, "full", "producer")
+	worker := recorded.New(dial(t, n.Addr), recorder, "full", "worker")
 	work := func() error {
 		tasks, err := worker.Poll(t.Context(), 200, 500*time.Millisecond, 0)
 		if err != nil {

@@ -2,7 +2,6 @@ package crashtest
 
 import (
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -10,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/switchyard-dev/switchyard/internal/test/await"
+	"github.com/switchyard-dev/switchyard/internal/test/harness"
 )
 
 // step is a command of the tour in getting-started.md with what it is said to print.
@@ -81,32 +81,29 @@ func comparable(output string) []string {
 
 func TestGettingStarted_printsWhatItSays(t *testing.T) {
 	processTest(t)
-	dir := t.TempDir()
-	n := newNode(t, "") // its data go where `switchyard dev` puts them
-	t.Setenv("PATH", filepath.Dir(program)+string(filepath.ListSeparator)+os.Getenv("PATH"))
-	t.Setenv("SWITCHYARD_ADDRESS", n.addr)
+	t.Parallel()
+	n := newNode(t, "")
+	n.Args = []string{"dev", "--listen", n.Addr} // its data go where `switchyard dev` puts them
+	path := filepath.Dir(n.Program) + string(filepath.ListSeparator) + os.Getenv("PATH")
 	steps := tour(t)
 	if len(steps) < 10 {
 		t.Fatalf("only %d commands found", len(steps))
 	}
-	here := func(s string) string { return strings.ReplaceAll(s, "127.0.0.1:7480", n.addr) }
+	here := func(s string) string { return strings.ReplaceAll(s, "127.0.0.1:7480", n.Addr) }
 	for _, s := range steps {
 		command := strings.TrimSpace(s.command)
 		var said string
 		switch {
 		case command == "switchyard dev":
-			n.launchIn(dir, "dev", "--listen", n.addr)
-			if err := n.waitReady(startTimeout); err != nil {
-				t.Fatalf("%v:\n%s", err, n.output)
-			}
+			n.start()
 			await.NoError(t, "the banner", func() error { return n.said("Ctrl-C") })
-			said = strings.ReplaceAll(n.output.String(), "--address "+n.addr+" ", "")
+			said = strings.ReplaceAll(n.Log(), "--address "+n.Addr+" ", "")
 		case strings.HasPrefix(command, "kill -9"):
-			n.kill()
+			n.Kill()
 			continue
 		default:
-			run := exec.CommandContext(t.Context(), "sh", "-c", here(s.command))
-			run.Dir = dir
+			run := harness.Command(t.Context(), "sh", "-c", here(s.command))
+			run.Dir, run.Env = n.Dir, append(run.Env, "PATH="+path, "SWITCHYARD_ADDRESS="+n.Addr)
 			out, _ := run.CombinedOutput() // exit codes other than 0 are part of the tour
 			said = string(out)
 		}

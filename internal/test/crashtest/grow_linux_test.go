@@ -4,54 +4,54 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/switchyard-dev/switchyard/internal/test/await"
+	"github.com/switchyard-dev/switchyard/internal/test/harness"
 )
 
 func TestDevDirectory_becomesAClusterOfThreeUnderLoad(t *testing.T) {
 	processTest(t)
 	dir := t.TempDir()
 	command := func(args ...string) error {
-		cmd := exec.Command(program, args...)
+		cmd := harness.Command(t.Context(), harness.Program(t), args...)
 		cmd.Dir = dir
-		if out, err := cmd.CombinedOutput(); err != nil {
-			return fmt.Errorf("%w: %s", err, out)
-		}
-		return nil
+		_, err := harness.Output(cmd)
+		return err
 	}
 	// Each node needs consecutive ports, which are free on a loopback address that nobody else uses.
 	host := fmt.Sprintf("127.%d.%d.1", 1+rand.IntN(250), rand.IntN(250))
 	var nodes [3]*node
 	for i := range nodes {
-		nodes[i] = newNode(t, filepath.Join(dir, "dev"))
-		nodes[i].addr = fmt.Sprintf("%s:%d", host, 17480+10*i)
+		addr := fmt.Sprintf("%s:%d", host, 17480+10*i)
+		nodes[i] = newNode(t, filepath.Join(dir, "dev"), "--listen", addr)
+		nodes[i].Addr, nodes[i].Env = addr, nil
 	}
 	launch := func(i int) {
-		nodes[i].launchIn(dir, "server", "--config", fmt.Sprintf("switchyard-cluster/n%d/switchyard.yaml", i+1))
+		nodes[i].Args = []string{"server", "--config", fmt.Sprintf("%s/switchyard-cluster/n%d/switchyard.yaml", dir, i+1)}
+		nodes[i].launch()
 	}
 	first := nodes[0]
 	first.start()
-	require.NoError(t, command("--address", first.addr, "add", "kept", "from before"))
-	l := startLoad(t, first.addr, "grow", rand.Uint64())
+	require.NoError(t, command("--address", first.Addr, "add", "kept", "from before"))
+	l := startLoad(t, first.Addr, "grow", rand.Uint64())
 	progress := func() {
 		before := l.added.Load()
 		await.True(t, "tasks are added", func() bool { return l.added.Load() >= before+tasksPerKill })
 	}
 	progress()
 
-	require.NoError(t, command("cluster", "init", "--from", "dev", nodes[0].addr, nodes[1].addr, nodes[2].addr))
+	require.NoError(t, command("cluster", "init", "--from", "dev", nodes[0].Addr, nodes[1].Addr, nodes[2].Addr))
 	launch(2)
 	launch(1)
 	first.interrupt()
 	launch(0)
 	progress()
 	await.True(t, "the cluster is bootstrapped", func() bool {
-		err := command("--address", first.addr, "cluster", "bootstrap", "--replica-sets", "1", "--members", "3")
+		err := command("--address", first.Addr, "cluster", "bootstrap", "--replica-sets", "1", "--members", "3")
 		t.Log("bootstrap:", err)
 		return err == nil
 	})
@@ -59,11 +59,11 @@ func TestDevDirectory_becomesAClusterOfThreeUnderLoad(t *testing.T) {
 	require.ErrorContains(t, command("cluster", "init", "--from", "dev", "--dir", "again"), "already")
 
 	// Without the original directory, the history can only be complete if the other two have everything.
-	first.kill()
+	first.Kill()
 	require.NoError(t, os.RemoveAll(first.data))
 	launch(0)
 	progress()
 	l.drain()
 	judge(t, l.recorder)
-	require.NoError(t, command("--address", first.addr, "queue", "describe", "kept"))
+	require.NoError(t, command("--address", first.Addr, "queue", "describe", "kept"))
 }

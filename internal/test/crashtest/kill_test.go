@@ -25,7 +25,7 @@ func underKills(t *testing.T, n *node, lasting time.Duration, kills int, between
 	t.Logf("seed %d", seed)
 	rnd := rand.New(rand.NewPCG(seed, 1))
 	n.start()
-	l := startLoad(t, n.addr, "crash", seed)
+	l := startLoad(t, n.Addr, "crash", seed)
 	if *deep {
 		lasting *= 4
 	}
@@ -37,13 +37,13 @@ func underKills(t *testing.T, n *node, lasting time.Duration, kills int, between
 		before := l.added.Load()
 		recorded.Pause(t.Context(), share/2+time.Duration(rnd.Int64N(int64(share))))
 		await.True(t, "tasks are added", func() bool { return l.added.Load() >= before+tasksPerKill })
-		n.kill()
+		n.Kill()
 		between(rnd)
 		began := time.Now()
 		if rnd.IntN(4) == 0 {
 			n.launch()
 			recorded.Pause(t.Context(), time.Duration(rnd.Int64N(int64(200*time.Millisecond))))
-			n.kill()
+			n.Kill()
 		}
 		n.start()
 		slowest = max(slowest, time.Since(began))
@@ -68,10 +68,10 @@ func TestKill_losesNothingDuringSnapshots(t *testing.T) {
 	processTest(t)
 	const kills = 8
 	n := newNode(t, t.TempDir())
-	n.env = busyStore
+	n.Env = busyStore
 	recorder := underKills(t, n, 3*time.Second, kills, func(*rand.Rand) {})
 	wantSubstance(t, judge(t, recorder), 2_000, 50, kills)
-	n.kill()
+	n.Kill()
 	if first := logReport(t, n.data).FirstIndex; first < 100 {
 		t.Errorf("the log still begins at entry %d: no snapshot has cut it", first)
 	}

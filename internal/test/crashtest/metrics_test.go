@@ -61,7 +61,7 @@ func TestMetrics_areDocumented(t *testing.T) {
 	processTest(t)
 	n := newNode(t, t.TempDir())
 	n.start()
-	c := recorded.New(dial(t, n.addr), history.NewRecorder(), "metrics", "client")
+	c := recorded.New(dial(t, n.Addr), history.NewRecorder(), "metrics", "client")
 	if _, err := c.Add(t.Context(), []*switchyardv1.TaskSpec{recorded.NewTask(10), recorded.NewTask(10)}); err != nil {
 		t.Fatal(err)
 	}
@@ -72,7 +72,7 @@ func TestMetrics_areDocumented(t *testing.T) {
 	if _, err := c.Complete(t.Context(), tasks); err != nil {
 		t.Fatal(err)
 	}
-	response, err := http.Get("http://" + n.addr + "/metrics")
+	response, err := http.Get("http://" + n.Addr + "/metrics")
 	if err != nil {
 		t.Fatal(err)
 	}

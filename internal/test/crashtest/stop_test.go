@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"sync"
 	"sync/atomic"
@@ -17,6 +16,7 @@ import (
 
 	switchyardv1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
+	"github.com/switchyard-dev/switchyard/internal/test/harness"
 	"github.com/switchyard-dev/switchyard/internal/test/history"
 	"github.com/switchyard-dev/switchyard/internal/test/recorded"
 )
@@ -56,7 +56,7 @@ func TestStop_endsPollsAndHandsBack(t *testing.T) {
 	n := newNode(t, t.TempDir())
 	n.start()
 	recorder := history.NewRecorder()
-	conn := dial(t, n.addr)
+	conn := dial(t, n.Addr)
 	c := recorded.New(conn, recorder, "stop", "client")
 	idle := recorded.New(conn, recorder, "idle", "idler")
 
@@ -104,13 +104,13 @@ func TestStop_endsPollsAndHandsBack(t *testing.T) {
 	// And workers that fetch as fast as they can while the server stops.
 	fetching, stopFetching := context.WithCancel(t.Context())
 	fetched := make(chan map[string]*switchyardv1.LeasedTask, 1)
-	fetcher := recorded.New(dial(t, n.addr), recorder, "stop", "fetcher")
+	fetcher := recorded.New(dial(t, n.Addr), recorder, "stop", "fetcher")
 	go func() { fetched <- gather(fetching, fetcher, 4, 100) }()
 
 	took := n.interrupt()
 	t.Logf("stopped within %s", took)
-	if n.err != nil {
-		t.Errorf("the server ended with %v; it said:\n%s", n.err, n.output)
+	if !n.State().Success() {
+		t.Errorf("the server ended with %v; it said:\n%s", n.State(), n.Tail())
 	}
 	stopFetching()
 	for id := range <-fetched {
@@ -132,7 +132,7 @@ func TestStop_endsPollsAndHandsBack(t *testing.T) {
 	n.start()
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()
-	after := gather(ctx, recorded.New(dial(t, n.addr), recorder, "stop", "second"), 2, tasks-len(before))
+	after := gather(ctx, recorded.New(dial(t, n.Addr), recorder, "stop", "second"), 2, tasks-len(before))
 	if len(after) != tasks-len(before) {
 		t.Errorf("%d tasks were never handed out; only %d of them came after the restart", tasks-len(before), len(after))
 	}
@@ -147,10 +147,10 @@ func TestStop_endsPollsAndHandsBack(t *testing.T) {
 	for _, task := range after {
 		rest = append(rest, task)
 	}
-	if _, err := recorded.New(dial(t, n.addr), recorder, "stop", "second").Complete(t.Context(), rest); err != nil {
+	if _, err := recorded.New(dial(t, n.Addr), recorder, "stop", "second").Complete(t.Context(), rest); err != nil {
 		t.Error(err)
 	}
-	counts, err := recorded.New(dial(t, n.addr), recorder, "stop", "asker").Counts(t.Context())
+	counts, err := recorded.New(dial(t, n.Addr), recorder, "stop", "asker").Counts(t.Context())
 	if err != nil || counts.Leased != int64(len(before)) || counts.Ready+counts.Delayed+counts.Retrying != 0 {
 		t.Errorf("%d tasks are in workers' hands, the queue counts %v (error: %v)", len(before), counts, err)
 	}
@@ -159,11 +159,12 @@ func TestStop_endsPollsAndHandsBack(t *testing.T) {
 
 func TestSilentWorker_isReplacedWhenItsLeaseEnds(t *testing.T) {
 	processTest(t)
+	t.Parallel()
 	n := newNode(t, t.TempDir())
 	n.start()
 	recorder := history.NewRecorder()
-	silent := recorded.New(dial(t, n.addr), recorder, "silent", "silent")
-	next := recorded.New(dial(t, n.addr), recorder, "silent", "next")
+	silent := recorded.New(dial(t, n.Addr), recorder, "silent", "silent")
+	next := recorded.New(dial(t, n.Addr), recorder, "silent", "next")
 	if _, err := silent.Add(t.Context(), []*switchyardv1.TaskSpec{recorded.NewTask(100)}); err != nil {
 		t.Fatal(err)
 	}
@@ -173,7 +174,7 @@ func TestSilentWorker_isReplacedWhenItsLeaseEnds(t *testing.T) {
 		t.Fatalf("first poll: %v, error %v", first, err)
 	}
 	// Across a crash: the lease is the server's memory of it on disk.
-	n.kill()
+	n.Kill()
 	n.start()
 	var second []*switchyardv1.LeasedTask
 	await.NoError(t, "the task to come again", func() (err error) {
@@ -200,34 +201,21 @@ func TestSilentWorker_isReplacedWhenItsLeaseEnds(t *testing.T) {
 
 func TestFrozenWorker_losesItsTaskAndGoesOn(t *testing.T) {
 	processTest(t)
+	t.Parallel()
 	n := newNode(t, t.TempDir())
 	n.start()
-	c := recorded.New(dial(t, n.addr), history.NewRecorder(), "frozen", "other")
+	c := recorded.New(dial(t, n.Addr), history.NewRecorder(), "frozen", "other")
 	dir := t.TempDir()
 	started, proceed := filepath.Join(dir, "started"), filepath.Join(dir, "proceed")
 	script := `touch "$1"; until [ -e "$2" ]; do sleep 0.02; done`
-	out := &tail{}
-	worker := exec.Command(program, "work", "frozen", "--address", n.addr, "--concurrency", "1", "--lease-time", "1s",
-		"--", "sh", "-c", script, "sh", started, proceed)
-	worker.Stdout, worker.Stderr = out, out
-	if err := worker.Start(); err != nil {
-		t.Fatal(err)
-	}
-	exited := make(chan error, 1)
-	go func() { exited <- worker.Wait() }()
-	t.Cleanup(func() {
-		_ = worker.Process.Signal(syscall.SIGCONT)
-		_ = worker.Process.Kill()
-		if t.Failed() {
-			t.Logf("last words of the worker:\n%s", out)
-		}
-	})
+	worker := harness.StartProcess(t, n.Command(t.Context(), "work", "frozen", "--concurrency", "1", "--lease-time", "1s",
+		"--", "sh", "-c", script, "sh", started, proceed))
 	if _, err := c.Add(t.Context(), []*switchyardv1.TaskSpec{recorded.NewTask(100)}); err != nil {
 		t.Fatal(err)
 	}
 	await.NoError(t, "the worker to begin", func() error { _, err := os.Stat(started); return err })
 
-	if err := worker.Process.Signal(syscall.SIGSTOP); err != nil {
+	if err := worker.Signal(syscall.SIGSTOP); err != nil {
 		t.Fatal(err)
 	}
 	var got []*switchyardv1.LeasedTask
@@ -241,7 +229,7 @@ func TestFrozenWorker_losesItsTaskAndGoesOn(t *testing.T) {
 	if got[0].Attempt != 2 {
 		t.Errorf("attempt %d, want 2", got[0].Attempt)
 	}
-	if err := worker.Process.Signal(syscall.SIGCONT); err != nil {
+	if err := worker.Signal(syscall.SIGCONT); err != nil {
 		t.Fatal(err)
 	}
 	if err := os.WriteFile(proceed, nil, 0o600); err != nil {
@@ -265,12 +253,10 @@ func TestFrozenWorker_losesItsTaskAndGoesOn(t *testing.T) {
 		}
 		return err
 	})
-	if err := worker.Process.Signal(syscall.SIGINT); err != nil {
+	if err := worker.Signal(syscall.SIGINT); err != nil {
 		t.Fatal(err)
 	}
-	select {
-	case <-exited:
-	case <-time.After(stopTimeout):
-		t.Error("the worker does not stop")
+	if _, err := worker.Wait(stopTimeout); err != nil {
+		t.Error(err)
 	}
 }

@@ -28,7 +28,7 @@ func TestKill_anOperationGoesOnAndChangesEachDeadTaskOnce(t *testing.T) {
 	}
 	n := newNode(t, t.TempDir())
 	n.start()
-	client, err := switchyard.Dial(n.addr)
+	client, err := switchyard.Dial(n.Addr)
 	require.NoError(t, err)
 	defer client.Close()
 	ctx, queues := t.Context(), client.Queues()
@@ -47,7 +47,7 @@ func TestKill_anOperationGoesOnAndChangesEachDeadTaskOnce(t *testing.T) {
 		}
 	}
 	await.True(t, "the operation is under way", reached(size/5))
-	n.kill()
+	n.Kill()
 	killed := op
 	n.start()
 	// Each tenth has its own limit of time, so that the size does not matter.
@@ -64,8 +64,8 @@ func TestKill_anOperationGoesOnAndChangesEachDeadTaskOnce(t *testing.T) {
 	require.Zero(t, described.GetCounts().GetDead())
 	// Due tasks count as delayed until their timers have been read.
 	require.EqualValues(t, size, described.GetCounts().GetReady())
-	n.kill()
-	t.Logf("since its restart, the server has used %v of processor time", n.cmd.ProcessState.UserTime()+n.cmd.ProcessState.SystemTime())
+	n.Kill()
+	t.Logf("since its restart, the server has used %v of processor time", n.State().UserTime()+n.State().SystemTime())
 }
 
 // makeDead gives the queue "q" n dead tasks of 100 bytes.
