@@ -209,6 +209,7 @@ func TestReal_endings(t *testing.T) {
 }
 
 func TestReal_delayedTasksWait(t *testing.T) {
+	t.Parallel()
 	client := connect(t)
 	start := time.Now()
 	if _, err := client.Add(within(t), "q", switchyard.Task{Kind: "k", Delay: 300 * time.Millisecond}); err != nil {
@@ -227,79 +228,79 @@ func TestReal_delayedTasksWait(t *testing.T) {
 }
 
 func TestReal_longJobsKeepTheirLeaseAndCancelledOnesEnd(t *testing.T) {
-	t.Parallel()
-	client := connect(t)
-	result, err := client.Add(within(t), "q", switchyard.Task{Kind: "k", LeaseTime: 6 * time.Second})
-	if err != nil {
-		t.Fatal(err)
-	}
-	started, cause := make(chan struct{}, 10), make(chan error, 10)
-	w, stop := work(t, client, switchyard.HandlerFunc(func(ctx context.Context, _ *switchyard.Job) error {
-		started <- struct{}{}
-		<-ctx.Done()
-		cause <- context.Cause(ctx)
-		return ctx.Err()
-	}), switchyard.WorkerOptions{OnError: func(e switchyard.TaskError) {
-		if e.Op != "extend" || e.Job.ID != result.ID {
-			t.Error(e)
+	inVirtualTime(t, func(t *testing.T, client *switchyard.Client) {
+		result, err := client.Add(within(t), "q", switchyard.Task{Kind: "k", LeaseTime: 6 * time.Second})
+		if err != nil {
+			t.Fatal(err)
 		}
-	}})
-	<-started
-	time.Sleep(7 * time.Second) // longer than the lease, which leaves a busy machine seconds to extend it
-	if n := len(started) + len(cause); n != 0 || w.Stats().Running != 1 {
-		t.Fatalf("the lease was lost: %+v", w.Stats())
-	}
-	if was, err := client.Cancel(within(t), "q", result.ID); err != nil || was != switchyard.TaskLeased {
-		t.Fatalf("%v, %v", was, err)
-	}
-	select {
-	case err := <-cause:
-		if !errors.Is(err, switchyard.ErrLeaseLost) || !errors.Is(err, switchyard.ErrTaskCancelled) {
-			t.Errorf("cause %v", err)
+		started, cause := make(chan struct{}, 10), make(chan error, 10)
+		w, stop := work(t, client, switchyard.HandlerFunc(func(ctx context.Context, _ *switchyard.Job) error {
+			started <- struct{}{}
+			<-ctx.Done()
+			cause <- context.Cause(ctx)
+			return ctx.Err()
+		}), switchyard.WorkerOptions{OnError: func(e switchyard.TaskError) {
+			if e.Op != "extend" || e.Job.ID != result.ID {
+				t.Error(e)
+			}
+		}})
+		<-started
+		time.Sleep(7 * time.Second) // longer than the lease
+		if n := len(started) + len(cause); n != 0 || w.Stats().Running != 1 {
+			t.Fatalf("the lease was lost: %+v", w.Stats())
 		}
-	case <-time.After(await.Limit):
-		t.Fatal("the job was not cancelled")
-	}
-	if err := stop(); err != nil {
-		t.Error(err)
-	}
-	if _, err := client.Cancel(within(t), "q", result.ID); !errors.Is(err, switchyard.ErrTaskCancelled) {
-		t.Errorf("cancelled again: %v", err)
-	}
-	if _, err := client.Get(within(t), "q", switchyard.NewID()); !errors.Is(err, switchyard.ErrTaskNotFound) {
-		t.Errorf("unknown task: %v", err)
-	}
+		if was, err := client.Cancel(within(t), "q", result.ID); err != nil || was != switchyard.TaskLeased {
+			t.Fatalf("%v, %v", was, err)
+		}
+		select {
+		case err := <-cause:
+			if !errors.Is(err, switchyard.ErrLeaseLost) || !errors.Is(err, switchyard.ErrTaskCancelled) {
+				t.Errorf("cause %v", err)
+			}
+		case <-time.After(await.Limit):
+			t.Fatal("the job was not cancelled")
+		}
+		if err := stop(); err != nil {
+			t.Error(err)
+		}
+		if _, err := client.Cancel(within(t), "q", result.ID); !errors.Is(err, switchyard.ErrTaskCancelled) {
+			t.Errorf("cancelled again: %v", err)
+		}
+		if _, err := client.Get(within(t), "q", switchyard.NewID()); !errors.Is(err, switchyard.ErrTaskNotFound) {
+			t.Errorf("unknown task: %v", err)
+		}
+	})
 }
 
 func TestReal_aCancelledHandlerKeepsItsKeyUntilItReturns(t *testing.T) {
-	t.Parallel()
-	client := connect(t)
-	if _, err := client.Queues().Create(within(t), "q", switchyard.QueueConfig{KeyConcurrency: switchyard.Limit(1)}); err != nil {
-		t.Fatal(err)
-	}
-	added, err := client.AddMany(within(t), "q", []switchyard.Task{{Kind: "first", Key: "k", LeaseTime: 9 * time.Second}, {Kind: "second", Key: "k"}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	events := make(chan string, 10)
-	w, stop := work(t, client, switchyard.HandlerFunc(func(ctx context.Context, job *switchyard.Job) error {
-		if events <- job.Kind + " starts"; job.Kind == "first" {
-			<-ctx.Done()
-			time.Sleep(10 * time.Second) // longer than the heartbeat for which one extension keeps the slot
-			events <- "first returns"
+	inVirtualTime(t, func(t *testing.T, client *switchyard.Client) {
+		if _, err := client.Queues().Create(within(t), "q", switchyard.QueueConfig{KeyConcurrency: switchyard.Limit(1)}); err != nil {
+			t.Fatal(err)
 		}
-		return nil
-	}), switchyard.WorkerOptions{Concurrency: 2, OnError: func(switchyard.TaskError) {}})
-	order := []string{<-events}
-	if _, err := client.Cancel(within(t), "q", added[0].ID); err != nil {
-		t.Fatal(err)
-	}
-	if order = append(order, <-events, <-events); order[1] != "first returns" {
-		t.Errorf("order %q", order)
-	}
-	if err := stop(); err != nil || w.Stats().Errors != 0 || w.Stats().Cancelled != 1 {
-		t.Errorf("%v, %+v", err, w.Stats())
-	}
+		added, err := client.AddMany(within(t), "q", []switchyard.Task{{Kind: "first", Key: "k", LeaseTime: 9 * time.Second}, {Kind: "second", Key: "k"}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		events := make(chan string, 10)
+		w, stop := work(t, client, switchyard.HandlerFunc(func(ctx context.Context, job *switchyard.Job) error {
+			if events <- job.Kind + " starts"; job.Kind == "first" {
+				<-ctx.Done()
+				time.Sleep(10 * time.Second) // longer than the heartbeat for which one extension keeps the slot
+				events <- "first returns"
+			}
+			return nil
+		}), switchyard.WorkerOptions{Concurrency: 2, OnError: func(switchyard.TaskError) {}})
+		order := []string{<-events}
+		if _, err := client.Cancel(within(t), "q", added[0].ID); err != nil {
+			t.Fatal(err)
+		}
+		if order = append(order, <-events, <-events); order[1] != "first returns" {
+			t.Errorf("order %q", order)
+		}
+		if err := stop(); err != nil || w.Stats().Errors != 0 || w.Stats().Cancelled != 1 {
+			t.Errorf("%v, %+v", err, w.Stats())
+		}
+	})
 }
 
 func TestReal_stopHandsBackAtOnce(t *testing.T) {

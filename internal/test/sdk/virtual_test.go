@@ -1,0 +1,76 @@
+package sdk_test
+
+import (
+	"context"
+	"log/slog"
+	"net"
+	"runtime"
+	"testing"
+	"testing/synctest"
+
+	"github.com/stretchr/testify/require"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/test/bufconn"
+
+	"github.com/switchyard-dev/switchyard"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/frontend"
+	"github.com/switchyard-dev/switchyard/internal/matching"
+	"github.com/switchyard-dev/switchyard/internal/shard/engine"
+	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftengine"
+	"github.com/switchyard-dev/switchyard/internal/shard/router"
+	"github.com/switchyard-dev/switchyard/internal/shard/storage"
+)
+
+// inVirtualTime runs a test with a client of the real frontend, queues and store. It is connected in memory, because
+// virtual time stands still while anybody waits for a socket. The test must not be parallel: see emptyPools.
+func inVirtualTime(t *testing.T, test func(*testing.T, *switchyard.Client)) {
+	emptyPools()
+	defer emptyPools()
+	synctest.Test(t, func(t *testing.T) {
+		f, server, listener := newFrontend(t), grpc.NewServer(), bufconn.Listen(1<<20)
+		v1.RegisterTaskServiceServer(server, f)
+		v1.RegisterQueueServiceServer(server, f)
+		v1.RegisterServerServiceServer(server, f)
+		go func() { _ = server.Serve(listener) }()
+		t.Cleanup(server.Stop)
+		client, err := switchyard.Dial("passthrough:///memory", switchyard.WithGRPC(
+			grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return listener.DialContext(ctx) })))
+		require.NoError(t, err)
+		t.Cleanup(func() { require.NoError(t, client.Close()) })
+		test(t, client)
+	})
+}
+
+// emptyPools drops the timers and channels that the server keeps in pools, which cannot pass between real and virtual time.
+// Two collections empty a sync.Pool.
+func emptyPools() {
+	runtime.GC()
+	runtime.GC()
+}
+
+func newFrontend(t *testing.T) *frontend.Frontend {
+	const buckets = 4
+	ctx, logger, registry := context.Background(), slog.New(slog.DiscardHandler), storage.NewRegistry()
+	matching.RegisterFunctions(registry)
+	store, err := storage.Open(ctx, storage.Options{
+		Registry: registry, BucketCount: buckets, ReplicaSet: "main", Logger: logger,
+		OpenEngine: func(ctx context.Context, m engine.Machine) (engine.Engine, error) {
+			return raftengine.Open(ctx, raftengine.Options{Memory: true, Machine: m, BucketCount: buckets, Logger: logger})
+		},
+	})
+	require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, store.Close(ctx)) })
+	require.NoError(t, store.Bootstrap(ctx))
+	r, err := router.New(router.Options{ReplicaSets: []router.ReplicaSet{store}})
+	require.NoError(t, err)
+	queues, err := matching.New(matching.Options{Router: r, AutoCreateQueues: true, Logger: logger})
+	require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, queues.Stop(ctx)) })
+	f, err := frontend.New(frontend.Options{Backend: struct {
+		*matching.Engine
+		frontend.Services
+	}{Engine: queues}})
+	require.NoError(t, err)
+	return f
+}
