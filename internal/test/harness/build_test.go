@@ -13,10 +13,10 @@ import (
 
 func saying(word string) string { return fmt.Sprintf("package main\nfunc main() { print(%q) }", word) }
 
-// newTree returns a source tree without git history, and the only file of its program.
+// newTree returns a source tree behind a symbolic link and without git history, and the only file of its program.
 func newTree(t *testing.T) (root, file string) {
-	root, err := filepath.EvalSymlinks(t.TempDir())
-	require.NoError(t, err)
+	root = filepath.Join(t.TempDir(), "link")
+	require.NoError(t, os.Symlink(t.TempDir(), root))
 	file = filepath.Join(root, Server, "main.go")
 	require.NoError(t, os.MkdirAll(filepath.Dir(file), 0o700))
 	require.NoError(t, os.WriteFile(filepath.Join(root, "go.mod"), []byte("module example.com/tree\n"), 0o600))

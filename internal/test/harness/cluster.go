@@ -3,6 +3,7 @@ package harness
 import (
 	"context"
 	"fmt"
+	"math/rand/v2"
 	"path/filepath"
 	"strings"
 )
@@ -42,7 +43,8 @@ func NewCluster(program, dir string, l Layout) (Cluster, error) {
 		}
 	}
 	if len(c) > 1 {
-		c.Set("CLUSTER_ID=harness", "CLUSTER_SEEDS="+strings.Join(gossip, ","),
+		// A backup can be restored only into a cluster with another ID.
+		c.Set(fmt.Sprintf("CLUSTER_ID=c%08x", rand.Uint32()), "CLUSTER_SEEDS="+strings.Join(gossip, ","),
 			fmt.Sprint("CLUSTER_BOOTSTRAP_REPLICA_SETS=", sets), fmt.Sprint("CLUSTER_BOOTSTRAP_MEMBERS=", members))
 	}
 	if l.Postgres != "" {
