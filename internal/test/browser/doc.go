@@ -1,6 +1,6 @@
 // Package browser drives the built program and Chromium from outside, for the tests of the console and for its pictures.
 //
-//	node.go          starts nodes, and calls them over HTTP and with the command line
+//	node.go          calls a node over HTTP
 //	tab.go           a browser tab that is used the way a person uses it
 //	screenshots      the load of a company, and the pictures in docs/img
 //

@@ -6,11 +6,14 @@ import (
 	"fmt"
 	"log"
 	"os"
+	"path/filepath"
 	"testing"
+
+	"github.com/switchyard-dev/switchyard/internal/test/harness"
 )
 
 var (
-	binary = flag.String("binary", "", "the built `program`")
+	binary = flag.String("binary", "", "the built `program`; empty: it is built")
 	axe    = flag.String("axe", "", "the `file` axe.min.js of axe-core")
 
 	chromium context.Context
@@ -18,7 +21,7 @@ var (
 
 func TestMain(m *testing.M) {
 	flag.Parse()
-	if *binary == "" || *axe == "" {
+	if *axe == "" {
 		log.Fatal(`run these tests with "make browser"`)
 	}
 	ctx, stop, err := Chromium(context.Background())
@@ -38,21 +41,33 @@ type scene struct {
 	t *testing.T
 }
 
-func start(t *testing.T, args ...string) *scene {
-	if len(args) == 0 {
-		args = []string{"dev", "--memory", "--listen", "127.0.0.1:0"}
+// prepare returns a scene without a tab, whose node does not run yet.
+func prepare(t *testing.T, args ...string) *scene {
+	program := *binary
+	if program == "" {
+		program = harness.Program(t)
 	}
-	n, err := Start(*binary, t.TempDir(), args...)
-	s := &scene{Node: n, t: t}
-	s.must(err)
-	t.Cleanup(n.Stop)
-	s.must(n.Await(t.Context()))
-	s.Tab = NewTab(chromium, "http://"+n.Address+"/console", t.Fatal)
+	return &scene{Node: &Node{harness.Prepare(t, program, args...)}, t: t}
+}
+
+func start(t *testing.T) *scene { return prepare(t, "dev", "--memory").start() }
+
+// startWith runs "switchyard server" with a configuration.
+func (s *scene) startWith(config string) {
+	s.must(os.WriteFile(filepath.Join(s.Dir, "config.yaml"), []byte(config), 0o600))
+	s.Args = []string{"server", "--config", "config.yaml"}
+	s.start()
+}
+
+func (s *scene) start() *scene {
+	t := s.t
+	s.must(s.Start(t.Context()))
+	s.Tab = NewTab(chromium, "http://"+s.Addr+"/console", t.Fatal)
 	t.Cleanup(func() {
 		for _, problem := range s.Problems() {
 			t.Errorf("the browser has logged: %s", problem)
 		}
-		s.Close()
+		s.Tab.Close()
 	})
 	return s
 }
@@ -66,7 +81,7 @@ func (s *scene) must(err error) {
 
 func (s *scene) run(args ...string) string {
 	s.t.Helper()
-	out, err := s.Command(s.t.Context(), args...)
+	out, err := s.Run(s.t.Context(), args...)
 	s.must(err)
 	return out
 }

@@ -5,12 +5,9 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -50,26 +47,15 @@ func startIssuer(t *testing.T) string {
 }
 
 func TestOIDC_leadsBackToThePageThatWasAskedFor(t *testing.T) {
-	// The console must know its address before it starts.
-	free, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	free.Close()
-	file := filepath.Join(t.TempDir(), "config.yaml")
-	config := fmt.Sprintf(`
-listen: %s
+	s := prepare(t)
+	s.startWith(fmt.Sprintf(`
 memory: true
 admin: {shared: true}
-console: {shared: true, url: "http://%[1]s"}
+console: {shared: true, url: "http://%s"}
 access:
   oidc: {issuer: %q, audience: switchyard}
   rules: [{claim: groups, value: support, can: [read], namespace: default}]
-`, free.Addr(), startIssuer(t))
-	if err := os.WriteFile(file, []byte(config), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	s := start(t, "server", "--config", file)
+`, s.Addr, startIssuer(t)))
 	s.Open("/dead")
 	s.Press("Continue with")
 	s.Press("I am Ann")

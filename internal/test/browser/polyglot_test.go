@@ -3,13 +3,14 @@ package browser
 import (
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/switchyard-dev/switchyard/internal/test/harness"
 )
 
 // startPolyglot runs the command of examples/polyglot, and returns the URL of its page. At the end of the test, it checks
@@ -20,7 +21,7 @@ func startPolyglot(t *testing.T) string {
 		t.Fatal(err)
 	}
 	printed := func() string { text, _ := os.ReadFile(log.Name()); return string(text) }
-	c := exec.CommandContext(t.Context(), "../../../examples/polyglot/start.sh", "0")
+	c := harness.Command(t.Context(), "../../../examples/polyglot/start.sh", "0")
 	c.Cancel = func() error { return c.Process.Signal(syscall.SIGTERM) }
 	c.Stdout, c.Stderr, c.WaitDelay = log, log, Limit
 	// All processes inherit this pipe, so it is at its end only when the last of them has gone.

@@ -1,15 +1,15 @@
 package browser
 
 import (
-	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"testing"
 
 	"github.com/chromedp/cdproto/security"
 	"github.com/chromedp/chromedp"
 	"github.com/chromedp/chromedp/kb"
+
+	"github.com/switchyard-dev/switchyard/internal/test/harness"
 )
 
 // holds waits until a JavaScript expression is true.
@@ -81,7 +81,7 @@ func TestFreshServer_hasAGoProgramThatRuns(t *testing.T) {
 	s.See("package main")
 	file := filepath.Join(t.TempDir(), "main.go")
 	s.must(os.WriteFile(file, []byte(s.Eval(`document.querySelector("pre").innerText`)), 0o600))
-	program := exec.CommandContext(t.Context(), "go", "run", file)
+	program := harness.Command(t.Context(), "go", "run", file)
 	program.Dir = "../../.." // The module there has the SDK.
 	if out, err := program.CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
@@ -90,21 +90,16 @@ func TestFreshServer_hasAGoProgramThatRuns(t *testing.T) {
 }
 
 func TestTLS_keepsTheSessionAndTheStream(t *testing.T) {
-	s, dir := &scene{Node: &Node{binary: *binary, Namespace: "default"}, t: t}, t.TempDir()
-	s.run("cert", "ca", "--dir", dir)
-	s.run("cert", "node", "n1", "127.0.0.1", "--dir", dir)
-	config := filepath.Join(dir, "config.yaml")
-	s.must(os.WriteFile(config, fmt.Appendf(nil, `
-listen: 127.0.0.1:0
-data_dir: %[1]s/data
+	s := prepare(t)
+	s.run("cert", "ca", "--dir", ".")
+	s.run("cert", "node", "n1", "127.0.0.1", "--dir", ".")
+	s.ClientEnv = []string{"SWITCHYARD_CA=ca.pem"}
+	s.startWith(`
 admin: {shared: true}
 console: {shared: true}
-tls: {cert: %[1]s/n1.pem, key: %[1]s/n1-key.pem}
-`, dir), 0o600))
-	t.Setenv("SWITCHYARD_CA", filepath.Join(dir, "ca.pem"))
-
-	s = start(t, "server", "--config", config)
-	s.console = "https://" + s.Address + "/console"
+tls: {cert: n1.pem, key: n1-key.pem}
+`)
+	s.console = "https://" + s.Addr + "/console"
 	_, err := chromedp.Call(s.ctx, security.SetIgnoreCertificateErrors, security.SetIgnoreCertificateErrorsParams{Ignore: true})
 	s.must(err)
 	s.Key = s.run("access", "key", "add", "boss", "--can", "admin")

@@ -3,13 +3,14 @@
 package main
 
 import (
-	"encoding/json"
+	"context"
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
+
+	"github.com/switchyard-dev/switchyard/internal/test/harness"
 )
 
 // builder builds the program under test out of a source tree, which it never changes: what is
@@ -64,47 +65,11 @@ func (b *builder) build(steered bool, name string, edits ...edit) (program strin
 			return "", err
 		}
 	}
-	overlay, err := b.overlay(name, files)
-	if err != nil {
-		return "", err
-	}
+	// Even without edits it is not the harness's shared program, which may be built again during a run of hours.
 	program = filepath.Join(b.dir, "switchyard-"+name)
-	cmd := exec.Command("go", "build", "-overlay", overlay, "-o", program, "./cmd/switchyard")
-	cmd.Dir = b.source
-	if out, err := cmd.CombinedOutput(); err != nil {
-		return "", fmt.Errorf("building the program %s: %w\n%s", name, err, out)
+	if err := harness.BuildVariant(context.Background(), b.source, program, files, harness.Server); err != nil {
+		return "", fmt.Errorf("building the program %s: %w", name, err)
 	}
 	b.built[name] = program
 	return program, nil
-}
-
-// overlay writes the files that take the place of others, and the list of them.
-func (b *builder) overlay(name string, files map[string]string) (string, error) {
-	dir := filepath.Join(b.dir, "overlay-"+name)
-	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return "", err
-	}
-	replace := map[string]string{}
-	for file, text := range files {
-		at := filepath.Join(dir, fmt.Sprintf("%d-%s", len(replace), filepath.Base(file)))
-		if err := os.WriteFile(at, []byte(text), 0o600); err != nil {
-			return "", err
-		}
-		replace[file] = at
-	}
-	list, err := json.Marshal(map[string]any{"Replace": replace})
-	if err != nil {
-		return "", err
-	}
-	at := filepath.Join(dir, "overlay.json")
-	return at, os.WriteFile(at, list, 0o600)
-}
-
-// moduleRoot is the root of the module that has the working directory.
-func moduleRoot() (string, error) {
-	out, err := exec.Command("go", "env", "GOMOD").Output()
-	if err != nil {
-		return "", err
-	}
-	return filepath.Dir(strings.TrimSpace(string(out))), nil
 }

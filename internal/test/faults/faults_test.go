@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/switchyard-dev/switchyard/internal/test/harness"
 )
 
 // TestScenarios_short runs what has found most, in short. `make chaos` runs all of it, and judges how soon
@@ -16,7 +18,7 @@ func TestScenarios_short(t *testing.T) {
 	if testing.Short() {
 		t.Skip("left out by -short: starts real processes")
 	}
-	o := options{engine: onRaft, seed: 1, runs: 1, beside: 2, lasts: 4 * time.Second, soon: waitLimit, dir: t.ArtifactDir()}
+	o := options{engine: onRaft, seed: 1, runs: 1, beside: 2, lasts: 4 * time.Second, soon: waitLimit, dir: t.ArtifactDir(), program: harness.Program(t)}
 	var out strings.Builder
 	right, err := o.run(t.Context(), &out, []string{"kill", "repeat", "stale"})
 	t.Log(out.String())
@@ -30,7 +32,7 @@ func TestScenarios_short(t *testing.T) {
 
 // TestMutants_apply: a mutant whose place has changed proves nothing any more, and must follow.
 func TestMutants_apply(t *testing.T) {
-	root, err := moduleRoot()
+	root, err := harness.Root()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -17,6 +17,8 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+
+	"github.com/switchyard-dev/switchyard/internal/test/harness"
 )
 
 func main() {
@@ -103,7 +105,7 @@ type options struct {
 // builder makes the programs that the runs need, in a directory that clean removes.
 func (o options) builder() (b *builder, clean func(), err error) {
 	if o.source == "" {
-		if o.source, err = moduleRoot(); err != nil {
+		if o.source, err = harness.Root(); err != nil {
 			return nil, nil, err
 		}
 	}

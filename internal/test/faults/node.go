@@ -3,14 +3,12 @@
 package main
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strconv"
@@ -21,6 +19,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/switchyard-dev/switchyard/internal/test/harness"
 	"github.com/switchyard-dev/switchyard/internal/test/recorded"
 )
 
@@ -40,13 +39,11 @@ type node struct {
 	admin     *grpc.ClientConn // of the operator and of those who ask for counts
 	page      []int64          // see steer; nil when it cannot be steered
 
-	mu     sync.Mutex
-	env    []string // besides the tester's own
-	cmd    *exec.Cmd
-	exited chan struct{} // closed when cmd has ended
-	wanted bool          // it should run: when it ends, it did so by itself
-	frozen bool
-	said   int64 // length of the output when it was started last
+	mu      sync.Mutex
+	env     []string
+	process *harness.Process // of its latest start
+	wanted  bool             // it should run: when it ends, it did so by itself
+	frozen  bool
 	// excused: it suffers from something after which it may end by itself.
 	excused bool
 }
@@ -72,59 +69,34 @@ func (n *node) restart() error {
 
 // launch is start for those who hold the lock.
 func (n *node) launch() error {
-	if n.runs() {
+	if n.process.Running() {
 		return nil
 	}
-	out, err := os.OpenFile(n.output, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
+	cmd := harness.Command(context.Background(), n.program, n.args...)
+	cmd.Env = append(cmd.Env, n.env...)
+	p, err := harness.Spawn(cmd, n.output)
 	if err != nil {
 		return err
 	}
-	defer out.Close()
-	if info, err := out.Stat(); err == nil {
-		n.said = info.Size()
-	}
-	cmd := exec.Command(n.program, n.args...)
-	cmd.Env = append(os.Environ(), n.env...)
-	cmd.Stdout, cmd.Stderr = out, out
-	// In a group of its own, so that Ctrl-C reaches the tester alone, which then ends the nodes.
-	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Setpgid: true}
-	if err := cmd.Start(); err != nil {
-		return fmt.Errorf("starting %s: %w", n.name, err)
-	}
-	exited := make(chan struct{})
-	n.cmd, n.exited, n.frozen = cmd, exited, false
-	go func() {
-		_ = cmd.Wait() // how it ended is in cmd.ProcessState
-		close(exited)
-	}()
-	n.wires.runs(n.name, cmd.Process.Pid)
+	n.process, n.frozen = p, false
+	n.wires.runs(n.name, p.Pid())
 	return nil
 }
 
-// runs is running for those who hold the lock.
-func (n *node) runs() bool {
-	if n.cmd == nil {
-		return false
-	}
-	select {
-	case <-n.exited:
-		return false
-	default:
-		return true
-	}
-}
-
-func (n *node) running() bool {
+// latest returns the process, or nil before the first start.
+func (n *node) latest() *harness.Process {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.runs()
+	return n.process
 }
+
+func (n *node) running() bool { return n.latest().Running() }
 
 // up tells whether the process runs and does not stand still.
 func (n *node) up() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.runs() && !n.frozen
+	return n.process.Running() && !n.frozen
 }
 
 // endedByItself tells whether the process is gone though nobody ended it, and whether that is
@@ -132,7 +104,7 @@ func (n *node) up() bool {
 func (n *node) endedByItself() (ended, guilty bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.wanted && n.cmd != nil && !n.runs(), !n.excused
+	return n.wanted && n.process != nil && !n.process.Running(), !n.excused
 }
 
 // excuse says that the node may end by itself from now on, or may no longer.
@@ -145,7 +117,7 @@ func (n *node) excuse(excused bool) {
 func (n *node) signal(s syscall.Signal) (exited <-chan struct{}) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.cmd == nil {
+	if n.process == nil {
 		ended := make(chan struct{})
 		close(ended)
 		return ended
@@ -156,8 +128,8 @@ func (n *node) signal(s syscall.Signal) (exited <-chan struct{}) {
 	default:
 		n.wanted = false
 	}
-	_ = n.cmd.Process.Signal(s) // an error means that it has ended
-	return n.exited
+	_ = n.process.Signal(s) // an error means that it has ended
+	return n.process.Done()
 }
 
 // unsupervise leaves the process running, but it is not started again when it ends by itself.
@@ -175,31 +147,18 @@ const stopTime = 12 * time.Second
 
 // stop tells the process to stop. It returns its exit code, and an error when it had to be killed.
 func (n *node) stop() (code int, err error) {
-	select {
-	case <-n.signal(syscall.SIGTERM):
-	case <-time.After(stopTime):
-		n.kill()
-		err = fmt.Errorf("%s did not stop within %v", n.name, stopTime)
+	n.unsupervise()
+	if p := n.latest(); p != nil {
+		return p.Stop(syscall.SIGTERM, stopTime)
 	}
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if n.cmd == nil {
-		return 0, err
-	}
-	return n.cmd.ProcessState.ExitCode(), err
+	return 0, nil
 }
 
 // lastWords is the end of what the process has printed since its last start, for people.
 func (n *node) lastWords() string {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	b, err := os.ReadFile(n.output)
-	if err != nil {
-		return err.Error()
-	}
 	const most = 600
-	b = b[min(int(n.said), len(b)):]
-	return string(bytes.TrimSpace(b[max(len(b)-most, 0):]))
+	tail := n.latest().Tail()
+	return tail[max(len(tail)-most, 0):]
 }
 
 // panics matches the first words of a process that ends by a panic, and the log of one that goes on.
@@ -234,10 +193,7 @@ func (n *node) get(path string) (status int, body string) {
 	return response.StatusCode, string(b)
 }
 
-func (n *node) ready() bool {
-	status, _ := n.get("/readyz")
-	return status == http.StatusOK
-}
+func (n *node) ready() bool { return harness.Ready(n.addr)(context.Background()) == nil }
 
 // metric returns the sum of a metric over its labels, NaN-free: 0 when the node does not tell.
 func (n *node) metric(name string) (sum float64) {
@@ -256,15 +212,13 @@ func (n *node) metric(name string) (sum float64) {
 // isMaster tells whether the node believes that it is master of its replica set.
 func (n *node) isMaster() bool { return n.up() && n.metric("switchyard_store_master") == 1 }
 
-var errEnded = errors.New("it has ended")
-
-// waitReady waits until the node takes calls.
+// waitReady waits until the node takes calls, in whichever process the supervisor has started by then.
 func (n *node) waitReady(ctx context.Context, limit time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	for !n.ready() {
 		if !n.running() {
-			return fmt.Errorf("%s is not ready: %w: %s", n.name, errEnded, n.lastWords())
+			return fmt.Errorf("%s is not ready: %w: %s", n.name, harness.ErrEnded, n.lastWords())
 		}
 		if !recorded.Pause(ctx, 30*time.Millisecond) {
 			return fmt.Errorf("%s is not ready after %v: %s", n.name, limit, n.lastWords())
@@ -310,8 +264,6 @@ func copyDirectory(from, to string) error {
 
 // command runs a tool of the system.
 func command(name string, args ...string) error {
-	if out, err := exec.Command(name, args...).CombinedOutput(); err != nil {
-		return fmt.Errorf("%s %s: %w: %s", name, strings.Join(args, " "), err, bytes.TrimSpace(out))
-	}
-	return nil
+	_, err := harness.Output(harness.Command(context.Background(), name, args...))
+	return err
 }

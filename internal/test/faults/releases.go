@@ -13,6 +13,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/switchyard-dev/switchyard/internal/test/harness"
 	"github.com/switchyard-dev/switchyard/internal/test/recorded"
 	"github.com/switchyard-dev/switchyard/internal/test/releases"
 )
@@ -77,7 +78,7 @@ func (r *run) keptOut(n *node, who string) (ended bool) {
 	}
 	err = n.waitReady(r.ctx, refusalTime)
 	n.kill()
-	if ended = errors.Is(err, errEnded); err == nil {
+	if ended = errors.Is(err, harness.ErrEnded); err == nil {
 		r.fault("%s is ready", who)
 	} else if code, _ := n.stop(); ended && code == 0 {
 		r.fault("%s has ended with exit code 0", who)

@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -16,6 +15,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/test/harness"
 	"github.com/switchyard-dev/switchyard/internal/test/history"
 	"github.com/switchyard-dev/switchyard/internal/test/recorded"
 )
@@ -83,13 +83,10 @@ func (r *run) keepMoving() (stop func()) {
 
 // switchyard runs a command against a node, and kills it when ctx ends.
 func (r *run) switchyard(ctx context.Context, n *node, args ...string) ([]byte, error) {
-	cmd := exec.CommandContext(ctx, r.program, append(args, "-o", "json", "--address", n.addr, "--admin-address", n.at(adminPort))...)
-	cmd.Env = append(os.Environ(), "SWITCHYARD_BACKUP_LOCATION="+filepath.Join(r.dir, "backups"))
-	out, err := cmd.Output()
-	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
-		err = fmt.Errorf("%w: %s", err, strings.TrimSpace(string(exit.Stderr)))
-	}
-	return out, err
+	cmd := harness.Command(ctx, r.program, append(args, "-o", "json", "--address", n.addr, "--admin-address", n.at(adminPort))...)
+	cmd.Env = append(cmd.Env, "SWITCHYARD_BACKUP_LOCATION="+filepath.Join(r.dir, "backups"))
+	out, err := harness.Output(cmd)
+	return []byte(out), err
 }
 
 // backUp runs "backup create". Sometimes it kills the command or a node.

@@ -5,11 +5,11 @@ package main
 import (
 	"errors"
 	"fmt"
-	"os/exec"
 	"slices"
 	"time"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/test/harness"
 	"github.com/switchyard-dev/switchyard/internal/test/history"
 	"github.com/switchyard-dev/switchyard/internal/test/recorded"
 )
@@ -232,7 +232,7 @@ func (r *run) acceptLoss(url string) {
 	for _, n := range r.nodes {
 		n.unsupervise()
 	}
-	out, err := exec.CommandContext(r.ctx, r.program, "postgres", "accept-loss", "--postgres-url", url, "--postgres-schema", r.nodes[0].schema(), "--yes").CombinedOutput()
+	out, err := harness.Command(r.ctx, r.program, "postgres", "accept-loss", "--postgres-url", url, "--postgres-schema", r.nodes[0].schema(), "--yes").CombinedOutput()
 	if r.say("accept-loss: %s", out); err != nil {
 		r.fault("accept-loss: %v: %s", err, out)
 	}

@@ -6,10 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"os"
-	"os/exec"
 	"path/filepath"
-	"strings"
 	"time"
 
 	"github.com/switchyard-dev/switchyard/api/reason"
@@ -143,14 +140,7 @@ type upgradeStatus struct {
 
 // command runs `cluster upgrade` against a node.
 func (u rolling) command(n *node, name string) ([]byte, error) {
-	var stderr strings.Builder
-	cmd := exec.CommandContext(u.ctx, u.program, "cluster", "upgrade", name, "-o", "json")
-	cmd.Env, cmd.Stderr = append(os.Environ(), "SWITCHYARD_ADDRESS="+n.addr, "SWITCHYARD_ADMIN_ADDRESS="+n.at(adminPort)), &stderr
-	out, err := cmd.Output()
-	if err != nil {
-		err = fmt.Errorf("cluster upgrade %s at %s: %w: %s", name, n.name, err, &stderr)
-	}
-	return out, err
+	return u.switchyard(u.ctx, n, "cluster", "upgrade", name)
 }
 
 // statusIs waits until a node's status meets a condition.

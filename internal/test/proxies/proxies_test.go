@@ -26,6 +26,7 @@ const lease = 3 * time.Second
 
 func forEachProxy(t *testing.T, test func(t *testing.T, s *site, p proxy)) {
 	program := currentProgram(t)
+	t.Parallel()
 	for _, p := range []proxy{nginx, haproxy, caddy} {
 		t.Run(p.program, func(t *testing.T) {
 			t.Parallel()
@@ -126,7 +127,7 @@ func TestProxy_carriesLargeTasksTheHTTPAPIAndFinalErrors(t *testing.T) {
 		s.key = "swyd_wrong"
 		refused := s.command("work", "cli", "--", "cat")
 		require.Equal(t, 4, refused.exitCode())
-		require.Contains(t, refused.output(), "UNAUTHENTICATED")
+		require.Contains(t, refused.Log(), "UNAUTHENTICATED")
 	})
 }
 
@@ -139,7 +140,8 @@ func outlastRestart(t *testing.T, s *site, signal syscall.Signal, status string)
 	sdk.awaitTask("before")
 	cli.awaitOutput("before")
 
-	s.node.stop(signal)
+	_, err := s.node.Stop(signal, await.Limit)
+	require.NoError(t, err)
 	await.NoError(t, "the proxy answers "+status, func() error {
 		_, err := client.QueueService().ListQueues(t.Context(), &v1.ListQueuesRequest{})
 		if !strings.Contains(fmt.Sprint(err), status) {

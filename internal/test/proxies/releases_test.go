@@ -47,9 +47,9 @@ func TestReleases_workBehindAProxyThatSpeaksOnlyPlainHTTP2(t *testing.T) {
 
 func TestReleases_stillEndAWorkerThatCannotSucceed(t *testing.T) {
 	forEachServer(t, releases.Commits(), func(t *testing.T, s *site) {
-		s.env = append(s.env, "SWITCHYARD_AUTO_CREATE_QUEUES=false")
+		s.node.Set("AUTO_CREATE_QUEUES=false")
 		s.startNode()
-		for _, client := range []*switchyard.Client{s.dial(s.back), s.dial(s.back, switchyard.WithGRPCOnly())} {
+		for _, client := range []*switchyard.Client{s.dial(s.node.Addr), s.dial(s.node.Addr, switchyard.WithGRPCOnly())} {
 			require.ErrorIs(t, startWorker(t, client, switchyard.WorkerOptions{}).result(), switchyard.ErrQueueNotFound)
 		}
 	})
@@ -63,8 +63,8 @@ func TestReleases_workerOutlastsATokenThatExpiresWhileTheIssuerIsDown(t *testing
 		web := httptest.NewServer(issuer)
 		t.Cleanup(web.Close)
 		issuer.SetIssuer(web.URL)
-		s.env = append(s.env, "SWITCHYARD_ACCESS_OIDC_ISSUER="+web.URL, "SWITCHYARD_ACCESS_OIDC_AUDIENCE=us",
-			"SWITCHYARD_ACCESS_RULES=[{claim: sub, value: w, can: [admin]}]")
+		s.node.Set("ACCESS_OIDC_ISSUER="+web.URL, "ACCESS_OIDC_AUDIENCE=us",
+			"ACCESS_RULES=[{claim: sub, value: w, can: [admin]}]")
 		s.startNode()
 		token := func(expires time.Time) string {
 			return oidctest.SignIDToken(private, "k", oidc.EdDSA, fmt.Sprintf(`{"iss":%q,"aud":"us","sub":"w","exp":%d}`, web.URL, expires.Unix()))
@@ -72,7 +72,7 @@ func TestReleases_workerOutlastsATokenThatExpiresWhileTheIssuerIsDown(t *testing
 
 		for i, opts := range [][]switchyard.DialOption{nil, {switchyard.WithGRPCOnly()}} {
 			var issued, back atomic.Bool
-			client := s.dial(s.back, append(opts, switchyard.WithTokenSource(func(context.Context) (string, time.Time, error) {
+			client := s.dial(s.node.Addr, append(opts, switchyard.WithTokenSource(func(context.Context) (string, time.Time, error) {
 				switch now := time.Now(); {
 				case back.Load():
 					return token(now.Add(time.Hour)), now.Add(time.Hour), nil
@@ -90,7 +90,7 @@ func TestReleases_workerOutlastsATokenThatExpiresWhileTheIssuerIsDown(t *testing
 			require.NoError(t, w.result())
 		}
 
-		fixed := s.dial(s.back, switchyard.WithAPIKey(token(time.Now().Add(-time.Hour))))
+		fixed := s.dial(s.node.Addr, switchyard.WithAPIKey(token(time.Now().Add(-time.Hour))))
 		require.Equal(t, reason.Unauthenticated, reason.Of(startWorker(t, fixed, switchyard.WorkerOptions{}).result()), "nothing can renew it")
 	})
 }

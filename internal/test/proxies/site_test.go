@@ -15,6 +15,8 @@ import (
 
 	"github.com/switchyard-dev/switchyard"
 	"github.com/switchyard-dev/switchyard/internal/certs"
+	"github.com/switchyard-dev/switchyard/internal/test/await"
+	"github.com/switchyard-dev/switchyard/internal/test/harness"
 	"github.com/switchyard-dev/switchyard/internal/test/ports"
 )
 
@@ -62,12 +64,9 @@ func documented(t *testing.T, program string) string {
 
 // site is a node behind a proxy.
 type site struct {
-	t           *testing.T
-	dir         string
-	program     string // of the node
-	back, front string // the addresses of the node and of the proxy
-	env         []string
-	node        *process
+	t     *testing.T
+	node  *harness.Node
+	front string // the address of the proxy
 
 	// These are empty at a site without TLS and credentials.
 	key string
@@ -75,13 +74,13 @@ type site struct {
 }
 
 func newSite(t *testing.T, program string) *site {
-	s := &site{t: t, dir: t.TempDir(), program: program, back: ports.Address(t), front: ports.Address(t)}
-	s.env = []string{"SWITCHYARD_LISTEN=" + s.back, "SWITCHYARD_ADMIN_LISTEN=127.0.0.1:0", "SWITCHYARD_BUCKET_COUNT=4"}
+	s := &site{t: t, node: harness.Prepare(t, program, "server"), front: ports.Address(t)}
+	s.node.Set("ADMIN_LISTEN=127.0.0.1:0", "BUCKET_COUNT=4")
 	return s
 }
 
 func (s *site) write(name string, data []byte) string {
-	path := filepath.Join(s.dir, name)
+	path := filepath.Join(s.node.Dir, name)
 	require.NoError(s.t, os.WriteFile(path, data, 0o600))
 	return path
 }
@@ -100,34 +99,32 @@ func (s *site) secure() *site {
 	}
 	source, err := certs.Open(certs.Files{CA: ca}, nil)
 	require.NoError(s.t, err)
-	key, err := exec.Command(currentProgram(s.t), "access", "key", "new").Output()
-	require.NoError(s.t, err)
-	s.key, s.tls = strings.TrimSpace(string(key)), source.Client(tls.VersionTLS12)
-	s.env = append(s.env, "SWITCHYARD_TLS_CERT=node.pem", "SWITCHYARD_TLS_KEY=node.pem", "SWITCHYARD_ACCESS_ROOT_KEY_FILE="+s.write("root.key", key))
+	require.NoError(s.t, s.node.RequireKey(s.t.Context()))
+	s.key, s.tls = s.node.Key, source.Client(tls.VersionTLS12)
+	s.node.Set("TLS_CERT=node.pem", "TLS_KEY=node.pem")
 	return s
 }
 
-func (s *site) startNode() {
-	s.node = spawn(s.t, s.dir, s.env, s.program, "server")
-	s.node.awaitListening(s.back)
-}
+func (s *site) startNode() { require.NoError(s.t, s.node.Start(s.t.Context())) }
 
 func (s *site) startProxy(p proxy, edits ...edit) {
 	config := documented(s.t, p.program)
 	_, port, _ := strings.Cut(s.front, ":")
-	for _, e := range append(edits, edit{`10\.0\.0\.\d:7480`, s.back}, edit{`(?m)(^|0\.0\.0\.0):443`, "${1}:" + port}) {
+	for _, e := range append(edits, edit{`10\.0\.0\.\d:7480`, s.node.Addr}, edit{`(?m)(^|0\.0\.0\.0):443`, "${1}:" + port}) {
 		pattern := regexp.MustCompile(e.pattern)
 		require.Regexp(s.t, pattern, config)
 		config = pattern.ReplaceAllString(config, e.with)
 	}
-	config = strings.NewReplacer("/etc/switchyard", s.dir, "0.0.0.0", "127.0.0.1").Replace(config)
+	config = strings.NewReplacer("/etc/switchyard", s.node.Dir, "0.0.0.0", "127.0.0.1").Replace(config)
 	s.write("config", []byte(strings.Replace(p.frame, "PAGE", config, 1)))
 	program, err := exec.LookPath(p.program)
 	if err != nil {
 		program, err = exec.LookPath("/usr/sbin/" + p.program) // Debian has it only on the path of root.
 	}
 	require.NoError(s.t, err, "install the Debian package %s", p.program)
-	spawn(s.t, s.dir, nil, program, p.args...).awaitListening(s.front)
+	cmd := exec.Command(program, p.args...)
+	cmd.Dir, cmd.Env = s.node.Dir, []string{"HOME=" + s.node.Dir, "PATH=" + os.Getenv("PATH")}
+	require.NoError(s.t, harness.StartProcess(s.t, cmd).Await(s.t.Context(), await.Limit, harness.Listening(s.front)))
 }
 
 func (s *site) dial(address string, opts ...switchyard.DialOption) *switchyard.Client {
@@ -142,9 +139,11 @@ func (s *site) dial(address string, opts ...switchyard.DialOption) *switchyard.C
 }
 
 // command runs the current program as a client of the proxy.
-func (s *site) command(args ...string) *process {
+func (s *site) command(args ...string) command {
 	if s.tls != nil {
 		args = append([]string{"--ca", "ca.pem"}, args...)
 	}
-	return spawn(s.t, s.dir, []string{"SWITCHYARD_ADDRESS=" + s.front, "SWITCHYARD_API_KEY=" + s.key}, currentProgram(s.t), args...)
+	cmd := harness.Command(s.t.Context(), currentProgram(s.t), args...)
+	cmd.Dir, cmd.Env = s.node.Dir, append(cmd.Env, "SWITCHYARD_ADDRESS="+s.front, "SWITCHYARD_API_KEY="+s.key)
+	return command{harness.StartProcess(s.t, cmd), s.t}
 }

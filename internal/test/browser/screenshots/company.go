@@ -128,7 +128,7 @@ func (c *company) open(ctx context.Context) error {
 		{"schedule", "pause", "exports", "erp-export"},
 		{"queue", "pause", "exports"},
 	} {
-		if _, err := c.node.Command(ctx, args...); err != nil {
+		if _, err := c.node.Run(ctx, args...); err != nil {
 			return err
 		}
 	}

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/switchyard-dev/switchyard/internal/test/browser"
+	"github.com/switchyard-dev/switchyard/internal/test/harness"
 )
 
 var (
@@ -51,7 +52,7 @@ func run(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		defer n.Stop()
+		defer n.Close()
 		nodes = append(nodes, n)
 	}
 	c := &company{node: nodes[0], length: *length}
@@ -62,7 +63,7 @@ func run(ctx context.Context) error {
 		return err
 	}
 
-	console := "http://" + c.node.Address + "/console"
+	console := "http://" + c.node.Addr + "/console"
 	log.Printf("the company is working; sign in at %s with %s", console, c.node.Key)
 	c.start = time.Now()
 	ctx, cancel := context.WithCancel(ctx)
@@ -96,22 +97,23 @@ cluster: {id: kestrel-prod, listen: "127.0.0.1:%d", gossip: "127.0.0.1:%d", seed
 	if err := os.WriteFile(file, []byte(config), 0o600); err != nil {
 		return nil, err
 	}
-	return browser.Start(*binary, dir, "server", "--config", file)
+	n := &harness.Node{Program: *binary, Dir: dir, Args: []string{"server", "--config", file}}
+	return &browser.Node{Node: n}, n.Launch()
 }
 
 // bootstrap creates the store, and the key of the person on call.
 func bootstrap(ctx context.Context, n *browser.Node) error {
-	n.Address = fmt.Sprintf("127.0.0.1:%d", *port)
+	n.Addr = fmt.Sprintf("127.0.0.1:%d", *port)
 	err := browser.Until(ctx, func() error {
-		_, err := n.Command(ctx, "cluster", "bootstrap", "--replica-sets", "1", "--members", "3")
+		_, err := n.Run(ctx, "cluster", "bootstrap", "--replica-sets", "1", "--members", "3")
 		return err
 	})
 	if err != nil {
 		return fmt.Errorf("%w\n%s", err, n.Log())
 	}
-	if err := n.Await(ctx); err != nil {
+	if err := n.AwaitReady(ctx); err != nil {
 		return err
 	}
-	n.Key, err = n.Command(ctx, "access", "key", "add", "on-call", "--can", "admin")
+	n.Key, err = n.Run(ctx, "access", "key", "add", "on-call", "--can", "admin")
 	return err
 }
