@@ -9,20 +9,21 @@ package main
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"context"
 	"flag"
 	"fmt"
 	"log"
-	"net"
-	"net/http"
 	"os"
-	"os/exec"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"sync/atomic"
 	"time"
 
 	"github.com/switchyard-dev/switchyard"
+	"github.com/switchyard-dev/switchyard/internal/test/await"
+	"github.com/switchyard-dev/switchyard/internal/test/harness"
 )
 
 var (
@@ -41,63 +42,14 @@ func main() {
 	if *server == "" {
 		log.Fatal("growth: -server is missing: build it with: go build -o bin/switchyard ./cmd/switchyard")
 	}
-	if *dir == "" {
-		d, err := os.MkdirTemp("", "switchyard-growth-")
-		if err != nil {
-			log.Fatal(err)
-		}
-		defer os.RemoveAll(d)
-		*dir = d
-	}
 	if err := run(context.Background()); err != nil {
 		log.Fatal("growth: ", err)
 	}
 }
 
-// node is a running server.
-type node struct {
-	cmd  *exec.Cmd
-	addr string
-}
-
-func start(ctx context.Context) (*node, time.Duration, error) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		return nil, 0, err
-	}
-	addr := l.Addr().String()
-	l.Close()
-	n := &node{exec.CommandContext(ctx, *server, "dev", "--data", *dir, "--listen", addr, "--durability", *durability), addr}
-	n.cmd.Stderr = os.Stderr
-	began := time.Now()
-	if err := n.cmd.Start(); err != nil {
-		return nil, 0, err
-	}
-	for time.Since(began) < time.Minute {
-		resp, err := http.Get("http://" + addr + "/readyz")
-		if err == nil {
-			resp.Body.Close()
-			if resp.StatusCode == http.StatusOK {
-				return n, time.Since(began), nil
-			}
-		}
-		time.Sleep(5 * time.Millisecond)
-	}
-	return nil, 0, fmt.Errorf("the server was not ready within a minute")
-}
-
-func (n *node) stop(s os.Signal) (time.Duration, error) {
-	began := time.Now()
-	if err := n.cmd.Process.Signal(s); err != nil {
-		return 0, err
-	}
-	_ = n.cmd.Wait()
-	return time.Since(began), nil
-}
-
-// rss is the server's resident memory in MiB.
-func (n *node) rss() float64 {
-	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", n.cmd.Process.Pid))
+// resident is the server's resident memory in MiB.
+func resident(n *harness.Node) float64 {
+	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", n.Pid()))
 	if err != nil {
 		return 0
 	}
@@ -174,14 +126,31 @@ func drain(ctx context.Context, c *switchyard.Client, queue string, n int) (floa
 	return float64(done.Load()) / time.Since(began).Seconds(), nil
 }
 
-func run(ctx context.Context) error {
-	n, up, err := start(ctx)
+func run(ctx context.Context) (err error) {
+	scratch, err := os.MkdirTemp("", "switchyard-growth-")
 	if err != nil {
 		return err
 	}
-	defer func() { _, _ = n.stop(os.Kill) }()
-	fmt.Printf("start on an empty directory    %v\n", up.Round(time.Millisecond))
-	c, err := switchyard.Dial(n.addr)
+	defer os.RemoveAll(scratch)
+	data, err := filepath.Abs(cmp.Or(*dir, filepath.Join(scratch, "data")))
+	if err != nil {
+		return err
+	}
+	n, err := harness.NewNode(*server, scratch, "dev", "--data", data, "--durability", *durability)
+	if err != nil {
+		return err
+	}
+	defer func() {
+		if n.Close(); err != nil {
+			log.Print(n.Tail())
+		}
+	}()
+	began := time.Now()
+	if err := n.Start(ctx); err != nil {
+		return err
+	}
+	fmt.Printf("start on an empty directory    %v\n", time.Since(began).Round(time.Millisecond))
+	c, err := switchyard.Dial(n.Addr)
 	if err != nil {
 		return err
 	}
@@ -189,16 +158,15 @@ func run(ctx context.Context) error {
 	// restart stops the server, and returns the time from its start to the first acknowledged add.
 	restart := func(s os.Signal, queue string) (down, up time.Duration, err error) {
 		c.Close()
-		if down, err = n.stop(s); err != nil {
-			return 0, 0, err
-		}
 		began := time.Now()
-		next, _, err := start(ctx)
-		if err != nil {
+		if _, err := n.Stop(s, await.Limit); err != nil {
 			return 0, 0, err
 		}
-		n = next
-		client, err := switchyard.Dial(n.addr)
+		down, began = time.Since(began), time.Now()
+		if err := n.Start(ctx); err != nil {
+			return 0, 0, err
+		}
+		client, err := switchyard.Dial(n.Addr)
 		if err != nil {
 			return 0, 0, err
 		}
@@ -213,7 +181,7 @@ func run(ctx context.Context) error {
 		if addRate, err = add(ctx, c, queue, *sample); err != nil {
 			return
 		}
-		rss = n.rss()
+		rss = resident(n)
 		drainRate, err = drain(ctx, c, queue, *sample)
 		return
 	}

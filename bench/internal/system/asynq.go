@@ -14,6 +14,8 @@ import (
 
 	"github.com/hibiken/asynq"
 	"github.com/redis/go-redis/v9"
+
+	"github.com/switchyard-dev/switchyard/internal/test/harness"
 )
 
 const (
@@ -79,7 +81,7 @@ func startAsynq(ctx context.Context, env Env, product, program string) (Server, 
 	s.redis = s.connect()
 	s.client = asynq.NewClientFromRedisClient(s.redis)
 	s.inspector = asynq.NewInspectorFromRedisClient(s.redis)
-	if err := p.waitFor(ctx, probeTCP(s.addr)); err != nil {
+	if err := p.waitFor(ctx, harness.Listening(s.addr)); err != nil {
 		_ = s.Stop()
 		return nil, err
 	}

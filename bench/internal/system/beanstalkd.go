@@ -12,6 +12,8 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+
+	"github.com/switchyard-dev/switchyard/internal/test/harness"
 )
 
 // beanstalkd is spoken to directly: its protocol is a few text lines, and a
@@ -39,7 +41,7 @@ func startBeanstalkd(ctx context.Context, env Env) (Server, error) {
 		return nil, err
 	}
 	s := &beanstalkdServer{process: p, addr: loopback(ports[0]), version: strings.TrimPrefix(version, "beanstalkd ")}
-	if err := p.waitFor(ctx, probeTCP(s.addr)); err != nil {
+	if err := p.waitFor(ctx, harness.Listening(s.addr)); err != nil {
 		_ = s.Stop()
 		return nil, err
 	}

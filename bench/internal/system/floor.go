@@ -11,6 +11,7 @@ import (
 	"runtime"
 
 	"github.com/switchyard-dev/switchyard/bench/internal/load"
+	"github.com/switchyard-dev/switchyard/internal/test/harness"
 )
 
 var floorSystem = System{
@@ -31,7 +32,7 @@ func startFloor(ctx context.Context, env Env) (Server, error) {
 	if s.process, err = startProcess(env, nil, nil, args...); err != nil {
 		return nil, err
 	}
-	if err := s.waitFor(ctx, probeTCP(s.addr)); err != nil {
+	if err := s.waitFor(ctx, harness.Listening(s.addr)); err != nil {
 		_ = s.Stop()
 		return nil, err
 	}

@@ -16,6 +16,8 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/nats-io/nuid"
+
+	"github.com/switchyard-dev/switchyard/internal/test/harness"
 )
 
 var natsSystem = System{
@@ -58,7 +60,7 @@ func startNATS(ctx context.Context, env Env) (Server, error) {
 		return nil, err
 	}
 	s := &natsServer{process: p, addr: loopback(ports[0]), cert: env.TLS, version: strings.TrimPrefix(version, "nats-server: ")}
-	err = p.waitFor(ctx, probeTCP(s.addr))
+	err = p.waitFor(ctx, harness.Listening(s.addr))
 	for err == nil && len(s.clients) < sharedClients {
 		var js jetstream.JetStream
 		if js, err = s.connect(); err == nil {

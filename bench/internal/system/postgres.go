@@ -71,14 +71,9 @@ func startPostgres(ctx context.Context, env Env) (*Database, error) {
 	if err != nil {
 		return nil, err
 	}
-	select {
-	case <-p.done:
-	case <-time.After(startTimeout):
-		_ = p.stop(syscall.SIGKILL, time.Second)
-		return nil, fmt.Errorf("initdb took longer than %v", startTimeout)
-	}
-	if p.err != nil {
-		return nil, fmt.Errorf("initdb: %w: %s", p.err, p.tail())
+	defer p.Kill()
+	if code, err := p.Wait(startTimeout); code != 0 {
+		return nil, errors.Join(err, fmt.Errorf("initdb has failed: %s", p.Tail()))
 	}
 	ports, err := freePorts(1)
 	if err != nil {
@@ -137,7 +132,8 @@ func (d *Database) Stop() error {
 	if d.pool != nil {
 		d.pool.Close()
 	}
-	return d.stop(syscall.SIGQUIT, 30*time.Second)
+	_, err := d.Process.Stop(syscall.SIGQUIT, 30*time.Second)
+	return err
 }
 
 // Pin opens a transaction with an ID, which keeps vacuum from removing any row

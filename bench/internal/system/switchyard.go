@@ -5,12 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 	"strings"
 	"sync/atomic"
 	"time"
 
 	"github.com/switchyard-dev/switchyard"
+	"github.com/switchyard-dev/switchyard/internal/test/harness"
 )
 
 // switchyardSystems are this project's server as users run it, reached in each way that it offers.
@@ -36,9 +36,9 @@ func switchyardSystems() []System {
 type SwitchyardServer struct {
 	form, program, version string
 	env                    Env
-	nodes                  []*process
-	db                     *Database // nil with the embedded engine
-	addrs                  []string
+	cluster                harness.Cluster
+	nodes                  []*process // while they run
+	db                     *Database  // nil with the embedded engine
 	client                 *switchyard.Client
 	dialled                atomic.Int64
 }
@@ -59,70 +59,52 @@ func startSwitchyard(ctx context.Context, env Env, form string) (Server, error) 
 		}
 		s.version += " on " + s.db.version
 	}
-	if err := s.start(ctx); err != nil {
+	if err = s.prepare(); err == nil {
+		err = s.start(ctx)
+	}
+	if err != nil {
 		_ = s.Stop()
 		return nil, err
 	}
 	return s, nil
 }
 
-func (s *SwitchyardServer) start(ctx context.Context) error {
-	durability := "fsync"
-	if s.env.Durability == Relaxed {
-		durability = "interval"
+func (s *SwitchyardServer) prepare() (err error) {
+	var layout harness.Layout
+	if s.db != nil {
+		layout.Postgres = s.db.url
+	} else if s.form == Replicas {
+		layout.Members = 3
 	}
-	nodes := 1
-	if s.form == Replicas {
-		nodes = 3
-	}
-	ports, err := freePorts(3 * nodes)
-	if err != nil {
+	if s.cluster, err = harness.NewCluster(s.program, s.env.Dir, layout); err != nil {
 		return err
 	}
-	addressFile := func(i int) string { return filepath.Join(s.env.Dir, fmt.Sprint("address-", i)) }
-	for i := range nodes {
-		if err := os.RemoveAll(addressFile(i)); err != nil {
-			return err
+	durability := "fsync"
+	if s.env.Durability == Relaxed && s.db == nil {
+		durability = "interval"
+	}
+	for _, n := range s.cluster {
+		if layout == (harness.Layout{}) { // "dev" has its console at the address for clients, and no admin address.
+			n.Args, n.Env = []string{"dev", "--listen", n.Addr}, nil
 		}
-		data, addr := filepath.Join(s.env.Dir, fmt.Sprint("node-", i)), loopback(ports[3*i])
-		args := []string{"dev", "--data", data, "--listen", addr, "--durability", durability}
-		var settings []string
-		if s.db != nil {
-			args = []string{"server", "--postgres-url", s.db.url}
-			settings = []string{"LISTEN=" + addr, "ADMIN_LISTEN=127.0.0.1:0", "LOG_LEVEL=warn"}
-		} else if nodes > 1 {
-			args = []string{"server"}
-			settings = []string{
-				"DATA_DIR=" + data, "LISTEN=" + addr, "ADMIN_LISTEN=127.0.0.1:0", "DURABILITY=" + durability, "LOG_LEVEL=warn",
-				fmt.Sprint("NODE_NAME=n", i), "CLUSTER_ID=bench", "CLUSTER_BOOTSTRAP_REPLICA_SETS=1", "CLUSTER_BOOTSTRAP_MEMBERS=3",
-				"CLUSTER_LISTEN=" + loopback(ports[3*i+1]), "CLUSTER_GOSSIP=" + loopback(ports[3*i+2]),
-				"CLUSTER_SEEDS=" + loopback(ports[2]) + "," + loopback(ports[5]) + "," + loopback(ports[8]),
-			}
-		}
+		// Unlike in tests, the user's variables count: they are the way to measure other settings.
+		n.Under, n.Env = s.env.Supervise, append(os.Environ(), n.Env...)
+		n.Set("DATA_DIR=switchyard-data", "DURABILITY="+durability, "LOG_LEVEL=warn")
 		if cert := s.env.TLS; cert != nil {
-			settings = append(settings, "TLS_CERT="+cert.Cert, "TLS_KEY="+cert.Key)
-		}
-		for j := range settings {
-			settings[j] = "SWITCHYARD_" + settings[j]
-		}
-		p, err := startProcess(s.env, nil, settings, append(append([]string{s.program}, args...), "--address-file", addressFile(i))...)
-		if err != nil {
-			return err
-		}
-		s.nodes, s.addrs = append(s.nodes, p), append(s.addrs, addr)
-	}
-	for i, p := range s.nodes {
-		err := p.waitFor(ctx, func(ctx context.Context) error {
-			if _, err := os.Stat(addressFile(i)); err != nil {
-				return err
-			}
-			return s.get(ctx, s.addrs[i], "/readyz")
-		})
-		if err != nil {
-			return err
+			n.Set("TLS_CERT="+cert.Cert, "TLS_KEY="+cert.Key)
 		}
 	}
-	if nodes > 1 {
+	return nil
+}
+
+func (s *SwitchyardServer) start(ctx context.Context) (err error) {
+	if err := s.cluster.Start(ctx); err != nil {
+		return err
+	}
+	for _, n := range s.cluster {
+		s.nodes = append(s.nodes, &process{n.Process})
+	}
+	if len(s.nodes) > 1 {
 		time.Sleep(2 * time.Second) // partitions change owners for cluster.align_changes after the last node has joined
 	}
 	s.client, err = s.NewClient()
@@ -130,7 +112,9 @@ func (s *SwitchyardServer) start(ctx context.Context) error {
 }
 
 // address returns the nodes' addresses in turn.
-func (s *SwitchyardServer) address() string { return s.addrs[int(s.dialled.Add(1))%len(s.addrs)] }
+func (s *SwitchyardServer) address() string {
+	return s.cluster[int(s.dialled.Add(1))%len(s.cluster)].Addr
+}
 
 // NewClient returns another client, which the caller must close.
 func (s *SwitchyardServer) NewClient() (*switchyard.Client, error) {
@@ -158,7 +142,7 @@ func (s *SwitchyardServer) Usage() Usage {
 
 // PeakMB returns the most resident memory that the first node has had since it started.
 func (s *SwitchyardServer) PeakMB() float64 {
-	return float64(procNumber(s.nodes[0].cmd.Process.Pid, "status", "VmHWM:")) * 1024 / 1e6
+	return float64(procNumber(s.nodes[0].Pid(), "status", "VmHWM:")) * 1024 / 1e6
 }
 
 // Database returns the PostgreSQL under the server, or nil.
@@ -167,6 +151,7 @@ func (s *SwitchyardServer) Database() *Database { return s.db }
 // Stop implements Server.
 func (s *SwitchyardServer) Stop() error {
 	err := s.Kill()
+	s.cluster.Close()
 	if s.db != nil {
 		err = errors.Join(err, s.db.Stop())
 	}
@@ -181,7 +166,7 @@ func (s *SwitchyardServer) Kill() (err error) {
 	for _, p := range s.nodes {
 		err = errors.Join(err, p.kill())
 	}
-	s.client, s.nodes, s.addrs = nil, nil, nil
+	s.client, s.nodes = nil, nil
 	return err
 }
 
@@ -193,13 +178,9 @@ func (s *SwitchyardServer) Client() *switchyard.Client { return s.client }
 
 // Get reads a page to its end.
 func (s *SwitchyardServer) Get(ctx context.Context, path string) error {
-	return s.get(ctx, s.addrs[0], path)
-}
-
-func (s *SwitchyardServer) get(ctx context.Context, addr, path string) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	c, err := dialHTTP(ctx, addr, s.env.TLS)
+	c, err := dialHTTP(ctx, s.cluster[0].Addr, s.env.TLS)
 	if err != nil {
 		return err
 	}

@@ -29,7 +29,7 @@ func usageOf(roots ...*process) Usage {
 	}
 	var pids []int
 	for _, p := range roots {
-		pids = append(pids, p.cmd.Process.Pid)
+		pids = append(pids, p.Pid())
 	}
 	for i := 0; i < len(pids); i++ {
 		pids = append(pids, children[pids[i]]...)

@@ -7,59 +7,43 @@ import (
 	"encoding/json"
 	"fmt"
 	"os"
-	"os/exec"
-	"path/filepath"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/switchyard-dev/switchyard"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/internal/test/await"
+	"github.com/switchyard-dev/switchyard/internal/test/harness"
 )
 
 // cluster is a single node, or several that are a replica set each.
 type cluster struct {
 	*switchyard.Client
-	program, dir, address string
-	nodes                 []*exec.Cmd
+	nodes harness.Cluster
 }
 
-func start(ctx context.Context, program, dir string, network, nodes int) (c *cluster, err error) {
-	at := func(node, port int) string { return fmt.Sprintf("127.29.%d.%d:%d", network, node, port) }
-	c = &cluster{program: program, dir: filepath.Join(dir, fmt.Sprint("cluster-", network)), address: at(1, 7480)}
-	for i := 1; i <= nodes; i++ {
-		env := []string{"LISTEN=" + at(i, 7480), "ADMIN_LISTEN=" + at(i, 7483), "DATA_DIR=" + filepath.Join(c.dir, fmt.Sprint(i)), "LOG_LEVEL=error"}
-		if nodes > 1 {
-			env = append(env, fmt.Sprint("NODE_NAME=n", i), fmt.Sprint("CLUSTER_ID=bench-", network), fmt.Sprint("CLUSTER_REPLICA_SET=s", i),
-				"CLUSTER_LISTEN="+at(i, 7481), "CLUSTER_GOSSIP="+at(i, 7482), "CLUSTER_SEEDS="+at(1, 7482),
-				fmt.Sprint("CLUSTER_BOOTSTRAP_REPLICA_SETS=", nodes), "CLUSTER_BOOTSTRAP_MEMBERS=1")
-		}
-		node := exec.Command(program, "server")
-		node.Env = strings.Split("SWITCHYARD_"+strings.Join(env, "\nSWITCHYARD_"), "\n")
-		node.Stderr, node.SysProcAttr = os.Stderr, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-		if err := node.Start(); err != nil {
-			return nil, err
-		}
-		c.nodes = append(c.nodes, node)
-	}
-	if c.Client, err = switchyard.Dial(c.address); err != nil {
+func start(ctx context.Context, program, dir string, nodes int) (c *cluster, err error) {
+	c = &cluster{}
+	if c.nodes, err = harness.NewCluster(program, dir, harness.Layout{Sets: nodes}); err != nil {
 		return nil, err
 	}
-	return c, await.Poll(ctx, time.Minute, 200*time.Millisecond, func() error {
-		_, _, err := c.run("queue", "list")
-		return err
-	})
+	c.nodes.Set("LOG_LEVEL=error")
+	if err := c.nodes.Start(ctx); err != nil {
+		c.nodes.Close()
+		return nil, err
+	}
+	c.Client, err = switchyard.Dial(c.nodes[0].Addr)
+	return c, err
 }
 
-// stop ends the nodes and deletes their data.
+// stop ends the nodes, shows the errors that they have logged, and deletes their data.
 func (c *cluster) stop() {
 	c.Close()
-	for _, node := range c.nodes {
-		_ = node.Process.Kill()
-		_ = node.Wait() // It was killed.
+	c.nodes.Close()
+	for _, n := range c.nodes {
+		fmt.Fprint(os.Stderr, n.Log())
+		_ = os.RemoveAll(n.Dir)
 	}
-	_ = os.RemoveAll(c.dir)
+	c.nodes = nil
 }
 
 // usage is what a command has taken.
@@ -74,7 +58,8 @@ func (u usage) String() string {
 
 // run runs a command, and returns its JSON output.
 func (c *cluster) run(args ...string) ([]byte, usage, error) {
-	cmd := exec.Command(c.program, append(args, "-o", "json", "--address", c.address)...)
+	cmd := c.nodes[0].Command(context.Background(), append(args, "-o", "json")...)
+	cmd.Dir = "" // -location may be relative.
 	var out, stderr strings.Builder
 	cmd.Stdout, cmd.Stderr = &out, &stderr
 	began := time.Now()

@@ -44,7 +44,7 @@ func main() {
 }
 
 func measure(ctx context.Context, dir string) error {
-	c, err := start(ctx, *program, dir, 1, 3)
+	c, err := start(ctx, *program, dir, 3)
 	if err != nil {
 		return err
 	}
@@ -116,7 +116,7 @@ func measure(ctx context.Context, dir string) error {
 }
 
 func restore(ctx context.Context, dir string, nodes int, where []string, want int64) error {
-	c, err := start(ctx, *program, dir, 1+nodes, nodes)
+	c, err := start(ctx, *program, dir, nodes)
 	if err != nil {
 		return err
 	}

@@ -6,14 +6,14 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strconv"
 	"time"
 
 	"github.com/prometheus/procfs"
+
+	"github.com/switchyard-dev/switchyard/internal/test/harness"
 )
 
 const runTimeout = 2 * time.Minute
@@ -22,19 +22,21 @@ const runTimeout = 2 * time.Minute
 func (p programs) measure(ctx context.Context, s scenario, scratch string) (sample, error) {
 	ctx, cancel := context.WithTimeout(ctx, runTimeout)
 	defer cancel()
-	addresses, err := freeAddresses()
+	server, err := harness.NewNode(p.server, filepath.Join(scratch, "node"), "server")
 	if err != nil {
 		return sample{}, err
 	}
-	data := filepath.Join(scratch, "data")
-	defer os.RemoveAll(data)
-	server := exec.CommandContext(ctx, p.server, "server")
-	server.Env = []string{
-		"SWITCHYARD_DATA_DIR=" + data, "SWITCHYARD_LISTEN=" + addresses[0], "SWITCHYARD_ADMIN_LISTEN=" + addresses[1],
-		"SWITCHYARD_LOG_LEVEL=error",
+	defer func() {
+		server.Close()
+		fmt.Fprint(os.Stderr, server.Log())
+		_ = os.RemoveAll(server.Dir)
+	}()
+	server.Set("ADMIN_LISTEN=127.0.0.1:0", "LOG_LEVEL=error")
+	if err := server.Start(ctx); err != nil {
+		return sample{}, err
 	}
-	// The SDK repeats its first calls until the server is there.
-	load := exec.CommandContext(ctx, p.load, addresses[0], s.name, strconv.Itoa(s.tasks))
+	load := harness.Command(ctx, p.load, server.Addr, s.name, strconv.Itoa(s.tasks))
+	load.Stderr = os.Stderr
 	input, err := load.StdinPipe()
 	if err != nil {
 		return sample{}, err
@@ -43,14 +45,12 @@ func (p programs) measure(ctx context.Context, s scenario, scratch string) (samp
 	if err != nil {
 		return sample{}, err
 	}
-	processes := [2]*exec.Cmd{server, load}
-	for _, cmd := range processes {
-		cmd.Stderr = os.Stderr
-		if err := cmd.Start(); err != nil {
-			return sample{}, err
-		}
-		defer func() { _, _ = cmd.Process.Kill(), cmd.Wait() }()
+	client, err := harness.Spawn(load, os.DevNull)
+	if err != nil {
+		return sample{}, err
 	}
+	defer client.Kill()
+	processes := [2]*harness.Process{server.Process, client}
 
 	lines := bufio.NewScanner(output)
 	before, err := readAtPause(lines, processes)
@@ -68,12 +68,12 @@ func (p programs) measure(ctx context.Context, s scenario, scratch string) (samp
 }
 
 // readAtPause waits for the load program's next pause, and returns the totals of the server and the load program.
-func readAtPause(lines *bufio.Scanner, processes [2]*exec.Cmd) (s sample, err error) {
+func readAtPause(lines *bufio.Scanner, processes [2]*harness.Process) (s sample, err error) {
 	if !lines.Scan() {
 		return s, errors.New("the load program ended early")
 	}
-	for i, cmd := range processes {
-		process, err := procfs.NewProc(cmd.Process.Pid)
+	for i, p := range processes {
+		process, err := procfs.NewProc(p.Pid())
 		if err != nil {
 			return s, fmt.Errorf("reading /proc, which only Linux has: %w", err)
 		}
@@ -89,16 +89,4 @@ func readAtPause(lines *bufio.Scanner, processes [2]*exec.Cmd) (s sample, err er
 		s[serverCPU+i], s[serverMemory+i] = stat.CPUTime()*1e6, float64(status.VmHWM-status.RssFile)/1e6
 	}
 	return s, nil
-}
-
-func freeAddresses() (addresses [2]string, err error) {
-	for i := range addresses {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			return addresses, err
-		}
-		defer l.Close()
-		addresses[i] = l.Addr().String()
-	}
-	return addresses, nil
 }

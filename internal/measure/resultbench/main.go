@@ -11,7 +11,6 @@ import (
 	"log"
 	"log/slog"
 	"os"
-	"os/exec"
 	"os/signal"
 	"path/filepath"
 	"strings"
@@ -21,7 +20,7 @@ import (
 	"github.com/prometheus/procfs"
 
 	"github.com/switchyard-dev/switchyard"
-	"github.com/switchyard-dev/switchyard/retry/pace"
+	"github.com/switchyard-dev/switchyard/internal/test/harness"
 )
 
 var (
@@ -54,9 +53,8 @@ func main() {
 
 // server is a process with an empty directory.
 type server struct {
-	dir, address string
-	pid          int
-	clients      []*switchyard.Client
+	*harness.Node
+	clients []*switchyard.Client
 }
 
 func withServer(ctx context.Context, measure func(context.Context, *server) error) error {
@@ -65,22 +63,16 @@ func withServer(ctx context.Context, measure func(context.Context, *server) erro
 		return err
 	}
 	defer os.RemoveAll(dir)
-	file := filepath.Join(dir, "address")
-	cmd := exec.Command(*program, "dev", "--data", filepath.Join(dir, "data"), "--listen", "127.0.0.1:0", "--address-file", file, "--exit-with-parent")
-	if err := cmd.Start(); err != nil {
+	n, err := harness.NewNode(*program, dir, "dev")
+	if err != nil {
 		return err
 	}
-	defer func() { _, _ = cmd.Process.Kill(), cmd.Wait() }()
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	s := &server{dir: dir, pid: cmd.Process.Pid}
-	for tries := 0; s.address == ""; tries++ {
-		if tries == 600 || !pace.Sleep(ctx, 50*time.Millisecond) {
-			return errors.New("the server has not started")
-		}
-		address, _ := os.ReadFile(file) // It appears when the server listens.
-		s.address = strings.TrimSpace(string(address))
+	defer n.Close()
+	if err := n.Start(ctx); err != nil {
+		return err
 	}
+	ctx, cancel := context.WithCancel(ctx)
+	s := &server{Node: n}
 	err = measure(ctx, s)
 	cancel()
 	for _, c := range s.clients {
@@ -91,7 +83,7 @@ func withServer(ctx context.Context, measure func(context.Context, *server) erro
 
 // dial returns a client that shares nothing with the others.
 func (s *server) dial() *switchyard.Client {
-	c, err := switchyard.Dial(s.address, switchyard.WithLogger(slog.New(slog.DiscardHandler)))
+	c, err := switchyard.Dial(s.Addr, switchyard.WithLogger(slog.New(slog.DiscardHandler)))
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -101,7 +93,7 @@ func (s *server) dial() *switchyard.Client {
 
 // resident returns the server's resident memory without its mapped program, in bytes.
 func (s *server) resident() float64 {
-	process, err := procfs.NewProc(s.pid)
+	process, err := procfs.NewProc(s.Pid())
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -115,7 +107,7 @@ func (s *server) resident() float64 {
 // disk returns the size of the server's files, in bytes. A snapshot shares its tables through hard links.
 func (s *server) disk() (total float64) {
 	seen := map[uint64]bool{}
-	_ = filepath.WalkDir(s.dir, func(_ string, entry fs.DirEntry, err error) error {
+	_ = filepath.WalkDir(s.Dir, func(_ string, entry fs.DirEntry, err error) error {
 		if err != nil {
 			return nil // Files come and go.
 		}

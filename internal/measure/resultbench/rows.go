@@ -39,7 +39,7 @@ func work(ctx context.Context, s *server, concurrency int, started func()) {
 func latency(ctx context.Context, s *server) error {
 	handled := make(chan time.Time, 1)
 	work(ctx, s, 1, func() { handled <- time.Now() })
-	file, err := os.Create(filepath.Join(s.dir, "sync"))
+	file, err := os.Create(filepath.Join(s.Dir, "sync"))
 	if err != nil {
 		return err
 	}
