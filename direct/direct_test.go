@@ -24,10 +24,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/peers"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/membership/ring"
-	"github.com/switchyard-dev/switchyard/internal/shard/engine"
-	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftengine"
-	"github.com/switchyard-dev/switchyard/internal/shard/router"
-	"github.com/switchyard-dev/switchyard/internal/shard/storage"
+	"github.com/switchyard-dev/switchyard/internal/test/localsets"
 	"github.com/switchyard-dev/switchyard/internal/test/ports"
 )
 
@@ -46,25 +43,11 @@ type matchingNode struct {
 // configuration says nothing of that, and refuse those that they do not own.
 func cluster(t *testing.T, names ...string) ([]*matchingNode, []direct.Node) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
-	t.Cleanup(cancel)
-	reg := storage.NewRegistry()
-	matching.RegisterFunctions(reg)
-	s, err := storage.Open(ctx, storage.Options{
-		Registry: reg, BucketCount: 16, ReplicaSet: "main",
-		OpenEngine: func(ctx context.Context, m engine.Machine) (engine.Engine, error) {
-			return raftengine.Open(ctx, raftengine.Options{Memory: true, Machine: m, BucketCount: 16})
-		},
-	})
-	require.NoError(t, err)
-	t.Cleanup(func() { require.NoError(t, s.Close(context.Background())) })
-	require.NoError(t, s.Bootstrap(ctx))
-	store, err := router.New(router.Options{ReplicaSets: []router.ReplicaSet{s}})
-	require.NoError(t, err)
-	t.Cleanup(store.Close)
+	store := localsets.Single(t, matching.RegisterFunctions)
 
 	listeners := make([]net.Listener, len(names))
 	nodes, same := make([]direct.Node, len(names)), make([]peers.Node, len(names))
+	var err error
 	for i, name := range names {
 		listeners[i], err = net.Listen("tcp", ports.Address(t))
 		require.NoError(t, err)

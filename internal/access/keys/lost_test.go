@@ -1,7 +1,6 @@
 package keys
 
 import (
-	"context"
 	"log/slog"
 	"path/filepath"
 	"testing"
@@ -10,28 +9,11 @@ import (
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/access"
-	"github.com/switchyard-dev/switchyard/internal/shard/engine"
-	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftengine"
 	"github.com/switchyard-dev/switchyard/internal/shard/router"
-	"github.com/switchyard-dev/switchyard/internal/shard/storage"
+	"github.com/switchyard-dev/switchyard/internal/test/localsets"
 )
 
-func newStore(t *testing.T) *router.Router {
-	registry := storage.NewRegistry()
-	Register(registry)
-	s, err := storage.Open(t.Context(), storage.Options{
-		Registry: registry, BucketCount: 16, ReplicaSet: "main",
-		OpenEngine: func(ctx context.Context, m engine.Machine) (engine.Engine, error) {
-			return raftengine.Open(ctx, raftengine.Options{Memory: true, Machine: m, BucketCount: 16})
-		},
-	})
-	require.NoError(t, err)
-	t.Cleanup(func() { require.NoError(t, s.Close(context.Background())) })
-	require.NoError(t, s.Bootstrap(t.Context()))
-	r, err := router.New(router.Options{ReplicaSets: []router.ReplicaSet{s}})
-	require.NoError(t, err)
-	return r
-}
+func newStore(t *testing.T) *router.Router { return localsets.Single(t, Register) }
 
 func TestKeys_nodesOpenWhenAllAreRevokedButNotWhenTheyVanish(t *testing.T) {
 	ctx, store, file := t.Context(), newStore(t), filepath.Join(t.TempDir(), "keys")

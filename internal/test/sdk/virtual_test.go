@@ -16,10 +16,7 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/frontend"
 	"github.com/switchyard-dev/switchyard/internal/matching"
-	"github.com/switchyard-dev/switchyard/internal/shard/engine"
-	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftengine"
-	"github.com/switchyard-dev/switchyard/internal/shard/router"
-	"github.com/switchyard-dev/switchyard/internal/shard/storage"
+	"github.com/switchyard-dev/switchyard/internal/test/localsets"
 )
 
 // inVirtualTime runs a test with a client of the real frontend, queues and store. It is connected in memory, because
@@ -50,23 +47,10 @@ func emptyPools() {
 }
 
 func newFrontend(t *testing.T) *frontend.Frontend {
-	const buckets = 4
-	ctx, logger, registry := context.Background(), slog.New(slog.DiscardHandler), storage.NewRegistry()
-	matching.RegisterFunctions(registry)
-	store, err := storage.Open(ctx, storage.Options{
-		Registry: registry, BucketCount: buckets, ReplicaSet: "main", Logger: logger,
-		OpenEngine: func(ctx context.Context, m engine.Machine) (engine.Engine, error) {
-			return raftengine.Open(ctx, raftengine.Options{Memory: true, Machine: m, BucketCount: buckets, Logger: logger})
-		},
-	})
-	require.NoError(t, err)
-	t.Cleanup(func() { require.NoError(t, store.Close(ctx)) })
-	require.NoError(t, store.Bootstrap(ctx))
-	r, err := router.New(router.Options{ReplicaSets: []router.ReplicaSet{store}})
-	require.NoError(t, err)
+	r, logger := localsets.Single(t, matching.RegisterFunctions), slog.New(slog.DiscardHandler)
 	queues, err := matching.New(matching.Options{Router: r, AutoCreateQueues: true, Logger: logger})
 	require.NoError(t, err)
-	t.Cleanup(func() { require.NoError(t, queues.Stop(ctx)) })
+	t.Cleanup(func() { require.NoError(t, queues.Stop(context.Background())) })
 	f, err := frontend.New(frontend.Options{Backend: struct {
 		*matching.Engine
 		frontend.Services
