@@ -79,6 +79,9 @@ func (n *Node) RequireKey(ctx context.Context) (err error) {
 	return os.WriteFile(file, []byte(n.Key), 0o600)
 }
 
+// LogFile has the output of all starts.
+func (n *Node) LogFile() string { return filepath.Join(n.Dir, "log") }
+
 // addressFile appears when the server is ready. Unlike /readyz, it can be read whatever the settings for TLS are.
 func (n *Node) addressFile() string { return filepath.Join(n.Dir, "address") }
 
@@ -93,7 +96,7 @@ func (n *Node) Launch() (err error) {
 	line := slices.Concat(n.Under, []string{n.Program}, n.Args, []string{"--address-file", n.addressFile()})
 	cmd := Command(context.Background(), line[0], line[1:]...)
 	cmd.Dir, cmd.Env = n.Dir, append(cmd.Env, n.Env...)
-	n.Process, err = Spawn(cmd, filepath.Join(n.Dir, "log"))
+	n.Process, err = Spawn(cmd, n.LogFile())
 	return err
 }
 

@@ -19,6 +19,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/switchyard-dev/switchyard/internal/test/await"
+	"github.com/switchyard-dev/switchyard/internal/test/harness"
 	"github.com/switchyard-dev/switchyard/internal/test/releases"
 )
 
@@ -29,14 +30,14 @@ func TestCommandLine_worksAsWithItsOwnServer(t *testing.T) {
 		client, err := releases.Program(t.Context(), commit)
 		require.NoError(t, err)
 		t.Run("own", func(t *testing.T) { runScripts(t, commit, client, commit, client) })
-		t.Run("current", func(t *testing.T) { runScripts(t, commit, client, "current", currentProgram(t)) })
+		t.Run("current", func(t *testing.T) { runScripts(t, commit, client, "current", harness.Program(t)) })
 	})
 }
 
 // What passes with the releases' command lines is what users' scripts can rely on.
 func TestCommandLine_currentOneRunsTheSameScripts(t *testing.T) {
 	skipUnlessEnabled(t)
-	runScripts(t, "current", currentProgram(t), "current", currentProgram(t))
+	runScripts(t, "current", harness.Program(t), "current", harness.Program(t))
 }
 
 // runScripts runs the scripts of testdata. In them, switchyard is the client and $SERVER the server.

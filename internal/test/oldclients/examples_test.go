@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -14,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/switchyard-dev/switchyard/internal/test/await"
+	"github.com/switchyard-dev/switchyard/internal/test/harness"
 	"github.com/switchyard-dev/switchyard/internal/test/releases"
 )
 
@@ -134,7 +134,7 @@ func runExample(t *testing.T, module, name string) {
 	}
 	var args []string
 	if examples[name].dials {
-		args = []string{"-address", startServer(t)}
+		args = []string{"-address", harness.StartDev(t, "--memory").Addr}
 	}
 	out, err = runBounded(t, program, args...)
 	require.NoError(t, err, out)
@@ -147,23 +147,8 @@ func runExample(t *testing.T, module, name string) {
 func runBounded(t *testing.T, program string, args ...string) (string, error) {
 	ctx, cancel := context.WithTimeout(t.Context(), await.Limit)
 	defer cancel()
-	out, err := exec.CommandContext(ctx, program, args...).CombinedOutput()
+	out, err := harness.Command(ctx, program, args...).CombinedOutput()
 	return string(out), err
-}
-
-// startServer runs the current server until the test ends, and returns its address.
-func startServer(t *testing.T) string {
-	file := filepath.Join(t.TempDir(), "address")
-	server := exec.CommandContext(t.Context(), currentProgram(t), "dev", "--memory", "--listen", "127.0.0.1:0", "--address-file", file)
-	server.Stderr = t.Output()
-	require.NoError(t, server.Start())
-	t.Cleanup(func() { _ = server.Wait() }) // the end of the context has killed it
-	var address []byte
-	await.True(t, "the server has written its address", func() bool {
-		address, _ = os.ReadFile(file)
-		return len(address) > 0
-	})
-	return strings.TrimSpace(string(address))
 }
 
 // newModule makes a user's module that depends on the working tree, and so cannot import its

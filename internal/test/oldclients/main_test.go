@@ -4,32 +4,25 @@ import (
 	"flag"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
-	"sync"
 	"testing"
 
-	"github.com/stretchr/testify/require"
-
+	"github.com/switchyard-dev/switchyard/internal/test/harness"
 	"github.com/switchyard-dev/switchyard/internal/test/releases"
 )
 
 var enabled = flag.Bool("releases", false, "build the releases from git history, and run their clients")
 
-// root is the directory of the module, and scratch one that lasts as long as the tests.
-var root, scratch string
+// root is the directory of the module.
+var root string
 
 func TestMain(m *testing.M) {
 	var err error
-	if root, err = filepath.Abs("../../.."); err == nil {
-		scratch, err = os.MkdirTemp("", "oldclients-")
-	}
-	if err != nil {
+	if root, err = harness.Root(); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
-	defer os.RemoveAll(scratch)
 	m.Run()
 }
 
@@ -47,22 +40,10 @@ func forEachRelease(t *testing.T, test func(t *testing.T, commit string)) {
 	}
 }
 
-var buildCurrent = sync.OnceValues(func() ([]byte, error) {
-	return exec.Command("go", "build", "-o", filepath.Join(scratch, "switchyard"), filepath.Join(root, "cmd", "switchyard")).CombinedOutput()
-})
-
-// currentProgram returns the path of the working tree's switchyard program.
-func currentProgram(t *testing.T) string {
-	t.Helper()
-	out, err := buildCurrent()
-	require.NoError(t, err, "%s", out)
-	return filepath.Join(scratch, "switchyard")
-}
-
 // run runs a program in a directory and returns all that it prints.
 func run(t *testing.T, dir, program string, args ...string) (string, error) {
-	cmd := exec.CommandContext(t.Context(), program, args...)
-	cmd.Dir, cmd.Env = dir, append(os.Environ(), "GOWORK=off")
+	cmd := harness.Command(t.Context(), program, args...)
+	cmd.Dir, cmd.Env = dir, append(cmd.Env, "GOWORK=off")
 	out, err := cmd.CombinedOutput()
 	return string(out), err
 }

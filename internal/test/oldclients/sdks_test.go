@@ -2,12 +2,12 @@ package oldclients
 
 import (
 	"os"
-	"os/exec"
 	"path/filepath"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/switchyard-dev/switchyard/internal/test/harness"
 	"github.com/switchyard-dev/switchyard/internal/test/releases"
 )
 
@@ -35,9 +35,9 @@ func forEachSDK(t *testing.T, language string, test func(t *testing.T, dir, from
 // runWithServer runs a program that finds the current server on its path.
 func runWithServer(t *testing.T, dir string, env []string, program string, args ...string) string {
 	t.Helper()
-	cmd := exec.CommandContext(t.Context(), program, args...)
+	cmd := harness.Command(t.Context(), program, args...)
 	cmd.Dir = dir
-	cmd.Env = append(append(cmd.Environ(), env...), "PATH="+filepath.Dir(currentProgram(t))+":"+venv()+":"+os.Getenv("PATH"))
+	cmd.Env = append(append(cmd.Environ(), env...), "PATH="+filepath.Dir(harness.Program(t))+":"+venv()+":"+os.Getenv("PATH"))
 	out, err := cmd.CombinedOutput()
 	require.NoError(t, err, "%s", out)
 	return string(out)

@@ -2,13 +2,13 @@ package upgrade
 
 import (
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/switchyard-dev/switchyard/internal/test/harness"
 	"github.com/switchyard-dev/switchyard/internal/test/releases"
 )
 
@@ -31,13 +31,7 @@ func patient(t *testing.T, commit string) (program string) {
 	require.NoError(t, err)
 	raised := strings.NewReplacer("time.Millisecond, year}", "time.Millisecond, 100 * year}", "0, 10 * year}", "0, 100 * year}").Replace(string(text))
 
-	dir := t.TempDir()
-	changed, overlay, program := filepath.Join(dir, "limits.go"), filepath.Join(dir, "overlay.json"), filepath.Join(source, "..", "patient")
-	require.NoError(t, os.WriteFile(changed, []byte(raised), 0o600))
-	require.NoError(t, os.WriteFile(overlay, []byte(encode(map[string]any{"Replace": map[string]string{limits: changed}})), 0o600))
-	build := exec.Command("go", "build", "-buildvcs=false", "-overlay", overlay, "-o", program, "./cmd/switchyard")
-	build.Dir = source
-	out, err := build.CombinedOutput()
-	require.NoError(t, err, "%s", out)
+	program = filepath.Join(source, "..", "patient")
+	require.NoError(t, harness.BuildVariant(t.Context(), source, program, map[string]string{limits: raised}, harness.Server))
 	return program
 }

@@ -22,7 +22,7 @@ func restoreStored(t *testing.T, program, commit string) {
 	u.start()
 	u.run("restore " + filepath.Join(location, "data") + " --key-file " + filepath.Join(location, "data", "key"))
 	u.stop()
-	u.key = r.Key
+	u.node.Key = r.Key
 	u.start()
 	// The states of buckets and the record of the last backup belong to the cluster.
 	u.compare(func(e exchange) bool {
@@ -31,7 +31,7 @@ func restoreStored(t *testing.T, program, commit string) {
 	for _, task := range u.Tasks {
 		if task.Lease != nil {
 			task.Sticky = "" // the token tells
-			answer, err := u.invoke(u.key, "TaskService/CompleteTasks", task.request(`"leaseTokens":[%s],"acceptExpired":true`, encode(task.Lease)))
+			answer, err := u.invoke(u.node.Key, "TaskService/CompleteTasks", task.request(`"leaseTokens":[%s],"acceptExpired":true`, encode(task.Lease)))
 			require.NoError(t, err)
 			assert.Contains(t, protojson.Format(answer), "LEASE_", "a token from before is refused")
 		}

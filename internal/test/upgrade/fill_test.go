@@ -3,7 +3,6 @@ package upgrade
 import (
 	"bytes"
 	"fmt"
-	"syscall"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -26,13 +25,13 @@ const (
 func fill(t *testing.T, commit string, database *pgtest.Server) (archive []byte, r report) {
 	require.Contains(t, releases.Commits(), commit, "add it to releases.txt first")
 	f := &filler{node: newNode(t, patient(t, commit)), commit: commit}
-	f.env, f.buckets, f.database = agesAllowed, 250, database
+	f.Env, f.buckets, f.database = append(f.Env, agesAllowed...), 250, database
 	f.start()
 	if f.since(third) {
 		f.restored()
 	}
 	if f.since(second) {
-		f.key = f.run("access bootstrap")
+		f.node.Key = f.run("access bootstrap")
 	}
 	f.namespace("rows")
 
@@ -60,18 +59,18 @@ func fill(t *testing.T, commit string, database *pgtest.Server) (archive []byte,
 	if f.since(second) {
 		f.runningOperation()
 	}
-	f.end(syscall.SIGKILL)
+	f.Kill()
 	if database != nil {
 		archive = dump(t, database)
 	} else {
-		archive = pack(t, f.dir)
+		archive = pack(t, f.Dir)
 	}
 
 	f.start()
 	f.noteOrder("rows")
 	f.noteOrder("log")
 	f.stop()
-	f.Buckets, f.Key = f.buckets, f.key
+	f.Buckets, f.Key = f.buckets, f.node.Key
 	return archive, f.report
 }
 

@@ -16,12 +16,12 @@ import (
 
 // restored begins the store with the backup of another, whose queue stays paused.
 func (f *filler) restored() {
-	origin := &filler{node: newNode(f.t, f.program)}
+	origin := &filler{node: newNode(f.t, f.Program)}
 	origin.buckets = f.buckets
 	origin.start()
 	q := queue{Namespace: "restored", Queue: "paused"}
 	f.Tasks = append(f.Tasks, origin.add(q, `"kind":"k"`))
-	location := filepath.Join(origin.dir, "backups")
+	location := filepath.Join(origin.Dir, "backups")
 	origin.run("backup create " + location)
 	origin.stop()
 

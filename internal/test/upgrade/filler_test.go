@@ -125,7 +125,7 @@ func (f *filler) ended(t *task) {
 // reaches waits until a task is in a state.
 func (f *filler) reaches(t *task, state v1.TaskState) {
 	await.True(f.t, "a task of "+t.Queue+" is "+state.String(), func() bool {
-		answer, _ := f.invoke(f.key, "TaskService/GetTask", t.request(`"id":%q`, t.ID)) // it may be on its way
+		answer, _ := f.invoke(f.node.Key, "TaskService/GetTask", t.request(`"id":%q`, t.ID)) // it may be on its way
 		return answer.(*v1.GetTaskResponse).GetTask().GetState() == state
 	})
 }

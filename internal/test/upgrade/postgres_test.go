@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/switchyard-dev/switchyard/internal/test/harness"
 	"github.com/switchyard-dev/switchyard/internal/test/pgtest"
 	"github.com/switchyard-dev/switchyard/internal/test/releases"
 )
@@ -17,9 +18,11 @@ func TestDumps_ofEveryReleaseOpenWholeAndDrain(t *testing.T) {
 	if testing.Short() {
 		t.Skip("left out by -short: starts real processes")
 	}
-	program := build(t)
+	t.Parallel()
+	program := harness.Program(t)
 	for _, commit := range releases.Since(third) {
 		t.Run(commit, func(t *testing.T) {
+			t.Parallel()
 			t.Run("as it is", func(t *testing.T) { openDump(t, program, commit).verify() })
 			t.Run("finished", func(t *testing.T) { openDump(t, program, commit).finish().verify() })
 		})

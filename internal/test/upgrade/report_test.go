@@ -78,7 +78,7 @@ func (n *node) ask(e exchange, format protojson.MarshalOptions) any {
 	if e.Command != "" {
 		return decode(n.t, n.run(e.Command+" -o json"))
 	}
-	answer, err := n.invoke(cmp.Or(e.Key, n.key), e.Method, string(e.Request))
+	answer, err := n.invoke(cmp.Or(e.Key, n.Key), e.Method, string(e.Request))
 	if err != nil {
 		return refusal(status.Code(err))
 	}

@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"flag"
 	"fmt"
-	"os/exec"
-	"path/filepath"
 	"strconv"
 	"testing"
 
@@ -13,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"google.golang.org/grpc/codes"
 
+	"github.com/switchyard-dev/switchyard/internal/test/harness"
 	"github.com/switchyard-dev/switchyard/internal/test/releases"
 )
 
@@ -22,9 +21,11 @@ func TestDirectories_ofEveryReleaseOpenWholeAndDrain(t *testing.T) {
 	if testing.Short() {
 		t.Skip("left out by -short: starts real processes")
 	}
-	program := build(t)
+	t.Parallel()
+	program := harness.Program(t)
 	for _, commit := range releases.Commits() {
 		t.Run(commit, func(t *testing.T) {
+			t.Parallel()
 			openStored := func(t *testing.T) upgraded {
 				archive, r := stored(t, commit)
 				return open(t, program, commit, archive, r)
@@ -47,13 +48,6 @@ func TestDirectories_ofEveryReleaseOpenWholeAndDrain(t *testing.T) {
 	}
 }
 
-func build(t *testing.T) (program string) {
-	program = filepath.Join(t.TempDir(), "switchyard")
-	out, err := exec.Command("go", "build", "-o", program, "../../../cmd/switchyard").CombinedOutput()
-	require.NoError(t, err, "%s", out)
-	return program
-}
-
 // upgraded is today's program on the directory of a release.
 type upgraded struct {
 	*node
@@ -63,13 +57,13 @@ type upgraded struct {
 
 func newUpgraded(t *testing.T, program, commit string, r report) upgraded {
 	u := upgraded{newNode(t, program), r, commit}
-	u.buckets, u.key = r.Buckets, r.Key
+	u.buckets, u.node.Key = r.Buckets, r.Key
 	return u
 }
 
 func open(t *testing.T, program, commit string, archive []byte, r report) upgraded {
 	u := newUpgraded(t, program, commit, r)
-	unpack(t, archive, u.dir)
+	unpack(t, archive, u.Dir)
 	u.check()
 	u.start()
 	return u
