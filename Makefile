@@ -22,7 +22,7 @@ CONFORMANCE := ./internal/test/conformance
 # models. Package hotpath counts allocations, which the race detector adds to.
 SEQUENTIAL_PACKAGES := ./internal/test/model/... ./internal/test/history ./internal/measure/simulate/... \
 	./internal/matching/partition/... ./internal/matching/scaling ./internal/matching/keyhome ./internal/matching/slots ./internal/shard \
-	./internal/test/baseline/... ./internal/test/hotpath ./internal/diagnose/forecast ./internal/matching/schedules/cron ./internal/input
+	./internal/test/baseline/... ./internal/test/hotpath ./internal/diagnose/forecast ./internal/matching/schedules/cron ./internal/base/input
 
 # The race detector makes these so slow that they have it only in make deep.
 RACE_WHEN_DEEP := ./internal/shard/engine/raftengine/grouptest ./internal/shard/storage/transferrpc ./internal/test/chaos \
@@ -37,8 +37,8 @@ SLOW_PACKAGES := $(CONFORMANCE) ./examples/... ./internal/test/chaos ./internal/
 	./internal/shard/engine/raftengine/grouptest ./internal/shard/storage/transferrpc ./internal/shard/rebalancer/routed
 
 # The version that a node announces, and its commit, in case Go does not record them.
-STAMP = -ldflags '-X github.com/switchyard-dev/switchyard/internal/version.stamp=$(shell git describe --always --abbrev=8 --dirty=+dirty 2>/dev/null) \
-	-X github.com/switchyard-dev/switchyard/internal/version.commit=$(shell git rev-parse HEAD 2>/dev/null)'
+STAMP = -ldflags '-X github.com/switchyard-dev/switchyard/internal/base/version.stamp=$(shell git describe --always --abbrev=8 --dirty=+dirty 2>/dev/null) \
+	-X github.com/switchyard-dev/switchyard/internal/base/version.commit=$(shell git rev-parse HEAD 2>/dev/null)'
 
 all-but = $$($(GO) list ./... | grep -v -F -x -f <($(GO) list $(1)))
 
@@ -284,7 +284,7 @@ deployment: ## The commands of docs/deploy.md, from the package to a secure clus
 
 .PHONY: backups
 backups: ## Backups in S3, against SeaweedFS, whose program weed must be on PATH
-	$(GO) test -count=1 ./internal/backup/archive -run S3 -s3
+	$(GO) test -count=1 ./internal/cluster/backup/archive -run S3 -s3
 
 .PHONY: attacks
 attacks: ## Hostile clients against a real process: its resident memory must stay within the budget

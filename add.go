@@ -13,7 +13,7 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/client/coalesce"
 	"github.com/switchyard-dev/switchyard/internal/client/errclass"
-	"github.com/switchyard-dev/switchyard/internal/link"
+	"github.com/switchyard-dev/switchyard/internal/net/link"
 )
 
 // Add adds a task to a queue. When it returns without an error, the task is

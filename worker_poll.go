@@ -18,7 +18,7 @@ import (
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/client/polling"
-	"github.com/switchyard-dev/switchyard/internal/link"
+	"github.com/switchyard-dev/switchyard/internal/net/link"
 )
 
 // poll fetches tasks until the worker stops. Several of these run at once. l is nil unless the worker has several queues.

@@ -23,7 +23,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching"
 	"github.com/switchyard-dev/switchyard/internal/matching/peers"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
-	"github.com/switchyard-dev/switchyard/internal/membership/ring"
+	"github.com/switchyard-dev/switchyard/internal/shard/membership/ring"
 	"github.com/switchyard-dev/switchyard/internal/test/localsets"
 	"github.com/switchyard-dev/switchyard/internal/test/ports"
 )

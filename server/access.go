@@ -10,9 +10,9 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/access/audit"
 	"github.com/switchyard-dev/switchyard/internal/access/keys"
 	"github.com/switchyard-dev/switchyard/internal/access/tokens"
+	"github.com/switchyard-dev/switchyard/internal/base/textfile"
 	"github.com/switchyard-dev/switchyard/internal/gateway"
-	"github.com/switchyard-dev/switchyard/internal/port"
-	"github.com/switchyard-dev/switchyard/internal/textfile"
+	"github.com/switchyard-dev/switchyard/internal/net/port"
 )
 
 func newGate(c Config, k *keys.Service, adminAddress string, logger *slog.Logger) (g gateway.Gate, err error) {

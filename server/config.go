@@ -11,9 +11,9 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/internal/access/audit"
+	"github.com/switchyard-dev/switchyard/internal/base/traceexport"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
-	"github.com/switchyard-dev/switchyard/internal/membership"
-	"github.com/switchyard-dev/switchyard/internal/traceexport"
+	"github.com/switchyard-dev/switchyard/internal/shard/membership"
 )
 
 // DefaultListen is the default address of nodes and clients.

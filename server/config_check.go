@@ -12,8 +12,8 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/switchyard-dev/switchyard/internal/membership"
-	"github.com/switchyard-dev/switchyard/internal/textfile"
+	"github.com/switchyard-dev/switchyard/internal/base/textfile"
+	"github.com/switchyard-dev/switchyard/internal/shard/membership"
 )
 
 // ConfigReport is the result of [CheckConfig]. Each entry is a sentence for people, without the value of any secret.

@@ -14,9 +14,9 @@ import (
 	"runtime"
 	"slices"
 
-	"github.com/switchyard-dev/switchyard/internal/certs"
+	"github.com/switchyard-dev/switchyard/internal/base/certs"
+	"github.com/switchyard-dev/switchyard/internal/net/port"
 	"github.com/switchyard-dev/switchyard/internal/node"
-	"github.com/switchyard-dev/switchyard/internal/port"
 )
 
 // These are the parts of CheckConfig that look at the machine. They skip the settings that Validate refuses.

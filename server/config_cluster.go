@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
-	"github.com/switchyard-dev/switchyard/internal/membership"
+	"github.com/switchyard-dev/switchyard/internal/shard/membership"
 )
 
 // These are the default addresses for other nodes of a cluster.

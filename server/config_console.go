@@ -6,7 +6,7 @@ import (
 	"net/url"
 	"strings"
 
-	"github.com/switchyard-dev/switchyard/internal/port"
+	"github.com/switchyard-dev/switchyard/internal/net/port"
 )
 
 // ConsoleConfig has the settings of the web console. It is off unless Listen or Shared is set.

@@ -12,10 +12,10 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/switchyard-dev/switchyard/internal/access/audit"
-	"github.com/switchyard-dev/switchyard/internal/input"
-	"github.com/switchyard-dev/switchyard/internal/redact"
-	"github.com/switchyard-dev/switchyard/internal/safejson"
-	"github.com/switchyard-dev/switchyard/internal/textfile"
+	"github.com/switchyard-dev/switchyard/internal/base/input"
+	"github.com/switchyard-dev/switchyard/internal/base/redact"
+	"github.com/switchyard-dev/switchyard/internal/base/safejson"
+	"github.com/switchyard-dev/switchyard/internal/base/textfile"
 )
 
 // envPrefix begins the environment variable of every setting.

@@ -15,13 +15,13 @@ import (
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/access/keys"
-	"github.com/switchyard-dev/switchyard/internal/backup"
+	"github.com/switchyard-dev/switchyard/internal/cluster/backup"
+	"github.com/switchyard-dev/switchyard/internal/cluster/upgrade"
 	"github.com/switchyard-dev/switchyard/internal/frontend"
+	"github.com/switchyard-dev/switchyard/internal/frontend/namespaces"
 	"github.com/switchyard-dev/switchyard/internal/gateway"
-	"github.com/switchyard-dev/switchyard/internal/namespaces"
 	"github.com/switchyard-dev/switchyard/internal/node"
-	"github.com/switchyard-dev/switchyard/internal/serverhook"
-	"github.com/switchyard-dev/switchyard/internal/upgrade"
+	"github.com/switchyard-dev/switchyard/internal/node/serverhook"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

@@ -1,11 +1,11 @@
 package server
 
 import (
-	"github.com/switchyard-dev/switchyard/internal/feature"
-	"github.com/switchyard-dev/switchyard/internal/namespaces"
+	"github.com/switchyard-dev/switchyard/internal/base/feature"
+	"github.com/switchyard-dev/switchyard/internal/cluster/upgrade"
+	"github.com/switchyard-dev/switchyard/internal/frontend/namespaces"
 	"github.com/switchyard-dev/switchyard/internal/node"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
-	"github.com/switchyard-dev/switchyard/internal/upgrade"
 )
 
 // DataFormat describes the format of a data directory.

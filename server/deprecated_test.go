@@ -12,7 +12,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	rpcs "github.com/switchyard-dev/switchyard/internal/method"
+	rpcs "github.com/switchyard-dev/switchyard/internal/frontend/method"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
 )
 

@@ -1,6 +1,6 @@
 package server
 
-import "github.com/switchyard-dev/switchyard/internal/membership"
+import "github.com/switchyard-dev/switchyard/internal/shard/membership"
 
 // The table files that the store keeps open, at most and at least.
 const (

@@ -16,13 +16,13 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/procfs"
 
-	"github.com/switchyard-dev/switchyard/internal/doctor"
+	"github.com/switchyard-dev/switchyard/internal/base/redact"
+	"github.com/switchyard-dev/switchyard/internal/base/safejson"
+	"github.com/switchyard-dev/switchyard/internal/base/text"
+	"github.com/switchyard-dev/switchyard/internal/base/version"
+	"github.com/switchyard-dev/switchyard/internal/cluster/doctor"
 	"github.com/switchyard-dev/switchyard/internal/gateway"
 	"github.com/switchyard-dev/switchyard/internal/node"
-	"github.com/switchyard-dev/switchyard/internal/redact"
-	"github.com/switchyard-dev/switchyard/internal/safejson"
-	"github.com/switchyard-dev/switchyard/internal/text"
-	"github.com/switchyard-dev/switchyard/internal/version"
 )
 
 // factsPage serves what `switchyard doctor` needs to know of this node. It never asks the store or another node, so it

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"log/slog"
 
-	"github.com/switchyard-dev/switchyard/internal/serverhook"
+	"github.com/switchyard-dev/switchyard/internal/node/serverhook"
 )
 
 func init() {

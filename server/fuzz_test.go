@@ -17,7 +17,7 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/frontend"
 	"github.com/switchyard-dev/switchyard/internal/node"
-	"github.com/switchyard-dev/switchyard/internal/serverhook"
+	"github.com/switchyard-dev/switchyard/internal/node/serverhook"
 	"github.com/switchyard-dev/switchyard/internal/test/hostile"
 )
 

@@ -12,8 +12,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/switchyard-dev/switchyard/internal/net/port"
 	"github.com/switchyard-dev/switchyard/internal/node"
-	"github.com/switchyard-dev/switchyard/internal/port"
 )
 
 // HealthConfig has the settings of the address for health checks.

@@ -28,10 +28,10 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/access"
 	"github.com/switchyard-dev/switchyard/internal/access/keys"
-	"github.com/switchyard-dev/switchyard/internal/certs"
+	"github.com/switchyard-dev/switchyard/internal/base/certs"
+	rpcs "github.com/switchyard-dev/switchyard/internal/frontend/method"
 	"github.com/switchyard-dev/switchyard/internal/gateway"
-	"github.com/switchyard-dev/switchyard/internal/link"
-	rpcs "github.com/switchyard-dev/switchyard/internal/method"
+	"github.com/switchyard-dev/switchyard/internal/net/link"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
 	"github.com/switchyard-dev/switchyard/internal/test/grpctest"
 )

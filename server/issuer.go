@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"net/http"
 
-	"github.com/switchyard-dev/switchyard/internal/textfile"
+	"github.com/switchyard-dev/switchyard/internal/base/textfile"
 )
 
 // transport returns the way to the issuer.

@@ -13,8 +13,8 @@ import (
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/access"
-	rpcs "github.com/switchyard-dev/switchyard/internal/method"
-	"github.com/switchyard-dev/switchyard/internal/namespaces"
+	rpcs "github.com/switchyard-dev/switchyard/internal/frontend/method"
+	"github.com/switchyard-dev/switchyard/internal/frontend/namespaces"
 	"github.com/switchyard-dev/switchyard/internal/node"
 )
 

@@ -10,7 +10,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"github.com/switchyard-dev/switchyard/internal/access"
-	"github.com/switchyard-dev/switchyard/internal/doctor"
+	"github.com/switchyard-dev/switchyard/internal/cluster/doctor"
 	"github.com/switchyard-dev/switchyard/internal/gateway"
 )
 

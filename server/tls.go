@@ -6,8 +6,8 @@ import (
 	"log/slog"
 	"slices"
 
-	"github.com/switchyard-dev/switchyard/internal/certs"
-	"github.com/switchyard-dev/switchyard/internal/link"
+	"github.com/switchyard-dev/switchyard/internal/base/certs"
+	"github.com/switchyard-dev/switchyard/internal/net/link"
 )
 
 // publicTLS returns the TLS configuration for clients, or nil without TLS.

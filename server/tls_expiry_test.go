@@ -11,7 +11,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/require"
 
-	"github.com/switchyard-dev/switchyard/internal/certs"
+	"github.com/switchyard-dev/switchyard/internal/base/certs"
 )
 
 func TestExpiryWatch_tellsOfTheCertificateThatEndsFirst(t *testing.T) {

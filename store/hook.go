@@ -2,7 +2,7 @@ package store
 
 import (
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
-	"github.com/switchyard-dev/switchyard/internal/storehook"
+	"github.com/switchyard-dev/switchyard/internal/spaces/storehook"
 )
 
 func init() {

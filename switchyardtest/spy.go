@@ -13,8 +13,8 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/base/testclock"
 	"github.com/switchyard-dev/switchyard/internal/frontend"
-	"github.com/switchyard-dev/switchyard/internal/testclock"
 )
 
 // spy stands between the server's frontend and its queues. It notes the adds of all clients, lets the worker of a

@@ -16,7 +16,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard"
 	"github.com/switchyard-dev/switchyard/api/reason"
-	"github.com/switchyard-dev/switchyard/internal/spanattr"
+	"github.com/switchyard-dev/switchyard/internal/base/spanattr"
 )
 
 // Options configure Producer and Worker. The zero value is ready to use.

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/base/text"
 	"github.com/switchyard-dev/switchyard/internal/console/show"
-	"github.com/switchyard-dev/switchyard/internal/text"
 )
 
 const (

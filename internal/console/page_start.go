@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/switchyard-dev/switchyard/internal/access"
-	"github.com/switchyard-dev/switchyard/internal/text"
+	"github.com/switchyard-dev/switchyard/internal/base/text"
 )
 
 // firstQueue is the queue in the commands for a fresh server.

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/base/text"
 	"github.com/switchyard-dev/switchyard/internal/console/show"
 	"github.com/switchyard-dev/switchyard/internal/console/taskview"
-	"github.com/switchyard-dev/switchyard/internal/text"
 )
 
 // taskState is the state of a task, with what pages say about it.

@@ -15,8 +15,8 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	parse "github.com/switchyard-dev/switchyard/internal/base/input"
 	"github.com/switchyard-dev/switchyard/internal/console/show"
-	parse "github.com/switchyard-dev/switchyard/internal/input"
 )
 
 // question is asked before a change. All its texts are plain.

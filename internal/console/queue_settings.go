@@ -12,8 +12,8 @@ import (
 	"google.golang.org/protobuf/types/known/fieldmaskpb"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	parse "github.com/switchyard-dev/switchyard/internal/base/input"
 	"github.com/switchyard-dev/switchyard/internal/console/show"
-	parse "github.com/switchyard-dev/switchyard/internal/input"
 )
 
 // setting is a field of the form for a queue.

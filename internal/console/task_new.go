@@ -14,8 +14,8 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	parse "github.com/switchyard-dev/switchyard/internal/base/input"
 	"github.com/switchyard-dev/switchyard/internal/console/show"
-	parse "github.com/switchyard-dev/switchyard/internal/input"
 )
 
 // payloadForm is a way to type a payload of some format.

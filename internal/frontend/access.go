@@ -10,7 +10,7 @@ import (
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/access"
-	"github.com/switchyard-dev/switchyard/internal/method"
+	"github.com/switchyard-dev/switchyard/internal/frontend/method"
 )
 
 // addressOf returns the namespace and the queue that a request names, if any.

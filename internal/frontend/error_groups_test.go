@@ -8,8 +8,8 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/base/feature"
 	"github.com/switchyard-dev/switchyard/internal/diagnose/errorgroup"
-	"github.com/switchyard-dev/switchyard/internal/feature"
 )
 
 // failedBackend has one failed task, and remembers whether it was asked for broad groups.

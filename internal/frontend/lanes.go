@@ -9,7 +9,7 @@ import (
 	"time"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/internal/stack"
+	"github.com/switchyard-dev/switchyard/internal/base/stack"
 )
 
 // Separate clients add one task per request. What arrives for a partition while the backend is busy with it goes there together, in

@@ -9,7 +9,7 @@ import (
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/access"
-	"github.com/switchyard-dev/switchyard/internal/method"
+	"github.com/switchyard-dev/switchyard/internal/frontend/method"
 )
 
 func TestUpdateTasks_refusesWhatIsEmptyOrAmbiguous(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/internal/testclock"
+	"github.com/switchyard-dev/switchyard/internal/base/testclock"
 )
 
 // TestClock is the clock of a server for tests. The zero value is the machine's.

@@ -16,7 +16,7 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/access"
 	"github.com/switchyard-dev/switchyard/internal/access/keys"
-	rpcs "github.com/switchyard-dev/switchyard/internal/method"
+	rpcs "github.com/switchyard-dev/switchyard/internal/frontend/method"
 )
 
 func TestAccess_nodeWithoutTheStoreAdmitsOnlyWhatCannotWait(t *testing.T) {

@@ -16,9 +16,9 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/access"
 	"github.com/switchyard-dev/switchyard/internal/access/audit"
-	"github.com/switchyard-dev/switchyard/internal/budget"
 	"github.com/switchyard-dev/switchyard/internal/console"
-	"github.com/switchyard-dev/switchyard/internal/port"
+	"github.com/switchyard-dev/switchyard/internal/net/budget"
+	"github.com/switchyard-dev/switchyard/internal/net/port"
 )
 
 // withConsole serves the console where it is configured. Its own address serves nothing else, because that counts as

@@ -17,8 +17,8 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/access/audit"
 	"github.com/switchyard-dev/switchyard/internal/access/keys"
 	"github.com/switchyard-dev/switchyard/internal/access/tokens"
-	"github.com/switchyard-dev/switchyard/internal/certs"
-	"github.com/switchyard-dev/switchyard/internal/method"
+	"github.com/switchyard-dev/switchyard/internal/base/certs"
+	"github.com/switchyard-dev/switchyard/internal/frontend/method"
 )
 
 // Gate admits calls by their credentials. The frontend asks it about calls that concern queues;

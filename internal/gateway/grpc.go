@@ -25,12 +25,12 @@ import (
 	"github.com/switchyard-dev/switchyard/api/externalscaler"
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/internal/budget"
 	"github.com/switchyard-dev/switchyard/internal/frontend"
-	"github.com/switchyard-dev/switchyard/internal/keda"
-	"github.com/switchyard-dev/switchyard/internal/link"
-	"github.com/switchyard-dev/switchyard/internal/method"
-	"github.com/switchyard-dev/switchyard/internal/port"
+	"github.com/switchyard-dev/switchyard/internal/frontend/method"
+	"github.com/switchyard-dev/switchyard/internal/gateway/keda"
+	"github.com/switchyard-dev/switchyard/internal/net/budget"
+	"github.com/switchyard-dev/switchyard/internal/net/link"
+	"github.com/switchyard-dev/switchyard/internal/net/port"
 )
 
 const (

@@ -23,12 +23,12 @@ import (
 	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/internal/budget/weigh"
-	"github.com/switchyard-dev/switchyard/internal/input"
-	"github.com/switchyard-dev/switchyard/internal/plainhttp"
-	"github.com/switchyard-dev/switchyard/internal/port"
-	"github.com/switchyard-dev/switchyard/internal/redact"
-	"github.com/switchyard-dev/switchyard/internal/safejson"
+	"github.com/switchyard-dev/switchyard/internal/base/input"
+	"github.com/switchyard-dev/switchyard/internal/base/redact"
+	"github.com/switchyard-dev/switchyard/internal/base/safejson"
+	"github.com/switchyard-dev/switchyard/internal/net/budget/weigh"
+	"github.com/switchyard-dev/switchyard/internal/net/plainhttp"
+	"github.com/switchyard-dev/switchyard/internal/net/port"
 )
 
 const (

@@ -12,8 +12,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/internal/plainhttp"
-	"github.com/switchyard-dev/switchyard/internal/taskjson"
+	"github.com/switchyard-dev/switchyard/internal/gateway/taskjson"
+	"github.com/switchyard-dev/switchyard/internal/net/plainhttp"
 )
 
 // Add, poll, complete and extend are nearly all of the requests, so they go directly from package taskjson to the frontend. They pass

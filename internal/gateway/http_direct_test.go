@@ -11,7 +11,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/internal/taskjson"
+	"github.com/switchyard-dev/switchyard/internal/gateway/taskjson"
 )
 
 // readsAlike reports whether read accepts a body, and fails if its result differs from that of the generic decoder.

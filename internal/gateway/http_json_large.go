@@ -14,8 +14,8 @@ import (
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/internal/safejson"
-	"github.com/switchyard-dev/switchyard/internal/taskjson"
+	"github.com/switchyard-dev/switchyard/internal/base/safejson"
+	"github.com/switchyard-dev/switchyard/internal/gateway/taskjson"
 )
 
 // largeEncodings has an element for each large response that is being encoded as JSON. That takes long and costs the client only a

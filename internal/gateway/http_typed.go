@@ -14,7 +14,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/switchyard-dev/switchyard/api"
-	"github.com/switchyard-dev/switchyard/internal/input"
+	"github.com/switchyard-dev/switchyard/internal/base/input"
 )
 
 // Values as people type them, such as "5m" and "dead", are rewritten as protobuf's JSON has them. A body gets here only

@@ -12,11 +12,11 @@ import (
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/access/audit"
-	"github.com/switchyard-dev/switchyard/internal/budget"
-	"github.com/switchyard-dev/switchyard/internal/budget/weigh"
-	"github.com/switchyard-dev/switchyard/internal/link"
-	"github.com/switchyard-dev/switchyard/internal/method"
-	"github.com/switchyard-dev/switchyard/internal/port"
+	"github.com/switchyard-dev/switchyard/internal/frontend/method"
+	"github.com/switchyard-dev/switchyard/internal/net/budget"
+	"github.com/switchyard-dev/switchyard/internal/net/budget/weigh"
+	"github.com/switchyard-dev/switchyard/internal/net/link"
+	"github.com/switchyard-dev/switchyard/internal/net/port"
 )
 
 // countWaste counts a call that handled n bytes against its client, if err says that it should not have been made. A store that is

@@ -7,8 +7,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/internal/budget"
 	"github.com/switchyard-dev/switchyard/internal/frontend"
+	"github.com/switchyard-dev/switchyard/internal/net/budget"
 )
 
 // Polls, awaits and Call cannot reserve room for their responses in advance, because thousands of them wait. So a large response gets its

@@ -16,10 +16,10 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/api/reason"
-	"github.com/switchyard-dev/switchyard/internal/budget"
-	"github.com/switchyard-dev/switchyard/internal/method"
-	"github.com/switchyard-dev/switchyard/internal/port"
-	"github.com/switchyard-dev/switchyard/internal/stack"
+	"github.com/switchyard-dev/switchyard/internal/base/stack"
+	"github.com/switchyard-dev/switchyard/internal/frontend/method"
+	"github.com/switchyard-dev/switchyard/internal/net/budget"
+	"github.com/switchyard-dev/switchyard/internal/net/port"
 )
 
 // gRPC buffers a whole request before it shows it to anybody, and queues responses without a limit. So the server reads requests

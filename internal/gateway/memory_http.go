@@ -16,10 +16,10 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/api/reason"
-	"github.com/switchyard-dev/switchyard/internal/budget"
-	"github.com/switchyard-dev/switchyard/internal/budget/weigh"
-	"github.com/switchyard-dev/switchyard/internal/method"
-	"github.com/switchyard-dev/switchyard/internal/port"
+	"github.com/switchyard-dev/switchyard/internal/frontend/method"
+	"github.com/switchyard-dev/switchyard/internal/net/budget"
+	"github.com/switchyard-dev/switchyard/internal/net/budget/weigh"
+	"github.com/switchyard-dev/switchyard/internal/net/port"
 )
 
 // admitBody reads the body of a request if there is room for it, and holds the memory that its call needs.

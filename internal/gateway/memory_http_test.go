@@ -12,7 +12,7 @@ import (
 	"github.com/switchyard-dev/switchyard/api"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/access"
-	rpcs "github.com/switchyard-dev/switchyard/internal/method"
+	rpcs "github.com/switchyard-dev/switchyard/internal/frontend/method"
 )
 
 func TestMemory_callsThatGatherReserveRoomOverEveryProtocol(t *testing.T) {

@@ -15,8 +15,8 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/internal/budget"
 	"github.com/switchyard-dev/switchyard/internal/matching/peers"
+	"github.com/switchyard-dev/switchyard/internal/net/budget"
 )
 
 // If partitions lease tasks faster than another node reads them, gRPC would queue a whole backlog. So a large answer to that

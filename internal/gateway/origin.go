@@ -12,8 +12,8 @@ import (
 	"google.golang.org/grpc/peer"
 
 	"github.com/switchyard-dev/switchyard/internal/access"
-	"github.com/switchyard-dev/switchyard/internal/budget"
-	"github.com/switchyard-dev/switchyard/internal/port"
+	"github.com/switchyard-dev/switchyard/internal/net/budget"
+	"github.com/switchyard-dev/switchyard/internal/net/port"
 )
 
 // Listener is an address on which the node serves clients or operators. It is the Tag of its port.

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/switchyard-dev/switchyard/internal/membership"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
+	"github.com/switchyard-dev/switchyard/internal/shard/membership"
 )
 
 // CanStop returns an error if stopping this node would leave its replica set short of two members.

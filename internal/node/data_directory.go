@@ -8,13 +8,13 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/switchyard-dev/switchyard/internal/feature"
-	"github.com/switchyard-dev/switchyard/internal/legacy"
-	"github.com/switchyard-dev/switchyard/internal/membership"
+	"github.com/switchyard-dev/switchyard/internal/base/feature"
+	"github.com/switchyard-dev/switchyard/internal/cluster/legacy"
+	"github.com/switchyard-dev/switchyard/internal/cluster/upgrade"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftengine"
+	"github.com/switchyard-dev/switchyard/internal/shard/membership"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
-	"github.com/switchyard-dev/switchyard/internal/upgrade"
 )
 
 // inspectData checks the data directory before the node changes anything. If it has to be migrated, the result is

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/switchyard-dev/switchyard/internal/access/keys"
-	"github.com/switchyard-dev/switchyard/internal/feature"
+	"github.com/switchyard-dev/switchyard/internal/base/feature"
 	"github.com/switchyard-dev/switchyard/internal/shard/router"
 )
 

@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"sync"
 
-	"github.com/switchyard-dev/switchyard/internal/upgrade"
+	"github.com/switchyard-dev/switchyard/internal/cluster/upgrade"
 )
 
 // KnownNodesFile is documented in package server.

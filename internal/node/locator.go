@@ -6,9 +6,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/switchyard-dev/switchyard/internal/admin"
-	"github.com/switchyard-dev/switchyard/internal/membership"
-	"github.com/switchyard-dev/switchyard/internal/port"
+	"github.com/switchyard-dev/switchyard/internal/cluster/admin"
+	"github.com/switchyard-dev/switchyard/internal/net/port"
+	"github.com/switchyard-dev/switchyard/internal/shard/membership"
 )
 
 // locatedDialTime is how long a node's gossip address gets before its name is tried.

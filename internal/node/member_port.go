@@ -15,8 +15,8 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	"github.com/switchyard-dev/switchyard/internal/gateway"
-	"github.com/switchyard-dev/switchyard/internal/membership"
-	"github.com/switchyard-dev/switchyard/internal/port"
+	"github.com/switchyard-dev/switchyard/internal/net/port"
+	"github.com/switchyard-dev/switchyard/internal/shard/membership"
 )
 
 // probeTime bounds a starting node's attempt to connect to the storage nodes.

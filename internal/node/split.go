@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/switchyard-dev/switchyard/internal/membership"
+	"github.com/switchyard-dev/switchyard/internal/shard/membership"
 )
 
 // tellTime bounds an announcement to the other nodes, and tellAgain is the pause after a failed one.

@@ -7,9 +7,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/switchyard-dev/switchyard/internal/admin"
-	"github.com/switchyard-dev/switchyard/internal/membership"
+	"github.com/switchyard-dev/switchyard/internal/cluster/admin"
 	"github.com/switchyard-dev/switchyard/internal/shard"
+	"github.com/switchyard-dev/switchyard/internal/shard/membership"
 	"github.com/switchyard-dev/switchyard/internal/shard/router"
 	"github.com/switchyard-dev/switchyard/retry/pace"
 )

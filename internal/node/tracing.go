@@ -15,10 +15,10 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/base/spanattr"
+	"github.com/switchyard-dev/switchyard/internal/base/traceexport"
 	"github.com/switchyard-dev/switchyard/internal/frontend"
 	"github.com/switchyard-dev/switchyard/internal/matching"
-	"github.com/switchyard-dev/switchyard/internal/spanattr"
-	"github.com/switchyard-dev/switchyard/internal/traceexport"
 )
 
 // Spans adds to the traces of tasks what only a node knows: how long it took to store them, and how long they waited.

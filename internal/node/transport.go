@@ -16,9 +16,9 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/internal/certs"
+	"github.com/switchyard-dev/switchyard/internal/base/certs"
 	"github.com/switchyard-dev/switchyard/internal/gateway"
-	"github.com/switchyard-dev/switchyard/internal/membership"
+	"github.com/switchyard-dev/switchyard/internal/shard/membership"
 )
 
 // transport secures the connections between nodes with mutual TLS, or leaves them unencrypted.

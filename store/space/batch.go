@@ -6,8 +6,8 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/switchyard-dev/switchyard/internal/crud"
-	"github.com/switchyard-dev/switchyard/internal/table"
+	"github.com/switchyard-dev/switchyard/internal/spaces/crud"
+	"github.com/switchyard-dev/switchyard/internal/spaces/table"
 	"github.com/switchyard-dev/switchyard/store"
 )
 

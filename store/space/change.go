@@ -3,7 +3,7 @@ package space
 import (
 	"reflect"
 
-	"github.com/switchyard-dev/switchyard/internal/table"
+	"github.com/switchyard-dev/switchyard/internal/spaces/table"
 )
 
 // Change changes one field in an update. Fields of the primary key cannot be changed.

@@ -1,6 +1,6 @@
 package space
 
-import "github.com/switchyard-dev/switchyard/internal/table"
+import "github.com/switchyard-dev/switchyard/internal/spaces/table"
 
 // After these errors, the operation has changed nothing. Test for them with errors.Is, which also
 // works for the caller of a function that has returned one.

@@ -4,8 +4,8 @@ import (
 	"reflect"
 	"slices"
 
-	"github.com/switchyard-dev/switchyard/internal/table"
-	"github.com/switchyard-dev/switchyard/internal/table/tuple"
+	"github.com/switchyard-dev/switchyard/internal/spaces/table"
+	"github.com/switchyard-dev/switchyard/internal/spaces/table/tuple"
 	"github.com/switchyard-dev/switchyard/store"
 )
 

@@ -8,10 +8,10 @@ import (
 	"reflect"
 	"sync"
 
-	"github.com/switchyard-dev/switchyard/internal/crud"
-	"github.com/switchyard-dev/switchyard/internal/storehook"
-	"github.com/switchyard-dev/switchyard/internal/table"
-	"github.com/switchyard-dev/switchyard/internal/table/tuple"
+	"github.com/switchyard-dev/switchyard/internal/spaces/crud"
+	"github.com/switchyard-dev/switchyard/internal/spaces/storehook"
+	"github.com/switchyard-dev/switchyard/internal/spaces/table"
+	"github.com/switchyard-dev/switchyard/internal/spaces/table/tuple"
 	"github.com/switchyard-dev/switchyard/store"
 )
 

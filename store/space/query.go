@@ -9,8 +9,8 @@ import (
 	"math"
 	"slices"
 
-	"github.com/switchyard-dev/switchyard/internal/table"
-	"github.com/switchyard-dev/switchyard/internal/table/tuple"
+	"github.com/switchyard-dev/switchyard/internal/spaces/table"
+	"github.com/switchyard-dev/switchyard/internal/spaces/table/tuple"
 )
 
 const (

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"sync/atomic"
 
-	"github.com/switchyard-dev/switchyard/internal/crud"
-	"github.com/switchyard-dev/switchyard/internal/table"
+	"github.com/switchyard-dev/switchyard/internal/spaces/crud"
+	"github.com/switchyard-dev/switchyard/internal/spaces/table"
 	"github.com/switchyard-dev/switchyard/store"
 )
 

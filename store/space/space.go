@@ -3,8 +3,8 @@ package space
 import (
 	"reflect"
 
-	"github.com/switchyard-dev/switchyard/internal/table"
-	"github.com/switchyard-dev/switchyard/internal/table/tuple"
+	"github.com/switchyard-dev/switchyard/internal/spaces/table"
+	"github.com/switchyard-dev/switchyard/internal/spaces/table/tuple"
 	"github.com/switchyard-dev/switchyard/store"
 )
 

@@ -4,7 +4,7 @@ import (
 	"iter"
 	"time"
 
-	"github.com/switchyard-dev/switchyard/internal/table"
+	"github.com/switchyard-dev/switchyard/internal/spaces/table"
 )
 
 // maxWritePages limits what All collects in a write function: 16,000 rows or about 64 MiB.

@@ -20,7 +20,7 @@ func (r *release) compile(p platform) (string, error) {
 		return program, nil
 	}
 	fmt.Println("== compiling for", p)
-	flags := fmt.Sprintf("-s -w -X %[1]s/internal/version.stamp=%[2]s -X %[1]s/internal/version.commit=%[3]s", module, r.stamp(), r.commit)
+	flags := fmt.Sprintf("-s -w -X %[1]s/internal/base/version.stamp=%[2]s -X %[1]s/internal/base/version.commit=%[3]s", module, r.stamp(), r.commit)
 	cmd := exec.Command("go", "build", "-trimpath", "-buildvcs=false", "-ldflags", flags, "-o", program, "./cmd/switchyard")
 	// The builder's own settings must not decide which processors the program runs on, or which modules are in it.
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOOS="+p.os, "GOARCH="+p.arch, "GOAMD64=v1", "GOARM64=v8.0", "GOWORK=off", "GOFLAGS=-mod=readonly")

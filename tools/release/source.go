@@ -75,7 +75,7 @@ func (s source) version() string {
 	return v
 }
 
-// stamp is the version that the program reports, in the form of internal/version.
+// stamp is the version that the program reports, in the form of internal/base/version.
 func (s source) stamp() string {
 	v := s.commit[:8]
 	if s.tagged {

@@ -18,8 +18,8 @@ import (
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/access"
-	"github.com/switchyard-dev/switchyard/internal/redact"
-	"github.com/switchyard-dev/switchyard/internal/safejson"
+	"github.com/switchyard-dev/switchyard/internal/base/redact"
+	"github.com/switchyard-dev/switchyard/internal/base/safejson"
 )
 
 // Level is the level of events in the log, between info and warn.

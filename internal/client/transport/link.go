@@ -9,7 +9,7 @@ import (
 
 	"google.golang.org/grpc"
 
-	"github.com/switchyard-dev/switchyard/internal/link"
+	"github.com/switchyard-dev/switchyard/internal/net/link"
 )
 
 // SecureDial dials with TLS. A server or a proxy that does not choose link in the handshake is

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/switchyard-dev/switchyard/api"
-	"github.com/switchyard-dev/switchyard/internal/text"
+	"github.com/switchyard-dev/switchyard/internal/base/text"
 )
 
 // Summary joins findings into one sentence, without a capital or a full stop.

@@ -3,7 +3,7 @@ package partition
 import (
 	"math/rand/v2"
 
-	"github.com/switchyard-dev/switchyard/internal/feature"
+	"github.com/switchyard-dev/switchyard/internal/base/feature"
 	"github.com/switchyard-dev/switchyard/internal/matching/keygate"
 	"github.com/switchyard-dev/switchyard/internal/matching/meter"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"

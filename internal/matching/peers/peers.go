@@ -17,8 +17,8 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
-	"github.com/switchyard-dev/switchyard/internal/membership"
-	"github.com/switchyard-dev/switchyard/internal/membership/ring"
+	"github.com/switchyard-dev/switchyard/internal/shard/membership"
+	"github.com/switchyard-dev/switchyard/internal/shard/membership/ring"
 )
 
 const (

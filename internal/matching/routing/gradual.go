@@ -4,7 +4,7 @@ import (
 	"math"
 	"time"
 
-	"github.com/switchyard-dev/switchyard/internal/membership/ring"
+	"github.com/switchyard-dev/switchyard/internal/shard/membership/ring"
 )
 
 // Gradual is a setting that goes from Old to New between two points in time: each key

@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/switchyard-dev/switchyard/internal/membership/ring"
+	"github.com/switchyard-dev/switchyard/internal/shard/membership/ring"
 )
 
 func TestGradual_equalsTheVectors(t *testing.T) {

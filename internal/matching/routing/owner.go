@@ -4,7 +4,7 @@ import (
 	"errors"
 	"strconv"
 
-	"github.com/switchyard-dev/switchyard/internal/membership/ring"
+	"github.com/switchyard-dev/switchyard/internal/shard/membership/ring"
 )
 
 const (

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/base/text"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
-	"github.com/switchyard-dev/switchyard/internal/text"
 )
 
 // doubts says what is ambiguous or contradictory in a spec. None of it is a reason to refuse the spec: a program that puts

@@ -9,7 +9,7 @@ import (
 	_ "time/tzdata" // Minimal container images have no time zones.
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/internal/input"
+	"github.com/switchyard-dev/switchyard/internal/base/input"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/internal/matching/schedules/cron"
 )

@@ -1,6 +1,6 @@
 package engine
 
-import "github.com/switchyard-dev/switchyard/internal/feature"
+import "github.com/switchyard-dev/switchyard/internal/base/feature"
 
 // Leveled is a Machine whose rows record a feature level. The engine notes that level where a program finds it before it
 // opens anything else, so that one which does not support it can leave the data alone.

@@ -8,34 +8,34 @@ const Module = "github.com/switchyard-dev/switchyard"
 var Switchyard = Rules{
 	Module: Module,
 	Layers: map[string]int{
-		"api":           0,
-		"internal/link": 0,
+		"api":               0,
+		"internal/net/link": 0,
 		// Stacks for new goroutines.
-		"internal/stack": 0,
+		"internal/base/stack": 0,
 		// Texts without credentials.
-		"internal/redact": 0,
+		"internal/base/redact": 0,
 		// Logs that clients cannot flood.
-		"internal/logthrottle": 0,
+		"internal/base/logthrottle": 0,
 		// Counts, durations and command lines for people.
-		"internal/text": 0,
+		"internal/base/text": 0,
 		// Text and values as people save and type them.
-		"internal/input":    0,
-		"internal/textfile": 1,
+		"internal/base/input":    0,
+		"internal/base/textfile": 1,
 		// JSON for terminals.
-		"internal/safejson": 0,
+		"internal/base/safejson": 0,
 		// The JSON of the most frequent calls.
-		"internal/taskjson": 1,
+		"internal/gateway/taskjson": 1,
 		// Certificates from files, and an authority for a start.
-		"internal/certs": 0,
+		"internal/base/certs": 0,
 		// What the spans of clients and nodes share, and their way to a collector.
-		"internal/spanattr":    0,
-		"internal/traceexport": 0,
+		"internal/base/spanattr":    0,
+		"internal/base/traceexport": 0,
 		// Feature levels, and the version of the program.
-		"internal/feature": 0,
-		"internal/version": 0,
+		"internal/base/feature": 0,
+		"internal/base/version": 0,
 		// The clock that tests advance, and the way to a server that has one.
-		"internal/testclock":  0,
-		"internal/serverhook": 5,
+		"internal/base/testclock":  0,
+		"internal/node/serverhook": 5,
 		// The part of the store's vocabulary that has no dependencies.
 		"internal/shard/keyspace": 0,
 
@@ -52,8 +52,8 @@ var Switchyard = Rules{
 		"httpclient":          2,
 		"clientmetrics":       2,
 
-		"internal/shard/engine": 2,
-		"internal/membership":   2,
+		"internal/shard/engine":     2,
+		"internal/shard/membership": 2,
 
 		"internal/shard/router":  3,
 		"internal/shard/storage": 3,
@@ -62,17 +62,17 @@ var Switchyard = Rules{
 		"internal/shard/rebalancer":          3,
 
 		// Lets server hand its store to package store without an exported way.
-		"internal/storehook": 4,
+		"internal/spaces/storehook": 4,
 		// Which errors are the same; and the findings of diagnosis, with their sentences.
 		"internal/diagnose/finding":    1,
 		"internal/diagnose/errorgroup": 1,
 
 		// Connections of clients: TLS, limits, and which protocol each speaks.
-		"internal/port": 2,
+		"internal/net/port": 2,
 		// HTTP/1.1 for busy connections.
-		"internal/plainhttp": 3,
+		"internal/net/plainhttp": 3,
 		// The memory that clients can make a node use.
-		"internal/budget": 1,
+		"internal/net/budget": 1,
 
 		// Who may do what; and where the keys are kept.
 		"internal/access":        1,
@@ -81,24 +81,24 @@ var Switchyard = Rules{
 		"internal/access/audit":  2,
 
 		// How nodes share the quotas of a namespace; and where these are kept and enforced.
-		"internal/quota":      1,
-		"internal/namespaces": 5,
+		"internal/access/quota":        1,
+		"internal/frontend/namespaces": 5,
 
 		// The formats of the first release; and the way from one feature level to the next.
-		"internal/legacy":  5,
-		"internal/upgrade": 5,
+		"internal/cluster/legacy":  5,
+		"internal/cluster/upgrade": 5,
 
 		// Backups: how they are kept, and how a cluster makes and takes one.
-		"internal/backup":         5,
-		"internal/backup/archive": 2,
-		"internal/backup/record":  0,
+		"internal/cluster/backup":         5,
+		"internal/cluster/backup/archive": 2,
+		"internal/shard/record":           0,
 		// What `switchyard doctor` makes of the facts of a cluster.
-		"internal/doctor": 1,
+		"internal/cluster/doctor": 1,
 
-		"internal/method":   5,
-		"internal/frontend": 5,
-		"internal/admin":    5,
-		"internal/keda":     5,
+		"internal/frontend/method": 5,
+		"internal/frontend":        5,
+		"internal/cluster/admin":   5,
+		"internal/gateway/keda":    5,
 
 		// The web console; how it writes values; who is signed in; and a node for its tests.
 		"internal/console":             5,
@@ -119,10 +119,10 @@ var Switchyard = Rules{
 		// Data of a program's own in the store: its functions, which the server takes in, and its client.
 		"store": 6,
 		// Typed spaces: the API, its calls, the rows and indexes of a bucket, and their encoding.
-		"store/space":          6,
-		"internal/crud":        6,
-		"internal/table":       4,
-		"internal/table/tuple": 0,
+		"store/space":                 6,
+		"internal/spaces/crud":        6,
+		"internal/spaces/table":       4,
+		"internal/spaces/table/tuple": 0,
 		// A node in memory, for the tests of users.
 		"store/storetest": 6,
 		"switchyardtest":  6,
@@ -192,52 +192,52 @@ var Switchyard = Rules{
 	},
 	// Neighbours on one layer that may see each other: from → to.
 	Sideways: map[string][]string{
-		"internal/link":                      {"internal/stack", "internal/test/await", "internal/test/ports"}, // the last two in tests only
-		"api":                                {"api", "internal/redact"},
+		"internal/net/link":                  {"internal/base/stack", "internal/test/await", "internal/test/ports"}, // the last two in tests only
+		"api":                                {"api", "internal/base/redact"},
 		"internal/shard":                     {"internal/shard"},
 		"internal/shard/engine":              {"internal/shard/engine"},
 		"internal/shard/router":              {"internal/shard/storage"},
 		"internal/shard/storage":             {"internal/shard/storage"},
 		"internal/shard/storage/transferrpc": {"internal/shard/router", "internal/shard/storage"},
 		// internal/test/localsets is for its tests.
-		"internal/shard/rebalancer": {"internal/shard/rebalancer", "internal/shard/router", "internal/shard/storage", "internal/test/localsets"},
-		"internal/test/localsets":   {"internal/shard/router", "internal/shard/storage", "internal/shard/storage/transferrpc"},
-		"internal/membership":       {"internal/membership", "internal/port"},
-		"internal/serverhook":       {"internal/frontend"},
-		"switchyardtest":            {".", "server"},
-		"internal/frontend":         {"internal/method"},
-		"internal/console":          {"internal/method"},
-		"internal/backup":           {"internal/admin", "internal/frontend"},
-		"internal/upgrade":          {"internal/legacy"},
-		"internal/namespaces":       {"internal/frontend"},
-		"internal/test/grpctest":    {"internal/certs", "internal/test/ports"},
-		"internal/measure/loadgen":  {"."},
-		"tracing":                   {"."},
-		"server":                    {"store", "internal/gateway", "internal/node"},
-		"internal/node":             {"store", "internal/crud", "internal/gateway"},
-		"internal/crud":             {"store"},
-		"store/space":               {"store", "internal/crud"},
-		"store/storetest":           {"store", "server"},
-		"retry/grpcretry":           {"balance/grpcbalance"},
-		"clientmetrics":             {"httpclient", "retry/grpcretry"}, // only its tests
-		"retry/pace":                {"balance", "retry"},              // budgets and balancers share a clock
-		"cmd":                       {"cmd"},
+		"internal/shard/rebalancer":    {"internal/shard/rebalancer", "internal/shard/router", "internal/shard/storage", "internal/test/localsets"},
+		"internal/test/localsets":      {"internal/shard/router", "internal/shard/storage", "internal/shard/storage/transferrpc"},
+		"internal/shard/membership":    {"internal/shard/membership", "internal/net/port"},
+		"internal/node/serverhook":     {"internal/frontend"},
+		"switchyardtest":               {".", "server"},
+		"internal/frontend":            {"internal/frontend/method"},
+		"internal/console":             {"internal/frontend/method"},
+		"internal/cluster/backup":      {"internal/cluster/admin", "internal/frontend"},
+		"internal/cluster/upgrade":     {"internal/cluster/legacy"},
+		"internal/frontend/namespaces": {"internal/frontend"},
+		"internal/test/grpctest":       {"internal/base/certs", "internal/test/ports"},
+		"internal/measure/loadgen":     {"."},
+		"tracing":                      {"."},
+		"server":                       {"store", "internal/gateway", "internal/node"},
+		"internal/node":                {"store", "internal/spaces/crud", "internal/gateway"},
+		"internal/spaces/crud":         {"store"},
+		"store/space":                  {"store", "internal/spaces/crud"},
+		"store/storetest":              {"store", "server"},
+		"retry/grpcretry":              {"balance/grpcbalance"},
+		"clientmetrics":                {"httpclient", "retry/grpcretry"}, // only its tests
+		"retry/pace":                   {"balance", "retry"},              // budgets and balancers share a clock
+		"cmd":                          {"cmd"},
 	},
 	Pure: []string{
-		"balance", "internal/access", "internal/backup/record", "internal/doctor", "internal/diagnose/errorgroup", "internal/diagnose/finding", "internal/diagnose/forecast",
-		"internal/diagnose/lag", "internal/feature", "internal/matching/allowance", "internal/matching/bound",
+		"balance", "internal/access", "internal/shard/record", "internal/cluster/doctor", "internal/diagnose/errorgroup", "internal/diagnose/finding", "internal/diagnose/forecast",
+		"internal/diagnose/lag", "internal/base/feature", "internal/matching/allowance", "internal/matching/bound",
 		"internal/matching/bulk", "internal/matching/delivery", "internal/matching/depend", "internal/matching/keygate",
 		"internal/matching/keyhome", "internal/matching/meter", "internal/matching/partition", "internal/matching/routing",
 		"internal/matching/rows", "internal/matching/scaling", "internal/matching/search", "internal/matching/slots",
-		"internal/matching/unique", "internal/membership/ring", "internal/quota", "internal/shard", "internal/shard/keyspace",
-		"internal/input", "internal/text", "retry",
+		"internal/matching/unique", "internal/shard/membership/ring", "internal/access/quota", "internal/shard", "internal/shard/keyspace",
+		"internal/base/input", "internal/base/text", "retry",
 	},
 	Impure: []string{
 		"os", "io/fs", "net", "syscall", "math/rand", "crypto/rand", "log", "database/sql",
 		"golang.org/x/sys", "google.golang.org/grpc", "google.golang.org/protobuf",
 	},
 	Client:        ".",
-	ClientImports: []string{"api", "internal/certs", "internal/link", "internal/stack", "internal/redact", "balance", "retry", "clientmetrics"},
+	ClientImports: []string{"api", "internal/base/certs", "internal/net/link", "internal/base/stack", "internal/base/redact", "balance", "retry", "clientmetrics"},
 	MaxFiles:      30,
 	Large: map[string]string{
 		".":                                "the SDK is one import",

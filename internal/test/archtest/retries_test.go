@@ -23,7 +23,7 @@ var ownPauses = []string{
 	// Neither the SDK nor a node.
 	".git", "bench", "bin", "cmd", "examples", "internal/test", "internal/measure", "internal/shard/engine/enginetest",
 	// The rates of regular work, which does not follow a failure.
-	"internal/quota/ledger.go", "internal/shard/storage/move_pace.go",
+	"internal/access/quota/ledger.go", "internal/shard/storage/move_pace.go",
 }
 
 var pauseName = regexp.MustCompile(`(?i)(pause|backoff|delay|wait|retry)$`)

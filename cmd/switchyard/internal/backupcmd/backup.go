@@ -11,11 +11,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/cli"
-	"github.com/switchyard-dev/switchyard/internal/backup"
-	"github.com/switchyard-dev/switchyard/internal/backup/archive"
-	"github.com/switchyard-dev/switchyard/internal/input"
-	"github.com/switchyard-dev/switchyard/internal/text"
-	"github.com/switchyard-dev/switchyard/internal/textfile"
+	"github.com/switchyard-dev/switchyard/internal/base/input"
+	"github.com/switchyard-dev/switchyard/internal/base/text"
+	"github.com/switchyard-dev/switchyard/internal/base/textfile"
+	"github.com/switchyard-dev/switchyard/internal/cluster/backup"
+	"github.com/switchyard-dev/switchyard/internal/cluster/backup/archive"
 )
 
 const (

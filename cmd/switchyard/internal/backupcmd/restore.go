@@ -16,9 +16,9 @@ import (
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/cli"
-	"github.com/switchyard-dev/switchyard/internal/backup"
-	"github.com/switchyard-dev/switchyard/internal/backup/archive"
-	"github.com/switchyard-dev/switchyard/internal/text"
+	"github.com/switchyard-dev/switchyard/internal/base/text"
+	"github.com/switchyard-dev/switchyard/internal/cluster/backup"
+	"github.com/switchyard-dev/switchyard/internal/cluster/backup/archive"
 )
 
 // requestBytes is the size of a request with rows. Nodes accept it whatever their limits.

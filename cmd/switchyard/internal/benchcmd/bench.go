@@ -9,8 +9,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/cli"
+	"github.com/switchyard-dev/switchyard/internal/base/text"
 	"github.com/switchyard-dev/switchyard/internal/measure/loadgen"
-	"github.com/switchyard-dev/switchyard/internal/text"
 )
 
 func NewBenchCommand(a *cli.App) *cobra.Command {

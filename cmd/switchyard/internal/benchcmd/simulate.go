@@ -12,9 +12,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/cli"
-	"github.com/switchyard-dev/switchyard/internal/input"
+	"github.com/switchyard-dev/switchyard/internal/base/input"
+	"github.com/switchyard-dev/switchyard/internal/base/text"
 	simulate "github.com/switchyard-dev/switchyard/internal/measure/simulate/balance"
-	"github.com/switchyard-dev/switchyard/internal/text"
 )
 
 func NewSimulateCommand(a *cli.App) *cobra.Command {

@@ -14,7 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 
-	"github.com/switchyard-dev/switchyard/internal/input"
+	"github.com/switchyard-dev/switchyard/internal/base/input"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

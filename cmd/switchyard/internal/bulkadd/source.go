@@ -3,7 +3,7 @@ package bulkadd
 import (
 	"io"
 
-	"github.com/switchyard-dev/switchyard/internal/input"
+	"github.com/switchyard-dev/switchyard/internal/base/input"
 )
 
 // Item is one piece of the stream.

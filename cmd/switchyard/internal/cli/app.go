@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/switchyard-dev/switchyard"
-	"github.com/switchyard-dev/switchyard/internal/textfile"
+	"github.com/switchyard-dev/switchyard/internal/base/textfile"
 	"github.com/switchyard-dev/switchyard/server"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/switchyard-dev/switchyard/internal/input"
+	"github.com/switchyard-dev/switchyard/internal/base/input"
 )
 
 // NumberOrWord is a flag value that takes a count, or a word that stands for -1.

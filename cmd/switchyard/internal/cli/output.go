@@ -9,7 +9,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"github.com/switchyard-dev/switchyard/internal/safejson"
+	"github.com/switchyard-dev/switchyard/internal/base/safejson"
 )
 
 // PrintJSON writes v as one indented document.

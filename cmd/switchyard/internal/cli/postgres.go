@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/switchyard-dev/switchyard/internal/redact"
+	"github.com/switchyard-dev/switchyard/internal/base/redact"
 )
 
 // PostgresFlags has those of --postgres-url and --postgres-schema that were given, as variables. They are appended to the

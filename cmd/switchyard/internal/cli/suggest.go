@@ -4,7 +4,7 @@ import (
 	"strings"
 
 	"github.com/switchyard-dev/switchyard"
-	"github.com/switchyard-dev/switchyard/internal/text"
+	"github.com/switchyard-dev/switchyard/internal/base/text"
 )
 
 // Commands that the output suggests. People paste them without reading, so each must reach the server and the namespace

@@ -10,7 +10,7 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/switchyard-dev/switchyard/internal/input"
+	"github.com/switchyard-dev/switchyard/internal/base/input"
 )
 
 // IsTerminal reports whether f is a terminal.

@@ -10,7 +10,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 	"go.opentelemetry.io/otel/trace/noop"
 
-	"github.com/switchyard-dev/switchyard/internal/traceexport"
+	"github.com/switchyard-dev/switchyard/internal/base/traceexport"
 	"github.com/switchyard-dev/switchyard/tracing"
 )
 

@@ -11,8 +11,8 @@ import (
 
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/accesscmd"
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/cli"
-	"github.com/switchyard-dev/switchyard/internal/certs"
-	"github.com/switchyard-dev/switchyard/internal/text"
+	"github.com/switchyard-dev/switchyard/internal/base/certs"
+	"github.com/switchyard-dev/switchyard/internal/base/text"
 	"github.com/switchyard-dev/switchyard/server"
 )
 

@@ -17,8 +17,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/cli"
-	"github.com/switchyard-dev/switchyard/internal/redact"
-	"github.com/switchyard-dev/switchyard/internal/version"
+	"github.com/switchyard-dev/switchyard/internal/base/redact"
+	"github.com/switchyard-dev/switchyard/internal/base/version"
 )
 
 // checkNew fails early for a support file that could not be created.

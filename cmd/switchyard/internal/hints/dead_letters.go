@@ -11,9 +11,9 @@ import (
 	"github.com/switchyard-dev/switchyard/api"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/cli"
+	"github.com/switchyard-dev/switchyard/internal/base/text"
 	"github.com/switchyard-dev/switchyard/internal/matching/convert"
 	"github.com/switchyard-dev/switchyard/internal/matching/queues"
-	"github.com/switchyard-dev/switchyard/internal/text"
 )
 
 // Hints that lead from a queue to its dead letters, and from those to the command that sends them back. If a lookup fails,

@@ -15,8 +15,8 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/cli"
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/hints"
+	"github.com/switchyard-dev/switchyard/internal/base/text"
 	"github.com/switchyard-dev/switchyard/internal/matching/meter"
-	"github.com/switchyard-dev/switchyard/internal/text"
 )
 
 func newQueueDescribeCommand(a *cli.App) *cobra.Command {

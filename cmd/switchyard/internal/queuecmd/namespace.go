@@ -11,9 +11,9 @@ import (
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/cli"
-	"github.com/switchyard-dev/switchyard/internal/input"
-	"github.com/switchyard-dev/switchyard/internal/quota"
-	"github.com/switchyard-dev/switchyard/internal/text"
+	"github.com/switchyard-dev/switchyard/internal/access/quota"
+	"github.com/switchyard-dev/switchyard/internal/base/input"
+	"github.com/switchyard-dev/switchyard/internal/base/text"
 )
 
 func NewNamespaceCommand(a *cli.App) *cobra.Command {

@@ -9,8 +9,8 @@ import (
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/cli"
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/hints"
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/taskcmd"
+	"github.com/switchyard-dev/switchyard/internal/base/text"
 	"github.com/switchyard-dev/switchyard/internal/matching/queues"
-	"github.com/switchyard-dev/switchyard/internal/text"
 )
 
 func newQueuePurgeCommand(a *cli.App) *cobra.Command {

@@ -13,9 +13,9 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/cli"
-	"github.com/switchyard-dev/switchyard/internal/serverhook"
+	"github.com/switchyard-dev/switchyard/internal/base/testclock"
+	"github.com/switchyard-dev/switchyard/internal/node/serverhook"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftengine"
-	"github.com/switchyard-dev/switchyard/internal/testclock"
 	"github.com/switchyard-dev/switchyard/server"
 )
 

@@ -11,8 +11,8 @@ import (
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/cli"
-	"github.com/switchyard-dev/switchyard/internal/input"
-	"github.com/switchyard-dev/switchyard/internal/text"
+	"github.com/switchyard-dev/switchyard/internal/base/input"
+	"github.com/switchyard-dev/switchyard/internal/base/text"
 )
 
 func changeBuckets(a *cli.App, c *cobra.Command, list, set string, change v1.BucketChange, what string) error {

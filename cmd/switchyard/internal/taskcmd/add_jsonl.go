@@ -16,7 +16,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard"
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/cli"
-	"github.com/switchyard-dev/switchyard/internal/input"
+	"github.com/switchyard-dev/switchyard/internal/base/input"
 )
 
 // A line of "add --jsonl" and "task list --jsonl" is a JSON object. Its fields are the flags that add has for a task, and

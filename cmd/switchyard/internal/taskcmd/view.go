@@ -11,8 +11,8 @@ import (
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/cli"
+	"github.com/switchyard-dev/switchyard/internal/base/text"
 	"github.com/switchyard-dev/switchyard/internal/diagnose/errorgroup"
-	"github.com/switchyard-dev/switchyard/internal/text"
 )
 
 type taskView struct {

@@ -16,8 +16,8 @@ import (
 
 	"github.com/switchyard-dev/switchyard"
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/cli"
-	"github.com/switchyard-dev/switchyard/internal/feature"
-	"github.com/switchyard-dev/switchyard/internal/text"
+	"github.com/switchyard-dev/switchyard/internal/base/feature"
+	"github.com/switchyard-dev/switchyard/internal/base/text"
 )
 
 // maxAwaited limits the tasks that one command waits for.

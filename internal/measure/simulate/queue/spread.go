@@ -7,7 +7,7 @@ import (
 	"strconv"
 
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
-	"github.com/switchyard-dev/switchyard/internal/membership/ring"
+	"github.com/switchyard-dev/switchyard/internal/shard/membership/ring"
 )
 
 // Spread is a cluster with many queues, whose partitions lie on its nodes.

@@ -1,0 +1,90 @@
+package textfile
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"regexp"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/switchyard-dev/switchyard/internal/base/input"
+)
+
+// MaxBytes limits a file. It is far more than settings need, and stops a wrong path such as /dev/zero.
+const MaxBytes = 16 << 20
+
+// Read returns the text of a file as input.Text does. Errors name the file.
+func Read(path string) (string, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return "", err
+	}
+	defer f.Close()
+	data, err := io.ReadAll(io.LimitReader(f, MaxBytes+1))
+	if err != nil {
+		return "", err
+	}
+	if len(data) > MaxBytes {
+		return "", fmt.Errorf("%s is larger than %d bytes", path, MaxBytes)
+	}
+	text, err := input.Text(data)
+	if err != nil {
+		return "", fmt.Errorf("%s: %w", path, err)
+	}
+	return text, nil
+}
+
+// YAML returns the root of the one document in text, or nil if that is empty.
+func YAML(text string) (*yaml.Node, error) {
+	// The library would take it for a part of a key or a value.
+	if line := lineOf(noBreakSpace, text); line > 0 {
+		return nil, fmt.Errorf("line %d has a no-break space (U+00A0), as text from a web page can; use a plain space", line)
+	}
+	dec := yaml.NewDecoder(strings.NewReader(text))
+	var doc yaml.Node
+	for {
+		var next yaml.Node
+		switch err := dec.Decode(&next); {
+		case errors.Is(err, io.EOF) && doc.IsZero():
+			return nil, nil
+		case errors.Is(err, io.EOF):
+			return doc.Content[0], nil
+		case err != nil:
+			return nil, withCause(text, err)
+		case next.Content[0].Tag == "!!null":
+		case !doc.IsZero():
+			return nil, errors.New("the file has more than one YAML document")
+		default:
+			doc = next
+		}
+	}
+}
+
+var (
+	noBreakSpace = regexp.MustCompile(`(?m)^ *(- *)?([\w.-]+: *)?\x{a0} *[^\s#]`)
+	tabIndent    = regexp.MustCompile(`(?m)^ *\t`)
+	codeFence    = regexp.MustCompile("(?m)^```")
+)
+
+// lineOf returns the number of the first line that matches, or 0.
+func lineOf(pattern *regexp.Regexp, text string) int {
+	at := pattern.FindStringIndex(text)
+	if at == nil {
+		return 0
+	}
+	return 1 + strings.Count(text[:at[0]], "\n")
+}
+
+// withCause adds the causes that the library does not name.
+func withCause(text string, err error) error {
+	if line := lineOf(codeFence, text); line > 0 {
+		return fmt.Errorf("%w; line %d is a Markdown fence, so remove it", err, line)
+	}
+	if line := lineOf(tabIndent, text); line > 0 {
+		return fmt.Errorf("%w; line %d is indented with a tab, but YAML needs spaces", err, line)
+	}
+	return err
+}

@@ -1,0 +1,135 @@
+package doctor
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/switchyard-dev/switchyard/internal/base/feature"
+	"github.com/switchyard-dev/switchyard/internal/base/text"
+)
+
+// maxBackupAge leaves a nightly backup two hours to vary. The alert SwitchyardBackupOld has the same limit.
+const maxBackupAge = 26 * time.Hour
+
+func judgeNodes(r *report, f Facts) string {
+	for _, m := range f.Members {
+		switch {
+		case m.Gone:
+			r.add(Error, m.Name, `read the end of its log and start it, or see "When a node is lost" in docs/recovery.md`, "the cluster has lost contact with it")
+		case m.Node == nil:
+			r.add(Warning, m.Name, "run switchyard doctor on its machine", "it is in the cluster, but was not checked: %s", m.Error)
+		case m.Node.LoopbackGossip != "":
+			r.add(Error, m.Name, "remove its name from the loopback line of its /etc/hosts, or set cluster.gossip_advertise to its IP address; then restart it",
+				"it tells other nodes to reach it at %s", m.Node.LoopbackGossip)
+		case m.Node.NotReady != "":
+			r.add(Error, m.Name, "do what it says, or read its log; a node that has just started may only need time", "it is not ready: %s", m.Node.NotReady)
+		}
+	}
+	return when(true, "%s ready", text.Counted(len(f.Members), "node is", "nodes are"))
+}
+
+func judgeStore(r *report, f Facts) string {
+	const advice = "see switchyard shard info, and docs/recovery.md"
+	if f.StoreError != "" {
+		r.add(Error, "", advice, "the store cannot be described: %s", f.StoreError)
+	}
+	for _, a := range f.Alerts {
+		level := Error
+		if a.Mild {
+			level = Warning
+		}
+		r.add(level, a.Member, advice, "%s%s", when(a.ReplicaSet != "", "replica set %s: ", a.ReplicaSet), a.Text)
+	}
+	return "the store has no alerts"
+}
+
+func judgeVersions(r *report, f Facts) string {
+	byVersion := map[string][]string{}
+	var supported []uint32
+	for _, m := range f.Members {
+		if !m.Gone {
+			version := cmp.Or(m.Version, "an unknown version")
+			byVersion[version] = append(byVersion[version], m.Name)
+			supported = append(supported, m.MaxLevel)
+		}
+	}
+	if len(supported) == 0 {
+		return ""
+	}
+	versions := slices.Sorted(maps.Keys(byVersion))
+	if len(versions) > 1 {
+		var groups []string
+		for _, v := range versions {
+			groups = append(groups, v+" on "+strings.Join(byVersion[v], ", "))
+		}
+		r.add(Warning, "", "upgrade the other nodes; see docs/upgrading.md", "the nodes differ: %s", strings.Join(groups, "; "))
+	} else if newest := slices.Min(supported); f.Level < newest && !slices.ContainsFunc(f.Members, Member.troubled) {
+		r.add(Warning, "", "once you no longer need to go back, run "+feature.FinishCommand, "the feature level is %d, but all running nodes support %d", f.Level, newest)
+	}
+	return when(true, "version %s, feature level %d", versions[0], f.Level)
+}
+
+// troubled reports whether a node is in no state for an upgrade. That includes those of a cluster that has yet to be
+// bootstrapped, and will then begin at the newest level.
+func (m Member) troubled() bool { return m.Gone || m.Node != nil && m.Node.NotReady != "" }
+
+func judgeBackup(r *report, f Facts) string {
+	last := int64(-1)
+	for _, m := range f.answered() {
+		if at := m.Node.LastBackup; at != nil {
+			last = max(last, *at) // A node may not have heard of the newest one yet.
+		}
+	}
+	age := max(f.Now.Sub(time.Unix(last, 0)), 0)
+	switch {
+	case last < 0:
+		r.add(Warning, "", "run switchyard backup list", "no node knows the time of the last backup")
+	case last == 0:
+		r.add(Warning, "", "run switchyard backup create, and schedule it; see docs/backups.md", "there has never been a backup")
+	case age > maxBackupAge:
+		r.add(Warning, "", "read the log of the job that makes them, such as journalctl -u switchyard-backup", "the last backup is %s old", text.Age(age))
+	}
+	return when(true, "the last backup is %s old", text.Age(age))
+}
+
+func judgeSecurity(r *report, f Facts) string {
+	exposed := false
+	for _, m := range f.answered() {
+		n := m.Node
+		exposed = exposed || n.Exposed
+		if n.Exposed && n.Anonymous {
+			r.add(Warning, m.Name, "run switchyard access bootstrap", "anyone who reaches it has full access")
+		}
+		if n.Exposed && n.Plaintext {
+			r.add(Warning, m.Name, "set tls.cert and tls.key, unless a proxy or the network encrypts the traffic", "clients connect without TLS")
+		}
+		if n.InsecurePeers {
+			r.add(Warning, m.Name, "set cluster.tls and cluster.secret", "anyone who reaches its cluster ports can read and change all data")
+		}
+	}
+	if exposed {
+		return "clients need TLS and credentials"
+	}
+	return when(len(f.answered()) > 0, "only the local machine can connect")
+}
+
+func judgeCertificates(r *report, f Facts) string {
+	const advice = "replace its files, which needs no restart; switchyard cluster renew does so for a cluster from cluster init"
+	var first time.Time
+	for _, m := range f.answered() {
+		for _, c := range m.Node.Certificates {
+			if first.IsZero() || c.Expires.Before(first) {
+				first = c.Expires
+			}
+			if left := c.Expires.Sub(f.Now); left <= 0 {
+				r.add(Error, m.Name, advice, "%s: the certificate of %q expired %s ago, so new connections fail", c.Setting, c.Name, text.Age(-left))
+			} else if f.Now.After(c.RenewAt) {
+				r.add(Warning, m.Name, advice, "%s: the certificate of %q expires in %s", c.Setting, c.Name, text.Age(left))
+			}
+		}
+	}
+	return when(!first.IsZero(), "the first one expires on %s", first.UTC().Format(time.DateOnly))
+}

@@ -1,0 +1,19 @@
+package serverhook
+
+import (
+	"log/slog"
+
+	"github.com/switchyard-dev/switchyard/internal/base/testclock"
+	"github.com/switchyard-dev/switchyard/internal/frontend"
+)
+
+// Options are what a server for tests has beyond its configuration. The zero value is an ordinary server.
+type Options struct {
+	// Clock needs a single node with its data in memory.
+	Clock *testclock.Clock
+	// Around, if set, sees the calls that the frontend has checked.
+	Around func(frontend.Backend) frontend.Backend
+}
+
+// New is server.New with options: it takes a server.Config and returns a *server.Server. Package server sets it.
+var New func(config any, logger *slog.Logger, o Options) (any, error)
