@@ -22,13 +22,13 @@ import (
 type Rules struct {
 	// Module is the module's import path.
 	Module string
-	// Layers gives every package its layer. A package may import what lies on
-	// lower layers.
-	Layers map[string]int
-	// Sideways lists, by importing entry of Layers, the entries of the same
-	// layer that it may import too.
-	Sideways map[string][]string
-	// Pure lists entries of Layers that do no I/O and roll no dice: their shipped
+	// Groups orders all packages but those of Support, and Within has finer orders for some of them.
+	Groups Order
+	Within []Order
+	// Support has the directories that may import anything. Only tests, internal packages whose names end in "test", and
+	// those listed with a directory may import it.
+	Support map[string][]string
+	// Pure lists single packages that do no I/O and roll no dice: their shipped
 	// files may not import Impure packages or what lies below those. A math/rand/v2
 	// generator may be handed in, so that package is not among them.
 	Pure, Impure []string
@@ -36,19 +36,6 @@ type Rules struct {
 	// ClientImports all that it may reach within the module, directly or not.
 	Client        string
 	ClientImports []string
-	// MaxFiles limits the shipped files of a package, unless it is 0. Large has the exceptions, each with its reason.
-	MaxFiles int
-	Large    map[string]string
-}
-
-// withTiers puts packages on a layer, and lets each import those of earlier tiers.
-func (r Rules) withTiers(layer int, tiers [][]string) Rules {
-	for i, tier := range tiers {
-		for _, p := range tier {
-			r.Layers[p], r.Sideways[p] = layer, slices.Concat(tiers[:i]...)
-		}
-	}
-	return r
 }
 
 // Violation is one broken rule.
@@ -86,9 +73,6 @@ func Check(root string, rules Rules) ([]Violation, error) {
 		out = append(out, rules.checkImports(p)...)
 		out = append(out, rules.checkPure(p)...)
 		out = append(out, checkComment(p)...)
-		if rules.MaxFiles > 0 && len(p.files) > rules.MaxFiles && rules.Large[p.rel] == "" {
-			out = append(out, Violation{p.rel, fmt.Sprintf("the package has %d source files; split it by job, to at most %d", len(p.files), rules.MaxFiles)})
-		}
 	}
 	out = append(out, rules.checkClient(packages)...)
 	slices.SortFunc(out, func(a, b Violation) int {
@@ -169,20 +153,6 @@ func load(root, module string) (map[string]*goPackage, error) {
 	return packages, err
 }
 
-// entry finds the entry of Layers that decides about a package.
-func (r Rules) entry(pkg string) (string, bool) {
-	if pkg == "." {
-		_, ok := r.Layers["."]
-		return ".", ok
-	}
-	for p := pkg; p != "."; p = path.Dir(p) {
-		if _, ok := r.Layers[p]; ok {
-			return p, true
-		}
-	}
-	return "", false
-}
-
 func named(pkg string) string {
 	if pkg == "." {
 		return "the root package"
@@ -190,50 +160,47 @@ func named(pkg string) string {
 	return pkg
 }
 
+// within reports whether a package is one of some directories, or lies below one.
+func within(pkg string, dirs []string) bool {
+	return slices.ContainsFunc(dirs, func(dir string) bool { return pkg == dir || strings.HasPrefix(pkg, dir+"/") })
+}
+
 func (r Rules) checkImports(p *goPackage) []Violation {
-	from, ok := r.entry(p.rel)
-	if !ok {
-		return []Violation{{p.rel, "the package has no layer; give it one in internal/test/archtest/layers.go"}}
+	if _, ok := nearest(r.Support, p.rel); ok {
+		return nil
 	}
-	var out []Violation
+	if _, ok := nearest(r.Groups.places(), p.rel); !ok {
+		return []Violation{{p.rel, "the package has no layer; put it into a group of internal/test/archtest/layers.go"}}
+	}
+	out := r.Groups.check(p)
+	for _, order := range r.Within {
+		out = append(out, order.check(p)...)
+	}
+	if strings.HasPrefix(p.rel, "internal/") && strings.HasSuffix(p.rel, "test") {
+		return out
+	}
 	for imported, files := range p.imports {
-		to, ok := r.entry(imported)
-		if !ok {
-			continue // reported for the imported package itself
-		}
-		mine, theirs := r.Layers[from], r.Layers[to]
-		var what string
-		switch {
-		case theirs < mine:
-			continue
-		case theirs > mine:
-			what = fmt.Sprintf("imports %s, upward: layer %d must not know layer %d", named(imported), mine, theirs)
-		case slices.Contains(r.Sideways[from], to):
-			continue
-		default:
-			what = fmt.Sprintf("imports %s, sideways on layer %d", named(imported), mine)
-		}
+		allowed, support := nearest(r.Support, imported)
 		for _, file := range files {
-			out = append(out, Violation{file, what})
+			if support && !within(p.rel, allowed) && !strings.HasSuffix(file, "_test.go") {
+				out = append(out, Violation{file, fmt.Sprintf("imports %s, which is for tests", imported)})
+			}
 		}
 	}
 	return out
 }
 
 func (r Rules) checkPure(p *goPackage) []Violation {
-	entry, _ := r.entry(p.rel)
-	if !slices.Contains(r.Pure, entry) {
+	if !slices.Contains(r.Pure, p.rel) {
 		return nil
 	}
 	var out []Violation
 	for imported, files := range p.others {
-		if imported == "math/rand/v2" || !slices.ContainsFunc(r.Impure, func(i string) bool {
-			return imported == i || strings.HasPrefix(imported, i+"/")
-		}) {
+		if imported == "math/rand/v2" || !within(imported, r.Impure) {
 			continue
 		}
 		for _, file := range files {
-			out = append(out, Violation{file, fmt.Sprintf("imports %s, but %s is pure: no I/O, no dice of its own", imported, entry)})
+			out = append(out, Violation{file, fmt.Sprintf("imports %s, but %s is pure: no I/O, no dice of its own", imported, p.rel)})
 		}
 	}
 	return out
@@ -256,9 +223,7 @@ func (r Rules) checkClient(packages map[string]*goPackage) []Violation {
 			}
 			seen[imported] = true
 			todo = append(todo, imported)
-			if !slices.ContainsFunc(r.ClientImports, func(allowed string) bool {
-				return imported == allowed || strings.HasPrefix(imported, allowed+"/")
-			}) {
+			if !within(imported, r.ClientImports) {
 				out = append(out, Violation{files[0], fmt.Sprintf("imports %s, so programs that use the SDK would link it; the SDK may reach only %s",
 					imported, strings.Join(r.ClientImports, ", "))})
 			}

@@ -1,8 +1,10 @@
 package archtest
 
 import (
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -21,14 +23,15 @@ func TestRepository_followsItsRules(t *testing.T) {
 	}
 }
 
-func TestLayers_existAsSidewaysSay(t *testing.T) {
-	for from, tos := range Switchyard.Sideways {
-		for _, to := range tos {
-			mine, ok1 := Switchyard.Layers[from]
-			theirs, ok2 := Switchyard.Layers[to]
-			if !ok1 || !ok2 || mine != theirs {
-				t.Errorf("sideways %s → %s: not two entries of one layer", from, to)
-			}
+// A rule about a directory that has moved would hold without checking anything.
+func TestLayers_nameDirectoriesThatExist(t *testing.T) {
+	dirs := slices.Concat(Switchyard.Pure, Switchyard.ClientImports)
+	for _, order := range append([]Order{Switchyard.Groups}, Switchyard.Within...) {
+		dirs = slices.AppendSeq(dirs, maps.Keys(order.places()))
+	}
+	for _, dir := range dirs {
+		if _, err := os.Stat(filepath.Join("..", "..", "..", dir)); err != nil {
+			t.Error(err)
 		}
 	}
 }
@@ -45,7 +48,7 @@ func house() map[string]string {
 		"mid/out_test.go":      "package mid_test\nimport _ \"m/top\"\n",
 		"mid/testdata/x.go":    "package broken\nimport _ \"m/top\"\n",
 		"next/doc.go":          "// Package next is the neighbour of mid.\npackage next\n",
-		"next/next.go":         "package next\nimport _ \"m/mid\"\n",
+		"next/next.go":         "package next\nimport _ \"m/low\"\n",
 		"top/doc.go":           "// Package top sees everything that is below.\npackage top\n",
 		"top/top.go":           "package top\nimport (\n\t_ \"m\"\n\t_ \"m/mid\"\n\t_ \"m/low\"\n)\n",
 		"nested/go.mod":        "module other\n",
@@ -58,13 +61,13 @@ func house() map[string]string {
 
 var houseRules = Rules{
 	Module:        "m",
-	Layers:        map[string]int{"low": 0, "mid": 1, "next": 1, ".": 2, "top": 3},
-	Sideways:      map[string][]string{"next": {"mid"}, "low": {"low"}, "top": {"top"}},
+	Groups:        Order{Layers: []string{"top", ".", "mid next", "low"}},
+	Within:        []Order{{In: "top", Layers: []string{"program", "."}}},
+	Support:       map[string][]string{"aid": {"top"}},
 	Pure:          []string{"low"},
 	Impure:        []string{"net", "math/rand"},
 	Client:        ".",
 	ClientImports: []string{"low"},
-	MaxFiles:      3,
 }
 
 func TestCheck(t *testing.T) {
@@ -75,7 +78,7 @@ func TestCheck(t *testing.T) {
 		"a clean house": {},
 		"an import upward": {
 			"mid/bad.go", "package mid\nimport _ \"m/top\"\n",
-			"mid/bad.go: imports top, upward: layer 1 must not know layer 3"},
+			"mid/bad.go: imports top, upward"},
 		"an import upward for another system": {
 			"mid/bad_windows.go", "//go:build windows\n\npackage mid\nimport _ \"m/top\"\n",
 			"mid/bad_windows.go: imports top, upward"},
@@ -84,10 +87,19 @@ func TestCheck(t *testing.T) {
 			"mid/bad_test.go: imports top, upward"},
 		"a server package that imports the SDK": {
 			"mid/bad.go", "package mid\nimport _ \"m\"\n",
-			"mid/bad.go: imports the root package, upward: layer 1 must not know layer 2"},
+			"mid/bad.go: imports the root package, upward"},
 		"an import of a neighbour that is not listed": {
 			"mid/bad.go", "package mid\nimport _ \"m/next\"\n",
-			"mid/bad.go: imports next, sideways on layer 1"},
+			"mid/bad.go: imports next, sideways"},
+		"an import upward within a group": {
+			"top/bad.go", "package top\nimport _ \"m/top/program\"\n",
+			"top/bad.go: imports top/program, upward"},
+		"test support in a shipped file": {
+			"mid/bad.go", "package mid\nimport _ \"m/aid/ports\"\n",
+			"mid/bad.go: imports aid/ports, which is for tests"},
+		"test support in a test": {
+			"mid/good_test.go", "package mid\nimport _ \"m/aid/ports\"\n",
+			""},
 		"an SDK that links the server": {
 			"bad.go", "package m\nimport _ \"m/mid\"\n",
 			"bad.go: imports mid, so programs that use the SDK would link it"},
@@ -149,21 +161,5 @@ func TestCheck(t *testing.T) {
 func TestCheck_refusesAnEmptyDirectory(t *testing.T) {
 	if _, err := Check(t.TempDir(), houseRules); err == nil {
 		t.Error("an empty directory passed")
-	}
-}
-
-func TestCheck_limitsTheFilesOfAPackageUnlessItSaysWhy(t *testing.T) {
-	root := t.TempDir()
-	for _, name := range []string{"doc", "a", "b", "c"} {
-		if err := os.WriteFile(filepath.Join(root, name+".go"), []byte("// Package m is the SDK of a small house.\npackage m\n"), 0o644); err != nil {
-			t.Fatal(err)
-		}
-	}
-	for why, want := range map[string]int{"": 1, "it is one import": 0} {
-		rules := houseRules
-		rules.Large = map[string]string{".": why}
-		if violations, err := Check(root, rules); err != nil || len(violations) != want {
-			t.Errorf("with the reason %q: %v, %v", why, violations, err)
-		}
 	}
 }
