@@ -17,6 +17,7 @@ import (
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
+	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 // failFirst returns a hook that fails the first n requests of a method.
@@ -129,6 +130,7 @@ func TestAdd_doesNotRepeatWhatCannotSucceed(t *testing.T) {
 
 // TestAdd_aFullDiskIsReportedSoon: it is not for a moment, except when another member takes over.
 func TestAdd_aFullDiskIsReportedSoon(t *testing.T) {
+	tier.Declare(t, tier.Slow)
 	full := reason.New(codes.ResourceExhausted, reason.DiskFull, nil, "the disks are full")
 	for name, add := range map[string]func(*Client) error{
 		"one":  func(c *Client) error { _, err := c.Add(t.Context(), "q", Task{Kind: "k"}); return err },
@@ -410,14 +412,18 @@ func TestAddMany_aFailedRequestLeavesItsTasksUnknown(t *testing.T) {
 			return nil
 		}
 	})
-	client := dialFake(t, f, WithAddBatching(AddBatching{MaxTasks: 1}))
-	results, err := client.AddMany(t.Context(), "q", []Task{{Kind: "a"}, {Kind: "poison"}})
-	if err == nil || len(results) != 2 {
-		t.Fatalf("%+v, %v", results, err)
-	}
-	if results[0].ID == "" || results[1] != (AddResult{}) {
-		t.Errorf("results %+v", results)
-	}
+	var client *Client
+	await.InTime(t, "only the failed request has no result", 200*time.Millisecond, func(timeout time.Duration) error {
+		client = dialFake(t, f, WithAddBatching(AddBatching{MaxTasks: 1}), WithTimeout(timeout))
+		results, err := client.AddMany(t.Context(), "q", []Task{{Kind: "a"}, {Kind: "poison"}})
+		if err == nil || len(results) != 2 || results[1] != (AddResult{}) {
+			t.Fatalf("%+v, %v", results, err)
+		}
+		if results[0].ID == "" {
+			return err
+		}
+		return nil
+	})
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if _, err := client.AddMany(ctx, "q", []Task{{Kind: "a"}}); !errors.Is(err, context.Canceled) {

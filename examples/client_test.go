@@ -9,15 +9,15 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 // runCopied runs an example as a user would who copies it into a module of their
 // own, and returns what it prints.
 func runCopied(t *testing.T, name string) string {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("builds and runs a program")
-	}
+	tier.Declare(t, tier.Process)
 	root, err := filepath.Abs("..")
 	if err != nil {
 		t.Fatal(err)

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/switchyard-dev/switchyard/internal/test/tier"
 	"github.com/switchyard-dev/switchyard/switchyardtest"
 )
 
@@ -18,9 +19,7 @@ import (
 // output.
 func runExample(t *testing.T, name string, args ...string) []string {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("builds and runs a program")
-	}
+	tier.Declare(t, tier.Process)
 	binary := filepath.Join(t.TempDir(), name)
 	if out, err := exec.Command("go", "build", "-o", binary, "./"+name).CombinedOutput(); err != nil {
 		t.Fatalf("build: %v\n%s", err, out)
@@ -77,9 +76,7 @@ func TestBands(t *testing.T) {
 
 // The programs in the guide must compile.
 func TestGuide_programsCompile(t *testing.T) {
-	if testing.Short() {
-		t.Skip("vets programs")
-	}
+	tier.Declare(t, tier.Process)
 	guide, err := os.ReadFile("../docs/sdk.md")
 	if err != nil {
 		t.Fatal(err)

@@ -1,7 +1,6 @@
 package examples_test
 
 import (
-	"flag"
 	"fmt"
 	"os"
 	"os/exec"
@@ -10,15 +9,13 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
-)
 
-var deep = flag.Bool("deep", false, "run the bands example for longer, on replica sets of three")
+	"github.com/switchyard-dev/switchyard/internal/test/tier"
+)
 
 // The module consists of the example and the test in testdata/outside. It cannot import anything internal.
 func TestBands_isLinearizableFromAnotherModuleUnderMovesAndKills(t *testing.T) {
-	if testing.Short() {
-		t.Skip("builds and runs a cluster")
-	}
+	tier.Declare(t, tier.Process)
 	const module = "github.com/switchyard-dev/switchyard"
 	dir := t.TempDir()
 	root, err := filepath.Abs("..")
@@ -33,7 +30,7 @@ func TestBands_isLinearizableFromAnotherModuleUnderMovesAndKills(t *testing.T) {
 		require.NoError(t, os.WriteFile(filepath.Join(dir, name), []byte(strings.Replace(string(b), "module "+module, head, 1)), 0o600))
 	}
 	cmd := exec.CommandContext(t.Context(), "go", "test", "-v", "-vet=off", "-timeout=20m")
-	if *deep {
+	if tier.Long() {
 		cmd.Args = append(cmd.Args, "-members=3", "-rounds=18")
 	}
 	cmd.Dir, cmd.Env = dir, append(os.Environ(), "GOWORK=off")

@@ -5,7 +5,7 @@ cd "$(dirname "$0")/.."
 
 database=${GOVULNDB:-https://vuln.go.dev}
 if ! curl -fs --max-time 10 -o /dev/null "$database/index/db.json"; then
-	echo "govulncheck skipped: cannot reach $database"
+	echo "skipped: govulncheck cannot reach $database"
 	exit 0
 fi
 exec go run golang.org/x/vuln/cmd/govulncheck@v1.11.0 -db "$database" ./...

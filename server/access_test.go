@@ -21,6 +21,8 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
 
+	"google.golang.org/grpc/encoding"
+
 	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
@@ -29,7 +31,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/net/link"
 	"github.com/switchyard-dev/switchyard/internal/node"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
-	"google.golang.org/grpc/encoding"
+	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 // withKey makes calls with an API key.
@@ -90,6 +92,7 @@ func httpOf(t testing.TB, method string) (verb, path string, ok bool) {
 // TestAccess_everyMethodNeedsItsRightOverEveryProtocol goes through the table of all methods. Whoever lacks the
 // right learns nothing but that; whoever has it gets past the check, and may fail later.
 func TestAccess_everyMethodNeedsItsRightOverEveryProtocol(t *testing.T) {
+	tier.Declare(t, tier.Slow)
 	issuer, token := startIssuer(t)
 	s := startSmall(t, func(c *Config) {
 		c.Access.OIDC = issuer

@@ -10,6 +10,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
+	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 func shaped(sets, members int) func(*Config) {
@@ -29,6 +30,7 @@ func (c *testCluster) allReady() {
 }
 
 func TestBootstrap_waitsForAllNodesAndNeverRecreatesALostSet(t *testing.T) {
+	tier.Declare(t, tier.Slow)
 	t.Parallel()
 	c := newTestCluster(t).with(shaped(2, 1))
 	a := c.add("a", "s1", allRoles...)
@@ -46,6 +48,7 @@ func TestBootstrap_waitsForAllNodesAndNeverRecreatesALostSet(t *testing.T) {
 }
 
 func TestBootstrap_continuesAfterAnInterruptionAndTakesMoreMembers(t *testing.T) {
+	tier.Declare(t, tier.Slow)
 	t.Parallel()
 	c := newTestCluster(t)
 	a := c.add("a", "s1", allRoles...)

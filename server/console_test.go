@@ -13,12 +13,11 @@ import (
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
+	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 func TestConsole_saysWhichQueuesAreOutOfReach(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits for partitions that do not answer")
-	}
+	tier.Declare(t, tier.Slow)
 	c := newTestCluster(t).with(func(c *Config) { c.Console.Shared, c.Matching.Partitions = true, 1 })
 	c.add("n1", "s1", allRoles...)
 	c.add("n2", "s2", allRoles...)

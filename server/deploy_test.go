@@ -22,6 +22,7 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
 	"github.com/switchyard-dev/switchyard/internal/test/pgtest"
+	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 type ruleFile struct{ Groups []ruleGroup }
@@ -200,12 +201,9 @@ func TestDeploy_everyAlertIsTestedAndExplained(t *testing.T) {
 }
 
 func TestDeploy_passesPromtool(t *testing.T) {
+	tier.Declare(t, tier.CI)
 	if _, err := exec.LookPath("promtool"); err != nil {
-		const missing = "promtool is missing, so the alert rules are not tested; it comes with Prometheus"
-		if os.Getenv("CI") == "true" {
-			t.Fatal(missing)
-		}
-		t.Skip(missing)
+		tier.Missing(t, err)
 	}
 	// Promtool gets copies, so that the go command sees the files being read and repeats the test when they change.
 	dir := t.TempDir()

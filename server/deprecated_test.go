@@ -14,6 +14,7 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	rpcs "github.com/switchyard-dev/switchyard/internal/frontend/method"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
+	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 func TestDoubling_hasTheRightsAndTheWireFormatOfBucketSplit(t *testing.T) {
@@ -43,6 +44,7 @@ func requireFieldsIn(t *testing.T, former, successor protoreflect.MessageDescrip
 }
 
 func TestDoubling_splitsTheBuckets(t *testing.T) {
+	tier.Declare(t, tier.Slow)
 	c := newTestCluster(t)
 	c.add("n1", "s1", allRoles...)
 	c.bootstrap(c.nodes["n1"])

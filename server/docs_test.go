@@ -18,6 +18,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 func page(t *testing.T, name string) string {
@@ -171,7 +172,7 @@ func same(path string, got, want any) error {
 // the outputs into the page instead.
 func TestDocs_httpExamplesRun(t *testing.T) {
 	if _, err := exec.LookPath("curl"); err != nil {
-		t.Fatal("curl is missing; install it, this test runs the examples of docs/http.md")
+		tier.Missing(t, err)
 	}
 	s, stop := startReal(t, func(c *Config) { c.Memory = true; c.Matching.Partitions = 1 })
 	defer func() {

@@ -32,6 +32,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/test/await"
 	"github.com/switchyard-dev/switchyard/internal/test/grpctest"
 	"github.com/switchyard-dev/switchyard/internal/test/ports"
+	"github.com/switchyard-dev/switchyard/internal/test/tier"
 	"github.com/switchyard-dev/switchyard/store"
 )
 
@@ -207,6 +208,7 @@ func TestCluster_anyNodeTakesTasksForAll(t *testing.T) {
 }
 
 func TestCluster_rolesOnNodesOfTheirOwn(t *testing.T) {
+	tier.Declare(t, tier.Slow)
 	c := newTestCluster(t)
 	c.add("store", "s1", RoleStorage)
 	c.add("match1", "", RoleMatching)
@@ -310,6 +312,7 @@ func (c *testCluster) end(name string) {
 }
 
 func TestCluster_aMemberThatMissedTwoSplitsComesBack(t *testing.T) {
+	tier.Declare(t, tier.Slow)
 	c := newTestCluster(t)
 	for _, name := range []string{"n1", "n2", "n3"} {
 		c.add(name, "s1", allRoles...)
@@ -370,6 +373,7 @@ func TestCluster_aMemberThatMissedTwoSplitsComesBack(t *testing.T) {
 }
 
 func TestCluster_aNodeWithoutMajorityIsNotReadyAndRunsOn(t *testing.T) {
+	tier.Declare(t, tier.Slow)
 	c := newTestCluster(t)
 	for _, name := range []string{"n1", "n2", "n3"} {
 		c.add(name, "s1", allRoles...)
@@ -405,6 +409,7 @@ func TestCluster_aNodeWithoutMajorityIsNotReadyAndRunsOn(t *testing.T) {
 }
 
 func TestCluster_aNodeLeavesAndComesBack(t *testing.T) {
+	tier.Declare(t, tier.Slow)
 	c := newTestCluster(t)
 	for _, name := range []string{"n1", "n2", "n3"} {
 		c.add(name, "s1", allRoles...)

@@ -8,6 +8,7 @@ import (
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
+	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 // metric is what a node shows of queue q, and whether it does. state may be empty.
@@ -52,6 +53,7 @@ func TestMetrics_afterARestartWithoutWorkersTellWhatWaits(t *testing.T) {
 }
 
 func TestMetrics_ofAllTasksAreAtOneNodeOfACluster(t *testing.T) {
+	tier.Declare(t, tier.Slow)
 	c := newTestCluster(t)
 	for _, name := range []string{"n1", "n2", "n3"} {
 		c.add(name, "s1", allRoles...)

@@ -6,9 +6,11 @@ import (
 
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
+	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 func TestCluster_aRemovedReplicaSetKeepsItsBucketsAndDoesNotServeThem(t *testing.T) {
+	tier.Declare(t, tier.Slow)
 	c := newTestCluster(t)
 	n1 := c.add("n1", "s1", allRoles...)
 	n2 := c.add("n2", "s2", allRoles...)

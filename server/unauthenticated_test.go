@@ -19,6 +19,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/shard/membership"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
 	"github.com/switchyard-dev/switchyard/internal/test/grpctest"
+	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 func TestAccess_connectionsWithoutACredentialGiveWay(t *testing.T) {
@@ -101,6 +102,7 @@ func TestCluster_aNewKeyWorksOnEveryNodeAtOnce(t *testing.T) {
 }
 
 func TestCluster_aNodeWithAnUnusableCertificateStaysInactive(t *testing.T) {
+	tier.Declare(t, tier.Slow)
 	ours := TLSConfig(grpctest.NewCertificates(t))
 	foreign := TLSConfig(grpctest.NewCertificates(t))
 	c := newTestCluster(t)

@@ -14,9 +14,11 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
+	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 func TestCluster_aRemovedReplicaSetStaysRemoved(t *testing.T) {
+	tier.Declare(t, tier.Slow)
 	c := newTestCluster(t)
 	n1 := c.add("n1", "s1", allRoles...)
 	n2 := c.add("n2", "s2", allRoles...)
@@ -89,6 +91,7 @@ func TestCluster_aRemovedReplicaSetStaysRemoved(t *testing.T) {
 }
 
 func TestCluster_aNodeThatLostItsDiskIsReadyWhenItHasItsVoteAgain(t *testing.T) {
+	tier.Declare(t, tier.Slow)
 	c := newTestCluster(t)
 	for _, name := range []string{"n1", "n2", "n3"} {
 		c.add(name, "s1", allRoles...)
@@ -131,6 +134,7 @@ func TestCluster_aNodeThatLostItsDiskIsReadyWhenItHasItsVoteAgain(t *testing.T) 
 }
 
 func TestCluster_aNodeSaysThatItWasRemovedOrWaits(t *testing.T) {
+	tier.Declare(t, tier.Slow)
 	c := newTestCluster(t)
 	for _, name := range []string{"n1", "n2", "n3"} {
 		c.add(name, "s1", allRoles...)
@@ -182,6 +186,7 @@ func TestCluster_aNodeSaysThatItWasRemovedOrWaits(t *testing.T) {
 
 // TestCluster_damagedDataIsNoReasonToBootstrap: what is damaged may be the last copy.
 func TestCluster_damagedDataIsNoReasonToBootstrap(t *testing.T) {
+	tier.Declare(t, tier.Slow)
 	c := newTestCluster(t)
 	for _, name := range []string{"n1", "n2", "n3"} {
 		c.add(name, "s1", allRoles...)

@@ -17,6 +17,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/test/await"
 	"github.com/switchyard-dev/switchyard/internal/test/grpctest"
 	"github.com/switchyard-dev/switchyard/internal/test/ports"
+	"github.com/switchyard-dev/switchyard/internal/test/tier"
 	"github.com/switchyard-dev/switchyard/server"
 	"github.com/switchyard-dev/switchyard/store"
 )
@@ -201,6 +202,7 @@ func TestClient_followsAReplicaSetThatIsAdded(t *testing.T) {
 }
 
 func TestClient_followsABucketCountThatIsDoubled(t *testing.T) {
+	tier.Declare(t, tier.Slow)
 	c := newCluster(t)
 	c.add("one")
 	c.bootstrap(1)
@@ -239,6 +241,7 @@ func TestClient_followsABucketCountThatIsDoubled(t *testing.T) {
 
 // The client has a certificate that nodes accept, and is told of nodes by one that ends.
 func TestClient_needsItsAddressesOnlyToBegin(t *testing.T) {
+	tier.Declare(t, tier.Slow)
 	files := grpctest.NewCertificates(t)
 	secure := func(config *server.Config) {
 		config.Cluster.TLS, config.Cluster.Secret = server.TLSConfig(files), "sixteen bytes or more"

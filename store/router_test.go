@@ -16,6 +16,7 @@ import (
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
+	"github.com/switchyard-dev/switchyard/internal/test/tier"
 	"github.com/switchyard-dev/switchyard/server"
 	"github.com/switchyard-dev/switchyard/store"
 )
@@ -167,6 +168,7 @@ func TestClient_mapCallsRunOncePerReplicaSetWithArgumentsPerBucket(t *testing.T)
 }
 
 func TestClient_refsEventsAndRequestIDsAcrossAMove(t *testing.T) {
+	tier.Declare(t, tier.Slow)
 	c, client := twoSets(t)
 	ctx, key := testContext(t), store.Key("once 0")
 	b, _ := client.Bucket(key)
@@ -207,6 +209,7 @@ func TestClient_refsEventsAndRequestIDsAcrossAMove(t *testing.T) {
 }
 
 func TestClient_modesZonesLagSyncAndFailoverInASetOfThree(t *testing.T) {
+	tier.Declare(t, tier.Slow)
 	c := newCluster(t)
 	for _, name := range []string{"a", "b", "c"} {
 		c.add(name, func(config *server.Config) { config.Cluster.ReplicaSet, config.Node.Zone = "s", name })

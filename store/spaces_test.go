@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/test/tier"
 	"github.com/switchyard-dev/switchyard/server"
 	"github.com/switchyard-dev/switchyard/store"
 	"github.com/switchyard-dev/switchyard/store/space"
@@ -79,6 +80,7 @@ func TestSpaces_membersWithOldAndNewProgramsWriteTheSameRows(t *testing.T) {
 }
 
 func TestSpaces_aHalfBuiltIndexSurvivesARestartADoublingAndMoves(t *testing.T) {
+	tier.Declare(t, tier.Slow)
 	const halls, perHall = 8, 50
 	old, indexed := release[seat](1), release[seat](2, space.Unique("guest", "Guest", "Hall"))
 	c := newCluster(t)

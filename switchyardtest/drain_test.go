@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/switchyard-dev/switchyard"
+	"github.com/switchyard-dev/switchyard/internal/test/tier"
 	"github.com/switchyard-dev/switchyard/switchyardtest"
 )
 
@@ -137,9 +138,7 @@ func TestDrain_formsBatchesWithoutWaiting(t *testing.T) {
 }
 
 func TestDrain_runsABatchThatAnotherHandlerWaitsFor(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits until a handler counts as stuck")
-	}
+	tier.Declare(t, tier.Slow)
 	t.Parallel()
 	yard := switchyardtest.Start(t)
 	add(t, yard, "q", switchyard.Task{Kind: "k"})

@@ -10,20 +10,30 @@ permissions:
   contents: read
 
 jobs:
+  # The stages of .ci/run, side by side.
   test:
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          - make: test
+          - make: ci STAGES=race
+          - make: ci STAGES=process
+          - make: ci WITHOUT="race process"
+          - make: python-tests typescript-tests conformance
+            python: 3.x
+            node: latest
     runs-on: ubuntu-latest
-    timeout-minutes: 90
+    timeout-minutes: 60
     steps:
       - uses: actions/checkout@v5
         with:
-          fetch-depth: 0
           persist-credentials: false
-      - uses: actions/setup-go@v6
+      - uses: ./.github/actions/setup
         with:
-          go-version-file: tools/go.mod
-          cache-dependency-path: "**/go.sum"
-      # As root, because it installs the programs that the tests need.
-      - run: sudo env "PATH=$PATH" "GOCACHE=$(go env GOCACHE)" "GOMODCACHE=$(go env GOMODCACHE)" .ci/run
+          python: ${{ matrix.python || '3.11' }}
+          node: ${{ matrix.node || '20' }}
+      - run: make ${{ matrix.make }}
 
   # Keeps every platform compiling.
   build:

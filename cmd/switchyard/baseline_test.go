@@ -21,6 +21,7 @@ import (
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/subprocess"
 	"github.com/switchyard-dev/switchyard/internal/test/baseline"
 	"github.com/switchyard-dev/switchyard/internal/test/baseline/source"
+	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 var loadProgram = sync.OnceValues(func() (*source.Program, error) { return source.Load(".") })
@@ -28,9 +29,7 @@ var loadProgram = sync.OnceValues(func() (*source.Program, error) { return sourc
 // parsed returns the source of this package and of those below it.
 func parsed(t *testing.T) *source.Package {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("compiles the program")
-	}
+	tier.Declare(t, tier.Sequential)
 	program, err := loadProgram()
 	require.NoError(t, err)
 	var paths []string
@@ -96,6 +95,7 @@ func describeFlag(path, name string, f *pflag.Flag) []string {
 }
 
 func TestBaseline_commandsAndFlags(t *testing.T) {
+	tier.Declare(t, tier.Slow)
 	candidates := texts(parsed(t))
 	var lines, implied []string
 	eachCommand(func(c *cobra.Command, path string, alias bool) {
@@ -118,6 +118,7 @@ func TestBaseline_commandsAndFlags(t *testing.T) {
 }
 
 func TestBaseline_jsonOutput(t *testing.T) {
+	tier.Declare(t, tier.Slow)
 	commands, aliases := map[string]any{}, map[string][]string{}
 	eachCommand(func(c *cobra.Command, path string, _ bool) {
 		if c.RunE != nil && !strings.HasPrefix(path, "switchyard completion") {

@@ -21,6 +21,7 @@ import (
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/testenv"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
 	"github.com/switchyard-dev/switchyard/internal/test/ports"
+	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 func TestMain(m *testing.M) {
@@ -32,9 +33,7 @@ const waitLimit = await.Limit
 
 // TestScripts runs the program as its users do, against real servers.
 func TestScripts(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts servers")
-	}
+	tier.Declare(t, tier.Slow)
 	testscript.Run(t, testscript.Params{
 		Dir:                 "testdata/script",
 		RequireExplicitExec: true,

@@ -11,13 +11,12 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/switchyard-dev/switchyard/internal/test/pgtest"
+	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 // TestPostgresScripts gives each script an empty database of its own, at $URL and for the superuser at $ADMIN.
 func TestPostgresScripts(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts servers")
-	}
+	tier.Declare(t, tier.CI)
 	pg := pgtest.New(t)
 	standby, err := pg.Standby("", false)
 	require.NoError(t, err)

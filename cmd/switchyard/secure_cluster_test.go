@@ -21,6 +21,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/cluster/doctor"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
 	"github.com/switchyard-dev/switchyard/internal/test/ports"
+	"github.com/switchyard-dev/switchyard/internal/test/tier"
 	"github.com/switchyard-dev/switchyard/server"
 )
 
@@ -84,9 +85,7 @@ func findingsOf(t *testing.T, output string) map[string]string {
 }
 
 func TestSecureCluster_worksFromInitToItsSupportFile(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts servers")
-	}
+	tier.Declare(t, tier.Slow)
 	t.Chdir(t.TempDir())
 	t.Setenv("SWITCHYARD_PROFILES_FILE", "home/profiles.yaml")
 	base := ports.Range(t, 40)

@@ -17,13 +17,12 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftengine"
 	"github.com/switchyard-dev/switchyard/internal/shard/membership"
 	"github.com/switchyard-dev/switchyard/internal/test/localsets"
+	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 // TestShardScripts runs the commands on a cluster's store against replica sets in this process.
 func TestShardScripts(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts processes")
-	}
+	tier.Declare(t, tier.Slow)
 	testscript.Run(t, testscript.Params{
 		Dir:                 filepath.Join("testdata", "shard"),
 		RequireExplicitExec: true,

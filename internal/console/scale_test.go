@@ -21,15 +21,15 @@ import (
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/console/consoletest"
+	"github.com/switchyard-dev/switchyard/internal/test/tier"
 	"github.com/switchyard-dev/switchyard/server"
 )
 
 var (
-	deep       = flag.Bool("deep", false, "measure the console with many queues and tasks")
-	deepQueues = flag.Int("deep-queues", 10_000, "queues for -deep")
-	deepEach   = flag.Int("deep-tasks-each", 500, "tasks in each queue for -deep")
-	deepWindow = flag.Duration("deep-window", 15*time.Second, "length of each phase of -deep")
-	deepRounds = flag.Int("deep-rounds", 2, "how often -deep measures with and without consoles; a round takes over two minutes")
+	deepQueues = flag.Int("deep-queues", 10_000, "queues for TestScale")
+	deepEach   = flag.Int("deep-tasks-each", 500, "tasks in each queue for TestScale")
+	deepWindow = flag.Duration("deep-window", 15*time.Second, "length of each phase of TestScale")
+	deepRounds = flag.Int("deep-rounds", 2, "how often TestScale measures with and without consoles; a round takes over two minutes")
 	deepFile   = flag.String("deep-profile", "", "write a processor profile of the last phase with open consoles to this `file`")
 )
 
@@ -47,9 +47,7 @@ func quantile(times []time.Duration, q float64) time.Duration {
 // TestScale_ofPagesAndOpenConsoles fails on sizes and errors only, and logs the times, which depend on the machine.
 // The browsers are in the same process, so their processor time is included.
 func TestScale_ofPagesAndOpenConsoles(t *testing.T) {
-	if !*deep {
-		t.Skip("needs -deep")
-	}
+	tier.Declare(t, tier.Verify)
 	dir := t.TempDir()
 	n := consoletest.Start(t, consoletest.Protected(t), func(c *server.Config) {
 		c.Memory, c.DataDir, c.Durability, c.BucketCount = false, dir, server.DurabilityInterval, server.DefaultConfig().BucketCount

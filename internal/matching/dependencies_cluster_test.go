@@ -15,6 +15,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/keyhome"
 	"github.com/switchyard-dev/switchyard/internal/matching/outbox"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+	"github.com/switchyard-dev/switchyard/internal/test/tier"
 	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
@@ -196,7 +197,7 @@ func TestAfter_holdsWhileNodesAreKilledAndQueuesResized(t *testing.T) {
 			}
 		}
 		rounds := 3
-		if *deep {
+		if tier.Long() {
 			rounds = 100
 		}
 		for round := range rounds {

@@ -13,15 +13,14 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 // Each scene is played again for every command that its explanation suggests with a time.
 func TestExplain_adviceAgainstTheTruth(t *testing.T) {
-	if testing.Short() {
-		t.Skip("plays each of many scenes several times")
-	}
+	tier.Declare(t, tier.Slow)
 	scenes, percent := 12, 60
-	if *deep {
+	if tier.Long() {
 		scenes, percent = 200, 90
 	}
 	inBubble(t, func(t *testing.T) {

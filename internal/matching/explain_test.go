@@ -13,6 +13,7 @@ import (
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/access"
+	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 func (f *fixture) explain(id string, change *v1.WhatIf) *v1.ExplainTaskResponse {
@@ -52,7 +53,7 @@ func (f *fixture) workFor(n int, d time.Duration) []*v1.LeasedTask {
 
 func TestExplain_extrapolatesALongBacklog(t *testing.T) {
 	tasks := 40_000
-	if *deep {
+	if tier.Long() {
 		tasks = 2_000_000
 	}
 	f := newFixture(t, newStore(t, ""), nil)

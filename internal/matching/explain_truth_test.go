@@ -18,6 +18,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 var (
@@ -29,12 +30,10 @@ var (
 // then watched until it starts. After that the scene is played again, once without the first reason that was named and
 // once without all of them.
 func TestExplain_againstTheTruth(t *testing.T) {
-	if testing.Short() {
-		t.Skip("plays each of many scenes three times")
-	}
+	tier.Declare(t, tier.Slow)
 	// Where polls go is left to chance, so a few scenes differ from run to run. The short form leaves room for that.
 	scenes, percent := 20, 70
-	if *deep {
+	if tier.Long() {
 		scenes, percent = 200, 90
 	}
 	inBubble(t, func(t *testing.T) {

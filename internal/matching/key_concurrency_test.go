@@ -22,10 +22,10 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
+	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 var (
-	deep    = flag.Bool("deep", false, "run a million tasks over 100,000 keys, on disk, and 10,000 schedules for an hour")
 	keyLoad = flag.Int("key-load", 300, "tasks in each load of TestKeys_underLoad")
 	keyPoll = flag.Int("key-poll", 1, "tasks that each of its polls asks for")
 )
@@ -110,7 +110,7 @@ func TestRepair_getsADamagedKeyGoingAgain(t *testing.T) {
 // TestKeys_underLoad adds all tasks, and then has 64 workers complete them. With -v it reports the processor time.
 func TestKeys_underLoad(t *testing.T) {
 	tasks := *keyLoad
-	if *deep {
+	if tier.Long() {
 		tasks = 1_000_000
 	}
 	measured := tasks > 10_000

@@ -16,6 +16,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 // outage is how workers behave while a service that their tasks call is down.
@@ -74,6 +75,7 @@ func (c *callers) work(ctx context.Context) {
 // An autoscaler without any damping follows the number every 10 s. Two tasks are added each second, so three workers are
 // right before the outage, and five or six for what piles up in four minutes.
 func TestWorkersWanted_doNotRiseInAnOutageNorOvershootAfterIt(t *testing.T) {
+	tier.Declare(t, tier.Slow)
 	outages := map[string]outage{
 		"fails at once":           {timeout: time.Second, lease: time.Minute},
 		"times out":               {timeout: 25 * time.Second, lease: time.Minute},
@@ -84,13 +86,13 @@ func TestWorkersWanted_doNotRiseInAnOutageNorOvershootAfterIt(t *testing.T) {
 	}
 	// The seconds before the outage, and its own.
 	courses := [][2]int{{75, 100}, {140, 50}}
-	if *deep {
+	if tier.Long() {
 		courses = append(courses, [2]int{35, 45}, [2]int{40, 200}, [2]int{115, 130}, [2]int{200, 240}, [2]int{185, 25})
 	}
 	for name, o := range outages {
 		for _, course := range courses {
 			for _, follow := range []bool{true, false} {
-				if follow || *deep || course == courses[0] && o.lease < o.timeout {
+				if follow || tier.Long() || course == courses[0] && o.lease < o.timeout {
 					t.Run(fmt.Sprintf("%s/%v/follow=%v", name, course, follow), func(t *testing.T) {
 						inBubble(t, func(t *testing.T) { playOutage(t, o, course[0], course[1], follow) })
 					})

@@ -20,6 +20,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/router"
 	"github.com/switchyard-dev/switchyard/internal/test/fires"
+	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 // inBubble runs a test in virtual time. The timers and channels in the engine's pools must not enter or leave the
@@ -222,7 +223,7 @@ func newMortalNode(t *testing.T, store *router.Router, r *ring, i int, lastArriv
 func TestSchedules_fireOnceWhileNodesAreKilledAndNobodyPolls(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		trial := &fires.Trial{Schedules: 15, Queues: 3, Minutes: 4}
-		if *deep {
+		if tier.Long() {
 			trial = &fires.Trial{Schedules: 10_000, Queues: 10, Minutes: 60}
 		}
 		store, rng := newStore(t, ""), rand.New(rand.NewPCG(1, 2))

@@ -1,14 +1,13 @@
 package shard
 
 import (
-	commandline "flag"
 	"fmt"
 	"strings"
 	"testing"
 	"time"
-)
 
-var deep = commandline.Bool("deep", false, "explore the move protocol with wider bounds (about a minute)")
+	"github.com/switchyard-dev/switchyard/internal/test/tier"
+)
 
 // run explores breadth first and returns the shortest story that breaks a rule, or "".
 func (x *explorer) run() string {
@@ -216,7 +215,7 @@ func TestMove_everyOrderOfEvents(t *testing.T) {
 		t.Run(e.name, func(t *testing.T) {
 			t.Parallel()
 			b := e.quick
-			if *deep {
+			if tier.Long() {
 				b = e.far
 			}
 			start := time.Now()

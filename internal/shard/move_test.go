@@ -2,6 +2,8 @@ package shard
 
 import (
 	"testing"
+
+	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 // allRows calls fn with every kind of row that can be.
@@ -39,6 +41,7 @@ func allEvents(fn func(Event)) {
 
 // TestRow_Step_everyRowAndEvent checks what holds for all of them.
 func TestRow_Step_everyRowAndEvent(t *testing.T) {
+	tier.Declare(t, tier.Sequential)
 	rows, changes, refusals := 0, 0, 0
 	allRows(func(r Row) {
 		rows++
@@ -81,6 +84,7 @@ func TestRow_Step_everyRowAndEvent(t *testing.T) {
 
 // TestRow_Step_ownershipChangesHandsOnlyBySentAndActivate is the heart of the protocol, seen from one log.
 func TestRow_Step_ownershipChangesHandsOnlyBySentAndActivate(t *testing.T) {
+	tier.Declare(t, tier.Sequential)
 	allRows(func(r Row) {
 		allEvents(func(ev Event) {
 			next, _, _ := r.Step(ev)

@@ -20,6 +20,7 @@ import (
 	"github.com/switchyard-dev/switchyard/balance/grpcbalance"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
 	"github.com/switchyard-dev/switchyard/internal/test/grpctest"
+	"github.com/switchyard-dev/switchyard/internal/test/tier"
 	"github.com/switchyard-dev/switchyard/retry"
 )
 
@@ -106,9 +107,7 @@ const (
 // Three servers: one is stopped, one killed, one added, and the stopped one
 // continues, at up to 2,000 requests a second.
 func TestProcesses_noRequestFails(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts processes")
-	}
+	tier.Declare(t, tier.Slow)
 	table := []string{"| policy | requests | failed | p50 | p99 | longest | retries | backups sent / won |", "|---|---|---|---|---|---|---|---|"}
 	for _, name := range grpcbalance.Names() {
 		if raceDetector && name != "switchyard_p2c_least_loaded" {

@@ -15,6 +15,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 // reads checks the value of each text. refuses checks that the error for each text names the cause.
@@ -167,6 +169,7 @@ func TestZoneName_spellsEveryZoneAsIANADoes(t *testing.T) {
 }
 
 func TestDuration_everySpellingHasTheSameValue(t *testing.T) {
+	tier.Declare(t, tier.Sequential)
 	for r, i := seeded(), 0; i < 5000; i++ {
 		d, h, m, s := r.IntN(9999), r.IntN(24), r.IntN(60), r.IntN(60)
 		want := time.Duration(((d*24+h)*60+m)*60+s) * time.Second

@@ -14,6 +14,7 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/diagnose/finding"
 	"github.com/switchyard-dev/switchyard/internal/matching/meter"
+	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 // busy returns a scene of one partition, whose two workers have all their places taken by tasks of a second each. The task
@@ -56,6 +57,7 @@ func TestStart_isALowerBoundWhileOneWorkerGoesOnAndMostLeasesAreOverdue(t *testi
 }
 
 func TestStart_followsTheArithmeticAtAnySize(t *testing.T) {
+	tier.Declare(t, tier.Sequential)
 	ready := func() *Task { return &Task{Ready: true, Ahead: 1} }
 	for _, n := range []float64{3000, 5e6, 1e9} {
 		for name, c := range map[string]struct {

@@ -1,13 +1,12 @@
 package delivery
 
 import (
-	"flag"
 	"testing"
 
 	"github.com/stretchr/testify/require"
-)
 
-var deep = flag.Bool("deep", false, "explore more deliveries")
+	"github.com/switchyard-dev/switchyard/internal/test/tier"
+)
 
 // world is a source with one message, two destinations and a network that repeats every request at any later time.
 // Sets of tickets are bit masks.
@@ -147,7 +146,7 @@ func (x *explorer) run() (bad *world, delivered int) {
 
 func TestDelivery_takesEffectExactlyOnceInEveryOrderOfEvents(t *testing.T) {
 	x := explorer{tickets: 3}
-	if *deep {
+	if tier.Long() {
 		x.tickets = 5
 	}
 	bad, delivered := x.run()

@@ -1,16 +1,15 @@
 package keyhome
 
 import (
-	"flag"
 	"fmt"
 	"slices"
 	"strconv"
 	"testing"
 
 	"github.com/stretchr/testify/require"
-)
 
-var deep = flag.Bool("deep", false, "explore three partitions with two adds under way at a time")
+	"github.com/switchyard-dev/switchyard/internal/test/tier"
+)
 
 // The explorer follows one key, since keys do not affect each other. Any number of adds arrive at any partition, and any
 // number of owners are killed. Placements and decisions come from the real code; the world plays the engine's part.
@@ -236,7 +235,7 @@ func TestKey_isNeverHeldByTwoPartitions(t *testing.T) {
 		"moves late":  func(a, b, c int32) bool { return a == b && a != c },
 	} {
 		e := newExplorer(2, "", fit)
-		if len(e.numbers) == 3 && !*deep {
+		if len(e.numbers) == 3 && !tier.Long() {
 			e.adds = 1
 		}
 		worlds, trace := e.explore()
@@ -249,6 +248,7 @@ func TestKey_isNeverHeldByTwoPartitions(t *testing.T) {
 }
 
 func TestExplorer_catchesEachBrokenRule(t *testing.T) {
+	tier.Declare(t, tier.Sequential)
 	for _, f := range []flaw{noRefusal, noSync, noTurns, noFence, staleLoad, shortMemory, forgetsStrays, staleSurvey} {
 		_, trace := newExplorer(2, f, movesTwice).explore()
 		require.NotEmpty(t, trace, f)

@@ -11,6 +11,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/partition/partitiontest"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 // fill lays a backlog into a partition's store, as adds over a time have left it, and loads the partition from there.
@@ -40,6 +41,7 @@ func fill(t *testing.T, r *partitiontest.Runner, tasks int, over time.Duration) 
 // workers, whose polls are spread as clients spread them, and looks at
 // the age of the oldest task in each partition all the time.
 func TestEvenDraining_a_backlog_over_eight_partitions_keeps_the_same_age_in_all(t *testing.T) {
+	tier.Declare(t, tier.Sequential)
 	const (
 		partitions = 8
 		workers    = 40

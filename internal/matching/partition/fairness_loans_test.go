@@ -12,9 +12,11 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition/partitiontest"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 func TestRateLimit_of_a_key_holds_over_all_partitions_whatever_fails(t *testing.T) {
+	tier.Declare(t, tier.Sequential)
 	holdsWhateverFails(t, func(rate float64) partition.Fairness { return partition.Fairness{KeyLimit: &rate} })
 }
 

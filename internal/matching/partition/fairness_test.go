@@ -14,6 +14,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition/partitiontest"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 // taskShare is what a task says about its turn.
@@ -101,6 +102,7 @@ func TestPriority_of_a_retry_is_that_of_its_task(t *testing.T) {
 
 // The window decides what is in memory, not what goes next.
 func TestOrder_does_not_depend_on_what_is_in_memory(t *testing.T) {
+	tier.Declare(t, tier.Sequential)
 	for seed := range uint64(20) {
 		var orders [2][]uint32
 		for i, limits := range []partition.Limits{{}, {WindowTasks: 7, BatchBytes: 900}} {
@@ -131,6 +133,7 @@ func TestOrder_does_not_depend_on_what_is_in_memory(t *testing.T) {
 }
 
 func TestFairness_small_keys_are_not_kept_waiting_by_a_large_one(t *testing.T) {
+	tier.Declare(t, tier.Sequential)
 	const big, small, each = 100_000, 99, 100
 	for _, restart := range []bool{false, true} {
 		t.Run(fmt.Sprintf("restart=%v", restart), func(t *testing.T) {

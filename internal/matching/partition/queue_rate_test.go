@@ -14,6 +14,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition/partitiontest"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 // limited is a queue with a limit, whose partitions all have tasks and polls. Messages are lost, writes arrive and nobody
@@ -90,6 +91,7 @@ func (l *limited) burst(rate float64) float64 {
 }
 
 func TestRateLimit_of_a_queue_holds_over_all_partitions_whatever_fails(t *testing.T) {
+	tier.Declare(t, tier.Sequential)
 	holdsWhateverFails(t, func(rate float64) partition.Fairness { return partition.Fairness{Limit: &rate} })
 }
 

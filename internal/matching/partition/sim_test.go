@@ -16,6 +16,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/internal/shard"
+	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 // sim drives a queue through random events and checks what its producers and workers see. Writes, reads and
@@ -359,6 +360,7 @@ func eachSeed(t *testing.T, run func(t *testing.T, seed uint64, rough bool)) {
 }
 
 func TestPartition_keeps_its_promises_under_random_events_and_crashes(t *testing.T) {
+	tier.Declare(t, tier.Sequential)
 	eachSeed(t, func(t *testing.T, seed uint64, rough bool) {
 		runSim(t, seed, rough, partitiontest.Options{
 			Forwarding: partition.Forwarding{Off: true},
@@ -368,6 +370,7 @@ func TestPartition_keeps_its_promises_under_random_events_and_crashes(t *testing
 }
 
 func TestTree_keeps_its_promises_with_messages_lost_and_partitions_crashing(t *testing.T) {
+	tier.Declare(t, tier.Sequential)
 	eachSeed(t, func(t *testing.T, seed uint64, rough bool) {
 		runSim(t, seed, rough, partitiontest.Options{
 			Partitions: []int32{0, 1, 2, 21, 22}, // 21 and 22 are children of 1

@@ -3,6 +3,7 @@ package partition_test
 import (
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"testing"
 	"time"
 
@@ -142,16 +143,14 @@ func TestWait_isNotCutShort_whenThePartitionGoesToANodeWithAnotherClock(t *testi
 		"that has jumped ahead": func(c *clocks) { c.Jump = time.Hour },
 		"that has jumped back":  func(c *clocks) { c.Jump = -time.Hour },
 		"that began behind":     func(c *clocks) { c.Monotonic -= time.Hour },
-		"that began ahead": func(c *clocks) {
-			if c.Observe().Counts.Leased == 0 {
-				c.t.Skip("retries may come early then")
-			}
-			c.Monotonic += time.Hour
-		},
-		"that was set right": func(c *clocks) { c.Monotonic += time.Hour; c.Jump = -time.Hour },
+		"that began ahead":      func(c *clocks) { c.Monotonic += time.Hour },
+		"that was set right":    func(c *clocks) { c.Monotonic += time.Hour; c.Jump = -time.Hour },
 	}
 	for name, begin := range waits {
 		for clock, change := range next {
+			if clock == "that began ahead" && slices.Contains([]string{"retry", "release", "redrive"}, name) {
+				continue // Only leases are protected then.
+			}
 			t.Run(name+" "+clock, func(t *testing.T) {
 				c := newClocks(t)
 				c.addAt(0)

@@ -11,6 +11,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition/partitiontest"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 // eachTimer calls fn with all rows of the timer index.
@@ -69,6 +70,7 @@ func retryIn(d time.Duration) func(*partition.Settle) {
 }
 
 func TestCounts_are_those_of_the_rows_while_tasks_change_during_the_count(t *testing.T) {
+	tier.Declare(t, tier.Sequential)
 	moved := 0
 	for seed := range uint64(20) {
 		rng := rand.New(rand.NewPCG(seed, 1))

@@ -2,15 +2,19 @@ package membership
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"net/netip"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/switchyard-dev/switchyard/internal/test/ports"
+	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 func list(nodes ...*Membership) []*Membership { return nodes }
@@ -161,6 +165,7 @@ func TestCluster_does_not_take_over_a_foreign_one_that_is_told_of_it(t *testing.
 }
 
 func TestNamesake_is_not_let_in_while_the_other_lives(t *testing.T) {
+	tier.Declare(t, tier.Slow)
 	slow := func(o *Options) { o.Detection = 3 * time.Second }
 	a := mustStart(t, "a", nil, slow)
 	first := mustStart(t, "x", list(a), slow)
@@ -271,13 +276,19 @@ func TestNode_that_drains_stops_acting_everywhere_at_its_second(t *testing.T) {
 }
 
 func TestStart_refuses_what_can_not_be(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) { // Start waits long for a name to appear.
+		_, err := start(t, "a", nil, func(o *Options) {
+			o.Listen = "nowhere:0"
+			o.lookup = func(context.Context, string) ([]netip.Addr, error) { return nil, errors.New("no such host") }
+		})
+		require.ErrorContains(t, err, "nowhere")
+	})
 	for what, change := range map[string]func(*Options){
-		"no name":           func(o *Options) { o.Self.Name = "" },
-		"no cluster":        func(o *Options) { o.Self.ClusterID = "" },
-		"no port":           func(o *Options) { o.Listen = "127.0.0.1" },
-		"a name for a host": func(o *Options) { o.Listen = "not here:0" }, // no name server is asked for it
-		"a port too high":   func(o *Options) { o.Advertise = "127.0.0.1:70000" },
-		"too many seeds":    func(o *Options) { o.Seeds = make([]string, maxSeeds+1) },
+		"no name":         func(o *Options) { o.Self.Name = "" },
+		"no cluster":      func(o *Options) { o.Self.ClusterID = "" },
+		"no port":         func(o *Options) { o.Listen = "127.0.0.1" },
+		"a port too high": func(o *Options) { o.Advertise = "127.0.0.1:70000" },
+		"too many seeds":  func(o *Options) { o.Seeds = make([]string, maxSeeds+1) },
 	} {
 		_, err := start(t, "a", nil, change)
 		require.Error(t, err, what)

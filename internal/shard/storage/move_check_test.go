@@ -10,6 +10,7 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
+	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 // sizes are of buckets that are read in the pause of writes, and before it.
@@ -40,6 +41,7 @@ func wantUndone(t *testing.T, c *cluster, b shard.BucketID, failed map[shard.Buc
 }
 
 func TestSendBuckets_aRowThatWasLeftOutUndoesTheMove(t *testing.T) {
+	tier.Declare(t, tier.Slow)
 	for name, size := range sizes {
 		t.Run(name, func(t *testing.T) {
 			c := newCluster(t, 4, false, "a", "b")

@@ -13,6 +13,7 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
+	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 func TestSendBuckets_movesRowsWhileTheyAreWritten(t *testing.T) {
@@ -68,7 +69,7 @@ func TestSendBuckets_movesRowsWhileTheyAreWritten(t *testing.T) {
 // and not among the changes. The round after must send it all the same.
 func TestSendBuckets_losesNoWriteBetweenTwoRounds(t *testing.T) {
 	moves := 15
-	if *deep {
+	if tier.Long() {
 		moves = 100
 	}
 	for range moves {
@@ -203,6 +204,7 @@ func TestSendBuckets_badInputChangesNothing(t *testing.T) {
 }
 
 func TestSendBuckets_whateverMessageIsLostOneOwnerHasEverything(t *testing.T) {
+	tier.Declare(t, tier.Slow)
 	kinds := []v1.TransferKind{v1.TransferKind_TRANSFER_KIND_PREPARE, v1.TransferKind_TRANSFER_KIND_CHUNK, v1.TransferKind_TRANSFER_KIND_COMMIT}
 	c := newCluster(t, 20, false, "a", "b")
 	b := shard.BucketID(0)
@@ -288,6 +290,7 @@ func TestSendBuckets_aDeadDestinationCostsNoWrites(t *testing.T) {
 }
 
 func TestStorage_aMoveCutShortByARestartEnds(t *testing.T) {
+	tier.Declare(t, tier.Slow)
 	for _, dies := range []string{"a", "b"} {
 		for _, at := range []v1.TransferKind{v1.TransferKind_TRANSFER_KIND_CHUNK, v1.TransferKind_TRANSFER_KIND_COMMIT} {
 			t.Run(fmt.Sprintf("%s dies at %v", dies, at), func(t *testing.T) {

@@ -22,6 +22,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
 	"github.com/switchyard-dev/switchyard/internal/test/localsets"
+	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 const testBucket = shard.BucketID(5)
@@ -50,6 +51,7 @@ func rowsOf(t *testing.T, ctx context.Context, m *localsets.Member, b shard.Buck
 // TestApply_readErrorOnOneMemberNeverMakesReplicasDiffer lets one of three members fail to read a table while
 // a command needs it: it stops, and has what the others have when it is back.
 func TestApply_readErrorOnOneMemberNeverMakesReplicasDiffer(t *testing.T) {
+	tier.Declare(t, tier.Slow)
 	for _, whose := range []engine.State{engine.Replica, engine.Master} {
 		for _, fault := range []struct {
 			name string

@@ -13,6 +13,7 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
+	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 // getCounter is an engine that counts the lookups in its views.
@@ -93,6 +94,7 @@ func TestSendBuckets_catchesUpWithoutReadingReplacedRows(t *testing.T) {
 }
 
 func TestSendBuckets_aRoundNoticesThatTheReplacedRowIsLost(t *testing.T) {
+	tier.Declare(t, tier.Slow)
 	const b = 2
 	c := newCluster(t, 4, false, "a", "b")
 	c.fill(b, 10, 10)

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"maps"
 	"slices"
@@ -13,9 +12,8 @@ import (
 
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
+	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
-
-var deep = flag.Bool("deep", false, "move more buckets under writes, and explore the splitting of a bucket with a fourth key (2268 states)")
 
 // The model has one bucket of two that is split, 1 into 1 and 3, with keys of both halves.
 const modelCount = 2
@@ -152,7 +150,7 @@ func dump(rows map[string]string) string {
 // to while it is split, by every command of callers of both counts and every step, each of them
 // after a restart. In each state all callers see what they would if there were no split.
 func TestSplit_everyCommandInEveryState(t *testing.T) {
-	if *deep {
+	if tier.Long() {
 		modelKeys['d'] = 6
 		defer delete(modelKeys, 'd')
 	}

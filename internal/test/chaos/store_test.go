@@ -13,6 +13,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/switchyard-dev/switchyard/internal/test/recorded"
+	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 var (
@@ -25,16 +26,14 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // TestStore_isRightUnderFaults is the short form.
 func TestStore_isRightUnderFaults(t *testing.T) {
-	if testing.Short() {
-		t.Skip("keeps nine members under load")
-	}
+	tier.Declare(t, tier.CI)
 	runStore(t, 1, 8*time.Second)
 }
 
 // TestStore_long is the long form.
 func TestStore_long(t *testing.T) {
 	if *durationFlag == 0 {
-		t.Skip("make chaos runs it")
+		tier.LeaveTo(t, "chaos")
 	}
 	runStore(t, *seedFlag, *durationFlag)
 }

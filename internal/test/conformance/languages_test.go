@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 // A capability is something that not every language can have.
@@ -94,9 +96,7 @@ func each(t *testing.T, scenario func(*scene), needs ...capability) {
 
 // eachProducer is like each, but a language without a worker takes part with that of Go.
 func eachProducer(t *testing.T, scenario func(*scene), needs ...capability) {
-	if testing.Short() {
-		t.Skip("left out by -short: starts real processes")
-	}
+	tier.Declare(t, tier.Process)
 	t.Parallel()
 	require.NoError(t, setUp())
 languages:

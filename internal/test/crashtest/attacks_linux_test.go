@@ -24,6 +24,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/test/await"
 	"github.com/switchyard-dev/switchyard/internal/test/hostile"
 	"github.com/switchyard-dev/switchyard/internal/test/ports"
+	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 var attacks = flag.Bool("attacks", false, "attack real processes, and measure their memory")
@@ -47,7 +48,7 @@ func newVictim(t *testing.T, env ...string) victim { return newVictimUnder(t, ni
 
 func newVictimUnder(t *testing.T, under []string, env ...string) victim {
 	if !*attacks {
-		t.Skip("runs with -attacks: make attacks")
+		tier.LeaveTo(t, "attacks")
 	}
 	n := newNode(t, t.TempDir())
 	admin := ports.Address(t)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
+	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 // Many tasks wait for a first one, and are the members of a batch. The server is killed while they are added, while they
@@ -20,7 +21,7 @@ import (
 func TestKill_theLastTaskOfAFanRunsOnceAndAfterAllOthers(t *testing.T) {
 	processTest(t)
 	size, rounds := 600, 2
-	if *deep {
+	if tier.Long() {
 		size, rounds = 10_000, 10
 	}
 	n := newNode(t, t.TempDir())

@@ -11,6 +11,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/test/await"
 	"github.com/switchyard-dev/switchyard/internal/test/hostile"
 	"github.com/switchyard-dev/switchyard/internal/test/ports"
+	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 // withDescriptors returns a command that runs another with ulimit -n.
@@ -20,7 +21,7 @@ func withDescriptors(limit int) []string {
 
 func TestAttacks_clusterPortsLeaveDescriptorsAndLetNodesIn(t *testing.T) {
 	if !*attacks {
-		t.Skip("runs with -attacks: make attacks")
+		tier.LeaveTo(t, "attacks")
 	}
 	const limit = 256
 	n, cluster, gossip := newNode(t, t.TempDir()), ports.Address(t), ports.Address(t)

@@ -1,7 +1,6 @@
 package crashtest
 
 import (
-	"flag"
 	"math/rand/v2"
 	"testing"
 	"time"
@@ -9,9 +8,8 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/test/await"
 	"github.com/switchyard-dev/switchyard/internal/test/history"
 	"github.com/switchyard-dev/switchyard/internal/test/recorded"
+	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
-
-var deep = flag.Bool("deep", false, "keep the server under load four times as long")
 
 // tasksPerKill is how many tasks are acknowledged before each kill at least, however slow the machine is.
 const tasksPerKill = 1500
@@ -26,7 +24,7 @@ func underKills(t *testing.T, n *node, lasting time.Duration, kills int, between
 	rnd := rand.New(rand.NewPCG(seed, 1))
 	n.start()
 	l := startLoad(t, n.Addr, "crash", seed)
-	if *deep {
+	if tier.Long() {
 		lasting *= 4
 	}
 	end := time.Now().Add(lasting)

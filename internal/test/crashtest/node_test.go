@@ -13,14 +13,13 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/test/await"
 	"github.com/switchyard-dev/switchyard/internal/test/harness"
 	"github.com/switchyard-dev/switchyard/internal/test/recorded"
+	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 // processTest leaves a test out under -short and says so.
 func processTest(t *testing.T) {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("left out by -short: starts real processes")
-	}
+	tier.Declare(t, tier.Process)
 }
 
 const (

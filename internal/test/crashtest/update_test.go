@@ -13,9 +13,10 @@ import (
 	"github.com/switchyard-dev/switchyard"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
+	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
-var deadTasks = flag.Int("dead-tasks", 0, "number of dead tasks that an operation changes; default 5,000, or 1,000,000 with -deep")
+var deadTasks = flag.Int("dead-tasks", 0, "number of dead tasks that an operation changes; default 5,000, or 1,000,000 in the long form")
 
 // After the restart, the test only reads the operation, which loads no partition. So the server has to resume by itself.
 // The times are logged and not judged.
@@ -23,7 +24,7 @@ func TestKill_anOperationGoesOnAndChangesEachDeadTaskOnce(t *testing.T) {
 	processTest(t)
 	// A small operation would be over before the kill, unless it has a rate limit.
 	size, rate := cmp.Or(*deadTasks, 5000), 4000.0
-	if *deep || *deadTasks > 0 {
+	if tier.Long() || *deadTasks > 0 {
 		size, rate = cmp.Or(*deadTasks, 1_000_000), 0
 	}
 	n := newNode(t, t.TempDir())

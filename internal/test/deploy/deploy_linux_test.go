@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/switchyard-dev/switchyard/internal/cluster/doctor"
+	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 const (
@@ -46,7 +47,7 @@ func TestPage_hasAtMostTenCommands(t *testing.T) {
 
 func TestPage_leadsToASecureClusterWithNightlyBackups(t *testing.T) {
 	if !*enabled {
-		t.Skip("run by make deployment")
+		tier.LeaveTo(t, "deployment")
 	}
 	require.Zero(t, os.Geteuid(), "this test needs root")
 	for _, program := range []string{"debootstrap", "systemd-nspawn", "ip", "nsenter", "findmnt"} {

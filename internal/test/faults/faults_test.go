@@ -10,14 +10,13 @@ import (
 	"time"
 
 	"github.com/switchyard-dev/switchyard/internal/test/harness"
+	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 // TestScenarios_short runs what has found most, in short. `make chaos` runs all of it, and judges how soon
 // tasks are delivered, which here depends on what else the machine has to do.
 func TestScenarios_short(t *testing.T) {
-	if testing.Short() {
-		t.Skip("left out by -short: starts real processes")
-	}
+	tier.Declare(t, tier.Process)
 	o := options{engine: onRaft, seed: 1, runs: 1, beside: 2, lasts: 4 * time.Second, soon: waitLimit, dir: t.ArtifactDir(), program: harness.Program(t)}
 	var out strings.Builder
 	right, err := o.run(t.Context(), &out, []string{"kill", "repeat", "stale"})

@@ -6,6 +6,8 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+
+	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 // A small model of a queue with its clients, in virtual time. Requests travel
@@ -407,6 +409,7 @@ func checkModel(t *testing.T, seed uint64, f fault) (injected bool) {
 }
 
 func TestModel_correctQueuesPass(t *testing.T) {
+	tier.Declare(t, tier.Sequential)
 	var sum Report
 	for seed := range uint64(100) {
 		checkModel(t, seed, noFault)
@@ -424,6 +427,7 @@ func TestModel_correctQueuesPass(t *testing.T) {
 }
 
 func TestModel_everyFaultIsCaught(t *testing.T) {
+	tier.Declare(t, tier.Sequential)
 	for f := noFault + 1; f < faults; f++ {
 		t.Run(fmt.Sprint(faultKinds[f][0], "-", int(f)), func(t *testing.T) {
 			caught := 0

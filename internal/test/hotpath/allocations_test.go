@@ -9,10 +9,12 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/switchyard-dev/switchyard"
+	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 // The budgets count the allocations of the SDK and the node together. Raise one only for a reason that is worth it to every user.
 func TestRequests_stayWithinTheirBudgetsOfAllocations(t *testing.T) {
+	tier.Declare(t, tier.Sequential)
 	address := startNode(t)
 	ctx, task := context.Background(), switchyard.Task{Kind: "k", Payload: make([]byte, 256)}
 	batch := make([]switchyard.Task, 1000)

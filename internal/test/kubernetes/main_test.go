@@ -17,6 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/switchyard-dev/switchyard/internal/test/await"
+	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 var enabled = flag.Bool("kubernetes", false, "run helm, kube-apiserver and the chart's pods; needs root")
@@ -71,7 +72,7 @@ func runInNamespace() error {
 func needFlag(t *testing.T) {
 	t.Helper()
 	if !*enabled {
-		t.Skip("needs -kubernetes")
+		tier.LeaveTo(t, "kubernetes")
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/pgengine/pgdb"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftengine"
 	"github.com/switchyard-dev/switchyard/internal/test/pgtest"
+	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 // An opener opens an empty engine.
@@ -22,9 +23,7 @@ func inMemory(ctx context.Context, m engine.Machine) (engine.Engine, error) {
 
 // onPostgres starts a server, which must happen outside a bubble. Virtual time stands still while an engine waits for it.
 func onPostgres(t *testing.T) opener {
-	if testing.Short() {
-		t.Skip("left out by -short: starts PostgreSQL")
-	}
+	tier.Declare(t, tier.CI)
 	url := pgtest.New(t, "fsync=off").URL()
 	return func(ctx context.Context, m engine.Machine) (engine.Engine, error) {
 		return pgengine.Open(ctx, pgengine.Options{

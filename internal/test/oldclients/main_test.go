@@ -10,6 +10,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/internal/test/harness"
 	"github.com/switchyard-dev/switchyard/internal/test/releases"
+	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 var enabled = flag.Bool("releases", false, "build the releases from git history, and run their clients")
@@ -28,7 +29,7 @@ func TestMain(m *testing.M) {
 
 func skipUnlessEnabled(t *testing.T) {
 	if !*enabled {
-		t.Skip("needs -releases")
+		tier.LeaveTo(t, "old-clients")
 	}
 }
 

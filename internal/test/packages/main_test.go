@@ -18,6 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/switchyard-dev/switchyard/internal/test/await"
+	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 const repository = "../../.."
@@ -51,7 +52,7 @@ func release(dir string) *exec.Cmd {
 // need skips a test without -packages. With it, a missing program is a failure.
 func need(t *testing.T, programs ...string) {
 	if !*enabled {
-		t.Skip("run by make packages")
+		tier.LeaveTo(t, "packages")
 	}
 	require.Zero(t, os.Geteuid(), "these tests need root")
 	for _, program := range append(programs, "ip", "nsenter", "unshare") {

@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 func TestMain(m *testing.M) { Main(m) }
@@ -26,6 +28,7 @@ func TestShared_hasAnOrdinaryRoleThatOwnsItsDatabases(t *testing.T) {
 }
 
 func TestServer_recoversFromAKillAndLeavesNothingBehind(t *testing.T) {
+	tier.Declare(t, tier.Slow)
 	dir := t.TempDir()
 	s, err := Start(dir, "work_mem=5MB")
 	check(t, err)

@@ -3,15 +3,17 @@ package pgtest
 import (
 	"errors"
 	"fmt"
-	"os"
 	"sync"
 	"sync/atomic"
 	"testing"
+
+	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 // New starts a server that lasts until the test ends, as do its standbys and poolers.
 func New(t testing.TB, settings ...string) *Server {
 	t.Helper()
+	tier.Declare(t, tier.CI)
 	s, err := Start("", settings...)
 	check(t, err)
 	t.Cleanup(s.Close)
@@ -29,11 +31,10 @@ func NewPooler(t testing.TB, s *Server) *Pooler {
 	return p
 }
 
-// check skips the test for a missing program, except in CI, and fails it for any other error.
 func check(t testing.TB, err error) {
 	t.Helper()
-	if errors.Is(err, ErrMissing) && os.Getenv("CI") != "true" {
-		t.Skip(err)
+	if errors.Is(err, ErrMissing) {
+		tier.Missing(t, err)
 	} else if err != nil {
 		t.Fatal(err)
 	}
@@ -59,6 +60,7 @@ func Main(m interface{ Run() int }) int {
 // Shared returns the server of this test binary, which starts at the first call. Tests must not stop or change it.
 func Shared(t testing.TB) *Server {
 	t.Helper()
+	tier.Declare(t, tier.CI)
 	shared.Lock()
 	defer shared.Unlock()
 	if !shared.inMain {

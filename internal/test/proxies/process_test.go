@@ -9,6 +9,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/internal/test/await"
 	"github.com/switchyard-dev/switchyard/internal/test/harness"
+	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 var enabled = flag.Bool("proxies", false, "run nginx, HAProxy, Caddy and the servers of the releases")
@@ -16,7 +17,7 @@ var enabled = flag.Bool("proxies", false, "run nginx, HAProxy, Caddy and the ser
 // currentProgram returns the path of the working tree's switchyard program.
 func currentProgram(t *testing.T) string {
 	if !*enabled {
-		t.Skip("needs -proxies")
+		tier.LeaveTo(t, "proxies")
 	}
 	return harness.Program(t)
 }

@@ -2,7 +2,6 @@ package sdk_test
 
 import (
 	"context"
-	"flag"
 	"fmt"
 	"slices"
 	"sync"
@@ -15,15 +14,14 @@ import (
 
 	"github.com/switchyard-dev/switchyard"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
+	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
-
-var deep = flag.Bool("deep", false, "let the rolling deploy take 30 s")
 
 // Producers add the new kind before any worker knows it. Then the workers are replaced one by one.
 func TestRollingDeploy_withANewKindWastesNoAttemptAndLosesNoTask(t *testing.T) {
 	const workers, batch, interval = 3, 10, 10 * time.Millisecond // 1,000 tasks/s
 	batches := 10                                                 // in each stage
-	if *deep {
+	if tier.Long() {
 		batches = 600
 	}
 	client := connect(t)

@@ -9,11 +9,8 @@ import (
 	"google.golang.org/protobuf/encoding/protojson"
 )
 
-// restoreStored restores the stored backup of a release's directory, if there is one. It must give the release's answers.
+// restoreStored restores the stored backup of a release's directory. It must give the release's answers.
 func restoreStored(t *testing.T, program, commit string) {
-	if commit == "15dfdb1" {
-		t.Skip("its rows are migrated before they can be backed up")
-	}
 	location := t.TempDir()
 	unpack(t, fixture(t, commit, backupFile), location)
 	r := storedReport(t, commit, reportFile)

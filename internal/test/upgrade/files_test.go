@@ -17,6 +17,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/internal/test/pgtest"
 	"github.com/switchyard-dev/switchyard/internal/test/releases"
+	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 var store = flag.String("store", "", "the release whose files the tests named TestStore... write into testdata")
@@ -64,7 +65,7 @@ func TestStoreDump(t *testing.T) {
 // needsStoring skips a test unless it is asked to write a file that is missing.
 func needsStoring(t *testing.T, ending string) {
 	if *store == "" {
-		t.Skip("needs -store COMMIT")
+		tier.LeaveTo(t, "record-release")
 	}
 	if _, err := os.Stat(filepath.Join("testdata", *store+ending)); err == nil {
 		t.Skip("the files of a release never change")

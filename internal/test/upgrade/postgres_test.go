@@ -12,12 +12,11 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/test/harness"
 	"github.com/switchyard-dev/switchyard/internal/test/pgtest"
 	"github.com/switchyard-dev/switchyard/internal/test/releases"
+	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 func TestDumps_ofEveryReleaseOpenWholeAndDrain(t *testing.T) {
-	if testing.Short() {
-		t.Skip("left out by -short: starts real processes")
-	}
+	tier.Declare(t, tier.Process)
 	t.Parallel()
 	program := harness.Program(t)
 	for _, commit := range releases.Since(third) {

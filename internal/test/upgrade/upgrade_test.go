@@ -13,14 +13,13 @@ import (
 
 	"github.com/switchyard-dev/switchyard/internal/test/harness"
 	"github.com/switchyard-dev/switchyard/internal/test/releases"
+	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 var fromHistory = flag.Bool("releases", false, "also let the program of each release fill a new directory; needs git history")
 
 func TestDirectories_ofEveryReleaseOpenWholeAndDrain(t *testing.T) {
-	if testing.Short() {
-		t.Skip("left out by -short: starts real processes")
-	}
+	tier.Declare(t, tier.Slow)
 	t.Parallel()
 	program := harness.Program(t)
 	for _, commit := range releases.Commits() {
@@ -32,10 +31,12 @@ func TestDirectories_ofEveryReleaseOpenWholeAndDrain(t *testing.T) {
 			}
 			t.Run("as it is", func(t *testing.T) { openStored(t).verify() })
 			t.Run("finished", func(t *testing.T) { openStored(t).finish().verify() })
-			t.Run("from a backup", func(t *testing.T) { restoreStored(t, program, commit) })
+			if commit != releases.Commits()[0] { // Its rows are migrated before they can be backed up.
+				t.Run("from a backup", func(t *testing.T) { restoreStored(t, program, commit) })
+			}
 			t.Run("just written", func(t *testing.T) {
 				if !*fromHistory {
-					t.Skip("needs -releases")
+					tier.LeaveTo(t, "upgrades")
 				}
 				archive, r := fill(t, commit, nil)
 				// Only such a directory must still know the tasks that have ended.

@@ -52,7 +52,8 @@ test.for(pages)("every snippet of %s compiles and runs", { timeout: 300_000 }, a
 });
 
 test("the snippets for BullMQ run on Redis", { timeout: 300_000 }, async ({ skip }) => {
-  skip(!process.env.CI && !!spawnSync("redis-server", ["--version"]).error, "redis-server is missing");
+  skip(process.env.TEST_TIER === "test", "make ci runs it");
+  skip(!process.env.TEST_TIER && !!spawnSync("redis-server", ["--version"]).error, "redis-server is missing");
   const probe = createServer().listen(0, "127.0.0.1");
   await once(probe, "listening");
   const port = String((probe.address() as AddressInfo).port);

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"context"
 	"io"
+	"log"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -12,30 +13,32 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
 	"github.com/switchyard-dev/switchyard/internal/test/await"
 )
 
 // pipeOf names the variable that makes TestRun_isTheParentOfACommand a process that runs a command. The others say
 // which, and whether it has a guard.
 const (
+	asParent = "as-parent"
 	pipeOf   = "TASKCMD_TEST_PIPE"
 	scriptOf = "TASKCMD_TEST_SCRIPT"
 	guarded  = "TASKCMD_TEST_GUARDED"
 )
 
-// TestRun_isTheParentOfACommand does nothing by itself: endsWithItsParent starts and kills it.
-func TestRun_isTheParentOfACommand(t *testing.T) {
-	pipe := os.Getenv(pipeOf)
-	if pipe == "" {
-		t.Skip("started by another test")
+// endsWithItsParent starts the test binary as the parent of a command, and kills it.
+func init() {
+	if len(os.Args) < 2 || os.Args[1] != asParent {
+		return
 	}
 	r := shell(os.Getenv(scriptOf))
 	if os.Getenv(guarded) != "" {
 		var err error
-		r.Guard, err = StartGuard(asGuard)
-		require.NoError(t, err)
+		if r.Guard, err = StartGuard(asGuard); err != nil {
+			log.Fatal(err)
+		}
 	}
-	_ = r.Run(context.Background(), Task{}, nil)
+	log.Fatal("the command has ended: ", r.Run(context.Background(), Task{}, nil))
 }
 
 func TestRun_endsItsCommandWhenItIsKilled(t *testing.T) {
@@ -59,7 +62,7 @@ func endsWithItsParent(t *testing.T, script string, env ...string) {
 	require.NoError(t, err)
 	defer end.Close()
 
-	parent := exec.Command(os.Args[0], "-test.run=^TestRun_isTheParentOfACommand$")
+	parent := exec.Command(os.Args[0], asParent)
 	parent.Env = append(append(os.Environ(), pipeOf+"="+pipe, scriptOf+"="+script), env...)
 	require.NoError(t, parent.Start())
 	defer func() {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/internal/test/await"
 	"github.com/switchyard-dev/switchyard/internal/test/ports"
+	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 var withS3 = flag.Bool("s3", false, "test S3 against SeaweedFS, whose program weed must be on PATH")
@@ -50,7 +51,7 @@ func inS3(t *testing.T, name string, env map[string]string) *Archive {
 
 func TestS3_keepsBackupsApartByPrefixAndNamesItsErrors(t *testing.T) {
 	if !*withS3 {
-		t.Skip("needs -s3")
+		tier.LeaveTo(t, "backups")
 	}
 	env := startS3(t)
 	// One prefix begins with the other. The first has more objects than one page of a list.

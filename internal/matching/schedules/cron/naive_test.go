@@ -11,6 +11,8 @@ import (
 	_ "time/tzdata"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 // This file is a second implementation that shares no code with the first. It makes up the meaning of a line together
@@ -250,6 +252,7 @@ func changes(zone *time.Location) (all []int64) {
 }
 
 func TestNext_agreesWithANaiveImplementation(t *testing.T) {
+	tier.Declare(t, tier.Sequential)
 	// These change at midnight, by half an hour, two hours or a day, at odd minutes, or never.
 	zones := strings.Fields(`UTC Asia/Kathmandu Europe/Berlin Europe/Dublin Europe/Moscow America/New_York America/St_Johns
 		America/Santiago America/Havana America/Sao_Paulo America/Nuuk America/Caracas Africa/Casablanca Africa/Cairo Asia/Tehran

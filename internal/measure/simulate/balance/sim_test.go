@@ -1,12 +1,12 @@
 package balance
 
 import (
-	"flag"
 	"reflect"
 	"testing"
 	"time"
 
 	core "github.com/switchyard-dev/switchyard/balance"
+	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 func policyNamed(t *testing.T, name string) Policy {
@@ -20,14 +20,10 @@ func policyNamed(t *testing.T, name string) Policy {
 	return Policy{}
 }
 
-var deep = flag.Bool("deep", false, "judge the mean of three seeds instead of one seed")
-
 // run simulates a world for its whole duration.
 func run(t *testing.T, w World, p Policy) *Result {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("a long simulation")
-	}
+	tier.Declare(t, tier.Sequential)
 	var runs []*Result
 	for seed := uint64(1); seed <= 3; seed++ {
 		r, err := Run(w, p, seed)
@@ -35,7 +31,7 @@ func run(t *testing.T, w World, p Policy) *Result {
 			t.Fatal(err)
 		}
 		runs = append(runs, r)
-		if !*deep {
+		if !tier.Long() {
 			break
 		}
 	}
@@ -48,6 +44,7 @@ func run(t *testing.T, w World, p Policy) *Result {
 func ms(d time.Duration) float64 { return d.Seconds() * 1000 }
 
 func TestRun_sameSeedSameResult(t *testing.T) {
+	tier.Declare(t, tier.Sequential)
 	w := Tail()
 	w.Duration = 2 * time.Second
 	w.Faults[2].From, w.Faults[2].To = 500*time.Millisecond, time.Second
@@ -68,6 +65,7 @@ func TestRun_sameSeedSameResult(t *testing.T) {
 }
 
 func TestTail_wholeStack(t *testing.T) {
+	tier.Declare(t, tier.Sequential)
 	r := run(t, Tail(), policyNamed(t, "stack"))
 	if r.P99 > 43*time.Millisecond || r.P999 > 76*time.Millisecond {
 		t.Errorf("p99 %v, p99.9 %v; want at most 43 ms and 76 ms", r.P99, r.P999)
@@ -82,6 +80,7 @@ func TestTail_wholeStack(t *testing.T) {
 
 // A server that fails fast draws every metric to it, unless success counts.
 func TestTail_successBias(t *testing.T) {
+	tier.Declare(t, tier.Sequential)
 	without := run(t, Tail(), policyNamed(t, "p2c_peak_ewma"))
 	with := run(t, Tail(), policyNamed(t, "p2c_peak_ewma_success"))
 	if without.Success() > 0.98 || with.Success() < 0.998 {
@@ -90,6 +89,7 @@ func TestTail_successBias(t *testing.T) {
 }
 
 func TestHealthy_apertureIsNoWorseThanAFullMesh(t *testing.T) {
+	tier.Declare(t, tier.Sequential)
 	stack := run(t, Healthy(), policyNamed(t, "stack"))
 	for _, name := range []string{"round_robin", "heap", "p2c_least_loaded", "p2c_peak_ewma"} {
 		r := run(t, Healthy(), policyNamed(t, name))
@@ -100,6 +100,7 @@ func TestHealthy_apertureIsNoWorseThanAFullMesh(t *testing.T) {
 }
 
 func TestQuarter_theApertureOfABusyClientWidens(t *testing.T) {
+	tier.Declare(t, tier.Sequential)
 	fixed := run(t, Quarter(), policyNamed(t, "aperture_fixed"))
 	if fixed.Busiest < 1.4 {
 		t.Errorf("a fixed aperture's busiest server has %.2f of the mean; the world is not what it should be", fixed.Busiest)
@@ -117,9 +118,7 @@ func TestQuarter_theApertureOfABusyClientWidens(t *testing.T) {
 }
 
 func TestStorm_theBudgetHoldsTheLoadDown(t *testing.T) {
-	if testing.Short() {
-		t.Skip("a long simulation")
-	}
+	tier.Declare(t, tier.Sequential)
 	// load is the attempts per request between two times.
 	load := func(r *Result, from, to time.Duration) float64 {
 		attempts, requests := 0, 0
@@ -154,6 +153,7 @@ func TestStorm_theBudgetHoldsTheLoadDown(t *testing.T) {
 }
 
 func TestDeployAndFlapping_loseNothing(t *testing.T) {
+	tier.Declare(t, tier.Sequential)
 	for _, w := range []World{Deploy(), Grow(), Flapping()} {
 		r := run(t, w, policyNamed(t, "stack"))
 		if r.Success() < 0.99999 {

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 func studyNamed(t *testing.T, name string) Study {
@@ -25,9 +27,7 @@ func studyNamed(t *testing.T, name string) Study {
 
 func run(t *testing.T, s Study, seed uint64) *Result {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("a long simulation")
-	}
+	tier.Declare(t, tier.Sequential)
 	r, err := Run(context.Background(), s, seed, nil)
 	if err != nil {
 		t.Fatal(err)
@@ -38,6 +38,7 @@ func run(t *testing.T, s Study, seed uint64) *Result {
 // With all backlog on two of 32 partitions, polls by backlog take at most 1.3 times the
 // ideal; polls that do not look at it, or stay where nothing is, take far longer.
 func TestDrain_backlogOnTwoPartitions(t *testing.T) {
+	tier.Declare(t, tier.Sequential)
 	slower := map[string]float64{}
 	for _, d := range run(t, studyNamed(t, "two"), 1).Drain {
 		slower[d.Policy] = d.Slower()
@@ -54,6 +55,7 @@ func TestDrain_backlogOnTwoPartitions(t *testing.T) {
 
 // A backlog of 200,000 over 8 partitions with slow workers: the ages stay together.
 func TestDrain_evenly(t *testing.T) {
+	tier.Declare(t, tier.Sequential)
 	s := studyNamed(t, "even")
 	s.Drain.Policies = []string{"weighted"}
 	d := run(t, s, 1).Drain[0]
@@ -66,6 +68,7 @@ func TestDrain_evenly(t *testing.T) {
 }
 
 func TestDrain_manyPartitions(t *testing.T) {
+	tier.Declare(t, tier.Sequential)
 	s := studyNamed(t, "wide")
 	s.Drain.Tasks, s.Drain.Policies = 50_000, []string{"fewest"}
 	s.Drain.Pollers = 1024
@@ -106,6 +109,7 @@ func TestSpread_ofTenThousandQueues(t *testing.T) {
 }
 
 func TestDay_countsFollowTheLoad(t *testing.T) {
+	tier.Declare(t, tier.Sequential)
 	d := run(t, studyNamed(t, "day"), 1).Day
 	if d.Stranded != 0 || d.Added-d.Done > 0 {
 		t.Errorf("%d of %d tasks were done, %d are where nobody polls", d.Done, d.Added, d.Stranded)
@@ -139,6 +143,7 @@ func small(t *testing.T, name string) Study {
 }
 
 func TestRun_sameSeedSameResult(t *testing.T) {
+	tier.Declare(t, tier.Sequential)
 	for _, s := range Studies() {
 		s = small(t, s.Name)
 		a, b := run(t, s, 7), run(t, s, 7)

@@ -1,12 +1,13 @@
 package raftengine
 
 import (
-	commandline "flag"
 	"fmt"
 	"hash/maphash"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 // run explores breadth first and returns the shortest story that breaks a rule, or "".
@@ -75,14 +76,10 @@ func (x *modelExplorer) story(at uint64) string {
 	return b.String()
 }
 
-var deepModel = commandline.Bool("deep", false, "explore the members of a group with wider bounds (some minutes)")
-
 // TestMembers_everyOrderOfEvents: one master in each term, which has everything that was committed
 // before; and from everywhere a way back to a group in which everybody who runs has its vote.
 func TestMembers_everyOrderOfEvents(t *testing.T) {
-	if testing.Short() {
-		t.Skip("a long exploration")
-	}
+	tier.Declare(t, tier.Sequential)
 	for _, e := range []struct {
 		name        string
 		quick, deep modelBounds
@@ -103,7 +100,7 @@ func TestMembers_everyOrderOfEvents(t *testing.T) {
 		t.Run(e.name, func(t *testing.T) {
 			t.Parallel()
 			b := e.quick
-			if *deepModel {
+			if tier.Long() {
 				b = e.deep
 			}
 			start := time.Now()

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
+	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 // victimEnv makes the test binary a process that writes until it is killed.
@@ -57,9 +58,7 @@ func victim() {
 }
 
 func TestRestart_afterKill(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts processes")
-	}
+	tier.Declare(t, tier.Slow)
 	dir := t.TempDir()
 	acked := map[string]bool{}
 	for round := range 6 {

@@ -15,6 +15,7 @@ import (
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
+	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 func TestGroup_entriesOfAllSizesReachEveryMember(t *testing.T) {
@@ -57,6 +58,7 @@ func TestGroup_entriesOfAllSizesReachEveryMember(t *testing.T) {
 }
 
 func TestGroup_anotherMasterIsElected(t *testing.T) {
+	tier.Declare(t, tier.Slow)
 	a, b, c := start(t, "a", "c1", nil), start(t, "b", "", nil), start(t, "c", "", nil)
 	a.lead(t)
 	a.add(t, b)
@@ -83,6 +85,7 @@ func TestGroup_anotherMasterIsElected(t *testing.T) {
 }
 
 func TestGroup_mastershipIsHandedOver(t *testing.T) {
+	tier.Declare(t, tier.Slow)
 	a, b := start(t, "a", "c1", nil), start(t, "b", "", nil)
 	a.lead(t)
 	a.add(t, b)
@@ -146,6 +149,7 @@ func TestMessages_ofAMasterThatKnewAnEarlierMemberAreRefused(t *testing.T) {
 
 // TestKeepOut_neitherAsksNorAnswers, in whatever way members talk to each other.
 func TestKeepOut_neitherAsksNorAnswers(t *testing.T) {
+	tier.Declare(t, tier.Slow)
 	a, b := bare(t, "a#1", "c1", nil), bare(t, "b#2", "c1", nil)
 	send := func(from, to *node) map[string]error {
 		_, _, identify := from.t.Identify(to.t.ID(), to.t.Address())

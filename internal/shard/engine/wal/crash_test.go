@@ -12,6 +12,8 @@ import (
 
 	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/require"
+
+	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 // model is what a log should hold.
@@ -207,11 +209,9 @@ func (f *life) act() bool {
 // crashRuns can be raised for a long search: go test -run PowerCuts -args -crash-runs 100000.
 var crashRuns = flag.Int("crash-runs", 100, "histories with power cuts to play through for each durability")
 
-var deep = flag.Bool("deep", false, "play ten times as many histories, and damage every byte instead of every fifth")
-
 func TestLog_keepsWhatWasAcknowledgedThroughPowerCuts(t *testing.T) {
 	runs := *crashRuns
-	if *deep {
+	if tier.Long() {
 		runs *= 10
 	}
 	for _, d := range []Durability{DurabilityFsync, DurabilityInterval} {

@@ -10,6 +10,8 @@ import (
 
 	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/require"
+
+	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 // openAt opens a log of small segments on fs.
@@ -108,7 +110,7 @@ func TestOpen_reportsAFlippedBitInEveryByteButTheLastFrames(t *testing.T) {
 			end = s.LastFrame
 		}
 		step := int64(5)
-		if *deep {
+		if tier.Long() {
 			step = 1
 		}
 		for off := int64(0); off < end; off += step {

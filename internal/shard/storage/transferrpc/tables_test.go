@@ -1,7 +1,6 @@
 package transferrpc_test
 
 import (
-	"flag"
 	"path/filepath"
 	"sync"
 	"testing"
@@ -13,14 +12,13 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
 	"github.com/switchyard-dev/switchyard/internal/test/localsets"
+	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
-
-var deep = flag.Bool("deep", false, "also refill a member from a snapshot with ingested tables")
 
 func TestMove_everyMemberGetsTheRowsOfTables(t *testing.T) {
 	ctx, dir := testContext(t), ""
 	c, r := start(t, 3, func(o *localsets.Options) {
-		if dir = o.Dir; *deep {
+		if dir = o.Dir; tier.Long() {
 			o.Engine.SnapshotBytes, o.Engine.TrailingBytes = 1<<20, 1
 		}
 	})
@@ -48,7 +46,7 @@ func TestMove_everyMemberGetsTheRowsOfTables(t *testing.T) {
 	away.Kill()
 	require.NoError(t, away.Start(ctx))
 	allHaveIt("after a restart")
-	if !*deep {
+	if !tier.Long() {
 		return
 	}
 

@@ -16,6 +16,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
 	"github.com/switchyard-dev/switchyard/internal/test/localsets"
+	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 // useCount holds back messages of moves.
@@ -250,6 +251,7 @@ func TestTrouble_theDestinationDiesInThePause(t *testing.T) {
 }
 
 func TestTrouble_theSourceDies(t *testing.T) {
+	tier.Declare(t, tier.Slow)
 	s := startStuck(t, 1)
 	a := s.master("a")
 	a.Kill()
@@ -264,6 +266,7 @@ func TestTrouble_theSourceDies(t *testing.T) {
 }
 
 func TestTrouble_theSourcesMasterDies(t *testing.T) {
+	tier.Declare(t, tier.Slow)
 	s := startStuck(t, 3)
 	a := s.master("a")
 	a.Kill()
@@ -277,6 +280,7 @@ func TestTrouble_theSourcesMasterDies(t *testing.T) {
 }
 
 func TestTrouble_theDestinationsMasterDies(t *testing.T) {
+	tier.Declare(t, tier.Slow)
 	s := startStuck(t, 3)
 	b := s.master("b")
 	b.Kill()

@@ -14,12 +14,11 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/test/baseline"
 	"github.com/switchyard-dev/switchyard/internal/test/baseline/goapi"
 	"github.com/switchyard-dev/switchyard/internal/test/baseline/source"
+	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 func TestBaseline_goAPI(t *testing.T) {
-	if testing.Short() {
-		t.Skip("compiles all public packages")
-	}
+	tier.Declare(t, tier.Sequential)
 	all, err := source.List(source.Module + "/...")
 	require.NoError(t, err)
 	var paths []string

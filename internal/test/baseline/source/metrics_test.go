@@ -8,13 +8,12 @@ import (
 
 	"github.com/switchyard-dev/switchyard/internal/test/baseline"
 	"github.com/switchyard-dev/switchyard/internal/test/baseline/source"
+	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 // The baseline of package server has the names and labels, which a node knows before a metric has a series.
 func TestBaseline_typesOfTheServersMetrics(t *testing.T) {
-	if testing.Short() {
-		t.Skip("compiles the server")
-	}
+	tier.Declare(t, tier.Sequential)
 	program, err := source.Load(source.Module + "/server")
 	require.NoError(t, err)
 	var lines []string

@@ -12,6 +12,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftengine"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
+	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 // TestBootstrap_neverOverwritesAGroupThatExists: also when most of it is gone, and whoever is
@@ -56,6 +57,7 @@ func TestBootstrap_neverOverwritesAGroupThatExists(t *testing.T) {
 // TestDamage_ofTwoMembersAtOnce: both ask the master whether it can do without them, and each of
 // them alone could be spared.
 func TestDamage_ofTwoMembersAtOnce(t *testing.T) {
+	tier.Declare(t, tier.Slow)
 	t.Parallel()
 	g := newGroup(t, 3)
 	want := rows("a", 20)
@@ -124,6 +126,7 @@ func TestDamage_ofTheRowsOfTwoMembers(t *testing.T) {
 // TestDamage_ofTheRowsOfAllMembers: nobody has better rows, so one goes on with what can be read. None gives
 // up its data, since each may have rows that the others cannot read.
 func TestDamage_ofTheRowsOfAllMembers(t *testing.T) {
+	tier.Declare(t, tier.Slow)
 	t.Parallel()
 	g := newGroupOf(t, 3, func(m *member) {
 		m.options = func(o raftengine.Options) raftengine.Options {
@@ -168,6 +171,7 @@ func TestDamage_ofTheRowsOfAllMembers(t *testing.T) {
 // TestDamage_ofAllMembersIsNoReasonToBeginAnew: the damaged data may be the last copy, so it stays where
 // it is.
 func TestDamage_ofAllMembersIsNoReasonToBeginAnew(t *testing.T) {
+	tier.Declare(t, tier.Slow)
 	t.Parallel()
 	g := newGroup(t, 3)
 	for _, name := range rows("a", 50) {

@@ -14,6 +14,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftengine"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
+	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 // newFaultyGroup is newGroup on disks with faults, by member.
@@ -106,6 +107,7 @@ func TestFullDisk_ofAReplicaIsWaitedFor(t *testing.T) {
 }
 
 func TestHangingDisk_ofTheMasterMakesAnotherOneMaster(t *testing.T) {
+	tier.Declare(t, tier.Slow)
 	t.Parallel()
 	const limit = time.Second
 	g, disks := newFaultyGroup(t, 3, func(o raftengine.Options) raftengine.Options {
@@ -186,6 +188,7 @@ func TestHangingDisk_ofAMemberAloneIsWaitedFor(t *testing.T) {
 // TestLostDisk_hasNoVoteUntilItsRowsAreBack: a member that lost its disk does not know what
 // it has promised, so it must not help anybody to become the master.
 func TestLostDisk_hasNoVoteUntilItsRowsAreBack(t *testing.T) {
+	tier.Declare(t, tier.Slow)
 	t.Parallel()
 	gate := &sendGate{}
 	g := newGroupOf(t, 3, func(m *member) { m.options, m.dial = smallLog, gate.dialOptions(m) })

@@ -24,6 +24,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftrpc"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
 	"github.com/switchyard-dev/switchyard/internal/test/ports"
+	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 // processEnv makes the test binary a member: its directory, id and address.
@@ -242,9 +243,7 @@ func (g *processes) add(name string) {
 // TestProcesses_surviveTheKillingOfAnyMember kills each member in turn, the master first,
 // and once one that has lost its disk before it comes back.
 func TestProcesses_surviveTheKillingOfAnyMember(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts processes")
-	}
+	tier.Declare(t, tier.Slow)
 	t.Parallel()
 	g := startProcesses(t)
 	var want []string

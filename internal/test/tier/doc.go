@@ -1,0 +1,10 @@
+// Package tier lets a test say where it runs: in make quick, make test, make ci or make verify.
+//
+//	tier.Declare(t, tier.Process)
+//
+// A test that declares nothing runs in make quick and make test, and with the race detector in make ci. A declaration may
+// stand in a helper of the same package.
+//
+// The Makefile sets TEST_TIER to test, ci or verify. Without it, go test runs all but the long forms, and skips the tests
+// whose programs are not installed.
+package tier

@@ -1,0 +1,118 @@
+##@ Test
+
+# The stages of the three tiers. Each is a target. STAGES="..." runs only some, and WITHOUT="..." leaves some out.
+TEST_STAGES   := check-format go-tests vet python-tests typescript-tests
+CI_STAGES     := check-modules check-proto check-vulnerabilities lint python-lint typescript-lint race process typescript-redis modules
+VERIFY_STAGES := deep python-deep django6 typescript-deep runtimes attacks backups proxies browser chaos postgres model mutants \
+	schedules old-clients upgrades packages kubernetes deployment
+stages = $(filter-out $(WITHOUT),$(or $(STAGES),$(1)))
+
+# The compiler, the checkers and the tests spend much of their time collecting garbage, so this trades memory for time. And
+# without cgo, as in a release, programs link much faster.
+HURRIED := $(TEST_STAGES) $(CI_STAGES) demo quick sequential conformance deep
+$(HURRIED): export GOGC ?= 400
+$(HURRIED): export CGO_ENABLED ?= 0
+
+# Many tests mostly wait, so more of them run at once than there are cores.
+JOBS ?= $(shell echo $$(($$(getconf _NPROCESSORS_ONLN) + 2)))
+
+# The package that takes longest starts first, so that it does not end up running alone.
+PACKAGES ?= ./server ./...
+
+# $(call go-test,TIER,FLAGS OF THE RUNNER). The programs that tests build link faster without tables for a debugger.
+go-test = TEST_TIER=$(1) GOFLAGS="-ldflags=-w $$($(GO) env GOFLAGS)" $(RUNNER) -events $(BIN)/logs/$@.json $(2) -- -p $(JOBS) -parallel $(JOBS)
+RUNNER := $(BIN)/test/runner
+
+.PHONY: runner
+runner:
+	@$(GO) build -buildvcs=false -o $(RUNNER) ./internal/test/runner
+
+# The program that internal/test/harness builds, for the tests in other languages.
+.PHONY: test-server
+test-server:
+	@$(GO) build -buildvcs=false -ldflags=-w -o $(BIN)/test/switchyard ./cmd/switchyard
+
+.PHONY: quick
+quick: vet runner ## A first answer while you work: vet, and the short Go tests of what has changed
+	@$(call go-test,test) -short $(PACKAGES)
+
+.PHONY: test
+test: ## The server, a cluster and the three SDKs; needs Go, Python and Node.js
+	@scripts/prerequisites.sh test
+	@scripts/stages.sh test $(call stages,$(TEST_STAGES))
+
+.PHONY: ci
+ci: ## What CI adds: linters, the race detector, processes, conformance, PostgreSQL, the other modules
+	@scripts/prerequisites.sh ci
+	@scripts/stages.sh ci $(call stages,$(CI_STAGES))
+
+# What a part of make verify has passed with: the files, and the variables that change its work.
+VERIFIED = $(shell { git rev-parse HEAD^{tree}; git diff --binary HEAD; git ls-files -o --exclude-standard | git hash-object --stdin-paths; \
+	echo '$(RUNS) $(BESIDE) $(DURATION) $(DELIVER) $(SCENARIO) $(ENGINE) $(value SEED)'; } | git hash-object --stdin)
+
+.PHONY: verify
+verify: ## The long runs that have not yet passed on these files: make verify STAGES="chaos model" RUNS=5
+	@RESUME=$(if $(wildcard .git),$(VERIFIED)) scripts/stages.sh verify $(call stages,$(VERIFY_STAGES))
+
+# The scheduled workflow has a job for each.
+.PHONY: verify-stages
+verify-stages:
+	@echo $(VERIFY_STAGES)
+
+##@ Stages of make test and make ci
+
+.PHONY: go-tests
+go-tests: runner ## The Go tests of make test, with the baselines and the data of each release
+	@$(call go-test,test) -count=1 $(PACKAGES)
+
+# By default the race detector waits a second before a program exits, and maps new pages for every allocation above 64 KiB.
+# It needs cgo, but the programs that tests build do not.
+.PHONY: race unit
+race: runner ## Every package with the race detector, and the tests that need PostgreSQL or promtool
+	@CGO_ENABLED=1 GORACE="atexit_sleep_ms=0 clear_shadow_mmap_threshold=4194304 $${GORACE:-}" \
+		$(call go-test,ci) -count=1 -race -exec 'env CGO_ENABLED=$(CGO_ENABLED)' $(PACKAGES)
+unit: race
+
+.PHONY: sequential
+sequential: runner
+	@$(call go-test,test,-only Sequential)
+
+.PHONY: process
+process: runner sdks ## Real processes: kill -9, a torn log, a full disk, the examples, and conformance
+	@$(WITH_SDKS) $(call go-test,ci,-only Process) -count=1
+
+# The tests of the browser's module need Chromium, and make browser runs them.
+.PHONY: modules
+modules: runner ## Vet the other Go modules, and run their tests
+	@for module in bench bench/balance tools/release; do \
+		echo $$module; $(GO) vet -C $$module ./...; $(call go-test,ci,-C $$module -events $(BIN)/logs/$$module.json) -count=1 ./...; \
+	done
+	@$(GO) vet -C internal/test/browser ./...
+
+.PHONY: check
+check: check-format check-proto check-modules vet check-vulnerabilities lint ## All checks of Go and the protocol that run no test
+
+.PHONY: check-format
+check-format:
+	@scripts/check-format.sh
+
+.PHONY: check-proto
+check-proto:
+	@scripts/check-proto.sh
+
+.PHONY: check-modules
+check-modules:
+	@$(GO) mod verify
+	@$(GO) mod tidy -diff
+
+.PHONY: vet
+vet:
+	@$(GO) vet ./...
+
+.PHONY: check-vulnerabilities
+check-vulnerabilities:
+	@scripts/check-vulnerabilities.sh
+
+.PHONY: lint
+lint: ## staticcheck with the settings of staticcheck.conf
+	@$(TOOL) staticcheck ./...

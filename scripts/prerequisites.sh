@@ -1,0 +1,34 @@
+#!/usr/bin/env bash
+# Usage: prerequisites.sh test|ci
+# Says in one message what a tier of tests needs and this machine lacks.
+set -uo pipefail
+cd "$(dirname "$0")/.." || exit
+
+missing=''
+need() { # need WHAT COMMAND...
+	"${@:2}" >/dev/null 2>&1 || missing+=$'\n'"  - $1"
+}
+
+# An older Go fetches the version of go.mod, or fails.
+need "Go $(sed -n 's/^go //p' go.mod) or newer" "${GO:-go}" list -m
+need 'Python 3.11 or newer, with venv (python3-venv on Debian); PYTHON=... chooses one' \
+	"${PYTHON:-python3}" -c 'import ensurepip, sys, venv; sys.exit(sys.version_info < (3, 11))'
+need 'Node.js 20.19 or newer' node -e 'const [a, b] = process.versions.node.split("."); process.exit(a * 1000 + +b < 20019 ? 1 : 0)'
+need 'npm, which comes with Node.js' command -v npm
+
+if [ "$1" = ci ]; then
+	# Debian keeps PostgreSQL and PgBouncer off the path.
+	PATH="$PATH:/usr/sbin$(printf ':%s' /usr/lib/postgresql/*/bin)"
+	need 'a C compiler, for the race detector' command -v "${CC:-cc}"
+	need git command -v git
+	need curl command -v curl
+	need 'promtool, which comes with Prometheus' command -v promtool
+	need redis-server command -v redis-server
+	need 'PostgreSQL, with initdb and psql' hash initdb psql
+	need PgBouncer command -v pgbouncer
+fi
+
+[ -z "$missing" ] && exit
+echo "make $1 needs what this machine lacks:$missing" >&2
+[ "$1" = test ] || echo 'On Debian and Ubuntu, .ci/install installs all but Go.' >&2
+exit 1
