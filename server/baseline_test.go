@@ -149,7 +149,10 @@ func TestBaseline_http(t *testing.T) {
 }
 
 // The types of these metrics are in the baseline of package internal/test/baseline/source.
-func TestBaseline_metrics(t *testing.T) {
+func TestBaseline_metrics(t *testing.T) { baseline.Check(t, "metrics", describedMetrics(t)) }
+
+// describedMetrics returns the metrics and labels of a single node and of a member, including those without a series.
+func describedMetrics(t *testing.T) []string {
 	dir := t.TempDir()
 	write := func(name string, data []byte) string {
 		require.NoError(t, os.WriteFile(filepath.Join(dir, name), data, 0o600))
@@ -168,5 +171,5 @@ func TestBaseline_metrics(t *testing.T) {
 			lines = append(lines, where+" "+line)
 		}
 	}
-	baseline.Check(t, "metrics", lines)
+	return lines
 }

@@ -16,6 +16,8 @@ import (
 
 	rpccode "google.golang.org/genproto/googleapis/rpc/code"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/test/tier"
@@ -246,4 +248,18 @@ func methodNames(methods []grpc.MethodDesc) []string {
 		names = append(names, m.MethodName)
 	}
 	return names
+}
+
+func TestDocs_explainExactlyTheMetricsThatExist(t *testing.T) {
+	documented, described := map[string]bool{}, map[string]bool{}
+	_, table, _ := strings.Cut(page(t, "monitoring.md"), "\n## Metrics\n")
+	for part := range strings.SplitSeq(table, "`") {
+		if strings.HasPrefix(part, "switchyard_") {
+			documented[part] = true
+		}
+	}
+	for _, line := range describedMetrics(t) {
+		described[strings.Fields(line)[1]] = true
+	}
+	require.Equal(t, described, documented)
 }

@@ -92,11 +92,4 @@ func TestMetrics_areDocumented(t *testing.T) {
 	if len(found) < 5 {
 		t.Errorf("only %d metrics found", len(found))
 	}
-	// A single server with one queue has only some of the metrics; the baseline has the others.
-	baseline := baselineMetrics(t)
-	for name := range documented {
-		if !found[name] && !baseline[name] {
-			t.Errorf("docs/monitoring.md explains %s, which a server does not have", name)
-		}
-	}
 }
