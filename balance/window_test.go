@@ -4,6 +4,8 @@ import (
 	"math"
 	"testing"
 	"time"
+
+	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 func TestWindow_sizeFollowsTheSet(t *testing.T) {
@@ -129,6 +131,7 @@ func TestWindow_weights(t *testing.T) {
 }
 
 func TestWindow_followsTheLoadBandAtOnce(t *testing.T) {
+	tier.Declare(t, tier.Sequential)
 	const n = 60
 	b, _ := newTest(t, Config{Policy: Aperture{Smooth: -1}}, n)
 	var sizes []int

@@ -2,7 +2,7 @@
 
 # The stages of the three tiers. Each is a target. STAGES="..." runs only some, and WITHOUT="..." leaves some out.
 TEST_STAGES   := check-format go-tests vet python-tests typescript-tests
-CI_STAGES     := check-modules check-proto check-vulnerabilities lint python-lint typescript-lint race process typescript-redis modules
+CI_STAGES     := check-modules check-proto check-vulnerabilities lint shell-lint python-lint typescript-lint race process typescript-redis modules
 VERIFY_STAGES := deep python-deep django6 typescript-deep runtimes attacks backups proxies browser chaos postgres model mutants \
 	schedules old-clients upgrades packages kubernetes deployment
 stages = $(filter-out $(WITHOUT),$(or $(STAGES),$(1)))
@@ -81,12 +81,13 @@ sequential: runner
 process: runner sdks ## Real processes: kill -9, a torn log, a full disk, the examples, and conformance
 	@$(WITH_SDKS) $(call go-test,ci,-only Process) -count=1
 
-# The tests of the browser's module need Chromium, and make browser runs them.
+# bench/balance has only measurements. The tests of the browser's module need Chromium, and make browser runs them.
 .PHONY: modules
 modules: runner ## Vet the other Go modules, and run their tests
-	@for module in bench bench/balance tools/release; do \
+	@for module in bench tools/release; do \
 		echo $$module; $(GO) vet -C $$module ./...; $(call go-test,ci,-C $$module -events $(BIN)/logs/$$module.json) -count=1 ./...; \
 	done
+	@$(GO) vet -C bench/balance ./...
 	@$(GO) vet -C internal/test/browser ./...
 
 .PHONY: check
@@ -116,3 +117,7 @@ check-vulnerabilities:
 .PHONY: lint
 lint: ## staticcheck with the settings of staticcheck.conf
 	@$(TOOL) staticcheck ./...
+
+.PHONY: shell-lint
+shell-lint:
+	@shellcheck --severity warning scripts/*.sh .ci/*

@@ -21,6 +21,7 @@ if [ "$1" = ci ]; then
 	PATH="$PATH:/usr/sbin$(printf ':%s' /usr/lib/postgresql/*/bin)"
 	need 'a C compiler, for the race detector' command -v "${CC:-cc}"
 	need git command -v git
+	need ShellCheck command -v shellcheck
 	need curl command -v curl
 	need 'promtool, which comes with Prometheus' command -v promtool
 	need redis-server command -v redis-server

@@ -3,11 +3,14 @@ package shard
 import (
 	"strings"
 	"testing"
+
+	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
 // TestMove_brokenRulesAreCaught breaks one rule of the protocol at a time. The explorer must find a
 // story in which that hurts.
 func TestMove_brokenRulesAreCaught(t *testing.T) {
+	tier.Declare(t, tier.Sequential)
 	// ids makes kinds of events pass as if they belonged to the transfer that the row knows.
 	ids := func(r *rules, kinds ...EventKind) {
 		r.step = func(row Row, ev Event) (Row, Effect, error) {
