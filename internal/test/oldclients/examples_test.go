@@ -82,13 +82,19 @@ func TestDocumentedExamples_passWithTheCurrentModule(t *testing.T) {
 			if path == "examples" || path == "internal" {
 				return fs.SkipDir
 			}
-			if err == nil && strings.HasPrefix(d.Name(), "example_") && strings.HasSuffix(path, "_test.go") {
+			if err == nil && strings.HasPrefix(d.Name(), "example") && strings.HasSuffix(path, "_test.go") {
 				copyFile(t, filepath.Join(source, path), filepath.Join(module, path))
 				reword(t, filepath.Join(module, path))
 				copyHelper(t, filepath.Dir(path), module)
 			}
 			return err
 		}))
+		// Later releases have helpers that need only public packages.
+		for _, helper := range []string{"internal/test/sdk/exampleserver/main.go", "switchyardtest/helper_test.go"} {
+			if _, err := os.Stat(filepath.Join(source, helper)); err == nil {
+				copyFile(t, filepath.Join(source, helper), filepath.Join(module, helper))
+			}
+		}
 		out, err := run(t, module, "go", "test", "-count=1", "-v", "./...")
 		require.NoError(t, err, out)
 		require.Contains(t, out, "--- PASS: Example")

@@ -20,12 +20,3 @@ func startNode() (address string, stop func() error, err error) {
 	go func() { done <- node.Run(ctx) }()
 	return node.Addr(), func() error { cancel(); return <-done }, nil
 }
-
-// exampleServer takes the place of startNode from e1517758 on. The node runs until the tests end.
-func exampleServer() string {
-	address, _, err := startNode()
-	if err != nil {
-		panic(err)
-	}
-	return address
-}
