@@ -19,7 +19,7 @@ import (
 // output.
 func runExample(t *testing.T, name string, args ...string) []string {
 	t.Helper()
-	tier.Declare(t, tier.Process)
+	tier.Declare(t, tier.CI)
 	binary := filepath.Join(t.TempDir(), name)
 	if out, err := exec.Command("go", "build", "-o", binary, "./"+name).CombinedOutput(); err != nil {
 		t.Fatalf("build: %v\n%s", err, out)
