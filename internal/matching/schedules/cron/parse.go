@@ -105,7 +105,10 @@ func parse(text string) (*Line, error) {
 	}
 	fields := strings.Fields(text)
 	l.doubtPositions(fields)
-	misplaced := l.Doubt
+	var misplaced error
+	if l.Misread {
+		misplaced = l.Doubt
+	}
 	if err := l.read(fields); err != nil {
 		// Fields that are out of place explain an error better than the field in which it shows.
 		return nil, cmp.Or(misplaced, err)
@@ -127,9 +130,11 @@ func (l *Line) doubtPositions(fields []string) {
 		return len(fields) > 5 && i >= 0 && i < len(fields) && fields[i] != "*" && fields[i] != "?"
 	}
 	for i, f := range fields {
-		if left, right := strings.TrimLeft(f, joiners) != f, strings.TrimRight(f, joiners) != f; left || right {
-			l.doubt(left && continues(i-1) || right && continues(i+1),
-				fmt.Errorf("%.40q is incomplete, and a blank starts the next field; write lists and ranges without blanks, as in 8,18", f))
+		switch left, right := strings.TrimLeft(f, joiners) != f, strings.TrimRight(f, joiners) != f; {
+		case left && continues(i-1) || right && continues(i+1) || strings.Trim(f, "-/") != f || strings.Trim(f, ",") == "":
+			l.doubt(true, fmt.Errorf("%.40q is incomplete, and a blank starts the next field; write lists and ranges without blanks, as in 8,18", f))
+		case left || right:
+			l.doubt(false, fmt.Errorf("%.40q has a stray comma, which is ignored; write lists without blanks, as in 8,18", f))
 		}
 	}
 	// AWS requires a "?" in one of its day fields. With seconds in front, those would be the hour and the month.
@@ -232,8 +237,7 @@ func (l *Line) readRange(f *field, item string, into *set) (err error) {
 	if from == "*" || from == "?" {
 		l.bothDays = l.bothDays || step == 1 && (f == dayField || f == weekdayField)
 		if ranged {
-			// The end of the range is ignored.
-			l.doubt(to != strconv.Itoa(f.high), fmt.Errorf("%s %.40q: a range cannot begin with %s", f.name, item, from))
+			l.doubt(to != strconv.Itoa(f.high), fmt.Errorf("%s %.40q: the end of a range that begins with %s is ignored; begin it with %d", f.name, item, from, f.low))
 		}
 	} else {
 		if first, err = l.value(f, from); err == nil && ranged {

@@ -48,7 +48,8 @@ func TestParse_saysWhyItRefuses(t *testing.T) {
 
 func TestParse_doubtsWhatIsAmbiguous(t *testing.T) {
 	for text, why := range map[string]string{
-		"0 8, 18 * * *": "without blanks", "0 8 ,18 * * *": "without blanks", "0 *-5 * * *": "cannot begin with *",
+		"0 8, 18 * * *": "without blanks", "0 8 ,18 * * *": "without blanks", "0 *-5 * * *": "begin it with 0",
+		"0 8,18, * * *":   "stray comma, which is ignored",
 		"0 15 10 ? * 6#3": "Quartz", "0 30 7 ? * MON-6": "Quartz", "0 0 0 ? * 6L": "Quartz", "0 0 0 * * 2 *": "Quartz",
 		"0 12 * * ? *": "AWS", "0/15 * ? * * *": "AWS",
 	} {
