@@ -45,6 +45,19 @@ func TestLoading_a_root_has_only_partitions_with_work_loaded_and_counts_them(t *
 	require.Zero(t, forced("failed"))
 }
 
+func TestLoading_aBacklogThatHasMovedIsLoadedWithoutACaller(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		ring, fs := newCluster(t, 3, func(id routing.Partition) int { return int(id.Number) }, nil)
+		fs[0].makeQueue("q", 2)
+		fs[0].addTo("q", 0, spec("x"))
+		fs[1].addTo("q", 1, spec("x"))
+		time.Sleep(40 * time.Second) // The root's next regular round is minutes away.
+		ring.setOwner(func(id routing.Partition) int { return 2 * int(id.Number) })
+		time.Sleep(30 * time.Second)
+		require.True(t, fs[2].isLoaded("q", 1))
+	})
+}
+
 func TestLoading_by_force_never_takes_a_root_and_does_not_cascade(t *testing.T) {
 	f := newFixture(t, newStore(t, ""), nil)
 	f.makeQueue("q", 4)

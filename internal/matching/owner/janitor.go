@@ -19,6 +19,7 @@ func (t *Table) janitor() {
 	defer ticker.Stop()
 	settled := time.NewTimer(time.Hour)
 	defer settled.Stop()
+	moved := 0 // rounds that have yet to look for partitions with a new owner
 	for {
 		select {
 		case <-t.janitorStop:
@@ -28,12 +29,14 @@ func (t *Table) janitor() {
 				t.UnloadIdle()
 				t.Shed()
 				t.unloadNotOwned() // in case a change was not reported
-				t.maintain()
+				t.maintain(moved > 0)
 				t.refreshRows()
 				t.Activity.Rank()
 				return nil
 			})
+			moved = max(moved-1, 0)
 		case <-t.changed:
+			moved = 2 // The first may come before the new owners know.
 			settled.Reset(t.options.OwnershipDelay)
 		case <-settled.C:
 			t.unloadNotOwned()
@@ -95,8 +98,8 @@ func (t *Table) UnloadIdle() {
 }
 
 // maintain records the use of sticky queues, and has each root look after its queue. Partitions that have tasks but no
-// callers stay in memory that way.
-func (t *Table) maintain() {
+// callers stay in memory that way, and return there if they may have moved to another node.
+func (t *Table) maintain(moved bool) {
 	now := t.Monotonic()
 	for _, e := range t.snapshot() {
 		switch id := e.ID(); {
@@ -107,6 +110,8 @@ func (t *Table) maintain() {
 		case id.IsRoot() && now-e.maintained >= int64(t.options.IdleTime)/2:
 			e.maintained = now
 			t.options.Maintain(e.Runner)
+			t.loadSiblings(e.Runner)
+		case moved:
 			t.loadSiblings(e.Runner)
 		}
 	}
