@@ -169,6 +169,9 @@ func printSchedules(a *cli.App, all iter.Seq2[*switchyard.ScheduleInfo, error]) 
 			}
 			continue
 		}
+		for _, warning := range s.Warnings {
+			printWarning(a.Stderr, s.Queue+"/"+s.Name+": "+warning)
+		}
 		if t == nil {
 			t = a.NewTable("QUEUE", "NAME", "WHEN", "LAST FIRE", "NEXT FIRE", "OWNER")
 		}
