@@ -76,8 +76,9 @@ class Process:
             self._signal(os.killpg, signal.SIGKILL)
             self._ended = True
             self._writer.close()
-            if guard:
-                await guard.communicate(b"\n")
+            if guard and guard.stdin:
+                guard.stdin.close()  # It may be dead already, so a write could break the pipe.
+                await guard.wait()
 
     async def _read(self, reader: asyncio.StreamReader, receive: Callable[[messages.FromChild], None]) -> None:
         while True:
