@@ -25,7 +25,7 @@ func TestWorker_stopWaitsForRunningJobsAndReleasesTheOthers(t *testing.T) {
 	w := startWorker(t, client, HandlerFunc(func(ctx context.Context, job *Job) error {
 		<-proceed
 		return ctx.Err()
-	}), WorkerOptions{Concurrency: 2, Prefetch: 4})
+	}), WorkerOptions{Concurrency: 2, Prefetch: 4, Polls: 1}) // Two polls in turn may leave room that is not worth a third.
 	await.True(t, "two run and four wait", func() bool { s := w.Stats(); return s.Running == 2 && s.Waiting == 4 })
 	w.stop()
 	await.True(t, "those that wait are released", func() bool { return w.Stats().Released == 4 })

@@ -315,7 +315,7 @@ func TestReal_stopHandsBackAtOnce(t *testing.T) {
 	w, stop := work(t, client, switchyard.HandlerFunc(func(ctx context.Context, _ *switchyard.Job) error {
 		<-ctx.Done()
 		return ctx.Err()
-	}), switchyard.WorkerOptions{Concurrency: 4, Prefetch: 10, StopTimeout: time.Millisecond})
+	}), switchyard.WorkerOptions{Concurrency: 4, Prefetch: 10, Polls: 1, StopTimeout: time.Millisecond})
 	await.True(t, "tasks run and wait", func() bool { s := w.Stats(); return s.Running == 4 && s.Waiting == 10 })
 	if err := stop(); err != nil {
 		t.Fatal(err)
