@@ -20,7 +20,7 @@ func (n *Member) CanStop() error {
 func canStop(s engine.Status, nodes []membership.Node, planned int) error {
 	voters := slices.DeleteFunc(slices.Clone(s.Members), func(m engine.Member) bool { return !m.Voter })
 	// Staying helps nobody if the member has no vote, or is not part of a majority, or none is needed.
-	if s.Master == "" || s.Shared || !slices.ContainsFunc(voters, func(m engine.Member) bool { return m.ID == s.Member }) {
+	if s.Master == "" || !s.Votes() || !slices.ContainsFunc(voters, func(m engine.Member) bool { return m.ID == s.Member }) {
 		return nil
 	}
 	for _, m := range voters {

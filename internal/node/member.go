@@ -195,8 +195,7 @@ func openMember(p Prepared, reg prometheus.Registerer) (_ Core, err error) {
 	n.looking.Go(func() { n.watchMajorities(look) })
 	n.looking.Go(func() { t.forgetOutsiders(look, n.Router) })
 	if n.Storage != nil {
-		// Nodes that share their rows cannot have copies of them.
-		if !n.Storage.Status().Shared {
+		if n.Storage.Status().MembersHoldRows() {
 			n.looking.Go(func() { n.watchNamesake(look) })
 			n.looking.Go(func() { n.watchRivals(look) })
 		}

@@ -12,7 +12,6 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
 	"github.com/switchyard-dev/switchyard/internal/shard/membership"
-	"github.com/switchyard-dev/switchyard/internal/shard/router"
 	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
@@ -123,7 +122,7 @@ func (n *Member) Ready(now time.Time) error {
 		part := slices.ContainsFunc(s.Members, func(m engine.Member) bool { return m.ID == s.Member })
 		if n.ownMaster.missing(now, part && s.State == engine.Replica && s.Master == "") {
 			return reason.New(codes.Unavailable, reason.NotReady, nil,
-				"replica set %s has no master that this node can reach; %s; %s", set, router.WhatElects(s.Shared), cmp.Or(s.Warning, n.outlook.Load().waits))
+				"replica set %s has no master that this node can reach; %s; %s", set, s.WhatElects(), cmp.Or(s.Warning, n.outlook.Load().waits))
 		}
 	}
 	if n.anyMaster.missing(now, !n.Router.HasMaster()) {

@@ -85,10 +85,7 @@ func (n *Member) checkGeneration(ctx context.Context, latest uint64) bool {
 		}
 	}
 	c := n.config
-	remedy := "move " + c.Engine.Dir + " away"
-	if n.Storage.Status().Shared {
-		remedy = "give it that set's postgres.url and postgres.schema"
-	}
+	remedy := n.Storage.Status().HowToSwitch(c.Engine.Dir)
 	why := fmt.Errorf("replica set %[1]s was removed from the store and its name was used again, and this node has data from before that. "+
 		"It stops and keeps its data. To join the new replica set, %[2]s, start the node, and if it is not a member run: switchyard shard add-member %[1]s %[3]s",
 		c.ReplicaSet, remedy, c.Name)

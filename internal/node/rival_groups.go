@@ -34,7 +34,7 @@ type neighbour struct {
 // is the master as soon as it is open, so it has to ask before any router can reach it.
 func (n *Member) checkRivals(ctx context.Context) error {
 	s := n.Storage.Status()
-	if len(s.Members) != 1 || s.Shared {
+	if len(s.Members) != 1 || !s.MembersHoldRows() {
 		return nil
 	}
 	undecided := func(b neighbour) bool {

@@ -93,11 +93,7 @@ func openSingle(p Prepared, reg prometheus.Registerer) (_ Core, err error) {
 	quotas.Start(r, queues.Queues)
 	upgrades := upgrade.New(upgrade.Options{Gate: level, Storage: store, Router: r, Logger: logger})
 	// A single node has no cluster ID, so its backups are named after a random one that is kept with its data.
-	st := store.Status()
-	id := st.Member
-	if st.Shared {
-		id = engine.Origin(st.Group)
-	}
+	id := store.Status().DataID()
 	backups := backup.New(backup.Options{
 		Router: r, Queues: queues.Queues, Cluster: fmt.Sprintf("%s%.8s", backup.SinglePrefix, id), Level: level,
 		Migrating: upgrades.Ready, Restored: queues.OwnershipChanged, Logger: logger,

@@ -106,7 +106,7 @@ func (t *topology) forgetOutsiders(ctx context.Context, r *router.Router) {
 		missing := t.missing()
 		for b := shard.BucketID(1); len(missing) > 0 && uint32(b) <= r.BucketCount(); b++ {
 			if set, err := r.Route(b); err == nil {
-				missing = slices.DeleteFunc(missing, func(name string) bool { return name == set && !r.Shared(set) })
+				missing = slices.DeleteFunc(missing, func(name string) bool { return name == set && r.Kind(set).KeepsStoppedMembers() })
 			}
 		}
 		if len(missing) > 0 {

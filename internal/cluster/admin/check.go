@@ -171,7 +171,7 @@ func (c *check) members(info router.Info) (found []*v1.StoreFinding) {
 			}
 		}
 		for _, g := range groupOf(set) {
-			if !set.Status.Shared && !slices.Contains(set.Forgotten, g.GetId()) && !slices.ContainsFunc(set.Members, func(m router.MemberInfo) bool { return m.ID == g.GetId() }) {
+			if set.Status.KeepsStoppedMembers() && !slices.Contains(set.Forgotten, g.GetId()) && !slices.ContainsFunc(set.Members, func(m router.MemberInfo) bool { return m.ID == g.GetId() }) {
 				found = append(found, unseen(set.Name, g))
 			}
 		}
@@ -195,7 +195,7 @@ func (c *check) members(info router.Info) (found []*v1.StoreFinding) {
 func (c *check) member(set *router.ReplicaSetInfo, m *router.MemberInfo) *v1.StoreFinding {
 	f := &v1.StoreFinding{Severity: severityError, Kind: kindUnreachable, ReplicaSet: set.Name, Member: m.ID}
 	switch {
-	case m.Err != nil && (!set.Belongs(m.ID) || set.Status.Shared):
+	case m.Err != nil && (!set.Belongs(m.ID) || !set.Status.MembersHoldRows()):
 		return nil // it was taken out, or has no rows
 	case m.Err != nil:
 		f.Text = "it does not answer, so its rows cannot be checked: " + m.Err.Error()

@@ -29,7 +29,7 @@ func (c *check) files(ctx context.Context, set *router.ReplicaSetInfo) (damaged 
 			return false, ctx.Err()
 		case err != nil:
 			f.Kind, f.Text, f.Repair = kindNotChecked, "its files could not be verified: "+err.Error(), "see its node's log, then run the check again"
-		case rows != "" && set.Status.Shared:
+		case rows != "" && !set.Status.MembersHoldRows():
 			damaged, f.Text, f.Repair = true, rows, "restore a backup"
 		case rows != "":
 			damaged = true

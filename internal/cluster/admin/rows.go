@@ -87,7 +87,7 @@ func (c *check) comparisons(info router.Info, p *places) (jobs []*comparison) {
 		for k := range set.Members {
 			// One that was the master until a moment ago may still say so. A member that was taken out keeps
 			// the rows of that day.
-			if m := &set.Members[k]; m.Err == nil && m.ID != set.Master && !set.Status.Shared && memberState(set, m) != memberNone && (m.State == engine.Replica || m.State == engine.Master) {
+			if m := &set.Members[k]; m.Err == nil && m.ID != set.Master && set.Status.MembersHoldRows() && memberState(set, m) != memberNone && (m.State == engine.Replica || m.State == engine.Master) {
 				j.replicas = append(j.replicas, m.ID)
 			}
 		}

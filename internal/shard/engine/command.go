@@ -89,3 +89,14 @@ func ParseHead(head []byte, names *Names, cmd *Command) error {
 	cmd.Function, cmd.Label = names.of(head[headFixed:headFixed+n]), head[headFixed+n:]
 	return nil
 }
+
+// Check returns why an engine that takes up to maxArgs bytes of arguments refuses the command, or nil.
+func (c *Command) Check(maxArgs int) error {
+	switch {
+	case len(c.Function) == 0 || len(c.Function) > MaxFunctionName:
+		return &shard.Error{Code: shard.FunctionNotFound, Bucket: c.Bucket, Reason: fmt.Sprintf("a name must be 1 to %d bytes, not %d", MaxFunctionName, len(c.Function))}
+	case len(c.Args) > maxArgs:
+		return &shard.Error{Code: shard.ArgumentsTooLarge, Bucket: c.Bucket, Reason: fmt.Sprintf("%d bytes, the limit is %d", len(c.Args), maxArgs)}
+	}
+	return nil
+}

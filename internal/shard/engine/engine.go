@@ -91,7 +91,7 @@ type Engine interface {
 // ReadLease is how long a read lease lasts, and so how stale the rows can be after LeaseBarrier.
 const ReadLease = 500 * time.Millisecond
 
-// Group manages the members of an engine. With Status.Shared, they join and leave by starting and stopping, so AddMember
+// Group manages the members of an engine. Unless it KeepsStoppedMembers, they join and leave by starting and stopping, so AddMember
 // only confirms that, and there is no data to discard or to hold back. Its methods may be called
 // from any goroutine. All but Bootstrap, Discard and HoldBack are for the master; others answer NonMaster.
 type Group interface {
@@ -185,7 +185,7 @@ type Command struct {
 type Machine interface {
 	// Reset tells the machine that the rows are now those of r: once before the first
 	// command, and whenever the engine took over the state of another replica, which may be older. The
-	// reader must not be used after Reset returned. It may have only the rows of bucket 0; see Status.Shared.
+	// reader must not be used after Reset returned. It may have only the rows of bucket 0; see Kind.MembersHoldRows.
 	Reset(r Reader) error
 	// Apply carries out cmd through tx. When it returns an error, nothing that it wrote
 	// is kept and the error goes to the proposer as it is. An error made by Fatal
@@ -299,6 +299,7 @@ const (
 
 // Status is the condition of an engine at one moment.
 type Status struct {
+	Kind
 	State State
 	// DiskStalled is set while a write to the disk has had no answer for so long that something is
 	// wrong with it; Warning says more.
@@ -317,9 +318,6 @@ type Status struct {
 	Members []Member
 	// Group is the id of the group, empty for a member without data.
 	Group string
-	// Shared is set if the rows are kept outside the members. Any one of them can then be the master, without a majority.
-	// They come and go as they start and stop, and only the master has views: the others know just bucket 0.
-	Shared bool
 	// Former are the names and addresses of all members from before a recovery, for as long as the
 	// recovered member is the only one.
 	Former []Member

@@ -147,10 +147,8 @@ func (i *inspector) members(f inspection) (answering int) {
 			if !m.Incomplete && m.State != engine.Failed && m.State != engine.Damaged {
 				intact = append(intact, m.ID)
 			}
-		} else if f.Status.Shared {
-			i.alert(Yellow, shard.LowRedundancy, f.Name, "node %s is running but does not use the replica set's database; give all its nodes the same postgres.url and postgres.schema", m.ID)
 		} else {
-			i.alert(Yellow, shard.LowRedundancy, f.Name, "node %s is running but is not a member, because it was not added yet or was removed; add it with: switchyard shard add-member %s %s; or stop it", m.ID, f.Name, m.ID)
+			i.alert(Yellow, shard.LowRedundancy, f.Name, "node %s is running but %s", m.ID, f.Status.WhyOutside(f.Name, m.ID))
 		}
 		switch {
 		case m.State == engine.Failed && f.Master != "":
@@ -170,7 +168,7 @@ func (i *inspector) members(f inspection) (answering int) {
 			i.alert(min(Level(a.GetLevel()), Red), shard.Code(a.GetCode()), f.Name, "member %s: %s", m.ID, a.GetText())
 		}
 	}
-	if f.Status.Shared {
+	if !f.Status.MembersHoldRows() {
 		return answering
 	}
 	i.nearest(f, answering)
@@ -239,10 +237,10 @@ func (i *inspector) noMaster(f inspection, answering int) {
 	case lost >= 0:
 		i.alert(Red, shard.LostCommits, f.Name, "%s", f.Members[lost].Warning)
 		return
-	case r.Shared && (f.Masterless >= longElection/2 || slices.ContainsFunc(f.Members, func(m MemberInfo) bool { return m.WarningCode == shard.StoreFailed })):
-		i.alert(Red, shard.MissingMaster, f.Name, "it has no master; %s; see its members' warnings", WhatElects(true))
+	case !r.Votes() && (f.Masterless >= longElection/2 || slices.ContainsFunc(f.Members, func(m MemberInfo) bool { return m.WarningCode == shard.StoreFailed })):
+		i.alert(Red, shard.MissingMaster, f.Name, "it has no master; %s; see its members' warnings", r.WhatElects())
 		return
-	case r.Shared:
+	case !r.Votes():
 		i.alert(Orange, shard.MissingMaster, f.Name, "it currently has no master; a member should take over within seconds")
 		return
 	case len(r.Holders) == 0 && len(r.Damaged) > 0:

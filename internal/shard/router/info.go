@@ -354,14 +354,14 @@ func inspect(ctx context.Context, s *replicaSet) inspection {
 		for i := range out.Members {
 			// The members did not reply at the same instant, so a replica may even seem to be ahead
 			// of its master.
-			if m := &out.Members[i]; m.Err == nil && m.Applied < info.GetApplied() && !info.GetShared() {
+			if m := &out.Members[i]; m.Err == nil && m.Applied < info.GetApplied() && out.Status.MembersHoldRows() {
 				m.Lag = info.GetApplied() - m.Applied
 				// A master that replies late must not make its replicas look slow.
 				m.LagTime = max(behind(info.GetHistory(), m.Applied)-took[best], 0)
 			}
 		}
 	}
-	if out.Status.Shared && out.Status.Group != "" {
+	if !out.Status.KeepsStoppedMembers() && out.Status.Group != "" {
 		out.followComings()
 	}
 	return out
@@ -430,7 +430,7 @@ func (m *member) inspect(ctx context.Context) (info *v1.StorageInfoResponse, ran
 
 func engineStatus(info *v1.StorageInfoResponse) engine.Status {
 	st := engine.Status{
-		State: engine.State(info.GetEngineState()), Warning: info.GetWarning(), WarningCode: warningCode(info), Group: info.GetGroup(), Shared: info.GetShared(),
+		State: engine.State(info.GetEngineState()), Warning: info.GetWarning(), WarningCode: warningCode(info), Group: info.GetGroup(), Kind: engine.Kind{Shared: info.GetShared()},
 		Applied: info.GetApplied(), Logged: info.GetLogged(), InFlight: int(info.GetInFlight()), InFlightBytes: info.GetInFlightBytes(),
 		SnapshotAt: info.GetSnapshotAt(), LogBytes: info.GetLogBytes(), StateBytes: info.GetStateBytes(),
 	}

@@ -30,8 +30,7 @@ type Remains struct {
 	// Replaced are those that were started with the data that they had before they were replaced. It
 	// gives them no vote.
 	Replaced []string
-	// Shared is set if the members keep no data themselves; see engine.Status.
-	Shared bool
+	engine.Kind
 }
 
 // RemainsOf combines the reports of members, by id; nil for one that does not answer.
@@ -54,7 +53,7 @@ func RemainsOf(said map[string]*v1.StorageInfoResponse) (r Remains) {
 	}
 	slices.Sort(r.Holders)
 	slices.Sort(r.Damaged)
-	if r.Shared = latest.GetShared(); r.Shared {
+	if r.Shared = latest.GetShared(); !r.KeepsStoppedMembers() {
 		r.Voters, r.Present = len(r.Holders), len(r.Holders)
 		return r
 	}
@@ -96,7 +95,7 @@ func wasReplaced(info *v1.StorageInfoResponse, is *v1.StorageMember) bool {
 }
 
 // Electable reports whether enough members are present to elect a master.
-func (r Remains) Electable() bool { return r.Present > r.Voters/2 }
+func (r Remains) Electable() bool { return r.Present >= r.Quorum(r.Voters) }
 
 // String describes who is present and who is missing: "1 of 3 members with a vote are there with
 // their data; n1 does not answer".
@@ -154,14 +153,6 @@ func HasBuckets(info *v1.StorageInfoResponse) bool {
 		}
 	}
 	return false
-}
-
-// WhatElects says what a replica set needs in order to have a master.
-func WhatElects(shared bool) string {
-	if shared {
-		return "one of its members must be able to write to its database"
-	}
-	return "more than half of its members must be running and connected"
 }
 
 // WhatHelpsDamaged is what to do when nobody who answers has data that can be used, and some members have

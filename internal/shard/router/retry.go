@@ -175,7 +175,7 @@ func (r *Router) wait(ctx context.Context, t *try, b shard.BucketID, pause time.
 func (r *Router) once(ctx context.Context, t *try, q *request) {
 	s := t.set
 	t.setSeq = s.seq.Load()
-	if s.shared.Load() {
+	if !s.kind().MembersHoldRows() {
 		r.askMaster(ctx, t, q)
 		return
 	}

@@ -36,7 +36,7 @@ type replicaSet struct {
 
 	verdict   majorityCheck
 	hadMaster atomic.Bool // a member has named one, so it was created, even if no other replica set has recorded that yet
-	// shared is set if only the master reads rows; see engine.Status.
+	// shared is the field of its engine.Kind.
 	shared atomic.Bool
 
 	mu         sync.Mutex
@@ -271,11 +271,15 @@ func (r *Router) Generation(set string) uint64 {
 	return s.generation
 }
 
-// Shared reports whether the members of a replica set share their rows; see engine.Status.
-func (r *Router) Shared(set string) bool {
-	s := r.set(set)
-	return s != nil && s.shared.Load()
+// Kind returns the kind of a replica set's engine, or the zero value if that is not known.
+func (r *Router) Kind(set string) (k engine.Kind) {
+	if s := r.set(set); s != nil {
+		k = s.kind()
+	}
+	return k
 }
+
+func (s *replicaSet) kind() engine.Kind { return engine.Kind{Shared: s.shared.Load()} }
 
 // hint records that m has denied being the master, and which member it named instead. It reports
 // whether there is another member to try at once.
@@ -326,7 +330,7 @@ func (s *replicaSet) noMaster(b shard.BucketID) error {
 		// or a network that somebody has to repair.
 		if up {
 			return &shard.Error{Code: shard.MissingMaster, Bucket: b, ReplicaSet: s.name,
-				Reason: "its members answer, but none of them is the master; " + WhatElects(s.shared.Load())}
+				Reason: "its members answer, but none of them is the master; " + s.kind().WhatElects()}
 		}
 		if why != nil {
 			last = why

@@ -51,7 +51,7 @@ func (s *Storage) runCompare(ctx context.Context) {
 			return
 		}
 		rate := s.compareRate.Load()
-		if st := s.Status(); rate == 0 || st.State != engine.Master || len(st.Members) < 2 || st.Shared {
+		if st := s.Status(); rate == 0 || st.State != engine.Master || len(st.Members) < 2 || st.OneCopy() {
 			// Another master has compared in the meantime, so this one does not continue where it
 			// once stopped.
 			from, next = nil, min(compareRetry, s.opts.CompareEvery)

@@ -21,7 +21,7 @@ import (
 // needsFence reports whether this member was recovered and has not dropped its stale buckets since.
 func (s *Storage) needsFence() bool {
 	st := s.Status()
-	return s.opts.Link != nil && (st.Shared || st.Claim().Alone) && engine.Generation(st.Group) > 0 && s.metadata.get(metaUnfenced) != st.Group
+	return s.opts.Link != nil && st.OneCopy() && engine.Generation(st.Group) > 0 && s.metadata.get(metaUnfenced) != st.Group
 }
 
 func (s *Storage) fenceRecovered(why string) {
@@ -51,7 +51,7 @@ func (s *Storage) DropStaleBuckets(ctx context.Context, others []string) error {
 }
 
 func (s *Storage) dropStale(ctx context.Context, others []string) error {
-	if s.Status().Shared && !s.needsFence() {
+	if !s.Status().MembersHoldRows() && !s.needsFence() {
 		return nil // Another member has been the master.
 	}
 	// Only the replayed log shows whether an earlier start has completed the recovery.

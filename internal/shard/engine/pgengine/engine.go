@@ -88,13 +88,8 @@ func (e *Engine) fail(err error) {
 }
 
 func (e *Engine) Propose(cmd engine.Command, done func([]byte, error)) {
-	var err error
-	switch {
-	case len(cmd.Function) == 0 || len(cmd.Function) > engine.MaxFunctionName:
-		err = &shard.Error{Code: shard.FunctionNotFound, Bucket: cmd.Bucket, Reason: fmt.Sprintf("a name must be 1 to %d bytes, not %d", engine.MaxFunctionName, len(cmd.Function))}
-	case len(cmd.Args) > maxArgs:
-		err = &shard.Error{Code: shard.ArgumentsTooLarge, Bucket: cmd.Bucket, Reason: fmt.Sprintf("%d bytes, the limit is %d", len(cmd.Args), maxArgs)}
-	default:
+	err := cmd.Check(maxArgs)
+	if err == nil {
 		err = e.submit(proposal{cmd: cmd, done: done})
 	}
 	if err != nil {

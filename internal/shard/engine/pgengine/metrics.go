@@ -56,14 +56,7 @@ func (e *Engine) Collect(ch chan<- prometheus.Metric) {
 			pinned = p.held.Seconds()
 		}
 	}
-	gauge("store_master", "1 when this member is the master of its group.", flag(s.State == engine.Master))
-	gauge("store_failed", "1 when the store has failed.", flag(s.State == engine.Failed))
-	gauge("store_term", "Current term of this member.", float64(s.Term))
-	gauge("store_members", "Members of the group.", float64(len(s.Members)))
-	gauge("store_applied_index", "Index of the last applied command.", float64(s.Applied))
-	gauge("store_in_flight_commands", "Commands in flight.", float64(s.InFlight))
-	gauge("store_in_flight_bytes", "Argument bytes of commands in flight.", float64(s.InFlightBytes))
-	gauge("store_log_bytes_since_snapshot", "Bytes logged since the last snapshot.", float64(s.LogBytes))
+	s.Collect(ch)
 	gauge("store_disk_bytes", "Size of the row tables in bytes.", float64(s.StateBytes))
 	gauge("store_disk_waiting_seconds", "How long the current write has been waiting for the disk.", waiting)
 	gauge("postgres_horizon_pinned_seconds", "How long one transaction has kept PostgreSQL from reusing space.", pinned)

@@ -82,7 +82,7 @@ func (e *Engine) Status() engine.Status {
 	k := e.known
 	e.mu.Unlock()
 	s := engine.Status{
-		State: engine.Replica, Shared: true, Member: e.self.ID, Master: k.master, Term: uint64(k.term), Group: k.lineage,
+		State: engine.Replica, Kind: engine.Kind{Shared: true}, Member: e.self.ID, Master: k.master, Term: uint64(k.term), Group: k.lineage,
 		Applied: uint64(k.commands), Logged: uint64(k.commands), Level: max(k.level, feature.Base), Started: e.began, Elected: k.elected,
 	}
 	if trouble := cmp.Or(k.unreachable, k.ended); trouble != "" {

@@ -150,13 +150,8 @@ func (e *Engine) updateMeta(change func(*meta)) error {
 }
 
 func (e *Engine) Propose(cmd engine.Command, done func([]byte, error)) {
-	var err error
-	switch {
-	case len(cmd.Function) == 0 || len(cmd.Function) > engine.MaxFunctionName:
-		err = &shard.Error{Code: shard.FunctionNotFound, Bucket: cmd.Bucket, Reason: fmt.Sprintf("a name must be 1 to %d bytes, not %d", engine.MaxFunctionName, len(cmd.Function))}
-	case len(cmd.Args) > e.opts.MaxArgs:
-		err = &shard.Error{Code: shard.ArgumentsTooLarge, Bucket: cmd.Bucket, Reason: fmt.Sprintf("%d bytes, the limit is %d", len(cmd.Args), e.opts.MaxArgs)}
-	default:
+	err := cmd.Check(e.opts.MaxArgs)
+	if err == nil {
 		err = e.queue.add(&cmd, &e.clock, false, done)
 	}
 	if err != nil {

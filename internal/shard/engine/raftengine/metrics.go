@@ -120,11 +120,6 @@ func (h *histogram) read() (n uint64, sum float64, buckets map[float64]uint64) {
 
 // Descriptions of the metrics. Names start with switchyard_store.
 var (
-	descApplied    = desc("applied_index", "Index of the last applied command.")
-	descInFlight   = desc("in_flight_commands", "Commands in flight.")
-	descInFlightB  = desc("in_flight_bytes", "Argument bytes of commands in flight.")
-	descLogBytes   = desc("log_bytes_since_snapshot", "Bytes logged since the last snapshot.")
-	descFailed     = desc("failed", "1 if the store has failed and rejects all calls.")
 	descApplyBatch = desc("apply_batches_total", "Batches of log entries applied.")
 	descApplyEntry = desc("apply_entries_total", "Log entries applied.")
 	descCommits    = desc("row_batches_total", "Row batches committed.")
@@ -172,15 +167,7 @@ func (e *Engine) Collect(ch chan<- prometheus.Metric) {
 	}
 	// One status for all metrics, so that they agree with each other.
 	st, m := e.Status(), e.metrics
-	failed := 0.0
-	if st.Err != nil {
-		failed = 1
-	}
-	gauge(descApplied, float64(st.Applied))
-	gauge(descInFlight, float64(st.InFlight))
-	gauge(descInFlightB, float64(st.InFlightBytes))
-	gauge(descLogBytes, float64(st.LogBytes))
-	gauge(descFailed, failed)
+	st.Collect(ch)
 	count(descApplyBatch, m.applyBatches.Load())
 	count(descApplyEntry, m.applyEntries.Load())
 	count(descCommits, m.commits.Load())

@@ -8,9 +8,6 @@ import (
 
 // Descriptions of the metrics of the replica set.
 var (
-	descMaster      = desc("master", "1 when this member is the master of its group.")
-	descTerm        = desc("term", "Current Raft term of this member.")
-	descMembers     = desc("members", "Members of the group.")
 	descElected     = desc("elections_won_total", "Elections won by this member.")
 	descDeposed     = desc("masterships_lost_total", "Times this member lost mastership.")
 	descBarriers    = desc("read_barriers_total", "Quorum checks made to confirm mastership before reads.")
@@ -33,13 +30,6 @@ func (e *Engine) collectGroup(ch chan<- prometheus.Metric, st engine.Status) {
 	count := func(d *prometheus.Desc, v int64) {
 		ch <- prometheus.MustNewConstMetric(d, prometheus.CounterValue, float64(v))
 	}
-	master := 0.0
-	if st.State == engine.Master {
-		master = 1
-	}
-	gauge(descMaster, master)
-	gauge(descTerm, float64(st.Term))
-	gauge(descMembers, float64(len(st.Members)))
 	count(descElected, e.metrics.elected.Load())
 	count(descDeposed, e.metrics.deposed.Load())
 	count(descDiskStalls, e.metrics.diskStalls.Load())
