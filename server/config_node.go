@@ -8,6 +8,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
 	"github.com/switchyard-dev/switchyard/internal/node"
+	"github.com/switchyard-dev/switchyard/internal/shard/engine/pgengine"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftengine"
 	"github.com/switchyard-dev/switchyard/internal/shard/membership"
 	"github.com/switchyard-dev/switchyard/internal/shard/rebalancer"
@@ -65,6 +66,7 @@ func (c Config) nodeOptions() (o node.Options, err error) {
 	if o.Postgres, err = c.database(); err != nil {
 		return o, err
 	}
+	o.PostgresStart = pgengine.Start{MustExist: c.Postgres.MustExist, Wait: c.Postgres.Wait, Standby: c.Postgres.Standby}
 	o.RootKey, err = rootKey(c.Access.RootKeyFile)
 	return o, err
 }

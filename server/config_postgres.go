@@ -15,12 +15,18 @@ import (
 type PostgresConfig struct {
 	// URL is the connection string, such as "postgres://user:password@host/database".
 	URL string `yaml:"url"`
-	// URLFile is a file that contains it instead.
+	// URLFile is a file that contains it instead. It is read for each new connection.
 	URLFile string `yaml:"url_file"`
 	// Schema is the schema of the replica set. The default is "switchyard", and in a cluster "switchyard_" and the name of the set.
 	Schema string `yaml:"schema"`
 	// AllowUnsafe accepts a server that does not make commits durable.
 	AllowUnsafe bool `yaml:"allow_unsafe"`
+	// MustExist forbids the node to create its tables, so that a missing store is not taken for a new one.
+	MustExist bool `yaml:"must_exist"`
+	// Wait makes a starting node wait, not ready, until it can use its database. [New] returns only then.
+	Wait bool `yaml:"wait"`
+	// Standby implies Wait, and makes a single server also wait while another one is using the schema.
+	Standby bool `yaml:"standby"`
 }
 
 func (p PostgresConfig) given() bool { return p.URL != "" || p.URLFile != "" }
@@ -57,7 +63,7 @@ func (c Config) database() (d pgdb.Config, err error) {
 			return d, fmt.Errorf("postgres.url_file: %w", err)
 		}
 	}
-	d = pgdb.Config{URL: p.URL, Schema: cmp.Or(p.Schema, pgdb.DefaultSchema(set)), AllowUnsafe: p.AllowUnsafe}
+	d = pgdb.Config{URL: p.URL, URLFile: p.URLFile, Schema: cmp.Or(p.Schema, pgdb.DefaultSchema(set)), AllowUnsafe: p.AllowUnsafe}
 	if err := d.Validate(); err != nil {
 		return pgdb.Config{}, fmt.Errorf("postgres: %w", err)
 	}

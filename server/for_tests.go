@@ -1,6 +1,7 @@
 package server
 
 import (
+	"context"
 	"errors"
 	"log/slog"
 
@@ -8,12 +9,12 @@ import (
 )
 
 func init() {
-	serverhook.New = func(c any, logger *slog.Logger, o serverhook.Options) (any, error) {
+	serverhook.New = func(ctx context.Context, c any, logger *slog.Logger, o serverhook.Options) (any, error) {
 		config := c.(Config)
 		// Other nodes would not follow the clock, and after a restart the stored tasks would be from the future.
 		if o.Clock != nil && (!config.Memory || config.Cluster.ID != "") {
 			return nil, errors.New("server: a test clock needs a single node with its data in memory")
 		}
-		return create(config, logger, o, nil)
+		return create(ctx, config, logger, o, nil)
 	}
 }

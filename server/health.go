@@ -2,6 +2,7 @@ package server
 
 import (
 	"cmp"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -69,6 +70,7 @@ const (
 type probes struct {
 	address string
 	node    atomic.Pointer[Server] // nil until it runs
+	waits   atomic.Pointer[error]  // why its start is held up, or nil
 	close   func()
 }
 
@@ -82,38 +84,48 @@ func openProbes(address string, logger *slog.Logger) (*probes, error) {
 	if err != nil {
 		return nil, fmt.Errorf("health.listen: cannot listen on %s: %w", address, err)
 	}
+	p.address = l.Addr().String()
+	p.close, err = serveSmall(l, nil, p.pages(), logger.With("listener", "health.listen"))
+	return p, err
+}
+
+func (p *probes) pages() *http.ServeMux {
+	mux := http.NewServeMux()
+	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) { writeText(w, http.StatusOK, "alive\n") })
+	mux.HandleFunc("GET /readyz", p.serveReady)
+	mux.HandleFunc("GET /healthz/can-stop", p.serveCanStop)
+	return mux
+}
+
+// serveSmall serves a few HTTP/1 connections until stop is called, which closes the listener.
+func serveSmall(l net.Listener, secure *tls.Config, pages http.Handler, logger *slog.Logger) (stop func(), err error) {
 	// With Distrust, new connections replace old ones, so that those who linger cannot make a probe fail.
 	conns, err := port.New(port.Options{
-		Listener: l, HelloTimeout: healthTimeout, MaxConns: healthConns, MaxConnsPerAddress: healthConns, Distrust: true,
-		Logger: logger.With("listener", "health.listen"),
+		Listener: l, TLS: secure, HelloTimeout: healthTimeout, MaxConns: healthConns, MaxConnsPerAddress: healthConns, Distrust: true, Logger: logger,
 	})
 	if err != nil {
 		return nil, errors.Join(err, l.Close())
 	}
 	conns.HTTP2().Close()
 	conns.Link().Close()
-	mux := http.NewServeMux()
-	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) { writeText(w, http.StatusOK, "alive\n") })
-	mux.HandleFunc("GET /readyz", p.serveReady)
-	mux.HandleFunc("GET /healthz/can-stop", p.serveCanStop)
 	web := &http.Server{
-		Handler: mux, ReadTimeout: healthTimeout, WriteTimeout: healthTimeout, MaxHeaderBytes: 16 << 10,
+		Handler: pages, ReadTimeout: healthTimeout, WriteTimeout: healthTimeout, MaxHeaderBytes: 16 << 10,
 		ErrorLog: slog.NewLogLogger(logger.Handler(), slog.LevelDebug),
 	}
 	var serving sync.WaitGroup
 	serving.Go(func() { _ = web.Serve(conns.HTTP1()) }) // It ends only when it is closed.
-	p.address = l.Addr().String()
-	p.close = func() {
+	return func() {
 		_, _ = web.Close(), conns.Close() // Nothing is lost with a probe.
 		serving.Wait()
-	}
-	return p, nil
+	}, nil
 }
 
 func (p *probes) serveReady(w http.ResponseWriter, _ *http.Request) {
 	err := errors.New("the node is opening its store")
 	if s := p.node.Load(); s != nil {
 		err = s.Ready()
+	} else if why := p.waits.Load(); why != nil {
+		err = *why
 	}
 	if err != nil {
 		writeText(w, http.StatusServiceUnavailable, "not ready: "+err.Error()+"\n")

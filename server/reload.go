@@ -120,10 +120,9 @@ func (s *Server) reload() ([]Change, error) {
 	} else if sha256.Sum256([]byte(key)) != s.rootKeySum {
 		return nil, errors.New("the new key in access.root_key_file needs a restart; the old one is still valid")
 	}
-	if d, err := next.database(); err != nil {
+	// The node reads postgres.url_file by itself, but whoever has changed it wants to hear of a mistake.
+	if _, err := next.database(); err != nil {
 		return nil, err
-	} else if d != s.database {
-		return nil, errors.New("the new URL in postgres.url_file needs a restart")
 	}
 	// This is the last step that can be refused, so it comes before the others.
 	if next.Log.Level != old.Log.Level {

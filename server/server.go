@@ -31,7 +31,6 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/net/port"
 	"github.com/switchyard-dev/switchyard/internal/node"
 	"github.com/switchyard-dev/switchyard/internal/node/serverhook"
-	"github.com/switchyard-dev/switchyard/internal/shard/engine/pgengine/pgdb"
 	"github.com/switchyard-dev/switchyard/store"
 )
 
@@ -62,7 +61,6 @@ type Server struct {
 	reloading  sync.Mutex
 	source     func() (Config, error) // guarded by reloading
 	rootKeySum [sha256.Size]byte
-	database   pgdb.Config
 
 	status   atomic.Pointer[error] // why the node was not ready at the last look
 	stopping atomic.Bool
@@ -78,10 +76,16 @@ type Server struct {
 // register, if not nil, adds your own functions to the store; see package
 // store. All nodes of a cluster must have the same functions.
 func New(config Config, logger *slog.Logger, register ...func(*store.Functions)) (*Server, error) {
-	return create(config, logger, serverhook.Options{}, register)
+	return NewContext(context.Background(), config, logger, register...)
 }
 
-func create(config Config, logger *slog.Logger, test serverhook.Options, register []func(*store.Functions)) (*Server, error) {
+// NewContext is like [New], but gives up waiting for PostgreSQL when ctx ends;
+// see [PostgresConfig].
+func NewContext(ctx context.Context, config Config, logger *slog.Logger, register ...func(*store.Functions)) (*Server, error) {
+	return create(ctx, config, logger, serverhook.Options{}, register)
+}
+
+func create(ctx context.Context, config Config, logger *slog.Logger, test serverhook.Options, register []func(*store.Functions)) (*Server, error) {
 	if err := cmp.Or(config.Validate(), config.refuseUnusedStore()); err != nil {
 		return nil, fmt.Errorf("server: %w", err)
 	}
@@ -95,7 +99,9 @@ func create(config Config, logger *slog.Logger, test serverhook.Options, registe
 	if err != nil {
 		return nil, fmt.Errorf("server: %w", err)
 	}
-	s, err := newServer(config, logger, test, prepared.Open)
+	s, err := newServer(config, logger, test, func(reg prometheus.Registerer, spans *node.Spans, waiting func(error)) (node.Core, error) {
+		return prepared.Open(ctx, reg, spans, waiting)
+	})
 	if err != nil {
 		return nil, fmt.Errorf("server: %w", err)
 	}
@@ -103,7 +109,7 @@ func create(config Config, logger *slog.Logger, test serverhook.Options, registe
 }
 
 // opener opens the core of a node.
-type opener func(prometheus.Registerer, *node.Spans) (node.Core, error)
+type opener func(reg prometheus.Registerer, spans *node.Spans, waiting func(error)) (node.Core, error)
 
 // newServer needs a valid configuration, and a logger.
 func newServer(config Config, logger *slog.Logger, test serverhook.Options, open opener) (_ *Server, err error) {
@@ -142,7 +148,9 @@ func newServer(config Config, logger *slog.Logger, test serverhook.Options, open
 			spans.Close()
 		}
 	}()
-	core, err := open(registry, spans)
+	lobby := &lobby{probes: probes, listener: public.(*net.TCPListener), tls: secure, private: config.Admin.Health && !config.Admin.Shared, logger: logger}
+	core, err := open(registry, spans, lobby.wait)
+	lobby.close()
 	if err != nil {
 		return nil, err
 	}
@@ -183,7 +191,6 @@ func newServer(config Config, logger *slog.Logger, test serverhook.Options, open
 	}
 	root, _ := rootKey(config.Access.RootKeyFile) // the core has reported any error
 	s.tokens, s.audit, s.rootKeySum = gate.Tokens, gate.Audit, sha256.Sum256([]byte(root))
-	s.database, _ = config.database() // likewise
 	if err := s.refuseOpen(gate); err != nil {
 		return nil, err
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/frontend/namespaces"
 	"github.com/switchyard-dev/switchyard/internal/matching"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+	"github.com/switchyard-dev/switchyard/internal/shard/engine/pgengine"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/pgengine/pgdb"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftengine"
 	"github.com/switchyard-dev/switchyard/internal/shard/membership"
@@ -75,7 +76,8 @@ type Options struct {
 	Matching matching.Options
 	Engine   raftengine.Options
 	// Postgres, if it has a URL, keeps the store in the place of a data directory. The sizes in Engine apply to it too.
-	Postgres pgdb.Config
+	Postgres      pgdb.Config
+	PostgresStart pgengine.Start
 	Settings
 }
 
@@ -96,12 +98,18 @@ func (c Settings) applyTo(s *storage.Storage) {
 // openTimeout bounds the recovery of the store at start.
 const openTimeout = 5 * time.Minute
 
+// bounded returns the context of a step of the start. Only the wait for a database can be interrupted.
+func bounded(ctx context.Context) (context.Context, context.CancelFunc) {
+	return context.WithTimeout(context.WithoutCancel(ctx), openTimeout)
+}
+
 // Prepared is a node that has checked its data directory, but has not changed anything yet.
 type Prepared struct {
 	options   Options
 	logger    *slog.Logger
 	quotas    *namespaces.Service
 	functions *storage.Registry
+	waiting   func(error)
 }
 
 // Prepare checks the data directory. A migration cannot be undone, so it is allowed only if rehearse,
@@ -113,8 +121,10 @@ func Prepare(o Options, logger *slog.Logger, register []func(*store.Functions), 
 	return p, err
 }
 
-// Open starts the node. It does not wait for the cluster.
-func (p Prepared) Open(reg prometheus.Registerer, spans *Spans) (Core, error) {
+// Open starts the node. It does not wait for the cluster. If it has to wait for its database, it tells waiting why, until ctx
+// ends.
+func (p Prepared) Open(ctx context.Context, reg prometheus.Registerer, spans *Spans, waiting func(error)) (Core, error) {
+	p.waiting = waiting
 	if err := reg.Register(p.quotas); err != nil {
 		return nil, fmt.Errorf("cannot register the namespace metrics: %w", err)
 	}
@@ -122,9 +132,9 @@ func (p Prepared) Open(reg prometheus.Registerer, spans *Spans) (Core, error) {
 	o.Logger, o.Registerer, o.AutoCreateQueues = p.logger, reg, p.options.AutoCreateQueues
 	o.Quota, o.AdmitTasks, o.OnDispatch = p.quotas.QueueQuota, p.quotas.AdmitTasks, spans.onDispatch()
 	if p.options.ClusterID != "" {
-		return openMember(p, reg)
+		return openMember(ctx, p, reg)
 	}
-	return openSingle(p, reg)
+	return openSingle(ctx, p, reg)
 }
 
 // Functions returns the functions that can be called in the store of a node.

@@ -24,9 +24,10 @@ func (o Options) hasDirectory() bool {
 func (p Prepared) openEngine(ctx context.Context, m engine.Machine, n *Member, reg prometheus.Registerer) (e engine.Engine, err error) {
 	if p.options.Postgres.URL != "" {
 		o := p.options.postgres()
-		o.Machine, o.Logger = m, p.logger
+		o.Machine, o.Logger, o.Waiting = m, p.logger, p.waiting
 		if n != nil {
 			o.Address, o.Reach = n.Address(), n.reach
+			o.Marks, o.Exchange, o.Joined = n.witness.marks(o.ReplicaSet), n.witness.exchange, n.witness.joined
 		}
 		e, err = pgengine.Open(ctx, o)
 	} else {
@@ -36,6 +37,8 @@ func (p Prepared) openEngine(ctx context.Context, m engine.Machine, n *Member, r
 		if n != nil {
 			o.Transport = n.raft
 		}
+		ctx, cancel := bounded(ctx)
+		defer cancel()
 		e, err = raftengine.Open(ctx, o)
 	}
 	if err != nil {
@@ -62,7 +65,7 @@ func (n *Member) reach() int {
 func (o Options) postgres() pgengine.Options {
 	e := o.Engine
 	p := pgengine.Options{
-		Database: o.Postgres, ClusterID: o.ClusterID, ReplicaSet: singleReplicaSet, BucketCount: cmp.Or(e.BucketCount, raftengine.DefaultBucketCount),
+		Database: o.Postgres, Start: o.PostgresStart, ClusterID: o.ClusterID, ReplicaSet: singleReplicaSet, BucketCount: cmp.Or(e.BucketCount, raftengine.DefaultBucketCount),
 		MaxInFlight: e.MaxInFlight, MaxInFlightBytes: e.MaxInFlightBytes, CheckpointBytes: e.SnapshotBytes, CacheBytes: e.CacheBytes, MemTableBytes: e.MemTableBytes,
 	}
 	if o.ClusterID != "" {
@@ -78,7 +81,7 @@ func CheckPostgres(ctx context.Context, o Options) (pgdb.Report, error) {
 		return pgdb.Report{}, err
 	}
 	defer db.Close()
-	report, err := db.Check(ctx)
 	p := o.postgres()
-	return report, db.Explain(cmp.Or(err, p.CheckOwner(report.Store)))
+	report, err := p.Check(ctx, db)
+	return report, db.Explain(err)
 }

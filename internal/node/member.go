@@ -63,6 +63,7 @@ type Member struct {
 	topology atomic.Pointer[topology]
 	Router   *router.Router
 	peers    *peers.Peers
+	witness  *witness
 
 	// With the role storage.
 	raft    *raftrpc.Transport
@@ -97,10 +98,8 @@ type Member struct {
 }
 
 // openMember opens the parts of a node of a cluster. It does not wait for the cluster.
-func openMember(p Prepared, reg prometheus.Registerer) (_ Core, err error) {
+func openMember(ctx context.Context, p Prepared, reg prometheus.Registerer) (_ Core, err error) {
 	c, logger, functions, quotas := p.options, p.logger, p.functions, p.quotas
-	ctx, cancel := context.WithTimeout(context.Background(), openTimeout)
-	defer cancel()
 	security, err := newTransport(c.TLS, strings.Split(c.Roles.String(), ","), logger)
 	if err != nil {
 		return nil, err
@@ -113,6 +112,8 @@ func openMember(p Prepared, reg prometheus.Registerer) (_ Core, err error) {
 	n.outlook.Store(&outlook{waits: "this node has just started"})
 	defer func() {
 		if err != nil {
+			ctx, cancel := bounded(ctx)
+			defer cancel()
 			err = errors.Join(err, n.close(ctx))
 		}
 	}()
@@ -120,6 +121,8 @@ func openMember(p Prepared, reg prometheus.Registerer) (_ Core, err error) {
 		return nil, err
 	}
 	n.grpc = gateway.NewPeerServer(logger, security.serve...)
+	n.witness = newWitness(n, security.dial)
+	v1.RegisterWitnessServiceServer(n.grpc, n.witness)
 
 	// The storage sends buckets through the router, and the router calls the storage. So the storage
 	// gets a link that is connected to the router below.
@@ -129,6 +132,8 @@ func openMember(p Prepared, reg prometheus.Registerer) (_ Core, err error) {
 			return nil, err
 		}
 	}
+	ctx, cancel := bounded(ctx)
+	defer cancel()
 	upgrades := upgrade.Options{Gate: &n.level, Storage: n.Storage, Dial: security.dial, Logger: logger}
 	var known *knownNodes
 	if c.hasDirectory() {
@@ -138,8 +143,9 @@ func openMember(p Prepared, reg prometheus.Registerer) (_ Core, err error) {
 	if err := n.join(ctx, known, security, reg); err != nil {
 		return nil, err
 	}
-	t := newTopology(n.Members)
+	t := newTopology(n.Members, n.witness.forget)
 	n.topology.Store(t)
+	close(n.witness.joined)
 	if n.Storage != nil {
 		if err := n.checkRivals(ctx); err != nil {
 			return nil, err
@@ -459,6 +465,9 @@ func (n *Member) close(ctx context.Context) error {
 	}
 	if n.Storage != nil {
 		add(n.Storage.Close(ctx))
+	}
+	if n.witness != nil {
+		n.witness.keep(nil)
 	}
 	if n.peers != nil {
 		add(n.peers.Close())

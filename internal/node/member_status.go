@@ -75,7 +75,7 @@ func (n *Member) damaged() error {
 		return nil
 	}
 	s := n.Storage.Status()
-	if s.State != engine.Damaged {
+	if s.State != engine.Damaged && s.WarningCode != shard.LostCommits {
 		return nil
 	}
 	return reason.New(codes.Unavailable, reason.NotReady, nil, "%s", s.Warning)
@@ -120,15 +120,20 @@ func (n *Member) Ready(now time.Time) error {
 		}
 		// A node whose member is not part of a group yet can do without a master there.
 		part := slices.ContainsFunc(s.Members, func(m engine.Member) bool { return m.ID == s.Member })
-		if n.ownMaster.missing(now, part && s.State == engine.Replica && s.Master == "") {
+		if n.ownMaster.missing(now, part && s.State == engine.Replica && (s.Master == "" || n.masterLoads(s))) {
 			return reason.New(codes.Unavailable, reason.NotReady, nil,
 				"replica set %s has no master that this node can reach; %s; %s", set, s.WhatElects(), cmp.Or(s.Warning, n.outlook.Load().waits))
 		}
 	}
 	if n.anyMaster.missing(now, !n.Router.HasMaster()) {
-		return reason.New(codes.Unavailable, reason.NotReady, nil, "this node cannot reach the master of any replica set; check the network")
+		return reason.New(codes.Unavailable, reason.NotReady, nil, "this node cannot reach the master of any replica set; %s", cmp.Or(n.outlook.Load().trouble, "check the network"))
 	}
 	return nil
+}
+
+// masterLoads reports whether the member that has won the term does not serve, and why is known.
+func (n *Member) masterLoads(s engine.Status) bool {
+	return !s.MembersHoldRows() && n.outlook.Load().ownTrouble
 }
 
 // hasPlace returns an error if this member should have a vote but has none. Rolling restarts rely on it, so that they

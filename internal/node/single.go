@@ -42,10 +42,8 @@ type Single struct {
 }
 
 // openSingle opens the store, or makes it, and starts the queues over it.
-func openSingle(p Prepared, reg prometheus.Registerer) (_ Core, err error) {
+func openSingle(ctx context.Context, p Prepared, reg prometheus.Registerer) (_ Core, err error) {
 	c, logger, functions, quotas := p.options, p.logger, p.functions, p.quotas
-	ctx, cancel := context.WithTimeout(context.Background(), openTimeout)
-	defer cancel()
 	store, err := storage.Open(ctx, storage.Options{
 		Registry:    functions,
 		BucketCount: c.Engine.BucketCount,
@@ -58,6 +56,8 @@ func openSingle(p Prepared, reg prometheus.Registerer) (_ Core, err error) {
 	if err != nil {
 		return nil, err
 	}
+	ctx, cancel := bounded(ctx)
+	defer cancel()
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, store.Close(ctx))

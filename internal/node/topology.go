@@ -17,11 +17,12 @@ import (
 // topology gives the router the replica sets of all storage nodes that the membership has seen. A node that vanishes
 // stays listed, because its replica set still counts on it, unless that is no part of the store. One that returns at another address is updated.
 type topology struct {
-	members  *membership.Membership
-	sub      *membership.Subscription
-	metadata *membership.Subscription
-	stop     chan struct{}
-	done     chan struct{}
+	members   *membership.Membership
+	sub       *membership.Subscription
+	metadata  *membership.Subscription
+	stop      chan struct{}
+	done      chan struct{}
+	onRemoved func(set string)
 
 	mu      sync.Mutex
 	nodes   map[string]membership.Node // with storage, as last seen
@@ -30,9 +31,9 @@ type topology struct {
 	changed chan struct{}
 }
 
-func newTopology(m *membership.Membership) *topology {
+func newTopology(m *membership.Membership, onRemoved func(set string)) *topology {
 	t := &topology{
-		members: m, sub: m.Subscribe(0), metadata: m.SubscribeEntries(), stop: make(chan struct{}), done: make(chan struct{}),
+		members: m, onRemoved: onRemoved, sub: m.Subscribe(0), metadata: m.SubscribeEntries(), stop: make(chan struct{}), done: make(chan struct{}),
 		nodes: map[string]membership.Node{}, removed: map[string]uint64{}, changed: make(chan struct{}),
 	}
 	t.look()
@@ -159,6 +160,7 @@ func (t *topology) lookForRemoved() {
 		t.mu.Unlock()
 		if f.Version > old {
 			t.forget(set)
+			t.onRemoved(set)
 		}
 	}
 }

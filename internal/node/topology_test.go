@@ -13,7 +13,7 @@ func TestTopology_forgetsReplicaSetsThatWereRemovedElsewhere(t *testing.T) {
 	m, err := membership.Static(membership.Node{Name: "a1", Roles: membership.Storage, ReplicaSet: "a", InternalAddress: "127.0.0.1:1"}, nil)
 	require.NoError(t, err)
 	defer m.Close()
-	top := newTopology(m)
+	top := newTopology(m, func(string) {})
 	defer top.close()
 	// A node that was seen and is gone.
 	gone := membership.Node{Name: "c1", Roles: membership.Storage, ReplicaSet: "c", InternalAddress: "127.0.0.1:2"}

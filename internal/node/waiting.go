@@ -25,6 +25,9 @@ const (
 type outlook struct {
 	// waits says what the node waits for.
 	waits string
+	// trouble says why a replica set has no master, if one of its members knows. ownTrouble says that it is this node's.
+	trouble    string
+	ownTrouble bool
 	// place is this member's standing while that is in doubt, and unfilled says why no master is copying data to it.
 	place    place
 	unfilled string
@@ -81,10 +84,15 @@ func (n *Member) lookAround(ctx context.Context) {
 		if n.alone() {
 			n.Members.Enter()
 		}
-		if n.Status() == nil && !n.masterless() && !n.voteless() && !n.Bucketless() {
+		if n.Status() == nil && n.Router.HasMaster() && !n.outlook.Load().ownTrouble && !n.masterless() && !n.voteless() && !n.Bucketless() {
 			n.outlook.Store(&outlook{place: placeKept})
 		} else if info := n.Router.Info(ctx); ctx.Err() == nil {
 			now := n.outlook.Load().look(waitsFor(info, n.config.ReplicaSet), unfilled(info, n.config.ReplicaSet), isClosed(n.Members.Joined()))
+			for _, f := range info.ReplicaSets {
+				if f.Master == "" && f.Trouble() != "" && !now.ownTrouble {
+					now.trouble, now.ownTrouble = f.Trouble(), f.Name == n.config.ReplicaSet
+				}
+			}
 			now.place = n.placeIn(info)
 			if now.place == placeUnknown {
 				now.place = n.outlook.Load().place // until somebody says otherwise
@@ -230,6 +238,8 @@ func waitsFor(info router.Info, own string) situation {
 		case len(r.Holders) == 0 || found.text != "" && f.Name != own:
 		case f.Master != "":
 			found = situation{text: fmt.Sprintf("asking the master of replica set %s, %s, for its buckets", f.Name, f.Master)}
+		case r.Electable() && f.Trouble() != "":
+			found = situation{text: fmt.Sprintf("waiting for a master of replica set %s: %s", f.Name, f.Trouble())}
 		case r.Electable():
 			found = situation{text: fmt.Sprintf("waiting for a master of replica set %s: %d of %d members answer", f.Name, r.Present, r.Voters)}
 		default:

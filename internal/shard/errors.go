@@ -124,6 +124,12 @@ const (
 	LostCommits Code = 114
 	// HorizonPinned: a transaction keeps the database from reusing space. Only alerts have this code.
 	HorizonPinned Code = 115
+	// StaleDatabase: a member uses a stale copy of the database, and the others go on. Only alerts have this code.
+	StaleDatabase Code = 116
+	// TwoMasters: members lead in different copies of the database. Only alerts have this code.
+	TwoMasters Code = 117
+	// UnsafeDatabase: a setting that makes commits durable has been weakened. Only alerts have this code.
+	UnsafeDatabase Code = 118
 )
 
 // codeInfo is the name of a code, the reason it carries to users, and what it means in words.
@@ -182,6 +188,9 @@ var codeTable = map[Code]codeInfo{
 	RequestIDUsed:     {"REQUEST_ID_USED", reason.Internal, "an earlier call with this request ID has taken effect"},
 	LostCommits:       {"LOST_COMMITS", reason.NoMajority, "the replica set can have no master"},
 	HorizonPinned:     {"HORIZON_PINNED", reason.Internal, "a transaction keeps the database from reusing space"},
+	StaleDatabase:     {"STALE_DATABASE", reason.Internal, "a member uses a stale copy of the database"},
+	TwoMasters:        {"TWO_MASTERS", reason.Internal, "the replica set has two masters"},
+	UnsafeDatabase:    {"UNSAFE_DATABASE", reason.Internal, "the database does not make commits durable"},
 }
 
 // Codes returns every code, in no particular order.

@@ -89,6 +89,9 @@ func reportOf(info *v1.StorageInfoResponse) report {
 		master:  state == engine.Master, term: info.GetTerm(), inStore: info.GetClusterId() != "",
 		known: info.GetKnownReplicaSets(), removed: info.GetRemovedReplicaSets(),
 	}
+	// An empty database may have taken the place of one that other nodes remember.
+	warning := shard.Code(info.GetWarningCode())
+	r.hasData, r.silent = r.hasData || warning == shard.LostCommits, warning == shard.OutOfSync && state == engine.Starting
 	for _, m := range info.GetMembers() {
 		r.members = append(r.members, m.GetId())
 	}

@@ -1,6 +1,7 @@
 package serverhook
 
 import (
+	"context"
 	"log/slog"
 
 	"github.com/switchyard-dev/switchyard/internal/base/testclock"
@@ -15,5 +16,5 @@ type Options struct {
 	Around func(frontend.Backend) frontend.Backend
 }
 
-// New is server.New with options: it takes a server.Config and returns a *server.Server. Package server sets it.
-var New func(config any, logger *slog.Logger, o Options) (any, error)
+// New is server.NewContext with options: it takes a server.Config and returns a *server.Server. Package server sets it.
+var New func(ctx context.Context, config any, logger *slog.Logger, o Options) (any, error)

@@ -12,12 +12,15 @@ import (
 
 // RecoveredGroup returns the id of a group that is recovered from a member of the group former. The id is
 // "origin/generation/unique", so members that are added later learn its descent along with it.
-func RecoveredGroup(former, unique string) string {
+func RecoveredGroup(former, unique string) string { return LaterGroup(former, 0, unique) }
+
+// LaterGroup is RecoveredGroup with a generation of at least least.
+func LaterGroup(former string, least int, unique string) string {
 	origin, generation := descent(former)
-	return cmp.Or(origin, unique) + "/" + strconv.Itoa(generation+1) + "/" + unique
+	return cmp.Or(origin, unique) + "/" + strconv.Itoa(max(generation+1, least)) + "/" + unique
 }
 
-// descent returns the group that was bootstrapped, and the number of recoveries since.
+// descent returns the group that was bootstrapped, and the Generation.
 func descent(group string) (origin string, generation int) {
 	origin, rest, _ := strings.Cut(group, "/")
 	number, _, _ := strings.Cut(rest, "/")
@@ -31,7 +34,7 @@ func Origin(group string) string {
 	return origin
 }
 
-// Generation returns how many recoveries have led to a group.
+// Generation returns a number that is 0 for a group that was bootstrapped, and rises with each recovery.
 func Generation(group string) int {
 	_, generation := descent(group)
 	return generation

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"math"
 	"slices"
 	"strings"
@@ -33,9 +34,11 @@ type inspector struct {
 	owner       []string // by bucket: the replica set whose master has it
 	readOnly    []bool
 	twice       []string
-	frozen      int             // buckets that an operator has made read-only
-	masterless  map[string]bool // replica sets that have no master
-	lost        map[int]bool    // buckets that no replica set has, though all that could have them have replied
+	// contested has the masters of the replica sets that have several.
+	contested  map[string]string
+	frozen     int             // buckets that an operator has made read-only
+	masterless map[string]bool // replica sets that have no master
+	lost       map[int]bool    // buckets that no replica set has, though all that could have them have replied
 	// distance returns how far away a member is, and route where a bucket was last known to be.
 	distance func(Member) int
 	route    func(b int) string
@@ -64,6 +67,9 @@ func (i *inspector) set(f inspection) {
 		i.noMaster(f, answering)
 	default:
 		i.master(f)
+	}
+	if masters := f.workingMasters(); len(masters) > 1 {
+		i.contested[f.Name] = strings.Join(masters, " and ")
 	}
 	if f.Master == "" {
 		i.masterless[f.Name] = true
@@ -142,6 +148,13 @@ func (i *inspector) members(f inspection) (answering int) {
 			continue
 		}
 		answering++
+		// Without a master, lost commits get one alert for the whole replica set.
+		if m.WarningCode == shard.LostCommits {
+			if f.Master != "" {
+				i.memberAlert(Orange, shard.StaleDatabase, f.Name, m.ID, " is out of service; give it the URL that master %s has: %s", f.Master, m.Warning)
+			}
+			continue
+		}
 		if f.Belongs(m.ID) {
 			counted++
 			if !m.Incomplete && m.State != engine.Failed && m.State != engine.Damaged {
@@ -160,8 +173,8 @@ func (i *inspector) members(f inspection) (answering int) {
 			}
 			i.memberAlert(level, shard.HighReplicationLag, f.Name, m.ID, " is %v (%d commands) behind its master", m.LagTime.Round(100*time.Millisecond), m.Lag)
 		}
-		// A node that does not belong has its alert already, and lost commits get one for the whole replica set.
-		if m.Warning != "" && f.Belongs(m.ID) && m.WarningCode != shard.LostCommits {
+		// A node that does not belong has its alert already.
+		if m.Warning != "" && f.Belongs(m.ID) {
 			i.memberAlert(Yellow, m.WarningCode, f.Name, m.ID, ": %s", m.Warning)
 		}
 		for _, a := range m.Alerts {
@@ -238,7 +251,7 @@ func (i *inspector) noMaster(f inspection, answering int) {
 		i.alert(Red, shard.LostCommits, f.Name, "%s", f.Members[lost].Warning)
 		return
 	case !r.Votes() && (f.Masterless >= longElection/2 || slices.ContainsFunc(f.Members, func(m MemberInfo) bool { return m.WarningCode == shard.StoreFailed })):
-		i.alert(Red, shard.MissingMaster, f.Name, "it has no master; %s; see its members' warnings", r.WhatElects())
+		i.alert(Red, shard.MissingMaster, f.Name, "it has no master; %s; %s", r.WhatElects(), cmp.Or(f.Trouble(), "one of them may be loading the rows"))
 		return
 	case !r.Votes():
 		i.alert(Orange, shard.MissingMaster, f.Name, "it currently has no master; a member should take over within seconds")
@@ -401,6 +414,10 @@ func (i *inspector) judge() Info {
 			text += ", …"
 		}
 		i.alert(Red, shard.BucketIsCorrupted, "", "%d buckets are on two replica sets: %s; to find out which copy to drop, run: switchyard shard check", n, text)
+	}
+	for _, set := range slices.Sorted(maps.Keys(i.contested)) {
+		i.alert(Red, shard.TwoMasters, set, "%s are masters at once, each in its own copy of the database, so acknowledged tasks are being lost; "+
+			"stop the nodes of one copy; see docs/postgres.md#lost-commits", i.contested[set])
 	}
 	// The sort is stable, so that alerts of equal severity stay in the order in which they were found.
 	slices.SortStableFunc(i.info.Alerts, func(a, b Alert) int { return cmp.Compare(b.Level, a.Level) })

@@ -146,6 +146,26 @@ func (s *ReplicaSetInfo) Fenced() bool {
 	})
 }
 
+// Trouble returns the warning of a member that cannot use its store, or "".
+func (s *ReplicaSetInfo) Trouble() string {
+	for _, m := range s.Members {
+		if m.WarningCode == shard.StoreFailed || m.WarningCode == shard.LostCommits {
+			return "member " + m.ID + ": " + m.Warning
+		}
+	}
+	return ""
+}
+
+// workingMasters returns the masters that no vote keeps apart. One that cannot commit has only yet to learn that it is deposed.
+func (s *ReplicaSetInfo) workingMasters() (ids []string) {
+	for _, m := range s.Members {
+		if m.State == engine.Master && m.WarningCode != shard.StoreFailed && !s.Status.Votes() {
+			ids = append(ids, m.ID)
+		}
+	}
+	return ids
+}
+
 // Answering returns the ids of the members that answer.
 func (s *ReplicaSetInfo) Answering() (ids []string) {
 	for _, m := range s.Members {
@@ -200,7 +220,7 @@ func (r *Router) Info(ctx context.Context) Info {
 	ctx, cancel := context.WithTimeout(ctx, infoTime)
 	defer cancel()
 	i := r.inspect(ctx)
-	if len(i.lost)+len(i.twice) > 0 {
+	if len(i.lost)+len(i.twice)+len(i.contested) > 0 {
 		select {
 		case <-time.After(lostPause):
 			again := r.inspect(ctx)
@@ -208,6 +228,7 @@ func (r *Router) Info(ctx context.Context) Info {
 			// now has begun to move since.
 			maps.DeleteFunc(again.lost, func(b int, _ bool) bool { return !i.lost[b] })
 			again.twice = slices.DeleteFunc(again.twice, func(b string) bool { return !slices.Contains(i.twice, b) })
+			maps.DeleteFunc(again.contested, func(set, masters string) bool { return i.contested[set] != masters })
 			i = again
 		case <-ctx.Done():
 		}
@@ -229,7 +250,8 @@ func (r *Router) inspect(ctx context.Context) *inspector {
 	slices.SortFunc(found, func(a, b inspection) int { return cmp.Compare(a.Name, b.Name) })
 	i := &inspector{
 		bucketCount: int(r.count), owner: make([]string, r.count+1), readOnly: make([]bool, r.count+1), masterless: map[string]bool{},
-		distance: func(m Member) int { return r.opts.ZoneDistance(r.opts.Zone, m.Zone) },
+		contested: map[string]string{},
+		distance:  func(m Member) int { return r.opts.ZoneDistance(r.opts.Zone, m.Zone) },
 		route: func(b int) string {
 			if s := r.routes[b].Load(); s != nil {
 				return s.name

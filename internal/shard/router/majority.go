@@ -154,8 +154,12 @@ func (s *replicaSet) askForMajority() *majorityLoss {
 		})
 	}
 	wg.Wait()
+	// A member on a whole copy of the database can still take over.
+	hopeful := slices.ContainsFunc(infos, func(i *v1.StorageInfoResponse) bool {
+		return i != nil && warningCode(i) != shard.LostCommits && warningCode(i) != shard.StoreFailed
+	})
 	for _, info := range infos {
-		if warningCode(info) == shard.LostCommits {
+		if warningCode(info) == shard.LostCommits && !hopeful {
 			loss.code, loss.why = shard.LostCommits, info.GetWarning()
 			return loss
 		}

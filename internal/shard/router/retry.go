@@ -36,6 +36,7 @@ func (r *Router) do(ctx context.Context, q *request) ([]byte, error) {
 			// This is the usual case on a single node: there is no network, and no
 			// member to choose.
 			switch {
+			case r.askLoosely(ctx, &t, q):
 			case q.view != nil:
 				t.err = st.View(ctx, b, q.view)
 			case q.mode == CallRW:
@@ -176,7 +177,9 @@ func (r *Router) once(ctx context.Context, t *try, q *request) {
 	s := t.set
 	t.setSeq = s.seq.Load()
 	if !s.kind().MembersHoldRows() {
-		r.askMaster(ctx, t, q)
+		if !r.askLoosely(ctx, t, q) {
+			r.askMaster(ctx, t, q)
+		}
 		return
 	}
 	if q.mode.masterFirst() {
@@ -201,6 +204,20 @@ func (r *Router) once(ctx context.Context, t *try, q *request) {
 		return
 	}
 	r.askMaster(ctx, t, q)
+}
+
+// askLoosely lets the master answer a read that may be stale as a replica would, without proving that it is the master, which
+// can cost a commit. It reports whether the matter is settled.
+func (r *Router) askLoosely(ctx context.Context, t *try, q *request) bool {
+	m := t.set.master.Load()
+	if q.mode.masterFirst() || m == nil {
+		return false
+	}
+	if up, _ := m.isUp(); !up && t.set.local == nil {
+		return false
+	}
+	t.ask(ctx, m, q, true)
+	return t.err == nil || ctx.Err() != nil || !incapable(t.err)
 }
 
 // askMaster calls the master, if there is one.

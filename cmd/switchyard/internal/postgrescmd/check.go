@@ -19,6 +19,8 @@ type checkView struct {
 	NewestVersion int      `json:"newest_version"`
 	Members       []string `json:"members"`
 	Bytes         int64    `json:"bytes"`
+	// AdoptID is the cluster.id with which a cluster takes over a single server's store.
+	AdoptID string `json:"adopt_id,omitempty"`
 	// OldestTransaction describes who keeps vacuum from removing rows.
 	OldestTransaction string `json:"oldest_transaction,omitempty"`
 }
@@ -57,6 +59,7 @@ func (t *target) examine(ctx context.Context) (v checkView, err error) {
 	if v.Report, err = t.db.Check(ctx); err != nil || v.Version == 0 {
 		return v, err
 	}
+	v.AdoptID = v.AdoptedBy()
 	members, err := t.db.Members(ctx)
 	if err != nil {
 		return v, err
@@ -83,10 +86,12 @@ func (t *target) print(v checkView) error {
 	} else {
 		field("Version", fmt.Sprintf("%d of %d", v.Version, v.NewestVersion))
 		field("Owner", owner(v.Store))
+		field("Cluster ID to adopt it", v.AdoptID)
 		field("Running members", cli.OrDash(strings.Join(v.Members, ", ")))
 		field("Size", cli.BytesText(uint64(v.Bytes)))
 		field("Stopped", cmp.Or(v.Stopped, "no"))
 	}
+	field("Other stores", strings.Join(v.OtherStores, ", "))
 	field("PostgreSQL", strconv.Itoa(v.ServerVersion))
 	field("Durability", fmt.Sprintf("fsync %s, full_page_writes %s, synchronous_commit %s", onOff[v.Fsync], onOff[v.FullPageWrites], v.SynchronousCommit))
 	field("Standbys", fmt.Sprintf("%d connected, synchronous_standby_names '%s'", v.Standbys, v.StandbyNames))

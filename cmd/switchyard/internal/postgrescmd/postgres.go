@@ -26,7 +26,7 @@ it is. See docs/postgres.md.`,
 		Example: `  switchyard postgres check --postgres-url postgres://switchyard@db/switchyard
   switchyard postgres migrate --config /etc/switchyard/switchyard.yaml`,
 	}
-	return cli.AsGroup(c, newCheckCommand(a), newMigrateCommand(a), newDropCommand(a), newAcceptLossCommand(a))
+	return cli.AsGroup(c, newCheckCommand(a), newMigrateCommand(a), newDropCommand(a), newAcceptLossCommand(a), newDeclareRestoreCommand(a))
 }
 
 // target is the schema on which a command works.

@@ -201,7 +201,11 @@ func serve(parent context.Context, a *cli.App, cfg server.Config, how serving) e
 	}
 	started, done := make(chan *server.Server, 1), make(chan error, 1)
 	go func() {
-		made, err := serverhook.New(cfg, logger, how.test) // may take a while: it recovers the data
+		made, err := serverhook.New(ctx, cfg, logger, how.test) // may take a while: it recovers the data
+		if ctx.Err() != nil && errors.Is(err, context.Canceled) {
+			done <- nil
+			return
+		}
 		if err != nil {
 			done <- serverProblem(cfg, err)
 			return

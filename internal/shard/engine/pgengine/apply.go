@@ -48,28 +48,38 @@ func (a *applier) load() (err error) {
 	if err := errors.Join(pebblerows.ResetMachine(e.opts.Machine, t.rows), e.checkLevel()); err != nil {
 		return err
 	}
-	// A repetition skips what is applied already.
-	var failure error
-	err = t.persist(t.ctx, func(ctx context.Context) error {
-		err := e.db.Replay(ctx, t.from, t.first.Seq, func(commands int64, body []byte) error {
-			failure = a.replay(commands, body)
-			return failure
-		})
-		if failure != nil {
-			return nil
-		}
-		return err
-	})
-	if err = errors.Join(err, failure); err == nil && a.commands != t.first.Commands {
-		err = fmt.Errorf("%w: the journal has %d of %d commands", pgdb.ErrMissing, a.commands, t.first.Commands)
-	}
-	if err != nil {
+	if err := a.replayJournal(); err != nil {
 		return err
 	}
 	t.lastTime = a.time
 	t.visibleSeq.Store(t.first.Seq)
 	t.summaryDue.Store(true)
 	return a.settle()
+}
+
+// replayPage is how many entries one statement reads, so that none holds its snapshot for long.
+const replayPage = 512
+
+// replayJournal applies the entries between the checkpoint and this term.
+func (a *applier) replayJournal() error {
+	t := a.t
+	for from := t.from; from <= t.first.Seq; from += replayPage {
+		var entries []pgdb.Entry
+		err := t.persist(t.ctx, func(ctx context.Context) (err error) {
+			entries, err = t.e.db.Entries(ctx, from, min(from+replayPage-1, t.first.Seq))
+			return err
+		})
+		for i := 0; err == nil && i < len(entries); i++ {
+			err = a.replay(entries[i].Commands, entries[i].Body)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	if a.commands != t.first.Commands {
+		return fmt.Errorf("%w: the journal has %d of %d commands", pgdb.ErrMissing, a.commands, t.first.Commands)
+	}
+	return nil
 }
 
 func readPosition(r engine.Reader) (commands, time int64, err error) {

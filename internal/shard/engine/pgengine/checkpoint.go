@@ -57,14 +57,7 @@ func (t *term) isSaved(file int64) bool {
 
 func (t *term) countBytes(args int64) {
 	if t.unflushedBytes.Add(args+commandOverhead) >= t.e.opts.CheckpointBytes {
-		t.askForFlush()
-	}
-}
-
-func (t *term) askForFlush() {
-	select {
-	case t.flushDue <- struct{}{}:
-	default:
+		signal(t.flushDue)
 	}
 }
 

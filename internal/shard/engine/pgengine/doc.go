@@ -23,13 +23,17 @@
 //
 // # Lost commits
 //
-// Each member remembers the last entry that it knows to have been acknowledged. If the journal's history lacks that entry, the
-// member marks the schema as stopped, and nobody leads until an operator accepts the loss.
+// The fence holds within one database, and each copy of that has its own. So every node of the cluster keeps marks: the last
+// entries that it knows to have been acknowledged. Members exchange them with all nodes twice a second, and trust a database only
+// after that. If the journal's history lacks a mark, the member records in that copy that it is stopped, and nobody leads there
+// until an operator accepts the loss. That begins a lineage which voids the earlier marks. Members on a whole copy go on.
 //
 // # Files
 //
 //	engine.go, open.go, group.go, status.go   engine.Engine
 //	follow.go, watch.go                       watching the journal; the rules for taking over and stopping
+//	marks.go, compare.go                      what the nodes know to have been acknowledged
+//	audit.go, persist.go                      changes of the server; resigning
 //	term.go, queue.go, write.go, body.go      a master's time in office, and its commits
 //	apply.go, view.go                         from commands to rows, and reading them
 //	table_fs.go, checkpoint.go, summary.go    from rows to the database

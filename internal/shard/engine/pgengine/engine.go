@@ -30,18 +30,23 @@ type Engine struct {
 	// life ends when the engine is closed or has failed.
 	life context.Context
 	stop context.CancelFunc
-	// wake makes follow look at the journal at once.
-	wake             chan struct{}
+	// wake makes follow look at the journal at once, and tell makes compare begin a round.
+	wake, tell       chan struct{}
 	following, terms sync.WaitGroup
 	// applied counts the commands that the machine knows. Like the machine, it belongs to the term if one is running, and
 	// otherwise to follow.
 	applied int64
 
-	// master is the latest term that has begun to serve.
-	master  atomic.Pointer[term]
-	failed  atomic.Pointer[shard.Error]
-	closing atomic.Bool
-	closed  sync.Once
+	// compared is the last round, or nil.
+	compared atomic.Pointer[round]
+	// slowness is how often persist has doubled its limit.
+	slowness atomic.Int32
+
+	// latest is the latest term, and master the latest that has begun to serve.
+	latest, master atomic.Pointer[term]
+	failed         atomic.Pointer[shard.Error]
+	closing        atomic.Bool
+	closed         sync.Once
 
 	mu      sync.Mutex
 	known   known
@@ -198,6 +203,10 @@ func (e *Engine) Close(ctx context.Context) (err error) {
 		}
 		e.stop()
 		e.following.Wait()
+		// This node may be the only one that knows of its last commits.
+		if e.compared.Load() != nil {
+			e.exchange(ctx, nil)
+		}
 		leaving, cancel := context.WithTimeout(ctx, e.opts.Silence)
 		defer cancel()
 		_ = e.db.Leave(leaving, e.self.Identity)

@@ -8,14 +8,17 @@ import (
 	"slices"
 	"time"
 
-	"github.com/switchyard-dev/switchyard/internal/shard/engine"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/pgengine/pgdb"
 )
 
 var (
-	errDeposed = errors.New("another node has taken over")
-	errStopped = errors.New("PostgreSQL has lost commits")
+	errDeposed  = errors.New("another node has taken over")
+	errStopped  = errors.New("PostgreSQL has lost commits")
+	errVanished = fmt.Errorf("%w any more; the node is waiting for it to be restored", pgdb.ErrNoStore)
 )
+
+// humbleFor is for how many times Options.Silence a member that has failed as the master lets the others go first.
+const humbleFor = 30
 
 // follower is the state of the goroutine that watches the journal.
 type follower struct {
@@ -23,15 +26,19 @@ type follower struct {
 	watch
 	// term is the one that has the machine, or nil.
 	term *term
-	// reached is when the database has last answered, and announced when it was last told of this member.
-	reached, announced time.Time
+	// reached is when the database has last answered, announced when it was last told of this member, and audited when its
+	// tables were last found complete.
+	reached, announced, audited time.Time
+	// mark is that of the last look, whose term was first seen at termSeen.
+	mark     pgdb.Mark
+	termSeen time.Time
 	// outreached is since when this master has reached fewer nodes than another member, or zero.
 	outreached time.Time
 }
 
 // follow watches the journal for as long as the engine lives, also while this member is the master.
 func (e *Engine) follow() {
-	f := &follower{e: e, watch: watch{name: e.self.ID, lineage: e.Status().Group, single: e.opts.single(), silence: e.opts.Silence}, reached: time.Now()}
+	f := &follower{e: e, watch: watch{name: e.self.ID, lineage: e.Status().Group, silence: e.opts.Silence}, reached: time.Now(), audited: time.Now()}
 	tick := time.NewTicker(e.opts.poll())
 	defer tick.Stop()
 	for {
@@ -47,9 +54,12 @@ func (e *Engine) follow() {
 	}
 }
 
-func (e *Engine) wakeUp() {
+func (e *Engine) wakeUp() { signal(e.wake) }
+
+// signal makes a channel with room for one ready.
+func signal(c chan<- struct{}) {
 	select {
-	case e.wake <- struct{}{}:
+	case c <- struct{}{}:
 	default:
 	}
 }
@@ -60,7 +70,11 @@ func (f *follower) step() error {
 	ctx, cancel := context.WithTimeout(e.life, f.silence)
 	defer cancel()
 	f.checkTerm()
-	l, err := e.db.Look(ctx, f.acknowledged)
+	if err := f.auditStore(ctx); err != nil {
+		return err
+	}
+	evidence := e.evidence()
+	l, err := e.db.Look(ctx, evidence.positions()...)
 	if err != nil {
 		return err
 	}
@@ -69,36 +83,50 @@ func (f *follower) step() error {
 		return nil
 	}
 	now := time.Now()
-	next := f.see(l, f.term != nil, now)
-	if next == reportLoss {
-		l.Stopped = fmt.Sprintf("at %s, node %s found that the journal lacks entry %d of term %d, which had been acknowledged",
-			now.UTC().Format(time.RFC3339), f.name, f.acknowledged.Seq, f.acknowledged.Term)
-	}
-	// The term ends before the loss is recorded, because that write may fail or wait.
-	if f.term != nil && l.Stopped != "" {
-		f.term.end(errStopped)
-	}
-	f.publish(l, now)
-	switch next {
+	f.jealous = e.opts.single() && (!e.opts.Standby || e.master.Load() != nil)
+	v := f.see(l, evidence, f.term != nil, now)
+	switch v.step {
 	case restart:
-		what := "it was created anew"
-		if engine.Rivals(l.Lineage, f.lineage) {
-			what = "its lost commits were accepted"
-		}
-		e.fail(e.db.Explain(errors.New(what + "; start this node again")))
+		e.fail(e.db.Explain(errors.New("its lost commits were accepted; start this node again")))
+		return nil
 	case yield:
-		e.fail(e.db.Explain(errors.New("another server is using it; stop that one, choose another schema, or run both as a cluster")))
-	case reportLoss:
-		return e.db.Stop(ctx, l.Lineage, l.Stopped)
-	case stepDown:
-		if f.term != nil {
-			f.term.end(errDeposed)
-		}
-	case takeOver:
+		e.fail(e.db.Explain(errors.New("another server is using it; stop that one, choose another schema, set postgres.standby, or run both as a cluster")))
+		return nil
+	case hesitate, shun, reportLoss:
+		return f.keepOff(ctx, l, v, now)
+	}
+	e.opts.Marks.Add(markOf(l))
+	f.publish(l, v, now)
+	if v.step == stepDown {
+		f.term.end(errDeposed)
+	} else if v.step == takeOver {
 		f.takeOver(l)
 	}
-	// An attempt to take over may have used up the first limit.
-	ctx, cancel = context.WithTimeout(e.life, f.silence)
+	return f.keepUp(l, now)
+}
+
+// keepOff handles a database that is not trusted. Nothing is written to a copy but the note that it is stale, which outlasts the
+// nodes that know.
+func (f *follower) keepOff(ctx context.Context, l pgdb.Look, v verdict, now time.Time) (err error) {
+	// The term ends before the loss is recorded, because that write may fail or wait.
+	if f.term != nil {
+		f.term.end(errStopped)
+	}
+	if v.step == reportLoss {
+		v.why = fmt.Sprintf("at %s, node %s found that %s", now.UTC().Format(time.RFC3339), f.name, v.why)
+		err = f.e.db.Stop(ctx, l.Lineage, v.lacking, v.why)
+	}
+	f.publish(l, v, now)
+	if f.lineage == "" && l.Lineage == "" {
+		return f.keepUp(l, now) // An operator may still bootstrap it.
+	}
+	return err
+}
+
+// keepUp reads a new summary, and announces this member if that is due.
+func (f *follower) keepUp(l pgdb.Look, now time.Time) error {
+	e := f.e
+	ctx, cancel := context.WithTimeout(e.life, f.silence)
 	defer cancel()
 	// While a term runs, the machine is its own.
 	if f.term == nil && l.Summary > e.applied {
@@ -109,7 +137,7 @@ func (f *follower) step() error {
 			e.fail(e.db.Explain(err))
 		}
 	}
-	if now.Sub(f.announced) < min(f.silence/4, time.Second) {
+	if now.Sub(f.announced) < min(f.silence/2, time.Second) {
 		return nil
 	}
 	f.announced = now
@@ -147,37 +175,42 @@ func (f *follower) checkTerm() {
 	if t == nil {
 		return
 	}
-	f.acknowledge(t.lastConfirmed())
 	select {
 	case <-t.stopped:
-		f.acknowledge(t.lastConfirmed())
-		if f.term = nil; f.e.master.Load() != t {
-			f.notBefore = time.Now().Add(2 * f.silence) // The others get their turn.
+		if f.term = nil; t.failed.Load() {
+			f.humbleUntil = time.Now().Add(humbleFor * f.silence)
 		}
 	default:
 	}
 }
 
 // publish makes a look known to the rest of the engine.
-func (f *follower) publish(l pgdb.Look, now time.Time) {
+func (f *follower) publish(l pgdb.Look, v verdict, now time.Time) {
 	master := l.Master
-	if l.Head.Successor != nil || l.Stopped != "" || master == f.name || f.silent(now) {
+	if l.Head.Successor != nil || v.why != "" || v.step == hesitate || master == f.name || f.silent(now) {
 		master = ""
 	}
 	f.reached = now
 	var was known
 	f.e.update(func(k *known) {
 		was = *k
-		k.lineage, k.stopped, k.unreachable = f.lineage, l.Stopped, ""
+		if m := markOf(l); m != f.mark && m.Seq > 0 {
+			f.mark, k.progressed = m, f.e.uptime()
+		}
+		if k.term != l.Head.Term {
+			f.termSeen = now
+		}
+		k.lineage, k.stopped, k.unreachable, k.hesitant = f.lineage, v.why, "", v.step == hesitate
 		k.master, k.term, k.commands = master, l.Head.Term, l.Head.Commands
-		if master != "" {
+		// By now, another master has a warning of its own if it fares no better.
+		if l.Head.Writer != f.own && !f.silent(now) && now.Sub(f.termSeen) >= f.silence {
 			k.ended = ""
 		}
 	})
 	if was.unreachable != "" {
 		f.e.opts.Logger.Info("PostgreSQL answers again")
 	}
-	if was.stopped == "" && l.Stopped != "" {
+	if was.stopped == "" && v.why != "" {
 		f.e.opts.Logger.Error(f.e.Status().Warning)
 	}
 }
@@ -186,12 +219,9 @@ func (f *follower) publish(l pgdb.Look, now time.Time) {
 func (f *follower) cannotReach(err error) {
 	e := f.e
 	e.metrics.errors.Inc()
-	if pgdb.IsDropped(err) {
-		e.fail(e.db.Explain(errors.New("it was dropped")))
-		return
-	}
-	f.since = time.Time{}
-	if time.Since(f.reached) < f.silence || f.term != nil && f.term.ctx.Err() == nil && e.uptime()-time.Duration(f.term.ledAt.Load()) < f.silence {
+	f.since, f.audited = time.Time{}, time.Time{}
+	commits := f.term != nil && f.term.ctx.Err() == nil && e.uptime()-time.Duration(f.term.ledAt.Load()) < f.silence
+	if !pgdb.IsDropped(err) && (commits || time.Since(f.reached) < f.silence) {
 		return
 	}
 	err = e.db.Explain(err)
@@ -222,7 +252,7 @@ func (f *follower) takeOver(l pgdb.Look) {
 	switch {
 	case err == nil:
 		first := pgdb.Entry{Position: pgdb.Position{Seq: l.Head.Seq + 1, Term: l.Head.Term + 1, Writer: f.own}, Commands: l.Head.Commands}
-		f.term, f.announced = e.beginTerm(first, began), time.Time{}
+		f.term, f.announced = e.beginTerm(l.Lineage, first, began), time.Time{}
 	case !errors.Is(err, pgdb.ErrFenced):
 		e.metrics.errors.Inc()
 		f.announced = time.Time{}

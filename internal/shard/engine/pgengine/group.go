@@ -20,8 +20,11 @@ func (e *Engine) Bootstrap(ctx context.Context, members []engine.Member) error {
 	if s := e.Status(); s.Master != "" && s.State != engine.Master {
 		return e.notMaster()
 	}
-	if err := e.db.Bootstrap(ctx, newID(), e.self.ID); err != nil {
-		return &shard.Error{Code: shard.OutcomeUnknown, Err: e.db.Explain(err)}
+	// A member that knows a group must not put a new one in its place.
+	if e.knows().lineage == "" {
+		if err := e.db.Bootstrap(ctx, newID(), e.self.ID); err != nil {
+			return &shard.Error{Code: shard.OutcomeUnknown, Err: e.db.Explain(err)}
+		}
 	}
 	e.wakeUp()
 	if err := e.awaitMaster(ctx, ""); err != nil {

@@ -3,7 +3,7 @@ package pgengine
 import (
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/switchyard-dev/switchyard/internal/shard/engine"
+	"github.com/switchyard-dev/switchyard/internal/shard"
 )
 
 // metrics have the names of the embedded engine's where they mean the same.
@@ -60,5 +60,7 @@ func (e *Engine) Collect(ch chan<- prometheus.Metric) {
 	gauge("store_disk_bytes", "Size of the row tables in bytes.", float64(s.StateBytes))
 	gauge("store_disk_waiting_seconds", "How long the current write has been waiting for the disk.", waiting)
 	gauge("postgres_horizon_pinned_seconds", "How long one transaction has kept PostgreSQL from reusing space.", pinned)
-	gauge("postgres_lost_commits", "1 when the replica set has stopped because PostgreSQL has lost commits.", flag(s.State == engine.Damaged))
+	gauge("postgres_lost_commits", "1 while this member's database lacks acknowledged commits.", flag(s.WarningCode == shard.LostCommits))
+	gauge("postgres_unsafe", "1 while a setting that makes commits durable has been weakened.", flag(e.knows().unsafe != ""))
+	gauge("postgres_connect_failing", "1 while this member cannot open new connections.", flag(e.db.ConnectError() != nil))
 }

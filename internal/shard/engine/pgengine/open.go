@@ -6,7 +6,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
-	"log/slog"
+	"slices"
 	"strings"
 	"time"
 
@@ -14,81 +14,38 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/pgengine/pgdb"
+	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
-const (
-	// maxArgs bounds the arguments of one command.
-	maxArgs = 64 << 20
-	// openTime is how long a start may take. A commit waits for a missing standby without end.
-	openTime = 30 * time.Second
-	// maxCheckpointBytes bounds Options.CheckpointBytes, because a new master has to apply that much before it serves.
-	maxCheckpointBytes = 32 << 20
-)
+// openTime is how long an attempt to start may take. A commit waits for a missing standby without end.
+const openTime = 30 * time.Second
 
-// Options of Open. The zero value of a field is its default.
-type Options struct {
-	// Database, Machine, ReplicaSet and BucketCount are required.
-	Database    pgdb.Config
-	Machine     engine.Machine
-	ReplicaSet  string
-	BucketCount uint32
-	// ClusterID is empty for a single node. That bootstraps its group by itself, and refuses to share it.
-	ClusterID string
-	// Name and Address are those of a node in a cluster.
-	Name, Address string
-	// Reach returns how many nodes of the cluster this one is in contact with, or a negative number if it must not lead. The
-	// database would let a master go on that nobody can call, so one hands over to a member that reaches more.
-	Reach func() int
-	// Silence is how long the journal must stand still before another member takes over (default 2 s). The other
-	// intervals follow from it.
-	Silence time.Duration
-	// MaxInFlight bounds the commands that are proposed and not done (default 16384), and MaxInFlightBytes their arguments
-	// (default 256 MiB).
-	MaxInFlight      int
-	MaxInFlightBytes int64
-	// CheckpointBytes is how much is written to the journal between two checkpoints (default and at most 32 MiB).
-	CheckpointBytes int64
-	// CacheBytes and MemTableBytes are the sizes of Pebble's block cache and of one of its memtables (default 64 MiB).
-	CacheBytes    int64
-	MemTableBytes uint64
-	Logger        *slog.Logger
-}
-
-func (o *Options) setDefaults() {
-	o.Silence = cmp.Or(o.Silence, 2*time.Second)
-	o.MaxInFlight, o.MaxInFlightBytes = cmp.Or(o.MaxInFlight, 16384), cmp.Or(o.MaxInFlightBytes, 256<<20)
-	o.CheckpointBytes = min(cmp.Or(o.CheckpointBytes, maxCheckpointBytes), maxCheckpointBytes)
-	o.CacheBytes, o.MemTableBytes = cmp.Or(o.CacheBytes, 64<<20), cmp.Or(o.MemTableBytes, 64<<20)
-	if o.Reach == nil {
-		o.Reach = func() int { return 0 }
-	}
-	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
-}
-
-func (o *Options) single() bool { return o.ClusterID == "" }
-
-// beat is how often an idle master writes an entry, and poll how often members look at the journal.
-func (o *Options) beat() time.Duration { return min(o.Silence/10, engine.ReadLease/2) }
-func (o *Options) poll() time.Duration { return o.beat() / 2 }
-
-// CheckOwner returns an error if a schema is in use for something else than these options describe.
-func (o *Options) CheckOwner(s pgdb.Store) error {
-	_, doubles := o.Machine.(engine.Splitter)
-	switch {
-	case s.ReplicaSet == "":
-	case s.Cluster == "" && !o.single():
-		return errors.New("it has the data of a single server; give the cluster another schema, and restore a backup of the server into it")
-	case s.Cluster != o.ClusterID || s.ReplicaSet != o.ReplicaSet:
-		return fmt.Errorf("it belongs to replica set %s of cluster %s; each replica set needs a schema of its own; see postgres.schema", s.ReplicaSet, s.Cluster)
-	case s.BucketCount != o.BucketCount && !((doubles || o.Machine == nil) && engine.Doubled(s.BucketCount, o.BucketCount)):
-		return fmt.Errorf("it was created with bucket_count %d and cannot be used with %d", s.BucketCount, o.BucketCount)
-	}
-	return nil
-}
+var errSingleRuns = errors.New("the cluster adopts it once the single server and its standby have stopped")
 
 // Open checks the database, creates or migrates the schema, and joins the group. A single node is the master when it returns.
 func Open(ctx context.Context, o Options) (*Engine, error) {
 	o.setDefaults()
+	e, err := start(ctx, o)
+	for errors.Is(err, errSingleRuns) || o.Wait && pgdb.MayPass(err) {
+		if o.Waiting(err); !pace.Sleep(ctx, o.beat()) {
+			return nil, ctx.Err()
+		}
+		e, err = start(ctx, o)
+	}
+	if err != nil || !o.single() {
+		return e, err
+	}
+	if err := e.awaitOffice(ctx); err != nil {
+		closing, cancel := context.WithTimeout(context.WithoutCancel(ctx), o.Silence)
+		defer cancel()
+		_ = e.Close(closing) // The first error says more.
+		return nil, err
+	}
+	return e, nil
+}
+
+// start makes one attempt to join the group.
+func start(ctx context.Context, o Options) (*Engine, error) {
 	ctx, cancel := context.WithTimeout(ctx, openTime)
 	defer cancel()
 	db, err := pgdb.Connect(ctx, o.Database)
@@ -97,64 +54,115 @@ func Open(ctx context.Context, o Options) (*Engine, error) {
 	}
 	e := &Engine{
 		opts: o, db: db, began: time.Now(), metrics: newMetrics(), warnings: logthrottle.New(o.Logger),
-		changed: make(chan struct{}), wake: make(chan struct{}, 1), applied: -1,
+		changed: make(chan struct{}), wake: make(chan struct{}, 1), tell: make(chan struct{}, 1), applied: -1,
 	}
-	if err := e.join(ctx); err != nil {
+	var former []string
+	report, err := o.Check(ctx, db)
+	if err == nil {
+		former, err = e.join(ctx, report)
+	}
+	if err != nil {
 		db.Close()
 		return nil, db.Explain(err)
-	}
-	e.life, e.stop = context.WithCancel(context.Background())
-	e.following.Go(e.follow)
-	if o.single() {
-		if err := e.awaitMaster(ctx, e.self.ID); err != nil {
-			closing, cancel := context.WithTimeout(context.WithoutCancel(ctx), o.Silence)
-			defer cancel()
-			_ = e.Close(closing) // The first error says more.
-			return nil, err
-		}
-	}
-	return e, nil
-}
-
-// join writes nothing before all checks have passed.
-func (e *Engine) join(ctx context.Context) error {
-	o := &e.opts
-	report, err := e.db.Check(ctx)
-	if err = cmp.Or(err, o.CheckOwner(report.Store)); err != nil {
-		return err
 	}
 	for _, w := range report.Warnings {
 		o.Logger.Warn("PostgreSQL: " + w)
 	}
+	e.life, e.stop = context.WithCancel(context.Background())
+	e.following.Go(e.follow)
+	e.following.Go(e.probeHosts)
+	if !o.Database.AllowUnsafe {
+		e.following.Go(func() { e.auditSettings(report.Settings) })
+	}
+	if o.Exchange != nil {
+		e.following.Go(func() { e.compare(former) })
+	}
+	return e, nil
+}
+
+// Check returns why a node with these options could not use the database. It only reads.
+func (o *Options) Check(ctx context.Context, db *pgdb.DB) (pgdb.Report, error) {
+	report, err := db.Check(ctx)
+	if err == nil && report.Version == 0 && o.MustExist {
+		err = fmt.Errorf("%w, and postgres.must_exist is set; correct the URL and the schema, restore the database, or create a new store with: switchyard postgres migrate", pgdb.ErrNoStore)
+	}
+	return report, cmp.Or(err, o.CheckOwner(report.Store))
+}
+
+// join claims the schema, and returns the addresses of its last members.
+func (e *Engine) join(ctx context.Context, report pgdb.Report) (former []string, err error) {
+	o := &e.opts
 	if report.Version < pgdb.Version {
 		if _, err := e.db.Migrate(ctx); err != nil {
-			return err
+			return nil, err
 		}
 		o.Logger.Info("the schema was migrated", "schema", o.Database.Schema, "from", report.Version, "to", pgdb.Version)
 	}
-	if err := cmp.Or(e.readSummary(ctx), e.checkLevel()); err != nil {
-		return err
-	}
-	if err := e.db.Claim(ctx, o.ClusterID, o.ReplicaSet, o.BucketCount); err != nil {
-		return err
-	}
-	// Another node may have claimed the schema first.
-	store, err := e.db.Store(ctx)
-	if err = cmp.Or(err, o.CheckOwner(store)); err == nil && o.single() && store.Lineage == "" {
-		if err = e.db.Bootstrap(ctx, newID(), ""); err == nil {
-			store, err = e.db.Store(ctx)
-		}
-	}
+	members, err := e.db.Members(ctx)
 	if err != nil {
-		return err
+		return nil, err
+	}
+	// Members of a cluster have addresses.
+	if o.adopts(report.Store) && slices.ContainsFunc(members, func(m pgdb.Member) bool { return m.Address == "" && m.Silent < 2*o.Silence }) {
+		return nil, errSingleRuns
+	}
+	if err := cmp.Or(e.readSummary(ctx), e.checkLevel()); err != nil {
+		return nil, err
+	}
+	store, err := e.claim(ctx)
+	if err != nil {
+		return nil, err
 	}
 	e.bucketCount = store.BucketCount
 	e.self = engine.Member{ID: o.Name, Address: o.Address, Identity: o.Name + "#" + newID(), Voter: true}
 	if o.single() {
 		e.self.ID = o.ReplicaSet
 	}
-	e.known.lineage, e.known.stopped = store.Lineage, store.Stopped
-	return e.announce(ctx)
+	e.known.lineage, e.known.stopped, e.known.hesitant = store.Lineage, store.Stopped, o.Exchange != nil
+	if o.Exchange == nil || store.Lineage == "" {
+		return nil, e.announce(ctx)
+	}
+	// The database may be a stale copy, so this member announces itself only after it has asked the others.
+	e.known.members = append(slices.DeleteFunc(members, named(e.self.ID)), pgdb.Member{Member: e.self})
+	return e.db.Addresses(ctx)
+}
+
+// claim records the owner of the schema, and bootstraps that of a single node.
+func (e *Engine) claim(ctx context.Context) (store pgdb.Store, err error) {
+	o := &e.opts
+	if err := e.db.Claim(ctx, o.ClusterID, o.ReplicaSet, o.BucketCount); err != nil {
+		return store, err
+	}
+	// Another node may have claimed it first.
+	store, err = e.db.Store(ctx)
+	if err = cmp.Or(err, o.CheckOwner(store)); err != nil || !o.single() || store.Lineage != "" {
+		return store, err
+	}
+	if err := e.db.Bootstrap(ctx, newID(), ""); err != nil {
+		return store, err
+	}
+	return e.db.Store(ctx)
+}
+
+// awaitOffice waits until a single node is the master.
+func (e *Engine) awaitOffice(ctx context.Context) error {
+	o := &e.opts
+	if !o.Wait {
+		ctx, cancel := context.WithTimeout(ctx, openTime)
+		defer cancel()
+		return e.awaitMaster(ctx, e.self.ID)
+	}
+	for pace.Sleep(ctx, o.poll()/4) {
+		switch s := e.Status(); {
+		case s.State == engine.Master, s.Err != nil:
+			return s.Err
+		case s.Warning != "":
+			o.Waiting(errors.New(s.Warning))
+		case o.Standby && e.latest.Load() == nil && e.uptime() > o.beat():
+			o.Waiting(e.db.Explain(errors.New("this server is a standby, and takes over once no other is using it")))
+		}
+	}
+	return ctx.Err()
 }
 
 func newID() string { return strings.ToLower(rand.Text()) }

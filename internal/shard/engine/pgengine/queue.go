@@ -51,15 +51,8 @@ func (q *queue) add(p proposal) error {
 		return &shard.Error{Code: shard.Overloaded, Bucket: p.cmd.Bucket, Reason: fmt.Sprintf("%d commands with %d bytes are in flight", q.count, q.bytes)}
 	}
 	q.waiting, q.count, q.bytes = append(q.waiting, p), q.count+1, q.bytes+size
-	q.signal()
+	signal(q.ready)
 	return nil
-}
-
-func (q *queue) signal() {
-	select {
-	case q.ready <- struct{}{}:
-	default:
-	}
 }
 
 // take returns the proposals of the next entry.
@@ -75,7 +68,7 @@ func (q *queue) take() (batch []proposal) {
 		size += len(q.waiting[n].cmd.Args)
 	}
 	if batch, q.waiting = q.waiting[:n], slices.Clone(q.waiting[n:]); len(q.waiting) > 0 {
-		q.signal()
+		signal(q.ready)
 	}
 	return batch
 }

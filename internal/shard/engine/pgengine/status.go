@@ -21,9 +21,19 @@ type known struct {
 	members        []pgdb.Member
 	level          feature.Level
 	elected        []time.Time
-	// stopped says which commits were lost. unreachable says why the database cannot be used, and ended why the last
-	// attempt to lead has failed.
-	stopped, unreachable, ended string
+	// stopped says why the database is stale, and unreachable why it cannot be used. ended says why the last attempt to lead has
+	// failed, and unsafe which setting has been weakened.
+	stopped, unreachable, ended, unsafe string
+	// hesitant is set until the other nodes have been asked for their marks.
+	hesitant bool
+	// progressed is the uptime at which a new commit was last seen.
+	progressed time.Duration
+}
+
+func (e *Engine) knows() known {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return e.known
 }
 
 func (e *Engine) update(change func(*known)) {
@@ -78,25 +88,20 @@ func (e *Engine) Watch(fn func(engine.Leadership)) (stop func()) {
 }
 
 func (e *Engine) Status() engine.Status {
-	e.mu.Lock()
-	k := e.known
-	e.mu.Unlock()
+	k := e.knows()
 	s := engine.Status{
 		State: engine.Replica, Kind: engine.Kind{Shared: true}, Member: e.self.ID, Master: k.master, Term: uint64(k.term), Group: k.lineage,
 		Applied: uint64(k.commands), Logged: uint64(k.commands), Level: max(k.level, feature.Base), Started: e.began, Elected: k.elected,
 	}
-	if trouble := cmp.Or(k.unreachable, k.ended); trouble != "" {
-		s.Warning, s.WarningCode = trouble, shard.StoreFailed
-	}
+	s.WarningCode, s.Warning = e.warning(k)
 	switch t := e.serving(); {
-	case k.stopped != "":
-		s.State, s.Master, s.WarningCode = engine.Damaged, "", shard.LostCommits
-		s.Warning = fmt.Sprintf("%s has lost commits, so the replica set has stopped: %s; see docs/postgres.md#lost-commits", e.db, k.stopped)
-	case t != nil:
-		t.describe(&s)
-	case k.lineage == "":
+	case k.lineage == "" && t == nil:
 		s.State, s.Voteless, s.Incomplete, k.members = engine.Starting, true, true, nil
 		s.Warning, s.WarningCode = cmp.Or(s.Warning, engine.WarningNoGroup), cmp.Or(s.WarningCode, shard.LowRedundancy)
+	case k.stopped != "":
+		s.State, s.Master = engine.Damaged, ""
+	case t != nil:
+		t.describe(&s)
 	}
 	s.Committed = s.Logged
 	for _, m := range k.members {
@@ -110,6 +115,33 @@ func (e *Engine) Status() engine.Status {
 		s.State, s.Err = engine.Failed, f
 	}
 	return s
+}
+
+// warning returns the worst trouble that any member can have.
+func (e *Engine) warning(k known) (shard.Code, string) {
+	var stuck error
+	if t := e.latest.Load(); t != nil {
+		stuck = t.work.stuck(e.opts.Silence)
+	}
+	switch refused := e.db.ConnectError(); {
+	case k.stopped != "":
+		text := fmt.Sprintf("%s has lost commits, so no node uses it: %s; see docs/postgres.md#lost-commits", e.db, k.stopped)
+		if k.unreachable != "" {
+			text += "; now " + k.unreachable
+		}
+		return shard.LostCommits, text
+	case k.unreachable != "", k.ended != "":
+		return shard.StoreFailed, cmp.Or(k.unreachable, k.ended)
+	case k.hesitant:
+		return shard.OutOfSync, "it is asking the other nodes whether its database is up to date"
+	case stuck != nil:
+		return shard.StoreFailed, "it cannot work on the rows in " + e.db.Explain(stuck).Error()
+	case refused != nil:
+		return shard.StoreFailed, "it cannot open new connections to " + refused.Error()
+	case k.unsafe != "":
+		return shard.UnsafeDatabase, "PostgreSQL: " + k.unsafe
+	}
+	return 0, ""
 }
 
 // describe adds what only the master knows.

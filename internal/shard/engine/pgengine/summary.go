@@ -38,9 +38,8 @@ func (t *term) saveSummary(ctx context.Context) error {
 		return true
 	}))
 	if err = errors.Join(err, release()); err == nil {
-		ctx, cancel := context.WithTimeout(ctx, patience*t.e.opts.Silence)
-		defer cancel()
-		err = t.e.db.SaveSummary(ctx, t.lastConfirmed(), commands, seal(nil, fields))
+		body := seal(nil, fields)
+		err = t.persist(ctx, func(ctx context.Context) error { return t.e.db.SaveSummary(ctx, t.lastConfirmed(), commands, body) })
 	}
 	if err != nil {
 		t.summaryDue.Store(true)

@@ -13,15 +13,15 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/pebblerows"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/pgengine/pgdb"
-	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
 // term is one time in office of this member. Whatever goes wrong ends it, and the next one starts from the database again.
 type term struct {
-	e     *Engine
-	first pgdb.Entry
-	ctx   context.Context
-	end   context.CancelCauseFunc
+	e       *Engine
+	lineage string
+	first   pgdb.Entry
+	ctx     context.Context
+	end     context.CancelCauseFunc
 	// stopped is closed when the term no longer uses the machine, and has answered all its callers.
 	stopped chan struct{}
 
@@ -35,6 +35,10 @@ type term struct {
 	ledAt, waitingSince atomic.Int64
 	commitTime          atomic.Int64
 	commitErr           atomic.Pointer[error]
+
+	// failed is set if the term has ended because this member could not do its work.
+	failed atomic.Bool
+	work   work
 
 	fs    *tableFS
 	rows  *pebble.DB
@@ -51,13 +55,17 @@ type term struct {
 }
 
 // beginTerm starts the term of an entry that was sent at that uptime, and has been acknowledged.
-func (e *Engine) beginTerm(first pgdb.Entry, sent time.Duration) *term {
-	t := &term{e: e, first: first, stopped: make(chan struct{}), resigning: make(chan string)}
+func (e *Engine) beginTerm(lineage string, first pgdb.Entry, sent time.Duration) *term {
+	t := &term{e: e, lineage: lineage, first: first, stopped: make(chan struct{}), resigning: make(chan string)}
 	t.ctx, t.end = context.WithCancelCause(e.life)
 	t.queue = queue{maxCount: e.opts.MaxInFlight, maxBytes: e.opts.MaxInFlightBytes, ready: make(chan struct{}, 1)}
 	t.flushDue, t.saving = make(chan struct{}, 1), make(chan struct{}, 1)
 	t.noteCommit(first.Seq, sent)
 	t.logged.Store(first.Commands)
+	t.work.running = map[*time.Time]error{}
+	e.latest.Store(t)
+	e.markOwn()
+	signal(e.tell)
 	e.terms.Go(t.run)
 	return t
 }
@@ -67,6 +75,8 @@ func (t *term) lastConfirmed() pgdb.Position {
 	p.Seq = t.confirmed.Load()
 	return p
 }
+
+func (t *term) mark() pgdb.Mark { return pgdb.Mark{Lineage: t.lineage, Position: t.lastConfirmed()} }
 
 func (t *term) run() {
 	e := t.e
@@ -129,6 +139,7 @@ func (t *term) fault(err error) {
 		return
 	}
 	if !errors.Is(err, pgdb.ErrFenced) {
+		t.failed.Store(true)
 		t.e.update(func(k *known) { k.ended = err.Error() })
 	}
 	t.end(err)
@@ -153,26 +164,4 @@ func (t *term) leave(ctx context.Context, successor string) {
 	case <-t.ctx.Done():
 	case <-ctx.Done():
 	}
-}
-
-// patience is how many times Options.Silence a statement on files may take before it is repeated on another connection.
-const patience = 15
-
-// persist repeats a statement until it succeeds, is refused for good, or the term or ctx ends.
-func (t *term) persist(ctx context.Context, statement func(context.Context) error) error {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	defer context.AfterFunc(t.ctx, cancel)()
-	for pause := pace.Doubling(t.e.opts.beat()/20, t.e.opts.Silence/2); t.ctx.Err() == nil; {
-		attempt, cancel := context.WithTimeout(ctx, patience*t.e.opts.Silence)
-		err := statement(attempt)
-		cancel()
-		if err == nil || ctx.Err() != nil || errors.Is(err, pgdb.ErrFenced) || errors.Is(err, pgdb.ErrMissing) {
-			return err
-		}
-		t.e.metrics.errors.Inc()
-		t.e.warnings.Warn("a statement has failed; retrying", "error", t.e.db.Explain(err))
-		pause.Sleep(ctx)
-	}
-	return context.Cause(t.ctx)
 }

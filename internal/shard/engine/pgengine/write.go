@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/switchyard-dev/switchyard/internal/shard"
@@ -56,7 +57,10 @@ func (t *term) write(out chan<- committed) {
 		if successor != nil {
 			t.end(errResigned)
 		}
-		beat.Reset(t.e.opts.beat())
+		// Only the next entry tells the other members that this one was acknowledged.
+		if beat.Reset(t.e.opts.beat()); entry.Body != nil {
+			beat.Reset(t.e.opts.poll())
+		}
 	}
 }
 
@@ -123,6 +127,11 @@ func (w *writer) commit(entry pgdb.Entry) error {
 				e.warnings.Warn("a commit has failed or has had no answer; retrying", "error", e.db.Explain(err))
 			}
 			pause.Sleep(t.ctx)
+		}
+		if t.waiting() >= e.opts.Stuck && t.ctx.Err() == nil {
+			err = fmt.Errorf("it has resigned as the master, because it cannot commit to %w", e.db.Explain(err))
+			e.update(func(k *known) { k.ended = err.Error() })
+			t.end(err)
 		}
 	}
 	if written || unsure {

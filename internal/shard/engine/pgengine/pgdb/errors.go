@@ -3,7 +3,8 @@ package pgdb
 import (
 	"context"
 	"errors"
-	"fmt"
+	"io"
+	"net"
 	"slices"
 	"strings"
 
@@ -25,6 +26,7 @@ const (
 	duplicateSchema       = "42P06"
 	duplicateTable        = "42P07"
 	diskFull              = "53100"
+	tooManyConnections    = "53300"
 )
 
 // ErrFenced is the error of a write that was not made, because the journal does not end as the writer believes.
@@ -38,39 +40,73 @@ func hasCode(err error, codes ...string) bool {
 	return errors.As(err, &e) && slices.Contains(codes, e.Code)
 }
 
+// ErrNoStore is the error for a schema whose tables are missing or incomplete.
+var ErrNoStore = errors.New("it has no store")
+
 // IsDropped reports whether err says that the tables do not exist.
-func IsDropped(err error) bool { return hasCode(err, undefinedTable, invalidSchema) }
+func IsDropped(err error) bool {
+	return hasCode(err, undefinedTable, invalidSchema) || errors.Is(err, ErrNoStore)
+}
+
+// MayPass reports whether err is about the state of the server, which can change without the node's settings.
+func MayPass(err error) bool {
+	return errors.As(err, new(*pgconn.ConnectError)) || errors.As(err, new(*pgconn.PgError)) || errors.As(err, new(net.Error)) ||
+		slices.ContainsFunc([]error{ErrNoStore, errUnsafe, io.ErrUnexpectedEOF, pgconn.ErrConnClosed}, func(e error) bool { return errors.Is(err, e) })
+}
 
 // Explain returns an error on one line that says where err happened, and what helps.
 func (db *DB) Explain(err error) error {
-	if err == nil {
-		return nil
+	if _, done := errors.AsType[*explained](err); err == nil || done {
+		return err
 	}
-	cause, advice := err, ""
-	if e := new(pgconn.PgError); errors.As(err, &e) {
-		cause = e
+	db.mu.Lock()
+	defer db.mu.Unlock()
+	text := describe(err) + adviceFor(err)
+	if h := db.hosts; len(h.all) > 1 && (errors.As(err, new(*pgconn.ConnectError)) || errors.As(err, new(net.Error))) {
+		text = "host " + h.chosen.address + ": " + text
+		for _, other := range h.all {
+			if other != h.chosen && other.err != nil {
+				text += "; host " + other.address + ": " + describe(other.err)
+			}
+		}
 	}
-	switch connect := new(pgconn.ConnectError); {
+	return &explained{db.name + ": " + text, err}
+}
+
+func describe(err error) string {
+	for _, own := range []error{errReadOnly, errReplaced} {
+		if errors.Is(err, own) {
+			return own.Error()
+		}
+	}
+	if e, ok := errors.AsType[*pgconn.PgError](err); ok {
+		err = e
+	}
+	// An attempt to connect has a line for each address, with and without TLS.
+	return strings.Join(slices.Compact(strings.Split(strings.ReplaceAll(err.Error(), "\t", ""), "\n")), " ")
+}
+
+func adviceFor(err error) string {
+	switch {
 	case errors.Is(err, errReadOnly), hasCode(err, readOnlyTransaction):
-		cause = errReadOnly
+		return "; give the address of the primary"
 	case hasCode(err, invalidPassword, invalidAuthorization):
-		advice = "; check the user and the password in the URL, and the server's pg_hba.conf"
+		return "; check the user and the password in the URL, and the server's pg_hba.conf"
 	case hasCode(err, invalidDatabase):
-		advice = "; create the database, or correct its name in the URL"
+		return "; create the database, or correct its name in the URL"
 	case hasCode(err, insufficientPrivilege):
-		advice = "; the role lacks a right: it needs CONNECT and CREATE on the database, or an existing schema that it owns; see docs/postgres.md#rights"
+		return "; the role lacks a right: it needs CONNECT and CREATE on the database, or an existing schema that it owns; see docs/postgres.md#rights"
 	case hasCode(err, diskFull):
-		advice = "; give PostgreSQL more disk space"
+		return "; give PostgreSQL more disk space"
+	case hasCode(err, tooManyConnections):
+		return "; raise the connection limit"
 	case errors.Is(err, errReplaced):
-		cause = errReplaced
-	case errors.As(err, &connect):
-		advice = "; check the URL, and that PostgreSQL is running"
+	case errors.As(err, new(*pgconn.ConnectError)):
+		return "; check the URL, and that PostgreSQL is running"
 	case errors.Is(err, context.DeadlineExceeded):
-		advice = "; check its disk, its locks and its synchronous standby"
+		return "; check its disk, its locks and its synchronous standby"
 	}
-	// An attempt to connect has a line for each host, with and without TLS.
-	lines := strings.Split(strings.ReplaceAll(cause.Error(), "\t", ""), "\n")
-	return &explained{fmt.Sprintf("%s: %s%s", db, strings.Join(slices.Compact(lines), " "), advice), err}
+	return ""
 }
 
 type explained struct {

@@ -37,8 +37,10 @@ func noteCancelledWait(conn *pgconn.PgConn, n *pgconn.Notice) {
 	}
 }
 
-// hearWarnings makes that warning arrive whatever the role's settings. It lasts until the commit.
-const hearWarnings = `set_config('client_min_messages', 'warning', true)`
+// durably makes that warning arrive and the commit wait for the disk, whatever the settings are by now, unless unsafe ones are
+// allowed. It lasts until the commit.
+const durably = `set_config('client_min_messages', 'warning', true) heard,
+	set_config('synchronous_commit', coalesce(nullif(current_setting('synchronous_commit'), 'off'), '@least'), true) synced`
 
 // commit runs a statement that inserts one row, unless it is fenced.
 func (db *DB) commit(ctx context.Context, statement string, args ...any) error {
@@ -48,7 +50,7 @@ func (db *DB) commit(ctx context.Context, statement string, args ...any) error {
 	}
 	defer conn.Release()
 	notes := conn.Conn().PgConn().CustomData()
-	clear(notes)
+	delete(notes, cancelledWait)
 	tag, err := conn.Exec(ctx, db.sql(statement), args...)
 	switch {
 	case hasCode(err, readOnlyTransaction):
@@ -61,18 +63,12 @@ func (db *DB) commit(ctx context.Context, statement string, args ...any) error {
 	return err
 }
 
-// Reconnect replaces all connections.
-func (db *DB) Reconnect() {
-	db.urgent.Reset()
-	db.bulk.Reset()
-}
-
 // Append adds an entry if its predecessor is the same writer's, and the last. That is the fence. The predecessor is locked,
 // because a statement that is delayed for long could otherwise still see it after both it and its successor were pruned.
 func (db *DB) Append(ctx context.Context, e *Entry) error {
 	return db.commit(ctx, `
 		INSERT INTO @.journal SELECT seq + 1, term, writer, $3, $4, $5, $6
-		FROM (SELECT seq, term, writer FROM @.journal WHERE seq = $1 AND writer = $2 FOR KEY SHARE) last, `+hearWarnings+`
+		FROM (SELECT seq, term, writer FROM @.journal WHERE seq = $1 AND writer = $2 FOR KEY SHARE) last, `+durably+`
 		ON CONFLICT DO NOTHING`, e.Seq-1, e.Writer, e.Commands, e.Confirmed, e.Successor, e.Body)
 }
 
@@ -81,7 +77,7 @@ func (db *DB) TakeOver(ctx context.Context, last Position, writer int64, member,
 	return db.commit(ctx, `
 		WITH first AS (
 			INSERT INTO @.journal SELECT seq + 1, term + 1, $3, commands, 0
-			FROM (SELECT seq, term, commands FROM @.journal WHERE seq = $1 AND writer = $2 FOR KEY SHARE) last, `+hearWarnings+`
+			FROM (SELECT seq, term, commands FROM @.journal WHERE seq = $1 AND writer = $2 FOR KEY SHARE) last, `+durably+`
 			WHERE EXISTS (SELECT FROM @.store WHERE stopped = '' AND lineage = $5 AND version = $6)
 			ON CONFLICT DO NOTHING RETURNING term, seq, writer)
 		INSERT INTO @.terms SELECT term, seq, writer, $4 FROM first`, last.Seq, last.Writer, writer, member, lineage, Version)
@@ -89,13 +85,27 @@ func (db *DB) TakeOver(ctx context.Context, last Position, writer int64, member,
 
 // Committed reports whether an entry is or was part of the journal. The terms still tell after it has been pruned.
 func (db *DB) Committed(ctx context.Context, p Position) (committed bool, err error) {
-	err = db.urgent.QueryRow(ctx, db.sql(`SELECT `+contains), p.Seq, p.Term, p.Writer).Scan(&committed)
+	err = db.urgent.QueryRow(ctx, db.sql(`SELECT `+contains+` FROM `+positions), columns(p)...).Scan(&committed)
 	return committed, err
 }
 
-// contains is whether the journal's history has entry $1 of term $2 and writer $3.
-const contains = `(EXISTS (SELECT FROM @.terms WHERE term = $2 AND writer = $3) AND
-	$1 <= coalesce((SELECT seq - 1 FROM @.terms WHERE term = $2 + 1), (SELECT max(seq) FROM @.journal)))`
+const (
+	// positions is a table p of the arguments that columns returns.
+	positions = `unnest($1::bigint[], $2::bigint[], $3::bigint[]) p(seq, term, writer)`
+	// contains is whether the journal's history has entry p.
+	contains = `((SELECT writer FROM @.terms WHERE term = p.term) IS NOT DISTINCT FROM p.writer AND
+		p.seq <= coalesce((SELECT seq - 1 FROM @.terms WHERE term = p.term + 1), (SELECT max(seq) FROM @.journal)))`
+	// lacks is whether it has not, as far as the terms reach back.
+	lacks = `NOT ` + contains + ` AND p.term >= (SELECT min(term) FROM @.terms)`
+)
+
+func columns(all ...Position) []any {
+	var seqs, terms, writers []int64
+	for _, p := range all {
+		seqs, terms, writers = append(seqs, p.Seq), append(terms, p.Term), append(writers, p.Writer)
+	}
+	return []any{seqs, terms, writers}
+}
 
 // Look is the state of the group at one moment.
 type Look struct {
@@ -106,19 +116,19 @@ type Look struct {
 	Master string
 	// Summary counts the commands that the summary includes.
 	Summary int64
-	// Contains says whether the journal's history has the position that was asked about.
-	Contains bool
+	// Lacks says for each position that was asked about whether the journal's history lacks it.
+	Lacks []bool
 }
 
-// Look reads the state of the group, and looks for known in its history.
-func (db *DB) Look(ctx context.Context, known Position) (l Look, err error) {
+// Look reads the state of the group, and looks for some entries in its history.
+func (db *DB) Look(ctx context.Context, known ...Position) (l Look, err error) {
 	var standby bool
 	h := &l.Head
 	err = db.urgent.QueryRow(ctx, db.sql(`
 		SELECT pg_is_in_recovery(), version, lineage, stopped, h.seq, h.term, h.writer, h.commands, h.confirmed, h.successor,
-			(SELECT member FROM @.terms WHERE term = h.term), (SELECT commands FROM @.summary), `+contains+`
-		FROM @.store, (SELECT * FROM @.journal ORDER BY seq DESC LIMIT 1) h`), known.Seq, known.Term, known.Writer).
-		Scan(&standby, &l.Version, &l.Lineage, &l.Stopped, &h.Seq, &h.Term, &h.Writer, &h.Commands, &h.Confirmed, &h.Successor, &l.Master, &l.Summary, &l.Contains)
+			(SELECT member FROM @.terms WHERE term = h.term), (SELECT commands FROM @.summary), ARRAY(SELECT `+lacks+` FROM `+positions+`)
+		FROM @.store, (SELECT * FROM @.journal ORDER BY seq DESC LIMIT 1) h`), columns(known...)...).
+		Scan(&standby, &l.Version, &l.Lineage, &l.Stopped, &h.Seq, &h.Term, &h.Writer, &h.Commands, &h.Confirmed, &h.Successor, &l.Master, &l.Summary, &l.Lacks)
 	// A pooler can lead to a standby on an old connection, and its lag must not pass for a loss.
 	if err == nil && standby {
 		db.Reconnect()
@@ -127,28 +137,13 @@ func (db *DB) Look(ctx context.Context, known Position) (l Look, err error) {
 	return l, err
 }
 
-// replayPage is how many entries one statement reads, so that none holds its snapshot for long.
-const replayPage = 512
-
-// Replay calls fn with the entries from and to these numbers that have commands. A body is valid during the call.
-func (db *DB) Replay(ctx context.Context, from, to int64, fn func(commands int64, body []byte) error) error {
-	for ; from <= to; from += replayPage {
-		rows, _ := db.bulk.Query(ctx, db.sql(`SELECT commands, body FROM @.journal WHERE seq BETWEEN $1 AND $2 AND body IS NOT NULL ORDER BY seq`), from, min(from+replayPage-1, to))
-		// fn may read rows, which needs a connection too.
-		entries, err := pgx.CollectRows(rows, func(row pgx.CollectableRow) (e Entry, err error) {
-			err = row.Scan(&e.Commands, &e.Body)
-			return e, err
-		})
-		if err != nil {
-			return err
-		}
-		for _, e := range entries {
-			if err := fn(e.Commands, e.Body); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
+// Entries returns the counts and the bodies of the entries from and to these numbers that have commands.
+func (db *DB) Entries(ctx context.Context, from, to int64) ([]Entry, error) {
+	rows, _ := db.bulk.Query(ctx, db.sql(`SELECT commands, body FROM @.journal WHERE seq BETWEEN $1 AND $2 AND body IS NOT NULL ORDER BY seq`), from, to)
+	return pgx.CollectRows(rows, func(row pgx.CollectableRow) (e Entry, err error) {
+		err = row.Scan(&e.Commands, &e.Body)
+		return e, err
+	})
 }
 
 // EndAbandoned ends sessions of this role that have written to the schema, and then waited for their client for at least this

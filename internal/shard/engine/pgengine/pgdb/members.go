@@ -46,3 +46,9 @@ func (db *DB) Members(ctx context.Context) ([]Member, error) {
 		return m, err
 	})
 }
+
+// Addresses returns those of the last members, however long ago they were seen. In a copy, they are the members of the original.
+func (db *DB) Addresses(ctx context.Context) (addresses []string, err error) {
+	err = db.urgent.QueryRow(ctx, db.sql(`SELECT ARRAY(SELECT address FROM @.members WHERE address <> '' ORDER BY seen DESC LIMIT 16)`)).Scan(&addresses)
+	return addresses, err
+}

@@ -1,59 +1,91 @@
 package pgdb
 
 import (
+	"cmp"
 	"context"
 	"errors"
-	"sync"
 
 	"github.com/jackc/pgx/v5/pgconn"
 )
 
 var (
-	errReadOnly = errors.New("the server is a read-only standby, or is set to read-only; give the address of the primary")
+	errReadOnly = errors.New("the server is a read-only standby, or is set to read-only")
 	errReplaced = errors.New("the server is from before the last failover; stop it if it is the former primary, or restart this node if you have gone back to it")
 )
 
-// primary is the newest one that has been seen. A promotion keeps the system, and begins a later timeline.
-type primary struct {
-	mu               sync.Mutex
-	system, timeline string
+// server identifies a primary. A promotion keeps the system, and begins a later timeline. It is zero if the server does not
+// tell.
+type server struct{ system, timeline string }
+
+// host is one of those in the URL.
+type host struct {
+	address string
+	probing bool
+	// err is the outcome of the last probe, and server what that has found.
+	err    error
+	server server
+	// writable is set if it has found a server that takes writes.
+	writable bool
 }
 
-// see reports whether a server has replaced the known primary, or has itself been replaced.
-func (p *primary) see(system, timeline string) (newer, replaced bool) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if system == p.system && timeline <= p.timeline {
-		return false, timeline < p.timeline
+// hosts decides which host all connections go to. It does no I/O.
+type hosts struct {
+	all    []*host
+	chosen *host
+	// newest is the server that was last used.
+	newest server
+}
+
+func newHosts(addresses []string) *hosts {
+	h := new(hosts)
+	for _, a := range addresses {
+		h.all = append(h.all, &host{address: a})
 	}
-	newer = p.system != ""
-	p.system, p.timeline = system, timeline
-	return newer, false
+	h.chosen = h.all[0]
+	return h
 }
 
-// admit checks each new connection. If the URL has several hosts, an error leads to the next one. So all connections go to one
-// server, even if a former primary is started again and takes writes.
-func (db *DB) admit(ctx context.Context, conn *pgconn.PgConn) error {
+func (s server) replacedBy(other server) bool {
+	return s.system == other.system && s.timeline < other.timeline
+}
+
+// see takes the outcome of a connection to a host, and reports whether the connections so far lead to the wrong server. The
+// chosen host stays until it fails or another has a later timeline.
+func (h *hosts) see(at *host, found server, err error) (moved bool) {
+	if err == nil && found.replacedBy(h.newest) {
+		err = errReplaced
+	}
+	at.err, at.server, at.writable = err, found, err == nil
+	best := h.chosen
+	for _, other := range h.all {
+		if other.writable && !other.server.replacedBy(h.newest) && (best.err != nil || cmp.Or(best.server, h.newest).replacedBy(other.server)) {
+			best = other
+		}
+	}
+	if !best.writable {
+		return false
+	}
+	moved = best != h.chosen || h.newest != server{} && best.server != h.newest
+	h.chosen, h.newest = best, best.server
+	return moved
+}
+
+// identify asks a new connection for its server, which must take writes.
+func identify(ctx context.Context, conn *pgconn.PgConn) (server, error) {
 	results, err := conn.Exec(ctx, "SHOW transaction_read_only").ReadAll()
 	if err != nil {
-		return err
+		return server{}, err
 	}
 	if string(results[0].Rows[0][0]) == "on" {
-		return errReadOnly
+		return server{}, errReadOnly
 	}
 	results, err = conn.Exec(ctx, "SELECT system_identifier, left(pg_walfile_name(pg_current_wal_lsn()), 8) FROM pg_control_system()").ReadAll()
-	if errors.As(err, new(*pgconn.PgError)) {
-		return nil // A service may withhold these functions.
+	if errors.As(err, new(*pgconn.PgError)) && !conn.IsClosed() {
+		return server{}, nil // A service may withhold these functions.
 	}
 	if err != nil {
-		return err
+		return server{}, err
 	}
 	row := results[0].Rows[0]
-	switch newer, replaced := db.primary.see(string(row[0]), string(row[1])); {
-	case replaced:
-		return errReplaced
-	case newer:
-		db.Reconnect()
-	}
-	return nil
+	return server{string(row[0]), string(row[1])}, nil
 }

@@ -2,9 +2,9 @@ package pgdb
 
 import (
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/jackc/pgx/v5"
@@ -102,24 +102,34 @@ func CheckVersion(version int) error {
 	return nil
 }
 
-var errForeign = errors.New("it has tables that are not Switchyard's under names that Switchyard uses; nothing was changed; choose another schema")
+var errForeign = fmt.Errorf("%w, but tables that are incomplete or not Switchyard's under names that Switchyard uses; nothing was changed; "+
+	"finish the restore, or choose another schema", ErrNoStore)
 
 // Store reads what the schema says about itself, and refuses one that this program cannot use.
 func (db *DB) Store(ctx context.Context) (s Store, err error) {
 	var found int
-	if err := db.bulk.QueryRow(ctx, `SELECT count(*) FROM pg_tables WHERE schemaname = $1 AND tablename = ANY($2)`, db.config.Schema, tables).Scan(&found); err != nil || found == 0 {
+	var keyed []string
+	err = db.urgent.QueryRow(ctx, `
+		SELECT count(*), array_agg(relname::text) FILTER (WHERE EXISTS (SELECT FROM pg_index WHERE indrelid = c.oid AND indisunique AND indisvalid))
+		FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace WHERE nspname = $1 AND relname = ANY($2) AND relkind IN ('r', 'p')`,
+		db.config.Schema, tables).Scan(&found, &keyed)
+	if err != nil || found == 0 {
 		return s, err
 	}
 	// Only this column is sure to exist in later versions.
-	if err = db.bulk.QueryRow(ctx, db.sql(`SELECT version FROM @.store WHERE one`)).Scan(&s.Version); err == nil {
+	if err = db.urgent.QueryRow(ctx, db.sql(`SELECT version FROM @.store WHERE one`)).Scan(&s.Version); err == nil {
 		err = CheckVersion(s.Version)
 	}
 	if err == nil {
-		err = db.bulk.QueryRow(ctx, db.sql(`SELECT cluster, replica_set, bucket_count, lineage, stopped FROM @.store`)).
+		err = db.urgent.QueryRow(ctx, db.sql(`SELECT cluster, replica_set, bucket_count, lineage, stopped FROM @.store`)).
 			Scan(&s.Cluster, &s.ReplicaSet, &s.BucketCount, &s.Lineage, &s.Stopped)
 	}
 	if hasCode(err, undefinedTable, undefinedColumn) || errors.Is(err, pgx.ErrNoRows) {
 		err = errForeign
+	}
+	// The fence depends on the keys. pg_restore adds them last.
+	if bare := slices.DeleteFunc(slices.Clone(tables), func(t string) bool { return slices.Contains(keyed, t) }); err == nil && len(bare) > 0 {
+		err = fmt.Errorf("%w that is complete: these tables or their primary keys are missing: %s; finish the restore", ErrNoStore, strings.Join(bare, ", "))
 	}
 	return s, err
 }
@@ -162,10 +172,29 @@ func (db *DB) migrate(ctx context.Context, tx pgx.Tx, version int) error {
 	return err
 }
 
-// Claim records whose schema this is, unless that is recorded already.
+// Claim records whose schema this is, if that is nobody yet, or a single server that the cluster adopts.
 func (db *DB) Claim(ctx context.Context, cluster, replicaSet string, bucketCount uint32) error {
-	_, err := db.bulk.Exec(ctx, db.sql(`UPDATE @.store SET cluster = $1, replica_set = $2, bucket_count = $3 WHERE replica_set = ''`), cluster, replicaSet, bucketCount)
+	_, err := db.bulk.Exec(ctx, db.sql(`
+		UPDATE @.store SET cluster = $1, replica_set = $2, bucket_count = coalesce(nullif(bucket_count, 0), $3)
+		WHERE replica_set = '' OR cluster = '' AND $1 <> '' AND split_part(lineage, '/', 1) = $1`), cluster, replicaSet, bucketCount)
 	return err
+}
+
+// AdoptedBy returns the ID of the only cluster that may take over this store of a single server, or "" for any other store. So a
+// store that has all buckets never joins a cluster that has some too.
+func (s Store) AdoptedBy() string {
+	if s.Cluster != "" {
+		return ""
+	}
+	return engine.Origin(s.Lineage)
+}
+
+// otherStores returns the other schemas of the database that have Switchyard's tables, up to 20.
+func (db *DB) otherStores(ctx context.Context) (schemas []string, err error) {
+	err = db.bulk.QueryRow(ctx, `
+		SELECT ARRAY(SELECT schemaname::text FROM pg_tables WHERE schemaname <> $1 AND tablename = ANY($2)
+			GROUP BY 1 HAVING count(*) = $3 ORDER BY 1 LIMIT 20)`, db.config.Schema, tables, len(tables)).Scan(&schemas)
+	return schemas, err
 }
 
 // Bootstrap gives the group its ID and its first master, unless it has them.
@@ -174,22 +203,6 @@ func (db *DB) Bootstrap(ctx context.Context, lineage, master string) error {
 		WITH first AS (UPDATE @.store SET lineage = $1 WHERE lineage = '' RETURNING 1)
 		UPDATE @.journal SET successor = $2 WHERE seq = 0 AND EXISTS (SELECT FROM first)`), lineage, master)
 	return err
-}
-
-// Stop records that the group has lost commits. No node leads it afterwards.
-func (db *DB) Stop(ctx context.Context, lineage, why string) error {
-	_, err := db.urgent.Exec(ctx, db.sql(`UPDATE @.store SET stopped = $2 WHERE lineage = $1 AND stopped = ''`), lineage, why)
-	return err
-}
-
-// AcceptLoss lets a stopped group go on with what is left, under a new ID. It reports whether the group was stopped.
-func (db *DB) AcceptLoss(ctx context.Context) (bool, error) {
-	s, err := db.Store(ctx)
-	if err != nil || s.Stopped == "" {
-		return false, err
-	}
-	_, err = db.bulk.Exec(ctx, db.sql(`UPDATE @.store SET stopped = '', lineage = $2 WHERE lineage = $1`), s.Lineage, engine.RecoveredGroup(s.Lineage, rand.Text()))
-	return true, err
 }
 
 // Drop deletes the tables, and the schema unless it has other objects. It reports whether there were any, and refuses while nodes

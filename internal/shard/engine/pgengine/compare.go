@@ -1,0 +1,75 @@
+package pgengine
+
+import (
+	"context"
+	"time"
+)
+
+// Answers is the outcome of Options.Exchange.
+type Answers struct {
+	// Masters has the lineage of each node that says it is the master.
+	Masters map[string]string
+	// Late is set if a running node has not answered in time.
+	Late bool
+}
+
+// round is a finished exchange.
+type round struct {
+	began   time.Time
+	masters map[string]string
+}
+
+// firstPatience is how many times Options.Silence a member that knows nothing yet waits for nodes that are late.
+const firstPatience = 3
+
+// compare exchanges marks with the other nodes for as long as the engine lives. former are the addresses of the members that the
+// database had at the start, which gossip may not have found yet.
+func (e *Engine) compare(former []string) {
+	select {
+	case <-e.opts.Joined:
+	case <-e.life.Done():
+		return
+	}
+	tick := time.NewTicker(e.opts.Silence / 4)
+	defer tick.Stop()
+	for first := time.Now(); ; {
+		began := time.Now()
+		if a := e.exchange(e.life, former); !a.Late || e.compared.Load() != nil || began.Sub(first) >= firstPatience*e.opts.Silence {
+			if former = nil; e.compared.Swap(&round{began, a.Masters}) == nil {
+				e.wakeUp()
+			}
+		}
+		select {
+		case <-tick.C:
+		case <-e.tell:
+		case <-e.life.Done():
+			return
+		}
+	}
+}
+
+func (e *Engine) exchange(ctx context.Context, former []string) Answers {
+	ctx, cancel := context.WithTimeout(ctx, e.opts.Silence/2)
+	defer cancel()
+	e.markOwn()
+	return e.opts.Exchange(ctx, former)
+}
+
+// markOwn adds the last commit of this member to its marks.
+func (e *Engine) markOwn() {
+	if t := e.latest.Load(); t != nil {
+		e.opts.Marks.Add(t.mark())
+	}
+}
+
+// evidence returns what the database has to live up to. It must be taken before the look, or it could be ahead of that.
+func (e *Engine) evidence() (v evidence) {
+	if e.opts.Exchange == nil {
+		v.alone = true
+	} else if r := e.compared.Load(); r != nil {
+		v.round = *r
+	}
+	e.markOwn()
+	v.marks = e.opts.Marks.All()
+	return v
+}
