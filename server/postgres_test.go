@@ -131,7 +131,10 @@ func TestPostgres_nodeNeedsNoDirectoryAndShowsNoPassword(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, os.WriteFile(urlFile, []byte(url+"&application_name=other"), 0o600))
 	_, err = s.Reload()
-	require.ErrorContains(t, err, "postgres.url_file needs a restart")
+	require.NoError(t, err)
+	require.NoError(t, os.WriteFile(urlFile, nil, 0o600))
+	_, err = s.Reload()
+	require.ErrorContains(t, err, "URL is not valid")
 
 	// The check looks at the database in the place of the directory.
 	text := "data_dir: " + urlFile + "\npostgres.url: "

@@ -119,3 +119,25 @@ func TestWarningCode_usesTheTextOnlyForEarlierReleases(t *testing.T) {
 		}
 	}
 }
+
+func TestAlerts_twoWorkingMastersOnADatabaseAreRed(t *testing.T) {
+	for name, c := range map[string]struct {
+		shared bool
+		second MemberInfo
+		want   bool
+	}{
+		"both commit":        {true, MemberInfo{State: engine.Master}, true},
+		"one cannot commit":  {true, MemberInfo{State: engine.Master, WarningCode: shard.StoreFailed}, false},
+		"one follows":        {true, MemberInfo{State: engine.Replica}, false},
+		"a vote will decide": {false, MemberInfo{State: engine.Master}, false},
+	} {
+		i := &inspector{distance: func(Member) int { return 0 }, contested: map[string]string{}}
+		i.set(inspection{ReplicaSetInfo: ReplicaSetInfo{
+			Master: "a", Status: engine.Status{Kind: engine.Kind{Shared: c.shared}},
+			Members: []MemberInfo{{Member: Member{ID: "a"}, State: engine.Master}, c.second},
+		}})
+		if got := slices.ContainsFunc(i.judge().Alerts, func(a Alert) bool { return a.Code == shard.TwoMasters && a.Level == Red }); got != c.want {
+			t.Errorf("%s: alerts are %v", name, i.info.Alerts)
+		}
+	}
+}

@@ -32,6 +32,14 @@ type machine struct {
 	pooler *pgtest.Pooler
 }
 
+// entrance is the address that nodes connect to.
+func (m *machine) entrance() string {
+	if m.pooler != nil {
+		return m.pooler.Addr()
+	}
+	return m.Addr()
+}
+
 // fail ends all that runs on the machine.
 func (m *machine) fail() error {
 	if err := m.Kill(); err != nil || m.pooler == nil {
@@ -65,14 +73,13 @@ func (c *cluster) newDatabase(kind standby) (*database, error) {
 		d.standby, d.url = &machine{Server: second}, pgtest.Failover(primary, second)
 	}
 	for i, m := range d.machines() {
-		behind, front := m.Addr(), c.nodes[0].at(databaseFronts+2*len(c.databases)+i)
+		front := c.nodes[0].at(databaseFronts + 2*len(c.databases) + i)
 		if c.engine == onPgBouncer {
 			if m.pooler, err = m.Pooler(""); err != nil {
 				return nil, err
 			}
-			behind = m.pooler.Addr()
 		}
-		if err := c.wires.front(d.name, front, behind); err != nil {
+		if err := c.wires.front(d.name, front, m.entrance()); err != nil {
 			return nil, err
 		}
 		d.url = strings.Replace(d.url, m.Addr(), front, 1)

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"time"
 
-	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/test/harness"
 	"github.com/switchyard-dev/switchyard/internal/test/history"
 	"github.com/switchyard-dev/switchyard/internal/test/recorded"
@@ -203,11 +202,16 @@ func lostCommits(r *run) {
 	if i := slices.IndexFunc(before, func(x history.Record) bool { return x.Outcome == history.OK && x.Start > promoted }); i >= 0 {
 		r.fault("%s of task %s was acknowledged after commits were lost", before[i].Op, before[i].Task)
 	}
-	r.violations = append(r.violations, slices.DeleteFunc(history.Check(before, r.rules()).Violations, func(v history.Violation) bool {
+	r.goOnFrom(has, "accept-loss", standby.URL())
+}
+
+// goOnFrom judges the history of the aborted load, accepts the loss with a command, and goes on with what the database has.
+func (r *run) goOnFrom(has taken, command, url string) {
+	r.violations = append(r.violations, slices.DeleteFunc(history.Check(r.recorder.Records(), r.rules()).Violations, func(v history.Violation) bool {
 		return v.Kind == history.Lost // The queue is not empty yet. What must not be lost is judged in the end.
 	})...)
 
-	r.acceptLoss(standby.URL())
+	r.acceptLoss(command, url)
 	r.recorder = rewound(r.recorder, has)
 	r.load = startLoad(r.ctx, r.recorder, r.nodes, r.scenario.taskRate(), r.seed+1, r.scenario)
 	recorded.Pause(r.ctx, 2*time.Second)
@@ -220,25 +224,21 @@ func (r *run) stoppedByLoss() error {
 			return fmt.Errorf("after commits were lost, %s runs: %v, and is ready: %v", n.name, n.running(), n.ready())
 		}
 	}
-	store, err := r.describe(r.ctx)
-	if !slices.ContainsFunc(store.GetAlerts(), func(a *v1.StoreAlert) bool { return a.Code == "LOST_COMMITS" && a.Level == "red" }) {
-		return errors.Join(fmt.Errorf("no red alert tells of the lost commits: %v", store.GetAlerts()), err)
-	}
-	return nil
+	return r.hasAlert("red", "LOST_COMMITS")
 }
 
 // acceptLoss runs the command, waits until the nodes have ended, and starts them again.
-func (r *run) acceptLoss(url string) {
+func (r *run) acceptLoss(command, url string) {
 	for _, n := range r.nodes {
 		n.unsupervise()
 	}
-	out, err := harness.Command(r.ctx, r.program, "postgres", "accept-loss", "--postgres-url", url, "--postgres-schema", r.nodes[0].schema(), "--yes").CombinedOutput()
-	if r.say("accept-loss: %s", out); err != nil {
-		r.fault("accept-loss: %v: %s", err, out)
+	out, err := harness.Command(r.ctx, r.program, "postgres", command, "--postgres-url", url, "--postgres-schema", r.nodes[0].schema(), "--yes").CombinedOutput()
+	if r.say("%s: %s", command, out); err != nil {
+		r.fault("%s: %v: %s", command, err, out)
 	}
 	r.must(r.eventually(waitLimit, func() error {
 		if i := slices.IndexFunc(r.nodes, (*node).running); i >= 0 {
-			return fmt.Errorf("%s does not end after accept-loss", r.nodes[i].name)
+			return fmt.Errorf("%s does not end after %s", r.nodes[i].name, command)
 		}
 		return nil
 	}))

@@ -6,7 +6,10 @@ import (
 )
 
 // A Pooler is PgBouncer in transaction mode, in front of all databases of a server.
-type Pooler struct{ home }
+type Pooler struct {
+	home
+	server *Server
+}
 
 // Pooler starts a pooler; dir is as for Start.
 func (s *Server) Pooler(dir string) (*Pooler, error) {
@@ -14,7 +17,7 @@ func (s *Server) Pooler(dir string) (*Pooler, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &Pooler{h}
+	p := &Pooler{h, s}
 	if err := p.create(s); err != nil {
 		p.Close()
 		return nil, err
@@ -39,9 +42,6 @@ server_login_retry = 1
 `
 
 func (p *Pooler) create(s *Server) error {
-	if err := p.write("users", fmt.Sprintf("%q %q\n", Role, Password)); err != nil {
-		return err
-	}
 	if err := p.write("pgbouncer.ini", fmt.Sprintf(poolerSettings, s.port(), p.port())); err != nil {
 		return err
 	}
@@ -49,7 +49,7 @@ func (p *Pooler) create(s *Server) error {
 }
 
 // URL is the server's URL, through the pooler.
-func (p *Pooler) URL() string { return address(Role, p.addr, Role) }
+func (p *Pooler) URL() string { return address(Role, p.server.password, p.addr, Role) }
 
 // Kill ends the pooler and all its connections.
 func (p *Pooler) Kill() error { return p.end(os.Kill) }
@@ -57,6 +57,9 @@ func (p *Pooler) Kill() error { return p.end(os.Kill) }
 // Restart kills the pooler if it runs, starts it, and waits until the server answers through it.
 func (p *Pooler) Restart() error {
 	if err := p.Kill(); err != nil {
+		return err
+	}
+	if err := p.write("users", fmt.Sprintf("%q %q\n", Role, p.server.password)); err != nil {
 		return err
 	}
 	return p.serve(p.URL(), "pgbouncer", "pgbouncer.ini")

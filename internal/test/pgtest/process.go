@@ -44,6 +44,7 @@ type home struct {
 	owner     *owner // nil unless this process is root's
 	process   *os.Process
 	ended     chan struct{}
+	thaw      func() // nil unless it is frozen
 }
 
 // newHome makes a directory in parent, or among the temporary files if parent is empty.
@@ -191,6 +192,10 @@ func (h *home) end(signal os.Signal) error {
 		return nil
 	}
 	_ = h.process.Signal(signal)
+	if h.thaw != nil {
+		h.thaw()
+		h.thaw = nil
+	}
 	select {
 	case <-h.ended:
 		h.process = nil

@@ -18,8 +18,9 @@ const (
 // A Server is a PostgreSQL server. Only one goroutine at a time may start, stop or change it.
 type Server struct {
 	home
-	primary *Server  // of a standby
-	closers []func() // of its standbys and poolers
+	password string   // of Role
+	primary  *Server  // of a standby
+	closers  []func() // of its standbys and poolers
 }
 
 // Start starts a new server, in a directory that it makes in dir, or among the temporary files if dir is empty.
@@ -29,7 +30,7 @@ func Start(dir string, settings ...string) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &Server{home: h}
+	s := &Server{home: h, password: Password}
 	if err := s.create(settings); err != nil {
 		s.Close()
 		return nil, err
@@ -64,22 +65,30 @@ func (s *Server) create(settings []string) error {
 	return err
 }
 
-func address(role, hosts, database string) string {
-	return fmt.Sprintf("postgres://%s:%s@%s/%s?sslmode=disable", role, Password, hosts, database)
+func address(role, password, hosts, database string) string {
+	return fmt.Sprintf("postgres://%s:%s@%s/%s?sslmode=disable", role, password, hosts, database)
 }
 
 // URL leads to the server's database as Role. It has a query, so further parameters start with "&".
-func (s *Server) URL() string { return address(Role, s.addr, Role) }
+func (s *Server) URL() string { return address(Role, s.password, s.addr, Role) }
 
 // AdminURL leads to the same database as the superuser.
 func (s *Server) AdminURL() string { return s.adminURL(Role) }
 
-func (s *Server) adminURL(database string) string { return address("postgres", s.addr, database) }
+func (s *Server) adminURL(database string) string {
+	return address("postgres", Password, s.addr, database)
+}
+
+// SetPassword changes the password of Role. A pooler learns of it when it restarts.
+func (s *Server) SetPassword(password string) error {
+	s.password = password
+	return Exec(s.AdminURL(), fmt.Sprintf("alter role %s password '%s'", Role, password))
+}
 
 // Database creates another database that Role owns, and returns its URL.
 func (s *Server) Database(name string) (url string, err error) {
 	err = Exec(s.adminURL("postgres"), fmt.Sprintf("create database %s owner %s", pgx.Identifier{name}.Sanitize(), Role))
-	return address(Role, s.addr, name), err
+	return address(Role, s.password, s.addr, name), err
 }
 
 // Stop shuts the server down cleanly.

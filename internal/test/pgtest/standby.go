@@ -12,7 +12,7 @@ func (s *Server) Standby(dir string, synchronous bool) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	b := &Server{home: h, primary: s}
+	b := &Server{home: h, password: s.password, primary: s}
 	if err := b.follow(synchronous); err != nil {
 		b.Close()
 		return nil, err
@@ -84,5 +84,5 @@ func Failover(servers ...*Server) string {
 	for _, s := range servers {
 		hosts = append(hosts, s.addr)
 	}
-	return address(Role, strings.Join(hosts, ","), Role) + "&target_session_attrs=read-write"
+	return address(Role, servers[0].password, strings.Join(hosts, ","), Role) + "&target_session_attrs=read-write"
 }

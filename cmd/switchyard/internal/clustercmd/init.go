@@ -2,6 +2,7 @@ package clustercmd
 
 import (
 	"cmp"
+	"context"
 	"crypto/rand"
 	"errors"
 	"fmt"
@@ -30,9 +31,11 @@ const defaultDir = "switchyard-cluster"
 
 // initOptions are the flags of `cluster init` that are not part of the layout.
 type initOptions struct {
-	replicaSets    int
-	profile        string
-	backupLocation string
+	replicaSets             int
+	profile                 string
+	backupLocation          string
+	postgres                bool
+	postgresURL, fromSchema string
 }
 
 func newClusterInitCommand(a *cli.App) *cobra.Command {
@@ -58,21 +61,26 @@ With --from, the first node takes over the data directory of a single server,
 such as "switchyard dev". That server can keep running meanwhile: this command
 does not change its directory.
 
+With --postgres or --postgres-url, the nodes keep their data in PostgreSQL.
+--from-schema then lets them take over the schema of a single server.
+
 Keep the directory private. It has the key of the certificate authority, which
 "cluster init-node" and "cluster renew" need.`,
 		Example: `  switchyard cluster init --secure
   switchyard cluster init --package n1.example.com n2.example.com n3.example.com
   switchyard cluster init --from switchyard-data
+  switchyard cluster init --postgres --from-schema switchyard
   switchyard cluster init --dir /srv/switchyard 10.0.0.1:7480 10.0.0.2:7480 10.0.0.3:7480`,
 		Args: cobra.ArbitraryArgs,
 		RunE: func(c *cobra.Command, args []string) error {
 			if len(args) == 0 && !l.Package {
 				args = threeFrom(a.Address)
 			}
+			o.postgres = o.postgres || c.Flags().Changed("postgres-url") || o.fromSchema != ""
 			if err := l.plan(args, &o, a.Getenv); err != nil {
 				return cli.UsageOf(c, err)
 			}
-			v, err := l.write(a, o.profile)
+			v, err := l.write(c.Context(), a, o.profile)
 			if err != nil {
 				return err
 			}
@@ -86,6 +94,9 @@ Keep the directory private. It has the key of the certificate authority, which
 	f := c.Flags()
 	f.StringVar(&l.dir, "dir", defaultDir, "`DIR` to create")
 	f.StringVar(&l.From, "from", "", "data `DIR` of a single server to convert into the first node")
+	f.BoolVar(&o.postgres, "postgres", false, "keep the data in the database of SWITCHYARD_POSTGRES_URL")
+	f.StringVar(&o.postgresURL, "postgres-url", "", "keep the data in the database at this `URL`; other users can see a flag")
+	f.StringVar(&o.fromSchema, "from-schema", "", "`SCHEMA` of a single server in that database, for the cluster to take over")
 	f.BoolVar(&l.Secure, "secure", false, "also set up TLS and a key for clients, and save a profile")
 	f.BoolVar(&l.Package, "package", false, "like --secure, for machines with the deb or the rpm")
 	f.IntVar(&o.replicaSets, "replica-sets", 1, "number of replica sets to divide the nodes into, in their order")
@@ -114,6 +125,10 @@ func (l *layout) plan(addresses []string, o *initOptions, getenv func(string) st
 		return fmt.Errorf("a replica set can have at most %d members", engine.MaxMembers)
 	case sets > 1 && l.From != "":
 		return errors.New("--from makes one replica set; add others afterwards")
+	case sets > 1 && o.fromSchema != "":
+		return errors.New("--from-schema makes one replica set; add others afterwards")
+	case o.postgres && l.From != "":
+		return errors.New("--from takes over a data directory; on PostgreSQL, use --from-schema")
 	case o.backupLocation != "" && !l.Package:
 		return errors.New("--backup-location needs --package")
 	case o.profile != "" && !l.Secure:
@@ -134,8 +149,15 @@ func (l *layout) plan(addresses []string, o *initOptions, getenv func(string) st
 	if l.dir, err = filepath.Abs(l.dir); err != nil {
 		return err
 	}
-	// Nodes never bootstrap themselves around data that exists.
-	if l.Secure && l.From == "" {
+	if o.postgres {
+		url, err := postgresURL(o.postgresURL)
+		if err != nil {
+			return err
+		}
+		l.Postgres = &databases{URLs: map[string]string{firstSet: url}, Adopted: o.fromSchema}
+	}
+	// Nodes never bootstrap themselves around a directory that exists.
+	if l.Secure && l.From == "" || o.postgres {
 		l.Bootstrap = server.BootstrapConfig{ReplicaSets: o.replicaSets, Members: members}
 	}
 	if o.profile == cli.None {
@@ -199,7 +221,7 @@ func (l *layout) view(nodes []node) initView {
 }
 
 // write creates the secrets, the directory and the profile: all of them, or none.
-func (l *layout) write(a *cli.App, profile string) (v initView, err error) {
+func (l *layout) write(ctx context.Context, a *cli.App, profile string) (v initView, err error) {
 	l.ID, l.Secret, l.Buckets = uuid.NewString(), rand.Text(), uint32(server.DefaultConfig().BucketCount)
 	if l.From != "" {
 		if l.From, err = filepath.Abs(l.From); err != nil {
@@ -210,6 +232,16 @@ func (l *layout) write(a *cli.App, profile string) (v initView, err error) {
 		if l.ID, l.Buckets, err = raftengine.DescribeSingle(l.From); err != nil {
 			return v, &cli.ExitError{Code: cli.ExitRefused, Err: err}
 		}
+	}
+	if d := l.Postgres; d != nil {
+		ctx, cancel := context.WithTimeout(ctx, a.Timeout)
+		defer cancel()
+		if d.Adopted != "" {
+			if l.ID, l.Buckets, err = d.describeSingle(ctx); err != nil {
+				return v, err
+			}
+		}
+		d.Cluster = l.ID
 	}
 	if l.Secure || l.Nodes[0].exposed() {
 		if _, l.RootKey, err = access.NewKey(rand.Reader); err != nil {
@@ -250,9 +282,13 @@ func (l *layout) printSteps(w io.Writer, v initView) {
 	if !l.Secure && first.exposed() {
 		fmt.Fprintln(w, "Clients need an API key. Their traffic is NOT encrypted; for that, start again with --secure.")
 	}
-	if l.From != "" {
+	from := l.From
+	if l.Postgres != nil && l.Postgres.Adopted != "" {
+		from = "schema " + l.Postgres.Adopted
+	}
+	if from != "" {
 		fmt.Fprintln(w, "Stored API keys carry over, but settings do NOT. If access.* or tls.* protect the server, add them to every node's file first.")
-		fmt.Fprintf(w, "Stop the server that uses %s just before you start n1, which listens only on %s.\n", l.From, first.plus(0))
+		fmt.Fprintf(w, "Stop the server that uses %s just before you start n1, which listens only on %s.\n", from, first.plus(0))
 	}
 	l.printStart(w, l.Nodes)
 
@@ -280,7 +316,7 @@ func (l *layout) printSteps(w io.Writer, v initView) {
 		members := len(slices.DeleteFunc(slices.Clone(l.Nodes), func(n node) bool { return n.ReplicaSet != first.ReplicaSet }))
 		fmt.Fprintf(w, "  %s cluster bootstrap --replica-sets %d --members %d\n", program, len(l.Nodes)/members, members)
 	}
-	if l.Secure {
+	if l.Secure || l.Postgres != nil {
 		fmt.Fprintf(w, "  %s doctor --wait 2m\n", program)
 	}
 	if l.Package {
@@ -306,5 +342,8 @@ func (l *layout) printStart(w io.Writer, nodes []node) {
 		} else {
 			fmt.Fprintf(w, "  switchyard server --config %s\n", text.ShellWord(l.path(n, configFile)))
 		}
+	}
+	if l.Postgres != nil {
+		l.printMigrations(w, nodes)
 	}
 }

@@ -19,7 +19,7 @@ import (
 // These commands continue from the directory of `cluster init`. They call no node.
 
 func newClusterInitNodeCommand(a *cli.App) *cobra.Command {
-	var dir, set string
+	var dir, set, url string
 	c := &cobra.Command{
 		Use:   "init-node HOST[:PORT]...",
 		Short: "Generate the configuration for further nodes",
@@ -37,7 +37,14 @@ one of them with "cluster add-set".`,
 			if err := checkSetName(set); err != nil {
 				return cli.UsageOf(c, err)
 			}
-			old := len(l.Nodes)
+			old, isNew := len(l.Nodes), !slices.ContainsFunc(l.Nodes, func(n node) bool { return n.ReplicaSet == set })
+			if url != "" && l.Postgres == nil {
+				return cli.Usagef("--postgres-url needs a cluster from: switchyard cluster init --postgres")
+			} else if url != "" {
+				if l.Postgres.URLs[set], err = postgresURL(url); err != nil {
+					return cli.UsageOf(c, err)
+				}
+			}
 			for _, address := range args {
 				if err := l.addNode(address, set); err != nil {
 					return cli.UsageOf(c, err)
@@ -56,8 +63,11 @@ one of them with "cluster add-set".`,
 				return a.PrintJSON(l.view(added))
 			}
 			l.printStart(a.Stdout, added)
+			if l.Postgres != nil && !isNew {
+				return nil // They join by starting.
+			}
 			fmt.Fprint(a.Stdout, "\nThen:\n\n")
-			if !slices.ContainsFunc(l.Nodes[:old], func(n node) bool { return n.ReplicaSet == set }) {
+			if isNew {
 				fmt.Fprintf(a.Stdout, "  %s --members %d\n", a.ServerCommand("cluster add-set", set), len(added))
 				return nil
 			}
@@ -69,6 +79,7 @@ one of them with "cluster add-set".`,
 	}
 	c.Flags().StringVar(&dir, "dir", defaultDir, "`DIR` from cluster init")
 	c.Flags().StringVar(&set, "replica-set", "s1", "`NAME` of the nodes' replica set")
+	c.Flags().StringVar(&url, "postgres-url", "", "`URL` of that set's database, if it is not the one given before")
 	return c
 }
 

@@ -57,6 +57,8 @@ type layout struct {
 	RootKey string `json:"root_key,omitempty"`
 	// From is the data directory that the first node has taken over.
 	From string `json:"from,omitempty"`
+	// Postgres is nil if the nodes have data directories.
+	Postgres *databases `json:"postgres,omitempty"`
 	// Secure says that clients have TLS. Package says that the nodes run from the deb or the rpm.
 	Secure  bool `json:"secure"`
 	Package bool `json:"package"`
@@ -166,6 +168,10 @@ func (l *layout) config(n node) map[string]any {
 	config := map[string]any{"listen": n.plus(0), "data_dir": data, "bucket_count": l.Buckets, "node": map[string]any{"name": n.Name}, "cluster": cluster}
 	if l.Bootstrap != (server.BootstrapConfig{}) {
 		cluster["bootstrap"] = l.Bootstrap
+	}
+	if l.Postgres != nil {
+		delete(config, "data_dir")
+		config["postgres"] = map[string]any{"url_file": l.path(n, postgresURLFile), "schema": l.schema(n.ReplicaSet), "must_exist": true, "wait": true}
 	}
 	if l.RootKey != "" {
 		config["access"] = map[string]any{"root_key_file": l.path(n, rootKeyFile)}

@@ -53,7 +53,7 @@ func (l *layout) parse(text string) error {
 	if err := json.Unmarshal([]byte(text), l); err != nil {
 		return err
 	}
-	if l.ID == "" || l.Secret == "" || len(l.Nodes) == 0 {
+	if l.ID == "" || l.Secret == "" || len(l.Nodes) == 0 || l.Postgres != nil && l.Postgres.URLs[firstSet] == "" {
 		return errors.New("it does not describe a cluster")
 	}
 	for _, n := range l.Nodes {
@@ -87,6 +87,9 @@ func (l *layout) nodeFiles(ca *certs.Authority, n node) (files, error) {
 		return nil, err
 	}
 	own[accesscmd.CAFile] = ca.Cert()
+	if l.Postgres != nil {
+		own[postgresURLFile] = []byte(l.Postgres.url(n.ReplicaSet) + "\n")
+	}
 	if l.RootKey != "" {
 		own[rootKeyFile] = []byte(l.RootKey + "\n")
 	}

@@ -24,7 +24,7 @@ func (e *Engine) probeHosts() {
 	for probed := e.uptime(); pace.Sleep(e.life, beat); {
 		k, every := e.knows(), probeBeats*beat
 		switch idle := k.lineage == "" || k.stopped != ""; {
-		case k.unreachable != "", !idle && e.uptime()-k.progressed >= stallBeats*beat:
+		case e.db.URLChanged(), k.unreachable != "", !idle && e.uptime()-k.progressed >= stallBeats*beat:
 			every = 0
 		case idle, e.db.ConnectError() != nil:
 			every = auditBeats * beat

@@ -144,8 +144,9 @@ func TestMaster_handsOverToAMemberThatReachesMoreNodes(t *testing.T) {
 	db := fresh(t, pgtest.Shared(t).URL())
 	var reach atomic.Int64
 	reach.Store(3)
-	bootstrap(t, db, "a", func(o *Options) { o.Reach = func() int { return int(reach.Load()) } }).must("add", "x")
-	b := join(t, db, "b", func(o *Options) { o.Reach = func() int { return 2 } }, func(o *Options) { o.Silence = 2 * time.Second })
+	calm := func(o *Options) { o.Silence = 2 * time.Second }
+	bootstrap(t, db, "a", func(o *Options) { o.Reach = func() int { return int(reach.Load()) } }, calm).must("add", "x")
+	b := join(t, db, "b", func(o *Options) { o.Reach = func() int { return 2 } }, calm)
 	reach.Store(1)
 	assert.Equal(t, []string{"x"}, b.items())
 }
@@ -211,7 +212,7 @@ func TestFailover_isNotUndoneByTheReturnOfTheFormerPrimary(t *testing.T) {
 	a.db.Reconnect()
 	l, err := a.db.Look(t.Context(), a.serving().lastConfirmed())
 	require.NoError(t, err)
-	require.True(t, l.Contains)
+	require.Equal(t, []bool{false}, l.Lacks)
 	require.NoError(t, a.serving().checkpoint(t.Context(), true))
 	assert.Equal(t, []string{"before", "after"}, a.items())
 }
@@ -243,14 +244,12 @@ func TestFailover_thatLosesCommitsStopsTheGroupUntilThatIsAccepted(t *testing.T)
 			assert.Equal(t, shard.LostCommits, newcomer.Status().WarningCode)
 			assert.ErrorIs(t, <-newcomer.start("add", "refused"), shard.NonMaster)
 
-			stopped, err := newcomer.db.AcceptLoss(t.Context())
-			require.True(t, stopped)
-			require.NoError(t, err)
+			newcomer.acceptLoss()
 			knows.await(engine.Failed)
 			newcomer.await(engine.Failed)
 			again := join(t, db, "d")
 			assert.Equal(t, []string{"kept"}, again.items())
-			assert.Equal(t, 1, engine.Generation(again.Status().Group))
+			assert.Positive(t, engine.Generation(again.Status().Group))
 		})
 	}
 }

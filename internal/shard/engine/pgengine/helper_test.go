@@ -157,6 +157,24 @@ func (m *member) await(state engine.State) {
 	await.True(m.t, fmt.Sprint(m.self.ID, " is ", state), func() bool { return m.Status().State == state })
 }
 
+// warns waits for a warning with this code and text.
+func (m *member) warns(code shard.Code, text string) {
+	m.t.Helper()
+	await.NoError(m.t, "the warning says "+text, func() error {
+		if s := m.Status(); s.WarningCode != code || !strings.Contains(s.Warning, text) {
+			return fmt.Errorf("%v: %s", s.WarningCode, s.Warning)
+		}
+		return nil
+	})
+}
+
+func (m *member) acceptLoss() {
+	m.t.Helper()
+	s, err := m.db.Store(m.t.Context())
+	require.NoError(m.t, err)
+	require.NoError(m.t, m.db.AcceptLoss(m.t.Context(), s))
+}
+
 // crash stops a member without a word to the database.
 func (m *member) crash() { m.fail(errors.New("crash")) }
 

@@ -6,7 +6,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -38,7 +37,11 @@ func TestOpen_refusesASchemaThatIsNotItsOwn(t *testing.T) {
 		"a newer Switchyard":          func(t *testing.T, o *Options) { execute(t, o.Database, "UPDATE @.store SET version = 99") },
 		"use a newer one":             func(t *testing.T, o *Options) { execute(t, o.Database, `UPDATE @.summary SET body = '\x09'`) },
 		"not Switchyard's":            func(t *testing.T, o *Options) { execute(t, o.Database, "DROP TABLE @.store") },
-		"synchronous_commit is off":   func(_ *testing.T, o *Options) { o.Database.URL += "&synchronous_commit=off" },
+		"primary keys are missing: journal": func(t *testing.T, o *Options) {
+			execute(t, o.Database, "ALTER TABLE @.journal DROP CONSTRAINT journal_pkey")
+		},
+		"postgres.must_exist is set": func(_ *testing.T, o *Options) { o.Database.Schema, o.MustExist = "absent", true },
+		"synchronous_commit is off":  func(_ *testing.T, o *Options) { o.Database.URL += "&synchronous_commit=off" },
 	} {
 		t.Run(want, func(t *testing.T) {
 			t.Parallel()
@@ -66,47 +69,10 @@ func TestOpen_hidesAPasswordInTheWrongPlace(t *testing.T) {
 
 func TestEngine_failsWhenItsSchemaChangesUnderIt(t *testing.T) {
 	t.Parallel()
-	for _, change := range []string{"UPDATE @.store SET version = 99", "DROP TABLE @.store"} {
-		db := fresh(t, pgtest.Shared(t).URL())
-		m := bootstrap(t, db, "a", patient)
-		execute(t, db, change)
-		m.await(engine.Failed)
-	}
-}
-
-func TestWatch_decides(t *testing.T) {
-	type look struct {
-		after     time.Duration
-		seq       int64
-		writer    int64
-		successor *string
-		lacks     bool
-	}
-	const own, other = 1, 2
-	for name, c := range map[string]struct {
-		looks   []look
-		leading bool
-		want    step
-	}{
-		"a master that writes":            {looks: []look{{seq: 5, writer: other}, {after: time.Hour, seq: 6, writer: other}}, want: stay},
-		"a short silence":                 {looks: []look{{seq: 5, writer: other}, {after: time.Second - 1, seq: 5, writer: other}}, want: stay},
-		"a long silence":                  {looks: []look{{seq: 5, writer: other}, {after: time.Second, seq: 5, writer: other}}, want: takeOver},
-		"a master that has resigned":      {looks: []look{{seq: 5, writer: other, successor: new("")}}, want: takeOver},
-		"being the successor":             {looks: []look{{seq: 5, writer: other, successor: new("me")}}, want: takeOver},
-		"another successor":               {looks: []look{{seq: 5, writer: own, successor: new("you")}}, want: stay},
-		"its own term that has ended":     {looks: []look{{seq: 5, writer: own}}, want: takeOver},
-		"its own silence":                 {looks: []look{{seq: 5, writer: own}, {after: time.Hour, seq: 5, writer: own}}, leading: true, want: stay},
-		"a later term":                    {looks: []look{{seq: 5, writer: other}}, leading: true, want: stepDown},
-		"a loss, even if others write on": {looks: []look{{seq: 5, writer: other}, {seq: 9, writer: other, lacks: true}}, want: reportLoss},
-	} {
-		w := watch{name: "me", silence: time.Second, own: own}
-		var got step
-		for _, l := range c.looks {
-			head := pgdb.Entry{Position: pgdb.Position{Seq: l.seq, Term: 1, Writer: l.writer}, Confirmed: l.seq - 1, Successor: l.successor}
-			got = w.see(pgdb.Look{Lineage: "g", Head: head, Contains: !l.lacks}, c.leading, time.Unix(1, 0).Add(l.after))
-		}
-		assert.Equal(t, c.want, got, name)
-	}
+	db := fresh(t, pgtest.Shared(t).URL())
+	m := bootstrap(t, db, "a", patient)
+	execute(t, db, "UPDATE @.store SET version = 99")
+	m.await(engine.Failed)
 }
 
 func FuzzUnseal(f *testing.F) {

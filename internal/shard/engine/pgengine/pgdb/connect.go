@@ -1,9 +1,11 @@
 package pgdb
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"net"
+	"os"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -139,6 +141,19 @@ func (db *DB) Probe(ctx context.Context) {
 			at.probing = false
 		})
 	}
+}
+
+// URLChanged reports whether Config.URLFile says something else than at the last call.
+func (db *DB) URLChanged() bool {
+	if db.config.URLFile == "" {
+		return false
+	}
+	text, _ := os.ReadFile(db.config.URLFile) // The next probe reports the error.
+	db.mu.Lock()
+	defer db.mu.Unlock()
+	changed := !bytes.Equal(text, db.urlText)
+	db.urlText = text
+	return changed
 }
 
 // ConnectError returns why the last probe could not open a new connection, or nil. Those that are open may still work.

@@ -22,10 +22,11 @@ type DB struct {
 
 	mu sync.Mutex
 	// conn and name follow the last valid URL. urlErr says why the present one is not.
-	conn   *pgx.ConnConfig
-	name   string
-	urlErr error
-	hosts  *hosts
+	conn    *pgx.ConnConfig
+	name    string
+	urlErr  error
+	urlText []byte // see URLChanged
+	hosts   *hosts
 	// All sockets of the pools are closed when their era ends.
 	era    context.Context
 	endEra context.CancelFunc
