@@ -298,9 +298,27 @@ groups:
         expr: switchyard_postgres_lost_commits > 0
         labels: {severity: critical}
         annotations:
-          summary: PostgreSQL has lost commits, so the replica set of {{ $labels.instance }} has stopped.
+          summary: The database of {{ $labels.instance }} lacks acknowledged commits, so no node uses it.
           description: Keep the data of the old primary. See "Lost commits" in docs/postgres.md.
           runbook_url: https://github.com/switchyard-dev/switchyard/blob/main/docs/runbooks.md#lost-commits
+
+      - alert: SwitchyardPostgresUnsafe
+        expr: switchyard_postgres_unsafe > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: A durability setting was turned off in the database of {{ $labels.instance }}.
+          description: A crash or a failover may lose tasks. `switchyard shard info` names the setting.
+          runbook_url: https://github.com/switchyard-dev/switchyard/blob/main/docs/runbooks.md#unsafe-database
+
+      - alert: SwitchyardPostgresConnectFailing
+        expr: switchyard_postgres_connect_failing > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: Node {{ $labels.instance }} cannot open new connections to PostgreSQL.
+          description: It stops working when its open ones end. `switchyard shard info` has the error.
+          runbook_url: https://github.com/switchyard-dev/switchyard/blob/main/docs/runbooks.md#connect-failing
 
       - alert: SwitchyardPostgresHorizonPinned
         expr: switchyard_postgres_horizon_pinned_seconds > 600

@@ -248,6 +248,19 @@ tests:
           - {labels: '{alertname="SwitchyardPostgresLostCommits",job="failover"}', value: 1}
           - {labels: '{alertname="SwitchyardPostgresHorizonPinned",job="long"}', value: 1}
 
+  - name: fsync is turned off, and a password is changed with and without its file
+    interval: 1m
+    input_series:
+      - {series: 'switchyard_postgres_unsafe{job="fsync"}', values: 0 1x5}
+      - {series: 'switchyard_postgres_connect_failing{job="rotated"}', values: 0x3 1 0}
+      - {series: 'switchyard_postgres_connect_failing{job="forgotten"}', values: 0 1x5}
+    promql_expr_test:
+      - expr: *jobs
+        eval_time: 4m
+        exp_samples:
+          - {labels: '{alertname="SwitchyardPostgresUnsafe",job="fsync"}', value: 1}
+          - {labels: '{alertname="SwitchyardPostgresConnectFailing",job="forgotten"}', value: 1}
+
   - name: a kind has no worker, for good or during a deployment
     interval: 15s
     input_series:

@@ -189,7 +189,7 @@ func (s *Service) bucket() shard.BucketID { return shard.BucketOf(hash, s.opts.R
 func (s *Service) list(ctx context.Context) (found []stored, m marks, err error) {
 	ctx, cancel := context.WithTimeout(ctx, callTime)
 	defer cancel()
-	err = s.opts.Router.View(ctx, s.bucket(), router.CallRW, func(v *storage.View) error {
+	err = s.opts.Router.View(ctx, s.bucket(), s.opts.Router.Polling(s.bucket(), router.CallRW), func(v *storage.View) error {
 		found = nil // a view runs again when the bucket moves
 		var bad error
 		err := v.Scan(space, nil, nil, false, func(_, row []byte) bool {

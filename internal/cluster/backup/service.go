@@ -80,7 +80,7 @@ func (s *Service) Ready() error {
 
 func (s *Service) follow(ctx context.Context) {
 	for ctx.Err() == nil {
-		st, err := s.refresh(ctx, router.CallRO)
+		st, err := s.refresh(ctx, s.o.Router.Polling(s.stateBucket(), router.CallRO))
 		// The node that decided may have stopped since.
 		if err == nil && st.restore.GetPhase() == v1.StoredRestore_PHASE_OPENING {
 			err = s.open(ctx, st.restore)

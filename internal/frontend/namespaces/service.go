@@ -111,7 +111,7 @@ func (s *Service) read(ctx context.Context) {
 	defer s.reading.Unlock()
 	ctx, cancel := context.WithTimeout(ctx, readTime)
 	defer cancel()
-	all, err := s.list(ctx, router.CallRO)
+	all, err := s.list(ctx, s.router.Polling(s.bucket(), router.CallRO))
 	if err != nil {
 		s.logger.Debug("cannot read the quotas of namespaces", "err", err)
 		return

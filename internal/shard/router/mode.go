@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/shard"
 )
 
 // Mode says what a call may do and who may answer it.
@@ -53,4 +54,13 @@ func (m Mode) kind(stale bool) v1.StorageCallKind {
 		return v1.StorageCallKind_STORAGE_CALL_KIND_READ_LEASED
 	}
 	return v1.StorageCallKind_STORAGE_CALL_KIND_READ_ANY
+}
+
+// Polling returns the mode for a read of the master that every node repeats all day. Where that would cost a commit each time, the
+// master answers under its read lease instead.
+func (r *Router) Polling(b shard.BucketID, mode Mode) Mode {
+	if s := r.routes[b].Load(); s != nil && !s.kind().MembersHoldRows() {
+		return CallLR
+	}
+	return mode
 }

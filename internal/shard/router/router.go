@@ -94,6 +94,7 @@ func (r *Router) addWhole(st ReplicaSet) error {
 	}
 	s := newSet(name, &r.changed, r.opts.Balancers)
 	s.local = st
+	s.shared.Store(st.Status().Shared)
 	m := &member{Member: Member{ID: name}, conn: direct{srv}, local: st, up: true}
 	s.setMembers([]*member{m}, func(*member) int { return 0 })
 	sets := append(slices.Clone(r.all()), s)

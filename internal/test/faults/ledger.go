@@ -10,8 +10,10 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
+	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -93,25 +95,25 @@ func (l *ledger) writeOff(t time.Time) {
 
 // complete looks up all tasks.
 func (l *ledger) complete() error {
-	all, missing := l.since(time.Time{}), 0
+	var missing atomic.Int64
+	var lookups errgroup.Group
+	lookups.SetLimit(16)
+	all := l.since(time.Time{})
 	for _, e := range all {
-		err := l.r.eventually(waitLimit, func() error {
-			return l.r.ask(l.r.ctx, func(ctx context.Context, conn *grpc.ClientConn) error {
-				_, err := v1.NewTaskServiceClient(conn).GetTask(ctx, &v1.GetTaskRequest{Queue: ledgerQueue, Id: e.id})
-				if status.Code(err) == codes.NotFound {
-					missing, err = missing+1, nil
-				}
-				return err
-			})
-		})
-		if err != nil {
+		look := func(ctx context.Context, conn *grpc.ClientConn) error {
+			_, err := v1.NewTaskServiceClient(conn).GetTask(ctx, &v1.GetTaskRequest{Queue: ledgerQueue, Id: e.id})
+			if status.Code(err) == codes.NotFound {
+				missing.Add(1)
+				return nil
+			}
 			return err
 		}
+		lookups.Go(func() error { return l.r.eventually(waitLimit, func() error { return l.r.ask(l.r.ctx, look) }) })
 	}
-	if missing > 0 {
-		return fmt.Errorf("%d of %d acknowledged tasks are gone, and no operator has accepted that", missing, len(all))
+	if err := lookups.Wait(); err != nil || missing.Load() == 0 {
+		return err
 	}
-	return nil
+	return fmt.Errorf("%d of %d acknowledged tasks are gone, and no operator has accepted that", missing.Load(), len(all))
 }
 
 // hasAlert wants an alert of a level whose code or text has the cause.

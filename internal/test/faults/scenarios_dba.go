@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/switchyard-dev/switchyard/internal/test/pgtest"
@@ -99,7 +100,8 @@ func (d *dba) bounce(n *node, meanwhile ...func() error) error {
 	if d.say("restart %s", n.name); d.chance(0.5) {
 		n.kill()
 	} else {
-		_, _ = n.stop() // Without its database, it may have to be killed.
+		n.unsupervise()
+		_, _ = n.latest().Stop(syscall.SIGTERM, stopTime/3) // Without its database, it has to be killed.
 	}
 	return errors.Join(inTurn(meanwhile...), n.start(), d.eventually(waitLimit, func() error {
 		if status, _ := n.get("/healthz"); status == 0 {
@@ -156,20 +158,11 @@ func (d *dba) machineOf(s *pgtest.Server, err error) (*machine, error) {
 
 // dump returns a dump of the primary, and when it was taken.
 func (d *dba) dump() (sql []byte, has taken, err error) {
-	has.began = d.recorder.Now()
-	sql, err = d.primary.Dump()
-	has.done = d.recorder.Now()
+	has, err = d.atRest(func() (err error) {
+		sql, err = d.primary.Dump()
+		return err
+	})
 	return sql, has, err
-}
-
-// duplicate loads a dump into a new server.
-func (d *dba) duplicate() (*machine, taken, error) {
-	m, err := d.machineOf(pgtest.Start(""))
-	if err != nil {
-		return nil, taken{}, err
-	}
-	sql, has, err := d.dump()
-	return m, has, errors.Join(err, m.Load(sql))
 }
 
 func (d *dba) sql(statements ...string) func() error {
@@ -194,8 +187,12 @@ func (d *dba) replace(next *machine) func() error {
 }
 
 func (d *dba) moveToCopy(count int) error {
-	duplicate, has, err := d.duplicate()
+	duplicate, err := d.machineOf(pgtest.Start(""))
 	if err != nil {
+		return err
+	}
+	sql, has, err := d.dump()
+	if err = errors.Join(err, duplicate.Load(sql)); err != nil {
 		return err
 	}
 	moved := d.shuffled()[:count]
@@ -209,14 +206,15 @@ func (d *dba) moveToCopy(count int) error {
 }
 
 func (d *dba) moveByTheBook() error {
-	if err := inTurn(d.sql(readOnly, endSessions), d.stops("read-only")); err != nil {
-		return err
-	}
-	duplicate, _, err := d.duplicate()
+	next, err := d.machineOf(pgtest.Start(""))
 	if err != nil {
 		return err
 	}
-	return inTurn(d.point(d.shuffled(), duplicate), d.replace(duplicate))
+	transfer := func() error {
+		sql, err := d.primary.Dump()
+		return errors.Join(err, next.Load(sql))
+	}
+	return inTurn(d.sql(readOnly, endSessions), d.stops("read-only"), transfer, d.point(d.shuffled(), next), d.replace(next))
 }
 
 func (d *dba) restore() error {
@@ -234,14 +232,13 @@ func (d *dba) promoteLagging() error {
 	if err != nil {
 		return err
 	}
-	if err := d.point(d.shuffled(), d.primary, standby)(); err != nil {
+	if err := inTurn(d.point(d.shuffled(), d.primary, standby), d.whole); err != nil {
 		return err
 	}
-	has := taken{began: d.recorder.Now()}
-	if err := inTurn(standby.CatchUp, standby.Lag); err != nil {
+	has, err := d.atRest(standby.CatchUp, standby.Lag)
+	if err != nil {
 		return err
 	}
-	has.done = d.recorder.Now()
 	return inTurn(d.ledger.spreads, d.replace(standby), d.shake, standby.Promote, d.loses(has))
 }
 

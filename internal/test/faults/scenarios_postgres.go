@@ -3,7 +3,6 @@
 package main
 
 import (
-	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -175,14 +174,8 @@ func failovers(r *run) {
 func lostCommits(r *run) {
 	standby := r.databases[0].standby
 	r.pause(1, 2)
-	// With no call under way, the history tells exactly what the standby has.
-	goOn := r.load.rest()
-	recorded.Pause(r.ctx, 2*clockError)
-	has := taken{began: r.recorder.Now()}
-	r.must(errors.Join(standby.CatchUp(), standby.Lag()))
-	has.done = r.recorder.Now()
-	recorded.Pause(r.ctx, 2*clockError)
-	goOn()
+	has, err := r.atRest(standby.CatchUp, standby.Lag)
+	r.must(err)
 	r.say("the standby lags")
 	recorded.Pause(r.ctx, 3*time.Second)
 	if _, found := firstAdd(r.recorder.Records(), has.done); !found {
@@ -203,6 +196,17 @@ func lostCommits(r *run) {
 		r.fault("%s of task %s was acknowledged after commits were lost", before[i].Op, before[i].Task)
 	}
 	r.goOnFrom(has, "accept-loss", standby.URL())
+}
+
+// atRest takes steps that copy the database. With no call of the load under way, the history tells exactly what the copy has.
+func (r *run) atRest(steps ...func() error) (has taken, err error) {
+	defer r.load.rest()()
+	recorded.Pause(r.ctx, 2*clockError)
+	has.began = r.recorder.Now()
+	err = inTurn(steps...)
+	has.done = r.recorder.Now()
+	recorded.Pause(r.ctx, 2*clockError)
+	return has, err
 }
 
 // goOnFrom judges the history of the aborted load, accepts the loss with a command, and goes on with what the database has.

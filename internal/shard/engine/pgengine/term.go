@@ -96,6 +96,7 @@ func (t *term) run() {
 		running.Go(t.takeCheckpoints)
 		running.Go(t.saveSummaries)
 		running.Go(t.vacuum)
+		running.Go(t.shrinkRows)
 	}
 	for entry := range entries {
 		a.applyEntry(entry)

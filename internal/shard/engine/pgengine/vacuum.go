@@ -6,6 +6,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/switchyard-dev/switchyard/internal/shard/engine/pebblerows"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/pgengine/pgdb"
 	"github.com/switchyard-dev/switchyard/retry/pace"
 )
@@ -17,6 +18,8 @@ const (
 	pinAlert = 30
 	// smallEvery is how often the small tables are vacuumed.
 	smallEvery = 30
+	// shrinkEvery is how often files are looked for whose rows have been deleted.
+	shrinkEvery = 5
 	// maxShrinkPause is the longest pause between attempts to shrink the tables.
 	maxShrinkPause = 30
 )
@@ -34,6 +37,16 @@ type sweeper struct {
 	xid                        string
 	pinnedAt, smallAt, retryAt time.Time
 	shrinkPause                pace.Pause
+}
+
+// shrinkRows gets deleted rows out of the files when there are too few writes to do that.
+func (t *term) shrinkRows() {
+	var s pebblerows.Shrinker
+	for pace.Sleep(t.ctx, shrinkEvery*t.e.opts.Silence) {
+		if err := s.Shrink(t.ctx, t.rows, uint64(t.visible.Load()), t.e.opts.CheckpointBytes); err != nil && t.ctx.Err() == nil {
+			t.e.warnings.Warn("cannot compact the rows", "error", err)
+		}
+	}
 }
 
 func (t *term) vacuum() {

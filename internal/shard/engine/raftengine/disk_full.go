@@ -148,6 +148,9 @@ func (e *Engine) pushOut() {
 // watchRoom watches the free space until the engine stops.
 func (e *Engine) watchRoom() {
 	defer e.background.Done()
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	e.background.Go(func() { e.shrinkRows(ctx) })
 	reclaimer := reclaimer{at: time.Now()}
 	next := time.NewTimer(0)
 	defer next.Stop()

@@ -1,9 +1,15 @@
 package raftengine
 
-import "time"
+import (
+	"context"
+	"time"
+
+	"github.com/switchyard-dev/switchyard/internal/shard/engine/pebblerows"
+	"github.com/switchyard-dev/switchyard/retry/pace"
+)
 
 // Deleted rows leave the disk after three steps: their tombstones are flushed, compactions drop them, and a new snapshot
-// lets go of the old tables. Writes bring about the first and the last. Deleting large rows takes few writes, so on a quiet
+// lets go of the old tables. Writes bring all three about. Deleting large rows takes few writes, so on a quiet
 // member these have to be asked for.
 
 const (
@@ -49,5 +55,23 @@ func (e *Engine) reclaim(r *reclaimer) {
 	}
 	if snapshot {
 		e.renewSnapshot()
+	}
+}
+
+// shrinkRows asks for the compactions until ctx ends.
+func (e *Engine) shrinkRows(ctx context.Context) {
+	var s pebblerows.Shrinker
+	for pace.Sleep(ctx, reclaimEvery/3) {
+		if !e.room.mayCompact() {
+			continue
+		}
+		applied := e.Status().Applied
+		if rows := e.enter(); rows != nil {
+			// A snapshot from the master has to wait for this.
+			pass, cancel := context.WithTimeout(ctx, reclaimEvery/10)
+			_ = s.Shrink(pass, rows.db, applied, worthReclaiming) // Pebble reports failures, and the next pass goes on.
+			cancel()
+			rows.views.Leave()
+		}
 	}
 }

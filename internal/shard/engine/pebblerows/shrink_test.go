@@ -1,0 +1,41 @@
+package pebblerows
+
+import (
+	"crypto/rand"
+	"encoding/binary"
+	"testing"
+
+	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/stretchr/testify/require"
+)
+
+func TestShrink_dropsADrainedBacklogAndLeavesALiveOne(t *testing.T) {
+	const rows, rowBytes = 400, 16 << 10
+	for _, deleted := range []int{rows / 20, rows} {
+		o := Options(1<<20, 16<<20)
+		o.FS, o.Logger, o.DisableAutomaticCompactions = vfs.NewMem(), NoLog{}, true
+		db, err := pebble.Open("", o)
+		require.NoError(t, err)
+		key := func(i int) []byte { return binary.BigEndian.AppendUint32(nil, uint32(i)) }
+		value := make([]byte, rowBytes)
+		for i := range rows {
+			_, _ = rand.Read(value)
+			require.NoError(t, db.Set(key(i), value, pebble.NoSync))
+		}
+		require.NoError(t, db.Flush())
+		for i := range deleted {
+			require.NoError(t, db.Delete(key(i), pebble.NoSync))
+		}
+		var s Shrinker
+		for range 2 {
+			require.NoError(t, s.Shrink(t.Context(), db, 1, 1))
+		}
+		if m := db.Metrics(); deleted == rows {
+			require.Less(t, m.Total().TablesSize, int64(rowBytes))
+		} else {
+			require.Zero(t, m.Compact.Count)
+		}
+		require.NoError(t, db.Close())
+	}
+}
