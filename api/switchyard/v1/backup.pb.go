@@ -75,7 +75,7 @@ func (x StoredRestore_Phase) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use StoredRestore_Phase.Descriptor instead.
 func (StoredRestore_Phase) EnumDescriptor() ([]byte, []int) {
-	return file_switchyard_v1_backup_proto_rawDescGZIP(), []int{16, 0}
+	return file_switchyard_v1_backup_proto_rawDescGZIP(), []int{19, 0}
 }
 
 // BackupSource says where rows are from.
@@ -90,7 +90,9 @@ type BackupSource struct {
 	// Of the node that sent them.
 	Version string `protobuf:"bytes,5,opt,name=version,proto3" json:"version,omitempty"`
 	// Tells apart stores that were created under the same cluster ID. Empty below feature level 3.
-	Store         string `protobuf:"bytes,6,opt,name=store,proto3" json:"store,omitempty"`
+	Store string `protobuf:"bytes,6,opt,name=store,proto3" json:"store,omitempty"`
+	// The ID of the backup from which the store was filled, if that happened at feature level 4 or later.
+	RestoredFrom  string `protobuf:"bytes,7,opt,name=restored_from,json=restoredFrom,proto3" json:"restored_from,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -163,6 +165,13 @@ func (x *BackupSource) GetVersion() string {
 func (x *BackupSource) GetStore() string {
 	if x != nil {
 		return x.Store
+	}
+	return ""
+}
+
+func (x *BackupSource) GetRestoredFrom() string {
+	if x != nil {
+		return x.RestoredFrom
 	}
 	return ""
 }
@@ -354,7 +363,9 @@ type RecordedBackup struct {
 	// Where it is, in at most 1,024 bytes.
 	Location string `protobuf:"bytes,3,opt,name=location,proto3" json:"location,omitempty"`
 	// The size of its rows.
-	Bytes         int64 `protobuf:"varint,4,opt,name=bytes,proto3" json:"bytes,omitempty"`
+	Bytes int64 `protobuf:"varint,4,opt,name=bytes,proto3" json:"bytes,omitempty"`
+	// The ID of the last backup of a store that this one has replaced in the location without being restored from it.
+	Unrestored    string `protobuf:"bytes,5,opt,name=unrestored,proto3" json:"unrestored,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -415,6 +426,13 @@ func (x *RecordedBackup) GetBytes() int64 {
 		return x.Bytes
 	}
 	return 0
+}
+
+func (x *RecordedBackup) GetUnrestored() string {
+	if x != nil {
+		return x.Unrestored
+	}
+	return ""
 }
 
 type RecordBackupRequest struct {
@@ -594,6 +612,7 @@ type RestoreBackupRequest struct {
 	//	*RestoreBackupRequest_Begin_
 	//	*RestoreBackupRequest_Rows
 	//	*RestoreBackupRequest_End
+	//	*RestoreBackupRequest_Repair
 	Step          isRestoreBackupRequest_Step `protobuf_oneof:"step"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -663,6 +682,15 @@ func (x *RestoreBackupRequest) GetEnd() *BackupCounts {
 	return nil
 }
 
+func (x *RestoreBackupRequest) GetRepair() string {
+	if x != nil {
+		if x, ok := x.Step.(*RestoreBackupRequest_Repair); ok {
+			return x.Repair
+		}
+	}
+	return ""
+}
+
 type isRestoreBackupRequest_Step interface {
 	isRestoreBackupRequest_Step()
 }
@@ -681,11 +709,18 @@ type RestoreBackupRequest_End struct {
 	End *BackupCounts `protobuf:"bytes,3,opt,name=end,proto3,oneof"`
 }
 
+type RestoreBackupRequest_Repair struct {
+	// The key of a partition that lacks some of its rows, which is then repaired. It follows the last rows.
+	Repair string `protobuf:"bytes,4,opt,name=repair,proto3,oneof"`
+}
+
 func (*RestoreBackupRequest_Begin_) isRestoreBackupRequest_Step() {}
 
 func (*RestoreBackupRequest_Rows) isRestoreBackupRequest_Step() {}
 
 func (*RestoreBackupRequest_End) isRestoreBackupRequest_Step() {}
+
+func (*RestoreBackupRequest_Repair) isRestoreBackupRequest_Step() {}
 
 type RestoreBackupResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -762,7 +797,9 @@ func (*AbortRestoreRequest) Descriptor() ([]byte, []int) {
 type AbortRestoreResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The ID of the backup whose restore was aborted; empty if there was none.
-	Id            string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	// The store was waiting for a restore.
+	WasWaiting    bool `protobuf:"varint,2,opt,name=was_waiting,json=wasWaiting,proto3" json:"was_waiting,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -802,6 +839,13 @@ func (x *AbortRestoreResponse) GetId() string {
 		return x.Id
 	}
 	return ""
+}
+
+func (x *AbortRestoreResponse) GetWasWaiting() bool {
+	if x != nil {
+		return x.WasWaiting
+	}
+	return false
 }
 
 type ResumeRestoredRequest struct {
@@ -884,6 +928,283 @@ func (x *ResumeRestoredResponse) GetQueues() []*QueueName {
 	return nil
 }
 
+// RestoredTask is a task of a backup.
+type RestoredTask struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// As it is stored in the backup.
+	Body []byte `protobuf:"bytes,1,opt,name=body,proto3" json:"body,omitempty"`
+	// When it can start; absent for at once.
+	RunAt *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=run_at,json=runAt,proto3" json:"run_at,omitempty"`
+	// How many attempts it has had.
+	Attempts int32 `protobuf:"varint,3,opt,name=attempts,proto3" json:"attempts,omitempty"`
+	Dead     bool  `protobuf:"varint,4,opt,name=dead,proto3" json:"dead,omitempty"`
+	// Why it is dead.
+	Error string `protobuf:"bytes,5,opt,name=error,proto3" json:"error,omitempty"`
+	// Its time to live no longer applies.
+	Started       bool `protobuf:"varint,6,opt,name=started,proto3" json:"started,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RestoredTask) Reset() {
+	*x = RestoredTask{}
+	mi := &file_switchyard_v1_backup_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RestoredTask) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RestoredTask) ProtoMessage() {}
+
+func (x *RestoredTask) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_backup_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RestoredTask.ProtoReflect.Descriptor instead.
+func (*RestoredTask) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_backup_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *RestoredTask) GetBody() []byte {
+	if x != nil {
+		return x.Body
+	}
+	return nil
+}
+
+func (x *RestoredTask) GetRunAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.RunAt
+	}
+	return nil
+}
+
+func (x *RestoredTask) GetAttempts() int32 {
+	if x != nil {
+		return x.Attempts
+	}
+	return 0
+}
+
+func (x *RestoredTask) GetDead() bool {
+	if x != nil {
+		return x.Dead
+	}
+	return false
+}
+
+func (x *RestoredTask) GetError() string {
+	if x != nil {
+		return x.Error
+	}
+	return ""
+}
+
+func (x *RestoredTask) GetStarted() bool {
+	if x != nil {
+		return x.Started
+	}
+	return false
+}
+
+type RestoreTasksRequest struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Namespace string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Queue     string                 `protobuf:"bytes,2,opt,name=queue,proto3" json:"queue,omitempty"`
+	// The ID of the backup.
+	Backup string `protobuf:"bytes,3,opt,name=backup,proto3" json:"backup,omitempty"`
+	// For the queue, if it has to be created.
+	Config *QueueConfig `protobuf:"bytes,4,opt,name=config,proto3" json:"config,omitempty"`
+	// At most 1,000. Those of a key are in their order.
+	Tasks []*RestoredTask `protobuf:"bytes,5,rep,name=tasks,proto3" json:"tasks,omitempty"`
+	// How many tasks of the backup come before these. The queue remembers how far it has come.
+	Offset int64 `protobuf:"varint,6,opt,name=offset,proto3" json:"offset,omitempty"`
+	// Also takes tasks that the queue has had from this backup before.
+	Again bool `protobuf:"varint,7,opt,name=again,proto3" json:"again,omitempty"`
+	// Pauses the queue first.
+	Paused        bool `protobuf:"varint,8,opt,name=paused,proto3" json:"paused,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RestoreTasksRequest) Reset() {
+	*x = RestoreTasksRequest{}
+	mi := &file_switchyard_v1_backup_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RestoreTasksRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RestoreTasksRequest) ProtoMessage() {}
+
+func (x *RestoreTasksRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_backup_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RestoreTasksRequest.ProtoReflect.Descriptor instead.
+func (*RestoreTasksRequest) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_backup_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *RestoreTasksRequest) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *RestoreTasksRequest) GetQueue() string {
+	if x != nil {
+		return x.Queue
+	}
+	return ""
+}
+
+func (x *RestoreTasksRequest) GetBackup() string {
+	if x != nil {
+		return x.Backup
+	}
+	return ""
+}
+
+func (x *RestoreTasksRequest) GetConfig() *QueueConfig {
+	if x != nil {
+		return x.Config
+	}
+	return nil
+}
+
+func (x *RestoreTasksRequest) GetTasks() []*RestoredTask {
+	if x != nil {
+		return x.Tasks
+	}
+	return nil
+}
+
+func (x *RestoreTasksRequest) GetOffset() int64 {
+	if x != nil {
+		return x.Offset
+	}
+	return 0
+}
+
+func (x *RestoreTasksRequest) GetAgain() bool {
+	if x != nil {
+		return x.Again
+	}
+	return false
+}
+
+func (x *RestoreTasksRequest) GetPaused() bool {
+	if x != nil {
+		return x.Paused
+	}
+	return false
+}
+
+// RestoreTasksResponse counts each task of the request once.
+type RestoreTasksResponse struct {
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Restored int64                  `protobuf:"varint,1,opt,name=restored,proto3" json:"restored,omitempty"`
+	// The queue still has them.
+	Present int64 `protobuf:"varint,2,opt,name=present,proto3" json:"present,omitempty"`
+	// The queue remembers that they were completed, moved or superseded.
+	Ended int64 `protobuf:"varint,3,opt,name=ended,proto3" json:"ended,omitempty"`
+	// Their time to live is over.
+	Expired int64 `protobuf:"varint,4,opt,name=expired,proto3" json:"expired,omitempty"`
+	// An earlier restore has dealt with them.
+	Repeated      int64 `protobuf:"varint,5,opt,name=repeated,proto3" json:"repeated,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RestoreTasksResponse) Reset() {
+	*x = RestoreTasksResponse{}
+	mi := &file_switchyard_v1_backup_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RestoreTasksResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RestoreTasksResponse) ProtoMessage() {}
+
+func (x *RestoreTasksResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_backup_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RestoreTasksResponse.ProtoReflect.Descriptor instead.
+func (*RestoreTasksResponse) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_backup_proto_rawDescGZIP(), []int{17}
+}
+
+func (x *RestoreTasksResponse) GetRestored() int64 {
+	if x != nil {
+		return x.Restored
+	}
+	return 0
+}
+
+func (x *RestoreTasksResponse) GetPresent() int64 {
+	if x != nil {
+		return x.Present
+	}
+	return 0
+}
+
+func (x *RestoreTasksResponse) GetEnded() int64 {
+	if x != nil {
+		return x.Ended
+	}
+	return 0
+}
+
+func (x *RestoreTasksResponse) GetExpired() int64 {
+	if x != nil {
+		return x.Expired
+	}
+	return 0
+}
+
+func (x *RestoreTasksResponse) GetRepeated() int64 {
+	if x != nil {
+		return x.Repeated
+	}
+	return 0
+}
+
 // QueueName names a queue.
 type QueueName struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -895,7 +1216,7 @@ type QueueName struct {
 
 func (x *QueueName) Reset() {
 	*x = QueueName{}
-	mi := &file_switchyard_v1_backup_proto_msgTypes[15]
+	mi := &file_switchyard_v1_backup_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -907,7 +1228,7 @@ func (x *QueueName) String() string {
 func (*QueueName) ProtoMessage() {}
 
 func (x *QueueName) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_backup_proto_msgTypes[15]
+	mi := &file_switchyard_v1_backup_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -920,7 +1241,7 @@ func (x *QueueName) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueName.ProtoReflect.Descriptor instead.
 func (*QueueName) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_backup_proto_rawDescGZIP(), []int{15}
+	return file_switchyard_v1_backup_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *QueueName) GetNamespace() string {
@@ -950,7 +1271,7 @@ type StoredRestore struct {
 
 func (x *StoredRestore) Reset() {
 	*x = StoredRestore{}
-	mi := &file_switchyard_v1_backup_proto_msgTypes[16]
+	mi := &file_switchyard_v1_backup_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -962,7 +1283,7 @@ func (x *StoredRestore) String() string {
 func (*StoredRestore) ProtoMessage() {}
 
 func (x *StoredRestore) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_backup_proto_msgTypes[16]
+	mi := &file_switchyard_v1_backup_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -975,7 +1296,7 @@ func (x *StoredRestore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoredRestore.ProtoReflect.Descriptor instead.
 func (*StoredRestore) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_backup_proto_rawDescGZIP(), []int{16}
+	return file_switchyard_v1_backup_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *StoredRestore) GetAttempt() uint64 {
@@ -999,6 +1320,60 @@ func (x *StoredRestore) GetBackup() string {
 	return ""
 }
 
+// StoredOrigin is the row of a store that was filled from a backup. It needs feature level 4.
+type StoredOrigin struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Backup string                 `protobuf:"bytes,1,opt,name=backup,proto3" json:"backup,omitempty"`
+	// For new queues; see StoredQueue.
+	SequenceBase  uint64 `protobuf:"varint,2,opt,name=sequence_base,json=sequenceBase,proto3" json:"sequence_base,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StoredOrigin) Reset() {
+	*x = StoredOrigin{}
+	mi := &file_switchyard_v1_backup_proto_msgTypes[20]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StoredOrigin) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StoredOrigin) ProtoMessage() {}
+
+func (x *StoredOrigin) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_backup_proto_msgTypes[20]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StoredOrigin.ProtoReflect.Descriptor instead.
+func (*StoredOrigin) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_backup_proto_rawDescGZIP(), []int{20}
+}
+
+func (x *StoredOrigin) GetBackup() string {
+	if x != nil {
+		return x.Backup
+	}
+	return ""
+}
+
+func (x *StoredOrigin) GetSequenceBase() uint64 {
+	if x != nil {
+		return x.SequenceBase
+	}
+	return 0
+}
+
 type RestoreBackupRequest_Begin struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Id     string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -1009,13 +1384,17 @@ type RestoreBackupRequest_Begin struct {
 	CheckOnly bool `protobuf:"varint,4,opt,name=check_only,json=checkOnly,proto3" json:"check_only,omitempty"`
 	// Leaves out the backup's API keys.
 	WithoutApiKeys bool `protobuf:"varint,5,opt,name=without_api_keys,json=withoutApiKeys,proto3" json:"without_api_keys,omitempty"`
+	// Pauses all queues, and keeps them at the time of the backup until they are resumed.
+	Frozen bool `protobuf:"varint,6,opt,name=frozen,proto3" json:"frozen,omitempty"`
+	// Allows a store with another bucket_count. The backup must have no data of the user's own.
+	AnyBucketCount bool `protobuf:"varint,7,opt,name=any_bucket_count,json=anyBucketCount,proto3" json:"any_bucket_count,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
 
 func (x *RestoreBackupRequest_Begin) Reset() {
 	*x = RestoreBackupRequest_Begin{}
-	mi := &file_switchyard_v1_backup_proto_msgTypes[17]
+	mi := &file_switchyard_v1_backup_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1027,7 +1406,7 @@ func (x *RestoreBackupRequest_Begin) String() string {
 func (*RestoreBackupRequest_Begin) ProtoMessage() {}
 
 func (x *RestoreBackupRequest_Begin) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_backup_proto_msgTypes[17]
+	mi := &file_switchyard_v1_backup_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1078,18 +1457,33 @@ func (x *RestoreBackupRequest_Begin) GetWithoutApiKeys() bool {
 	return false
 }
 
+func (x *RestoreBackupRequest_Begin) GetFrozen() bool {
+	if x != nil {
+		return x.Frozen
+	}
+	return false
+}
+
+func (x *RestoreBackupRequest_Begin) GetAnyBucketCount() bool {
+	if x != nil {
+		return x.AnyBucketCount
+	}
+	return false
+}
+
 var File_switchyard_v1_backup_proto protoreflect.FileDescriptor
 
 const file_switchyard_v1_backup_proto_rawDesc = "" +
 	"\n" +
-	"\x1aswitchyard/v1/backup.proto\x12\rswitchyard.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xd0\x01\n" +
+	"\x1aswitchyard/v1/backup.proto\x12\rswitchyard.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x19switchyard/v1/queue.proto\"\xf5\x01\n" +
 	"\fBackupSource\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12!\n" +
 	"\fbucket_count\x18\x02 \x01(\rR\vbucketCount\x12#\n" +
 	"\rfeature_level\x18\x03 \x01(\rR\ffeatureLevel\x12.\n" +
 	"\x04time\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12\x18\n" +
 	"\aversion\x18\x05 \x01(\tR\aversion\x12\x14\n" +
-	"\x05store\x18\x06 \x01(\tR\x05store\"k\n" +
+	"\x05store\x18\x06 \x01(\tR\x05store\x12#\n" +
+	"\rrestored_from\x18\a \x01(\tR\frestoredFrom\"k\n" +
 	"\fBackupCounts\x12\x12\n" +
 	"\x04rows\x18\x01 \x01(\x03R\x04rows\x12\x14\n" +
 	"\x05tasks\x18\x02 \x01(\x03R\x05tasks\x12\x16\n" +
@@ -1100,38 +1494,68 @@ const file_switchyard_v1_backup_proto_rawDesc = "" +
 	"\x14CreateBackupResponse\x123\n" +
 	"\x06source\x18\x01 \x01(\v2\x1b.switchyard.v1.BackupSourceR\x06source\x12\x12\n" +
 	"\x04rows\x18\x02 \x01(\fR\x04rows\x123\n" +
-	"\x06counts\x18\x03 \x01(\v2\x1b.switchyard.v1.BackupCountsR\x06counts\"\x82\x01\n" +
+	"\x06counts\x18\x03 \x01(\v2\x1b.switchyard.v1.BackupCountsR\x06counts\"\xa2\x01\n" +
 	"\x0eRecordedBackup\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12.\n" +
 	"\x04time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12\x1a\n" +
 	"\blocation\x18\x03 \x01(\tR\blocation\x12\x14\n" +
-	"\x05bytes\x18\x04 \x01(\x03R\x05bytes\"L\n" +
+	"\x05bytes\x18\x04 \x01(\x03R\x05bytes\x12\x1e\n" +
+	"\n" +
+	"unrestored\x18\x05 \x01(\tR\n" +
+	"unrestored\"L\n" +
 	"\x13RecordBackupRequest\x125\n" +
 	"\x06backup\x18\x01 \x01(\v2\x1d.switchyard.v1.RecordedBackupR\x06backup\"\x16\n" +
 	"\x14RecordBackupResponse\"\x18\n" +
 	"\x16DescribeBackupsRequest\"j\n" +
 	"\x17DescribeBackupsResponse\x121\n" +
 	"\x04last\x18\x01 \x01(\v2\x1d.switchyard.v1.RecordedBackupR\x04last\x12\x1c\n" +
-	"\trestoring\x18\x02 \x01(\tR\trestoring\"\xd8\x02\n" +
+	"\trestoring\x18\x02 \x01(\tR\trestoring\"\xb4\x03\n" +
 	"\x14RestoreBackupRequest\x12A\n" +
 	"\x05begin\x18\x01 \x01(\v2).switchyard.v1.RestoreBackupRequest.BeginH\x00R\x05begin\x12\x14\n" +
 	"\x04rows\x18\x02 \x01(\fH\x00R\x04rows\x12/\n" +
-	"\x03end\x18\x03 \x01(\v2\x1b.switchyard.v1.BackupCountsH\x00R\x03end\x1a\xad\x01\n" +
+	"\x03end\x18\x03 \x01(\v2\x1b.switchyard.v1.BackupCountsH\x00R\x03end\x12\x18\n" +
+	"\x06repair\x18\x04 \x01(\tH\x00R\x06repair\x1a\xef\x01\n" +
 	"\x05Begin\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x123\n" +
 	"\x06source\x18\x02 \x01(\v2\x1b.switchyard.v1.BackupSourceR\x06source\x12\x16\n" +
 	"\x06paused\x18\x03 \x01(\bR\x06paused\x12\x1d\n" +
 	"\n" +
 	"check_only\x18\x04 \x01(\bR\tcheckOnly\x12(\n" +
-	"\x10without_api_keys\x18\x05 \x01(\bR\x0ewithoutApiKeysB\x06\n" +
+	"\x10without_api_keys\x18\x05 \x01(\bR\x0ewithoutApiKeys\x12\x16\n" +
+	"\x06frozen\x18\x06 \x01(\bR\x06frozen\x12(\n" +
+	"\x10any_bucket_count\x18\a \x01(\bR\x0eanyBucketCountB\x06\n" +
 	"\x04step\"\x17\n" +
 	"\x15RestoreBackupResponse\"\x15\n" +
-	"\x13AbortRestoreRequest\"&\n" +
+	"\x13AbortRestoreRequest\"G\n" +
 	"\x14AbortRestoreResponse\x12\x0e\n" +
-	"\x02id\x18\x01 \x01(\tR\x02id\"\x17\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1f\n" +
+	"\vwas_waiting\x18\x02 \x01(\bR\n" +
+	"wasWaiting\"\x17\n" +
 	"\x15ResumeRestoredRequest\"J\n" +
 	"\x16ResumeRestoredResponse\x120\n" +
-	"\x06queues\x18\x01 \x03(\v2\x18.switchyard.v1.QueueNameR\x06queues\"?\n" +
+	"\x06queues\x18\x01 \x03(\v2\x18.switchyard.v1.QueueNameR\x06queues\"\xb5\x01\n" +
+	"\fRestoredTask\x12\x12\n" +
+	"\x04body\x18\x01 \x01(\fR\x04body\x121\n" +
+	"\x06run_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x05runAt\x12\x1a\n" +
+	"\battempts\x18\x03 \x01(\x05R\battempts\x12\x12\n" +
+	"\x04dead\x18\x04 \x01(\bR\x04dead\x12\x14\n" +
+	"\x05error\x18\x05 \x01(\tR\x05error\x12\x18\n" +
+	"\astarted\x18\x06 \x01(\bR\astarted\"\x8e\x02\n" +
+	"\x13RestoreTasksRequest\x12\x1c\n" +
+	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
+	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x16\n" +
+	"\x06backup\x18\x03 \x01(\tR\x06backup\x122\n" +
+	"\x06config\x18\x04 \x01(\v2\x1a.switchyard.v1.QueueConfigR\x06config\x121\n" +
+	"\x05tasks\x18\x05 \x03(\v2\x1b.switchyard.v1.RestoredTaskR\x05tasks\x12\x16\n" +
+	"\x06offset\x18\x06 \x01(\x03R\x06offset\x12\x14\n" +
+	"\x05again\x18\a \x01(\bR\x05again\x12\x16\n" +
+	"\x06paused\x18\b \x01(\bR\x06paused\"\x98\x01\n" +
+	"\x14RestoreTasksResponse\x12\x1a\n" +
+	"\brestored\x18\x01 \x01(\x03R\brestored\x12\x18\n" +
+	"\apresent\x18\x02 \x01(\x03R\apresent\x12\x14\n" +
+	"\x05ended\x18\x03 \x01(\x03R\x05ended\x12\x18\n" +
+	"\aexpired\x18\x04 \x01(\x03R\aexpired\x12\x1a\n" +
+	"\brepeated\x18\x05 \x01(\x03R\brepeated\"?\n" +
 	"\tQueueName\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\"\xd4\x01\n" +
@@ -1143,14 +1567,18 @@ const file_switchyard_v1_backup_proto_rawDesc = "" +
 	"\x11PHASE_UNSPECIFIED\x10\x00\x12\x11\n" +
 	"\rPHASE_CLOSING\x10\x01\x12\x11\n" +
 	"\rPHASE_LOADING\x10\x02\x12\x11\n" +
-	"\rPHASE_OPENING\x10\x032\xbd\x04\n" +
+	"\rPHASE_OPENING\x10\x03\"K\n" +
+	"\fStoredOrigin\x12\x16\n" +
+	"\x06backup\x18\x01 \x01(\tR\x06backup\x12#\n" +
+	"\rsequence_base\x18\x02 \x01(\x04R\fsequenceBase2\x96\x05\n" +
 	"\rBackupService\x12Y\n" +
 	"\fCreateBackup\x12\".switchyard.v1.CreateBackupRequest\x1a#.switchyard.v1.CreateBackupResponse0\x01\x12W\n" +
 	"\fRecordBackup\x12\".switchyard.v1.RecordBackupRequest\x1a#.switchyard.v1.RecordBackupResponse\x12`\n" +
 	"\x0fDescribeBackups\x12%.switchyard.v1.DescribeBackupsRequest\x1a&.switchyard.v1.DescribeBackupsResponse\x12^\n" +
 	"\rRestoreBackup\x12#.switchyard.v1.RestoreBackupRequest\x1a$.switchyard.v1.RestoreBackupResponse(\x010\x01\x12W\n" +
 	"\fAbortRestore\x12\".switchyard.v1.AbortRestoreRequest\x1a#.switchyard.v1.AbortRestoreResponse\x12]\n" +
-	"\x0eResumeRestored\x12$.switchyard.v1.ResumeRestoredRequest\x1a%.switchyard.v1.ResumeRestoredResponseBEZCgithub.com/switchyard-dev/switchyard/api/switchyard/v1;switchyardv1b\x06proto3"
+	"\x0eResumeRestored\x12$.switchyard.v1.ResumeRestoredRequest\x1a%.switchyard.v1.ResumeRestoredResponse\x12W\n" +
+	"\fRestoreTasks\x12\".switchyard.v1.RestoreTasksRequest\x1a#.switchyard.v1.RestoreTasksResponseBEZCgithub.com/switchyard-dev/switchyard/api/switchyard/v1;switchyardv1b\x06proto3"
 
 var (
 	file_switchyard_v1_backup_proto_rawDescOnce sync.Once
@@ -1165,7 +1593,7 @@ func file_switchyard_v1_backup_proto_rawDescGZIP() []byte {
 }
 
 var file_switchyard_v1_backup_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_switchyard_v1_backup_proto_msgTypes = make([]protoimpl.MessageInfo, 18)
+var file_switchyard_v1_backup_proto_msgTypes = make([]protoimpl.MessageInfo, 22)
 var file_switchyard_v1_backup_proto_goTypes = []any{
 	(StoredRestore_Phase)(0),           // 0: switchyard.v1.StoredRestore.Phase
 	(*BackupSource)(nil),               // 1: switchyard.v1.BackupSource
@@ -1183,40 +1611,50 @@ var file_switchyard_v1_backup_proto_goTypes = []any{
 	(*AbortRestoreResponse)(nil),       // 13: switchyard.v1.AbortRestoreResponse
 	(*ResumeRestoredRequest)(nil),      // 14: switchyard.v1.ResumeRestoredRequest
 	(*ResumeRestoredResponse)(nil),     // 15: switchyard.v1.ResumeRestoredResponse
-	(*QueueName)(nil),                  // 16: switchyard.v1.QueueName
-	(*StoredRestore)(nil),              // 17: switchyard.v1.StoredRestore
-	(*RestoreBackupRequest_Begin)(nil), // 18: switchyard.v1.RestoreBackupRequest.Begin
-	(*timestamppb.Timestamp)(nil),      // 19: google.protobuf.Timestamp
+	(*RestoredTask)(nil),               // 16: switchyard.v1.RestoredTask
+	(*RestoreTasksRequest)(nil),        // 17: switchyard.v1.RestoreTasksRequest
+	(*RestoreTasksResponse)(nil),       // 18: switchyard.v1.RestoreTasksResponse
+	(*QueueName)(nil),                  // 19: switchyard.v1.QueueName
+	(*StoredRestore)(nil),              // 20: switchyard.v1.StoredRestore
+	(*StoredOrigin)(nil),               // 21: switchyard.v1.StoredOrigin
+	(*RestoreBackupRequest_Begin)(nil), // 22: switchyard.v1.RestoreBackupRequest.Begin
+	(*timestamppb.Timestamp)(nil),      // 23: google.protobuf.Timestamp
+	(*QueueConfig)(nil),                // 24: switchyard.v1.QueueConfig
 }
 var file_switchyard_v1_backup_proto_depIdxs = []int32{
-	19, // 0: switchyard.v1.BackupSource.time:type_name -> google.protobuf.Timestamp
+	23, // 0: switchyard.v1.BackupSource.time:type_name -> google.protobuf.Timestamp
 	1,  // 1: switchyard.v1.CreateBackupResponse.source:type_name -> switchyard.v1.BackupSource
 	2,  // 2: switchyard.v1.CreateBackupResponse.counts:type_name -> switchyard.v1.BackupCounts
-	19, // 3: switchyard.v1.RecordedBackup.time:type_name -> google.protobuf.Timestamp
+	23, // 3: switchyard.v1.RecordedBackup.time:type_name -> google.protobuf.Timestamp
 	5,  // 4: switchyard.v1.RecordBackupRequest.backup:type_name -> switchyard.v1.RecordedBackup
 	5,  // 5: switchyard.v1.DescribeBackupsResponse.last:type_name -> switchyard.v1.RecordedBackup
-	18, // 6: switchyard.v1.RestoreBackupRequest.begin:type_name -> switchyard.v1.RestoreBackupRequest.Begin
+	22, // 6: switchyard.v1.RestoreBackupRequest.begin:type_name -> switchyard.v1.RestoreBackupRequest.Begin
 	2,  // 7: switchyard.v1.RestoreBackupRequest.end:type_name -> switchyard.v1.BackupCounts
-	16, // 8: switchyard.v1.ResumeRestoredResponse.queues:type_name -> switchyard.v1.QueueName
-	0,  // 9: switchyard.v1.StoredRestore.phase:type_name -> switchyard.v1.StoredRestore.Phase
-	1,  // 10: switchyard.v1.RestoreBackupRequest.Begin.source:type_name -> switchyard.v1.BackupSource
-	3,  // 11: switchyard.v1.BackupService.CreateBackup:input_type -> switchyard.v1.CreateBackupRequest
-	6,  // 12: switchyard.v1.BackupService.RecordBackup:input_type -> switchyard.v1.RecordBackupRequest
-	8,  // 13: switchyard.v1.BackupService.DescribeBackups:input_type -> switchyard.v1.DescribeBackupsRequest
-	10, // 14: switchyard.v1.BackupService.RestoreBackup:input_type -> switchyard.v1.RestoreBackupRequest
-	12, // 15: switchyard.v1.BackupService.AbortRestore:input_type -> switchyard.v1.AbortRestoreRequest
-	14, // 16: switchyard.v1.BackupService.ResumeRestored:input_type -> switchyard.v1.ResumeRestoredRequest
-	4,  // 17: switchyard.v1.BackupService.CreateBackup:output_type -> switchyard.v1.CreateBackupResponse
-	7,  // 18: switchyard.v1.BackupService.RecordBackup:output_type -> switchyard.v1.RecordBackupResponse
-	9,  // 19: switchyard.v1.BackupService.DescribeBackups:output_type -> switchyard.v1.DescribeBackupsResponse
-	11, // 20: switchyard.v1.BackupService.RestoreBackup:output_type -> switchyard.v1.RestoreBackupResponse
-	13, // 21: switchyard.v1.BackupService.AbortRestore:output_type -> switchyard.v1.AbortRestoreResponse
-	15, // 22: switchyard.v1.BackupService.ResumeRestored:output_type -> switchyard.v1.ResumeRestoredResponse
-	17, // [17:23] is the sub-list for method output_type
-	11, // [11:17] is the sub-list for method input_type
-	11, // [11:11] is the sub-list for extension type_name
-	11, // [11:11] is the sub-list for extension extendee
-	0,  // [0:11] is the sub-list for field type_name
+	19, // 8: switchyard.v1.ResumeRestoredResponse.queues:type_name -> switchyard.v1.QueueName
+	23, // 9: switchyard.v1.RestoredTask.run_at:type_name -> google.protobuf.Timestamp
+	24, // 10: switchyard.v1.RestoreTasksRequest.config:type_name -> switchyard.v1.QueueConfig
+	16, // 11: switchyard.v1.RestoreTasksRequest.tasks:type_name -> switchyard.v1.RestoredTask
+	0,  // 12: switchyard.v1.StoredRestore.phase:type_name -> switchyard.v1.StoredRestore.Phase
+	1,  // 13: switchyard.v1.RestoreBackupRequest.Begin.source:type_name -> switchyard.v1.BackupSource
+	3,  // 14: switchyard.v1.BackupService.CreateBackup:input_type -> switchyard.v1.CreateBackupRequest
+	6,  // 15: switchyard.v1.BackupService.RecordBackup:input_type -> switchyard.v1.RecordBackupRequest
+	8,  // 16: switchyard.v1.BackupService.DescribeBackups:input_type -> switchyard.v1.DescribeBackupsRequest
+	10, // 17: switchyard.v1.BackupService.RestoreBackup:input_type -> switchyard.v1.RestoreBackupRequest
+	12, // 18: switchyard.v1.BackupService.AbortRestore:input_type -> switchyard.v1.AbortRestoreRequest
+	14, // 19: switchyard.v1.BackupService.ResumeRestored:input_type -> switchyard.v1.ResumeRestoredRequest
+	17, // 20: switchyard.v1.BackupService.RestoreTasks:input_type -> switchyard.v1.RestoreTasksRequest
+	4,  // 21: switchyard.v1.BackupService.CreateBackup:output_type -> switchyard.v1.CreateBackupResponse
+	7,  // 22: switchyard.v1.BackupService.RecordBackup:output_type -> switchyard.v1.RecordBackupResponse
+	9,  // 23: switchyard.v1.BackupService.DescribeBackups:output_type -> switchyard.v1.DescribeBackupsResponse
+	11, // 24: switchyard.v1.BackupService.RestoreBackup:output_type -> switchyard.v1.RestoreBackupResponse
+	13, // 25: switchyard.v1.BackupService.AbortRestore:output_type -> switchyard.v1.AbortRestoreResponse
+	15, // 26: switchyard.v1.BackupService.ResumeRestored:output_type -> switchyard.v1.ResumeRestoredResponse
+	18, // 27: switchyard.v1.BackupService.RestoreTasks:output_type -> switchyard.v1.RestoreTasksResponse
+	21, // [21:28] is the sub-list for method output_type
+	14, // [14:21] is the sub-list for method input_type
+	14, // [14:14] is the sub-list for extension type_name
+	14, // [14:14] is the sub-list for extension extendee
+	0,  // [0:14] is the sub-list for field type_name
 }
 
 func init() { file_switchyard_v1_backup_proto_init() }
@@ -1224,10 +1662,12 @@ func file_switchyard_v1_backup_proto_init() {
 	if File_switchyard_v1_backup_proto != nil {
 		return
 	}
+	file_switchyard_v1_queue_proto_init()
 	file_switchyard_v1_backup_proto_msgTypes[9].OneofWrappers = []any{
 		(*RestoreBackupRequest_Begin_)(nil),
 		(*RestoreBackupRequest_Rows)(nil),
 		(*RestoreBackupRequest_End)(nil),
+		(*RestoreBackupRequest_Repair)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -1235,7 +1675,7 @@ func file_switchyard_v1_backup_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_switchyard_v1_backup_proto_rawDesc), len(file_switchyard_v1_backup_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   18,
+			NumMessages:   22,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -25,6 +25,7 @@ const (
 	BackupService_RestoreBackup_FullMethodName   = "/switchyard.v1.BackupService/RestoreBackup"
 	BackupService_AbortRestore_FullMethodName    = "/switchyard.v1.BackupService/AbortRestore"
 	BackupService_ResumeRestored_FullMethodName  = "/switchyard.v1.BackupService/ResumeRestored"
+	BackupService_RestoreTasks_FullMethodName    = "/switchyard.v1.BackupService/RestoreTasks"
 )
 
 // BackupServiceClient is the client API for BackupService service.
@@ -46,10 +47,12 @@ type BackupServiceClient interface {
 	// If the call breaks off in between, the store refuses clients until a restore
 	// completes or is aborted.
 	RestoreBackup(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[RestoreBackupRequest, RestoreBackupResponse], error)
-	// AbortRestore deletes the rows of an unfinished restore, and opens the store.
+	// AbortRestore deletes the rows of an unfinished restore, and opens the store, also one that waits for a restore.
 	AbortRestore(ctx context.Context, in *AbortRestoreRequest, opts ...grpc.CallOption) (*AbortRestoreResponse, error)
-	// ResumeRestored resumes some of the queues that a restore has paused, in all namespaces. Call it until it returns none.
+	// ResumeRestored resumes some of the queues that a restore has paused or frozen, in all namespaces. Call it until it returns none.
 	ResumeRestored(ctx context.Context, in *ResumeRestoredRequest, opts ...grpc.CallOption) (*ResumeRestoredResponse, error)
+	// RestoreTasks adds some tasks of a backup to a queue that is in use. It may be repeated.
+	RestoreTasks(ctx context.Context, in *RestoreTasksRequest, opts ...grpc.CallOption) (*RestoreTasksResponse, error)
 }
 
 type backupServiceClient struct {
@@ -132,6 +135,16 @@ func (c *backupServiceClient) ResumeRestored(ctx context.Context, in *ResumeRest
 	return out, nil
 }
 
+func (c *backupServiceClient) RestoreTasks(ctx context.Context, in *RestoreTasksRequest, opts ...grpc.CallOption) (*RestoreTasksResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(RestoreTasksResponse)
+	err := c.cc.Invoke(ctx, BackupService_RestoreTasks_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // BackupServiceServer is the server API for BackupService service.
 // All implementations must embed UnimplementedBackupServiceServer
 // for forward compatibility.
@@ -151,10 +164,12 @@ type BackupServiceServer interface {
 	// If the call breaks off in between, the store refuses clients until a restore
 	// completes or is aborted.
 	RestoreBackup(grpc.BidiStreamingServer[RestoreBackupRequest, RestoreBackupResponse]) error
-	// AbortRestore deletes the rows of an unfinished restore, and opens the store.
+	// AbortRestore deletes the rows of an unfinished restore, and opens the store, also one that waits for a restore.
 	AbortRestore(context.Context, *AbortRestoreRequest) (*AbortRestoreResponse, error)
-	// ResumeRestored resumes some of the queues that a restore has paused, in all namespaces. Call it until it returns none.
+	// ResumeRestored resumes some of the queues that a restore has paused or frozen, in all namespaces. Call it until it returns none.
 	ResumeRestored(context.Context, *ResumeRestoredRequest) (*ResumeRestoredResponse, error)
+	// RestoreTasks adds some tasks of a backup to a queue that is in use. It may be repeated.
+	RestoreTasks(context.Context, *RestoreTasksRequest) (*RestoreTasksResponse, error)
 	mustEmbedUnimplementedBackupServiceServer()
 }
 
@@ -182,6 +197,9 @@ func (UnimplementedBackupServiceServer) AbortRestore(context.Context, *AbortRest
 }
 func (UnimplementedBackupServiceServer) ResumeRestored(context.Context, *ResumeRestoredRequest) (*ResumeRestoredResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ResumeRestored not implemented")
+}
+func (UnimplementedBackupServiceServer) RestoreTasks(context.Context, *RestoreTasksRequest) (*RestoreTasksResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method RestoreTasks not implemented")
 }
 func (UnimplementedBackupServiceServer) mustEmbedUnimplementedBackupServiceServer() {}
 func (UnimplementedBackupServiceServer) testEmbeddedByValue()                       {}
@@ -294,6 +312,24 @@ func _BackupService_ResumeRestored_Handler(srv interface{}, ctx context.Context,
 	return interceptor(ctx, in, info, handler)
 }
 
+func _BackupService_RestoreTasks_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(RestoreTasksRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(BackupServiceServer).RestoreTasks(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: BackupService_RestoreTasks_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(BackupServiceServer).RestoreTasks(ctx, req.(*RestoreTasksRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // BackupService_ServiceDesc is the grpc.ServiceDesc for BackupService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -316,6 +352,10 @@ var BackupService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ResumeRestored",
 			Handler:    _BackupService_ResumeRestored_Handler,
+		},
+		{
+			MethodName: "RestoreTasks",
+			Handler:    _BackupService_RestoreTasks_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{

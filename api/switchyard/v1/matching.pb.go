@@ -6185,9 +6185,17 @@ type StoredQueue struct {
 	PausedBy   string                 `protobuf:"bytes,17,opt,name=paused_by,json=pausedBy,proto3" json:"paused_by,omitempty"`
 	LastChange *SettingsChange        `protobuf:"bytes,18,opt,name=last_change,json=lastChange,proto3" json:"last_change,omitempty"`
 	// The last queues from which an operation was started that moves tasks to this one, the oldest first.
-	MoveSources   []string `protobuf:"bytes,19,rep,name=move_sources,json=moveSources,proto3" json:"move_sources,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	MoveSources []string `protobuf:"bytes,19,rep,name=move_sources,json=moveSources,proto3" json:"move_sources,omitempty"`
+	// Restores set the following fields, from feature level 4 on.
+	// The time at which the queue stands until it is resumed, in unix nanoseconds, or 0.
+	FrozenAt int64 `protobuf:"varint,20,opt,name=frozen_at,json=frozenAt,proto3" json:"frozen_at,omitempty"`
+	// Is added to the sequence numbers of new tasks.
+	SequenceBase uint64 `protobuf:"varint,21,opt,name=sequence_base,json=sequenceBase,proto3" json:"sequence_base,omitempty"`
+	// The backup of the last call of RestoreTasks, and how many of its tasks have been dealt with.
+	RestoredBackup string `protobuf:"bytes,22,opt,name=restored_backup,json=restoredBackup,proto3" json:"restored_backup,omitempty"`
+	RestoredTasks  int64  `protobuf:"varint,23,opt,name=restored_tasks,json=restoredTasks,proto3" json:"restored_tasks,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *StoredQueue) Reset() {
@@ -6351,6 +6359,34 @@ func (x *StoredQueue) GetMoveSources() []string {
 		return x.MoveSources
 	}
 	return nil
+}
+
+func (x *StoredQueue) GetFrozenAt() int64 {
+	if x != nil {
+		return x.FrozenAt
+	}
+	return 0
+}
+
+func (x *StoredQueue) GetSequenceBase() uint64 {
+	if x != nil {
+		return x.SequenceBase
+	}
+	return 0
+}
+
+func (x *StoredQueue) GetRestoredBackup() string {
+	if x != nil {
+		return x.RestoredBackup
+	}
+	return ""
+}
+
+func (x *StoredQueue) GetRestoredTasks() int64 {
+	if x != nil {
+		return x.RestoredTasks
+	}
+	return 0
 }
 
 // StoredErrorMark says that an error group is resolved or ignored.
@@ -7945,7 +7981,7 @@ const file_switchyard_v1_matching_proto_rawDesc = "" +
 	"\x06header\x18\x01 \x01(\v2\x1e.switchyard.v1.PartitionHeaderR\x06header\x12;\n" +
 	"\arequest\x18\x02 \x01(\v2!.switchyard.v1.AnswerCallsRequestR\arequest\"^\n" +
 	"\x1cPartitionAnswerCallsResponse\x12>\n" +
-	"\bresponse\x18\x01 \x01(\v2\".switchyard.v1.AnswerCallsResponseR\bresponse\"\x87\a\n" +
+	"\bresponse\x18\x01 \x01(\v2\".switchyard.v1.AnswerCallsResponseR\bresponse\"\x99\b\n" +
 	"\vStoredQueue\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x122\n" +
@@ -7970,7 +8006,11 @@ const file_switchyard_v1_matching_proto_rawDesc = "" +
 	"\tpaused_by\x18\x11 \x01(\tR\bpausedBy\x12>\n" +
 	"\vlast_change\x18\x12 \x01(\v2\x1d.switchyard.v1.SettingsChangeR\n" +
 	"lastChange\x12!\n" +
-	"\fmove_sources\x18\x13 \x03(\tR\vmoveSources\"Q\n" +
+	"\fmove_sources\x18\x13 \x03(\tR\vmoveSources\x12\x1b\n" +
+	"\tfrozen_at\x18\x14 \x01(\x03R\bfrozenAt\x12#\n" +
+	"\rsequence_base\x18\x15 \x01(\x04R\fsequenceBase\x12'\n" +
+	"\x0frestored_backup\x18\x16 \x01(\tR\x0erestoredBackup\x12%\n" +
+	"\x0erestored_tasks\x18\x17 \x01(\x03R\rrestoredTasks\"Q\n" +
 	"\x0fStoredErrorMark\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x0e\n" +
 	"\x02at\x18\x02 \x01(\x03R\x02at\x12\x18\n" +

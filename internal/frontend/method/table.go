@@ -112,6 +112,7 @@ var All = []*Method{
 	{Name: v1.BackupService_RestoreBackup_FullMethodName, Right: access.Admin, Scope: ToCluster, Traits: Streams | NeedsKeys, Redact: None, Action: "restore a backup"},
 	{Name: v1.BackupService_AbortRestore_FullMethodName, Right: access.Admin, Scope: ToCluster, Redact: None, Action: "abort a restore"},
 	{Name: v1.BackupService_ResumeRestored_FullMethodName, Right: access.Admin, Scope: ToCluster, Redact: None, Action: "resume the restored queues"},
+	{Name: v1.BackupService_RestoreTasks_FullMethodName, Right: access.Admin, Scope: ToCluster, Redact: None, Action: "restore the tasks of a queue"},
 
 	// The former names of the methods that split buckets.
 	{Name: v1.ClusterService_DescribeDoubling_FullMethodName, Right: access.Operate, Scope: ToCluster, Redact: None},
