@@ -96,6 +96,8 @@ type Config struct {
 	// Rebalancer has the settings of the rebalancer, which distributes buckets
 	// over the replica sets.
 	Rebalancer RebalancerConfig `yaml:"rebalancer"`
+	// Restore has the settings for a node that replaces a lost one.
+	Restore RestoreConfig `yaml:"restore"`
 	// Limits limits requests and work in progress.
 	Limits api.Limits `yaml:"limits"`
 
@@ -119,6 +121,12 @@ type ConnectionsConfig struct {
 	TransferTimeout time.Duration `yaml:"transfer_timeout"`
 	// RefusalsPerSecond is how many refused requests an IP address may cause before it is slowed down; 0 for any number.
 	RefusalsPerSecond int `yaml:"refusals_per_second"`
+}
+
+// RestoreConfig has the settings for a node that replaces a lost one.
+type RestoreConfig struct {
+	// Wait refuses clients until a backup has been restored. It has no effect on a store that has data.
+	Wait bool `yaml:"wait"`
 }
 
 // LogConfig has the settings of the log.

@@ -19,6 +19,9 @@ const NarrowErrorGroups = "narrow_error_groups"
 // Restores is the feature that fills an empty store from a backup, and records when the last backup was made.
 const Restores = "restores"
 
+// RestoreOptions is the feature that freezes restored queues, salvages damaged backups, and restores single queues.
+const RestoreOptions = "restore_options"
+
 // The features of a task's way back to its producer, and of its worker's deploys.
 const (
 	// Results stores what handlers return, and lets callers wait for it.
@@ -85,6 +88,8 @@ var All = []Feature{
 	{OnlyKinds, ExtensibleRows},
 	{ScheduleOwners, ExtensibleRows},
 	{JSONBytes, ExtensibleRows},
+
+	{RestoreOptions, Fourth},
 }
 
 // Named returns the feature of a name, if this program has it.
