@@ -63,6 +63,10 @@ func (s *Server) facts(gate gateway.Gate, registry prometheus.Gatherer) doctor.N
 	if err := s.Ready(); err != nil {
 		n.NotReady = err.Error()
 	}
+	if backups := s.core.Backups(); backups != nil {
+		last, _ := backups.Last()
+		n.Unrestored, n.AwaitsRestore = last.GetUnrestored(), backups.AwaitsRestore()
+	}
 	for _, setting := range slices.Sorted(maps.Keys(s.expiry)) {
 		first := s.expiry[setting].FirstToExpire()
 		n.Certificates = append(n.Certificates, doctor.Certificate{

@@ -203,6 +203,9 @@ func newServer(config Config, logger *slog.Logger, test serverhook.Options, open
 	}
 	if backups := core.Backups(); backups != nil {
 		registry.MustRegister(backups)
+		if config.Restore.Wait {
+			backups.Wait()
+		}
 	}
 	front.Reserved = func(ctx context.Context) bool { return gateway.OriginOf(ctx).Listener.Reserved }
 	if quotas := core.Namespaces(); quotas != nil {
@@ -237,6 +240,12 @@ func newServer(config Config, logger *slog.Logger, test serverhook.Options, open
 	s.grpc, s.link = gateway.NewGRPCServer(o), gateway.NewLinkServer(o)
 	s.look()
 	return s, nil
+}
+
+// AwaitsRestore reports whether the node runs, but refuses clients until a backup is restored; see RestoreConfig.
+func (s *Server) AwaitsRestore() bool {
+	backups := s.core.Backups()
+	return backups != nil && backups.AwaitsRestore()
 }
 
 // stopCore stops a core within timeout, or minStopTime if that is longer.

@@ -61,6 +61,9 @@ func (e *Engine) PublishCounts(_ context.Context, req *v1.PublishCountsRequest) 
 
 // maintain does the periodic upkeep of a queue, at its root.
 func (e *Engine) maintain(root *runner.Runner) {
+	if root.Settings().FrozenAt != 0 {
+		return
+	}
 	id := root.ID()
 	e.Background(func(ctx context.Context) { e.forgetSticky(ctx, id) })
 	e.Background(func(ctx context.Context) {

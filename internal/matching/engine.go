@@ -171,7 +171,7 @@ func New(o Options) (*Engine, error) {
 	var err error
 	e.Queues, err = queues.New(queues.Options{
 		Router: o.Router, Peers: e.Peers, Logger: o.Logger, AutoCreateQueues: o.AutoCreateQueues, Partitions: o.Partitions,
-		Now: func() int64 { return e.Now() }, Quota: o.Quota,
+		Now: func() int64 { return e.Now() }, Quota: o.Quota, Restored: func() { e.DoubtAll() },
 	})
 	if err != nil {
 		return nil, err

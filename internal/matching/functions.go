@@ -18,7 +18,5 @@ func RegisterFunctions(reg *storage.Registry) {
 	queues.RegisterFunctions(reg, written)
 	alarm.RegisterFunctions(reg)
 	fence.Register(reg, written)
-	reg.RegisterRead(fnCheck, func(v *storage.View, args []byte) ([]byte, error) { return repair.ReadPage(v, args) })
+	reg.RegisterRead(repair.FnPage, func(v *storage.View, args []byte) ([]byte, error) { return repair.ReadPage(v, args) })
 }
-
-const fnCheck = "matching.check"

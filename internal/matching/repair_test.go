@@ -17,6 +17,7 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/matching/fence"
 	"github.com/switchyard-dev/switchyard/internal/matching/queues"
+	"github.com/switchyard-dev/switchyard/internal/matching/repair"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/internal/shard/router"
@@ -193,7 +194,7 @@ func TestRepair_findsAndFixesEachKindOfDamage(t *testing.T) {
 			p.hold(func() {
 				test.damage(p)
 				p.damage()
-				check, fix := p.repairJob(p.ctx, p.id), p.repairJob(p.ctx, p.id)
+				check, fix := repair.InStore(p.ctx, p.Router, p.id, p.Now(), p.Engine.Log), repair.InStore(p.ctx, p.Router, p.id, p.Now(), p.Engine.Log)
 				check.Write = nil // a check must not write
 				require.NoError(t, check.Check())
 				require.NotEmpty(t, check.Report.Findings)
@@ -232,7 +233,7 @@ func TestRepair_canBeRepeatedAfterAnotherOwnerInterruptedIt(t *testing.T) {
 				}
 			}
 			p.damage()
-			job := p.repairJob(p.ctx, p.id)
+			job := repair.InStore(p.ctx, p.Router, p.id, p.Now(), p.Engine.Log)
 			write, left := job.Write, rng.IntN(6)
 			job.PageRows, job.Write = 1+rng.IntN(5), func(args []byte) error {
 				if left--; left < 0 {
@@ -243,7 +244,7 @@ func TestRepair_canBeRepeatedAfterAnotherOwnerInterruptedIt(t *testing.T) {
 			}
 			err := job.Fix()
 			require.Equal(t, left < 0, reason.Of(err) == reason.PartitionMoved, "seed %d: %v", seed, err)
-			require.NoError(t, p.repairJob(p.ctx, p.id).Fix())
+			require.NoError(t, repair.InStore(p.ctx, p.Router, p.id, p.Now(), p.Engine.Log).Fix())
 		})
 		_, tasks := p.requireHealthy()
 		require.GreaterOrEqual(t, tasks, int64(5), "seed %d", seed)

@@ -6,5 +6,8 @@
 //
 // A restore writes rows through the router, so the new cluster may have any replica sets and any engine. One row says how far
 // it has come (state.go). While it runs, the replica sets refuse all other writes, and the nodes refuse clients. restore.go has
-// the steps, load.go adapts and writes the rows, and functions.go has what runs in the store.
+// the steps, load.go adapts and writes the rows, and functions.go has what runs in the store. empty.go says which
+// stores may be filled, and wait.go keeps a new one closed until then.
+//
+// Two parts run in the command: salvage.go mends the rows of a damaged backup, and extract.go picks out the tasks of one queue.
 package backup

@@ -10,6 +10,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	"github.com/switchyard-dev/switchyard/internal/access/keys"
+	"github.com/switchyard-dev/switchyard/internal/matching/fence"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/record"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
@@ -25,6 +26,7 @@ const (
 	fnAdvance  = "backup.advance"  // length 4 | old v1.StoredRestore | new one
 	fnLoad     = "backup.load"     // attempt 8 | records
 	fnWipe     = "backup.wipe"     // attempt 8 | spaces
+	fnRepair   = "backup.repair"   // attempt 8 | rows.Batch; from feature level 4 on
 	fnUsed     = "backup.used"     // a read without arguments; returns the spaces that keep a store from being empty
 )
 
@@ -35,6 +37,7 @@ func Register(r *storage.Registry) {
 	r.RegisterRestore(fnAdvance, advance, known)
 	r.RegisterRestore(fnLoad, load, known)
 	r.RegisterRestore(fnWipe, wipe, known)
+	r.RegisterRestore(fnRepair, applyRepair, known)
 	r.RegisterRead(fnUsed, used)
 }
 
@@ -117,6 +120,14 @@ func load(tx *storage.Tx, args []byte) ([]byte, error) {
 		key, hash, value := r.Row()
 		return tx.Put(shard.Space(r.Space()), hash, key, value)
 	})
+}
+
+func applyRepair(tx *storage.Tx, args []byte) ([]byte, error) {
+	batch, err := checkAttempt(tx, args)
+	if err != nil {
+		return nil, err
+	}
+	return fence.Apply(tx, batch)
 }
 
 func wipe(tx *storage.Tx, args []byte) ([]byte, error) {

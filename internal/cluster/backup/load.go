@@ -5,19 +5,29 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"log/slog"
+	"maps"
 	"math/rand/v2"
+	"slices"
+	"sync"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/access/keys"
+	"github.com/switchyard-dev/switchyard/internal/base/feature"
+	"github.com/switchyard-dev/switchyard/internal/frontend"
 	"github.com/switchyard-dev/switchyard/internal/matching/queues"
+	"github.com/switchyard-dev/switchyard/internal/matching/repair"
+	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/record"
+	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 )
 
 const (
@@ -36,6 +46,7 @@ type loader struct {
 	calls   *errgroup.Group
 	ctx     context.Context
 	cancel  context.CancelFunc
+	writes  sync.WaitGroup // the same calls; waiting for the group would end ctx
 
 	unread  []byte // the beginning of a record
 	lastKey []byte
@@ -44,10 +55,26 @@ type loader struct {
 	args    []byte // of the next write, to bucket
 	// keys are written last. They would lock a caller without a credential out of a restore that has to be repeated.
 	keys []byte
+
+	change queues.Restore
+	// own are the empty queues of the target, by the keys of their rows. Those that the backup does not have are kept.
+	own map[string]*v1.StoredQueue
+	// origin is that of the backup's store.
+	origin v1.StoredOrigin
 }
 
-func (s *Service) newLoader(ctx context.Context, attempt uint64, begin *v1.RestoreBackupRequest_Begin) *loader {
-	l := &loader{s: s, attempt: attempt, begin: begin}
+func (s *Service) newLoader(ctx context.Context, attempt uint64, begin *v1.RestoreBackupRequest_Begin, own []*v1.StoredQueue) *loader {
+	l := &loader{s: s, attempt: attempt, begin: begin, own: map[string]*v1.StoredQueue{}}
+	l.change = queues.Restore{Backup: begin.GetSource().GetTime().AsTime(), Now: time.Now(), Frozen: begin.GetFrozen(), Jump: s.o.Level.Level() >= feature.Fourth}
+	if begin.GetFrozen() {
+		l.change.PausedBy = frozenBy
+	} else if begin.GetPaused() {
+		l.change.PausedBy = pausedBy
+	}
+	for _, q := range own {
+		_, key := queues.RowOf(routing.Root(q.GetNamespace(), q.GetName()))
+		l.own[string(key)] = q
+	}
 	l.ctx, l.cancel = context.WithCancel(ctx)
 	l.calls, l.ctx = errgroup.WithContext(l.ctx)
 	l.calls.SetLimit(callsAtOnce)
@@ -84,9 +111,23 @@ func (l *loader) take(data []byte) error {
 
 // adapt writes a row as the new store needs it.
 func (l *loader) adapt(r record.Record) error {
-	_, _, value := r.Row()
-	switch space := shard.Space(r.Space()); space {
-	case stateSpace, keys.SpaceMarks:
+	key, hash, value := r.Row()
+	space := shard.Space(r.Space())
+	if from, to := l.begin.GetSource().GetBucketCount(), l.s.o.Router.BucketCount(); from != to {
+		if !Movable(r, from) {
+			return wrongBucketCount(from, to)
+		} else if space == storage.SpaceRequests { // They are about calls to a bucket of the lost store.
+			return nil
+		}
+		r = newRecord(to, space, hash, key, value)
+	}
+	switch space {
+	case stateSpace:
+		if string(key) == string(keyOrigin) {
+			return decode(value, &l.origin)
+		}
+		return nil
+	case keys.SpaceMarks:
 		return nil
 	case keys.SpaceKeys, keys.SpaceUses:
 		if l.begin.GetWithoutApiKeys() {
@@ -98,11 +139,10 @@ func (l *loader) adapt(r record.Record) error {
 		return nil
 	case rows.SpaceQueues:
 		// A damaged row stays as it is. No task of its queue is delivered either way.
-		if l.begin.GetPaused() {
-			if paused, err := queues.PausedRow(value, pausedBy, time.Now()); err == nil {
-				r = r.WithRow(paused)
-			}
+		if changed, err := l.change.Row(value); err == nil {
+			r = r.WithRow(changed)
 		}
+		delete(l.own, string(key))
 	default:
 		if renewed := rows.WithNonce(space, value, rand.Uint64); renewed != nil {
 			r = r.WithRow(renewed)
@@ -125,7 +165,9 @@ func (l *loader) write(r record.Record) error {
 func (l *loader) flush() error {
 	if bucket, args := l.bucket, l.args; args != nil {
 		l.bucket, l.args = 0, nil
+		l.writes.Add(1)
 		l.calls.Go(func() error {
+			defer l.writes.Done()
 			if l.s.o.Router.NoRoom(bucket) {
 				return reason.New(codes.ResourceExhausted, reason.DiskFull, nil, "the disks of the store are nearly full; give them more space, and restore again")
 			}
@@ -136,12 +178,61 @@ func (l *loader) flush() error {
 	return context.Cause(l.ctx)
 }
 
+// repair makes the rows of a partition agree with each other.
+func (l *loader) repair(key string) error {
+	id, ok := routing.ParseKey(key)
+	if !ok {
+		return invalid("%.100q is not the key of a partition", key)
+	}
+	if err := cmp.Or(frontend.Require(l.s.o.Level, feature.RestoreOptions), l.flush()); err != nil {
+		return err
+	}
+	l.writes.Wait()
+	// A lost range can leave a finding for each of its tasks, which is too much for the log.
+	job := repair.InStore(l.ctx, l.s.o.Router, id, l.change.Now.UnixNano(), slog.New(slog.DiscardHandler))
+	job.Write = func(batch []byte) error {
+		_, err := l.s.call(l.ctx, l.s.o.Queues.BucketOf(id), fnRepair, append(attemptArgs(l.attempt), batch...))
+		return err
+	}
+	if err := job.Fix(); err != nil {
+		return cmp.Or(context.Cause(l.ctx), err)
+	}
+	l.s.o.Logger.Warn("repaired a partition of a damaged backup", "partition", id.String(), "findings", job.Report.GetFindingCount(), "all_fixed", job.Report.GetCountsChecked())
+	return nil
+}
+
+// writeOwn writes the rows that are not from the backup.
+func (l *loader) writeOwn() error {
+	buckets := l.s.o.Router.BucketCount()
+	for _, key := range slices.Sorted(maps.Keys(l.own)) {
+		q := l.own[key]
+		q.SequenceBase = max(q.GetSequenceBase(), l.origin.GetSequenceBase())
+		hash, _ := queues.RowOf(routing.Root(q.GetNamespace(), q.GetName()))
+		row, err := l.change.Encode(q)
+		if err == nil {
+			err = l.write(newRecord(buckets, rows.SpaceQueues, hash, []byte(key), row))
+		}
+		if err != nil {
+			return err
+		}
+	}
+	if !l.change.Jump {
+		return nil
+	}
+	base := l.change.SequenceBase(&v1.StoredQueue{SequenceBase: l.origin.GetSequenceBase()})
+	row, err := proto.MarshalOptions{}.MarshalAppend([]byte{format}, &v1.StoredOrigin{Backup: l.begin.GetId(), SequenceBase: base})
+	if err != nil {
+		return err
+	}
+	return l.write(newRecord(buckets, stateSpace, stateHash, []byte{keyOrigin}, row))
+}
+
 // finish returns when all rows are stored.
 func (l *loader) finish(rows int64) error {
 	if len(l.unread) > 0 || l.rows != rows {
 		return invalid("%d whole records have arrived, instead of %d", l.rows, rows)
 	}
-	if err := cmp.Or(record.Each(l.keys, l.write), l.flush()); err != nil {
+	if err := cmp.Or(l.writeOwn(), record.Each(l.keys, l.write), l.flush()); err != nil {
 		return err
 	}
 	return l.calls.Wait()

@@ -4,9 +4,12 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"strings"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/base/feature"
 	"github.com/switchyard-dev/switchyard/internal/cluster/admin"
+	"github.com/switchyard-dev/switchyard/internal/frontend"
 	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/internal/shard"
@@ -14,19 +17,19 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 )
 
-// pausedBy is who has paused the queues of a restore.
-const pausedBy = "switchyard restore"
+// Who has paused the queues of a restore.
+const pausedBy, frozenBy = "switchyard restore", "switchyard restore --frozen"
 
 // queuesIn returns up to limit of the queues in all namespaces for which wanted is true. used is the result of Service.used.
-func (s *Service) queuesIn(ctx context.Context, used map[shard.BucketID][]byte, limit int, wanted func(*v1.StoredQueue) bool) (all []*v1.QueueName, err error) {
+func (s *Service) queuesIn(ctx context.Context, used map[shard.BucketID][]byte, limit int, wanted func(*v1.StoredQueue) bool) (all []*v1.StoredQueue, err error) {
 	for b, spaces := range used {
 		if !slices.Contains(spaces, byte(rows.SpaceQueues)) {
 			continue
 		}
-		some, err := queues.ViewRows(ctx, s.o.Router, b, router.CallMR, func(v *storage.View) (some []*v1.QueueName, err error) {
+		some, err := queues.ViewRows(ctx, s.o.Router, b, router.CallMR, func(v *storage.View) (some []*v1.StoredQueue, err error) {
 			err = v.Scan(rows.SpaceQueues, nil, nil, false, func(_, row []byte) bool {
 				if q, err := queues.DecodeRow(row); err == nil && wanted(q) && len(all)+len(some) < limit {
-					some = append(some, &v1.QueueName{Namespace: q.GetNamespace(), Queue: q.GetName()})
+					some = append(some, q)
 				}
 				return len(all)+len(some) < limit
 			})
@@ -37,8 +40,8 @@ func (s *Service) queuesIn(ctx context.Context, used map[shard.BucketID][]byte, 
 		}
 		all = append(all, some...)
 	}
-	slices.SortFunc(all, func(a, b *v1.QueueName) int {
-		return cmp.Or(cmp.Compare(a.GetNamespace(), b.GetNamespace()), cmp.Compare(a.GetQueue(), b.GetQueue()))
+	slices.SortFunc(all, func(a, b *v1.StoredQueue) int {
+		return cmp.Or(cmp.Compare(a.GetNamespace(), b.GetNamespace()), cmp.Compare(a.GetName(), b.GetName()))
 	})
 	return all, nil
 }
@@ -54,11 +57,36 @@ func (s *Service) ResumeRestored(ctx context.Context, _ *v1.ResumeRestoredReques
 	if err != nil {
 		return nil, admin.UserError(err)
 	}
-	paused, err := s.queuesIn(ctx, used, resumeAtOnce, func(q *v1.StoredQueue) bool { return q.GetPausedBy() == pausedBy && !q.GetDeleting() })
-	for _, q := range paused {
-		if err == nil {
-			_, err = s.o.Queues.ResumeQueue(ctx, &v1.ResumeQueueRequest{Namespace: q.GetNamespace(), Queue: q.GetQueue()})
+	ours := func(q *v1.StoredQueue) bool { return q.GetPausedBy() == pausedBy || q.GetPausedBy() == frozenBy }
+	resp := &v1.ResumeRestoredResponse{}
+	// Queues that stay paused are not listed, and a response without any would end the caller's loop.
+	for len(resp.Queues) == 0 {
+		some, err := s.queuesIn(ctx, used, resumeAtOnce, func(q *v1.StoredQueue) bool { return (ours(q) || q.GetFrozenAt() != 0) && !q.GetDeleting() })
+		for i := 0; i < len(some) && err == nil; i++ {
+			if q := some[i]; ours(q) {
+				_, err = s.o.Queues.ResumeQueue(ctx, &v1.ResumeQueueRequest{Namespace: q.GetNamespace(), Queue: q.GetName()})
+				resp.Queues = append(resp.Queues, &v1.QueueName{Namespace: q.GetNamespace(), Queue: q.GetName()})
+			} else {
+				err = s.o.Queues.Thaw(ctx, q.GetNamespace(), q.GetName())
+			}
+		}
+		if err != nil || len(some) == 0 {
+			return resp, admin.UserError(err)
 		}
 	}
-	return &v1.ResumeRestoredResponse{Queues: paused}, admin.UserError(err)
+	return resp, nil
+}
+
+func (s *Service) RestoreTasks(ctx context.Context, req *v1.RestoreTasksRequest) (*v1.RestoreTasksResponse, error) {
+	bad := func(name string) bool { return name == "" || len(name) > maxText || strings.ContainsAny(name, ":\x00") }
+	if bad(req.GetNamespace()) || bad(req.GetQueue()) || bad(req.GetBackup()) || req.GetOffset() < 0 || len(req.GetTasks()) > MaxRestoredTasks {
+		return nil, invalid("the request needs a namespace, a queue, a backup, an offset from 0 on, and at most %d tasks", MaxRestoredTasks)
+	}
+	if err := cmp.Or(s.Ready(), frontend.Require(s.o.Level, feature.RestoreOptions)); err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, 2*callTime)
+	defer cancel()
+	resp, err := s.o.Queues.RestoreTasks(ctx, req)
+	return resp, admin.UserError(err)
 }

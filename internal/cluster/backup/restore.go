@@ -3,7 +3,6 @@ package backup
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"math/rand/v2"
 	"slices"
@@ -43,9 +42,10 @@ func (s *Service) restore(stream v1.BackupService_RestoreBackupServer) error {
 		return err
 	}
 	begin := req.GetBegin()
+	var own []*v1.StoredQueue
 	at, err := s.check(ctx, begin)
 	if err == nil && !begin.GetCheckOnly() {
-		at, err = s.begin(ctx, at, begin.GetId())
+		at, own, err = s.begin(ctx, at, begin.GetId())
 	}
 	if err != nil {
 		return err
@@ -55,7 +55,7 @@ func (s *Service) restore(stream v1.BackupService_RestoreBackupServer) error {
 	}
 	s.o.Logger.Info("restoring a backup", "backup", begin.GetId(), "from_cluster", begin.GetSource().GetCluster())
 
-	l := s.newLoader(ctx, at.GetAttempt(), begin)
+	l := s.newLoader(ctx, at.GetAttempt(), begin, own)
 	defer l.stop()
 	for req.GetEnd() == nil {
 		if req, err = stream.Recv(); errors.Is(err, io.EOF) {
@@ -63,6 +63,9 @@ func (s *Service) restore(stream v1.BackupService_RestoreBackupServer) error {
 		}
 		if err == nil {
 			err = l.take(req.GetRows())
+		}
+		if err == nil && req.GetRepair() != "" {
+			err = l.repair(req.GetRepair())
 		}
 		if err == nil && req.GetEnd() == nil {
 			err = stream.Send(&v1.RestoreBackupResponse{})
@@ -92,15 +95,16 @@ func (s *Service) restore(stream v1.BackupService_RestoreBackupServer) error {
 func (s *Service) check(ctx context.Context, begin *v1.RestoreBackupRequest_Begin) (*v1.StoredRestore, error) {
 	from := begin.GetSource()
 	switch {
-	case begin.GetId() == "" || len(begin.GetId()) > maxText || len(from.GetCluster()) > maxText || from.GetBucketCount() == 0:
+	case begin.GetId() == "" || len(begin.GetId()) > maxText || len(from.GetCluster()) > maxText || from.GetBucketCount() == 0,
+		begin.GetFrozen() && from.GetTime().GetSeconds() <= 0:
 		return nil, invalid("the first request must have the ID and the source of a backup")
 	case from.GetFeatureLevel() > uint32(feature.Newest):
 		return nil, refused("the backup has feature level %d, and this node supports only %d; restore it with version %.100s or later", from.GetFeatureLevel(), feature.Newest, from.GetVersion())
 	// Nodes know each other by this ID alone. One with the old data would bring back its buckets.
 	case from.GetCluster() == s.o.Cluster && !strings.HasPrefix(s.o.Cluster, SinglePrefix):
 		return nil, refused("the backup is of cluster %q, and so is this node; start new nodes with another cluster.id, which keeps out the nodes from before; see: switchyard cluster reinit --help", s.o.Cluster)
-	case from.GetBucketCount() != s.o.Router.BucketCount():
-		return nil, refused("the backup has %d buckets, and this store %d; start new nodes with bucket_count %[1]d", from.GetBucketCount(), s.o.Router.BucketCount())
+	case from.GetBucketCount() != s.o.Router.BucketCount() && !begin.GetAnyBucketCount():
+		return nil, wrongBucketCount(from.GetBucketCount(), s.o.Router.BucketCount())
 	}
 	st, err := s.settled(ctx)
 	if err != nil {
@@ -109,12 +113,15 @@ func (s *Service) check(ctx context.Context, begin *v1.RestoreBackupRequest_Begi
 	if err := frontend.Require(s.o.Level, feature.Restores); err != nil {
 		return nil, err
 	}
+	if err := frontend.Require(s.o.Level, feature.RestoreOptions); err != nil && begin.GetFrozen() {
+		return nil, err
+	}
 	// Older nodes may still join a store of a lower level, and would misread the rows.
 	if level := s.o.Level.Level(); from.GetFeatureLevel() > uint32(level) {
 		return nil, refused("the backup has feature level %d, and this store only %d; first run: %s", from.GetFeatureLevel(), level, feature.FinishCommand)
 	}
 	if st.GetPhase() != v1.StoredRestore_PHASE_LOADING {
-		err = s.checkEmpty(ctx)
+		_, err = s.checkEmpty(ctx)
 	}
 	return st, err
 }
@@ -131,19 +138,6 @@ func (s *Service) settled(ctx context.Context) (*v1.StoredRestore, error) {
 	return inPhase(st.restore, v1.StoredRestore_PHASE_UNSPECIFIED), s.open(ctx, st.restore)
 }
 
-func (s *Service) checkEmpty(ctx context.Context) error {
-	used, err := s.used(ctx)
-	if err != nil || len(used) == 0 {
-		return err
-	}
-	some, _ := s.queuesIn(ctx, used, 1, func(*v1.StoredQueue) bool { return true }) // It is only for the message.
-	what := "it has namespaces or other rows; restore into nodes with new data directories"
-	for _, q := range some {
-		what = fmt.Sprintf("it has queue %q in namespace %q; stop its producers and workers, and delete all queues or use nodes with new data directories", q.GetQueue(), q.GetNamespace())
-	}
-	return refused("the store is not empty, and a restore overwrites nothing: %s", what)
-}
-
 // used returns the buckets that have rows, with the spaces of these.
 func (s *Service) used(ctx context.Context) (map[shard.BucketID][]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTime)
@@ -158,26 +152,32 @@ func (s *Service) used(ctx context.Context) (map[shard.BucketID][]byte, error) {
 	return used, err
 }
 
-// begin closes the store and makes sure that it is empty.
-func (s *Service) begin(ctx context.Context, at *v1.StoredRestore, id string) (_ *v1.StoredRestore, err error) {
+// begin closes the store and makes sure that it has no rows. It returns the empty queues that it has removed for that.
+func (s *Service) begin(ctx context.Context, at *v1.StoredRestore, id string) (_ *v1.StoredRestore, own []*v1.StoredQueue, err error) {
+	if at.GetPhase() != v1.StoredRestore_PHASE_LOADING {
+		var hasRows bool
+		closing, err := s.takeOver(ctx, at, v1.StoredRestore_PHASE_CLOSING, id)
+		if err == nil {
+			own, hasRows, err = s.emptyQueues(ctx)
+		}
+		if err != nil {
+			// A client has written since the first check, or a replica set is down. Whatever is in the store stays in service,
+			// but one that was waiting for this restore stays closed.
+			if closing != nil && (!s.empty.Load() || reason.Of(err) == reason.RestoreRefused) {
+				_ = s.conclude(ctx, closing)
+			}
+			return nil, nil, err
+		}
+		at = inPhase(closing, v1.StoredRestore_PHASE_LOADING)
+		if err := s.advance(ctx, closing, at); err != nil || !hasRows {
+			return at, nil, err
+		}
+	}
 	// The wipe is an attempt of its own, so that a late copy of one of its calls cannot delete new rows.
-	if at.GetPhase() == v1.StoredRestore_PHASE_LOADING {
-		if at, err = s.undo(ctx, at); err != nil {
-			return nil, err
-		}
+	if at, err = s.undo(ctx, at); err == nil {
+		at, err = s.takeOver(ctx, at, v1.StoredRestore_PHASE_LOADING, id)
 	}
-	if at, err = s.takeOver(ctx, at, v1.StoredRestore_PHASE_CLOSING, id); err == nil {
-		err = s.checkEmpty(ctx)
-	}
-	if err != nil {
-		// A client has written since the first check, or a replica set is down. Whatever is in the store stays in service.
-		if at != nil {
-			_ = s.conclude(ctx, at)
-		}
-		return nil, err
-	}
-	loading := inPhase(at, v1.StoredRestore_PHASE_LOADING)
-	return loading, s.advance(ctx, at, loading)
+	return at, own, err
 }
 
 // takeOver begins a new attempt, which ends all earlier ones, and closes the replica sets for it. It returns the attempt if that
@@ -272,11 +272,18 @@ func inPhase(at *v1.StoredRestore, phase v1.StoredRestore_Phase) *v1.StoredResto
 
 func (s *Service) AbortRestore(ctx context.Context, _ *v1.AbortRestoreRequest) (*v1.AbortRestoreResponse, error) {
 	at, err := s.settled(ctx)
+	waiting := s.waiting()
+	if err == nil && waiting {
+		// An attempt that has ended is what tells all nodes to open.
+		if err = frontend.Require(s.o.Level, feature.Restores); err == nil {
+			at, err = s.takeOver(ctx, at, v1.StoredRestore_PHASE_CLOSING, "")
+		}
+	}
 	if err != nil || at.GetPhase() == v1.StoredRestore_PHASE_UNSPECIFIED {
 		return &v1.AbortRestoreResponse{}, admin.UserError(err)
 	}
 	if at, err = s.undo(ctx, at); err == nil {
 		err = s.conclude(ctx, at)
 	}
-	return &v1.AbortRestoreResponse{Id: at.GetBackup()}, admin.UserError(err)
+	return &v1.AbortRestoreResponse{Id: at.GetBackup(), WasWaiting: waiting}, admin.UserError(err)
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/base/feature"
+	"github.com/switchyard-dev/switchyard/internal/matching"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftengine"
@@ -43,6 +44,7 @@ func newTarget(t *testing.T) *target {
 	for i, name := range []string{"a", "b"} {
 		functions := storage.NewRegistry()
 		Register(functions)
+		matching.RegisterFunctions(functions)
 		s, err := storage.Open(t.Context(), storage.Options{Registry: functions, BucketCount: buckets, ReplicaSet: name,
 			OpenEngine: func(ctx context.Context, m engine.Machine) (engine.Engine, error) {
 				return raftengine.Open(ctx, raftengine.Options{Memory: true, Machine: m, BucketCount: buckets})
@@ -59,7 +61,10 @@ func newTarget(t *testing.T) *target {
 	require.NoError(t, err)
 	t.Cleanup(r.Close)
 	x := &target{t: t}
-	x.Service = New(Options{Router: r, Cluster: "new", Migrating: func() error { return nil }, Restored: func() { x.restored.Add(1) }, Logger: slog.New(slog.DiscardHandler)})
+	e, err := matching.New(matching.Options{Router: r})
+	require.NoError(t, err)
+	t.Cleanup(func() { assert.NoError(t, e.Stop(context.Background())) })
+	x.Service = New(Options{Router: r, Queues: e.Queues, Cluster: "new", Migrating: func() error { return nil }, Restored: func() { x.restored.Add(1) }, Logger: slog.New(slog.DiscardHandler)})
 	t.Cleanup(x.Stop)
 
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -207,7 +212,7 @@ func TestRestore_keepsTheRowOfAClientThatCameAfterTheCheck(t *testing.T) {
 	x := newTarget(t)
 	require.NoError(t, x.put(1))
 	own := x.rows()
-	_, err := x.begin(t.Context(), nil, "id")
+	_, _, err := x.begin(t.Context(), nil, "id")
 	require.ErrorContains(t, err, "not empty")
 	assert.Equal(t, own, x.rows())
 
@@ -239,8 +244,36 @@ func TestRestore_ofBrokenRowsStaysClosedUntilItIsAborted(t *testing.T) {
 
 func TestRestore_isFinishedByAnyNodeOnceItIsDecided(t *testing.T) {
 	x := newTarget(t)
-	at, err := x.begin(t.Context(), nil, "id")
+	at, _, err := x.begin(t.Context(), nil, "id")
 	require.NoError(t, err)
 	require.NoError(t, x.advance(t.Context(), at, inPhase(at, v1.StoredRestore_PHASE_OPENING)))
 	await.NoError(t, "the store opens", func() error { return cmp.Or(x.Ready(), x.put(1), x.put(buckets)) })
+}
+
+func TestRecordBackup_beforeTheUpgradeIsFinishedIsRememberedAndStoredLater(t *testing.T) {
+	o := newTarget(t).o
+	o.Level = new(feature.Gate)
+	s := New(o)
+	defer s.Stop()
+	st, err := s.refresh(t.Context(), router.CallMR)
+	require.NoError(t, err)
+	_, known := s.Last()
+	assert.False(t, known, "another node may have made one")
+	_, err = s.RecordBackup(t.Context(), &v1.RecordBackupRequest{Backup: &v1.RecordedBackup{Id: "id", Time: timestamppb.Now()}})
+	require.NoError(t, err)
+	last, _ := s.Last()
+	assert.Equal(t, "id", last.GetId())
+
+	o.Level.Raise(feature.Newest)
+	require.NoError(t, s.storeLast(t.Context(), st))
+	st, err = s.read(t.Context(), router.CallMR)
+	require.NoError(t, err)
+	assert.Equal(t, "id", st.last.GetId())
+}
+
+func TestWait_hasNoEffectOnAStoreWithRows(t *testing.T) {
+	x := newTarget(t)
+	require.NoError(t, x.put(buckets))
+	x.Wait()
+	await.NoError(t, "the node opens", x.Ready)
 }

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"sync"
@@ -51,7 +52,12 @@ type Service struct {
 	o       Options
 	reading sync.Mutex
 	known   atomic.Pointer[state] // nil until the store has answered
+	// empty is set by Wait, until the store has been seen to have rows. seenEmpty says that all buckets have answered that they have none.
+	empty, seenEmpty atomic.Bool
+	// unstored is the last backup, while the feature level is too low for its row.
+	unstored atomic.Pointer[v1.RecordedBackup]
 
+	alive     context.Context
 	stop      context.CancelFunc
 	following sync.WaitGroup
 }
@@ -59,7 +65,7 @@ type Service struct {
 // New returns a service that follows the state in the store until Stop is called.
 func New(o Options) *Service {
 	ctx, stop := context.WithCancel(context.Background())
-	s := &Service{o: o, stop: stop}
+	s := &Service{o: o, alive: ctx, stop: stop}
 	s.following.Go(func() { s.follow(ctx) })
 	return s
 }
@@ -70,8 +76,11 @@ func (s *Service) Stop() {
 	s.following.Wait()
 }
 
-// Ready returns an error during a restore.
+// Ready returns an error during a restore, and while the node waits for one.
 func (s *Service) Ready() error {
+	if s.waiting() {
+		return errWaiting
+	}
 	if s.known.Load().restoring() {
 		return storage.ErrRestoring
 	}
@@ -84,6 +93,9 @@ func (s *Service) follow(ctx context.Context) {
 		// The node that decided may have stopped since.
 		if err == nil && st.restore.GetPhase() == v1.StoredRestore_PHASE_OPENING {
 			err = s.open(ctx, st.restore)
+		}
+		if err == nil {
+			err = s.storeLast(ctx, st)
 		}
 		if err != nil {
 			s.o.Logger.Debug("cannot follow the state of backups", "err", err)
@@ -108,11 +120,12 @@ func (s *Service) refresh(ctx context.Context, mode router.Mode) (*state, error)
 	if was != nil && st.before(was) {
 		return st, nil
 	}
-	s.known.Store(st)
 	// A short restore may begin and end between two reads.
 	if !st.restoring() && st.restore.GetAttempt() != 0 && (was == nil || was.before(st)) {
+		s.o.Queues.StoreRestored(st.origin.GetSequenceBase())
 		s.o.Restored()
 	}
+	s.known.Store(st)
 	return st, nil
 }
 
@@ -121,7 +134,7 @@ func (s *Service) DescribeBackups(ctx context.Context, _ *v1.DescribeBackupsRequ
 	if err != nil {
 		return nil, admin.UserError(err)
 	}
-	resp := &v1.DescribeBackupsResponse{Last: st.last}
+	resp := &v1.DescribeBackupsResponse{Last: cmp.Or(st.last, s.unstored.Load())}
 	if st.restoring() {
 		resp.Restoring = st.restore.GetBackup()
 	}
@@ -130,11 +143,15 @@ func (s *Service) DescribeBackups(ctx context.Context, _ *v1.DescribeBackupsRequ
 
 func (s *Service) RecordBackup(ctx context.Context, req *v1.RecordBackupRequest) (*v1.RecordBackupResponse, error) {
 	b := req.GetBackup()
-	if b.GetId() == "" || len(b.GetId()) > maxText || len(b.GetLocation()) > maxText || !b.GetTime().IsValid() {
+	if b.GetId() == "" || len(b.GetId()) > maxText || len(b.GetLocation()) > maxText || len(b.GetUnrestored()) > maxText || !b.GetTime().IsValid() {
 		return nil, invalid("a backup needs a time, and an ID and a location of at most %d bytes", maxText)
 	}
-	if err := frontend.Require(s.o.Level, feature.Restores); err != nil {
-		return nil, err
+	if s.o.Level.Level() < feature.Fourth {
+		b.Unrestored = ""
+	}
+	if !s.records() {
+		s.unstored.Store(b)
+		return &v1.RecordBackupResponse{}, nil
 	}
 	// The latest call counts, not the latest time, which a wrong clock could have put far ahead.
 	if err := s.put(ctx, keyLast, b); err != nil {
@@ -144,13 +161,38 @@ func (s *Service) RecordBackup(ctx context.Context, req *v1.RecordBackupRequest)
 	return &v1.RecordBackupResponse{}, nil
 }
 
+// records reports whether the store can record backups.
+func (s *Service) records() bool { return frontend.Require(s.o.Level, feature.Restores) == nil }
+
+// storeLast records a backup that was made before the store could.
+func (s *Service) storeLast(ctx context.Context, st *state) error {
+	switch b := s.unstored.Load(); {
+	case b == nil || !s.records():
+	case st.last == nil || st.last.GetTime().AsTime().Before(b.GetTime().AsTime()):
+		return s.put(ctx, keyLast, b)
+	default:
+		s.unstored.Store(nil)
+	}
+	return nil
+}
+
+// Last returns the last backup, which is nil if there was none, unless the node cannot know. It does not ask the store.
+func (s *Service) Last() (last *v1.RecordedBackup, known bool) {
+	st := s.known.Load()
+	if st == nil {
+		return nil, false
+	}
+	last = cmp.Or(st.last, s.unstored.Load())
+	return last, last != nil || s.records()
+}
+
 func invalid(format string, args ...any) error {
 	return reason.New(codes.InvalidArgument, reason.InvalidRequest, nil, format, args...)
 }
 
 var (
 	lastTime = prometheus.NewDesc("switchyard_backup_last_success_timestamp_seconds",
-		"Time of the rows in the last backup that was stored, or 0 if there was none. Absent until the node has reached the store.", nil, nil)
+		"Time of the rows in the last backup that was stored, or 0 if there was none. Absent while the node cannot know.", nil, nil)
 	lastBytes = prometheus.NewDesc("switchyard_backup_last_size_bytes", "Size of the rows in the last backup that was stored.", nil, nil)
 )
 
@@ -160,8 +202,8 @@ func (s *Service) Describe(ch chan<- *prometheus.Desc) {
 }
 
 func (s *Service) Collect(ch chan<- prometheus.Metric) {
-	if st := s.known.Load(); st != nil {
-		ch <- prometheus.MustNewConstMetric(lastTime, prometheus.GaugeValue, float64(st.last.GetTime().GetSeconds()))
-		ch <- prometheus.MustNewConstMetric(lastBytes, prometheus.GaugeValue, float64(st.last.GetBytes()))
+	if last, known := s.Last(); known {
+		ch <- prometheus.MustNewConstMetric(lastTime, prometheus.GaugeValue, float64(last.GetTime().GetSeconds()))
+		ch <- prometheus.MustNewConstMetric(lastBytes, prometheus.GaugeValue, float64(last.GetBytes()))
 	}
 }

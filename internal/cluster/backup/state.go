@@ -22,6 +22,7 @@ const (
 	stateHash  uint32      = 0x626b7570
 
 	keyLast    = 'l' // format | v1.RecordedBackup
+	keyOrigin  = 'o' // format | v1.StoredOrigin
 	keyRestore = 'r' // format | v1.StoredRestore
 	keyStore   = 's' // format | the store's random ID, from its first backup on
 )
@@ -31,6 +32,7 @@ type state struct {
 	last    *v1.RecordedBackup
 	restore *v1.StoredRestore
 	store   string
+	origin  *v1.StoredOrigin
 }
 
 func (st *state) restoring() bool {
@@ -60,6 +62,9 @@ func (s *Service) read(ctx context.Context, mode router.Mode) (st *state, err er
 				if bad = decode(row, st.last); st.last.GetId() == "" {
 					st.last = nil
 				}
+			case string(keyOrigin):
+				st.origin = &v1.StoredOrigin{}
+				bad = decode(row, st.origin)
 			case string(keyStore):
 				st.store = string(row[min(1, len(row)):])
 			case string(keyRestore):

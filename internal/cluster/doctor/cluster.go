@@ -24,6 +24,8 @@ func judgeNodes(r *report, f Facts) string {
 		case m.Node.LoopbackGossip != "":
 			r.add(Error, m.Name, "remove its name from the loopback line of its /etc/hosts, or set cluster.gossip_advertise to its IP address; then restart it",
 				"it tells other nodes to reach it at %s", m.Node.LoopbackGossip)
+		case m.Node.AwaitsRestore:
+			r.add(Warning, m.Name, "run switchyard restore; see docs/restore.md", "it refuses clients until a backup is restored")
 		case m.Node.NotReady != "":
 			r.add(Error, m.Name, "do what it says, or read its log; a node that has just started may only need time", "it is not ready: %s", m.Node.NotReady)
 		}
@@ -77,14 +79,20 @@ func judgeVersions(r *report, f Facts) string {
 func (m Member) troubled() bool { return m.Gone || m.Node != nil && m.Node.NotReady != "" }
 
 func judgeBackup(r *report, f Facts) string {
-	last := int64(-1)
+	last, unrestored := int64(-1), ""
 	for _, m := range f.answered() {
-		if at := m.Node.LastBackup; at != nil {
-			last = max(last, *at) // A node may not have heard of the newest one yet.
+		if at := m.Node.LastBackup; at != nil && *at > last {
+			last, unrestored = *at, m.Node.Unrestored // A node may not have heard of the newest one yet.
 		}
+	}
+	if unrestored != "" {
+		r.add(Warning, "", "restore it (see docs/restore.md), or prune that store's backups and make a new one",
+			"this store has replaced another, whose backup %s has not been restored", unrestored)
 	}
 	age := max(f.Now.Sub(time.Unix(last, 0)), 0)
 	switch {
+	case last < 0 && f.Level < uint32(feature.ExtensibleRows):
+		r.add(Warning, "", "run switchyard backup list", "until the upgrade is finished, a node forgets the last backup when it restarts")
 	case last < 0:
 		r.add(Warning, "", "run switchyard backup list", "no node knows the time of the last backup")
 	case last == 0:

@@ -31,8 +31,12 @@ type Node struct {
 	// MemoryBudget is the sum of the settings that let the node use memory.
 	MemoryBudget uint64        `json:"memory_budget_bytes"`
 	Certificates []Certificate `json:"certificates,omitempty"`
-	// LastBackup is in seconds since 1970. It is 0 if there has never been one, and nil until the node has reached the store.
+	// LastBackup is in seconds since 1970. It is 0 if there has never been one, and nil if the node cannot know.
 	LastBackup *int64 `json:"last_backup_timestamp_seconds,omitempty"`
+	// Unrestored is the ID of the last backup of a store that this one has replaced without being restored from it.
+	Unrestored string `json:"unrestored_backup,omitempty"`
+	// AwaitsRestore says that restore.wait keeps it closed.
+	AwaitsRestore bool `json:"awaits_restore,omitempty"`
 	// Exposed says that other machines can reach it. Anonymous says that it asks for no credentials, and Plaintext that
 	// clients have no TLS. InsecurePeers says that other machines can join its cluster.
 	Exposed       bool `json:"exposed"`

@@ -73,6 +73,7 @@ func TestJudge_findsEachProblemAndNoOther(t *testing.T) {
 		{Warning, "versions", "", "level is 2", func(f *Facts, _ *Member, _ *Node) { f.Level = 2 }},
 		{Warning, "backup", "", "never", func(f *Facts, _ *Member, _ *Node) { *f.Members[0].Node.LastBackup = 0 }},
 		{Warning, "backup", "", "27h00m old", func(f *Facts, _ *Member, _ *Node) { *f.Members[0].Node.LastBackup -= 7200 }},
+		{Warning, "backup", "", "backup B has not been restored", func(f *Facts, _ *Member, _ *Node) { f.Members[0].Node.Unrestored = "B" }},
 		{Warning, "backup", "", "no node knows", func(f *Facts, _ *Member, _ *Node) { f.Members[0].Node.LastBackup = nil }},
 	} {
 		t.Run(c.check+" "+c.fact, func(t *testing.T) {

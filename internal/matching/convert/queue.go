@@ -12,7 +12,7 @@ import (
 func Settings(q *v1.StoredQueue) partition.Settings {
 	c := q.GetConfig()
 	s := partition.DefaultSettings()
-	s.Paused = q.GetPaused()
+	s.Paused, s.FrozenAt, s.SequenceBase = q.GetPaused(), q.GetFrozenAt(), q.GetSequenceBase()
 	s.DeadLetterQueue = c.GetDeadLetterQueue()
 	s.Bounds = boundsOf(c)
 	if d := c.GetLeaseTime().AsDuration(); d > 0 {

@@ -69,7 +69,7 @@ func (svc *Service) planLocked(ctx context.Context, p job.Partition, fn func(dep
 		queue := p.Settings()
 		return fn(depend.Site{
 			View: v, ID: p.ID(), UID: p.UID(), NextSeq: m.NextSeq, Ordered: queue.Ordered, Crowded: room.Crowded,
-			Revives: room.Revives, Results: m.Kept.Tasks > 0, Expires: queue.TimeToLive > 0, Now: svc.Early(),
+			Revives: room.Revives, Results: m.Kept.Tasks > 0, Expires: queue.TimeToLive > 0, Now: queue.At(svc.Early()),
 		})
 	})
 	if err != nil {

@@ -165,6 +165,9 @@ func write(tx *storage.Tx, args []byte, written func([]byte)) ([]byte, error) {
 	return nil, w.Apply(txRows{tx, w.Hash})
 }
 
+// Apply is Write for a store that is closed for a restore.
+func Apply(tx *storage.Tx, args []byte) ([]byte, error) { return write(tx, args, func([]byte) {}) }
+
 // txRows is a transaction whose rows all have one hash.
 type txRows struct {
 	*storage.Tx

@@ -15,7 +15,7 @@ import (
 
 // LookUpIDs finds out which undecided ids the store knows.
 func (svc *Service) LookUpIDs(ctx context.Context, r *runner.Runner, a *partition.Add) error {
-	now := svc.Early()
+	now := r.Settings().At(svc.Early())
 	known, err := job.View(ctx, r, func(v *storage.View) ([]bool, error) {
 		ahead := rows.ReadAhead(v, len(a.Items), func(v rows.View, i int) {
 			if it := &a.Items[i]; it.Result == partition.NeedsLookup {

@@ -65,6 +65,18 @@ func (t *Table) Add(ties *rows.Ties, seq uint64, epoch uint32) *Key {
 	return k
 }
 
+// epochLead is more than a key's epoch can be ahead of that of an add, and less than any base has.
+const epochLead = 32
+
+// Rebase follows Table.Add in a restored queue, whose sequence numbers begin at base.
+func (k *Key) Rebase(ties *rows.Ties, seq uint64, epoch uint32, base uint64) {
+	// A repair takes the epoch from the numbers of the key's tasks, which include a base already.
+	if k.Epoch > epoch+epochLead {
+		k.Epoch = epoch
+	}
+	ties.Sequence = base + uint64(k.Epoch)<<rows.EpochShift + seq
+}
+
 // Change returns the row of a key for a change that the next Flush writes.
 func (t *Table) Change(k *Key) *rows.KeyRow {
 	if !k.dirty {

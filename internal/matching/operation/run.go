@@ -67,6 +67,10 @@ func (r *operationRun) round(ctx context.Context, _ *uint64) (idle bool, err err
 	if err != nil {
 		return false, err
 	}
+	// One that came with a frozen backup may be the mistake that led to the restore. It can still be stopped.
+	if op := seen.GetOperation(); op.GetState() == v1.Operation_STATE_RUNNING && op.GetStartedAt().AsTime().UnixNano() < r.Settings().FrozenAt {
+		return false, job.ErrLater
+	}
 	if r.leave == nil {
 		r.leave = r.svc.metrics.enter(seen.GetOperation())
 		r.deadlines = r.deadlines || r.meetsDeadlines(ctx, seen)

@@ -119,8 +119,7 @@ func (svc *Service) step(ctx context.Context, p job.Partition, req *v1.StepOpera
 			plan.Adapt(m)
 		}
 		l.Part.Done = l.Part.Done || stopping
-		plan.Now, plan.Paused = svc.Now(), p.Settings().Paused
-		plan.Drift = p.Clock(plan.Now).Drift
+		plan.Clock, plan.Paused = p.Clock(svc.Now()), p.Settings().Paused
 		l.Page, err = plan.Read(v, p.UID(), l.Part, int(req.GetLimit()))
 		return l, err
 	}

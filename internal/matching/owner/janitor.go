@@ -59,6 +59,15 @@ func (t *Table) OwnershipChanged() {
 	}
 }
 
+// DoubtAll unloads the partitions whose rows have been replaced. Their waiting polls would miss the new tasks.
+func (t *Table) DoubtAll() {
+	all := t.snapshot()
+	for _, e := range all {
+		e.Doubt()
+	}
+	t.Background(func(ctx context.Context) { t.confirmAll(ctx, all) })
+}
+
 // unloadNotOwned unloads the partitions that belong to other nodes. Their waiting polls end empty, and the workers find the
 // new owner. Those that are back are unloaded if another node has taken them meanwhile: their polls would miss its tasks.
 func (t *Table) unloadNotOwned() {

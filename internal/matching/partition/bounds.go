@@ -118,7 +118,7 @@ func (c *Partition) checkBounds() {
 	if b.DeadCount > 0 && now.Dead > b.seen.dead {
 		c.needJob(Job{Kind: TrimDead}, 0)
 	}
-	if c.deadDueAt() <= c.early() {
+	if c.deadDueAt() <= c.early() && !c.frozen() {
 		// The job reports the oldest task that it leaves. Until then, the old time would call for another scan in
 		// every turn.
 		b.oldestDeath = rows.Never

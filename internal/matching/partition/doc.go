@@ -135,6 +135,7 @@
 //	limits.go                        limits on the partition's own memory and work
 //	survey.go, poller_kinds.go       what is measured for forecasts
 //	head.go                          the age of the backlog, by which polls are spread
+//	frozen.go                        a restored queue for which no time passes
 //	outbox.go                        messages to other partitions
 //	background_jobs.go, alarm.go     work without a caller, and when the partition has to be loaded for it
 //

@@ -69,6 +69,9 @@ func (c *Partition) joinKey(b *Batch, it *AddItem, priority uint8, couldStart bo
 		epoch--
 	}
 	k := c.keys.Add(it.Ties, it.Seq, epoch)
+	if base := c.queue.SequenceBase; base != 0 {
+		k.Rebase(it.Ties, it.Seq, epoch, base)
+	}
 	// The caller has encoded the body, outside the partition's turn, before the number was known.
 	rows.NumberBody(it.Body, it.Ties)
 	// Even a task that cannot start yet takes its place now, or later ones would overtake it.

@@ -2,8 +2,6 @@ package partition
 
 import (
 	"slices"
-
-	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
 
 // A task that goes back to the ready ones passes through the timer index, since its body is only in the store. A request
@@ -42,5 +40,5 @@ func (c *Partition) noteReturned() {
 // isBack reports whether a returned task is ready, or will not be soon.
 func (c *Partition) isBack(u *upcomingTask) bool {
 	// Without room in memory, tasks wait until others have been handed out, and the request must not.
-	return u.gone || u.ready || c.closing || u.at > c.time()+rows.OwnTime || !c.roomForDue() || c.pauses.beyond(u.at, u.seq)
+	return u.gone || u.ready || c.closing || u.at > c.timerNow(&c.pauses) || !c.roomForDue() || c.pauses.beyond(u.at, u.seq)
 }

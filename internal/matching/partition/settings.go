@@ -24,8 +24,12 @@ type Settings struct {
 	// Concurrency limits the leases of all partitions together; nil means no limit.
 	Concurrency *int32
 	// Paused stops handing out tasks. Everything else continues.
-	Paused    bool
-	KeyLimits keygate.Limits
+	Paused bool
+	// FrozenAt is the time at which a paused queue stands, in unix nanoseconds, or 0; see frozen.go.
+	FrozenAt int64
+	// SequenceBase is added to the sequence numbers of new tasks.
+	SequenceBase uint64
+	KeyLimits    keygate.Limits
 	// Ordered makes each key a group, and never changes. With SkipDead, a dead task does not block its group.
 	Ordered, SkipDead bool
 	// DeadLetterQueue is where dead tasks are moved, or empty.

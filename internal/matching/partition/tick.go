@@ -26,16 +26,16 @@ type timedFeature struct {
 
 // timedFeatures tick in this order.
 var timedFeatures = [...]timedFeature{
-	{(*Partition).noteNow, (*Partition).noteWake},
+	{ageing((*Partition).noteNow), (*Partition).noteWake},
 	{(*Partition).resumeAskers, nil},
-	{(*Partition).fireSchedules, (*Partition).scheduleWake},
+	{ageing((*Partition).fireSchedules), (*Partition).scheduleWake},
 	{(*Partition).startExpiry, (*Partition).expiryWake},
-	{(*Partition).expireLeases, (*Partition).leaseWake},
-	{(*Partition).expireStopping, (*Partition).stoppingWake},
+	{ageing((*Partition).expireLeases), (*Partition).leaseWake},
+	{ageing((*Partition).expireStopping), (*Partition).stoppingWake},
 	{(*Partition).promote, (*Partition).timerWake},
 	{(*Partition).storeMarks, (*Partition).countWake},
 	{(*Partition).noteReturned, nil},
-	{(*Partition).startForgetting, nil}, // woken by the alarm
+	{ageing((*Partition).startForgetting), nil}, // woken by the alarm
 	{(*Partition).sweep, (*Partition).sweepWake},
 	{nil, (*Partition).rateWake},      // match
 	{nil, (*Partition).neighbourWake}, // forward
@@ -43,6 +43,15 @@ var timedFeatures = [...]timedFeature{
 	{nil, (*Partition).alarmWake},     // tickAlarm
 	{nil, (*Partition).lapseWake},     // planValues
 	{nil, (*Partition).aheadWake},     // planAhead
+}
+
+// ageing marks a tick that a frozen queue leaves out.
+func ageing(tick func(*Partition)) func(*Partition) {
+	return func(c *Partition) {
+		if !c.frozen() {
+			tick(c)
+		}
+	}
 }
 
 func (c *Partition) tick() {
@@ -58,6 +67,10 @@ func (c *Partition) wake() time.Duration {
 	// After a failure nothing ticks, so the due times stay in the past. The work that is under way ends with events.
 	if c.failure != nil {
 		return time.Duration(sweepEvery)
+	}
+	// The same goes for a frozen queue.
+	if c.frozen() {
+		return maxSleep
 	}
 	w := int64(rows.Never)
 	for _, f := range &timedFeatures {

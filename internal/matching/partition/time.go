@@ -49,7 +49,7 @@ func (c *Partition) TimeAhead() int64 { return c.ahead }
 
 // early returns the earlier one of the wall clock and the monotonic clock. Everything that may be forgotten once it is
 // old is judged by it. So a wall clock that is ahead for a while neither ends a task's time to live nor drops its id.
-func (c *Partition) early() int64 { return min(c.wall, c.now) }
+func (c *Partition) early() int64 { return c.queue.At(min(c.wall, c.now)) }
 
 // Drift returns how far a wall clock is ahead of a partition's own time, both in nanoseconds. The small difference that
 // clocks always have counts as 0. So a time that is converted from one to the other and back, such as that of a
@@ -63,8 +63,9 @@ func Drift(wall, own int64) int64 {
 
 // noteTime adds a note to a batch if it is time for one.
 func (c *Partition) noteTime(b *Batch) {
-	// noteFrom keeps notes back while leases are being postponed; see loadLeases.
-	if b.number < c.noteFrom || c.time()-c.noted.Time < noteTimeEvery && !c.jumped() {
+	// noteFrom keeps notes back while leases are being postponed; see loadLeases. Searches of a frozen queue need a note
+	// from before its time.
+	if b.number < c.noteFrom || c.frozen() || c.time()-c.noted.Time < noteTimeEvery && !c.jumped() {
 		return
 	}
 	c.noted = rows.TimeNote{Time: c.time(), Wall: c.wall, Monotonic: c.now}

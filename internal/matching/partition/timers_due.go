@@ -188,7 +188,7 @@ func (c *Partition) timersOf(at int64) *timerIndex {
 // timerNow returns the present on the clock of an index.
 func (c *Partition) timerNow(s *timerIndex) int64 {
 	if s == &c.pauses {
-		return c.time() + rows.OwnTime
+		return c.taskTime() + rows.OwnTime
 	}
-	return c.wall
+	return c.queue.At(c.wall)
 }

@@ -20,7 +20,7 @@ func (it *AddItem) rule() unique.Rule {
 }
 
 func (c *Partition) uniqueNow() unique.Now {
-	return unique.Now{Wall: c.wall, Early: c.early(), Own: c.time()}
+	return unique.Now{Wall: c.queue.At(c.wall), Early: c.early(), Own: c.taskTime()}
 }
 
 // merge merges an item into the task that stands for its value, if there is one. Unless sure is set, that is

@@ -125,7 +125,7 @@ func (c *Partition) waitsForValues(ev AnyRequest) bool {
 }
 
 // lapsesDue reports whether lapses call for a round. A closing partition leaves them to the next owner.
-func (c *Partition) lapsesDue() bool { return c.unique.lapses.Next <= c.time() && !c.closing }
+func (c *Partition) lapsesDue() bool { return c.unique.lapses.Next <= c.taskTime() && !c.closing }
 
 // lapsesDueAt returns the time of the first lapse by the wall clock, or rows.Never.
 func (c *Partition) lapsesDueAt() int64 {
@@ -196,7 +196,7 @@ func (c *Partition) readForRound(r *uniqueRound) {
 	// There is at least one read, and the first one also brings the lapses.
 	r.reads = min(1+len(names)/16, roundReads)
 	for n, from := 0, r.lapsesFrom; n < r.reads; n, from = n+1, math.MaxInt64 {
-		read := readValues{names: map[rows.UniqueName]bool{}, lapsesFrom: from, now: c.time(), look: r.look}
+		read := readValues{names: map[rows.UniqueName]bool{}, lapsesFrom: from, now: c.taskTime(), look: r.look}
 		if c.queue.TimeToLive > 0 {
 			read.bodyBytes = c.limits.PollBytes
 		}

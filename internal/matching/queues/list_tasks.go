@@ -79,7 +79,7 @@ func (q *Queues) ListTasks(ctx context.Context, req *v1.ListTasksRequest) (*v1.L
 		slices.Reverse(ids)
 	}
 	resp := &v1.ListTasksResponse{}
-	end, err := q.fillPage(ctx, resp, req, ids, start, cmp.Or(row.GetConfig().GetMaxAttempts(), partition.DefaultSettings().MaxAttempts))
+	end, err := q.fillPage(ctx, resp, req, ids, start, row)
 	if err != nil {
 		return nil, err
 	}
@@ -103,13 +103,14 @@ func (q *Queues) ListTasks(ctx context.Context, req *v1.ListTasksRequest) (*v1.L
 
 // fillPage searches partitions in turn until the page is full or a limit of the call is reached. It returns where it has
 // stopped, or nil if there is nothing more.
-func (q *Queues) fillPage(ctx context.Context, resp *v1.ListTasksResponse, req *v1.ListTasksRequest, ids []routing.Partition, start listPlace, maxAttempts int32) (*listPlace, error) {
+func (q *Queues) fillPage(ctx context.Context, resp *v1.ListTasksResponse, req *v1.ListTasksRequest, ids []routing.Partition, start listPlace, row *v1.StoredQueue) (*listPlace, error) {
+	maxAttempts := cmp.Or(row.GetConfig().GetMaxAttempts(), partition.DefaultSettings().MaxAttempts)
 	until := time.Now().Add(listTime)
 	if deadline, ok := ctx.Deadline(); ok && time.Until(deadline) < 2*listTime {
 		// A short page is of more use than an error.
 		until = time.Now().Add(time.Until(deadline) / 2)
 	}
-	s := Scan{Filter: req.GetFilter(), Reverse: req.GetReverse() != start.back, Payloads: req.GetIncludePayloads(),
+	s := Scan{Filter: req.GetFilter(), FrozenAt: row.GetFrozenAt(), Reverse: req.GetReverse() != start.back, Payloads: req.GetIncludePayloads(),
 		Tasks: int(req.GetPageSize()), Bytes: api.PageBytes, MaxScanned: int(cmp.Or(req.GetScanLimit(), api.MaxScanLimit)), MaxEffort: listEffort}
 	// When the page is full, the search goes on a little, so that the last page usually has no token that leads to nothing.
 	beyond := search.StepEffort

@@ -44,6 +44,8 @@ type Options struct {
 	Partitions int
 	// Now is the wall clock, in unix nanoseconds. Nil for that of the machine.
 	Now func() int64
+	// Restored is called by StoreRestored. It may be nil.
+	Restored func()
 }
 
 // Queues does what concerns a queue as a whole, on any node: it chooses partitions
@@ -62,6 +64,9 @@ type Queues struct {
 	searches   searchPacer
 	// created counts the unknown queues in a row that were new, and changes the calls of RowChanged.
 	created, changes atomic.Uint64
+	// See StoreRestored.
+	sequenceBase atomic.Uint64
+	restored     func()
 
 	ownerRetrier, countsRetrier *retry.Retrier
 }
@@ -86,7 +91,7 @@ func New(o Options) (*Queues, error) {
 	if o.Now == nil {
 		o.Now = func() int64 { return time.Now().UnixNano() }
 	}
-	q := &Queues{router: o.Router, peers: o.Peers, log: o.Logger, quota: o.Quota, partitions: o.Partitions, now: o.Now}
+	q := &Queues{router: o.Router, peers: o.Peers, log: o.Logger, quota: o.Quota, partitions: o.Partitions, now: o.Now, restored: o.Restored}
 	var retries pace.Group
 	if o.Router != nil {
 		retries = o.Router.Retries()
@@ -202,7 +207,7 @@ func (q *Queues) ResumeQueue(ctx context.Context, req *v1.ResumeQueueRequest) (*
 		if err := q.checkResume(ctx, row); err != nil {
 			return err
 		}
-		row.Paused, row.PausedAt, row.PausedBy = false, nil, ""
+		row.Paused, row.PausedAt, row.PausedBy, row.FrozenAt = false, nil, "", 0
 		return nil
 	})
 	if err != nil {

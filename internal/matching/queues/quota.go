@@ -57,7 +57,7 @@ type limitedRows struct {
 
 var (
 	queueRows  = limitedRows{quota.Queues, rows.SpaceQueues, 1, errQueueExists, FnQueueCreate, FnQueueCreateWithin}
-	stickyRows = limitedRows{quota.StickyQueues, spaceSticky, 2, nil, FnStickyUse, FnStickyUseWithin}
+	stickyRows = limitedRows{quota.StickyQueues, SpaceSticky, 2, nil, FnStickyUse, FnStickyUseWithin}
 )
 
 // putLimited stores a row, if the quota of its namespace allows.

@@ -39,16 +39,6 @@ func DecodeRow(row []byte) (*v1.StoredQueue, error) {
 	return q, nil
 }
 
-// PausedRow returns the row of a queue that has been paused, unless it was already.
-func PausedRow(row []byte, by string, at time.Time) ([]byte, error) {
-	q, err := DecodeRow(row)
-	if err != nil || q.GetPaused() {
-		return row, err
-	}
-	q.Paused, q.PausedAt, q.PausedBy = true, timestamppb.New(at), by
-	return encodeQueue(q)
-}
-
 // NamespaceBucket is the bucket that has the rows of a namespace's queues.
 func (q *Queues) NamespaceBucket(namespace string) shard.BucketID {
 	return shard.BucketOf(namespaceHash(namespace), q.router.BucketCount())
@@ -200,7 +190,8 @@ func (q *Queues) CreateRow(ctx context.Context, namespace, queue string, c *v1.Q
 			n = int32(min(int64(n), limit))
 		}
 	}
-	row := &v1.StoredQueue{Namespace: namespace, Name: queue, Config: c, CreatedAt: now, UpdatedAt: now, WritePartitions: n, ReadPartitions: n}
+	row := &v1.StoredQueue{Namespace: namespace, Name: queue, Config: c, CreatedAt: now, UpdatedAt: now, WritePartitions: n, ReadPartitions: n,
+		SequenceBase: q.sequenceBase.Load()}
 	if err := q.admitPartitions(row, 0); err != nil {
 		return nil, err
 	}

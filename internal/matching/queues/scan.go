@@ -1,6 +1,7 @@
 package queues
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -31,6 +32,8 @@ const fnScanText = "matching.scan_text"
 type Scan struct {
 	// Filter must have been checked by the frontend. Nil matches all tasks that have not ended.
 	Filter *v1.TaskFilter
+	// FrozenAt is that of the queue's row.
+	FrozenAt int64
 	// BeforeSeq leaves out tasks that were added after an earlier step, if it is the NextSeq of that step's page.
 	BeforeSeq uint64
 	From      rows.Cursor
@@ -70,7 +73,7 @@ func (q *Queues) ScanPartition(ctx context.Context, id routing.Partition, s Scan
 	if err != nil {
 		return ScanPage{}, err
 	}
-	args := scanArgs{partition: id.Key(), filter: string(filter), from: string(s.From), now: q.now(), beforeSeq: s.BeforeSeq,
+	args := scanArgs{partition: id.Key(), filter: string(filter), from: string(s.From), now: cmp.Or(s.FrozenAt, q.now()), beforeSeq: s.BeforeSeq,
 		tasks: int64(s.Tasks), bytes: int64(s.Bytes), maxScanned: int64(s.MaxScanned), maxEffort: int64(s.MaxEffort), reverse: s.Reverse, payloads: s.Payloads}
 	if s.Filter.GetSilent() {
 		if args.silent, err = q.silentLeases(ctx, id); err != nil {

@@ -10,9 +10,9 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 )
 
-// spaceSticky holds when sticky queues were last used: namespace NUL queue NUL worker
+// SpaceSticky holds when sticky queues were last used: namespace NUL queue NUL worker
 // → version | unix nanoseconds 8. Its number is on disk.
-const spaceSticky storage.Space = 0x1f
+const SpaceSticky storage.Space = 0x1f
 
 func stickyPrefix(id routing.Partition) []byte { return append(queueKey(id.Namespace, id.Queue), 0) }
 
@@ -32,7 +32,7 @@ func (q *Queues) StickyQueues(ctx context.Context, home routing.Partition, befor
 		from := stickyPrefix(home)
 		to := append(queueKey(home.Namespace, home.Queue), 1)
 		var bad error
-		err = v.Scan(spaceSticky, from, to, false, func(key, value []byte) bool {
+		err = v.Scan(SpaceSticky, from, to, false, func(key, value []byte) bool {
 			if len(value) != 9 || value[0] != rows.FormatV1 {
 				bad = rows.Corrupt("sticky queue")
 				return false
@@ -65,7 +65,7 @@ func useSticky(tx *storage.Tx, args []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return nil, tx.Put(spaceSticky, hash, key, row)
+	return nil, tx.Put(SpaceSticky, hash, key, row)
 }
 
 func forgetStickyRow(tx *storage.Tx, args []byte) ([]byte, error) {
@@ -73,5 +73,5 @@ func forgetStickyRow(tx *storage.Tx, args []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return nil, tx.Delete(spaceSticky, key)
+	return nil, tx.Delete(SpaceSticky, key)
 }

@@ -174,7 +174,7 @@ func (r *Runner) States() *sync.Map        { return &r.states }
 func (r *Runner) Exited() <-chan struct{} { return r.exited }
 
 func (r *Runner) Clock(now int64) search.Clock {
-	return search.Clock{Now: now, Drift: partition.Drift(now, r.env.Monotonic()+r.ahead)}
+	return search.Clock{Now: r.Settings().At(now), Drift: partition.Drift(now, r.env.Monotonic()+r.ahead)}
 }
 
 // Needed reports whether the partition must stay in memory: polls wait there, it has leases, which expire only in memory, or

@@ -61,7 +61,7 @@ func New(n *job.Node, o Options) *Service {
 
 // Scale tells a root's scaler that the queue's row has changed, and starts it if necessary.
 func (svc *Service) Scale(root Root, q *v1.StoredQueue) {
-	if !root.ID().IsRoot() {
+	if !root.ID().IsRoot() || q.GetFrozenAt() != 0 {
 		return
 	}
 	s := scalerOf(root).Load()

@@ -1,0 +1,99 @@
+package queues
+
+import (
+	"context"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+)
+
+// A restored store does not know which sequence numbers the lost one gave out after the backup, so it leaves out all that are
+// plausible: one for each microsecond since, and those of some changes of the number of partitions. The jump is no larger, so that
+// programs which read the numbers as doubles still get them exactly.
+const (
+	lostChanges, lostManagedChanges = 64, 512
+	// sequencesPerChange is how far such a change advances the numbers.
+	sequencesPerChange = 2 << rows.EpochShift
+)
+
+// Restore says how a restore changes the rows of queues.
+type Restore struct {
+	// Backup and Now are the times of the backup and of the restore.
+	Backup, Now time.Time
+	// PausedBy pauses the queues in that name, unless it is empty.
+	PausedBy string
+	// Frozen keeps them at the time of the backup. Jump makes sequence numbers jump. Both need feature.Fourth.
+	Frozen, Jump bool
+}
+
+// SequenceBase returns a base above all sequence numbers that a queue may have given out since the backup.
+func (r Restore) SequenceBase(q *v1.StoredQueue) uint64 {
+	changes := uint64(lostChanges)
+	if Managed(q) {
+		changes = lostManagedChanges
+	}
+	// A key keeps the epoch in which it began, but in the lost store it may have begun again in the latest.
+	changes += uint64(q.GetKeyPlacement().GetChanges())
+	return q.GetSequenceBase() + changes*sequencesPerChange + uint64(max(r.Now.Sub(r.Backup).Microseconds(), 0))
+}
+
+// Row returns the row of a queue as the restored store gets it.
+func (r Restore) Row(row []byte) ([]byte, error) {
+	q, err := DecodeRow(row)
+	if err != nil {
+		return nil, err
+	}
+	return r.Encode(q)
+}
+
+// Encode is Row for a row that is decoded already, which it changes.
+func (r Restore) Encode(q *v1.StoredQueue) ([]byte, error) {
+	if r.PausedBy != "" && !q.GetPaused() {
+		q.Paused, q.PausedAt, q.PausedBy = true, timestamppb.New(r.Now), r.PausedBy
+	}
+	if r.Frozen && q.GetFrozenAt() == 0 {
+		q.FrozenAt = r.Backup.UnixNano()
+	}
+	if r.Jump {
+		q.SequenceBase = r.SequenceBase(q)
+	}
+	return encodeQueue(q)
+}
+
+// RowOf returns the hash and the key of a queue's row.
+func RowOf(root routing.Partition) (hash uint32, key []byte) {
+	return namespaceHash(root.Namespace), queueKey(root.Namespace, root.Queue)
+}
+
+// LostRow returns a row for a queue of which only partitions are left. Any of them may have any ID or key.
+func LostRow(q *v1.StoredQueue, partitions int32, now time.Time) ([]byte, error) {
+	q.CreatedAt, q.WritePartitions = timestamppb.New(now), partitions
+	if err := overtake(q, Revision{partitions: partitions}, now.UnixNano()); err != nil {
+		return nil, err
+	}
+	return encodeQueue(q)
+}
+
+// StoreRestored says that a backup has replaced all queues. sequenceBase is for new ones, which the lost store may have had too.
+func (q *Queues) StoreRestored(sequenceBase uint64) {
+	q.sequenceBase.Store(sequenceBase)
+	q.table.mu.Lock()
+	q.table.now, q.table.before = map[QueueName]*queueEntry{}, nil
+	q.table.mu.Unlock()
+	if q.restored != nil {
+		q.restored()
+	}
+}
+
+// Thaw lets time pass again for a frozen queue, which stays paused.
+func (q *Queues) Thaw(ctx context.Context, namespace, queue string) error {
+	_, err := q.ChangeRow(ctx, namespace, queue, func(row *v1.StoredQueue) error {
+		row.FrozenAt = 0
+		return nil
+	})
+	return err
+}
