@@ -3,9 +3,7 @@ package backupcmd
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"io"
 	"slices"
 	"strings"
 	"time"
@@ -16,25 +14,35 @@ import (
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/cli"
+	"github.com/switchyard-dev/switchyard/internal/base/feature"
 	"github.com/switchyard-dev/switchyard/internal/base/text"
 	"github.com/switchyard-dev/switchyard/internal/cluster/backup"
 	"github.com/switchyard-dev/switchyard/internal/cluster/backup/archive"
+	row "github.com/switchyard-dev/switchyard/internal/shard/record"
 )
 
 // requestBytes is the size of a request with rows. Nodes accept it whatever their limits.
 const requestBytes = 512 << 10
 
-// NewRestoreCommand returns "switchyard restore".
+// repairTime bounds the repair of one partition, which reads all of its rows several times.
+const repairTime = time.Hour
+
+// restoreOptions are the flags of the command.
+type restoreOptions struct {
+	*place
+	begin                         v1.RestoreBackupRequest_Begin
+	rate, queue                   string
+	abort, resume, salvage, again bool
+}
+
+// NewRestoreCommand returns "switchyard restore", which is also "switchyard backup restore".
 func NewRestoreCommand(a *cli.App) *cobra.Command {
-	p := &place{a: a}
-	var rate string
-	var abort, resume bool
-	begin := &v1.RestoreBackupRequest_Begin{}
-	c := p.bind(&cobra.Command{
+	o := &restoreOptions{place: &place{a: a}}
+	c := o.bind(&cobra.Command{
 		Use:   "restore [LOCATION] [ID]",
-		Short: "Fill a new, empty server or cluster from a backup",
+		Short: "Fill a new server or cluster, or one queue, from a backup",
 		Long: `Restore the newest backup in LOCATION, or the one named, into a running server
-or cluster that has no queues yet. It may have any number of nodes. A cluster
+or cluster that has no tasks yet. It may have any number of nodes. A cluster
 needs another cluster.id than the one in the backup.
 
 Tasks added since the backup are lost, and tasks completed since then run again.
@@ -43,40 +51,78 @@ was open needs one of them afterwards.
 
 The whole backup is verified before anything is changed. If the restore is
 interrupted, the nodes refuse clients until you run it again or --abort it.
-See docs/backups.md.`,
-		Example: `  switchyard restore /var/backups/switchyard --paused
+
+With --queue, only the tasks of that queue are added, to a server or cluster
+that is in use. Running it twice adds nothing twice. See docs/restore.md.`,
+		Example: `  switchyard restore /var/backups/switchyard --frozen
   switchyard restore --resume-queues
+  switchyard restore /var/backups/switchyard --queue mail
 
   switchyard dev --data look --listen 127.0.0.1:7580      for a look, in another terminal
   switchyard restore DIR --address 127.0.0.1:7580 --without-api-keys`,
-		RunE: func(c *cobra.Command, args []string) error {
-			switch {
-			case abort && resume:
-				return cli.Usagef("pass either --abort or --resume-queues")
-			case abort:
-				return abortRestore(c.Context(), a)
-			case resume:
-				return resumeQueues(c.Context(), a)
-			}
-			return p.run(c, args, func(ctx context.Context, ar *archive.Archive, ids []string) error {
-				limit, err := parseRate(rate)
-				if err := cmp.Or(noMore(ids[min(len(ids), 1):]), err); err != nil {
-					return err
-				}
-				m, err := chooseOne(ctx, ar, ids)
-				if err != nil {
-					return err
-				}
-				return p.restore(ctx, ar, m, begin, &backup.Throttle{BytesPerSecond: limit})
-			})
-		},
+		RunE: func(c *cobra.Command, args []string) error { return o.runE(c, args) },
 	})
-	c.Flags().BoolVar(&begin.Paused, "paused", false, "pause all queues, so that no task runs before you resume them")
-	c.Flags().BoolVar(&resume, "resume-queues", false, "resume the queues that --paused has paused, and do nothing else")
-	c.Flags().BoolVar(&begin.WithoutApiKeys, "without-api-keys", false, "leave out the backup's API keys")
-	c.Flags().StringVar(&rate, "rate", "unlimited", "send at most this `SIZE` per second")
-	c.Flags().BoolVar(&abort, "abort", false, "delete the rows of an interrupted restore, and let clients in")
+	f := c.Flags()
+	f.BoolVar(&o.begin.Frozen, "frozen", false, "pause all queues, and let nothing expire or come due until you resume them")
+	f.BoolVar(&o.begin.Paused, "paused", false, "pause the queues; times to live and schedules keep running")
+	f.BoolVar(&o.resume, "resume-queues", false, "undo --frozen or --paused, and do nothing else")
+	f.BoolVar(&o.begin.WithoutApiKeys, "without-api-keys", false, "leave out the backup's API keys")
+	f.BoolVar(&o.salvage, "salvage", false, "restore what is left of a damaged backup, and list what is lost")
+	f.StringVar(&o.queue, "queue", "", "add only the tasks of this `QUEUE`, to a server that is in use")
+	f.BoolVar(&o.again, "again", false, "with --queue: also add tasks that an earlier run has restored, if they are gone")
+	f.StringVar(&o.rate, "rate", "unlimited", "send at most this `SIZE` per second")
+	f.BoolVar(&o.abort, "abort", false, "delete the rows of an interrupted restore, or stop waiting for one, and let clients in")
 	return c
+}
+
+func (o *restoreOptions) runE(c *cobra.Command, args []string) error {
+	switch one := c.Flags().Changed("queue"); {
+	case o.abort && o.resume:
+		return cli.Usagef("pass either --abort or --resume-queues")
+	case one && o.queue == "", !one && o.again:
+		return cli.Usagef("name a queue with --queue")
+	case one && (o.abort || o.resume || o.begin.Frozen):
+		return cli.Usagef("--queue cannot be combined with --abort, --resume-queues or --frozen")
+	case o.abort:
+		return abortRestore(c.Context(), o.a)
+	case o.resume:
+		return resumeQueues(c.Context(), o.a)
+	}
+	return o.run(c, args, func(ctx context.Context, ar *archive.Archive, ids []string) error {
+		limit, err := parseRate(o.rate)
+		if err := cmp.Or(noMore(ids[min(len(ids), 1):]), err); err != nil {
+			return err
+		}
+		m, err := chooseOne(ctx, ar, ids)
+		if err != nil {
+			return err
+		}
+		s := &source{place: o.place, ar: ar, m: m, limit: backup.Throttle{BytesPerSecond: limit}}
+		if o.salvage {
+			s.salvage = backup.NewSalvage(m.BucketCount)
+		}
+		return o.start(ctx, s)
+	})
+}
+
+func (o *restoreOptions) start(ctx context.Context, s *source) error {
+	// An older node would ignore the new fields. One that waits for a restore does not list its features.
+	if o.queue != "" || o.salvage || o.begin.Frozen {
+		resp, err := v1.NewUpgradeServiceClient(o.a.Admin()).DescribeUpgrade(ctx, &v1.DescribeUpgradeRequest{})
+		if err != nil {
+			return explain(o.a, err)
+		} else if resp.GetLevel() < uint32(feature.Fourth) {
+			return cli.Exitf(cli.ExitRefused, "--frozen, --salvage and --queue need feature level %d, but the store is at %d; upgrade all nodes, and run: %s",
+				feature.Fourth, resp.GetLevel(), feature.FinishCommand)
+		}
+	}
+	if o.queue != "" {
+		return s.restoreQueue(ctx, &v1.RestoreTasksRequest{Namespace: o.a.Namespace, Queue: o.queue, Again: o.again, Paused: o.begin.Paused})
+	}
+	if o.begin.Paused && !o.begin.Frozen {
+		s.ar.Notify("warning: with --paused, tasks and results whose time has run out since the backup are removed at once; --frozen keeps them")
+	}
+	return s.restore(ctx, &o.begin)
 }
 
 func chooseOne(ctx context.Context, ar *archive.Archive, ids []string) (*archive.Manifest, error) {
@@ -101,12 +147,14 @@ func chooseOne(ctx context.Context, ar *archive.Archive, ids []string) (*archive
 
 type restoredView struct {
 	backupView
-	Paused bool `json:"paused"`
+	Paused bool         `json:"paused"`
+	Frozen bool         `json:"frozen"`
+	Lost   *backup.Loss `json:"lost,omitempty"`
 }
 
-func (p *place) restore(ctx context.Context, ar *archive.Archive, m *archive.Manifest, begin *v1.RestoreBackupRequest_Begin, limit *backup.Throttle) error {
-	a := p.a
-	begin.Id, begin.CheckOnly, begin.Source = m.ID, true, &v1.BackupSource{
+func (s *source) restore(ctx context.Context, begin *v1.RestoreBackupRequest_Begin) (err error) {
+	a, m := s.a, s.m
+	begin.Id, begin.CheckOnly, begin.AnyBucketCount, begin.Source = m.ID, true, true, &v1.BackupSource{
 		Cluster: m.Cluster, BucketCount: m.BucketCount, FeatureLevel: m.FeatureLevel, Time: timestamppb.New(m.Time), Version: m.Version,
 	}
 	// The nodes refuse at once, and verifying takes long.
@@ -116,98 +164,71 @@ func (p *place) restore(ctx context.Context, ar *archive.Archive, m *archive.Man
 		return err
 	}
 	// A profile may lead elsewhere than the user thinks.
-	ar.Notify(fmt.Sprintf("verifying backup %s, then restoring it into %s", m.ID, a.Address))
-	end := p.showProgress("verifying "+m.ID, ar, m.Bytes)
-	err := ar.Verify(ctx, m)
-	if end(); err != nil {
-		return fmt.Errorf("%w; nothing was changed", err)
+	s.ar.Notify(fmt.Sprintf("verifying backup %s, then restoring it into %s", m.ID, a.Address))
+	if begin.AnyBucketCount, err = s.verify(ctx); err != nil {
+		return s.unchanged(err)
 	}
 	var begun bool
 	begin.CheckOnly = false
 	err = talk(ctx, a, begin, func(c *conversation) error {
 		begun = true
-		defer p.showProgress("restoring "+m.ID, ar, m.Bytes)()
-		err := ar.Read(ctx, m, func(records []byte) error {
-			for rows := range slices.Chunk(records, requestBytes) {
-				if err := cmp.Or(c.send(&v1.RestoreBackupRequest{Step: &v1.RestoreBackupRequest_Rows{Rows: rows}}), limit.Wait(ctx, len(rows))); err != nil {
-					return err
-				}
-			}
-			return nil
-		})
-		if err != nil {
-			return err
-		}
-		return c.ask(&v1.RestoreBackupRequest{Step: &v1.RestoreBackupRequest_End{End: &v1.BackupCounts{Rows: m.Rows}}})
+		return s.sendRows(ctx, c)
 	})
 	if code, why := a.Explain(err); err != nil && begun {
 		return cli.Exitf(code, "%s; the restore did not finish: run it again, or give up with: %s", why, a.ServerCommand("restore --abort"))
 	} else if err != nil {
 		return err
 	}
-	return printRestored(a, m, begin)
+	return printRestored(a, m, begin, s.loss)
 }
 
-func printRestored(a *cli.App, m *archive.Manifest, begin *v1.RestoreBackupRequest_Begin) error {
-	notes := fmt.Sprintf("Tasks added since %s are lost, and tasks completed since then will run again.", cli.TimeText(&m.Time))
-	if m.APIKeys > 0 && !begin.GetWithoutApiKeys() {
-		notes += fmt.Sprintf("\nEvery call now needs a credential, such as one of the backup's %s or that of access.root_key_file."+
-			"\nRevoke again any key that you have revoked since.", text.Plural(m.APIKeys, "API key"))
+func (s *source) sendRows(ctx context.Context, c *conversation) error {
+	sent := &v1.BackupCounts{}
+	err := s.read(ctx, "restoring", func(records []byte) error {
+		for some := range slices.Chunk(records, requestBytes) {
+			if err := cmp.Or(c.send(&v1.RestoreBackupRequest{Step: &v1.RestoreBackupRequest_Rows{Rows: some}}), s.limit.Wait(ctx, len(some))); err != nil {
+				return err
+			}
+		}
+		return row.Each(records, func(row.Record) error { sent.Rows++; return nil })
+	})
+	if err != nil {
+		return err
 	}
-	if begin.GetPaused() {
+	if s.loss != nil {
+		c.patience = repairTime
+		for _, id := range s.salvage.Damaged {
+			s.ar.Notify("repairing partition " + id.String())
+			if err := c.ask(&v1.RestoreBackupRequest{Step: &v1.RestoreBackupRequest_Repair{Repair: id.Key()}}); err != nil {
+				return err
+			}
+		}
+	}
+	return c.ask(&v1.RestoreBackupRequest{Step: &v1.RestoreBackupRequest_End{End: sent}})
+}
+
+func printRestored(a *cli.App, m *archive.Manifest, begin *v1.RestoreBackupRequest_Begin, loss *backup.Loss) error {
+	notes := fmt.Sprintf("Tasks added since %s are lost, and tasks completed since then will run again.", cli.TimeText(&m.Time))
+	left := *m
+	if loss != nil {
+		left.Tasks, left.Queues, left.APIKeys = m.Tasks-loss.Tasks, m.Queues-loss.UnknownQueues, m.APIKeys-loss.APIKeys
+		if notes += "\n" + lossText(loss); loss.APIKeys > 0 && left.APIKeys == 0 {
+			notes += "\nNo API key is left, so the server may be open to anyone until you create one."
+		}
+	}
+	if left.APIKeys > 0 && !begin.GetWithoutApiKeys() {
+		notes += fmt.Sprintf("\nEvery call now needs a credential, such as one of the backup's %s or that of access.root_key_file."+
+			"\nRevoke again any key that you have revoked since.", text.Plural(left.APIKeys, "API key"))
+	}
+	if begin.GetFrozen() {
+		notes += "\nAll queues are paused and frozen at that time. What is overdue expires or fires when you run: " + a.ServerCommand("restore --resume-queues")
+	} else if begin.GetPaused() {
 		notes += "\nAll queues are paused. Resume those that were running with: " + a.ServerCommand("restore --resume-queues")
 	}
 	if a.JSON() {
 		fmt.Fprintln(a.Stderr, notes)
 	}
-	return a.Done(restoredView{viewOf(m), begin.GetPaused()}, "restored backup %s: %s\n%s", m.ID, contents(m), notes)
-}
-
-// conversation is a call of RestoreBackup.
-type conversation struct {
-	stream     v1.BackupService_RestoreBackupClient
-	silence    *time.Timer
-	unanswered int
-}
-
-// talk begins a restore, and calls fn once the node has accepted it.
-func talk(ctx context.Context, a *cli.App, begin *v1.RestoreBackupRequest_Begin, fn func(*conversation) error) error {
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	return a.WithBackups(func(client v1.BackupServiceClient) (err error) {
-		c := &conversation{silence: time.AfterFunc(maxSilence, func() { cancel(errSilent) })}
-		defer c.silence.Stop()
-		if c.stream, err = client.RestoreBackup(ctx); err == nil {
-			err = c.ask(&v1.RestoreBackupRequest{Step: &v1.RestoreBackupRequest_Begin_{Begin: begin}})
-		}
-		if err == nil {
-			err = fn(c)
-		}
-		if err != nil {
-			return cmp.Or(context.Cause(ctx), err)
-		}
-		_, _ = c.stream.Recv() // The outcome is known, but a call that is cancelled would be audited as failed.
-		return nil
-	})
-}
-
-// send sends a request, and returns when no earlier one lacks its response. So the node never has many waiting.
-func (c *conversation) send(req *v1.RestoreBackupRequest) error { return c.exchange(req, 1) }
-
-// ask sends a request, and waits for its response.
-func (c *conversation) ask(req *v1.RestoreBackupRequest) error { return c.exchange(req, 0) }
-
-func (c *conversation) exchange(req *v1.RestoreBackupRequest, mayRemain int) error {
-	c.silence.Reset(maxSilence)
-	defer c.silence.Stop()
-	err := c.stream.Send(req)
-	if errors.Is(err, io.EOF) { // The node has ended the call, and says why after its responses.
-		err, mayRemain = nil, 0
-	}
-	for c.unanswered++; err == nil && c.unanswered > mayRemain; c.unanswered-- {
-		_, err = c.stream.Recv()
-	}
-	return err
+	return a.Done(restoredView{viewOf(m), begin.GetPaused() || begin.GetFrozen(), begin.GetFrozen(), loss}, "restored backup %s: %s\n%s", m.ID, contents(&left), notes)
 }
 
 func abortRestore(ctx context.Context, a *cli.App) error {
@@ -218,6 +239,8 @@ func abortRestore(ctx context.Context, a *cli.App) error {
 		switch v := map[string]string{"aborted": resp.GetId()}; {
 		case err != nil:
 			return err
+		case resp.GetWasWaiting():
+			return a.Done(v, "the nodes no longer wait for a restore, and begin without data")
 		case resp.GetId() == "":
 			return a.Done(v, "no restore is in progress; nothing was changed")
 		default:

@@ -1,10 +1,13 @@
 package clustercmd
 
 import (
+	"context"
 	"crypto/rand"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/google/uuid"
 	"github.com/spf13/cobra"
@@ -13,11 +16,13 @@ import (
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/cli"
 	"github.com/switchyard-dev/switchyard/internal/base/certs"
 	"github.com/switchyard-dev/switchyard/internal/base/text"
+	"github.com/switchyard-dev/switchyard/internal/base/textfile"
+	"github.com/switchyard-dev/switchyard/internal/cluster/backup/archive"
 	"github.com/switchyard-dev/switchyard/server"
 )
 
 func newClusterReinitCommand(a *cli.App) *cobra.Command {
-	var dir string
+	var dir, location string
 	c := &cobra.Command{
 		Use:   "reinit NEW_DIR [HOST[:PORT]...]",
 		Short: "Generate the configuration for a cluster that replaces a lost one",
@@ -27,8 +32,11 @@ and the root key stay the same, so clients and profiles keep working.
 
 The nodes have the addresses of the old ones. To use others, list them; they
 form one replica set. Changes that you made to the old nodes' files by hand are
-not carried over.`,
-		Example: `  switchyard cluster reinit switchyard-cluster-2`,
+not carried over.
+
+With --backup, the nodes get the bucket_count of the newest backup, and refuse
+clients until a restore has ended.`,
+		Example: `  switchyard cluster reinit switchyard-cluster-2 --backup s3://backups/switchyard`,
 		Args:    cli.AtLeast("NEW_DIR"),
 		RunE: func(c *cobra.Command, args []string) error {
 			l, ca, err := openLayout(dir)
@@ -45,7 +53,12 @@ not carried over.`,
 					return cli.UsageOf(c, err)
 				}
 			}
-			if err := l.rewrite(ca, args[0]); err != nil {
+			if location != "" {
+				if l.Buckets, err = bucketsOfBackup(c.Context(), a, location); err != nil {
+					return err
+				}
+			}
+			if err := l.rewrite(ca, args[0], location != ""); err != nil {
 				return err
 			}
 			if a.JSON() {
@@ -66,16 +79,39 @@ not carried over.`,
 			if l.Bootstrap == (server.BootstrapConfig{}) {
 				fmt.Fprintln(a.Stdout, "  switchyard cluster bootstrap --replica-sets N --members M")
 			}
-			_, err = fmt.Fprintln(a.Stdout, "  switchyard doctor --wait 2m\n  switchyard restore LOCATION --paused   # with --key-file if it is encrypted")
+			_, err = fmt.Fprintln(a.Stdout, "  switchyard doctor --wait 2m\n  switchyard restore LOCATION --frozen   # with --key-file if it is encrypted")
 			return err
 		},
 	}
 	c.Flags().StringVar(&dir, "dir", defaultDir, "`DIR` from cluster init")
+	c.Flags().StringVar(&location, "backup", "", "`LOCATION` of the backups: take bucket_count from there, and wait for the restore")
 	return c
 }
 
+// bucketsOfBackup returns the bucket_count of the newest backup, which may have been doubled since cluster init.
+func bucketsOfBackup(ctx context.Context, a *cli.App, location string) (uint32, error) {
+	var ar archive.Archive
+	name, err := textfile.ExpandHome(location)
+	if err == nil {
+		ar.Location, err = archive.Locate(name, a.Getenv)
+	}
+	if err != nil {
+		return 0, cli.Usagef("%w", err)
+	}
+	all, err := ar.List(ctx)
+	if err != nil && !errors.Is(err, archive.ErrNotFound) {
+		return 0, err
+	}
+	for _, e := range slices.Backward(all) {
+		if e.Manifest != nil {
+			return e.Manifest.BucketCount, nil
+		}
+	}
+	return 0, cli.Exitf(cli.ExitNotFound, "%s has no backups", ar.Location)
+}
+
 // rewrite creates a directory for a new cluster with this layout and authority.
-func (l *layout) rewrite(ca *certs.Authority, dir string) (err error) {
+func (l *layout) rewrite(ca *certs.Authority, dir string, wait bool) (err error) {
 	caKey, err := os.ReadFile(filepath.Join(l.dir, accesscmd.CAKeyFile))
 	if err != nil {
 		return err
@@ -87,6 +123,11 @@ func (l *layout) rewrite(ca *certs.Authority, dir string) (err error) {
 	all, err := l.allFiles(ca, caKey)
 	if err != nil {
 		return err
+	}
+	for name := range all {
+		if wait && filepath.Base(name) == configFile {
+			all[name] = append(all[name], "restore:\n  wait: true\n"...)
+		}
 	}
 	return all.createDir(l.dir, func() error { return nil })
 }

@@ -1,0 +1,93 @@
+package backupcmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/cli"
+	"github.com/switchyard-dev/switchyard/internal/base/text"
+	"github.com/switchyard-dev/switchyard/internal/cluster/backup"
+	"github.com/switchyard-dev/switchyard/internal/cluster/backup/archive"
+	row "github.com/switchyard-dev/switchyard/internal/shard/record"
+)
+
+// source reads the rows that a restore gets.
+type source struct {
+	*place
+	ar    *archive.Archive
+	m     *archive.Manifest
+	limit backup.Throttle
+	// salvage is nil unless damage is to be skipped, and loss unless verify has found some.
+	salvage *backup.Salvage
+	loss    *backup.Loss
+}
+
+// verify reads the whole backup, and reports whether its rows fit any bucket_count.
+func (s *source) verify(ctx context.Context) (movable bool, err error) {
+	defer s.showProgress("verifying "+s.m.ID, s.ar, s.m.Bytes)()
+	movable = true
+	look := func(records []byte) error {
+		return row.Each(records, func(r row.Record) error {
+			if movable = movable && backup.Movable(r, s.m.BucketCount); s.salvage != nil {
+				s.salvage.Add(r)
+			}
+			return nil
+		})
+	}
+	if s.salvage == nil {
+		err = s.ar.Read(ctx, s.m, look)
+		return movable, err
+	}
+	//SALVAGE1
+	return movable, err
+}
+
+// read calls fn with the records. For a salvage, verify must have come first.
+func (s *source) read(ctx context.Context, verb string, fn func(records []byte) error) error {
+	defer s.showProgress(verb+" "+s.m.ID, s.ar, s.m.Bytes)()
+	if s.loss == nil {
+		return s.ar.Read(ctx, s.m, fn)
+	}
+	return nil //SALVAGE2
+}
+
+// unchanged completes an error from before the first write.
+func (s *source) unchanged(err error) error {
+	if errors.Is(err, archive.ErrDamaged) && s.salvage == nil {
+		return fmt.Errorf("%w; nothing was changed; choose another backup, or restore the rest of this one with --salvage", err)
+	}
+	return fmt.Errorf("%w; nothing was changed", err)
+}
+
+// lossText names what a damaged backup lacks.
+func lossText(l *backup.Loss) string {
+	lines := []string{fmt.Sprintf("The backup is damaged: %s lost.", text.Counted(int(l.Tasks), "task is", "tasks are"))}
+	for _, q := range l.Queues {
+		lines = append(lines, "  "+queueLossText(q))
+	}
+	if l.UnknownQueues > 0 {
+		lines = append(lines, fmt.Sprintf("  %s of which not even the name is left", text.Plural(l.UnknownQueues, "queue")))
+	}
+	if l.APIKeys > 0 {
+		lines = append(lines, "  "+text.Plural(l.APIKeys, "API key"))
+	}
+	buckets := cli.Map(l.Buckets, func(b [2]uint32) string { return cli.RangeText(b[0], b[1]) })
+	return strings.Join(append(lines, "  any results, quotas and data of your own in the lost parts of buckets "+strings.Join(buckets, ", "),
+		"Tasks whose state is lost are dead. Tasks that wait for a lost one die or stay held."), "\n")
+}
+
+func queueLossText(q *backup.QueueLoss) string {
+	line := fmt.Sprintf("queue %q in namespace %q: %s salvaged, %d lost", q.Queue, q.Namespace, text.Plural(q.Salvaged, "task"), q.Tasks)
+	if q.Uncounted > 0 {
+		line += ", and an unknown number in " + text.Plural(q.Uncounted, "partition")
+	}
+	if q.Schedules {
+		line += "; check its schedules"
+	}
+	if q.Settings {
+		line += "; its settings are lost, so set them again before it runs"
+	}
+	return line
+}
