@@ -54,7 +54,8 @@ func (s *Service) CreateBackup(req *v1.CreateBackupRequest, stream v1.BackupServ
 	var moved atomic.Bool
 	go s.keepCut(ctx, c, &moved)
 
-	source := &v1.BackupSource{Cluster: s.o.Cluster, Store: store, Time: timestamppb.New(c.time), Version: version.String(), FeatureLevel: uint32(s.o.Level.Level())}
+	source := &v1.BackupSource{Cluster: s.o.Cluster, Store: store, RestoredFrom: st.origin.GetBackup(),
+		Time: timestamppb.New(c.time), Version: version.String(), FeatureLevel: uint32(s.o.Level.Level())}
 	// While an upgrade is being finished, a replica set can be ahead of this node. A restore must support the highest level.
 	for _, set := range c.sets {
 		source.BucketCount, source.FeatureLevel = set.GetBucketCount(), max(source.GetFeatureLevel(), set.GetFeatureLevel())

@@ -43,7 +43,7 @@ removed if the newest backup is damaged, or another that would stay lacks files.
 				case c.Flags().Changed("keep-last") && last < 1 || c.Flags().Changed("keep-within") && within <= 0:
 					return cli.Usagef("--keep-last and --keep-within must be positive")
 				case within > 0:
-					r.Last, r.Since = max(last, 1), time.Now().Add(-within)
+					r.Last, r.Within, r.Now = max(last, 1), within, time.Now()
 				case last == 0 && len(ids) == 0:
 					return cli.Usagef("say what to keep with --keep-last or --keep-within, or name the backups to remove")
 				}

@@ -370,7 +370,7 @@ func TestRetention_countsEachStoreByItself(t *testing.T) {
 		all = append(all, e)
 	}
 	for want, r := range map[string]Retention{
-		"0135": {Last: 1}, "03": {Last: 2}, "01": {Last: 1, Since: time.Unix(2, 0)}, "4": {Remove: []string{"4"}}, "0136": {Last: 1, Remove: []string{"6"}},
+		"0135": {Last: 1}, "03": {Last: 2}, "01": {Last: 1, Within: 8 * time.Second, Now: time.Unix(10, 0)}, "4": {Remove: []string{"4"}}, "0136": {Last: 1, Remove: []string{"6"}},
 	} {
 		_, remove := r.split(all)
 		got := ""

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"regexp"
 	"sync"
+	"syscall"
 
 	"github.com/klauspost/compress/zstd"
 
@@ -58,6 +59,8 @@ func (a *Archive) load(ctx context.Context, key *Key, b Blob) ([]byte, error) {
 	file, err := a.Location.Get(ctx, b.path(key), b.Size+b.Size/8+1024)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, errorOf(ErrDamaged, "%s is missing", b.path(key))
+	} else if errors.Is(err, syscall.EIO) { // a bad sector
+		return nil, errorOf(ErrDamaged, "%v", err)
 	} else if err != nil {
 		return nil, err
 	}

@@ -2,7 +2,7 @@
 //
 //	backups/ID.json     the manifest of a backup, written last
 //	data/KEY/xx/NAME    a blob, compressed with zstd and perhaps encrypted; KEY is the key's ID, or "plain"
-//	locks/NAME          keeps a prune and a backup from running at once
+//	locks/NAME          keeps a prune and a backup from running at once, or a prune from removing what is being read
 //
 // The rows of a backup, sorted, are cut into parts of a few MiB. A part is a blob of records (see package record), followed by
 // blobs of changes. A manifest names the blobs of an index, which name those of the parts. A blob is named after the hash of

@@ -1,7 +1,6 @@
 package archive
 
 import (
-	"cmp"
 	"context"
 	"crypto/hmac"
 	"encoding/json"
@@ -9,8 +8,8 @@ import (
 	"fmt"
 	"io/fs"
 	"regexp"
-	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 )
 
@@ -27,6 +26,7 @@ type Manifest struct {
 	Format int    `json:"format"`
 	ID     string `json:"id"`
 	Source
+	Succession
 	// Key is the ID of its key.
 	Key string `json:"key"`
 	Counts
@@ -37,6 +37,7 @@ type Manifest struct {
 	Index  []Blob `json:"index"`
 
 	mac, body []byte
+	arrived   *atomic.Int64 // how much of Added has been stored, while it is being written
 }
 
 // Source says where the rows of a backup are from.
@@ -47,6 +48,10 @@ type Source struct {
 	BucketCount  uint32    `json:"bucket_count"`
 	FeatureLevel uint32    `json:"feature_level"`
 	Version      string    `json:"version"`
+	// RestoredFrom is the ID of the backup that the store was filled from, if that is known.
+	RestoredFrom string `json:"restored_from,omitempty"`
+	// OldestQueue is when the oldest of its queues was created. It serves to place a new backup, and is not stored.
+	OldestQueue time.Time `json:"-"`
 }
 
 // Origin names the store that the rows are from. A cluster that has lost its data and started again is another one.
@@ -148,7 +153,7 @@ type Entry struct {
 	Err      error
 }
 
-// List returns the backups, the oldest first. One that was interrupted has no manifest, and is not among them.
+// List returns the backups in the order in which they were made. One that was interrupted has no manifest, and is not among them.
 func (a *Archive) List(ctx context.Context) (all []Entry, err error) {
 	err = a.Location.List(ctx, manifestDir, func(o Object) error {
 		id := strings.TrimSuffix(strings.TrimPrefix(o.Name, manifestDir+"/"), ".json")
@@ -164,8 +169,7 @@ func (a *Archive) List(ctx context.Context) (all []Entry, err error) {
 		}
 		return nil
 	})
-	slices.SortFunc(all, func(x, y Entry) int { return cmp.Or(x.time().Compare(y.time()), strings.Compare(x.ID, y.ID)) })
-	return all, err
+	return inOrder(all), err
 }
 
 const idTime = "20060102T150405Z"

@@ -11,36 +11,6 @@ import (
 	"time"
 )
 
-// Retention says which backups a prune removes.
-type Retention struct {
-	// Remove are the IDs of backups to remove in any case.
-	Remove []string
-	// If Last is positive, all others are removed too, except the last so many of each origin and those made after Since.
-	Last  int
-	Since time.Time
-}
-
-// split returns the backups to keep and to remove. Each origin counts by itself, so that the nightly backups of a new,
-// empty cluster cannot push out those that are waiting to be restored.
-func (r Retention) split(all []Entry) (keep, remove []Entry) {
-	later := map[string]int{}
-	for _, e := range slices.Backward(all) {
-		removed := slices.Contains(r.Remove, e.ID)
-		if m := e.Manifest; m != nil && !removed {
-			later[m.Origin()]++
-			removed = r.Last > 0 && later[m.Origin()] > r.Last && (r.Since.IsZero() || !m.Time.After(r.Since))
-		}
-		if removed {
-			remove = append(remove, e)
-		} else {
-			keep = append(keep, e)
-		}
-	}
-	slices.Reverse(keep)
-	slices.Reverse(remove)
-	return keep, remove
-}
-
 // Pruned is the outcome of a prune.
 type Pruned struct {
 	Kept, Removed []Entry
@@ -55,15 +25,28 @@ func (a *Archive) Prune(ctx context.Context, r Retention, dryRun bool) (p Pruned
 		if err != nil {
 			return err
 		}
+		if r.reading, err = a.beingRead(ctx); err != nil {
+			return err
+		}
 		for _, id := range r.Remove {
+			if slices.Contains(r.reading, id) {
+				return errorOf(ErrRefused, "nothing was removed, because backup %s is being read; if that command was killed, its lock expires within %v", id, lockExpiry)
+			}
 			if !slices.ContainsFunc(all, func(e Entry) bool { return e.ID == id }) {
 				return errorOf(ErrNotFound, "%s has no backup %.80q", a.Location, id)
 			}
 		}
+		for _, id := range r.reading {
+			a.notify("backup %s is being read, so it stays", id)
+		}
+		if since, leapt := r.since(plausibleTimes(all, r.Now)); leapt {
+			a.notify("the clock is far ahead of the backups and may be wrong; those since %s stay until two new ones agree with it", since.UTC().Format(time.RFC3339))
+		}
+		p = Pruned{}
 		p.Kept, p.Removed = r.split(all)
 		garbage, err := a.garbage(ctx, p.Kept)
 		if err == nil {
-			err = a.verifySuccessors(ctx, r, p)
+			err = a.verifySuccessors(ctx, r, p, Stores(all))
 		}
 		if err != nil {
 			return err
@@ -92,25 +75,41 @@ func (a *Archive) Prune(ctx context.Context, r Retention, dryRun bool) (p Pruned
 	}
 	if dryRun {
 		err = prune(ctx, func() error { return nil })
-	} else {
+	} else if err = a.locked(ctx, pruning, prune); errors.Is(err, errLockLost) && len(r.Remove) == 0 {
+		a.notify("starting again: %v", err)
 		err = a.locked(ctx, pruning, prune)
 	}
 	return p, err
 }
 
-// verifySuccessors reads the newest backup of each origin that loses others to the retention rules.
-func (a *Archive) verifySuccessors(ctx context.Context, r Retention, p Pruned) error {
-	losing := map[string]bool{}
+// reclaimTime bounds the clearing up after a backup that has failed.
+const reclaimTime = 2 * time.Minute
+
+// reclaim deletes the files that no backup needs, and returns their size.
+func (a *Archive) reclaim(ctx context.Context) int64 {
+	ctx, cancel := context.WithTimeout(ctx, reclaimTime)
+	defer cancel()
+	p, err := a.Prune(ctx, Retention{}, false)
+	if err != nil {
+		a.notify("the files of the failed backup stay until a \"backup prune\" succeeds: %v", err)
+		return 0
+	}
+	return p.Bytes
+}
+
+// verifySuccessors reads the newest backup of each store that loses others to the retention rules.
+func (a *Archive) verifySuccessors(ctx context.Context, r Retention, p Pruned, stores map[string]*Manifest) error {
+	losing := map[*Manifest]bool{}
 	for _, e := range p.Removed {
 		if !slices.Contains(r.Remove, e.ID) {
-			losing[e.Manifest.Origin()] = true
+			losing[stores[e.Manifest.Origin()]] = true
 		}
 	}
 	for _, e := range slices.Backward(p.Kept) {
-		if !losing[e.Manifest.Origin()] {
+		if !losing[stores[e.Manifest.Origin()]] {
 			continue
 		}
-		delete(losing, e.Manifest.Origin())
+		delete(losing, stores[e.Manifest.Origin()])
 		key := a.Key
 		if !e.Manifest.Encrypted() {
 			key = nil

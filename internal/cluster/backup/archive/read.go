@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"iter"
 
 	"github.com/switchyard-dev/switchyard/internal/shard/record"
@@ -17,7 +18,7 @@ type part struct {
 	Blobs []Blob `json:"blobs"`
 }
 
-// parts returns the parts of a backup, and ends after an error.
+// parts returns the parts of a backup, with an error in place of each page of the index that cannot be read.
 func (a *Archive) parts(ctx context.Context, key *Key, m *Manifest) iter.Seq2[part, error] {
 	return func(yield func(part, error) bool) {
 		for _, b := range m.Index {
@@ -27,8 +28,10 @@ func (a *Archive) parts(ctx context.Context, key *Key, m *Manifest) iter.Seq2[pa
 				err = errorOf(ErrDamaged, "%s is not an index", b.path(key))
 			}
 			if err != nil {
-				yield(part{}, err)
-				return
+				if !yield(part{}, err) {
+					return
+				}
+				continue
 			}
 			for _, p := range page {
 				if !yield(p, nil) {
@@ -68,36 +71,59 @@ func (a *Archive) read(ctx context.Context, key *Key, m *Manifest, fn func(recor
 		return err
 	}
 	a.Progress.Store(0)
-	var count int64
-	var last []byte
+	seen := checked{buckets: m.BucketCount}
 	for p, err := range a.parts(ctx, key, m) {
 		var rows []byte
 		if err == nil {
 			rows, err = a.rowsOf(ctx, key, p)
 		}
-		if err != nil {
-			return damaged(m.ID, err)
+		if err == nil {
+			err = seen.add(rows)
 		}
-		err = record.Each(rows, func(r record.Record) error {
-			if r.Deletes() || bytes.Compare(r.Key, last) <= 0 || r.Bucket() == 0 || r.Bucket() > m.BucketCount {
-				return record.ErrInvalid
-			}
-			last = append(last[:0], r.Key...)
-			count++
-			return nil
-		})
 		if err != nil {
-			return damaged(m.ID, errorOf(ErrDamaged, "%v", err))
+			return damaged(m.ID, a.unlessRemoved(ctx, m, err))
 		}
 		if err := cmp.Or(ctx.Err(), fn(rows)); err != nil {
 			return err
 		}
 		a.Progress.Add(int64(len(rows)))
 	}
-	if count != m.Rows {
-		return damaged(m.ID, errorOf(ErrDamaged, "it has %d rows instead of %d", count, m.Rows))
+	if seen.count != m.Rows {
+		return damaged(m.ID, errorOf(ErrDamaged, "it has %d rows instead of %d", seen.count, m.Rows))
 	}
 	return nil
+}
+
+// checked is the records that have been read so far.
+type checked struct {
+	buckets uint32
+	count   int64
+	last    []byte
+}
+
+func (c *checked) add(rows []byte) error {
+	err := record.Each(rows, func(r record.Record) error {
+		if r.Deletes() || bytes.Compare(r.Key, c.last) <= 0 || r.Bucket() == 0 || r.Bucket() > c.buckets {
+			return record.ErrInvalid
+		}
+		c.last = append(c.last[:0], r.Key...)
+		c.count++
+		return nil
+	})
+	if err != nil {
+		return errorOf(ErrDamaged, "%v", err)
+	}
+	return nil
+}
+
+// unlessRemoved returns err, unless what looks like damage is the work of a prune.
+func (a *Archive) unlessRemoved(ctx context.Context, m *Manifest, err error) error {
+	if errors.Is(err, ErrDamaged) {
+		if _, gone := a.Get(ctx, m.ID); errors.Is(gone, ErrNotFound) {
+			return errorOf(ErrNotFound, "backup %s was removed while it was being read; use another one", m.ID)
+		}
+	}
+	return err
 }
 
 // Verify reads a whole backup.

@@ -10,6 +10,7 @@ import (
 	"iter"
 	"math/rand/v2"
 	"slices"
+	"sync/atomic"
 
 	"golang.org/x/sync/errgroup"
 
@@ -30,20 +31,41 @@ const (
 type Rows func(ctx context.Context, add func(records []byte) error) (Source, Counts, error)
 
 // Create stores a backup. Unless full is set, it reuses the unchanged files of the newest one with the same key. After an
-// error there is no new backup, only files that the next prune removes.
-func (a *Archive) Create(ctx context.Context, full bool, rows Rows) (m *Manifest, err error) {
-	err = a.locked(ctx, creating, func(ctx context.Context, held func() error) error {
+// error there is no new backup, and it deletes the files that none needs, so that they cannot fill the location.
+func (a *Archive) Create(ctx context.Context, full bool, rows Rows) (*Manifest, error) {
+	for first := true; ; first = false {
+		m, err := a.create(ctx, full, rows)
+		if err == nil {
+			return m, nil
+		}
+		// A second attempt may succeed after an outage, or in the space that a killed backup had taken.
+		again := first && errors.Is(err, errLockLost)
+		if !again && ctx.Err() == nil && m.Added > 0 {
+			again = a.reclaim(ctx) > m.arrived.Load() && first
+		}
+		if !again {
+			return nil, err
+		}
+		a.notify("starting again: %v", err)
+	}
+}
+
+func (a *Archive) create(ctx context.Context, full bool, rows Rows) (*Manifest, error) {
+	m := &Manifest{Format: format, Key: a.Key.ID(), arrived: new(atomic.Int64)}
+	err := a.locked(ctx, creating, func(ctx context.Context, held func() error) error {
+		earlier, err := a.List(ctx)
+		if err != nil {
+			return err
+		}
 		previous := &Manifest{}
 		if !full {
-			if previous, err = a.reusable(ctx); err != nil {
-				return err
-			}
+			previous = a.reusable(earlier)
 		}
 		a.Progress.Store(0)
-		m = &Manifest{Format: format, Key: a.Key.ID()}
 		if err := a.write(ctx, m, previous, rows); err != nil {
 			return err
 		}
+		m.Succession = succession(earlier, m.Source)
 		m.ID = fmt.Sprintf("%s-%06x", m.Time.UTC().Format(idTime), rand.Uint32()>>8)
 		if err := held(); err != nil {
 			return err
@@ -54,14 +76,13 @@ func (a *Archive) Create(ctx context.Context, full bool, rows Rows) (m *Manifest
 }
 
 // reusable returns the backup to compare with, or an empty one.
-func (a *Archive) reusable(ctx context.Context) (*Manifest, error) {
-	all, err := a.List(ctx)
+func (a *Archive) reusable(all []Entry) *Manifest {
 	for _, e := range slices.Backward(all) {
 		if e.Manifest != nil && authenticate(e.Manifest, a.Key) == nil {
-			return e.Manifest, err
+			return e.Manifest
 		}
 	}
-	return &Manifest{}, err
+	return &Manifest{}
 }
 
 func (a *Archive) write(ctx context.Context, m, previous *Manifest, rows Rows) (err error) {
@@ -243,6 +264,12 @@ func (w *writer) store(data []byte) Blob {
 	b, file := pack(w.a.Key, data)
 	w.m.Stored += b.Stored
 	w.m.Added += b.Stored
-	w.uploads.Go(func() error { return w.a.Location.Put(w.ctx, b.path(w.a.Key), file) })
+	w.uploads.Go(func() error {
+		err := w.a.Location.Put(w.ctx, b.path(w.a.Key), file)
+		if err == nil {
+			w.m.arrived.Add(b.Stored)
+		}
+		return err
+	})
 	return b
 }

@@ -1,0 +1,49 @@
+package archive
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"path"
+	"strings"
+	"sync"
+
+	"github.com/switchyard-dev/switchyard/retry/pace"
+)
+
+// Hold makes prunes spare a backup until release is called. It waits for a prune that has already begun. If the location takes no
+// lock, it says so and succeeds, because a reader does no harm without one.
+func (a *Archive) Hold(ctx context.Context, m *Manifest) (release func(), err error) {
+	name := lockDir + "/" + reading + "-" + rand.Text() + "-" + m.ID
+	if _, err := a.lock(ctx, name, reading); err != nil && ctx.Err() == nil {
+		a.notify("going on without a lock, so no prune should remove backup %s meanwhile: %v", m.ID, err)
+	}
+	var renewing sync.WaitGroup
+	ctx, cancel := context.WithCancel(ctx)
+	renewing.Go(func() {
+		for pace.Sleep(ctx, lockRenewal) {
+			_ = a.Location.Put(ctx, name, nil) // Reading notices if the backup is removed.
+		}
+	})
+	release = func() {
+		cancel()
+		renewing.Wait()
+		a.unlock(ctx, name)
+	}
+	if _, err = a.Get(ctx, m.ID); errors.Join(err, ctx.Err()) != nil {
+		defer release()
+		return nil, errors.Join(err, ctx.Err())
+	}
+	return release, nil
+}
+
+// beingRead returns the IDs of the backups that are held. Taking a lock has removed the holds that have expired.
+func (a *Archive) beingRead(ctx context.Context) (ids []string, err error) {
+	err = a.Location.List(ctx, lockDir, func(o Object) error {
+		if words := strings.SplitN(path.Base(o.Name), "-", 3); len(words) == 3 && words[0] == reading && IsID(words[2]) {
+			ids = append(ids, words[2])
+		}
+		return nil
+	})
+	return ids, err
+}
