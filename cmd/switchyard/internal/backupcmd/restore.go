@@ -97,6 +97,11 @@ func (o *restoreOptions) runE(c *cobra.Command, args []string) error {
 		if err != nil {
 			return err
 		}
+		release, err := ar.Hold(ctx, m)
+		if err != nil {
+			return err
+		}
+		defer release()
 		s := &source{place: o.place, ar: ar, m: m, limit: backup.Throttle{BytesPerSecond: limit}}
 		if o.salvage {
 			s.salvage = backup.NewSalvage(m.BucketCount)
@@ -130,12 +135,7 @@ func chooseOne(ctx context.Context, ar *archive.Archive, ids []string) (*archive
 	if err != nil {
 		return nil, err
 	}
-	var clusters []string
-	for _, e := range entries {
-		if m := e.Manifest; m != nil && !slices.Contains(clusters, m.Origin()) {
-			clusters = append(clusters, m.Origin())
-		}
-	}
+	clusters := cli.Map(archive.Current(entries), (*archive.Manifest).Origin)
 	// The newest could be a nightly backup of the new, empty cluster.
 	if len(clusters) > 1 {
 		return nil, cli.Exitf(cli.ExitRefused, "%s has backups of several stores (%s); add the ID of one from: switchyard backup list %s",

@@ -1,11 +1,15 @@
 package backupcmd
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
+	"time"
 
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/cli"
 	"github.com/switchyard-dev/switchyard/internal/base/text"
 	"github.com/switchyard-dev/switchyard/internal/cluster/backup"
@@ -22,6 +26,7 @@ type source struct {
 	// salvage is nil unless damage is to be skipped, and loss unless verify has found some.
 	salvage *backup.Salvage
 	loss    *backup.Loss
+	gaps    []archive.Gap
 }
 
 // verify reads the whole backup, and reports whether its rows fit any bucket_count.
@@ -40,7 +45,14 @@ func (s *source) verify(ctx context.Context) (movable bool, err error) {
 		err = s.ar.Read(ctx, s.m, look)
 		return movable, err
 	}
-	//SALVAGE1
+	err = s.ar.Salvage(ctx, s.m, look, func(g archive.Gap) {
+		s.ar.Notify(fmt.Sprintf("skipping: %v", g.Err))
+		s.salvage.Gap(g.From, g.To)
+		s.gaps = append(s.gaps, g)
+	})
+	if err == nil && s.gaps != nil {
+		s.loss, err = s.salvage.Plan(&v1.BackupCounts{Tasks: s.m.Tasks, Queues: s.m.Queues, ApiKeys: s.m.APIKeys}, time.Now())
+	}
 	return movable, err
 }
 
@@ -50,7 +62,22 @@ func (s *source) read(ctx context.Context, verb string, fn func(records []byte) 
 	if s.loss == nil {
 		return s.ar.Read(ctx, s.m, fn)
 	}
-	return nil //SALVAGE2
+	var gaps []archive.Gap
+	err := s.ar.Salvage(ctx, s.m, func(records []byte) error {
+		mended, err := s.salvage.Mend(records)
+		if err != nil {
+			return err
+		}
+		return fn(mended)
+	}, func(g archive.Gap) { gaps = append(gaps, g) })
+	if err != nil {
+		return err
+	}
+	// The plan covers only the damage that verify has found.
+	if !slices.EqualFunc(gaps, s.gaps, func(a, b archive.Gap) bool { return bytes.Equal(a.From, b.From) && bytes.Equal(a.To, b.To) }) {
+		return cli.Exitf(cli.ExitRefused, "the damage to backup %s has changed while it was read", s.m.ID)
+	}
+	return fn(s.salvage.Rest())
 }
 
 // unchanged completes an error from before the first write.
