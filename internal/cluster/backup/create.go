@@ -14,6 +14,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/access/keys"
 	"github.com/switchyard-dev/switchyard/internal/base/version"
 	"github.com/switchyard-dev/switchyard/internal/cluster/admin"
+	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/record"
@@ -129,4 +130,19 @@ func count(counts *v1.BackupCounts, records []byte) error {
 		}
 		return nil
 	})
+}
+
+// OldestQueue returns when the oldest queue in some records was created, or else known if that is earlier and not zero.
+func OldestQueue(records []byte, known time.Time) time.Time {
+	_ = record.Each(records, func(r record.Record) error { // Storing the records checks them.
+		if r.Deletes() || shard.Space(r.Space()) != rows.SpaceQueues {
+			return nil
+		}
+		_, _, value := r.Row()
+		if q, err := queues.DecodeRow(value); err == nil && (known.IsZero() || q.GetCreatedAt().AsTime().Before(known)) {
+			known = q.GetCreatedAt().AsTime()
+		}
+		return nil
+	})
+	return known
 }

@@ -33,12 +33,12 @@ moment. It is fetched over the network while clients keep working.
 
 LOCATION is a directory or s3://BUCKET/PREFIX, and defaults to
 $` + locationVariable + `. S3 uses AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY,
-AWS_REGION and AWS_ENDPOINT_URL, or a role. See docs/backups.md.`,
+AWS_REGION and AWS_ENDPOINT_URL, a profile or a role. See docs/backups.md.`,
 		Example: `  switchyard backup create /var/backups/switchyard
   switchyard backup list /var/backups/switchyard
   switchyard backup prune /var/backups/switchyard --keep-last 7`,
 	}
-	return cli.AsGroup(c, newCreateCommand(a), newListCommand(a), newVerifyCommand(a), newPruneCommand(a), newKeyCommand(a))
+	return cli.AsGroup(c, newCreateCommand(a), newListCommand(a), newVerifyCommand(a), newPruneCommand(a), newKeyCommand(a), NewRestoreCommand(a))
 }
 
 // place is what the commands need in order to open an archive.
@@ -68,7 +68,7 @@ func (p *place) open(args []string) (_ *archive.Archive, ids []string, err error
 	}
 	ar := &archive.Archive{Notify: func(text string) { fmt.Fprintln(p.a.Stderr, "switchyard: "+cli.Printable(text, cli.Unlimited)) }}
 	if name, err = textfile.ExpandHome(name); err == nil {
-		ar.Location, err = archive.Locate(name, p.a.Getenv)
+		ar.Location, err = archive.Locate(name, p.a.Getenv, ar.Notify)
 	}
 	if err != nil {
 		return nil, nil, cli.Usagef("%w", err)
@@ -96,11 +96,14 @@ func (p *place) run(c *cobra.Command, args []string, fn func(ctx context.Context
 	}
 	ctx, _, stop := cli.Interrupts(c.Context())
 	defer stop()
+	var file *os.PathError
 	switch err := fn(ctx, ar, ids); {
 	case errors.Is(err, archive.ErrNotFound):
 		return &cli.ExitError{Code: cli.ExitNotFound, Err: err}
 	case errors.Is(err, archive.ErrDamaged) || errors.Is(err, archive.ErrRefused):
 		return &cli.ExitError{Code: cli.ExitRefused, Err: err}
+	case errors.Is(err, os.ErrPermission) && errors.As(err, &file) && strings.HasPrefix(file.Path, ar.Location.String()):
+		return fmt.Errorf("%w; run this as the user who makes the backups, who must own everything in %s", err, ar.Location)
 	default:
 		return err
 	}
@@ -150,6 +153,7 @@ type backupView struct {
 	Bytes        int64      `json:"bytes"`
 	StoredBytes  int64      `json:"stored_bytes"`
 	AddedBytes   int64      `json:"added_bytes"`
+	RestoredFrom string     `json:"restored_from,omitempty"`
 	Error        string     `json:"error,omitempty"`
 }
 
@@ -157,6 +161,7 @@ func viewOf(m *archive.Manifest) backupView {
 	return backupView{
 		ID: m.ID, Time: &m.Time, Cluster: m.Cluster, Store: m.Store, Version: m.Version, FeatureLevel: m.FeatureLevel, BucketCount: m.BucketCount, Encrypted: m.Encrypted(),
 		Tasks: m.Tasks, Queues: m.Queues, APIKeys: m.APIKeys, Rows: m.Rows, Bytes: m.Bytes, StoredBytes: m.Stored, AddedBytes: m.Added,
+		RestoredFrom: m.RestoredFrom,
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -17,6 +18,7 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/cli"
 	"github.com/switchyard-dev/switchyard/internal/base/text"
+	"github.com/switchyard-dev/switchyard/internal/cluster/backup"
 	"github.com/switchyard-dev/switchyard/internal/cluster/backup/archive"
 	"github.com/switchyard-dev/switchyard/retry/pace"
 )
@@ -111,12 +113,22 @@ func (p *place) create(ctx context.Context, ar *archive.Archive, full, newKey bo
 			return ctx.Err()
 		}
 	}
-	if previous != nil && previous.Origin() != m.Origin() {
-		ar.Notify(fmt.Sprintf("the previous backup, with %s, is of another store (%s); prune keeps the backups of each", contents(previous), previous.Origin()))
-	}
+	all := append(slices.Clip(earlier), archive.Entry{ID: m.ID, Manifest: m})
+	remark(ar, all, previous, m)
 	err = a.Done(viewOf(m), "created backup %s: %s, %s; wrote %s to %s in %s",
 		m.ID, contents(m), size(m.Bytes), size(m.Added), cli.Printable(ar.Location.String(), cli.Unlimited), text.Duration(time.Since(began).Round(100*time.Millisecond)))
-	return cmp.Or(err, record(ctx, a, ar, m))
+	return cmp.Or(err, record(ctx, a, ar, m, archive.Unrestored(all, m)))
+}
+
+// remark tells what is odd about the step from the previous backup, which may be nil, to a new one.
+func remark(ar *archive.Archive, all []archive.Entry, previous, m *archive.Manifest) {
+	switch {
+	case previous == nil:
+	case archive.Stores(all)[previous.Origin()] != m:
+		ar.Notify(fmt.Sprintf("the previous backup, with %s, is of another store (%s); prune keeps the backups of each", contents(previous), previous.Origin()))
+	case m.Time.Before(previous.Time):
+		ar.Notify(fmt.Sprintf("the previous backup, %s, bears a later time, so a node's clock is or was wrong; this one counts as the newest", previous.ID))
+	}
 }
 
 // fetch receives a backup.
@@ -135,9 +147,9 @@ func fetch(ctx context.Context, client v1.BackupServiceClient, rate int64, s *ar
 		defer silence.Reset(maxSilence)
 		if from := resp.GetSource(); from != nil {
 			*s = archive.Source{Time: from.GetTime().AsTime(), Cluster: from.GetCluster(), Store: from.GetStore(),
-				BucketCount: from.GetBucketCount(), FeatureLevel: from.GetFeatureLevel(), Version: from.GetVersion()}
+				BucketCount: from.GetBucketCount(), FeatureLevel: from.GetFeatureLevel(), Version: from.GetVersion(), RestoredFrom: from.GetRestoredFrom()}
 		}
-		counts = resp.GetCounts()
+		counts, s.OldestQueue = resp.GetCounts(), backup.OldestQueue(resp.GetRows(), s.OldestQueue)
 		return add(resp.GetRows())
 	})
 	if err == nil && counts == nil {
@@ -147,10 +159,11 @@ func fetch(ctx context.Context, client v1.BackupServiceClient, rate int64, s *ar
 	return cmp.Or(context.Cause(ctx), err)
 }
 
-// record tells the cluster of a backup, for its metrics.
-func record(ctx context.Context, a *cli.App, ar *archive.Archive, m *archive.Manifest) error {
+// record tells the cluster of a backup, for its metrics, and of one that waits to be restored, which may be nil.
+func record(ctx context.Context, a *cli.App, ar *archive.Archive, m, unrestored *archive.Manifest) error {
 	_, err := v1.NewBackupServiceClient(a.Admin()).RecordBackup(ctx, &v1.RecordBackupRequest{Backup: &v1.RecordedBackup{
 		Id: m.ID, Time: timestamppb.New(m.Time), Location: fmt.Sprintf("%.250s", strings.ToValidUTF8(ar.Location.String(), "?")), Bytes: m.Bytes,
+		Unrestored: cmp.Or(unrestored, &archive.Manifest{}).ID,
 	}})
 	if err == nil {
 		return nil

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -102,9 +101,7 @@ func choose(ctx context.Context, ar *archive.Archive, ids []string, all bool) (e
 		return entries, err
 	}
 	newest := entries[len(entries)-1]
-	if slices.ContainsFunc(entries, func(e archive.Entry) bool {
-		return e.Manifest != nil && newest.Manifest != nil && e.Manifest.Origin() != newest.Manifest.Origin()
-	}) {
+	if len(archive.Current(entries)) > 1 {
 		ar.Notify("there are also backups of other stores; see them with \"backup list\", and check them with --all")
 	}
 	return []archive.Entry{newest}, nil
@@ -119,11 +116,11 @@ func (p *place) verify(ctx context.Context, ar *archive.Archive, entries []archi
 	for i := range entries {
 		e := &entries[i]
 		if e.Err == nil {
-			end := p.showProgress("verifying "+e.ID, ar, e.Manifest.Bytes)
-			e.Err = ar.Verify(ctx, e.Manifest)
-			end()
+			e.Err = p.verifyOne(ctx, ar, e.Manifest)
 		}
 		switch {
+		case errors.Is(e.Err, archive.ErrNotFound) && len(entries) > 1: // A prune has removed it since it was listed.
+			ar.Notify(e.Err.Error())
 		case unusable(e.Err):
 			failure = &cli.ExitError{Code: cli.ExitRefused}
 			ar.Notify(e.Err.Error())
@@ -139,4 +136,14 @@ func (p *place) verify(ctx context.Context, ar *archive.Archive, entries []archi
 		}
 	}
 	return failure
+}
+
+func (p *place) verifyOne(ctx context.Context, ar *archive.Archive, m *archive.Manifest) error {
+	release, err := ar.Hold(ctx, m)
+	if err != nil {
+		return err
+	}
+	defer release()
+	defer p.showProgress("verifying "+m.ID, ar, m.Bytes)()
+	return ar.Verify(ctx, m)
 }

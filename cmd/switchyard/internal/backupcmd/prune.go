@@ -32,8 +32,10 @@ keeps. Then delete the files that no backup needs, including those of
 interrupted ones.
 
 The backups of each store count separately, and its newest is removed only by
-name. A cluster that starts again without its data is another store. Nothing is
-removed if the newest backup is damaged, or another that would stay lacks files.`,
+name. A cluster that starts again without its data is another store; one that
+was upgraded, grown or restored is the same. A backup that is being read stays.
+Nothing is removed if the newest backup is damaged, or another that would stay
+lacks files.`,
 		Example: `  switchyard backup prune /var/backups/switchyard --keep-last 7
   switchyard backup prune s3://backups/switchyard --keep-within 30d --dry-run`,
 		RunE: func(c *cobra.Command, args []string) error {

@@ -409,7 +409,7 @@ func TestPrune_removesNothingWhileTheNewestBackupIsDamaged(t *testing.T) {
 
 func TestPrune_inADirectorySparesOtherKeysAndOtherFiles(t *testing.T) {
 	dir := t.TempDir()
-	location, err := Locate(filepath.Join(dir, "new", "dir"), os.Getenv)
+	location, err := Locate(filepath.Join(dir, "new", "dir"), os.Getenv, nil)
 	require.NoError(t, err)
 	old, current := &Archive{Location: location, Key: newKey(t)}, &Archive{Location: location, Key: newKey(t)}
 	tb := newTable(1, 50)
@@ -429,12 +429,12 @@ func TestPrune_inADirectorySparesOtherKeysAndOtherFiles(t *testing.T) {
 
 func TestLocate_refusesWhatOnlyLooksLikeS3(t *testing.T) {
 	for _, name := range []string{"", "s3:/bucket", "s3:bucket", "gs://bucket", "s3://", "s3://id:secret@bucket", "s3://host:9000/bucket/x"} {
-		_, err := Locate(name, func(string) string { return "" })
+		_, err := Locate(name, func(string) string { return "" }, nil)
 		if assert.Error(t, err, name) {
 			assert.NotContains(t, err.Error(), "secret@")
 		}
 	}
-	l, err := Locate("S3://bucket//a/b/", func(string) string { return "" })
+	l, err := Locate("S3://bucket//a/b/", func(string) string { return "" }, nil)
 	require.NoError(t, err)
 	assert.Equal(t, "s3://bucket/a/b", l.String())
 }

@@ -1,9 +1,9 @@
 package archive
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
-	"errors"
 	"path"
 	"strings"
 	"sync"
@@ -22,7 +22,7 @@ func (a *Archive) Hold(ctx context.Context, m *Manifest) (release func(), err er
 	ctx, cancel := context.WithCancel(ctx)
 	renewing.Go(func() {
 		for pace.Sleep(ctx, lockRenewal) {
-			_ = a.Location.Put(ctx, name, nil) // Reading notices if the backup is removed.
+			_ = a.putLock(ctx, name, reading) // Reading notices if the backup is removed.
 		}
 	})
 	release = func() {
@@ -30,9 +30,10 @@ func (a *Archive) Hold(ctx context.Context, m *Manifest) (release func(), err er
 		renewing.Wait()
 		a.unlock(ctx, name)
 	}
-	if _, err = a.Get(ctx, m.ID); errors.Join(err, ctx.Err()) != nil {
-		defer release()
-		return nil, errors.Join(err, ctx.Err())
+	_, err = a.Get(ctx, m.ID)
+	if err = cmp.Or(ctx.Err(), err); err != nil {
+		release()
+		return nil, err
 	}
 	return release, nil
 }

@@ -29,13 +29,13 @@ type Object struct {
 	Modified time.Time
 }
 
-// Locate returns the location for a directory or an s3:// URL. It makes no request.
-func Locate(name string, getenv func(string) string) (Location, error) {
+// Locate returns the location for a directory or an s3:// URL. It makes no request. notify gets warnings, from any goroutine.
+func Locate(name string, getenv func(string) string, notify func(string)) (Location, error) {
 	switch scheme, rest, isURL := strings.Cut(name, "://"); {
 	case strings.TrimSpace(name) == "":
 		return nil, errors.New("the location is empty; use a directory or s3://BUCKET/PREFIX")
 	case isURL && strings.EqualFold(scheme, "s3"):
-		return newBucket(rest, getenv)
+		return newBucket(rest, getenv, notify)
 	case isURL:
 		return nil, fmt.Errorf("locations that begin with %.20s:// are not supported; use a directory or s3://BUCKET/PREFIX", scheme)
 	// A slip of the finger must not put backups on the disk that they are meant to outlive.

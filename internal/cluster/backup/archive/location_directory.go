@@ -30,13 +30,14 @@ func (d directory) path(name string) string {
 func (d directory) Put(_ context.Context, name string, data []byte) error {
 	path := d.path(name)
 	dir := filepath.Dir(path)
-	if err := makeDir(dir); err != nil {
+	if err := d.makeDir(dir); err != nil {
 		return err
 	}
 	f, err := os.CreateTemp(dir, filepath.Base(path)+".*"+unfinished)
 	if err != nil {
 		return err
 	}
+	d.keepOwner(f.Name())
 	if _, err = f.Write(data); err == nil {
 		err = f.Sync()
 	}
@@ -51,14 +52,16 @@ func (d directory) Put(_ context.Context, name string, data []byte) error {
 }
 
 // makeDir is os.MkdirAll, but durable. Only the owner may read, because backups contain payloads.
-func makeDir(dir string) error {
+func (d directory) makeDir(dir string) error {
 	if _, err := os.Stat(dir); !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	if err := makeDir(filepath.Dir(dir)); err != nil {
+	if err := d.makeDir(filepath.Dir(dir)); err != nil {
 		return err
 	}
-	if err := os.Mkdir(dir, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
+	if err := os.Mkdir(dir, 0o700); err == nil {
+		d.keepOwner(dir)
+	} else if !errors.Is(err, fs.ErrExist) {
 		return err
 	}
 	return syncDir(filepath.Dir(dir))

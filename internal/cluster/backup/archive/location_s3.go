@@ -4,13 +4,19 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
+	"net"
+	"net/http"
 	"net/url"
 	"path"
+	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/minio/minio-go/v7"
@@ -18,16 +24,24 @@ import (
 	"github.com/minio/minio-go/v7/pkg/s3utils"
 )
 
-// requestTime bounds the transfer of one object, with its retries.
-const requestTime = 5 * time.Minute
+const (
+	// requestTime bounds one attempt to transfer an object.
+	requestTime = 5 * time.Minute
+	// stallTime is how long the next stallBytes of a download, or the next page of a list, may take.
+	stallTime  = time.Minute
+	stallBytes = 32 << 10
+)
 
 // bucket is a location in S3, or in a service like it.
 type bucket struct {
 	client       minio.Core
 	name, prefix string
+	credentials  *awsCredentials
+	// reached is set once a request has succeeded.
+	reached atomic.Bool
 }
 
-func newBucket(where string, getenv func(string) string) (Location, error) {
+func newBucket(where string, getenv func(string) string, notify func(string)) (Location, error) {
 	name, prefix, _ := strings.Cut(where, "/")
 	if strings.Contains(name, "@") {
 		return nil, errors.New("an S3 location takes no credentials; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY")
@@ -35,30 +49,27 @@ func newBucket(where string, getenv func(string) string) (Location, error) {
 	if err := s3utils.CheckValidBucketNameStrict(name); err != nil {
 		return nil, fmt.Errorf("%.80q is not the name of a bucket: %w; a server's address belongs in AWS_ENDPOINT_URL", name, err)
 	}
-	endpoint, err := url.Parse(cmp.Or(getenv("AWS_ENDPOINT_URL_S3"), getenv("AWS_ENDPOINT_URL"), "https://s3.amazonaws.com"))
+	settings := readAWSSettings(getenv, notify)
+	endpoint, err := url.Parse(cmp.Or(settings.endpoint("S3"), "https://s3.amazonaws.com"))
 	if err != nil || endpoint.Scheme != "http" && endpoint.Scheme != "https" || endpoint.Host == "" || strings.Trim(endpoint.Path, "/") != "" {
-		return nil, errors.New("AWS_ENDPOINT_URL must be like https://HOST or http://HOST:PORT, without a path")
+		return nil, errors.New("AWS_ENDPOINT_URL, or the profile's endpoint_url, must be like https://HOST or http://HOST:PORT, without a path")
 	}
+	transport, err := settings.transport()
+	if err != nil {
+		return nil, err
+	}
+	b := &bucket{name: name, prefix: strings.TrimPrefix(path.Clean("/"+prefix), "/"), credentials: &awsCredentials{settings: settings}}
+	// The library needs a second attempt to follow a bucket to its region. It does not repeat the reading of a body.
 	client, err := minio.NewCore(endpoint.Host, &minio.Options{
-		Secure: endpoint.Scheme == "https", Region: cmp.Or(getenv("AWS_REGION"), getenv("AWS_DEFAULT_REGION")), Creds: credentialsOf(getenv),
+		Secure: endpoint.Scheme == "https", Region: settings.bucketRegion(), Creds: credentials.New(b.credentials), Transport: transport, MaxRetries: 2,
 	})
 	if err != nil {
 		return nil, err
 	}
-	return &bucket{*client, name, strings.TrimPrefix(path.Clean("/"+prefix), "/")}, nil
-}
-
-// credentialsOf looks where AWS's own tools do.
-func credentialsOf(getenv func(string) string) *credentials.Credentials {
-	if id := getenv("AWS_ACCESS_KEY_ID"); id != "" {
-		return credentials.NewStaticV4(id, getenv("AWS_SECRET_ACCESS_KEY"), getenv("AWS_SESSION_TOKEN"))
-	}
-	chain := []credentials.Provider{&credentials.FileAWSCredentials{}}
-	role := cmp.Or(getenv("AWS_WEB_IDENTITY_TOKEN_FILE"), getenv("AWS_CONTAINER_CREDENTIALS_FULL_URI"), getenv("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI"))
-	if role != "" || !strings.EqualFold(getenv("AWS_EC2_METADATA_DISABLED"), "true") {
-		chain = append(chain, &credentials.IAM{})
-	}
-	return credentials.NewChainCredentials(chain)
+	// The library's default is on, which can miss a private endpoint.
+	client.SetS3EnableDualstack(settings.isOn("use_dualstack_endpoint") || strings.Contains(endpoint.Host, ".dualstack."))
+	b.client = *client
+	return patient{b, notify}, nil
 }
 
 func (b *bucket) String() string { return "s3://" + path.Join(b.name, b.prefix) }
@@ -81,23 +92,32 @@ func (b *bucket) Get(ctx context.Context, name string, limit int64) ([]byte, err
 	}
 	defer body.Close()
 	data := bytes.NewBuffer(make([]byte, 0, min(max(info.Size, 0), limit)+bytes.MinRead))
-	_, err = data.ReadFrom(io.LimitReader(body, limit))
-	return data.Bytes(), b.explain(err)
+	stalled := time.AfterFunc(stallTime, cancel)
+	defer stalled.Stop()
+	for rest, n := io.LimitReader(body, limit), int64(stallBytes); err == nil && n == stallBytes; stalled.Reset(stallTime) {
+		n, err = data.ReadFrom(io.LimitReader(rest, stallBytes))
+	}
+	if err != nil {
+		return nil, errorOf(errPassing, "%s: the download of %s broke off: %v", b, name, err)
+	}
+	return data.Bytes(), b.explain(nil)
 }
 
 func (b *bucket) List(ctx context.Context, dir string, fn func(Object) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+	stalled := time.AfterFunc(stallTime, cancel)
+	defer stalled.Stop()
 	prefix := path.Join(b.prefix, dir) + "/"
 	for o := range b.client.ListObjectsIter(ctx, b.name, minio.ListObjectsOptions{Prefix: prefix, Recursive: true}) {
-		if o.Err != nil {
+		if stalled.Reset(stallTime); o.Err != nil {
 			return b.explain(o.Err)
 		}
 		if err := fn(Object{dir + "/" + strings.TrimPrefix(o.Key, prefix), o.Size, o.LastModified}); err != nil {
 			return err
 		}
 	}
-	return ctx.Err() // The list ends silently when it is cancelled.
+	return b.explain(ctx.Err()) // The list ends silently when it is cancelled.
 }
 
 func (b *bucket) Delete(ctx context.Context, name string) error {
@@ -112,11 +132,40 @@ func (b *bucket) explain(err error) error {
 		return fs.ErrNotExist
 	case minio.NoSuchBucket:
 		return fmt.Errorf("bucket %s does not exist at %s; create it first", b.name, b.client.EndpointURL().Host)
-	case minio.AccessDenied, minio.InvalidAccessKeyID, minio.SignatureDoesNotMatch:
-		return fmt.Errorf("%s: %w; check AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or the role, and its rights", b, err)
+	case minio.AccessDenied, minio.InvalidAccessKeyID, minio.SignatureDoesNotMatch, "ExpiredToken", "InvalidToken":
+		return fmt.Errorf("%s: %w; %v", b, err, b.credentials.advice.Load())
+	case "RequestTimeTooSkewed":
+		return fmt.Errorf("%s: %w; check the clock of this machine", b, err)
 	}
-	if err != nil {
-		return fmt.Errorf("%s: %w", b, err)
+	switch {
+	case err == nil:
+		b.reached.Store(true)
+		return nil
+	case errors.As(err, new(x509.UnknownAuthorityError)):
+		return fmt.Errorf("%s: %w; name the authority's certificate in AWS_CA_BUNDLE", b, err)
+	case passing(err, b.reached.Load()):
+		return errorOf(errPassing, "%s: %v", b, err)
 	}
-	return nil
+	return fmt.Errorf("%s: %w", b, err)
+}
+
+// passing reports whether an error may go away by itself. Until a service has been reached, one that looks like a wrong setting
+// is taken for that.
+func passing(err error, reached bool) bool {
+	if answer, ok := errors.AsType[minio.ErrorResponse](err); ok {
+		status := answer.StatusCode
+		return status >= http.StatusInternalServerError && status != http.StatusNotImplemented && status != http.StatusInsufficientStorage ||
+			status == http.StatusRequestTimeout || status == http.StatusTooManyRequests ||
+			slices.Contains([]string{"RequestTimeout", "IncompleteBody", "BadDigest", "OperationAborted", "SlowDown", "Throttling"}, answer.Code)
+	}
+	if name, ok := errors.AsType[*net.DNSError](err); ok {
+		return reached || !name.IsNotFound
+	}
+	if op, ok := errors.AsType[*net.OpError](err); ok {
+		return reached || op.Op != "remote error" // a refused TLS handshake
+	}
+	if request, ok := errors.AsType[*url.Error](err); ok {
+		return reached || !errors.As(request, new(*tls.CertificateVerificationError)) && !errors.Is(request, http.ErrSchemeMismatch)
+	}
+	return reached || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded)
 }

@@ -35,7 +35,7 @@ func startS3(t *testing.T) map[string]string {
 	t.Cleanup(func() { _ = weed.Wait() })
 
 	env := map[string]string{"AWS_ENDPOINT_URL": fmt.Sprint("http://127.0.0.1:", first), "AWS_ACCESS_KEY_ID": "id", "AWS_SECRET_ACCESS_KEY": "secret"}
-	b := inS3(t, "s3://backups", env).Location.(*bucket)
+	b := inS3(t, "s3://backups", env).Location.(patient).Location.(*bucket)
 	await.NoError(t, "SeaweedFS serves", func() error {
 		_ = b.client.MakeBucket(t.Context(), b.name, minio.MakeBucketOptions{}) // It may exist.
 		return b.Put(t.Context(), "probe", []byte("x"))
@@ -44,7 +44,8 @@ func startS3(t *testing.T) map[string]string {
 }
 
 func inS3(t *testing.T, name string, env map[string]string) *Archive {
-	l, err := Locate(name, func(name string) string { return env[name] })
+	env["AWS_EC2_METADATA_DISABLED"] = "true"
+	l, err := Locate(name, func(name string) string { return env[name] }, func(text string) { t.Log(text) })
 	require.NoError(t, err)
 	return &Archive{Location: l, partBytes: 256}
 }
@@ -64,6 +65,10 @@ func TestS3_keepsBackupsApartByPrefixAndNamesItsErrors(t *testing.T) {
 	}
 	second := tb.backUp(t, a)
 	assert.Less(t, second.Added, first.Added/2)
+	release, err := a.Hold(t.Context(), first)
+	require.NoError(t, err)
+	assert.Len(t, prune(t, a, Retention{Last: 1}), 2)
+	release()
 	p, err := a.Prune(t.Context(), Retention{Last: 1}, false)
 	require.NoError(t, err)
 	assert.Positive(t, p.Files)

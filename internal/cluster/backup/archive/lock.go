@@ -84,7 +84,7 @@ func (a *Archive) lock(ctx context.Context, name, purpose string) (time.Time, er
 	seen := map[string]sighting{}
 	for began, pause := time.Now(), pace.Jittered(100*time.Millisecond, 5*time.Second); ; {
 		written := time.Now()
-		if err := a.Location.Put(ctx, name, nil); err != nil {
+		if err := a.putLock(ctx, name, purpose); err != nil {
 			return written, fmt.Errorf("cannot write to the location: %w", err)
 		}
 		other, err := a.conflict(ctx, name, purpose, seen)
@@ -105,6 +105,16 @@ func (a *Archive) lock(ctx context.Context, name, purpose string) (time.Time, er
 			return written, ctx.Err()
 		}
 	}
+}
+
+// putLock writes a lock. A reader can do without one, so it does not wait out a location that only serves reads.
+func (a *Archive) putLock(ctx context.Context, name, purpose string) error {
+	if purpose == reading {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, lockMargin)
+		defer cancel()
+	}
+	return a.Location.Put(ctx, name, nil)
 }
 
 // sighting says since when, by this process's own count, a lock has borne a time.

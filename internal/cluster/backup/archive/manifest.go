@@ -179,6 +179,7 @@ func (e Entry) time() time.Time {
 	if e.Manifest != nil {
 		return e.Manifest.Time
 	}
-	t, _ := time.Parse(idTime, e.ID[:len(idTime)])
+	second, _, _ := strings.Cut(e.ID, "-")
+	t, _ := time.Parse(idTime, second)
 	return t.Add(time.Second - 1)
 }
