@@ -17,7 +17,8 @@ type Archive struct {
 	// Progress counts the bytes of rows that were written or read. It may be read from any goroutine.
 	Progress atomic.Int64
 
-	partBytes int // see the constant of that name; tests set a smaller one
+	hurried   bool // fails instead of waiting for a lock
+	partBytes int  // see the constant of that name; tests set a smaller one
 }
 
 func (a *Archive) notify(format string, args ...any) {

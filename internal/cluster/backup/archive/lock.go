@@ -95,6 +95,9 @@ func (a *Archive) lock(ctx context.Context, name, purpose string) (time.Time, er
 			return written, err
 		}
 		a.unlock(ctx, name) // The other may be waiting for this one.
+		if a.hurried {
+			return written, errorOf(ErrRefused, "%s is using %s", holders[other], a.Location)
+		}
 		if pause.First() {
 			a.notify("waiting for %s on %s; if it was killed, its lock expires within %v", holders[other], a.Location, lockExpiry)
 		}

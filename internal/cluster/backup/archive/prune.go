@@ -89,7 +89,7 @@ const reclaimTime = 2 * time.Minute
 func (a *Archive) reclaim(ctx context.Context) int64 {
 	ctx, cancel := context.WithTimeout(ctx, reclaimTime)
 	defer cancel()
-	p, err := a.Prune(ctx, Retention{}, false)
+	p, err := (&Archive{Location: a.Location, Key: a.Key, hurried: true}).Prune(ctx, Retention{}, false)
 	if err != nil {
 		a.notify("the files of the failed backup stay until a \"backup prune\" succeeds: %v", err)
 		return 0
