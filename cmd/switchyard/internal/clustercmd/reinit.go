@@ -93,7 +93,7 @@ func bucketsOfBackup(ctx context.Context, a *cli.App, location string) (uint32, 
 	var ar archive.Archive
 	name, err := textfile.ExpandHome(location)
 	if err == nil {
-		ar.Location, err = archive.Locate(name, a.Getenv)
+		ar.Location, err = archive.Locate(name, a.Getenv, func(note string) { fmt.Fprintln(a.Stderr, "switchyard: "+cli.Printable(note, cli.Unlimited)) })
 	}
 	if err != nil {
 		return 0, cli.Usagef("%w", err)
