@@ -5,8 +5,10 @@ import (
 	"context"
 	"crypto/rand"
 	"path"
+	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/switchyard-dev/switchyard/retry/pace"
 )
@@ -16,7 +18,7 @@ import (
 func (a *Archive) Hold(ctx context.Context, m *Manifest) (release func(), err error) {
 	name := lockDir + "/" + reading + "-" + rand.Text() + "-" + m.ID
 	if _, err := a.lock(ctx, name, reading); err != nil && ctx.Err() == nil {
-		a.notify("going on without a lock, so no prune should remove backup %s meanwhile: %v", m.ID, err)
+		a.notify("going on without a lock, so do not prune backup %s meanwhile: %v", m.ID, err)
 	}
 	var renewing sync.WaitGroup
 	ctx, cancel := context.WithCancel(ctx)
@@ -38,13 +40,18 @@ func (a *Archive) Hold(ctx context.Context, m *Manifest) (release func(), err er
 	return release, nil
 }
 
-// beingRead returns the IDs of the backups that are held. Taking a lock has removed the holds that have expired.
-func (a *Archive) beingRead(ctx context.Context) (ids []string, err error) {
+// beingRead returns the IDs of the backups that are held. Taking a lock has removed the holds that have expired. A dry
+// run takes none, and judges them by its own clock.
+func (a *Archive) beingRead(ctx context.Context, dryRun bool) (ids []string, err error) {
 	err = a.Location.List(ctx, lockDir, func(o Object) error {
+		if dryRun && time.Since(o.Modified) > lockExpiry {
+			return nil
+		}
 		if words := strings.SplitN(path.Base(o.Name), "-", 3); len(words) == 3 && words[0] == reading && IsID(words[2]) {
 			ids = append(ids, words[2])
 		}
 		return nil
 	})
-	return ids, err
+	slices.Sort(ids)
+	return slices.Compact(ids), err
 }

@@ -25,7 +25,7 @@ func (a *Archive) Prune(ctx context.Context, r Retention, dryRun bool) (p Pruned
 		if err != nil {
 			return err
 		}
-		if r.reading, err = a.beingRead(ctx); err != nil {
+		if r.reading, err = a.beingRead(ctx, dryRun); err != nil {
 			return err
 		}
 		for _, id := range r.Remove {
