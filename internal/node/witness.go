@@ -116,8 +116,8 @@ func (w *witness) exchange(ctx context.Context, former []string) pgengine.Answer
 		if lineage := replies[i].GetLeads(); lineage != "" {
 			answers.Masters[cmp.Or(names[address], address)] = lineage
 		}
-		// A connection that has failed may be dead, or would not try again until its pause is over.
-		if errs[i] == nil {
+		// After a refusal, a connection would fail without trying until its pause is over.
+		if errs[i] == nil || late {
 			working = append(working, address)
 		}
 	}

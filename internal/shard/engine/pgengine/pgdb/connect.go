@@ -16,6 +16,8 @@ const (
 	// closeTime is how long a connection may take to cancel its statement and say goodbye. pgx would keep its place in the pool
 	// for 15 s.
 	closeTime = 500 * time.Millisecond
+	// probeRest is how many times as long as its probe has taken a primary is left alone.
+	probeRest = 20
 	// hangUp is the key of the function that closes a connection's sockets.
 	hangUp = "hang up"
 )
@@ -125,7 +127,8 @@ func (db *DB) Probe(ctx context.Context) {
 	db.rereadLocked()
 	among := db.hosts
 	for _, at := range among.all {
-		if at.probing {
+		began := time.Now()
+		if at.probing || began.Before(at.rests) {
 			continue
 		}
 		at.probing = true
@@ -138,7 +141,10 @@ func (db *DB) Probe(ctx context.Context) {
 			}
 			db.mu.Lock()
 			defer db.mu.Unlock()
-			at.probing = false
+			// Commits also stall on a primary that is overloaded, and probes must not add to that.
+			if at.probing = false; at.writable {
+				at.rests = time.Now().Add(probeRest * time.Since(began))
+			}
 		})
 	}
 }
@@ -151,9 +157,12 @@ func (db *DB) URLChanged() bool {
 	text, _ := os.ReadFile(db.config.URLFile) // The next probe reports the error.
 	db.mu.Lock()
 	defer db.mu.Unlock()
-	changed := !bytes.Equal(text, db.urlText)
-	db.urlText = text
-	return changed
+	// A probe that is under way has the former URL, so the change counts only after it.
+	if bytes.Equal(text, db.urlText) || db.hosts.chosen.probing {
+		return false
+	}
+	db.urlText, db.hosts.chosen.rests = text, time.Time{}
+	return true
 }
 
 // ConnectError returns why the last probe could not open a new connection, or nil. Those that are open may still work.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
 )
@@ -20,7 +21,9 @@ type server struct{ system, timeline string }
 // host is one of those in the URL.
 type host struct {
 	address string
+	// It is not probed while probing is set, or before rests.
 	probing bool
+	rests   time.Time
 	// err is the outcome of the last probe, and server what that has found.
 	err    error
 	server server
