@@ -67,7 +67,7 @@ func newBucket(where string, getenv func(string) string, notify func(string)) (L
 		return nil, err
 	}
 	// The library's default is on, which can miss a private endpoint.
-	client.SetS3EnableDualstack(settings.isOn("use_dualstack_endpoint") || strings.Contains(endpoint.Host, ".dualstack."))
+	client.SetS3EnableDualstack(settings.isOn("use_dualstack_endpoint") || strings.Contains(endpoint.Host, ".dualstack.") || onlyIPv6())
 	b.client = *client
 	return patient{b, notify}, nil
 }
@@ -168,4 +168,13 @@ func passing(err error, reached bool) bool {
 		return reached || !errors.As(request, new(*tls.CertificateVerificationError)) && !errors.Is(request, http.ErrSchemeMismatch)
 	}
 	return reached || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded)
+}
+
+// onlyIPv6 reports whether this machine has no IPv4 address from which to reach the other endpoints.
+func onlyIPv6() bool {
+	addresses, err := net.InterfaceAddrs()
+	return err == nil && !slices.ContainsFunc(addresses, func(a net.Addr) bool {
+		n, ok := a.(*net.IPNet)
+		return ok && n.IP.To4() != nil && n.IP.IsGlobalUnicast()
+	})
 }
