@@ -61,8 +61,9 @@ func HealthAddress(path string, environ []string) (string, error) {
 
 // The limits of the address for health checks.
 const (
-	healthConns   = 16
-	healthTimeout = 5 * time.Second
+	healthConns        = 16
+	healthTimeout      = 5 * time.Second
+	maxStopReservation = 2 * time.Hour
 )
 
 // probes serves the address for health checks. It answers while the store is being opened, which can take minutes,
@@ -93,7 +94,8 @@ func (p *probes) pages() *http.ServeMux {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) { writeText(w, http.StatusOK, "alive\n") })
 	mux.HandleFunc("GET /readyz", p.serveReady)
-	mux.HandleFunc("GET /healthz/can-stop", p.serveCanStop)
+	mux.HandleFunc("GET /healthz/can-stop", func(w http.ResponseWriter, r *http.Request) { p.serveCanStop(w, r, 0) })
+	mux.HandleFunc("PUT /healthz/can-stop", p.serveReserve)
 	return mux
 }
 
@@ -134,10 +136,23 @@ func (p *probes) serveReady(w http.ResponseWriter, _ *http.Request) {
 	writeText(w, http.StatusOK, "ready\n")
 }
 
-func (p *probes) serveCanStop(w http.ResponseWriter, _ *http.Request) {
+// serveReserve serves only the node's own machine, because it asks for no credentials and holds up the other members.
+func (p *probes) serveReserve(w http.ResponseWriter, r *http.Request) {
+	local := r.Context().Value(http.LocalAddrContextKey).(net.Addr)
+	switch d, err := time.ParseDuration(r.URL.Query().Get("for")); {
+	case !IsLoopback(r.RemoteAddr) && port.Host(r.RemoteAddr) != port.Host(local.String()):
+		writeText(w, http.StatusForbidden, "a stop can be reserved only from the node's own machine or container\n")
+	case err != nil || d <= 0 || d > maxStopReservation:
+		writeText(w, http.StatusBadRequest, fmt.Sprintf("a reservation needs a duration of at most %v\n", maxStopReservation))
+	default:
+		p.serveCanStop(w, r, d)
+	}
+}
+
+func (p *probes) serveCanStop(w http.ResponseWriter, r *http.Request, reserve time.Duration) {
 	if s := p.node.Load(); s != nil {
 		if member, ok := s.core.(*node.Member); ok {
-			if err := member.CanStop(); err != nil {
+			if err := member.CanStop(r.Context(), reserve); err != nil {
 				writeText(w, http.StatusServiceUnavailable, "its replica set needs this node: "+err.Error()+"\n")
 				return
 			}

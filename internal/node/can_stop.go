@@ -1,26 +1,24 @@
 package node
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
 	"github.com/switchyard-dev/switchyard/internal/shard/membership"
 )
 
-// CanStop returns an error if stopping this node would leave its replica set short of two members.
-func (n *Member) CanStop() error {
-	if n.Storage == nil {
-		return nil
-	}
-	return canStop(n.Storage.Status(), n.Members.View().Nodes(), n.config.Shape.Members)
+func hasVote(s engine.Status, id string) bool {
+	return s.Votes() && slices.ContainsFunc(s.Members, func(m engine.Member) bool { return m.ID == id && m.Voter })
 }
 
 // canStop judges by a member's status and the nodes in view. planned is the number of members in the configuration, or 0.
 func canStop(s engine.Status, nodes []membership.Node, planned int) error {
 	voters := slices.DeleteFunc(slices.Clone(s.Members), func(m engine.Member) bool { return !m.Voter })
 	// Staying helps nobody if the member has no vote, or is not part of a majority, or none is needed.
-	if s.Master == "" || !s.Votes() || !slices.ContainsFunc(voters, func(m engine.Member) bool { return m.ID == s.Member }) {
+	if s.Master == "" || !hasVote(s, s.Member) {
 		return nil
 	}
 	for _, m := range voters {
@@ -33,4 +31,32 @@ func canStop(s engine.Status, nodes []membership.Node, planned int) error {
 		return fmt.Errorf("only %d of %d members have caught up", len(voters), len(s.Members))
 	}
 	return nil
+}
+
+// errRivalGivesWay is worth asking again: of the members that ask at once, the one with the first name goes on.
+var errRivalGivesWay = errors.New("another member is asking to stop")
+
+// othersStay judges by the intents of the other voters that have answered.
+func othersStay(s engine.Status, intents map[string]v1.StopIntent) (err error) {
+	others := slices.DeleteFunc(slices.Clone(s.Members), func(m engine.Member) bool { return !m.Voter || m.ID == s.Member })
+	// A majority without a master is about to elect one.
+	if !hasVote(s, s.Member) || s.Master == "" && 2*(len(intents)+1) <= len(others)+1 {
+		return nil
+	}
+	for _, m := range others {
+		switch intent, answered := intents[m.ID]; {
+		case !answered:
+			return fmt.Errorf("member %s is down or does not answer", m.ID)
+		case intent == v1.StopIntent_STOP_INTENT_UNSPECIFIED:
+		case intent == v1.StopIntent_STOP_INTENT_NOT_SERVING:
+			if s.Master != "" {
+				return fmt.Errorf("member %s has not found the master", m.ID)
+			}
+		case intent == v1.StopIntent_STOP_INTENT_ASKING && m.ID > s.Member:
+			err = errRivalGivesWay
+		default:
+			return fmt.Errorf("member %s has reserved the next stop", m.ID)
+		}
+	}
+	return err
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/base/feature"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
 	"github.com/switchyard-dev/switchyard/internal/shard/membership"
@@ -31,6 +32,32 @@ func TestCanStop_onlyWhileTheOtherMembersServe(t *testing.T) {
 		}
 		c.change(&s, view)
 		if err := canStop(s, view, 3); c.want == "" {
+			require.NoError(t, err, name)
+		} else {
+			require.ErrorContains(t, err, c.want, name)
+		}
+	}
+}
+
+func TestCanStop_onlyIfNoOtherMemberMeansTo(t *testing.T) {
+	type intents = map[string]v1.StopIntent
+	const asks, holds, lost = v1.StopIntent_STOP_INTENT_ASKING, v1.StopIntent_STOP_INTENT_RESERVED, v1.StopIntent_STOP_INTENT_NOT_SERVING
+	for name, c := range map[string]struct {
+		master  string
+		intents intents
+		want    string
+	}{
+		"all stay":               {"a", intents{"a": 0, "c": 0}, ""},
+		"an earlier one asks":    {"a", intents{"a": asks, "c": asks}, "a has reserved"},
+		"a later one asks":       {"a", intents{"a": 0, "c": asks}, errRivalGivesWay.Error()},
+		"the holder hands over":  {"", intents{"a": lost, "c": holds}, "c has reserved"},
+		"the master has crashed": {"", intents{"a": lost}, "c is down"},
+		"one is starting":        {"a", intents{"a": 0, "c": lost}, "c has not found"},
+		"the majority is gone":   {"", nil, ""},
+		"none finds a master":    {"", intents{"a": lost, "c": lost}, ""},
+	} {
+		s := engine.Status{Member: "b", Master: c.master, Members: []engine.Member{{ID: "a", Voter: true}, {ID: "b", Voter: true}, {ID: "c", Voter: true}}}
+		if err := othersStay(s, c.intents); c.want == "" {
 			require.NoError(t, err, name)
 		} else {
 			require.ErrorContains(t, err, c.want, name)

@@ -70,6 +70,7 @@ type Member struct {
 	Storage *storage.Storage
 	Group   engine.Group // the engine of Storage
 	server  *storagerpc.Server
+	stops   stops
 	// Of the rebalancer.
 	rebalancer      *routed.Node
 	rebalancing     sync.WaitGroup
@@ -284,6 +285,8 @@ func (n *Member) openStorage(ctx context.Context, p Prepared, link storage.Link,
 	}
 	tr.Register(n.grpc)
 	n.server.Register(n.grpc)
+	n.stops.n, n.stops.dial = n, security.dial
+	v1.RegisterStopServiceServer(n.grpc, &n.stops)
 	transferrpc.Register(n.grpc, n.Storage, n.logger)
 	return nil
 }
@@ -400,6 +403,7 @@ func (n *Member) Reconfigure(c Settings) {
 
 // Stop lets the other nodes take over first.
 func (n *Member) Stop(ctx context.Context) error {
+	n.stops.stopping.Store(true)
 	var errs []error
 	if a := n.config.Gossip.Align; a > 0 {
 		errs = append(errs, n.Members.Drain(ctx, time.Now().Add(a)))
