@@ -185,7 +185,7 @@ func (r registrar) guard(name string, handler grpc.MethodHandler) grpc.MethodHan
 				return nil, err
 			}
 		}
-		resp, err = handler(srv, ctx, func(m any) error { return in.read(m, dec) }, interceptor)
+		resp, err = handler(srv, ctx, func(m any) error { return in.readInTurn(ctx, m, dec) }, interceptor)
 		if n := answerBytes(resp); err == nil && n > budget.Small {
 			return admitAnswer(r.frontend, in.account, in.message, resp, protoResponseCopies*n)
 		}
@@ -200,6 +200,7 @@ type received struct {
 	cost    *cost
 	account *budget.Account
 	work    budget.Hold // from decoding until the call ends
+	room    budget.Hold // for the response
 	prefix  [5]byte     // of a gRPC message; it is here to save an allocation
 	size    int         // of the encoded request, once it is known
 	err     error
@@ -225,8 +226,17 @@ func (in *received) read(m any, dec func(any) error) error {
 	return in.err
 }
 
+// readInTurn is read, and then waits for room for the response.
+func (in *received) readInTurn(ctx context.Context, m any, dec func(any) error) (err error) {
+	if err = in.read(m, dec); err == nil {
+		in.room, err = in.account.Reserve(ctx, in.cost.name, &in.work, in.cost.response)
+	}
+	return err
+}
+
 func (in *received) release() {
 	in.work.Release()
+	in.room.Release()
 	if in.parked != nil {
 		in.parked.hold.Release()
 	}
@@ -273,7 +283,7 @@ func (in *received) decode(data []byte) {
 		}
 		return
 	}
-	if in.work, in.err = admitWork(in.account, c.request.Proto(data, &c.limits), c.response); in.err != nil {
+	if in.work, in.err = admitWork(in.account, c.request.Proto(data, &c.limits), c.lingers); in.err != nil {
 		return
 	}
 	// No limit applies to unknown fields, so they must not be stored or passed on.

@@ -110,7 +110,8 @@ func (h *apiHandler) serve(w http.ResponseWriter, r *http.Request, route directR
 		writeError(w, r, h.Logger, err)
 		return
 	}
-	body, work, err := admitBody(w, r, &h.limits)
+	m := methodAt(r)
+	body, work, err := admitBody(w, r, m, &h.limits)
 	from := OriginOf(ctx)
 	from.bodyBytes.Store(int64(len(body)))
 	defer from.bodyBytes.Store(0)
@@ -120,6 +121,12 @@ func (h *apiHandler) serve(w http.ResponseWriter, r *http.Request, route directR
 	}
 	defer work.Release()
 	keepHeaders(r)
+	room, err := from.Account.Reserve(ctx, m.Name, &work, jsonResponseCopies*m.ResponseBytes(&h.limits))
+	if err != nil {
+		writeError(w, r, h.Logger, err)
+		return
+	}
+	defer room.Release()
 	if from != unknownOrigin {
 		from.writer.ResponseWriter, w = w, &from.writer
 		defer from.writer.finish()
@@ -171,11 +178,6 @@ func marshalJSON(m proto.Message) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if mayHaveFormat(data) {
-		if data, err = editPayloads(m.ProtoReflect().Descriptor(), data, writePayload); err != nil {
-			return nil, err
-		}
-	}
 	// protojson varies its spaces from build to build; readers with sed and
 	// grep need them to stay.
 	var out bytes.Buffer
@@ -183,8 +185,13 @@ func marshalJSON(m proto.Message) ([]byte, error) {
 	if err := json.Compact(&out, data); err != nil {
 		return nil, err
 	}
-	out.WriteByte('\n')
-	return safejson.Escape(out.Bytes()), nil
+	// Payloads come last: one may be nested so deeply that the document around it cannot be parsed any more.
+	if data = out.Bytes(); mayHaveFormat(data) {
+		if data, err = editPayloads(m.ProtoReflect().Descriptor(), data, writePayload); err != nil {
+			return nil, err
+		}
+	}
+	return safejson.Escape(append(data, '\n')), nil
 }
 
 func (jsonMarshaler) Unmarshal(data []byte, v any) error {

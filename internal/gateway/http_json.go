@@ -238,13 +238,13 @@ func writePayload(all []jsonField) ([]jsonField, error) {
 	if payload < 0 || format < 0 {
 		return all, nil
 	}
-	var bytes []byte
-	if err := json.Unmarshal(all[payload].value, &bytes); err != nil {
+	var data []byte
+	if err := json.Unmarshal(all[payload].value, &data); err != nil {
 		return nil, err
 	}
 	switch string(all[format].value) {
 	case `"PAYLOAD_FORMAT_TEXT"`:
-		text, err := protojson.Marshal(wrapperspb.String(string(bytes)))
+		text, err := protojson.Marshal(wrapperspb.String(string(data)))
 		if err != nil {
 			return nil, err
 		}
@@ -254,7 +254,11 @@ func writePayload(all []jsonField) ([]jsonField, error) {
 			all = slices.Insert(all, payload, all[payload])
 			payload, format = payload+1, format+1
 		}
-		all[payload] = jsonField{"json", bytes}
+		var compact bytes.Buffer
+		if err := json.Compact(&compact, data); err != nil {
+			return nil, err
+		}
+		all[payload] = jsonField{"json", compact.Bytes()}
 	}
 	return append(all[:format:format], all[format+1:]...), nil
 }

@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -66,4 +67,12 @@ func TestHTTP_invalidValuesAreExplainedWithoutProtobufTerms(t *testing.T) {
 	} {
 		require.EqualError(t, jsonMarshaler{}.Unmarshal([]byte(`{"tasks":[`+task+`]}`), &v1.AddTasksRequest{}), want)
 	}
+}
+
+func TestHTTP_theMostDeeplyNestedResultCanBeAwaited(t *testing.T) {
+	deep := strings.Repeat("[", 10_000) + strings.Repeat("]", 10_000)
+	result := &v1.Value{Payload: []byte(" " + deep), PayloadFormat: v1.PayloadFormat_PAYLOAD_FORMAT_JSON.Enum()}
+	data, err := marshalJSON(&v1.AwaitTasksResponse{Results: []*v1.AwaitTasksResponse_Result{{Task: &v1.Task{Result: result}}}})
+	require.NoError(t, err)
+	require.Contains(t, string(data), `"json":`+deep)
 }

@@ -47,14 +47,16 @@ type cost struct {
 	limits   api.Limits
 	request  *weigh.Shape
 	response int // see method.Method.Reserve
+	name     string
+	lingers  bool
 }
 
 // costOf returns the cost of a registered method by its full name, "/service/method".
 func costOf(name string, limits api.Limits) *cost {
-	c := &cost{limits: limits, request: weigh.ShapeOf(method.Descriptor(name).Input())}
+	c := &cost{name: name, limits: limits, request: weigh.ShapeOf(method.Descriptor(name).Input())}
 	m := method.Named(name)
 	if m != nil {
-		c.response = m.ResponseBytes(&limits)
+		c.response, c.lingers = m.ResponseBytes(&limits), lingers(m)
 	}
 	switch {
 	case isHealth(name):
@@ -104,12 +106,19 @@ func (g Gate) mayWait(ctx context.Context) bool {
 	return !g.Keys.HasRead() || g.isToken(secret) || claimedKey(ctx) != ""
 }
 
-// admitWork holds the memory for a request and its response, or returns why the request must not be decoded.
-func admitWork(a *budget.Account, w weigh.Weight, response int) (budget.Hold, error) {
+// lingers reports whether the calls of a method can hold much memory for long. Polls are small, and end the waits of the others.
+func lingers(m *method.Method) bool { return m.Is(method.Waits) && !m.Is(method.Poll) }
+
+// admitWork holds the memory for a request, or returns why it must not be decoded.
+func admitWork(a *budget.Account, w weigh.Weight, lingers bool) (hold budget.Hold, err error) {
 	if err := w.Check(); err != nil {
-		return budget.Hold{}, err
+		return hold, err
 	}
-	hold, err := a.Work(w.Bytes() + response)
+	if lingers {
+		hold, err = a.Linger(w.Bytes())
+	} else {
+		hold, err = a.Work(w.Bytes())
+	}
 	if err != nil {
 		a.Waste(w.Bytes())
 	}

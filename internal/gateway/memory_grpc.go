@@ -111,7 +111,15 @@ type meteredStream struct {
 }
 
 func (s *meteredStream) RecvMsg(m any) error {
-	return s.in.read(m, func(any) error { return receive(s.ServerStream, &s.in) })
+	err := s.in.read(m, func(any) error { return receive(s.ServerStream, &s.in) })
+	if err != nil || m == nil {
+		return err
+	}
+	// A stream would never give its turn back.
+	if s.in.room, err = s.in.account.Linger(s.in.cost.response); err != nil {
+		s.in.account.Waste(s.in.size)
+	}
+	return err
 }
 
 func (s *meteredStream) SendMsg(m any) error {

@@ -22,9 +22,8 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/net/port"
 )
 
-// admitBody reads the body of a request if there is room for it, and holds the memory that its call needs.
-func admitBody(w http.ResponseWriter, r *http.Request, limits *api.Limits) (body []byte, work budget.Hold, err error) {
-	m := methodAt(r)
+// admitBody reads the body of a request if there is room for it, and holds the memory to decode it.
+func admitBody(w http.ResponseWriter, r *http.Request, m *method.Method, limits *api.Limits) (body []byte, work budget.Hold, err error) {
 	limit, most := bodyLimit(m.Is(method.Poll), limits)
 	account, source := OriginOf(r.Context()).Account, http.MaxBytesReader(w, r.Body, limit)
 	refuse := func(err error) ([]byte, budget.Hold, error) {
@@ -59,7 +58,7 @@ func admitBody(w http.ResponseWriter, r *http.Request, limits *api.Limits) (body
 		w.Header().Set("Connection", "close")
 		return nil, work, reason.New(codes.InvalidArgument, reason.InvalidRequest, nil, "cannot read the request body: %v", err)
 	}
-	work, err = admitWork(account, weigh.JSON(body, limits), jsonResponseCopies*m.ResponseBytes(limits))
+	work, err = admitWork(account, weigh.JSON(body, limits), lingers(m))
 	return body, work, err
 }
 
@@ -103,7 +102,7 @@ var routes = sync.OnceValue(func() (all []route) {
 		pattern := variable.ReplaceAllString(template, "*")
 		for verb, o := range operations {
 			_, name, _ := strings.Cut(o.OperationID, "_")
-			if m := method.Named(name); m != nil && (m.Reserve != nil || m.Is(method.Poll)) {
+			if m := method.Named(name); m != nil && (m.Reserve != nil || m.Is(method.Waits)) {
 				all = append(all, route{strings.ToUpper(verb), pattern, pattern[strings.LastIndexByte(pattern, '*')+1:], m})
 			}
 		}

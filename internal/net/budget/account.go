@@ -12,6 +12,7 @@ type Account struct {
 	address    string
 	disconnect func()
 	resumeAt   atomic.Int64 // the end of a pause, as a duration since the pool was created; 0 for none
+	turns      turnBytes    // under the lock of the pool's turns
 
 	mu     sync.Mutex
 	used   [kinds]amount
@@ -39,15 +40,31 @@ func (a *Account) SetOwner(owner string) {
 // Hold is memory that counts against an account until it is released. The zero value holds nothing. It is not safe for
 // concurrent use.
 type Hold struct {
-	account *Account
-	kind    kind
-	bytes   amount
-	began   int64
-	kept    bool // see Keep
+	account  *Account
+	kind     kind
+	bytes    amount
+	began    int64
+	kept     bool // see Keep
+	reserved bool // see Reserve
+	lingers  bool // see Linger
 }
 
 // Work holds n bytes for a call in progress, or returns OVERLOADED.
 func (a *Account) Work(n int) (Hold, error) { return a.take(work, int64(n)) }
+
+// Linger is Work for a call that lasts as long as its client likes. All of those together get half of the node's share.
+func (a *Account) Linger(n int) (Hold, error) {
+	h, err := a.Work(n)
+	if h.account == nil {
+		return h, err
+	}
+	h.lingers = true
+	if all := a.pool.lingering.Add(h.bytes.node); all > max(a.pool.node.share/2, h.bytes.node) {
+		h.Release()
+		return h, a.pool.node.refuse()
+	}
+	return h, nil
+}
 
 // Receive holds n bytes for a request that is about to be read, or counts them as waste and returns OVERLOADED. A small one is
 // never refused. Owners that hold far more than this one lose connections to make room.
@@ -80,20 +97,32 @@ func (a *Account) take(k kind, n int64) (Hold, error) {
 	if a == nil || n == 0 {
 		return Hold{}, nil
 	}
+	h, full := a.tryTake(k, n, false)
+	if full != nil {
+		return h, full.refuse()
+	}
+	return h, nil
+}
+
+// tryTake holds n bytes, or returns the limit that has no room for them.
+func (a *Account) tryTake(k kind, n int64, reserve bool) (Hold, *limit) {
 	p := a.pool
-	bytes := p.counted(n)
+	bytes, ceiling := p.counted(n), amount{p.node.ceiling(n), p.connection.ceiling(n)}
+	if reserve {
+		ceiling = amount{p.node.reserveCeiling(), p.connection.reserveCeiling()}
+	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.closed || a.used[k].connection+bytes.connection > p.connection.ceiling(n) {
-		return Hold{}, p.connection.refuse()
+	if a.closed || a.used[k].connection+bytes.connection > ceiling.connection {
+		return Hold{}, &p.connection
 	}
 	for {
 		used := p.used[k].Load()
-		if used+bytes.node > p.node.ceiling(n) {
+		if used+bytes.node > ceiling.node {
 			if k == transfer {
 				p.crowded.Store(true)
 			}
-			return Hold{}, p.node.refuse()
+			return Hold{}, &p.node
 		}
 		if p.used[k].CompareAndSwap(used, used+bytes.node) {
 			break
@@ -145,6 +174,13 @@ func (h *Hold) Release() {
 	a := h.account
 	if a == nil {
 		return
+	}
+	if h.reserved {
+		a.pool.turns.release(h)
+		return
+	}
+	if h.lingers {
+		a.pool.lingering.Add(-h.bytes.node)
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()

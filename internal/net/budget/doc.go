@@ -7,6 +7,7 @@
 //     how long that takes, so the only way to get this memory back is to close the connection. The same goes for large
 //     headers of open calls, and for the calls of unauthenticated clients.
 //   - Work waits for the node: decoded requests, and room for their responses. It ends by itself, so it is enough to refuse more.
+//     Calls that need room for their responses take turns for a part of it.
 //
 // Large requests may fill only three quarters of a share, so that small ones still succeed during a flood. When transfers
 // fill theirs, the owner that holds the most loses connections, its slowest first.

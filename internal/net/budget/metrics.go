@@ -10,6 +10,9 @@ func (p *Pool) registerMetrics(r prometheus.Registerer) *prometheus.CounterVec {
 			Help: "Memory of requests and responses. Each kind may reach a quarter of connections.memory_bytes.",
 		}, func() float64 { return float64(p.used[k].Load()) }))
 	}
+	r.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+		Name: "switchyard_connections_memory_waiting_calls", Help: "Calls that wait their turn for memory for a response.",
+	}, p.turns.count))
 	refused := prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "switchyard_connections_memory_refused_total", Help: `Requests that were refused for lack of memory: limit="node" or limit="connection".`,
 	}, []string{"limit"})

@@ -71,6 +71,8 @@ type Pool struct {
 	quiet   atomic.Int64 // the tick until which no further closed connection is logged
 
 	keptByUnauthenticated atomic.Int64 // see Account.Keep
+	lingering             atomic.Int64 // see Account.Linger
+	turns                 turns        // see Account.Reserve
 
 	evicting sync.Mutex      // keeps two goroutines from making the same room
 	searched map[string]bool // owners for whom no room could be made during this tick
@@ -117,6 +119,7 @@ func (p *Pool) Watch(ctx context.Context) {
 		case <-ticker.C:
 		}
 		p.now.Add(1)
+		p.turns.retry()
 		p.debts.forgetPaid(time.Since(p.created))
 		p.evicting.Lock()
 		clear(p.searched)

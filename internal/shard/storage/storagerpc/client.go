@@ -53,6 +53,7 @@ type Client struct {
 	opts    ClientOptions
 	dial    []grpc.DialOption
 	meta    []string
+	patient chan struct{} // has an element for each open view of shard.Patient
 
 	mu     sync.Mutex
 	conn   *grpc.ClientConn
@@ -89,7 +90,7 @@ func NewClient(address string, opts ClientOptions) (*Client, error) {
 	if !opts.Secure {
 		dial = append(dial, grpc.WithTransportCredentials(insecure.NewCredentials()))
 	}
-	c := &Client{address: address, opts: opts, dial: append(dial, opts.DialOptions...)}
+	c := &Client{address: address, opts: opts, dial: append(dial, opts.DialOptions...), patient: make(chan struct{}, maxPatientViews)}
 	if err := c.open(); err != nil {
 		return nil, &shard.Error{Code: shard.InvalidConfig, ReplicaSet: opts.ReplicaSet, Reason: "the address " + address + " cannot be used", Err: err}
 	}

@@ -28,6 +28,14 @@ func (c *Client) View(ctx context.Context, kind v1.StorageCallKind, bucket shard
 	defer cancel()
 	stop := context.AfterFunc(c.ctx, cancel)
 	defer stop()
+	if shard.IsPatient(ctx) {
+		select {
+		case c.patient <- struct{}{}:
+			defer func() { <-c.patient }()
+		case <-ctx.Done():
+			return c.viewFailure(parent, ctx.Err())
+		}
+	}
 	stream, err := c.service().View(c.with(ctx))
 	if err != nil {
 		return c.viewFailure(parent, err)

@@ -44,7 +44,7 @@ type ServerOptions struct {
 	// the same time (default 64).
 	Readers int
 	// MaxViews limits the number of open views (default 256). More take turns, and are refused with
-	// OVERLOADED after ViewWait (default 2 s).
+	// OVERLOADED after ViewWait (default 10 s).
 	MaxViews int
 	ViewWait time.Duration
 	// ViewIdle ends a view that has not been used for this long (default 30 s), and ViewAge ends
@@ -68,7 +68,7 @@ func (o *ServerOptions) setDefaults() error {
 	def(&o.MaxBytes, 64<<20)
 	def(&o.Readers, 64)
 	def(&o.MaxViews, 256)
-	def(&o.ViewWait, 2*time.Second)
+	def(&o.ViewWait, 10*time.Second)
 	def(&o.ViewIdle, 30*time.Second)
 	def(&o.ViewAge, 5*time.Minute)
 	def(&o.Heartbeat, 500*time.Millisecond)

@@ -1,0 +1,197 @@
+package budget
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+)
+
+const (
+	// maxTurnWait is how long a call waits for its turn.
+	maxTurnWait = 10 * time.Second
+	// waiterBytes is the memory of a waiting call without its request.
+	waiterBytes = 12 << 10
+)
+
+// The parts of a share for work. Reservations and their waiters stay below the ceiling of large requests, and may go above it
+// when those have filled it, so neither shuts the other out.
+func (l *limit) forReserved() int64    { return l.share / 5 * 2 }
+func (l *limit) forWaiting() int64     { return l.share / 5 }
+func (l *limit) reserveCeiling() int64 { return l.share / 8 * 7 }
+
+// turns has the calls that wait for room for their responses. Its lock comes before that of an account.
+type turns struct {
+	mu sync.Mutex
+	turnBytes
+	lanes   []*lane // those with waiters, the next to be served first
+	waiters int
+}
+
+// turnBytes is what the calls of Reserve hold on a node or a connection.
+type turnBytes struct{ reserved, waiting int64 }
+
+// lane has the waiting calls of one owner to one method, in the order of their arrival.
+type lane struct {
+	owner, method string
+	waiters       []*waiter
+	bytes         int64
+}
+
+type waiter struct {
+	account      *Account
+	wants, holds int64
+	room         Hold
+	admitted     chan struct{}
+}
+
+// Reserve holds n bytes for the response to a call whose request is held already. Few responses come near their reservation, so
+// a call that does not fit waits for its turn. It returns OVERLOADED if too many are waiting, or if the wait or ctx ends.
+func (a *Account) Reserve(ctx context.Context, method string, request *Hold, n int) (Hold, error) {
+	if a == nil || n == 0 {
+		return Hold{}, nil
+	}
+	p, t := a.pool, &a.pool.turns
+	w := &waiter{account: a, wants: int64(n), holds: waiterBytes + request.bytes.node, admitted: make(chan struct{})}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	l := t.join(w, method)
+	if t.serve(); w.room.account != nil {
+		return w.room, nil
+	}
+	full := t.overflows(l, a)
+	if full == nil {
+		t.mu.Unlock()
+		full = w.wait(ctx)
+		t.mu.Lock()
+	}
+	if w.room.account != nil {
+		return w.room, nil
+	}
+	t.leave(l, slices.Index(l.waiters, w))
+	t.serve() // It may have held up smaller ones.
+	a.Waste(int(request.bytes.node))
+	if ctx.Err() != nil {
+		return Hold{}, p.node.err
+	}
+	return Hold{}, full.refuse()
+}
+
+// wait returns the limit to blame if the waiter has not been admitted.
+func (w *waiter) wait(ctx context.Context) *limit {
+	own, full := w.account.tryTake(work, waiterBytes, false)
+	if full != nil {
+		return full
+	}
+	defer own.Release()
+	select {
+	case <-w.admitted:
+	case <-ctx.Done():
+	case <-time.After(maxTurnWait):
+	}
+	return &w.account.pool.node
+}
+
+func (t *turns) join(w *waiter, method string) *lane {
+	a := w.account
+	a.mu.Lock()
+	owner := a.owner
+	a.mu.Unlock()
+	i := slices.IndexFunc(t.lanes, func(l *lane) bool { return l.owner == owner && l.method == method })
+	if i < 0 {
+		i, t.lanes = len(t.lanes), append(t.lanes, &lane{owner: owner, method: method})
+	}
+	l := t.lanes[i]
+	l.waiters = append(l.waiters, w)
+	l.bytes += w.holds
+	a.turns.waiting += w.holds
+	t.waiting += w.holds
+	t.waiters++
+	return l
+}
+
+func (t *turns) leave(l *lane, i int) {
+	w := l.waiters[i]
+	l.bytes -= w.holds
+	w.account.turns.waiting -= w.holds
+	t.waiting -= w.holds
+	t.waiters--
+	if l.waiters = slices.Delete(l.waiters, i, i+1); len(l.waiters) == 0 {
+		t.lanes = slices.DeleteFunc(t.lanes, func(other *lane) bool { return other == l })
+	}
+}
+
+// overflows returns the limit that waiters exceed, or nil. A lane must leave a quarter of the room that the others leave it.
+func (t *turns) overflows(l *lane, a *Account) *limit {
+	switch p := a.pool; {
+	case a.turns.waiting > p.connection.forWaiting():
+		return &p.connection
+	case l.bytes > 3*(p.node.forWaiting()-t.waiting):
+		return &p.node
+	}
+	return nil
+}
+
+// serve admits one call of each lane in turn. It stops at the first for which the node has no room, so that smaller ones
+// cannot starve it, but passes over those that only their own connection holds up.
+func (t *turns) serve() {
+	for i, k := 0, 0; i < len(t.lanes); {
+		l := t.lanes[i]
+		w := l.waiters[k]
+		switch t.admit(w) {
+		case nil:
+			t.lanes = append(slices.Delete(t.lanes, i, i+1), l)
+			t.leave(l, k)
+			k = 0
+		case &w.account.pool.node:
+			return
+		default:
+			if k++; k == len(l.waiters) {
+				i, k = i+1, 0
+			}
+		}
+	}
+}
+
+// admit gives a waiter its room, or returns the limit that has none.
+func (t *turns) admit(w *waiter) (full *limit) {
+	a, p := w.account, w.account.pool
+	n := p.counted(w.wants)
+	switch {
+	case a.turns.reserved > 0 && a.turns.reserved+n.connection > p.connection.forReserved():
+		return &p.connection
+	case t.reserved > 0 && t.reserved+n.node > p.node.forReserved():
+		return &p.node
+	}
+	if w.room, full = a.tryTake(work, w.wants, true); full == nil {
+		w.room.reserved = true
+		a.turns.reserved += n.connection
+		t.reserved += n.node
+		close(w.admitted)
+	}
+	return full
+}
+
+// release ends a reservation.
+func (t *turns) release(h *Hold) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	h.account.turns.reserved -= h.bytes.connection
+	t.reserved -= h.bytes.node
+	h.reserved = false
+	h.Release()
+	t.serve()
+}
+
+// retry finds the room that other work has given back, which is too frequent to look for waiters itself.
+func (t *turns) retry() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.serve()
+}
+
+func (t *turns) count() float64 {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return float64(t.waiters)
+}
