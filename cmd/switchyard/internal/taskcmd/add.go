@@ -244,7 +244,7 @@ func (f *addFlags) source(a *cli.App, args []string) (bulkadd.Source, error) {
 	case f.jsonl && len(args) > 0 && !stdin:
 		return nil, fmt.Errorf("unexpected argument %q; --jsonl reads standard input, so put < before a file's name", args[0])
 	case f.jsonl:
-		return bulkadd.Lines{In: input.NewLines(a.Stdin, maxLineBytes), Skip: blank}, nil
+		return &jsonLines{Source: bulkadd.Lines{In: input.NewLines(a.Stdin, maxLineBytes), Skip: blank}}, nil
 	case f.null && !stdin:
 		return nil, errors.New("--null applies to standard input only; add - to read from it")
 	case f.raw && !stdin:

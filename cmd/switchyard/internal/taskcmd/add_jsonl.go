@@ -120,7 +120,9 @@ func (r *lineReader) fieldsOf(line []byte) (map[string]json.RawMessage, error) {
 		return nil, fmt.Errorf("invalid JSON at column %d: %s; each line must be one whole object", wrong.Column, wrong.Cause)
 	}
 	d := json.NewDecoder(bytes.NewReader(line))
-	if first, _ := d.Token(); first != json.Delim('{') {
+	if first, _ := d.Token(); first == json.Delim('[') {
+		return nil, fmt.Errorf("a line must be one JSON object: %w", errJSONArray)
+	} else if first != json.Delim('{') {
 		return nil, errors.New(`a line must be one JSON object, such as {"payload": "hello"}`)
 	}
 	fields := map[string]json.RawMessage{}

@@ -133,7 +133,7 @@ func addStream(parent context.Context, a *cli.App, queue string, newReader func(
 		return cli.Exitf(cli.ExitInterrupted, "interrupted: the rest of the input was not added")
 	case unreadable && !f.jsonl:
 		return cli.Exitf(cli.ExitUsage, "standard input: %s, or pass the bytes through with --raw", msg)
-	case unreadable:
+	case unreadable, errors.Is(err, errJSONArray):
 		return cli.Exitf(cli.ExitUsage, "standard input: %s", msg)
 	case err != nil:
 		return cli.Exitf(code, "stopped before the end of the input: %s", msg)

@@ -71,3 +71,12 @@ func TestTaskLine_marksOnlyObjectsAndArraysAsJSON(t *testing.T) {
 		require.Equal(t, want, got.JSON, payload)
 	}
 }
+
+func TestJSONLines_anArrayGetsOneErrorThatNamesIt(t *testing.T) {
+	for first, want := range map[string]error{"[": errJSONArray, ` [{"id":"a"},`: errJSONArray, "[1]": nil, "[INFO] start": nil, "{}": nil} {
+		_, err := (&jsonLines{Source: bulkadd.Strings([]string{first})}).Next()
+		require.Equal(t, want, err, first)
+	}
+	_, err := readerWithoutFlags()([]byte("[{}]"), time.Time{})
+	require.ErrorIs(t, err, errJSONArray)
+}
