@@ -1,8 +1,13 @@
+# For the condition of a parent chart. This chart ignores it.
+enabled: true
+
 image:
   # Push the image to your registry, and name it here.
   repository: switchyard
   # Defaults to the chart's appVersion.
   tag: ""
+  # sha256:..., which replaces the tag.
+  digest: ""
   pullPolicy: IfNotPresent
   pullSecrets: []
 
@@ -19,11 +24,14 @@ members: 3
 removedSets: []
 
 # Databases. A replica set in one is a Deployment without a data volume, and may have an even number of members.
-# After you change a URL, restart its pods.
+# Nodes read the URL for each new connection, so a new password needs no restart.
 postgres: []
 # - secret: {name: SECRET, key: KEY}  # has the URL; or give it as url
 #   replicaSets: [s2, s3]             # defaults to all that no other entry names
 #   schemaPrefix: switchyard          # the schema of s2 is switchyard_s2
+#   schemas: {s2: other}              # exceptions to that
+#   mustExist: true                   # nodes never create tables
+#   createTables: true                # a Job creates those of a new replica set
 
 # A Secret with the keys cluster-secret and root-key. Without one, the chart generates it and keeps it across upgrades.
 # Tools that only render the chart, such as Argo CD, need it.
@@ -33,6 +41,7 @@ existingSecret: ""
 config: {}
 
 persistence:
+  # For new replica sets. See docs/kubernetes.md to enlarge the volumes of others.
   size: 20Gi
   storageClass: ""
 
@@ -43,6 +52,14 @@ resources:
 
 # "required" gives each member of a replica set its own machine. "preferred" is for trials on fewer machines.
 antiAffinity: required
+# A podAntiAffinity in it replaces the chart's. Jobs get only its nodeAffinity.
+affinity: {}
+# The labelSelector defaults to the members of the pod's replica set.
+topologySpreadConstraints: []
+# These replace the chart's contexts of all pods and containers. On OpenShift, which chooses the user,
+# set the first to {runAsNonRoot: true, seccompProfile: {type: RuntimeDefault}}.
+podSecurityContext: {}
+securityContext: {}
 nodeSelector: {}
 tolerations: []
 priorityClassName: ""
@@ -53,6 +70,8 @@ extraVolumes: []
 extraVolumeMounts: []
 
 preStop:
+  # Makes pods that are told to stop at once take turns. Turn it off for an image of e1517758, which lacks the flag.
+  reserve: true
   # How long a pod that is told to stop stays while another member of its replica set is down.
   waitSeconds: 300
   # How long it then keeps serving, until the services have stopped sending it traffic.
@@ -61,6 +80,14 @@ preStop:
 service:
   type: ClusterIP
   annotations: {}
+
+console:
+  # Serves the web console at NAME-console:7486.
+  enabled: false
+
+restore:
+  # Keeps a new cluster closed to clients until a backup has been restored.
+  wait: false
 
 # Lets only the nodes reach the ports between nodes. Without TLS, nothing else protects those.
 networkPolicy:
@@ -107,10 +134,17 @@ backup:
   # An API key with the right "admin", in the same form. Defaults to the root key.
   apiKey: {}
   keepLast: 7
-  # Further arguments, such as [--rate, 32MiB], [--keep-within, 720h] and [ID, --paused].
+  # Further arguments, such as [--rate, 32MiB], [--keep-within, 720h] and [ID, --frozen].
   createArgs: []
   pruneArgs: []
   restoreArgs: []
+  podAnnotations: {}
+  podLabels: {}
+  # For a private authority, mount its certificate and name the file in AWS_CA_BUNDLE.
+  extraEnv: []
+  extraVolumes: []
+  extraVolumeMounts: []
+  # Of all Jobs.
   resources:
     requests: {cpu: 100m, memory: 384Mi}
     limits: {memory: 384Mi}

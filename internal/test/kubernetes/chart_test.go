@@ -132,13 +132,14 @@ func TestAPIServer_admitsTheChartAndItsPodsAsRestricted(t *testing.T) {
 			_, err = try(podOf(t, o), create...)
 			require.NoError(t, err)
 		}
-		require.Equal(t, map[string]int{"default": 1, "all": 4, "others": 3, "postgres": 3}[name], pods)
+		require.Equal(t, map[string]int{"default": 1, "all": 4, "others": 4, "postgres": 4}[name], pods)
 	}
 
 	t.Run("budgets select their replica set, and services all nodes", func(t *testing.T) {
 		both := "pod/queue-s1-0 pod/queue-s2-0"
 		for name, want := range map[string]string{
 			"pdb/queue-s1": "pod/queue-s1-0", "pdb/queue-s2": "pod/queue-s2-0", "service/queue": both, "service/queue-admin": both, "service/queue-nodes": both,
+			"service/queue-console": both,
 		} {
 			selector := run(t, "kubectl", "get", "--namespace=all-ns", name, "--output",
 				`go-template={{range $k, $v := or .spec.selector.matchLabels .spec.selector}}{{$k}}={{$v}},{{end}}`)
@@ -151,6 +152,24 @@ func TestAPIServer_admitsTheChartAndItsPodsAsRestricted(t *testing.T) {
 			_, err := try("", append([]string{"helm", "upgrade", "sy", chart}, args...)...)
 			require.ErrorContains(t, err, "would change its engine")
 		}
+	})
+	t.Run("tables are created until that has succeeded once", func(t *testing.T) {
+		const in = "--namespace=postgres-ns"
+		jobs := func(tag string) []string {
+			run(t, "helm", "upgrade", "sy", chart, in, "--reuse-values", "--set", "image.tag="+tag)
+			return strings.Fields(run(t, "kubectl", "get", in, "jobs", "--output", "name"))
+		}
+		open := jobs("corrected")
+		require.Len(t, open, 1)
+		run(t, "kubectl", "patch", in, open[0], "--subresource=status", "--patch", `{"status":{"succeeded":1}}`)
+		require.Empty(t, jobs("next"))
+	})
+	t.Run("a larger size passes, and says how to enlarge the volumes", func(t *testing.T) {
+		upgrade := []string{"helm", "upgrade", "sy", chart, "--namespace=others-ns", "--reuse-values", "--set", "persistence.size=40Gi"}
+		require.Contains(t, run(t, upgrade...), "delete statefulset sy-s1 --cascade=orphan")
+		run(t, "kubectl", "delete", "--namespace=others-ns", "statefulset/sy-s1") // Orphaning needs a controller.
+		require.NotContains(t, run(t, upgrade...), "--cascade")
+		require.Contains(t, run(t, "kubectl", "get", "--namespace=others-ns", "statefulset/sy-s1", "--output", "yaml"), "40Gi")
 	})
 	t.Run("growing keeps the secrets and the running pods", func(t *testing.T) {
 		state := func() string {

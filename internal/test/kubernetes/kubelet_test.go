@@ -68,7 +68,16 @@ func (c *cluster) upgrade(args ...string) {
 		case o.Kind == "Certificate" && c.files["Secret/"+o.Spec.SecretName] == nil:
 			c.issue(o)
 		case o.Kind == "Service" && o.Spec.ClusterIP != "None":
-			c.serve(o.Metadata.Name, o.Spec.Ports[0].Port)
+			c.serve(o.Metadata.Name, o.Spec.Ports[0].Port, o.Spec.NotReady)
+		}
+	}
+}
+
+// runJobs runs the Jobs of the release.
+func (c *cluster) runJobs() {
+	for _, o := range c.objects {
+		if o.Kind == "Job" {
+			c.runJob(o.Metadata.Name)
 		}
 	}
 }
@@ -168,7 +177,7 @@ func (c *cluster) exec(name string, args ...string) (string, error) {
 	return string(out), err
 }
 
-// runJob runs the containers of a CronJob in turn, and returns their output.
+// runJob runs the containers of a Job or CronJob in turn, and returns their output.
 func (c *cluster) runJob(name string) (output string) {
 	p := c.create("job", name)
 	defer p.detach()

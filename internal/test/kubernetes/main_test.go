@@ -17,6 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/switchyard-dev/switchyard/internal/test/await"
+	"github.com/switchyard-dev/switchyard/internal/test/harness"
 	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
 
@@ -40,6 +41,14 @@ func TestMain(m *testing.M) {
 
 // runInNamespace runs the tests again in a network namespace, from which they reach only their pods.
 func runInNamespace() error {
+	// A pod has no C library.
+	if err := os.Setenv("CGO_ENABLED", "0"); err != nil {
+		return err
+	}
+	program, err := harness.Build(harness.Server)
+	if err != nil {
+		return err
+	}
 	dir, err := os.MkdirTemp("", "kube")
 	if err != nil {
 		return err
@@ -53,7 +62,7 @@ func runInNamespace() error {
 		}
 	}()
 	for _, args := range [][]string{
-		{"go", "build", "-o", filepath.Join(dir, "switchyard"), "../../../cmd/switchyard"},
+		{"install", program, filepath.Join(dir, "switchyard")}, // Pods link to it, so it must be on their file system.
 		{"ip", "netns", "add", name},
 		{"ip", "-n", name, "link", "set", "lo", "up"},
 		{"ip", "-n", name, "link", "add", "pods", "address", "02:00:00:00:00:01", "up", "type", "bridge"},
@@ -61,7 +70,7 @@ func runInNamespace() error {
 		append([]string{"ip", "netns", "exec", name}, os.Args...),
 	} {
 		c := exec.Command(args[0], args[1:]...)
-		c.Env, c.Stdout, c.Stderr = append(os.Environ(), "CGO_ENABLED=0", "KUBERNETES_TEST_SANDBOX="+dir), os.Stdout, os.Stderr
+		c.Env, c.Stdout, c.Stderr = append(os.Environ(), "KUBERNETES_TEST_SANDBOX="+dir), os.Stdout, os.Stderr
 		if err := c.Run(); err != nil {
 			return fmt.Errorf("%s: %w", strings.Join(args, " "), err)
 		}

@@ -22,6 +22,7 @@ type object struct {
 		Replicas    int
 		ServiceName string `yaml:"serviceName"`
 		ClusterIP   string `yaml:"clusterIP"`
+		NotReady    bool   `yaml:"publishNotReadyAddresses"`
 		Ports       []struct{ Port int }
 		Template    yaml.Node
 		JobTemplate struct{ Spec struct{ Template yaml.Node } } `yaml:"jobTemplate"`
@@ -37,7 +38,7 @@ type object struct {
 
 // template returns the template of the object's pods, or nil.
 func (o object) template() *yaml.Node {
-	return map[string]*yaml.Node{"StatefulSet": &o.Spec.Template, "Deployment": &o.Spec.Template, "CronJob": &o.Spec.JobTemplate.Spec.Template}[o.Kind]
+	return map[string]*yaml.Node{"StatefulSet": &o.Spec.Template, "Deployment": &o.Spec.Template, "Job": &o.Spec.Template, "CronJob": &o.Spec.JobTemplate.Spec.Template}[o.Kind]
 }
 
 type podSpec struct {

@@ -102,7 +102,7 @@ func (n *network) ServeDNS(w dns.ResponseWriter, query *dns.Msg) {
 }
 
 // serve passes each connection to a service on to a ready pod.
-func (n *network) serve(name string, port int) {
+func (n *network) serve(name string, port int, notReady bool) {
 	if n.services[name] {
 		return
 	}
@@ -116,18 +116,18 @@ func (n *network) serve(name string, port int) {
 			if err != nil {
 				return
 			}
-			go n.forward(client, port)
+			go n.forward(client, port, notReady)
 		}
 	}()
 }
 
-func (n *network) forward(client net.Conn, port int) {
+func (n *network) forward(client net.Conn, port int, notReady bool) {
 	defer client.Close()
 	var endpoints map[string]func() bool
 	n.change(func() { endpoints = maps.Clone(n.endpoints) })
 	var ready []string
 	for ip, isReady := range endpoints {
-		if isReady() {
+		if notReady || isReady() {
 			ready = append(ready, ip)
 		}
 	}

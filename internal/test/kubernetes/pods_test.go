@@ -192,11 +192,17 @@ func TestPods_doNotBootstrapAgainWhileOneHasData(t *testing.T) {
 }
 
 func TestPods_stayWhileAnotherMemberIsDown(t *testing.T) {
-	c := install(t, "--set", "preStop.pauseSeconds=0")
+	c := install(t, "--set", "preStop.pauseSeconds=0,console.enabled=true")
 	c.start(s1...)
 	c.awaitWhole(1)
 	l := c.startLoad()
-	c.finishDelete(s1[0], c.beginDelete(s1[0]))
+	first := c.beginDelete(s1[0])
+	<-first.exited
+	_, err := c.exec(s1[2], "health", "--can-stop", "--reserve")
+	require.ErrorContains(t, err, "sy-s1-0 has reserved")
+	_, err = c.exec(s1[2], "health", "--can-stop", "--reserve", "--address", c.running[s1[0]].ip+":7483")
+	require.ErrorContains(t, err, "own machine")
+	c.finishDelete(s1[0], first)
 	eventually(t, "the next pod knows", func() error {
 		if out, _ := c.exec(s1[2], "health", "--can-stop"); !strings.Contains(out, "sy-s1-0 is down") {
 			return errors.New(out)
@@ -238,6 +244,7 @@ func TestJobs_backUpToAVolumeAndRestoreIntoANewCluster(t *testing.T) {
 	key, err := os.ReadFile(file)
 	require.NoError(t, err)
 	c.files["Secret/backups"] = map[string]string{"key": string(key)}
+	c.runJobs()
 	c.start(s1...)
 	c.awaitWhole(1)
 	l := c.startLoad()

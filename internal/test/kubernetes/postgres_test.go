@@ -23,7 +23,7 @@ func TestChart_givesSetsInPostgreSQLADeploymentWithoutClaims(t *testing.T) {
 	needFlag(t)
 	var got []string
 	for _, o := range render(t, variants["postgres"]...) {
-		if o.template() == nil {
+		if o.template() == nil || o.Kind == "Job" {
 			continue
 		}
 		var template struct{ Spec podSpec }
@@ -31,12 +31,19 @@ func TestChart_givesSetsInPostgreSQLADeploymentWithoutClaims(t *testing.T) {
 		line := fmt.Sprint(o.Kind, " ", o.Metadata.Name, " ", len(o.Spec.Claims))
 		for _, e := range template.Spec.Containers[0].Env {
 			if strings.HasPrefix(e.Name, "SWITCHYARD_POSTGRES_") {
-				line += " " + e.Value + e.From.Secret.Name + e.From.Secret.Key
+				line += " " + e.Value
 			}
+		}
+		if s := template.Spec.Volumes[0].Secret; s.Name != "" {
+			line += " " + s.Name + "/" + s.Items[0].Key
 		}
 		got = append(got, line)
 	}
-	require.ElementsMatch(t, []string{"StatefulSet sy-s2 1", "Deployment sy-s3 0 sy-postgresurl-s3 shop_s3", "Deployment sy-s4 0 123uri switchyard_s4"}, got)
+	require.ElementsMatch(t, []string{
+		"StatefulSet sy-s2 1",
+		"Deployment sy-s3 0 true shop_s3 /switchyard-postgres/url true sy-postgres/url-s3",
+		"Deployment sy-s4 0 true single /switchyard-postgres/url true 123/uri",
+	}, got)
 	require.NotContains(t, run(t, append([]string{"helm", "template", "sy", chart}, variants["postgres"]...)...), "hunter2")
 }
 
@@ -96,6 +103,8 @@ func TestPods_onPostgreSQLAreReplacedByOthersUnderLoad(t *testing.T) {
 			c := install(t, append([]string{"--set", "backup.enabled=true,preStop.pauseSeconds=1,postgres[0].url=" + newDatabase(t)}, args...)...)
 			first, second, third := replicas("s1", "a"), replicas("s1", "b"), replicas("s1", "c")
 			c.start(first...)
+			c.awaitWaiting(first[0], "postgres.must_exist")
+			c.runJobs()
 			c.awaitHealthy(first)
 			l := c.startLoad()
 			l.work("live")
@@ -134,6 +143,7 @@ func TestPods_moveIntoPostgreSQLAndOutAgain(t *testing.T) {
 	l := c.startLoad()
 	move := func(from string, old, next []string, grown, shrunk string) {
 		c.upgrade("--set", values+","+grown)
+		c.runJobs()
 		c.start(next...)
 		c.awaitHealthy(slices.Concat(next, old))
 		_, err := c.exec(next[0], "shard", "weight", from, "0")

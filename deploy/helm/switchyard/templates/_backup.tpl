@@ -14,11 +14,17 @@ env:
   - {name: SWITCHYARD_BACKUP_KEY_FILE, value: /encryption/key}
   {{- end }}
   {{- include "switchyard.tlsEnv" $ | nindent 2 }}
+  {{- range $backup.extraEnv }}
+  - {{ toJson . }}
+  {{- end }}
 {{- with $backup.envSecret }}
 envFrom: [{secretRef: {name: {{ quote . }}}}]
 {{- end }}
 resources: {{ toJson $backup.resources }}
 volumeMounts:
+  {{- range $backup.extraVolumeMounts }}
+  - {{ toJson . }}
+  {{- end }}
   {{- if not $backup.location }}
   - {name: backups, mountPath: /backups}
   {{- end }}
@@ -34,14 +40,17 @@ volumeMounts:
 {{- define "switchyard.backupPod" -}}
 {{- $backup := .Values.backup -}}
 metadata:
-  labels:
-    {{- include "switchyard.labels" . | nindent 4 }}
-    app.kubernetes.io/component: backup
+  labels: {{ merge (dict "app.kubernetes.io/component" "backup") (include "switchyard.labels" . | fromYaml) ($backup.podLabels | default dict) | toJson }}
+  annotations: {{ $backup.podAnnotations | default dict | toJson }}
 spec:
   {{- include "switchyard.pod" . | nindent 2 }}
+  affinity: {{ pick (.Values.affinity | default dict) "nodeAffinity" | toJson }}
   restartPolicy: Never
   serviceAccountName: {{ quote $backup.serviceAccountName }}
   volumes:
+    {{- range $backup.extraVolumes }}
+    - {{ toJson . }}
+    {{- end }}
     {{- if not $backup.location }}
     - {name: backups, persistentVolumeClaim: {claimName: {{ $backup.persistence.existingClaim | default (print (include "switchyard.name" .) "-backups") | quote }}}}
     {{- end }}
@@ -51,4 +60,12 @@ spec:
     {{- if .Values.tls.enabled }}
     - {name: tls, secret: {secretName: {{ include "switchyard.clientSecret" . | quote }}, defaultMode: 288}}
     {{- end }}
+{{- end }}
+
+{{/* A pod that only mounts the volume for backups. */}}
+{{- define "switchyard.bindPod" -}}
+{{ include "switchyard.backupPod" . }}
+  containers:
+    - name: bind
+      {{- include "switchyard.backupContainer" (list . (list "version")) | nindent 6 }}
 {{- end }}

@@ -50,12 +50,16 @@ labels:
 enableServiceLinks: false
 automountServiceAccountToken: false
 securityContext:
+  {{- with .Values.podSecurityContext }}
+  {{- toYaml . | nindent 2 }}
+  {{- else }}
   runAsNonRoot: true
   runAsUser: 65532
   runAsGroup: 65532
   fsGroup: 65532
   fsGroupChangePolicy: OnRootMismatch
   seccompProfile: {type: RuntimeDefault}
+  {{- end }}
 imagePullSecrets: {{ toJson .Values.image.pullSecrets }}
 nodeSelector: {{ toJson .Values.nodeSelector }}
 tolerations: {{ toJson .Values.tolerations }}
@@ -64,13 +68,18 @@ priorityClassName: {{ quote .Values.priorityClassName }}
 
 {{/* What all containers have in common. */}}
 {{- define "switchyard.container" -}}
-image: {{ printf "%s:%s" .Values.image.repository (.Values.image.tag | default .Chart.AppVersion) | quote }}
+{{- $version := ternary (print ":" (.Values.image.tag | default .Chart.AppVersion)) (print "@" .Values.image.digest) (empty .Values.image.digest) -}}
+image: {{ print .Values.image.repository $version | quote }}
 imagePullPolicy: {{ .Values.image.pullPolicy }}
 terminationMessagePolicy: FallbackToLogsOnError
 securityContext:
+  {{- with .Values.securityContext }}
+  {{- toYaml . | nindent 2 }}
+  {{- else }}
   allowPrivilegeEscalation: false
   readOnlyRootFilesystem: true
   capabilities: {drop: [ALL]}
+  {{- end }}
 {{- end }}
 
 {{/* The variables with which a command uses the certificates in /tls. */}}
@@ -90,6 +99,12 @@ securityContext:
 {{- $_ := set $cluster "seeds" (list (printf "%s:7482" (include "switchyard.domain" .))) -}}
 {{- $own := dict "listen" ":7480" "data_dir" "/data" "cluster" $cluster "admin" (dict "listen" ":7485") -}}
 {{- $_ = set $own "access" (dict "root_key_file" "/secrets/root-key") -}}
+{{- if (.Values.console).enabled -}}
+  {{- $_ = set $own "console" (dict "listen" ":7486") -}}
+{{- end -}}
+{{- if (.Values.restore).wait -}}
+  {{- $_ = set $own "restore" (dict "wait" true) -}}
+{{- end -}}
 {{- if .Values.tls.enabled -}}
   {{- $files := dict "cert" "/tls/tls.crt" "key" "/tls/tls.key" "ca" "/tls/ca.crt" -}}
   {{- $_ = set $cluster "tls" $files -}}
@@ -100,4 +115,59 @@ securityContext:
   {{- $_ = set $cluster "allow_insecure" true -}}
 {{- end -}}
 {{- mergeOverwrite (deepCopy .Values.config) $own | toYaml -}}
+{{- end }}
+
+{{/* The end of a pod with a node's files: the mounts of its last container, and its volumes. Takes the root and an entry of postgres. */}}
+{{- define "switchyard.nodeFiles" }}
+{{- $ := first . }}
+{{- $database := last . }}
+    volumeMounts:
+      {{- if $database }}
+      - {name: switchyard-postgres, mountPath: /switchyard-postgres, readOnly: true}
+      {{- else }}
+      - {name: data, mountPath: /data}
+      {{- end }}
+      - {name: config, mountPath: /config, readOnly: true}
+      - {name: secrets, mountPath: /secrets, readOnly: true}
+      {{- if $.Values.tls.enabled }}
+      - {name: tls, mountPath: /tls, readOnly: true}
+      {{- end }}
+      {{- range $.Values.extraVolumeMounts }}
+      - {{ toJson . }}
+      {{- end }}
+volumes:
+  {{- with $database.secret }}
+  - {name: switchyard-postgres, secret: {secretName: {{ quote .name }}, defaultMode: 288, items: [{key: {{ quote .key }}, path: url}]}}
+  {{- end }}
+  - {name: config, configMap: {name: {{ include "switchyard.name" $ | quote }}}}
+  - {name: secrets, secret: {secretName: {{ include "switchyard.secret" $ | quote }}, defaultMode: 288}}
+  {{- if $.Values.tls.enabled }}
+  - {name: tls, secret: {secretName: {{ include "switchyard.nodeSecret" $ | quote }}, defaultMode: 288}}
+  {{- end }}
+  {{- range $.Values.extraVolumes }}
+  - {{ toJson . }}
+  {{- end }}
+{{- end }}
+
+{{/* Takes the root and a replica set. Kubernetes forbids changing the size in a StatefulSet that exists. */}}
+{{- define "switchyard.claimSize" -}}
+{{- $ := first . -}}
+{{- range ((lookup "apps/v1" "StatefulSet" $.Release.Namespace (print (include "switchyard.name" $) "-" (last .))).spec).volumeClaimTemplates -}}
+  {{- .spec.resources.requests.storage -}}
+{{- else -}}
+  {{- $.Values.persistence.size -}}
+{{- end -}}
+{{- end }}
+
+{{/* Takes the root, a purpose and a pod. The pod of a Job cannot change, so it is part of the name. */}}
+{{- define "switchyard.job" -}}
+apiVersion: batch/v1
+kind: Job
+metadata:
+  {{- include "switchyard.metadata" (list (first .) (printf "-%s-%.8s" (index . 1) (last . | sha256sum))) | nindent 2 }}
+spec:
+  # With pauses of up to 6 minutes, this lasts about 9 hours.
+  backoffLimit: 100
+  template:
+    {{- last . | nindent 4 }}
 {{- end }}

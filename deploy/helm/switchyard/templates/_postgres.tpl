@@ -17,7 +17,7 @@
 {{- $named := list -}}
 {{- $general := list -}}
 {{- range $entry := $root.Values.postgres -}}
-  {{- $own := dict "secret" (dict "name" (print (include "switchyard.name" $root) "-postgres") "key" (print "url-" $set)) "schemaPrefix" "switchyard" -}}
+  {{- $own := dict "secret" (dict "name" (print (include "switchyard.name" $root) "-postgres") "key" (print "url-" $set)) "schemaPrefix" "switchyard" "mustExist" true "createTables" true -}}
   {{- $entry = mergeOverwrite $own $entry -}}
   {{- if not $entry.replicaSets -}}
     {{- $general = append $general $entry -}}
@@ -29,4 +29,48 @@
   {{- fail (printf "several entries of postgres apply to %s; name each set once in their replicaSets" $set) -}}
 {{- end -}}
 {{- concat $named $general | first | default dict | toJson -}}
+{{- end }}
+
+{{/* Takes the root and a replica set. These are variables, because an older image ignores those that it does not know. */}}
+{{- define "switchyard.databaseEnv" -}}
+{{- $ := first . -}}
+{{- $database := include "switchyard.database" . | fromJson -}}
+{{- $env := dict "URL_FILE" "/switchyard-postgres/url" "WAIT" true "MUST_EXIST" $database.mustExist -}}
+{{- $_ := set $env "SCHEMA" (get ($database.schemas | default dict) (last .) | default (print $database.schemaPrefix "_" (last .))) -}}
+{{- range $.Values.extraEnv -}}
+  {{- if eq .name "SWITCHYARD_POSTGRES_URL" -}}
+    {{- $_ = unset $env "URL_FILE" -}}
+  {{- end -}}
+{{- end -}}
+{{- /* A node refuses a URL beside a file. */ -}}
+{{- if or (not $env.URL_FILE) (($.Values.config).postgres).url }}
+{{- $_ = unset $env "URL_FILE" }}
+- {name: SWITCHYARD_POSTGRES_URL, valueFrom: {secretKeyRef: {{ toJson $database.secret }}}}
+{{- end }}
+{{- range $name, $value := $env }}
+- {name: SWITCHYARD_POSTGRES_{{ $name }}, value: {{ quote $value }}}
+{{- end }}
+{{- end }}
+
+{{/* Takes the root and a replica set. The pod reaches the database as a node does. */}}
+{{- define "switchyard.tablesPod" -}}
+{{- $ := first . -}}
+metadata:
+  labels: {{ merge (dict "app.kubernetes.io/component" "tables") (include "switchyard.labels" $ | fromYaml) $.Values.podLabels | toJson }}
+  annotations: {{ toJson $.Values.podAnnotations }}
+spec:
+  {{- include "switchyard.pod" $ | nindent 2 }}
+  affinity: {{ pick ($.Values.affinity | default dict) "nodeAffinity" | toJson }}
+  restartPolicy: OnFailure
+  containers:
+    - name: tables
+      {{- include "switchyard.container" $ | nindent 6 }}
+      args: [postgres, migrate, --config, /config/switchyard.yaml]
+      env:
+        {{- include "switchyard.databaseEnv" . | nindent 8 }}
+        {{- range $.Values.extraEnv }}
+        - {{ toJson . }}
+        {{- end }}
+      resources: {{ toJson $.Values.backup.resources }}
+  {{- include "switchyard.nodeFiles" (list $ (include "switchyard.database" . | fromJson)) | nindent 2 }}
 {{- end }}

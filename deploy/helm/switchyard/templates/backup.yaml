@@ -40,6 +40,11 @@ spec:
             - name: restore
               {{- include "switchyard.backupContainer" (list . (concat (list "restore" "$(SWITCHYARD_BACKUP_LOCATION)") $backup.restoreArgs)) | nindent 14 }}
 {{- if not (or $backup.location $backup.persistence.existingClaim) }}
+{{- if not ((lookup "v1" "PersistentVolumeClaim" .Release.Namespace (print (include "switchyard.name" .) "-backups")).spec).volumeName }}
+---
+# Most storage classes bind a claim only when a pod uses it, and helm --wait waits for that.
+{{ include "switchyard.job" (list . "bind" (include "switchyard.bindPod" .)) }}
+{{- end }}
 ---
 apiVersion: v1
 kind: PersistentVolumeClaim

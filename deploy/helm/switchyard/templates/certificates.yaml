@@ -40,7 +40,7 @@ spec:
   dnsNames:
     - "*.{{ include "switchyard.domain" . }}"
     - localhost
-    {{- range list $name (print $name "-admin") }}
+    {{- range list $name (print $name "-admin") (and (.Values.console).enabled (print $name "-console")) | compact }}
     - {{ quote . }}
     - {{ . }}.{{ $.Release.Namespace }}
     - {{ . }}.{{ $.Release.Namespace }}.svc

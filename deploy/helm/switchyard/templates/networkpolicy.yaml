@@ -9,5 +9,8 @@ spec:
   policyTypes: [Ingress]
   ingress:
     - ports: [{port: 7480, protocol: TCP}, {port: 7483, protocol: TCP}, {port: 7485, protocol: TCP}]
+    {{- if (.Values.console).enabled }}
+    - ports: [{port: 7486, protocol: TCP}]
+    {{- end }}
     - from: [{podSelector: {{ $nodes }}}]
 {{- end }}

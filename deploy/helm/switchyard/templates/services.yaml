@@ -16,6 +16,8 @@ kind: Service
 metadata:
   {{- include "switchyard.metadata" (list . "-admin") | nindent 2 }}
 spec:
+  # No node is ready during a restore, or without a majority.
+  publishNotReadyAddresses: true
   selector:
     {{- include "switchyard.nodeLabels" . | nindent 4 }}
   ports:
@@ -37,3 +39,16 @@ spec:
     - {name: cluster, port: 7481, targetPort: cluster}
     - {name: gossip, port: 7482, targetPort: gossip}
     - {name: gossip-udp, port: 7482, targetPort: gossip-udp, protocol: UDP}
+{{- if (.Values.console).enabled }}
+---
+apiVersion: v1
+kind: Service
+metadata:
+  {{- include "switchyard.metadata" (list . "-console") | nindent 2 }}
+spec:
+  sessionAffinity: ClientIP
+  selector:
+    {{- include "switchyard.nodeLabels" . | nindent 4 }}
+  ports:
+    - {name: console, port: 7486, targetPort: console}
+{{- end }}

@@ -48,7 +48,17 @@ spec:
     spec:
       {{- include "switchyard.pod" . | nindent 6 }}
       terminationGracePeriodSeconds: {{ add .Values.preStop.waitSeconds .Values.preStop.pauseSeconds 40 }}
+      {{- with .Values.topologySpreadConstraints }}
+      topologySpreadConstraints:
+        {{- range . }}
+        - {{ set (deepCopy .) "labelSelector" (.labelSelector | default (fromJson $selector)) | toJson }}
+        {{- end }}
+      {{- end }}
       affinity:
+        {{- with .Values.affinity }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
+        {{- if not (hasKey (.Values.affinity | default dict) "podAntiAffinity") }}
         podAntiAffinity:
           {{- if eq .Values.antiAffinity "required" }}
           requiredDuringSchedulingIgnoredDuringExecution:
@@ -58,6 +68,7 @@ spec:
             {{- range list "kubernetes.io/hostname" "topology.kubernetes.io/zone" }}
             - {weight: 100, podAffinityTerm: {topologyKey: {{ . }}, labelSelector: {{ $selector }}}}
             {{- end }}
+        {{- end }}
       containers:
         - name: switchyard
           {{- include "switchyard.container" . | nindent 10 }}
@@ -69,8 +80,7 @@ spec:
             {{- if $database }}
             {{- /* Such a pod has no name in the DNS but the one made of its address, which the certificate covers. */}}
             {{- $host := ternary (print "{ip}." $domain) "{ip}" .Values.tls.enabled }}
-            - {name: SWITCHYARD_POSTGRES_URL, valueFrom: {secretKeyRef: {{ toJson $database.secret }}}}
-            - {name: SWITCHYARD_POSTGRES_SCHEMA, value: "{{ $database.schemaPrefix }}_{{ $set }}"}
+            {{- include "switchyard.databaseEnv" (list . $set) | nindent 12 }}
             - {name: SWITCHYARD_ADVERTISE, value: "{{ $host }}:7480"}
             - {name: SWITCHYARD_CLUSTER_ADVERTISE, value: "{{ $host }}:7481"}
             {{- else }}
@@ -94,6 +104,9 @@ spec:
             - {name: gossip-udp, containerPort: 7482, protocol: UDP}
             - {name: health, containerPort: 7483}
             - {name: admin, containerPort: 7485}
+            {{- if (.Values.console).enabled }}
+            - {name: console, containerPort: 7486}
+            {{- end }}
           # A node that hangs does not get the long grace period, which its preStop hook would use up.
           startupProbe: {httpGet: {path: /healthz, port: health}, periodSeconds: 2, timeoutSeconds: 2, failureThreshold: 150, terminationGracePeriodSeconds: 30}
           livenessProbe: {httpGet: {path: /healthz, port: health}, periodSeconds: 10, timeoutSeconds: 5, failureThreshold: 6, terminationGracePeriodSeconds: 30}
@@ -102,29 +115,9 @@ spec:
             # An update ignores the disruption budget, so it could stop this pod while another is being drained.
             preStop:
               exec:
-                command: [/switchyard, health, --can-stop, --wait, {{ int .Values.preStop.waitSeconds }}s, --then-pause, {{ int .Values.preStop.pauseSeconds }}s]
+                command: [/switchyard, health, --can-stop, {{ if dig "reserve" true .Values.preStop }}--reserve, {{ end }}--wait, {{ int .Values.preStop.waitSeconds }}s, --then-pause, {{ int .Values.preStop.pauseSeconds }}s]
           resources: {{ toJson .Values.resources }}
-          volumeMounts:
-            {{- if not $database }}
-            - {name: data, mountPath: /data}
-            {{- end }}
-            - {name: config, mountPath: /config, readOnly: true}
-            - {name: secrets, mountPath: /secrets, readOnly: true}
-            {{- if .Values.tls.enabled }}
-            - {name: tls, mountPath: /tls, readOnly: true}
-            {{- end }}
-            {{- range .Values.extraVolumeMounts }}
-            - {{ toJson . }}
-            {{- end }}
-      volumes:
-        - {name: config, configMap: {name: {{ quote $name }}}}
-        - {name: secrets, secret: {secretName: {{ include "switchyard.secret" . | quote }}, defaultMode: 288}}
-        {{- if .Values.tls.enabled }}
-        - {name: tls, secret: {secretName: {{ include "switchyard.nodeSecret" . | quote }}, defaultMode: 288}}
-        {{- end }}
-        {{- range .Values.extraVolumes }}
-        - {{ toJson . }}
-        {{- end }}
+      {{- include "switchyard.nodeFiles" (list . $database) | nindent 6 }}
   {{- if not $database }}
   volumeClaimTemplates:
     - apiVersion: v1
@@ -132,7 +125,7 @@ spec:
       metadata: {name: data}
       spec:
         accessModes: [ReadWriteOnce]
-        resources: {requests: {storage: {{ quote .Values.persistence.size }}}}
+        resources: {requests: {storage: {{ include "switchyard.claimSize" (list . $set) | quote }}}}
         {{- with .Values.persistence.storageClass }}
         storageClassName: {{ quote . }}
         {{- end }}

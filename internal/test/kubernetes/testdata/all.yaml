@@ -1,5 +1,5 @@
 # Every option of the chart, with values that are easy to render wrongly.
-image: {repository: team/switchyard, tag: "1.10", pullSecrets: [{name: pull}]}
+image: {repository: team/switchyard, tag: "1.10", digest: "sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef", pullSecrets: [{name: pull}]}
 nameOverride: queue
 clusterId: "1e3"
 replicaSets: 2
@@ -10,6 +10,13 @@ config:
   connections: {memory_bytes: 1073741824}
 persistence: {size: 1Ti, storageClass: fast}
 antiAffinity: preferred
+enabled: true
+console: {enabled: true}
+restore: {wait: true}
+affinity: {nodeAffinity: {requiredDuringSchedulingIgnoredDuringExecution: {nodeSelectorTerms: [{matchExpressions: [{key: disk, operator: Exists}]}]}}}
+topologySpreadConstraints: [{maxSkew: 1, topologyKey: rack, whenUnsatisfiable: DoNotSchedule}]
+podSecurityContext: {runAsNonRoot: true, seccompProfile: {type: RuntimeDefault}}
+securityContext: {runAsUser: 1000680000, allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
 nodeSelector: {disk: "true"}
 tolerations: [{key: dedicated, operator: Exists}]
 podAnnotations: {note: "a: b\n{{ c }}"}
@@ -33,4 +40,9 @@ backup:
   apiKey: {name: backups, key: api}
   createArgs: [--rate, 32MiB]
   pruneArgs: [--keep-within, 720h]
-  restoreArgs: [--paused]
+  restoreArgs: [--frozen]
+  podAnnotations: {inject: "false"}
+  podLabels: {team: "no"}
+  extraEnv: [{name: AWS_CA_BUNDLE, value: /authority/ca.crt}]
+  extraVolumes: [{name: authority, configMap: {name: authority}}]
+  extraVolumeMounts: [{name: authority, mountPath: /authority}]

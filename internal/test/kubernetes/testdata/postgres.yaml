@@ -3,4 +3,4 @@ replicaSets: 4
 removedSets: [s1]
 postgres:
   - {replicaSets: [s3], url: "postgres://u:hunter2@db/d?a=$(b)", schemaPrefix: shop}
-  - {replicaSets: [s4], secret: {name: "123", key: uri}}
+  - {replicaSets: [s4], secret: {name: "123", key: uri}, schemas: {s4: single}, createTables: false}
