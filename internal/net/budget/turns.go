@@ -9,7 +9,7 @@ import (
 
 const (
 	// maxTurnWait is how long a call waits for its turn.
-	maxTurnWait = 10 * time.Second
+	maxTurnWait = 30 * time.Second
 	// waiterBytes is the memory of a waiting call without its request.
 	waiterBytes = 12 << 10
 )
