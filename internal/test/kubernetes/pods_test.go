@@ -254,9 +254,12 @@ func TestJobs_backUpToAVolumeAndRestoreIntoANewCluster(t *testing.T) {
 	t.Log(c.runJob("sy-backup"))
 
 	c.loseVolumes(s1...)
-	c.upgrade(append(values, "--set", "clusterId=second")...)
+	c.upgrade(append(values, "--set", "clusterId=second,restore.wait=true")...)
 	c.start(s1...)
-	c.awaitWhole(1)
+	for _, name := range s1 {
+		c.awaitWaiting(name, "waits for a restore")
+	}
 	t.Log(c.runJob("sy-restore"))
+	c.awaitWhole(1)
 	l.verify("live", "kept")
 }
