@@ -86,7 +86,7 @@ func (c Config) validatePostgres() (err error) {
 	case c.Memory:
 		err = errors.New("postgres: the data cannot be both in memory and in PostgreSQL; remove memory or the URL")
 	case p.URL != "" && p.URLFile != "":
-		err = errors.New("postgres: set either url or url_file")
+		err = errors.New("postgres: set either url or url_file; if the file has only one, unset SWITCHYARD_POSTGRES_URL or SWITCHYARD_POSTGRES_URL_FILE")
 	case strings.Contains(p.URLFile, "://"):
 		err = errors.New("postgres.url_file: must be the path of a file; a URL belongs in postgres.url")
 	case p.URL != "":

@@ -92,12 +92,7 @@ func TestPostgres_anyNodeIsAWitnessUntilARestoreIsDeclared(t *testing.T) {
 	}
 
 	require.NoError(t, n.stop())
-	db, err := pgdb.Connect(t.Context(), pgdb.Config{URL: restored, Schema: "switchyard_s1"})
-	require.NoError(t, err)
-	defer db.Close()
-	store, err := db.Store(t.Context())
-	require.NoError(t, err)
-	require.NoError(t, db.AcceptLoss(t.Context(), store))
+	declareRestore(t, restored)
 	n = c.moveTo(n, restored)
 	workOff(t, n, n, "after", 1)
 
@@ -130,4 +125,41 @@ func TestPostgres_readsThatMayBeStaleCommitNothing(t *testing.T) {
 		}
 	}
 	require.Less(t, commits()-before, reads)
+}
+
+func declareRestore(t *testing.T, restored string) {
+	db, err := pgdb.Connect(t.Context(), pgdb.Config{URL: restored, Schema: "switchyard_s1"})
+	require.NoError(t, err)
+	defer db.Close()
+	store, err := db.Store(t.Context())
+	require.NoError(t, err)
+	require.NoError(t, db.AcceptLoss(t.Context(), store))
+}
+
+func TestPostgres_restoredSetWaitsForOneThatWasAddedAfterItsTime(t *testing.T) {
+	pg := pgtest.New(t)
+	c := newTestCluster(t).with(func(c *Config) { c.Postgres.URL = pg.URL() })
+	first := c.add("first", "s1", allRoles...)
+	c.bootstrap(first)
+	dump, err := pg.Dump()
+	require.NoError(t, err)
+	later := c.add("later", "s2", allRoles...)
+	await.NoError(t, "the replica set is added", func() error {
+		_, err := first.member.Cluster().AddReplicaSet(t.Context(), &v1.AddReplicaSetRequest{Name: "s2", Members: 1})
+		return err
+	})
+	half := func(n *testNode) bool { return n.member.Storage.BucketCounts()[shard.Active] == 16 }
+	await.True(t, "buckets have moved", func() bool { return half(later) })
+	require.NoError(t, later.stop())
+	require.NoError(t, first.stop())
+	require.NoError(t, pgtest.Exec(pg.URL(), "DROP SCHEMA switchyard_s1 CASCADE"))
+	require.NoError(t, pg.Load(dump))
+	declareRestore(t, pg.URL())
+
+	first = c.start(first.config)
+	c.add("frontend", "s1", RoleFrontend)
+	await.True(t, "it waits", func() bool { return strings.Contains(fmt.Sprint(first.member.Storage.Fenced()), "replica set s2") })
+	c.start(later.config)
+	await.NoError(t, "it serves", first.Ready)
+	require.True(t, half(first))
 }

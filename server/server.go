@@ -45,6 +45,7 @@ type Server struct {
 	frontend *frontend.Frontend
 	tokens   *tokens.Verifier // nil without an issuer
 	audit    *audit.Log
+	admits   func() error // see gateway.Gate.Ready
 	health   *health.Server
 	grpc     *grpc.Server
 	link     *link.Server
@@ -191,6 +192,7 @@ func newServer(config Config, logger *slog.Logger, test serverhook.Options, open
 	}
 	root, _ := rootKey(config.Access.RootKeyFile) // the core has reported any error
 	s.tokens, s.audit, s.rootKeySum = gate.Tokens, gate.Audit, sha256.Sum256([]byte(root))
+	s.admits = gate.Ready
 	if err := s.refuseOpen(gate); err != nil {
 		return nil, err
 	}
@@ -386,6 +388,9 @@ func (s *Server) look() error {
 	}
 	if err == nil {
 		err = s.core.Ready(time.Now())
+	}
+	if err == nil && s.config.has(RoleFrontend) {
+		err = s.admits()
 	}
 	was := s.status.Swap(&err)
 	if red := err != nil; red != (was != nil && *was != nil) {

@@ -65,6 +65,14 @@ const keysWait = time.Second
 var errKeysUnknown = reason.New(codes.Unavailable, reason.NotReady, nil,
 	"this node has not loaded the API keys yet, because it has not reached the store")
 
+// Ready returns an error while nobody can be let in, because that depends on the API keys and they are not known.
+func (g Gate) Ready() error {
+	if g.Keys != nil && g.Rules == nil && g.Keys.Directory() == nil {
+		return errKeysUnknown
+	}
+	return nil
+}
+
 // directory returns the API keys. A node that has just started knows them as soon as it reaches the
 // store, which the call needs anyway.
 func (g Gate) directory(ctx context.Context) (*access.Directory, error) {
@@ -234,7 +242,7 @@ func (g Gate) awaitKeys(ctx context.Context, m *method.Method) error {
 	}
 	return reason.New(codes.Unavailable, reason.NotReady, nil,
 		"this node has not reached the store, so it cannot tell whether this command needs an API key; see: switchyard shard info; "+
-			"to repair the store, use a storage node that has kept its data, or set access.root_key_file")
+			"to repair the store, use a node that has kept running or has kept its data directory, or restart this one with access.root_key_file")
 }
 
 // authorize returns the caller, and an error unless it has a right to the cluster.

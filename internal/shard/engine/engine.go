@@ -321,6 +321,8 @@ type Status struct {
 	// Former are the names and addresses of all members from before a recovery, for as long as the
 	// recovered member is the only one.
 	Former []Member
+	// Neighbours are the other replica sets of the cluster that a recovered member has found beside its rows.
+	Neighbours []string
 	// Voteless is set while this member has no vote and was not told that it should have none: it began
 	// without data and has not caught up, was not added yet, or was removed.
 	Voteless bool

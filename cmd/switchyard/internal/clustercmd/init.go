@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -335,6 +336,9 @@ func (l *layout) printStart(w io.Writer, nodes []node) {
 		fmt.Fprintf(w, "Copy each node's directory in %s to the same path on its machine.\nStart the nodes:\n\n", l.dir)
 	} else {
 		fmt.Fprint(w, "Start the nodes:\n\n")
+	}
+	if l.Postgres != nil && !l.Package && os.Getenv("SWITCHYARD_POSTGRES_URL") != "" {
+		fmt.Fprintln(w, "  unset SWITCHYARD_POSTGRES_URL   # the nodes read it from their "+postgresURLFile)
 	}
 	for _, n := range slices.Backward(nodes) {
 		if l.Package {

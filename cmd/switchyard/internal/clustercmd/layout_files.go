@@ -45,6 +45,7 @@ func openLayout(dir string) (l *layout, ca *certs.Authority, err error) {
 	if err != nil {
 		return nil, nil, cli.Usagef("%s: %w", path, err)
 	}
+	l.followURLs()
 	ca, err = certs.OpenAuthority(filepath.Join(dir, accesscmd.CAFile), filepath.Join(dir, accesscmd.CAKeyFile))
 	return l, ca, err
 }

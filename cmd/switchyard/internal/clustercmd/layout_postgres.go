@@ -7,10 +7,13 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/cli"
 	"github.com/switchyard-dev/switchyard/internal/base/text"
+	"github.com/switchyard-dev/switchyard/internal/base/textfile"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/pgengine/pgdb"
 	"github.com/switchyard-dev/switchyard/server"
 )
@@ -72,8 +75,18 @@ func (l *layout) schema(set string) string {
 
 func (d *databases) url(set string) string { return cmp.Or(d.URLs[set], d.URLs[firstSet]) }
 
+// followURLs takes over what has been written to the nodes' files in the directory since, such as a new password.
+func (l *layout) followURLs() {
+	for _, n := range slices.Backward(l.Nodes) {
+		if url, err := textfile.Read(filepath.Join(l.dir, n.Name, postgresURLFile)); err == nil && l.Postgres != nil {
+			l.Postgres.URLs[n.ReplicaSet] = cmp.Or(strings.TrimSpace(url), l.Postgres.url(n.ReplicaSet))
+		}
+	}
+}
+
 // printMigrations says how to create the tables of the replica sets that begin with one of these nodes.
 func (l *layout) printMigrations(w io.Writer, nodes []node) {
+	fmt.Fprintf(w, "\nEach has the database's URL and password in its %s; keep that up to date.\n", postgresURLFile)
 	heading := "\nThey wait for their tables. Create those, once:\n\n"
 	for _, n := range nodes {
 		first := l.Nodes[slices.IndexFunc(l.Nodes, func(o node) bool { return o.ReplicaSet == n.ReplicaSet })]

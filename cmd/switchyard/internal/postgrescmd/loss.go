@@ -66,7 +66,7 @@ func withAcceptance(a *cli.App, onlyIfStopped bool, c *cobra.Command) *cobra.Com
 		}
 		others := ""
 		if s.Cluster != "" {
-			others = ", and restart all other nodes of the cluster"
+			others = "; restart the other nodes of the cluster only when \"switchyard shard check\" passes"
 		}
 		return a.Done(storeView{t.schema, s}, "accepted the loss in %s; its nodes exit, so start them again%s", t.db, others)
 	}

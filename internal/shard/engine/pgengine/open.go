@@ -122,6 +122,11 @@ func (e *Engine) join(ctx context.Context, report pgdb.Report) (former []string,
 	if o.Exchange == nil || store.Lineage == "" {
 		return nil, e.announce(ctx)
 	}
+	if engine.Generation(store.Lineage) > 0 {
+		if e.known.neighbours, err = e.db.Neighbours(ctx, o.ClusterID, report.OtherStores); err != nil {
+			return nil, err
+		}
+	}
 	// The database may be a stale copy, so this member announces itself only after it has asked the others.
 	e.known.members = append(slices.DeleteFunc(members, named(e.self.ID)), pgdb.Member{Member: e.self})
 	return e.db.Addresses(ctx)

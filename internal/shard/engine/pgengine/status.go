@@ -19,6 +19,7 @@ type known struct {
 	master         string
 	term, commands int64
 	members        []pgdb.Member
+	neighbours     []string
 	level          feature.Level
 	elected        []time.Time
 	// stopped says why the database is stale, and unreachable why it cannot be used. ended says why the last attempt to lead has
@@ -92,6 +93,7 @@ func (e *Engine) Status() engine.Status {
 	s := engine.Status{
 		State: engine.Replica, Kind: engine.Kind{Shared: true}, Member: e.self.ID, Master: k.master, Term: uint64(k.term), Group: k.lineage,
 		Applied: uint64(k.commands), Logged: uint64(k.commands), Level: max(k.level, feature.Base), Started: e.began, Elected: k.elected,
+		Neighbours: k.neighbours,
 	}
 	s.WarningCode, s.Warning = e.warning(k)
 	switch t := e.serving(); {

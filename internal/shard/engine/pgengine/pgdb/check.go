@@ -60,7 +60,7 @@ func (db *DB) Check(ctx context.Context) (r Report, err error) {
 		return r, err
 	}
 	if r.OtherStores, err = db.otherStores(ctx); r.Lineage == "" && len(r.OtherStores) > 0 {
-		r.Warnings = append(r.Warnings, fmt.Sprintf("schema %s has no tasks yet, and does not see those of the other stores in this database: %s; see postgres.schema",
+		r.Warnings = append(r.Warnings, fmt.Sprintf("schema %s has no tasks yet, and does not see those of the other stores in this database: %.300s; see postgres.schema",
 			db.config.Schema, strings.Join(r.OtherStores, ", ")))
 	}
 	return r, err

@@ -5,6 +5,8 @@ import (
 	"crypto/rand"
 	"errors"
 
+	"github.com/jackc/pgx/v5"
+
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
 )
 
@@ -38,4 +40,18 @@ func (db *DB) AcceptLoss(ctx context.Context, was Store) error {
 		err = errors.New("its state has changed meanwhile; nothing was changed; run the command again")
 	}
 	return err
+}
+
+// Neighbours returns the replica sets of a cluster that are in these other schemas. A restored set may be older than they are.
+func (db *DB) Neighbours(ctx context.Context, cluster string, schemas []string) (sets []string, err error) {
+	for _, schema := range schemas {
+		var set string
+		err := db.bulk.QueryRow(ctx, `SELECT replica_set FROM `+pgx.Identifier{schema, "store"}.Sanitize()+` WHERE cluster = $1 AND lineage <> ''`, cluster).Scan(&set)
+		if err == nil {
+			sets = append(sets, set)
+		} else if !errors.Is(err, pgx.ErrNoRows) && !hasCode(err, insufficientPrivilege, undefinedColumn) && !IsDropped(err) {
+			return nil, err
+		}
+	}
+	return sets, nil
 }

@@ -189,11 +189,11 @@ func (s Store) AdoptedBy() string {
 	return engine.Origin(s.Lineage)
 }
 
-// otherStores returns the other schemas of the database that have Switchyard's tables, up to 20.
+// otherStores returns the other schemas of the database that have Switchyard's tables, up to 1000.
 func (db *DB) otherStores(ctx context.Context) (schemas []string, err error) {
 	err = db.bulk.QueryRow(ctx, `
 		SELECT ARRAY(SELECT schemaname::text FROM pg_tables WHERE schemaname <> $1 AND tablename = ANY($2)
-			GROUP BY 1 HAVING count(*) = $3 ORDER BY 1 LIMIT 20)`, db.config.Schema, tables, len(tables)).Scan(&schemas)
+			GROUP BY 1 HAVING count(*) = $3 ORDER BY 1 LIMIT 1000)`, db.config.Schema, tables, len(tables)).Scan(&schemas)
 	return schemas, err
 }
 
