@@ -265,11 +265,13 @@ func (d *dba) rotate() error {
 
 func (d *dba) limit() error {
 	table := func(name string) string { return d.keeper.schema() + "." + name }
+	all := "ALL TABLES IN SCHEMA " + d.keeper.schema()
 	limits := []struct{ set, lift, cause string }{
 		{readOnly, alterRole + " RESET ALL", "read-only"},
 		{"REVOKE INSERT ON " + table("journal") + " FROM " + pgtest.Role, "GRANT ALL ON " + table("journal") + " TO " + pgtest.Role, "permission denied"},
 		{"REVOKE ALL ON " + table("chunks") + " FROM " + pgtest.Role, "GRANT ALL ON " + table("chunks") + " TO " + pgtest.Role, "permission denied"},
 		{alterRole + " CONNECTION LIMIT 0", alterRole + " CONNECTION LIMIT -1", "too many connections"},
+		{"REVOKE INSERT ON " + all + " FROM " + pgtest.Role, "GRANT ALL ON " + all + " TO " + pgtest.Role, "permission denied"},
 	}
 	l := limits[d.rnd.IntN(len(limits))]
 	if d.say("%s", l.set); d.primary.pooler != nil && l == limits[3] {
@@ -279,7 +281,7 @@ func (d *dba) limit() error {
 	change := func(statement string) func() error {
 		return func() error { return d.eventually(waitLimit, d.sql(statement, endSessions)) }
 	}
-	return inTurn(change(l.set), d.stops(l.cause), d.shake, change(l.lift))
+	return inTurn(change(l.set), d.stops(l.cause), d.shake, d.stops(l.cause), change(l.lift))
 }
 
 // knowTime is how long the nodes get to tell each other of a commit.

@@ -20,6 +20,7 @@ func TestMaster_resignsIfItCannotWork(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct{ harm, heal, cause string }{
 		"an error on files": {"REVOKE ALL ON chunks FROM CURRENT_USER", "GRANT ALL ON chunks TO CURRENT_USER", "permission denied for table chunks"},
+		"failing writes":    {"REVOKE INSERT ON journal, members FROM CURRENT_USER", "GRANT ALL ON journal, members TO CURRENT_USER", "permission denied"},
 		"a lock on files":   {"BEGIN; LOCK chunks", "ROLLBACK", "its locks"},
 		"failing commits":   {"REVOKE INSERT ON journal FROM CURRENT_USER", "GRANT ALL ON journal TO CURRENT_USER", "permission denied for table journal"},
 	} {

@@ -90,10 +90,15 @@ func (f *follower) step() error {
 		e.fail(e.db.Explain(errors.New("its lost commits were accepted; start this node again")))
 		return nil
 	case yield:
-		e.fail(e.db.Explain(errors.New("another server is using it; stop that one, choose another schema, set postgres.standby, or run both as a cluster")))
+		why := "another server is using it; stop that one, choose another schema, set postgres.standby, or run both as a cluster"
+		if e.opts.Standby {
+			why = "another server has taken over; start this one again, and it waits as a standby"
+		}
+		e.fail(e.db.Explain(errors.New(why)))
 		return nil
 	case hesitate, shun, reportLoss:
-		return f.keepOff(ctx, l, v, now)
+		f.noteWork(f.keepOff(ctx, l, v, now))
+		return nil
 	}
 	e.opts.Marks.Add(markOf(l))
 	f.publish(l, v, now)
@@ -102,7 +107,21 @@ func (f *follower) step() error {
 	} else if v.step == takeOver {
 		f.takeOver(l)
 	}
-	return f.keepUp(l, now)
+	f.noteWork(f.keepUp(l, now))
+	return nil
+}
+
+// noteWork records the outcome of what follows a look. The journal can be read, so an error neither ends a term nor delays the next.
+func (f *follower) noteWork(err error) {
+	e, failing := f.e, ""
+	if err != nil && e.life.Err() == nil {
+		e.metrics.errors.Inc()
+		f.announced, failing = time.Time{}, e.db.Explain(err).Error()
+		e.warnings.Warn("a statement has failed; retrying", "error", failing)
+	}
+	if failing != e.knows().failing {
+		e.update(func(k *known) { k.failing = failing })
+	}
 }
 
 // keepOff handles a database that is not trusted. Nothing is written to a copy but the note that it is stale, which outlasts the
@@ -194,17 +213,17 @@ func (f *follower) publish(l pgdb.Look, v verdict, now time.Time) {
 	var was known
 	f.e.update(func(k *known) {
 		was = *k
-		if m := markOf(l); m != f.mark && m.Seq > 0 {
-			f.mark, k.progressed = m, f.e.uptime()
-		}
 		if k.term != l.Head.Term {
 			f.termSeen = now
 		}
 		k.lineage, k.stopped, k.unreachable, k.hesitant = f.lineage, v.why, "", v.step == hesitate
 		k.master, k.term, k.commands = master, l.Head.Term, l.Head.Commands
-		// By now, another master has a warning of its own if it fares no better.
-		if l.Head.Writer != f.own && !f.silent(now) && now.Sub(f.termSeen) >= f.silence {
-			k.ended = ""
+		if m := markOf(l); m != f.mark && m.Seq > 0 {
+			f.mark, k.progressed = m, f.e.uptime()
+			// By now, another master has a warning of its own if it fares no better.
+			if m.Writer != f.own && now.Sub(f.termSeen) >= f.silence {
+				k.ended = ""
+			}
 		}
 	})
 	if was.unreachable != "" {

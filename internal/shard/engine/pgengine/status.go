@@ -23,8 +23,8 @@ type known struct {
 	level          feature.Level
 	elected        []time.Time
 	// stopped says why the database is stale, and unreachable why it cannot be used. ended says why the last attempt to lead has
-	// failed, and unsafe which setting has been weakened.
-	stopped, unreachable, ended, unsafe string
+	// failed, failing why another statement does, and unsafe which setting has been weakened.
+	stopped, unreachable, ended, failing, unsafe string
 	// hesitant is set until the other nodes have been asked for their marks.
 	hesitant bool
 	// progressed is the uptime at which a new commit was last seen.
@@ -132,8 +132,8 @@ func (e *Engine) warning(k known) (shard.Code, string) {
 			text += "; now " + k.unreachable
 		}
 		return shard.LostCommits, text
-	case k.unreachable != "", k.ended != "":
-		return shard.StoreFailed, cmp.Or(k.unreachable, k.ended)
+	case k.unreachable != "", k.ended != "", k.failing != "":
+		return shard.StoreFailed, cmp.Or(k.unreachable, k.ended, k.failing)
 	case k.hesitant:
 		return shard.OutOfSync, "it is asking the other nodes whether its database is up to date"
 	case stuck != nil:
