@@ -2,6 +2,7 @@ package grouptest
 
 import (
 	"bytes"
+	"cmp"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -16,6 +17,11 @@ import (
 // contains part, the one with the most in it.
 func spoil(t *testing.T, dir, part string) {
 	t.Helper()
+	// A running member may be replacing its snapshot.
+	await.NoError(t, "a file for "+part+" is damaged", func() error { return trySpoil(dir, part) })
+}
+
+func trySpoil(dir, part string) error {
 	var victim string
 	var most []byte
 	err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
@@ -29,17 +35,16 @@ func spoil(t *testing.T, dir, part string) {
 		return err
 	})
 	if err != nil || victim == "" {
-		t.Fatalf("no file for %s: %v", part, err)
+		return cmp.Or(err, fs.ErrNotExist)
 	}
 	f, err := os.OpenFile(victim, os.O_WRONLY, 0)
 	if err != nil {
-		t.Fatal(err)
+		return err
 	}
 	defer f.Close()
 	at := len(most) / 2
-	if _, err := f.WriteAt([]byte{most[at] ^ 4}, int64(at)); err != nil {
-		t.Fatal(err)
-	}
+	_, err = f.WriteAt([]byte{most[at] ^ 4}, int64(at))
+	return err
 }
 
 func files(t *testing.T, dir string) (names []string) {
