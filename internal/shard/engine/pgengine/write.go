@@ -129,7 +129,7 @@ func (w *writer) commit(entry pgdb.Entry) error {
 			pause.Sleep(t.ctx)
 		}
 		if t.waiting() >= e.opts.Stuck && t.ctx.Err() == nil {
-			err = fmt.Errorf("it has resigned as the master, because it cannot commit to %w", e.db.Explain(err))
+			err := fmt.Errorf("it has resigned as the master, because it cannot commit to %w", e.db.Explain(err))
 			e.update(func(k *known) { k.ended = err.Error() })
 			t.end(err)
 		}
