@@ -35,7 +35,8 @@ The backups of each store count separately, and its newest is removed only by
 name. A cluster that starts again without its data is another store; one that
 was upgraded, grown or restored is the same. A backup that is being read stays.
 Nothing is removed if the newest backup is damaged, or another that would stay
-lacks files.`,
+lacks files. An older backup with a damaged manifest gets a warning, and stays
+until you name it.`,
 		Example: `  switchyard backup prune /var/backups/switchyard --keep-last 7
   switchyard backup prune s3://backups/switchyard --keep-within 30d --dry-run`,
 		RunE: func(c *cobra.Command, args []string) error {

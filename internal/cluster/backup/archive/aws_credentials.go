@@ -130,6 +130,8 @@ func (s *awsSettings) fromProfile(cc *credentials.CredContext, name string, via 
 		return v, nil
 	case p == nil:
 		return v, fmt.Errorf("no profile is named %q; check AWS_PROFILE, ~/.aws/config and ~/.aws/credentials", name)
+	case p["credential_process"] != "" && p["role_arn"] == "" && p["sso_role_name"] == "" && (p["aws_access_key_id"] == "" || p["aws_secret_access_key"] == ""):
+		return fromProcess(cc, p["credential_process"])
 	case p["role_arn"] == "" || via != nil && p["aws_access_key_id"] != "":
 		v, err = (&credentials.FileAWSCredentials{Profile: name}).RetrieveWithCredContext(cc)
 		if ini.IsErrDelimiterNotFound(err) || ini.IsErrEmptyKeyName(err) {

@@ -57,8 +57,11 @@ func (s *awsSettings) readFile(variable, base, prefix string) {
 		}
 		return
 	}
-	file, err := ini.LoadSources(ini.LoadOptions{AllowNestedValues: true, SpaceBeforeInlineComment: true}, data)
-	if err != nil {
+	options := ini.LoadOptions{AllowNestedValues: true, SpaceBeforeInlineComment: true}
+	file, err := ini.LoadSources(options, data)
+	options.PreserveSurroundedQuote = true
+	quoted, quotedErr := ini.LoadSources(options, data)
+	if err != nil || quotedErr != nil {
 		s.warn("%s is not a valid file of profiles", path) // The error would quote a line, which may be a secret.
 		return
 	}
@@ -68,6 +71,9 @@ func (s *awsSettings) readFile(variable, base, prefix string) {
 				s.profiles[name] = map[string]string{}
 			}
 			maps.Copy(s.profiles[name], section.KeysHash())
+			if command, ok := quoted.Section(section.Name()).KeysHash()["credential_process"]; ok {
+				s.profiles[name]["credential_process"] = command
+			}
 		}
 	}
 }

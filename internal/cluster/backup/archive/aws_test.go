@@ -60,6 +60,14 @@ source_profile = circle
 [profile mfa]
 role_arn = admin
 mfa_serial = 1
+[profile bare]
+credential_process = "%[2]s"
+[profile arguments]
+credential_process = "%[2]s" 'a b' "c"
+[profile wrapped]
+credential_process = "env true"
+[profile unclosed]
+credential_process = "%[2]s
 `
 
 func TestBucket_usesAmazonsSettingsOrNamesWhatIsWrong(t *testing.T) {
@@ -67,7 +75,10 @@ func TestBucket_usesAmazonsSettingsOrNamesWhatIsWrong(t *testing.T) {
 	defer server.Close()
 	dir := t.TempDir()
 	config, bundle := filepath.Join(dir, "config"), filepath.Join(dir, "bundle")
-	require.NoError(t, os.WriteFile(config, fmt.Appendf(nil, profiles, bundle), 0o600))
+	program := filepath.Join(dir, "my keys")
+	require.NoError(t, os.WriteFile(program, []byte(`#!/bin/sh
+echo '{"Version":1,"AccessKeyId":"process'$#'","SecretAccessKey":"s"}'`), 0o700))
+	require.NoError(t, os.WriteFile(config, fmt.Appendf(nil, profiles, bundle, program), 0o600))
 	require.NoError(t, os.WriteFile(bundle, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}), 0o600))
 	// The library reads the real environment, where nothing may lead to another server.
 	for _, variable := range os.Environ() {
@@ -84,6 +95,10 @@ func TestBucket_usesAmazonsSettingsOrNamesWhatIsWrong(t *testing.T) {
 	for _, c := range []struct{ variable, value, key, failure string }{
 		{"AWS_PROFILE", "keys", "me", ""},
 		{"AWS_PROFILE", "chain", "me_as_admin_as_backup", ""},
+		{"AWS_PROFILE", "bare", "process0", ""},
+		{"AWS_PROFILE", "arguments", "process2", ""},
+		{"AWS_PROFILE", "wrapped", "", "must print JSON"},
+		{"AWS_PROFILE", "unclosed", "", "unclosed quote"},
 		{"AWS_PROFILE", "web", "_as_pod", ""},
 		{"AWS_EC2_METADATA_DISABLED", "", "machine", ""},
 		{"AWS_CONTAINER_CREDENTIALS_FULL_URI", server.URL + "/role", "machine", ""},
@@ -127,4 +142,35 @@ func TestBucket_repeatsADownloadThatFails(t *testing.T) {
 	unknown := &net.OpError{Op: "dial", Err: &net.DNSError{IsNotFound: true}}
 	assert.False(t, passing(unknown, false), "a mistyped name")
 	assert.True(t, passing(unknown, true), "a name that has worked")
+}
+
+func TestSplitCommand_readsBackslashesAsThePlatformDoes(t *testing.T) {
+	assert.Equal(t, []string{"a b", `c"\d`, `\`, ""}, splitCommand(`a\ b  "c\"\d" '\' ""`, false))
+	assert.Equal(t, []string{`C:\a b\c`, `\\it's`}, splitCommand(`"C:\a b\c" \\it's`, true))
+}
+
+func TestBucket_signsForTheProfilesRegionUnlessTheServiceNamesAnother(t *testing.T) {
+	config := filepath.Join(t.TempDir(), "config")
+	require.NoError(t, os.WriteFile(config, []byte("[default]\nregion = profile"), 0o600))
+	for _, region := range []string{"profile", "lookup", "denial", "head"} {
+		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			switch {
+			case strings.HasSuffix(r.URL.Path, "/x"):
+				assert.Contains(t, r.Header.Get("Authorization"), "/"+region+"/s3/")
+				answerAsAmazon(w, r)
+			case region == "lookup":
+				fmt.Fprint(w, "<LocationConstraint>lookup</LocationConstraint>")
+			case region == "denial":
+				http.Error(w, "<Error><Code>AccessDenied</Code><Region>denial</Region></Error>", http.StatusForbidden)
+			case region == "head" && r.Method == http.MethodHead:
+				w.Header().Set(regionHeader, region)
+			default:
+				http.Error(w, "<Error><Code>AccessDenied</Code></Error>", http.StatusForbidden)
+			}
+		}))
+		t.Cleanup(server.Close)
+		a := inS3(t, "s3://bucket", map[string]string{"AWS_ENDPOINT_URL": server.URL, "AWS_CONFIG_FILE": config, "AWS_ACCESS_KEY_ID": "me", "AWS_SECRET_ACCESS_KEY": "s"})
+		_, err := a.Location.Get(t.Context(), "x", 100)
+		require.NoError(t, err)
+	}
 }

@@ -30,14 +30,14 @@ func (d directory) path(name string) string {
 func (d directory) Put(_ context.Context, name string, data []byte) error {
 	path := d.path(name)
 	dir := filepath.Dir(path)
-	if err := d.makeDir(dir); err != nil {
+	if err := makeDir(dir); err != nil {
 		return err
 	}
 	f, err := os.CreateTemp(dir, filepath.Base(path)+".*"+unfinished)
 	if err != nil {
 		return err
 	}
-	d.keepOwner(f.Name())
+	keepOwner(f.Name())
 	if _, err = f.Write(data); err == nil {
 		err = f.Sync()
 	}
@@ -52,15 +52,15 @@ func (d directory) Put(_ context.Context, name string, data []byte) error {
 }
 
 // makeDir is os.MkdirAll, but durable. Only the owner may read, because backups contain payloads.
-func (d directory) makeDir(dir string) error {
+func makeDir(dir string) error {
 	if _, err := os.Stat(dir); !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	if err := d.makeDir(filepath.Dir(dir)); err != nil {
+	if err := makeDir(filepath.Dir(dir)); err != nil {
 		return err
 	}
 	if err := os.Mkdir(dir, 0o700); err == nil {
-		d.keepOwner(dir)
+		keepOwner(dir)
 	} else if !errors.Is(err, fs.ErrExist) {
 		return err
 	}

@@ -61,7 +61,8 @@ func newBucket(where string, getenv func(string) string, notify func(string)) (L
 	b := &bucket{name: name, prefix: strings.TrimPrefix(path.Clean("/"+prefix), "/"), credentials: &awsCredentials{settings: settings}}
 	// The library needs a second attempt to follow a bucket to its region. It does not repeat the reading of a body.
 	client, err := minio.NewCore(endpoint.Host, &minio.Options{
-		Secure: endpoint.Scheme == "https", Region: settings.bucketRegion(), Creds: credentials.New(b.credentials), Transport: transport, MaxRetries: 2,
+		Secure: endpoint.Scheme == "https", Region: settings.bucketRegion(), Creds: credentials.New(b.credentials), MaxRetries: 2,
+		Transport: regionFallback{transport, settings.get("region")},
 	})
 	if err != nil {
 		return nil, err

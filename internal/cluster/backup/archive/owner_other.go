@@ -2,4 +2,4 @@
 
 package archive
 
-func (directory) keepOwner(string) {}
+func keepOwner(string) {}

@@ -8,10 +8,9 @@ import (
 	"syscall"
 )
 
-// keepOwner gives an entry that root has just made in the location to the owner of its directory, whose next backup needs it.
-func (d directory) keepOwner(path string) {
-	name, err := filepath.Rel(string(d), path)
-	if os.Geteuid() != 0 || err != nil || name == "." || !filepath.IsLocal(name) {
+// keepOwner gives an entry that root has just made to the owner of its directory, whose next backup needs it.
+func keepOwner(path string) {
+	if os.Geteuid() != 0 {
 		return
 	}
 	// The owner could swap the directory for a link, so both steps use one handle.

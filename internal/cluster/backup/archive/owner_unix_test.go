@@ -18,7 +18,7 @@ func TestCreate_leavesEverythingToTheOwnerOfTheDirectory(t *testing.T) {
 	if os.Chown(dir, 65534, 65534) == nil { // Only root can.
 		owner = 65534
 	}
-	newTable(1, 5).backUp(t, &Archive{Location: directory(dir)})
+	newTable(1, 5).backUp(t, &Archive{Location: directory(filepath.Join(dir, "new", "location"))})
 	require.NoError(t, filepath.Walk(dir, func(path string, info fs.FileInfo, err error) error {
 		require.NoError(t, err)
 		assert.EqualValues(t, owner, info.Sys().(*syscall.Stat_t).Uid, path)

@@ -106,7 +106,7 @@ func (a *Archive) verifySuccessors(ctx context.Context, r Retention, p Pruned, s
 		}
 	}
 	for _, e := range slices.Backward(p.Kept) {
-		if !losing[stores[e.Manifest.Origin()]] {
+		if e.Manifest == nil || !losing[stores[e.Manifest.Origin()]] {
 			continue
 		}
 		delete(losing, stores[e.Manifest.Origin()])
@@ -131,12 +131,12 @@ func keptDamaged(err error, ids ...string) error {
 var dataFile = regexp.MustCompile(`^data/(plain|[0-9a-f]{16})/[0-9a-f]{2}/[0-9a-f]{64}(\.\d+\.tmp)?$`)
 
 // garbage returns the files that none of some backups needs. It fails if one of those is incomplete, because a backup that
-// would be removed may then be the last good one.
+// would be removed may then be the last good one. A damaged manifest counts for no rule, so it is passed over unless it is the newest.
 func (a *Archive) garbage(ctx context.Context, kept []Entry) (garbage []Object, err error) {
-	files := map[string]int64{}
+	files := map[string]Object{}
 	err = a.Location.List(ctx, dataDir, func(o Object) error {
 		if dataFile.MatchString(o.Name) {
-			files[o.Name] = o.Size
+			files[o.Name] = o
 		}
 		return nil
 	})
@@ -146,9 +146,13 @@ func (a *Archive) garbage(ctx context.Context, kept []Entry) (garbage []Object, 
 	needed, unreadable := map[string]bool{}, map[string]bool{}
 	var broken []string
 	var firstDamage error
-	for _, e := range kept {
+	var lost []string
+	for i, e := range kept {
 		err := e.Err
 		switch m := e.Manifest; {
+		case errors.Is(err, ErrDamaged) && i < len(kept)-1:
+			a.notify("warning: %v; it stays, with the files that are older than the damage, until you add to this command: %s", err, e.ID)
+			lost, err = append(lost, manifestPath(e.ID)), nil
 		case err != nil:
 		case !m.Encrypted():
 			err = a.mark(ctx, nil, m, files, needed)
@@ -167,16 +171,35 @@ func (a *Archive) garbage(ctx context.Context, kept []Entry) (garbage []Object, 
 	if len(broken) > 0 {
 		return nil, keptDamaged(firstDamage, broken...)
 	}
-	for name, size := range files {
-		if !needed[name] && !unreadable[dataFile.FindStringSubmatch(name)[1]] {
-			garbage = append(garbage, Object{Name: name, Size: size})
+	// A damaged manifest may be put back from a copy, and does not say which files it needs.
+	spared, err := a.lastChange(ctx, lost)
+	if err != nil {
+		return nil, err
+	}
+	for name, o := range files {
+		if !needed[name] && (lost == nil || o.Modified.After(spared)) && !unreadable[dataFile.FindStringSubmatch(name)[1]] {
+			garbage = append(garbage, o)
 		}
 	}
 	return garbage, nil
 }
 
+// lastChange returns when the last of some manifests was changed, by the clock of the location.
+func (a *Archive) lastChange(ctx context.Context, names []string) (last time.Time, err error) {
+	if len(names) == 0 {
+		return last, nil
+	}
+	err = a.Location.List(ctx, manifestDir, func(o Object) error {
+		if slices.Contains(names, o.Name) && o.Modified.After(last) {
+			last = o.Modified
+		}
+		return nil
+	})
+	return last, err
+}
+
 // mark adds the files of a backup to needed, and checks that they exist.
-func (a *Archive) mark(ctx context.Context, key *Key, m *Manifest, files map[string]int64, needed map[string]bool) error {
+func (a *Archive) mark(ctx context.Context, key *Key, m *Manifest, files map[string]Object, needed map[string]bool) error {
 	if err := authenticate(m, key); err != nil {
 		return err
 	}

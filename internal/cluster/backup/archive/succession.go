@@ -102,13 +102,19 @@ func predecessors(earlier []Entry, s Source) map[string]Handover {
 		}
 	}
 	found, last := map[string]Handover{}, lastOfEach(earlier)
+	// A restore also replaces the store that had carried on that data. Only the first backup after it can tell which that was.
+	var replaced *Manifest
+	if restored != "" && !slices.ContainsFunc(last, func(m *Manifest) bool { return m.Origin() == s.Origin() || renamed(m, s) }) {
+		replaced = Stores(earlier)[restored]
+	}
 	for _, m := range last {
 		h := Handover{Sequence: m.Sequence}
-		if m.Origin() == restored && m.ID != s.RestoredFrom {
+		succeeded := m.Origin() == restored || m == replaced
+		if succeeded && m.ID != s.RestoredFrom {
 			h.Skipped = m.ID
 		}
 		if m.Origin() != s.Origin() {
-			if m.Origin() != restored && !renamed(m, s) {
+			if !succeeded && !renamed(m, s) {
 				continue
 			}
 			if _, known := found[m.Origin()]; !known {

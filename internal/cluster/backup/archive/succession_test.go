@@ -3,6 +3,7 @@ package archive
 import (
 	"context"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -102,4 +103,58 @@ func TestList_placesTheBackupsOfReleasesWithoutNumbers(t *testing.T) {
 		}
 	}
 	assert.Equal(t, made, prune(t, a, Retention{}))
+}
+
+func TestStores_followARestoreThatGoesBackPastOthers(t *testing.T) {
+	a, _ := inMemory(nil)
+	stores := func() int {
+		all, err := a.List(t.Context())
+		require.NoError(t, err)
+		return len(Current(all))
+	}
+	first := backUpOn(t, a, 1, Source{Cluster: "a"})
+	second := backUpOn(t, a, 2, Source{Cluster: "b", RestoredFrom: first.ID})
+	left, back := backUpOn(t, a, 3, Source{Cluster: "c", RestoredFrom: second.ID}), Source{Cluster: "d", RestoredFrom: first.ID}
+	for n := range 2 {
+		m := backUpOn(t, a, 4+n, back)
+		assert.Equal(t, 1, stores())
+		p, err := a.Prune(t.Context(), Retention{Last: 1}, true)
+		require.NoError(t, err)
+		require.Len(t, p.Kept, 2)
+		assert.Equal(t, []string{left.ID, m.ID}, []string{p.Kept[0].ID, p.Kept[1].ID})
+	}
+	for n, s := range []Source{left.Source, back, left.Source} {
+		backUpOn(t, a, 6+n, s)
+		assert.Equal(t, 2, stores(), "both live on")
+	}
+}
+
+func TestPrune_goesOnPastADamagedManifestButNotANewerFormat(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a, files := inMemory(nil)
+		odd := newTable(0, 20).backUp(t, a)
+		require.NoError(t, files.Put(t.Context(), manifestPath(odd.ID), nil))
+		_, err := a.Prune(t.Context(), Retention{Last: 1}, false)
+		require.ErrorIs(t, err, ErrDamaged, "it is the newest")
+		var said string
+		a.Notify = func(text string) { said += text }
+		for night := range 3 {
+			time.Sleep(time.Hour)
+			tb := newTable(uint64(night+1), 20)
+			tb.clock = day(night + 1)
+			m := tb.backUp(t, a)
+			p, err := a.Prune(t.Context(), Retention{Last: 1}, false)
+			require.NoError(t, err)
+			assert.Len(t, p.Kept, 2)
+			assert.Equal(t, night > 0, p.Bytes > 0)
+			requireRows(t, a, m.ID, tb.list())
+		}
+		assert.Contains(t, said, "warning: backup "+odd.ID)
+		require.NoError(t, a.Verify(t.Context(), odd), "its files have stayed")
+
+		odd.Format = 1000
+		require.NoError(t, a.putManifest(t.Context(), odd))
+		_, err = a.Prune(t.Context(), Retention{Last: 1}, false)
+		require.ErrorIs(t, err, ErrRefused)
+	})
 }
