@@ -8,10 +8,14 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"sync"
 )
 
 // unfinished ends the name of a file that is being written.
 const unfinished = ".tmp"
+
+// makingDir keeps one upload from using a directory before another has given it its owner.
+var makingDir sync.Mutex
 
 // directory is the absolute path of a location in the file system.
 type directory string
@@ -30,7 +34,10 @@ func (d directory) path(name string) string {
 func (d directory) Put(_ context.Context, name string, data []byte) error {
 	path := d.path(name)
 	dir := filepath.Dir(path)
-	if err := makeDir(dir); err != nil {
+	makingDir.Lock()
+	err := makeDir(dir)
+	makingDir.Unlock()
+	if err != nil {
 		return err
 	}
 	f, err := os.CreateTemp(dir, filepath.Base(path)+".*"+unfinished)
