@@ -941,7 +941,9 @@ type RestoredTask struct {
 	// Why it is dead.
 	Error string `protobuf:"bytes,5,opt,name=error,proto3" json:"error,omitempty"`
 	// Its time to live no longer applies.
-	Started       bool `protobuf:"varint,6,opt,name=started,proto3" json:"started,omitempty"`
+	Started bool `protobuf:"varint,6,opt,name=started,proto3" json:"started,omitempty"`
+	// It is dead because it waited for other tasks.
+	Waited        bool `protobuf:"varint,7,opt,name=waited,proto3" json:"waited,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1014,6 +1016,13 @@ func (x *RestoredTask) GetError() string {
 func (x *RestoredTask) GetStarted() bool {
 	if x != nil {
 		return x.Started
+	}
+	return false
+}
+
+func (x *RestoredTask) GetWaited() bool {
+	if x != nil {
+		return x.Waited
 	}
 	return false
 }
@@ -1135,9 +1144,11 @@ type RestoreTasksResponse struct {
 	// Their time to live is over.
 	Expired int64 `protobuf:"varint,4,opt,name=expired,proto3" json:"expired,omitempty"`
 	// An earlier restore has dealt with them.
-	Repeated      int64 `protobuf:"varint,5,opt,name=repeated,proto3" json:"repeated,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Repeated int64 `protobuf:"varint,5,opt,name=repeated,proto3" json:"repeated,omitempty"`
+	// How many of the restored ones had waited for other tasks.
+	RestoredWaited int64 `protobuf:"varint,6,opt,name=restored_waited,json=restoredWaited,proto3" json:"restored_waited,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *RestoreTasksResponse) Reset() {
@@ -1201,6 +1212,13 @@ func (x *RestoreTasksResponse) GetExpired() int64 {
 func (x *RestoreTasksResponse) GetRepeated() int64 {
 	if x != nil {
 		return x.Repeated
+	}
+	return 0
+}
+
+func (x *RestoreTasksResponse) GetRestoredWaited() int64 {
+	if x != nil {
+		return x.RestoredWaited
 	}
 	return 0
 }
@@ -1533,14 +1551,15 @@ const file_switchyard_v1_backup_proto_rawDesc = "" +
 	"wasWaiting\"\x17\n" +
 	"\x15ResumeRestoredRequest\"J\n" +
 	"\x16ResumeRestoredResponse\x120\n" +
-	"\x06queues\x18\x01 \x03(\v2\x18.switchyard.v1.QueueNameR\x06queues\"\xb5\x01\n" +
+	"\x06queues\x18\x01 \x03(\v2\x18.switchyard.v1.QueueNameR\x06queues\"\xcd\x01\n" +
 	"\fRestoredTask\x12\x12\n" +
 	"\x04body\x18\x01 \x01(\fR\x04body\x121\n" +
 	"\x06run_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x05runAt\x12\x1a\n" +
 	"\battempts\x18\x03 \x01(\x05R\battempts\x12\x12\n" +
 	"\x04dead\x18\x04 \x01(\bR\x04dead\x12\x14\n" +
 	"\x05error\x18\x05 \x01(\tR\x05error\x12\x18\n" +
-	"\astarted\x18\x06 \x01(\bR\astarted\"\x8e\x02\n" +
+	"\astarted\x18\x06 \x01(\bR\astarted\x12\x16\n" +
+	"\x06waited\x18\a \x01(\bR\x06waited\"\x8e\x02\n" +
 	"\x13RestoreTasksRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x16\n" +
@@ -1549,13 +1568,14 @@ const file_switchyard_v1_backup_proto_rawDesc = "" +
 	"\x05tasks\x18\x05 \x03(\v2\x1b.switchyard.v1.RestoredTaskR\x05tasks\x12\x16\n" +
 	"\x06offset\x18\x06 \x01(\x03R\x06offset\x12\x14\n" +
 	"\x05again\x18\a \x01(\bR\x05again\x12\x16\n" +
-	"\x06paused\x18\b \x01(\bR\x06paused\"\x98\x01\n" +
+	"\x06paused\x18\b \x01(\bR\x06paused\"\xc1\x01\n" +
 	"\x14RestoreTasksResponse\x12\x1a\n" +
 	"\brestored\x18\x01 \x01(\x03R\brestored\x12\x18\n" +
 	"\apresent\x18\x02 \x01(\x03R\apresent\x12\x14\n" +
 	"\x05ended\x18\x03 \x01(\x03R\x05ended\x12\x18\n" +
 	"\aexpired\x18\x04 \x01(\x03R\aexpired\x12\x1a\n" +
-	"\brepeated\x18\x05 \x01(\x03R\brepeated\"?\n" +
+	"\brepeated\x18\x05 \x01(\x03R\brepeated\x12'\n" +
+	"\x0frestored_waited\x18\x06 \x01(\x03R\x0erestoredWaited\"?\n" +
 	"\tQueueName\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\"\xd4\x01\n" +

@@ -41,7 +41,7 @@ type Extract struct {
 
 // Left is what cannot come back with the tasks of a queue.
 type Left struct {
-	// Dependencies counts the tasks that waited for others. They come back dead.
+	// Dependencies counts the tasks that waited for others and have come back dead. Only RestoreTasks can tell.
 	Dependencies int64 `json:"dependencies"`
 	// Dependents counts the links to tasks that waited for these.
 	Dependents  int64 `json:"dependents"`
@@ -82,7 +82,7 @@ func (x *Extract) Add(r record.Record) (err error) {
 		}
 	default:
 		if uid, ok := rows.UIDOf(space, key); ok && x.uids[uid] {
-			x.Left.count(space, key, value)
+			x.Left.count(space, value)
 			if seq, body, ok := rows.TaskRow(space, key); ok {
 				err = x.keep(taskRef{uid, seq}, body, r)
 			}
@@ -91,16 +91,12 @@ func (x *Extract) Add(r record.Record) (err error) {
 	return err
 }
 
-func (l *Left) count(space shard.Space, key, value []byte) {
+func (l *Left) count(space shard.Space, value []byte) {
 	switch space {
 	case rows.SpaceSchedules:
 		l.Schedules++
 	case rows.SpaceWatches:
 		l.Dependents++
-	case rows.SpaceHeld:
-		if f, err := rows.DecodeState(space, key, value); err == nil && f.Blocked() {
-			l.Dependencies++
-		}
 	case rows.SpaceOutbox:
 		if m, err := rows.DecodeMessage(0, value); err == nil && m.Kind != rows.MessageNote && m.Kind != rows.MessageCancel {
 			l.Outgoing++
@@ -171,7 +167,7 @@ func restoredTask(body, state record.Record) *v1.RestoredTask {
 	case f.State == rows.StoredDead:
 		t.Dead, t.Error = true, strings.ToValidUTF8(f.LastError, "")
 	case f.Blocked():
-		t.Dead, t.Error = true, "restored without its dependencies; redrive it once the tasks that it waited for are done"
+		t.Waited, t.Dead, t.Error = true, true, "restored without its dependencies; redrive it once the tasks that it waited for are done"
 	case at > 0:
 		t.RunAt = queues.Timestamp(at)
 	}

@@ -39,7 +39,8 @@ func TestRestoreTasks_bringsBackADeletedQueue(t *testing.T) {
 	call(n, n.DeleteQueue, `"queue":"q","force":true`)
 	resp, left := n.restoreQueue(b, false)
 	assert.EqualValues(t, len(want), resp.GetRestored())
-	assert.Equal(t, backup.Left{Dependencies: 1, Dependents: 1, Completed: 1}, left)
+	assert.Equal(t, backup.Left{Dependents: 1, Completed: 1}, left)
+	assert.EqualValues(t, 1, resp.GetRestoredWaited())
 	want[ids["leased"]], want[ids["retrying"]], want[ids["held"]] = "READY", "READY", "DEAD"
 	assert.Equal(t, want, n.states("q"))
 	assert.Equal(t, "boom", call(n, n.GetTask, `"queue":"q","id":%q`, ids["dead"]).GetTask().GetLastError())

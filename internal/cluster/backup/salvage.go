@@ -30,6 +30,7 @@ type Salvage struct {
 	Damaged []routing.Partition
 
 	buckets    uint32
+	census     map[string]int64
 	gaps       [][2][]byte
 	queues     map[routing.Partition]int32 // the number of partitions, by the root
 	partitions map[uint64]*remnant         // by uid
@@ -67,16 +68,18 @@ type QueueLoss struct {
 	Queue     string `json:"queue"`
 	Salvaged  int64  `json:"salvaged_tasks"`
 	Tasks     int64  `json:"lost_tasks"`
-	// Uncounted is the number of partitions whose counts are lost too, so that Tasks may be too low.
+	// AtMost equals Tasks if that is exact. Otherwise the loss is between the two.
+	AtMost int64 `json:"lost_tasks_at_most"`
+	// Uncounted is the number of partitions whose counts are lost too.
 	Uncounted int `json:"uncounted_partitions"`
 	// Settings are lost, and Schedules may be.
 	Settings  bool `json:"settings"`
 	Schedules bool `json:"schedules"`
 }
 
-// NewSalvage begins the first pass over a backup with so many buckets.
-func NewSalvage(buckets uint32) *Salvage {
-	return &Salvage{buckets: buckets, queues: map[routing.Partition]int32{}, partitions: map[uint64]*remnant{}, kept: map[taskRef]bool{}}
+// NewSalvage begins the first pass over a backup with so many buckets. census is Census.Tasks, or nil.
+func NewSalvage(buckets uint32, census map[string]int64) *Salvage {
+	return &Salvage{buckets: buckets, census: census, queues: map[routing.Partition]int32{}, partitions: map[uint64]*remnant{}, kept: map[taskRef]bool{}}
 }
 
 // Gap notes that the records in [from, to) are lost. A nil end is that of the backup.
@@ -159,12 +162,28 @@ func (s *Salvage) Plan(had *v1.BackupCounts, now time.Time) (*Loss, error) {
 		if loss.Tasks -= q.Salvaged; q.Settings {
 			loss.UnknownQueues--
 		}
-		if q.Settings || q.Uncounted > 0 || len(s.Damaged) > damaged {
+		if q.Settings || q.Tasks > 0 || q.Uncounted > 0 || len(s.Damaged) > damaged {
 			loss.Queues = append(loss.Queues, q)
 		}
 	}
 	slices.SortFunc(s.added, func(a, b record.Record) int { return bytes.Compare(a.Key, b.Key) })
+	s.bound(loss)
 	return loss, nil
+}
+
+// bound sets the most that each queue can have lost.
+func (s *Salvage) bound(loss *Loss) {
+	unexplained := loss.Tasks
+	for _, q := range loss.Queues {
+		unexplained -= q.Tasks
+	}
+	for _, q := range loss.Queues {
+		q.AtMost = q.Tasks
+		// Even if no partition is uncounted, one of a sticky queue may have gone without a trace.
+		if _, exact := s.census[routing.Root(q.Namespace, q.Queue).Key()]; !exact {
+			q.AtMost += max(unexplained, 0)
+		}
+	}
 }
 
 // identify names the partitions that have lost their meta rows, by the hash in their other rows. It returns the uids of each queue.
@@ -172,6 +191,11 @@ func (s *Salvage) identify() map[routing.Partition][]uint64 {
 	byQueue, nameless := map[routing.Partition][]uint64{}, map[uint32]uint64{}
 	for root := range s.queues {
 		byQueue[root] = nil
+	}
+	for key := range s.census {
+		if root, ok := routing.ParseKey(key); ok {
+			byQueue[root] = nil
+		}
 	}
 	for uid, p := range s.partitions {
 		if root := p.id.Sibling(0); p.meta {
@@ -217,6 +241,9 @@ func (s *Salvage) planQueue(root routing.Partition, uids []uint64, now time.Time
 		if id := root.Sibling(n); !counted[id] && s.touches(rows.SpaceMeta, id.Hash(), []byte(id.Key())) {
 			q.Uncounted++
 		}
+	}
+	if had, ok := s.census[root.Key()]; ok {
+		q.Tasks = max(had-q.Salvaged, 0)
 	}
 	if !q.Settings {
 		return q, nil

@@ -28,11 +28,17 @@ func TestSalvage_givesASoundStoreAndCountsTheLossWhereverTheGapIs(t *testing.T) 
 	}
 	b := old.backUp()
 	all := b.records()
+	census := backup.NewCensus()
+	require.NoError(t, census.Add(b.rows))
 	const width = 7
 	for first := 0; first < len(all); first += width {
 		t.Run(strconv.Itoa(first), func(t *testing.T) {
 			t.Parallel()
-			s := backup.NewSalvage(b.source.GetBucketCount())
+			counts := census.Tasks
+			if first/width%3 == 2 { // as in the backup of an older version
+				counts = nil
+			}
+			s := backup.NewSalvage(b.source.GetBucketCount(), counts)
 			var left, end []byte
 			for i, r := range all {
 				if i == first+width {
@@ -53,8 +59,12 @@ func TestSalvage_givesASoundStoreAndCountsTheLossWhereverTheGapIs(t *testing.T) 
 			lost := 0
 			for _, q := range []string{"a", "b", "ordered"} {
 				missing := n.checkSalvaged(q, old.states(q))
-				named := slices.ContainsFunc(loss.Queues, func(l *backup.QueueLoss) bool { return l.Queue == q && (int(l.Tasks) == missing || l.Uncounted > 0) })
-				assert.True(t, missing == 0 || named || loss.UnknownQueues > 0, q)
+				if i := slices.IndexFunc(loss.Queues, func(l *backup.QueueLoss) bool { return l.Queue == q }); i >= 0 {
+					l := loss.Queues[i]
+					assert.True(t, int(l.Tasks) <= missing && missing <= int(l.AtMost) && (counts == nil || l.Tasks == l.AtMost), "%d missing: %+v", missing, l)
+				} else {
+					assert.True(t, missing == 0 || counts == nil && loss.UnknownQueues > 0, q)
+				}
 				lost += missing
 			}
 			assert.EqualValues(t, lost, loss.Tasks)

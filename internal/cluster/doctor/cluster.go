@@ -38,6 +38,9 @@ func judgeStore(r *report, f Facts) string {
 	if f.StoreError != "" {
 		r.add(Error, "", advice, "the store cannot be described: %s", f.StoreError)
 	}
+	if f.NoStore {
+		r.add(Error, "", "start all nodes; if the cluster is new, run switchyard cluster bootstrap", "the cluster has no store yet, or no node with data answers")
+	}
 	for _, a := range f.Alerts {
 		level := Error
 		if a.Mild {
@@ -68,17 +71,21 @@ func judgeVersions(r *report, f Facts) string {
 			groups = append(groups, v+" on "+strings.Join(byVersion[v], ", "))
 		}
 		r.add(Warning, "", "upgrade the other nodes; see docs/upgrading.md", "the nodes differ: %s", strings.Join(groups, "; "))
+	} else if f.NoStore {
+		return "version " + versions[0]
 	} else if newest := slices.Min(supported); f.Level < newest && !slices.ContainsFunc(f.Members, Member.troubled) {
 		r.add(Warning, "", "once you no longer need to go back, run "+feature.FinishCommand, "the feature level is %d, but all running nodes support %d", f.Level, newest)
 	}
 	return when(true, "version %s, feature level %d", versions[0], f.Level)
 }
 
-// troubled reports whether a node is in no state for an upgrade. That includes those of a cluster that has yet to be
-// bootstrapped, and will then begin at the newest level.
+// troubled reports whether a node is in no state for an upgrade.
 func (m Member) troubled() bool { return m.Gone || m.Node != nil && m.Node.NotReady != "" }
 
 func judgeBackup(r *report, f Facts) string {
+	if f.NoStore {
+		return ""
+	}
 	last, unrestored := int64(-1), ""
 	for _, m := range f.answered() {
 		if at := m.Node.LastBackup; at != nil && *at > last {

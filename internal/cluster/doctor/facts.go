@@ -83,6 +83,8 @@ type Facts struct {
 	// Alerts are those of the store, unless StoreError says why they are unknown.
 	Alerts     []Alert
 	StoreError string
+	// NoStore says that no node with data answers, as before a bootstrap. Level then means nothing.
+	NoStore bool
 }
 
 // Member is a node as the cluster sees it.

@@ -23,8 +23,9 @@ import (
 // returning is a task on its way back.
 type returning struct {
 	rows.Message
-	key  string // see keyhome.Of
-	home *int32 // if a partition has named it
+	key    string // see keyhome.Of
+	home   *int32 // if a partition has named it
+	waited bool
 }
 
 // RestoreTasks adds tasks of a backup to a queue; see BackupService.
@@ -49,13 +50,18 @@ func (q *Queues) RestoreTasks(ctx context.Context, req *v1.RestoreTasksRequest) 
 		if m.Number = uint64(i + 1); spec == nil {
 			resp.Expired++
 		} else {
-			tasks = append(tasks, &returning{Message: m, key: keyhome.Of(spec.GetKey(), spec.GetUnique().GetValue())})
+			tasks = append(tasks, &returning{Message: m, waited: t.GetWaited(), key: keyhome.Of(spec.GetKey(), spec.GetUnique().GetValue())})
 		}
 	}
 	if tasks, err = q.onlyMissing(ctx, row, tasks, resp); err != nil {
 		return nil, err
 	}
 	resp.Restored = int64(len(tasks))
+	for _, t := range tasks {
+		if t.waited {
+			resp.RestoredWaited++
+		}
+	}
 	if err := q.deliverRestored(ctx, row, tasks); err != nil {
 		return nil, err
 	}

@@ -142,6 +142,7 @@ func fetch(ctx context.Context, client v1.BackupServiceClient, rate int64, s *ar
 		return err
 	}
 	var counts *v1.BackupCounts
+	census := backup.NewCensus()
 	err = cli.EachOf(stream, func(resp *v1.CreateBackupResponse) error {
 		silence.Stop()
 		defer silence.Reset(maxSilence)
@@ -150,12 +151,12 @@ func fetch(ctx context.Context, client v1.BackupServiceClient, rate int64, s *ar
 				BucketCount: from.GetBucketCount(), FeatureLevel: from.GetFeatureLevel(), Version: from.GetVersion(), RestoredFrom: from.GetRestoredFrom()}
 		}
 		counts, s.OldestQueue = resp.GetCounts(), backup.OldestQueue(resp.GetRows(), s.OldestQueue)
-		return add(resp.GetRows())
+		return cmp.Or(add(resp.GetRows()), census.Add(resp.GetRows()))
 	})
 	if err == nil && counts == nil {
 		err = errors.New("the node ended the backup early")
 	}
-	*n = archive.Counts{Rows: counts.GetRows(), Tasks: counts.GetTasks(), Queues: counts.GetQueues(), APIKeys: counts.GetApiKeys()}
+	*n = archive.Counts{Rows: counts.GetRows(), Tasks: counts.GetTasks(), Queues: counts.GetQueues(), APIKeys: counts.GetApiKeys(), ByQueue: census.Tasks}
 	return cmp.Or(context.Cause(ctx), err)
 }
 

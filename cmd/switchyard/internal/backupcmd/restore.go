@@ -27,6 +27,9 @@ const requestBytes = 512 << 10
 // repairTime bounds the repair of one partition, which reads all of its rows several times.
 const repairTime = time.Hour
 
+// diagnosisTime bounds the search for the cause of an error.
+const diagnosisTime = 5 * time.Second
+
 // restoreOptions are the flags of the command.
 type restoreOptions struct {
 	*place
@@ -104,7 +107,7 @@ func (o *restoreOptions) runE(c *cobra.Command, args []string) error {
 		defer release()
 		s := &source{place: o.place, ar: ar, m: m, limit: backup.Throttle{BytesPerSecond: limit}}
 		if o.salvage {
-			s.salvage = backup.NewSalvage(m.BucketCount)
+			s.salvage = backup.NewSalvage(m.BucketCount, ar.Census(m))
 		}
 		return o.start(ctx, s)
 	})
@@ -117,8 +120,8 @@ func (o *restoreOptions) start(ctx context.Context, s *source) error {
 		if err != nil {
 			return explain(o.a, err)
 		} else if resp.GetLevel() < uint32(feature.Fourth) {
-			return cli.Exitf(cli.ExitRefused, "--frozen, --salvage and --queue need feature level %d, but the store is at %d; upgrade all nodes, and run: %s",
-				feature.Fourth, resp.GetLevel(), feature.FinishCommand)
+			return unlessNoStore(ctx, o.a, cli.Exitf(cli.ExitRefused, "--frozen, --salvage and --queue need feature level %d, but the store is at %d; upgrade all nodes, and run: %s",
+				feature.Fourth, resp.GetLevel(), feature.FinishCommand))
 		}
 	}
 	if o.queue != "" {
@@ -128,6 +131,19 @@ func (o *restoreOptions) start(ctx context.Context, s *source) error {
 		s.ar.Notify("warning: with --paused, tasks and results whose time has run out since the backup are removed at once; --frozen keeps them")
 	}
 	return s.restore(ctx, &o.begin)
+}
+
+// unlessNoStore returns err, unless its cause is that the nodes have no store.
+func unlessNoStore(ctx context.Context, a *cli.App, err error) error {
+	if reason.Of(err) == reason.RestoreRefused {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, diagnosisTime)
+	defer cancel()
+	if store, unknown := a.Cluster().DescribeStore(ctx, &v1.DescribeStoreRequest{}); unknown != nil || !cli.NoStore(store) {
+		return err
+	}
+	return cli.Exitf(cli.ExitUnavailable, "the cluster has no store yet, or no node with data answers; if it is new, start all nodes and run: %s", a.ServerCommand("cluster bootstrap"))
 }
 
 func chooseOne(ctx context.Context, ar *archive.Archive, ids []string) (*archive.Manifest, error) {
@@ -161,7 +177,7 @@ func (s *source) restore(ctx context.Context, begin *v1.RestoreBackupRequest_Beg
 	if err := talk(ctx, a, begin, func(*conversation) error { return nil }); reason.Of(err) == reason.UnknownMethod {
 		return cli.Exitf(cli.ExitRefused, "the node at %s runs a version without restores, or a proxy reaches it over HTTP/1.1; upgrade it, or connect directly", a.Address)
 	} else if err != nil {
-		return err
+		return unlessNoStore(ctx, a, err)
 	}
 	// A profile may lead elsewhere than the user thinks.
 	s.ar.Notify(fmt.Sprintf("verifying backup %s, then restoring it into %s", m.ID, a.Address))

@@ -33,6 +33,7 @@ type queueView struct {
 	Repeated  int64             `json:"repeated"`
 	Left      backup.Left       `json:"not_restored"`
 	Lost      *backup.QueueLoss `json:"lost,omitempty"`
+	LostInAll int64             `json:"lost_tasks_of_all_queues,omitempty"`
 }
 
 // restoreQueue adds the tasks of one queue to a store that is in use. req has the options.
@@ -65,6 +66,7 @@ func (s *source) restoreQueue(ctx context.Context, req *v1.RestoreTasksRequest) 
 	req.Backup, req.Config = s.m.ID, x.Queue.GetConfig()
 	v := &queueView{Backup: s.m.ID, Namespace: req.GetNamespace(), Queue: req.GetQueue(), Tasks: x.Len(), Left: x.Left}
 	if s.loss != nil {
+		v.LostInAll = s.loss.Tasks
 		if i := slices.IndexFunc(s.loss.Queues, func(q *backup.QueueLoss) bool { return q.Namespace == v.Namespace && q.Queue == v.Queue }); i >= 0 {
 			v.Lost = s.loss.Queues[i]
 			// A position among these tasks says nothing about those of an intact copy.
@@ -117,6 +119,7 @@ func (v *queueView) add(r *v1.RestoreTasksResponse) {
 	v.Ended += r.GetEnded()
 	v.Expired += r.GetExpired()
 	v.Repeated += r.GetRepeated()
+	v.Left.Dependencies += r.GetRestoredWaited()
 }
 
 func (v *queueView) notes(m *archive.Manifest) string {
@@ -130,16 +133,23 @@ func (v *queueView) notes(m *archive.Manifest) string {
 	note(v.Ended, "task", "completed or moved since")
 	note(v.Expired, "task", "past their time to live")
 	note(v.Repeated, "task", "dealt with by an earlier run; after another purge, pass --again")
-	note(v.Left.Dependencies, "task", "waited for others, and can only come back dead; redrive them when those are done")
-	note(v.Left.Dependents, "dependent", "not linked to the restored tasks")
+	if v.Restored > 0 {
+		note(v.Left.Dependents, "link", "to dependents, not restored")
+	}
 	note(v.Left.Outgoing, "task", "on the way to a queue at the time, and not restored")
 	note(v.Left.Schedules, "schedule", "not restored")
 	note(v.Left.Completed, "completed task", "not restored, nor their results")
 	note(v.Left.Checkpoints, "checkpoint", "not restored")
-	if v.Lost != nil {
-		b.WriteString("\nThe backup is damaged: " + queueLossText(v.Lost))
+	if n := v.Left.Dependencies; n > 0 {
+		fmt.Fprintf(&b, "\nOf the restored tasks, %s waited for others and came back dead; redrive them when those are done.", text.Count(n))
 	}
-	if v.Tasks == 0 {
+	if v.Lost != nil || v.LostInAll > 0 {
+		fmt.Fprintf(&b, "\nThe backup is damaged: %s lost in all its queues.", text.Counted(int(v.LostInAll), "task is", "tasks are"))
+	}
+	if v.Lost != nil {
+		b.WriteString("\n  " + queueLossText(v.Lost))
+	}
+	if v.Tasks == 0 && v.Lost == nil {
 		b.WriteString("\nIf the backup was made after the tasks were lost, add the ID of an earlier one.")
 	} else if v.Restored > 0 {
 		fmt.Fprintf(&b, "\nTasks completed since %s may run again. Attempts start anew, and the tasks join the end of the queue.", cli.TimeText(&m.Time))

@@ -106,9 +106,14 @@ func lossText(l *backup.Loss) string {
 }
 
 func queueLossText(q *backup.QueueLoss) string {
-	line := fmt.Sprintf("queue %q in namespace %q: %s salvaged, %d lost", q.Queue, q.Namespace, text.Plural(q.Salvaged, "task"), q.Tasks)
-	if q.Uncounted > 0 {
-		line += ", and an unknown number in " + text.Plural(q.Uncounted, "partition")
+	line := fmt.Sprintf("queue %q in namespace %q: %s salvaged, ", q.Queue, q.Namespace, text.Plural(q.Salvaged, "task"))
+	switch q.Tasks {
+	case q.AtMost:
+		line += text.Count(q.Tasks) + " lost"
+	case 0:
+		line += fmt.Sprintf("an unknown number lost (up to %s)", text.Count(q.AtMost))
+	default:
+		line += fmt.Sprintf("between %s and %s lost", text.Count(q.Tasks), text.Count(q.AtMost))
 	}
 	if q.Schedules {
 		line += "; check its schedules"

@@ -77,7 +77,9 @@ clients until a restore has ended.`,
 			l.printStart(a.Stdout, l.Nodes)
 			fmt.Fprint(a.Stdout, "\nThen:\n\n")
 			if l.Bootstrap == (server.BootstrapConfig{}) {
-				fmt.Fprintln(a.Stdout, "  switchyard cluster bootstrap --replica-sets N --members M")
+				// The sets may differ in size, so --members cannot check that all nodes are up.
+				fmt.Fprintf(a.Stdout, "  switchyard cluster members   # repeat until it lists %s\n", text.Plural(len(l.Nodes), "node"))
+				fmt.Fprintf(a.Stdout, "  switchyard cluster bootstrap --replica-sets %d --yes\n", len(l.setSizes()))
 			}
 			_, err = fmt.Fprintln(a.Stdout, "  switchyard doctor --wait 2m\n  switchyard restore LOCATION --frozen   # with --key-file if it is encrypted")
 			return err
@@ -132,13 +134,19 @@ func (l *layout) rewrite(ca *certs.Authority, dir string, wait bool) (err error)
 	return all.createDir(l.dir, func() error { return nil })
 }
 
-// regular returns the setting with which the nodes bootstrap themselves, or none unless their replica sets are s1, s2 and so
-// on, all of one size.
-func (l *layout) regular() server.BootstrapConfig {
+// setSizes returns the number of nodes in each replica set.
+func (l *layout) setSizes() map[string]int {
 	members := map[string]int{}
 	for _, n := range l.Nodes {
 		members[n.ReplicaSet]++
 	}
+	return members
+}
+
+// regular returns the setting with which the nodes bootstrap themselves, or none unless their replica sets are s1, s2 and so
+// on, all of one size.
+func (l *layout) regular() server.BootstrapConfig {
+	members := l.setSizes()
 	for i := range len(members) {
 		if members[fmt.Sprint("s", i+1)]*len(members) != len(l.Nodes) {
 			return server.BootstrapConfig{}

@@ -35,6 +35,8 @@ type Manifest struct {
 	Stored int64  `json:"stored"`
 	Added  int64  `json:"added"`
 	Index  []Blob `json:"index"`
+	// Census is ByQueue in packed form. It has no file of its own, because a prune by an older version would delete that.
+	Census []byte `json:"census,omitempty"`
 
 	mac, body []byte
 	arrived   *atomic.Int64 // how much of Added has been stored, while it is being written
@@ -63,6 +65,8 @@ type Counts struct {
 	Tasks   int64 `json:"tasks"`
 	Queues  int64 `json:"queues"`
 	APIKeys int64 `json:"api_keys"`
+	// ByQueue has the tasks of some or all queues of a new backup. Archive.Census reads it back.
+	ByQueue map[string]int64 `json:"-"`
 }
 
 // Encrypted reports whether the backup needs a key.
