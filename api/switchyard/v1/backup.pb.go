@@ -1147,8 +1147,10 @@ type RestoreTasksResponse struct {
 	Repeated int64 `protobuf:"varint,5,opt,name=repeated,proto3" json:"repeated,omitempty"`
 	// How many of the restored ones had waited for other tasks.
 	RestoredWaited int64 `protobuf:"varint,6,opt,name=restored_waited,json=restoredWaited,proto3" json:"restored_waited,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// Why the queue has not taken all tasks, as when it is full. The counts then lack the others; repeat the request later.
+	Refusal       string `protobuf:"bytes,7,opt,name=refusal,proto3" json:"refusal,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RestoreTasksResponse) Reset() {
@@ -1221,6 +1223,13 @@ func (x *RestoreTasksResponse) GetRestoredWaited() int64 {
 		return x.RestoredWaited
 	}
 	return 0
+}
+
+func (x *RestoreTasksResponse) GetRefusal() string {
+	if x != nil {
+		return x.Refusal
+	}
+	return ""
 }
 
 // QueueName names a queue.
@@ -1406,8 +1415,10 @@ type RestoreBackupRequest_Begin struct {
 	Frozen bool `protobuf:"varint,6,opt,name=frozen,proto3" json:"frozen,omitempty"`
 	// Allows a store with another bucket_count. The backup must have no data of the user's own.
 	AnyBucketCount bool `protobuf:"varint,7,opt,name=any_bucket_count,json=anyBucketCount,proto3" json:"any_bucket_count,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// New sequence numbers begin above this, which is at most 2^62. It stands for later backups, and stores restored from them.
+	SequenceFloor uint64 `protobuf:"varint,8,opt,name=sequence_floor,json=sequenceFloor,proto3" json:"sequence_floor,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RestoreBackupRequest_Begin) Reset() {
@@ -1489,6 +1500,13 @@ func (x *RestoreBackupRequest_Begin) GetAnyBucketCount() bool {
 	return false
 }
 
+func (x *RestoreBackupRequest_Begin) GetSequenceFloor() uint64 {
+	if x != nil {
+		return x.SequenceFloor
+	}
+	return 0
+}
+
 var File_switchyard_v1_backup_proto protoreflect.FileDescriptor
 
 const file_switchyard_v1_backup_proto_rawDesc = "" +
@@ -1527,12 +1545,12 @@ const file_switchyard_v1_backup_proto_rawDesc = "" +
 	"\x16DescribeBackupsRequest\"j\n" +
 	"\x17DescribeBackupsResponse\x121\n" +
 	"\x04last\x18\x01 \x01(\v2\x1d.switchyard.v1.RecordedBackupR\x04last\x12\x1c\n" +
-	"\trestoring\x18\x02 \x01(\tR\trestoring\"\xb4\x03\n" +
+	"\trestoring\x18\x02 \x01(\tR\trestoring\"\xdb\x03\n" +
 	"\x14RestoreBackupRequest\x12A\n" +
 	"\x05begin\x18\x01 \x01(\v2).switchyard.v1.RestoreBackupRequest.BeginH\x00R\x05begin\x12\x14\n" +
 	"\x04rows\x18\x02 \x01(\fH\x00R\x04rows\x12/\n" +
 	"\x03end\x18\x03 \x01(\v2\x1b.switchyard.v1.BackupCountsH\x00R\x03end\x12\x18\n" +
-	"\x06repair\x18\x04 \x01(\tH\x00R\x06repair\x1a\xef\x01\n" +
+	"\x06repair\x18\x04 \x01(\tH\x00R\x06repair\x1a\x96\x02\n" +
 	"\x05Begin\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x123\n" +
 	"\x06source\x18\x02 \x01(\v2\x1b.switchyard.v1.BackupSourceR\x06source\x12\x16\n" +
@@ -1541,7 +1559,8 @@ const file_switchyard_v1_backup_proto_rawDesc = "" +
 	"check_only\x18\x04 \x01(\bR\tcheckOnly\x12(\n" +
 	"\x10without_api_keys\x18\x05 \x01(\bR\x0ewithoutApiKeys\x12\x16\n" +
 	"\x06frozen\x18\x06 \x01(\bR\x06frozen\x12(\n" +
-	"\x10any_bucket_count\x18\a \x01(\bR\x0eanyBucketCountB\x06\n" +
+	"\x10any_bucket_count\x18\a \x01(\bR\x0eanyBucketCount\x12%\n" +
+	"\x0esequence_floor\x18\b \x01(\x04R\rsequenceFloorB\x06\n" +
 	"\x04step\"\x17\n" +
 	"\x15RestoreBackupResponse\"\x15\n" +
 	"\x13AbortRestoreRequest\"G\n" +
@@ -1568,14 +1587,15 @@ const file_switchyard_v1_backup_proto_rawDesc = "" +
 	"\x05tasks\x18\x05 \x03(\v2\x1b.switchyard.v1.RestoredTaskR\x05tasks\x12\x16\n" +
 	"\x06offset\x18\x06 \x01(\x03R\x06offset\x12\x14\n" +
 	"\x05again\x18\a \x01(\bR\x05again\x12\x16\n" +
-	"\x06paused\x18\b \x01(\bR\x06paused\"\xc1\x01\n" +
+	"\x06paused\x18\b \x01(\bR\x06paused\"\xdb\x01\n" +
 	"\x14RestoreTasksResponse\x12\x1a\n" +
 	"\brestored\x18\x01 \x01(\x03R\brestored\x12\x18\n" +
 	"\apresent\x18\x02 \x01(\x03R\apresent\x12\x14\n" +
 	"\x05ended\x18\x03 \x01(\x03R\x05ended\x12\x18\n" +
 	"\aexpired\x18\x04 \x01(\x03R\aexpired\x12\x1a\n" +
 	"\brepeated\x18\x05 \x01(\x03R\brepeated\x12'\n" +
-	"\x0frestored_waited\x18\x06 \x01(\x03R\x0erestoredWaited\"?\n" +
+	"\x0frestored_waited\x18\x06 \x01(\x03R\x0erestoredWaited\x12\x18\n" +
+	"\arefusal\x18\a \x01(\tR\arefusal\"?\n" +
 	"\tQueueName\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\"\xd4\x01\n" +

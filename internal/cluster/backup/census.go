@@ -1,6 +1,7 @@
 package backup
 
 import (
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
@@ -11,10 +12,14 @@ import (
 // maxCensus is how many queues a Census counts. It leaves out any others.
 const maxCensus = 10_000
 
-// Census counts the tasks of each queue while a backup is made, so that a Salvage can tell what each has lost.
+// Census sums up the queues of a backup.
 type Census struct {
-	// Tasks are by the key of the queue's root.
+	// Tasks are by the key of the queue's root. They tell a Salvage what each queue has lost.
 	Tasks map[string]int64
+	// Frozen counts the queues that are.
+	Frozen int
+	// SequenceCeiling is the highest queues.SequenceCeiling.
+	SequenceCeiling uint64
 
 	bucket uint32
 	roots  map[uint64]string // of the partitions in the bucket, by uid
@@ -37,6 +42,14 @@ func (c *Census) Add(records []byte) error {
 		case rows.SpaceQueues:
 			if q, err := queues.DecodeRow(value); err == nil {
 				c.count(routing.Root(q.GetNamespace(), q.GetName()).Key(), 0)
+				c.SequenceCeiling = max(c.SequenceCeiling, queues.SequenceCeiling(q))
+				if q.GetFrozenAt() != 0 {
+					c.Frozen++
+				}
+			}
+		case stateSpace:
+			if origin := new(v1.StoredOrigin); string(key) == string(keyOrigin) && decode(value, origin) == nil {
+				c.SequenceCeiling = max(c.SequenceCeiling, queues.SequenceCeiling(&v1.StoredQueue{SequenceBase: origin.GetSequenceBase()}))
 			}
 		case rows.SpaceMeta:
 			id, _ := routing.ParseKey(string(key))

@@ -65,7 +65,8 @@ type loader struct {
 
 func (s *Service) newLoader(ctx context.Context, attempt uint64, begin *v1.RestoreBackupRequest_Begin, own []*v1.StoredQueue) *loader {
 	l := &loader{s: s, attempt: attempt, begin: begin, own: map[string]*v1.StoredQueue{}}
-	l.change = queues.Restore{Backup: begin.GetSource().GetTime().AsTime(), Now: time.Now(), Frozen: begin.GetFrozen(), Jump: s.o.Level.Level() >= feature.Fourth}
+	l.change = queues.Restore{Backup: begin.GetSource().GetTime().AsTime(), Now: time.Now(), Frozen: begin.GetFrozen(),
+		Floor: begin.GetSequenceFloor(), Jump: s.o.Level.Level() >= feature.Fourth}
 	if begin.GetFrozen() {
 		l.change.PausedBy = frozenBy
 	} else if begin.GetPaused() {

@@ -24,6 +24,9 @@ import (
 // SinglePrefix begins the name of a store that has no cluster ID.
 const SinglePrefix = "single:"
 
+// MaxSequenceFloor keeps sequence numbers from overflowing.
+const MaxSequenceFloor = 1 << 62
+
 // noticeTime lets the nodes see that a restore has ended, so that its caller's next command finds them ready.
 const noticeTime = 4 * readEveryRestoring
 
@@ -98,6 +101,8 @@ func (s *Service) check(ctx context.Context, begin *v1.RestoreBackupRequest_Begi
 	case begin.GetId() == "" || len(begin.GetId()) > maxText || len(from.GetCluster()) > maxText || from.GetBucketCount() == 0,
 		begin.GetFrozen() && from.GetTime().GetSeconds() <= 0:
 		return nil, invalid("the first request must have the ID and the source of a backup")
+	case begin.GetSequenceFloor() > MaxSequenceFloor:
+		return nil, invalid("sequence_floor must be at most 2^62")
 	case from.GetFeatureLevel() > uint32(feature.Newest):
 		return nil, refused("the backup has feature level %d, and this node supports only %d; restore it with version %.100s or later", from.GetFeatureLevel(), feature.Newest, from.GetVersion())
 	// Nodes know each other by this ID alone. One with the old data would bring back its buckets.

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
@@ -56,20 +57,33 @@ func (q *Queues) RestoreTasks(ctx context.Context, req *v1.RestoreTasksRequest) 
 	if tasks, err = q.onlyMissing(ctx, row, tasks, resp); err != nil {
 		return nil, err
 	}
-	resp.Restored = int64(len(tasks))
-	for _, t := range tasks {
-		if t.waited {
-			resp.RestoredWaited++
-		}
+	var left []*returning
+	err = q.deliverRestored(ctx, row, tasks)
+	if reason.Of(err) == reason.RestoreRefused {
+		resp.Refusal = status.Convert(err).Message()
+		left, err = q.onlyMissing(ctx, row, slices.Clone(tasks), &v1.RestoreTasksResponse{})
 	}
-	if err := q.deliverRestored(ctx, row, tasks); err != nil {
+	if err != nil {
 		return nil, err
+	}
+	resp.Restored, resp.RestoredWaited = int64(len(tasks)-len(left)), countWaited(tasks)-countWaited(left)
+	if len(left) > 0 { // The next run begins with the first task that is missing.
+		count = resp.Repeated + int64(left[0].Number) - 1
 	}
 	_, err = q.ChangeRow(ctx, row.GetNamespace(), row.GetName(), func(row *v1.StoredQueue) error {
 		row.RestoredBackup, row.RestoredTasks = req.GetBackup(), req.GetOffset()+count
 		return nil
 	})
 	return resp, err
+}
+
+func countWaited(tasks []*returning) (n int64) {
+	for _, t := range tasks {
+		if t.waited {
+			n++
+		}
+	}
+	return n
 }
 
 func (q *Queues) queueToRestore(ctx context.Context, req *v1.RestoreTasksRequest) (*v1.StoredQueue, error) {

@@ -12,12 +12,15 @@ import (
 )
 
 // A restored store does not know which sequence numbers the lost one gave out after the backup, so it leaves out all that are
-// plausible: one for each microsecond since, and those of some changes of the number of partitions. The jump is no larger, so that
-// programs which read the numbers as doubles still get them exactly.
+// plausible: those of some changes of the number of partitions, and one for each microsecond since sequenceEra, which puts a
+// later restore above an earlier one. The jump is no larger, so that programs which read the numbers as doubles
+// still get them exactly.
 const (
 	lostChanges, lostManagedChanges = 64, 512
 	// sequencesPerChange is how far such a change advances the numbers.
 	sequencesPerChange = 2 << rows.EpochShift
+	// sequenceEra is the start of 2026, in unix microseconds.
+	sequenceEra = 1_767_225_600_000_000
 )
 
 // Restore says how a restore changes the rows of queues.
@@ -28,17 +31,24 @@ type Restore struct {
 	PausedBy string
 	// Frozen keeps them at the time of the backup. Jump makes sequence numbers jump. Both need feature.Fourth.
 	Frozen, Jump bool
+	// Floor is the highest SequenceCeiling in any backup that is known. With it, all of them give the same base.
+	Floor uint64
 }
 
 // SequenceBase returns a base above all sequence numbers that a queue may have given out since the backup.
 func (r Restore) SequenceBase(q *v1.StoredQueue) uint64 {
+	return max(SequenceCeiling(q), r.Floor) + uint64(max(r.Now.UnixMicro()-min(sequenceEra, r.Backup.UnixMicro()), 0))
+}
+
+// SequenceCeiling is the part of Restore.SequenceBase that follows from a queue's row.
+func SequenceCeiling(q *v1.StoredQueue) uint64 {
 	changes := uint64(lostChanges)
 	if Managed(q) {
 		changes = lostManagedChanges
 	}
 	// A key keeps the epoch in which it began, but in the lost store it may have begun again in the latest.
 	changes += uint64(q.GetKeyPlacement().GetChanges())
-	return q.GetSequenceBase() + changes*sequencesPerChange + uint64(max(r.Now.Sub(r.Backup).Microseconds(), 0))
+	return q.GetSequenceBase() + changes*sequencesPerChange
 }
 
 // Row returns the row of a queue as the restored store gets it.

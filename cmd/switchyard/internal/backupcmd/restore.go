@@ -166,6 +166,8 @@ type restoredView struct {
 	Paused bool         `json:"paused"`
 	Frozen bool         `json:"frozen"`
 	Lost   *backup.Loss `json:"lost,omitempty"`
+	// StillFrozen counts the queues that were frozen in the backup.
+	StillFrozen int `json:"still_frozen_queues"`
 }
 
 func (s *source) restore(ctx context.Context, begin *v1.RestoreBackupRequest_Begin) (err error) {
@@ -185,7 +187,7 @@ func (s *source) restore(ctx context.Context, begin *v1.RestoreBackupRequest_Beg
 		return s.unchanged(err)
 	}
 	var begun bool
-	begin.CheckOnly = false
+	begin.CheckOnly, begin.SequenceFloor = false, s.sequenceFloor(ctx)
 	err = talk(ctx, a, begin, func(c *conversation) error {
 		begun = true
 		return s.sendRows(ctx, c)
@@ -195,7 +197,7 @@ func (s *source) restore(ctx context.Context, begin *v1.RestoreBackupRequest_Beg
 	} else if err != nil {
 		return err
 	}
-	return printRestored(a, m, begin, s.loss)
+	return s.printRestored(begin)
 }
 
 func (s *source) sendRows(ctx context.Context, c *conversation) error {
@@ -223,7 +225,8 @@ func (s *source) sendRows(ctx context.Context, c *conversation) error {
 	return c.ask(&v1.RestoreBackupRequest{Step: &v1.RestoreBackupRequest_End{End: sent}})
 }
 
-func printRestored(a *cli.App, m *archive.Manifest, begin *v1.RestoreBackupRequest_Begin, loss *backup.Loss) error {
+func (s *source) printRestored(begin *v1.RestoreBackupRequest_Begin) error {
+	a, m, loss := s.a, s.m, s.loss
 	notes := fmt.Sprintf("Tasks added since %s are lost, and tasks completed since then will run again.", cli.TimeText(&m.Time))
 	left := *m
 	if loss != nil {
@@ -241,10 +244,13 @@ func printRestored(a *cli.App, m *archive.Manifest, begin *v1.RestoreBackupReque
 	} else if begin.GetPaused() {
 		notes += "\nAll queues are paused. Resume those that were running with: " + a.ServerCommand("restore --resume-queues")
 	}
+	if n := s.census.Frozen; n > 0 && !begin.GetFrozen() {
+		notes += fmt.Sprintf("\n%s still paused and frozen, as in the backup, until you run: %s", text.Counted(n, "queue is", "queues are"), a.ServerCommand("restore --resume-queues"))
+	}
 	if a.JSON() {
 		fmt.Fprintln(a.Stderr, notes)
 	}
-	return a.Done(restoredView{viewOf(m), begin.GetPaused() || begin.GetFrozen(), begin.GetFrozen(), loss}, "restored backup %s: %s\n%s", m.ID, contents(&left), notes)
+	return a.Done(restoredView{viewOf(m), begin.GetPaused() || begin.GetFrozen(), begin.GetFrozen(), loss, s.census.Frozen}, "restored backup %s: %s\n%s", m.ID, contents(&left), notes)
 }
 
 func abortRestore(ctx context.Context, a *cli.App) error {

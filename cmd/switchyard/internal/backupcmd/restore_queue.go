@@ -75,7 +75,11 @@ func (s *source) restoreQueue(ctx context.Context, req *v1.RestoreTasksRequest) 
 	}
 	if err := s.a.WithBackups(func(client v1.BackupServiceClient) error { return s.sendTasks(ctx, client, x, req, v) }); err != nil {
 		code, why := s.a.Explain(err)
-		return cli.Exitf(code, "%s; %d of %s are done; run the command again to go on", why, req.GetOffset(), text.Plural(x.Len(), "task"))
+		done := text.Count(v.Restored + v.Present + v.Ended + v.Expired + v.Repeated)
+		if code != cli.ExitRefused { // The call that failed may have added some.
+			done = "at least " + done
+		}
+		return cli.Exitf(code, "%s; %s of %s are done; run the command again to go on", why, done, text.Plural(x.Len(), "task"))
 	}
 	return s.a.Done(v, "restored %s of queue %q from backup %s%s", text.Plural(v.Restored, "task"), v.Queue, v.Backup, v.notes(s.m))
 }
@@ -94,7 +98,9 @@ func (s *source) sendTasks(ctx context.Context, client v1.BackupServiceClient, x
 		if err != nil {
 			return err
 		}
-		v.add(resp)
+		if v.add(resp); resp.GetRefusal() != "" {
+			return cli.Exitf(cli.ExitRefused, "%s", cli.Printable(resp.GetRefusal(), cli.Unlimited))
+		}
 		err = s.limit.Wait(ctx, size)
 		req.Offset, req.Tasks, size = done.Add(int64(len(req.Tasks))), nil, 0
 		return err

@@ -27,13 +27,18 @@ type source struct {
 	salvage *backup.Salvage
 	loss    *backup.Loss
 	gaps    []archive.Gap
+	// census is set by verify.
+	census *backup.Census
 }
 
 // verify reads the whole backup, and reports whether its rows fit any bucket_count.
 func (s *source) verify(ctx context.Context) (movable bool, err error) {
 	defer s.showProgress("verifying "+s.m.ID, s.ar, s.m.Bytes)()
-	movable = true
+	movable, s.census = true, backup.NewCensus()
 	look := func(records []byte) error {
+		if err := s.census.Add(records); err != nil {
+			return err
+		}
 		return row.Each(records, func(r row.Record) error {
 			if movable = movable && backup.Movable(r, s.m.BucketCount); s.salvage != nil {
 				s.salvage.Add(r)
@@ -78,6 +83,20 @@ func (s *source) read(ctx context.Context, verb string, fn func(records []byte) 
 		return cli.Exitf(cli.ExitRefused, "the damage to backup %s has changed while it was read", s.m.ID)
 	}
 	return fn(s.salvage.Rest())
+}
+
+// sequenceFloor covers all backups in the location, since any of them may have been restored before this one.
+func (s *source) sequenceFloor(ctx context.Context) (floor uint64) {
+	all, err := s.ar.List(ctx)
+	if err != nil {
+		s.ar.Notify(fmt.Sprintf("warning: sequence numbers may go back if a later backup was restored before, because the backups cannot be listed: %v", err))
+	}
+	for _, e := range all {
+		if m := e.Manifest; m != nil && m.SequenceCeiling <= backup.MaxSequenceFloor {
+			floor = max(floor, m.SequenceCeiling)
+		}
+	}
+	return floor
 }
 
 // unchanged completes an error from before the first write.

@@ -52,6 +52,8 @@ type Source struct {
 	Version      string    `json:"version"`
 	// RestoredFrom is the ID of the backup that the store was filled from, if that is known.
 	RestoredFrom string `json:"restored_from,omitempty"`
+	// SequenceCeiling lets the restore of another backup begin above the sequence numbers of this one.
+	SequenceCeiling uint64 `json:"sequence_ceiling,omitempty"`
 	// OldestQueue is when the oldest of its queues was created. It serves to place a new backup, and is not stored.
 	OldestQueue time.Time `json:"-"`
 }
