@@ -52,7 +52,7 @@ func TestGroup_anyMemberGoesOnFromTheDatabase(t *testing.T) {
 		switch round % 3 {
 		case 0:
 			m.crash()
-			require.NoError(t, join(t, db, "brief", small, func(o *Options) { o.Silence = time.Second }).leadAndClose())
+			require.NoError(t, join(t, db, "brief", small, func(o *Options) { o.Silence = 3 * time.Second }).leadAndClose())
 			m = join(t, db, name, small, patient)
 		case 1:
 			next := join(t, db, name, small, patient)

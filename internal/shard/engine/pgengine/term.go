@@ -148,14 +148,17 @@ func (t *term) fault(err error) {
 
 // leave ends a term that has no commands in flight, so that the next one can begin at once.
 func (t *term) leave(ctx context.Context, successor string) {
-	ctx, cancel := context.WithTimeout(ctx, t.e.opts.Silence)
-	defer cancel()
 	defer t.end(errResigned)
+	saving, stop := context.WithTimeout(ctx, t.e.opts.Silence)
+	defer stop()
 	// A successor is waiting, and applies a short journal sooner than it is flushed.
 	if successor == "" {
-		_ = t.checkpoint(ctx, true)
+		_ = t.checkpoint(saving, true)
 	}
-	_ = t.saveSummary(ctx)
+	_ = t.saveSummary(saving)
+	// The resignation has its own time, or a slow checkpoint would make the next master wait for the silence.
+	ctx, cancel := context.WithTimeout(ctx, t.e.opts.Silence)
+	defer cancel()
 	select {
 	case t.resigning <- successor:
 	case <-t.ctx.Done():
