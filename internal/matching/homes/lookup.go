@@ -51,7 +51,7 @@ func storedID(v rows.View, uid uint64, id routing.TaskID, now int64) (bool, erro
 	if err != nil || !ok {
 		return false, err
 	}
-	return rows.IDKnown(v, uid, row, now)
+	return rows.IDKnown(v, uid, id, row, now)
 }
 
 // RecallAnswers gives repeated adds the sequence numbers and originals that a partition gave their first tries, which

@@ -147,8 +147,9 @@ func (i *IDRow) Decode(b []byte) error {
 
 // IDKnown reports whether an add with the id of row is a repetition of the add that wrote it. now is in unix
 // nanoseconds.
-func IDKnown(v View, uid uint64, row IDRow, now int64) (bool, error) {
-	if now-row.AddedAt < DedupWindow {
+func IDKnown(v View, uid uint64, id routing.TaskID, row IDRow, now int64) (bool, error) {
+	// The clock that stamped the row may have been behind.
+	if now-row.AddedAt < DedupWindow || young(id, now) {
 		return true, nil
 	}
 	// Beyond the window an id may be reused, but only once its task has ended: two tasks with one id would share
@@ -158,4 +159,11 @@ func IDKnown(v View, uid uint64, row IDRow, now int64) (bool, error) {
 	}
 	_, ok, err := GetBody(v, uid, &row.Loc, row.Seq)
 	return ok, err
+}
+
+// young reports whether an id is a UUID of version 7 that was made well within the last DedupWindow. No
+// add of it can be older than that.
+func young(id routing.TaskID, now int64) bool {
+	age := time.Unix(0, now).Sub(time.UnixMilli(int64(binary.BigEndian.Uint64(id[:]) >> 16)))
+	return id[6]>>4 == 7 && age > -time.Second && age < time.Duration(DedupWindow)-time.Minute
 }

@@ -115,7 +115,7 @@ func (r *Runner) LookUp(a *partition.Add) (any bool) {
 		var row rows.IDRow
 		err := row.Decode(value)
 		check(err)
-		it.Known, err = rows.IDKnown(r.Queue.Store, r.UID, row, r.Wall())
+		it.Known, err = rows.IDKnown(r.Queue.Store, r.UID, it.ID, row, r.Wall())
 		check(err)
 	}
 	return any
