@@ -420,8 +420,10 @@ type DescribeClusterResponse struct {
 	// others are those that the answering node has seen since it started.
 	Events []*ClusterEvent `protobuf:"bytes,6,rep,name=events,proto3" json:"events,omitempty"`
 	// The feature level of the cluster, and the highest one that the answering node supports.
-	Level         uint32 `protobuf:"varint,7,opt,name=level,proto3" json:"level,omitempty"`
-	NewestLevel   uint32 `protobuf:"varint,8,opt,name=newest_level,json=newestLevel,proto3" json:"newest_level,omitempty"`
+	Level       uint32 `protobuf:"varint,7,opt,name=level,proto3" json:"level,omitempty"`
+	NewestLevel uint32 `protobuf:"varint,8,opt,name=newest_level,json=newestLevel,proto3" json:"newest_level,omitempty"`
+	// Absent for a single node, before any master has answered, and in releases up to e1517758.
+	Placement     *ClusterPlacement `protobuf:"bytes,9,opt,name=placement,proto3" json:"placement,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -512,6 +514,195 @@ func (x *DescribeClusterResponse) GetNewestLevel() uint32 {
 	return 0
 }
 
+func (x *DescribeClusterResponse) GetPlacement() *ClusterPlacement {
+	if x != nil {
+		return x.Placement
+	}
+	return nil
+}
+
+// ClusterPlacement says how a cluster chooses the owners of partitions.
+type ClusterPlacement struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// "master" or "ring". During a switch, this is its target.
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// The percentage of partitions to which "master" applies at the moment.
+	MasterPercent uint32 `protobuf:"varint,2,opt,name=master_percent,json=masterPercent,proto3" json:"master_percent,omitempty"`
+	// When the switch ends. Absent if none is under way.
+	SwitchEnd *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=switch_end,json=switchEnd,proto3" json:"switch_end,omitempty"`
+	// It was set by an operator or when the store was created. If not, the cluster has kept the ring of
+	// an earlier release.
+	Chosen        bool `protobuf:"varint,4,opt,name=chosen,proto3" json:"chosen,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ClusterPlacement) Reset() {
+	*x = ClusterPlacement{}
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ClusterPlacement) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ClusterPlacement) ProtoMessage() {}
+
+func (x *ClusterPlacement) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ClusterPlacement.ProtoReflect.Descriptor instead.
+func (*ClusterPlacement) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *ClusterPlacement) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *ClusterPlacement) GetMasterPercent() uint32 {
+	if x != nil {
+		return x.MasterPercent
+	}
+	return 0
+}
+
+func (x *ClusterPlacement) GetSwitchEnd() *timestamppb.Timestamp {
+	if x != nil {
+		return x.SwitchEnd
+	}
+	return nil
+}
+
+func (x *ClusterPlacement) GetChosen() bool {
+	if x != nil {
+		return x.Chosen
+	}
+	return false
+}
+
+type SetPlacementRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// "master": a partition belongs to the master of the replica set that has its bucket, if that is an
+	// active matching node. "ring": the hash ring of the matching nodes decides.
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// The time over which the partitions move, at most 24 hours. Absent: all at once.
+	Over          *durationpb.Duration `protobuf:"bytes,2,opt,name=over,proto3" json:"over,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetPlacementRequest) Reset() {
+	*x = SetPlacementRequest{}
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetPlacementRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetPlacementRequest) ProtoMessage() {}
+
+func (x *SetPlacementRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetPlacementRequest.ProtoReflect.Descriptor instead.
+func (*SetPlacementRequest) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *SetPlacementRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *SetPlacementRequest) GetOver() *durationpb.Duration {
+	if x != nil {
+		return x.Over
+	}
+	return nil
+}
+
+type SetPlacementResponse struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Placement *ClusterPlacement      `protobuf:"bytes,1,opt,name=placement,proto3" json:"placement,omitempty"`
+	// Replica sets that did not answer. They apply the change when they are back.
+	Untold        []string `protobuf:"bytes,2,rep,name=untold,proto3" json:"untold,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetPlacementResponse) Reset() {
+	*x = SetPlacementResponse{}
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetPlacementResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetPlacementResponse) ProtoMessage() {}
+
+func (x *SetPlacementResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetPlacementResponse.ProtoReflect.Descriptor instead.
+func (*SetPlacementResponse) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *SetPlacementResponse) GetPlacement() *ClusterPlacement {
+	if x != nil {
+		return x.Placement
+	}
+	return nil
+}
+
+func (x *SetPlacementResponse) GetUntold() []string {
+	if x != nil {
+		return x.Untold
+	}
+	return nil
+}
+
 // PlannedReplicaSet describes a replica set that BootstrapCluster creates.
 type PlannedReplicaSet struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
@@ -528,7 +719,7 @@ type PlannedReplicaSet struct {
 
 func (x *PlannedReplicaSet) Reset() {
 	*x = PlannedReplicaSet{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[4]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -540,7 +731,7 @@ func (x *PlannedReplicaSet) String() string {
 func (*PlannedReplicaSet) ProtoMessage() {}
 
 func (x *PlannedReplicaSet) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[4]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -553,7 +744,7 @@ func (x *PlannedReplicaSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlannedReplicaSet.ProtoReflect.Descriptor instead.
 func (*PlannedReplicaSet) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{4}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *PlannedReplicaSet) GetName() string {
@@ -609,7 +800,7 @@ type BucketSpan struct {
 
 func (x *BucketSpan) Reset() {
 	*x = BucketSpan{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[5]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -621,7 +812,7 @@ func (x *BucketSpan) String() string {
 func (*BucketSpan) ProtoMessage() {}
 
 func (x *BucketSpan) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[5]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -634,7 +825,7 @@ func (x *BucketSpan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BucketSpan.ProtoReflect.Descriptor instead.
 func (*BucketSpan) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{5}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *BucketSpan) GetFirst() uint32 {
@@ -667,7 +858,7 @@ type BootstrapClusterRequest struct {
 
 func (x *BootstrapClusterRequest) Reset() {
 	*x = BootstrapClusterRequest{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[6]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -679,7 +870,7 @@ func (x *BootstrapClusterRequest) String() string {
 func (*BootstrapClusterRequest) ProtoMessage() {}
 
 func (x *BootstrapClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[6]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -692,7 +883,7 @@ func (x *BootstrapClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BootstrapClusterRequest.ProtoReflect.Descriptor instead.
 func (*BootstrapClusterRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{6}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *BootstrapClusterRequest) GetDryRun() bool {
@@ -735,7 +926,7 @@ type BootstrapClusterResponse struct {
 
 func (x *BootstrapClusterResponse) Reset() {
 	*x = BootstrapClusterResponse{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[7]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -747,7 +938,7 @@ func (x *BootstrapClusterResponse) String() string {
 func (*BootstrapClusterResponse) ProtoMessage() {}
 
 func (x *BootstrapClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[7]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -760,7 +951,7 @@ func (x *BootstrapClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BootstrapClusterResponse.ProtoReflect.Descriptor instead.
 func (*BootstrapClusterResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{7}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *BootstrapClusterResponse) GetClusterId() string {
@@ -797,7 +988,7 @@ type AddReplicaSetRequest struct {
 
 func (x *AddReplicaSetRequest) Reset() {
 	*x = AddReplicaSetRequest{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[8]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -809,7 +1000,7 @@ func (x *AddReplicaSetRequest) String() string {
 func (*AddReplicaSetRequest) ProtoMessage() {}
 
 func (x *AddReplicaSetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[8]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -822,7 +1013,7 @@ func (x *AddReplicaSetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddReplicaSetRequest.ProtoReflect.Descriptor instead.
 func (*AddReplicaSetRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{8}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *AddReplicaSetRequest) GetName() string {
@@ -855,7 +1046,7 @@ type AddReplicaSetResponse struct {
 
 func (x *AddReplicaSetResponse) Reset() {
 	*x = AddReplicaSetResponse{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[9]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -867,7 +1058,7 @@ func (x *AddReplicaSetResponse) String() string {
 func (*AddReplicaSetResponse) ProtoMessage() {}
 
 func (x *AddReplicaSetResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[9]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -880,7 +1071,7 @@ func (x *AddReplicaSetResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddReplicaSetResponse.ProtoReflect.Descriptor instead.
 func (*AddReplicaSetResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{9}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *AddReplicaSetResponse) GetReplicaSet() *PlannedReplicaSet {
@@ -899,7 +1090,7 @@ type RemoveReplicaSetRequest struct {
 
 func (x *RemoveReplicaSetRequest) Reset() {
 	*x = RemoveReplicaSetRequest{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[10]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -911,7 +1102,7 @@ func (x *RemoveReplicaSetRequest) String() string {
 func (*RemoveReplicaSetRequest) ProtoMessage() {}
 
 func (x *RemoveReplicaSetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[10]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -924,7 +1115,7 @@ func (x *RemoveReplicaSetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveReplicaSetRequest.ProtoReflect.Descriptor instead.
 func (*RemoveReplicaSetRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{10}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *RemoveReplicaSetRequest) GetName() string {
@@ -942,7 +1133,7 @@ type RemoveReplicaSetResponse struct {
 
 func (x *RemoveReplicaSetResponse) Reset() {
 	*x = RemoveReplicaSetResponse{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[11]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -954,7 +1145,7 @@ func (x *RemoveReplicaSetResponse) String() string {
 func (*RemoveReplicaSetResponse) ProtoMessage() {}
 
 func (x *RemoveReplicaSetResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[11]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -967,7 +1158,7 @@ func (x *RemoveReplicaSetResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveReplicaSetResponse.ProtoReflect.Descriptor instead.
 func (*RemoveReplicaSetResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{11}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{14}
 }
 
 type DescribeStoreRequest struct {
@@ -978,7 +1169,7 @@ type DescribeStoreRequest struct {
 
 func (x *DescribeStoreRequest) Reset() {
 	*x = DescribeStoreRequest{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[12]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -990,7 +1181,7 @@ func (x *DescribeStoreRequest) String() string {
 func (*DescribeStoreRequest) ProtoMessage() {}
 
 func (x *DescribeStoreRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[12]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1003,7 +1194,7 @@ func (x *DescribeStoreRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeStoreRequest.ProtoReflect.Descriptor instead.
 func (*DescribeStoreRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{12}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{15}
 }
 
 // StoreAlert describes a problem that an operator should know about.
@@ -1024,7 +1215,7 @@ type StoreAlert struct {
 
 func (x *StoreAlert) Reset() {
 	*x = StoreAlert{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[13]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1036,7 +1227,7 @@ func (x *StoreAlert) String() string {
 func (*StoreAlert) ProtoMessage() {}
 
 func (x *StoreAlert) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[13]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1049,7 +1240,7 @@ func (x *StoreAlert) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreAlert.ProtoReflect.Descriptor instead.
 func (*StoreAlert) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{13}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *StoreAlert) GetLevel() string {
@@ -1120,7 +1311,7 @@ type ReplicaSetStatus struct {
 
 func (x *ReplicaSetStatus) Reset() {
 	*x = ReplicaSetStatus{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[14]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1132,7 +1323,7 @@ func (x *ReplicaSetStatus) String() string {
 func (*ReplicaSetStatus) ProtoMessage() {}
 
 func (x *ReplicaSetStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[14]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1145,7 +1336,7 @@ func (x *ReplicaSetStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaSetStatus.ProtoReflect.Descriptor instead.
 func (*ReplicaSetStatus) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{14}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ReplicaSetStatus) GetName() string {
@@ -1263,7 +1454,7 @@ type ReplicaStatus struct {
 
 func (x *ReplicaStatus) Reset() {
 	*x = ReplicaStatus{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[15]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1275,7 +1466,7 @@ func (x *ReplicaStatus) String() string {
 func (*ReplicaStatus) ProtoMessage() {}
 
 func (x *ReplicaStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[15]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1288,7 +1479,7 @@ func (x *ReplicaStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaStatus.ProtoReflect.Descriptor instead.
 func (*ReplicaStatus) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{15}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ReplicaStatus) GetId() string {
@@ -1375,7 +1566,7 @@ type DescribeStoreResponse struct {
 
 func (x *DescribeStoreResponse) Reset() {
 	*x = DescribeStoreResponse{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[16]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1387,7 +1578,7 @@ func (x *DescribeStoreResponse) String() string {
 func (*DescribeStoreResponse) ProtoMessage() {}
 
 func (x *DescribeStoreResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[16]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1400,7 +1591,7 @@ func (x *DescribeStoreResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeStoreResponse.ProtoReflect.Descriptor instead.
 func (*DescribeStoreResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{16}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *DescribeStoreResponse) GetLevel() string {
@@ -1476,7 +1667,7 @@ type DescribeBucketsRequest struct {
 
 func (x *DescribeBucketsRequest) Reset() {
 	*x = DescribeBucketsRequest{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[17]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1488,7 +1679,7 @@ func (x *DescribeBucketsRequest) String() string {
 func (*DescribeBucketsRequest) ProtoMessage() {}
 
 func (x *DescribeBucketsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[17]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1501,7 +1692,7 @@ func (x *DescribeBucketsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeBucketsRequest.ProtoReflect.Descriptor instead.
 func (*DescribeBucketsRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{17}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *DescribeBucketsRequest) GetBuckets() []*BucketSpan {
@@ -1530,7 +1721,7 @@ type BucketPlace struct {
 
 func (x *BucketPlace) Reset() {
 	*x = BucketPlace{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[18]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1542,7 +1733,7 @@ func (x *BucketPlace) String() string {
 func (*BucketPlace) ProtoMessage() {}
 
 func (x *BucketPlace) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[18]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1555,7 +1746,7 @@ func (x *BucketPlace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BucketPlace.ProtoReflect.Descriptor instead.
 func (*BucketPlace) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{18}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *BucketPlace) GetFirst() uint32 {
@@ -1613,7 +1804,7 @@ type DescribeBucketsResponse struct {
 
 func (x *DescribeBucketsResponse) Reset() {
 	*x = DescribeBucketsResponse{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[19]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1625,7 +1816,7 @@ func (x *DescribeBucketsResponse) String() string {
 func (*DescribeBucketsResponse) ProtoMessage() {}
 
 func (x *DescribeBucketsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[19]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1638,7 +1829,7 @@ func (x *DescribeBucketsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeBucketsResponse.ProtoReflect.Descriptor instead.
 func (*DescribeBucketsResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{19}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *DescribeBucketsResponse) GetBucketCount() uint32 {
@@ -1673,7 +1864,7 @@ type ShardingKey struct {
 
 func (x *ShardingKey) Reset() {
 	*x = ShardingKey{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[20]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1685,7 +1876,7 @@ func (x *ShardingKey) String() string {
 func (*ShardingKey) ProtoMessage() {}
 
 func (x *ShardingKey) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[20]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1698,7 +1889,7 @@ func (x *ShardingKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardingKey.ProtoReflect.Descriptor instead.
 func (*ShardingKey) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{20}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ShardingKey) GetParts() []*ShardingKey_Part {
@@ -1726,7 +1917,7 @@ type LocateKeyRequest struct {
 
 func (x *LocateKeyRequest) Reset() {
 	*x = LocateKeyRequest{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[21]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1738,7 +1929,7 @@ func (x *LocateKeyRequest) String() string {
 func (*LocateKeyRequest) ProtoMessage() {}
 
 func (x *LocateKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[21]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1751,7 +1942,7 @@ func (x *LocateKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocateKeyRequest.ProtoReflect.Descriptor instead.
 func (*LocateKeyRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{21}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *LocateKeyRequest) GetKey() *ShardingKey {
@@ -1783,7 +1974,7 @@ type LocateKeyResponse struct {
 
 func (x *LocateKeyResponse) Reset() {
 	*x = LocateKeyResponse{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[22]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1795,7 +1986,7 @@ func (x *LocateKeyResponse) String() string {
 func (*LocateKeyResponse) ProtoMessage() {}
 
 func (x *LocateKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[22]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1808,7 +1999,7 @@ func (x *LocateKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocateKeyResponse.ProtoReflect.Descriptor instead.
 func (*LocateKeyResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{22}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *LocateKeyResponse) GetHash() uint32 {
@@ -1856,7 +2047,7 @@ type MoveBucketsRequest struct {
 
 func (x *MoveBucketsRequest) Reset() {
 	*x = MoveBucketsRequest{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[23]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1868,7 +2059,7 @@ func (x *MoveBucketsRequest) String() string {
 func (*MoveBucketsRequest) ProtoMessage() {}
 
 func (x *MoveBucketsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[23]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1881,7 +2072,7 @@ func (x *MoveBucketsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveBucketsRequest.ProtoReflect.Descriptor instead.
 func (*MoveBucketsRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{23}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *MoveBucketsRequest) GetBuckets() []*BucketSpan {
@@ -1911,7 +2102,7 @@ type BucketFailure struct {
 
 func (x *BucketFailure) Reset() {
 	*x = BucketFailure{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[24]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1923,7 +2114,7 @@ func (x *BucketFailure) String() string {
 func (*BucketFailure) ProtoMessage() {}
 
 func (x *BucketFailure) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[24]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1936,7 +2127,7 @@ func (x *BucketFailure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BucketFailure.ProtoReflect.Descriptor instead.
 func (*BucketFailure) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{24}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *BucketFailure) GetBucket() uint32 {
@@ -1978,7 +2169,7 @@ type MoveBucketsResponse struct {
 
 func (x *MoveBucketsResponse) Reset() {
 	*x = MoveBucketsResponse{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[25]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1990,7 +2181,7 @@ func (x *MoveBucketsResponse) String() string {
 func (*MoveBucketsResponse) ProtoMessage() {}
 
 func (x *MoveBucketsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[25]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2003,7 +2194,7 @@ func (x *MoveBucketsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveBucketsResponse.ProtoReflect.Descriptor instead.
 func (*MoveBucketsResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{25}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *MoveBucketsResponse) GetTotal() uint32 {
@@ -2050,7 +2241,7 @@ type CancelMovesRequest struct {
 
 func (x *CancelMovesRequest) Reset() {
 	*x = CancelMovesRequest{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[26]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2062,7 +2253,7 @@ func (x *CancelMovesRequest) String() string {
 func (*CancelMovesRequest) ProtoMessage() {}
 
 func (x *CancelMovesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[26]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2075,7 +2266,7 @@ func (x *CancelMovesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelMovesRequest.ProtoReflect.Descriptor instead.
 func (*CancelMovesRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{26}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *CancelMovesRequest) GetBuckets() []*BucketSpan {
@@ -2095,7 +2286,7 @@ type CancelMovesResponse struct {
 
 func (x *CancelMovesResponse) Reset() {
 	*x = CancelMovesResponse{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[27]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2107,7 +2298,7 @@ func (x *CancelMovesResponse) String() string {
 func (*CancelMovesResponse) ProtoMessage() {}
 
 func (x *CancelMovesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[27]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2120,7 +2311,7 @@ func (x *CancelMovesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelMovesResponse.ProtoReflect.Descriptor instead.
 func (*CancelMovesResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{27}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *CancelMovesResponse) GetCancelled() uint32 {
@@ -2142,7 +2333,7 @@ type UpdateBucketsRequest struct {
 
 func (x *UpdateBucketsRequest) Reset() {
 	*x = UpdateBucketsRequest{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[28]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2154,7 +2345,7 @@ func (x *UpdateBucketsRequest) String() string {
 func (*UpdateBucketsRequest) ProtoMessage() {}
 
 func (x *UpdateBucketsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[28]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2167,7 +2358,7 @@ func (x *UpdateBucketsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateBucketsRequest.ProtoReflect.Descriptor instead.
 func (*UpdateBucketsRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{28}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *UpdateBucketsRequest) GetBuckets() []*BucketSpan {
@@ -2201,7 +2392,7 @@ type UpdateBucketsResponse struct {
 
 func (x *UpdateBucketsResponse) Reset() {
 	*x = UpdateBucketsResponse{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[29]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2213,7 +2404,7 @@ func (x *UpdateBucketsResponse) String() string {
 func (*UpdateBucketsResponse) ProtoMessage() {}
 
 func (x *UpdateBucketsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[29]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2226,7 +2417,7 @@ func (x *UpdateBucketsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateBucketsResponse.ProtoReflect.Descriptor instead.
 func (*UpdateBucketsResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{29}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *UpdateBucketsResponse) GetBuckets() uint32 {
@@ -2249,7 +2440,7 @@ type UpdateReplicaSetRequest struct {
 
 func (x *UpdateReplicaSetRequest) Reset() {
 	*x = UpdateReplicaSetRequest{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[30]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2261,7 +2452,7 @@ func (x *UpdateReplicaSetRequest) String() string {
 func (*UpdateReplicaSetRequest) ProtoMessage() {}
 
 func (x *UpdateReplicaSetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[30]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2274,7 +2465,7 @@ func (x *UpdateReplicaSetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateReplicaSetRequest.ProtoReflect.Descriptor instead.
 func (*UpdateReplicaSetRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{30}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *UpdateReplicaSetRequest) GetName() string {
@@ -2306,7 +2497,7 @@ type UpdateReplicaSetResponse struct {
 
 func (x *UpdateReplicaSetResponse) Reset() {
 	*x = UpdateReplicaSetResponse{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[31]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2318,7 +2509,7 @@ func (x *UpdateReplicaSetResponse) String() string {
 func (*UpdateReplicaSetResponse) ProtoMessage() {}
 
 func (x *UpdateReplicaSetResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[31]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2331,7 +2522,7 @@ func (x *UpdateReplicaSetResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateReplicaSetResponse.ProtoReflect.Descriptor instead.
 func (*UpdateReplicaSetResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{31}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{34}
 }
 
 type AddReplicaRequest struct {
@@ -2347,7 +2538,7 @@ type AddReplicaRequest struct {
 
 func (x *AddReplicaRequest) Reset() {
 	*x = AddReplicaRequest{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[32]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2359,7 +2550,7 @@ func (x *AddReplicaRequest) String() string {
 func (*AddReplicaRequest) ProtoMessage() {}
 
 func (x *AddReplicaRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[32]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2372,7 +2563,7 @@ func (x *AddReplicaRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddReplicaRequest.ProtoReflect.Descriptor instead.
 func (*AddReplicaRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{32}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *AddReplicaRequest) GetReplicaSet() string {
@@ -2404,7 +2595,7 @@ type AddReplicaResponse struct {
 
 func (x *AddReplicaResponse) Reset() {
 	*x = AddReplicaResponse{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[33]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2416,7 +2607,7 @@ func (x *AddReplicaResponse) String() string {
 func (*AddReplicaResponse) ProtoMessage() {}
 
 func (x *AddReplicaResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[33]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2429,7 +2620,7 @@ func (x *AddReplicaResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddReplicaResponse.ProtoReflect.Descriptor instead.
 func (*AddReplicaResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{33}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{36}
 }
 
 type RemoveReplicaRequest struct {
@@ -2442,7 +2633,7 @@ type RemoveReplicaRequest struct {
 
 func (x *RemoveReplicaRequest) Reset() {
 	*x = RemoveReplicaRequest{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[34]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2454,7 +2645,7 @@ func (x *RemoveReplicaRequest) String() string {
 func (*RemoveReplicaRequest) ProtoMessage() {}
 
 func (x *RemoveReplicaRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[34]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2467,7 +2658,7 @@ func (x *RemoveReplicaRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveReplicaRequest.ProtoReflect.Descriptor instead.
 func (*RemoveReplicaRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{34}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *RemoveReplicaRequest) GetReplicaSet() string {
@@ -2492,7 +2683,7 @@ type RemoveReplicaResponse struct {
 
 func (x *RemoveReplicaResponse) Reset() {
 	*x = RemoveReplicaResponse{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[35]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2504,7 +2695,7 @@ func (x *RemoveReplicaResponse) String() string {
 func (*RemoveReplicaResponse) ProtoMessage() {}
 
 func (x *RemoveReplicaResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[35]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2517,7 +2708,7 @@ func (x *RemoveReplicaResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveReplicaResponse.ProtoReflect.Descriptor instead.
 func (*RemoveReplicaResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{35}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{38}
 }
 
 type ChangeMasterRequest struct {
@@ -2531,7 +2722,7 @@ type ChangeMasterRequest struct {
 
 func (x *ChangeMasterRequest) Reset() {
 	*x = ChangeMasterRequest{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[36]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2543,7 +2734,7 @@ func (x *ChangeMasterRequest) String() string {
 func (*ChangeMasterRequest) ProtoMessage() {}
 
 func (x *ChangeMasterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[36]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2556,7 +2747,7 @@ func (x *ChangeMasterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeMasterRequest.ProtoReflect.Descriptor instead.
 func (*ChangeMasterRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{36}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *ChangeMasterRequest) GetReplicaSet() string {
@@ -2583,7 +2774,7 @@ type ChangeMasterResponse struct {
 
 func (x *ChangeMasterResponse) Reset() {
 	*x = ChangeMasterResponse{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[37]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2595,7 +2786,7 @@ func (x *ChangeMasterResponse) String() string {
 func (*ChangeMasterResponse) ProtoMessage() {}
 
 func (x *ChangeMasterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[37]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2608,7 +2799,7 @@ func (x *ChangeMasterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeMasterResponse.ProtoReflect.Descriptor instead.
 func (*ChangeMasterResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{37}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ChangeMasterResponse) GetMaster() string {
@@ -2627,7 +2818,7 @@ type SetRebalancingRequest struct {
 
 func (x *SetRebalancingRequest) Reset() {
 	*x = SetRebalancingRequest{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[38]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2639,7 +2830,7 @@ func (x *SetRebalancingRequest) String() string {
 func (*SetRebalancingRequest) ProtoMessage() {}
 
 func (x *SetRebalancingRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[38]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2652,7 +2843,7 @@ func (x *SetRebalancingRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRebalancingRequest.ProtoReflect.Descriptor instead.
 func (*SetRebalancingRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{38}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *SetRebalancingRequest) GetOn() bool {
@@ -2672,7 +2863,7 @@ type SetRebalancingResponse struct {
 
 func (x *SetRebalancingResponse) Reset() {
 	*x = SetRebalancingResponse{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[39]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2684,7 +2875,7 @@ func (x *SetRebalancingResponse) String() string {
 func (*SetRebalancingResponse) ProtoMessage() {}
 
 func (x *SetRebalancingResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[39]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2697,7 +2888,7 @@ func (x *SetRebalancingResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRebalancingResponse.ProtoReflect.Descriptor instead.
 func (*SetRebalancingResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{39}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *SetRebalancingResponse) GetUntold() []string {
@@ -2715,7 +2906,7 @@ type DescribeRebalancingRequest struct {
 
 func (x *DescribeRebalancingRequest) Reset() {
 	*x = DescribeRebalancingRequest{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[40]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2727,7 +2918,7 @@ func (x *DescribeRebalancingRequest) String() string {
 func (*DescribeRebalancingRequest) ProtoMessage() {}
 
 func (x *DescribeRebalancingRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[40]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2740,7 +2931,7 @@ func (x *DescribeRebalancingRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeRebalancingRequest.ProtoReflect.Descriptor instead.
 func (*DescribeRebalancingRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{40}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{43}
 }
 
 type DescribeRebalancingResponse struct {
@@ -2770,7 +2961,7 @@ type DescribeRebalancingResponse struct {
 
 func (x *DescribeRebalancingResponse) Reset() {
 	*x = DescribeRebalancingResponse{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[41]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2782,7 +2973,7 @@ func (x *DescribeRebalancingResponse) String() string {
 func (*DescribeRebalancingResponse) ProtoMessage() {}
 
 func (x *DescribeRebalancingResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[41]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2795,7 +2986,7 @@ func (x *DescribeRebalancingResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeRebalancingResponse.ProtoReflect.Descriptor instead.
 func (*DescribeRebalancingResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{41}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *DescribeRebalancingResponse) GetOn() bool {
@@ -2896,7 +3087,7 @@ type CallFunctionRequest struct {
 
 func (x *CallFunctionRequest) Reset() {
 	*x = CallFunctionRequest{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[42]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2908,7 +3099,7 @@ func (x *CallFunctionRequest) String() string {
 func (*CallFunctionRequest) ProtoMessage() {}
 
 func (x *CallFunctionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[42]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2921,7 +3112,7 @@ func (x *CallFunctionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CallFunctionRequest.ProtoReflect.Descriptor instead.
 func (*CallFunctionRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{42}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *CallFunctionRequest) GetFunction() string {
@@ -2970,7 +3161,7 @@ type CallFunctionResponse struct {
 
 func (x *CallFunctionResponse) Reset() {
 	*x = CallFunctionResponse{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[43]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2982,7 +3173,7 @@ func (x *CallFunctionResponse) String() string {
 func (*CallFunctionResponse) ProtoMessage() {}
 
 func (x *CallFunctionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[43]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2995,7 +3186,7 @@ func (x *CallFunctionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CallFunctionResponse.ProtoReflect.Descriptor instead.
 func (*CallFunctionResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{43}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *CallFunctionResponse) GetResult() []byte {
@@ -3033,7 +3224,7 @@ type MapFunctionRequest struct {
 
 func (x *MapFunctionRequest) Reset() {
 	*x = MapFunctionRequest{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[44]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3045,7 +3236,7 @@ func (x *MapFunctionRequest) String() string {
 func (*MapFunctionRequest) ProtoMessage() {}
 
 func (x *MapFunctionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[44]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3058,7 +3249,7 @@ func (x *MapFunctionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MapFunctionRequest.ProtoReflect.Descriptor instead.
 func (*MapFunctionRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{44}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *MapFunctionRequest) GetFunction() string {
@@ -3100,7 +3291,7 @@ type MapFunctionResponse struct {
 
 func (x *MapFunctionResponse) Reset() {
 	*x = MapFunctionResponse{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[45]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3112,7 +3303,7 @@ func (x *MapFunctionResponse) String() string {
 func (*MapFunctionResponse) ProtoMessage() {}
 
 func (x *MapFunctionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[45]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3125,7 +3316,7 @@ func (x *MapFunctionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MapFunctionResponse.ProtoReflect.Descriptor instead.
 func (*MapFunctionResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{45}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *MapFunctionResponse) GetResults() []*MapFunctionResponse_Result {
@@ -3157,7 +3348,7 @@ type CheckStoreRequest struct {
 
 func (x *CheckStoreRequest) Reset() {
 	*x = CheckStoreRequest{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[46]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3169,7 +3360,7 @@ func (x *CheckStoreRequest) String() string {
 func (*CheckStoreRequest) ProtoMessage() {}
 
 func (x *CheckStoreRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[46]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3182,7 +3373,7 @@ func (x *CheckStoreRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckStoreRequest.ProtoReflect.Descriptor instead.
 func (*CheckStoreRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{46}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *CheckStoreRequest) GetBuckets() []*BucketSpan {
@@ -3227,7 +3418,7 @@ type StoreFinding struct {
 
 func (x *StoreFinding) Reset() {
 	*x = StoreFinding{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[47]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3239,7 +3430,7 @@ func (x *StoreFinding) String() string {
 func (*StoreFinding) ProtoMessage() {}
 
 func (x *StoreFinding) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[47]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3252,7 +3443,7 @@ func (x *StoreFinding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreFinding.ProtoReflect.Descriptor instead.
 func (*StoreFinding) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{47}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *StoreFinding) GetSeverity() string {
@@ -3320,7 +3511,7 @@ type CheckStoreResponse struct {
 
 func (x *CheckStoreResponse) Reset() {
 	*x = CheckStoreResponse{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[48]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3332,7 +3523,7 @@ func (x *CheckStoreResponse) String() string {
 func (*CheckStoreResponse) ProtoMessage() {}
 
 func (x *CheckStoreResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[48]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3345,7 +3536,7 @@ func (x *CheckStoreResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckStoreResponse.ProtoReflect.Descriptor instead.
 func (*CheckStoreResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{48}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *CheckStoreResponse) GetStep() string {
@@ -3400,7 +3591,7 @@ type CheckStoreSummary struct {
 
 func (x *CheckStoreSummary) Reset() {
 	*x = CheckStoreSummary{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[49]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3412,7 +3603,7 @@ func (x *CheckStoreSummary) String() string {
 func (*CheckStoreSummary) ProtoMessage() {}
 
 func (x *CheckStoreSummary) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[49]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3425,7 +3616,7 @@ func (x *CheckStoreSummary) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckStoreSummary.ProtoReflect.Descriptor instead.
 func (*CheckStoreSummary) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{49}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *CheckStoreSummary) GetOk() bool {
@@ -3485,7 +3676,7 @@ type StartBucketSplitRequest struct {
 
 func (x *StartBucketSplitRequest) Reset() {
 	*x = StartBucketSplitRequest{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[50]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3497,7 +3688,7 @@ func (x *StartBucketSplitRequest) String() string {
 func (*StartBucketSplitRequest) ProtoMessage() {}
 
 func (x *StartBucketSplitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[50]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3510,7 +3701,7 @@ func (x *StartBucketSplitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartBucketSplitRequest.ProtoReflect.Descriptor instead.
 func (*StartBucketSplitRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{50}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{53}
 }
 
 type StartBucketSplitResponse struct {
@@ -3524,7 +3715,7 @@ type StartBucketSplitResponse struct {
 
 func (x *StartBucketSplitResponse) Reset() {
 	*x = StartBucketSplitResponse{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[51]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3536,7 +3727,7 @@ func (x *StartBucketSplitResponse) String() string {
 func (*StartBucketSplitResponse) ProtoMessage() {}
 
 func (x *StartBucketSplitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[51]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3549,7 +3740,7 @@ func (x *StartBucketSplitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartBucketSplitResponse.ProtoReflect.Descriptor instead.
 func (*StartBucketSplitResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{51}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *StartBucketSplitResponse) GetBucketCount() uint32 {
@@ -3574,7 +3765,7 @@ type DescribeBucketSplitRequest struct {
 
 func (x *DescribeBucketSplitRequest) Reset() {
 	*x = DescribeBucketSplitRequest{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[52]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3586,7 +3777,7 @@ func (x *DescribeBucketSplitRequest) String() string {
 func (*DescribeBucketSplitRequest) ProtoMessage() {}
 
 func (x *DescribeBucketSplitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[52]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3599,7 +3790,7 @@ func (x *DescribeBucketSplitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeBucketSplitRequest.ProtoReflect.Descriptor instead.
 func (*DescribeBucketSplitRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{52}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{55}
 }
 
 type DescribeBucketSplitResponse struct {
@@ -3628,7 +3819,7 @@ type DescribeBucketSplitResponse struct {
 
 func (x *DescribeBucketSplitResponse) Reset() {
 	*x = DescribeBucketSplitResponse{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[53]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3640,7 +3831,7 @@ func (x *DescribeBucketSplitResponse) String() string {
 func (*DescribeBucketSplitResponse) ProtoMessage() {}
 
 func (x *DescribeBucketSplitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[53]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3653,7 +3844,7 @@ func (x *DescribeBucketSplitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeBucketSplitResponse.ProtoReflect.Descriptor instead.
 func (*DescribeBucketSplitResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{53}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *DescribeBucketSplitResponse) GetPhase() string {
@@ -3744,7 +3935,7 @@ type FinishBucketSplitRequest struct {
 
 func (x *FinishBucketSplitRequest) Reset() {
 	*x = FinishBucketSplitRequest{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[54]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3756,7 +3947,7 @@ func (x *FinishBucketSplitRequest) String() string {
 func (*FinishBucketSplitRequest) ProtoMessage() {}
 
 func (x *FinishBucketSplitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[54]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3769,7 +3960,7 @@ func (x *FinishBucketSplitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishBucketSplitRequest.ProtoReflect.Descriptor instead.
 func (*FinishBucketSplitRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{54}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *FinishBucketSplitRequest) GetForce() bool {
@@ -3788,7 +3979,7 @@ type FinishBucketSplitResponse struct {
 
 func (x *FinishBucketSplitResponse) Reset() {
 	*x = FinishBucketSplitResponse{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[55]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3800,7 +3991,7 @@ func (x *FinishBucketSplitResponse) String() string {
 func (*FinishBucketSplitResponse) ProtoMessage() {}
 
 func (x *FinishBucketSplitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[55]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3813,7 +4004,7 @@ func (x *FinishBucketSplitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishBucketSplitResponse.ProtoReflect.Descriptor instead.
 func (*FinishBucketSplitResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{55}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *FinishBucketSplitResponse) GetBucketCount() uint32 {
@@ -3834,7 +4025,7 @@ type StartDoublingRequest struct {
 
 func (x *StartDoublingRequest) Reset() {
 	*x = StartDoublingRequest{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[56]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3846,7 +4037,7 @@ func (x *StartDoublingRequest) String() string {
 func (*StartDoublingRequest) ProtoMessage() {}
 
 func (x *StartDoublingRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[56]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3859,7 +4050,7 @@ func (x *StartDoublingRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartDoublingRequest.ProtoReflect.Descriptor instead.
 func (*StartDoublingRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{56}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{59}
 }
 
 // The former name of StartBucketSplitResponse.
@@ -3875,7 +4066,7 @@ type StartDoublingResponse struct {
 
 func (x *StartDoublingResponse) Reset() {
 	*x = StartDoublingResponse{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[57]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3887,7 +4078,7 @@ func (x *StartDoublingResponse) String() string {
 func (*StartDoublingResponse) ProtoMessage() {}
 
 func (x *StartDoublingResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[57]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3900,7 +4091,7 @@ func (x *StartDoublingResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartDoublingResponse.ProtoReflect.Descriptor instead.
 func (*StartDoublingResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{57}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *StartDoublingResponse) GetBucketCount() uint32 {
@@ -3928,7 +4119,7 @@ type DescribeDoublingRequest struct {
 
 func (x *DescribeDoublingRequest) Reset() {
 	*x = DescribeDoublingRequest{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[58]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3940,7 +4131,7 @@ func (x *DescribeDoublingRequest) String() string {
 func (*DescribeDoublingRequest) ProtoMessage() {}
 
 func (x *DescribeDoublingRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[58]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3953,7 +4144,7 @@ func (x *DescribeDoublingRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeDoublingRequest.ProtoReflect.Descriptor instead.
 func (*DescribeDoublingRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{58}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{61}
 }
 
 // The former name of DescribeBucketSplitResponse.
@@ -3978,7 +4169,7 @@ type DescribeDoublingResponse struct {
 
 func (x *DescribeDoublingResponse) Reset() {
 	*x = DescribeDoublingResponse{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[59]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3990,7 +4181,7 @@ func (x *DescribeDoublingResponse) String() string {
 func (*DescribeDoublingResponse) ProtoMessage() {}
 
 func (x *DescribeDoublingResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[59]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4003,7 +4194,7 @@ func (x *DescribeDoublingResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeDoublingResponse.ProtoReflect.Descriptor instead.
 func (*DescribeDoublingResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{59}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *DescribeDoublingResponse) GetPhase() string {
@@ -4095,7 +4286,7 @@ type FinishDoublingRequest struct {
 
 func (x *FinishDoublingRequest) Reset() {
 	*x = FinishDoublingRequest{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[60]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4107,7 +4298,7 @@ func (x *FinishDoublingRequest) String() string {
 func (*FinishDoublingRequest) ProtoMessage() {}
 
 func (x *FinishDoublingRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[60]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4120,7 +4311,7 @@ func (x *FinishDoublingRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishDoublingRequest.ProtoReflect.Descriptor instead.
 func (*FinishDoublingRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{60}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *FinishDoublingRequest) GetForce() bool {
@@ -4142,7 +4333,7 @@ type FinishDoublingResponse struct {
 
 func (x *FinishDoublingResponse) Reset() {
 	*x = FinishDoublingResponse{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[61]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4154,7 +4345,7 @@ func (x *FinishDoublingResponse) String() string {
 func (*FinishDoublingResponse) ProtoMessage() {}
 
 func (x *FinishDoublingResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[61]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4167,7 +4358,7 @@ func (x *FinishDoublingResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishDoublingResponse.ProtoReflect.Descriptor instead.
 func (*FinishDoublingResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{61}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *FinishDoublingResponse) GetBucketCount() uint32 {
@@ -4192,7 +4383,7 @@ type RepairQueueRequest struct {
 
 func (x *RepairQueueRequest) Reset() {
 	*x = RepairQueueRequest{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[62]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4204,7 +4395,7 @@ func (x *RepairQueueRequest) String() string {
 func (*RepairQueueRequest) ProtoMessage() {}
 
 func (x *RepairQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[62]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4217,7 +4408,7 @@ func (x *RepairQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RepairQueueRequest.ProtoReflect.Descriptor instead.
 func (*RepairQueueRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{62}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *RepairQueueRequest) GetNamespace() string {
@@ -4257,7 +4448,7 @@ type RepairQueueResponse struct {
 
 func (x *RepairQueueResponse) Reset() {
 	*x = RepairQueueResponse{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[63]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4269,7 +4460,7 @@ func (x *RepairQueueResponse) String() string {
 func (*RepairQueueResponse) ProtoMessage() {}
 
 func (x *RepairQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[63]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4282,7 +4473,7 @@ func (x *RepairQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RepairQueueResponse.ProtoReflect.Descriptor instead.
 func (*RepairQueueResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{63}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *RepairQueueResponse) GetReport() *RepairReport {
@@ -4301,7 +4492,7 @@ type ReloadConfigRequest struct {
 
 func (x *ReloadConfigRequest) Reset() {
 	*x = ReloadConfigRequest{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[64]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4313,7 +4504,7 @@ func (x *ReloadConfigRequest) String() string {
 func (*ReloadConfigRequest) ProtoMessage() {}
 
 func (x *ReloadConfigRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[64]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4326,7 +4517,7 @@ func (x *ReloadConfigRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReloadConfigRequest.ProtoReflect.Descriptor instead.
 func (*ReloadConfigRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{64}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{67}
 }
 
 // ReloadConfigResponse lists what a reload has changed.
@@ -4340,7 +4531,7 @@ type ReloadConfigResponse struct {
 
 func (x *ReloadConfigResponse) Reset() {
 	*x = ReloadConfigResponse{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[65]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4352,7 +4543,7 @@ func (x *ReloadConfigResponse) String() string {
 func (*ReloadConfigResponse) ProtoMessage() {}
 
 func (x *ReloadConfigResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[65]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4365,7 +4556,7 @@ func (x *ReloadConfigResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReloadConfigResponse.ProtoReflect.Descriptor instead.
 func (*ReloadConfigResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{65}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *ReloadConfigResponse) GetChanges() []*SettingChange {
@@ -4390,7 +4581,7 @@ type SettingChange struct {
 
 func (x *SettingChange) Reset() {
 	*x = SettingChange{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[66]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4402,7 +4593,7 @@ func (x *SettingChange) String() string {
 func (*SettingChange) ProtoMessage() {}
 
 func (x *SettingChange) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[66]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4415,7 +4606,7 @@ func (x *SettingChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SettingChange.ProtoReflect.Descriptor instead.
 func (*SettingChange) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{66}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *SettingChange) GetSetting() string {
@@ -4453,7 +4644,7 @@ type ShardingKey_Part struct {
 
 func (x *ShardingKey_Part) Reset() {
 	*x = ShardingKey_Part{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[69]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4465,7 +4656,7 @@ func (x *ShardingKey_Part) String() string {
 func (*ShardingKey_Part) ProtoMessage() {}
 
 func (x *ShardingKey_Part) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[69]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4478,7 +4669,7 @@ func (x *ShardingKey_Part) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardingKey_Part.ProtoReflect.Descriptor instead.
 func (*ShardingKey_Part) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{20, 0}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{23, 0}
 }
 
 func (x *ShardingKey_Part) GetValue() isShardingKey_Part_Value {
@@ -4547,7 +4738,7 @@ type MapFunctionResponse_Result struct {
 
 func (x *MapFunctionResponse_Result) Reset() {
 	*x = MapFunctionResponse_Result{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[70]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4559,7 +4750,7 @@ func (x *MapFunctionResponse_Result) String() string {
 func (*MapFunctionResponse_Result) ProtoMessage() {}
 
 func (x *MapFunctionResponse_Result) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[70]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4572,7 +4763,7 @@ func (x *MapFunctionResponse_Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MapFunctionResponse_Result.ProtoReflect.Descriptor instead.
 func (*MapFunctionResponse_Result) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{45, 0}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{48, 0}
 }
 
 func (x *MapFunctionResponse_Result) GetBucket() uint32 {
@@ -4608,7 +4799,7 @@ type DescribeBucketSplitResponse_Member struct {
 
 func (x *DescribeBucketSplitResponse_Member) Reset() {
 	*x = DescribeBucketSplitResponse_Member{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[71]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4620,7 +4811,7 @@ func (x *DescribeBucketSplitResponse_Member) String() string {
 func (*DescribeBucketSplitResponse_Member) ProtoMessage() {}
 
 func (x *DescribeBucketSplitResponse_Member) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[71]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4633,7 +4824,7 @@ func (x *DescribeBucketSplitResponse_Member) ProtoReflect() protoreflect.Message
 
 // Deprecated: Use DescribeBucketSplitResponse_Member.ProtoReflect.Descriptor instead.
 func (*DescribeBucketSplitResponse_Member) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{53, 0}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{56, 0}
 }
 
 func (x *DescribeBucketSplitResponse_Member) GetNode() string {
@@ -4700,7 +4891,7 @@ type DescribeDoublingResponse_Member struct {
 
 func (x *DescribeDoublingResponse_Member) Reset() {
 	*x = DescribeDoublingResponse_Member{}
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[72]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4712,7 +4903,7 @@ func (x *DescribeDoublingResponse_Member) String() string {
 func (*DescribeDoublingResponse_Member) ProtoMessage() {}
 
 func (x *DescribeDoublingResponse_Member) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_cluster_proto_msgTypes[72]
+	mi := &file_switchyard_v1_cluster_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4725,7 +4916,7 @@ func (x *DescribeDoublingResponse_Member) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeDoublingResponse_Member.ProtoReflect.Descriptor instead.
 func (*DescribeDoublingResponse_Member) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{59, 0}
+	return file_switchyard_v1_cluster_proto_rawDescGZIP(), []int{62, 0}
 }
 
 func (x *DescribeDoublingResponse_Member) GetNode() string {
@@ -4803,7 +4994,7 @@ const file_switchyard_v1_cluster_proto_rawDesc = "" +
 	"\fClusterEvent\x12.\n" +
 	"\x04time\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x12\n" +
-	"\x04text\x18\x03 \x01(\tR\x04text\"\xab\x02\n" +
+	"\x04text\x18\x03 \x01(\tR\x04text\"\xea\x02\n" +
 	"\x17DescribeClusterResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12!\n" +
@@ -4813,7 +5004,20 @@ const file_switchyard_v1_cluster_proto_rawDesc = "" +
 	"\bwarnings\x18\x05 \x03(\tR\bwarnings\x123\n" +
 	"\x06events\x18\x06 \x03(\v2\x1b.switchyard.v1.ClusterEventR\x06events\x12\x14\n" +
 	"\x05level\x18\a \x01(\rR\x05level\x12!\n" +
-	"\fnewest_level\x18\b \x01(\rR\vnewestLevel\"\xe3\x01\n" +
+	"\fnewest_level\x18\b \x01(\rR\vnewestLevel\x12=\n" +
+	"\tplacement\x18\t \x01(\v2\x1f.switchyard.v1.ClusterPlacementR\tplacement\"\xa0\x01\n" +
+	"\x10ClusterPlacement\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12%\n" +
+	"\x0emaster_percent\x18\x02 \x01(\rR\rmasterPercent\x129\n" +
+	"\n" +
+	"switch_end\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\tswitchEnd\x12\x16\n" +
+	"\x06chosen\x18\x04 \x01(\bR\x06chosen\"X\n" +
+	"\x13SetPlacementRequest\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12-\n" +
+	"\x04over\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x04over\"m\n" +
+	"\x14SetPlacementResponse\x12=\n" +
+	"\tplacement\x18\x01 \x01(\v2\x1f.switchyard.v1.ClusterPlacementR\tplacement\x12\x16\n" +
+	"\x06untold\x18\x02 \x03(\tR\x06untold\"\xe3\x01\n" +
 	"\x11PlannedReplicaSet\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06weight\x18\x02 \x01(\x01R\x06weight\x126\n" +
@@ -5154,7 +5358,7 @@ const file_switchyard_v1_cluster_proto_rawDesc = "" +
 	"\fCALL_MODE_RE\x10\x04\x12\x11\n" +
 	"\rCALL_MODE_BRE\x10\x05\x12\x10\n" +
 	"\fCALL_MODE_MR\x10\x06\x12\x10\n" +
-	"\fCALL_MODE_LR\x10\a2\x8b\x14\n" +
+	"\fCALL_MODE_LR\x10\a2\xe4\x14\n" +
 	"\x0eClusterService\x12`\n" +
 	"\x0fDescribeCluster\x12%.switchyard.v1.DescribeClusterRequest\x1a&.switchyard.v1.DescribeClusterResponse\x12c\n" +
 	"\x10BootstrapCluster\x12&.switchyard.v1.BootstrapClusterRequest\x1a'.switchyard.v1.BootstrapClusterResponse\x12Z\n" +
@@ -5173,7 +5377,8 @@ const file_switchyard_v1_cluster_proto_rawDesc = "" +
 	"\fChangeMaster\x12\".switchyard.v1.ChangeMasterRequest\x1a#.switchyard.v1.ChangeMasterResponse\x12W\n" +
 	"\fReloadConfig\x12\".switchyard.v1.ReloadConfigRequest\x1a#.switchyard.v1.ReloadConfigResponse\x12]\n" +
 	"\x0eSetRebalancing\x12$.switchyard.v1.SetRebalancingRequest\x1a%.switchyard.v1.SetRebalancingResponse\x12l\n" +
-	"\x13DescribeRebalancing\x12).switchyard.v1.DescribeRebalancingRequest\x1a*.switchyard.v1.DescribeRebalancingResponse\x12c\n" +
+	"\x13DescribeRebalancing\x12).switchyard.v1.DescribeRebalancingRequest\x1a*.switchyard.v1.DescribeRebalancingResponse\x12W\n" +
+	"\fSetPlacement\x12\".switchyard.v1.SetPlacementRequest\x1a#.switchyard.v1.SetPlacementResponse\x12c\n" +
 	"\x10StartBucketSplit\x12&.switchyard.v1.StartBucketSplitRequest\x1a'.switchyard.v1.StartBucketSplitResponse\x12l\n" +
 	"\x13DescribeBucketSplit\x12).switchyard.v1.DescribeBucketSplitRequest\x1a*.switchyard.v1.DescribeBucketSplitResponse\x12f\n" +
 	"\x11FinishBucketSplit\x12'.switchyard.v1.FinishBucketSplitRequest\x1a(.switchyard.v1.FinishBucketSplitResponse\x12_\n" +
@@ -5199,7 +5404,7 @@ func file_switchyard_v1_cluster_proto_rawDescGZIP() []byte {
 }
 
 var file_switchyard_v1_cluster_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_switchyard_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 73)
+var file_switchyard_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 76)
 var file_switchyard_v1_cluster_proto_goTypes = []any{
 	(KeyHash)(0),                               // 0: switchyard.v1.KeyHash
 	(CallMode)(0),                              // 1: switchyard.v1.CallMode
@@ -5207,187 +5412,196 @@ var file_switchyard_v1_cluster_proto_goTypes = []any{
 	(*ClusterNode)(nil),                        // 3: switchyard.v1.ClusterNode
 	(*ClusterEvent)(nil),                       // 4: switchyard.v1.ClusterEvent
 	(*DescribeClusterResponse)(nil),            // 5: switchyard.v1.DescribeClusterResponse
-	(*PlannedReplicaSet)(nil),                  // 6: switchyard.v1.PlannedReplicaSet
-	(*BucketSpan)(nil),                         // 7: switchyard.v1.BucketSpan
-	(*BootstrapClusterRequest)(nil),            // 8: switchyard.v1.BootstrapClusterRequest
-	(*BootstrapClusterResponse)(nil),           // 9: switchyard.v1.BootstrapClusterResponse
-	(*AddReplicaSetRequest)(nil),               // 10: switchyard.v1.AddReplicaSetRequest
-	(*AddReplicaSetResponse)(nil),              // 11: switchyard.v1.AddReplicaSetResponse
-	(*RemoveReplicaSetRequest)(nil),            // 12: switchyard.v1.RemoveReplicaSetRequest
-	(*RemoveReplicaSetResponse)(nil),           // 13: switchyard.v1.RemoveReplicaSetResponse
-	(*DescribeStoreRequest)(nil),               // 14: switchyard.v1.DescribeStoreRequest
-	(*StoreAlert)(nil),                         // 15: switchyard.v1.StoreAlert
-	(*ReplicaSetStatus)(nil),                   // 16: switchyard.v1.ReplicaSetStatus
-	(*ReplicaStatus)(nil),                      // 17: switchyard.v1.ReplicaStatus
-	(*DescribeStoreResponse)(nil),              // 18: switchyard.v1.DescribeStoreResponse
-	(*DescribeBucketsRequest)(nil),             // 19: switchyard.v1.DescribeBucketsRequest
-	(*BucketPlace)(nil),                        // 20: switchyard.v1.BucketPlace
-	(*DescribeBucketsResponse)(nil),            // 21: switchyard.v1.DescribeBucketsResponse
-	(*ShardingKey)(nil),                        // 22: switchyard.v1.ShardingKey
-	(*LocateKeyRequest)(nil),                   // 23: switchyard.v1.LocateKeyRequest
-	(*LocateKeyResponse)(nil),                  // 24: switchyard.v1.LocateKeyResponse
-	(*MoveBucketsRequest)(nil),                 // 25: switchyard.v1.MoveBucketsRequest
-	(*BucketFailure)(nil),                      // 26: switchyard.v1.BucketFailure
-	(*MoveBucketsResponse)(nil),                // 27: switchyard.v1.MoveBucketsResponse
-	(*CancelMovesRequest)(nil),                 // 28: switchyard.v1.CancelMovesRequest
-	(*CancelMovesResponse)(nil),                // 29: switchyard.v1.CancelMovesResponse
-	(*UpdateBucketsRequest)(nil),               // 30: switchyard.v1.UpdateBucketsRequest
-	(*UpdateBucketsResponse)(nil),              // 31: switchyard.v1.UpdateBucketsResponse
-	(*UpdateReplicaSetRequest)(nil),            // 32: switchyard.v1.UpdateReplicaSetRequest
-	(*UpdateReplicaSetResponse)(nil),           // 33: switchyard.v1.UpdateReplicaSetResponse
-	(*AddReplicaRequest)(nil),                  // 34: switchyard.v1.AddReplicaRequest
-	(*AddReplicaResponse)(nil),                 // 35: switchyard.v1.AddReplicaResponse
-	(*RemoveReplicaRequest)(nil),               // 36: switchyard.v1.RemoveReplicaRequest
-	(*RemoveReplicaResponse)(nil),              // 37: switchyard.v1.RemoveReplicaResponse
-	(*ChangeMasterRequest)(nil),                // 38: switchyard.v1.ChangeMasterRequest
-	(*ChangeMasterResponse)(nil),               // 39: switchyard.v1.ChangeMasterResponse
-	(*SetRebalancingRequest)(nil),              // 40: switchyard.v1.SetRebalancingRequest
-	(*SetRebalancingResponse)(nil),             // 41: switchyard.v1.SetRebalancingResponse
-	(*DescribeRebalancingRequest)(nil),         // 42: switchyard.v1.DescribeRebalancingRequest
-	(*DescribeRebalancingResponse)(nil),        // 43: switchyard.v1.DescribeRebalancingResponse
-	(*CallFunctionRequest)(nil),                // 44: switchyard.v1.CallFunctionRequest
-	(*CallFunctionResponse)(nil),               // 45: switchyard.v1.CallFunctionResponse
-	(*MapFunctionRequest)(nil),                 // 46: switchyard.v1.MapFunctionRequest
-	(*MapFunctionResponse)(nil),                // 47: switchyard.v1.MapFunctionResponse
-	(*CheckStoreRequest)(nil),                  // 48: switchyard.v1.CheckStoreRequest
-	(*StoreFinding)(nil),                       // 49: switchyard.v1.StoreFinding
-	(*CheckStoreResponse)(nil),                 // 50: switchyard.v1.CheckStoreResponse
-	(*CheckStoreSummary)(nil),                  // 51: switchyard.v1.CheckStoreSummary
-	(*StartBucketSplitRequest)(nil),            // 52: switchyard.v1.StartBucketSplitRequest
-	(*StartBucketSplitResponse)(nil),           // 53: switchyard.v1.StartBucketSplitResponse
-	(*DescribeBucketSplitRequest)(nil),         // 54: switchyard.v1.DescribeBucketSplitRequest
-	(*DescribeBucketSplitResponse)(nil),        // 55: switchyard.v1.DescribeBucketSplitResponse
-	(*FinishBucketSplitRequest)(nil),           // 56: switchyard.v1.FinishBucketSplitRequest
-	(*FinishBucketSplitResponse)(nil),          // 57: switchyard.v1.FinishBucketSplitResponse
-	(*StartDoublingRequest)(nil),               // 58: switchyard.v1.StartDoublingRequest
-	(*StartDoublingResponse)(nil),              // 59: switchyard.v1.StartDoublingResponse
-	(*DescribeDoublingRequest)(nil),            // 60: switchyard.v1.DescribeDoublingRequest
-	(*DescribeDoublingResponse)(nil),           // 61: switchyard.v1.DescribeDoublingResponse
-	(*FinishDoublingRequest)(nil),              // 62: switchyard.v1.FinishDoublingRequest
-	(*FinishDoublingResponse)(nil),             // 63: switchyard.v1.FinishDoublingResponse
-	(*RepairQueueRequest)(nil),                 // 64: switchyard.v1.RepairQueueRequest
-	(*RepairQueueResponse)(nil),                // 65: switchyard.v1.RepairQueueResponse
-	(*ReloadConfigRequest)(nil),                // 66: switchyard.v1.ReloadConfigRequest
-	(*ReloadConfigResponse)(nil),               // 67: switchyard.v1.ReloadConfigResponse
-	(*SettingChange)(nil),                      // 68: switchyard.v1.SettingChange
-	nil,                                        // 69: switchyard.v1.BootstrapClusterRequest.WeightsEntry
-	nil,                                        // 70: switchyard.v1.ReplicaSetStatus.BucketsEntry
-	(*ShardingKey_Part)(nil),                   // 71: switchyard.v1.ShardingKey.Part
-	(*MapFunctionResponse_Result)(nil),         // 72: switchyard.v1.MapFunctionResponse.Result
-	(*DescribeBucketSplitResponse_Member)(nil), // 73: switchyard.v1.DescribeBucketSplitResponse.Member
-	(*DescribeDoublingResponse_Member)(nil),    // 74: switchyard.v1.DescribeDoublingResponse.Member
-	(*timestamppb.Timestamp)(nil),              // 75: google.protobuf.Timestamp
-	(*durationpb.Duration)(nil),                // 76: google.protobuf.Duration
-	(*StorageMember)(nil),                      // 77: switchyard.v1.StorageMember
-	(*BucketMove)(nil),                         // 78: switchyard.v1.BucketMove
-	(BucketChange)(0),                          // 79: switchyard.v1.BucketChange
-	(*RepairReport)(nil),                       // 80: switchyard.v1.RepairReport
+	(*ClusterPlacement)(nil),                   // 6: switchyard.v1.ClusterPlacement
+	(*SetPlacementRequest)(nil),                // 7: switchyard.v1.SetPlacementRequest
+	(*SetPlacementResponse)(nil),               // 8: switchyard.v1.SetPlacementResponse
+	(*PlannedReplicaSet)(nil),                  // 9: switchyard.v1.PlannedReplicaSet
+	(*BucketSpan)(nil),                         // 10: switchyard.v1.BucketSpan
+	(*BootstrapClusterRequest)(nil),            // 11: switchyard.v1.BootstrapClusterRequest
+	(*BootstrapClusterResponse)(nil),           // 12: switchyard.v1.BootstrapClusterResponse
+	(*AddReplicaSetRequest)(nil),               // 13: switchyard.v1.AddReplicaSetRequest
+	(*AddReplicaSetResponse)(nil),              // 14: switchyard.v1.AddReplicaSetResponse
+	(*RemoveReplicaSetRequest)(nil),            // 15: switchyard.v1.RemoveReplicaSetRequest
+	(*RemoveReplicaSetResponse)(nil),           // 16: switchyard.v1.RemoveReplicaSetResponse
+	(*DescribeStoreRequest)(nil),               // 17: switchyard.v1.DescribeStoreRequest
+	(*StoreAlert)(nil),                         // 18: switchyard.v1.StoreAlert
+	(*ReplicaSetStatus)(nil),                   // 19: switchyard.v1.ReplicaSetStatus
+	(*ReplicaStatus)(nil),                      // 20: switchyard.v1.ReplicaStatus
+	(*DescribeStoreResponse)(nil),              // 21: switchyard.v1.DescribeStoreResponse
+	(*DescribeBucketsRequest)(nil),             // 22: switchyard.v1.DescribeBucketsRequest
+	(*BucketPlace)(nil),                        // 23: switchyard.v1.BucketPlace
+	(*DescribeBucketsResponse)(nil),            // 24: switchyard.v1.DescribeBucketsResponse
+	(*ShardingKey)(nil),                        // 25: switchyard.v1.ShardingKey
+	(*LocateKeyRequest)(nil),                   // 26: switchyard.v1.LocateKeyRequest
+	(*LocateKeyResponse)(nil),                  // 27: switchyard.v1.LocateKeyResponse
+	(*MoveBucketsRequest)(nil),                 // 28: switchyard.v1.MoveBucketsRequest
+	(*BucketFailure)(nil),                      // 29: switchyard.v1.BucketFailure
+	(*MoveBucketsResponse)(nil),                // 30: switchyard.v1.MoveBucketsResponse
+	(*CancelMovesRequest)(nil),                 // 31: switchyard.v1.CancelMovesRequest
+	(*CancelMovesResponse)(nil),                // 32: switchyard.v1.CancelMovesResponse
+	(*UpdateBucketsRequest)(nil),               // 33: switchyard.v1.UpdateBucketsRequest
+	(*UpdateBucketsResponse)(nil),              // 34: switchyard.v1.UpdateBucketsResponse
+	(*UpdateReplicaSetRequest)(nil),            // 35: switchyard.v1.UpdateReplicaSetRequest
+	(*UpdateReplicaSetResponse)(nil),           // 36: switchyard.v1.UpdateReplicaSetResponse
+	(*AddReplicaRequest)(nil),                  // 37: switchyard.v1.AddReplicaRequest
+	(*AddReplicaResponse)(nil),                 // 38: switchyard.v1.AddReplicaResponse
+	(*RemoveReplicaRequest)(nil),               // 39: switchyard.v1.RemoveReplicaRequest
+	(*RemoveReplicaResponse)(nil),              // 40: switchyard.v1.RemoveReplicaResponse
+	(*ChangeMasterRequest)(nil),                // 41: switchyard.v1.ChangeMasterRequest
+	(*ChangeMasterResponse)(nil),               // 42: switchyard.v1.ChangeMasterResponse
+	(*SetRebalancingRequest)(nil),              // 43: switchyard.v1.SetRebalancingRequest
+	(*SetRebalancingResponse)(nil),             // 44: switchyard.v1.SetRebalancingResponse
+	(*DescribeRebalancingRequest)(nil),         // 45: switchyard.v1.DescribeRebalancingRequest
+	(*DescribeRebalancingResponse)(nil),        // 46: switchyard.v1.DescribeRebalancingResponse
+	(*CallFunctionRequest)(nil),                // 47: switchyard.v1.CallFunctionRequest
+	(*CallFunctionResponse)(nil),               // 48: switchyard.v1.CallFunctionResponse
+	(*MapFunctionRequest)(nil),                 // 49: switchyard.v1.MapFunctionRequest
+	(*MapFunctionResponse)(nil),                // 50: switchyard.v1.MapFunctionResponse
+	(*CheckStoreRequest)(nil),                  // 51: switchyard.v1.CheckStoreRequest
+	(*StoreFinding)(nil),                       // 52: switchyard.v1.StoreFinding
+	(*CheckStoreResponse)(nil),                 // 53: switchyard.v1.CheckStoreResponse
+	(*CheckStoreSummary)(nil),                  // 54: switchyard.v1.CheckStoreSummary
+	(*StartBucketSplitRequest)(nil),            // 55: switchyard.v1.StartBucketSplitRequest
+	(*StartBucketSplitResponse)(nil),           // 56: switchyard.v1.StartBucketSplitResponse
+	(*DescribeBucketSplitRequest)(nil),         // 57: switchyard.v1.DescribeBucketSplitRequest
+	(*DescribeBucketSplitResponse)(nil),        // 58: switchyard.v1.DescribeBucketSplitResponse
+	(*FinishBucketSplitRequest)(nil),           // 59: switchyard.v1.FinishBucketSplitRequest
+	(*FinishBucketSplitResponse)(nil),          // 60: switchyard.v1.FinishBucketSplitResponse
+	(*StartDoublingRequest)(nil),               // 61: switchyard.v1.StartDoublingRequest
+	(*StartDoublingResponse)(nil),              // 62: switchyard.v1.StartDoublingResponse
+	(*DescribeDoublingRequest)(nil),            // 63: switchyard.v1.DescribeDoublingRequest
+	(*DescribeDoublingResponse)(nil),           // 64: switchyard.v1.DescribeDoublingResponse
+	(*FinishDoublingRequest)(nil),              // 65: switchyard.v1.FinishDoublingRequest
+	(*FinishDoublingResponse)(nil),             // 66: switchyard.v1.FinishDoublingResponse
+	(*RepairQueueRequest)(nil),                 // 67: switchyard.v1.RepairQueueRequest
+	(*RepairQueueResponse)(nil),                // 68: switchyard.v1.RepairQueueResponse
+	(*ReloadConfigRequest)(nil),                // 69: switchyard.v1.ReloadConfigRequest
+	(*ReloadConfigResponse)(nil),               // 70: switchyard.v1.ReloadConfigResponse
+	(*SettingChange)(nil),                      // 71: switchyard.v1.SettingChange
+	nil,                                        // 72: switchyard.v1.BootstrapClusterRequest.WeightsEntry
+	nil,                                        // 73: switchyard.v1.ReplicaSetStatus.BucketsEntry
+	(*ShardingKey_Part)(nil),                   // 74: switchyard.v1.ShardingKey.Part
+	(*MapFunctionResponse_Result)(nil),         // 75: switchyard.v1.MapFunctionResponse.Result
+	(*DescribeBucketSplitResponse_Member)(nil), // 76: switchyard.v1.DescribeBucketSplitResponse.Member
+	(*DescribeDoublingResponse_Member)(nil),    // 77: switchyard.v1.DescribeDoublingResponse.Member
+	(*timestamppb.Timestamp)(nil),              // 78: google.protobuf.Timestamp
+	(*durationpb.Duration)(nil),                // 79: google.protobuf.Duration
+	(*StorageMember)(nil),                      // 80: switchyard.v1.StorageMember
+	(*BucketMove)(nil),                         // 81: switchyard.v1.BucketMove
+	(BucketChange)(0),                          // 82: switchyard.v1.BucketChange
+	(*RepairReport)(nil),                       // 83: switchyard.v1.RepairReport
 }
 var file_switchyard_v1_cluster_proto_depIdxs = []int32{
-	75, // 0: switchyard.v1.ClusterNode.start:type_name -> google.protobuf.Timestamp
-	75, // 1: switchyard.v1.ClusterNode.stop:type_name -> google.protobuf.Timestamp
-	76, // 2: switchyard.v1.ClusterNode.uptime:type_name -> google.protobuf.Duration
-	76, // 3: switchyard.v1.ClusterNode.sync_time:type_name -> google.protobuf.Duration
-	75, // 4: switchyard.v1.ClusterEvent.time:type_name -> google.protobuf.Timestamp
+	78, // 0: switchyard.v1.ClusterNode.start:type_name -> google.protobuf.Timestamp
+	78, // 1: switchyard.v1.ClusterNode.stop:type_name -> google.protobuf.Timestamp
+	79, // 2: switchyard.v1.ClusterNode.uptime:type_name -> google.protobuf.Duration
+	79, // 3: switchyard.v1.ClusterNode.sync_time:type_name -> google.protobuf.Duration
+	78, // 4: switchyard.v1.ClusterEvent.time:type_name -> google.protobuf.Timestamp
 	3,  // 5: switchyard.v1.DescribeClusterResponse.nodes:type_name -> switchyard.v1.ClusterNode
 	4,  // 6: switchyard.v1.DescribeClusterResponse.events:type_name -> switchyard.v1.ClusterEvent
-	77, // 7: switchyard.v1.PlannedReplicaSet.members:type_name -> switchyard.v1.StorageMember
-	7,  // 8: switchyard.v1.PlannedReplicaSet.buckets:type_name -> switchyard.v1.BucketSpan
-	69, // 9: switchyard.v1.BootstrapClusterRequest.weights:type_name -> switchyard.v1.BootstrapClusterRequest.WeightsEntry
-	6,  // 10: switchyard.v1.BootstrapClusterResponse.replica_sets:type_name -> switchyard.v1.PlannedReplicaSet
-	6,  // 11: switchyard.v1.AddReplicaSetResponse.replica_set:type_name -> switchyard.v1.PlannedReplicaSet
-	70, // 12: switchyard.v1.ReplicaSetStatus.buckets:type_name -> switchyard.v1.ReplicaSetStatus.BucketsEntry
-	17, // 13: switchyard.v1.ReplicaSetStatus.members:type_name -> switchyard.v1.ReplicaStatus
-	78, // 14: switchyard.v1.ReplicaSetStatus.moves:type_name -> switchyard.v1.BucketMove
-	15, // 15: switchyard.v1.DescribeStoreResponse.alerts:type_name -> switchyard.v1.StoreAlert
-	16, // 16: switchyard.v1.DescribeStoreResponse.replica_sets:type_name -> switchyard.v1.ReplicaSetStatus
-	7,  // 17: switchyard.v1.DescribeBucketsRequest.buckets:type_name -> switchyard.v1.BucketSpan
-	20, // 18: switchyard.v1.DescribeBucketsResponse.places:type_name -> switchyard.v1.BucketPlace
-	71, // 19: switchyard.v1.ShardingKey.parts:type_name -> switchyard.v1.ShardingKey.Part
-	0,  // 20: switchyard.v1.ShardingKey.hash:type_name -> switchyard.v1.KeyHash
-	22, // 21: switchyard.v1.LocateKeyRequest.key:type_name -> switchyard.v1.ShardingKey
-	7,  // 22: switchyard.v1.MoveBucketsRequest.buckets:type_name -> switchyard.v1.BucketSpan
-	26, // 23: switchyard.v1.MoveBucketsResponse.failed:type_name -> switchyard.v1.BucketFailure
-	78, // 24: switchyard.v1.MoveBucketsResponse.moves:type_name -> switchyard.v1.BucketMove
-	7,  // 25: switchyard.v1.CancelMovesRequest.buckets:type_name -> switchyard.v1.BucketSpan
-	7,  // 26: switchyard.v1.UpdateBucketsRequest.buckets:type_name -> switchyard.v1.BucketSpan
-	79, // 27: switchyard.v1.UpdateBucketsRequest.change:type_name -> switchyard.v1.BucketChange
-	76, // 28: switchyard.v1.DescribeRebalancingResponse.eta:type_name -> google.protobuf.Duration
-	76, // 29: switchyard.v1.DescribeRebalancingResponse.took:type_name -> google.protobuf.Duration
-	1,  // 30: switchyard.v1.CallFunctionRequest.mode:type_name -> switchyard.v1.CallMode
-	22, // 31: switchyard.v1.CallFunctionRequest.key:type_name -> switchyard.v1.ShardingKey
-	1,  // 32: switchyard.v1.MapFunctionRequest.mode:type_name -> switchyard.v1.CallMode
-	7,  // 33: switchyard.v1.MapFunctionRequest.buckets:type_name -> switchyard.v1.BucketSpan
-	72, // 34: switchyard.v1.MapFunctionResponse.results:type_name -> switchyard.v1.MapFunctionResponse.Result
-	26, // 35: switchyard.v1.MapFunctionResponse.failed:type_name -> switchyard.v1.BucketFailure
-	7,  // 36: switchyard.v1.CheckStoreRequest.buckets:type_name -> switchyard.v1.BucketSpan
-	7,  // 37: switchyard.v1.StoreFinding.buckets:type_name -> switchyard.v1.BucketSpan
-	49, // 38: switchyard.v1.CheckStoreResponse.findings:type_name -> switchyard.v1.StoreFinding
-	51, // 39: switchyard.v1.CheckStoreResponse.summary:type_name -> switchyard.v1.CheckStoreSummary
-	76, // 40: switchyard.v1.CheckStoreSummary.took:type_name -> google.protobuf.Duration
-	73, // 41: switchyard.v1.DescribeBucketSplitResponse.members:type_name -> switchyard.v1.DescribeBucketSplitResponse.Member
-	74, // 42: switchyard.v1.DescribeDoublingResponse.members:type_name -> switchyard.v1.DescribeDoublingResponse.Member
-	80, // 43: switchyard.v1.RepairQueueResponse.report:type_name -> switchyard.v1.RepairReport
-	68, // 44: switchyard.v1.ReloadConfigResponse.changes:type_name -> switchyard.v1.SettingChange
-	2,  // 45: switchyard.v1.ClusterService.DescribeCluster:input_type -> switchyard.v1.DescribeClusterRequest
-	8,  // 46: switchyard.v1.ClusterService.BootstrapCluster:input_type -> switchyard.v1.BootstrapClusterRequest
-	10, // 47: switchyard.v1.ClusterService.AddReplicaSet:input_type -> switchyard.v1.AddReplicaSetRequest
-	12, // 48: switchyard.v1.ClusterService.RemoveReplicaSet:input_type -> switchyard.v1.RemoveReplicaSetRequest
-	14, // 49: switchyard.v1.ClusterService.DescribeStore:input_type -> switchyard.v1.DescribeStoreRequest
-	19, // 50: switchyard.v1.ClusterService.DescribeBuckets:input_type -> switchyard.v1.DescribeBucketsRequest
-	23, // 51: switchyard.v1.ClusterService.LocateKey:input_type -> switchyard.v1.LocateKeyRequest
-	25, // 52: switchyard.v1.ClusterService.MoveBuckets:input_type -> switchyard.v1.MoveBucketsRequest
-	28, // 53: switchyard.v1.ClusterService.CancelMoves:input_type -> switchyard.v1.CancelMovesRequest
-	30, // 54: switchyard.v1.ClusterService.UpdateBuckets:input_type -> switchyard.v1.UpdateBucketsRequest
-	32, // 55: switchyard.v1.ClusterService.UpdateReplicaSet:input_type -> switchyard.v1.UpdateReplicaSetRequest
-	34, // 56: switchyard.v1.ClusterService.AddReplica:input_type -> switchyard.v1.AddReplicaRequest
-	36, // 57: switchyard.v1.ClusterService.RemoveReplica:input_type -> switchyard.v1.RemoveReplicaRequest
-	38, // 58: switchyard.v1.ClusterService.ChangeMaster:input_type -> switchyard.v1.ChangeMasterRequest
-	66, // 59: switchyard.v1.ClusterService.ReloadConfig:input_type -> switchyard.v1.ReloadConfigRequest
-	40, // 60: switchyard.v1.ClusterService.SetRebalancing:input_type -> switchyard.v1.SetRebalancingRequest
-	42, // 61: switchyard.v1.ClusterService.DescribeRebalancing:input_type -> switchyard.v1.DescribeRebalancingRequest
-	52, // 62: switchyard.v1.ClusterService.StartBucketSplit:input_type -> switchyard.v1.StartBucketSplitRequest
-	54, // 63: switchyard.v1.ClusterService.DescribeBucketSplit:input_type -> switchyard.v1.DescribeBucketSplitRequest
-	56, // 64: switchyard.v1.ClusterService.FinishBucketSplit:input_type -> switchyard.v1.FinishBucketSplitRequest
-	58, // 65: switchyard.v1.ClusterService.StartDoubling:input_type -> switchyard.v1.StartDoublingRequest
-	60, // 66: switchyard.v1.ClusterService.DescribeDoubling:input_type -> switchyard.v1.DescribeDoublingRequest
-	62, // 67: switchyard.v1.ClusterService.FinishDoubling:input_type -> switchyard.v1.FinishDoublingRequest
-	44, // 68: switchyard.v1.ClusterService.CallFunction:input_type -> switchyard.v1.CallFunctionRequest
-	46, // 69: switchyard.v1.ClusterService.MapFunction:input_type -> switchyard.v1.MapFunctionRequest
-	48, // 70: switchyard.v1.ClusterService.CheckStore:input_type -> switchyard.v1.CheckStoreRequest
-	64, // 71: switchyard.v1.ClusterService.RepairQueue:input_type -> switchyard.v1.RepairQueueRequest
-	5,  // 72: switchyard.v1.ClusterService.DescribeCluster:output_type -> switchyard.v1.DescribeClusterResponse
-	9,  // 73: switchyard.v1.ClusterService.BootstrapCluster:output_type -> switchyard.v1.BootstrapClusterResponse
-	11, // 74: switchyard.v1.ClusterService.AddReplicaSet:output_type -> switchyard.v1.AddReplicaSetResponse
-	13, // 75: switchyard.v1.ClusterService.RemoveReplicaSet:output_type -> switchyard.v1.RemoveReplicaSetResponse
-	18, // 76: switchyard.v1.ClusterService.DescribeStore:output_type -> switchyard.v1.DescribeStoreResponse
-	21, // 77: switchyard.v1.ClusterService.DescribeBuckets:output_type -> switchyard.v1.DescribeBucketsResponse
-	24, // 78: switchyard.v1.ClusterService.LocateKey:output_type -> switchyard.v1.LocateKeyResponse
-	27, // 79: switchyard.v1.ClusterService.MoveBuckets:output_type -> switchyard.v1.MoveBucketsResponse
-	29, // 80: switchyard.v1.ClusterService.CancelMoves:output_type -> switchyard.v1.CancelMovesResponse
-	31, // 81: switchyard.v1.ClusterService.UpdateBuckets:output_type -> switchyard.v1.UpdateBucketsResponse
-	33, // 82: switchyard.v1.ClusterService.UpdateReplicaSet:output_type -> switchyard.v1.UpdateReplicaSetResponse
-	35, // 83: switchyard.v1.ClusterService.AddReplica:output_type -> switchyard.v1.AddReplicaResponse
-	37, // 84: switchyard.v1.ClusterService.RemoveReplica:output_type -> switchyard.v1.RemoveReplicaResponse
-	39, // 85: switchyard.v1.ClusterService.ChangeMaster:output_type -> switchyard.v1.ChangeMasterResponse
-	67, // 86: switchyard.v1.ClusterService.ReloadConfig:output_type -> switchyard.v1.ReloadConfigResponse
-	41, // 87: switchyard.v1.ClusterService.SetRebalancing:output_type -> switchyard.v1.SetRebalancingResponse
-	43, // 88: switchyard.v1.ClusterService.DescribeRebalancing:output_type -> switchyard.v1.DescribeRebalancingResponse
-	53, // 89: switchyard.v1.ClusterService.StartBucketSplit:output_type -> switchyard.v1.StartBucketSplitResponse
-	55, // 90: switchyard.v1.ClusterService.DescribeBucketSplit:output_type -> switchyard.v1.DescribeBucketSplitResponse
-	57, // 91: switchyard.v1.ClusterService.FinishBucketSplit:output_type -> switchyard.v1.FinishBucketSplitResponse
-	59, // 92: switchyard.v1.ClusterService.StartDoubling:output_type -> switchyard.v1.StartDoublingResponse
-	61, // 93: switchyard.v1.ClusterService.DescribeDoubling:output_type -> switchyard.v1.DescribeDoublingResponse
-	63, // 94: switchyard.v1.ClusterService.FinishDoubling:output_type -> switchyard.v1.FinishDoublingResponse
-	45, // 95: switchyard.v1.ClusterService.CallFunction:output_type -> switchyard.v1.CallFunctionResponse
-	47, // 96: switchyard.v1.ClusterService.MapFunction:output_type -> switchyard.v1.MapFunctionResponse
-	50, // 97: switchyard.v1.ClusterService.CheckStore:output_type -> switchyard.v1.CheckStoreResponse
-	65, // 98: switchyard.v1.ClusterService.RepairQueue:output_type -> switchyard.v1.RepairQueueResponse
-	72, // [72:99] is the sub-list for method output_type
-	45, // [45:72] is the sub-list for method input_type
-	45, // [45:45] is the sub-list for extension type_name
-	45, // [45:45] is the sub-list for extension extendee
-	0,  // [0:45] is the sub-list for field type_name
+	6,  // 7: switchyard.v1.DescribeClusterResponse.placement:type_name -> switchyard.v1.ClusterPlacement
+	78, // 8: switchyard.v1.ClusterPlacement.switch_end:type_name -> google.protobuf.Timestamp
+	79, // 9: switchyard.v1.SetPlacementRequest.over:type_name -> google.protobuf.Duration
+	6,  // 10: switchyard.v1.SetPlacementResponse.placement:type_name -> switchyard.v1.ClusterPlacement
+	80, // 11: switchyard.v1.PlannedReplicaSet.members:type_name -> switchyard.v1.StorageMember
+	10, // 12: switchyard.v1.PlannedReplicaSet.buckets:type_name -> switchyard.v1.BucketSpan
+	72, // 13: switchyard.v1.BootstrapClusterRequest.weights:type_name -> switchyard.v1.BootstrapClusterRequest.WeightsEntry
+	9,  // 14: switchyard.v1.BootstrapClusterResponse.replica_sets:type_name -> switchyard.v1.PlannedReplicaSet
+	9,  // 15: switchyard.v1.AddReplicaSetResponse.replica_set:type_name -> switchyard.v1.PlannedReplicaSet
+	73, // 16: switchyard.v1.ReplicaSetStatus.buckets:type_name -> switchyard.v1.ReplicaSetStatus.BucketsEntry
+	20, // 17: switchyard.v1.ReplicaSetStatus.members:type_name -> switchyard.v1.ReplicaStatus
+	81, // 18: switchyard.v1.ReplicaSetStatus.moves:type_name -> switchyard.v1.BucketMove
+	18, // 19: switchyard.v1.DescribeStoreResponse.alerts:type_name -> switchyard.v1.StoreAlert
+	19, // 20: switchyard.v1.DescribeStoreResponse.replica_sets:type_name -> switchyard.v1.ReplicaSetStatus
+	10, // 21: switchyard.v1.DescribeBucketsRequest.buckets:type_name -> switchyard.v1.BucketSpan
+	23, // 22: switchyard.v1.DescribeBucketsResponse.places:type_name -> switchyard.v1.BucketPlace
+	74, // 23: switchyard.v1.ShardingKey.parts:type_name -> switchyard.v1.ShardingKey.Part
+	0,  // 24: switchyard.v1.ShardingKey.hash:type_name -> switchyard.v1.KeyHash
+	25, // 25: switchyard.v1.LocateKeyRequest.key:type_name -> switchyard.v1.ShardingKey
+	10, // 26: switchyard.v1.MoveBucketsRequest.buckets:type_name -> switchyard.v1.BucketSpan
+	29, // 27: switchyard.v1.MoveBucketsResponse.failed:type_name -> switchyard.v1.BucketFailure
+	81, // 28: switchyard.v1.MoveBucketsResponse.moves:type_name -> switchyard.v1.BucketMove
+	10, // 29: switchyard.v1.CancelMovesRequest.buckets:type_name -> switchyard.v1.BucketSpan
+	10, // 30: switchyard.v1.UpdateBucketsRequest.buckets:type_name -> switchyard.v1.BucketSpan
+	82, // 31: switchyard.v1.UpdateBucketsRequest.change:type_name -> switchyard.v1.BucketChange
+	79, // 32: switchyard.v1.DescribeRebalancingResponse.eta:type_name -> google.protobuf.Duration
+	79, // 33: switchyard.v1.DescribeRebalancingResponse.took:type_name -> google.protobuf.Duration
+	1,  // 34: switchyard.v1.CallFunctionRequest.mode:type_name -> switchyard.v1.CallMode
+	25, // 35: switchyard.v1.CallFunctionRequest.key:type_name -> switchyard.v1.ShardingKey
+	1,  // 36: switchyard.v1.MapFunctionRequest.mode:type_name -> switchyard.v1.CallMode
+	10, // 37: switchyard.v1.MapFunctionRequest.buckets:type_name -> switchyard.v1.BucketSpan
+	75, // 38: switchyard.v1.MapFunctionResponse.results:type_name -> switchyard.v1.MapFunctionResponse.Result
+	29, // 39: switchyard.v1.MapFunctionResponse.failed:type_name -> switchyard.v1.BucketFailure
+	10, // 40: switchyard.v1.CheckStoreRequest.buckets:type_name -> switchyard.v1.BucketSpan
+	10, // 41: switchyard.v1.StoreFinding.buckets:type_name -> switchyard.v1.BucketSpan
+	52, // 42: switchyard.v1.CheckStoreResponse.findings:type_name -> switchyard.v1.StoreFinding
+	54, // 43: switchyard.v1.CheckStoreResponse.summary:type_name -> switchyard.v1.CheckStoreSummary
+	79, // 44: switchyard.v1.CheckStoreSummary.took:type_name -> google.protobuf.Duration
+	76, // 45: switchyard.v1.DescribeBucketSplitResponse.members:type_name -> switchyard.v1.DescribeBucketSplitResponse.Member
+	77, // 46: switchyard.v1.DescribeDoublingResponse.members:type_name -> switchyard.v1.DescribeDoublingResponse.Member
+	83, // 47: switchyard.v1.RepairQueueResponse.report:type_name -> switchyard.v1.RepairReport
+	71, // 48: switchyard.v1.ReloadConfigResponse.changes:type_name -> switchyard.v1.SettingChange
+	2,  // 49: switchyard.v1.ClusterService.DescribeCluster:input_type -> switchyard.v1.DescribeClusterRequest
+	11, // 50: switchyard.v1.ClusterService.BootstrapCluster:input_type -> switchyard.v1.BootstrapClusterRequest
+	13, // 51: switchyard.v1.ClusterService.AddReplicaSet:input_type -> switchyard.v1.AddReplicaSetRequest
+	15, // 52: switchyard.v1.ClusterService.RemoveReplicaSet:input_type -> switchyard.v1.RemoveReplicaSetRequest
+	17, // 53: switchyard.v1.ClusterService.DescribeStore:input_type -> switchyard.v1.DescribeStoreRequest
+	22, // 54: switchyard.v1.ClusterService.DescribeBuckets:input_type -> switchyard.v1.DescribeBucketsRequest
+	26, // 55: switchyard.v1.ClusterService.LocateKey:input_type -> switchyard.v1.LocateKeyRequest
+	28, // 56: switchyard.v1.ClusterService.MoveBuckets:input_type -> switchyard.v1.MoveBucketsRequest
+	31, // 57: switchyard.v1.ClusterService.CancelMoves:input_type -> switchyard.v1.CancelMovesRequest
+	33, // 58: switchyard.v1.ClusterService.UpdateBuckets:input_type -> switchyard.v1.UpdateBucketsRequest
+	35, // 59: switchyard.v1.ClusterService.UpdateReplicaSet:input_type -> switchyard.v1.UpdateReplicaSetRequest
+	37, // 60: switchyard.v1.ClusterService.AddReplica:input_type -> switchyard.v1.AddReplicaRequest
+	39, // 61: switchyard.v1.ClusterService.RemoveReplica:input_type -> switchyard.v1.RemoveReplicaRequest
+	41, // 62: switchyard.v1.ClusterService.ChangeMaster:input_type -> switchyard.v1.ChangeMasterRequest
+	69, // 63: switchyard.v1.ClusterService.ReloadConfig:input_type -> switchyard.v1.ReloadConfigRequest
+	43, // 64: switchyard.v1.ClusterService.SetRebalancing:input_type -> switchyard.v1.SetRebalancingRequest
+	45, // 65: switchyard.v1.ClusterService.DescribeRebalancing:input_type -> switchyard.v1.DescribeRebalancingRequest
+	7,  // 66: switchyard.v1.ClusterService.SetPlacement:input_type -> switchyard.v1.SetPlacementRequest
+	55, // 67: switchyard.v1.ClusterService.StartBucketSplit:input_type -> switchyard.v1.StartBucketSplitRequest
+	57, // 68: switchyard.v1.ClusterService.DescribeBucketSplit:input_type -> switchyard.v1.DescribeBucketSplitRequest
+	59, // 69: switchyard.v1.ClusterService.FinishBucketSplit:input_type -> switchyard.v1.FinishBucketSplitRequest
+	61, // 70: switchyard.v1.ClusterService.StartDoubling:input_type -> switchyard.v1.StartDoublingRequest
+	63, // 71: switchyard.v1.ClusterService.DescribeDoubling:input_type -> switchyard.v1.DescribeDoublingRequest
+	65, // 72: switchyard.v1.ClusterService.FinishDoubling:input_type -> switchyard.v1.FinishDoublingRequest
+	47, // 73: switchyard.v1.ClusterService.CallFunction:input_type -> switchyard.v1.CallFunctionRequest
+	49, // 74: switchyard.v1.ClusterService.MapFunction:input_type -> switchyard.v1.MapFunctionRequest
+	51, // 75: switchyard.v1.ClusterService.CheckStore:input_type -> switchyard.v1.CheckStoreRequest
+	67, // 76: switchyard.v1.ClusterService.RepairQueue:input_type -> switchyard.v1.RepairQueueRequest
+	5,  // 77: switchyard.v1.ClusterService.DescribeCluster:output_type -> switchyard.v1.DescribeClusterResponse
+	12, // 78: switchyard.v1.ClusterService.BootstrapCluster:output_type -> switchyard.v1.BootstrapClusterResponse
+	14, // 79: switchyard.v1.ClusterService.AddReplicaSet:output_type -> switchyard.v1.AddReplicaSetResponse
+	16, // 80: switchyard.v1.ClusterService.RemoveReplicaSet:output_type -> switchyard.v1.RemoveReplicaSetResponse
+	21, // 81: switchyard.v1.ClusterService.DescribeStore:output_type -> switchyard.v1.DescribeStoreResponse
+	24, // 82: switchyard.v1.ClusterService.DescribeBuckets:output_type -> switchyard.v1.DescribeBucketsResponse
+	27, // 83: switchyard.v1.ClusterService.LocateKey:output_type -> switchyard.v1.LocateKeyResponse
+	30, // 84: switchyard.v1.ClusterService.MoveBuckets:output_type -> switchyard.v1.MoveBucketsResponse
+	32, // 85: switchyard.v1.ClusterService.CancelMoves:output_type -> switchyard.v1.CancelMovesResponse
+	34, // 86: switchyard.v1.ClusterService.UpdateBuckets:output_type -> switchyard.v1.UpdateBucketsResponse
+	36, // 87: switchyard.v1.ClusterService.UpdateReplicaSet:output_type -> switchyard.v1.UpdateReplicaSetResponse
+	38, // 88: switchyard.v1.ClusterService.AddReplica:output_type -> switchyard.v1.AddReplicaResponse
+	40, // 89: switchyard.v1.ClusterService.RemoveReplica:output_type -> switchyard.v1.RemoveReplicaResponse
+	42, // 90: switchyard.v1.ClusterService.ChangeMaster:output_type -> switchyard.v1.ChangeMasterResponse
+	70, // 91: switchyard.v1.ClusterService.ReloadConfig:output_type -> switchyard.v1.ReloadConfigResponse
+	44, // 92: switchyard.v1.ClusterService.SetRebalancing:output_type -> switchyard.v1.SetRebalancingResponse
+	46, // 93: switchyard.v1.ClusterService.DescribeRebalancing:output_type -> switchyard.v1.DescribeRebalancingResponse
+	8,  // 94: switchyard.v1.ClusterService.SetPlacement:output_type -> switchyard.v1.SetPlacementResponse
+	56, // 95: switchyard.v1.ClusterService.StartBucketSplit:output_type -> switchyard.v1.StartBucketSplitResponse
+	58, // 96: switchyard.v1.ClusterService.DescribeBucketSplit:output_type -> switchyard.v1.DescribeBucketSplitResponse
+	60, // 97: switchyard.v1.ClusterService.FinishBucketSplit:output_type -> switchyard.v1.FinishBucketSplitResponse
+	62, // 98: switchyard.v1.ClusterService.StartDoubling:output_type -> switchyard.v1.StartDoublingResponse
+	64, // 99: switchyard.v1.ClusterService.DescribeDoubling:output_type -> switchyard.v1.DescribeDoublingResponse
+	66, // 100: switchyard.v1.ClusterService.FinishDoubling:output_type -> switchyard.v1.FinishDoublingResponse
+	48, // 101: switchyard.v1.ClusterService.CallFunction:output_type -> switchyard.v1.CallFunctionResponse
+	50, // 102: switchyard.v1.ClusterService.MapFunction:output_type -> switchyard.v1.MapFunctionResponse
+	53, // 103: switchyard.v1.ClusterService.CheckStore:output_type -> switchyard.v1.CheckStoreResponse
+	68, // 104: switchyard.v1.ClusterService.RepairQueue:output_type -> switchyard.v1.RepairQueueResponse
+	77, // [77:105] is the sub-list for method output_type
+	49, // [49:77] is the sub-list for method input_type
+	49, // [49:49] is the sub-list for extension type_name
+	49, // [49:49] is the sub-list for extension extendee
+	0,  // [0:49] is the sub-list for field type_name
 }
 
 func init() { file_switchyard_v1_cluster_proto_init() }
@@ -5397,12 +5611,12 @@ func file_switchyard_v1_cluster_proto_init() {
 	}
 	file_switchyard_v1_repair_proto_init()
 	file_switchyard_v1_storage_proto_init()
-	file_switchyard_v1_cluster_proto_msgTypes[8].OneofWrappers = []any{}
-	file_switchyard_v1_cluster_proto_msgTypes[14].OneofWrappers = []any{}
-	file_switchyard_v1_cluster_proto_msgTypes[15].OneofWrappers = []any{}
-	file_switchyard_v1_cluster_proto_msgTypes[30].OneofWrappers = []any{}
-	file_switchyard_v1_cluster_proto_msgTypes[62].OneofWrappers = []any{}
-	file_switchyard_v1_cluster_proto_msgTypes[69].OneofWrappers = []any{
+	file_switchyard_v1_cluster_proto_msgTypes[11].OneofWrappers = []any{}
+	file_switchyard_v1_cluster_proto_msgTypes[17].OneofWrappers = []any{}
+	file_switchyard_v1_cluster_proto_msgTypes[18].OneofWrappers = []any{}
+	file_switchyard_v1_cluster_proto_msgTypes[33].OneofWrappers = []any{}
+	file_switchyard_v1_cluster_proto_msgTypes[65].OneofWrappers = []any{}
+	file_switchyard_v1_cluster_proto_msgTypes[72].OneofWrappers = []any{
 		(*ShardingKey_Part_Text)(nil),
 		(*ShardingKey_Part_Number)(nil),
 		(*ShardingKey_Part_Bytes)(nil),
@@ -5413,7 +5627,7 @@ func file_switchyard_v1_cluster_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_switchyard_v1_cluster_proto_rawDesc), len(file_switchyard_v1_cluster_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   73,
+			NumMessages:   76,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -36,6 +36,7 @@ const (
 	ClusterService_ReloadConfig_FullMethodName        = "/switchyard.v1.ClusterService/ReloadConfig"
 	ClusterService_SetRebalancing_FullMethodName      = "/switchyard.v1.ClusterService/SetRebalancing"
 	ClusterService_DescribeRebalancing_FullMethodName = "/switchyard.v1.ClusterService/DescribeRebalancing"
+	ClusterService_SetPlacement_FullMethodName        = "/switchyard.v1.ClusterService/SetPlacement"
 	ClusterService_StartBucketSplit_FullMethodName    = "/switchyard.v1.ClusterService/StartBucketSplit"
 	ClusterService_DescribeBucketSplit_FullMethodName = "/switchyard.v1.ClusterService/DescribeBucketSplit"
 	ClusterService_FinishBucketSplit_FullMethodName   = "/switchyard.v1.ClusterService/FinishBucketSplit"
@@ -97,6 +98,9 @@ type ClusterServiceClient interface {
 	SetRebalancing(ctx context.Context, in *SetRebalancingRequest, opts ...grpc.CallOption) (*SetRebalancingResponse, error)
 	// DescribeRebalancing returns the state of the rebalancer.
 	DescribeRebalancing(ctx context.Context, in *DescribeRebalancingRequest, opts ...grpc.CallOption) (*DescribeRebalancingResponse, error)
+	// SetPlacement changes how the cluster chooses the owners of partitions. DescribeCluster shows the
+	// progress. It needs feature level 4.
+	SetPlacement(ctx context.Context, in *SetPlacementRequest, opts ...grpc.CallOption) (*SetPlacementResponse, error)
 	// StartBucketSplit starts to double bucket_count. Every bucket is split in place, in the background.
 	// Nodes with the old and the doubled count can work side by side. This cannot be undone. If a
 	// replica set could not start, call StartBucketSplit again.
@@ -314,6 +318,16 @@ func (c *clusterServiceClient) DescribeRebalancing(ctx context.Context, in *Desc
 	return out, nil
 }
 
+func (c *clusterServiceClient) SetPlacement(ctx context.Context, in *SetPlacementRequest, opts ...grpc.CallOption) (*SetPlacementResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(SetPlacementResponse)
+	err := c.cc.Invoke(ctx, ClusterService_SetPlacement_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *clusterServiceClient) StartBucketSplit(ctx context.Context, in *StartBucketSplitRequest, opts ...grpc.CallOption) (*StartBucketSplitResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(StartBucketSplitResponse)
@@ -493,6 +507,9 @@ type ClusterServiceServer interface {
 	SetRebalancing(context.Context, *SetRebalancingRequest) (*SetRebalancingResponse, error)
 	// DescribeRebalancing returns the state of the rebalancer.
 	DescribeRebalancing(context.Context, *DescribeRebalancingRequest) (*DescribeRebalancingResponse, error)
+	// SetPlacement changes how the cluster chooses the owners of partitions. DescribeCluster shows the
+	// progress. It needs feature level 4.
+	SetPlacement(context.Context, *SetPlacementRequest) (*SetPlacementResponse, error)
 	// StartBucketSplit starts to double bucket_count. Every bucket is split in place, in the background.
 	// Nodes with the old and the doubled count can work side by side. This cannot be undone. If a
 	// replica set could not start, call StartBucketSplit again.
@@ -581,6 +598,9 @@ func (UnimplementedClusterServiceServer) SetRebalancing(context.Context, *SetReb
 }
 func (UnimplementedClusterServiceServer) DescribeRebalancing(context.Context, *DescribeRebalancingRequest) (*DescribeRebalancingResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method DescribeRebalancing not implemented")
+}
+func (UnimplementedClusterServiceServer) SetPlacement(context.Context, *SetPlacementRequest) (*SetPlacementResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method SetPlacement not implemented")
 }
 func (UnimplementedClusterServiceServer) StartBucketSplit(context.Context, *StartBucketSplitRequest) (*StartBucketSplitResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method StartBucketSplit not implemented")
@@ -932,6 +952,24 @@ func _ClusterService_DescribeRebalancing_Handler(srv interface{}, ctx context.Co
 	return interceptor(ctx, in, info, handler)
 }
 
+func _ClusterService_SetPlacement_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(SetPlacementRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServiceServer).SetPlacement(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: ClusterService_SetPlacement_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServiceServer).SetPlacement(ctx, req.(*SetPlacementRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _ClusterService_StartBucketSplit_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(StartBucketSplitRequest)
 	if err := dec(in); err != nil {
@@ -1161,6 +1199,10 @@ var ClusterService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "DescribeRebalancing",
 			Handler:    _ClusterService_DescribeRebalancing_Handler,
+		},
+		{
+			MethodName: "SetPlacement",
+			Handler:    _ClusterService_SetPlacement_Handler,
 		},
 		{
 			MethodName: "StartBucketSplit",

@@ -10,6 +10,7 @@ import (
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	durationpb "google.golang.org/protobuf/types/known/durationpb"
+	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
@@ -845,7 +846,9 @@ type DiscoverResponse struct {
 	// The generation of the replica set according to this member's rows; see StorageInfoResponse.
 	Generation uint64 `protobuf:"varint,12,opt,name=generation,proto3" json:"generation,omitempty"`
 	// See StorageInfoResponse.
-	Shared        bool `protobuf:"varint,13,opt,name=shared,proto3" json:"shared,omitempty"`
+	Shared bool `protobuf:"varint,13,opt,name=shared,proto3" json:"shared,omitempty"`
+	// The rule for the partitions in this replica set, while this member is master. Absent: the ring.
+	Placement     *PlacementRule `protobuf:"bytes,14,opt,name=placement,proto3" json:"placement,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -969,6 +972,13 @@ func (x *DiscoverResponse) GetShared() bool {
 		return x.Shared
 	}
 	return false
+}
+
+func (x *DiscoverResponse) GetPlacement() *PlacementRule {
+	if x != nil {
+		return x.Placement
+	}
+	return nil
 }
 
 type StorageInfoRequest struct {
@@ -2981,7 +2991,9 @@ type BootstrapStorageRequest struct {
 	// The names whose latest generation was removed, even if replica_sets lists them.
 	RemovedReplicaSets []string `protobuf:"bytes,9,rep,name=removed_replica_sets,json=removedReplicaSets,proto3" json:"removed_replica_sets,omitempty"`
 	// The latest generation of each name, including its own; see StorageInfoResponse.
-	Generations   map[string]uint64 `protobuf:"bytes,10,rep,name=generations,proto3" json:"generations,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	Generations map[string]uint64 `protobuf:"bytes,10,rep,name=generations,proto3" json:"generations,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	// The first rule of a new store. It puts the replica set at feature level 4.
+	Placement     *PlacementRule `protobuf:"bytes,11,opt,name=placement,proto3" json:"placement,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3082,6 +3094,13 @@ func (x *BootstrapStorageRequest) GetRemovedReplicaSets() []string {
 func (x *BootstrapStorageRequest) GetGenerations() map[string]uint64 {
 	if x != nil {
 		return x.Generations
+	}
+	return nil
+}
+
+func (x *BootstrapStorageRequest) GetPlacement() *PlacementRule {
+	if x != nil {
+		return x.Placement
 	}
 	return nil
 }
@@ -3886,6 +3905,167 @@ func (*SetRebalancerResponse) Descriptor() ([]byte, []int) {
 	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{58}
 }
 
+// PlacementRule says whether partitions are owned by the masters of their buckets or placed by the ring.
+type PlacementRule struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Of two rules, the one with the higher version counts.
+	Version uint64 `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"`
+	// Masters own the partitions once the switch is over.
+	Master bool `protobuf:"varint,2,opt,name=master,proto3" json:"master,omitempty"`
+	// The percentage of partitions that followed their masters at the start.
+	FromPercent uint32 `protobuf:"varint,3,opt,name=from_percent,json=fromPercent,proto3" json:"from_percent,omitempty"`
+	// The times of a gradual switch. Without them, the rule applies at once.
+	Start         *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=start,proto3" json:"start,omitempty"`
+	End           *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=end,proto3" json:"end,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PlacementRule) Reset() {
+	*x = PlacementRule{}
+	mi := &file_switchyard_v1_storage_proto_msgTypes[59]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PlacementRule) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PlacementRule) ProtoMessage() {}
+
+func (x *PlacementRule) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_storage_proto_msgTypes[59]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PlacementRule.ProtoReflect.Descriptor instead.
+func (*PlacementRule) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{59}
+}
+
+func (x *PlacementRule) GetVersion() uint64 {
+	if x != nil {
+		return x.Version
+	}
+	return 0
+}
+
+func (x *PlacementRule) GetMaster() bool {
+	if x != nil {
+		return x.Master
+	}
+	return false
+}
+
+func (x *PlacementRule) GetFromPercent() uint32 {
+	if x != nil {
+		return x.FromPercent
+	}
+	return 0
+}
+
+func (x *PlacementRule) GetStart() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Start
+	}
+	return nil
+}
+
+func (x *PlacementRule) GetEnd() *timestamppb.Timestamp {
+	if x != nil {
+		return x.End
+	}
+	return nil
+}
+
+type RecordPlacementRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Rule          *PlacementRule         `protobuf:"bytes,1,opt,name=rule,proto3" json:"rule,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RecordPlacementRequest) Reset() {
+	*x = RecordPlacementRequest{}
+	mi := &file_switchyard_v1_storage_proto_msgTypes[60]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RecordPlacementRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RecordPlacementRequest) ProtoMessage() {}
+
+func (x *RecordPlacementRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_storage_proto_msgTypes[60]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RecordPlacementRequest.ProtoReflect.Descriptor instead.
+func (*RecordPlacementRequest) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{60}
+}
+
+func (x *RecordPlacementRequest) GetRule() *PlacementRule {
+	if x != nil {
+		return x.Rule
+	}
+	return nil
+}
+
+type RecordPlacementResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RecordPlacementResponse) Reset() {
+	*x = RecordPlacementResponse{}
+	mi := &file_switchyard_v1_storage_proto_msgTypes[61]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RecordPlacementResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RecordPlacementResponse) ProtoMessage() {}
+
+func (x *RecordPlacementResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_storage_proto_msgTypes[61]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RecordPlacementResponse.ProtoReflect.Descriptor instead.
+func (*RecordPlacementResponse) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{61}
+}
+
 type StartSplitRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Before it is doubled.
@@ -3897,7 +4077,7 @@ type StartSplitRequest struct {
 
 func (x *StartSplitRequest) Reset() {
 	*x = StartSplitRequest{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[59]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3909,7 +4089,7 @@ func (x *StartSplitRequest) String() string {
 func (*StartSplitRequest) ProtoMessage() {}
 
 func (x *StartSplitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[59]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3922,7 +4102,7 @@ func (x *StartSplitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartSplitRequest.ProtoReflect.Descriptor instead.
 func (*StartSplitRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{59}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *StartSplitRequest) GetBucketCount() uint32 {
@@ -3947,7 +4127,7 @@ type StartSplitResponse struct {
 
 func (x *StartSplitResponse) Reset() {
 	*x = StartSplitResponse{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[60]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3959,7 +4139,7 @@ func (x *StartSplitResponse) String() string {
 func (*StartSplitResponse) ProtoMessage() {}
 
 func (x *StartSplitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[60]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3972,7 +4152,7 @@ func (x *StartSplitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartSplitResponse.ProtoReflect.Descriptor instead.
 func (*StartSplitResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{60}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{63}
 }
 
 type SplitStatusRequest struct {
@@ -3983,7 +4163,7 @@ type SplitStatusRequest struct {
 
 func (x *SplitStatusRequest) Reset() {
 	*x = SplitStatusRequest{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[61]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3995,7 +4175,7 @@ func (x *SplitStatusRequest) String() string {
 func (*SplitStatusRequest) ProtoMessage() {}
 
 func (x *SplitStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[61]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4008,7 +4188,7 @@ func (x *SplitStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SplitStatusRequest.ProtoReflect.Descriptor instead.
 func (*SplitStatusRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{61}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{64}
 }
 
 type SplitStatusResponse struct {
@@ -4038,7 +4218,7 @@ type SplitStatusResponse struct {
 
 func (x *SplitStatusResponse) Reset() {
 	*x = SplitStatusResponse{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[62]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4050,7 +4230,7 @@ func (x *SplitStatusResponse) String() string {
 func (*SplitStatusResponse) ProtoMessage() {}
 
 func (x *SplitStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[62]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4063,7 +4243,7 @@ func (x *SplitStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SplitStatusResponse.ProtoReflect.Descriptor instead.
 func (*SplitStatusResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{62}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *SplitStatusResponse) GetPhase() string {
@@ -4155,7 +4335,7 @@ type FinishSplitRequest struct {
 
 func (x *FinishSplitRequest) Reset() {
 	*x = FinishSplitRequest{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[63]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4167,7 +4347,7 @@ func (x *FinishSplitRequest) String() string {
 func (*FinishSplitRequest) ProtoMessage() {}
 
 func (x *FinishSplitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[63]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4180,7 +4360,7 @@ func (x *FinishSplitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishSplitRequest.ProtoReflect.Descriptor instead.
 func (*FinishSplitRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{63}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *FinishSplitRequest) GetBucketCount() uint32 {
@@ -4205,7 +4385,7 @@ type FinishSplitResponse struct {
 
 func (x *FinishSplitResponse) Reset() {
 	*x = FinishSplitResponse{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[64]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4217,7 +4397,7 @@ func (x *FinishSplitResponse) String() string {
 func (*FinishSplitResponse) ProtoMessage() {}
 
 func (x *FinishSplitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[64]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4230,7 +4410,7 @@ func (x *FinishSplitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishSplitResponse.ProtoReflect.Descriptor instead.
 func (*FinishSplitResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{64}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{67}
 }
 
 type BeginCutRequest struct {
@@ -4244,7 +4424,7 @@ type BeginCutRequest struct {
 
 func (x *BeginCutRequest) Reset() {
 	*x = BeginCutRequest{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[65]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4256,7 +4436,7 @@ func (x *BeginCutRequest) String() string {
 func (*BeginCutRequest) ProtoMessage() {}
 
 func (x *BeginCutRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[65]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4269,7 +4449,7 @@ func (x *BeginCutRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeginCutRequest.ProtoReflect.Descriptor instead.
 func (*BeginCutRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{65}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *BeginCutRequest) GetId() uint64 {
@@ -4299,7 +4479,7 @@ type BeginCutResponse struct {
 
 func (x *BeginCutResponse) Reset() {
 	*x = BeginCutResponse{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[66]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4311,7 +4491,7 @@ func (x *BeginCutResponse) String() string {
 func (*BeginCutResponse) ProtoMessage() {}
 
 func (x *BeginCutResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[66]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4324,7 +4504,7 @@ func (x *BeginCutResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeginCutResponse.ProtoReflect.Descriptor instead.
 func (*BeginCutResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{66}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *BeginCutResponse) GetMember() string {
@@ -4364,7 +4544,7 @@ type ConfirmCutRequest struct {
 
 func (x *ConfirmCutRequest) Reset() {
 	*x = ConfirmCutRequest{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[67]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4376,7 +4556,7 @@ func (x *ConfirmCutRequest) String() string {
 func (*ConfirmCutRequest) ProtoMessage() {}
 
 func (x *ConfirmCutRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[67]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4389,7 +4569,7 @@ func (x *ConfirmCutRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmCutRequest.ProtoReflect.Descriptor instead.
 func (*ConfirmCutRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{67}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *ConfirmCutRequest) GetId() uint64 {
@@ -4407,7 +4587,7 @@ type ConfirmCutResponse struct {
 
 func (x *ConfirmCutResponse) Reset() {
 	*x = ConfirmCutResponse{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[68]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4419,7 +4599,7 @@ func (x *ConfirmCutResponse) String() string {
 func (*ConfirmCutResponse) ProtoMessage() {}
 
 func (x *ConfirmCutResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[68]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4432,7 +4612,7 @@ func (x *ConfirmCutResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmCutResponse.ProtoReflect.Descriptor instead.
 func (*ConfirmCutResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{68}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{71}
 }
 
 type ReadCutRequest struct {
@@ -4447,7 +4627,7 @@ type ReadCutRequest struct {
 
 func (x *ReadCutRequest) Reset() {
 	*x = ReadCutRequest{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[69]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4459,7 +4639,7 @@ func (x *ReadCutRequest) String() string {
 func (*ReadCutRequest) ProtoMessage() {}
 
 func (x *ReadCutRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[69]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4472,7 +4652,7 @@ func (x *ReadCutRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadCutRequest.ProtoReflect.Descriptor instead.
 func (*ReadCutRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{69}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *ReadCutRequest) GetId() uint64 {
@@ -4508,7 +4688,7 @@ type ReadCutResponse struct {
 
 func (x *ReadCutResponse) Reset() {
 	*x = ReadCutResponse{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[70]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4520,7 +4700,7 @@ func (x *ReadCutResponse) String() string {
 func (*ReadCutResponse) ProtoMessage() {}
 
 func (x *ReadCutResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[70]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4533,7 +4713,7 @@ func (x *ReadCutResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadCutResponse.ProtoReflect.Descriptor instead.
 func (*ReadCutResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{70}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *ReadCutResponse) GetRows() []byte {
@@ -4559,7 +4739,7 @@ type EndCutRequest struct {
 
 func (x *EndCutRequest) Reset() {
 	*x = EndCutRequest{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[71]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4571,7 +4751,7 @@ func (x *EndCutRequest) String() string {
 func (*EndCutRequest) ProtoMessage() {}
 
 func (x *EndCutRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[71]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4584,7 +4764,7 @@ func (x *EndCutRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndCutRequest.ProtoReflect.Descriptor instead.
 func (*EndCutRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{71}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *EndCutRequest) GetId() uint64 {
@@ -4602,7 +4782,7 @@ type EndCutResponse struct {
 
 func (x *EndCutResponse) Reset() {
 	*x = EndCutResponse{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[72]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4614,7 +4794,7 @@ func (x *EndCutResponse) String() string {
 func (*EndCutResponse) ProtoMessage() {}
 
 func (x *EndCutResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[72]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4627,7 +4807,7 @@ func (x *EndCutResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndCutResponse.ProtoReflect.Descriptor instead.
 func (*EndCutResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{72}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{75}
 }
 
 type SetRestoreRequest struct {
@@ -4641,7 +4821,7 @@ type SetRestoreRequest struct {
 
 func (x *SetRestoreRequest) Reset() {
 	*x = SetRestoreRequest{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[73]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4653,7 +4833,7 @@ func (x *SetRestoreRequest) String() string {
 func (*SetRestoreRequest) ProtoMessage() {}
 
 func (x *SetRestoreRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[73]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4666,7 +4846,7 @@ func (x *SetRestoreRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRestoreRequest.ProtoReflect.Descriptor instead.
 func (*SetRestoreRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{73}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *SetRestoreRequest) GetAttempt() uint64 {
@@ -4691,7 +4871,7 @@ type SetRestoreResponse struct {
 
 func (x *SetRestoreResponse) Reset() {
 	*x = SetRestoreResponse{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[74]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4703,7 +4883,7 @@ func (x *SetRestoreResponse) String() string {
 func (*SetRestoreResponse) ProtoMessage() {}
 
 func (x *SetRestoreResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[74]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4716,7 +4896,7 @@ func (x *SetRestoreResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRestoreResponse.ProtoReflect.Descriptor instead.
 func (*SetRestoreResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{74}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{77}
 }
 
 type ViewRequest_Open struct {
@@ -4730,7 +4910,7 @@ type ViewRequest_Open struct {
 
 func (x *ViewRequest_Open) Reset() {
 	*x = ViewRequest_Open{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[75]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4742,7 +4922,7 @@ func (x *ViewRequest_Open) String() string {
 func (*ViewRequest_Open) ProtoMessage() {}
 
 func (x *ViewRequest_Open) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[75]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4786,7 +4966,7 @@ type ViewRequest_Scan struct {
 
 func (x *ViewRequest_Scan) Reset() {
 	*x = ViewRequest_Scan{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[76]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4798,7 +4978,7 @@ func (x *ViewRequest_Scan) String() string {
 func (*ViewRequest_Scan) ProtoMessage() {}
 
 func (x *ViewRequest_Scan) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[76]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4859,7 +5039,7 @@ type ViewResponse_Value struct {
 
 func (x *ViewResponse_Value) Reset() {
 	*x = ViewResponse_Value{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[77]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4871,7 +5051,7 @@ func (x *ViewResponse_Value) String() string {
 func (*ViewResponse_Value) ProtoMessage() {}
 
 func (x *ViewResponse_Value) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[77]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4911,7 +5091,7 @@ type ViewResponse_Row struct {
 
 func (x *ViewResponse_Row) Reset() {
 	*x = ViewResponse_Row{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[78]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4923,7 +5103,7 @@ func (x *ViewResponse_Row) String() string {
 func (*ViewResponse_Row) ProtoMessage() {}
 
 func (x *ViewResponse_Row) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[78]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4967,7 +5147,7 @@ type ListBucketsResponse_Bucket struct {
 
 func (x *ListBucketsResponse_Bucket) Reset() {
 	*x = ListBucketsResponse_Bucket{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[82]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4979,7 +5159,7 @@ func (x *ListBucketsResponse_Bucket) String() string {
 func (*ListBucketsResponse_Bucket) ProtoMessage() {}
 
 func (x *ListBucketsResponse_Bucket) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[82]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5045,7 +5225,7 @@ type CheckBucketsResponse_Bucket struct {
 
 func (x *CheckBucketsResponse_Bucket) Reset() {
 	*x = CheckBucketsResponse_Bucket{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[83]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5057,7 +5237,7 @@ func (x *CheckBucketsResponse_Bucket) String() string {
 func (*CheckBucketsResponse_Bucket) ProtoMessage() {}
 
 func (x *CheckBucketsResponse_Bucket) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[83]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5134,7 +5314,7 @@ type SumRowsResponse_Part struct {
 
 func (x *SumRowsResponse_Part) Reset() {
 	*x = SumRowsResponse_Part{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[84]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5146,7 +5326,7 @@ func (x *SumRowsResponse_Part) String() string {
 func (*SumRowsResponse_Part) ProtoMessage() {}
 
 func (x *SumRowsResponse_Part) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[84]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5204,7 +5384,7 @@ type BeginCutResponse_Bucket struct {
 
 func (x *BeginCutResponse_Bucket) Reset() {
 	*x = BeginCutResponse_Bucket{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[86]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5216,7 +5396,7 @@ func (x *BeginCutResponse_Bucket) String() string {
 func (*BeginCutResponse_Bucket) ProtoMessage() {}
 
 func (x *BeginCutResponse_Bucket) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[86]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5229,7 +5409,7 @@ func (x *BeginCutResponse_Bucket) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeginCutResponse_Bucket.ProtoReflect.Descriptor instead.
 func (*BeginCutResponse_Bucket) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{66, 0}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{69, 0}
 }
 
 func (x *BeginCutResponse_Bucket) GetId() uint32 {
@@ -5257,7 +5437,7 @@ var File_switchyard_v1_storage_proto protoreflect.FileDescriptor
 
 const file_switchyard_v1_storage_proto_rawDesc = "" +
 	"\n" +
-	"\x1bswitchyard/v1/storage.proto\x12\rswitchyard.v1\x1a\x1egoogle/protobuf/duration.proto\"\xa0\x02\n" +
+	"\x1bswitchyard/v1/storage.proto\x12\rswitchyard.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xa0\x02\n" +
 	"\fStorageError\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\x05R\x04code\x12\x16\n" +
 	"\x06bucket\x18\x02 \x01(\rR\x06bucket\x12\x1f\n" +
@@ -5318,7 +5498,7 @@ const file_switchyard_v1_storage_proto_rawDesc = "" +
 	"\x05first\x18\x01 \x01(\rR\x05first\x12\x12\n" +
 	"\x04last\x18\x02 \x01(\rR\x04last\x12\x14\n" +
 	"\x05state\x18\x03 \x01(\rR\x05state\x12\x12\n" +
-	"\x04peer\x18\x04 \x01(\tR\x04peer\"\x8b\x03\n" +
+	"\x04peer\x18\x04 \x01(\tR\x04peer\"\xc7\x03\n" +
 	"\x10DiscoverResponse\x12\x16\n" +
 	"\x06member\x18\x01 \x01(\tR\x06member\x12\x16\n" +
 	"\x06master\x18\x02 \x01(\tR\x06master\x12\x12\n" +
@@ -5337,7 +5517,8 @@ const file_switchyard_v1_storage_proto_rawDesc = "" +
 	"\n" +
 	"generation\x18\f \x01(\x04R\n" +
 	"generation\x12\x16\n" +
-	"\x06shared\x18\r \x01(\bR\x06shared\"\x14\n" +
+	"\x06shared\x18\r \x01(\bR\x06shared\x12:\n" +
+	"\tplacement\x18\x0e \x01(\v2\x1c.switchyard.v1.PlacementRuleR\tplacement\"\x14\n" +
 	"\x12StorageInfoRequest\"\xeb\x01\n" +
 	"\rStorageMember\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
@@ -5510,7 +5691,7 @@ const file_switchyard_v1_storage_proto_rawDesc = "" +
 	"\x04next\x18\x01 \x01(\x04R\x04next\x12\x1f\n" +
 	"\vrows_damage\x18\x02 \x01(\tR\n" +
 	"rowsDamage\x12'\n" +
-	"\x0fsnapshot_damage\x18\x03 \x01(\tR\x0esnapshotDamage\"\x8c\x04\n" +
+	"\x0fsnapshot_damage\x18\x03 \x01(\tR\x0esnapshotDamage\"\xc8\x04\n" +
 	"\x17BootstrapStorageRequest\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12!\n" +
@@ -5524,7 +5705,8 @@ const file_switchyard_v1_storage_proto_rawDesc = "" +
 	"\adrained\x18\b \x01(\bR\adrained\x120\n" +
 	"\x14removed_replica_sets\x18\t \x03(\tR\x12removedReplicaSets\x12Y\n" +
 	"\vgenerations\x18\n" +
-	" \x03(\v27.switchyard.v1.BootstrapStorageRequest.GenerationsEntryR\vgenerations\x1a>\n" +
+	" \x03(\v27.switchyard.v1.BootstrapStorageRequest.GenerationsEntryR\vgenerations\x12:\n" +
+	"\tplacement\x18\v \x01(\v2\x1c.switchyard.v1.PlacementRuleR\tplacement\x1a>\n" +
 	"\x10GenerationsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\x1a\n" +
@@ -5570,7 +5752,16 @@ const file_switchyard_v1_storage_proto_rawDesc = "" +
 	"\x14SetRebalancerRequest\x12\x0e\n" +
 	"\x02on\x18\x01 \x01(\bR\x02on\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\"\x17\n" +
-	"\x15SetRebalancerResponse\"d\n" +
+	"\x15SetRebalancerResponse\"\xc4\x01\n" +
+	"\rPlacementRule\x12\x18\n" +
+	"\aversion\x18\x01 \x01(\x04R\aversion\x12\x16\n" +
+	"\x06master\x18\x02 \x01(\bR\x06master\x12!\n" +
+	"\ffrom_percent\x18\x03 \x01(\rR\vfromPercent\x120\n" +
+	"\x05start\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\x05start\x12,\n" +
+	"\x03end\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x03end\"J\n" +
+	"\x16RecordPlacementRequest\x120\n" +
+	"\x04rule\x18\x01 \x01(\v2\x1c.switchyard.v1.PlacementRuleR\x04rule\"\x19\n" +
+	"\x17RecordPlacementResponse\"d\n" +
 	"\x11StartSplitRequest\x12!\n" +
 	"\fbucket_count\x18\x01 \x01(\rR\vbucketCount\x12,\n" +
 	"\x04step\x18\x02 \x01(\x0e2\x18.switchyard.v1.SplitStepR\x04step\"\x14\n" +
@@ -5645,7 +5836,7 @@ const file_switchyard_v1_storage_proto_rawDesc = "" +
 	"\x16SPLIT_STEP_UNSPECIFIED\x10\x00\x12\x13\n" +
 	"\x0fSPLIT_STEP_HOLD\x10\x01\x12\x16\n" +
 	"\x12SPLIT_STEP_RELEASE\x10\x02\x12\x14\n" +
-	"\x10SPLIT_STEP_BEGIN\x10\x032\xb5\x15\n" +
+	"\x10SPLIT_STEP_BEGIN\x10\x032\x97\x16\n" +
 	"\x0eStorageService\x12F\n" +
 	"\x05Calls\x12\x1b.switchyard.v1.CallsRequest\x1a\x1c.switchyard.v1.CallsResponse(\x010\x01\x12C\n" +
 	"\x04View\x12\x1a.switchyard.v1.ViewRequest\x1a\x1b.switchyard.v1.ViewResponse(\x010\x01\x12M\n" +
@@ -5671,7 +5862,8 @@ const file_switchyard_v1_storage_proto_rawDesc = "" +
 	"\fRemoveMember\x12\".switchyard.v1.RemoveMemberRequest\x1a#.switchyard.v1.RemoveMemberResponse\x12K\n" +
 	"\bHandOver\x12\x1e.switchyard.v1.HandOverRequest\x1a\x1f.switchyard.v1.HandOverResponse\x12c\n" +
 	"\x10RebalancerStatus\x12&.switchyard.v1.RebalancerStatusRequest\x1a'.switchyard.v1.RebalancerStatusResponse\x12Z\n" +
-	"\rSetRebalancer\x12#.switchyard.v1.SetRebalancerRequest\x1a$.switchyard.v1.SetRebalancerResponse\x12Q\n" +
+	"\rSetRebalancer\x12#.switchyard.v1.SetRebalancerRequest\x1a$.switchyard.v1.SetRebalancerResponse\x12`\n" +
+	"\x0fRecordPlacement\x12%.switchyard.v1.RecordPlacementRequest\x1a&.switchyard.v1.RecordPlacementResponse\x12Q\n" +
 	"\n" +
 	"StartSplit\x12 .switchyard.v1.StartSplitRequest\x1a!.switchyard.v1.StartSplitResponse\x12T\n" +
 	"\vSplitStatus\x12!.switchyard.v1.SplitStatusRequest\x1a\".switchyard.v1.SplitStatusResponse\x12T\n" +
@@ -5697,7 +5889,7 @@ func file_switchyard_v1_storage_proto_rawDescGZIP() []byte {
 }
 
 var file_switchyard_v1_storage_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_switchyard_v1_storage_proto_msgTypes = make([]protoimpl.MessageInfo, 87)
+var file_switchyard_v1_storage_proto_msgTypes = make([]protoimpl.MessageInfo, 90)
 var file_switchyard_v1_storage_proto_goTypes = []any{
 	(StorageCallKind)(0),                // 0: switchyard.v1.StorageCallKind
 	(BucketChange)(0),                   // 1: switchyard.v1.BucketChange
@@ -5761,35 +5953,39 @@ var file_switchyard_v1_storage_proto_goTypes = []any{
 	(*RebalancerStatusResponse)(nil),    // 59: switchyard.v1.RebalancerStatusResponse
 	(*SetRebalancerRequest)(nil),        // 60: switchyard.v1.SetRebalancerRequest
 	(*SetRebalancerResponse)(nil),       // 61: switchyard.v1.SetRebalancerResponse
-	(*StartSplitRequest)(nil),           // 62: switchyard.v1.StartSplitRequest
-	(*StartSplitResponse)(nil),          // 63: switchyard.v1.StartSplitResponse
-	(*SplitStatusRequest)(nil),          // 64: switchyard.v1.SplitStatusRequest
-	(*SplitStatusResponse)(nil),         // 65: switchyard.v1.SplitStatusResponse
-	(*FinishSplitRequest)(nil),          // 66: switchyard.v1.FinishSplitRequest
-	(*FinishSplitResponse)(nil),         // 67: switchyard.v1.FinishSplitResponse
-	(*BeginCutRequest)(nil),             // 68: switchyard.v1.BeginCutRequest
-	(*BeginCutResponse)(nil),            // 69: switchyard.v1.BeginCutResponse
-	(*ConfirmCutRequest)(nil),           // 70: switchyard.v1.ConfirmCutRequest
-	(*ConfirmCutResponse)(nil),          // 71: switchyard.v1.ConfirmCutResponse
-	(*ReadCutRequest)(nil),              // 72: switchyard.v1.ReadCutRequest
-	(*ReadCutResponse)(nil),             // 73: switchyard.v1.ReadCutResponse
-	(*EndCutRequest)(nil),               // 74: switchyard.v1.EndCutRequest
-	(*EndCutResponse)(nil),              // 75: switchyard.v1.EndCutResponse
-	(*SetRestoreRequest)(nil),           // 76: switchyard.v1.SetRestoreRequest
-	(*SetRestoreResponse)(nil),          // 77: switchyard.v1.SetRestoreResponse
-	(*ViewRequest_Open)(nil),            // 78: switchyard.v1.ViewRequest.Open
-	(*ViewRequest_Scan)(nil),            // 79: switchyard.v1.ViewRequest.Scan
-	(*ViewResponse_Value)(nil),          // 80: switchyard.v1.ViewResponse.Value
-	(*ViewResponse_Row)(nil),            // 81: switchyard.v1.ViewResponse.Row
-	nil,                                 // 82: switchyard.v1.StorageInfoResponse.BucketsEntry
-	nil,                                 // 83: switchyard.v1.StorageInfoResponse.GenerationsEntry
-	nil,                                 // 84: switchyard.v1.MapCallRequest.BucketArgsEntry
-	(*ListBucketsResponse_Bucket)(nil),  // 85: switchyard.v1.ListBucketsResponse.Bucket
-	(*CheckBucketsResponse_Bucket)(nil), // 86: switchyard.v1.CheckBucketsResponse.Bucket
-	(*SumRowsResponse_Part)(nil),        // 87: switchyard.v1.SumRowsResponse.Part
-	nil,                                 // 88: switchyard.v1.BootstrapStorageRequest.GenerationsEntry
-	(*BeginCutResponse_Bucket)(nil),     // 89: switchyard.v1.BeginCutResponse.Bucket
-	(*durationpb.Duration)(nil),         // 90: google.protobuf.Duration
+	(*PlacementRule)(nil),               // 62: switchyard.v1.PlacementRule
+	(*RecordPlacementRequest)(nil),      // 63: switchyard.v1.RecordPlacementRequest
+	(*RecordPlacementResponse)(nil),     // 64: switchyard.v1.RecordPlacementResponse
+	(*StartSplitRequest)(nil),           // 65: switchyard.v1.StartSplitRequest
+	(*StartSplitResponse)(nil),          // 66: switchyard.v1.StartSplitResponse
+	(*SplitStatusRequest)(nil),          // 67: switchyard.v1.SplitStatusRequest
+	(*SplitStatusResponse)(nil),         // 68: switchyard.v1.SplitStatusResponse
+	(*FinishSplitRequest)(nil),          // 69: switchyard.v1.FinishSplitRequest
+	(*FinishSplitResponse)(nil),         // 70: switchyard.v1.FinishSplitResponse
+	(*BeginCutRequest)(nil),             // 71: switchyard.v1.BeginCutRequest
+	(*BeginCutResponse)(nil),            // 72: switchyard.v1.BeginCutResponse
+	(*ConfirmCutRequest)(nil),           // 73: switchyard.v1.ConfirmCutRequest
+	(*ConfirmCutResponse)(nil),          // 74: switchyard.v1.ConfirmCutResponse
+	(*ReadCutRequest)(nil),              // 75: switchyard.v1.ReadCutRequest
+	(*ReadCutResponse)(nil),             // 76: switchyard.v1.ReadCutResponse
+	(*EndCutRequest)(nil),               // 77: switchyard.v1.EndCutRequest
+	(*EndCutResponse)(nil),              // 78: switchyard.v1.EndCutResponse
+	(*SetRestoreRequest)(nil),           // 79: switchyard.v1.SetRestoreRequest
+	(*SetRestoreResponse)(nil),          // 80: switchyard.v1.SetRestoreResponse
+	(*ViewRequest_Open)(nil),            // 81: switchyard.v1.ViewRequest.Open
+	(*ViewRequest_Scan)(nil),            // 82: switchyard.v1.ViewRequest.Scan
+	(*ViewResponse_Value)(nil),          // 83: switchyard.v1.ViewResponse.Value
+	(*ViewResponse_Row)(nil),            // 84: switchyard.v1.ViewResponse.Row
+	nil,                                 // 85: switchyard.v1.StorageInfoResponse.BucketsEntry
+	nil,                                 // 86: switchyard.v1.StorageInfoResponse.GenerationsEntry
+	nil,                                 // 87: switchyard.v1.MapCallRequest.BucketArgsEntry
+	(*ListBucketsResponse_Bucket)(nil),  // 88: switchyard.v1.ListBucketsResponse.Bucket
+	(*CheckBucketsResponse_Bucket)(nil), // 89: switchyard.v1.CheckBucketsResponse.Bucket
+	(*SumRowsResponse_Part)(nil),        // 90: switchyard.v1.SumRowsResponse.Part
+	nil,                                 // 91: switchyard.v1.BootstrapStorageRequest.GenerationsEntry
+	(*BeginCutResponse_Bucket)(nil),     // 92: switchyard.v1.BeginCutResponse.Bucket
+	(*durationpb.Duration)(nil),         // 93: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil),       // 94: google.protobuf.Timestamp
 }
 var file_switchyard_v1_storage_proto_depIdxs = []int32{
 	3,  // 0: switchyard.v1.StorageError.cause:type_name -> switchyard.v1.StorageError
@@ -5797,115 +5993,122 @@ var file_switchyard_v1_storage_proto_depIdxs = []int32{
 	3,  // 2: switchyard.v1.StorageResult.error:type_name -> switchyard.v1.StorageError
 	4,  // 3: switchyard.v1.CallsRequest.calls:type_name -> switchyard.v1.StorageCall
 	5,  // 4: switchyard.v1.CallsResponse.results:type_name -> switchyard.v1.StorageResult
-	78, // 5: switchyard.v1.ViewRequest.open:type_name -> switchyard.v1.ViewRequest.Open
-	79, // 6: switchyard.v1.ViewRequest.scan:type_name -> switchyard.v1.ViewRequest.Scan
+	81, // 5: switchyard.v1.ViewRequest.open:type_name -> switchyard.v1.ViewRequest.Open
+	82, // 6: switchyard.v1.ViewRequest.scan:type_name -> switchyard.v1.ViewRequest.Scan
 	3,  // 7: switchyard.v1.ViewResponse.error:type_name -> switchyard.v1.StorageError
-	80, // 8: switchyard.v1.ViewResponse.values:type_name -> switchyard.v1.ViewResponse.Value
-	81, // 9: switchyard.v1.ViewResponse.rows:type_name -> switchyard.v1.ViewResponse.Row
+	83, // 8: switchyard.v1.ViewResponse.values:type_name -> switchyard.v1.ViewResponse.Value
+	84, // 9: switchyard.v1.ViewResponse.rows:type_name -> switchyard.v1.ViewResponse.Row
 	11, // 10: switchyard.v1.DiscoverResponse.ranges:type_name -> switchyard.v1.BucketRange
-	90, // 11: switchyard.v1.StorageMember.silent:type_name -> google.protobuf.Duration
-	90, // 12: switchyard.v1.BucketMove.age:type_name -> google.protobuf.Duration
-	14, // 13: switchyard.v1.StorageInfoResponse.members:type_name -> switchyard.v1.StorageMember
-	82, // 14: switchyard.v1.StorageInfoResponse.buckets:type_name -> switchyard.v1.StorageInfoResponse.BucketsEntry
-	15, // 15: switchyard.v1.StorageInfoResponse.moves:type_name -> switchyard.v1.BucketMove
-	18, // 16: switchyard.v1.StorageInfoResponse.alerts:type_name -> switchyard.v1.StorageAlert
-	83, // 17: switchyard.v1.StorageInfoResponse.generations:type_name -> switchyard.v1.StorageInfoResponse.GenerationsEntry
-	17, // 18: switchyard.v1.StorageInfoResponse.history:type_name -> switchyard.v1.AppliedMark
-	90, // 19: switchyard.v1.StorageInfoResponse.uptime:type_name -> google.protobuf.Duration
-	90, // 20: switchyard.v1.StorageInfoResponse.sync_time:type_name -> google.protobuf.Duration
-	90, // 21: switchyard.v1.StorageInfoResponse.elected:type_name -> google.protobuf.Duration
-	90, // 22: switchyard.v1.AppliedMark.age:type_name -> google.protobuf.Duration
-	90, // 23: switchyard.v1.RefRequest.timeout:type_name -> google.protobuf.Duration
-	0,  // 24: switchyard.v1.MapCallRequest.kind:type_name -> switchyard.v1.StorageCallKind
-	11, // 25: switchyard.v1.MapCallRequest.buckets:type_name -> switchyard.v1.BucketRange
-	84, // 26: switchyard.v1.MapCallRequest.bucket_args:type_name -> switchyard.v1.MapCallRequest.BucketArgsEntry
-	5,  // 27: switchyard.v1.MapCallResponse.results:type_name -> switchyard.v1.StorageResult
-	5,  // 28: switchyard.v1.SendBucketsResponse.failed:type_name -> switchyard.v1.StorageResult
-	1,  // 29: switchyard.v1.ChangeBucketsRequest.change:type_name -> switchyard.v1.BucketChange
-	85, // 30: switchyard.v1.ListBucketsResponse.buckets:type_name -> switchyard.v1.ListBucketsResponse.Bucket
-	86, // 31: switchyard.v1.CheckBucketsResponse.buckets:type_name -> switchyard.v1.CheckBucketsResponse.Bucket
-	37, // 32: switchyard.v1.CompareRowsResponse.differences:type_name -> switchyard.v1.RowDifference
-	87, // 33: switchyard.v1.SumRowsResponse.parts:type_name -> switchyard.v1.SumRowsResponse.Part
-	11, // 34: switchyard.v1.BootstrapStorageRequest.buckets:type_name -> switchyard.v1.BucketRange
-	14, // 35: switchyard.v1.BootstrapStorageRequest.members:type_name -> switchyard.v1.StorageMember
-	88, // 36: switchyard.v1.BootstrapStorageRequest.generations:type_name -> switchyard.v1.BootstrapStorageRequest.GenerationsEntry
-	14, // 37: switchyard.v1.AddMemberRequest.member:type_name -> switchyard.v1.StorageMember
-	90, // 38: switchyard.v1.RebalancerStatusResponse.eta:type_name -> google.protobuf.Duration
-	90, // 39: switchyard.v1.RebalancerStatusResponse.took:type_name -> google.protobuf.Duration
-	2,  // 40: switchyard.v1.StartSplitRequest.step:type_name -> switchyard.v1.SplitStep
-	89, // 41: switchyard.v1.BeginCutResponse.buckets:type_name -> switchyard.v1.BeginCutResponse.Bucket
-	0,  // 42: switchyard.v1.ViewRequest.Open.kind:type_name -> switchyard.v1.StorageCallKind
-	6,  // 43: switchyard.v1.StorageService.Calls:input_type -> switchyard.v1.CallsRequest
-	8,  // 44: switchyard.v1.StorageService.View:input_type -> switchyard.v1.ViewRequest
-	10, // 45: switchyard.v1.StorageService.Discover:input_type -> switchyard.v1.DiscoverRequest
-	13, // 46: switchyard.v1.StorageService.StorageInfo:input_type -> switchyard.v1.StorageInfoRequest
-	19, // 47: switchyard.v1.StorageService.Ref:input_type -> switchyard.v1.RefRequest
-	21, // 48: switchyard.v1.StorageService.Unref:input_type -> switchyard.v1.UnrefRequest
-	23, // 49: switchyard.v1.StorageService.MapCall:input_type -> switchyard.v1.MapCallRequest
-	25, // 50: switchyard.v1.StorageService.SendBuckets:input_type -> switchyard.v1.SendBucketsRequest
-	27, // 51: switchyard.v1.StorageService.CancelSends:input_type -> switchyard.v1.CancelSendsRequest
-	29, // 52: switchyard.v1.StorageService.ChangeBuckets:input_type -> switchyard.v1.ChangeBucketsRequest
-	31, // 53: switchyard.v1.StorageService.ListBuckets:input_type -> switchyard.v1.ListBucketsRequest
-	33, // 54: switchyard.v1.StorageService.CheckBuckets:input_type -> switchyard.v1.CheckBucketsRequest
-	35, // 55: switchyard.v1.StorageService.CompareRows:input_type -> switchyard.v1.CompareRowsRequest
-	38, // 56: switchyard.v1.StorageService.SumRows:input_type -> switchyard.v1.SumRowsRequest
-	40, // 57: switchyard.v1.StorageService.DiscardRows:input_type -> switchyard.v1.DiscardRowsRequest
-	42, // 58: switchyard.v1.StorageService.VerifyFiles:input_type -> switchyard.v1.VerifyFilesRequest
-	44, // 59: switchyard.v1.StorageService.BootstrapStorage:input_type -> switchyard.v1.BootstrapStorageRequest
-	46, // 60: switchyard.v1.StorageService.SetWeight:input_type -> switchyard.v1.SetWeightRequest
-	48, // 61: switchyard.v1.StorageService.SetLock:input_type -> switchyard.v1.SetLockRequest
-	50, // 62: switchyard.v1.StorageService.ForgetReplicaSet:input_type -> switchyard.v1.ForgetReplicaSetRequest
-	52, // 63: switchyard.v1.StorageService.AddMember:input_type -> switchyard.v1.AddMemberRequest
-	54, // 64: switchyard.v1.StorageService.RemoveMember:input_type -> switchyard.v1.RemoveMemberRequest
-	56, // 65: switchyard.v1.StorageService.HandOver:input_type -> switchyard.v1.HandOverRequest
-	58, // 66: switchyard.v1.StorageService.RebalancerStatus:input_type -> switchyard.v1.RebalancerStatusRequest
-	60, // 67: switchyard.v1.StorageService.SetRebalancer:input_type -> switchyard.v1.SetRebalancerRequest
-	62, // 68: switchyard.v1.StorageService.StartSplit:input_type -> switchyard.v1.StartSplitRequest
-	64, // 69: switchyard.v1.StorageService.SplitStatus:input_type -> switchyard.v1.SplitStatusRequest
-	66, // 70: switchyard.v1.StorageService.FinishSplit:input_type -> switchyard.v1.FinishSplitRequest
-	68, // 71: switchyard.v1.StorageService.BeginCut:input_type -> switchyard.v1.BeginCutRequest
-	70, // 72: switchyard.v1.StorageService.ConfirmCut:input_type -> switchyard.v1.ConfirmCutRequest
-	72, // 73: switchyard.v1.StorageService.ReadCut:input_type -> switchyard.v1.ReadCutRequest
-	74, // 74: switchyard.v1.StorageService.EndCut:input_type -> switchyard.v1.EndCutRequest
-	76, // 75: switchyard.v1.StorageService.SetRestore:input_type -> switchyard.v1.SetRestoreRequest
-	7,  // 76: switchyard.v1.StorageService.Calls:output_type -> switchyard.v1.CallsResponse
-	9,  // 77: switchyard.v1.StorageService.View:output_type -> switchyard.v1.ViewResponse
-	12, // 78: switchyard.v1.StorageService.Discover:output_type -> switchyard.v1.DiscoverResponse
-	16, // 79: switchyard.v1.StorageService.StorageInfo:output_type -> switchyard.v1.StorageInfoResponse
-	20, // 80: switchyard.v1.StorageService.Ref:output_type -> switchyard.v1.RefResponse
-	22, // 81: switchyard.v1.StorageService.Unref:output_type -> switchyard.v1.UnrefResponse
-	24, // 82: switchyard.v1.StorageService.MapCall:output_type -> switchyard.v1.MapCallResponse
-	26, // 83: switchyard.v1.StorageService.SendBuckets:output_type -> switchyard.v1.SendBucketsResponse
-	28, // 84: switchyard.v1.StorageService.CancelSends:output_type -> switchyard.v1.CancelSendsResponse
-	30, // 85: switchyard.v1.StorageService.ChangeBuckets:output_type -> switchyard.v1.ChangeBucketsResponse
-	32, // 86: switchyard.v1.StorageService.ListBuckets:output_type -> switchyard.v1.ListBucketsResponse
-	34, // 87: switchyard.v1.StorageService.CheckBuckets:output_type -> switchyard.v1.CheckBucketsResponse
-	36, // 88: switchyard.v1.StorageService.CompareRows:output_type -> switchyard.v1.CompareRowsResponse
-	39, // 89: switchyard.v1.StorageService.SumRows:output_type -> switchyard.v1.SumRowsResponse
-	41, // 90: switchyard.v1.StorageService.DiscardRows:output_type -> switchyard.v1.DiscardRowsResponse
-	43, // 91: switchyard.v1.StorageService.VerifyFiles:output_type -> switchyard.v1.VerifyFilesResponse
-	45, // 92: switchyard.v1.StorageService.BootstrapStorage:output_type -> switchyard.v1.BootstrapStorageResponse
-	47, // 93: switchyard.v1.StorageService.SetWeight:output_type -> switchyard.v1.SetWeightResponse
-	49, // 94: switchyard.v1.StorageService.SetLock:output_type -> switchyard.v1.SetLockResponse
-	51, // 95: switchyard.v1.StorageService.ForgetReplicaSet:output_type -> switchyard.v1.ForgetReplicaSetResponse
-	53, // 96: switchyard.v1.StorageService.AddMember:output_type -> switchyard.v1.AddMemberResponse
-	55, // 97: switchyard.v1.StorageService.RemoveMember:output_type -> switchyard.v1.RemoveMemberResponse
-	57, // 98: switchyard.v1.StorageService.HandOver:output_type -> switchyard.v1.HandOverResponse
-	59, // 99: switchyard.v1.StorageService.RebalancerStatus:output_type -> switchyard.v1.RebalancerStatusResponse
-	61, // 100: switchyard.v1.StorageService.SetRebalancer:output_type -> switchyard.v1.SetRebalancerResponse
-	63, // 101: switchyard.v1.StorageService.StartSplit:output_type -> switchyard.v1.StartSplitResponse
-	65, // 102: switchyard.v1.StorageService.SplitStatus:output_type -> switchyard.v1.SplitStatusResponse
-	67, // 103: switchyard.v1.StorageService.FinishSplit:output_type -> switchyard.v1.FinishSplitResponse
-	69, // 104: switchyard.v1.StorageService.BeginCut:output_type -> switchyard.v1.BeginCutResponse
-	71, // 105: switchyard.v1.StorageService.ConfirmCut:output_type -> switchyard.v1.ConfirmCutResponse
-	73, // 106: switchyard.v1.StorageService.ReadCut:output_type -> switchyard.v1.ReadCutResponse
-	75, // 107: switchyard.v1.StorageService.EndCut:output_type -> switchyard.v1.EndCutResponse
-	77, // 108: switchyard.v1.StorageService.SetRestore:output_type -> switchyard.v1.SetRestoreResponse
-	76, // [76:109] is the sub-list for method output_type
-	43, // [43:76] is the sub-list for method input_type
-	43, // [43:43] is the sub-list for extension type_name
-	43, // [43:43] is the sub-list for extension extendee
-	0,  // [0:43] is the sub-list for field type_name
+	62, // 11: switchyard.v1.DiscoverResponse.placement:type_name -> switchyard.v1.PlacementRule
+	93, // 12: switchyard.v1.StorageMember.silent:type_name -> google.protobuf.Duration
+	93, // 13: switchyard.v1.BucketMove.age:type_name -> google.protobuf.Duration
+	14, // 14: switchyard.v1.StorageInfoResponse.members:type_name -> switchyard.v1.StorageMember
+	85, // 15: switchyard.v1.StorageInfoResponse.buckets:type_name -> switchyard.v1.StorageInfoResponse.BucketsEntry
+	15, // 16: switchyard.v1.StorageInfoResponse.moves:type_name -> switchyard.v1.BucketMove
+	18, // 17: switchyard.v1.StorageInfoResponse.alerts:type_name -> switchyard.v1.StorageAlert
+	86, // 18: switchyard.v1.StorageInfoResponse.generations:type_name -> switchyard.v1.StorageInfoResponse.GenerationsEntry
+	17, // 19: switchyard.v1.StorageInfoResponse.history:type_name -> switchyard.v1.AppliedMark
+	93, // 20: switchyard.v1.StorageInfoResponse.uptime:type_name -> google.protobuf.Duration
+	93, // 21: switchyard.v1.StorageInfoResponse.sync_time:type_name -> google.protobuf.Duration
+	93, // 22: switchyard.v1.StorageInfoResponse.elected:type_name -> google.protobuf.Duration
+	93, // 23: switchyard.v1.AppliedMark.age:type_name -> google.protobuf.Duration
+	93, // 24: switchyard.v1.RefRequest.timeout:type_name -> google.protobuf.Duration
+	0,  // 25: switchyard.v1.MapCallRequest.kind:type_name -> switchyard.v1.StorageCallKind
+	11, // 26: switchyard.v1.MapCallRequest.buckets:type_name -> switchyard.v1.BucketRange
+	87, // 27: switchyard.v1.MapCallRequest.bucket_args:type_name -> switchyard.v1.MapCallRequest.BucketArgsEntry
+	5,  // 28: switchyard.v1.MapCallResponse.results:type_name -> switchyard.v1.StorageResult
+	5,  // 29: switchyard.v1.SendBucketsResponse.failed:type_name -> switchyard.v1.StorageResult
+	1,  // 30: switchyard.v1.ChangeBucketsRequest.change:type_name -> switchyard.v1.BucketChange
+	88, // 31: switchyard.v1.ListBucketsResponse.buckets:type_name -> switchyard.v1.ListBucketsResponse.Bucket
+	89, // 32: switchyard.v1.CheckBucketsResponse.buckets:type_name -> switchyard.v1.CheckBucketsResponse.Bucket
+	37, // 33: switchyard.v1.CompareRowsResponse.differences:type_name -> switchyard.v1.RowDifference
+	90, // 34: switchyard.v1.SumRowsResponse.parts:type_name -> switchyard.v1.SumRowsResponse.Part
+	11, // 35: switchyard.v1.BootstrapStorageRequest.buckets:type_name -> switchyard.v1.BucketRange
+	14, // 36: switchyard.v1.BootstrapStorageRequest.members:type_name -> switchyard.v1.StorageMember
+	91, // 37: switchyard.v1.BootstrapStorageRequest.generations:type_name -> switchyard.v1.BootstrapStorageRequest.GenerationsEntry
+	62, // 38: switchyard.v1.BootstrapStorageRequest.placement:type_name -> switchyard.v1.PlacementRule
+	14, // 39: switchyard.v1.AddMemberRequest.member:type_name -> switchyard.v1.StorageMember
+	93, // 40: switchyard.v1.RebalancerStatusResponse.eta:type_name -> google.protobuf.Duration
+	93, // 41: switchyard.v1.RebalancerStatusResponse.took:type_name -> google.protobuf.Duration
+	94, // 42: switchyard.v1.PlacementRule.start:type_name -> google.protobuf.Timestamp
+	94, // 43: switchyard.v1.PlacementRule.end:type_name -> google.protobuf.Timestamp
+	62, // 44: switchyard.v1.RecordPlacementRequest.rule:type_name -> switchyard.v1.PlacementRule
+	2,  // 45: switchyard.v1.StartSplitRequest.step:type_name -> switchyard.v1.SplitStep
+	92, // 46: switchyard.v1.BeginCutResponse.buckets:type_name -> switchyard.v1.BeginCutResponse.Bucket
+	0,  // 47: switchyard.v1.ViewRequest.Open.kind:type_name -> switchyard.v1.StorageCallKind
+	6,  // 48: switchyard.v1.StorageService.Calls:input_type -> switchyard.v1.CallsRequest
+	8,  // 49: switchyard.v1.StorageService.View:input_type -> switchyard.v1.ViewRequest
+	10, // 50: switchyard.v1.StorageService.Discover:input_type -> switchyard.v1.DiscoverRequest
+	13, // 51: switchyard.v1.StorageService.StorageInfo:input_type -> switchyard.v1.StorageInfoRequest
+	19, // 52: switchyard.v1.StorageService.Ref:input_type -> switchyard.v1.RefRequest
+	21, // 53: switchyard.v1.StorageService.Unref:input_type -> switchyard.v1.UnrefRequest
+	23, // 54: switchyard.v1.StorageService.MapCall:input_type -> switchyard.v1.MapCallRequest
+	25, // 55: switchyard.v1.StorageService.SendBuckets:input_type -> switchyard.v1.SendBucketsRequest
+	27, // 56: switchyard.v1.StorageService.CancelSends:input_type -> switchyard.v1.CancelSendsRequest
+	29, // 57: switchyard.v1.StorageService.ChangeBuckets:input_type -> switchyard.v1.ChangeBucketsRequest
+	31, // 58: switchyard.v1.StorageService.ListBuckets:input_type -> switchyard.v1.ListBucketsRequest
+	33, // 59: switchyard.v1.StorageService.CheckBuckets:input_type -> switchyard.v1.CheckBucketsRequest
+	35, // 60: switchyard.v1.StorageService.CompareRows:input_type -> switchyard.v1.CompareRowsRequest
+	38, // 61: switchyard.v1.StorageService.SumRows:input_type -> switchyard.v1.SumRowsRequest
+	40, // 62: switchyard.v1.StorageService.DiscardRows:input_type -> switchyard.v1.DiscardRowsRequest
+	42, // 63: switchyard.v1.StorageService.VerifyFiles:input_type -> switchyard.v1.VerifyFilesRequest
+	44, // 64: switchyard.v1.StorageService.BootstrapStorage:input_type -> switchyard.v1.BootstrapStorageRequest
+	46, // 65: switchyard.v1.StorageService.SetWeight:input_type -> switchyard.v1.SetWeightRequest
+	48, // 66: switchyard.v1.StorageService.SetLock:input_type -> switchyard.v1.SetLockRequest
+	50, // 67: switchyard.v1.StorageService.ForgetReplicaSet:input_type -> switchyard.v1.ForgetReplicaSetRequest
+	52, // 68: switchyard.v1.StorageService.AddMember:input_type -> switchyard.v1.AddMemberRequest
+	54, // 69: switchyard.v1.StorageService.RemoveMember:input_type -> switchyard.v1.RemoveMemberRequest
+	56, // 70: switchyard.v1.StorageService.HandOver:input_type -> switchyard.v1.HandOverRequest
+	58, // 71: switchyard.v1.StorageService.RebalancerStatus:input_type -> switchyard.v1.RebalancerStatusRequest
+	60, // 72: switchyard.v1.StorageService.SetRebalancer:input_type -> switchyard.v1.SetRebalancerRequest
+	63, // 73: switchyard.v1.StorageService.RecordPlacement:input_type -> switchyard.v1.RecordPlacementRequest
+	65, // 74: switchyard.v1.StorageService.StartSplit:input_type -> switchyard.v1.StartSplitRequest
+	67, // 75: switchyard.v1.StorageService.SplitStatus:input_type -> switchyard.v1.SplitStatusRequest
+	69, // 76: switchyard.v1.StorageService.FinishSplit:input_type -> switchyard.v1.FinishSplitRequest
+	71, // 77: switchyard.v1.StorageService.BeginCut:input_type -> switchyard.v1.BeginCutRequest
+	73, // 78: switchyard.v1.StorageService.ConfirmCut:input_type -> switchyard.v1.ConfirmCutRequest
+	75, // 79: switchyard.v1.StorageService.ReadCut:input_type -> switchyard.v1.ReadCutRequest
+	77, // 80: switchyard.v1.StorageService.EndCut:input_type -> switchyard.v1.EndCutRequest
+	79, // 81: switchyard.v1.StorageService.SetRestore:input_type -> switchyard.v1.SetRestoreRequest
+	7,  // 82: switchyard.v1.StorageService.Calls:output_type -> switchyard.v1.CallsResponse
+	9,  // 83: switchyard.v1.StorageService.View:output_type -> switchyard.v1.ViewResponse
+	12, // 84: switchyard.v1.StorageService.Discover:output_type -> switchyard.v1.DiscoverResponse
+	16, // 85: switchyard.v1.StorageService.StorageInfo:output_type -> switchyard.v1.StorageInfoResponse
+	20, // 86: switchyard.v1.StorageService.Ref:output_type -> switchyard.v1.RefResponse
+	22, // 87: switchyard.v1.StorageService.Unref:output_type -> switchyard.v1.UnrefResponse
+	24, // 88: switchyard.v1.StorageService.MapCall:output_type -> switchyard.v1.MapCallResponse
+	26, // 89: switchyard.v1.StorageService.SendBuckets:output_type -> switchyard.v1.SendBucketsResponse
+	28, // 90: switchyard.v1.StorageService.CancelSends:output_type -> switchyard.v1.CancelSendsResponse
+	30, // 91: switchyard.v1.StorageService.ChangeBuckets:output_type -> switchyard.v1.ChangeBucketsResponse
+	32, // 92: switchyard.v1.StorageService.ListBuckets:output_type -> switchyard.v1.ListBucketsResponse
+	34, // 93: switchyard.v1.StorageService.CheckBuckets:output_type -> switchyard.v1.CheckBucketsResponse
+	36, // 94: switchyard.v1.StorageService.CompareRows:output_type -> switchyard.v1.CompareRowsResponse
+	39, // 95: switchyard.v1.StorageService.SumRows:output_type -> switchyard.v1.SumRowsResponse
+	41, // 96: switchyard.v1.StorageService.DiscardRows:output_type -> switchyard.v1.DiscardRowsResponse
+	43, // 97: switchyard.v1.StorageService.VerifyFiles:output_type -> switchyard.v1.VerifyFilesResponse
+	45, // 98: switchyard.v1.StorageService.BootstrapStorage:output_type -> switchyard.v1.BootstrapStorageResponse
+	47, // 99: switchyard.v1.StorageService.SetWeight:output_type -> switchyard.v1.SetWeightResponse
+	49, // 100: switchyard.v1.StorageService.SetLock:output_type -> switchyard.v1.SetLockResponse
+	51, // 101: switchyard.v1.StorageService.ForgetReplicaSet:output_type -> switchyard.v1.ForgetReplicaSetResponse
+	53, // 102: switchyard.v1.StorageService.AddMember:output_type -> switchyard.v1.AddMemberResponse
+	55, // 103: switchyard.v1.StorageService.RemoveMember:output_type -> switchyard.v1.RemoveMemberResponse
+	57, // 104: switchyard.v1.StorageService.HandOver:output_type -> switchyard.v1.HandOverResponse
+	59, // 105: switchyard.v1.StorageService.RebalancerStatus:output_type -> switchyard.v1.RebalancerStatusResponse
+	61, // 106: switchyard.v1.StorageService.SetRebalancer:output_type -> switchyard.v1.SetRebalancerResponse
+	64, // 107: switchyard.v1.StorageService.RecordPlacement:output_type -> switchyard.v1.RecordPlacementResponse
+	66, // 108: switchyard.v1.StorageService.StartSplit:output_type -> switchyard.v1.StartSplitResponse
+	68, // 109: switchyard.v1.StorageService.SplitStatus:output_type -> switchyard.v1.SplitStatusResponse
+	70, // 110: switchyard.v1.StorageService.FinishSplit:output_type -> switchyard.v1.FinishSplitResponse
+	72, // 111: switchyard.v1.StorageService.BeginCut:output_type -> switchyard.v1.BeginCutResponse
+	74, // 112: switchyard.v1.StorageService.ConfirmCut:output_type -> switchyard.v1.ConfirmCutResponse
+	76, // 113: switchyard.v1.StorageService.ReadCut:output_type -> switchyard.v1.ReadCutResponse
+	78, // 114: switchyard.v1.StorageService.EndCut:output_type -> switchyard.v1.EndCutResponse
+	80, // 115: switchyard.v1.StorageService.SetRestore:output_type -> switchyard.v1.SetRestoreResponse
+	82, // [82:116] is the sub-list for method output_type
+	48, // [48:82] is the sub-list for method input_type
+	48, // [48:48] is the sub-list for extension type_name
+	48, // [48:48] is the sub-list for extension extendee
+	0,  // [0:48] is the sub-list for field type_name
 }
 
 func init() { file_switchyard_v1_storage_proto_init() }
@@ -5919,7 +6122,7 @@ func file_switchyard_v1_storage_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_switchyard_v1_storage_proto_rawDesc), len(file_switchyard_v1_storage_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   87,
+			NumMessages:   90,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -44,6 +44,7 @@ const (
 	StorageService_HandOver_FullMethodName         = "/switchyard.v1.StorageService/HandOver"
 	StorageService_RebalancerStatus_FullMethodName = "/switchyard.v1.StorageService/RebalancerStatus"
 	StorageService_SetRebalancer_FullMethodName    = "/switchyard.v1.StorageService/SetRebalancer"
+	StorageService_RecordPlacement_FullMethodName  = "/switchyard.v1.StorageService/RecordPlacement"
 	StorageService_StartSplit_FullMethodName       = "/switchyard.v1.StorageService/StartSplit"
 	StorageService_SplitStatus_FullMethodName      = "/switchyard.v1.StorageService/SplitStatus"
 	StorageService_FinishSplit_FullMethodName      = "/switchyard.v1.StorageService/FinishSplit"
@@ -129,6 +130,8 @@ type StorageServiceClient interface {
 	RebalancerStatus(ctx context.Context, in *RebalancerStatusRequest, opts ...grpc.CallOption) (*RebalancerStatusResponse, error)
 	// SetRebalancer tells the replica set whether buckets are to be rebalanced. It is kept.
 	SetRebalancer(ctx context.Context, in *SetRebalancerRequest, opts ...grpc.CallOption) (*SetRebalancerResponse, error)
+	// RecordPlacement stores a rule, unless the replica set has a newer one. It needs feature level 4.
+	RecordPlacement(ctx context.Context, in *RecordPlacementRequest, opts ...grpc.CallOption) (*RecordPlacementResponse, error)
 	// StartSplit takes one step towards the doubling of bucket_count in this replica set.
 	StartSplit(ctx context.Context, in *StartSplitRequest, opts ...grpc.CallOption) (*StartSplitResponse, error)
 	// SplitStatus tells how far the split is, as this member knows it.
@@ -448,6 +451,16 @@ func (c *storageServiceClient) SetRebalancer(ctx context.Context, in *SetRebalan
 	return out, nil
 }
 
+func (c *storageServiceClient) RecordPlacement(ctx context.Context, in *RecordPlacementRequest, opts ...grpc.CallOption) (*RecordPlacementResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(RecordPlacementResponse)
+	err := c.cc.Invoke(ctx, StorageService_RecordPlacement_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *storageServiceClient) StartSplit(ctx context.Context, in *StartSplitRequest, opts ...grpc.CallOption) (*StartSplitResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(StartSplitResponse)
@@ -603,6 +616,8 @@ type StorageServiceServer interface {
 	RebalancerStatus(context.Context, *RebalancerStatusRequest) (*RebalancerStatusResponse, error)
 	// SetRebalancer tells the replica set whether buckets are to be rebalanced. It is kept.
 	SetRebalancer(context.Context, *SetRebalancerRequest) (*SetRebalancerResponse, error)
+	// RecordPlacement stores a rule, unless the replica set has a newer one. It needs feature level 4.
+	RecordPlacement(context.Context, *RecordPlacementRequest) (*RecordPlacementResponse, error)
 	// StartSplit takes one step towards the doubling of bucket_count in this replica set.
 	StartSplit(context.Context, *StartSplitRequest) (*StartSplitResponse, error)
 	// SplitStatus tells how far the split is, as this member knows it.
@@ -704,6 +719,9 @@ func (UnimplementedStorageServiceServer) RebalancerStatus(context.Context, *Reba
 }
 func (UnimplementedStorageServiceServer) SetRebalancer(context.Context, *SetRebalancerRequest) (*SetRebalancerResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method SetRebalancer not implemented")
+}
+func (UnimplementedStorageServiceServer) RecordPlacement(context.Context, *RecordPlacementRequest) (*RecordPlacementResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method RecordPlacement not implemented")
 }
 func (UnimplementedStorageServiceServer) StartSplit(context.Context, *StartSplitRequest) (*StartSplitResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method StartSplit not implemented")
@@ -1150,6 +1168,24 @@ func _StorageService_SetRebalancer_Handler(srv interface{}, ctx context.Context,
 	return interceptor(ctx, in, info, handler)
 }
 
+func _StorageService_RecordPlacement_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(RecordPlacementRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(StorageServiceServer).RecordPlacement(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: StorageService_RecordPlacement_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(StorageServiceServer).RecordPlacement(ctx, req.(*RecordPlacementRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _StorageService_StartSplit_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(StartSplitRequest)
 	if err := dec(in); err != nil {
@@ -1376,6 +1412,10 @@ var StorageService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "SetRebalancer",
 			Handler:    _StorageService_SetRebalancer_Handler,
+		},
+		{
+			MethodName: "RecordPlacement",
+			Handler:    _StorageService_RecordPlacement_Handler,
 		},
 		{
 			MethodName: "StartSplit",
