@@ -79,6 +79,9 @@ const (
 	MaxPollKindBytes = 2 << 10
 )
 
+// PollCompleteBytes is the room that a poll has for its field complete, as it is encoded.
+const PollCompleteBytes = 4 << 10
+
 // MaxWorkerVersionBytes is the maximum length of the version that a poll reports.
 const MaxWorkerVersionBytes = 64
 

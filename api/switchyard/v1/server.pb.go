@@ -85,7 +85,9 @@ type GetServerInfoResponse struct {
 	// The time by which the node runs its tasks.
 	Now *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=now,proto3" json:"now,omitempty"`
 	// The server accepts AdvanceClock.
-	TestClock     bool `protobuf:"varint,8,opt,name=test_clock,json=testClock,proto3" json:"test_clock,omitempty"`
+	TestClock bool `protobuf:"varint,8,opt,name=test_clock,json=testClock,proto3" json:"test_clock,omitempty"`
+	// The name of the node in its cluster, as a NodeHint has it. Empty for a single node.
+	Node          string `protobuf:"bytes,9,opt,name=node,proto3" json:"node,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -174,6 +176,13 @@ func (x *GetServerInfoResponse) GetTestClock() bool {
 		return x.TestClock
 	}
 	return false
+}
+
+func (x *GetServerInfoResponse) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
 }
 
 type AdvanceClockRequest struct {
@@ -763,7 +772,7 @@ const file_switchyard_v1_server_proto_rawDesc = "" +
 	"\n" +
 	"\x1aswitchyard/v1/server.proto\x12\rswitchyard.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"0\n" +
 	"\x14GetServerInfoRequest\x12\x18\n" +
-	"\arequire\x18\x01 \x03(\tR\arequire\"\xb3\x02\n" +
+	"\arequire\x18\x01 \x03(\tR\arequire\"\xc7\x02\n" +
 	"\x15GetServerInfoResponse\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\tR\aversion\x12\x14\n" +
 	"\x05level\x18\x02 \x01(\rR\x05level\x12!\n" +
@@ -773,7 +782,8 @@ const file_switchyard_v1_server_proto_rawDesc = "" +
 	"\x06limits\x18\x06 \x01(\v2\x1b.switchyard.v1.ServerLimitsR\x06limits\x12,\n" +
 	"\x03now\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\x03now\x12\x1d\n" +
 	"\n" +
-	"test_clock\x18\b \x01(\bR\ttestClock\"@\n" +
+	"test_clock\x18\b \x01(\bR\ttestClock\x12\x12\n" +
+	"\x04node\x18\t \x01(\tR\x04node\"@\n" +
 	"\x13AdvanceClockRequest\x12)\n" +
 	"\x02by\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\x02by\"D\n" +
 	"\x14AdvanceClockResponse\x12,\n" +

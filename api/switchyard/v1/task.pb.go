@@ -453,7 +453,7 @@ func (x Attempt_Outcome) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Attempt_Outcome.Descriptor instead.
 func (Attempt_Outcome) EnumDescriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{32, 0}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{33, 0}
 }
 
 // RetryPolicy determines how long a failed task waits for its next attempt. Before attempt n+1, the
@@ -1304,6 +1304,7 @@ func (x *AddTasksRequest) GetStickyWorker() string {
 type AddTasksResponse struct {
 	state         protoimpl.MessageState     `protogen:"open.v1"`
 	Results       []*AddTasksResponse_Result `protobuf:"bytes,1,rep,name=results,proto3" json:"results,omitempty"`
+	Hint          *NodeHint                  `protobuf:"bytes,2,opt,name=hint,proto3,oneof" json:"hint,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1345,6 +1346,61 @@ func (x *AddTasksResponse) GetResults() []*AddTasksResponse_Result {
 	return nil
 }
 
+func (x *AddTasksResponse) GetHint() *NodeHint {
+	if x != nil {
+		return x.Hint
+	}
+	return nil
+}
+
+// NodeHint names the nodes at which the calls for a queue save a hop. A node sends it when it has passed
+// an add or a poll on to another node. Following it is optional.
+type NodeHint struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The owner of each partition, as GetServerInfo names it, or one name if they are all the same. A name
+	// is empty while a partition has no owner. At most 64.
+	Owners        []string `protobuf:"bytes,1,rep,name=owners,proto3" json:"owners,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *NodeHint) Reset() {
+	*x = NodeHint{}
+	mi := &file_switchyard_v1_task_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *NodeHint) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*NodeHint) ProtoMessage() {}
+
+func (x *NodeHint) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_task_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use NodeHint.ProtoReflect.Descriptor instead.
+func (*NodeHint) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *NodeHint) GetOwners() []string {
+	if x != nil {
+		return x.Owners
+	}
+	return nil
+}
+
 type PollTasksRequest struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Namespace string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
@@ -1380,13 +1436,18 @@ type PollTasksRequest struct {
 	// The version of the worker's program, such as a tag or a commit; at most 64 bytes. It is shown with
 	// the worker, its attempts and its errors.
 	WorkerVersion string `protobuf:"bytes,13,opt,name=worker_version,json=workerVersion,proto3" json:"worker_version,omitempty"`
+	// Completes tasks of this queue first, which saves a call and a sync. Its namespace and queue are ignored.
+	// The tasks are completed at once, but the answer comes only when the poll ends, so its wait is cut to 1 s.
+	// If the call fails, they may or may not be completed. A poll has room for 4 KiB of them. Needs the
+	// feature "complete_and_poll".
+	Complete      *CompleteTasksRequest `protobuf:"bytes,14,opt,name=complete,proto3,oneof" json:"complete,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *PollTasksRequest) Reset() {
 	*x = PollTasksRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[10]
+	mi := &file_switchyard_v1_task_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1398,7 +1459,7 @@ func (x *PollTasksRequest) String() string {
 func (*PollTasksRequest) ProtoMessage() {}
 
 func (x *PollTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[10]
+	mi := &file_switchyard_v1_task_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1411,7 +1472,7 @@ func (x *PollTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PollTasksRequest.ProtoReflect.Descriptor instead.
 func (*PollTasksRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{10}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *PollTasksRequest) GetNamespace() string {
@@ -1505,6 +1566,13 @@ func (x *PollTasksRequest) GetWorkerVersion() string {
 	return ""
 }
 
+func (x *PollTasksRequest) GetComplete() *CompleteTasksRequest {
+	if x != nil {
+		return x.Complete
+	}
+	return nil
+}
+
 // LeasedTask is a task that a worker holds until lease_deadline.
 type LeasedTask struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
@@ -1543,7 +1611,7 @@ type LeasedTask struct {
 
 func (x *LeasedTask) Reset() {
 	*x = LeasedTask{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[11]
+	mi := &file_switchyard_v1_task_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1555,7 +1623,7 @@ func (x *LeasedTask) String() string {
 func (*LeasedTask) ProtoMessage() {}
 
 func (x *LeasedTask) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[11]
+	mi := &file_switchyard_v1_task_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1568,7 +1636,7 @@ func (x *LeasedTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeasedTask.ProtoReflect.Descriptor instead.
 func (*LeasedTask) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{11}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *LeasedTask) GetId() string {
@@ -1709,14 +1777,17 @@ type PollTasksResponse struct {
 	Tasks []*LeasedTask          `protobuf:"bytes,1,rep,name=tasks,proto3" json:"tasks,omitempty"`
 	// Time of the server's clock. lease_deadline minus server_time is the remaining lease time,
 	// regardless of the worker's clock.
-	ServerTime    *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=server_time,json=serverTime,proto3" json:"server_time,omitempty"`
+	ServerTime *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=server_time,json=serverTime,proto3" json:"server_time,omitempty"`
+	// The answer to complete. A server that leaves it out has completed nothing.
+	Completed     *CompleteTasksResponse `protobuf:"bytes,3,opt,name=completed,proto3,oneof" json:"completed,omitempty"`
+	Hint          *NodeHint              `protobuf:"bytes,4,opt,name=hint,proto3,oneof" json:"hint,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *PollTasksResponse) Reset() {
 	*x = PollTasksResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[12]
+	mi := &file_switchyard_v1_task_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1728,7 +1799,7 @@ func (x *PollTasksResponse) String() string {
 func (*PollTasksResponse) ProtoMessage() {}
 
 func (x *PollTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[12]
+	mi := &file_switchyard_v1_task_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1741,7 +1812,7 @@ func (x *PollTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PollTasksResponse.ProtoReflect.Descriptor instead.
 func (*PollTasksResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{12}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *PollTasksResponse) GetTasks() []*LeasedTask {
@@ -1758,6 +1829,20 @@ func (x *PollTasksResponse) GetServerTime() *timestamppb.Timestamp {
 	return nil
 }
 
+func (x *PollTasksResponse) GetCompleted() *CompleteTasksResponse {
+	if x != nil {
+		return x.Completed
+	}
+	return nil
+}
+
+func (x *PollTasksResponse) GetHint() *NodeHint {
+	if x != nil {
+		return x.Hint
+	}
+	return nil
+}
+
 // ItemResult is the result of an item. It has an error if the item failed.
 type ItemResult struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1768,7 +1853,7 @@ type ItemResult struct {
 
 func (x *ItemResult) Reset() {
 	*x = ItemResult{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[13]
+	mi := &file_switchyard_v1_task_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1780,7 +1865,7 @@ func (x *ItemResult) String() string {
 func (*ItemResult) ProtoMessage() {}
 
 func (x *ItemResult) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[13]
+	mi := &file_switchyard_v1_task_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1793,7 +1878,7 @@ func (x *ItemResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ItemResult.ProtoReflect.Descriptor instead.
 func (*ItemResult) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{13}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ItemResult) GetError() *ItemError {
@@ -1820,7 +1905,7 @@ type CompleteTasksRequest struct {
 
 func (x *CompleteTasksRequest) Reset() {
 	*x = CompleteTasksRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[14]
+	mi := &file_switchyard_v1_task_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1832,7 +1917,7 @@ func (x *CompleteTasksRequest) String() string {
 func (*CompleteTasksRequest) ProtoMessage() {}
 
 func (x *CompleteTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[14]
+	mi := &file_switchyard_v1_task_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1845,7 +1930,7 @@ func (x *CompleteTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CompleteTasksRequest.ProtoReflect.Descriptor instead.
 func (*CompleteTasksRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{14}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *CompleteTasksRequest) GetNamespace() string {
@@ -1892,7 +1977,7 @@ type CompleteTasksResponse struct {
 
 func (x *CompleteTasksResponse) Reset() {
 	*x = CompleteTasksResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[15]
+	mi := &file_switchyard_v1_task_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1904,7 +1989,7 @@ func (x *CompleteTasksResponse) String() string {
 func (*CompleteTasksResponse) ProtoMessage() {}
 
 func (x *CompleteTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[15]
+	mi := &file_switchyard_v1_task_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1917,7 +2002,7 @@ func (x *CompleteTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CompleteTasksResponse.ProtoReflect.Descriptor instead.
 func (*CompleteTasksResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{15}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *CompleteTasksResponse) GetResults() []*ItemResult {
@@ -1938,7 +2023,7 @@ type FailTasksRequest struct {
 
 func (x *FailTasksRequest) Reset() {
 	*x = FailTasksRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[16]
+	mi := &file_switchyard_v1_task_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1950,7 +2035,7 @@ func (x *FailTasksRequest) String() string {
 func (*FailTasksRequest) ProtoMessage() {}
 
 func (x *FailTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[16]
+	mi := &file_switchyard_v1_task_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1963,7 +2048,7 @@ func (x *FailTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailTasksRequest.ProtoReflect.Descriptor instead.
 func (*FailTasksRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{16}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *FailTasksRequest) GetNamespace() string {
@@ -1996,7 +2081,7 @@ type FailTasksResponse struct {
 
 func (x *FailTasksResponse) Reset() {
 	*x = FailTasksResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[17]
+	mi := &file_switchyard_v1_task_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2008,7 +2093,7 @@ func (x *FailTasksResponse) String() string {
 func (*FailTasksResponse) ProtoMessage() {}
 
 func (x *FailTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[17]
+	mi := &file_switchyard_v1_task_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2021,7 +2106,7 @@ func (x *FailTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailTasksResponse.ProtoReflect.Descriptor instead.
 func (*FailTasksResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{17}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *FailTasksResponse) GetResults() []*FailTasksResponse_Result {
@@ -2042,7 +2127,7 @@ type ExtendLeasesRequest struct {
 
 func (x *ExtendLeasesRequest) Reset() {
 	*x = ExtendLeasesRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[18]
+	mi := &file_switchyard_v1_task_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2054,7 +2139,7 @@ func (x *ExtendLeasesRequest) String() string {
 func (*ExtendLeasesRequest) ProtoMessage() {}
 
 func (x *ExtendLeasesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[18]
+	mi := &file_switchyard_v1_task_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2067,7 +2152,7 @@ func (x *ExtendLeasesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExtendLeasesRequest.ProtoReflect.Descriptor instead.
 func (*ExtendLeasesRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{18}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ExtendLeasesRequest) GetNamespace() string {
@@ -2100,7 +2185,7 @@ type ExtendLeasesResponse struct {
 
 func (x *ExtendLeasesResponse) Reset() {
 	*x = ExtendLeasesResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[19]
+	mi := &file_switchyard_v1_task_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2112,7 +2197,7 @@ func (x *ExtendLeasesResponse) String() string {
 func (*ExtendLeasesResponse) ProtoMessage() {}
 
 func (x *ExtendLeasesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[19]
+	mi := &file_switchyard_v1_task_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2125,7 +2210,7 @@ func (x *ExtendLeasesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExtendLeasesResponse.ProtoReflect.Descriptor instead.
 func (*ExtendLeasesResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{19}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ExtendLeasesResponse) GetResults() []*ExtendLeasesResponse_Result {
@@ -2148,7 +2233,7 @@ type ReleaseTasksRequest struct {
 
 func (x *ReleaseTasksRequest) Reset() {
 	*x = ReleaseTasksRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[20]
+	mi := &file_switchyard_v1_task_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2160,7 +2245,7 @@ func (x *ReleaseTasksRequest) String() string {
 func (*ReleaseTasksRequest) ProtoMessage() {}
 
 func (x *ReleaseTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[20]
+	mi := &file_switchyard_v1_task_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2173,7 +2258,7 @@ func (x *ReleaseTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseTasksRequest.ProtoReflect.Descriptor instead.
 func (*ReleaseTasksRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{20}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ReleaseTasksRequest) GetNamespace() string {
@@ -2213,7 +2298,7 @@ type ReleaseTasksResponse struct {
 
 func (x *ReleaseTasksResponse) Reset() {
 	*x = ReleaseTasksResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[21]
+	mi := &file_switchyard_v1_task_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2225,7 +2310,7 @@ func (x *ReleaseTasksResponse) String() string {
 func (*ReleaseTasksResponse) ProtoMessage() {}
 
 func (x *ReleaseTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[21]
+	mi := &file_switchyard_v1_task_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2238,7 +2323,7 @@ func (x *ReleaseTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseTasksResponse.ProtoReflect.Descriptor instead.
 func (*ReleaseTasksResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{21}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ReleaseTasksResponse) GetResults() []*ItemResult {
@@ -2259,7 +2344,7 @@ type ReportProgressRequest struct {
 
 func (x *ReportProgressRequest) Reset() {
 	*x = ReportProgressRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[22]
+	mi := &file_switchyard_v1_task_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2271,7 +2356,7 @@ func (x *ReportProgressRequest) String() string {
 func (*ReportProgressRequest) ProtoMessage() {}
 
 func (x *ReportProgressRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[22]
+	mi := &file_switchyard_v1_task_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2284,7 +2369,7 @@ func (x *ReportProgressRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportProgressRequest.ProtoReflect.Descriptor instead.
 func (*ReportProgressRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{22}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ReportProgressRequest) GetNamespace() string {
@@ -2317,7 +2402,7 @@ type ReportProgressResponse struct {
 
 func (x *ReportProgressResponse) Reset() {
 	*x = ReportProgressResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[23]
+	mi := &file_switchyard_v1_task_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2329,7 +2414,7 @@ func (x *ReportProgressResponse) String() string {
 func (*ReportProgressResponse) ProtoMessage() {}
 
 func (x *ReportProgressResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[23]
+	mi := &file_switchyard_v1_task_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2342,7 +2427,7 @@ func (x *ReportProgressResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportProgressResponse.ProtoReflect.Descriptor instead.
 func (*ReportProgressResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{23}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ReportProgressResponse) GetResults() []*ItemResult {
@@ -2365,7 +2450,7 @@ type WatchLeasesRequest struct {
 
 func (x *WatchLeasesRequest) Reset() {
 	*x = WatchLeasesRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[24]
+	mi := &file_switchyard_v1_task_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2377,7 +2462,7 @@ func (x *WatchLeasesRequest) String() string {
 func (*WatchLeasesRequest) ProtoMessage() {}
 
 func (x *WatchLeasesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[24]
+	mi := &file_switchyard_v1_task_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2390,7 +2475,7 @@ func (x *WatchLeasesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchLeasesRequest.ProtoReflect.Descriptor instead.
 func (*WatchLeasesRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{24}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *WatchLeasesRequest) GetNamespace() string {
@@ -2431,7 +2516,7 @@ type WatchLeasesResponse struct {
 
 func (x *WatchLeasesResponse) Reset() {
 	*x = WatchLeasesResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[25]
+	mi := &file_switchyard_v1_task_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2443,7 +2528,7 @@ func (x *WatchLeasesResponse) String() string {
 func (*WatchLeasesResponse) ProtoMessage() {}
 
 func (x *WatchLeasesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[25]
+	mi := &file_switchyard_v1_task_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2456,7 +2541,7 @@ func (x *WatchLeasesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchLeasesResponse.ProtoReflect.Descriptor instead.
 func (*WatchLeasesResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{25}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *WatchLeasesResponse) GetResults() []*ItemResult {
@@ -2483,7 +2568,7 @@ type AwaitTasksRequest struct {
 
 func (x *AwaitTasksRequest) Reset() {
 	*x = AwaitTasksRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[26]
+	mi := &file_switchyard_v1_task_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2495,7 +2580,7 @@ func (x *AwaitTasksRequest) String() string {
 func (*AwaitTasksRequest) ProtoMessage() {}
 
 func (x *AwaitTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[26]
+	mi := &file_switchyard_v1_task_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2508,7 +2593,7 @@ func (x *AwaitTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitTasksRequest.ProtoReflect.Descriptor instead.
 func (*AwaitTasksRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{26}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *AwaitTasksRequest) GetNamespace() string {
@@ -2562,7 +2647,7 @@ type AwaitTasksResponse struct {
 
 func (x *AwaitTasksResponse) Reset() {
 	*x = AwaitTasksResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[27]
+	mi := &file_switchyard_v1_task_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2574,7 +2659,7 @@ func (x *AwaitTasksResponse) String() string {
 func (*AwaitTasksResponse) ProtoMessage() {}
 
 func (x *AwaitTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[27]
+	mi := &file_switchyard_v1_task_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2587,7 +2672,7 @@ func (x *AwaitTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitTasksResponse.ProtoReflect.Descriptor instead.
 func (*AwaitTasksResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{27}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *AwaitTasksResponse) GetResults() []*AwaitTasksResponse_Result {
@@ -2610,7 +2695,7 @@ type AddAndAwaitRequest struct {
 
 func (x *AddAndAwaitRequest) Reset() {
 	*x = AddAndAwaitRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[28]
+	mi := &file_switchyard_v1_task_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2622,7 +2707,7 @@ func (x *AddAndAwaitRequest) String() string {
 func (*AddAndAwaitRequest) ProtoMessage() {}
 
 func (x *AddAndAwaitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[28]
+	mi := &file_switchyard_v1_task_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2635,7 +2720,7 @@ func (x *AddAndAwaitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddAndAwaitRequest.ProtoReflect.Descriptor instead.
 func (*AddAndAwaitRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{28}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *AddAndAwaitRequest) GetNamespace() string {
@@ -2681,7 +2766,7 @@ type AddAndAwaitResponse struct {
 
 func (x *AddAndAwaitResponse) Reset() {
 	*x = AddAndAwaitResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[29]
+	mi := &file_switchyard_v1_task_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2693,7 +2778,7 @@ func (x *AddAndAwaitResponse) String() string {
 func (*AddAndAwaitResponse) ProtoMessage() {}
 
 func (x *AddAndAwaitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[29]
+	mi := &file_switchyard_v1_task_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2706,7 +2791,7 @@ func (x *AddAndAwaitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddAndAwaitResponse.ProtoReflect.Descriptor instead.
 func (*AddAndAwaitResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{29}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *AddAndAwaitResponse) GetTask() *Task {
@@ -2759,7 +2844,7 @@ type RerunTaskRequest struct {
 
 func (x *RerunTaskRequest) Reset() {
 	*x = RerunTaskRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[30]
+	mi := &file_switchyard_v1_task_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2771,7 +2856,7 @@ func (x *RerunTaskRequest) String() string {
 func (*RerunTaskRequest) ProtoMessage() {}
 
 func (x *RerunTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[30]
+	mi := &file_switchyard_v1_task_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2784,7 +2869,7 @@ func (x *RerunTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RerunTaskRequest.ProtoReflect.Descriptor instead.
 func (*RerunTaskRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{30}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *RerunTaskRequest) GetNamespace() string {
@@ -2832,7 +2917,7 @@ type RerunTaskResponse struct {
 
 func (x *RerunTaskResponse) Reset() {
 	*x = RerunTaskResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[31]
+	mi := &file_switchyard_v1_task_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2844,7 +2929,7 @@ func (x *RerunTaskResponse) String() string {
 func (*RerunTaskResponse) ProtoMessage() {}
 
 func (x *RerunTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[31]
+	mi := &file_switchyard_v1_task_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2857,7 +2942,7 @@ func (x *RerunTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RerunTaskResponse.ProtoReflect.Descriptor instead.
 func (*RerunTaskResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{31}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *RerunTaskResponse) GetId() string {
@@ -2889,7 +2974,7 @@ type Attempt struct {
 
 func (x *Attempt) Reset() {
 	*x = Attempt{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[32]
+	mi := &file_switchyard_v1_task_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2901,7 +2986,7 @@ func (x *Attempt) String() string {
 func (*Attempt) ProtoMessage() {}
 
 func (x *Attempt) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[32]
+	mi := &file_switchyard_v1_task_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2914,7 +2999,7 @@ func (x *Attempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attempt.ProtoReflect.Descriptor instead.
 func (*Attempt) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{32}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Attempt) GetNumber() int32 {
@@ -3071,7 +3156,7 @@ type Task struct {
 
 func (x *Task) Reset() {
 	*x = Task{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[33]
+	mi := &file_switchyard_v1_task_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3083,7 +3168,7 @@ func (x *Task) String() string {
 func (*Task) ProtoMessage() {}
 
 func (x *Task) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[33]
+	mi := &file_switchyard_v1_task_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3096,7 +3181,7 @@ func (x *Task) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Task.ProtoReflect.Descriptor instead.
 func (*Task) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{33}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Task) GetId() string {
@@ -3474,7 +3559,7 @@ type Death struct {
 
 func (x *Death) Reset() {
 	*x = Death{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[34]
+	mi := &file_switchyard_v1_task_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3486,7 +3571,7 @@ func (x *Death) String() string {
 func (*Death) ProtoMessage() {}
 
 func (x *Death) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[34]
+	mi := &file_switchyard_v1_task_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3499,7 +3584,7 @@ func (x *Death) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Death.ProtoReflect.Descriptor instead.
 func (*Death) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{34}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Death) GetQueue() string {
@@ -3550,7 +3635,7 @@ type GetTaskRequest struct {
 
 func (x *GetTaskRequest) Reset() {
 	*x = GetTaskRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[35]
+	mi := &file_switchyard_v1_task_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3562,7 +3647,7 @@ func (x *GetTaskRequest) String() string {
 func (*GetTaskRequest) ProtoMessage() {}
 
 func (x *GetTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[35]
+	mi := &file_switchyard_v1_task_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3575,7 +3660,7 @@ func (x *GetTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetTaskRequest.ProtoReflect.Descriptor instead.
 func (*GetTaskRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{35}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *GetTaskRequest) GetNamespace() string {
@@ -3615,7 +3700,7 @@ type GetTaskResponse struct {
 
 func (x *GetTaskResponse) Reset() {
 	*x = GetTaskResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[36]
+	mi := &file_switchyard_v1_task_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3627,7 +3712,7 @@ func (x *GetTaskResponse) String() string {
 func (*GetTaskResponse) ProtoMessage() {}
 
 func (x *GetTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[36]
+	mi := &file_switchyard_v1_task_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3640,7 +3725,7 @@ func (x *GetTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetTaskResponse.ProtoReflect.Descriptor instead.
 func (*GetTaskResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{36}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *GetTaskResponse) GetTask() *Task {
@@ -3693,7 +3778,7 @@ type TaskFilter struct {
 
 func (x *TaskFilter) Reset() {
 	*x = TaskFilter{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[37]
+	mi := &file_switchyard_v1_task_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3705,7 +3790,7 @@ func (x *TaskFilter) String() string {
 func (*TaskFilter) ProtoMessage() {}
 
 func (x *TaskFilter) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[37]
+	mi := &file_switchyard_v1_task_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3718,7 +3803,7 @@ func (x *TaskFilter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskFilter.ProtoReflect.Descriptor instead.
 func (*TaskFilter) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{37}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *TaskFilter) GetStates() []TaskState {
@@ -3850,7 +3935,7 @@ type ListTasksRequest struct {
 
 func (x *ListTasksRequest) Reset() {
 	*x = ListTasksRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[38]
+	mi := &file_switchyard_v1_task_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3862,7 +3947,7 @@ func (x *ListTasksRequest) String() string {
 func (*ListTasksRequest) ProtoMessage() {}
 
 func (x *ListTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[38]
+	mi := &file_switchyard_v1_task_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3875,7 +3960,7 @@ func (x *ListTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTasksRequest.ProtoReflect.Descriptor instead.
 func (*ListTasksRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{38}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *ListTasksRequest) GetNamespace() string {
@@ -3952,7 +4037,7 @@ type ListTasksResponse struct {
 
 func (x *ListTasksResponse) Reset() {
 	*x = ListTasksResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[39]
+	mi := &file_switchyard_v1_task_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3964,7 +4049,7 @@ func (x *ListTasksResponse) String() string {
 func (*ListTasksResponse) ProtoMessage() {}
 
 func (x *ListTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[39]
+	mi := &file_switchyard_v1_task_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3977,7 +4062,7 @@ func (x *ListTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTasksResponse.ProtoReflect.Descriptor instead.
 func (*ListTasksResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{39}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ListTasksResponse) GetTasks() []*Task {
@@ -4030,7 +4115,7 @@ type ExplainTaskRequest struct {
 
 func (x *ExplainTaskRequest) Reset() {
 	*x = ExplainTaskRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[40]
+	mi := &file_switchyard_v1_task_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4042,7 +4127,7 @@ func (x *ExplainTaskRequest) String() string {
 func (*ExplainTaskRequest) ProtoMessage() {}
 
 func (x *ExplainTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[40]
+	mi := &file_switchyard_v1_task_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4055,7 +4140,7 @@ func (x *ExplainTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainTaskRequest.ProtoReflect.Descriptor instead.
 func (*ExplainTaskRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{40}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *ExplainTaskRequest) GetNamespace() string {
@@ -4114,7 +4199,7 @@ type ExplainTaskResponse struct {
 
 func (x *ExplainTaskResponse) Reset() {
 	*x = ExplainTaskResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[41]
+	mi := &file_switchyard_v1_task_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4126,7 +4211,7 @@ func (x *ExplainTaskResponse) String() string {
 func (*ExplainTaskResponse) ProtoMessage() {}
 
 func (x *ExplainTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[41]
+	mi := &file_switchyard_v1_task_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4139,7 +4224,7 @@ func (x *ExplainTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainTaskResponse.ProtoReflect.Descriptor instead.
 func (*ExplainTaskResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{41}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *ExplainTaskResponse) GetState() TaskState {
@@ -4207,7 +4292,7 @@ type RescheduleTaskRequest struct {
 
 func (x *RescheduleTaskRequest) Reset() {
 	*x = RescheduleTaskRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[42]
+	mi := &file_switchyard_v1_task_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4219,7 +4304,7 @@ func (x *RescheduleTaskRequest) String() string {
 func (*RescheduleTaskRequest) ProtoMessage() {}
 
 func (x *RescheduleTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[42]
+	mi := &file_switchyard_v1_task_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4232,7 +4317,7 @@ func (x *RescheduleTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RescheduleTaskRequest.ProtoReflect.Descriptor instead.
 func (*RescheduleTaskRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{42}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *RescheduleTaskRequest) GetNamespace() string {
@@ -4287,7 +4372,7 @@ type RescheduleTaskResponse struct {
 
 func (x *RescheduleTaskResponse) Reset() {
 	*x = RescheduleTaskResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[43]
+	mi := &file_switchyard_v1_task_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4299,7 +4384,7 @@ func (x *RescheduleTaskResponse) String() string {
 func (*RescheduleTaskResponse) ProtoMessage() {}
 
 func (x *RescheduleTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[43]
+	mi := &file_switchyard_v1_task_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4312,7 +4397,7 @@ func (x *RescheduleTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RescheduleTaskResponse.ProtoReflect.Descriptor instead.
 func (*RescheduleTaskResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{43}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *RescheduleTaskResponse) GetState() TaskState {
@@ -4335,7 +4420,7 @@ type CancelTaskRequest struct {
 
 func (x *CancelTaskRequest) Reset() {
 	*x = CancelTaskRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[44]
+	mi := &file_switchyard_v1_task_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4347,7 +4432,7 @@ func (x *CancelTaskRequest) String() string {
 func (*CancelTaskRequest) ProtoMessage() {}
 
 func (x *CancelTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[44]
+	mi := &file_switchyard_v1_task_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4360,7 +4445,7 @@ func (x *CancelTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelTaskRequest.ProtoReflect.Descriptor instead.
 func (*CancelTaskRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{44}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *CancelTaskRequest) GetNamespace() string {
@@ -4401,7 +4486,7 @@ type CancelTaskResponse struct {
 
 func (x *CancelTaskResponse) Reset() {
 	*x = CancelTaskResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[45]
+	mi := &file_switchyard_v1_task_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4413,7 +4498,7 @@ func (x *CancelTaskResponse) String() string {
 func (*CancelTaskResponse) ProtoMessage() {}
 
 func (x *CancelTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[45]
+	mi := &file_switchyard_v1_task_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4426,7 +4511,7 @@ func (x *CancelTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelTaskResponse.ProtoReflect.Descriptor instead.
 func (*CancelTaskResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{45}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *CancelTaskResponse) GetState() TaskState {
@@ -4451,7 +4536,7 @@ type CloseBatchRequest struct {
 
 func (x *CloseBatchRequest) Reset() {
 	*x = CloseBatchRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[46]
+	mi := &file_switchyard_v1_task_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4463,7 +4548,7 @@ func (x *CloseBatchRequest) String() string {
 func (*CloseBatchRequest) ProtoMessage() {}
 
 func (x *CloseBatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[46]
+	mi := &file_switchyard_v1_task_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4476,7 +4561,7 @@ func (x *CloseBatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloseBatchRequest.ProtoReflect.Descriptor instead.
 func (*CloseBatchRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{46}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *CloseBatchRequest) GetNamespace() string {
@@ -4522,7 +4607,7 @@ type CloseBatchResponse struct {
 
 func (x *CloseBatchResponse) Reset() {
 	*x = CloseBatchResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[47]
+	mi := &file_switchyard_v1_task_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4534,7 +4619,7 @@ func (x *CloseBatchResponse) String() string {
 func (*CloseBatchResponse) ProtoMessage() {}
 
 func (x *CloseBatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[47]
+	mi := &file_switchyard_v1_task_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4547,7 +4632,7 @@ func (x *CloseBatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloseBatchResponse.ProtoReflect.Descriptor instead.
 func (*CloseBatchResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{47}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{48}
 }
 
 type AddTasksResponse_Result struct {
@@ -4570,7 +4655,7 @@ type AddTasksResponse_Result struct {
 
 func (x *AddTasksResponse_Result) Reset() {
 	*x = AddTasksResponse_Result{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[49]
+	mi := &file_switchyard_v1_task_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4582,7 +4667,7 @@ func (x *AddTasksResponse_Result) String() string {
 func (*AddTasksResponse_Result) ProtoMessage() {}
 
 func (x *AddTasksResponse_Result) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[49]
+	mi := &file_switchyard_v1_task_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4658,7 +4743,7 @@ type FailTasksRequest_Failure struct {
 
 func (x *FailTasksRequest_Failure) Reset() {
 	*x = FailTasksRequest_Failure{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[51]
+	mi := &file_switchyard_v1_task_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4670,7 +4755,7 @@ func (x *FailTasksRequest_Failure) String() string {
 func (*FailTasksRequest_Failure) ProtoMessage() {}
 
 func (x *FailTasksRequest_Failure) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[51]
+	mi := &file_switchyard_v1_task_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4683,7 +4768,7 @@ func (x *FailTasksRequest_Failure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailTasksRequest_Failure.ProtoReflect.Descriptor instead.
 func (*FailTasksRequest_Failure) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{16, 0}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{17, 0}
 }
 
 func (x *FailTasksRequest_Failure) GetLeaseToken() []byte {
@@ -4734,7 +4819,7 @@ type FailTasksResponse_Result struct {
 
 func (x *FailTasksResponse_Result) Reset() {
 	*x = FailTasksResponse_Result{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[52]
+	mi := &file_switchyard_v1_task_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4746,7 +4831,7 @@ func (x *FailTasksResponse_Result) String() string {
 func (*FailTasksResponse_Result) ProtoMessage() {}
 
 func (x *FailTasksResponse_Result) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[52]
+	mi := &file_switchyard_v1_task_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4759,7 +4844,7 @@ func (x *FailTasksResponse_Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailTasksResponse_Result.ProtoReflect.Descriptor instead.
 func (*FailTasksResponse_Result) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{17, 0}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{18, 0}
 }
 
 func (x *FailTasksResponse_Result) GetState() TaskState {
@@ -4794,7 +4879,7 @@ type ExtendLeasesRequest_Extension struct {
 
 func (x *ExtendLeasesRequest_Extension) Reset() {
 	*x = ExtendLeasesRequest_Extension{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[53]
+	mi := &file_switchyard_v1_task_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4806,7 +4891,7 @@ func (x *ExtendLeasesRequest_Extension) String() string {
 func (*ExtendLeasesRequest_Extension) ProtoMessage() {}
 
 func (x *ExtendLeasesRequest_Extension) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[53]
+	mi := &file_switchyard_v1_task_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4819,7 +4904,7 @@ func (x *ExtendLeasesRequest_Extension) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExtendLeasesRequest_Extension.ProtoReflect.Descriptor instead.
 func (*ExtendLeasesRequest_Extension) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{18, 0}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{19, 0}
 }
 
 func (x *ExtendLeasesRequest_Extension) GetLeaseToken() []byte {
@@ -4846,7 +4931,7 @@ type ExtendLeasesResponse_Result struct {
 
 func (x *ExtendLeasesResponse_Result) Reset() {
 	*x = ExtendLeasesResponse_Result{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[54]
+	mi := &file_switchyard_v1_task_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4858,7 +4943,7 @@ func (x *ExtendLeasesResponse_Result) String() string {
 func (*ExtendLeasesResponse_Result) ProtoMessage() {}
 
 func (x *ExtendLeasesResponse_Result) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[54]
+	mi := &file_switchyard_v1_task_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4871,7 +4956,7 @@ func (x *ExtendLeasesResponse_Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExtendLeasesResponse_Result.ProtoReflect.Descriptor instead.
 func (*ExtendLeasesResponse_Result) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{19, 0}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{20, 0}
 }
 
 func (x *ExtendLeasesResponse_Result) GetLeaseDeadline() *timestamppb.Timestamp {
@@ -4902,7 +4987,7 @@ type ReportProgressRequest_Report struct {
 
 func (x *ReportProgressRequest_Report) Reset() {
 	*x = ReportProgressRequest_Report{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[55]
+	mi := &file_switchyard_v1_task_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4914,7 +4999,7 @@ func (x *ReportProgressRequest_Report) String() string {
 func (*ReportProgressRequest_Report) ProtoMessage() {}
 
 func (x *ReportProgressRequest_Report) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[55]
+	mi := &file_switchyard_v1_task_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4927,7 +5012,7 @@ func (x *ReportProgressRequest_Report) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportProgressRequest_Report.ProtoReflect.Descriptor instead.
 func (*ReportProgressRequest_Report) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{22, 0}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{23, 0}
 }
 
 func (x *ReportProgressRequest_Report) GetLeaseToken() []byte {
@@ -4964,7 +5049,7 @@ type AwaitTasksRequest_Item struct {
 
 func (x *AwaitTasksRequest_Item) Reset() {
 	*x = AwaitTasksRequest_Item{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[56]
+	mi := &file_switchyard_v1_task_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4976,7 +5061,7 @@ func (x *AwaitTasksRequest_Item) String() string {
 func (*AwaitTasksRequest_Item) ProtoMessage() {}
 
 func (x *AwaitTasksRequest_Item) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[56]
+	mi := &file_switchyard_v1_task_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4989,7 +5074,7 @@ func (x *AwaitTasksRequest_Item) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitTasksRequest_Item.ProtoReflect.Descriptor instead.
 func (*AwaitTasksRequest_Item) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{26, 0}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{27, 0}
 }
 
 func (x *AwaitTasksRequest_Item) GetId() string {
@@ -5029,7 +5114,7 @@ type AwaitTasksResponse_Result struct {
 
 func (x *AwaitTasksResponse_Result) Reset() {
 	*x = AwaitTasksResponse_Result{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[57]
+	mi := &file_switchyard_v1_task_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5041,7 +5126,7 @@ func (x *AwaitTasksResponse_Result) String() string {
 func (*AwaitTasksResponse_Result) ProtoMessage() {}
 
 func (x *AwaitTasksResponse_Result) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[57]
+	mi := &file_switchyard_v1_task_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5054,7 +5139,7 @@ func (x *AwaitTasksResponse_Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitTasksResponse_Result.ProtoReflect.Descriptor instead.
 func (*AwaitTasksResponse_Result) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{27, 0}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{28, 0}
 }
 
 func (x *AwaitTasksResponse_Result) GetTask() *Task {
@@ -5171,9 +5256,10 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12-\n" +
 	"\x05tasks\x18\x03 \x03(\v2\x17.switchyard.v1.TaskSpecR\x05tasks\x12#\n" +
-	"\rsticky_worker\x18\x04 \x01(\tR\fstickyWorker\"\xa3\x02\n" +
+	"\rsticky_worker\x18\x04 \x01(\tR\fstickyWorker\"\xde\x02\n" +
 	"\x10AddTasksResponse\x12@\n" +
-	"\aresults\x18\x01 \x03(\v2&.switchyard.v1.AddTasksResponse.ResultR\aresults\x1a\xcc\x01\n" +
+	"\aresults\x18\x01 \x03(\v2&.switchyard.v1.AddTasksResponse.ResultR\aresults\x120\n" +
+	"\x04hint\x18\x02 \x01(\v2\x17.switchyard.v1.NodeHintH\x00R\x04hint\x88\x01\x01\x1a\xcc\x01\n" +
 	"\x06Result\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12#\n" +
 	"\ralready_added\x18\x02 \x01(\bR\falreadyAdded\x12.\n" +
@@ -5182,7 +5268,10 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\bsequence\x18\x05 \x01(\x04R\bsequence\x12\x1d\n" +
 	"\awarning\x18\x06 \x01(\tH\x00R\awarning\x88\x01\x01B\n" +
 	"\n" +
-	"\b_warning\"\xeb\x03\n" +
+	"\b_warningB\a\n" +
+	"\x05_hint\"\"\n" +
+	"\bNodeHint\x12\x16\n" +
+	"\x06owners\x18\x01 \x03(\tR\x06owners\"\xbe\x04\n" +
 	"\x10PollTasksRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x1a\n" +
@@ -5199,7 +5288,9 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\x11heartbeat_seconds\x18\v \x01(\x05R\x10heartbeatSeconds\x12\x1d\n" +
 	"\n" +
 	"only_kinds\x18\f \x01(\bR\tonlyKinds\x12%\n" +
-	"\x0eworker_version\x18\r \x01(\tR\rworkerVersion\"\xd5\x06\n" +
+	"\x0eworker_version\x18\r \x01(\tR\rworkerVersion\x12D\n" +
+	"\bcomplete\x18\x0e \x01(\v2#.switchyard.v1.CompleteTasksRequestH\x00R\bcomplete\x88\x01\x01B\v\n" +
+	"\t_complete\"\xd5\x06\n" +
 	"\n" +
 	"LeasedTask\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
@@ -5231,11 +5322,16 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x11\n" +
 	"\x0f_payload_formatB\r\n" +
-	"\v_json_bytes\"\x81\x01\n" +
+	"\v_json_bytes\"\x93\x02\n" +
 	"\x11PollTasksResponse\x12/\n" +
 	"\x05tasks\x18\x01 \x03(\v2\x19.switchyard.v1.LeasedTaskR\x05tasks\x12;\n" +
 	"\vserver_time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
-	"serverTime\"<\n" +
+	"serverTime\x12G\n" +
+	"\tcompleted\x18\x03 \x01(\v2$.switchyard.v1.CompleteTasksResponseH\x00R\tcompleted\x88\x01\x01\x120\n" +
+	"\x04hint\x18\x04 \x01(\v2\x17.switchyard.v1.NodeHintH\x01R\x04hint\x88\x01\x01B\f\n" +
+	"\n" +
+	"_completedB\a\n" +
+	"\x05_hint\"<\n" +
 	"\n" +
 	"ItemResult\x12.\n" +
 	"\x05error\x18\x01 \x01(\v2\x18.switchyard.v1.ItemErrorR\x05error\"\xc4\x01\n" +
@@ -5599,7 +5695,7 @@ func file_switchyard_v1_task_proto_rawDescGZIP() []byte {
 }
 
 var file_switchyard_v1_task_proto_enumTypes = make([]protoimpl.EnumInfo, 7)
-var file_switchyard_v1_task_proto_msgTypes = make([]protoimpl.MessageInfo, 60)
+var file_switchyard_v1_task_proto_msgTypes = make([]protoimpl.MessageInfo, 61)
 var file_switchyard_v1_task_proto_goTypes = []any{
 	(PayloadFormat)(0),                    // 0: switchyard.v1.PayloadFormat
 	(ResultState)(0),                      // 1: switchyard.v1.ResultState
@@ -5618,221 +5714,226 @@ var file_switchyard_v1_task_proto_goTypes = []any{
 	(*ItemError)(nil),                     // 14: switchyard.v1.ItemError
 	(*AddTasksRequest)(nil),               // 15: switchyard.v1.AddTasksRequest
 	(*AddTasksResponse)(nil),              // 16: switchyard.v1.AddTasksResponse
-	(*PollTasksRequest)(nil),              // 17: switchyard.v1.PollTasksRequest
-	(*LeasedTask)(nil),                    // 18: switchyard.v1.LeasedTask
-	(*PollTasksResponse)(nil),             // 19: switchyard.v1.PollTasksResponse
-	(*ItemResult)(nil),                    // 20: switchyard.v1.ItemResult
-	(*CompleteTasksRequest)(nil),          // 21: switchyard.v1.CompleteTasksRequest
-	(*CompleteTasksResponse)(nil),         // 22: switchyard.v1.CompleteTasksResponse
-	(*FailTasksRequest)(nil),              // 23: switchyard.v1.FailTasksRequest
-	(*FailTasksResponse)(nil),             // 24: switchyard.v1.FailTasksResponse
-	(*ExtendLeasesRequest)(nil),           // 25: switchyard.v1.ExtendLeasesRequest
-	(*ExtendLeasesResponse)(nil),          // 26: switchyard.v1.ExtendLeasesResponse
-	(*ReleaseTasksRequest)(nil),           // 27: switchyard.v1.ReleaseTasksRequest
-	(*ReleaseTasksResponse)(nil),          // 28: switchyard.v1.ReleaseTasksResponse
-	(*ReportProgressRequest)(nil),         // 29: switchyard.v1.ReportProgressRequest
-	(*ReportProgressResponse)(nil),        // 30: switchyard.v1.ReportProgressResponse
-	(*WatchLeasesRequest)(nil),            // 31: switchyard.v1.WatchLeasesRequest
-	(*WatchLeasesResponse)(nil),           // 32: switchyard.v1.WatchLeasesResponse
-	(*AwaitTasksRequest)(nil),             // 33: switchyard.v1.AwaitTasksRequest
-	(*AwaitTasksResponse)(nil),            // 34: switchyard.v1.AwaitTasksResponse
-	(*AddAndAwaitRequest)(nil),            // 35: switchyard.v1.AddAndAwaitRequest
-	(*AddAndAwaitResponse)(nil),           // 36: switchyard.v1.AddAndAwaitResponse
-	(*RerunTaskRequest)(nil),              // 37: switchyard.v1.RerunTaskRequest
-	(*RerunTaskResponse)(nil),             // 38: switchyard.v1.RerunTaskResponse
-	(*Attempt)(nil),                       // 39: switchyard.v1.Attempt
-	(*Task)(nil),                          // 40: switchyard.v1.Task
-	(*Death)(nil),                         // 41: switchyard.v1.Death
-	(*GetTaskRequest)(nil),                // 42: switchyard.v1.GetTaskRequest
-	(*GetTaskResponse)(nil),               // 43: switchyard.v1.GetTaskResponse
-	(*TaskFilter)(nil),                    // 44: switchyard.v1.TaskFilter
-	(*ListTasksRequest)(nil),              // 45: switchyard.v1.ListTasksRequest
-	(*ListTasksResponse)(nil),             // 46: switchyard.v1.ListTasksResponse
-	(*ExplainTaskRequest)(nil),            // 47: switchyard.v1.ExplainTaskRequest
-	(*ExplainTaskResponse)(nil),           // 48: switchyard.v1.ExplainTaskResponse
-	(*RescheduleTaskRequest)(nil),         // 49: switchyard.v1.RescheduleTaskRequest
-	(*RescheduleTaskResponse)(nil),        // 50: switchyard.v1.RescheduleTaskResponse
-	(*CancelTaskRequest)(nil),             // 51: switchyard.v1.CancelTaskRequest
-	(*CancelTaskResponse)(nil),            // 52: switchyard.v1.CancelTaskResponse
-	(*CloseBatchRequest)(nil),             // 53: switchyard.v1.CloseBatchRequest
-	(*CloseBatchResponse)(nil),            // 54: switchyard.v1.CloseBatchResponse
-	nil,                                   // 55: switchyard.v1.TaskSpec.HeadersEntry
-	(*AddTasksResponse_Result)(nil),       // 56: switchyard.v1.AddTasksResponse.Result
-	nil,                                   // 57: switchyard.v1.LeasedTask.HeadersEntry
-	(*FailTasksRequest_Failure)(nil),      // 58: switchyard.v1.FailTasksRequest.Failure
-	(*FailTasksResponse_Result)(nil),      // 59: switchyard.v1.FailTasksResponse.Result
-	(*ExtendLeasesRequest_Extension)(nil), // 60: switchyard.v1.ExtendLeasesRequest.Extension
-	(*ExtendLeasesResponse_Result)(nil),   // 61: switchyard.v1.ExtendLeasesResponse.Result
-	(*ReportProgressRequest_Report)(nil),  // 62: switchyard.v1.ReportProgressRequest.Report
-	(*AwaitTasksRequest_Item)(nil),        // 63: switchyard.v1.AwaitTasksRequest.Item
-	(*AwaitTasksResponse_Result)(nil),     // 64: switchyard.v1.AwaitTasksResponse.Result
-	nil,                                   // 65: switchyard.v1.Task.HeadersEntry
-	nil,                                   // 66: switchyard.v1.TaskFilter.HeadersEntry
-	(*durationpb.Duration)(nil),           // 67: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil),         // 68: google.protobuf.Timestamp
-	(*WhatIf)(nil),                        // 69: switchyard.v1.WhatIf
-	(*WaitReason)(nil),                    // 70: switchyard.v1.WaitReason
-	(*Estimate)(nil),                      // 71: switchyard.v1.Estimate
-	(*ForecastBasis)(nil),                 // 72: switchyard.v1.ForecastBasis
+	(*NodeHint)(nil),                      // 17: switchyard.v1.NodeHint
+	(*PollTasksRequest)(nil),              // 18: switchyard.v1.PollTasksRequest
+	(*LeasedTask)(nil),                    // 19: switchyard.v1.LeasedTask
+	(*PollTasksResponse)(nil),             // 20: switchyard.v1.PollTasksResponse
+	(*ItemResult)(nil),                    // 21: switchyard.v1.ItemResult
+	(*CompleteTasksRequest)(nil),          // 22: switchyard.v1.CompleteTasksRequest
+	(*CompleteTasksResponse)(nil),         // 23: switchyard.v1.CompleteTasksResponse
+	(*FailTasksRequest)(nil),              // 24: switchyard.v1.FailTasksRequest
+	(*FailTasksResponse)(nil),             // 25: switchyard.v1.FailTasksResponse
+	(*ExtendLeasesRequest)(nil),           // 26: switchyard.v1.ExtendLeasesRequest
+	(*ExtendLeasesResponse)(nil),          // 27: switchyard.v1.ExtendLeasesResponse
+	(*ReleaseTasksRequest)(nil),           // 28: switchyard.v1.ReleaseTasksRequest
+	(*ReleaseTasksResponse)(nil),          // 29: switchyard.v1.ReleaseTasksResponse
+	(*ReportProgressRequest)(nil),         // 30: switchyard.v1.ReportProgressRequest
+	(*ReportProgressResponse)(nil),        // 31: switchyard.v1.ReportProgressResponse
+	(*WatchLeasesRequest)(nil),            // 32: switchyard.v1.WatchLeasesRequest
+	(*WatchLeasesResponse)(nil),           // 33: switchyard.v1.WatchLeasesResponse
+	(*AwaitTasksRequest)(nil),             // 34: switchyard.v1.AwaitTasksRequest
+	(*AwaitTasksResponse)(nil),            // 35: switchyard.v1.AwaitTasksResponse
+	(*AddAndAwaitRequest)(nil),            // 36: switchyard.v1.AddAndAwaitRequest
+	(*AddAndAwaitResponse)(nil),           // 37: switchyard.v1.AddAndAwaitResponse
+	(*RerunTaskRequest)(nil),              // 38: switchyard.v1.RerunTaskRequest
+	(*RerunTaskResponse)(nil),             // 39: switchyard.v1.RerunTaskResponse
+	(*Attempt)(nil),                       // 40: switchyard.v1.Attempt
+	(*Task)(nil),                          // 41: switchyard.v1.Task
+	(*Death)(nil),                         // 42: switchyard.v1.Death
+	(*GetTaskRequest)(nil),                // 43: switchyard.v1.GetTaskRequest
+	(*GetTaskResponse)(nil),               // 44: switchyard.v1.GetTaskResponse
+	(*TaskFilter)(nil),                    // 45: switchyard.v1.TaskFilter
+	(*ListTasksRequest)(nil),              // 46: switchyard.v1.ListTasksRequest
+	(*ListTasksResponse)(nil),             // 47: switchyard.v1.ListTasksResponse
+	(*ExplainTaskRequest)(nil),            // 48: switchyard.v1.ExplainTaskRequest
+	(*ExplainTaskResponse)(nil),           // 49: switchyard.v1.ExplainTaskResponse
+	(*RescheduleTaskRequest)(nil),         // 50: switchyard.v1.RescheduleTaskRequest
+	(*RescheduleTaskResponse)(nil),        // 51: switchyard.v1.RescheduleTaskResponse
+	(*CancelTaskRequest)(nil),             // 52: switchyard.v1.CancelTaskRequest
+	(*CancelTaskResponse)(nil),            // 53: switchyard.v1.CancelTaskResponse
+	(*CloseBatchRequest)(nil),             // 54: switchyard.v1.CloseBatchRequest
+	(*CloseBatchResponse)(nil),            // 55: switchyard.v1.CloseBatchResponse
+	nil,                                   // 56: switchyard.v1.TaskSpec.HeadersEntry
+	(*AddTasksResponse_Result)(nil),       // 57: switchyard.v1.AddTasksResponse.Result
+	nil,                                   // 58: switchyard.v1.LeasedTask.HeadersEntry
+	(*FailTasksRequest_Failure)(nil),      // 59: switchyard.v1.FailTasksRequest.Failure
+	(*FailTasksResponse_Result)(nil),      // 60: switchyard.v1.FailTasksResponse.Result
+	(*ExtendLeasesRequest_Extension)(nil), // 61: switchyard.v1.ExtendLeasesRequest.Extension
+	(*ExtendLeasesResponse_Result)(nil),   // 62: switchyard.v1.ExtendLeasesResponse.Result
+	(*ReportProgressRequest_Report)(nil),  // 63: switchyard.v1.ReportProgressRequest.Report
+	(*AwaitTasksRequest_Item)(nil),        // 64: switchyard.v1.AwaitTasksRequest.Item
+	(*AwaitTasksResponse_Result)(nil),     // 65: switchyard.v1.AwaitTasksResponse.Result
+	nil,                                   // 66: switchyard.v1.Task.HeadersEntry
+	nil,                                   // 67: switchyard.v1.TaskFilter.HeadersEntry
+	(*durationpb.Duration)(nil),           // 68: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil),         // 69: google.protobuf.Timestamp
+	(*WhatIf)(nil),                        // 70: switchyard.v1.WhatIf
+	(*WaitReason)(nil),                    // 71: switchyard.v1.WaitReason
+	(*Estimate)(nil),                      // 72: switchyard.v1.Estimate
+	(*ForecastBasis)(nil),                 // 73: switchyard.v1.ForecastBasis
 }
 var file_switchyard_v1_task_proto_depIdxs = []int32{
-	67,  // 0: switchyard.v1.RetryPolicy.initial_backoff:type_name -> google.protobuf.Duration
-	67,  // 1: switchyard.v1.RetryPolicy.max_backoff:type_name -> google.protobuf.Duration
+	68,  // 0: switchyard.v1.RetryPolicy.initial_backoff:type_name -> google.protobuf.Duration
+	68,  // 1: switchyard.v1.RetryPolicy.max_backoff:type_name -> google.protobuf.Duration
 	0,   // 2: switchyard.v1.Value.payload_format:type_name -> switchyard.v1.PayloadFormat
-	68,  // 3: switchyard.v1.Progress.updated_at:type_name -> google.protobuf.Timestamp
+	69,  // 3: switchyard.v1.Progress.updated_at:type_name -> google.protobuf.Timestamp
 	8,   // 4: switchyard.v1.TaskError.details:type_name -> switchyard.v1.Value
-	55,  // 5: switchyard.v1.TaskSpec.headers:type_name -> switchyard.v1.TaskSpec.HeadersEntry
-	68,  // 6: switchyard.v1.TaskSpec.run_at:type_name -> google.protobuf.Timestamp
-	67,  // 7: switchyard.v1.TaskSpec.time_to_live:type_name -> google.protobuf.Duration
+	56,  // 5: switchyard.v1.TaskSpec.headers:type_name -> switchyard.v1.TaskSpec.HeadersEntry
+	69,  // 6: switchyard.v1.TaskSpec.run_at:type_name -> google.protobuf.Timestamp
+	68,  // 7: switchyard.v1.TaskSpec.time_to_live:type_name -> google.protobuf.Duration
 	7,   // 8: switchyard.v1.TaskSpec.retry:type_name -> switchyard.v1.RetryPolicy
-	67,  // 9: switchyard.v1.TaskSpec.lease_time:type_name -> google.protobuf.Duration
+	68,  // 9: switchyard.v1.TaskSpec.lease_time:type_name -> google.protobuf.Duration
 	0,   // 10: switchyard.v1.TaskSpec.payload_format:type_name -> switchyard.v1.PayloadFormat
-	67,  // 11: switchyard.v1.TaskSpec.delay:type_name -> google.protobuf.Duration
+	68,  // 11: switchyard.v1.TaskSpec.delay:type_name -> google.protobuf.Duration
 	13,  // 12: switchyard.v1.TaskSpec.unique:type_name -> switchyard.v1.Unique
 	12,  // 13: switchyard.v1.TaskSpec.after:type_name -> switchyard.v1.TaskRef
 	12,  // 14: switchyard.v1.TaskSpec.batch:type_name -> switchyard.v1.TaskRef
-	67,  // 15: switchyard.v1.TaskSpec.timeout:type_name -> google.protobuf.Duration
-	67,  // 16: switchyard.v1.TaskSpec.keep_result:type_name -> google.protobuf.Duration
-	67,  // 17: switchyard.v1.TaskSpec.keep_completed:type_name -> google.protobuf.Duration
+	68,  // 15: switchyard.v1.TaskSpec.timeout:type_name -> google.protobuf.Duration
+	68,  // 16: switchyard.v1.TaskSpec.keep_result:type_name -> google.protobuf.Duration
+	68,  // 17: switchyard.v1.TaskSpec.keep_completed:type_name -> google.protobuf.Duration
 	5,   // 18: switchyard.v1.Unique.mode:type_name -> switchyard.v1.Unique.Mode
-	67,  // 19: switchyard.v1.Unique.window:type_name -> google.protobuf.Duration
-	67,  // 20: switchyard.v1.Unique.debounce:type_name -> google.protobuf.Duration
-	67,  // 21: switchyard.v1.Unique.max_delay:type_name -> google.protobuf.Duration
-	67,  // 22: switchyard.v1.ItemError.retry_after:type_name -> google.protobuf.Duration
+	68,  // 19: switchyard.v1.Unique.window:type_name -> google.protobuf.Duration
+	68,  // 20: switchyard.v1.Unique.debounce:type_name -> google.protobuf.Duration
+	68,  // 21: switchyard.v1.Unique.max_delay:type_name -> google.protobuf.Duration
+	68,  // 22: switchyard.v1.ItemError.retry_after:type_name -> google.protobuf.Duration
 	11,  // 23: switchyard.v1.AddTasksRequest.tasks:type_name -> switchyard.v1.TaskSpec
-	56,  // 24: switchyard.v1.AddTasksResponse.results:type_name -> switchyard.v1.AddTasksResponse.Result
-	67,  // 25: switchyard.v1.PollTasksRequest.wait:type_name -> google.protobuf.Duration
-	67,  // 26: switchyard.v1.PollTasksRequest.lease_time:type_name -> google.protobuf.Duration
-	57,  // 27: switchyard.v1.LeasedTask.headers:type_name -> switchyard.v1.LeasedTask.HeadersEntry
-	68,  // 28: switchyard.v1.LeasedTask.added_at:type_name -> google.protobuf.Timestamp
-	68,  // 29: switchyard.v1.LeasedTask.lease_deadline:type_name -> google.protobuf.Timestamp
-	0,   // 30: switchyard.v1.LeasedTask.payload_format:type_name -> switchyard.v1.PayloadFormat
-	67,  // 31: switchyard.v1.LeasedTask.timeout:type_name -> google.protobuf.Duration
-	8,   // 32: switchyard.v1.LeasedTask.checkpoint:type_name -> switchyard.v1.Value
-	12,  // 33: switchyard.v1.LeasedTask.after:type_name -> switchyard.v1.TaskRef
-	18,  // 34: switchyard.v1.PollTasksResponse.tasks:type_name -> switchyard.v1.LeasedTask
-	68,  // 35: switchyard.v1.PollTasksResponse.server_time:type_name -> google.protobuf.Timestamp
-	14,  // 36: switchyard.v1.ItemResult.error:type_name -> switchyard.v1.ItemError
-	8,   // 37: switchyard.v1.CompleteTasksRequest.results:type_name -> switchyard.v1.Value
-	20,  // 38: switchyard.v1.CompleteTasksResponse.results:type_name -> switchyard.v1.ItemResult
-	58,  // 39: switchyard.v1.FailTasksRequest.failures:type_name -> switchyard.v1.FailTasksRequest.Failure
-	59,  // 40: switchyard.v1.FailTasksResponse.results:type_name -> switchyard.v1.FailTasksResponse.Result
-	60,  // 41: switchyard.v1.ExtendLeasesRequest.extensions:type_name -> switchyard.v1.ExtendLeasesRequest.Extension
-	61,  // 42: switchyard.v1.ExtendLeasesResponse.results:type_name -> switchyard.v1.ExtendLeasesResponse.Result
-	67,  // 43: switchyard.v1.ReleaseTasksRequest.delay:type_name -> google.protobuf.Duration
-	20,  // 44: switchyard.v1.ReleaseTasksResponse.results:type_name -> switchyard.v1.ItemResult
-	62,  // 45: switchyard.v1.ReportProgressRequest.reports:type_name -> switchyard.v1.ReportProgressRequest.Report
-	20,  // 46: switchyard.v1.ReportProgressResponse.results:type_name -> switchyard.v1.ItemResult
-	67,  // 47: switchyard.v1.WatchLeasesRequest.wait:type_name -> google.protobuf.Duration
-	20,  // 48: switchyard.v1.WatchLeasesResponse.results:type_name -> switchyard.v1.ItemResult
-	63,  // 49: switchyard.v1.AwaitTasksRequest.tasks:type_name -> switchyard.v1.AwaitTasksRequest.Item
-	67,  // 50: switchyard.v1.AwaitTasksRequest.wait:type_name -> google.protobuf.Duration
-	64,  // 51: switchyard.v1.AwaitTasksResponse.results:type_name -> switchyard.v1.AwaitTasksResponse.Result
-	11,  // 52: switchyard.v1.AddAndAwaitRequest.task:type_name -> switchyard.v1.TaskSpec
-	67,  // 53: switchyard.v1.AddAndAwaitRequest.wait:type_name -> google.protobuf.Duration
-	40,  // 54: switchyard.v1.AddAndAwaitResponse.task:type_name -> switchyard.v1.Task
-	68,  // 55: switchyard.v1.Attempt.started_at:type_name -> google.protobuf.Timestamp
-	68,  // 56: switchyard.v1.Attempt.ended_at:type_name -> google.protobuf.Timestamp
-	6,   // 57: switchyard.v1.Attempt.outcome:type_name -> switchyard.v1.Attempt.Outcome
-	65,  // 58: switchyard.v1.Task.headers:type_name -> switchyard.v1.Task.HeadersEntry
-	2,   // 59: switchyard.v1.Task.state:type_name -> switchyard.v1.TaskState
-	68,  // 60: switchyard.v1.Task.added_at:type_name -> google.protobuf.Timestamp
-	68,  // 61: switchyard.v1.Task.run_at:type_name -> google.protobuf.Timestamp
-	68,  // 62: switchyard.v1.Task.lease_deadline:type_name -> google.protobuf.Timestamp
-	68,  // 63: switchyard.v1.Task.dead_at:type_name -> google.protobuf.Timestamp
-	68,  // 64: switchyard.v1.Task.expires_at:type_name -> google.protobuf.Timestamp
-	0,   // 65: switchyard.v1.Task.payload_format:type_name -> switchyard.v1.PayloadFormat
-	3,   // 66: switchyard.v1.Task.held_by:type_name -> switchyard.v1.HoldReason
-	39,  // 67: switchyard.v1.Task.attempts:type_name -> switchyard.v1.Attempt
-	67,  // 68: switchyard.v1.Task.lease_time:type_name -> google.protobuf.Duration
-	7,   // 69: switchyard.v1.Task.retry:type_name -> switchyard.v1.RetryPolicy
-	68,  // 70: switchyard.v1.Task.leased_at:type_name -> google.protobuf.Timestamp
-	68,  // 71: switchyard.v1.Task.lease_renewed_at:type_name -> google.protobuf.Timestamp
-	41,  // 72: switchyard.v1.Task.death:type_name -> switchyard.v1.Death
-	8,   // 73: switchyard.v1.Task.result:type_name -> switchyard.v1.Value
-	1,   // 74: switchyard.v1.Task.result_state:type_name -> switchyard.v1.ResultState
-	68,  // 75: switchyard.v1.Task.completed_at:type_name -> google.protobuf.Timestamp
-	68,  // 76: switchyard.v1.Task.result_kept_until:type_name -> google.protobuf.Timestamp
-	68,  // 77: switchyard.v1.Task.kept_until:type_name -> google.protobuf.Timestamp
-	9,   // 78: switchyard.v1.Task.progress:type_name -> switchyard.v1.Progress
-	8,   // 79: switchyard.v1.Task.checkpoint:type_name -> switchyard.v1.Value
-	10,  // 80: switchyard.v1.Task.error_parts:type_name -> switchyard.v1.TaskError
-	67,  // 81: switchyard.v1.Task.timeout:type_name -> google.protobuf.Duration
-	67,  // 82: switchyard.v1.Task.keep_result:type_name -> google.protobuf.Duration
-	67,  // 83: switchyard.v1.Task.keep_completed:type_name -> google.protobuf.Duration
-	4,   // 84: switchyard.v1.Death.cause:type_name -> switchyard.v1.DeathCause
-	12,  // 85: switchyard.v1.Death.dependency:type_name -> switchyard.v1.TaskRef
-	40,  // 86: switchyard.v1.GetTaskResponse.task:type_name -> switchyard.v1.Task
-	2,   // 87: switchyard.v1.TaskFilter.states:type_name -> switchyard.v1.TaskState
-	66,  // 88: switchyard.v1.TaskFilter.headers:type_name -> switchyard.v1.TaskFilter.HeadersEntry
-	68,  // 89: switchyard.v1.TaskFilter.added_after:type_name -> google.protobuf.Timestamp
-	68,  // 90: switchyard.v1.TaskFilter.added_before:type_name -> google.protobuf.Timestamp
-	67,  // 91: switchyard.v1.TaskFilter.silent_for:type_name -> google.protobuf.Duration
-	44,  // 92: switchyard.v1.ListTasksRequest.filter:type_name -> switchyard.v1.TaskFilter
-	40,  // 93: switchyard.v1.ListTasksResponse.tasks:type_name -> switchyard.v1.Task
-	69,  // 94: switchyard.v1.ExplainTaskRequest.what_if:type_name -> switchyard.v1.WhatIf
-	2,   // 95: switchyard.v1.ExplainTaskResponse.state:type_name -> switchyard.v1.TaskState
-	70,  // 96: switchyard.v1.ExplainTaskResponse.reasons:type_name -> switchyard.v1.WaitReason
-	71,  // 97: switchyard.v1.ExplainTaskResponse.start:type_name -> switchyard.v1.Estimate
-	71,  // 98: switchyard.v1.ExplainTaskResponse.what_if_start:type_name -> switchyard.v1.Estimate
-	72,  // 99: switchyard.v1.ExplainTaskResponse.basis:type_name -> switchyard.v1.ForecastBasis
-	68,  // 100: switchyard.v1.RescheduleTaskRequest.run_at:type_name -> google.protobuf.Timestamp
-	67,  // 101: switchyard.v1.RescheduleTaskRequest.delay:type_name -> google.protobuf.Duration
-	2,   // 102: switchyard.v1.RescheduleTaskResponse.state:type_name -> switchyard.v1.TaskState
-	2,   // 103: switchyard.v1.CancelTaskResponse.state:type_name -> switchyard.v1.TaskState
-	14,  // 104: switchyard.v1.AddTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
-	67,  // 105: switchyard.v1.FailTasksRequest.Failure.retry_delay:type_name -> google.protobuf.Duration
-	10,  // 106: switchyard.v1.FailTasksRequest.Failure.error_parts:type_name -> switchyard.v1.TaskError
-	2,   // 107: switchyard.v1.FailTasksResponse.Result.state:type_name -> switchyard.v1.TaskState
-	68,  // 108: switchyard.v1.FailTasksResponse.Result.retry_at:type_name -> google.protobuf.Timestamp
-	14,  // 109: switchyard.v1.FailTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
-	67,  // 110: switchyard.v1.ExtendLeasesRequest.Extension.lease_time:type_name -> google.protobuf.Duration
-	68,  // 111: switchyard.v1.ExtendLeasesResponse.Result.lease_deadline:type_name -> google.protobuf.Timestamp
-	14,  // 112: switchyard.v1.ExtendLeasesResponse.Result.error:type_name -> switchyard.v1.ItemError
-	9,   // 113: switchyard.v1.ReportProgressRequest.Report.progress:type_name -> switchyard.v1.Progress
-	8,   // 114: switchyard.v1.ReportProgressRequest.Report.checkpoint:type_name -> switchyard.v1.Value
-	68,  // 115: switchyard.v1.AwaitTasksRequest.Item.progress_after:type_name -> google.protobuf.Timestamp
-	40,  // 116: switchyard.v1.AwaitTasksResponse.Result.task:type_name -> switchyard.v1.Task
-	14,  // 117: switchyard.v1.AwaitTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
-	15,  // 118: switchyard.v1.TaskService.AddTasks:input_type -> switchyard.v1.AddTasksRequest
-	17,  // 119: switchyard.v1.TaskService.PollTasks:input_type -> switchyard.v1.PollTasksRequest
-	21,  // 120: switchyard.v1.TaskService.CompleteTasks:input_type -> switchyard.v1.CompleteTasksRequest
-	23,  // 121: switchyard.v1.TaskService.FailTasks:input_type -> switchyard.v1.FailTasksRequest
-	25,  // 122: switchyard.v1.TaskService.ExtendLeases:input_type -> switchyard.v1.ExtendLeasesRequest
-	27,  // 123: switchyard.v1.TaskService.ReleaseTasks:input_type -> switchyard.v1.ReleaseTasksRequest
-	29,  // 124: switchyard.v1.TaskService.ReportProgress:input_type -> switchyard.v1.ReportProgressRequest
-	31,  // 125: switchyard.v1.TaskService.WatchLeases:input_type -> switchyard.v1.WatchLeasesRequest
-	33,  // 126: switchyard.v1.TaskService.AwaitTasks:input_type -> switchyard.v1.AwaitTasksRequest
-	35,  // 127: switchyard.v1.TaskService.AddAndAwait:input_type -> switchyard.v1.AddAndAwaitRequest
-	37,  // 128: switchyard.v1.TaskService.RerunTask:input_type -> switchyard.v1.RerunTaskRequest
-	42,  // 129: switchyard.v1.TaskService.GetTask:input_type -> switchyard.v1.GetTaskRequest
-	45,  // 130: switchyard.v1.TaskService.ListTasks:input_type -> switchyard.v1.ListTasksRequest
-	47,  // 131: switchyard.v1.TaskService.ExplainTask:input_type -> switchyard.v1.ExplainTaskRequest
-	49,  // 132: switchyard.v1.TaskService.RescheduleTask:input_type -> switchyard.v1.RescheduleTaskRequest
-	51,  // 133: switchyard.v1.TaskService.CancelTask:input_type -> switchyard.v1.CancelTaskRequest
-	53,  // 134: switchyard.v1.TaskService.CloseBatch:input_type -> switchyard.v1.CloseBatchRequest
-	16,  // 135: switchyard.v1.TaskService.AddTasks:output_type -> switchyard.v1.AddTasksResponse
-	19,  // 136: switchyard.v1.TaskService.PollTasks:output_type -> switchyard.v1.PollTasksResponse
-	22,  // 137: switchyard.v1.TaskService.CompleteTasks:output_type -> switchyard.v1.CompleteTasksResponse
-	24,  // 138: switchyard.v1.TaskService.FailTasks:output_type -> switchyard.v1.FailTasksResponse
-	26,  // 139: switchyard.v1.TaskService.ExtendLeases:output_type -> switchyard.v1.ExtendLeasesResponse
-	28,  // 140: switchyard.v1.TaskService.ReleaseTasks:output_type -> switchyard.v1.ReleaseTasksResponse
-	30,  // 141: switchyard.v1.TaskService.ReportProgress:output_type -> switchyard.v1.ReportProgressResponse
-	32,  // 142: switchyard.v1.TaskService.WatchLeases:output_type -> switchyard.v1.WatchLeasesResponse
-	34,  // 143: switchyard.v1.TaskService.AwaitTasks:output_type -> switchyard.v1.AwaitTasksResponse
-	36,  // 144: switchyard.v1.TaskService.AddAndAwait:output_type -> switchyard.v1.AddAndAwaitResponse
-	38,  // 145: switchyard.v1.TaskService.RerunTask:output_type -> switchyard.v1.RerunTaskResponse
-	43,  // 146: switchyard.v1.TaskService.GetTask:output_type -> switchyard.v1.GetTaskResponse
-	46,  // 147: switchyard.v1.TaskService.ListTasks:output_type -> switchyard.v1.ListTasksResponse
-	48,  // 148: switchyard.v1.TaskService.ExplainTask:output_type -> switchyard.v1.ExplainTaskResponse
-	50,  // 149: switchyard.v1.TaskService.RescheduleTask:output_type -> switchyard.v1.RescheduleTaskResponse
-	52,  // 150: switchyard.v1.TaskService.CancelTask:output_type -> switchyard.v1.CancelTaskResponse
-	54,  // 151: switchyard.v1.TaskService.CloseBatch:output_type -> switchyard.v1.CloseBatchResponse
-	135, // [135:152] is the sub-list for method output_type
-	118, // [118:135] is the sub-list for method input_type
-	118, // [118:118] is the sub-list for extension type_name
-	118, // [118:118] is the sub-list for extension extendee
-	0,   // [0:118] is the sub-list for field type_name
+	57,  // 24: switchyard.v1.AddTasksResponse.results:type_name -> switchyard.v1.AddTasksResponse.Result
+	17,  // 25: switchyard.v1.AddTasksResponse.hint:type_name -> switchyard.v1.NodeHint
+	68,  // 26: switchyard.v1.PollTasksRequest.wait:type_name -> google.protobuf.Duration
+	68,  // 27: switchyard.v1.PollTasksRequest.lease_time:type_name -> google.protobuf.Duration
+	22,  // 28: switchyard.v1.PollTasksRequest.complete:type_name -> switchyard.v1.CompleteTasksRequest
+	58,  // 29: switchyard.v1.LeasedTask.headers:type_name -> switchyard.v1.LeasedTask.HeadersEntry
+	69,  // 30: switchyard.v1.LeasedTask.added_at:type_name -> google.protobuf.Timestamp
+	69,  // 31: switchyard.v1.LeasedTask.lease_deadline:type_name -> google.protobuf.Timestamp
+	0,   // 32: switchyard.v1.LeasedTask.payload_format:type_name -> switchyard.v1.PayloadFormat
+	68,  // 33: switchyard.v1.LeasedTask.timeout:type_name -> google.protobuf.Duration
+	8,   // 34: switchyard.v1.LeasedTask.checkpoint:type_name -> switchyard.v1.Value
+	12,  // 35: switchyard.v1.LeasedTask.after:type_name -> switchyard.v1.TaskRef
+	19,  // 36: switchyard.v1.PollTasksResponse.tasks:type_name -> switchyard.v1.LeasedTask
+	69,  // 37: switchyard.v1.PollTasksResponse.server_time:type_name -> google.protobuf.Timestamp
+	23,  // 38: switchyard.v1.PollTasksResponse.completed:type_name -> switchyard.v1.CompleteTasksResponse
+	17,  // 39: switchyard.v1.PollTasksResponse.hint:type_name -> switchyard.v1.NodeHint
+	14,  // 40: switchyard.v1.ItemResult.error:type_name -> switchyard.v1.ItemError
+	8,   // 41: switchyard.v1.CompleteTasksRequest.results:type_name -> switchyard.v1.Value
+	21,  // 42: switchyard.v1.CompleteTasksResponse.results:type_name -> switchyard.v1.ItemResult
+	59,  // 43: switchyard.v1.FailTasksRequest.failures:type_name -> switchyard.v1.FailTasksRequest.Failure
+	60,  // 44: switchyard.v1.FailTasksResponse.results:type_name -> switchyard.v1.FailTasksResponse.Result
+	61,  // 45: switchyard.v1.ExtendLeasesRequest.extensions:type_name -> switchyard.v1.ExtendLeasesRequest.Extension
+	62,  // 46: switchyard.v1.ExtendLeasesResponse.results:type_name -> switchyard.v1.ExtendLeasesResponse.Result
+	68,  // 47: switchyard.v1.ReleaseTasksRequest.delay:type_name -> google.protobuf.Duration
+	21,  // 48: switchyard.v1.ReleaseTasksResponse.results:type_name -> switchyard.v1.ItemResult
+	63,  // 49: switchyard.v1.ReportProgressRequest.reports:type_name -> switchyard.v1.ReportProgressRequest.Report
+	21,  // 50: switchyard.v1.ReportProgressResponse.results:type_name -> switchyard.v1.ItemResult
+	68,  // 51: switchyard.v1.WatchLeasesRequest.wait:type_name -> google.protobuf.Duration
+	21,  // 52: switchyard.v1.WatchLeasesResponse.results:type_name -> switchyard.v1.ItemResult
+	64,  // 53: switchyard.v1.AwaitTasksRequest.tasks:type_name -> switchyard.v1.AwaitTasksRequest.Item
+	68,  // 54: switchyard.v1.AwaitTasksRequest.wait:type_name -> google.protobuf.Duration
+	65,  // 55: switchyard.v1.AwaitTasksResponse.results:type_name -> switchyard.v1.AwaitTasksResponse.Result
+	11,  // 56: switchyard.v1.AddAndAwaitRequest.task:type_name -> switchyard.v1.TaskSpec
+	68,  // 57: switchyard.v1.AddAndAwaitRequest.wait:type_name -> google.protobuf.Duration
+	41,  // 58: switchyard.v1.AddAndAwaitResponse.task:type_name -> switchyard.v1.Task
+	69,  // 59: switchyard.v1.Attempt.started_at:type_name -> google.protobuf.Timestamp
+	69,  // 60: switchyard.v1.Attempt.ended_at:type_name -> google.protobuf.Timestamp
+	6,   // 61: switchyard.v1.Attempt.outcome:type_name -> switchyard.v1.Attempt.Outcome
+	66,  // 62: switchyard.v1.Task.headers:type_name -> switchyard.v1.Task.HeadersEntry
+	2,   // 63: switchyard.v1.Task.state:type_name -> switchyard.v1.TaskState
+	69,  // 64: switchyard.v1.Task.added_at:type_name -> google.protobuf.Timestamp
+	69,  // 65: switchyard.v1.Task.run_at:type_name -> google.protobuf.Timestamp
+	69,  // 66: switchyard.v1.Task.lease_deadline:type_name -> google.protobuf.Timestamp
+	69,  // 67: switchyard.v1.Task.dead_at:type_name -> google.protobuf.Timestamp
+	69,  // 68: switchyard.v1.Task.expires_at:type_name -> google.protobuf.Timestamp
+	0,   // 69: switchyard.v1.Task.payload_format:type_name -> switchyard.v1.PayloadFormat
+	3,   // 70: switchyard.v1.Task.held_by:type_name -> switchyard.v1.HoldReason
+	40,  // 71: switchyard.v1.Task.attempts:type_name -> switchyard.v1.Attempt
+	68,  // 72: switchyard.v1.Task.lease_time:type_name -> google.protobuf.Duration
+	7,   // 73: switchyard.v1.Task.retry:type_name -> switchyard.v1.RetryPolicy
+	69,  // 74: switchyard.v1.Task.leased_at:type_name -> google.protobuf.Timestamp
+	69,  // 75: switchyard.v1.Task.lease_renewed_at:type_name -> google.protobuf.Timestamp
+	42,  // 76: switchyard.v1.Task.death:type_name -> switchyard.v1.Death
+	8,   // 77: switchyard.v1.Task.result:type_name -> switchyard.v1.Value
+	1,   // 78: switchyard.v1.Task.result_state:type_name -> switchyard.v1.ResultState
+	69,  // 79: switchyard.v1.Task.completed_at:type_name -> google.protobuf.Timestamp
+	69,  // 80: switchyard.v1.Task.result_kept_until:type_name -> google.protobuf.Timestamp
+	69,  // 81: switchyard.v1.Task.kept_until:type_name -> google.protobuf.Timestamp
+	9,   // 82: switchyard.v1.Task.progress:type_name -> switchyard.v1.Progress
+	8,   // 83: switchyard.v1.Task.checkpoint:type_name -> switchyard.v1.Value
+	10,  // 84: switchyard.v1.Task.error_parts:type_name -> switchyard.v1.TaskError
+	68,  // 85: switchyard.v1.Task.timeout:type_name -> google.protobuf.Duration
+	68,  // 86: switchyard.v1.Task.keep_result:type_name -> google.protobuf.Duration
+	68,  // 87: switchyard.v1.Task.keep_completed:type_name -> google.protobuf.Duration
+	4,   // 88: switchyard.v1.Death.cause:type_name -> switchyard.v1.DeathCause
+	12,  // 89: switchyard.v1.Death.dependency:type_name -> switchyard.v1.TaskRef
+	41,  // 90: switchyard.v1.GetTaskResponse.task:type_name -> switchyard.v1.Task
+	2,   // 91: switchyard.v1.TaskFilter.states:type_name -> switchyard.v1.TaskState
+	67,  // 92: switchyard.v1.TaskFilter.headers:type_name -> switchyard.v1.TaskFilter.HeadersEntry
+	69,  // 93: switchyard.v1.TaskFilter.added_after:type_name -> google.protobuf.Timestamp
+	69,  // 94: switchyard.v1.TaskFilter.added_before:type_name -> google.protobuf.Timestamp
+	68,  // 95: switchyard.v1.TaskFilter.silent_for:type_name -> google.protobuf.Duration
+	45,  // 96: switchyard.v1.ListTasksRequest.filter:type_name -> switchyard.v1.TaskFilter
+	41,  // 97: switchyard.v1.ListTasksResponse.tasks:type_name -> switchyard.v1.Task
+	70,  // 98: switchyard.v1.ExplainTaskRequest.what_if:type_name -> switchyard.v1.WhatIf
+	2,   // 99: switchyard.v1.ExplainTaskResponse.state:type_name -> switchyard.v1.TaskState
+	71,  // 100: switchyard.v1.ExplainTaskResponse.reasons:type_name -> switchyard.v1.WaitReason
+	72,  // 101: switchyard.v1.ExplainTaskResponse.start:type_name -> switchyard.v1.Estimate
+	72,  // 102: switchyard.v1.ExplainTaskResponse.what_if_start:type_name -> switchyard.v1.Estimate
+	73,  // 103: switchyard.v1.ExplainTaskResponse.basis:type_name -> switchyard.v1.ForecastBasis
+	69,  // 104: switchyard.v1.RescheduleTaskRequest.run_at:type_name -> google.protobuf.Timestamp
+	68,  // 105: switchyard.v1.RescheduleTaskRequest.delay:type_name -> google.protobuf.Duration
+	2,   // 106: switchyard.v1.RescheduleTaskResponse.state:type_name -> switchyard.v1.TaskState
+	2,   // 107: switchyard.v1.CancelTaskResponse.state:type_name -> switchyard.v1.TaskState
+	14,  // 108: switchyard.v1.AddTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
+	68,  // 109: switchyard.v1.FailTasksRequest.Failure.retry_delay:type_name -> google.protobuf.Duration
+	10,  // 110: switchyard.v1.FailTasksRequest.Failure.error_parts:type_name -> switchyard.v1.TaskError
+	2,   // 111: switchyard.v1.FailTasksResponse.Result.state:type_name -> switchyard.v1.TaskState
+	69,  // 112: switchyard.v1.FailTasksResponse.Result.retry_at:type_name -> google.protobuf.Timestamp
+	14,  // 113: switchyard.v1.FailTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
+	68,  // 114: switchyard.v1.ExtendLeasesRequest.Extension.lease_time:type_name -> google.protobuf.Duration
+	69,  // 115: switchyard.v1.ExtendLeasesResponse.Result.lease_deadline:type_name -> google.protobuf.Timestamp
+	14,  // 116: switchyard.v1.ExtendLeasesResponse.Result.error:type_name -> switchyard.v1.ItemError
+	9,   // 117: switchyard.v1.ReportProgressRequest.Report.progress:type_name -> switchyard.v1.Progress
+	8,   // 118: switchyard.v1.ReportProgressRequest.Report.checkpoint:type_name -> switchyard.v1.Value
+	69,  // 119: switchyard.v1.AwaitTasksRequest.Item.progress_after:type_name -> google.protobuf.Timestamp
+	41,  // 120: switchyard.v1.AwaitTasksResponse.Result.task:type_name -> switchyard.v1.Task
+	14,  // 121: switchyard.v1.AwaitTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
+	15,  // 122: switchyard.v1.TaskService.AddTasks:input_type -> switchyard.v1.AddTasksRequest
+	18,  // 123: switchyard.v1.TaskService.PollTasks:input_type -> switchyard.v1.PollTasksRequest
+	22,  // 124: switchyard.v1.TaskService.CompleteTasks:input_type -> switchyard.v1.CompleteTasksRequest
+	24,  // 125: switchyard.v1.TaskService.FailTasks:input_type -> switchyard.v1.FailTasksRequest
+	26,  // 126: switchyard.v1.TaskService.ExtendLeases:input_type -> switchyard.v1.ExtendLeasesRequest
+	28,  // 127: switchyard.v1.TaskService.ReleaseTasks:input_type -> switchyard.v1.ReleaseTasksRequest
+	30,  // 128: switchyard.v1.TaskService.ReportProgress:input_type -> switchyard.v1.ReportProgressRequest
+	32,  // 129: switchyard.v1.TaskService.WatchLeases:input_type -> switchyard.v1.WatchLeasesRequest
+	34,  // 130: switchyard.v1.TaskService.AwaitTasks:input_type -> switchyard.v1.AwaitTasksRequest
+	36,  // 131: switchyard.v1.TaskService.AddAndAwait:input_type -> switchyard.v1.AddAndAwaitRequest
+	38,  // 132: switchyard.v1.TaskService.RerunTask:input_type -> switchyard.v1.RerunTaskRequest
+	43,  // 133: switchyard.v1.TaskService.GetTask:input_type -> switchyard.v1.GetTaskRequest
+	46,  // 134: switchyard.v1.TaskService.ListTasks:input_type -> switchyard.v1.ListTasksRequest
+	48,  // 135: switchyard.v1.TaskService.ExplainTask:input_type -> switchyard.v1.ExplainTaskRequest
+	50,  // 136: switchyard.v1.TaskService.RescheduleTask:input_type -> switchyard.v1.RescheduleTaskRequest
+	52,  // 137: switchyard.v1.TaskService.CancelTask:input_type -> switchyard.v1.CancelTaskRequest
+	54,  // 138: switchyard.v1.TaskService.CloseBatch:input_type -> switchyard.v1.CloseBatchRequest
+	16,  // 139: switchyard.v1.TaskService.AddTasks:output_type -> switchyard.v1.AddTasksResponse
+	20,  // 140: switchyard.v1.TaskService.PollTasks:output_type -> switchyard.v1.PollTasksResponse
+	23,  // 141: switchyard.v1.TaskService.CompleteTasks:output_type -> switchyard.v1.CompleteTasksResponse
+	25,  // 142: switchyard.v1.TaskService.FailTasks:output_type -> switchyard.v1.FailTasksResponse
+	27,  // 143: switchyard.v1.TaskService.ExtendLeases:output_type -> switchyard.v1.ExtendLeasesResponse
+	29,  // 144: switchyard.v1.TaskService.ReleaseTasks:output_type -> switchyard.v1.ReleaseTasksResponse
+	31,  // 145: switchyard.v1.TaskService.ReportProgress:output_type -> switchyard.v1.ReportProgressResponse
+	33,  // 146: switchyard.v1.TaskService.WatchLeases:output_type -> switchyard.v1.WatchLeasesResponse
+	35,  // 147: switchyard.v1.TaskService.AwaitTasks:output_type -> switchyard.v1.AwaitTasksResponse
+	37,  // 148: switchyard.v1.TaskService.AddAndAwait:output_type -> switchyard.v1.AddAndAwaitResponse
+	39,  // 149: switchyard.v1.TaskService.RerunTask:output_type -> switchyard.v1.RerunTaskResponse
+	44,  // 150: switchyard.v1.TaskService.GetTask:output_type -> switchyard.v1.GetTaskResponse
+	47,  // 151: switchyard.v1.TaskService.ListTasks:output_type -> switchyard.v1.ListTasksResponse
+	49,  // 152: switchyard.v1.TaskService.ExplainTask:output_type -> switchyard.v1.ExplainTaskResponse
+	51,  // 153: switchyard.v1.TaskService.RescheduleTask:output_type -> switchyard.v1.RescheduleTaskResponse
+	53,  // 154: switchyard.v1.TaskService.CancelTask:output_type -> switchyard.v1.CancelTaskResponse
+	55,  // 155: switchyard.v1.TaskService.CloseBatch:output_type -> switchyard.v1.CloseBatchResponse
+	139, // [139:156] is the sub-list for method output_type
+	122, // [122:139] is the sub-list for method input_type
+	122, // [122:122] is the sub-list for extension type_name
+	122, // [122:122] is the sub-list for extension extendee
+	0,   // [0:122] is the sub-list for field type_name
 }
 
 func init() { file_switchyard_v1_task_proto_init() }
@@ -5845,18 +5946,21 @@ func file_switchyard_v1_task_proto_init() {
 	file_switchyard_v1_task_proto_msgTypes[1].OneofWrappers = []any{}
 	file_switchyard_v1_task_proto_msgTypes[2].OneofWrappers = []any{}
 	file_switchyard_v1_task_proto_msgTypes[4].OneofWrappers = []any{}
+	file_switchyard_v1_task_proto_msgTypes[9].OneofWrappers = []any{}
 	file_switchyard_v1_task_proto_msgTypes[11].OneofWrappers = []any{}
-	file_switchyard_v1_task_proto_msgTypes[29].OneofWrappers = []any{}
-	file_switchyard_v1_task_proto_msgTypes[33].OneofWrappers = []any{}
-	file_switchyard_v1_task_proto_msgTypes[37].OneofWrappers = []any{}
-	file_switchyard_v1_task_proto_msgTypes[49].OneofWrappers = []any{}
+	file_switchyard_v1_task_proto_msgTypes[12].OneofWrappers = []any{}
+	file_switchyard_v1_task_proto_msgTypes[13].OneofWrappers = []any{}
+	file_switchyard_v1_task_proto_msgTypes[30].OneofWrappers = []any{}
+	file_switchyard_v1_task_proto_msgTypes[34].OneofWrappers = []any{}
+	file_switchyard_v1_task_proto_msgTypes[38].OneofWrappers = []any{}
+	file_switchyard_v1_task_proto_msgTypes[50].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_switchyard_v1_task_proto_rawDesc), len(file_switchyard_v1_task_proto_rawDesc)),
 			NumEnums:      7,
-			NumMessages:   60,
+			NumMessages:   61,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -22,6 +22,9 @@ const Restores = "restores"
 // RestoreOptions is the feature that freezes restored queues, salvages damaged backups, and restores single queues.
 const RestoreOptions = "restore_options"
 
+// CompleteAndPoll is the feature that lets a poll carry completions.
+const CompleteAndPoll = "complete_and_poll"
+
 // The features of a task's way back to its producer, and of its worker's deploys.
 const (
 	// Results stores what handlers return, and lets callers wait for it.
@@ -89,6 +92,7 @@ var All = []Feature{
 	{ScheduleOwners, ExtensibleRows},
 	{JSONBytes, ExtensibleRows},
 
+	{CompleteAndPoll, Fourth},
 	{RestoreOptions, Fourth},
 }
 
