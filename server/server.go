@@ -209,6 +209,9 @@ func newServer(config Config, logger *slog.Logger, test serverhook.Options, open
 			backups.Wait()
 		}
 	}
+	if member, ok := core.(*node.Member); ok {
+		front.Node = member.Members.Self().Name
+	}
 	front.Reserved = func(ctx context.Context) bool { return gateway.OriginOf(ctx).Listener.Reserved }
 	if quotas := core.Namespaces(); quotas != nil {
 		front.Namespaces = quotas

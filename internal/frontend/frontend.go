@@ -30,6 +30,8 @@ type Options struct {
 	Namespaces v1.NamespaceServiceServer
 	// Limits; the zero value means api.DefaultLimits.
 	Limits api.Limits
+	// Node is the name of the node in its cluster, if it has one.
+	Node string
 	// Level is the feature level, above which features are refused; nil for the newest.
 	Level *feature.Gate
 	// Identify returns who makes a call, access.Everybody when nobody has to say it, or an error.
@@ -60,6 +62,7 @@ type Frontend struct {
 	v1.UnimplementedNamespaceServiceServer
 	v1.UnimplementedServerServiceServer
 
+	node       string
 	level      *feature.Gate
 	clock      TestClock
 	namespaces v1.NamespaceServiceServer
@@ -102,7 +105,7 @@ func New(o Options) (*Frontend, error) {
 	if o.Registerer == nil {
 		o.Registerer = prometheus.NewRegistry()
 	}
-	f := &Frontend{backend: o.Backend, level: o.Level, clock: o.Clock, identify: o.Identify, adminOnly: o.AdminOnly, reserved: o.Reserved, audit: o.Audit, logger: o.Logger}
+	f := &Frontend{backend: o.Backend, node: o.Node, level: o.Level, clock: o.Clock, identify: o.Identify, adminOnly: o.AdminOnly, reserved: o.Reserved, audit: o.Audit, logger: o.Logger}
 	f.laner, _ = o.Backend.(Laner)
 	f.lanes.busy = map[laneKey]*lane{}
 	f.SetLimits(o.Limits)

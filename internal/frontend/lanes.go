@@ -63,7 +63,7 @@ type rider struct {
 	bytes    int64
 	// arrived gets the outcome, once. It must not block.
 	arrived interface {
-		arrive(*v1.AddTasksResponse_Result, error)
+		arrive(*v1.AddTasksResponse_Result, *v1.NodeHint, error)
 	}
 }
 
@@ -142,11 +142,11 @@ func (f *Frontend) carry(l *lane) {
 			err = context.DeadlineExceeded
 		}
 		if err != nil {
-			r.arrived.arrive(nil, ended(err))
+			r.arrived.arrive(nil, nil, ended(err))
 		}
 		return err != nil
 	})
-	results, err := f.addTogether(l.key, riders, leave)
+	resp, err := f.addTogether(l.key, riders, leave)
 	defer leave()
 	// A slow store must not stand idle while the callers are answered. With a fast one the CPU is the limit, and those who come back
 	// meanwhile make the next request larger.
@@ -155,15 +155,15 @@ func (f *Frontend) carry(l *lane) {
 	}
 	for i, r := range riders {
 		if err != nil {
-			r.arrived.arrive(nil, err)
+			r.arrived.arrive(nil, nil, err)
 		} else {
-			r.arrived.arrive(results[i], nil)
+			r.arrived.arrive(resp.Results[i], resp.Hint, nil)
 		}
 	}
 }
 
 // addTogether adds the tasks in one request, which goes on for as long as one of their callers waits. It calls slow when patience is over.
-func (f *Frontend) addTogether(key laneKey, riders []*rider, slow func()) (_ []*v1.AddTasksResponse_Result, err error) {
+func (f *Frontend) addTogether(key laneKey, riders []*rider, slow func()) (_ *v1.AddTasksResponse, err error) {
 	if len(riders) == 0 {
 		return nil, nil
 	}
@@ -189,7 +189,8 @@ func (f *Frontend) addTogether(key laneKey, riders []*rider, slow func()) (_ []*
 	if err != nil {
 		return nil, err
 	}
-	return merge(len(riders), nil, resp.GetResults(), nil)
+	_, err = merge(len(riders), nil, resp.GetResults(), nil)
+	return resp, err
 }
 
 // watchCallers calls gone if all callers leave before ctx ends.

@@ -17,8 +17,8 @@ type waiter struct {
 	err     error
 }
 
-func (w *waiter) arrive(result *v1.AddTasksResponse_Result, err error) {
-	w.results[0], w.err = result, err
+func (w *waiter) arrive(result *v1.AddTasksResponse_Result, hint *v1.NodeHint, err error) {
+	w.results[0], w.resp.Hint, w.err = result, hint, err
 	close(w.done)
 }
 
@@ -49,7 +49,7 @@ type Add struct {
 	Request v1.AddTasksRequest
 	// Caller gets the outcome, once and on any goroutine. It must not block.
 	Caller interface {
-		Added(*v1.AddTasksResponse_Result, error)
+		Added(*v1.AddTasksResponse_Result, *v1.NodeHint, error)
 	}
 
 	call  call
@@ -75,14 +75,14 @@ func (f *Frontend) StartAdd(ctx context.Context, a *Add, timeout time.Duration) 
 		err = a.call.hold(a.rider.bytes)
 	}
 	if err != nil {
-		a.arrive(nil, err)
+		a.arrive(nil, nil, err)
 	} else {
 		f.join(key, &a.rider)
 	}
 	return true
 }
 
-func (a *Add) arrive(result *v1.AddTasksResponse_Result, err error) {
+func (a *Add) arrive(result *v1.AddTasksResponse_Result, hint *v1.NodeHint, err error) {
 	a.call.end(&err)
-	a.Caller.Added(result, err)
+	a.Caller.Added(result, hint, err)
 }

@@ -66,7 +66,7 @@ type pendingAdd struct {
 	err  error
 }
 
-func (p *pendingAdd) Added(r *v1.AddTasksResponse_Result, err error) {
+func (p *pendingAdd) Added(r *v1.AddTasksResponse_Result, _ *v1.NodeHint, err error) {
 	p.id, p.err = r.GetId(), err
 	close(p.done)
 }
@@ -90,9 +90,9 @@ func withLanes(t *testing.T, limits func(*api.Limits), test func(*testing.T, *tu
 					if !start || !f.StartAdd(ctx, a, 0) {
 						go func() {
 							if resp, err := f.AddTasks(ctx, &a.Request); err != nil {
-								p.Added(nil, err)
+								p.Added(nil, nil, err)
 							} else {
-								p.Added(resp.Results[0], reason.FromItem(resp.Results[0].Error))
+								p.Added(resp.Results[0], nil, reason.FromItem(resp.Results[0].Error))
 							}
 						}()
 					}

@@ -62,7 +62,7 @@ func (f *Frontend) serverInfo(context.Context, *v1.GetServerInfoRequest) (*v1.Ge
 		MaxAttempts: int32(l.MaxAttempts), PageSize: int32(l.PageSize),
 		ResultBytes: int32(valueBytes(l.ResultBytes, &l)), CheckpointBytes: int32(valueBytes(l.CheckpointBytes, &l)),
 	}}
-	resp.Now, resp.TestClock = timestamppb.New(f.clock.Now()), f.clock.Clock != nil
+	resp.Node, resp.Now, resp.TestClock = f.node, timestamppb.New(f.clock.Now()), f.clock.Clock != nil
 	for _, known := range feature.All {
 		if known.Level <= level {
 			resp.Features = append(resp.Features, known.Name)

@@ -64,13 +64,19 @@ func (f *Frontend) AddTasks(ctx context.Context, req *v1.AddTasksRequest) (resp 
 		return nil, err
 	}
 	all := req.Tasks
-	results, err := fulfil(ctx, f, &c, req, &req.Tasks, bad, f.addTasks, func(i int, err error) *v1.AddTasksResponse_Result {
+	var hint *v1.NodeHint
+	add := func(ctx context.Context, req *v1.AddTasksRequest) (*v1.AddTasksResponse, error) {
+		resp, err := f.addTasks(ctx, req)
+		hint = resp.GetHint()
+		return resp, err
+	}
+	results, err := fulfil(ctx, f, &c, req, &req.Tasks, bad, add, func(i int, err error) *v1.AddTasksResponse_Result {
 		return &v1.AddTasksResponse_Result{Id: cut(all[i].GetId(), echoedIDBytes), Error: reason.Item(err)}
 	})
 	if err != nil {
 		return nil, err
 	}
-	return &v1.AddTasksResponse{Results: results}, nil
+	return &v1.AddTasksResponse{Results: results, Hint: hint}, nil
 }
 
 // giveID gives an ID to a task that has none.
@@ -124,6 +130,10 @@ func (f *Frontend) PollTasks(ctx context.Context, req *v1.PollTasksRequest) (res
 	if err := f.checkPoll(ctx, req); err != nil {
 		return nil, err
 	}
+	completions, err := f.checkPollCompletions(ctx, &c, req)
+	if err != nil {
+		return nil, err
+	}
 	pollCtx, cancel := context.WithCancel(ctx)
 	stop := context.AfterFunc(f.draining, cancel)
 	resp, err = f.backend.PollTasks(pollCtx, req)
@@ -132,7 +142,7 @@ func (f *Frontend) PollTasks(ctx context.Context, req *v1.PollTasksRequest) (res
 	if err != nil {
 		return nil, c.whyEnded(ctx, req, err)
 	}
-	if err := c.abandoned(ctx, req); err != nil {
+	if err := cmp.Or(c.abandoned(ctx, req), completions.answer(&c, resp)); err != nil {
 		f.UndoPoll(req, resp)()
 		return nil, err
 	}
@@ -252,17 +262,24 @@ func (f *Frontend) CompleteTasks(ctx context.Context, req *v1.CompleteTasksReque
 	if err := f.batch(&c, &req.Namespace, req.Queue, "lease_tokens", len(req.LeaseTokens)); err != nil {
 		return nil, err
 	}
-	bad := checkTokens(req.LeaseTokens)
-	if len(req.Results) > 0 {
-		if bad, err = f.checkResults(ctx, &c, req, bad); err != nil {
-			return nil, err
-		}
+	bad, err := f.checkCompletions(ctx, &c, req)
+	if err != nil {
+		return nil, err
 	}
 	results, err := fulfil(ctx, f, &c, req, &req.LeaseTokens, bad, f.backend.CompleteTasks, failedItem)
 	if err != nil {
 		return nil, err
 	}
 	return &v1.CompleteTasksResponse{Results: results}, nil
+}
+
+// checkCompletions returns the faults of the items, and removes their results.
+func (f *Frontend) checkCompletions(ctx context.Context, c *call, req *v1.CompleteTasksRequest) (faults, error) {
+	bad := checkTokens(req.LeaseTokens)
+	if len(req.Results) == 0 {
+		return bad, nil
+	}
+	return f.checkResults(ctx, c, req, bad)
 }
 
 func (f *Frontend) ReleaseTasks(ctx context.Context, req *v1.ReleaseTasksRequest) (resp *v1.ReleaseTasksResponse, err error) {

@@ -61,10 +61,14 @@ func (s *addStarter) Start(ctx context.Context, method, message []byte, timeout 
 }
 
 // Added answers the call.
-func (a *startedAdd) Added(result *v1.AddTasksResponse_Result, err error) {
+func (a *startedAdd) Added(result *v1.AddTasksResponse_Result, hint *v1.NodeHint, err error) {
 	a.work.Release()
 	var message []byte
-	if err == nil {
+	switch {
+	case err != nil:
+	case hint != nil:
+		message, err = proto.Marshal(&v1.AddTasksResponse{Results: []*v1.AddTasksResponse_Result{result}, Hint: hint})
+	default:
 		options := proto.MarshalOptions{UseCachedSize: true}
 		size := proto.Size(result)
 		message = protowire.AppendTag(make([]byte, 0, 1+protowire.SizeBytes(size)), 1, protowire.BytesType)

@@ -39,7 +39,7 @@ const scalerBytes = 16 << 10
 
 // pollBytes limits the request of a poll. A poll holds its memory while it waits, so padded ones could use up the budget.
 func pollBytes(l *api.Limits) int {
-	return min(l.RequestBytes, 2<<10+2*(l.NameBytes+l.IdentityBytes)+api.MaxPollKindBytes+4*api.MaxPollKinds)
+	return min(l.RequestBytes, 2<<10+2*(l.NameBytes+l.IdentityBytes)+api.MaxPollKindBytes+4*api.MaxPollKinds+api.PollCompleteBytes)
 }
 
 // cost says how the calls of a method count against the memory budget.

@@ -45,9 +45,12 @@ func (e *Engine) PartitionPollTasks(ctx context.Context, preq *v1.PartitionPollT
 	if id.Sticky != "" && req.GetQueueMustExist() {
 		op = opEnd // for a sticky queue, the only difference is that this creates nothing
 	}
+	riders := e.prepareCompletions(ctx, id, preq.GetComplete())
 	counts, err := e.enter(ctx, h, id, op, func(to *runner.Runner) error {
 		r = to
-		return e.polls.enter(preq.GetPollId(), r, p, func() error { return r.Submit(p, h.GetForward() != v1.Forward_FORWARD_TO_CHILD) })
+		return e.polls.enter(preq.GetPollId(), r, p, func() error {
+			return riders.submitBefore(e.Env, func() error { return r.Submit(p, h.GetForward() != v1.Forward_FORWARD_TO_CHILD) })
+		})
 	})
 	if err != nil {
 		return nil, err
@@ -59,6 +62,9 @@ func (e *Engine) PartitionPollTasks(ctx context.Context, preq *v1.PartitionPollT
 	}
 	r.Status.PolledAt.Store(e.Monotonic())
 	defer func() { r.Status.PolledAt.Store(e.Monotonic()) }()
+	if !riders.wait(ctx) {
+		wait = 0 // The caller has to see to the rest.
+	}
 	var over <-chan time.Time // never for a poll that does not wait: the partition ends it
 	if !p.NoWait {
 		timer := timers.Get().(*time.Timer)
@@ -106,7 +112,10 @@ func (e *Engine) PartitionPollTasks(ctx context.Context, preq *v1.PartitionPollT
 		}
 		return nil, err
 	}
-	return &v1.PartitionPollTasksResponse{Response: resp, Counts: counts, Stale: stale, TaskWaited: int64(head.Waited), TaskPriority: head.Priority}, nil
+	return &v1.PartitionPollTasksResponse{
+		Response: resp, Counts: counts, Stale: stale, TaskWaited: int64(head.Waited), TaskPriority: head.Priority,
+		Completed: riders.done, CompletedUnsure: riders.unsure,
+	}, nil
 }
 
 // originOf converts the direction of a poll. job.CheckOrigin has rejected unknown ones.

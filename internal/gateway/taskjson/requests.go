@@ -103,6 +103,9 @@ func ReadPoll(namespace, queue string, body []byte) (*v1.PollTasksRequest, bool)
 			req.OnlyKinds = r.once(&seen, 12).bool()
 		case "workerVersion", "worker_version":
 			req.WorkerVersion = r.once(&seen, 13).string()
+		case "complete":
+			req.Complete = &v1.CompleteTasksRequest{}
+			r.once(&seen, 14).completions(req.Complete)
 		default:
 			r.decline()
 		}
@@ -113,6 +116,11 @@ func ReadPoll(namespace, queue string, body []byte) (*v1.PollTasksRequest, bool)
 // ReadComplete reads the body of a request that completes tasks of a queue.
 func ReadComplete(namespace, queue string, body []byte) (*v1.CompleteTasksRequest, bool) {
 	r, req := &reader{rest: body}, &v1.CompleteTasksRequest{Namespace: namespace, Queue: queue}
+	r.completions(req)
+	return req, r.done()
+}
+
+func (r *reader) completions(req *v1.CompleteTasksRequest) {
 	var seen fieldSet
 	for name := range r.members() {
 		switch string(name) {
@@ -128,7 +136,6 @@ func ReadComplete(namespace, queue string, body []byte) (*v1.CompleteTasksReques
 			r.decline()
 		}
 	}
-	return req, r.done()
 }
 
 func (r *reader) result() *v1.Value {

@@ -50,6 +50,20 @@ func (w *writer) added(m *v1.AddTasksResponse) {
 		w.raw("}")
 	}
 	w.raw("]")
+	w.hint(m.GetHint())
+}
+
+// hint writes nothing for nil.
+func (w *writer) hint(h *v1.NodeHint) {
+	if h == nil {
+		return
+	}
+	w.raw(`,"hint":{"owners":[`)
+	for i, name := range h.Owners {
+		w.comma(i)
+		w.string("", name)
+	}
+	w.raw("]}")
 }
 
 func (w *writer) polled(m *v1.PollTasksResponse) {
@@ -62,6 +76,11 @@ func (w *writer) polled(m *v1.PollTasksResponse) {
 	}
 	w.raw("]")
 	w.timestamp(`,"serverTime":`, m.GetServerTime())
+	if c := m.GetCompleted(); c != nil {
+		w.itemResults(`,"completed":{"results":`, c.Results)
+		w.raw("}")
+	}
+	w.hint(m.GetHint())
 }
 
 func (w *writer) task(t *v1.LeasedTask) {

@@ -41,11 +41,12 @@ func (e *queueEntry) choosePoll(k *known, t *pollTurns, left time.Duration) (int
 
 // pollTurns is what a poll carries from one turn to the next.
 type pollTurns struct {
-	empty, backlog int           // how often it has waited at partitions without backlog and with it
-	wasEmpty       bool          // the last one
-	waited         time.Duration // before this turn
-	stale          bool          // see PartitionPollTasksResponse
-	head           routing.Head  // of the partition that was chosen last
+	empty, backlog int              // how often it has waited at partitions without backlog and with it
+	wasEmpty       bool             // the last one
+	waited         time.Duration    // before this turn
+	stale          bool             // see PartitionPollTasksResponse
+	head           routing.Head     // of the partition that was chosen last
+	completions    *pollCompletions // nil for none
 }
 
 // pollCounts are the outstanding polls of this process by partition.

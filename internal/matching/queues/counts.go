@@ -135,6 +135,7 @@ type QueueName struct{ Namespace, Queue string }
 type queueEntry struct {
 	known     atomic.Pointer[known]  // nil when nothing is
 	created   atomic.Pointer[newRow] // until NewRow takes it
+	hint      atomic.Pointer[madeHint]
 	polls     pollCounts
 	callPolls pollCounts
 	random    *routing.Sequence // for polls by backlog

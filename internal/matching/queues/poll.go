@@ -15,8 +15,15 @@ import (
 // PollTasks leases tasks; see TaskService. While the queue's backlogs are known, a poll may
 // wait at several partitions, one after another.
 func (q *Queues) PollTasks(ctx context.Context, req *v1.PollTasksRequest) (*v1.PollTasksResponse, error) {
+	if req.GetComplete() != nil {
+		return q.completeAndPoll(ctx, req)
+	}
+	return q.pollTasks(ctx, req, &pollTurns{})
+}
+
+func (q *Queues) pollTasks(ctx context.Context, req *v1.PollTasksRequest, turns *pollTurns) (*v1.PollTasksResponse, error) {
 	until := time.Now().Add(req.GetWait().AsDuration())
-	resp, err := q.poll(ctx, req, until)
+	resp, err := q.poll(ctx, req, turns, until)
 	if err == nil && len(resp.GetTasks()) == 0 && q.deletedBefore(ctx, req, until) {
 		q.forgetCounts(req.GetNamespace(), req.GetQueue())
 		return nil, queueNotFound(req.GetQueue())
@@ -42,18 +49,17 @@ func (q *Queues) deletedBefore(ctx context.Context, req *v1.PollTasksRequest, un
 	return false
 }
 
-func (q *Queues) poll(ctx context.Context, req *v1.PollTasksRequest, until time.Time) (*v1.PollTasksResponse, error) {
-	var turns pollTurns
+func (q *Queues) poll(ctx context.Context, req *v1.PollTasksRequest, turns *pollTurns, until time.Time) (*v1.PollTasksResponse, error) {
 	if w := req.GetStickyWorker(); w != "" {
-		return q.pollFrom(ctx, nil, nil, routing.Partition{Namespace: req.GetNamespace(), Queue: req.GetQueue(), Sticky: w}, req, &turns)
+		return q.pollFrom(ctx, nil, nil, routing.Partition{Namespace: req.GetNamespace(), Queue: req.GetQueue(), Sticky: w}, req, turns)
 	}
-	resp, err := q.pollInTurns(ctx, req, &turns, until)
+	resp, err := q.pollInTurns(ctx, req, turns, until)
 	wait := req.GetWait().AsDuration()
-	if err != nil || len(resp.GetTasks()) > 0 || turns.stale || wait <= 0 || wait >= shortWait || ctx.Err() != nil {
+	if err != nil || len(resp.GetTasks()) > 0 || turns.stale || turns.completions != nil || wait <= 0 || wait >= shortWait || ctx.Err() != nil {
 		return resp, err
 	}
 	// It takes partitions some time to find out that another one has a poll or a task. A wait that may be shorter than
-	// that ends with a look at all of them.
+	// that ends with a look at all of them, unless it is short only for the sake of completions.
 	last := withWait(req, 0)
 	if found, _, err := q.pollTurn(ctx, last, &pollTurns{waited: wait}, 0, false); err == nil {
 		return found, nil
@@ -61,7 +67,7 @@ func (q *Queues) poll(ctx context.Context, req *v1.PollTasksRequest, until time.
 	return resp, nil
 }
 
-// withWait returns a shallow copy of a poll with another wait.
+// withWait returns a shallow copy of a poll with another wait, and without its completions.
 func withWait(req *v1.PollTasksRequest, wait time.Duration) *v1.PollTasksRequest {
 	return &v1.PollTasksRequest{
 		Namespace: req.GetNamespace(), Queue: req.GetQueue(), StickyWorker: req.GetStickyWorker(), QueueMustExist: req.GetQueueMustExist(),
@@ -134,7 +140,7 @@ func (q *Queues) pollTurn(ctx context.Context, req *v1.PollTasksRequest, turns *
 
 func (q *Queues) pollFrom(ctx context.Context, e *queueEntry, k *known, id routing.Partition, req *v1.PollTasksRequest, turns *pollTurns) (*v1.PollTasksResponse, error) {
 	preq := &v1.PartitionPollTasksRequest{Header: &v1.PartitionHeader{Partition: id.Number, StickyWorker: id.Sticky, Counts: k.asHeader()}, Request: req}
-	preq.Waited = int64(turns.waited)
+	preq.Waited, preq.Complete = int64(turns.waited), turns.completions.board(ctx, id)
 	var resp *v1.PollTasksResponse
 	wait := newPollWait(req.GetWait().AsDuration())
 	err := q.callOwner(ctx, id, func(peer v1.MatchingServiceServer) error {
@@ -143,6 +149,10 @@ func (q *Queues) pollFrom(ctx context.Context, e *queueEntry, k *known, id routi
 			preq.Request = withWait(req, left)
 		}
 		r, err := peer.PartitionPollTasks(ctx, preq)
+		if preq.Complete != nil {
+			preq.Complete = nil
+			turns.completions.landed(ctx, r)
+		}
 		if err != nil {
 			return err
 		}
@@ -150,6 +160,9 @@ func (q *Queues) pollFrom(ctx context.Context, e *queueEntry, k *known, id routi
 		turns.head = routing.Head{Waited: time.Duration(r.GetTaskWaited()), Priority: r.GetTaskPriority()}
 		if e != nil {
 			e.learn(r.GetCounts())
+		}
+		if resp != nil {
+			resp.Hint = q.hint(e, k, id)
 		}
 		return nil
 	})

@@ -55,6 +55,7 @@ type Options struct {
 type Queues struct {
 	router     *router.Router
 	peers      Peers
+	namer      OwnerNamer // nil if peers is none
 	log        *slog.Logger
 	autoCreate atomic.Bool
 	quota      Quota
@@ -92,6 +93,7 @@ func New(o Options) (*Queues, error) {
 		o.Now = func() int64 { return time.Now().UnixNano() }
 	}
 	q := &Queues{router: o.Router, peers: o.Peers, log: o.Logger, quota: o.Quota, partitions: o.Partitions, now: o.Now, restored: o.Restored}
+	q.namer, _ = o.Peers.(OwnerNamer)
 	var retries pace.Group
 	if o.Router != nil {
 		retries = o.Router.Retries()

@@ -80,21 +80,21 @@ func (q *Queues) Lane(namespace, queue, taskID string) (int32, bool) {
 // addTogether adds tasks to all their partitions at the same time.
 func (q *Queues) addTogether(ctx context.Context, req *v1.AddTasksRequest) (*v1.AddTasksResponse, error) {
 	// What some partitions have taken is not offered again when the others refuse.
-	results := make([]*v1.AddTasksResponse_Result, len(req.GetTasks()))
+	resp := &v1.AddTasksResponse{Results: make([]*v1.AddTasksResponse_Result, len(req.GetTasks()))}
 	err := q.withCounts(ctx, req.GetNamespace(), req.GetQueue(), true, func(e *queueEntry, k *known) error {
-		return q.addSplit(ctx, e, k, req, results)
+		return q.addSplit(ctx, e, k, req, resp)
 	})
 	if err != nil {
-		if err = partlyAdded(req.GetTasks(), results, err); err != nil {
+		if err = partlyAdded(req.GetTasks(), resp.Results, err); err != nil {
 			return nil, err
 		}
 	}
-	return &v1.AddTasksResponse{Results: results}, nil
+	return resp, nil
 }
 
 // addSplit adds the tasks of a batch that have no result yet, split by partition.
-func (q *Queues) addSplit(ctx context.Context, e *queueEntry, k *known, req *v1.AddTasksRequest, results []*v1.AddTasksResponse_Result) error {
-	tasks := req.GetTasks()
+func (q *Queues) addSplit(ctx context.Context, e *queueEntry, k *known, req *v1.AddTasksRequest, out *v1.AddTasksResponse) error {
+	tasks, results := req.GetTasks(), out.Results
 	n := k.counts.GetWrite()
 	at := make([]int32, len(tasks))
 	same := true
@@ -111,6 +111,7 @@ func (q *Queues) addSplit(ctx context.Context, e *queueEntry, k *known, req *v1.
 		same = same && at[i] == at[0] && results[i] == nil
 	}
 	id := routing.Partition{Namespace: req.GetNamespace(), Queue: req.GetQueue()}
+	out.Hint = q.hint(e, k, id.Sibling(at[0]))
 	if same {
 		resp, err := q.addTo(ctx, e, k, id.Sibling(at[0]), req)
 		copy(results, resp.GetResults())
@@ -266,14 +267,7 @@ func (q *Queues) CompleteTasks(ctx context.Context, req *v1.CompleteTasksRequest
 	all := req.GetLeaseTokens()
 	results, err := ends(ctx, q, req.GetNamespace(), req.GetQueue(), len(all), func(i int) []byte { return all[i] },
 		func(peer v1.MatchingServiceServer, h *v1.PartitionHeader, items []int) ([]*v1.ItemResult, error) {
-			part := req
-			if items != nil {
-				part = &v1.CompleteTasksRequest{Namespace: req.GetNamespace(), Queue: req.GetQueue(), LeaseTokens: pick(all, items), AcceptExpired: req.GetAcceptExpired()}
-				if len(req.GetResults()) > 0 {
-					part.Results = pick(req.Results, items)
-				}
-			}
-			resp, err := peer.PartitionCompleteTasks(ctx, &v1.PartitionCompleteTasksRequest{Header: h, Request: part})
+			resp, err := peer.PartitionCompleteTasks(ctx, &v1.PartitionCompleteTasksRequest{Header: h, Request: someCompletions(req, items)})
 			return resp.GetResponse().GetResults(), err
 		}, refusedItem, repeatedComplete)
 	if err != nil {

@@ -7,6 +7,7 @@
 //	runner.go    the fields, by who uses them
 //	loop.go      turns
 //	submit.go    how callers hand over requests and wait for answers
+//	together.go  requests that share a sync
 //	store.go     writes, reads and lookups
 //	config.go    the queue's settings and partition counts
 //	jobs.go      background jobs

@@ -165,7 +165,9 @@ func (r *Runner) turn(c *partition.Partition, t *turn) {
 // start begins the work that the partition wants, and hands out its answers.
 func (r *Runner) start(w *partition.Work) {
 	for _, b := range w.Batches {
-		r.write(b)
+		if !r.env.cork.holds(r, b) {
+			r.write(b)
+		}
 	}
 	for _, read := range w.Reads {
 		r.startRead(read)

@@ -41,6 +41,7 @@ type Env struct {
 	partitions, stuck    prometheus.Gauge
 	loads                prometheus.Counter
 	jobsBegun            atomic.Uint64
+	cork                 cork
 }
 
 // NewEnv returns an Env that reads and writes the node's store. The caller sets the other exported fields.

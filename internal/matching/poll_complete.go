@@ -1,0 +1,104 @@
+package matching
+
+import (
+	"context"
+	"slices"
+
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/convert"
+	"github.com/switchyard-dev/switchyard/internal/matching/owner"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition"
+	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+	"github.com/switchyard-dev/switchyard/internal/matching/runner"
+)
+
+// pollCompletions are the completions that have come with a poll. Only the plain case is handled here, a lease that is still valid.
+// The caller sends all others again, to PartitionCompleteTasks, which can explain them.
+type pollCompletions struct {
+	parts []completionPart
+	// done and unsure are as in PartitionPollTasksResponse.
+	done   []bool
+	unsure bool
+}
+
+// completionPart is the share of one partition.
+type completionPart struct {
+	runner *runner.Runner
+	items  []int
+	settle *partition.Settle
+	sent   bool
+}
+
+// prepareCompletions loads the partitions of the tokens, which belong to the queue of polled.
+func (e *Engine) prepareCompletions(ctx context.Context, polled routing.Partition, req *v1.CompleteTasksRequest) (c pollCompletions) {
+	tokens := req.GetLeaseTokens()
+	if len(tokens) == 0 {
+		return c
+	}
+	c.done = make([]bool, len(tokens))
+	for i, token := range tokens {
+		t, ok := routing.ParseToken(token)
+		if !ok || t.Sticky != polled.Sticky || t.Partition < 0 || t.Sticky != "" && t.Partition != 0 {
+			continue
+		}
+		at := slices.IndexFunc(c.parts, func(p completionPart) bool { return p.runner.ID().Number == t.Partition })
+		if at < 0 {
+			id := polled
+			id.Number = t.Partition
+			r, err := e.Runner(ctx, id, owner.ToUse)
+			if err != nil {
+				break
+			}
+			at, c.parts = len(c.parts), append(c.parts, completionPart{runner: r})
+		}
+		c.parts[at].items = append(c.parts[at].items, i)
+	}
+	for k := range c.parts {
+		p := &c.parts[k]
+		p.settle = completions.Get().(*partition.Settle)
+		p.settle.Kind = partition.SettleComplete
+		p.settle.Make(len(p.items))
+		for n, i := range p.items {
+			t, _ := routing.ParseToken(tokens[i])
+			it := &p.settle.Items[n]
+			it.Seq, it.Nonce, it.ID, it.HasID, it.Invalid = t.Seq, t.Nonce, t.ID, true, t.UID != p.runner.UID()
+			if i < len(req.Results) {
+				it.Value = convert.Value(req.Results[i])
+			}
+		}
+	}
+	return c
+}
+
+// submitBefore submits the completions that have not been sent yet, and then calls poll.
+func (c *pollCompletions) submitBefore(env *runner.Env, poll func() error) error {
+	if len(c.parts) == 0 {
+		return poll()
+	}
+	group := env.Group()
+	defer group.End()
+	for k := range c.parts {
+		if p := &c.parts[k]; !p.sent {
+			p.sent = group.Submit(p.runner, p.settle) == nil
+		}
+	}
+	return poll()
+}
+
+// wait returns when the completions are durable, and reports whether all of them have succeeded.
+func (c *pollCompletions) wait(ctx context.Context) bool {
+	for _, p := range c.parts {
+		if !p.sent {
+			continue
+		}
+		if runner.Wait(ctx, p.settle) != nil {
+			c.unsure = true
+			continue
+		}
+		for n, i := range p.items {
+			c.done[i] = !p.settle.Items[n].Lost && !p.settle.Items[n].Invalid
+		}
+		reuseCompletion(p.settle)
+	}
+	return !slices.Contains(c.done, false)
+}
