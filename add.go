@@ -13,6 +13,7 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/client/coalesce"
 	"github.com/switchyard-dev/switchyard/internal/client/errclass"
+	"github.com/switchyard-dev/switchyard/internal/client/transport"
 	"github.com/switchyard-dev/switchyard/internal/net/link"
 )
 
@@ -159,6 +160,7 @@ type adder struct {
 	client *Client
 	// prefix is the encoded start of each request.
 	prefix []byte
+	route  *transport.Route
 	share  coalesce.Batcher[*addCall]
 	warned atomic.Bool
 }
@@ -193,7 +195,7 @@ func (c *Client) adder(queue string) (*adder, error) {
 			}
 		}
 	}
-	a = &adder{client: c, prefix: appendQueuePrefix(nil, c.opts.namespace, queue)}
+	a = &adder{client: c, route: c.newRoute(), prefix: appendQueuePrefix(nil, c.opts.namespace, queue)}
 	a.share = coalesce.Batcher[*addCall]{
 		Limits: coalesce.Limits{
 			Tasks:    c.opts.sharing.MaxTasks,
@@ -277,8 +279,8 @@ func (a *adder) send(calls []*addCall) {
 }
 
 func (a *adder) invoke(ctx context.Context, calls []*addCall) error {
-	err := a.client.hot.Invoke(ctx, v1.TaskService_AddTasks_FullMethodName,
-		&addRequest{a.prefix, calls}, &addResponse{calls})
+	err := a.client.invoke(ctx, a.route, v1.TaskService_AddTasks_FullMethodName,
+		&addRequest{a.prefix, calls}, &addResponse{calls, a.route})
 	if err != nil && a.client.ctx.Err() != nil {
 		return ErrClientClosed
 	}

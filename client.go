@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"slices"
 	"strings"
@@ -23,7 +24,6 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/client/coalesce"
 	"github.com/switchyard-dev/switchyard/internal/client/errclass"
 	"github.com/switchyard-dev/switchyard/internal/client/transport"
-	"github.com/switchyard-dev/switchyard/internal/net/link"
 )
 
 // Client is a connection to a Switchyard server. It is safe for concurrent use,
@@ -37,7 +37,8 @@ type Client struct {
 	opts   dialOptions
 	conn   *grpc.ClientConn
 	hot    grpc.ClientConnInterface // for the calls that are made all the time
-	link   *link.Client             // nil when hot is conn
+	link   io.Closer                // nil unless hot uses package link
+	nodes  *transport.Nodes         // nil unless it does so with several addresses
 	tasks  v1.TaskServiceClient
 	queues v1.QueueServiceClient
 	calls  v1.CallServiceClient
@@ -62,7 +63,8 @@ type Client struct {
 // comma-separated list of these, or any target that grpc-go supports
 // ("dns:///name:port", "unix:/path"). Calls are balanced over the addresses
 // of a list or of a "dns:///" target, and leave one that goes silent after
-// about 5 s if another one answers.
+// about 5 s if another one answers. Adds, polls and completions go to the node
+// that owns their queue; see WithoutHints.
 //
 // Dial does not wait for the connection. It only fails if an option is invalid.
 func Dial(target string, opts ...DialOption) (*Client, error) {
@@ -146,9 +148,8 @@ func Dial(target string, opts ...DialOption) (*Client, error) {
 	if o.direct != nil {
 		c.hot = directConn{o.direct}
 		c.tasks, c.calls = v1.NewTaskServiceClient(c.hot), v1.NewCallServiceClient(c.hot)
-	} else if o.linkFits(target) {
-		c.link = newLink(target, &o)
-		c.hot = &transport.LinkOrGRPC{Link: c.link, GRPC: conn, Renewal: o.renewal}
+	} else if err := c.useLink(target); err != nil {
+		return nil, errors.Join(err, conn.Close())
 	}
 	return c, nil
 }

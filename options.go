@@ -66,6 +66,7 @@ type dialOptions struct {
 	timeout    time.Duration
 	maxMessage int
 	sharing    AddBatching
+	noHints    bool
 	grpcOnly   bool
 	direct     grpc.ClientConnInterface
 	backoff    retry.Backoff
@@ -171,9 +172,9 @@ func WithMaxMessageSize(bytes int) DialOption {
 	return func(o *dialOptions) { o.maxMessage = bytes }
 }
 
-// WithGRPCOnly uses gRPC for all calls. By default, if the target is a single
-// "host:port", the client adds, polls, completes and releases tasks
-// over a simpler and faster protocol on the same port.
+// WithGRPCOnly uses gRPC for all calls. By default, the client adds, polls,
+// completes and releases tasks over a simpler and faster protocol on the same
+// TCP port. Over gRPC, it follows no hints.
 func WithGRPCOnly() DialOption { return func(o *dialOptions) { o.grpcOnly = true } }
 
 // WithAddBatching controls how concurrent adds are combined into shared

@@ -27,6 +27,8 @@ var (
 type ServerInfo struct {
 	// Version is the tag or the commit from which the server was built.
 	Version string
+	// Node is the name of the node in its cluster, or empty for a single node.
+	Node string
 	// Level is the feature level of the cluster, and NewestLevel the highest
 	// one that the server supports. They differ until an upgrade is finished.
 	Level, NewestLevel int
@@ -65,20 +67,21 @@ func (c *Client) serverInfo(ctx context.Context, require []string) (ServerInfo, 
 		err = reason.New(codes.Unimplemented, reason.UnknownMethod, nil, "the server has no method GetServerInfo; it is older than the client")
 	}
 	return ServerInfo{
-		Version: r.GetVersion(), Level: int(r.GetLevel()), NewestLevel: int(r.GetNewestLevel()), Features: r.GetFeatures(),
+		Version: r.GetVersion(), Node: r.GetNode(), Level: int(r.GetLevel()), NewestLevel: int(r.GetNewestLevel()), Features: r.GetFeatures(),
 		PendingFeatures: r.GetPendingFeatures(), Limits: r.GetLimits(), Now: timeOf(r.GetNow()), TestClock: r.GetTestClock(),
 	}, err
 }
 
 // The features that the client asks about, by the names that servers give them.
 const (
-	featureResults       = "results"
-	featureKeepCompleted = "keep_completed"
-	featureProgress      = "progress"
-	featureWatchLeases   = "watch_leases"
-	featureTimeouts      = "timeouts"
-	featureErrorParts    = "error_parts"
-	featureOnlyKinds     = "only_kinds"
+	featureResults         = "results"
+	featureKeepCompleted   = "keep_completed"
+	featureProgress        = "progress"
+	featureWatchLeases     = "watch_leases"
+	featureTimeouts        = "timeouts"
+	featureErrorParts      = "error_parts"
+	featureCompleteAndPoll = "complete_and_poll"
+	featureOnlyKinds       = "only_kinds"
 )
 
 const (

@@ -3,8 +3,6 @@ package switchyard
 import (
 	"context"
 	"fmt"
-	"net"
-	"strings"
 
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
@@ -14,29 +12,46 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/net/link"
 )
 
-// linkFits says whether the hot calls can go over package link: the server is one
-// TCP address, and nothing was asked of gRPC that link does not do.
-func (o *dialOptions) linkFits(target string) bool {
-	if o.grpcOnly || len(o.grpc) > 0 || strings.Contains(target, "/") {
-		return false
+// useLink sends the hot calls over package link if the target consists of TCP addresses, and nothing was asked of gRPC that link
+// does not do.
+func (c *Client) useLink(target string) (err error) {
+	o := &c.opts
+	if o.grpcOnly || len(o.grpc) > 0 {
+		return nil
 	}
-	_, _, err := net.SplitHostPort(target)
-	return err == nil
-}
-
-func newLink(target string, o *dialOptions) *link.Client {
-	dial := func(ctx context.Context) (net.Conn, error) {
-		var d net.Dialer
-		return d.DialContext(ctx, "tcp", target)
-	}
-	if o.tls != nil {
-		dial = transport.SecureDial(target, o.tls)
-	}
-	options := link.ClientOptions{Dial: dial, Codec: newCodec(), MaxMessage: o.maxMessage}
+	options := link.ClientOptions{Codec: newCodec(), MaxMessage: o.maxMessage}
 	if o.apiKey != nil {
 		options.Authorization = transport.APIKey(o.apiKey).Authorization
 	}
-	return link.NewClient(options)
+	if transport.IsTCP(target) {
+		options.Dial = link.Secure(target, o.tls, link.TCP(target))
+		one := link.NewClient(options)
+		c.link, c.hot = one, &transport.LinkOrGRPC{Link: one, GRPC: c.conn, Renewal: o.renewal}
+	} else if r, parsed := transport.ResolverOf(target); r != nil {
+		c.nodes, err = transport.NewNodes(transport.NodesOptions{Resolver: r, Target: parsed, Link: options, TLS: o.tls, GRPC: c.conn, Renewal: o.renewal})
+		c.link, c.hot = c.nodes, c.nodes
+	}
+	return err
+}
+
+// WithoutHints balances all calls over the addresses. By default, a client sends the calls for a queue to the node that owns
+// it, if that is among them, which saves a hop.
+func WithoutHints() DialOption { return func(o *dialOptions) { o.noHints = true } }
+
+// newRoute returns a place for the hints of a queue, or nil if the client does not follow them.
+func (c *Client) newRoute() *transport.Route {
+	if c.nodes == nil || c.opts.noHints {
+		return nil
+	}
+	return &transport.Route{}
+}
+
+// invoke makes a hot call for the queue of a route.
+func (c *Client) invoke(ctx context.Context, route *transport.Route, method string, args, reply any, opts ...grpc.CallOption) error {
+	if route == nil {
+		return c.hot.Invoke(ctx, method, args, reply, opts...)
+	}
+	return c.nodes.InvokeFor(ctx, route, method, args, reply, opts...)
 }
 
 // WithDirect sends calls that concern tasks over conn, which is usually a

@@ -18,24 +18,20 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/client/transport"
 )
 
-func TestLink_isUsedOnlyForOneAddress(t *testing.T) {
-	for target, want := range map[string]bool{
-		"127.0.0.1:7480": true, "localhost:7480": true, "[::1]:7480": true,
-		"dns:///localhost:7480": false, "unix:/tmp/x": false, "a:1,b:2": false, "localhost": false,
-	} {
-		o := defaultDialOptions()
-		if got := o.linkFits(target); got != want {
-			t.Errorf("%s: %v", target, got)
-		}
+func TestLink_isUsedForTCPAddresses(t *testing.T) {
+	usesLink := func(target string, opts ...DialOption) bool {
+		client, err := Dial(target, opts...)
+		require.NoError(t, err)
+		defer client.Close()
+		return client.link != nil
 	}
-	for name, opt := range map[string]DialOption{
-		"gRPC options": WithGRPC(grpc.WithUserAgent("x")), "gRPC only": WithGRPCOnly(),
+	for target, want := range map[string]bool{
+		"127.0.0.1:7480": true, "localhost:7480": true, "[::1]:7480": true, "dns:///localhost:7480": true, "a:1, [::1]:2": true,
+		"unix:/tmp/x": false, "a:1,unix:/tmp/x": false, "localhost": false,
 	} {
-		o := defaultDialOptions()
-		opt(&o)
-		if o.linkFits("127.0.0.1:7480") {
-			t.Errorf("%s: link is used", name)
-		}
+		require.Equal(t, want, usesLink(target), target)
+		require.False(t, usesLink(target, WithGRPCOnly()), target)
+		require.False(t, usesLink(target, WithGRPC(grpc.WithUserAgent("x"))), target)
 	}
 }
 
@@ -76,7 +72,7 @@ func TestAPIKeySource_failuresAreRetried(t *testing.T) {
 	for _, failure := range []error{io.EOF, ErrTaskNotFound} {
 		fail := failFirst(2, "", failure)
 		client := dialFake(t, startFake(t), WithAPIKeySource(func(context.Context) (string, error) { return "key\n", fail("", nil) }))
-		_, err := NewWorker(client, "q", NewMux(), WorkerOptions{}).sources[0].fetch(t.Context(), 1, time.Second)
+		_, err := NewWorker(client, "q", NewMux(), WorkerOptions{}).sources[0].fetch(t.Context(), 1, time.Second, nil)
 		require.ErrorContains(t, err, "cannot get an API key")
 		require.False(t, final(err))
 		_, err = client.Add(t.Context(), "q", Task{Kind: "k"})

@@ -17,6 +17,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/client/transport"
 )
 
 // The calls on the hot path are encoded and decoded by hand: each caller of Add
@@ -286,13 +287,29 @@ func (r *addRequest) appendWire(dst []byte) []byte {
 	return dst
 }
 
+// TaskID returns that of the first task, whose first field it is.
+func (r *addRequest) TaskID() string {
+	task, _ := protowire.ConsumeBytes(r.calls[0].encoded[1:])
+	id, _ := protowire.ConsumeBytes(task[1:])
+	return text(id)
+}
+
 // addResponse is an AddTasksResponse: it hands the results to the calls, in the
 // order of the request.
-type addResponse struct{ calls []*addCall }
+type addResponse struct {
+	calls []*addCall
+	route *transport.Route
+}
 
 func (r *addResponse) decodeWire(data []byte) error {
 	call, next := 0, 0
-	err := eachItem(data, 1, func(item []byte) error {
+	err := eachField(data, func(field protowire.Number, _ uint64, item []byte) error {
+		if field == 2 {
+			r.route.Learn(item)
+		}
+		if field != 1 || item == nil {
+			return nil
+		}
 		for call < len(r.calls) && next == len(r.calls[call].outcomes) {
 			call, next = call+1, 0
 		}

@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/client/transport"
 )
 
 // pollResponse is a PollTasksResponse. Its jobs share one copy of the message's
@@ -19,7 +20,11 @@ type pollResponse struct {
 	// answered.
 	left []time.Duration
 	// now is the clock to use when the server does not tell its own.
-	now func() time.Time
+	now   func() time.Time
+	route *transport.Route
+	// completed is the answer to so many riders, if there is one.
+	riders    int
+	completed *itemsResponse
 }
 
 // Poll responses up to this size are kept as one piece.
@@ -38,6 +43,12 @@ func (r *pollResponse) decodeWire(data []byte) error {
 			n++
 		case 2:
 			serverTime, err = decodeTime(bytes)
+		case 3:
+			if items := (&itemsResponse{want: r.riders}); items.decodeWire(bytes) == nil {
+				r.completed = items
+			}
+		case 4:
+			r.route.Learn(bytes)
 		}
 		return err
 	})

@@ -149,7 +149,7 @@ func TestAddResponse_handsResultsToTheirCalls(t *testing.T) {
 	}}
 	data := marshal(t, response)
 	calls := []*addCall{newAddCall(1), newAddCall(2), newAddCall(0), newAddCall(1)}
-	if err := unmarshal(data, &addResponse{calls}); err != nil {
+	if err := unmarshal(data, &addResponse{calls: calls}); err != nil {
 		t.Fatal(err)
 	}
 	if o := calls[0].outcomes[0]; o.alreadyAdded || o.err != nil {
@@ -165,7 +165,7 @@ func TestAddResponse_handsResultsToTheirCalls(t *testing.T) {
 		t.Errorf("fourth: %+v", r)
 	}
 	for _, calls := range [][]*addCall{{newAddCall(3)}, {newAddCall(5)}, {newAddCall(2), newAddCall(3)}, {}} {
-		if err := unmarshal(data, &addResponse{calls}); !errors.Is(err, errResultCount) {
+		if err := unmarshal(data, &addResponse{calls: calls}); !errors.Is(err, errResultCount) {
 			t.Errorf("%d calls: error %v, want one about the number of results", len(calls), err)
 		}
 	}
@@ -223,7 +223,7 @@ func FuzzDecode_neverPanics(f *testing.F) {
 	f.Fuzz(func(t *testing.T, data []byte) {
 		response := pollResponse{now: time.Now}
 		_ = unmarshal(data, &response)
-		_ = unmarshal(data, &addResponse{[]*addCall{newAddCall(1), newAddCall(2)}})
+		_ = unmarshal(data, &addResponse{calls: []*addCall{newAddCall(1), newAddCall(2)}})
 		_ = unmarshal(data, &itemsResponse{want: 2})
 		if generated := new(v1.PollTasksResponse); proto.Unmarshal(data, generated) == nil && len(response.jobs) > len(generated.Tasks) {
 			t.Fatalf("%d jobs, the generated code sees %d", len(response.jobs), len(generated.Tasks))
@@ -322,7 +322,7 @@ func BenchmarkWire(b *testing.B) {
 			}
 		})
 	}
-	run("added/hand", func() error { return (&addResponse{calls}).decodeWire(added) })
+	run("added/hand", func() error { return (&addResponse{calls: calls}).decodeWire(added) })
 	run("added/generated", func() error { return proto.Unmarshal(added, &v1.AddTasksResponse{}) })
 	run("poll/hand", func() error { return (&pollResponse{}).decodeWire(polled) })
 	run("poll/generated", func() error { return proto.Unmarshal(polled, &v1.PollTasksResponse{}) })

@@ -32,6 +32,7 @@ type dispatch struct {
 	asked, polls int
 	idlePollers  int
 	stopping     bool
+	riders       riders
 	// shyUntil is set while nothing is prefetched, because that has cost tasks too much of their timeouts.
 	shyUntil time.Time
 	// turns is nil unless the worker has several queues.
@@ -229,46 +230,54 @@ func (d *dispatch) dropBatch() {
 	d.batches = d.batches[:n]
 }
 
-// reserve waits until tasks should be fetched and returns how many; 0 when the
-// worker stops. Each reservation ends with deliver.
-func (d *dispatch) reserve() int {
+// order is what a poller is to do. With neither tasks nor riders, it ends.
+type order struct {
+	tasks  int // to fetch; such a reservation ends with deliver
+	riders []ack
+	// mayWait says that the poll may wait at the server.
+	mayWait bool
+}
+
+// reserve waits until tasks should be fetched, completions need a poll, or the worker stops.
+func (d *dispatch) reserve() order {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	for {
-		if d.stopping {
-			return 0
-		}
+	for !d.stopping {
 		d.setPace(time.Now())
 		if n := d.ask(); n > 0 {
 			d.asked += n
 			d.polls++
-			return n
+			return order{n, d.riders.take(), true}
+		}
+		if d.riders.acks != nil {
+			break
 		}
 		d.idlePollers++
 		d.room.Wait()
 		d.idlePollers--
 	}
+	return order{riders: d.riders.take()}
 }
 
-// reserveFor is reserve for one of several queues, or for the only one if l is nil. mayWait says that the poll may wait
-// at the server.
-func (d *dispatch) reserveFor(l *polling.Lane) (n int, mayWait bool) {
+// reserveFor is reserve for one of several queues, or for the only one if l is nil.
+func (d *dispatch) reserveFor(l *polling.Lane) order {
 	if l == nil {
-		return d.reserve(), true
+		return d.reserve()
 	}
 	d.mu.Lock()
 	idle := l.Idle
 	d.mu.Unlock()
-	if n = 1; !idle {
+	n := 1
+	if !idle {
 		n = <-l.Orders
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.stopping {
-		return 0, false
+		return order{}
 	}
 	d.polls++
-	return n, idle
+	return order{tasks: n, mayWait: idle}
 }
 
 // space returns how many more tasks are worth a poll now.
@@ -285,7 +294,7 @@ func (d *dispatch) space() int {
 
 // ask decides how many tasks the next poll fetches, 0 for not now.
 func (d *dispatch) ask() int {
-	if d.polls >= d.maxPolls {
+	if d.polls >= d.maxPolls || d.expectsRiders() {
 		return 0
 	}
 	room := d.space()
@@ -382,6 +391,7 @@ func (d *dispatch) observe(took time.Duration) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.roundTrips++
+	d.riders.credit = ridesPerMeasure
 	weight := max(0.1, 1/float64(d.roundTrips))
 	d.roundTrip += (took.Seconds() - d.roundTrip) * weight
 }

@@ -25,21 +25,21 @@ func batchOf(n int) []Job {
 
 func TestDispatch_asksForAsMuchAsHandlersAreFree(t *testing.T) {
 	d := newDispatch(WorkerOptions{Concurrency: 10, Polls: 2})
-	if n := d.reserve(); n != 5 {
+	if n := d.reserve().tasks; n != 5 {
 		t.Errorf("first poll asks for %d, want half", n)
 	}
-	if n := d.reserve(); n != 5 {
+	if n := d.reserve().tasks; n != 5 {
 		t.Errorf("second poll asks for %d, want the rest", n)
 	}
 	d.deliver(nil, 5, batchOf(3), time.Now())
-	if n := d.reserve(); n != 2 {
+	if n := d.reserve().tasks; n != 2 {
 		t.Errorf("with 3 waiting and 5 asked for: asks for %d, want 2", n)
 	}
 }
 
 func TestDispatch_aSingleHandlerWithoutPrefetchHasOnePoll(t *testing.T) {
 	d := newDispatch(WorkerOptions{Concurrency: 1, Polls: 2, Prefetch: -1})
-	if n := d.reserve(); n != 1 {
+	if n := d.reserve().tasks; n != 1 {
 		t.Errorf("asks for %d", n)
 	}
 	d.mu.Lock()
@@ -51,7 +51,7 @@ func TestDispatch_aSingleHandlerWithoutPrefetchHasOnePoll(t *testing.T) {
 
 func TestDispatch_prefetchIsRefilledInBulk(t *testing.T) {
 	d := newDispatch(WorkerOptions{Concurrency: 2, Polls: 1, Prefetch: 10})
-	if n := d.reserve(); n != 12 {
+	if n := d.reserve().tasks; n != 12 {
 		t.Fatalf("asks for %d", n)
 	}
 	d.deliver(nil, 12, batchOf(12), time.Now())
@@ -67,7 +67,7 @@ func TestDispatch_prefetchIsRefilledInBulk(t *testing.T) {
 		d.mu.Unlock()
 	}
 	d.next(true, late)
-	if n := d.reserve(); n != 5 {
+	if n := d.reserve().tasks; n != 5 {
 		t.Errorf("asks for %d when half is used, want 5", n)
 	}
 }
@@ -91,7 +91,7 @@ func TestDispatch_prefetchFollowsThePace(t *testing.T) {
 				var wg sync.WaitGroup
 				for range 2 {
 					wg.Go(func() {
-						for n := d.reserve(); n > 0; n = d.reserve() {
+						for n := d.reserve().tasks; n > 0; n = d.reserve().tasks {
 							time.Sleep(c.roundTrip)
 							d.observe(c.roundTrip)
 							d.deliver(nil, n, batchOf(n), time.Now())
@@ -133,7 +133,7 @@ func TestDispatch_aFastHandlerThatGetsOneTaskAtATimeAsksForMore(t *testing.T) {
 		defer d.stop()
 		var asked int
 		for range 100 {
-			asked = d.reserve()
+			asked = d.reserve().tasks
 			time.Sleep(5 * time.Millisecond)
 			d.observe(5 * time.Millisecond)
 			d.deliver(nil, asked, batchOf(1), time.Now())
@@ -147,7 +147,7 @@ func TestDispatch_aFastHandlerThatGetsOneTaskAtATimeAsksForMore(t *testing.T) {
 func TestDispatch_doesNotStartWhatHasNoTimeLeft(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newDispatch(WorkerOptions{Concurrency: 1, Polls: 1, Prefetch: 10})
-		n := d.reserve()
+		n := d.reserve().tasks
 		jobs := batchOf(3)
 		jobs[0].deadline = time.Now().Add(5 * time.Second) // of 30
 		jobs[2].deadline = time.Now().Add(-time.Second)
@@ -176,9 +176,9 @@ func TestDispatch_overdueTasksGoFirstInFirstOut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newDispatch(WorkerOptions{Concurrency: 4, Polls: 1, Prefetch: 10})
 		first, second := batchOf(2), batchOf(1)
-		d.deliver(nil, d.reserve(), first, time.Now())
+		d.deliver(nil, d.reserve().tasks, first, time.Now())
 		time.Sleep(6 * time.Second)
-		d.deliver(nil, d.reserve(), second, time.Now())
+		d.deliver(nil, d.reserve().tasks, second, time.Now())
 		time.Sleep(4 * time.Second) // a third of the first lease
 		if got := d.overdue(time.Now()); len(got) != 2 || got[0] != &first[0] || got[1] != &first[1] {
 			t.Errorf("%d are overdue", len(got))
@@ -197,7 +197,7 @@ func TestDispatch_aTaskWithALongLeaseIsOverdueAfterOneHeartbeat(t *testing.T) {
 	d := newDispatch(WorkerOptions{Concurrency: 1, Polls: 1, Prefetch: 10})
 	jobs, now := batchOf(1), time.Now()
 	jobs[0].lease = time.Hour
-	d.deliver(nil, d.reserve(), jobs, now)
+	d.deliver(nil, d.reserve().tasks, jobs, now)
 	if got := d.overdue(now.Add(longestSilence)); len(got) != 1 {
 		t.Errorf("%d are overdue", len(got))
 	}
@@ -206,9 +206,9 @@ func TestDispatch_aTaskWithALongLeaseIsOverdueAfterOneHeartbeat(t *testing.T) {
 func TestDispatch_overdueTasksMakeRoom(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newDispatch(WorkerOptions{Concurrency: 1, Polls: 1, Prefetch: 10})
-		d.deliver(nil, d.reserve(), batchOf(11), time.Now())
+		d.deliver(nil, d.reserve().tasks, batchOf(11), time.Now())
 		asked := make(chan int, 1)
-		go func() { asked <- d.reserve() }()
+		go func() { asked <- d.reserve().tasks }()
 		synctest.Wait()
 		time.Sleep(10 * time.Second)
 		if n := len(d.overdue(time.Now())); n != 11 {
@@ -231,9 +231,9 @@ func TestDispatch_overdueTasksMakeRoom(t *testing.T) {
 func TestDispatch_stopEndsWaits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newDispatch(WorkerOptions{Concurrency: 2, Polls: 2, Prefetch: -1})
-		n := d.reserve() + d.reserve()
+		n := d.reserve().tasks + d.reserve().tasks
 		results := make(chan int, 3)
-		go func() { results <- d.reserve() }()
+		go func() { results <- d.reserve().tasks }()
 		for range 2 {
 			go func() {
 				if d.next(false, nil) == nil {

@@ -27,20 +27,27 @@ func (s *source) poll(ctx context.Context, l *polling.Lane) {
 	tries := w.client.attempts("poll queue")
 	waits := polling.Wait{Wanted: w.opts.PollWait}
 	for {
-		n, mayWait := w.jobs.reserveFor(l)
-		if n == 0 {
-			return
+		o := w.jobs.reserveFor(l)
+		if o.tasks == 0 {
+			if s.completeAlone(o.riders); o.riders == nil {
+				return
+			}
+			continue
 		}
 		start := time.Now()
 		tries.nextPoll()
 		var wait time.Duration
-		if mayWait {
+		if o.mayWait {
 			wait = waits.Next(start)
 		}
-		jobs, err := s.fetch(ctx, n, wait)
+		if o.riders != nil {
+			wait = min(wait, rideWait)
+		}
+		jobs, err := s.fetch(ctx, o.tasks, wait, o.riders)
 		end := time.Now()
 		waits.Polled(start, end, err)
-		if !w.jobs.deliver(l, n, jobs, end) {
+		w.jobs.riders.welcome.Store(l == nil && len(jobs) > 0 && end.Sub(start) < rideWait && w.client.peekFacts().takesRiders())
+		if !w.jobs.deliver(l, o.tasks, jobs, end) {
 			for i := range jobs {
 				w.results.release(&jobs[i])
 			}
@@ -51,14 +58,15 @@ func (s *source) poll(ctx context.Context, l *polling.Lane) {
 		}
 		if err != nil {
 			w.pollErrors.Add(1)
-			if final(err) || w.client.ctx.Err() != nil {
+			// The refusal may be about the riders, and then the next poll succeeds.
+			if final(err) && o.riders == nil || w.client.ctx.Err() != nil {
 				tries.end(err)
 				s.abort(err)
 				return
 			}
 			w.log.write(slog.LevelWarn, "poll", "cannot poll; retrying", "error", err, "wait", waits.Next(end).Round(time.Millisecond))
 		}
-		if !tries.polled(ctx, err, len(jobs) == 0 && end.Sub(start) < wait/2) {
+		if !tries.polled(ctx, err, len(jobs) == 0 && o.riders == nil && end.Sub(start) < wait/2) {
 			return
 		}
 	}
@@ -176,10 +184,11 @@ func (s *source) introduce(request *v1.PollTasksRequest, now time.Time) bool {
 }
 
 // fetch makes one poll.
-func (s *source) fetch(ctx context.Context, n int, wait time.Duration) ([]Job, error) {
+func (s *source) fetch(ctx context.Context, n int, wait time.Duration, riders []ack) ([]Job, error) {
 	w := s.worker
-	ctx, cancel := context.WithTimeout(ctx, wait+polling.Grace)
-	defer cancel()
+	timed := link.WithDeadline(ctx, time.Now().Add(wait+polling.Grace))
+	defer timed.Release()
+	ctx = timed
 	request := &v1.PollTasksRequest{
 		Namespace: w.client.opts.namespace,
 		Queue:     s.queue,
@@ -188,19 +197,21 @@ func (s *source) fetch(ctx context.Context, n int, wait time.Duration) ([]Job, e
 		Wait:      durationpb.New(wait),
 		LeaseTime: durationProto(w.opts.LeaseTime),
 
+		Complete:         s.ridersProto(riders),
 		MaxTasksPerKey:   int32(w.opts.TasksPerKey),
 		StickyWorker:     w.opts.Sticky,
 		QueueMustExist:   s.seen.Load(),
 		HeartbeatSeconds: int32(longestSilence / time.Second),
 	}
-	response := pollResponse{now: time.Now}
+	response := pollResponse{now: time.Now, route: s.route, riders: len(riders)}
 	start := time.Now()
 	needsFeature := s.introduce(request, start)
-	err := w.client.hot.Invoke(ctx, v1.TaskService_PollTasks_FullMethodName, request, &response, lastAnswer...)
+	err := w.client.invoke(ctx, s.route, v1.TaskService_PollTasks_FullMethodName, request, &response, lastAnswer...)
 	if err != nil && needsFeature && w.client.refusedFeature(err) {
-		request.OnlyKinds, request.WorkerVersion = false, ""
-		err = w.client.hot.Invoke(ctx, v1.TaskService_PollTasks_FullMethodName, request, &response, lastAnswer...)
+		request.OnlyKinds, request.WorkerVersion, request.Complete = false, "", nil
+		err = w.client.invoke(ctx, s.route, v1.TaskService_PollTasks_FullMethodName, request, &response, lastAnswer...)
 	}
+	s.ridersBack(riders, response.completed)
 	s.seen.polled(err)
 	if err != nil {
 		return nil, err

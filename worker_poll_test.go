@@ -77,8 +77,8 @@ func TestWorker_frozenDuringAPollStartsNoTaskWhoseLeaseIsOver(t *testing.T) {
 				beat := func() { w.pulse.Beat(time.Now(), w.keepInterval()) }
 				client.hot = leasing{lease: test.lease, delay: func() { test.delay(beat) }}
 				beat()
-				n := w.jobs.reserve()
-				jobs, err := w.sources[0].fetch(t.Context(), n, time.Second)
+				n := w.jobs.reserve().tasks
+				jobs, err := w.sources[0].fetch(t.Context(), n, time.Second, nil)
 				if err != nil || len(jobs) != 1 {
 					t.Fatalf("%d tasks, error %v", len(jobs), err)
 				}
@@ -97,7 +97,7 @@ func TestWorker_releasesATaskWhoseLeaseOnlySeemsToBeOver(t *testing.T) {
 	addTasks(t, client, 1)
 	w := NewWorker(client, "q", NewMux(), WorkerOptions{Logger: quiet()})
 	defer w.results.start(t.Context())()
-	jobs, err := w.sources[0].fetch(t.Context(), 1, time.Second)
+	jobs, err := w.sources[0].fetch(t.Context(), 1, time.Second, nil)
 	if err != nil || len(jobs) != 1 {
 		t.Fatalf("%d tasks, error %v", len(jobs), err)
 	}

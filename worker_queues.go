@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/switchyard-dev/switchyard/internal/client/polling"
+	"github.com/switchyard-dev/switchyard/internal/client/transport"
 )
 
 // WorkerQueue is one of the queues of NewMultiWorker.
@@ -67,6 +68,7 @@ type source struct {
 	queue  string
 	// prefix is the encoded start of each request.
 	prefix []byte
+	route  *transport.Route
 	seen   queueSeen
 	kinds  pollKinds
 	// Each queue has its own requests, so that one whose node is down does not hold up the others.
@@ -75,7 +77,7 @@ type source struct {
 }
 
 func (w *Worker) addSource(queue string, handler Handler) {
-	s := &source{worker: w, queue: queue, prefix: appendQueuePrefix(nil, w.client.opts.namespace, queue)}
+	s := &source{worker: w, queue: queue, route: w.client.newRoute(), prefix: appendQueuePrefix(nil, w.client.opts.namespace, queue)}
 	s.kinds.init(handler, &w.opts)
 	w.results.connect(s)
 	w.sources = append(w.sources, s)

@@ -40,6 +40,8 @@ type ack struct {
 	delay   time.Duration                // of a snoozed one
 	// stopped marks the release of a cancelled task. The server refuses it, but frees the task's slot.
 	stopped bool
+	// tried marks a completion that a poll may have delivered.
+	tried bool
 }
 
 // completion moves the result out of the job, which may be in memory for as long as any other of its poll.
@@ -137,7 +139,14 @@ func (r *results) start(base context.Context) (stop func()) {
 // completed, failed and release take a job's ending. The first two wait while
 // too many are on their way.
 func (r *results) completed(job *Job) {
-	r.take(&job.source.complete, completion(job), true)
+	q, a, jobs := &job.source.complete, completion(job), &r.worker.jobs
+	if !r.admit(q, true, a) {
+		return
+	}
+	// Riders are acknowledged late, which must not hold up the handlers.
+	if !jobs.riders.welcome.Load() || 2*r.unacknowledged() > r.worker.opts.MaxUnacknowledged || !jobs.ride(a) {
+		q.share.Submit(a, 1, a.size(), false)
+	}
 }
 
 func (r *results) failed(job *Job, err error) {
@@ -323,7 +332,7 @@ func (r *results) sort(q *resultQueue, acks []ack, errs []error, try int) (again
 	done := len(acks)
 	for i, err := range errs { // nil if all is well
 		switch {
-		case err == nil, try > 1 && q.repeated(err):
+		case err == nil, (try > 1 || acks[i].tried) && q.repeated(err):
 			continue
 		case errclass.Transient(err) && (try == 1 || time.Now().Before(acks[i].job.deadline)), try == 1 && r.worker.client.refusedFeature(err):
 			again = append(again, acks[i])
@@ -407,7 +416,7 @@ func (s *source) callComplete(ctx context.Context, acks []ack) ([]error, error) 
 // callTokens calls a method that takes lease tokens.
 func (s *source) callTokens(ctx context.Context, method string, request *tokensRequest) ([]error, error) {
 	response := itemsResponse{want: len(request.acks)}
-	err := s.worker.client.hot.Invoke(ctx, method, request, &response)
+	err := s.worker.client.invoke(ctx, s.route, method, request, &response)
 	return response.errs, err
 }
 

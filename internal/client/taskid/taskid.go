@@ -1,7 +1,11 @@
 package taskid
 
 import (
+	"encoding/binary"
+	"encoding/hex"
+	"math/bits"
 	"math/rand/v2"
+	"strings"
 	"sync/atomic"
 	"time"
 )
@@ -61,4 +65,16 @@ func putHex(dst []byte, v uint64) {
 		dst[i] = hexDigits[v&0xf]
 		v >>= 4
 	}
+}
+
+// Partition returns the partition, of n, to which servers send a task without a key. A wrong answer only costs a hop.
+func Partition(id string, n int) int {
+	raw, _ := hex.DecodeString(strings.ReplaceAll(id, "-", ""))
+	if len(raw) != 16 {
+		return 0
+	}
+	const golden = 0x9e3779b97f4a7c15
+	x := (binary.BigEndian.Uint64(raw) ^ bits.RotateLeft64(binary.BigEndian.Uint64(raw[8:]), 32)) * golden
+	partition, _ := bits.Mul64((x^x>>32)*golden, uint64(n))
+	return int(partition)
 }

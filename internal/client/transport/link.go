@@ -1,34 +1,19 @@
 package transport
 
 import (
-	"cmp"
 	"context"
-	"crypto/tls"
-	"errors"
-	"net"
 
 	"google.golang.org/grpc"
 
 	"github.com/switchyard-dev/switchyard/internal/net/link"
 )
 
-// SecureDial dials with TLS. A server or a proxy that does not choose link in the handshake is
-// not asked for it afterwards.
-func SecureDial(target string, source func() *tls.Config) func(context.Context) (net.Conn, error) {
-	return func(ctx context.Context) (net.Conn, error) {
-		d := tls.Dialer{Config: cmp.Or(source().Clone(), &tls.Config{})}
-		// HTTP/2 is there for those that know only gRPC: without it, they would end the handshake.
-		d.Config.NextProtos = []string{link.ALPN, "h2"}
-		c, err := d.DialContext(ctx, "tcp", target)
-		if err != nil {
-			return nil, err
-		}
-		if c.(*tls.Conn).ConnectionState().NegotiatedProtocol != link.ALPN {
-			c.Close()
-			return nil, link.ErrNotSpoken
-		}
-		return c, nil
+// invoke makes a call over link. r can be nil.
+func (r Renewal) invoke(ctx context.Context, c *link.Client, method string, args, reply any, opts []grpc.CallOption) error {
+	if r == nil {
+		return c.Invoke(ctx, method, args, reply, opts...)
 	}
+	return r(func() error { return c.Invoke(ctx, method, args, reply, opts...) })
 }
 
 // LinkOrGRPC makes calls over link, and over gRPC while whoever answers at the
@@ -39,14 +24,10 @@ type LinkOrGRPC struct {
 	Renewal Renewal // can be nil; gRPC has it as an interceptor
 }
 
-func (l *LinkOrGRPC) Invoke(ctx context.Context, method string, args, reply any, opts ...grpc.CallOption) (err error) {
-	if l.Renewal == nil {
-		err = l.Link.Invoke(ctx, method, args, reply, opts...)
-	} else {
-		err = l.Renewal(func() error { return l.Link.Invoke(ctx, method, args, reply, opts...) })
-	}
+func (l *LinkOrGRPC) Invoke(ctx context.Context, method string, args, reply any, opts ...grpc.CallOption) error {
+	err := l.Renewal.invoke(ctx, l.Link, method, args, reply, opts)
 	// Without a connection, gRPC waits for the server until the call's deadline.
-	if errors.Is(err, link.ErrNotSpoken) || errors.Is(err, link.ErrCannotConnect) {
+	if link.NotSent(err) {
 		return l.GRPC.Invoke(ctx, method, args, reply, opts...)
 	}
 	return err

@@ -1,6 +1,9 @@
 package transport
 
 import (
+	"net"
+	"net/url"
+	"slices"
 	"strings"
 
 	"google.golang.org/grpc/resolver"
@@ -40,4 +43,25 @@ func SplitTargets(target string) []string {
 		}
 	}
 	return out
+}
+
+// IsTCP reports whether a target is one "host:port".
+func IsTCP(target string) bool {
+	_, _, err := net.SplitHostPort(target)
+	return err == nil && !strings.Contains(target, "/")
+}
+
+// ResolverOf returns the resolver of a target that stands for several TCP addresses, or nil.
+func ResolverOf(target string) (resolver.Builder, resolver.Target) {
+	u, err := url.Parse(target)
+	if err != nil {
+		return nil, resolver.Target{}
+	}
+	switch parsed := (resolver.Target{URL: *u}); {
+	case u.Scheme == "dns":
+		return resolver.Get("dns"), parsed
+	case u.Scheme == ListScheme && !slices.ContainsFunc(SplitTargets(parsed.Endpoint()), func(a string) bool { return !IsTCP(a) }):
+		return ListResolver{}, parsed
+	}
+	return nil, resolver.Target{}
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -23,7 +22,7 @@ import (
 type ClientOptions struct {
 	// Dial connects to the server. It returns ErrNotSpoken if it learns on the way, as from a
 	// TLS handshake, that the server does not know this protocol. Required.
-	Dial func(context.Context) (net.Conn, error)
+	Dial Dialer
 	// Codec writes requests and reads responses. Required.
 	Codec encoding.CodecV2
 	// MaxMessage is the largest message in bytes, either way. Required.
@@ -47,6 +46,7 @@ type Client struct {
 	dialing chan struct{} // closed when the dial under way is over
 	failed  error         // why the last dial failed
 	retryAt time.Time     // when to dial again after ErrNotSpoken
+	pause   time.Duration // before that
 	conns   map[*clientConn]struct{}
 	closed  bool
 	wg      sync.WaitGroup
@@ -57,8 +57,8 @@ type Client struct {
 // dial, which none of them waits for, finds otherwise.
 var ErrNotSpoken = errors.New("link: the server does not speak this protocol")
 
-// notSpokenFor is how long ErrNotSpoken is believed.
-const notSpokenFor = 30 * time.Second
+// ErrNotSpoken is believed for a time that doubles between these.
+const notSpokenAtFirst, notSpokenFor = time.Second, 30 * time.Second
 
 // ErrCannotConnect says that nobody answers at the server's address. The error is an
 // Unavailable status as well.
@@ -148,7 +148,11 @@ func (c *Client) dial() {
 	x, err := c.connect(ctx)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.failed, c.retryAt = err, time.Now().Add(notSpokenFor)
+	// A server that is stopping or frozen looks the same as one that does not know the protocol.
+	if c.pause = min(max(2*c.pause, notSpokenAtFirst), notSpokenFor); !errors.Is(err, ErrNotSpoken) {
+		c.pause = 0
+	}
+	c.failed, c.retryAt = err, time.Now().Add(c.pause)
 	if c.closed {
 		if c.failed = errClosed; err == nil {
 			x.Close()
@@ -173,7 +177,7 @@ func (c *Client) connect(ctx context.Context) (*clientConn, error) {
 		return nil, &connectError{err}
 	}
 	stop := context.AfterFunc(ctx, func() { nc.Close() })
-	x := &clientConn{conn: newConn(nc, c.opts.MaxMessage), c: c, calls: map[uint64]*pendingCall{}, ended: make(chan struct{})}
+	x := &clientConn{conn: newConn(nc, c.opts.MaxMessage), c: c, calls: map[uint64]*pendingCall{}, ended: make(chan struct{}), drained: make(chan struct{})}
 	answer := make([]byte, len(Preface))
 	_, err = io.WriteString(nc, greeting)
 	if err == nil {
@@ -189,8 +193,8 @@ func (c *Client) connect(ctx context.Context) (*clientConn, error) {
 // clientConn is one connection of a client.
 type clientConn struct {
 	*conn
-	c     *Client
-	ended chan struct{}
+	c              *Client
+	ended, drained chan struct{}
 
 	authorized atomic.Pointer[string]      // what the server knows
 	ready      atomic.Pointer[pendingCall] // one that has ended, to be used again
@@ -418,8 +422,12 @@ func decodeError(b []byte) error {
 
 // drain lets no more calls begin here.
 func (x *clientConn) drain() {
-	x.c.live.CompareAndSwap(x, nil)
+	if x.c.live.CompareAndSwap(x, nil) {
+		close(x.drained)
+	}
 }
+
+func (x *clientConn) Drained() <-chan struct{} { return x.drained }
 
 // end answers all calls after the connection was lost.
 func (x *clientConn) end(err error) {

@@ -1,0 +1,103 @@
+package switchyard
+
+import (
+	"cmp"
+	"sync/atomic"
+	"time"
+
+	"github.com/switchyard-dev/switchyard/api"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+)
+
+// Completions ride on a poll that is about to leave, which saves a call and a sync. They never wait for one.
+
+const (
+	// rideWait is the longest wait of a poll with completions. They take effect at once, but are acknowledged only with its answer.
+	rideWait = 50 * time.Millisecond
+	// maxRiders fit into a poll, unless they have results.
+	maxRiders = 64
+	// A poll does not tell how long a round trip takes, so completions travel alone after this many rides.
+	ridesPerMeasure = 16
+)
+
+// riders are the completions for the next poll. The lock of dispatch guards all but welcome.
+type riders struct {
+	// welcome says that the server takes them, and that polls have been coming back soon.
+	welcome atomic.Bool
+	acks    []ack
+	bytes   int
+	// credit is how many polls can have some before the next measurement.
+	credit int
+}
+
+func (r *riders) wanted() bool { return r.credit > 0 && r.welcome.Load() }
+
+func (r *riders) take() []ack {
+	acks := r.acks
+	if r.acks, r.bytes = nil, 0; acks != nil {
+		r.credit--
+	}
+	return acks
+}
+
+// ride reports whether a poll will take the completion of a handler that is about to become free.
+func (d *dispatch) ride(a ack) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	r := &d.riders
+	if d.stopping || d.idlePollers == 0 || !r.wanted() || len(r.acks) >= maxRiders || r.bytes+a.size() > api.PollCompleteBytes {
+		return false
+	}
+	r.acks, r.bytes = append(r.acks, a), r.bytes+a.size()
+	if len(r.acks) == 1 {
+		d.room.Signal() // If that poller finds no room for tasks, it sends them alone.
+	}
+	return true
+}
+
+// expectsRiders reports whether a further poll should leave only with the next completion, because that is a matter of moments.
+// Another poll is at the server meanwhile, so a handler that is slow after all keeps no task waiting.
+func (d *dispatch) expectsRiders() bool {
+	tasks := d.running + d.waiting
+	return d.polls > 0 && d.riders.acks == nil && d.riders.wanted() && tasks > 0 && tasks <= maxRiders && d.busy < d.handled*d.roundTrip/4
+}
+
+// takesRiders reports whether the server is known to accept as many completions as a poll can have.
+func (f *facts) takesRiders() bool {
+	return f != nil && f.Limits.GetBatchItems() >= maxRiders && f.Limits.GetRequestBytes() >= 4*api.PollCompleteBytes && f.Has(featureCompleteAndPoll)
+}
+
+// ridersProto returns the field complete of a poll.
+func (s *source) ridersProto(acks []ack) *v1.CompleteTasksRequest {
+	if acks == nil {
+		return nil
+	}
+	request := &v1.CompleteTasksRequest{LeaseTokens: make([][]byte, len(acks)), AcceptExpired: s.worker.opts.AcceptExpired}
+	results := valueBytes(acks) > 0
+	for i, a := range acks {
+		if request.LeaseTokens[i] = a.token; results {
+			request.Results = append(request.Results, cmp.Or(cmp.Or(a.result, &Value{}).proto(), &v1.Value{}))
+		}
+	}
+	return request
+}
+
+// ridersBack takes the answer to the completions of a poll, which is nil if there was none, and repeats those that are still open.
+func (s *source) ridersBack(acks []ack, answer *itemsResponse) {
+	if r := &s.worker.results; answer != nil {
+		left := r.sort(&s.complete, acks, answer.errs, 1)
+		r.acknowledged(acks, left)
+		acks = left
+	}
+	for i := range acks {
+		acks[i].tried = true
+	}
+	s.completeAlone(acks)
+}
+
+// completeAlone sends completions that count as open already.
+func (s *source) completeAlone(acks []ack) {
+	for _, a := range acks {
+		s.complete.share.Submit(a, 1, a.size(), false)
+	}
+}
