@@ -144,6 +144,10 @@ type MatchingConfig struct {
 	// does not set one. 0 means 1 on a single node and
 	// matching.DefaultPartitions in a cluster.
 	Partitions int `yaml:"partitions"`
+	// Placement is how a new cluster chooses the owners of partitions: "master"
+	// or "ring". Empty means "master", unless Spread differs from its default.
+	// It has no effect once the store exists.
+	Placement string `yaml:"placement"`
 	// Spread places several partitions of a queue on consecutive nodes of the
 	// hash ring. It must be the same on all nodes of a cluster.
 	Spread SpreadConfig `yaml:"spread"`

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/switchyard-dev/switchyard/internal/matching/placement"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/shard/membership"
 )
@@ -138,6 +139,17 @@ func (c SpreadConfig) gradual() (routing.Gradual[int], error) {
 	return g, nil
 }
 
+// placement returns the placement of a new cluster.
+func (c MatchingConfig) placement() string {
+	switch {
+	case c.Placement != "":
+		return c.Placement
+	case c.Spread != SpreadConfig{Size: routing.DefaultBatchSize}:
+		return placement.ByRing
+	}
+	return placement.ByMaster
+}
+
 // clustered says that the node is part of a cluster.
 func (c Config) clustered() bool { return c.Cluster.ID != "" }
 
@@ -160,6 +172,9 @@ func (c Config) roles() (r membership.Role) {
 func (c Config) validateCluster() error {
 	if _, err := c.Matching.Spread.gradual(); err != nil {
 		return fmt.Errorf("matching.spread.%w", err)
+	}
+	if p := c.Matching.placement(); p != placement.ByMaster && p != placement.ByRing {
+		return fmt.Errorf("matching.placement: must be master or ring, not %q", p)
 	}
 	if r := c.Rebalancer; !(r.Threshold > 0) || r.MaxSending < 1 || r.MaxReceiving < 1 || r.MaxSendingBytes < 1 || !(r.BusyShare > 0 && r.BusyShare <= 1) {
 		return errors.New("rebalancer: threshold must be more than 0, max_sending, max_receiving and max_sending_bytes at least 1, and busy_share more than 0 and at most 1")

@@ -62,6 +62,7 @@ func (c Config) nodeOptions() (o node.Options, err error) {
 	if c.Durability == DurabilityInterval {
 		o.Engine.Durability = raftengine.Interval
 	}
+	o.Placement = c.Matching.placement()
 	o.Spread, _ = c.Matching.Spread.gradual() // Validate has checked it.
 	if o.Postgres, err = c.database(); err != nil {
 		return o, err

@@ -70,6 +70,7 @@ type Options struct {
 	MaxConns    int
 	MemoryBytes int64
 	Spread      routing.Gradual[int]
+	Placement   string // of a store that this node creates
 	RootKey     string
 	// The node fills in the fields of these that refer to its other parts.
 	Gossip   membership.Options

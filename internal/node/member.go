@@ -173,7 +173,7 @@ func openMember(ctx context.Context, p Prepared, reg prometheus.Registerer) (_ C
 	}
 	operators, err := admin.New(admin.Options{
 		Router: n.Router, Members: n.Members, ClusterID: c.ClusterID, Forget: t.forget, Internal: functions.Internal, Logger: logger,
-		RepairQueue: n.RepairQueue, Level: &n.level, Created: n.upgrades.BeginAtNewest,
+		RepairQueue: n.RepairQueue, Level: &n.level, Created: n.upgrades.BeginAtNewest, Placement: c.Placement,
 	})
 	if err != nil {
 		return nil, err
@@ -206,6 +206,7 @@ func openMember(ctx context.Context, p Prepared, reg prometheus.Registerer) (_ C
 			n.looking.Go(func() { n.watchNamesake(look) })
 			n.looking.Go(func() { n.watchRivals(look) })
 		}
+		n.looking.Go(func() { n.copyPlacement(look) })
 		n.looking.Go(func() { n.dropStaleBuckets(look) })
 		n.looking.Go(func() { n.watchRemoval(look, lift) })
 	}
@@ -327,7 +328,7 @@ func (n *Member) join(ctx context.Context, known *knownNodes, security transport
 
 // openQueues opens the frontend's backend and, on a matching node, the partitions.
 func (n *Member) openQueues(security transport, reg prometheus.Registerer) (err error) {
-	n.peers, err = peers.New(peers.Options{Members: n.Members, DialOptions: append(gateway.PeerDialOptions(), security.dial...), BatchSize: n.config.Spread, Logger: n.logger})
+	n.peers, err = peers.New(peers.Options{Members: n.Members, Router: n.Router, DialOptions: append(gateway.PeerDialOptions(), security.dial...), BatchSize: n.config.Spread, Logger: n.logger})
 	if err != nil {
 		return err
 	}
@@ -335,7 +336,7 @@ func (n *Member) openQueues(security transport, reg prometheus.Registerer) (err 
 		Name: "switchyard_cluster_spread_differs",
 		Help: "Number of matching nodes that place partitions differently than this one, because matching.spread is not the same.",
 	}, func() float64 { return float64(n.peers.Disagreeing()) }))
-	if err != nil {
+	if err = cmp.Or(err, reg.Register(n.placementMetric())); err != nil {
 		return fmt.Errorf("cannot register the cluster metrics: %w", err)
 	}
 	o := n.config.Matching
@@ -356,7 +357,7 @@ func (n *Member) openQueues(security transport, reg prometheus.Registerer) (err 
 	n.Queues, n.Explainer = n.engine.Queues, n.engine.Explainer
 	n.quotas.Start(n.Router, n.engine.Queues)
 	n.peers.Attach(n.engine)
-	gateway.RegisterPartitions(n.grpc, n.engine, n.config.MemoryBytes, n.logger)
+	gateway.RegisterPartitions(n.grpc, peers.Relay{Partitions: n.engine, Peers: n.peers}, n.config.MemoryBytes, n.logger)
 	return nil
 }
 
@@ -404,6 +405,10 @@ func (n *Member) Reconfigure(c Settings) {
 // Stop lets the other nodes take over first.
 func (n *Member) Stop(ctx context.Context) error {
 	n.stops.stopping.Store(true)
+	// If the node drained first, its partitions would move twice: to the ring, and then to the next master.
+	if n.Storage != nil && n.peers.OwnsAsMaster() {
+		n.handOver(ctx)
+	}
 	var errs []error
 	if a := n.config.Gossip.Align; a > 0 {
 		errs = append(errs, n.Members.Drain(ctx, time.Now().Add(a)))

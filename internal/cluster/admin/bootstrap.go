@@ -56,6 +56,9 @@ func (s *Service) BootstrapCluster(ctx context.Context, req *v1.BootstrapCluster
 			if p.Done {
 				continue
 			}
+			if empty {
+				p.Placement = s.firstPlacement()
+			}
 			if err := s.make(ctx, p, setNames{listed: names}); err != nil {
 				return nil, fmt.Errorf("replica set %s was not created; run the same command again to continue: %w", p.Name, err)
 			}
@@ -213,7 +216,7 @@ func (s *Service) make(ctx context.Context, p Planned, names setNames) (err erro
 	req := &v1.BootstrapStorageRequest{
 		ClusterId: s.clusterID, BucketCount: s.router.BucketCount(), ReplicaSet: p.Name, Weight: p.Weight, Drained: p.Weight == 0,
 		Buckets: rangesOf(spansOf(slices.Clone(p.Buckets))), Members: p.message().GetMembers(),
-		ReplicaSets: names.listed, RemovedReplicaSets: names.removed, Generations: names.generations,
+		ReplicaSets: names.listed, RemovedReplicaSets: names.removed, Generations: names.generations, Placement: p.Placement,
 	}
 	call := pace.Call{Retrier: s.retrier}
 	defer func() { call.End(err) }()

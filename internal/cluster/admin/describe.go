@@ -207,6 +207,9 @@ func (s *Service) DescribeCluster(ctx context.Context, _ *v1.DescribeClusterRequ
 		if s.members != nil {
 			resp.Self = s.members.Self().Name
 		}
+		if rule, known := s.router.Placement(); known {
+			resp.Placement = describePlacement(rule, time.Now())
+		}
 		byName := map[string]*v1.ClusterNode{}
 		for _, n := range s.nodes() {
 			byName[n.Name] = clusterNode(n, time.Now())

@@ -141,6 +141,7 @@ func (s *Service) createStore(ctx context.Context, nodes []membership.Node, own 
 			}
 		}
 		s.created(ctx)
+		plans[0].Placement = s.firstPlacement()
 	}
 	if err := s.make(ctx, plans[0], setNames{listed: []string{firstSet}}); err != nil {
 		return err

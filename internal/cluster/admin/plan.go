@@ -50,6 +50,8 @@ type Planned struct {
 	Buckets []shard.BucketID
 	// Done: it is made already.
 	Done bool
+	// Placement is the first rule of a new store, or nil.
+	Placement *v1.PlacementRule
 }
 
 // group puts the nodes with storage together by their replica sets, and checks that they can be

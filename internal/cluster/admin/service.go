@@ -43,6 +43,8 @@ type Options struct {
 	Level *feature.Gate
 	// Created, if not nil, is called when the store of a cluster has been created.
 	Created func(context.Context)
+	// Placement is that of a store which this node creates: placement.ByMaster or placement.ByRing. If it is empty, none is stored.
+	Placement string
 	// Logger takes what was changed. Default: nothing.
 	Logger *slog.Logger
 }
@@ -62,6 +64,7 @@ type Service struct {
 	repair    RepairFunc
 	level     *feature.Gate
 	created   func(context.Context)
+	placement string
 	log       *slog.Logger
 	journal   journal
 
@@ -80,7 +83,7 @@ func New(o Options) (*Service, error) {
 		o.Forget = func(string) {}
 	}
 	return &Service{router: o.Router, members: o.Members, clusterID: o.ClusterID, forget: o.Forget, internal: o.Internal, repair: o.RepairQueue, log: o.Logger,
-		level: o.Level, created: o.Created,
+		level: o.Level, created: o.Created, placement: o.Placement,
 		retrier:     o.Router.Retries().Doubling("admin", retryPause, retryPause),
 		sendRetrier: o.Router.Retries().Doubling("admin", sendPause, sendPause)}, nil
 }

@@ -17,8 +17,7 @@ func (t *Table) janitor() {
 	defer close(t.janitorDone)
 	ticker := time.NewTicker(min(max(t.options.IdleTime/10, time.Millisecond), 30*time.Second))
 	defer ticker.Stop()
-	settled := time.NewTimer(time.Hour)
-	defer settled.Stop()
+	var settled <-chan time.Time
 	moved := 0 // rounds that have yet to look for partitions with a new owner
 	for {
 		select {
@@ -37,8 +36,12 @@ func (t *Table) janitor() {
 			moved = max(moved-1, 0)
 		case <-t.changed:
 			moved = 2 // The first may come before the new owners know.
-			settled.Reset(t.options.OwnershipDelay)
-		case <-settled.C:
+			// A rebalancing brings one change after another, and polls must not wait for its end.
+			if settled == nil {
+				settled = time.After(t.options.OwnershipDelay)
+			}
+		case <-settled:
+			settled = nil
 			t.unloadNotOwned()
 		}
 	}
@@ -47,6 +50,11 @@ func (t *Table) janitor() {
 // OwnershipChanged reports that Options.Owns may answer differently now.
 func (t *Table) OwnershipChanged() {
 	t.alarms.Rescan()
+	t.PartitionsMoved()
+}
+
+// PartitionsMoved is the cheap part of OwnershipChanged. It lets go of partitions, but does not search the store for new ones.
+func (t *Table) PartitionsMoved() {
 	// A partition may belong to this node again before it is unloaded, so the doubt is recorded at once.
 	for _, e := range t.snapshot() {
 		if !t.Owns(e.ID()) {

@@ -3,10 +3,11 @@
 // MatchingService over gRPC, with a server for the partitions of an engine, and a client that has
 // the same interface as an engine.
 //
-// Package routing determines the owner of a partition from the active matching nodes in this node's
-// view. The ring and the connections are kept in a snapshot, which is replaced when the view
-// changes and read without a lock. The engine is notified of each change, and every second while
-// the batch size is being changed.
+// A partition belongs to the master of its bucket if the rule of that replica set says so, and the
+// master is an active matching node (seats.go). Otherwise package routing finds it on the ring.
+// Seats, ring and connections are kept in a snapshot, which is replaced on news from gossip or the
+// router, and read without a lock. The engine is notified of each change, but searches the store only
+// once a second while buckets move. A [Relay] serves callers that know only the ring.
 //
 // Connections to a node that has left are closed after a delay, so that its last answers can
 // arrive. If the node returns before that, they are used again. The delay is short if gossip no

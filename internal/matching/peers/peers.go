@@ -19,6 +19,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/shard/membership"
 	"github.com/switchyard-dev/switchyard/internal/shard/membership/ring"
+	"github.com/switchyard-dev/switchyard/internal/shard/router"
 )
 
 const (
@@ -26,7 +27,7 @@ const (
 	// lostDelay replaces CloseDelay for a node that gossip no longer lists. It may be frozen or cut off, and the calls
 	// that wait for it go to the new owners only when its connection is closed.
 	lostDelay = time.Second
-	// settleEvery is how often the engine is told while the batch size changes.
+	// settleEvery is how often the engine is told while the batch size changes, or buckets move.
 	settleEvery = time.Second
 )
 
@@ -34,6 +35,8 @@ const (
 type Options struct {
 	// Members are the nodes of the cluster. Required. Close Peers before it.
 	Members *membership.Membership
+	// Router knows the masters and their placement rules. Without it, the ring places all partitions.
+	Router *router.Router
 	// DialOptions are for connections to other nodes. Required: they say at least which
 	// credentials are used. Connecting is tried again at most 5 s apart.
 	DialOptions []grpc.DialOption
@@ -50,6 +53,7 @@ type Options struct {
 type Engine interface {
 	v1.MatchingServiceServer
 	OwnershipChanged()
+	PartitionsMoved()
 }
 
 // Peers finds the owners of partitions in a cluster. All methods may be called from any
@@ -80,8 +84,10 @@ var (
 
 // snapshot is what an owner is found with. It never changes.
 type snapshot struct {
-	ready  bool // this node knows the cluster
+	ready  bool     // this node knows the cluster
+	active []string // the matching nodes, which are on the ring
 	ring   *ring.Ring
+	seats  seats
 	links  map[string]*link // by the names of nodes; not of this one
 	silent []string
 }
@@ -113,14 +119,17 @@ func New(o Options) (*Peers, error) {
 	if o.Logger == nil {
 		o.Logger = slog.Default()
 	}
+	o.DialOptions = append(slices.Clip(o.DialOptions), grpc.WithChainUnaryInterceptor(markAsNode))
 	p := &Peers{
 		o: o, self: o.Members.Self().Name, log: o.Logger,
 		links: map[string]*link{}, setSilent: make(chan []string), stop: make(chan struct{}), done: make(chan struct{}),
 	}
 	sub := o.Members.Subscribe(membership.Matching)
 	<-sub.C() // for what is seen now
+	p.now.Store(new(snapshot))
+	news := p.storeNews()
 	p.refresh(time.Now())
-	go p.run(sub)
+	go p.run(sub, news)
 	return p, nil
 }
 
@@ -163,7 +172,7 @@ func (p *Peers) Owner(id routing.Partition) (v1.MatchingServiceServer, bool, err
 	if l, ok := s.links[name]; ok {
 		return l.client, false, nil
 	}
-	if slices.Contains(s.silent, name) {
+	if slices.Contains(s.silent, name) || !slices.Contains(s.active, name) {
 		return nil, false, notReady(id, fmt.Sprintf("its owner %q does not answer", name))
 	}
 	return nil, false, notReady(id, fmt.Sprintf("its owner %q does not publish an address for other nodes", name))
@@ -180,10 +189,18 @@ func (p *Peers) OwnerName(id routing.Partition) string {
 	return name
 }
 
+// OwnsAsMaster reports whether this node owns partitions because it is a master.
+func (p *Peers) OwnsAsMaster() bool {
+	return slices.ContainsFunc(p.now.Load().seats.list, func(s seat) bool { return s.node == p.self })
+}
+
 // owner is the name of the node that owns a partition.
 func (p *Peers) owner(s *snapshot, id routing.Partition) (string, error) {
 	if !s.ready {
 		return "", notReady(id, "this node has not reached the cluster yet")
+	}
+	if master := s.seats.owner(id); master != "" {
+		return master, nil
 	}
 	at := id
 	batch := p.o.BatchSize.New
@@ -202,35 +219,53 @@ func notReady(id routing.Partition, why string) error {
 		"partition %v is not available: %s", id, why)
 }
 
-// run follows the membership.
-func (p *Peers) run(sub *membership.Subscription) {
+// storeNews has the channels that are closed when masters change, and when buckets move.
+type storeNews struct{ masters, buckets <-chan struct{} }
+
+func (p *Peers) storeNews() storeNews {
+	if r := p.o.Router; r != nil {
+		return storeNews{r.Changed(), r.Rerouted()}
+	}
+	return storeNews{}
+}
+
+// run follows the membership and the masters.
+func (p *Peers) run(sub *membership.Subscription, news storeNews) {
 	defer close(p.done)
 	defer p.closeAll()
 	defer sub.Close()
 	joined := p.o.Members.Joined()
-	closing, settling := time.NewTimer(time.Hour), time.NewTimer(time.Hour)
-	defer closing.Stop()
-	defer settling.Stop()
+	settling := time.After(p.untilSettling(time.Now()))
+	var rescan <-chan time.Time // set while the engine has yet to look into buckets that have moved
 	for {
-		closing.Reset(p.closeGone(time.Now()))
-		settling.Reset(p.untilSettling(time.Now()))
+		old, changed := p.now.Load(), false
 		select {
 		case <-p.stop:
 			return
 		case <-sub.C():
-			p.refresh(time.Now())
+			changed = true
 		case <-joined:
-			joined = nil
-			p.refresh(time.Now())
+			changed, joined = true, nil
+		case <-settling:
+			changed, settling = true, time.After(p.untilSettling(time.Now()))
+		case <-rescan:
+			changed, rescan = true, nil
 		case p.silent = <-p.setSilent:
-			p.refresh(time.Now())
-			continue
-		case <-closing.C:
-			continue
-		case <-settling.C:
+		case <-news.masters:
+		case <-news.buckets:
+		case <-time.After(min(p.closeGone(time.Now()), old.seats.validFor)):
 		}
-		if e := p.here.Load(); e != nil {
+		news = p.storeNews() // before the state is read, so that no change is missed
+		p.refresh(time.Now())
+		switch e, shift := p.here.Load(), p.now.Load().seats.since(&old.seats, p.self); {
+		case e == nil:
+		case changed || shift == reseated:
 			(*e).OwnershipChanged()
+		case shift != unmoved:
+			(*e).PartitionsMoved()
+			if shift == movedHere && rescan == nil {
+				rescan = time.After(settleEvery)
+			}
 		}
 	}
 }
@@ -241,7 +276,7 @@ func (p *Peers) untilSettling(now time.Time) time.Duration {
 	g := p.o.BatchSize
 	switch {
 	case g.Old == g.New || now.After(g.End.Add(settleEvery)): // the last time was after its end
-		return 24 * time.Hour
+		return never
 	case now.Before(g.Start):
 		return g.Start.Sub(now) + settleEvery
 	}
@@ -251,21 +286,23 @@ func (p *Peers) untilSettling(now time.Time) time.Duration {
 // refresh makes the snapshot anew.
 func (p *Peers) refresh(now time.Time) {
 	nodes := p.o.Members.View().Active(membership.Matching)
-	s := &snapshot{links: make(map[string]*link, len(nodes)), silent: p.silent}
+	s := &snapshot{links: make(map[string]*link, len(nodes))}
+	for _, n := range nodes {
+		s.active = append(s.active, n.Name)
+	}
+	p.place(s, now)
 	select {
 	case <-p.o.Members.Joined():
 		s.ready = true
 	default:
 	}
 	p.compare(nodes, now)
-	names := make([]string, 0, len(nodes))
 	here := map[string]bool{}
 	for _, n := range nodes {
-		names = append(names, n.Name)
 		if n.Name == p.self || n.InternalAddress == "" {
 			continue
 		}
-		if slices.Contains(p.silent, n.Name) {
+		if slices.Contains(s.silent, n.Name) {
 			if l := p.links[n.InternalAddress]; l != nil {
 				p.close(n.InternalAddress, l)
 			}
@@ -287,8 +324,22 @@ func (p *Peers) refresh(now time.Time) {
 			l.gone = now
 		}
 	}
-	s.ring = ring.New(names)
 	p.now.Store(s)
+}
+
+// place fills in what decides among the active nodes of a new snapshot.
+func (p *Peers) place(s *snapshot, now time.Time) {
+	old := p.now.Load()
+	if s.ring = old.ring; s.ring == nil || !slices.Equal(s.active, old.active) {
+		s.ring = ring.New(s.active)
+	}
+	var sets []router.Mastership
+	var ofBucket []int32
+	if p.o.Router != nil {
+		sets, ofBucket = p.o.Router.Masters()
+	}
+	s.seats = old.seats.next(sets, ofBucket, s.active, now)
+	s.silent = slices.Concat(p.silent, s.seats.silent)
 }
 
 // compare logs which nodes place partitions differently. Calls for these partitions wander between nodes that do not take
@@ -340,7 +391,7 @@ func connect(address string, dialOptions []grpc.DialOption) (*link, error) {
 // closeGone closes the connections whose time has come and returns how long until the
 // next.
 func (p *Peers) closeGone(now time.Time) time.Duration {
-	wait := 24 * time.Hour
+	wait := never
 	for address, l := range p.links {
 		if l.gone.IsZero() {
 			continue

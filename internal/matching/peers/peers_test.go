@@ -62,6 +62,8 @@ type counter struct {
 
 func (c *counter) OwnershipChanged() { c.told.Add(1) }
 
+func (*counter) PartitionsMoved() {}
+
 func node(name string, change ...func(*membership.Node)) membership.Node {
 	n := membership.Node{Name: name, Roles: membership.Matching, InternalAddress: "127.0.0.1:1" + name}
 	for _, c := range change {

@@ -22,21 +22,20 @@ type Partition struct {
 // "/number" behind it for the others, and with "@worker" for a sticky queue. Names
 // can't contain a colon, so keys never collide.
 func (p Partition) Key() string {
-	var b strings.Builder
-	b.Grow(len(p.Namespace) + len(p.Queue) + len(p.Sticky) + 12)
-	b.WriteString(p.Namespace)
-	b.WriteByte(':')
-	b.WriteString(p.Queue)
-	b.WriteString(":task")
+	var room [256]byte
+	return string(p.appendKey(room[:0]))
+}
+
+func (p Partition) appendKey(b []byte) []byte {
+	b = append(append(b, p.Namespace...), ':')
+	b = append(append(b, p.Queue...), ":task"...)
 	switch {
 	case p.Sticky != "":
-		b.WriteByte('@')
-		b.WriteString(p.Sticky)
+		b = append(append(b, '@'), p.Sticky...)
 	case p.Number != 0:
-		b.WriteByte('/')
-		b.WriteString(strconv.Itoa(int(p.Number)))
+		b = strconv.AppendInt(append(b, '/'), int64(p.Number), 10)
 	}
-	return b.String()
+	return b
 }
 
 // ParseKey is the inverse of Key.
@@ -72,8 +71,11 @@ func (p Partition) Sibling(n int32) Partition {
 	return Partition{Namespace: p.Namespace, Queue: p.Queue, Number: n}
 }
 
-// Hash is the 32-bit hash of the key; it decides the bucket.
-func (p Partition) Hash() uint32 { return keyspace.HashString(p.Key()) }
+// Hash is the 32-bit hash of the key; it decides the bucket. It does not allocate for names of usual length.
+func (p Partition) Hash() uint32 {
+	var room [256]byte
+	return keyspace.HashShort(p.appendKey(room[:0]))
+}
 
 func (p Partition) String() string {
 	if p.Sticky != "" {

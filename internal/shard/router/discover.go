@@ -285,6 +285,9 @@ func (r *Router) hearMaster(s *replicaSet, m *member, resp *v1.DiscoverResponse)
 	if s.master.Load() != m {
 		return false
 	}
+	if resp.GetMaster() == m.ID {
+		s.confirm(m, resp.GetPlacement())
+	}
 	s.metadataIs(resp.GetMetadataSum())
 	s.noRoom.Store(resp.GetNoRoom())
 	return true

@@ -31,6 +31,7 @@
 //	notifier.go, majority.go            waiting for news, and not waiting without a majority
 //	topology.go, set.go, member.go      replica sets and their members
 //	discover.go, routes.go              finding buckets, and references that keep them in place
+//	masters.go                          who leads each bucket, for the placement of partitions
 //	sync.go                             waiting for replicas, and measuring their lag
 //	info.go, alerts.go, functions.go    the state of the cluster, and what is wrong with it
 //	admin.go, split.go, remains.go      administration, doubling the buckets, and what is left of a replica set

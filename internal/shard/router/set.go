@@ -45,6 +45,9 @@ type replicaSet struct {
 	group      string    // of the master; term counts only within it
 	generation uint64    // the latest that a member has reported
 	metadata   uint64    // the last MetadataSum of the master
+	// See Mastership.
+	confirmed string
+	placement *v1.PlacementRule
 
 	registry *balance.Registry // may be nil
 	all      *balance.Balancer

@@ -112,6 +112,9 @@ func (s *Storage) applyMetadata(tx *Tx, args []byte) error {
 			return nil // a newer request has been here
 		}
 	}
+	if name == metaPlacement && parsePlacement(text).GetVersion() <= s.Placement().GetVersion() {
+		return nil
+	}
 	if name == metaRestore && restoreStep(text) <= restoreStep(s.metadata.get(name)) {
 		return nil
 	}
@@ -263,6 +266,10 @@ func (s *Storage) BootstrapReplicaSet(ctx context.Context, req *v1.BootstrapStor
 		if err := s.SetWeight(ctx, w); err != nil {
 			return err
 		}
+	}
+	// The rule comes before the buckets, so that no partition starts out on the wrong node.
+	if err := s.beginPlacement(ctx, req.GetPlacement()); err != nil {
+		return err
 	}
 	if err := s.makeBuckets(ctx, req.GetBuckets()); err != nil {
 		return err

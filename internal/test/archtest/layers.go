@@ -70,7 +70,7 @@ var queues = Order{In: "internal", Layers: []string{
 	"matching/bulk",
 	"matching/depend matching/keygate matching/unique matching/search matching/schedules matching/meter matching/alarm",
 	"matching/rows",
-	"matching/routing matching/allowance matching/slots matching/keyhome matching/bound matching/delivery matching/scaling matching/schedules/cron",
+	"matching/routing matching/placement matching/allowance matching/slots matching/keyhome matching/bound matching/delivery matching/scaling matching/schedules/cron",
 	"diagnose/finding diagnose/errorgroup",
 }}
 

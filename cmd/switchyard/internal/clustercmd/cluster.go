@@ -25,7 +25,8 @@ commands to any node. See docs/operations.md.`,
   switchyard cluster add-set store-4 --members 3`,
 	}
 	return cli.AsGroup(c, newClusterInitCommand(a), newClusterInitNodeCommand(a), newClusterRenewCommand(a), newClusterReinitCommand(a), newClusterMembersCommand(a),
-		newClusterBootstrapCommand(a), newClusterAddSetCommand(a), newClusterRemoveSetCommand(a), newClusterUpgradeCommand(a))
+		newClusterBootstrapCommand(a), newClusterAddSetCommand(a), newClusterRemoveSetCommand(a), newClusterUpgradeCommand(a),
+		newClusterStatusCommand(a), newClusterPlacementCommand(a))
 }
 
 type nodeView struct {
@@ -73,6 +74,32 @@ master, replica, none (not added yet), starting, failed or unreachable.`,
 	}
 }
 
+func newClusterStatusCommand(a *cli.App) *cobra.Command {
+	return &cobra.Command{
+		Use:   "status",
+		Short: "Show the nodes, the feature level and the placement",
+		Long: `List the nodes as "switchyard cluster members" does, followed by the feature
+level and the placement of partitions.`,
+		Example: `  switchyard cluster status`,
+		Args:    cli.ExactArgs(),
+		RunE: func(c *cobra.Command, _ []string) error {
+			resp, err := a.Cluster().DescribeCluster(c.Context(), &v1.DescribeClusterRequest{})
+			if err != nil {
+				return err
+			}
+			if err := printNodes(a, resp); err != nil || a.JSON() || resp.GetLevel() == 0 {
+				return err
+			}
+			summary := fmt.Sprintf("The feature level is %d", resp.GetLevel())
+			if v := viewPlacement(resp.GetPlacement()); v != nil {
+				summary += ", and " + v.String()
+			}
+			_, err = fmt.Fprintf(a.Stdout, "\n%s.\n", summary)
+			return err
+		},
+	}
+}
+
 func printNodes(a *cli.App, resp *v1.DescribeClusterResponse) error {
 	for _, text := range resp.GetWarnings() {
 		fmt.Fprintln(a.Stderr, "Warning: "+cli.Printable(text, 1000))
@@ -88,7 +115,7 @@ func printNodes(a *cli.App, resp *v1.DescribeClusterResponse) error {
 			events = append(events, eventView{cli.ViewTime(e.GetTime()), e.GetKind(), e.GetText()})
 		}
 		return a.PrintJSON(map[string]any{"cluster_id": resp.GetClusterId(), "bucket_count": resp.GetBucketCount(), "answered_by": resp.GetSelf(), "nodes": nodes, "events": events,
-			"level": resp.GetLevel(), "newest_level": resp.GetNewestLevel()})
+			"level": resp.GetLevel(), "newest_level": resp.GetNewestLevel(), "placement": viewPlacement(resp.GetPlacement())})
 	}
 	t := a.NewTable("NODE", "STATE", "ROLES", "REPLICA SET", "MEMBER", "ZONE", "PUBLIC", "INTERNAL", "VERSION")
 	for _, n := range resp.GetNodes() {

@@ -149,6 +149,7 @@ It is safe to run the command again.`,
 					_, err = fmt.Fprintf(a.Stdout, "the feature level is already %d\n", v.Level)
 				default:
 					_, err = fmt.Fprintf(a.Stdout, "raised the feature level from %d to %d\n", v.PreviousLevel, v.Level)
+					suggestPlacement(a, c)
 				}
 				return err
 			})

@@ -255,3 +255,9 @@ func (s *Server) SetRebalancer(ctx context.Context, req *v1.SetRebalancerRequest
 		return &v1.SetRebalancerResponse{}, s.storage.SetRebalancing(ctx, req.GetOn(), req.GetVersion())
 	})
 }
+
+func (s *Server) RecordPlacement(ctx context.Context, req *v1.RecordPlacementRequest) (*v1.RecordPlacementResponse, error) {
+	return admin(ctx, s, func(ctx context.Context) (*v1.RecordPlacementResponse, error) {
+		return &v1.RecordPlacementResponse{}, s.storage.RecordPlacement(ctx, req.GetRule())
+	})
+}

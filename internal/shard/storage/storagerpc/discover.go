@@ -117,6 +117,7 @@ func (w *watcher) look() (*v1.DiscoverResponse, bool) {
 		return resp, news
 	}
 	resp.MetadataSum, resp.NoRoom = s.storage.MetadataSum(), s.storage.NoRoom()
+	resp.Placement = s.storage.Placement() // The sum covers it.
 	news = news || resp.GetMetadataSum() != w.metadata || resp.GetNoRoom() != w.noRoom
 	w.metadata, w.noRoom = resp.GetMetadataSum(), resp.GetNoRoom()
 	if w.told == nil {

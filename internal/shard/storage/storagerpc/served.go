@@ -89,6 +89,8 @@ type Storage interface {
 	// knows, and its number.
 	Rebalancing() (on bool, version uint64)
 	SetRebalancing(ctx context.Context, on bool, version uint64) error
+	Placement() *v1.PlacementRule
+	RecordPlacement(ctx context.Context, rule *v1.PlacementRule) error
 
 	// The members of the replica set, and whether their rows are the same.
 	Members() []*v1.StorageMember
