@@ -27,6 +27,7 @@ runtimes: $(TYPESCRIPT)/dist/cjs/index.js ## The producer's part of that suite o
 # them when it is empty. BESIDE=2 runs two clusters side by side; PAGE=docs/reliability.md puts the figures there.
 # DELIVER is how soon after the faults all tasks must have been delivered; a busy machine needs more.
 # ENGINE=postgres puts the clusters on PostgreSQL, and ENGINE=pgbouncer reaches that through PgBouncer.
+# PLACEMENT=ring starts the clusters on the hash ring.
 SEED     ?= $(shell date +%s)
 DURATION ?= 2m
 RUNS     ?= 1
@@ -35,6 +36,7 @@ DELIVER  ?= 10s
 SCENARIO ?=
 ENGINE   ?= raft
 PAGE     ?=
+PLACEMENT ?= master
 
 .PHONY: chaos
 chaos: ## Everything under faults: the store, and RUNS runs of each SCENARIO on real processes; tells figures
@@ -42,13 +44,16 @@ ifneq ($(or $(filter store,$(SCENARIO)),$(if $(SCENARIO),,all)),)
 	$(GO) test -count=1 -timeout 0 -v -run '_long$$' ./internal/test/chaos -seed $(SEED) -duration $(DURATION)
 endif
 ifneq ($(or $(filter-out store,$(SCENARIO)),$(if $(SCENARIO),,all)),)
-	$(GO) run ./internal/test/faults -engine $(ENGINE) -seed $(SEED) -runs $(RUNS) -beside $(BESIDE) -deliver $(DELIVER) -page "$(PAGE)" $(filter-out store,$(SCENARIO))
+	$(GO) run ./internal/test/faults -placement $(PLACEMENT) -engine $(ENGINE) -seed $(SEED) -runs $(RUNS) -beside $(BESIDE) -deliver $(DELIVER) -page "$(PAGE)" $(filter-out store,$(SCENARIO))
+endif
+ifeq ($(SCENARIO)$(PLACEMENT)$(ENGINE),masterraft)
+	$(GO) run ./internal/test/faults -placement ring -seed $(SEED) -runs $(RUNS) -beside $(BESIDE) -deliver $(DELIVER) kill stale ties
 endif
 
 .PHONY: postgres
 postgres: ## The scenarios of make chaos that apply to PostgreSQL, and its own: directly, and through PgBouncer
-	$(GO) run ./internal/test/faults -engine postgres -seed $(SEED) -runs $(RUNS) -beside $(BESIDE) -deliver $(DELIVER) $(SCENARIO)
-	$(GO) run ./internal/test/faults -engine pgbouncer -seed $(SEED) -runs $(RUNS) -beside $(BESIDE) -deliver $(DELIVER) $(SCENARIO)
+	$(GO) run ./internal/test/faults -placement $(PLACEMENT) -engine postgres -seed $(SEED) -runs $(RUNS) -beside $(BESIDE) -deliver $(DELIVER) $(SCENARIO)
+	$(GO) run ./internal/test/faults -placement $(PLACEMENT) -engine pgbouncer -seed $(SEED) -runs $(RUNS) -beside $(BESIDE) -deliver $(DELIVER) $(SCENARIO)
 
 .PHONY: mutants
 mutants: ## Put known faults back, one at a time: the scenarios must catch each within ten runs

@@ -31,6 +31,7 @@ type cluster struct {
 	buckets int // bucket_count in the configuration of new nodes
 
 	engine    string // see -engine
+	placement string // see -placement
 	databases []*database
 }
 

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/switchyard-dev/switchyard/internal/matching/placement"
 	"github.com/switchyard-dev/switchyard/internal/test/harness"
 	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
@@ -17,7 +18,7 @@ import (
 // tasks are delivered, which here depends on what else the machine has to do.
 func TestScenarios_short(t *testing.T) {
 	tier.Declare(t, tier.Process)
-	o := options{engine: onRaft, seed: 1, runs: 1, beside: 2, lasts: 4 * time.Second, soon: waitLimit, dir: t.ArtifactDir(), program: harness.Program(t)}
+	o := options{engine: onRaft, placement: placement.ByMaster, seed: 1, runs: 1, beside: 2, lasts: 4 * time.Second, soon: waitLimit, dir: t.ArtifactDir(), program: harness.Program(t)}
 	var out strings.Builder
 	right, err := o.run(t.Context(), &out, []string{"kill", "repeat", "stale"})
 	t.Log(out.String())

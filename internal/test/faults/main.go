@@ -18,6 +18,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/switchyard-dev/switchyard/internal/matching/placement"
 	"github.com/switchyard-dev/switchyard/internal/test/harness"
 )
 
@@ -35,6 +36,7 @@ func main() {
 	var o options
 	flag.Uint64Var(&o.seed, "seed", 1, "seed of the first run; each further run has the next one")
 	flag.StringVar(&o.engine, "engine", onRaft, "where the replica sets are: raft, postgres, or pgbouncer for PostgreSQL behind PgBouncer")
+	flag.StringVar(&o.placement, "placement", placement.ByMaster, "who owns the partitions: master or ring; releases always use the ring, and need no flag")
 	flag.IntVar(&o.runs, "runs", 1, "runs of each scenario")
 	flag.IntVar(&o.beside, "beside", 1, "how many clusters run side by side")
 	flag.DurationVar(&o.lasts, "time", 12*time.Second, "how long there are faults in a run")
@@ -92,6 +94,7 @@ func needMounts(wanted []string) bool {
 type options struct {
 	seed            uint64
 	engine          string
+	placement       string
 	runs, beside    int
 	schedules       int
 	lasts           time.Duration
@@ -124,6 +127,9 @@ func (o options) builder() (b *builder, clean func(), err error) {
 func (o options) run(ctx context.Context, out io.Writer, wanted []string) (right bool, err error) {
 	if !slices.Contains([]string{onRaft, onPostgres, onPgBouncer}, o.engine) {
 		return false, fmt.Errorf("there is no engine %q; -h lists them", o.engine)
+	}
+	if o.placement != placement.ByMaster && o.placement != placement.ByRing {
+		return false, fmt.Errorf("there is no placement %q; -h lists them", o.placement)
 	}
 	for _, name := range wanted {
 		if s, _, ok := find(name); !ok {
@@ -202,7 +208,7 @@ func (o options) once(ctx context.Context, out io.Writer, program string, s scen
 	}
 	text := fmt.Sprintf("%-16s seed %-4d %v\n", name, seed, res)
 	if !res.right() {
-		text += res.explain() + fmt.Sprintf("    kept: %s; again: make chaos SCENARIO=%s SEED=%d ENGINE=%s\n", dir, name, seed, o.engine)
+		text += res.explain() + fmt.Sprintf("    kept: %s; again: make chaos SCENARIO=%s SEED=%d ENGINE=%s PLACEMENT=%s\n", dir, name, seed, o.engine, o.placement)
 	} else if !o.keep {
 		err = os.RemoveAll(dir)
 	}

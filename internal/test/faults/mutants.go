@@ -3,6 +3,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -29,6 +30,7 @@ import (
 //	+one that comes
 type mutant struct {
 	name, scenario string
+	placement      string // if the fault needs a certain one
 	shows          *regexp.Regexp
 	edits          []edit
 }
@@ -72,6 +74,8 @@ func parseMutant(text, root string) (m mutant, err error) {
 			now = &m.edits[len(m.edits)-1]
 		case key == "scenario":
 			m.scenario = value
+		case key == "placement":
+			m.placement = value
 		case key == "shows":
 			if m.shows, err = regexp.Compile(value); err != nil {
 				return m, err
@@ -113,7 +117,8 @@ func (o options) catch(ctx context.Context, out io.Writer, wanted []string) (all
 			fmt.Fprintf(out, "%-28s cannot be made: %v\n", m.name, err)
 			continue
 		}
-		caught := 0
+		o, caught := o, 0
+		o.placement = cmp.Or(m.placement, o.placement)
 		for i := 1; i <= mutantRuns && caught == 0; i++ {
 			res, err := o.once(ctx, io.Discard, program, s, variant, o.seed+uint64(i-1))
 			if err != nil {

@@ -16,6 +16,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/placement"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
 	"github.com/switchyard-dev/switchyard/internal/test/history"
 	"github.com/switchyard-dev/switchyard/internal/test/recorded"
@@ -150,7 +151,7 @@ func (o options) perform(ctx context.Context, s scenario, variant string, seed u
 		return untested(err)
 	}
 	defer r.close()
-	r.engine = s.engineOf(o.engine)
+	r.engine, r.placement = s.engineOf(o.engine), o.placement
 	if err := r.prepare(); err != nil {
 		return untested(err)
 	}
@@ -171,6 +172,11 @@ func (o options) perform(ctx context.Context, s scenario, variant string, seed u
 
 // prepare starts the cluster and makes the queue.
 func (r *run) prepare() error {
+	if r.placement == placement.ByRing && !r.scenario.releases {
+		for _, n := range r.nodes {
+			n.env = append(n.env, "SWITCHYARD_MATCHING_PLACEMENT="+r.placement)
+		}
+	}
 	if r.engine != onRaft && r.scenario.needs != bothEngines {
 		if err := r.useDatabase(r.scenario.standby); err != nil {
 			return err

@@ -103,6 +103,8 @@ var scenarios = []scenario{
 	{name: "operations", what: "operations redrive, move, reprioritise and cancel thousands of tasks, while masters and owners are killed", rate: 30, do: operations},
 	{name: "reload", what: "the master is lost while partitions with many leases are loaded", do: reloads},
 	{name: "lease", what: "the owner of a partition is killed again and again, and an abandoned task must be redelivered", do: abandoned},
+	{name: "switch", what: "the placement is switched back and forth while nodes are killed", do: switches},
+	{name: "recovery", what: "ten masters or replicas are killed in turn, and the time until all partitions take tasks is measured", variants: []string{"replica", "master"}, rate: 30, do: recoveries},
 	{name: "roll", what: "rolling restarts, during which no call may fail", do: rolls},
 	{name: "stop", what: "nodes are killed while they shut down", do: stops},
 	{name: "dev", what: "`switchyard dev` is killed every second", alone: true, before: dev("fsync"), do: everySecond},
@@ -115,7 +117,7 @@ var scenarios = []scenario{
 	{name: "loss", what: "an asynchronous standby that lags is promoted, perhaps as the master dies; the replica set stops until the loss is accepted", variants: []string{"primary", "master"}, needs: postgresEngine, standby: asynchronous, do: lostCommits},
 	{name: "dba", what: "an operator promotes standbys, copies and restores the database, changes URLs and passwords, sets limits and restarts nodes; each loss is red until it is accepted, and each stop names its cause", needs: postgresEngine, rate: 100, before: urlFiles, do: databaseWork},
 	{name: "journey", what: "a cluster moves from Raft to one database, spreads to three, has all nodes replaced, and moves back", needs: bothEngines, spares: 3, before: usualSizes, do: journeys},
-	{name: "upgrade", what: "nodes go from the newest release to this version one at a time, back, and forward again, with kills in between; then the upgrade is finished", needs: raftEngine, releases: true, rate: 30, before: newestRelease, do: rollingUpgrade},
+	{name: "upgrade", what: "nodes go from the newest release to this version one at a time, back, and forward again, with kills in between; then the upgrade is finished and the placement is switched", needs: raftEngine, releases: true, rate: 30, before: newestRelease, do: rollingUpgrade},
 	{name: "migrate", what: "all nodes of the first release are stopped or killed, and this version takes their directories", needs: raftEngine, variants: []string{"stop", "kill", "interrupted", "lagging", "beside"}, releases: true, before: firstRelease, do: migration},
 	{name: "migrate-dev", what: "the same with `switchyard dev`", needs: raftEngine, variants: []string{"stop", "kill", "interrupted"}, alone: true, releases: true, before: firstRelease, do: migration},
 }

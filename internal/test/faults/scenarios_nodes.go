@@ -13,6 +13,7 @@ import (
 	"time"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/placement"
 	"github.com/switchyard-dev/switchyard/internal/test/history"
 	"github.com/switchyard-dev/switchyard/internal/test/pgtest"
 	"github.com/switchyard-dev/switchyard/internal/test/recorded"
@@ -266,6 +267,9 @@ func clocks(r *run) {
 	n := r.pick()
 	r.atEnd(func() { n.setClock(0) })
 	for r.more() {
+		if r.placement == placement.ByMaster {
+			n = r.masterOr(0.25) // The others own no partitions.
+		}
 		by := []time.Duration{30 * time.Second, -30 * time.Second, 10 * time.Minute, -10 * time.Minute, 2 * time.Hour, -2 * time.Hour}[r.rnd.IntN(6)]
 		r.say("the clock of %s is wrong by %v", n.name, by)
 		n.setClock(by)
@@ -298,6 +302,9 @@ func wrongStarts(r *run) {
 		r.atEnd(func() { n.setClock(0) })
 		n.setClock(by)
 		r.start(n)
+		if r.placement == placement.ByMaster {
+			r.makeMaster(n) // Only then could it get partitions.
+		}
 		ready := false
 		for until := time.Now().Add(2500 * time.Millisecond); time.Now().Before(until); recorded.Pause(r.ctx, 50*time.Millisecond) {
 			ready = ready || n.ready()

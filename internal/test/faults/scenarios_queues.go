@@ -3,6 +3,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,6 +18,7 @@ import (
 	"google.golang.org/protobuf/types/known/fieldmaskpb"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/placement"
 	"github.com/switchyard-dev/switchyard/internal/test/history"
 	"github.com/switchyard-dev/switchyard/internal/test/recorded"
 )
@@ -198,9 +200,14 @@ func reloads(r *run) {
 			continue
 		}
 		other := r.others(m)[r.rnd.IntN(2)]
+		if r.placement == placement.ByMaster {
+			r.makeMaster(other)
+			r.pause(0, 0.1) // It is loading them.
+		}
 		other.kill() // its partitions are loaded elsewhere
 		between := time.Duration(r.rnd.IntN(2500)) * time.Millisecond
 		recorded.Pause(r.ctx, between)
+		m = cmp.Or(r.master("s1"), m)
 		m.kill()
 		r.say("kill %s and %v later %s, the master", other.name, between, m.name)
 		r.pause(0, 0.5)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	"github.com/switchyard-dev/switchyard/internal/base/feature"
+	"github.com/switchyard-dev/switchyard/internal/matching/placement"
 	"github.com/switchyard-dev/switchyard/internal/test/history"
 	"github.com/switchyard-dev/switchyard/internal/test/releases"
 )
@@ -59,10 +60,16 @@ func (u rolling) roll() error {
 	if raised, err := u.finish(); err != nil || !raised {
 		return err
 	}
-	u.killOne()
-	if err := u.whole(); err != nil {
+	if err := errors.Join(u.placedBy(placement.ByRing), u.switchPlacement(placement.ByMaster)); err != nil {
 		return err
 	}
+	u.flow()
+	u.killOne()
+	if err := errors.Join(u.whole(), u.placedBy(placement.ByMaster)); err != nil {
+		return err
+	}
+	u.schedule("switched")
+	u.flow()
 	return u.oldStaysOut(u.pick())
 }
 
@@ -172,6 +179,9 @@ func (u rolling) cannotFinish(upgraded, old *node) error {
 		u.say("%v", refusal)
 		_, err := u.statusIs(upgraded, "it cannot finish", func(s upgradeStatus) bool { return s.Level == before.Level && !s.CanFinish })
 		return err
+	}
+	if _, err := u.switchyard(u.ctx, upgraded, "cluster", "placement", placement.ByMaster); err == nil && before.Level < int(feature.Fourth) {
+		return fmt.Errorf("the placement was switched while %s is old", old.name)
 	}
 	if err := refused("old"); err != nil {
 		return err
