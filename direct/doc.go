@@ -9,6 +9,9 @@
 //	})
 //	client, err := switchyard.Dial("10.0.0.1:7480", switchyard.WithDirect(conn))
 //
+// A Conn finds owners on the hash ring. In a cluster with the placement "master",
+// nodes relay its calls to the true owners, so it usually saves no hop.
+//
 // Only calls that concern tasks use the direct connection. Queues must exist,
 // and are managed through the address that is passed to Dial.
 //

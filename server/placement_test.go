@@ -1,0 +1,159 @@
+package server
+
+import (
+	"fmt"
+	"log/slog"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"github.com/switchyard-dev/switchyard/api/reason"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/direct"
+	"github.com/switchyard-dev/switchyard/internal/test/await"
+	"github.com/switchyard-dev/switchyard/internal/test/tier"
+)
+
+// ownedBy waits until every node names exactly these owners for the partitions of queue q.
+func (c *testCluster) ownedBy(want ...string) {
+	c.t.Helper()
+	for name, n := range c.nodes {
+		queues := v1.NewQueueServiceClient(connect(c.t, n.Server))
+		await.NoError(c.t, fmt.Sprint(name, " names the owners ", want), func() error {
+			resp, err := queues.DescribeQueue(c.t.Context(), &v1.DescribeQueueRequest{Queue: "q"})
+			var owners []string
+			for _, p := range resp.GetPartitions() {
+				owners = append(owners, p.GetNode())
+			}
+			if slices.Sort(owners); err == nil && !slices.Equal(slices.Compact(owners), want) {
+				err = fmt.Errorf("they are %v", owners)
+			}
+			return err
+		})
+	}
+}
+
+func (c *testCluster) place(at *testNode, name string, over time.Duration) *v1.SetPlacementResponse {
+	c.t.Helper()
+	resp, err := despiteElections(c.t.Context(), v1.NewClusterServiceClient(connect(c.t, at.Server)).SetPlacement,
+		&v1.SetPlacementRequest{Name: name, Over: durationpb.New(over)})
+	require.NoError(c.t, err)
+	return resp
+}
+
+// masterAndMatcher starts the only member of s1, and a node without storage.
+func (c *testCluster) masterAndMatcher() (master, matcher *testNode) {
+	master, matcher = c.add("master", "s1", allRoles...), c.add("matcher", "", RoleFrontend, RoleMatching)
+	c.bootstrap(master)
+	workOff(c.t, master, matcher, "q", 20)
+	return master, matcher
+}
+
+func TestPlacement_ofANewClusterFollowsTheConfiguration(t *testing.T) {
+	c := DefaultConfig()
+	require.Equal(t, "master", c.Matching.placement())
+	c.Matching.Spread.Size = 0
+	require.Equal(t, "ring", c.Matching.placement())
+	c.Matching.Placement = "master"
+	require.Equal(t, "master", c.Matching.placement())
+	c.Matching.Placement = "leader"
+	require.ErrorContains(t, c.Validate(), "matching.placement")
+}
+
+func TestPlacement_partitionsFollowAHandOver(t *testing.T) {
+	tier.Declare(t, tier.Slow)
+	c := newTestCluster(t)
+	n1, n2 := c.add("n1", "s1", allRoles...), c.add("n2", "s1", allRoles...)
+	c.bootstrap(n1)
+	operators := v1.NewClusterServiceClient(connect(t, n1.Server))
+	for _, name := range []string{"n2", "n1"} {
+		workOff(t, n1, n2, "q", 20)
+		await.NoError(t, name+" leads and owns", func() error {
+			_, err := operators.ChangeMaster(t.Context(), &v1.ChangeMasterRequest{ReplicaSet: "s1", Node: name})
+			for _, n := range c.nodes {
+				resp, _ := n.member.DescribeQueue(t.Context(), &v1.DescribeQueueRequest{Namespace: "default", Queue: "q"})
+				for i := range 4 {
+					if all := resp.GetPartitions(); i >= len(all) || all[i].GetNode() != name {
+						return fmt.Errorf("the hand-over returned %v, and the partitions are %v", err, all)
+					}
+				}
+			}
+			return nil
+		})
+	}
+}
+
+func TestPlacement_aSwitchOutlivesRestartsAndReachesNewReplicaSets(t *testing.T) {
+	tier.Declare(t, tier.Slow)
+	c := newTestCluster(t).with(func(c *Config) { c.Matching.Placement = "ring" })
+	_, matcher := c.masterAndMatcher()
+	c.ownedBy("master", "matcher")
+	c.place(matcher, "master", time.Second)
+	c.ownedBy("master")
+
+	c.end("master")
+	c.start(c.again("master"))
+	added := c.add("added", "s2", allRoles...)
+	operators := v1.NewClusterServiceClient(connect(t, matcher.Server))
+	await.NoError(t, "s2 is added", func() error {
+		_, err := operators.AddReplicaSet(t.Context(), &v1.AddReplicaSetRequest{Name: "s2"})
+		return err
+	})
+	_, err := despiteElections(t.Context(), operators.UpdateReplicaSet, &v1.UpdateReplicaSetRequest{Name: "s1", Weight: new(0.0)})
+	require.NoError(t, err)
+	c.ownedBy("added")
+
+	c.place(added, "ring", 0)
+	c.ownedBy("added", "master", "matcher")
+	for _, bad := range []*v1.SetPlacementRequest{{}, {Name: "ring", Over: durationpb.New(-1)}, {Name: "ring", Over: durationpb.New(25 * time.Hour)}} {
+		_, err := operators.SetPlacement(t.Context(), bad)
+		require.Equal(t, codes.InvalidArgument, status.Code(err), bad)
+	}
+}
+
+func TestPlacement_callsOfDirectAreRelayedButNotThoseOfNodes(t *testing.T) {
+	c := newTestCluster(t)
+	_, matcher := c.masterAndMatcher()
+	c.ownedBy("master")
+	plain := grpc.WithTransportCredentials(insecure.NewCredentials())
+	// With this list, every call goes to the node that owns nothing.
+	conn, err := direct.New(direct.Options{
+		Nodes: []direct.Node{{Name: "matcher", Address: matcher.member.Address()}}, DialOptions: []grpc.DialOption{plain}, Logger: slog.New(slog.DiscardHandler),
+	})
+	require.NoError(t, err)
+	defer conn.Close()
+	tasks := v1.NewTaskServiceClient(conn)
+	for range 4 {
+		payload := make([]byte, 100<<10) // Large answers are metered.
+		added, err := tasks.AddTasks(t.Context(), &v1.AddTasksRequest{Queue: "q", Tasks: []*v1.TaskSpec{{Kind: "k", Payload: payload}}})
+		require.NoError(t, err)
+		_, err = tasks.GetTask(t.Context(), &v1.GetTaskRequest{Queue: "q", Id: added.Results[0].Id})
+		require.NoError(t, err)
+		var polled *v1.PollTasksResponse
+		await.True(t, "the task arrives", func() bool {
+			polled, err = tasks.PollTasks(t.Context(), &v1.PollTasksRequest{Queue: "q", Wait: durationpb.New(time.Second)})
+			require.NoError(t, err)
+			return len(polled.Tasks) > 0
+		})
+		done, err := tasks.CompleteTasks(t.Context(), &v1.CompleteTasksRequest{Queue: "q", LeaseTokens: [][]byte{polled.Tasks[0].LeaseToken}})
+		require.NoError(t, err)
+		require.Nil(t, done.Results[0].Error)
+	}
+
+	raw, err := grpc.NewClient(matcher.member.Address(), plain)
+	require.NoError(t, err)
+	defer raw.Close()
+	partitions, survey := v1.NewMatchingServiceClient(raw), &v1.SurveyPartitionRequest{Namespace: "default", Queue: "q"}
+	_, err = partitions.SurveyPartition(t.Context(), survey)
+	require.NoError(t, err)
+	_, err = partitions.SurveyPartition(metadata.AppendToOutgoingContext(t.Context(), "switchyard-node", "1"), survey)
+	require.Equal(t, reason.PartitionMoved, reason.Of(err))
+}
