@@ -1,7 +1,10 @@
 #!/usr/bin/env bash
-# Builds the benchmark, the floor and the Switchyard of this tree into bin/.
+# Builds the benchmark, the floor and the Switchyard of this tree into bin/, with the settings of tools/release/compile.go.
 set -euo pipefail
 cd "$(dirname "$0")"
 mkdir -p bin
-go build -o bin/ . ./floor
-(cd .. && go build -o bench/bin/switchyard ./cmd/switchyard)
+export CGO_ENABLED=0 GOAMD64=v1 GOARM64=v8.0 GOWORK=off GOFLAGS=-mod=readonly
+go build -trimpath -buildvcs=false -ldflags '-s -w' -o bin/ . ./floor
+cd ..
+commit="github.com/switchyard-dev/switchyard/internal/base/version.commit=$(git rev-parse HEAD)"
+go build -trimpath -buildvcs=false -ldflags "-s -w -X $commit" -o bench/bin/switchyard ./cmd/switchyard

@@ -21,6 +21,9 @@ import (
 // syncDelay is how much slower a sync is in the rows that slow it.
 const syncDelay = time.Millisecond
 
+// networkDelay is how much longer a message between nodes takes in the row that slows it.
+const networkDelay = time.Millisecond
+
 // campaign makes one measurement after the other and gathers the results.
 type campaign struct {
 	*flags
@@ -40,7 +43,7 @@ func (c *campaign) open() (err error) {
 	if _, err := os.Stat(c.out); err == nil {
 		return fmt.Errorf("%s exists: remove it, or replace some of its rows with --update", c.out)
 	}
-	c.file = &report.File{Started: time.Now(), Options: c.options, Settings: map[string]string{}}
+	c.file = &report.File{Started: time.Now(), ClusterOnly: c.cluster, Options: c.options, Settings: map[string]string{}}
 	if c.file.Machine, err = report.DescribeMachine(c.dir); err != nil {
 		return err
 	}
@@ -65,7 +68,7 @@ func (c *campaign) run(ctx context.Context, steps []step) error {
 			fmt.Fprintf(os.Stderr, "The budget is used up. Not measured:\n%s", leftOut(steps[i:]))
 			break
 		}
-		fmt.Fprintf(os.Stderr, "%3d/%d %4.0fs  %-12s %-17s ", i+1, len(steps), time.Since(began).Seconds(), s.row.Name, s.sys.Name)
+		fmt.Fprintf(os.Stderr, "%3d/%d %4.0fs  %-12s %-19s ", i+1, len(steps), time.Since(began).Seconds(), s.row.Name, s.sys.Name)
 		m := c.measureUndisturbed(ctx, s, i)
 		if ctx.Err() != nil {
 			return errors.New("interrupted")
@@ -126,25 +129,33 @@ func (c *campaign) measure(ctx context.Context, s step, queue string) report.Mea
 		defer stop()
 	}
 	stolen := report.WatchHost()
-	m.Result = s.row.Run(ctx, c.live.server, queue, c.options, c.live.syncs, s.sys.SlowStart)
+	begin, recorded := c.recorder(ctx, s)
+	with := scenario.Instruments{Syncs: c.live.syncs, Dir: c.dir, Network: &c.live.network, Begin: begin}
+	m.Result = s.row.Run(ctx, c.live.server, queue, c.options, with, s.sys.SlowStart)
 	m.Stolen = stolen()
+	if err := recorded(); err != nil && m.Error == "" {
+		m.Error = "profile: " + err.Error()
+	}
 	return m
 }
 
 // setup is what a server must have in common with a step to serve it.
 type setup struct {
-	system             string
-	slow, tls, relaxed bool
+	system                              string
+	slowSync, slowNetwork, tls, relaxed bool
 }
 
-func setupOf(s step) setup { return setup{s.sys.Name, s.row.SlowSync, s.row.TLS, s.row.Relaxed} }
+func setupOf(s step) setup {
+	return setup{s.sys.Name, s.row.SlowSync, s.row.SlowNetwork, s.row.TLS, s.row.Relaxed}
+}
 
 // liveServer is a running server with its directory.
 type liveServer struct {
-	setup  setup
-	dir    string
-	server system.Server
-	syncs  func() int64 // nil unless it is supervised
+	setup   setup
+	dir     string
+	server  system.Server
+	network system.Network
+	syncs   func() int64 // nil unless it is supervised
 }
 
 func (c *campaign) start(ctx context.Context, s step) (err error) {
@@ -154,13 +165,17 @@ func (c *campaign) start(ctx context.Context, s step) (err error) {
 	}
 	defer func() {
 		if err != nil {
+			l.network.Close()
 			os.RemoveAll(l.dir)
 		}
 	}()
-	env := system.Env{Dir: filepath.Join(l.dir, "data"), Durability: system.Fsync, Programs: c.programs}
+	env := system.Env{Dir: filepath.Join(l.dir, "data"), Durability: system.Fsync, Programs: c.programs, Network: &l.network, Pprof: c.profile != "" || c.trace != ""}
 	// Some servers run as another user.
 	if err := errors.Join(os.Chmod(l.dir, 0o755), os.Mkdir(env.Dir, 0o755)); err != nil {
 		return err
+	}
+	if s.row.SlowNetwork {
+		l.network.Delay = networkDelay
 	}
 	if s.row.Relaxed {
 		env.Durability = system.Relaxed
@@ -215,6 +230,7 @@ func (c *campaign) stop() {
 	if err := errors.Join(c.live.server.Stop(), os.RemoveAll(c.live.dir), settle(c.dir)); err != nil {
 		fmt.Fprintf(os.Stderr, "stop %s: %v\n", c.live.setup.system, err)
 	}
+	c.live.network.Close()
 	c.live = nil
 }
 
@@ -238,6 +254,7 @@ func progress(r scenario.Result) string {
 		label  string
 	}{
 		{scenario.Rate, ""}, {scenario.P50, "p50 "}, {scenario.P99, "p99 "}, {scenario.ServerCPU, "server "}, {scenario.ClientCPU, "client "},
+		{scenario.BusiestCPU, "busiest "}, {scenario.DiskBytes, "disk "}, {scenario.NetworkBytes, "network "},
 		{scenario.TasksPerSync, "per sync "}, {scenario.ResidentMB, ""}, {scenario.IdleCPU, "idle "}, {scenario.ListPage, "list "},
 		{scenario.ConsolePage, "console "}, {scenario.RestartSmall, "small "}, {scenario.RestartLarge, "large "}, {scenario.Duplicates, "duplicates "},
 		{scenario.PeakMB, "peak "}, {scenario.RestartedMB, "restarted "},

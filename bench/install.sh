@@ -10,6 +10,7 @@ need() { # need PROGRAM PACKAGE
 }
 need redis-server redis-server
 need beanstalkd beanstalkd
+need ss iproute2
 compgen -G '/usr/lib/postgresql/*/bin/postgres' >/dev/null || command -v postgres >/dev/null || missing+=(postgresql)
 
 if ((${#missing[@]})); then

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"errors"
 	"slices"
 
 	"github.com/switchyard-dev/switchyard/bench/internal/report"
@@ -36,19 +35,28 @@ func interleave(rows []scenario.Row, systems []system.System, rounds int, want f
 	return steps
 }
 
-// chosenPlan is for rows or systems that were asked for by name.
-func chosenPlan(rows []scenario.Row, systems []system.System, rounds int) ([]step, error) {
-	steps := interleave(rows, systems, rounds, func(step) bool { return true })
-	if len(steps) == 0 {
-		return nil, errors.New("none of these systems can do any of these rows")
+// clusterPlan has what the section on clusters needs. To save time, the idle row has one round, and a system that is slow
+// to start has all its rounds at the end.
+func clusterPlan(rows []scenario.Row, systems []system.System, rounds int) []step {
+	cells := report.ClusterCells()
+	part := func(rounds int, want func(step) bool) []step {
+		return interleave(rows, systems, rounds, func(s step) bool { return slices.Contains(cells, s.cell()) && want(s) })
 	}
-	return steps, nil
+	return slices.Concat(
+		part(rounds, func(s step) bool { return !s.row.Fresh && !s.sys.SlowStart }),
+		part(1, func(s step) bool { return s.row.Fresh }),
+		part(rounds, func(s step) bool { return !s.row.Fresh && s.sys.SlowStart && !s.row.SlowNetwork }),
+		part(rounds, func(s step) bool { return s.sys.SlowStart && s.row.SlowNetwork }),
+	)
 }
 
 // fullPlan has everything, the most important first, so that a budget cuts off the least.
 func fullPlan(systems []system.System, rounds int) []step {
 	targets := append(report.TargetCells(), report.Cell{Row: "add-64", System: system.Floor}, report.Cell{Row: "add-64", System: "asynq-valkey"})
-	steps := interleave(scenario.Rows(), systems, rounds, func(s step) bool { return s.row.Compares() && slices.Contains(targets, s.cell()) })
+	targets = append(targets, report.ClusterCells()...)
+	steps := interleave(scenario.Rows(), systems, rounds, func(s step) bool {
+		return s.row.Compares() && !s.sys.SlowStart && slices.Contains(targets, s.cell())
+	})
 	// once goes system by system, so that a server that is slow to start starts seldom.
 	once := func(take func(system.System) bool, names ...string) {
 		for _, sys := range systems {
@@ -62,7 +70,7 @@ func fullPlan(systems []system.System, rounds int) []step {
 		}
 	}
 	own := func(s system.System) bool { return s.Name == system.Switchyard }
-	current := func(s system.System) bool { return s.Name != system.Before }
+	current := func(s system.System) bool { return !s.Older }
 	nearest := func(s system.System) bool { return own(s) || s.Name == system.Asynq }
 	peers := func(s system.System) bool { return s.Peer }
 	once(current, "add-1", "add-8", "add-64", "together", "add-1000")

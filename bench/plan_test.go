@@ -1,6 +1,7 @@
 package main
 
 import (
+	"maps"
 	"testing"
 
 	"github.com/switchyard-dev/switchyard/bench/internal/report"
@@ -31,9 +32,26 @@ func TestFullPlan_hasEveryCellAndRepeatsThoseOfTargets(t *testing.T) {
 	}
 	for _, row := range scenario.Rows() {
 		for _, sys := range system.All() {
-			if c := (step{row, sys}).cell(); sys.Name != system.Before && row.Fits(sys) != (times[c] > 0) {
+			if c := (step{row, sys}).cell(); !sys.Older && row.Fits(sys) != (times[c] > 0) {
 				t.Errorf("%v is measured %d times", c, times[c])
 			}
 		}
+	}
+}
+
+func TestClusterPlan_hasEachCellOfTheSectionAndNoOther(t *testing.T) {
+	times := map[report.Cell]int{}
+	for _, s := range clusterPlan(scenario.Rows(), system.All(), 3) {
+		times[s.cell()]++
+	}
+	want := map[report.Cell]int{}
+	for _, c := range report.ClusterCells() {
+		if want[c] = 3; c.Row == "idle" {
+			want[c] = 1
+		}
+	}
+	delete(want, report.Cell{Row: "delay", System: system.Switchyard})
+	if !maps.Equal(times, want) {
+		t.Errorf("measures %v, want %v", times, want)
 	}
 }

@@ -19,14 +19,15 @@ import (
 
 // flags are those of the command run.
 type flags struct {
-	options       scenario.Options
-	programs      system.Programs
-	rows, systems string
-	rounds, tries int
-	budget        time.Duration
-	keepFree      float64 // GB
-	dir, out      string
-	update        bool
+	options         scenario.Options
+	programs        system.Programs
+	rows, systems   string
+	rounds, tries   int
+	budget          time.Duration
+	keepFree        float64 // GB
+	dir, out        string
+	profile, trace  string // directories
+	update, cluster bool
 }
 
 func parseFlags(args []string) (*flags, error) {
@@ -39,6 +40,9 @@ func parseFlags(args []string) (*flags, error) {
 	s := flag.NewFlagSet("bench run", flag.ContinueOnError)
 	s.StringVar(&f.rows, "rows", "", "some of "+strings.Join(scenario.Names(), ","))
 	s.StringVar(&f.systems, "systems", "", "some of "+strings.Join(system.Names(), ","))
+	s.BoolVar(&f.cluster, "cluster", false, "measure only what the replicated table and its further targets need")
+	s.StringVar(&f.profile, "profile", "", "save CPU profiles of Switchyard's nodes and clients in this `directory`")
+	s.StringVar(&f.trace, "trace", "", "save their execution traces in this `directory`")
 	s.IntVar(&f.rounds, "rounds", 3, "rounds of the chosen rows, or else of those with targets")
 	s.IntVar(&f.tries, "tries", 5, "most tries of a comparison that the host of a virtual machine disturbs")
 	s.DurationVar(&f.budget, "budget", 0, "begin no measurement after this time (default: no limit)")
@@ -47,7 +51,7 @@ func parseFlags(args []string) (*flags, error) {
 	s.StringVar(&f.dir, "dir", dataDir(), "`directory` on the disk to measure")
 	s.StringVar(&p.Dir, "bin", filepath.Dir(self), "`directory` with the programs of build.sh and install.sh")
 	s.StringVar(&p.Switchyard, "switchyard", "", "the `program` to measure (default: switchyard in --bin)")
-	s.StringVar(&p.Before, "before", "", "an older `program`, for the system "+system.Before)
+	s.StringVar(&p.Before, "before", "", "an older `program`, for the systems "+system.Before+" and "+system.ReplicasBefore)
 	s.DurationVar(&o.Duration, "duration", o.Duration, "length of a measurement")
 	s.DurationVar(&o.WarmUp, "warm-up", o.WarmUp, "length of the same work before it")
 	s.IntVar(&o.Drain, "drain", o.Drain, "most tasks of a drain")
@@ -118,17 +122,24 @@ func run(ctx context.Context, args []string) error {
 	if err != nil {
 		return err
 	}
-	if i := slices.IndexFunc(systems, func(s system.System) bool { return s.Name == system.Before }); i >= 0 && f.programs.Before == "" {
+	older := func(s system.System) bool { return s.Older }
+	if i := slices.IndexFunc(systems, older); i >= 0 && f.programs.Before == "" {
 		if f.systems != "" {
-			return fmt.Errorf("%s needs --before PROGRAM", system.Before)
+			return fmt.Errorf("%s needs --before PROGRAM", systems[i].Name)
 		}
-		systems = slices.Delete(systems, i, i+1)
+		systems = slices.DeleteFunc(systems, older)
 	}
-	steps := fullPlan(systems, f.rounds)
-	if f.rows != "" || f.systems != "" {
-		if steps, err = chosenPlan(rows, systems, f.rounds); err != nil {
-			return err
-		}
+	var steps []step
+	switch {
+	case f.cluster:
+		steps = clusterPlan(rows, systems, f.rounds)
+	case f.rows != "" || f.systems != "":
+		steps = interleave(rows, systems, f.rounds, func(step) bool { return true })
+	default:
+		steps = fullPlan(systems, f.rounds)
+	}
+	if len(steps) == 0 {
+		return errors.New("there is nothing to measure with these rows on these systems")
 	}
 	return (&campaign{flags: f}).run(ctx, steps)
 }

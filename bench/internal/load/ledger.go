@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// PayloadSize is the size of every payload in bytes. Payloads are printable, so
+// PayloadSize is the usual size of a payload in bytes. Payloads are printable, so
 // that systems that keep them as JSON do not have to escape them.
 const PayloadSize = 256
 
@@ -23,6 +23,7 @@ const (
 // Ledger makes payloads and notes which of them were handled. All methods may be
 // called at the same time.
 type Ledger struct {
+	size   int
 	mark   uint64
 	start  time.Time
 	serial atomic.Uint64
@@ -33,16 +34,16 @@ type Ledger struct {
 	broken     atomic.Int64
 }
 
-// NewLedger returns an empty ledger.
-func NewLedger() *Ledger {
-	return &Ledger{mark: rand.Uint64(), start: time.Now(), seen: make([]atomic.Uint64, maxTasks/64)}
+// NewLedger returns an empty ledger for payloads of so many bytes.
+func NewLedger(size int) *Ledger {
+	return &Ledger{size: size, mark: rand.Uint64(), start: time.Now(), seen: make([]atomic.Uint64, maxTasks/64)}
 }
 
 // filler is text that does not compress well; each payload takes a window of it.
 var filler = func() []byte {
 	const letters = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_"
 	rng := rand.New(rand.NewPCG(1, 2))
-	b := make([]byte, 64<<10)
+	b := make([]byte, 1<<20)
 	for i := range b {
 		b[i] = letters[rng.IntN(len(letters))]
 	}
@@ -59,8 +60,8 @@ func (l *Ledger) Payload() []byte {
 	binary.BigEndian.PutUint64(head[0:], l.mark)
 	binary.BigEndian.PutUint64(head[8:], serial)
 	binary.BigEndian.PutUint64(head[16:], uint64(time.Since(l.start)))
-	p := make([]byte, PayloadSize)
-	window := int(serial*131) % (len(filler) - PayloadSize)
+	p := make([]byte, l.size)
+	window := int(serial) * l.size % (len(filler) - l.size)
 	copy(p[hexSize:], filler[window:])
 	sum := crc32.Update(crc32.ChecksumIEEE(head[:headSize]), crc32.IEEETable, p[hexSize:])
 	binary.BigEndian.PutUint32(head[headSize:], sum)
@@ -81,7 +82,7 @@ func (l *Ledger) Batch(n int) [][]byte {
 // It returns false when the payload is not one of this ledger's.
 func (l *Ledger) Handle(p []byte) (age time.Duration, ok bool) {
 	var head [headSize + 4]byte
-	if len(p) != PayloadSize {
+	if len(p) != l.size {
 		l.broken.Add(1)
 		return 0, false
 	}

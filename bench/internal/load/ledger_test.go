@@ -3,7 +3,7 @@ package load
 import "testing"
 
 func TestLedger_acceptsEveryTaskOnce(t *testing.T) {
-	l := NewLedger()
+	l := NewLedger(PayloadSize)
 	for _, p := range l.Batch(1000) {
 		if _, ok := l.Handle(p); !ok {
 			t.Fatalf("payload %q refused", p)
@@ -18,7 +18,7 @@ func TestLedger_acceptsEveryTaskOnce(t *testing.T) {
 }
 
 func TestLedger_catchesLostWork(t *testing.T) {
-	l := NewLedger()
+	l := NewLedger(PayloadSize)
 	for i, p := range l.Batch(10) {
 		if i != 3 {
 			l.Handle(p)
@@ -33,7 +33,7 @@ func TestLedger_catchesLostWork(t *testing.T) {
 }
 
 func TestLedger_catchesDuplicatesAndDamage(t *testing.T) {
-	l := NewLedger()
+	l := NewLedger(PayloadSize)
 	p := l.Payload()
 	l.Handle(p)
 	l.Handle(p)
@@ -45,7 +45,7 @@ func TestLedger_catchesDuplicatesAndDamage(t *testing.T) {
 	if _, ok := l.Handle(q); ok {
 		t.Fatal("a damaged payload was accepted")
 	}
-	if _, ok := l.Handle(NewLedger().Payload()); ok {
+	if _, ok := l.Handle(NewLedger(PayloadSize).Payload()); ok {
 		t.Fatal("a payload of another run was accepted")
 	}
 	if err := l.Check(1, 0); err == nil {

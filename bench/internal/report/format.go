@@ -20,6 +20,8 @@ func Format(figure scenario.Figure, v float64) string {
 		return count(v) + "/s"
 	case scenario.ResidentMB, scenario.PeakMB, scenario.RestartedMB, scenario.TablesMB, scenario.LiveMB:
 		return count(v) + " MB"
+	case scenario.DiskBytes, scenario.NetworkBytes:
+		return count(v) + " B"
 	case scenario.IdleCPU:
 		return fmt.Sprintf("%.1f %%", v)
 	case scenario.Size, scenario.Duplicates, scenario.TasksPerSync:

@@ -47,7 +47,7 @@ type curve struct {
 
 func (c curve) last() point { return c.points[len(c.points)-1] }
 
-// curves returns the systems that have two points or more, the one that ends highest first.
+// curves returns the systems that have a look and two points or more, the one that ends highest first.
 func (f *File) curves() (curves []curve) {
 	for _, s := range f.systems() {
 		c := curve{name: s.Name}
@@ -56,7 +56,7 @@ func (f *File) curves() (curves []curve) {
 				c.points = append(c.points, point{float64(row.Connections), v})
 			}
 		}
-		if len(c.points) > 1 {
+		if _, drawn := looks[s.Name]; drawn && len(c.points) > 1 {
 			curves = append(curves, c)
 		}
 	}

@@ -33,6 +33,8 @@ type File struct {
 	Disk    Disk      `json:"disk"`
 	// The disk as a process sees it whose syncs are slowed, when that was used.
 	SlowedDisk *Disk `json:"slowed_disk,omitempty"`
+	// ClusterOnly is set if only the section on clusters was measured.
+	ClusterOnly bool `json:"cluster_only,omitempty"`
 	// Options are those of the first run, if some rows were measured again.
 	Options      scenario.Options  `json:"options"`
 	Settings     map[string]string `json:"settings"` // by system

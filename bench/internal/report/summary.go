@@ -14,26 +14,15 @@ import (
 	"github.com/switchyard-dev/switchyard/bench/internal/system"
 )
 
-// The marks between which Publish puts the summary.
-const (
-	beginMark = "<!-- results begin -->\n"
-	endMark   = "<!-- results end -->"
-)
-
 // plotFile is relative to the page.
 const plotFile = "img/bench-connections.svg"
 
-// Publish replaces what stands between the marks of a page by a summary. It writes
-// what the summary links to: the plot, in img beside the page, and the full tables.
+// Publish fills the parts of a page that the file has results for: "results" with a summary, and "cluster" with the
+// replicated table. It writes what they link to: the plot, in img beside the page, and the full tables.
 func (f *File) Publish(page, tables string) error {
-	old, err := os.ReadFile(page)
+	text, err := os.ReadFile(page)
 	if err != nil {
 		return err
-	}
-	head, rest, ok := bytes.Cut(old, []byte(beginMark))
-	_, tail, ok2 := bytes.Cut(rest, []byte(endMark))
-	if !ok || !ok2 {
-		return fmt.Errorf("%s lacks the marks %q and %q", page, strings.TrimSpace(beginMark), endMark)
 	}
 	dir, err := filepath.Abs(filepath.Dir(page))
 	if err != nil {
@@ -46,15 +35,42 @@ func (f *File) Publish(page, tables string) error {
 	if err != nil {
 		return err
 	}
-	plot := filepath.Join(dir, plotFile)
-	if err := os.MkdirAll(filepath.Dir(plot), 0o755); err != nil {
-		return err
+	if f.ClusterOnly || slices.ContainsFunc(f.Measurements, func(m Measurement) bool { return m.System == system.NATS3 }) {
+		text, err = fill(text, "cluster", func(w io.Writer) {
+			fmt.Fprintf(w, "%s RabbitMQ does not confirm completions. [All results](%s).\n", f.origin(), link)
+			f.cluster(w)
+		})
+		if err != nil {
+			return fmt.Errorf("%s: %w", page, err)
+		}
 	}
-	return errors.Join(writeFile(plot, f.Plot), writeFile(tables, f.Tables), writeFile(page, func(w io.Writer) {
-		fmt.Fprintf(w, "%s%s\n", head, beginMark)
-		f.summary(w, link)
-		fmt.Fprintf(w, "\n%s%s", endMark, tail)
-	}))
+	if !f.ClusterOnly {
+		if text, err = fill(text, "results", func(w io.Writer) { f.summary(w, link) }); err != nil {
+			return fmt.Errorf("%s: %w", page, err)
+		}
+		plot := filepath.Join(dir, plotFile)
+		if err := errors.Join(os.MkdirAll(filepath.Dir(plot), 0o755), writeFile(plot, f.Plot)); err != nil {
+			return err
+		}
+	}
+	return errors.Join(writeFile(tables, f.Tables), os.WriteFile(page, text, 0o644))
+}
+
+// fill replaces what stands between the marks of a part.
+func fill(text []byte, part string, write func(io.Writer)) ([]byte, error) {
+	begin, end := "<!-- "+part+" begin -->", "<!-- "+part+" end -->"
+	head, rest, _ := bytes.Cut(text, []byte(begin))
+	_, tail, ok := bytes.Cut(rest, []byte(end))
+	if !ok {
+		return nil, fmt.Errorf("the marks %q and %q are missing", begin, end)
+	}
+	var b bytes.Buffer
+	write(&b)
+	return fmt.Appendf(nil, "%s%s\n\n%s\n%s%s", head, begin, &b, end, tail), nil
+}
+
+func (f *File) origin() string {
+	return fmt.Sprintf("%s, %d cores, fdatasync %s.", f.Started.UTC().Format("2006-01-02"), f.Machine.Cores, duration(f.Disk.P50))
 }
 
 func writeFile(path string, write func(io.Writer)) error {
@@ -66,8 +82,7 @@ func writeFile(path string, write func(io.Writer)) error {
 // summary must stay short, because the manual has a word limit.
 func (f *File) summary(w io.Writer, tables string) {
 	fmt.Fprintf(w, "![Adds per second by connections](%s)\n\n", plotFile)
-	fmt.Fprintf(w, "%s, %d cores, fdatasync %s. Bold peers are ahead. [All results](%s).\n",
-		f.Started.UTC().Format("2006-01-02"), f.Machine.Cores, duration(f.Disk.P50), tables)
+	fmt.Fprintf(w, "%s Bold peers are ahead. [All results](%s).\n", f.origin(), tables)
 	var lines [][]string
 	for _, row := range scenario.Rows() {
 		peers := f.peers(row.Name, row.Figures[0])

@@ -29,11 +29,11 @@ func (f *File) text(row, sys string, figures ...scenario.Figure) string {
 	return strings.Join(parts, " / ")
 }
 
-// peers returns the peers that have the figure, the best first.
+// peers returns the single peers that have the figure, the best first.
 func (f *File) peers(row string, figure scenario.Figure) (names []string) {
 	values := map[string]float64{}
 	for _, s := range system.All() {
-		if v, ok := f.median(row, s.Name, figure); ok && s.Peer {
+		if v, ok := f.median(row, s.Name, figure); ok && s.Peer && !s.Replicated {
 			values[s.Name] = v
 			at := slices.IndexFunc(names, func(other string) bool { return better(figure, v, values[other]) })
 			if at < 0 {
@@ -45,10 +45,14 @@ func (f *File) peers(row string, figure scenario.Figure) (names []string) {
 	return names
 }
 
-// ahead reports whether a peer beats Switchyard in any figure of the row.
+// ahead reports whether a peer beats as many nodes of Switchyard in any figure of the row.
 func (f *File) ahead(row scenario.Row, peer string) bool {
+	rival := system.Switchyard
+	if s, _ := system.Get(peer); s.Replicated {
+		rival = system.Replicas
+	}
 	return slices.ContainsFunc(row.Figures, func(figure scenario.Figure) bool {
-		own, ok := f.median(row.Name, system.Switchyard, figure)
+		own, ok := f.median(row.Name, rival, figure)
 		other, ok2 := f.median(row.Name, peer, figure)
 		return ok && ok2 && better(figure, other, own)
 	})
@@ -70,8 +74,11 @@ func (f *File) Tables(w io.Writer) {
 		fmt.Fprintf(w, "; slowed: p50 %s, p99 %s", duration(f.SlowedDisk.P50), duration(f.SlowedDisk.P99))
 	}
 	fmt.Fprint(w, ". Medians of the rounds.\n\n## Targets\n")
-	f.judge(w, targets())
-	fmt.Fprint(w, "\n## All systems\n\nA peer is bold where it is ahead of Switchyard. RabbitMQ does not confirm completions.\n")
+	f.cluster(w)
+	if !f.ClusterOnly {
+		f.judge(w, targets())
+	}
+	fmt.Fprint(w, "\n## All systems\n\nA peer is bold where it is ahead of as many nodes of Switchyard. RabbitMQ does not confirm completions.\n")
 	f.grid(w, func(row scenario.Row, s system.System) string {
 		text := f.text(row.Name, s.Name, row.Figures...)
 		if s.Peer && f.ahead(row, s.Name) {
@@ -86,7 +93,10 @@ func (f *File) Tables(w io.Writer) {
 		}
 		return f.text(row.Name, s.Name, scenario.ServerCPU, scenario.ClientCPU)
 	})
-	fmt.Fprint(w, "\n## Growth\n")
+	f.costs(w)
+	if !f.ClusterOnly {
+		fmt.Fprint(w, "\n## Growth\n")
+	}
 	f.growth(w, []string{"queues", "more-queues"}, []string{"queues", "new queues", "memory", "idle CPU", "first page of the list", "of the console"},
 		scenario.Size, scenario.Rate, scenario.ResidentMB, scenario.IdleCPU, scenario.ListPage, scenario.ConsolePage)
 	f.growth(w, []string{"restart"}, []string{"tasks", "restart to first add", "with a tenth of the tasks"},

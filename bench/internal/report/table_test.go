@@ -42,7 +42,7 @@ func TestTargets_areJudgedByTheMedians(t *testing.T) {
 		measured("add-1", "beanstalkd", figures{scenario.P50: 100, scenario.P99: 300}),
 		measured("memory", "switchyard", figures{scenario.Size: 1000, scenario.ResidentMB: 20}),
 	}},
-		"| ≥1.5× | 1.50× | met |",
+		"| ≥1.3×, ≥1.6×, ≥1× | 1.50×, –, – | unmeasured |",
 		"| ≥0.75× | **0.50×**, – | **missed** |",
 		"| ≤1.3×, ≤2× | 1.20×, **3.00×** | **missed** |",
 		"| ≥2.5× | – | unmeasured |",
@@ -83,7 +83,7 @@ func TestTables_doNotHideAFailedRound(t *testing.T) {
 	expect(t, &File{Measurements: []Measurement{
 		rate("add-64", "switchyard", 90_000), rate("add-64", "asynq", 10_000),
 		{Row: "add-64", System: "switchyard", Result: scenario.Result{Error: "lost work"}},
-	}}, "| failed | 10,000/s |", "failed: lost work", "to asynq | ≥1.5× | – | unmeasured |")
+	}}, "| failed | 10,000/s |", "failed: lost work", "≥1× | –, –, – | unmeasured |")
 }
 
 func TestAdd_replacesOnlyTheSameCellOfAnEarlierRun(t *testing.T) {
@@ -95,6 +95,30 @@ func TestAdd_replacesOnlyTheSameCellOfAnEarlierRun(t *testing.T) {
 		f.Add(m, since)
 	}
 	expect(t, f, "| 8 connections | 15/s | 2/s |", "| batches of 1,000 | 3/s | – |")
+}
+
+const (
+	staleSummary = "<!-- results begin -->\nstale\n<!-- results end -->\n"
+	stalePage    = "before\n<!-- cluster begin -->\nstale\n<!-- cluster end -->\n" + staleSummary + "after\n"
+)
+
+func TestPublish_judgesThreeNodesAndKeepsTheSummaryOfAnotherRun(t *testing.T) {
+	f := &File{ClusterOnly: true, Measurements: []Measurement{
+		rate("add-64", system.Replicas, 15_000), rate("add-64", system.NATS3, 5000), measured("idle", system.Replicas, figures{scenario.IdleCPU: 7}),
+	}}
+	page := filepath.Join(t.TempDir(), "doc.md")
+	if err := os.WriteFile(page, []byte(stalePage), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	if err := f.Publish(page, page+".all"); err != nil {
+		t.Fatal(err)
+	}
+	got, _ := os.ReadFile(page)
+	for _, want := range []string{"| 15,000/s | 5,000/s | – | ≥2.5× NATS | 3.00× | met |", "| ≤6.0 % | **7.0 %** | **missed** |", staleSummary} {
+		if !strings.Contains(string(got), want) {
+			t.Errorf("no %q in\n%s", want, got)
+		}
+	}
 }
 
 func TestPublish_writesAShortSummaryBetweenTheMarks(t *testing.T) {
@@ -120,7 +144,7 @@ func TestPublish_writesAShortSummaryBetweenTheMarks(t *testing.T) {
 		return string(b)
 	}
 	page, tables := filepath.Join(dir, "doc.md"), filepath.Join(dir, "all.md")
-	if err := os.WriteFile(page, []byte("before\n"+beginMark+"stale\n"+endMark+"\nafter\n"), 0o644); err != nil {
+	if err := os.WriteFile(page, []byte(stalePage), 0o644); err != nil {
 		t.Fatal(err)
 	}
 	for range 2 { // writing again changes nothing more
@@ -129,10 +153,10 @@ func TestPublish_writesAShortSummaryBetweenTheMarks(t *testing.T) {
 		}
 	}
 	s := read("doc.md")
-	if strings.Contains(s, "stale") || !strings.HasPrefix(s, "before\n") || !strings.HasSuffix(s, "\nafter\n") || strings.Count(s, "(all.md)") != 1 {
+	if strings.Contains(s, "stale") || !strings.HasPrefix(s, "before\n") || !strings.HasSuffix(s, "\nafter\n") || strings.Count(s, "(all.md)") != 2 {
 		t.Errorf("wrote\n%s", s)
 	}
-	if n := len(strings.Fields(s)); n > 600 {
+	if n := len(strings.Fields(s)); n > 950 {
 		t.Errorf("the summary has %d words:\n%s", n, s)
 	}
 	var plot struct {
@@ -143,13 +167,8 @@ func TestPublish_writesAShortSummaryBetweenTheMarks(t *testing.T) {
 	if err := xml.Unmarshal([]byte(read(plotFile)), &plot); err != nil {
 		t.Fatal(err)
 	}
-	if len(plot.Curves) != len(system.All()) {
+	if len(plot.Curves) != len(looks) {
 		t.Errorf("the plot has the curves %v", plot.Curves)
-	}
-	for _, c := range plot.Curves {
-		if _, ok := looks[c.Name]; !ok {
-			t.Errorf("%s has no colour", c.Name)
-		}
 	}
 	if err := f.Publish(tables, page); err == nil {
 		t.Error("a page without marks was accepted")

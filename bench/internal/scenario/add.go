@@ -189,3 +189,9 @@ func memory(ctx context.Context, r *run) error {
 	r.Figures[Size], r.Figures[ResidentMB] = float64(added), r.server.Usage().ResidentMB()
 	return r.check(ctx)
 }
+
+func idle(_ context.Context, r *run) error {
+	time.Sleep(r.o.Duration)
+	r.watchIdle(3 * r.o.Duration)
+	return nil
+}

@@ -23,12 +23,10 @@ func manyQueues(ctx context.Context, r *run, n int) error {
 		return err
 	}
 	time.Sleep(2 * r.o.Idle) // Flushes, compactions and counting the new queues are not idleness.
-	cpu, start := s.Usage().CPU(), time.Now()
-	time.Sleep(r.o.Idle)
-	r.Figures[IdleCPU] = 100 * (s.Usage().CPU() - cpu).Seconds() / time.Since(start).Seconds()
+	r.watchIdle(r.o.Idle)
 	r.Figures[ResidentMB] = s.Usage().ResidentMB()
 
-	start = time.Now()
+	start := time.Now()
 	for _, err := range s.Client().Queues().List(ctx) { // what `queue list` calls
 		if err != nil {
 			return fmt.Errorf("list the queues: %w", err)

@@ -27,15 +27,18 @@ type Row struct {
 	// Connections is set in the rows that differ in nothing else.
 	Connections int
 	// How the server must be started. Fresh forbids one that has been used.
-	SlowSync, TLS, Relaxed, Fresh bool
+	SlowSync, SlowNetwork, TLS, Relaxed, Fresh bool
 	// Workers is set if tasks are completed.
 	Workers bool
 	// Large is set in the rows that take long and may fill the disk.
 	Large bool
 
-	shared bool
-	only   []string // the systems that it is for; nil means all
-	run    func(context.Context, *run) error
+	shared    bool
+	perClient int      // handlers of a worker, if more than one
+	queues    int      // if more than one
+	payload   int      // bytes, if not the usual
+	only      []string // the systems that it is for; nil means all
+	run       func(context.Context, *run) error
 }
 
 // Rows returns all rows in the order of the tables.
@@ -49,15 +52,20 @@ func Rows() []Row {
 		{Name: "add-64", Title: "64 connections", Figures: rate, Connections: adders, run: closedLoop(adders)},
 		{Name: "add-1000", Title: "1,000 connections", Figures: rate, Connections: 1000, run: closedLoop(1000)},
 		{Name: "slow", Title: "64, syncs 1 ms slower", Figures: rate, SlowSync: true, run: closedLoop(adders)},
+		{Name: "delay", Title: "64, 1 ms between nodes", Figures: rate, SlowNetwork: true, run: closedLoop(adders)},
+		{Name: "add-large", Title: "64, 25 KB", Figures: rate, payload: 25_000, run: closedLoop(adders)},
+		{Name: "add-queues", Title: "64, a queue each", Figures: rate, queues: adders, run: closedLoop(adders)},
 		{Name: "tls", Title: "64, TLS", Figures: rate, TLS: true, run: closedLoop(adders)},
 		{Name: "relaxed", Title: "64, synced later", Figures: rate, Relaxed: true, run: closedLoop(adders)},
 		{Name: "open-loop", Title: "p99 at 80 % load", Figures: []Figure{P99}, run: openLoop},
 		{Name: "together", Title: "8 producers, 64 workers", Figures: rate, Workers: true, run: together},
+		{Name: "workers", Title: "8 producers, 8 workers of 8", Figures: rate, Workers: true, perClient: 8, run: together},
 		{Name: "handler", Title: "add to handler, p50 / p99", Figures: latency, Workers: true, run: addToHandler},
 		{Name: "batch", Title: "batches of 1,000", Figures: rate, run: batchAdd},
 		{Name: "drain", Title: "drain, 64 workers", Figures: rate, Workers: true, run: drain},
 		{Name: "drain-shared", Title: "drain, one shared client", Figures: rate, Workers: true, shared: true, run: drain},
 		{Name: "add-shared", Title: "64 callers, one shared client", Figures: rate, shared: true, run: closedLoop(adders)},
+		{Name: "idle", Title: "idle and empty", Figures: []Figure{IdleCPU}, Fresh: true, run: idle},
 		{Name: "memory", Title: "memory with waiting tasks", Figures: []Figure{ResidentMB}, Fresh: true, run: memory},
 		{Name: "queues", Title: "many queues", Figures: queues, only: embedded,
 			run: func(ctx context.Context, r *run) error { return manyQueues(ctx, r, r.o.Queues) }},
@@ -95,6 +103,12 @@ func (row Row) Fits(s system.System) bool {
 	switch {
 	case row.only != nil:
 		return slices.Contains(row.only, s.Name)
+	case row.queues > 0:
+		return !s.Peer && s.Workers
+	case s.Name == system.OneSet || s.Name == system.FourSets:
+		return false
+	case row.SlowNetwork:
+		return s.Replicated
 	case row.Relaxed:
 		return s.Name != system.Postgres // it has no such mode
 	case row.Workers:
@@ -103,7 +117,7 @@ func (row Row) Fits(s system.System) bool {
 		return s.SharedClient
 	case row.TLS:
 		return s.TLS
-	case row.Fresh:
+	case row.Fresh || row.payload > 0:
 		return s.Workers // the floor keeps no tasks
 	}
 	return true

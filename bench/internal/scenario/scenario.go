@@ -3,7 +3,6 @@ package scenario
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -47,6 +46,9 @@ const (
 	P50          Figure = "p50_us"
 	P99          Figure = "p99_us"
 	ServerCPU    Figure = "server_cpu_us" // per task
+	BusiestCPU   Figure = "busiest_node_cpu_us"
+	DiskBytes    Figure = "disk_bytes"    // per task, on all nodes
+	NetworkBytes Figure = "network_bytes" // per task, between nodes
 	ClientCPU    Figure = "client_cpu_us"
 	TasksPerSync Figure = "tasks_per_sync"
 	ResidentMB   Figure = "resident_mb"
@@ -70,7 +72,7 @@ const (
 	After   = "after"
 )
 
-// In names the figure of one phase.
+// In names the figure of one phase, or of one node.
 func (f Figure) In(phase string) Figure { return Figure(phase+":") + f }
 
 // Kind returns the figure without its phase.
@@ -85,16 +87,16 @@ type Result struct {
 
 type run struct {
 	Result
+	Instruments
 	o      Options
 	server system.Server
 	q      system.Queue
 	l      *load.Ledger
-	syncs  func() int64
+	row    Row
 }
 
-// Run does the row's work on a new queue of the server. syncs counts the server's
-// syncs; it is nil unless the server is supervised. With reuse, the queue is deleted afterwards.
-func (row Row) Run(ctx context.Context, server system.Server, queue string, o Options, syncs func() int64, reuse bool) Result {
+// Run does the row's work on a new queue of the server. With reuse, the queue is deleted afterwards.
+func (row Row) Run(ctx context.Context, server system.Server, queue string, o Options, with Instruments, reuse bool) Result {
 	// A system that hangs must not cost the others their time.
 	limit := 30*time.Second + 10*o.Duration
 	if !row.Compares() || row.Fresh {
@@ -105,11 +107,11 @@ func (row Row) Run(ctx context.Context, server system.Server, queue string, o Op
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, limit, fmt.Errorf("not finished within %v", limit))
 	defer cancel()
-	q, err := server.Queue(ctx, queue, row.shared)
+	q, err := row.open(ctx, server, queue)
 	if err != nil {
 		return Result{Error: cmp.Or(context.Cause(ctx), err).Error()}
 	}
-	r := &run{Result: Result{Figures: map[Figure]float64{}}, o: o, server: server, q: q, l: load.NewLedger(), syncs: syncs}
+	r := &run{Result: Result{Figures: map[Figure]float64{}}, Instruments: with, row: row, o: o, server: server, q: q, l: load.NewLedger(cmp.Or(row.payload, load.PayloadSize))}
 	done := make(chan error, 1)
 	go func() {
 		err := row.run(ctx, r)
@@ -132,30 +134,6 @@ func (row Row) Run(ctx context.Context, server system.Server, queue string, o Op
 		r.Figures[Duplicates] = float64(n)
 	}
 	return r.Result
-}
-
-// meter starts to measure. What it returns records the rate and the cost of so many tasks.
-func (r *run) meter() func(tasks int64) error {
-	server, client := r.server.Usage().CPU(), system.OwnUsage().CPU()
-	var syncs int64
-	if r.syncs != nil {
-		syncs = r.syncs()
-	}
-	start := time.Now()
-	return func(tasks int64) error {
-		if tasks == 0 {
-			return errors.New("no task got through in the time")
-		}
-		n := float64(tasks)
-		r.Figures[Size], r.Figures[Rate] = n, n/time.Since(start).Seconds()
-		r.Figures[ClientCPU] = micros(system.OwnUsage().CPU()-client) / n
-		if r.syncs == nil {
-			r.Figures[ServerCPU] = micros(r.server.Usage().CPU()-server) / n
-		} else { // the server's CPU time would include the supervisor's
-			r.Figures[TasksPerSync] = n / float64(max(r.syncs()-syncs, 1))
-		}
-		return nil
-	}
 }
 
 func (r *run) recordLatencies(took []time.Duration) {

@@ -11,7 +11,7 @@ import (
 
 // work runs f while workers work, and then checks that no task is missing.
 func (r *run) work(ctx context.Context, handle func([]byte), f func(system.Workers) error) error {
-	w, err := r.q.Work(ctx, workers, handle)
+	w, err := r.q.Work(ctx, workers, max(r.row.perClient, 1), handle)
 	if err != nil {
 		return err
 	}
@@ -58,6 +58,9 @@ func drain(ctx context.Context, r *run) error {
 		}
 		if before < r.l.Made()/2 {
 			record = r.meter()
+			if before, err = w.Completed(ctx); err != nil { // the workers went on while the meter started
+				return err
+			}
 		} else {
 			before = 0
 		}
@@ -119,7 +122,10 @@ func addToHandler(ctx context.Context, r *run) error {
 			return err
 		}
 		defer c.close()
-		for _, length := range []time.Duration{r.o.WarmUp, r.o.Duration} {
+		for i, length := range []time.Duration{r.o.WarmUp, r.o.Duration} {
+			if i > 0 {
+				r.Begin(length)
+			}
 			mu.Lock()
 			ages = nil
 			mu.Unlock()

@@ -189,14 +189,14 @@ func (a asynqAdder) Close() error {
 	return a.own.Close()
 }
 
-func (q *asynqQueue) Work(_ context.Context, workers int, handle func([]byte)) (Workers, error) {
+func (q *asynqQueue) Work(_ context.Context, workers, perClient int, handle func([]byte)) (Workers, error) {
 	w := &asynqWorkers{}
 	handler := asynq.HandlerFunc(func(_ context.Context, t *asynq.Task) error {
 		handle(t.Payload())
 		w.handled.Add(1)
 		return nil
 	})
-	clients := clientsFor(workers, q.shared)
+	clients := clientsFor(workers, perClient, q.shared)
 	for i := range clients {
 		c := q.server.redis
 		if !q.shared {

@@ -141,7 +141,7 @@ func (a beanstalkdAdder) AddBatch(_ context.Context, payloads [][]byte) error {
 	return <-sent
 }
 
-func (q *beanstalkdQueue) Work(ctx context.Context, workers int, handle func([]byte)) (Workers, error) {
+func (q *beanstalkdQueue) Work(ctx context.Context, workers, _ int, handle func([]byte)) (Workers, error) {
 	w := &beanstalkdWorkers{errs: make(chan error, workers)}
 	for range workers {
 		c, err := dialBeanstalkd(ctx, q.addr)

@@ -54,7 +54,7 @@ func (s *floorServer) Queue(context.Context, string, bool) (Queue, error) { retu
 
 func (s *floorServer) Close(context.Context) error { return nil }
 
-func (s *floorServer) Work(context.Context, int, func([]byte)) (Workers, error) {
+func (s *floorServer) Work(context.Context, int, int, func([]byte)) (Workers, error) {
 	return nil, errors.New("the floor has no workers")
 }
 

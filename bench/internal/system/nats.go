@@ -5,10 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"strconv"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -16,14 +13,17 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/nats-io/nuid"
-
-	"github.com/switchyard-dev/switchyard/internal/test/harness"
 )
 
 var natsSystem = System{
-	Name: "nats", Peer: true, Workers: true, TLS: true, SharedClient: true, Start: startNATS,
+	Name: "nats", Peer: true, Workers: true, TLS: true, SharedClient: true, Start: startNATS(1),
 	Settings: "JetStream work queue in files, sync_interval always; batches are atomic batch publishes; " +
 		"workers share a pull consumer, fetch 512 messages ahead in all, and await each ack",
+}
+
+var natsCluster = System{
+	Name: NATS3, Peer: true, Workers: true, SharedClient: true, Replicated: true, Start: startNATS(3),
+	Settings: "three servers, three replicas, clients with all addresses and spread evenly; " + natsSystem.Settings,
 }
 
 const (
@@ -32,82 +32,11 @@ const (
 	natsConsumer = "workers"
 )
 
-func startNATS(ctx context.Context, env Env) (Server, error) {
-	binary := filepath.Join(env.Programs.Dir, "nats-server")
-	version, err := output(ctx, binary, "--version")
-	if err != nil {
-		return nil, err
-	}
-	ports, err := freePorts(1)
-	if err != nil {
-		return nil, err
-	}
-	store := filepath.Join(env.Dir, "store")
-	sync := ""
-	if env.Durability == Fsync {
-		sync = "sync_interval: always"
-	}
-	config := fmt.Sprintf("listen: \"%s\"\njetstream {\n store_dir: %q\n max_file_store: 20GB\n %s\n}\n", loopback(ports[0]), store, sync)
-	if env.TLS != nil {
-		config += fmt.Sprintf("tls {\n cert_file: %q\n key_file: %q\n}\n", env.TLS.Cert, env.TLS.Key)
-	}
-	configPath := filepath.Join(env.Dir, "nats.conf")
-	if err := os.WriteFile(configPath, []byte(config), 0o644); err != nil {
-		return nil, err
-	}
-	p, err := startProcess(env, nil, nil, binary, "-c", configPath)
-	if err != nil {
-		return nil, err
-	}
-	s := &natsServer{process: p, addr: loopback(ports[0]), cert: env.TLS, version: strings.TrimPrefix(version, "nats-server: ")}
-	err = p.waitFor(ctx, harness.Listening(s.addr))
-	for err == nil && len(s.clients) < sharedClients {
-		var js jetstream.JetStream
-		if js, err = s.connect(); err == nil {
-			s.clients = append(s.clients, js)
-		}
-	}
-	if err != nil {
-		_ = s.Stop()
-		return nil, err
-	}
-	return s, nil
-}
-
-type natsServer struct {
-	*process
-	addr    string
-	cert    *Certificate
-	version string
-	clients []jetstream.JetStream // the shared ones
-}
-
-func (s *natsServer) connect() (jetstream.JetStream, error) {
-	options := []nats.Option{nats.NoReconnect(), nats.Timeout(startTimeout)}
-	if s.cert != nil {
-		options = append(options, nats.Secure(s.cert.client()))
-	}
-	c, err := nats.Connect("nats://"+s.addr, options...)
-	if err != nil {
-		return nil, err
-	}
-	return jetstream.New(c)
-}
-
-func (s *natsServer) Version() string { return s.version }
-
-func (s *natsServer) Stop() error {
-	for _, js := range s.clients {
-		js.Conn().Close()
-	}
-	return s.kill()
-}
-
 func (s *natsServer) Queue(ctx context.Context, name string, shared bool) (Queue, error) {
 	q := &natsQueue{server: s, name: name, shared: shared, js: s.clients}
 	_, err := q.js[0].CreateStream(ctx, jetstream.StreamConfig{
 		Name: name, Subjects: []string{name}, Retention: jetstream.WorkQueuePolicy, Storage: jetstream.FileStorage,
-		Replicas: 1, AllowAtomicPublish: true, Discard: jetstream.DiscardNew,
+		Replicas: len(s.addrs), AllowAtomicPublish: true, Discard: jetstream.DiscardNew,
 	})
 	return q, err
 }
@@ -207,7 +136,7 @@ func (a *natsAdder) Close() error {
 	return nil
 }
 
-func (q *natsQueue) Work(ctx context.Context, workers int, handle func([]byte)) (Workers, error) {
+func (q *natsQueue) Work(ctx context.Context, workers, perClient int, handle func([]byte)) (Workers, error) {
 	_, err := q.js[0].CreateOrUpdateConsumer(ctx, q.name, jetstream.ConsumerConfig{
 		Durable: natsConsumer, AckPolicy: jetstream.AckExplicitPolicy, MaxAckPending: 100_000, AckWait: time.Minute,
 	})
@@ -216,7 +145,7 @@ func (q *natsQueue) Work(ctx context.Context, workers int, handle func([]byte)) 
 	}
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	w := &natsWorkers{cancel: cancel, errs: make(chan error, workers)}
-	n := clientsFor(workers, q.shared)
+	n := clientsFor(workers, perClient, q.shared)
 	for i := range n {
 		js := q.js[i%len(q.js)]
 		if !q.shared {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"crypto/tls"
+	"errors"
 	"fmt"
 	"net"
 	"os/exec"
@@ -63,6 +64,19 @@ func (p *process) kill() error {
 
 // Usage is that of the process and its descendants.
 func (p *process) Usage() Usage { return usageOf(p) }
+
+// processes are the nodes of a cluster.
+type processes []*process
+
+// Usage is that of all nodes.
+func (all processes) Usage() Usage { return usageOf(all...) }
+
+func (all processes) kill() (err error) {
+	for _, p := range all {
+		err = errors.Join(err, p.kill())
+	}
+	return err
+}
 
 // freePorts returns n unused loopback ports.
 func freePorts(n int) ([]int, error) {

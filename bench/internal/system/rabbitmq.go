@@ -4,10 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
-	"strconv"
-	"strings"
 	"sync"
 	"sync/atomic"
 
@@ -15,107 +11,24 @@ import (
 )
 
 var rabbitSystem = System{
-	Name: RabbitMQ, Peer: true, Workers: true, TLS: true, SharedClient: true, SlowStart: true, Start: startRabbitMQ,
+	Name: RabbitMQ, Peer: true, Workers: true, TLS: true, SharedClient: true, SlowStart: true, Start: startRabbitMQ(1),
 	Settings: "quorum queue, publisher confirms, schedulers that do not busy-wait; a batch is in flight at once; " +
 		"workers prefetch 2,048 in all, and the protocol does not confirm their acks",
 }
 
+var rabbitCluster = System{
+	Name: RabbitMQ3, Peer: true, Workers: true, SharedClient: true, Replicated: true, SlowStart: true, Start: startRabbitMQ(3),
+	Settings: "three nodes, three replicas, clients spread evenly; " + rabbitSystem.Settings,
+}
+
 const rabbitPrefetch = 2048 // of all workers together
-
-func startRabbitMQ(ctx context.Context, env Env) (Server, error) {
-	bin := filepath.Join(env.Programs.Dir, "conda", "bin")
-	ports, err := freePorts(3)
-	if err != nil {
-		return nil, err
-	}
-	config := filepath.Join(env.Dir, "rabbitmq.conf")
-	url := "amqp://guest:guest@" + loopback(ports[0]) + "/"
-	lines := []string{"log.file.level = error", "log.console = false", "disk_free_limit.absolute = 50MB"}
-	if env.TLS == nil {
-		lines = append(lines, "listeners.tcp.1 = "+loopback(ports[0]))
-	} else {
-		url = strings.Replace(url, "amqp", "amqps", 1)
-		lines = append(lines, "listeners.tcp = none", "listeners.ssl.1 = "+loopback(ports[0]), "ssl_options.verify = verify_none",
-			"ssl_options.certfile = "+env.TLS.Cert, "ssl_options.keyfile = "+env.TLS.Key)
-	}
-	if err := os.WriteFile(config, []byte(strings.Join(lines, "\n")+"\n"), 0o644); err != nil {
-		return nil, err
-	}
-	advanced := filepath.Join(env.Dir, "advanced.config")
-	terms := "[]."
-	if env.Durability == Relaxed {
-		terms = "[{ra, [{wal_sync_method, none}]}]."
-	}
-	if err := os.WriteFile(advanced, []byte(terms+"\n"), 0o644); err != nil {
-		return nil, err
-	}
-	environ := []string{
-		"PATH=" + bin + string(filepath.ListSeparator) + os.Getenv("PATH"),
-		"HOME=" + env.Dir,
-		"RABBITMQ_NODENAME=bench@localhost",
-		"RABBITMQ_BASE=" + env.Dir,
-		"RABBITMQ_MNESIA_BASE=" + filepath.Join(env.Dir, "mnesia"),
-		"RABBITMQ_LOG_BASE=" + filepath.Join(env.Dir, "log"),
-		"RABBITMQ_CONFIG_FILE=" + config,
-		"RABBITMQ_ADVANCED_CONFIG_FILE=" + advanced,
-		"RABBITMQ_ENABLED_PLUGINS_FILE=" + filepath.Join(env.Dir, "plugins"),
-		"RABBITMQ_CONF_ENV_FILE=" + filepath.Join(env.Dir, "none"),
-		"RABBITMQ_PID_FILE=" + filepath.Join(env.Dir, "pid"),
-		"RABBITMQ_DIST_PORT=" + strconv.Itoa(ports[1]),
-		"RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS=+sbwt none +sbwtdcpu none +sbwtdio none -kernel inet_dist_use_interface {127,0,0,1}",
-		"ERL_EPMD_PORT=" + strconv.Itoa(ports[2]),
-		"ERL_EPMD_ADDRESS=127.0.0.1",
-	}
-	// The server would start Erlang's port mapper as a daemon, which outlives it.
-	epmd, err := startProcess(Env{Dir: env.Dir}, nil, environ, filepath.Join(bin, "epmd"))
-	if err != nil {
-		return nil, err
-	}
-	p, err := startProcess(env, nil, environ, filepath.Join(bin, "..", "lib", "rabbitmq", "sbin", "rabbitmq-server"))
-	if err != nil {
-		return nil, errors.Join(err, epmd.kill())
-	}
-	s := &rabbitServer{process: p, epmd: epmd, url: url, cert: env.TLS}
-	err = p.waitFor(ctx, func(context.Context) error {
-		for len(s.conns) < sharedClients {
-			c, err := s.connect()
-			if err != nil {
-				return err
-			}
-			s.conns = append(s.conns, c)
-		}
-		return nil
-	})
-	if err != nil {
-		_ = s.Stop()
-		return nil, err
-	}
-	return s, nil
-}
-
-type rabbitServer struct {
-	*process
-	epmd  *process
-	url   string
-	cert  *Certificate
-	conns []*amqp.Connection // the shared ones
-}
-
-func (s *rabbitServer) connect() (*amqp.Connection, error) {
-	return amqp.DialTLS(s.url, s.cert.client())
-}
-
-func (s *rabbitServer) Version() string { return fmt.Sprint(s.conns[0].Properties["version"]) }
-
-// Stop leaves it to the connections to notice that the server is gone.
-func (s *rabbitServer) Stop() error { return errors.Join(s.kill(), s.epmd.kill()) }
 
 func (s *rabbitServer) Queue(_ context.Context, name string, shared bool) (Queue, error) {
 	ch, err := s.conns[0].Channel()
 	if err != nil {
 		return nil, err
 	}
-	_, err = ch.QueueDeclare(name, true, false, false, false, amqp.Table{"x-queue-type": "quorum"})
+	_, err = ch.QueueDeclare(name, true, false, false, false, amqp.Table{"x-queue-type": "quorum", "x-quorum-initial-group-size": len(s.urls)})
 	if err != nil {
 		return nil, err
 	}
@@ -219,9 +132,9 @@ func (a *rabbitAdder) AddBatch(ctx context.Context, payloads [][]byte) error {
 
 func (a *rabbitAdder) Close() error { return a.ch.Close() }
 
-func (q *rabbitQueue) Work(_ context.Context, workers int, handle func([]byte)) (Workers, error) {
+func (q *rabbitQueue) Work(_ context.Context, workers, perClient int, handle func([]byte)) (Workers, error) {
 	w := &rabbitWorkers{errs: make(chan error, workers)}
-	n := clientsFor(workers, q.shared)
+	n := clientsFor(workers, perClient, q.shared)
 	for i := range n {
 		ch, err := q.channel()
 		if err == nil {

@@ -160,13 +160,13 @@ func (w *riverWorker) Work(_ context.Context, job *river.Job[riverArgs]) error {
 	return nil
 }
 
-func (q *riverQueue) Work(ctx context.Context, workers int, handle func([]byte)) (Workers, error) {
+func (q *riverQueue) Work(ctx context.Context, workers, perClient int, handle func([]byte)) (Workers, error) {
 	set := river.NewWorkers()
 	if err := river.AddWorkerSafely(set, &riverWorker{handle: handle}); err != nil {
 		return nil, err
 	}
 	w := &riverWorkers{q: q}
-	clients := workers
+	clients := workers / perClient
 	if q.shared {
 		clients = 1
 	}

@@ -13,39 +13,52 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/test/harness"
 )
 
+// form is a way to run Switchyard and to reach it.
+type form struct {
+	layout                      harness.Layout // zero for a single server
+	grpc, http, postgres, older bool
+}
+
+func (f form) system(name, settings string) System {
+	return System{
+		Name: name, Settings: settings, Workers: true, TLS: f.layout.Sets == 0, SharedClient: !f.http, Replicated: f.layout.Members > 1, Older: f.older,
+		Start: func(ctx context.Context, env Env) (Server, error) { return startSwitchyard(ctx, env, f) },
+	}
+}
+
 // switchyardSystems are this project's server as users run it, reached in each way that it offers.
 func switchyardSystems() []System {
-	form := func(name, settings string) System {
-		return System{
-			Name: name, Settings: settings, Workers: true, TLS: name != Replicas, SharedClient: name != HTTP, SlowStart: name == Replicas,
-			Start: func(ctx context.Context, env Env) (Server, error) { return startSwitchyard(ctx, env, name) },
-		}
-	}
+	three := harness.Layout{Sets: 1, Members: 3}
 	return []System{
-		form(Switchyard, "the defaults of server and Go SDK"),
-		form(GRPC, "the Go SDK with WithGRPCOnly"),
-		form(HTTP, "HTTP/JSON with a lean keep-alive HTTP/1.1 client; a separate worker polls for up to 32 tasks, "+
+		form{}.system(Switchyard, "the defaults of server and Go SDK"),
+		form{grpc: true}.system(GRPC, "the Go SDK with WithGRPCOnly"),
+		form{http: true}.system(HTTP, "HTTP/JSON with a lean keep-alive HTTP/1.1 client; a separate worker polls for up to 32 tasks a handler, "+
 			"and one process polls for 500 on each of 4 connections"),
-		form(Replicas, "one replica set of three nodes on the same cores and disk, with the defaults; clients are spread over the nodes"),
-		form(Postgres, "one node with the defaults, on "+postgresSettings),
-		form(Before, "an older server, with the present Go SDK"),
+		form{layout: three}.system(Replicas, "one replica set of three nodes on the same cores and disk, with the defaults; each client has all addresses"),
+		form{layout: three, http: true}.system(ReplicasHTTP, "three nodes; the HTTP clients are spread evenly, and follow no hints"),
+		form{layout: harness.Layout{Sets: 1}}.system(OneSet, "a cluster with one replica set of one member"),
+		form{layout: harness.Layout{Sets: 4}}.system(FourSets, "four replica sets of one member; each client has all addresses"),
+		form{postgres: true}.system(Postgres, "one node with the defaults, on "+postgresSettings),
+		form{older: true}.system(Before, "an older server, with the present Go SDK"),
+		form{layout: three, older: true}.system(ReplicasBefore, "three older nodes, with the present Go SDK"),
 	}
 }
 
-// SwitchyardServer is one node or three.
+// SwitchyardServer is one node or a cluster.
 type SwitchyardServer struct {
-	form, program, version string
-	env                    Env
-	cluster                harness.Cluster
-	nodes                  []*process // while they run
-	db                     *Database  // nil with the embedded engine
-	client                 *switchyard.Client
-	dialled                atomic.Int64
+	form             form
+	program, version string
+	env              Env
+	cluster          harness.Cluster
+	nodes            processes // while they run
+	db               *Database // nil with the embedded engine
+	client           *switchyard.Client
+	dialled          atomic.Int64
 }
 
-func startSwitchyard(ctx context.Context, env Env, form string) (Server, error) {
+func startSwitchyard(ctx context.Context, env Env, form form) (Server, error) {
 	s := &SwitchyardServer{form: form, program: env.Programs.Switchyard, env: env}
-	if form == Before {
+	if form.older {
 		s.program = env.Programs.Before
 	}
 	version, err := output(ctx, s.program, "version")
@@ -53,7 +66,7 @@ func startSwitchyard(ctx context.Context, env Env, form string) (Server, error) 
 		return nil, err
 	}
 	s.version = strings.TrimPrefix(version, "switchyard ")
-	if form == Postgres {
+	if form.postgres {
 		if s.db, err = startPostgres(ctx, env); err != nil {
 			return nil, err
 		}
@@ -70,11 +83,9 @@ func startSwitchyard(ctx context.Context, env Env, form string) (Server, error) 
 }
 
 func (s *SwitchyardServer) prepare() (err error) {
-	var layout harness.Layout
+	layout := s.form.layout
 	if s.db != nil {
 		layout.Postgres = s.db.url
-	} else if s.form == Replicas {
-		layout.Members = 3
 	}
 	if s.cluster, err = harness.NewCluster(s.program, s.env.Dir, layout); err != nil {
 		return err
@@ -93,8 +104,43 @@ func (s *SwitchyardServer) prepare() (err error) {
 		if cert := s.env.TLS; cert != nil {
 			n.Set("TLS_CERT="+cert.Cert, "TLS_KEY="+cert.Key)
 		}
+		if s.env.Pprof {
+			n.Set("PPROF=true")
+		}
+	}
+	if layout.Sets == 0 {
+		return nil
+	}
+	return s.joinNetwork()
+}
+
+func (s *SwitchyardServer) joinNetwork() error {
+	if len(s.cluster) == 1 { // the harness has made a single server of it
+		ports, err := freePorts(2)
+		if err != nil {
+			return err
+		}
+		s.cluster.Set("NODE_NAME=n1", "CLUSTER_ID=bench", "CLUSTER_LISTEN="+loopback(ports[0]), "CLUSTER_GOSSIP="+loopback(ports[1]),
+			"CLUSTER_SEEDS="+loopback(ports[1]), "CLUSTER_BOOTSTRAP_REPLICA_SETS=1", "CLUSTER_BOOTSTRAP_MEMBERS=1")
+	}
+	for _, n := range s.cluster {
+		addr, err := s.env.Network.join(setting(n, "CLUSTER_LISTEN"))
+		if err != nil {
+			return err
+		}
+		n.Set("CLUSTER_ADVERTISE=" + addr)
 	}
 	return nil
+}
+
+// setting returns the last value that Set has given to a name.
+func setting(n *harness.Node, name string) (value string) {
+	for _, variable := range n.Env {
+		if v, ok := strings.CutPrefix(variable, "SWITCHYARD_"+name+"="); ok {
+			value = v
+		}
+	}
+	return value
 }
 
 func (s *SwitchyardServer) start(ctx context.Context) (err error) {
@@ -119,14 +165,18 @@ func (s *SwitchyardServer) address() string {
 // NewClient returns another client, which the caller must close.
 func (s *SwitchyardServer) NewClient() (*switchyard.Client, error) {
 	// Separate processes would have different names too.
-	options := []switchyard.DialOption{switchyard.WithIdentity(fmt.Sprint("bench-", s.dialled.Load()))}
-	if s.form == GRPC {
+	options := []switchyard.DialOption{switchyard.WithIdentity(fmt.Sprint("bench-", s.dialled.Add(1)))}
+	if s.form.grpc {
 		options = append(options, switchyard.WithGRPCOnly())
 	}
 	if s.env.TLS != nil {
 		options = append(options, switchyard.WithTLS(s.env.TLS.client()))
 	}
-	return switchyard.Dial(s.address(), options...)
+	var addrs []string
+	for _, n := range s.cluster {
+		addrs = append(addrs, n.Addr)
+	}
+	return switchyard.Dial(strings.Join(addrs, ","), options...)
 }
 
 // Version implements Server.
@@ -163,9 +213,7 @@ func (s *SwitchyardServer) Kill() (err error) {
 	if s.client != nil {
 		err = s.client.Close()
 	}
-	for _, p := range s.nodes {
-		err = errors.Join(err, p.kill())
-	}
+	err = errors.Join(err, s.nodes.kill())
 	s.client, s.nodes = nil, nil
 	return err
 }
@@ -193,7 +241,7 @@ func (s *SwitchyardServer) Get(ctx context.Context, path string) error {
 func (s *SwitchyardServer) Queue(ctx context.Context, name string, shared bool) (Queue, error) {
 	_, err := s.client.Queues().Create(ctx, name, switchyard.QueueConfig{})
 	q := &switchyardQueue{server: s, name: name, shared: shared}
-	if s.form == HTTP {
+	if s.form.http {
 		return httpQueue{q}, err
 	}
 	return q, err

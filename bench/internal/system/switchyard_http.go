@@ -48,8 +48,8 @@ func (a *httpAdder) AddBatch(_ context.Context, payloads [][]byte) error {
 	return a.batch(a.path, a.json)
 }
 
-func (q httpQueue) Work(ctx context.Context, workers int, handle func([]byte)) (Workers, error) {
-	most := 32 // as many as the SDK fetches ahead for one handler
+func (q httpQueue) Work(ctx context.Context, workers, perClient int, handle func([]byte)) (Workers, error) {
+	workers, most := workers/perClient, 32*perClient // the SDK fetches 32 ahead for a handler
 	if q.shared {
 		workers, most = 4, 500
 	}

@@ -73,12 +73,12 @@ func (a switchyardAdder) AddBatch(ctx context.Context, payloads [][]byte) error 
 
 func (a switchyardAdder) Close() error { return a.release() }
 
-func (q *switchyardQueue) Work(ctx context.Context, workers int, handle func([]byte)) (Workers, error) {
+func (q *switchyardQueue) Work(ctx context.Context, workers, perClient int, handle func([]byte)) (Workers, error) {
 	handler := switchyard.HandlerFunc(func(_ context.Context, job *switchyard.Job) error {
 		handle(job.Payload)
 		return nil
 	})
-	clients := workers
+	clients := workers / perClient
 	if q.shared {
 		clients = 1
 	}

@@ -24,6 +24,10 @@ type System struct {
 	Peer bool
 	// What it has: workers, TLS, and a client that goroutines can share.
 	Workers, TLS, SharedClient bool
+	// Replicated is set for three nodes that each have every task.
+	Replicated bool
+	// Older is set if it needs Programs.Before.
+	Older bool
 	// SlowStart keeps a server for the next row, which gets an empty queue.
 	SlowStart bool
 	// Settings tells what differs from the defaults, for the results file.
@@ -51,8 +55,9 @@ type Queue interface {
 	// Adder returns a way to add tasks for use by one goroutine.
 	Adder(ctx context.Context) (Adder, error)
 	// Work starts so many workers that call handle, possibly at the same time,
-	// and complete each task after handle returned.
-	Work(ctx context.Context, workers int, handle func(payload []byte)) (Workers, error)
+	// and complete each task after handle returned. Unless the queue is shared,
+	// perClient of them have one client, if the system's clients allow that.
+	Work(ctx context.Context, workers, perClient int, handle func(payload []byte)) (Workers, error)
 	// Remaining returns how many tasks are not completed.
 	Remaining(ctx context.Context) (int64, error)
 	// Close gives up the queue and what is in it.
@@ -87,6 +92,9 @@ type Env struct {
 	// Supervise, when set, is put before the server's command, to slow its syncs.
 	Supervise []string
 	Programs  Programs
+	Network   *Network
+	// Pprof makes Switchyard serve profiles.
+	Pprof bool
 }
 
 // Programs says where the servers are that do not come from the path.
@@ -112,11 +120,18 @@ const (
 	Beanstalkd = "beanstalkd"
 	RabbitMQ   = "rabbitmq"
 	River      = "river"
+
+	ReplicasHTTP   = "switchyard-3-http"
+	ReplicasBefore = "switchyard-3-before"
+	OneSet         = "switchyard-1-set"
+	FourSets       = "switchyard-4-sets"
+	NATS3          = "nats-3"
+	RabbitMQ3      = "rabbitmq-3"
 )
 
 // All returns the systems in the order of the tables.
 func All() []System {
-	return append(switchyardSystems(), floorSystem, redisSystem, valkeySystem, beanstalkdSystem, natsSystem, rabbitSystem, riverSystem)
+	return append(switchyardSystems(), floorSystem, redisSystem, valkeySystem, beanstalkdSystem, natsSystem, rabbitSystem, riverSystem, natsCluster, rabbitCluster)
 }
 
 // Names returns the names of All.
@@ -139,11 +154,11 @@ func Get(name string) (System, error) {
 
 // clientsFor returns how many clients serve so many workers of a peer. Within one
 // process, eight do better than one.
-func clientsFor(workers int, shared bool) int {
+func clientsFor(workers, perClient int, shared bool) int {
 	if shared {
 		return min(sharedClients, workers)
 	}
-	return workers
+	return workers / perClient
 }
 
 const sharedClients = 8

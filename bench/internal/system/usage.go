@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"os"
+	"slices"
 	"strconv"
 	"time"
 
@@ -11,10 +12,12 @@ import (
 )
 
 // Usage is the processes of a server at one moment.
-type Usage struct{ pids []int }
+type Usage struct {
+	nodes [][]int // the process IDs of each
+}
 
 // OwnUsage is that of this process, which has all the clients.
-func OwnUsage() Usage { return Usage{[]int{os.Getpid()}} }
+func OwnUsage() Usage { return Usage{[][]int{{os.Getpid()}}} }
 
 func usageOf(roots ...*process) Usage {
 	children := map[int][]int{}
@@ -27,23 +30,50 @@ func usageOf(roots ...*process) Usage {
 		parent := procNumber(pid, "status", "PPid:")
 		children[parent] = append(children[parent], pid)
 	}
-	var pids []int
+	var u Usage
 	for _, p := range roots {
-		pids = append(pids, p.Pid())
+		pids := []int{p.Pid()}
+		for i := 0; i < len(pids); i++ {
+			pids = append(pids, children[pids[i]]...)
+		}
+		u.nodes = append(u.nodes, pids)
 	}
-	for i := 0; i < len(pids); i++ {
-		pids = append(pids, children[pids[i]]...)
-	}
-	return Usage{pids}
+	return u
 }
 
 // CPU returns the CPU time that the processes have used so far, with that of their
 // children that have ended. PostgreSQL starts one for each connection and each autovacuum.
 func (u Usage) CPU() (sum time.Duration) {
-	for _, pid := range u.pids {
-		sum += cpuTime(pid) + endedChildrenTime(pid)
+	for _, cpu := range u.NodeCPU() {
+		sum += cpu
 	}
 	return sum
+}
+
+// NodeCPU is CPU for each node. A database counts as one.
+func (u Usage) NodeCPU() []time.Duration {
+	each := make([]time.Duration, len(u.nodes))
+	for i, pids := range u.nodes {
+		for _, pid := range pids {
+			each[i] += cpuTime(pid) + endedChildrenTime(pid)
+		}
+	}
+	return each
+}
+
+// DiskBytes returns what all programs have written to the device of a directory, or 0 if it has no device of its own.
+// The counters of processes omit the file system's journal, and count a whole folio for a change to one block of it.
+func DiskBytes(dir string) int64 {
+	var stat unix.Stat_t
+	if unix.Stat(dir, &stat) != nil {
+		return 0
+	}
+	b, _ := os.ReadFile(fmt.Sprintf("/sys/dev/block/%d:%d/stat", unix.Major(stat.Dev), unix.Minor(stat.Dev)))
+	var sectors int64
+	if fields := bytes.Fields(b); len(fields) > 6 {
+		_, _ = fmt.Sscan(string(fields[6]), &sectors)
+	}
+	return sectors * 512
 }
 
 // endedChildrenTime adds cutime and cstime of proc_pid_stat(5).
@@ -69,11 +99,12 @@ func cpuTime(pid int) time.Duration {
 // several processes share count once.
 func (u Usage) ResidentMB() float64 {
 	file, field := "smaps_rollup", "Pss:"
-	if len(u.pids) == 1 {
+	pids := slices.Concat(u.nodes...)
+	if len(pids) == 1 {
 		file, field = "status", "VmRSS:"
 	}
 	var kb int
-	for _, pid := range u.pids {
+	for _, pid := range pids {
 		kb += procNumber(pid, file, field)
 	}
 	return float64(kb) * 1024 / 1e6

@@ -1,0 +1,62 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"io"
+	"os"
+	"path/filepath"
+	"runtime/pprof"
+	"runtime/trace"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/switchyard-dev/switchyard/bench/internal/system"
+)
+
+// recording is a kind of profile that nodes and clients can make.
+type recording struct {
+	dir, page, extension string
+	start                func(io.Writer) error
+	stop                 func()
+}
+
+// recorder returns what begins the recordings that the flags ask for, and what waits until they are saved.
+func (c *campaign) recorder(ctx context.Context, s step) (begin func(time.Duration), wait func() error) {
+	var (
+		once sync.Once
+		g    errgroup.Group
+	)
+	server, ours := c.live.server.(*system.SwitchyardServer)
+	return func(length time.Duration) {
+		once.Do(func() {
+			for _, r := range []recording{
+				{c.profile, "profile", "pprof", pprof.StartCPUProfile, pprof.StopCPUProfile},
+				{c.trace, "trace", "trace", trace.Start, trace.Stop},
+			} {
+				if ours && r.dir != "" {
+					g.Go(func() error { return r.save(ctx, server, s.row.Name+"-"+s.sys.Name, length) })
+				}
+			}
+		})
+	}, g.Wait
+}
+
+func (r recording) save(ctx context.Context, server *system.SwitchyardServer, name string, length time.Duration) error {
+	ctx, cancel := context.WithTimeout(ctx, length+time.Minute)
+	defer cancel()
+	if err := os.MkdirAll(r.dir, 0o755); err != nil {
+		return err
+	}
+	var clients bytes.Buffer
+	if err := r.start(&clients); err != nil {
+		return err
+	}
+	prefix := filepath.Join(r.dir, name)
+	err := server.Record(ctx, r.page, length, prefix, r.extension)
+	r.stop()
+	return errors.Join(err, os.WriteFile(prefix+"-clients."+r.extension, clients.Bytes(), 0o644))
+}
