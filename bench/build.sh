@@ -6,5 +6,5 @@ mkdir -p bin
 export CGO_ENABLED=0 GOAMD64=v1 GOARM64=v8.0 GOWORK=off GOFLAGS=-mod=readonly
 go build -trimpath -buildvcs=false -ldflags '-s -w' -o bin/ . ./floor
 cd ..
-commit="github.com/switchyard-dev/switchyard/internal/base/version.commit=$(git rev-parse HEAD)"
-go build -trimpath -buildvcs=false -ldflags "-s -w -X $commit" -o bench/bin/switchyard ./cmd/switchyard
+stamp="github.com/switchyard-dev/switchyard/internal/base/version.stamp=$(git describe --always --abbrev=8 --dirty=+dirty)"
+go build -trimpath -buildvcs=false -ldflags "-s -w -X $stamp" -o bench/bin/switchyard ./cmd/switchyard

@@ -12,11 +12,19 @@ import (
 
 const loadPackage = "internal/measure/cost/load"
 
+// shipped is the environment in which tools/release compiles.
+var shipped = map[string]string{"CGO_ENABLED": "0", "GOAMD64": "v1", "GOARM64": "v8.0", "GOWORK": "off", "GOFLAGS": "-mod=readonly"}
+
 // programs are the server and the load program of one side.
 type programs struct{ server, load string }
 
 // build returns the programs of a commit and of the working tree. Both get the working tree's load program.
 func build(ctx context.Context, base, scratch string) (sides [2]programs, err error) {
+	for name, value := range shipped {
+		if err := os.Setenv(name, value); err != nil {
+			return sides, err
+		}
+	}
 	root, err := harness.Root()
 	if err != nil {
 		return sides, err
@@ -36,7 +44,7 @@ func build(ctx context.Context, base, scratch string) (sides [2]programs, err er
 	for i, dir := range [2]string{source, root} {
 		out := filepath.Join(scratch, fmt.Sprint(i)) + "/"
 		texts := map[string]string{filepath.Join(dir, loadPackage, "main.go"): string(load)}
-		if err := harness.BuildVariant(ctx, dir, out, texts, harness.Server, "./"+loadPackage); err != nil {
+		if err := harness.BuildVariant(ctx, dir, out, texts, "-trimpath", "-ldflags=-s -w", harness.Server, "./"+loadPackage); err != nil {
 			return sides, err
 		}
 		sides[i] = programs{server: out + "switchyard", load: out + "load"}

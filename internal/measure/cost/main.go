@@ -1,5 +1,5 @@
 // Command cost compares the working tree with a commit: the CPU time per task and the peak resident memory (without
-// mapped files) of the server and of its clients.
+// mapped files) of the server and of its clients. For three nodes, the server's figures are their sums.
 //
 // `make cost` runs it. It needs Linux and the repository's history.
 //
@@ -38,6 +38,20 @@ var scenarios = []scenario{
 	{"http", "HTTP, 64 adders", 20_000},
 	{"http-batches", "HTTP, batches of 1,000", 200_000},
 	{"http-drain", "HTTP, drain in batches of 100", 100_000},
+	{"caller-3", "three nodes, one caller", 1_500},
+	{"adders-3", "three nodes, 64 adders", 15_000},
+	{"workers-3", "three nodes, 8 producers, 64 workers", 3_000},
+	{"batches-3", "three nodes, batches of 1,000", 150_000},
+	{"drain-3", "three nodes, drain", 50_000},
+	{"http-3", "three nodes, HTTP, 64 adders", 10_000},
+}
+
+// load returns the load program's name for the scenario, and the number of nodes.
+func (s scenario) load() (name string, nodes int) {
+	if name, ok := strings.CutSuffix(s.name, "-3"); ok {
+		return name, 3
+	}
+	return s.name, 1
 }
 
 func main() {

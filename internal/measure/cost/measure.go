@@ -7,8 +7,8 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"path/filepath"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/prometheus/procfs"
@@ -22,20 +22,32 @@ const runTimeout = 2 * time.Minute
 func (p programs) measure(ctx context.Context, s scenario, scratch string) (sample, error) {
 	ctx, cancel := context.WithTimeout(ctx, runTimeout)
 	defer cancel()
-	server, err := harness.NewNode(p.server, filepath.Join(scratch, "node"), "server")
+	name, nodes := s.load()
+	cluster, err := harness.NewCluster(p.server, scratch, harness.Layout{Members: nodes})
 	if err != nil {
 		return sample{}, err
 	}
 	defer func() {
-		server.Close()
-		fmt.Fprint(os.Stderr, server.Log())
-		_ = os.RemoveAll(server.Dir)
+		for _, n := range cluster { // before they complain of each other's end
+			fmt.Fprint(os.Stderr, n.Log())
+		}
+		for _, n := range cluster {
+			n.Close()
+			_ = os.RemoveAll(n.Dir)
+		}
 	}()
-	server.Set("ADMIN_LISTEN=127.0.0.1:0", "LOG_LEVEL=error")
-	if err := server.Start(ctx); err != nil {
+	cluster.Set("LOG_LEVEL=error")
+	if err := cluster.Start(ctx); err != nil {
 		return sample{}, err
 	}
-	load := harness.Command(ctx, p.load, server.Addr, s.name, strconv.Itoa(s.tasks))
+	if nodes > 1 {
+		time.Sleep(2 * time.Second) // Partitions may change owners for cluster.align_changes after the last node has joined.
+	}
+	var addrs []string
+	for _, n := range cluster {
+		addrs = append(addrs, n.Addr)
+	}
+	load := harness.Command(ctx, p.load, strings.Join(addrs, ","), name, strconv.Itoa(s.tasks))
 	load.Stderr = os.Stderr
 	input, err := load.StdinPipe()
 	if err != nil {
@@ -50,17 +62,16 @@ func (p programs) measure(ctx context.Context, s scenario, scratch string) (samp
 		return sample{}, err
 	}
 	defer client.Kill()
-	processes := [2]*harness.Process{server.Process, client}
 
 	lines := bufio.NewScanner(output)
-	before, err := readAtPause(lines, processes)
+	before, err := readAtPause(lines, cluster, client)
 	if err != nil {
 		return sample{}, err
 	}
 	if _, err := io.WriteString(input, "\n"); err != nil {
 		return sample{}, err
 	}
-	after, err := readAtPause(lines, processes)
+	after, err := readAtPause(lines, cluster, client)
 	for _, i := range []int{serverCPU, clientCPU} {
 		after[i] = (after[i] - before[i]) / float64(s.tasks)
 	}
@@ -68,25 +79,34 @@ func (p programs) measure(ctx context.Context, s scenario, scratch string) (samp
 }
 
 // readAtPause waits for the load program's next pause, and returns the totals of the server and the load program.
-func readAtPause(lines *bufio.Scanner, processes [2]*harness.Process) (s sample, err error) {
+func readAtPause(lines *bufio.Scanner, cluster harness.Cluster, client *harness.Process) (s sample, err error) {
 	if !lines.Scan() {
 		return s, errors.New("the load program ended early")
 	}
-	for i, p := range processes {
-		process, err := procfs.NewProc(p.Pid())
-		if err != nil {
-			return s, fmt.Errorf("reading /proc, which only Linux has: %w", err)
-		}
-		stat, err := process.Stat()
-		if err != nil {
+	for _, n := range cluster {
+		if err := addUsage(n.Pid(), &s[serverCPU], &s[serverMemory]); err != nil {
 			return s, err
 		}
-		status, err := process.NewStatus()
-		if err != nil {
-			return s, err
-		}
-		// How much of the program's file is resident depends on the page cache: by 10 MB between equal builds.
-		s[serverCPU+i], s[serverMemory+i] = stat.CPUTime()*1e6, float64(status.VmHWM-status.RssFile)/1e6
 	}
-	return s, nil
+	err = addUsage(client.Pid(), &s[clientCPU], &s[clientMemory])
+	return s, err
+}
+
+func addUsage(pid int, micros, megabytes *float64) error {
+	process, err := procfs.NewProc(pid)
+	if err != nil {
+		return fmt.Errorf("reading /proc, which only Linux has: %w", err)
+	}
+	stat, err := process.Stat()
+	if err != nil {
+		return err
+	}
+	status, err := process.NewStatus()
+	if err != nil {
+		return err
+	}
+	*micros += stat.CPUTime() * 1e6
+	// How much of the program's file is resident depends on the page cache: by 10 MB between equal builds.
+	*megabytes += float64(status.VmHWM-status.RssFile) / 1e6
+	return nil
 }

@@ -1,7 +1,7 @@
 // Command load is the client side of `make cost`. It is built against the SDK of each commit that is compared, so it
 // is one file and uses only what the first release had.
 //
-//	load ADDRESS SCENARIO TASKS
+//	load ADDRESS[,ADDRESS...] SCENARIO TASKS
 //
 // It prepares the scenario, prints "ready" and waits for a line. Then it does the work, prints "done" and waits for the
 // end of its input. The caller reads its counters during both pauses.
@@ -66,7 +66,7 @@ var scenarios = map[string]scenario{
 func main() {
 	log.SetFlags(0)
 	if len(os.Args) != 4 {
-		log.Fatal("usage: load ADDRESS SCENARIO TASKS")
+		log.Fatal("usage: load ADDRESS[,ADDRESS...] SCENARIO TASKS")
 	}
 	s, ok := scenarios[os.Args[2]]
 	tasks, err := strconv.ParseInt(os.Args[3], 10, 64)
@@ -88,13 +88,14 @@ func (s scenario) run(address string, tasks int64) error {
 	if err := first.add(ctx, "connect", 1); err != nil {
 		return err
 	}
-	dial := s.dial
+	// The SDK gets all addresses. Other callers are spread over them.
+	dial, targets := s.dial, strings.Split(address, ",")
 	if dial == nil {
-		dial = dialSDK
+		dial, targets = dialSDK, []string{address}
 	}
 	callers := make([]caller, s.adders+s.workers)
 	for i := range callers {
-		if callers[i], err = dial(address); err != nil {
+		if callers[i], err = dial(targets[i%len(targets)]); err != nil {
 			return err
 		}
 		if err := callers[i].add(ctx, "connect", 1); err != nil {
