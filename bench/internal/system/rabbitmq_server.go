@@ -92,16 +92,22 @@ func (s *rabbitServer) startMapper(env Env, port int, nodePorts []int) (relayPor
 		}
 		answers[string(found(loopback(port)))] = found(addr)
 	}
+	var own atomic.Uint32
 	addr, err := env.Network.relay(loopback(port), func(to io.Writer, from io.Reader) {
 		head := make([]byte, 1024)
 		n, _ := from.Read(head) // the copy meets the same error
 		copy(head, answers[string(head[:4])])
+		if binary.BigEndian.Uint32(head) == uint32(port) { // how NAMES_RESP begins
+			binary.BigEndian.PutUint32(head, own.Load())
+		}
 		_, _ = io.Copy(to, io.MultiReader(bytes.NewReader(head[:n]), from))
 	})
 	if err != nil {
 		return 0, err
 	}
-	return netip.MustParseAddrPort(addr).Port(), nil
+	relayPort = netip.MustParseAddrPort(addr).Port()
+	own.Store(uint32(relayPort))
+	return relayPort, nil
 }
 
 func (s *rabbitServer) launch(env Env, number, clientPort, nodePort int, mapperPort uint16) error {
