@@ -28,7 +28,9 @@ func (c *Client) useLink(target string) (err error) {
 		one := link.NewClient(options)
 		c.link, c.hot = one, &transport.LinkOrGRPC{Link: one, GRPC: c.conn, Renewal: o.renewal}
 	} else if r, parsed := transport.ResolverOf(target); r != nil {
-		c.nodes, err = transport.NewNodes(transport.NodesOptions{Resolver: r, Target: parsed, Link: options, TLS: o.tls, GRPC: c.conn, Renewal: o.renewal})
+		c.nodes, err = transport.NewNodes(transport.NodesOptions{
+			Resolver: r, Target: parsed, Link: options, Dial: link.TCP, TLS: o.tls, GRPC: c.conn, Renewal: o.renewal,
+		})
 		c.link, c.hot = c.nodes, c.nodes
 	}
 	return err

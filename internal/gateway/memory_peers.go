@@ -29,10 +29,11 @@ type PartitionServer interface {
 	UndoPoll(namespace, queue string, tasks []*v1.LeasedTask, calls []*v1.WaitingCall)
 }
 
-// RegisterPartitions serves partitions to other nodes. The server must come from NewPeerServer.
-func RegisterPartitions(s grpc.ServiceRegistrar, engine PartitionServer, memoryBytes int64, logger *slog.Logger) {
+// RegisterPartitions serves partitions to other nodes. relay stands in for engine over gRPC, which package direct uses too.
+func (s PeerServers) RegisterPartitions(engine, relay PartitionServer, memoryBytes int64, logger *slog.Logger) {
 	room := budget.NewPeers(memoryBytes)
-	peers.Register(peerRegistrar{s, room}, peerPolls{engine, room}, logger)
+	peers.Register(peerRegistrar{s.GRPC, room}, peerPolls{relay, room}, logger)
+	peers.Register(peerRegistrar{s.Streams, room}, peerPolls{engine, room}, logger)
 }
 
 var errPeerBehind = reason.New(codes.ResourceExhausted, reason.Overloaded, map[string]string{"setting": "connections.memory_bytes"},

@@ -35,8 +35,9 @@ func (p *largePartitions) UndoPoll(_, _ string, tasks []*v1.LeasedTask, _ []*v1.
 }
 
 func TestMemory_aNodeThatDoesNotReadGetsOnlyItsShareOfAnswers(t *testing.T) {
-	s, engine := grpc.NewServer(grpc.ForceServerCodecV2(newCodec())), &largePartitions{}
-	RegisterPartitions(s, engine, 4*8*largeTaskBytes, slog.New(slog.DiscardHandler))
+	servers, engine := NewPeerServers(slog.New(slog.DiscardHandler)), &largePartitions{}
+	servers.RegisterPartitions(engine, engine, 4*8*largeTaskBytes, slog.New(slog.DiscardHandler))
+	s := servers.GRPC
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	go func() { _ = s.Serve(l) }()

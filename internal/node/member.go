@@ -56,7 +56,8 @@ type Member struct {
 
 	Listener net.Listener // for other nodes
 	port     *port.Port   // has the listener once the node serves
-	grpc     *grpc.Server
+	servers  gateway.PeerServers
+	grpc     *grpc.Server // of servers
 	served   sync.WaitGroup
 
 	Members  *membership.Membership
@@ -108,6 +109,7 @@ func openMember(ctx context.Context, p Prepared, reg prometheus.Registerer) (_ C
 	places := &locator{hosts: map[string]*location{}}
 	if c.followsGossip() {
 		security.dial = slices.Concat(security.dial, []grpc.DialOption{grpc.WithContextDialer(places.dial)})
+		security.places = places
 	}
 	n := &Member{config: c, logger: logger, quotas: quotas}
 	n.outlook.Store(&outlook{waits: "this node has just started"})
@@ -121,7 +123,8 @@ func openMember(ctx context.Context, p Prepared, reg prometheus.Registerer) (_ C
 	if n.Listener, err = Listen(c.Listen); err != nil {
 		return nil, err
 	}
-	n.grpc = gateway.NewPeerServer(logger, security.serve...)
+	n.servers = gateway.NewPeerServers(logger, security.serve...)
+	n.grpc = n.servers.GRPC
 	n.witness = newWitness(n, security.dial)
 	v1.RegisterWitnessServiceServer(n.grpc, n.witness)
 
@@ -328,7 +331,10 @@ func (n *Member) join(ctx context.Context, known *knownNodes, security transport
 
 // openQueues opens the frontend's backend and, on a matching node, the partitions.
 func (n *Member) openQueues(security transport, reg prometheus.Registerer) (err error) {
-	n.peers, err = peers.New(peers.Options{Members: n.Members, Router: n.Router, DialOptions: append(gateway.PeerDialOptions(), security.dial...), BatchSize: n.config.Spread, Logger: n.logger})
+	n.peers, err = peers.New(peers.Options{
+		Members: n.Members, Router: n.Router, DialOptions: append(gateway.PeerDialOptions(), security.dial...),
+		Stream: security.stream, Level: &n.level, BatchSize: n.config.Spread, Logger: n.logger,
+	})
 	if err != nil {
 		return err
 	}
@@ -336,7 +342,7 @@ func (n *Member) openQueues(security transport, reg prometheus.Registerer) (err 
 		Name: "switchyard_cluster_spread_differs",
 		Help: "Number of matching nodes that place partitions differently than this one, because matching.spread is not the same.",
 	}, func() float64 { return float64(n.peers.Disagreeing()) }))
-	if err = cmp.Or(err, reg.Register(n.placementMetric())); err != nil {
+	if err = cmp.Or(err, reg.Register(n.placementMetric()), reg.Register(n.servers.Messages)); err != nil {
 		return fmt.Errorf("cannot register the cluster metrics: %w", err)
 	}
 	o := n.config.Matching
@@ -357,7 +363,7 @@ func (n *Member) openQueues(security transport, reg prometheus.Registerer) (err 
 	n.Queues, n.Explainer = n.engine.Queues, n.engine.Explainer
 	n.quotas.Start(n.Router, n.engine.Queues)
 	n.peers.Attach(n.engine)
-	gateway.RegisterPartitions(n.grpc, peers.Relay{Partitions: n.engine, Peers: n.peers}, n.config.MemoryBytes, n.logger)
+	n.servers.RegisterPartitions(n.engine, peers.Relay{Partitions: n.engine, Peers: n.peers}, n.config.MemoryBytes, n.logger)
 	return nil
 }
 
@@ -459,6 +465,10 @@ func (n *Member) close(ctx context.Context) error {
 	// From here on, no other node needs this one, so its port can close.
 	if n.grpc != nil {
 		n.grpc.Stop()
+		n.servers.Streams.Stop()
+		if n.port != nil {
+			n.port.Link().Close()
+		}
 		n.served.Wait()
 	}
 	if n.port != nil {

@@ -35,9 +35,8 @@ func (n *Member) serve(security transport) (err error) {
 	if err != nil {
 		return err
 	}
-	// Nodes speak only gRPC.
 	n.port.HTTP1().Close()
-	n.port.Link().Close()
+	n.served.Go(func() { _ = n.servers.Streams.Serve(n.port.Link()) }) // It ends as the other one does.
 	n.served.Go(func() {
 		// Without the port the others count on a node that they cannot reach.
 		if err := n.grpc.Serve(n.port.HTTP2()); err != nil && !errors.Is(err, grpc.ErrServerStopped) {

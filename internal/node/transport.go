@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"slices"
 	"strings"
 
@@ -18,6 +19,7 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/base/certs"
 	"github.com/switchyard-dev/switchyard/internal/gateway"
+	"github.com/switchyard-dev/switchyard/internal/net/link"
 	"github.com/switchyard-dev/switchyard/internal/shard/membership"
 )
 
@@ -28,6 +30,19 @@ type transport struct {
 	serve  []grpc.ServerOption
 	dial   []grpc.DialOption
 	secure bool
+	places *locator // nil if nodes are found by their addresses alone
+}
+
+// stream returns a client for the partitions of another node.
+func (t transport) stream(address string) *link.Client {
+	dial := link.TCP(address)
+	if t.places != nil {
+		dial = func(ctx context.Context) (net.Conn, error) { return t.places.dial(ctx, address) }
+	}
+	if t.secure {
+		dial = link.Secure(address, nodeCreds(t.source), dial)
+	}
+	return gateway.NewPeerStream(dial)
 }
 
 // newTransport reads the certificates, if there are any.
@@ -51,7 +66,7 @@ func newTransport(c certs.Files, roles []string, logger *slog.Logger) (transport
 	server := source.Server(certs.ServerOptions{
 		MinVersion: tls.VersionTLS13,
 		ClientAuth: tls.RequireAndVerifyClientCert,
-		Protocols:  func([]string) []string { return []string{"h2"} },
+		Protocols:  func([]string) []string { return []string{link.ALPN, "h2"} },
 		Verify:     verifyNode,
 	})
 	return transport{

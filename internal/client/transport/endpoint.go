@@ -48,7 +48,7 @@ func newEndpoint(n *Nodes, address string) *endpoint {
 	}
 	o := n.o.Link
 	o.Dial = link.Secure(host, n.o.TLS, func(ctx context.Context) (net.Conn, error) {
-		c, err := link.TCP(address)(ctx)
+		c, err := n.o.Dial(address)(ctx)
 		if err != nil {
 			return nil, err
 		}

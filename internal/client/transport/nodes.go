@@ -24,8 +24,9 @@ type NodesOptions struct {
 	// Resolver finds the addresses of Target.
 	Resolver resolver.Builder
 	Target   resolver.Target
-	// Link has the options of each connection but for Dial. TLS is nil for plain ones.
+	// Link has the options of each connection but for its dialer, which is made of Dial and TLS. TLS can be nil.
 	Link link.ClientOptions
+	Dial func(address string) link.Dialer
 	TLS  func() *tls.Config
 	// GRPC takes the calls while no address has a connection, and waits for one.
 	GRPC    *grpc.ClientConn

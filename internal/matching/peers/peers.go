@@ -10,13 +10,14 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/backoff"
 	"google.golang.org/grpc/codes"
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/base/feature"
 	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+	"github.com/switchyard-dev/switchyard/internal/net/link"
 	"github.com/switchyard-dev/switchyard/internal/shard/membership"
 	"github.com/switchyard-dev/switchyard/internal/shard/membership/ring"
 	"github.com/switchyard-dev/switchyard/internal/shard/router"
@@ -40,6 +41,9 @@ type Options struct {
 	// DialOptions are for connections to other nodes. Required: they say at least which
 	// credentials are used. Connecting is tried again at most 5 s apart.
 	DialOptions []grpc.DialOption
+	// Stream returns a client for the stream to a node, which is used once Level allows it. Without it, all calls use gRPC.
+	Stream func(address string) *link.Client
+	Level  *feature.Gate
 	// BatchSize of spread routing: how many partitions of a queue are laid on successive
 	// nodes; 0 for basic routing. All nodes must have the same.
 	BatchSize routing.Gradual[int]
@@ -71,7 +75,7 @@ type Peers struct {
 	silent    []string // see SetSilent; of the goroutine only
 	setSilent chan []string
 
-	links map[string]*link // by address; of the goroutine only
+	links map[string]*connection // by address; of the goroutine only
 	stop  chan struct{}
 	done  chan struct{}
 	once  sync.Once
@@ -88,15 +92,8 @@ type snapshot struct {
 	active []string // the matching nodes, which are on the ring
 	ring   *ring.Ring
 	seats  seats
-	links  map[string]*link // by the names of nodes; not of this one
+	links  map[string]*connection // by the names of nodes; not of this one
 	silent []string
-}
-
-// link is a connection to a node.
-type link struct {
-	conn   *grpc.ClientConn
-	client *Client
-	gone   time.Time // when its node went, zero while it is there; of the goroutine only
 }
 
 // New begins to follow the membership. This node owns nothing, and no owner is found,
@@ -122,7 +119,7 @@ func New(o Options) (*Peers, error) {
 	o.DialOptions = append(slices.Clip(o.DialOptions), grpc.WithChainUnaryInterceptor(markAsNode))
 	p := &Peers{
 		o: o, self: o.Members.Self().Name, log: o.Logger,
-		links: map[string]*link{}, setSilent: make(chan []string), stop: make(chan struct{}), done: make(chan struct{}),
+		links: map[string]*connection{}, setSilent: make(chan []string), stop: make(chan struct{}), done: make(chan struct{}),
 	}
 	sub := o.Members.Subscribe(membership.Matching)
 	<-sub.C() // for what is seen now
@@ -286,7 +283,7 @@ func (p *Peers) untilSettling(now time.Time) time.Duration {
 // refresh makes the snapshot anew.
 func (p *Peers) refresh(now time.Time) {
 	nodes := p.o.Members.View().Active(membership.Matching)
-	s := &snapshot{links: make(map[string]*link, len(nodes))}
+	s := &snapshot{links: make(map[string]*connection, len(nodes))}
 	for _, n := range nodes {
 		s.active = append(s.active, n.Name)
 	}
@@ -364,28 +361,19 @@ func (p *Peers) compare(nodes []membership.Node, now time.Time) {
 func (p *Peers) Disagreeing() int { return int(p.disagreeing.Load()) }
 
 // link returns the connection to an address. It connects when it is first used.
-func (p *Peers) link(address string) (*link, error) {
+func (p *Peers) link(address string) (*connection, error) {
 	if l, ok := p.links[address]; ok {
 		return l, nil
 	}
 	l, err := connect(address, p.o.DialOptions)
-	if err == nil {
-		p.links[address] = l
-	}
-	return l, err
-}
-
-func connect(address string, dialOptions []grpc.DialOption) (*link, error) {
-	pace := backoff.DefaultConfig
-	pace.BaseDelay, pace.MaxDelay = 100*time.Millisecond, 5*time.Second
-	options := append([]grpc.DialOption{
-		grpc.WithConnectParams(grpc.ConnectParams{Backoff: pace, MinConnectTimeout: 5 * time.Second}),
-	}, dialOptions...)
-	conn, err := grpc.NewClient("passthrough:///"+address, options...)
 	if err != nil {
-		return nil, fmt.Errorf("peers: %w", err)
+		return nil, err
 	}
-	return &link{conn: conn, client: NewClient(conn)}, nil
+	if p.o.Stream != nil {
+		l.stream, l.level = p.o.Stream(address), p.o.Level
+	}
+	p.links[address] = l
+	return l, nil
 }
 
 // closeGone closes the connections whose time has come and returns how long until the
@@ -415,9 +403,9 @@ func (p *Peers) closeAll() {
 	}
 }
 
-func (p *Peers) close(address string, l *link) {
+func (p *Peers) close(address string, l *connection) {
 	delete(p.links, address)
-	if err := l.conn.Close(); err != nil {
+	if err := l.Close(); err != nil {
 		p.log.Warn("cannot close the connection to a matching node", "address", address, "err", err)
 	}
 }

@@ -142,7 +142,7 @@ func TestConnection_to_a_departed_node_is_closed_later_unless_it_comes_back(t *t
 		p.Attach(e)
 		synctest.Wait()
 		told := e.told.Load()
-		two, three := p.now.Load().links["2"].conn, p.now.Load().links["3"].conn
+		two, three := p.now.Load().links["2"], p.now.Load().links["3"]
 		time.Sleep(100 * time.Second)
 		synctest.Wait()
 		require.Equal(t, []string{"1"}, p.now.Load().ring.Servers())
@@ -400,5 +400,5 @@ func TestConnection_to_a_node_that_gossip_has_lost_is_closed_soon(t *testing.T) 
 	p.refresh(now)
 	require.Equal(t, lostDelay, p.closeGone(now))
 	p.closeGone(now.Add(lostDelay))
-	require.Equal(t, connectivity.Shutdown, l.conn.GetState())
+	require.Equal(t, connectivity.Shutdown, l.GetState())
 }

@@ -47,7 +47,7 @@ type Static struct {
 	now atomic.Pointer[snapshot]
 
 	mu     sync.Mutex
-	links  map[string]*link // by address
+	links  map[string]*connection // by address
 	timers map[string]*time.Timer
 	closed bool
 }
@@ -68,7 +68,7 @@ func NewStatic(o StaticOptions) (*Static, error) {
 	if o.Logger == nil {
 		o.Logger = slog.Default()
 	}
-	s := &Static{o: o, links: map[string]*link{}, timers: map[string]*time.Timer{}}
+	s := &Static{o: o, links: map[string]*connection{}, timers: map[string]*time.Timer{}}
 	if err := s.SetNodes(o.Nodes); err != nil {
 		return nil, errors.Join(err, s.Close())
 	}
@@ -86,7 +86,7 @@ func (s *Static) SetNodes(nodes []Node) error {
 	if s.closed {
 		return errors.New("peers: closed")
 	}
-	fresh := &snapshot{ready: true, links: make(map[string]*link, len(nodes))}
+	fresh := &snapshot{ready: true, links: make(map[string]*connection, len(nodes))}
 	var names []string
 	here := map[string]bool{}
 	for _, n := range nodes {
@@ -135,7 +135,7 @@ func (s *Static) drop(address string) {
 func (s *Static) close(address string) {
 	l := s.links[address]
 	delete(s.links, address)
-	if err := l.conn.Close(); err != nil {
+	if err := l.Close(); err != nil {
 		s.o.Logger.Warn("cannot close the connection to a matching node", "address", address, "err", err)
 	}
 }

@@ -29,6 +29,8 @@ type ClientOptions struct {
 	MaxMessage int
 	// Authorization returns what gRPC would send as the metadata "authorization". Nil for nothing.
 	Authorization func(context.Context) (string, error)
+	// Shared is for a connection that carries the calls of many; see shared.go.
+	Shared bool
 	// DialTimeout bounds connecting. Default 5 s.
 	DialTimeout time.Duration
 }
@@ -59,6 +61,9 @@ var ErrNotSpoken = errors.New("link: the server does not speak this protocol")
 
 // ErrNotSpoken is believed for a time that doubles between these.
 const notSpokenAtFirst, notSpokenFor = time.Second, 30 * time.Second
+
+// redialPause is the least time between two dials that no call waits for.
+const redialPause = 100 * time.Millisecond
 
 // ErrCannotConnect says that nobody answers at the server's address. The error is an
 // Unavailable status as well.
@@ -117,9 +122,7 @@ func (c *Client) connection(ctx context.Context) (*clientConn, error) {
 		}
 		notSpoken := errors.Is(c.failed, ErrNotSpoken)
 		if c.dialing == nil && (!notSpoken || time.Now().After(c.retryAt)) {
-			c.dialing = make(chan struct{})
-			c.wg.Add(1)
-			go c.dial()
+			c.beginDial()
 		}
 		wait := c.dialing
 		c.mu.Unlock()
@@ -140,6 +143,13 @@ func (c *Client) connection(ctx context.Context) (*clientConn, error) {
 	}
 }
 
+// beginDial needs the lock.
+func (c *Client) beginDial() {
+	c.dialing = make(chan struct{})
+	c.wg.Add(1)
+	go c.dial()
+}
+
 // dial connects on behalf of everyone who waits.
 func (c *Client) dial() {
 	defer c.wg.Done()
@@ -150,7 +160,7 @@ func (c *Client) dial() {
 	defer c.mu.Unlock()
 	// A server that is stopping or frozen looks the same as one that does not know the protocol.
 	if c.pause = min(max(2*c.pause, notSpokenAtFirst), notSpokenFor); !errors.Is(err, ErrNotSpoken) {
-		c.pause = 0
+		c.pause = redialPause
 	}
 	c.failed, c.retryAt = err, time.Now().Add(c.pause)
 	if c.closed {
@@ -177,7 +187,7 @@ func (c *Client) connect(ctx context.Context) (*clientConn, error) {
 		return nil, &connectError{err}
 	}
 	stop := context.AfterFunc(ctx, func() { nc.Close() })
-	x := &clientConn{conn: newConn(nc, c.opts.MaxMessage), c: c, calls: map[uint64]*pendingCall{}, ended: make(chan struct{}), drained: make(chan struct{})}
+	x := &clientConn{conn: newConn(nc, c.opts.MaxMessage, c.opts.Shared), c: c, calls: map[uint64]*pendingCall{}, ended: make(chan struct{}), drained: make(chan struct{})}
 	answer := make([]byte, len(Preface))
 	_, err = io.WriteString(nc, greeting)
 	if err == nil {
@@ -277,8 +287,7 @@ func (c *Client) Invoke(ctx context.Context, method string, args, reply any, opt
 	for _, b := range data {
 		parts = append(parts, b.ReadOnlyData())
 	}
-	// A failure to send ends the connection, which answers all its calls.
-	_ = x.send(kindRequest, id, parts...)
+	_ = x.sendMessage(ctx, kindRequest, id, data.Len(), parts) // The end of ctx is handled below.
 	data.Free()
 	select {
 	case err = <-p.done:

@@ -41,9 +41,14 @@ func Secure(host string, config func() *tls.Config, dial Dialer) Dialer {
 			plain.Close()
 			return nil, err
 		}
-		return c, nil
+		return secured{c}, nil
 	}
 }
+
+// secured closes without a last message, which could wait for a server that does not read. Frames have their lengths.
+type secured struct{ *tls.Conn }
+
+func (s secured) Close() error { return s.NetConn().Close() }
 
 // Connection is a client's connection, for those who watch over it.
 type Connection interface {

@@ -1,6 +1,6 @@
 // Package link carries unary calls over a connection with as little between caller
-// and handler as can be. It is the Go client's way to a server that is one
-// connection away; everybody else, and everything else, uses gRPC on the same port.
+// and handler as can be. It is the Go client's way to its servers, and a node's
+// way to the partitions of another; everything else uses gRPC on the same ports.
 //
 // Why it exists: a call over grpc-go passes five goroutines and makes three HTTP/2
 // frames each way. That is a large part of an add's time on a fast disk.

@@ -75,6 +75,8 @@ type conn struct {
 	in      *bufio.Reader
 	maxBody int
 	meter   Meter
+	// These are nil unless the connection is shared. large has a token while a large frame has its turn.
+	large, taken chan struct{}
 	// lastRead and lastWrite are unix nanoseconds.
 	lastRead, lastWrite atomic.Int64
 
@@ -88,8 +90,11 @@ type conn struct {
 	werr    error
 }
 
-func newConn(c net.Conn, maxBody int) *conn {
+func newConn(c net.Conn, maxBody int, shared bool) *conn {
 	x := &conn{Conn: c, in: bufio.NewReaderSize(c, bufferSize), maxBody: maxBody, meter: unmetered{c}}
+	if shared {
+		x.large, x.taken = make(chan struct{}, 1), make(chan struct{}, 1)
+	}
 	now := time.Now().UnixNano()
 	x.lastRead.Store(now)
 	x.lastWrite.Store(now)
@@ -174,6 +179,10 @@ func (c *conn) send(k kind, call uint64, parts ...[]byte) error {
 	if mine, err := c.enqueue(k, call, parts); !mine {
 		return err
 	}
+	if c.large != nil {
+		c.flushSoon()
+		return nil
+	}
 	return c.flush()
 }
 
@@ -239,6 +248,7 @@ func (c *conn) flush() error {
 		full, out, lent := c.full, c.unsent, c.lent
 		c.full, c.unsent, c.lent, c.spare, c.waiting = nil, c.spare[:0], nil, nil, 0
 		c.mu.Unlock()
+		c.madeRoom()
 		var err error
 		if full == nil {
 			_, err = c.Write(out)
@@ -261,6 +271,7 @@ func (c *conn) flush() error {
 	err := c.werr
 	c.mu.Unlock()
 	if err != nil {
+		c.madeRoom()
 		c.Close()
 	}
 	return err

@@ -16,7 +16,7 @@ func TestSend_framesThatWaitAreCopiedOnceAndKeepTheirOrder(t *testing.T) {
 		const frames, size = 64, 250_000
 		near, far := net.Pipe()
 		defer near.Close()
-		from, to, body := newConn(near, size), newConn(far, size), make([]byte, size)
+		from, to, body := newConn(near, size, false), newConn(far, size, false), make([]byte, size)
 		go func() { _ = from.send(kindResponse, 0, body) }()
 		synctest.Wait()
 
@@ -41,7 +41,7 @@ func TestSend_anIdleConnectionKeepsNoLargeBuffer(t *testing.T) {
 	near, far := net.Pipe()
 	defer near.Close()
 	go func() { _, _ = io.Copy(io.Discard, far) }()
-	c := newConn(near, 0)
+	c := newConn(near, 0, false)
 	for _, size := range []int{10, 900_000, 900_000, 16_000, 2 << 20} {
 		require.NoError(t, c.send(kindResponse, 0, make([]byte, size)))
 		require.LessOrEqual(t, cap(c.unsent)+cap(c.spare), 32<<10)
@@ -63,8 +63,8 @@ func TestServer_aClientThatDoesNotReadDelaysNoGoaway(t *testing.T) {
 		var clients []*conn
 		for range 20 {
 			near, far := net.Pipe()
-			s.conns[&serverConn{conn: newConn(near, 0)}] = struct{}{}
-			clients = append(clients, newConn(far, 0))
+			s.conns[&serverConn{conn: newConn(near, 0, false)}] = struct{}{}
+			clients = append(clients, newConn(far, 0, false))
 		}
 		go s.GracefulStop()
 		for _, c := range clients {

@@ -29,6 +29,8 @@ type ServerOptions struct {
 	// MaxMessage is the largest request in bytes; a larger one ends the connection.
 	// Required.
 	MaxMessage int
+	// Shared is as in ClientOptions.
+	Shared bool
 	// ConnContext derives the context of a connection's calls. Optional.
 	ConnContext func(context.Context, net.Conn) context.Context
 	// Unknown makes the error for a method that no service has. Optional.
@@ -103,7 +105,7 @@ func (s *Server) Serve(l net.Listener) error {
 		if s.opts.ConnContext != nil {
 			ctx = s.opts.ConnContext(ctx, nc)
 		}
-		c := &serverConn{conn: newConn(nc, s.opts.MaxMessage+requestHead+maxMethod), s: s, ctx: ctx, authorized: ctx, cancel: cancel, calls: map[uint64]context.CancelFunc{}}
+		c := &serverConn{conn: newConn(nc, s.opts.MaxMessage+requestHead+maxMethod, s.opts.Shared), s: s, ctx: ctx, authorized: ctx, cancel: cancel, calls: map[uint64]context.CancelFunc{}}
 		c.chatter.earned = 1 // The ping of the greeting must not make the first credential count as a flood.
 		if s.opts.Meter != nil {
 			c.meter = s.opts.Meter(nc)
@@ -337,7 +339,7 @@ func (c *serverConn) handle(ctx context.Context, cancel context.CancelFunc, f fr
 			for _, b := range data {
 				parts = append(parts, b.ReadOnlyData())
 			}
-			_ = c.send(kindResponse, f.call, parts...)
+			_ = c.sendMessage(c.ctx, kindResponse, f.call, data.Len(), parts)
 			data.Free()
 			return
 		}

@@ -76,7 +76,7 @@ func TestReply_doesNotWaitForAClientThatIsNotReading(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, l, held := startHolding(t)
 		nc, _ := l.dial(t.Context())
-		c := newConn(nc, 1<<20)
+		c := newConn(nc, 1<<20, false)
 		_, err := io.WriteString(nc, Preface)
 		require.NoError(t, err)
 		_, err = io.ReadFull(c.in, make([]byte, len(Preface)))

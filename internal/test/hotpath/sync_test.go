@@ -5,9 +5,11 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"math/rand/v2"
 	"net"
 	"net/http"
 	"path"
+	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
@@ -22,35 +24,45 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/switchyard-dev/switchyard"
+	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/net/link"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/wal"
+	"github.com/switchyard-dev/switchyard/internal/test/await"
 )
 
 // disk is the real file system of the log, and knows which writes a power cut would spare.
 type disk struct {
 	wal.FS
 	mu      sync.Mutex
-	writes  int    // so far
-	durable []byte // the writes that a sync has covered
-	newest  int    // the number of the last of these
+	writes  int               // so far
+	durable map[string][]byte // the writes that a sync has covered, by directory
+	newest  int               // the number of the last of these
 }
 
 type file struct {
 	wal.File
 	disk     *disk
+	dir      string
 	unsynced []byte
 	last     int
 }
 
-func (d *disk) Open(name string, write bool) (wal.File, error) { return d.wrap(d.FS.Open(name, write)) }
-func (d *disk) Create(name string) (wal.File, error)           { return d.wrap(d.FS.Create(name)) }
+func (d *disk) Open(name string, write bool) (wal.File, error) {
+	f, err := d.FS.Open(name, write)
+	return d.wrap(name, f, err)
+}
 
-func (d *disk) wrap(f wal.File, err error) (wal.File, error) {
+func (d *disk) Create(name string) (wal.File, error) {
+	f, err := d.FS.Create(name)
+	return d.wrap(name, f, err)
+}
+
+func (d *disk) wrap(name string, f wal.File, err error) (wal.File, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &file{File: f, disk: d}, nil
+	return &file{File: f, disk: d, dir: filepath.Dir(name)}, nil
 }
 
 func (f *file) WriteAt(p []byte, at int64) (int, error) {
@@ -70,18 +82,24 @@ func (f *file) Sync() error {
 	data, last := f.unsynced, f.last
 	f.unsynced = nil
 	d.mu.Unlock()
-	time.Sleep(2 * time.Millisecond) // An answer that does not wait gets ahead.
+	time.Sleep(time.Millisecond + rand.N(3*time.Millisecond)) // An answer that does not wait gets ahead, whichever member is last.
 	err := f.File.Sync()
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.durable, d.newest = append(d.durable, data...), max(d.newest, last)
+	d.durable[f.dir], d.newest = append(d.durable[f.dir], data...), max(d.newest, last)
 	return err
 }
 
-func (d *disk) has(text string) bool {
+// copies returns how many nodes would keep a text.
+func (d *disk) copies(text string) (n int) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return bytes.Contains(d.durable, []byte(text))
+	for _, log := range d.durable {
+		if bytes.Contains(log, []byte(text)) {
+			n++
+		}
+	}
+	return n
 }
 
 // syncsDuring reports whether a write was both made and synced while fn ran.
@@ -96,7 +114,7 @@ func (d *disk) syncsDuring(fn func()) bool {
 }
 
 func watchDisk(t *testing.T) *disk {
-	d := &disk{FS: wal.OS}
+	d := &disk{FS: wal.OS, durable: map[string][]byte{}}
 	wal.OS = d
 	t.Cleanup(func() { wal.OS = d.FS })
 	return d
@@ -116,9 +134,19 @@ func post(client *http.Client, url, body string, response any) error {
 
 func TestAdd_isAcknowledgedOnlyAfterItsSync(t *testing.T) {
 	disk := watchDisk(t)
-	address := startNode(t)
+	addsAreSynced(t, disk, startNode(t))
+}
+
+func TestAdd_isAcknowledgedOnlyAfterAMajoritysSync(t *testing.T) {
+	disk := watchDisk(t)
+	addsAreSynced(t, disk, startCluster(t, 1, 3).addresses...)
+}
+
+// addsAreSynced adds at every node over every protocol.
+func addsAreSynced(t *testing.T, disk *disk, addresses ...string) {
 	var callers sync.WaitGroup
 	for caller := range 24 {
+		address := addresses[caller/3%len(addresses)]
 		var options []switchyard.DialOption
 		if caller%3 == 1 {
 			options = append(options, switchyard.WithGRPCOnly())
@@ -136,7 +164,8 @@ func TestAdd_isAcknowledgedOnlyAfterItsSync(t *testing.T) {
 		callers.Go(func() {
 			for i := range 40 {
 				payload := fmt.Sprintf("(task %d of caller %d)", i, caller)
-				if !assert.NoError(t, add(payload)) || !assert.True(t, disk.has(payload), "%s is not on disk", payload) {
+				err := await.Poll(t.Context(), time.Minute, time.Second, func() error { return add(payload) }) // through elections
+				if !assert.NoError(t, err) || !assert.Greater(t, disk.copies(payload), len(addresses)/2, "copies of %s on disk", payload) {
 					return
 				}
 			}
@@ -191,7 +220,7 @@ func TestWorkersCalls_areAcknowledgedOnlyAfterTheirSyncs(t *testing.T) {
 		}
 		// By the later rounds, the HTTP connection counts as busy.
 		for range 4 {
-			_, err := tasks.AddTasks(ctx, &v1.AddTasksRequest{Queue: queue, Tasks: []*v1.TaskSpec{{Kind: "k"}, {Kind: "k"}}})
+			_, err := tasks.AddTasks(ctx, &v1.AddTasksRequest{Queue: queue, Tasks: []*v1.TaskSpec{{Kind: "k"}, {Kind: "k"}, {Kind: "k"}}})
 			require.NoError(t, err)
 			synced("poll", poll)
 			synced("extend", func() error {
@@ -204,6 +233,12 @@ func TestWorkersCalls_areAcknowledgedOnlyAfterTheirSyncs(t *testing.T) {
 				return err
 			})
 			synced("poll", poll)
+			synced("complete and poll", func() error {
+				resp, err := tasks.PollTasks(ctx, &v1.PollTasksRequest{Queue: queue, Complete: &v1.CompleteTasksRequest{LeaseTokens: tokens}})
+				require.Len(t, resp.GetCompleted().GetResults(), 1, err)
+				tokens = [][]byte{resp.Tasks[0].LeaseToken}
+				return reason.FromItem(resp.Completed.Results[0].Error)
+			})
 			synced("fail", func() error {
 				failure := &v1.FailTasksRequest_Failure{LeaseToken: tokens[0], Error: "no", NotRetryable: true}
 				_, err := tasks.FailTasks(ctx, &v1.FailTasksRequest{Queue: queue, Failures: []*v1.FailTasksRequest_Failure{failure}})

@@ -1,0 +1,83 @@
+package sdk_test
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"github.com/switchyard-dev/switchyard"
+	"github.com/switchyard-dev/switchyard/api/reason"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/test/await"
+	"github.com/switchyard-dev/switchyard/server"
+)
+
+func TestCompleteAndPoll_answersEachCompletionAsCompleteDoes(t *testing.T) {
+	client, ctx := connect(t, func(c *server.Config) { c.Matching.Partitions, c.Limits.MinLeaseTime = 4, time.Millisecond }), within(t)
+	tasks := client.TaskService()
+	lease := func(d time.Duration) *v1.LeasedTask {
+		add(t, client, "q", 1, switchyard.Task{Kind: "k", Retry: &switchyard.RetryPolicy{Initial: time.Hour, Max: time.Hour}})
+		resp, err := tasks.PollTasks(ctx, &v1.PollTasksRequest{Queue: "q", LeaseTime: durationpb.New(d)})
+		require.NoError(t, err)
+		return resp.Tasks[0]
+	}
+	get := func(task *v1.LeasedTask) *v1.Task {
+		resp, err := tasks.GetTask(ctx, &v1.GetTaskRequest{Queue: "q", Id: task.Id})
+		require.NoError(t, err)
+		return resp.Task
+	}
+	good, cancelled, badResult, expired := lease(time.Hour), lease(time.Hour), lease(time.Hour), lease(time.Millisecond)
+	_, err := tasks.CancelTask(ctx, &v1.CancelTaskRequest{Queue: "q", Id: cancelled.Id})
+	require.NoError(t, err)
+	await.True(t, "the lease expires", func() bool { return get(expired).State != v1.TaskState_TASK_STATE_LEASED })
+	elsewhere := slices.Clone(good.LeaseToken)
+	elsewhere[4] = 99 // its partition
+
+	complete := &v1.CompleteTasksRequest{Queue: "ignored", AcceptExpired: true}
+	var want, got []string
+	for _, item := range []struct {
+		token          []byte
+		result, reason string
+	}{
+		{nil, "1", reason.InvalidLeaseToken},
+		{badResult.LeaseToken, "{", reason.InvalidResult},
+		{good.LeaseToken, `"good"`, ""},
+		{good.LeaseToken, `"again"`, reason.TaskAlreadyCompleted},
+		{[]byte("nonsense"), "1", reason.InvalidLeaseToken},
+		{cancelled.LeaseToken, "1", reason.TaskCancelled},
+		{elsewhere, "1", reason.InvalidLeaseToken},
+		{expired.LeaseToken, `"late"`, ""},
+	} {
+		complete.LeaseTokens, want = append(complete.LeaseTokens, item.token), append(want, item.reason)
+		complete.Results = append(complete.Results, &v1.Value{Payload: []byte(item.result), PayloadFormat: v1.PayloadFormat_PAYLOAD_FORMAT_JSON.Enum()})
+	}
+	// The expired task must not be leased again by this very poll.
+	resp, err := tasks.PollTasks(ctx, &v1.PollTasksRequest{Queue: "q", Complete: complete, Kinds: []string{"other"}, OnlyKinds: true})
+	require.NoError(t, err)
+	for _, r := range resp.Completed.Results {
+		got = append(got, r.GetError().GetReason())
+	}
+	require.Equal(t, want, got)
+	require.Equal(t, `"good"`, string(get(good).GetResult().GetPayload()))
+	require.Equal(t, `"late"`, string(get(expired).GetResult().GetPayload()))
+}
+
+func TestCompleteAndPoll_getsTheTaskThatTheCompletionLetsStart(t *testing.T) {
+	client, ctx := connect(t), within(t)
+	for queue, config := range map[string]*v1.QueueConfig{"ordered": {Ordered: true}, "limited": {Concurrency: 1}} {
+		_, err := client.QueueService().CreateQueue(ctx, &v1.CreateQueueRequest{Queue: queue, Config: config})
+		require.NoError(t, err)
+		last := &v1.CompleteTasksRequest{}
+		for _, ref := range add(t, client, queue, 5, switchyard.Task{Kind: "k", Key: "one"}) {
+			resp, err := client.TaskService().PollTasks(ctx, &v1.PollTasksRequest{Queue: queue, MaxTasks: 5, Wait: durationpb.New(0), Complete: last})
+			require.NoError(t, err)
+			require.Len(t, resp.Completed.Results, len(last.LeaseTokens))
+			require.Len(t, resp.Tasks, 1, queue)
+			require.Equal(t, ref.ID, resp.Tasks[0].Id)
+			last.LeaseTokens = [][]byte{resp.Tasks[0].LeaseToken}
+		}
+	}
+}
