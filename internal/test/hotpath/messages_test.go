@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -22,18 +23,25 @@ const (
 	replication = `cluster_messages_total\{service="raft"`
 )
 
-// within runs work, which handles so many tasks, until no count per task is above its bound. Hints, elections and the traffic of an
-// idle cluster can only add to the counts, so one good round proves the bounds.
+// within runs work, which handles so many tasks, until no count per task is above its bound. Missing hints and elections can only
+// add to the counts, so one good round proves the bounds. What idle nodes count in the same time is left out.
 func within(t *testing.T, addresses []string, tasks int, bounds map[string]float64, work func()) {
 	t.Helper()
-	await.NoError(t, "the counts are within their bounds", func() (err error) {
-		before := map[string]float64{}
+	read := func() map[string]float64 {
+		counts := map[string]float64{}
 		for name := range bounds {
-			before[name] = metric(t, name, addresses...)
+			counts[name] = metric(t, name, addresses...)
 		}
+		return counts
+	}
+	await.NoError(t, "the counts are within their bounds", func() (err error) {
+		before, began := read(), time.Now()
 		work()
+		took, after := time.Since(began), read()
+		time.Sleep(took)
+		rested := read()
 		for name, most := range bounds {
-			each := (metric(t, name, addresses...) - before[name]) / float64(tasks)
+			each := (after[name] - before[name] - (rested[name] - after[name])) / float64(tasks)
 			if t.Logf("%s: %.2f per task", name, each); each > most {
 				err = errors.Join(err, fmt.Errorf("%s: %.2f per task, want at most %v", name, each, most))
 			}

@@ -19,7 +19,7 @@ func TestCompleteAndPoll_answersEachCompletionAsCompleteDoes(t *testing.T) {
 	client, ctx := connect(t, func(c *server.Config) { c.Matching.Partitions, c.Limits.MinLeaseTime = 4, time.Millisecond }), within(t)
 	tasks := client.TaskService()
 	lease := func(d time.Duration) *v1.LeasedTask {
-		add(t, client, "q", 1, switchyard.Task{Kind: "k", Retry: &switchyard.RetryPolicy{Initial: time.Hour, Max: time.Hour}})
+		add(t, client, "q", 1, switchyard.Task{Kind: "k"})
 		resp, err := tasks.PollTasks(ctx, &v1.PollTasksRequest{Queue: "q", LeaseTime: durationpb.New(d)})
 		require.NoError(t, err)
 		return resp.Tasks[0]
@@ -67,7 +67,7 @@ func TestCompleteAndPoll_answersEachCompletionAsCompleteDoes(t *testing.T) {
 
 func TestCompleteAndPoll_getsTheTaskThatTheCompletionLetsStart(t *testing.T) {
 	client, ctx := connect(t), within(t)
-	for queue, config := range map[string]*v1.QueueConfig{"ordered": {Ordered: true}, "limited": {Concurrency: 1}} {
+	for queue, config := range map[string]*v1.QueueConfig{"ordered": {Ordered: true}, "limited": {Concurrency: new(int32(1))}} {
 		_, err := client.QueueService().CreateQueue(ctx, &v1.CreateQueueRequest{Queue: queue, Config: config})
 		require.NoError(t, err)
 		last := &v1.CompleteTasksRequest{}
