@@ -13,11 +13,13 @@ import (
 
 // pipeline is a raft.AppendPipeline: many requests with entries under way to one member.
 type pipeline struct {
-	t      *Transport
-	id     raft.ServerID
-	stream v1.RaftService_AppendEntriesClient
-	cancel context.CancelFunc
-	first  bool
+	t       *Transport
+	id      raft.ServerID
+	stream  v1.RaftService_AppendEntriesClient
+	cancel  context.CancelFunc
+	first   bool
+	told    notice // by the last request, unless that had entries
+	repeats int    // of told
 
 	under chan *future // sent, and not answered yet
 	done  chan raft.AppendFuture
@@ -68,6 +70,14 @@ func (l *pipeline) AppendEntries(req *raft.AppendEntriesRequest, resp *raft.Appe
 	if err := l.t.silent(); err != nil {
 		return nil, err
 	}
+	if l.redundant(req) {
+		select {
+		case <-l.ended:
+			return nil, errPipeline
+		default:
+			return &future{req: req, resp: resp}, nil // Raft looks only at those from Consumer.
+		}
+	}
 	size, err := limit(req, l.t.attached())
 	if err != nil {
 		return nil, err
@@ -98,6 +108,26 @@ func (l *pipeline) AppendEntries(req *raft.AppendEntriesRequest, resp *raft.Appe
 		return nil, errPipeline
 	}
 	return f, nil
+}
+
+// notice is all that a request without entries says.
+type notice struct{ term, previous, committed uint64 }
+
+// repeatEvery is how many equal notices count as one. Some are still sent, so that a stream that hangs is found.
+const repeatEvery = 32
+
+// redundant reports whether a request need not be sent. An idle master repeats its last notice after each commit timeout,
+// but a stream loses nothing, and heartbeats show who is alive.
+func (l *pipeline) redundant(req *raft.AppendEntriesRequest) bool {
+	switch now := (notice{req.Term, req.PrevLogEntry, req.LeaderCommitIndex}); {
+	case len(req.Entries) > 0:
+		l.told, l.repeats = notice{}, 0
+	case now != l.told:
+		l.told, l.repeats = now, 0
+	default:
+		l.repeats++
+	}
+	return l.repeats%repeatEvery != 0
 }
 
 // admit counts a request as under way when there is room for it.
