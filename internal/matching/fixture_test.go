@@ -48,6 +48,12 @@ func newStoreOf(t testing.TB, dir string, reg *storage.Registry) *router.Router 
 
 func openStore(t testing.TB, dir string, reg *storage.Registry, buckets uint32) *router.Router {
 	t.Helper()
+	_, r := openStorage(t, dir, reg, buckets)
+	return r
+}
+
+func openStorage(t testing.TB, dir string, reg *storage.Registry, buckets uint32) (*storage.Storage, *router.Router) {
+	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), await.Limit)
 	defer cancel()
 	s, err := storage.Open(ctx, storage.Options{
@@ -61,7 +67,7 @@ func openStore(t testing.TB, dir string, reg *storage.Registry, buckets uint32) 
 	require.NoError(t, s.Bootstrap(ctx))
 	r, err := router.New(router.Options{ReplicaSets: []router.ReplicaSet{s}})
 	require.NoError(t, err)
-	return r
+	return s, r
 }
 
 // fixture is an engine over a real store.

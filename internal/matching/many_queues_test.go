@@ -198,3 +198,24 @@ func TestDepth_ofManyQueuesFollowsTheirChanges(t *testing.T) {
 	followed["59"] = all["59"]
 	require.Equal(t, all, followed)
 }
+
+func TestDepth_readsNoEmptyBucketAndNothingWhileIdle(t *testing.T) {
+	reg := storage.NewRegistry()
+	RegisterFunctions(reg)
+	s, r := openStorage(t, "", reg, 3000)
+	t.Run("an engine adds a task and stops", func(t *testing.T) { newFixture(t, r, nil).add("q", spec("x")) })
+	ignore := func(context.Context, []routing.Partition) {}
+	var ready int64
+	m := depth.New(depth.Options{Router: r, Load: ignore, Reclaim: ignore, Counted: func(found depth.Counts) {
+		for c := range found.All() {
+			ready += c.Ready
+		}
+	}})
+	// The journal, the search for occupied buckets, the queue and its partition. The last writes are read twice.
+	for _, calls := range []uint64{4, 4, 1, 1} {
+		before := s.Served()
+		require.NoError(t, m.Measure(t.Context()))
+		require.LessOrEqual(t, s.Served()-before, calls)
+	}
+	require.EqualValues(t, 4, ready)
+}

@@ -5,12 +5,14 @@
 // more, because each write of a partition contains its counts anyway.
 //
 // With many queues, the work follows what has changed. The monitor keeps the numbers of all queues, and reads only those
-// again that the journals of the replica sets name, or that have leases or tasks whose time has come.
+// again that the journals of the replica sets name, or that have leases or tasks whose time has come. Few queues are
+// all read again if that holds for any of them.
 //
 // Only an owner can tell when a lease ends and what becomes of its task. So partitions that are found with leases and
 // without an owner are loaded. Partitions that their queue has forgotten, as after a restore, are reclaimed.
 //
 //	read.go      the function that reads the partitions and queues of one bucket, in pages
+//	occupied.go  finds the buckets that are worth reading
 //	census.go    adds partitions up to queues
 //	summary.go   decides which queues are shown by name
 //	monitor.go   measures again and again, at a limited rate, on one node of the cluster

@@ -16,6 +16,8 @@ const (
 	manyQueues = 2000
 	// recountEvery is how often everything is read all the same, to find what no journal has, such as stranded partitions.
 	recountEvery = time.Hour
+	// recountFewEvery is the same for few queues, which are also all read whenever one has changed.
+	recountFewEvery = 5 * time.Minute
 	// costOfCall is what reading a single row costs besides the row.
 	costOfCall = 20
 	// changedShare is the part of all queues from which on it is cheaper to read them all.
@@ -70,6 +72,9 @@ func (m *Monitor) follow(ctx context.Context, c *census, keys map[string]bool, n
 		}
 	}
 	if len(keys) > len(c.queues)/changedShare {
+		return false, nil
+	}
+	if len(c.queues) < m.o.Many && (len(keys) > 0 || now.Sub(m.countedAt) >= recountFewEvery) {
 		return false, nil
 	}
 	c.ownerless = nil

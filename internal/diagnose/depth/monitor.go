@@ -45,7 +45,7 @@ type Monitor struct {
 	// recount says that the next measurement must read everything.
 	recount atomic.Bool
 
-	// These belong to Run. census is nil unless there are many queues, and countedAt is when all of them were last read.
+	// These belong to Run. countedAt is when all queues were last read.
 	census    *census
 	countedAt time.Time
 	journals  map[string]followed // by replica set
@@ -132,9 +132,7 @@ func (m *Monitor) Measure(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if len(c.queues) >= m.o.Many {
-		m.census = c
-	}
+	m.census = c
 	if last := m.last.Load(); last != nil && !c.changed {
 		m.last.Store(&measurement{last.summary, began})
 	} else {
@@ -161,7 +159,11 @@ func (m *Monitor) update(ctx context.Context, now time.Time) (*census, error) {
 		}
 	}
 	c, m.countedAt = &census{changed: true}, now
+	empty := m.emptyBuckets(ctx)
 	for b := shard.BucketID(1); b <= shard.BucketID(m.o.Router.BucketCount()); b++ {
+		if empty[b] {
+			continue
+		}
 		for start, first := []byte(nil), true; first || len(start) > 0; first = false {
 			var err error
 			// A replica may be a moment behind, but it does not have to ask the others whether it is the master.

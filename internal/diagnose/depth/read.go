@@ -51,6 +51,7 @@ func RegisterFunctions(reg *storage.Registry) (written func(key []byte)) {
 	j := newJournal()
 	reg.RegisterRead(fnChanges, func(_ *storage.View, args []byte) ([]byte, error) { return j.changes(args) })
 	reg.RegisterRead(fnRead, func(v *storage.View, args []byte) ([]byte, error) { return read(v, args, time.Now().UnixNano()) })
+	reg.RegisterSetRead(fnOccupied, occupied)
 	return j.note
 }
 
