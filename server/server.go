@@ -23,6 +23,7 @@ import (
 	"github.com/switchyard-dev/switchyard/api/reason"
 	"github.com/switchyard-dev/switchyard/internal/access/audit"
 	"github.com/switchyard-dev/switchyard/internal/access/tokens"
+	"github.com/switchyard-dev/switchyard/internal/base/cadence"
 	"github.com/switchyard-dev/switchyard/internal/base/logthrottle"
 	"github.com/switchyard-dev/switchyard/internal/frontend"
 	"github.com/switchyard-dev/switchyard/internal/gateway"
@@ -341,8 +342,7 @@ func (s *Server) Run(ctx context.Context) error {
 		s.logger.Info("serving the console", "url", address)
 	}
 
-	watch := time.NewTicker(watchInterval)
-	defer watch.Stop()
+	watch := cadence.Next(watchInterval)
 	expiry := time.NewTicker(expiryCheckInterval)
 	defer expiry.Stop()
 	s.expiry.check(time.Now(), s.logger)
@@ -356,7 +356,8 @@ func (s *Server) Run(ctx context.Context) error {
 			failure = fmt.Errorf("server: a listener stopped unexpectedly: %w", err)
 		case now := <-expiry.C:
 			s.expiry.check(now, s.logger)
-		case <-watch.C:
+		case <-watch:
+			watch = cadence.Next(watchInterval)
 			switch err := s.look(); reason.Of(err) {
 			case "", reason.NotReady, reason.ShuttingDown:
 			default:

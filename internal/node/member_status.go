@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc/codes"
 
 	"github.com/switchyard-dev/switchyard/api/reason"
+	"github.com/switchyard-dev/switchyard/internal/base/cadence"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
 	"github.com/switchyard-dev/switchyard/internal/shard/membership"
@@ -193,7 +194,7 @@ const majorityCheckEvery = 100 * time.Millisecond
 // with them. Their callers would otherwise hear nothing until their deadlines.
 func (n *Member) watchMajorities(ctx context.Context) {
 	var told []string
-	for pace.Sleep(ctx, majorityCheckEvery) {
+	for pace.Sleep(ctx, cadence.Until(majorityCheckEvery)) {
 		if silent := n.Router.SilentMembers(); !slices.Equal(silent, told) {
 			n.peers.SetSilent(silent)
 			told = silent

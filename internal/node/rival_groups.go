@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/switchyard-dev/switchyard/internal/base/cadence"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
 	"github.com/switchyard-dev/switchyard/retry/pace"
@@ -59,8 +60,7 @@ func (n *Member) checkRivals(ctx context.Context) error {
 func (n *Member) watchRivals(ctx context.Context) {
 	changes := n.Members.Subscribe(0)
 	defer changes.Close()
-	tick := time.NewTicker(rivalPause)
-	defer tick.Stop()
+	tick := cadence.Next(rivalPause)
 	var served time.Time
 	for {
 		if s := n.Storage.Status(); s.Group != "" {
@@ -77,7 +77,8 @@ func (n *Member) watchRivals(ctx context.Context) {
 		}
 		select {
 		case <-changes.C():
-		case <-tick.C:
+		case <-tick:
+			tick = cadence.Next(rivalPause)
 		case <-ctx.Done():
 			return
 		}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/base/cadence"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
 	"github.com/switchyard-dev/switchyard/internal/shard/router"
@@ -78,8 +79,7 @@ const (
 // lookAround keeps the outlook up to date until ctx ends. Asking the other nodes can take seconds, so status checks
 // must not do it themselves.
 func (n *Member) lookAround(ctx context.Context) {
-	tick := time.NewTicker(lookPause)
-	defer tick.Stop()
+	tick := cadence.Next(lookPause)
 	for {
 		if n.alone() {
 			n.Members.Enter()
@@ -103,7 +103,8 @@ func (n *Member) lookAround(ctx context.Context) {
 			n.outlook.Store(&now)
 		}
 		select {
-		case <-tick.C:
+		case <-tick:
+			tick = cadence.Next(lookPause)
 		case <-ctx.Done():
 			return
 		}

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/switchyard-dev/switchyard/internal/base/cadence"
 	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
@@ -82,6 +83,7 @@ func (l *lookups) serve(ctx context.Context, read func() error) {
 		l.mu.Unlock()
 		r.err = read()
 		close(r.done)
+		due := cadence.Next(readEvery)
 		if !pace.Sleep(ctx, readPause) {
 			return
 		}
@@ -89,7 +91,7 @@ func (l *lookups) serve(ctx context.Context, read func() error) {
 			continue
 		}
 		select {
-		case <-time.After(readEvery - readPause):
+		case <-due:
 		case <-l.wanted:
 		case <-ctx.Done():
 			return

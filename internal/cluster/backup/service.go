@@ -13,6 +13,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/base/cadence"
 	"github.com/switchyard-dev/switchyard/internal/base/feature"
 	"github.com/switchyard-dev/switchyard/internal/cluster/admin"
 	"github.com/switchyard-dev/switchyard/internal/frontend"
@@ -103,7 +104,7 @@ func (s *Service) follow(ctx context.Context) {
 		if known := s.known.Load(); known == nil || known.restoring() {
 			pace.Sleep(ctx, readEveryRestoring)
 		} else {
-			pace.Sleep(ctx, readEvery)
+			pace.Sleep(ctx, cadence.Until(readEvery))
 		}
 	}
 }

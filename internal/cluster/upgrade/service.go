@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/base/cadence"
 	"github.com/switchyard-dev/switchyard/internal/base/feature"
 	"github.com/switchyard-dev/switchyard/internal/base/version"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
@@ -92,11 +93,11 @@ func (s *Service) Stop() {
 }
 
 func every(ctx context.Context, fn func()) {
-	tick := time.NewTicker(lookEvery)
-	defer tick.Stop()
+	tick := cadence.Next(lookEvery)
 	for {
 		select {
-		case <-tick.C:
+		case <-tick:
+			tick = cadence.Next(lookEvery)
 			fn()
 		case <-ctx.Done():
 			return

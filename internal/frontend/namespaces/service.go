@@ -15,6 +15,7 @@ import (
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/access/quota"
+	"github.com/switchyard-dev/switchyard/internal/base/cadence"
 	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/shard/router"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
@@ -82,7 +83,7 @@ func (s *Service) Start(r *router.Router, q *queues.Queues) {
 				pause = firstReadEvery
 			}
 			s.dropIdleLedgers()
-			pace.Sleep(s.ctx, pause)
+			pace.Sleep(s.ctx, cadence.Until(pause))
 		}
 	})
 }

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/switchyard-dev/switchyard/internal/base/cadence"
 )
 
 // kind is a kind of memory; see the package's documentation.
@@ -110,13 +112,13 @@ func (p *Pool) Open(address string, disconnect func()) *Account {
 
 // Watch closes the connections whose transfers take too long, until ctx ends.
 func (p *Pool) Watch(ctx context.Context) {
-	ticker := time.NewTicker(tick)
-	defer ticker.Stop()
+	ticker := cadence.Next(tick)
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-ticker.C:
+		case <-ticker:
+			ticker = cadence.Next(tick)
 		}
 		p.now.Add(1)
 		p.turns.retry()

@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"github.com/switchyard-dev/switchyard/internal/base/cadence"
 )
 
 // A node's clock at its start.
@@ -163,8 +165,7 @@ func (g *gossip) keepTime(ctx context.Context, align time.Duration, check func(c
 	case <-ctx.Done():
 		return
 	}
-	tick := time.NewTicker(clockEvery)
-	defer tick.Stop()
+	tick := cadence.Next(clockEvery)
 	joined, begun, wrong := time.Now(), time.Time{}, false
 	for {
 		var unfit error
@@ -208,7 +209,8 @@ func (g *gossip) keepTime(ctx context.Context, align time.Duration, check func(c
 		}
 		select {
 		case <-g.heard:
-		case <-tick.C:
+		case <-tick:
+			tick = cadence.Next(clockEvery)
 		case <-ctx.Done():
 			return
 		}

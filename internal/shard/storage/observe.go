@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/base/cadence"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/retry/pace"
 )
@@ -35,7 +36,7 @@ func (s *Storage) observe(ctx context.Context) {
 		s.observers.Go(func() { s.watchFunctions(ctx, link) })
 	}
 	s.observers.Go(func() {
-		for pace.Sleep(ctx, markEvery) {
+		for pace.Sleep(ctx, cadence.Until(markEvery)) {
 			s.history.add(s.eng.Status().Applied, time.Now())
 		}
 	})

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/base/cadence"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
 )
@@ -92,15 +93,15 @@ func (s *Storage) wake() {
 // runRecovery runs the recovery tasks while this member is the master.
 func (s *Storage) runRecovery(ctx context.Context) {
 	defer s.recovery.group.Wait()
-	t := time.NewTicker(recoveryEvery)
-	defer t.Stop()
+	t := cadence.Next(recoveryEvery)
 	for {
 		// The ticker is what guarantees progress. wake only makes it faster, so a lost signal
 		// does no harm.
 		select {
 		case <-ctx.Done():
 			return
-		case <-t.C:
+		case <-t:
+			t = cadence.Next(recoveryEvery)
 		case <-s.recovery.wake:
 		}
 		if s.Status().State == engine.Master && s.Fenced() == nil {

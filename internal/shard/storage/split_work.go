@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/switchyard-dev/switchyard/internal/base/cadence"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
 	"github.com/switchyard-dev/switchyard/retry/pace"
@@ -114,13 +115,13 @@ func (s *Storage) CheckCount() error {
 // runSplitter splits the buckets while this member is the master.
 func (s *Storage) runSplitter(ctx context.Context) {
 	defer close(s.splits.stopped)
-	t := time.NewTicker(splitRetry)
-	defer t.Stop()
+	t := cadence.Next(splitRetry)
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-t.C:
+		case <-t:
+			t = cadence.Next(splitRetry)
 		case <-s.splits.wake:
 		}
 		st := s.splits.state.Load()

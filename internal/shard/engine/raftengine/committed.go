@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/switchyard-dev/switchyard/internal/base/cadence"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftrpc"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/wal"
 )
@@ -79,13 +80,13 @@ func (e *Engine) committed() uint64 {
 // noteCommitted keeps the note. It has a goroutine of its own because a disk may hang.
 func (e *Engine) noteCommitted() {
 	defer e.background.Done()
-	tick := time.NewTicker(noteTick)
-	defer tick.Stop()
+	tick := cadence.Next(noteTick)
 	noted, seen := e.proven.Applied, uint64(0)
 	var last time.Time
 	for stopping := false; !stopping; {
 		select {
-		case <-tick.C:
+		case <-tick:
+			tick = cadence.Next(noteTick)
 		case <-e.stop:
 			stopping = true
 		}

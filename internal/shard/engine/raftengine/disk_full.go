@@ -7,6 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/switchyard-dev/switchyard/internal/base/cadence"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftrpc"
 )
@@ -178,7 +179,7 @@ func (e *Engine) watchRoom() {
 		}
 		// A busy member can fill the last space within seconds.
 		if now == roomAmple {
-			next.Reset(lookAtRoom)
+			next.Reset(cadence.Until(lookAtRoom))
 		} else {
 			next.Reset(lookCloser)
 		}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/switchyard-dev/switchyard/internal/base/cadence"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftrpc"
@@ -189,8 +190,7 @@ func (e *Engine) followLeadership() {
 		e.endMastership()
 		e.publish()
 	}()
-	often := time.NewTicker(tickEvery)
-	defer often.Stop()
+	often := cadence.Next(tickEvery)
 	look := time.NewTicker(watchEvery)
 	defer look.Stop()
 	down := e.down
@@ -224,7 +224,8 @@ func (e *Engine) followLeadership() {
 				e.becomeMaster(r.value)
 			}
 		case <-e.lead.wake:
-		case <-often.C:
+		case <-often:
+			often = cadence.Next(tickEvery)
 			e.checkDisk()
 			continue
 		case <-look.C:

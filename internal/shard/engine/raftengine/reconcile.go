@@ -7,6 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/switchyard-dev/switchyard/internal/base/cadence"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftrpc"
 )
 
@@ -147,7 +148,7 @@ func (e *Engine) reconcileMembers() {
 		case <-e.stop:
 			return
 		}
-		next := reconcileInterval
+		next := cadence.Until(reconcileInterval)
 		if m := e.lead.master.Load(); m == nil {
 			c = reconciler{}
 		} else {

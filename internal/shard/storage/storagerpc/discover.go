@@ -2,11 +2,11 @@ package storagerpc
 
 import (
 	"context"
-	"time"
 
 	"google.golang.org/grpc"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/base/cadence"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
@@ -42,8 +42,7 @@ func (s *Server) Watch(ctx context.Context, once bool, send func(*v1.DiscoverRes
 
 func (s *Server) watch(ctx context.Context, seen Storage, once bool, stop <-chan struct{}, send func(*v1.DiscoverResponse) error) error {
 	w := watcher{s: s, storage: seen}
-	beat := time.NewTicker(s.opts.Heartbeat)
-	defer beat.Stop()
+	beat := cadence.Next(s.opts.Heartbeat)
 	master := make(chan struct{}, 1)
 	// The function must be quick, so it only sets a flag.
 	defer s.storage.WatchMaster(func(engine.Leadership) {
@@ -62,7 +61,7 @@ func (s *Server) watch(ctx context.Context, seen Storage, once bool, stop <-chan
 			}
 		}
 		changed := s.storage.Changed() // taken before the state is read, so that no change can be missed
-		resp, news := w.look()
+		resp, news := w.look(changed)
 		if news || due {
 			if err := send(resp); err != nil {
 				return err
@@ -75,7 +74,8 @@ func (s *Server) watch(ctx context.Context, seen Storage, once bool, stop <-chan
 		select {
 		case <-changed:
 		case <-master:
-		case <-beat.C:
+		case <-beat:
+			beat = cadence.Next(s.opts.Heartbeat)
 			due = true
 		case <-stop:
 			return s.errStopping()
@@ -93,11 +93,12 @@ type watcher struct {
 	term     uint64
 	metadata uint64
 	noRoom   bool
-	told     []place // by bucket; nil if this member was not the master at the last report
+	told     []place         // by bucket; nil if this member was not the master at the last report
+	toldAt   <-chan struct{} // each change of a bucket replaces this channel
 }
 
-// look returns a message with what has changed, and reports whether anything has.
-func (w *watcher) look() (*v1.DiscoverResponse, bool) {
+// look returns a message with what has changed, and reports whether anything has. changed is from Storage.Changed.
+func (w *watcher) look(changed <-chan struct{}) (*v1.DiscoverResponse, bool) {
 	s := w.s
 	master, term, group := s.role()
 	n := w.storage.BucketCount()
@@ -124,7 +125,10 @@ func (w *watcher) look() (*v1.DiscoverResponse, bool) {
 		w.told = make([]place, n+1)
 		resp.Full = true
 		news = true
+	} else if changed == w.toldAt {
+		return resp, news
 	}
+	w.toldAt = changed
 	for b := shard.BucketID(1); b <= shard.BucketID(n); b++ {
 		state, peer := w.storage.BucketState(b)
 		now := place{state, peer}
