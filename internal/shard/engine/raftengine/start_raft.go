@@ -74,6 +74,10 @@ func (e *Engine) startRaft(at position) error {
 	conf.ElectionTimeout = e.opts.ElectionTimeout + time.Second
 	conf.LeaderLeaseTimeout = e.opts.LeaseTimeout
 	conf.CommitTimeout = commitTimeout
+	if t := e.opts.Transport; t != nil {
+		// A fifth is the longest of Raft's own random pauses. The limit is there because its shutdown waits for a heartbeat.
+		t.PaceHeartbeats(min(e.opts.HeartbeatTimeout/5, 100*time.Millisecond))
+	}
 
 	r, err := raft.NewRaft(conf, e.fsm, &stubLog{timedLog: e.log}, fatalStable{e.stable, e}, e.snaps, transport)
 	e.snaps.setLive(nil)

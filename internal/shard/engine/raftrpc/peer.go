@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/base/cadence"
 	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
@@ -31,6 +32,7 @@ type peer struct {
 	control *grpc.ClientConn // heartbeats and votes
 	data    *grpc.ClientConn // entries and snapshots
 	misses  int
+	beatDue time.Time // see awaitBeat
 }
 
 // peer returns the member id, which the group knows under address.
@@ -148,6 +150,31 @@ func (t *Transport) control(id raft.ServerID, address raft.ServerAddress, timeou
 	return p, do(ctx, c)
 }
 
+// PaceHeartbeats makes Raft's heartbeats to all members leave together, once in each period. Call it before Raft starts.
+func (t *Transport) PaceHeartbeats(period time.Duration) { t.beatEvery = period }
+
+// awaitBeat holds one of Raft's heartbeats back until the period of the last one is over.
+func (t *Transport) awaitBeat(id raft.ServerID, address raft.ServerAddress, term uint64) error {
+	p, err := t.peer(id, address)
+	if err != nil || t.beatEvery == 0 {
+		return err
+	}
+	p.mu.Lock()
+	due := p.beatDue
+	p.mu.Unlock()
+	if !pace.Sleep(t.ctx, time.Until(due)) {
+		return errClosed
+	}
+	if !t.attached().Leads(term) {
+		return errDeposed
+	}
+	left := cadence.Until(t.beatEvery)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.beatDue = time.Now().Add(left)
+	return nil
+}
+
 // Heartbeat asks a member whether it takes this one for the master of that term, and
 // notes the answer for Confirmed. It may be called beside Raft's own heartbeats.
 func (t *Transport) Heartbeat(id string, address string, term uint64) error {
@@ -237,6 +264,9 @@ func (t *Transport) identify(name, address string) (r *v1.IdentifyResponse, err 
 
 func (t *Transport) AppendEntries(id raft.ServerID, address raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	if len(req.Entries) == 0 && req.PrevLogEntry == 0 && req.LeaderCommitIndex == 0 {
+		if err := t.awaitBeat(id, address, req.Term); err != nil {
+			return err
+		}
 		r, err := t.heartbeat(id, address, req.Term)
 		if err != nil {
 			return err

@@ -6,7 +6,10 @@ import (
 	"net"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
+	"time"
 
+	"github.com/stretchr/testify/require"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 )
@@ -46,4 +49,23 @@ func TestPeer_answersCauseNoPings(t *testing.T) {
 	if n := pings.Load(); n > 0 {
 		t.Errorf("the master sent %d pings for %d commands", n, commands)
 	}
+}
+
+func TestPeer_getsOneHeartbeatInEachPeriod(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		tr, err := New(Options{ID: "a", ReplicaSet: "set-1", Address: "a"})
+		require.NoError(t, err)
+		defer tr.Close()
+		tr.Attach(&node{})
+		const period = 60 * time.Millisecond
+		tr.PaceHeartbeats(period)
+		for _, raftsPause := range []time.Duration{period / 2, period - 1} {
+			beats := 0
+			for end := time.Now().Add(100 * period); time.Now().Before(end); beats++ {
+				time.Sleep(raftsPause)
+				require.NoError(t, tr.awaitBeat("b", "b", 1))
+			}
+			require.InDelta(t, 100, beats, 2)
+		}
+	})
 }

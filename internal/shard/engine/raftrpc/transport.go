@@ -184,6 +184,8 @@ type Transport struct {
 	beat    atomic.Pointer[func(raft.RPC)]
 	out     atomic.Pointer[error] // why this member takes no part, nil when it does
 
+	beatEvery time.Duration // see PaceHeartbeats
+
 	ctx    context.Context // ends with Close
 	cancel context.CancelFunc
 
