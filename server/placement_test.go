@@ -2,7 +2,6 @@ package server
 
 import (
 	"fmt"
-	"log/slog"
 	"slices"
 	"testing"
 	"time"
@@ -17,7 +16,6 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/direct"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
 	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
@@ -99,6 +97,11 @@ func TestPlacement_aSwitchOutlivesRestartsAndReachesNewReplicaSets(t *testing.T)
 	c.place(matcher, "master", time.Second)
 	c.ownedBy("master")
 
+	stored := c.nodes["master"].member.Storage
+	require.NoError(t, stored.RecordPlacement(t.Context(), &v1.PlacementRule{Version: 2}))
+	require.True(t, stored.Placement().GetMaster(), "a rule that arrives late has no effect")
+	require.Error(t, stored.RecordPlacement(t.Context(), nil))
+
 	c.end("master")
 	c.start(c.again("master"))
 	added := c.add("added", "s2", allRoles...)
@@ -123,35 +126,23 @@ func TestPlacement_callsOfDirectAreRelayedButNotThoseOfNodes(t *testing.T) {
 	c := newTestCluster(t)
 	_, matcher := c.masterAndMatcher()
 	c.ownedBy("master")
-	plain := grpc.WithTransportCredentials(insecure.NewCredentials())
-	// With this list, every call goes to the node that owns nothing.
-	conn, err := direct.New(direct.Options{
-		Nodes: []direct.Node{{Name: "matcher", Address: matcher.member.Address()}}, DialOptions: []grpc.DialOption{plain}, Logger: slog.New(slog.DiscardHandler),
-	})
+	// These are the calls that package direct makes. internal/test/oldclients runs its released versions.
+	conn, err := grpc.NewClient(matcher.member.Address(), grpc.WithTransportCredentials(insecure.NewCredentials()))
 	require.NoError(t, err)
 	defer conn.Close()
-	tasks := v1.NewTaskServiceClient(conn)
-	for range 4 {
-		payload := make([]byte, 100<<10) // Large answers are metered.
-		added, err := tasks.AddTasks(t.Context(), &v1.AddTasksRequest{Queue: "q", Tasks: []*v1.TaskSpec{{Kind: "k", Payload: payload}}})
-		require.NoError(t, err)
-		_, err = tasks.GetTask(t.Context(), &v1.GetTaskRequest{Queue: "q", Id: added.Results[0].Id})
-		require.NoError(t, err)
-		var polled *v1.PollTasksResponse
-		await.True(t, "the task arrives", func() bool {
-			polled, err = tasks.PollTasks(t.Context(), &v1.PollTasksRequest{Queue: "q", Wait: durationpb.New(time.Second)})
-			require.NoError(t, err)
-			return len(polled.Tasks) > 0
-		})
-		done, err := tasks.CompleteTasks(t.Context(), &v1.CompleteTasksRequest{Queue: "q", LeaseTokens: [][]byte{polled.Tasks[0].LeaseToken}})
-		require.NoError(t, err)
-		require.Nil(t, done.Results[0].Error)
-	}
-
-	raw, err := grpc.NewClient(matcher.member.Address(), plain)
+	partitions := v1.NewMatchingServiceClient(conn)
+	large := &v1.TaskSpec{Kind: "k", Payload: make([]byte, 100<<10)} // Its answer is metered.
+	_, err = v1.NewTaskServiceClient(connect(t, matcher.Server)).AddTasks(t.Context(), &v1.AddTasksRequest{Queue: "q", Tasks: []*v1.TaskSpec{large}})
 	require.NoError(t, err)
-	defer raw.Close()
-	partitions, survey := v1.NewMatchingServiceClient(raw), &v1.SurveyPartitionRequest{Namespace: "default", Queue: "q"}
+	await.True(t, "the task arrives through the node that owns nothing", func() bool {
+		polled, err := partitions.PartitionPollTasks(t.Context(), &v1.PartitionPollTasksRequest{
+			Request: &v1.PollTasksRequest{Namespace: "default", Queue: "q", MaxTasks: 1, Wait: durationpb.New(time.Second)},
+		})
+		require.NoError(t, err)
+		return len(polled.GetResponse().GetTasks()) > 0
+	})
+
+	survey := &v1.SurveyPartitionRequest{Namespace: "default", Queue: "q"}
 	_, err = partitions.SurveyPartition(t.Context(), survey)
 	require.NoError(t, err)
 	_, err = partitions.SurveyPartition(metadata.AppendToOutgoingContext(t.Context(), "switchyard-node", "1"), survey)
