@@ -2,6 +2,7 @@ package pebblerows
 
 import (
 	"encoding/binary"
+	"errors"
 	"fmt"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -18,7 +19,7 @@ const batchHeader = 12
 const MaxBatchBytes = 4 << 20
 
 // Tx is most of the engine.Tx of the command that is being applied. Commands that were logged together
-// share a Pebble batch until one of them reads, because it must see what the earlier ones wrote. A
+// share a Pebble batch until one of them reads from Pebble, because it must see what the earlier ones wrote. A
 // command that fails leaves nothing, because the batch is cut back to where the command began.
 //
 // The effect of a command must follow from the rows and the command alone, or the replicas diverge.
@@ -31,8 +32,9 @@ type Tx struct {
 	Batch  *pebble.Batch
 	commit func() error
 	// from and count are the length of the batch and its number of records before the command.
-	from  int
-	count uint32
+	from      int
+	count     uint32
+	rewritten rewritten
 }
 
 // NewTx returns the transaction of all commands on db. commit must add the position of the last complete command to
@@ -44,10 +46,14 @@ func NewTx(db *pebble.DB, commit func() error) Tx {
 }
 
 // SetSource replaces the source of the transaction's reads, so that tests can make them fail.
-func (t *Tx) SetSource(src pebble.Reader) { t.src = src }
+func (t *Tx) SetSource(src pebble.Reader) {
+	t.src = src
+	t.rewritten.forget()
+}
 
 // Guard calls fn, which uses Pebble. Its error or panic is a fault of this member.
 func (t *Tx) Guard(fn func() error) error {
+	t.rewritten.forget() // It may change rows without the batch.
 	t.begin()
 	err := fn()
 	t.inside = false
@@ -117,12 +123,17 @@ func (t *Tx) settle() error {
 	return t.Batch.SetRepr(own)
 }
 
-// Rollback removes what the command wrote from the batch.
-func (t *Tx) Rollback() error {
-	if !t.wrote() {
-		return nil
+// End must follow each command. If that has failed, its writes are removed from the batch.
+func (t *Tx) End(failed bool) error {
+	err := t.Release()
+	switch {
+	case !t.wrote():
+	case failed:
+		return errors.Join(err, t.cut())
+	default:
+		t.rewritten.follow(t.Batch.Repr()[max(t.from, batchHeader):])
 	}
-	return t.cut()
+	return err
 }
 
 func (t *Tx) cut() error {
@@ -132,6 +143,9 @@ func (t *Tx) cut() error {
 }
 
 func (t *Tx) Get(key []byte) ([]byte, bool, error) {
+	if value, ok := t.rewritten.get(key); ok {
+		return value, true, nil
+	}
 	if err := t.Flush(); err != nil {
 		return nil, false, err
 	}

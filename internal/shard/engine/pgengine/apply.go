@@ -146,10 +146,7 @@ func (a *applier) apply(p *proposal) error {
 	a.cmd = &p.cmd
 	p.result, p.err = e.opts.Machine.Apply(a, a.cmd)
 	a.cmd = nil
-	err := errors.Join(a.Release(), a.Fault(p.err))
-	if err == nil && p.err != nil {
-		err = a.Rollback()
-	}
+	err := errors.Join(a.End(p.err != nil), a.Fault(p.err))
 	if err != nil {
 		e.applied = -1 // The machine may have been left in the middle of the command.
 		return fmt.Errorf("command %d, function %s: %w", a.commands+1, p.cmd.Function, err)

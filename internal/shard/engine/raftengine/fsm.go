@@ -145,14 +145,9 @@ func (f *fsm) apply(l *raft.Log, p *proposal) error {
 		f.cmd.Args, f.index = l.Data, l.Index
 		value, err := f.e.opts.Machine.Apply(&f.tx, &f.cmd)
 		f.cmd.Args = nil
-		relErr := f.tx.Release()
 		// An error of the command is a result like any other: every member gets the same one, and
 		// none keeps its writes.
-		if err != nil {
-			if rbErr := f.tx.Rollback(); rbErr != nil {
-				relErr = errors.Join(relErr, rbErr)
-			}
-		}
+		relErr := f.tx.End(err != nil)
 		if f.cmd.Bucket == 0 {
 			relErr = errors.Join(relErr, f.e.noteLevel())
 		}
