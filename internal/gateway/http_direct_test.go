@@ -44,6 +44,7 @@ var usualBodies = []string{
 	addOf(`"json":null`), addOf(`"json": { "a b\\" : [1.10, -0, 2e+3, 12345678901234567890, true, false, {}, []], "\u0061": "<\" é" }`),
 	`{"identity":"me","maxTasks":10,"wait":"1.5s","leaseTime":"60s","stickyWorker":"w","queueMustExist":true,"maxTasksPerKey":2,"kinds":["a","b"],"heartbeatSeconds":5}`,
 	`{"max_tasks":10,"lease_time":"60s","sticky_worker":"w","queue_must_exist":false,"max_tasks_per_key":2,"heartbeat_seconds":5}`,
+	`{"complete":{"leaseTokens":["AQ=="],"results":[{"json":[1]}],"acceptExpired":true},"maxTasks":2}`, `{"complete":{}}`,
 	`{"leaseTokens":["AQ==","AQID"],"acceptExpired":true}`, `{"lease_tokens":[],"accept_expired":false}`,
 	`{"extensions":[{"leaseToken":"AQ==","leaseTime":"120s"},{"lease_token":"AQI=","lease_time":"1s"}]}`,
 }

@@ -1,6 +1,6 @@
 // Package peers connects the matching nodes of a cluster. It implements queues.Peers with the
 // membership of the cluster and the hash ring of its matching nodes. It also carries
-// MatchingService over gRPC, with a server for the partitions of an engine, and a client that has
+// MatchingService (conn.go), with a server for the partitions of an engine, and a client that has
 // the same interface as an engine.
 //
 // A partition belongs to the master of its bucket if the rule of that replica set says so, and the

@@ -16,6 +16,8 @@ import (
 	"google.golang.org/grpc/mem"
 	gstatus "google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/switchyard-dev/switchyard/retry"
 )
 
 // ClientOptions configure a Client.
@@ -159,7 +161,7 @@ func (c *Client) dial() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	// A server that is stopping or frozen looks the same as one that does not know the protocol.
-	if c.pause = min(max(2*c.pause, notSpokenAtFirst), notSpokenFor); !errors.Is(err, ErrNotSpoken) {
+	if c.pause = retry.Doubling(notSpokenAtFirst, notSpokenFor).After(c.pause); !errors.Is(err, ErrNotSpoken) {
 		c.pause = redialPause
 	}
 	c.failed, c.retryAt = err, time.Now().Add(c.pause)
