@@ -72,6 +72,7 @@
 // directory. Without a transport this member is the only one.
 //
 // The master and its replicas sync an entry at the same time; parallel_sync.go says why that is safe.
+// Busy callers share rounds of replication (gather.go).
 // A read that may be slightly stale calls LeaseBarrier on any member; see read_lease.go.
 // Callers that wait at a barrier together share one question to the others (rounds.go).
 // A member that has just started serves no reads until it has caught up (caught_up.go).

@@ -54,6 +54,7 @@ func (t *timedLog) store(logs []*raft.Log) error {
 	// The next commands gather in the queue. If Raft had them, it would wait above with the first one, and
 	// could not commit anything meanwhile.
 	t.e.queue.hold()
+	t.e.queue.beginRound(logs)
 	t.e.background.Go(func() {
 		t.runSync(s)
 		t.e.metrics.append(n, time.Since(start))

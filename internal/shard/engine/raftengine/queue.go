@@ -59,8 +59,11 @@ type queue struct {
 	settled chan struct{}
 	// holds counts the calls of hold without a release.
 	holds atomic.Int32
-	// syncing says that a sole voter has begun to store proposals; see beginSync.
+	// syncing says that Raft has begun to store proposals; see beginSync.
 	syncing atomic.Bool
+	// replicating says that they go to replicas too; see gather.go.
+	replicating atomic.Bool
+	gather      gather
 	// idle is closed when nothing is in flight any more; Close waits for it.
 	idle chan struct{}
 }
@@ -123,7 +126,7 @@ func (q *queue) live() int { return q.count - q.gaps + q.taken }
 
 // pump hands waiting proposals to Raft while the window has room.
 func (q *queue) pump() {
-	if q.paused || q.holds.Load() > 0 || q.syncing.Load() && q.sent > q.gaps {
+	if q.paused || q.holds.Load() > 0 || q.syncing.Load() && q.sent > q.gaps || q.gathers() {
 		return
 	}
 	// Proposals beyond the window stay here, where they can still be failed with the certainty that nothing was done.
@@ -157,6 +160,7 @@ func (q *queue) match(logs []*raft.Log, out []*proposal) []*proposal {
 	}
 	// The next sync overlaps with applying these.
 	q.syncing.Store(false)
+	q.beginGather()
 	q.pump()
 	return out
 }

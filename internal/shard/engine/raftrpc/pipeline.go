@@ -20,6 +20,7 @@ type pipeline struct {
 	first   bool
 	told    notice // by the last request, unless that had entries
 	repeats int    // of told
+	spare   spareness
 
 	under chan *future // sent, and not answered yet
 	done  chan raft.AppendFuture
@@ -107,6 +108,9 @@ func (l *pipeline) AppendEntries(req *raft.AppendEntriesRequest, resp *raft.Appe
 		l.cancel()
 		return nil, errPipeline
 	}
+	if l.spare.pausesAfter(req, size) {
+		l.pause()
+	}
 	return f, nil
 }
 
@@ -178,6 +182,10 @@ func (l *pipeline) receive() {
 			return
 		}
 		l.answered(f.size)
+		if h, n := l.t.attached(), len(f.req.Entries); h != nil && n > 0 {
+			applied, _ := h.Applied()
+			l.spare.late.Store(applied >= f.req.Entries[n-1].Index)
+		}
 		if l.t.appended(l.stream.Context(), l.id, f.req, r, f.resp) != nil {
 			return
 		}

@@ -194,6 +194,7 @@ type Transport struct {
 	closed bool
 
 	progress progress
+	pausing  atomic.Bool  // see spare.go
 	sent     atomic.Int64 // snapshots
 	received atomic.Int64
 }

@@ -1,0 +1,27 @@
+package raftrpc
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/require"
+)
+
+func TestSpareness_pausesOnlyWhileTheOthersCommitWithoutTheReplica(t *testing.T) {
+	var s spareness
+	pauses := func(entries int, committed uint64) bool {
+		return s.pausesAfter(&raft.AppendEntriesRequest{Entries: slices.Repeat([]*raft.Log{{Index: 10}}, entries), LeaderCommitIndex: committed}, 100)
+	}
+	require.False(t, pauses(1, 9), "its answers come in time")
+	s.late.Store(true)
+	require.False(t, pauses(0, 9), "the master is idle")
+	require.False(t, pauses(spareEntries, 500), "it is catching up")
+	require.True(t, pauses(1, 9))
+	require.False(t, pauses(1, 9), "nothing was committed during the pause")
+	for range sparePauses {
+		require.True(t, pauses(5, 12))
+	}
+	require.False(t, pauses(5, 12), "it competes again")
+	require.False(t, pauses(1, 9), "the pause has made that answer late")
+}
