@@ -3,6 +3,7 @@ package conformance
 import (
 	"bytes"
 	"encoding/base64"
+	"encoding/binary"
 	"encoding/json"
 	"fmt"
 	"net"
@@ -14,6 +15,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/switchyard-dev/switchyard/api/reason"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 )
 
 // A fault is what the proxy does with a request.
@@ -34,6 +36,37 @@ func loseResponse(x *exchange) {
 
 func hang(x *exchange) { <-x.r.Context().Done() }
 
+// dropCompletions passes on a poll as if the server did not know its field "complete".
+func dropCompletions(x *exchange) {
+	x.body, _ = x.plainPoll()
+	pass(x)
+}
+
+// plainPoll returns the body of a poll without its completions, and whether it had any.
+func (x *exchange) plainPoll() ([]byte, bool) {
+	if !x.isGRPC() {
+		var poll object
+		if json.Unmarshal(x.body, &poll) != nil || poll["complete"] == nil {
+			return x.body, false
+		}
+		delete(poll, "complete")
+		body, _ := json.Marshal(poll)
+		return body, true
+	}
+	const prefix = 5 // A flag for compression, and the length.
+	var poll v1.PollTasksRequest
+	if len(x.body) < prefix || proto.Unmarshal(x.body[prefix:], &poll) != nil || poll.Complete == nil {
+		return x.body, false
+	}
+	poll.Complete = nil
+	body, _ := proto.Marshal(&poll)
+	return append(binary.BigEndian.AppendUint32([]byte{0}, uint32(len(body))), body...), true
+}
+
+func (x *exchange) isGRPC() bool {
+	return strings.HasPrefix(x.r.Header.Get("Content-Type"), "application/grpc")
+}
+
 // page answers as a proxy does that has no server.
 func page(status int) fault {
 	return func(x *exchange) { http.Error(x.w, "<html>no server</html>", status) }
@@ -43,7 +76,7 @@ func page(status int) fault {
 func refuse(status int, code codes.Code, why string, metadata map[string]string) fault {
 	return func(x *exchange) {
 		header := x.w.Header()
-		if strings.HasPrefix(x.r.Header.Get("Content-Type"), "application/grpc") {
+		if x.isGRPC() {
 			details, _ := proto.Marshal(reason.From(reason.New(code, why, metadata, "refused")).GRPCStatus().Proto())
 			header.Set("Content-Type", "application/grpc")
 			header.Set("Grpc-Status", fmt.Sprint(int(code)))

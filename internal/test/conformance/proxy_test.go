@@ -36,6 +36,8 @@ type request struct {
 	call    string
 	conn    *conn
 	arrived time.Time
+	// rides marks completions on a poll. The call is then "complete", so that its faults hit them either way.
+	rides bool
 }
 
 // exchange is a request on its way through the proxy.
@@ -90,12 +92,17 @@ func (p *proxy) serve(w http.ResponseWriter, r *http.Request, transport *http.Tr
 	if name, ok := calls[call]; ok {
 		call = name
 	}
-	x := &exchange{request: request{call, r.Context().Value(connKey{}).(*conn), time.Now()}, w: w, r: r, body: body}
+	x := &exchange{request: request{call, r.Context().Value(connKey{}).(*conn), time.Now(), false}, w: w, r: r, body: body}
+	if call == "poll" {
+		if _, x.rides = x.plainPoll(); x.rides {
+			x.call = "complete"
+		}
+	}
 	x.forward = func(w http.ResponseWriter) {
 		out := r.Clone(r.Context())
 		out.RequestURI, out.URL.Scheme, out.URL.Host = "", "http", p.s.server.Addr
-		out.Body, out.ContentLength = io.NopCloser(bytes.NewReader(body)), int64(len(body))
-		if len(body) == 0 {
+		out.Body, out.ContentLength = io.NopCloser(bytes.NewReader(x.body)), int64(len(x.body))
+		if len(x.body) == 0 {
 			out.Body = nil
 		}
 		if err := relay(w, out, transport); err != nil {

@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import signal
 import subprocess
 
@@ -177,3 +178,18 @@ def test_logs_can_be_json(yard):
     worker.terminate()
     lines = [json.loads(line) for line in worker.communicate()[1].splitlines()]
     assert [line["task"] for line in lines if line["level"] == "ERROR"] == [handle.id]
+
+
+def test_small_completions_ride_on_polls(yard):
+    def calls(method):
+        metrics = workers.app.client.transport.request("GET", "/metrics").decode()
+        return sum(map(int, re.findall(rf'switchyard_frontend_requests_total{{.*{method}".*}} (\d+)', metrics)))
+
+    sizes = [1] * 10 + [5000] + [1] * 9
+    handles = workers.app.add_many(workers.letters.using(queue="rides").prepare(size) for size in sizes)
+    worker = yard.start_worker("workers:app", "--threads", "1", "--queues", "rides")
+    assert [len(handle.result()) for handle in handles] == sizes
+    worker.terminate()
+    assert worker.wait() == 0
+    assert 1 <= calls("CompleteTasks") <= 4
+    assert calls("PollTasks") <= 30

@@ -18,6 +18,12 @@ def double(n: int) -> int:
 
 
 @app.task
+def letters(n: int) -> str:
+    time.sleep(0.08)  # Too slow to be fetched ahead.
+    return "x" * n
+
+
+@app.task
 def pid(megabytes: int = 0) -> int:
     hoard.append(b"x" * (megabytes << 20))
     return os.getpid()

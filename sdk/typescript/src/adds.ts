@@ -81,6 +81,7 @@ export class Adds {
   }
 
   private send(specs: string[]): Promise<Answer[]> {
-    return this.transport.batch(this.path, specs, (some) => `{"tasks":[${some.join()}${this.end}`);
+    const spec = specs.length === 1 ? specs[0] : undefined;
+    return this.transport.batch(this.path, specs, (some) => `{"tasks":[${some.join()}${this.end}`, { spec });
   }
 }

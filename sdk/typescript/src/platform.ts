@@ -8,10 +8,12 @@ import type { Settings } from "./settings.js";
 export interface Request {
   method: string;
   headers: Record<string, string>;
-  body: string | undefined;
+  body?: string;
   /** In milliseconds. */
   limit: number;
-  signal: AbortSignal | undefined;
+  signal?: AbortSignal;
+  /** The process may exit without the answer. `fetch` has no way to allow that. */
+  unref?: boolean;
 }
 
 export interface Response {
@@ -92,7 +94,7 @@ export function nodeSender(settings: Settings, load: Load, halfClose = false): S
   if (tls.cert) tls.key ??= tls.cert;
   const agents: Record<string, { module: typeof https; agent: http.Agent } | undefined> = {};
 
-  return (url, { method, headers, body, limit, signal }) =>
+  return (url, { method, headers, body, limit, signal, unref }) =>
     new Promise((resolve, reject) => {
       const scheme = url.startsWith("https") ? "node:https" : "node:http";
       const { module, agent } = (agents[scheme] ??= connect(load(scheme) as typeof https, tls));
@@ -109,6 +111,10 @@ export function nodeSender(settings: Settings, load: Load, halfClose = false): S
       const end = (): void => void request.destroy(new Error("it has not answered in time"));
       const abort = (): void => (halfClose && request.writableFinished ? void request.socket?.end() : end());
       const timer = setTimeout(end, limit);
+      if (unref) {
+        timer.unref();
+        request.on("socket", (socket) => socket.unref());
+      }
       function done(): void {
         clearTimeout(timer);
         signal?.removeEventListener("abort", abort);

@@ -18,6 +18,8 @@ export interface ConnectionOptions {
   clientKey?: string;
   /** For how long a call is retried; 10 s by default. */
   requestTimeout?: r.Duration;
+  /** With several addresses, the calls for a queue go to the node that owns it, unless this is false. */
+  followHints?: boolean;
   /** Sends the requests of this client. By default that is node:http on Node.js, and `fetch` elsewhere. */
   fetch?: typeof fetch;
 }
@@ -36,6 +38,7 @@ export const CONNECTION: r.Rules<ConnectionOptions> = {
   clientCert: r.text,
   clientKey: secret,
   requestTimeout: r.positiveSpan,
+  followHints: r.flag,
   fetch: r.callable,
 };
 
@@ -55,6 +58,7 @@ export interface Settings {
   clientCert: string;
   clientKey: string;
   requestTimeout: number;
+  followHints: boolean;
 }
 
 export function environment(name: string): string | undefined {
@@ -76,6 +80,7 @@ export function settingsOf(options: r.Fields, env: typeof environment = environm
     apiKey: get("apiKey"),
     apiKeyFile: options.apiKey && !options.apiKeyFile ? "" : get("apiKeyFile"),
     requestTimeout: (options.requestTimeout as number | undefined) ?? 10_000,
+    followHints: options.followHints !== false,
     ...tls,
   };
 }

@@ -1,6 +1,7 @@
 // Requests to the server: failover and retries.
 import { messageOf, ServerError, ServerTooOld, SwitchyardError, Unavailable } from "./errors.js";
 import { type Load, readFile, type Response, type Send } from "./platform.js";
+import { Routes } from "./routes.js";
 import { MAX_TIMER, queueName } from "./rules.js";
 import type { Settings } from "./settings.js";
 import * as wire from "./wire.js";
@@ -35,6 +36,8 @@ const PROXY_REASONS: Record<number, string> = {
 };
 const FAILOVER = 4000;
 const SHORTEST_TRY = 500;
+const IDENTIFY = 1000;
+const TASK_CALL = /^\/queues\/([^/]+)\/tasks/;
 
 export const MAX_ITEMS = 1000;
 /** In characters, each of which takes at most three bytes. */
@@ -55,15 +58,20 @@ export interface Call {
   deadline?: number;
   signal?: AbortSignal;
   once?: boolean;
+  /** The JSON of a task that is added alone. */
+  spec?: string;
 }
 
 export type Answer = wire.Item | ServerError;
+
+export const answerOf = (item: wire.Item): Answer =>
+  item.error ? new ServerError(item.error.reason, item.error.message, wire.ms(item.error.retryAfter)) : item;
 
 export class Transport {
   /** When a server last answered. */
   reachedAt = -Infinity;
   readonly root: string;
-  private current: number;
+  private readonly routes: Routes;
   private keyFile = { key: "", readAt: -Infinity };
 
   constructor(
@@ -73,7 +81,7 @@ export class Transport {
     readonly token?: () => string | Promise<string>,
   ) {
     this.root = `/v1/namespaces/${settings.namespace}`;
-    this.current = Math.floor(Math.random() * settings.urls.length);
+    this.routes = new Routes(settings.urls.length, Math.floor(Math.random() * 1e9));
   }
 
   path(queue: string, rest = ""): string {
@@ -84,14 +92,17 @@ export class Transport {
   async request<T>(method: string, path: string, body?: string | object, call: Call = {}): Promise<T> {
     const { wait = 0, deadline = this.deadline(wait), signal } = call;
     const text = typeof body === "object" ? JSON.stringify(body) : body;
-    const { urls } = this.settings;
+    const { urls, followHints } = this.settings;
+    const queue = (followHints && urls.length > 1 && TASK_CALL.exec(path.slice(this.root.length))?.[1]) || "";
     for (let failures = 0; ; failures++) {
       const key = await this.credential();
       signal?.throwIfAborted();
-      const at = this.current;
+      const at = this.routes.choose(queue, call.spec, now());
       const limit = Math.min(Math.max(deadline - now(), SHORTEST_TRY), urls.length > 1 ? wait + FAILOVER : MAX_TIMER);
       try {
-        return await this.exchange<T>(urls[at] as string, path, { method, body: text, limit, signal }, key);
+        const answer = await this.exchange<T>(urls[at] as string, path, { method, body: text, limit, signal }, key);
+        if (queue && this.routes.hinted(at, queue, (answer as wire.Hinted).hint?.owners, now())) this.identify(key);
+        return answer;
       } catch (error) {
         signal?.throwIfAborted();
         if (!(error instanceof ServerError)) throw error;
@@ -100,7 +111,7 @@ export class Transport {
           if ((await this.credential()) !== key) continue; // It has just been rotated.
         }
         if (MAYBE_TOO_OLD.includes(error.reason) && path !== "/v1/server") await this.serverInfo(deadline);
-        if (ANOTHER_ADDRESS.includes(error.reason)) this.current = (at + 1) % urls.length;
+        if (ANOTHER_ADDRESS.includes(error.reason)) this.routes.leave(at, now());
         // There is always a second try, at once: the first may have met a connection that the server had closed,
         // or have run out of time while the event loop was blocked.
         const pause = error.retryAfter ?? (failures ? backoff(failures) : 0);
@@ -120,9 +131,7 @@ export class Transport {
           deadline,
         });
         if (results?.length !== some.length) throw unavailable("the answer is not that of a Switchyard server");
-        return results.map((item) =>
-          item.error ? new ServerError(item.error.reason, item.error.message, wire.ms(item.error.retryAfter)) : item,
-        );
+        return results.map(answerOf);
       } catch (error) {
         if (!(error instanceof ServerError)) throw error;
         if (some.length === 1 || !MAYBE_ONE_ITEM.includes(error.reason)) return some.map(() => error);
@@ -183,6 +192,16 @@ export class Transport {
       throw Object.assign(new ServerError("UNAUTHENTICATED", `there is no key: ${messageOf(cause)}`), { cause });
     }
     throw new ServerError("UNAUTHENTICATED", "a key or token must be a string of printable ASCII");
+  }
+
+  /** Asks each address which node it is. Nobody waits for that. */
+  private identify(key: string): void {
+    this.settings.urls.forEach((url, at) => {
+      this.exchange<wire.ServerInfo>(url, "/v1/server", { method: "GET", limit: IDENTIFY, unref: true }, key).then(
+        ({ node }) => (this.routes.nodes[at] = node),
+        () => (this.routes.nodes[at] = ""),
+      );
+    });
   }
 
   private async askForToken(token: () => unknown): Promise<unknown> {

@@ -71,6 +71,12 @@ export interface Leased extends Common {
 export interface Polled {
   tasks: Leased[];
   serverTime: string;
+  completed?: { results?: Item[] };
+}
+
+/** The answer to an add or a poll. */
+export interface Hinted {
+  hint?: { owners?: string[] };
 }
 
 /** The result of one item of any batch. */
@@ -85,6 +91,7 @@ export interface Item {
 }
 
 export interface ServerInfo {
+  node?: string;
   features: string[];
   pendingFeatures?: string[];
   now: string;

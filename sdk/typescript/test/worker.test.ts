@@ -213,3 +213,19 @@ test.for<[object, string]>([
 ])("bad options are refused: %$", ([options, message]) => {
   expect(() => new Worker(new Client(), { handlers: [echo], ...options })).toThrow(message);
 });
+
+test("small completions ride on polls", async ({ client, yard }) => {
+  const inputs = Array<string>(20).fill("small").with(10, "é".repeat(2100));
+  const handles = await Promise.all(inputs.map((input) => client.add(task, input)));
+  const worker = work(client, { handlers: [echo], concurrency: 1, prefetch: 0 });
+  expect(await Promise.all(handles.map((handle) => handle.result()))).toEqual(inputs);
+  await worker.stop();
+  const metrics = await (await fetch(`http://${yard.address}/metrics`)).text();
+  const calls = (method: string) =>
+    [...metrics.matchAll(new RegExp(`switchyard_frontend_requests_total{.*${method}".*} (\\d+)`, "g"))].reduce(
+      (sum, [, count]) => sum + Number(count),
+      0,
+    );
+  expect(calls("CompleteTasks")).toBeOneOf([1, 2, 3]);
+  expect(calls("PollTasks")).toBeLessThan(26);
+});

@@ -26,6 +26,8 @@ class Settings(msgspec.Struct, frozen=True, kw_only=True):
     client_key: str = ""
     request_timeout: float = 10
     """For how many seconds a call is retried."""
+    follow_hints: bool = True
+    """With several addresses, send the calls for a queue to the node that owns it."""
 
     def __repr__(self) -> str:
         return f"Settings(address={self.address!r}, namespace={self.namespace!r}, ...)"  # Keeps the key out of logs.

@@ -6,17 +6,20 @@ import contextlib
 import logging
 import math
 import random
+import re
 import socket
 import time
 from collections.abc import Callable, Sequence
+from functools import partial
 from typing import TYPE_CHECKING, Any, TypeVar
 from urllib.parse import quote
 
 import msgspec
 
-from . import _wire
+from . import _threads, _wire
 from ._config import Address, Settings, addresses
 from ._connection import Connection, Response
+from ._routes import Routes
 from .errors import InvalidArguments, ServerError, ServerTooOld, SwitchyardError, Unavailable
 
 if TYPE_CHECKING:
@@ -48,9 +51,12 @@ _MAYBE_TOO_OLD = ("INVALID_REQUEST", "UNKNOWN_METHOD", "FEATURE_NOT_ENABLED")
 # One item can make the server refuse the whole request for these reasons.
 _MAYBE_ONE_ITEM = ("INVALID_REQUEST", "REQUEST_TOO_LARGE", "BATCH_TOO_LARGE", "FEATURE_NOT_ENABLED", "UNKNOWN_FEATURE")
 _FAILOVER_SECONDS = 4
+_IDENTIFY_SECONDS = 1
 _IDLE_CONNECTIONS = 64
+_TASK_CALL = re.compile(r"/v1/namespaces/[^/]+/queues/([^/]+)/tasks(.*)")
 
 _decode_items = msgspec.json.Decoder(_wire.Items).decode
+_decode_hinted = msgspec.json.Decoder(_wire.Hinted).decode
 
 
 def retryable(error: ServerError) -> bool:
@@ -85,7 +91,8 @@ class Transport:
     def __init__(self, settings: Settings, token: Callable[[], str] | None = None) -> None:
         self.settings = settings
         self._addresses = addresses(settings)
-        self._current = random.randrange(len(self._addresses))
+        self._routes = Routes(len(self._addresses), random.getrandbits(30))
+        self._follows_hints = settings.follow_hints and len(self._addresses) > 1
         self._idle: list[list[Connection]] = [[] for _ in self._addresses]
         self._tls = _tls_context(settings) if any(a.tls for a in self._addresses) else None
         self._token = token
@@ -127,13 +134,18 @@ class Transport:
         """
         deadline = deadline or self.deadline(wait)
         failures = 0
+        call = self._follows_hints and _TASK_CALL.match(path)
+        queue, action = call.groups() if call else ("", "")
         while True:
-            at = self._current
+            at = self._routes.choose(queue, body if action == ":add" else None, time.monotonic())
             limit = deadline - time.monotonic()
             if len(self._addresses) > 1:
                 limit = min(limit, wait + _FAILOVER_SECONDS)
             try:
-                return self._exchange(at, method, path, body, max(limit, 0.1), interrupt)
+                data = self._exchange(at, method, path, body, max(limit, 0.1), interrupt)
+                if action in (":add", ":poll") and b'"hint"' in data:
+                    self._follow(at, queue, data)
+                return data
             except ServerError as error:
                 if error.reason == "UNAUTHENTICATED" and (used := self._key_file[1]):
                     self._key_file = -math.inf, used
@@ -142,7 +154,7 @@ class Transport:
                 if error.reason in _MAYBE_TOO_OLD and path != "/v1/server":
                     self.server_info(deadline)
                 if error.reason in ("UNAVAILABLE", "SHUTTING_DOWN", "NOT_READY", "NO_MAJORITY"):
-                    self._current = (at + 1) % len(self._addresses)
+                    self._routes.leave(at, time.monotonic())
                 if not retryable(error) or interrupt:
                     raise
                 # The first failure is often an idle connection that the server has closed.
@@ -225,6 +237,22 @@ class Transport:
     def close(self) -> None:
         for at in range(len(self._idle)):
             self._close_idle(at)
+
+    def _follow(self, at: int, queue: str, answer: bytes) -> None:
+        # The call has succeeded, even if its hint is unreadable, or the interpreter is exiting and starts no thread.
+        with contextlib.suppress(msgspec.DecodeError, RuntimeError):
+            hint = _decode_hinted(answer).hint
+            if hint and self._routes.hinted(at, queue, hint.owners, time.monotonic()):
+                for other in range(len(self._addresses)):
+                    _threads.start(partial(self._identify, other))
+
+    def _identify(self, at: int) -> None:
+        try:
+            data = self._exchange(at, "GET", "/v1/server", None, _IDENTIFY_SECONDS, None)
+            self._routes.place(at, msgspec.json.decode(data, type=_wire.ServerInfo).node)
+        except Exception as error:  # A token source can raise anything.
+            self._routes.place(at, "")
+            log.debug("cannot tell which node %s is: %s", self._addresses[at], error)
 
     def _close_idle(self, at: int) -> None:
         with contextlib.suppress(IndexError):

@@ -159,9 +159,32 @@ class Leased(Value, kw_only=True):
 class Polled(Message):
     tasks: list[Leased] = []
     server_time: datetime | None = None
+    completed: Items | None = None
 
 
 decode_polled = msgspec.json.Decoder(Polled).decode
+
+
+class Spec(Message):
+    """What decides the partition of a task."""
+
+    id: str = ""
+    key: str = ""
+    unique: Raw = NOTHING
+
+
+class Add(Message):
+    tasks: list[Spec] = []
+
+
+class Hint(Message):
+    owners: list[str] = []
+
+
+class Hinted(Message):
+    """The answer to an add or a poll."""
+
+    hint: Hint | None = None
 
 
 class Limits(Message):
@@ -172,6 +195,7 @@ class Limits(Message):
 
 class ServerInfo(Message):
     version: str = ""
+    node: str = ""
     features: list[str] = []
     pending_features: list[str] = []
     limits: Limits = msgspec.field(default_factory=Limits)

@@ -95,6 +95,7 @@ class App:
         client_cert: str | os.PathLike[str] | None = None,
         client_key: str | os.PathLike[str] | None = None,
         request_timeout: float = 10,
+        follow_hints: bool = True,
     ) -> None:
         if ":" in name:
             raise InvalidArguments("the first argument of App is its name; pass the server as address=...")
@@ -108,6 +109,7 @@ class App:
             client_cert=os.fspath(client_cert or ""),
             client_key=os.fspath(client_key or ""),
             request_timeout=float(request_timeout),
+            follow_hints=bool(follow_hints),
         )
         self.token = token
         self.tasks: dict[str, Task[..., Any]] = {}

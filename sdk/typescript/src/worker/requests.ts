@@ -26,20 +26,24 @@ export function actionOf({ verdict }: Outcome): "complete" | "release" | "fail" 
   return verdict === "completed" ? "complete" : verdict === "failed" || verdict === "dead" ? "fail" : "release";
 }
 
+const tokensOf = (ended: Ended[]): string[] => ended.map(({ task }) => task.leaseToken);
+
+export function completionBody(ended: Ended[]): string {
+  // The work is done, so it counts even if the lease ran out in an outage, unless another worker has the task.
+  const head = JSON.stringify({ leaseTokens: tokensOf(ended), acceptExpired: true });
+  if (!ended.some(({ outcome }) => outcome.result)) return head;
+  const results = ended.map(({ outcome }) => (outcome.result ? `{"json":${outcome.result}}` : "{}"));
+  return `${head.slice(0, -1)},"results":[${results.join()}]}`;
+}
+
 /** Returns the request for outcomes that have one action, and for a release one delay. */
 export function reportBody(ended: Ended[]): string | object {
   const { outcome: first } = ended[0] as Ended;
-  const leaseTokens = ended.map(({ task }) => task.leaseToken);
   switch (actionOf(first)) {
-    case "complete": {
-      // The work is done, so it counts even if the lease ran out in an outage, unless another worker has the task.
-      const head = JSON.stringify({ leaseTokens, acceptExpired: true });
-      if (!ended.some(({ outcome }) => outcome.result)) return head;
-      const results = ended.map(({ outcome }) => (outcome.result ? `{"json":${outcome.result}}` : "{}"));
-      return `${head.slice(0, -1)},"results":[${results.join()}]}`;
-    }
+    case "complete":
+      return completionBody(ended);
     case "release":
-      return { leaseTokens, delay: first.delay ? seconds(first.delay) : undefined };
+      return { leaseTokens: tokensOf(ended), delay: first.delay ? seconds(first.delay) : undefined };
     case "fail":
       return {
         failures: ended.map(({ task, outcome: { error, verdict, delay } }) => ({

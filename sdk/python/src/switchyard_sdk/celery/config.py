@@ -13,7 +13,7 @@ from ..errors import InvalidArguments, ServerError
 
 SCHEMES = ("switchyard", "switchyards")
 
-_SETTINGS = ("api_key", "api_key_file", "ca", "client_cert", "client_key", "request_timeout")
+_SETTINGS = ("api_key", "api_key_file", "ca", "client_cert", "client_key", "request_timeout", "follow_hints")
 _SSL = {"ca_certs": "ca", "certfile": "client_cert", "keyfile": "client_key"}
 
 # Celery opens many connections. Those of one process share their sockets and their requests.

@@ -1,4 +1,4 @@
-"""Sends outcomes to the server. Those that arrive while a request is under way share the next one."""
+"""Sends outcomes to the server. Those that arrive while a request is under way share the next one, or a poll."""
 
 from __future__ import annotations
 
@@ -8,10 +8,10 @@ from collections import Counter, deque
 from collections.abc import Callable, Coroutine, Sequence
 from dataclasses import dataclass, field
 from functools import partial
-from typing import Any
+from typing import Any, NamedTuple
 
 from .. import _threads, _wire
-from .._http import Transport, retryable
+from .._http import Transport, item_error, retryable
 from ..errors import ServerError
 from .messages import Outcome
 
@@ -19,6 +19,7 @@ log = logging.getLogger("switchyard.worker")
 
 _MAX_REQUESTS = 2
 _MAX_BYTES = 2 << 20
+_MAX_RIDING_BYTES = 4096
 _NO_RESULT = _wire.Value()
 
 Report = tuple[_wire.Leased, Outcome]
@@ -55,6 +56,18 @@ def _failure(task: _wire.Leased, outcome: Outcome) -> dict[str, Any]:
     return failure if outcome.delay is None else {**failure, "retryDelay": _wire.duration(outcome.delay)}
 
 
+class Riders(NamedTuple):
+    """Completions that go with a poll."""
+
+    queue: str
+    reports: list[Report]
+    body: bytes
+
+
+_Key = tuple[str, str, float | None, bool]
+"""The queue, the action, the delay of a release, and whether a poll has failed to deliver the reports."""
+
+
 @dataclass
 class _Line:
     waiting: deque[Report] = field(default_factory=deque)
@@ -67,32 +80,58 @@ class Reports:
         self.counts: Counter[str] = Counter()
         """The outcomes that the server has accepted."""
         self._transport, self._max_items, self._spawn, self._sent = transport, max_items, spawn, sent
-        self._lines: dict[tuple[str, str, float | None], _Line] = {}
+        self._lines: dict[_Key, _Line] = {}
 
     def add(self, queue: str, task: _wire.Leased, outcome: Outcome) -> None:
+        """The report is sent in the next turn of the event loop, unless a poll takes it along before."""
         if outcome.verdict == "completed":
-            key: tuple[str, str, float | None] = queue, "complete", None
+            key: _Key = queue, "complete", None, False
         else:
-            key = queue, action_of(outcome), outcome.delay if outcome.verdict == "released" else None
-        line = self._lines.get(key) or self._lines.setdefault(key, _Line())
-        line.waiting.append((task, outcome))
+            key = queue, action_of(outcome), outcome.delay if outcome.verdict == "released" else None, False
         self.unsent += 1
+        self._enqueue(key, (task, outcome))
+
+    def board(self, queue: str) -> Riders | None:
+        """Take the waiting completions of a queue, if all fit into a poll. The caller must call `arrived`."""
+        line = self._lines.get((queue, "complete", None, False))
+        if not line or not 0 < len(line.waiting) <= self._max_items:
+            return None
+        size = 0
+        for task, outcome in line.waiting:  # This saves encoding large ones twice.
+            size += len(task.lease_token) + len((outcome.result or _NO_RESULT).json)
+            if size > _MAX_RIDING_BYTES:
+                return None
+        reports = list(line.waiting)
+        if len(data := body(reports)) > _MAX_RIDING_BYTES:
+            return None
+        line.waiting.clear()
+        return Riders(queue, reports, data)
+
+    def arrived(self, riders: Riders, completed: _wire.Items | None) -> None:
+        """Take what a poll has answered. Whatever that leaves open is sent again, without a poll."""
+        again = riders.reports
+        if completed and len(completed.results) == len(again):
+            again = self._answered(
+                "complete", again, [item_error(r.error) if r.error else r for r in completed.results]
+            )
+        for report in again:
+            self._enqueue((riders.queue, "complete", None, True), report)
+
+    def _enqueue(self, key: _Key, report: Report) -> None:
+        line = self._lines.get(key) or self._lines.setdefault(key, _Line())
+        line.waiting.append(report)
         if line.senders < _MAX_REQUESTS and len(line.waiting) == 1:
             line.senders += 1
             self._spawn(self._send(key, line))
 
-    async def _send(self, key: tuple[str, str, float | None], line: _Line) -> None:
-        queue, action, _ = key
+    async def _send(self, key: _Key, line: _Line) -> None:
+        queue, action, *_ = key
         while line.waiting:
             reports = self._take(line.waiting)
             answers = await _threads.call(
                 partial(self._transport.batch, self._transport.path(queue, "/tasks:" + action), reports, body)
             )
-            again = [
-                r for r, a in zip(reports, answers, strict=True) if isinstance(a, ServerError) and self._refused(r, a)
-            ]
-            self.unsent -= len(reports) - len(again)
-            self.counts[action] += sum(not isinstance(a, ServerError) for a in answers)
+            again = self._answered(action, reports, answers)
             self._sent()
             if again:
                 log.warning("cannot report %d tasks of queue %s yet", len(again), queue)
@@ -101,6 +140,13 @@ class Reports:
         line.senders -= 1
         if not line.senders:
             del self._lines[key]
+
+    def _answered(self, action: str, reports: list[Report], answers: list[_wire.Item | ServerError]) -> list[Report]:
+        """Return the reports to send again."""
+        again = [r for r, a in zip(reports, answers, strict=True) if isinstance(a, ServerError) and self._refused(r, a)]
+        self.unsent -= len(reports) - len(again)
+        self.counts[action] += sum(not isinstance(a, ServerError) for a in answers)
+        return again
 
     def _take(self, waiting: deque[Report]) -> list[Report]:
         reports: list[Report] = []

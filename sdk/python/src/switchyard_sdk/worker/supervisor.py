@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import logging
+import math
 import os
 import socket
 import time
@@ -12,6 +13,8 @@ from collections.abc import Callable, Coroutine
 from datetime import UTC, datetime
 from functools import partial
 from typing import Any, get_args
+
+from msgspec import Raw
 
 from .. import _threads, _wire, schedules
 from .._http import Interrupt, Transport, backoff, retryable
@@ -25,13 +28,16 @@ from .leases import HEARTBEAT, Lease
 from .messages import Outcome
 from .options import WorkerOptions
 from .process import Process
-from .reports import Reports
+from .reports import Reports, Riders
 
 log = logging.getLogger("switchyard.worker")
 
 _MAX_UNSENT = 10_000
 _FLUSH_SECONDS = 2.5
 _PRUNE_SECONDS = 60
+# Completions that ride on a poll are confirmed only when it ends.
+_RIDE_WAIT = 0.05
+_RIDE_PAUSE = 60
 
 
 class Supervisor:
@@ -55,6 +61,8 @@ class Supervisor:
         self._demands: dict[Pool, Demand] = {}
         self._slots: dict[Pool, int] = {"async": options.concurrency, "thread": options.threads, "process": 1}
         self._interrupt = Interrupt()
+        self._rides_from = math.inf
+        """From when on polls take completions along."""
         self._tasks: set[asyncio.Task[None]] = set()
         self._ticker: asyncio.TimerHandle | None = None
 
@@ -88,6 +96,8 @@ class Supervisor:
             raise SwitchyardError("the app has no tasks; import the modules that declare them where it is defined")
         transport = self._transport = Transport(hello.settings, None if hello.token is None else lambda: self._token)
         info = self._info = await self._server_info()
+        if "complete_and_poll" in info.features:
+            self._rides_from = 0
         items = info.limits.batch_items
         self._reports = Reports(transport, items, self._spawn, self._pump)
         self._keeper = Keeper(transport, self._reports, self._spawn, self._children.kill, hello.kinds, options, items)
@@ -203,7 +213,8 @@ class Supervisor:
                 room -= sum(p.held[pool] - p.stuck[pool] for p in self._children.all if p.retiring)
                 if self._reports.unsent < _MAX_UNSENT:
                     for poll in demand.plan(room, now):
-                        self._spawn(self._poll(demand, poll))
+                        rides = now >= self._rides_from and poll.lane.polled and not poll.lane.failures
+                        self._spawn(self._poll(demand, poll, self._reports.board(poll.lane.queue) if rides else None))
 
     def _distribute(self, pool: Pool, demand: Demand, children: list[Process], now: float) -> int:
         """Return how many more tasks the children have room for."""
@@ -220,7 +231,7 @@ class Supervisor:
                 children.remove(process)
         return sum(max(min(limit - p.held[pool], most - p.given), 0) for p in children)
 
-    async def _poll(self, demand: Demand, poll: Poll) -> None:
+    async def _poll(self, demand: Demand, poll: Poll, riders: Riders | None) -> None:
         lane, options, transport = poll.lane, self._options, self._transport
         # The first poll, and one after a failure, only has to show whether polling works.
         wait = options.poll_wait if poll.long and lane.polled and not lane.failures else 0
@@ -235,16 +246,26 @@ class Supervisor:
             "stickyWorker": options.sticky_worker,
             "queueMustExist": lane.polled,  # A poll must not bring back a queue that was deleted.
         }
+        interrupt = self._interrupt
+        if riders:
+            wait, interrupt = min(wait, _RIDE_WAIT), Interrupt()  # A shutdown lets it end by itself.
+            request |= {"wait": _wire.duration(wait), "complete": Raw(riders.body)}
         path, body = transport.path(lane.queue, "/tasks:poll"), _wire.encode(request)
         try:
-            data = await _threads.call(
-                lambda: transport.request("POST", path, body, wait=wait, interrupt=self._interrupt)
-            )
+            data = await _threads.call(lambda: transport.request("POST", path, body, wait=wait, interrupt=interrupt))
             polled = transport.parse(data, _wire.decode_polled)
         except ServerError as error:
             demand.answered(poll, 0)
-            self._poll_failed(poll, error)
+            if riders:
+                self._reports.arrived(riders, None)
+            if riders and not retryable(error):  # The node may be an older one. A plain poll will tell.
+                self._rides_from = time.monotonic() + _RIDE_PAUSE
+                self._pump()
+            else:
+                self._poll_failed(poll, error)
             return
+        if riders:
+            self._reports.arrived(riders, polled.completed)
         if lane.failures and self._warned_at.pop(lane.queue, 0):
             log.info("polling queue %s again", lane.queue)
         lane.polled, lane.failures = True, 0

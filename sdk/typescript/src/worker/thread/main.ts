@@ -39,7 +39,7 @@ async function supervise(plan: Plan): Promise<Problem | undefined> {
   const info = await Promise.race([reach(transport), stopped]);
   if (!info) return undefined;
   post({ type: "ready" });
-  return new Supervisor(plan, transport, info.limits, stop, (events) =>
+  return new Supervisor(plan, transport, info, stop, (events) =>
     isolation ? new Children(events, isolation, killAfter) : new MainThread(events, board, port),
   ).run();
 }

@@ -1,19 +1,27 @@
-// Sends outcomes to the server. Those that arrive while a request is under way share the next one.
+// Sends outcomes to the server. Those that arrive while a request is under way share the next one, or a poll.
 import { setImmediate as turn } from "node:timers/promises";
 import { ServerError } from "../../errors.js";
-import { fitting, retryable, sleep, type Transport } from "../../transport.js";
+import { type Answer, answerOf, fitting, retryable, sleep, type Transport } from "../../transport.js";
 import type * as wire from "../../wire.js";
 import type { Outcome } from "../messages.js";
-import { actionOf, reportBody } from "../requests.js";
+import { actionOf, completionBody, reportBody } from "../requests.js";
 import { log } from "./log.js";
 
 const MAX_REQUESTS = 2;
+const MAX_RIDING_BYTES = 4096;
 /** The work is done, so its report also waits for what an operator has to mend. */
 const MENDABLE = ["UNAUTHENTICATED", "DISK_FULL", "STORAGE_FAILED"];
 
 interface Entry {
   task: wire.Leased;
   outcome: Outcome;
+}
+
+/** Completions that go with a poll. */
+export interface Riders {
+  queue: string;
+  entries: Entry[];
+  body: string;
 }
 
 interface Line {
@@ -39,13 +47,36 @@ export class Reports {
     private readonly sent: () => void,
   ) {}
 
+  /** The report is sent in the next turn of the event loop, unless a poll takes it along before. */
   add(queue: string, task: wire.Leased, outcome: Outcome): void {
     const action = actionOf(outcome);
     const name = action === "complete" ? queue : `${queue}/${action === "fail" ? action : (outcome.delay ?? 0)}`;
+    this.unsent++;
+    this.enqueue(name, queue, action, { task, outcome });
+  }
+
+  /** Takes the waiting completions of a queue, if all fit into a poll. The caller must call `arrived`. */
+  board(queue: string): Riders | undefined {
+    const waiting = this.lines.get(queue)?.waiting;
+    if (!waiting?.length || waiting.length > this.maxItems) return undefined;
+    let size = 0; // This saves encoding large ones twice.
+    if (waiting.some((entry) => (size += entry.task.leaseToken.length + sizeOf(entry)) > MAX_RIDING_BYTES))
+      return undefined;
+    const body = completionBody(waiting);
+    return Buffer.byteLength(body) > MAX_RIDING_BYTES ? undefined : { queue, entries: waiting.splice(0), body };
+  }
+
+  /** Takes what a poll has answered. Whatever that leaves open is sent again, without a poll. */
+  arrived({ queue, entries }: Riders, results: wire.Item[] = []): void {
+    const again =
+      results.length === entries.length ? this.answered("complete", entries, results.map(answerOf)) : entries;
+    for (const entry of again) this.enqueue(`${queue}/again`, queue, "complete", entry);
+  }
+
+  private enqueue(name: string, queue: string, action: Line["action"], entry: Entry): void {
     let line = this.lines.get(name);
     if (!line) this.lines.set(name, (line = { name, queue, action, waiting: [], senders: 0 }));
-    this.unsent++;
-    if (line.waiting.push({ task, outcome }) === 1 && line.senders < MAX_REQUESTS) void this.send(line);
+    if (line.waiting.push(entry) === 1 && line.senders < MAX_REQUESTS) void this.send(line);
   }
 
   private async send(line: Line): Promise<void> {
@@ -55,14 +86,7 @@ export class Reports {
     await turn();
     while (waiting.length) {
       const entries = waiting.splice(0, fitting(waiting, sizeOf, 0, this.maxItems));
-      const answers = await this.transport.batch(path, entries, reportBody);
-      const again = entries.filter((entry, i) => {
-        const answer = answers[i];
-        if (answer instanceof ServerError) return this.refused(entry, answer);
-        this.counts[action]++;
-        return false;
-      });
-      this.unsent -= entries.length - again.length;
+      const again = this.answered(action, entries, await this.transport.batch(path, entries, reportBody));
       this.sent();
       if (again.length) {
         log("warn", `cannot report ${again.length} tasks of queue ${queue} yet`);
@@ -71,6 +95,18 @@ export class Reports {
       }
     }
     if (!--line.senders) this.lines.delete(line.name);
+  }
+
+  /** Returns the entries to send again. */
+  private answered(action: Line["action"], entries: Entry[], answers: Answer[]): Entry[] {
+    const again = entries.filter((entry, i) => {
+      const answer = answers[i];
+      if (answer instanceof ServerError) return this.refused(entry, answer);
+      this.counts[action]++;
+      return false;
+    });
+    this.unsent -= entries.length - again.length;
+    return again;
   }
 
   /** Reports whether to send it again. */

@@ -14,6 +14,9 @@ import { log } from "./log.js";
 import { Reports } from "./reports.js";
 
 const POLL_WAIT = 20_000;
+/** Completions that ride on a poll are confirmed only when it ends. */
+const RIDE_WAIT = 50;
+const RIDE_PAUSE = 60_000;
 const MAX_UNSENT = 10_000;
 const FLUSH_LIMIT = 2500;
 const WARN_EVERY = 60_000;
@@ -47,14 +50,18 @@ export class Supervisor implements Events {
   private problem: Problem | undefined;
   private finished = 0;
   private pumping = false;
+  /** From when on polls take completions along. */
+  private ridesFrom: number;
 
   constructor(
     private readonly plan: Plan,
     private readonly transport: Transport,
-    private readonly limits: wire.ServerInfo["limits"],
+    private readonly server: wire.ServerInfo,
     private readonly stop: Stop,
     hosts: (events: Events) => Hosts,
   ) {
+    const { limits, features } = server;
+    this.ridesFrom = features.includes("complete_and_poll") ? 0 : Infinity;
     this.kinds = new Map(plan.kinds.map((kind) => [kind.name, kind]));
     this.demand = new Demand(lanesOf([...this.kinds.keys()], plan.queues), plan.strictOrder, limits.pollTasks);
     this.reports = new Reports(transport, limits.batchItems, () => this.changed());
@@ -83,8 +90,8 @@ export class Supervisor implements Events {
 
   ended(lease: Lease, outcome: Outcome): void {
     if (outcome.verdict !== "released") this.finished++;
+    this.changed(); // First, so that the next poll is planned before the report leaves, and can take it along.
     this.keeper.settle(lease, outcome);
-    this.changed();
   }
 
   progress(lease: Lease, progress: wire.Progress): void {
@@ -137,7 +144,7 @@ export class Supervisor implements Events {
       const host = hosts.reduce((best, other) => (other.leases.size < best.leases.size ? other : best));
       const count = Math.min(limit - host.leases.size, Math.ceil(lane.waiting.length / hosts.length));
       if (count <= 0) break;
-      host.give(lane.waiting.splice(0, count), this.limits.resultBytes);
+      host.give(lane.waiting.splice(0, count), this.server.limits.resultBytes);
     }
     return hosts.reduce((room, host) => room + Math.max(limit - host.leases.size, 0), 0);
   }
@@ -145,7 +152,9 @@ export class Supervisor implements Events {
   private async poll(poll: Poll): Promise<void> {
     const { lane } = poll;
     // The first poll, and one after a failure, only has to show whether polling works.
-    const wait = poll.long && lane.polled && !lane.failures ? POLL_WAIT : 0;
+    const works = lane.polled && !lane.failures;
+    const riders = works && poll.sent >= this.ridesFrom ? this.reports.board(lane.queue) : undefined;
+    const wait = poll.long && works ? (riders ? RIDE_WAIT : POLL_WAIT) : 0;
     const request = {
       identity: this.identity,
       maxTasks: poll.count,
@@ -158,18 +167,22 @@ export class Supervisor implements Events {
       queueMustExist: lane.polled, // A poll must not bring back a queue that was deleted.
     };
     const path = this.transport.path(lane.queue, "/tasks:poll");
+    const body = riders ? `${JSON.stringify(request).slice(0, -1)},"complete":${riders.body}}` : request;
+    const signal = riders ? undefined : this.stop.controller.signal; // With riders, it soon ends by itself.
     let polled: wire.Polled;
     try {
-      polled = await this.transport.request("POST", path, request, {
-        wait,
-        once: true,
-        signal: this.stop.controller.signal,
-      });
+      polled = await this.transport.request("POST", path, body, { wait, once: true, signal });
     } catch (error) {
       this.demand.answered(poll, 0);
-      if (!this.stop.wanted) this.pollFailed(lane, error);
+      if (riders) this.reports.arrived(riders);
+      if (riders && !retryable(error)) {
+        // The node may be an older one. A plain poll will tell.
+        this.ridesFrom = now() + RIDE_PAUSE;
+        this.changed();
+      } else if (!this.stop.wanted) this.pollFailed(lane, error);
       return;
     }
+    if (riders) this.reports.arrived(riders, polled.completed?.results);
     if (this.warnedAt.delete(lane.queue)) log("info", `polling queue ${lane.queue} again`);
     lane.polled = true;
     lane.failures = 0;

@@ -1,0 +1,61 @@
+package conformance
+
+import (
+	"net/http"
+	"slices"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	"google.golang.org/grpc/codes"
+
+	"github.com/switchyard-dev/switchyard"
+	"github.com/switchyard-dev/switchyard/api/reason"
+)
+
+// drain has a worker with one slot complete a backlog, of tasks that are too slow to be fetched ahead.
+func (s *scene) drain(p *proxy, tasks int) {
+	s.Helper()
+	var ids []string
+	for range tasks {
+		ids = append(ids, s.add("sleep", object{"seconds": 0.1}))
+	}
+	worker := s.worker(settings{address: p.address, slots: 1})
+	for _, id := range ids {
+		s.ends(id, switchyard.TaskCompleted, 1)
+	}
+	worker.terminate()
+	require.Zero(s, worker.exitCode())
+}
+
+func TestWorker_completesAndPollsInOneCall(t *testing.T) {
+	each(t, func(s *scene) {
+		const tasks = 20
+		p := s.proxy()
+		s.drain(p, tasks)
+		require.Less(s, len(p.seen("poll"))+len(p.seen("complete")), tasks*3/2)
+	})
+}
+
+func TestWorker_sendsAgainWhatAPollHasNotCompleted(t *testing.T) {
+	t.Parallel()
+	for name, f := range map[string]fault{
+		"refused": refuse(http.StatusBadRequest, codes.InvalidArgument, reason.InvalidRequest, nil),
+		"ignored": dropCompletions,
+		"failed":  page(http.StatusBadGateway),
+	} {
+		t.Run(name, func(t *testing.T) {
+			each(t, func(s *scene) {
+				p := s.proxy()
+				p.always(func(x *exchange) {
+					if x.rides {
+						f(x)
+					} else {
+						pass(x)
+					}
+				}, "complete")
+				s.drain(p, 3)
+				require.True(s, slices.ContainsFunc(p.seen("complete"), func(r request) bool { return r.rides }))
+			})
+		})
+	}
+}
