@@ -34,7 +34,9 @@ func within(t *testing.T, addresses []string, tasks int, bounds map[string]float
 		}
 		return counts
 	}
-	await.NoError(t, "the counts are within their bounds", func() (err error) {
+	var err error
+	for range 10 {
+		err = nil
 		before, began := read(), time.Now()
 		work()
 		took, after := time.Since(began), read()
@@ -46,8 +48,11 @@ func within(t *testing.T, addresses []string, tasks int, bounds map[string]float
 				err = errors.Join(err, fmt.Errorf("%s: %.2f per task, want at most %v", name, each, most))
 			}
 		}
-		return err
-	})
+		if err == nil {
+			return
+		}
+	}
+	t.Fatal(err)
 }
 
 // addEach lets the clients add at the same time, one task after the other.
