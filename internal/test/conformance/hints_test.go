@@ -12,6 +12,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 
+	"github.com/switchyard-dev/switchyard/internal/client/taskid"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
 	"github.com/switchyard-dev/switchyard/internal/test/harness"
@@ -29,6 +30,7 @@ func TestPartitions_inTheVectorsAreThoseOfTheServer(t *testing.T) {
 	require.NotEmpty(t, vectors)
 	for _, v := range vectors {
 		require.Equal(t, v.Partition, routing.Uniform(v.Partitions, routing.TaskBits(routing.TaskID(v.ID))), v.ID)
+		require.EqualValues(t, v.Partition, taskid.Partition(v.ID.String(), int(v.Partitions)), v.ID)
 	}
 }
 
@@ -81,7 +83,7 @@ func TestAdd_followsHintsButNotToAnAddressThatHangs(t *testing.T) {
 		owner.frozen.Store(false)
 		require.Less(s, addsAtOwner(), round/2)
 		s.holds(ids...)
-	})
+	}, hints)
 }
 
 // isOwner reports whether a node answers a poll without a hint.

@@ -18,6 +18,7 @@ const (
 	kills capability = "killing a handler"
 	forks capability = "forking"
 	works capability = "a worker"
+	hints capability = "hints behind an HTTP proxy"
 )
 
 type language struct {
@@ -46,6 +47,7 @@ func allLanguages(root, goAdapter string) []language {
 			lacks: map[capability]string{
 				kills: "handlers are goroutines of the worker's own process",
 				forks: "the runtime cannot go on after a fork",
+				hints: "it follows them over its own transport, which packages hotpath and transport test",
 			},
 		},
 		{
