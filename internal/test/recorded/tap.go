@@ -5,8 +5,10 @@ import (
 	"sync"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/test/history"
 )
@@ -24,7 +26,10 @@ type Tap struct {
 // Invoke implements grpc.ClientConnInterface. It lets a Client make the same request, and gives it the real one's answer.
 func (t *Tap) Invoke(ctx context.Context, method string, args, reply any, opts ...grpc.CallOption) (err error) {
 	send := func() error { return t.ClientConnInterface.Invoke(ctx, method, args, reply, opts...) }
-	c := &Client{Name: "SDK", Recorder: t.Recorder, Tasks: v1.NewTaskServiceClient(standIn{send: send, reply: reply})}
+	if poll, ok := args.(*v1.PollTasksRequest); ok && poll.Complete != nil {
+		send = t.completing(ctx, poll.Complete, reply.(*v1.PollTasksResponse), send)
+	}
+	c := t.client(send, reply)
 	switch request := args.(type) {
 	case *v1.AddTasksRequest:
 		_, err = c.Add(ctx, request.Tasks)
@@ -47,6 +52,25 @@ func (t *Tap) Invoke(ctx context.Context, method string, args, reply any, opts .
 		err = send()
 	}
 	return err
+}
+
+func (t *Tap) client(send func() error, reply any) *Client {
+	return &Client{Name: "SDK", Recorder: t.Recorder, Tasks: v1.NewTaskServiceClient(standIn{send: send, reply: reply})}
+}
+
+// completing makes the sending of a poll count as a call of its completions too. No error of a poll says what became of them.
+func (t *Tap) completing(ctx context.Context, request *v1.CompleteTasksRequest, reply *v1.PollTasksResponse, send func() error) func() error {
+	return func() (err error) {
+		completed := &v1.CompleteTasksResponse{}
+		_, _ = t.client(func() error {
+			if err = send(); err != nil || reply.Completed == nil {
+				return reason.New(codes.Unavailable, reason.OutcomeUnknown, nil, "the poll has not answered its completions: %v", err)
+			}
+			completed.Results = reply.Completed.Results
+			return nil
+		}, completed).Complete(ctx, tasksOf(t, request.LeaseTokens, itself))
+		return err
+	}
 }
 
 func itself(token []byte) []byte { return token }
