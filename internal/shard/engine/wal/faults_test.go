@@ -196,6 +196,51 @@ func TestSpares_theRoomThatWasWaitedForMayBeInASpare(t *testing.T) {
 	require.Equal(t, int64(MinSegmentBytes), f.size)
 }
 
+func TestSpares_aFileIsFilledWithPausesUntilItIsNeeded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const size = 16 * gentleChunk
+		s := newSpares(newPowerFS(1), "/wal", size, size, 0, func(error) {})
+		go s.run()
+		defer s.close()
+		s.signal()
+		time.Sleep(4 * gentlePause)
+		ready, _ := s.status()
+		require.Zero(t, ready)
+
+		began := time.Now()
+		_, err := s.take(1)
+		require.NoError(t, err)
+		require.LessOrEqual(t, time.Since(began), gentlePause)
+
+		time.Sleep(16 * gentlePause)
+		ready, _ = s.status()
+		require.EqualValues(t, size, ready)
+	})
+}
+
+// createHook is a file system that calls a function before it creates a file.
+type createHook struct {
+	FS
+	before func()
+}
+
+func (h createHook) Create(name string) (File, error) {
+	h.before()
+	return h.FS.Create(name)
+}
+
+func TestSpares_aSpareDoesNotTakeTheRoomOfAFileThatIsNeededNow(t *testing.T) {
+	fs := newPowerFS(1)
+	fs.set(func(p *powerFS) { p.space = MinSegmentBytes })
+	s := newSpares(fs, "/wal", MinSegmentBytes, MinSegmentBytes, 0, func(error) {})
+	s.fs = createHook{fs, func() {
+		s.fs = fs
+		require.NoError(t, s.fillUp())
+	}}
+	_, err := s.take(1)
+	require.NoError(t, err)
+}
+
 func TestLog_takesLessOfADiskWithLittleRoom(t *testing.T) {
 	fs := newPowerFS(1)
 	var room atomic.Int64

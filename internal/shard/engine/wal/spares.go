@@ -4,7 +4,9 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -13,6 +15,9 @@ const (
 	// the log does not wait behind it for long.
 	fillChunk = 256 << 10
 	fillSync  = 1 << 20
+	// That still takes milliseconds. Until the file is urgent, it is therefore synced in small pieces, with pauses.
+	gentleChunk = 64 << 10
+	gentlePause = 5 * time.Millisecond
 	// wantSpares are kept ready; maxSpares is how many recycled files may wait.
 	wantSpares = 1
 	maxSpares  = 8
@@ -39,13 +44,16 @@ type spares struct {
 	room func() int64
 	full func(error) bool
 
+	// urgent says that the next file is needed soon.
+	urgent atomic.Bool
+
 	mu        sync.Mutex
 	changed   sync.Cond
 	ready     []spareFile
 	size      int64  // of the next file to make
 	number    uint64 // of the last file made
-	preparing bool
-	err       error // of the last preparation
+	preparing bool   // Files are made one at a time: two could take each other's room on the disk.
+	err       error  // of the last preparation
 	stopped   bool
 
 	wake chan struct{}
@@ -84,7 +92,7 @@ func (s *spares) run() {
 func (s *spares) fillUp() error {
 	for {
 		s.mu.Lock()
-		if s.stopped || len(s.ready) >= wantSpares {
+		if s.stopped || s.preparing || len(s.ready) >= wantSpares {
 			s.mu.Unlock()
 			return nil
 		}
@@ -153,16 +161,22 @@ func (s *spares) fill(path string, size int64) error {
 	if err != nil {
 		return err
 	}
-	for off := int64(0); off < size && err == nil; off += fillChunk {
+	for off, synced := int64(0), int64(0); off < size && err == nil; {
+		chunk, unsynced := int64(fillChunk), int64(fillSync)
+		if !s.urgent.Load() {
+			if chunk, unsynced = gentleChunk, gentleChunk; off > 0 {
+				time.Sleep(gentlePause)
+			}
+		}
 		select {
 		case <-s.stop:
 			err = ErrClosed
 			continue
 		default:
 		}
-		chunk := zeroChunk[:min(fillChunk, size-off)]
-		if _, err = f.WriteAt(chunk, off); err == nil && (off+fillChunk)%fillSync == 0 {
-			err = f.Sync()
+		_, err = f.WriteAt(zeroChunk[:min(chunk, size-off)], off)
+		if off += chunk; err == nil && off < size && off-synced >= unsynced {
+			synced, err = off, f.Sync()
 		}
 	}
 	if err == nil {
@@ -176,19 +190,22 @@ func (s *spares) fill(path string, size int64) error {
 
 // take hands out a file of at least need bytes. It waits for one that is being prepared, and makes one if there is none.
 func (s *spares) take(need int64) (spareFile, error) {
+	s.urgent.Store(true)
+	defer s.signal()
+	defer s.urgent.Store(false)
+	fits := func(f spareFile) bool { return f.size >= need }
 	for size := int64(0); ; {
 		s.mu.Lock()
-		for s.preparing && len(s.ready) == 0 && need <= s.max {
+		for s.preparing && !slices.ContainsFunc(s.ready, fits) {
 			s.changed.Wait()
 		}
-		for i, f := range s.ready {
-			if f.size >= need {
-				s.ready = append(s.ready[:i], s.ready[i+1:]...)
-				s.mu.Unlock()
-				s.signal()
-				return f, nil
-			}
+		if i := slices.IndexFunc(s.ready, fits); i >= 0 {
+			f := s.ready[i]
+			s.ready = slices.Delete(s.ready, i, i+1)
+			s.mu.Unlock()
+			return f, nil
 		}
+		s.preparing = true
 		if size == 0 {
 			size = s.nextSize()
 		}
@@ -196,9 +213,11 @@ func (s *spares) take(need int64) (spareFile, error) {
 		n := s.number
 		s.mu.Unlock()
 		f, err := s.make(n, max(s.fitting(size), (need+4095)&^4095))
+		s.mu.Lock()
+		s.preparing = false
+		s.mu.Unlock()
 		// Nothing was written yet, so to wait for room is as good as a slow disk. The preparer may be the one that finds it.
 		if err == nil || !isFull(err) || s.full == nil || !s.full(err) {
-			s.signal()
 			return f, err
 		}
 	}
