@@ -31,7 +31,7 @@ const (
 	manyTasks = 128
 	slowStore = 1200 * time.Microsecond
 	// sharedTaskBytes is the size from which on a task gains nothing from sharing, and sharedBytes that of a full request.
-	sharedTaskBytes = 16 << 10
+	sharedTaskBytes = 64 << 10
 	sharedBytes     = 256 << 10
 )
 

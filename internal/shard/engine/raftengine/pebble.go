@@ -13,7 +13,7 @@ import (
 
 func (e *Engine) pebbleOptions(fsys vfs.FS, r *rows) *pebble.Options {
 	o := pebblerows.Options(e.opts.CacheBytes, e.opts.MemTableBytes)
-	o.FS, o.Logger, o.MaxOpenFiles, o.EventListener = fsys, pebbleLog{e}, e.opts.MaxOpenFiles, e.pebbleEvents(r)
+	o.FS, o.Logger, o.MaxOpenFiles, o.EventListener = pebblerows.BufferTables(fsys), pebbleLog{e}, e.opts.MaxOpenFiles, e.pebbleEvents(r)
 	return o
 }
 
