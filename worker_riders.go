@@ -62,9 +62,12 @@ func (d *dispatch) expectsRiders() bool {
 	return d.polls > 0 && d.riders.acks == nil && d.riders.wanted() && tasks > 0 && tasks <= maxRiders && d.busy < d.handled*d.roundTrip/4
 }
 
-// takesRiders reports whether the server is known to accept as many completions as a poll can have.
-func (f *facts) takesRiders() bool {
-	return f != nil && f.Limits.GetBatchItems() >= maxRiders && f.Limits.GetRequestBytes() >= 4*api.PollCompleteBytes && f.Has(featureCompleteAndPoll)
+// takesRiders reports whether the server is known to accept as many completions as a poll can have. Interceptors are promised a call
+// of CompleteTasks, so a client that may have some sends none.
+func (c *Client) takesRiders() bool {
+	f := c.peekFacts()
+	return len(c.opts.grpc) == 0 && f != nil && f.Has(featureCompleteAndPoll) &&
+		f.Limits.GetBatchItems() >= maxRiders && f.Limits.GetRequestBytes() >= 4*api.PollCompleteBytes
 }
 
 // ridersProto returns the field complete of a poll.

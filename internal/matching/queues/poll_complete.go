@@ -27,10 +27,15 @@ type pollCompletions struct {
 func (q *Queues) completeAndPoll(ctx context.Context, req *v1.PollTasksRequest) (*v1.PollTasksResponse, error) {
 	c := &pollCompletions{q: q, req: req.Complete, results: make([]*v1.ItemResult, len(req.Complete.GetLeaseTokens()))}
 	resp, err := q.pollTasks(ctx, withWait(req, req.GetWait().AsDuration()), &pollTurns{completions: c})
-	c.apart.Wait()
-	if err != nil {
+	if err != nil && !c.begun {
 		return nil, err
 	}
+	if err != nil {
+		// The error would say that nothing was done. If it lasts, the next poll gets it.
+		c.landed(ctx, nil)
+		resp = &v1.PollTasksResponse{}
+	}
+	c.apart.Wait()
 	resp.Completed = &v1.CompleteTasksResponse{Results: c.results}
 	return resp, nil
 }

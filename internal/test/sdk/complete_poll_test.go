@@ -1,11 +1,14 @@
 package sdk_test
 
 import (
+	"context"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"google.golang.org/grpc"
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/switchyard-dev/switchyard"
@@ -80,4 +83,54 @@ func TestCompleteAndPoll_getsTheTaskThatTheCompletionLetsStart(t *testing.T) {
 			last.LeaseTokens = [][]byte{resp.Tasks[0].LeaseToken}
 		}
 	}
+}
+
+func TestCompleteAndPoll_aRefusedPollStillReportsItsCompletions(t *testing.T) {
+	client, ctx := connect(t), within(t)
+	add(t, client, "q", 1, switchyard.Task{Kind: "k"})
+	poll := &v1.PollTasksRequest{Queue: "q", Identity: "w"}
+	resp, err := client.TaskService().PollTasks(ctx, poll)
+	require.NoError(t, err)
+	_, err = client.QueueService().EndWorkerPolls(ctx, &v1.EndWorkerPollsRequest{Queue: "q", Identity: "w"})
+	require.NoError(t, err)
+
+	poll.Complete = &v1.CompleteTasksRequest{LeaseTokens: [][]byte{resp.Tasks[0].LeaseToken}}
+	resp, err = client.TaskService().PollTasks(ctx, poll)
+	require.NoError(t, err)
+	require.Len(t, resp.Completed.Results, 1)
+	require.Nil(t, resp.Completed.Results[0].Error)
+
+	poll.Complete = nil
+	_, err = client.TaskService().PollTasks(ctx, poll)
+	require.Error(t, err)
+}
+
+func TestCompleteAndPoll_isNotUsedBehindAnInterceptor(t *testing.T) {
+	address, stop, err := startNode()
+	require.NoError(t, err)
+	defer stop()
+	var riders, handled atomic.Int32
+	client, err := switchyard.Dial(address, switchyard.WithGRPC(grpc.WithUnaryInterceptor(
+		func(ctx context.Context, method string, req, reply any, cc *grpc.ClientConn, next grpc.UnaryInvoker, opts ...grpc.CallOption) error {
+			if poll, ok := req.(*v1.PollTasksRequest); ok && poll.Complete != nil {
+				riders.Add(1)
+			}
+			return next(ctx, method, req, reply, cc, opts...)
+		})))
+	require.NoError(t, err)
+	defer client.Close()
+	ctx, cancel := context.WithCancel(within(t))
+	defer cancel()
+	const tasks = 300
+	add(t, client, "q", 1, switchyard.Task{Kind: "k"})
+	require.NoError(t, switchyard.NewWorker(client, "q", switchyard.HandlerFunc(func(ctx context.Context, _ *switchyard.Job) error {
+		if handled.Add(1) >= tasks {
+			cancel()
+			return nil
+		}
+		_, err := client.Add(ctx, "q", switchyard.Task{Kind: "k"})
+		return err
+	}), switchyard.WorkerOptions{Concurrency: 1}).Run(ctx))
+	require.EqualValues(t, tasks, handled.Load())
+	require.Zero(t, riders.Load())
 }
