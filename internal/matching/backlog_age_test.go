@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/google/uuid"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/types/known/durationpb"
@@ -116,4 +117,21 @@ func TestPolls_keep_the_partitions_equally_old_while_one_fairness_key_falls_behi
 			})
 		})
 	}
+}
+
+func TestPolls_reach_an_old_group_without_pauses(t *testing.T) {
+	toExplain(t, &v1.QueueConfig{Partitions: 4, Ordered: true}, func(f *fixture) {
+		const tasks = 40
+		for _, key := range []string{"0", "1", "2"} {
+			for range tasks {
+				f.add("q", &v1.TaskSpec{Id: uuid.Must(uuid.NewV7()).String(), Kind: "k", Key: key})
+			}
+			time.Sleep(10 * time.Second)
+			began := time.Now()
+			for range tasks {
+				f.complete("q", f.poll("q", 1, 20*time.Second, time.Minute)...)
+			}
+			require.Less(t, time.Since(began), 500*time.Millisecond, "key %s", key)
+		}
+	})
 }

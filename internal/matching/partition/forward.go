@@ -249,6 +249,10 @@ func (c *Partition) forward() {
 	if !f.hasParent || c.closing || c.queue.Paused {
 		return
 	}
+	if c.ready.len() == 0 {
+		// Polls have taken all there was, so nothing here is behind. The next task of a group may be old, but needs a poll at once.
+		f.lastPoll = 0
+	}
 	wanted := c.servable() || len(f.offers) > 0
 	recalled := false
 	for _, p := range f.forwarded {
