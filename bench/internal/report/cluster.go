@@ -38,6 +38,9 @@ func furtherTargets() []target {
 		return []bound{ratio("batch", sys, before, rate, noWorse), ratio("drain", sys, before, rate, noWorse)}
 	}
 	return []target{
+		{"three nodes, to NATS with all clients at its leader: adders, workers", 0, []bound{
+			ratio("add-64", system.Replicas, system.NATS3Leader, rate, 1), ratio("workers", system.Replicas, system.NATS3Leader, rate, 1),
+		}},
 		{"three nodes over HTTP without hints, to NATS: adders, workers", 0, []bound{
 			ratio("add-64", system.ReplicasHTTP, system.NATS3, rate, 1.3), ratio("workers", system.ReplicasHTTP, system.NATS3, rate, 1.3),
 		}},

@@ -26,6 +26,18 @@ var natsCluster = System{
 	Settings: "three servers, three replicas, clients with all addresses and spread evenly; " + natsSystem.Settings,
 }
 
+var natsAtLeader = System{
+	Name: NATS3Leader, Peer: true, Workers: true, Replicated: true,
+	Settings: "three servers, three replicas, all clients at the stream's leader; " + natsSystem.Settings,
+	Start: func(ctx context.Context, env Env) (Server, error) {
+		s, err := startNATS(3)(ctx, env)
+		if err == nil {
+			s.(*natsServer).atLeader = true
+		}
+		return s, err
+	},
+}
+
 const (
 	natsBatchMax = 1000 // the server's default limit
 	natsPull     = 512
@@ -34,10 +46,13 @@ const (
 
 func (s *natsServer) Queue(ctx context.Context, name string, shared bool) (Queue, error) {
 	q := &natsQueue{server: s, name: name, shared: shared, js: s.clients}
-	_, err := q.js[0].CreateStream(ctx, jetstream.StreamConfig{
+	stream, err := q.js[0].CreateStream(ctx, jetstream.StreamConfig{
 		Name: name, Subjects: []string{name}, Retention: jetstream.WorkQueuePolicy, Storage: jetstream.FileStorage,
 		Replicas: len(s.addrs), AllowAtomicPublish: true, Discard: jetstream.DiscardNew,
 	})
+	if err == nil && s.atLeader {
+		_, err = fmt.Sscanf(stream.CachedInfo().Cluster.Leader, "n%d", &s.leader)
+	}
 	return q, err
 }
 

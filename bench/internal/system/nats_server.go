@@ -24,6 +24,9 @@ type natsServer struct {
 	version string
 	clients []jetstream.JetStream // the shared ones
 	dialled atomic.Int64
+	// With atLeader, clients connect to the leader of the last stream, whose number starts at 1.
+	atLeader bool
+	leader   int
 }
 
 func startNATS(nodes int) func(context.Context, Env) (Server, error) {
@@ -117,6 +120,9 @@ func (s *natsServer) connect() (jetstream.JetStream, error) {
 		options = append(options, nats.Secure(s.cert.client()))
 	}
 	first := int(s.dialled.Add(1)) % len(s.addrs)
+	if s.leader > 0 {
+		first = s.leader - 1
+	}
 	c, err := nats.Connect(strings.Join(slices.Concat(s.addrs[first:], s.addrs[:first]), ","), options...)
 	if err != nil {
 		return nil, err

@@ -126,12 +126,13 @@ const (
 	OneSet         = "switchyard-1-set"
 	FourSets       = "switchyard-4-sets"
 	NATS3          = "nats-3"
+	NATS3Leader    = "nats-3-leader"
 	RabbitMQ3      = "rabbitmq-3"
 )
 
 // All returns the systems in the order of the tables.
 func All() []System {
-	return append(switchyardSystems(), floorSystem, redisSystem, valkeySystem, beanstalkdSystem, natsSystem, rabbitSystem, riverSystem, natsCluster, rabbitCluster)
+	return append(switchyardSystems(), floorSystem, redisSystem, valkeySystem, beanstalkdSystem, natsSystem, rabbitSystem, riverSystem, natsCluster, natsAtLeader, rabbitCluster)
 }
 
 // Names returns the names of All.
