@@ -32,7 +32,8 @@ func (v *placementView) String() string {
 	if v.SwitchEnd == nil {
 		return "the placement is " + name
 	}
-	return fmt.Sprintf("the placement is switching to %s until %s; %d%% of the partitions follow their masters", name, v.SwitchEnd.Format(time.RFC3339), v.MasterPercent)
+	return fmt.Sprintf("the placement is switching to %s until %s; now %d%% of the partitions are on their masters and %d%% on the ring",
+		name, v.SwitchEnd.Format(time.RFC3339), v.MasterPercent, 100-v.MasterPercent)
 }
 
 func newClusterPlacementCommand(a *cli.App) *cobra.Command {
