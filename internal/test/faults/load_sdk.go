@@ -8,9 +8,17 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"strings"
+	"sync/atomic"
 	"time"
 
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/encoding"
+	"google.golang.org/protobuf/proto"
+
 	"github.com/switchyard-dev/switchyard"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/client/transport"
+	"github.com/switchyard-dev/switchyard/internal/net/link"
 	"github.com/switchyard-dev/switchyard/internal/test/recorded"
 )
 
@@ -30,14 +38,21 @@ func (t *tied) startSDK() error {
 		}
 		return c, err
 	}
-	// The taps use the connection of this client, and so the SDK's own balancing.
 	balanced, err := dial()
 	if err != nil {
 		return err
 	}
+	// The taps have the SDK's own transport below them.
+	resolver, target := transport.ResolverOf(strings.Join(addresses, ","))
+	nodes, err := transport.NewNodes(transport.NodesOptions{Resolver: resolver, Target: target, Dial: link.TCP, GRPC: balanced.Conn(),
+		Link: link.ClientOptions{Codec: encoding.GetCodecV2("proto"), MaxMessage: 16 << 20}})
+	if err != nil {
+		return err
+	}
+	t.atExit(nodes.Close)
 	clients := map[*tiedQueue]*switchyard.Client{}
 	for _, q := range t.queues {
-		if clients[q], err = dial(switchyard.WithDirect(&recorded.Tap{ClientConnInterface: balanced.Conn(), Recorder: q.recorder})); err != nil {
+		if clients[q], err = dial(switchyard.WithDirect(&recorded.Tap{ClientConnInterface: &hinted{Nodes: nodes, seen: &t.shortcuts}, Recorder: q.recorder})); err != nil {
 			return err
 		}
 	}
@@ -74,6 +89,45 @@ func (t *tied) startSDK() error {
 		keyed(t.limited, 4, func(key string) { add(t.limited, 4, switchyard.Task{Key: key}) })
 	}
 	return nil
+}
+
+// shortcuts counts the hints that clients have got, and the polls that have carried completions.
+type shortcuts struct{ hints, rides atomic.Int64 }
+
+// hinted makes the calls for one queue, and follows its hints.
+type hinted struct {
+	*transport.Nodes
+	route transport.Route
+	seen  *shortcuts
+}
+
+func (h *hinted) Invoke(ctx context.Context, method string, args, reply any, opts ...grpc.CallOption) error {
+	if poll, ok := args.(*v1.PollTasksRequest); ok && poll.Complete != nil {
+		h.seen.rides.Add(1)
+	}
+	err := h.InvokeFor(ctx, &h.route, method, args, reply, opts...)
+	if r, ok := reply.(interface{ GetHint() *v1.NodeHint }); ok && err == nil && r.GetHint() != nil {
+		hint, _ := proto.Marshal(r.GetHint())
+		h.route.Learn(hint)
+		h.seen.hints.Add(1)
+	}
+	return err
+}
+
+// sdkKills kills nodes under the load of startSDK.
+func sdkKills(r *run) {
+	t := newTied(r)
+	if err := t.startSDK(); err != nil {
+		r.fault("%v", err)
+		return
+	}
+	for r.more() {
+		t.killOne()
+	}
+	t.drain()
+	if hints, rides := t.shortcuts.hints.Load(), t.shortcuts.rides.Load(); hints == 0 || rides == 0 {
+		r.fault("there were %d hints and %d polls with completions, which proves little", hints, rides)
+	}
 }
 
 var errOnPurpose = errors.New("on purpose")

@@ -97,6 +97,7 @@ var scenarios = []scenario{
 	{name: "queues", what: "a queue grows from 1 to 16 partitions and back, changes its settings, is paused and resumed, tasks expire and are redriven, while nodes are killed", mortal: true, do: changes},
 	{name: "remove", what: "tasks are purged, cancelled and redriven, some expire, and the queue is deleted and recreated, while nodes are killed", mortal: true, do: removals},
 	{name: "ties", what: "concurrency limits, ordered groups, unique values, schedules, dependencies and dead letters, through 4, 16 and 2 partitions, while nodes are killed", rate: 30, do: ties},
+	{name: "sdk", what: "nodes are killed while the Go SDK follows hints over its own transport, and completes with its polls", rate: 30, do: sdkKills},
 	{name: "results", what: "callers wait for results, and attempts resume from checkpoints, while nodes are killed, or partitions come and go too", variants: []string{"kill", "queues", "apart"}, results: true, do: withResults},
 	{name: "awaits", what: "1,000 callers wait for tasks whose node is killed", rate: 30, do: awaits},
 	{name: "backup", what: "the queues of `ties` are backed up while buckets move between three replica sets, and restored into one node or three; both commands and their nodes are killed", variants: []string{"three", "one"}, spares: 2, rate: 30, before: newSets, do: backups},

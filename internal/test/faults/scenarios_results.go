@@ -14,6 +14,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/test/recorded"
 )
 
 // withResults runs the faults of another scenario.
@@ -111,6 +112,9 @@ func awaits(r *run) {
 	longest := slices.Max(delays)
 	if r.say("the slowest caller got its result %.2f s after the completion", longest.Seconds()); longest > resultDelay {
 		r.fault("a caller got its result %.1f s after the completion", longest.Seconds())
+	}
+	for r.more() { // The ordinary load has to add enough tasks to be judged.
+		recorded.Pause(r.ctx, time.Second)
 	}
 }
 

@@ -32,6 +32,7 @@ type tiedQueue struct {
 
 // tied is a run in which tasks relate to each other in every way.
 type tied struct {
+	shortcuts shortcuts
 	*run
 	// limited has concurrency limits, and its dead tasks move to letters. joined has the tasks that wait for those of
 	// limited, and those of the schedules.

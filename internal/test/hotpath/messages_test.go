@@ -101,6 +101,15 @@ func TestCluster_sendsFewMessagesPerTask(t *testing.T) {
 		within(t, c.addresses, tasks, map[string]float64{hops: 0.5, storeCalls: 0.05, replication: 0.6}, life(spread, tasks))
 		require.Greater(t, metric(t, hops, c.addresses...), before, "the hops are not counted")
 	})
+	t.Run("workers behind a load balancer", func(t *testing.T) {
+		for _, worker := range spread[:3] {
+			within(t, c.addresses, tasks, map[string]float64{hops: 0.5, storeCalls: 0.05, replication: 0.6}, func() {
+				addEach(t, hinted, "q", tasks)
+				workOff(t, worker, "q", tasks, switchyard.WorkerOptions{Concurrency: 8})
+			})
+		}
+		require.Positive(t, min(metric(t, storeCalls, c.addresses...), metric(t, replication, c.addresses...)), "messages are not counted")
+	})
 	t.Run("one caller", func(t *testing.T) {
 		within(t, c.addresses, 200, map[string]float64{hops: 0.05, storeCalls: 0.2, replication: 3}, life(hinted[:1], 200))
 	})

@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"path"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -245,5 +246,42 @@ func TestWorkersCalls_areAcknowledgedOnlyAfterTheirSyncs(t *testing.T) {
 				return err
 			})
 		}
+	}
+}
+
+func TestWorkersCalls_areAcknowledgedOnlyAfterAMajoritysSync(t *testing.T) {
+	disk, ctx := watchDisk(t), t.Context()
+	addresses := startCluster(t, 1, 3).addresses
+	// Each call leaves a text of its own in the log.
+	synced := func(texts ...string) {
+		for _, text := range texts {
+			require.Greater(t, disk.copies(text), 1, "copies of %s on disk", text)
+		}
+	}
+	for round := range 12 {
+		queue := fmt.Sprint("q", round)
+		client := dial(t, addresses[round%3], queue)
+		tasks, text := client.TaskService(), func(what string) string { return fmt.Sprintf("(%s %d)", what, round) }
+		completion := func(token []byte, result string) *v1.CompleteTasksRequest {
+			return &v1.CompleteTasksRequest{Queue: queue, LeaseTokens: [][]byte{token}, Results: []*v1.Value{{Payload: []byte(text(result))}}}
+		}
+		poll := func(worker string, complete *v1.CompleteTasksRequest) []byte {
+			resp, err := tasks.PollTasks(ctx, &v1.PollTasksRequest{Queue: queue, Identity: text(worker), Complete: complete, Wait: durationpb.New(0)})
+			require.Len(t, resp.GetTasks(), 1, err)
+			synced(text(worker))
+			return resp.Tasks[0].LeaseToken
+		}
+		await.NoError(t, "the level allows it", func() error { _, err := client.ServerInfo(ctx, "complete_and_poll"); return err })
+		_, err := client.AddMany(ctx, queue, slices.Repeat([]switchyard.Task{{Kind: "k"}}, 3))
+		require.NoError(t, err)
+
+		token := poll("second", completion(poll("first", nil), "rider"))
+		synced(text("rider"))
+		_, err = tasks.CompleteTasks(ctx, completion(token, "result"))
+		require.NoError(t, err)
+		synced(text("result"))
+		_, err = tasks.FailTasks(ctx, &v1.FailTasksRequest{Queue: queue, Failures: []*v1.FailTasksRequest_Failure{{LeaseToken: poll("third", nil), Error: text("error")}}})
+		require.NoError(t, err)
+		synced(text("error"))
 	}
 }
