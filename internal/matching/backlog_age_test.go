@@ -119,19 +119,24 @@ func TestPolls_keep_the_partitions_equally_old_while_one_fairness_key_falls_behi
 	}
 }
 
-func TestPolls_reach_an_old_group_without_pauses(t *testing.T) {
-	toExplain(t, &v1.QueueConfig{Partitions: 4, Ordered: true}, func(f *fixture) {
-		const tasks = 40
-		for _, key := range []string{"0", "1", "2"} {
-			for range tasks {
-				f.add("q", &v1.TaskSpec{Id: uuid.Must(uuid.NewV7()).String(), Kind: "k", Key: key})
-			}
-			time.Sleep(10 * time.Second)
-			began := time.Now()
-			for range tasks {
-				f.complete("q", f.poll("q", 1, 20*time.Second, time.Minute)...)
-			}
-			require.Less(t, time.Since(began), 500*time.Millisecond, "key %s", key)
-		}
-	})
+func TestPolls_reach_the_old_backlog_of_one_key_without_pauses(t *testing.T) {
+	for name, config := range map[string]*v1.QueueConfig{"plain": {}, "ordered": {Ordered: true}, "limited": {Concurrency: new(int32(2))}} {
+		t.Run(name, func(t *testing.T) {
+			config.Partitions = 4
+			toExplain(t, config, func(f *fixture) {
+				const tasks = 40
+				for _, key := range []string{"0", "1", "2"} {
+					for range tasks {
+						f.add("q", &v1.TaskSpec{Id: uuid.Must(uuid.NewV7()).String(), Kind: "k", Key: key})
+					}
+					time.Sleep(10 * time.Second)
+					began := time.Now()
+					for range tasks {
+						f.complete("q", f.poll("q", 1, 20*time.Second, time.Minute)...)
+					}
+					require.Less(t, time.Since(began), 500*time.Millisecond, "key %s", key)
+				}
+			})
+		})
+	}
 }

@@ -2,6 +2,7 @@ package matching
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 	"sync/atomic"
@@ -26,15 +27,28 @@ type backlogOnTwo struct {
 	cap   int64 // 0: polls are not weighted
 }
 
+// farPeers makes all partitions of an engine seem to be on other nodes. Within a process, offers alone would spread the polls.
+type farPeers struct{ atomic.Pointer[Engine] }
+
+func (p *farPeers) Owner(routing.Partition) (v1.MatchingServiceServer, bool, error) {
+	if e := p.Load(); e != nil {
+		return e, false, nil
+	}
+	return nil, false, errors.New("the engine is starting")
+}
+
 // drain returns how long it took, or what was done within limit times the ideal.
 func (b backlogOnTwo) drain(tb testing.TB, limit int) (took, ideal time.Duration, done int) {
 	const partitions, pollers = 32, 64
+	peers := &farPeers{}
 	f := newFixture(tb, newStore(tb, ""), func(o *Options) {
+		o.Peers = peers
 		o.Scaling = scaler.Scaling{BacklogInterval: 500 * time.Millisecond}
 		// The backlog is old, as one is that needs to be drained: a test does not wait for
 		// 5 s until it is.
 		o.Forwarding.BacklogAge = 100 * time.Millisecond
 	})
+	peers.Store(f.Engine)
 	_, err := f.CreateQueue(f.ctx, &v1.CreateQueueRequest{Namespace: "default", Queue: "q", Config: &v1.QueueConfig{
 		Partitions: partitions,
 		Scaling:    &v1.QueueScaling{Mode: v1.QueueScaling_MODE_ON, FixedPartitions: partitions, BacklogCap: b.cap},

@@ -41,8 +41,8 @@ type Forwarding struct {
 	OfferRate int
 	// OfferHold is how long an offer waits at the parent before it is made again. Default 60 s.
 	OfferHold time.Duration
-	// BacklogAge is the age of the oldest ready task from which on a partition neither offers nor forwards. Old
-	// backlogs are then processed by the polls that arrive there, at the same pace in all partitions. Default 5 s.
+	// BacklogAge is the age of the oldest ready task from which on a partition neither offers nor forwards to another
+	// node. Old backlogs are then processed by the polls that arrive there, at the same pace in all partitions. Default 5 s.
 	BacklogAge time.Duration
 	// PollerAbsence is how long a partition with an old backlog must have seen no poll of its own before it offers and
 	// forwards again. Default 200 ms.
@@ -226,6 +226,10 @@ func (c *Partition) servable() bool {
 
 // backlogIsOld reports whether the backlog is to be left to the polls that arrive here.
 func (c *Partition) backlogIsOld() bool {
+	// Within a process an offer costs little, and without it polls could idle at other partitions.
+	if c.fwd.near {
+		return false
+	}
 	// If no worker polls here, the backlog would never be processed. Then it takes part in forwarding again. So it
 	// does if the workers that poll here take none of it.
 	oldest := c.ready.oldest()
@@ -249,8 +253,8 @@ func (c *Partition) forward() {
 	if !f.hasParent || c.closing || c.queue.Paused {
 		return
 	}
-	if c.ready.len() == 0 {
-		// Polls have taken all there was, so nothing here is behind. The next task of a group may be old, but needs a poll at once.
+	if c.ready.len() == 0 || !c.mayLease() {
+		// Polls have taken all that can run, so more of them would not have helped. The next task needs one at once.
 		f.lastPoll = 0
 	}
 	wanted := c.servable() || len(f.offers) > 0

@@ -107,10 +107,18 @@ func holdsWhateverFails(t *testing.T, limits func(rate float64) partition.Fairne
 				l := runLimited(seed, limits(c.rate), c.rate, rough, c.length)
 				require.LessOrEqual(t, l.burst(c.rate), max(c.rate, 1)+0.01)
 				expected := c.rate * c.length.Seconds()
+				used := float64(len(l.starts))
+				if rough && c.length < time.Minute { // Such short runs differ by a factor of two, so the mean counts.
+					const runs = 30
+					for more := range uint64(runs - 1) {
+						used += float64(len(runLimited(100*seed+more, limits(c.rate), c.rate, rough, c.length).starts))
+					}
+					used /= runs
+				}
 				if rough { // what crashed with a partition is only slowly missed
 					expected /= 2
 				}
-				require.Greater(t, float64(len(l.starts)), expected*0.85, "the limit is used")
+				require.Greater(t, used, expected*0.85, "the limit is used")
 				// With fewer tasks, it is a matter of chance whether a leaf gets one.
 				for _, r := range l.All()[:min(len(l.All()), int(c.rate*c.length.Seconds())/30)] {
 					require.NotZero(t, l.taken[r.ID.Number], "partition %d of %v", r.ID.Number, l.taken)
