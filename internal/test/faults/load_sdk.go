@@ -43,7 +43,7 @@ func (t *tied) startSDK() error {
 		return err
 	}
 	// The taps have the SDK's own transport below them.
-	resolver, target := transport.ResolverOf(strings.Join(addresses, ","))
+	resolver, target := transport.ResolverOf(balanced.Conn().Target())
 	nodes, err := transport.NewNodes(transport.NodesOptions{Resolver: resolver, Target: target, Dial: link.TCP, GRPC: balanced.Conn(),
 		Link: link.ClientOptions{Codec: encoding.GetCodecV2("proto"), MaxMessage: 16 << 20}})
 	if err != nil {
