@@ -19,8 +19,20 @@ const (
 	// HeaderDeadLetter is "true" while the task is in a dead-letter queue. A redrive out of that queue removes it.
 	// Only the server can set it: it is left out of tasks that are added.
 	HeaderDeadLetter = "switchyard-dead-letter"
+	// HeaderParentsLost is "true" if the task has waited for others in a queue that it has left.
+	HeaderParentsLost = "switchyard-parents-lost"
 )
 
 // DependencyFailed begins the last error of a task that died because a dependency failed. A worker's error can begin the
 // same way, so programs should check the cause in Task.death instead.
 const DependencyFailed = "dependency failed"
+
+// HeaderFailure tells a failure handler about the task that has failed. It has a switchyard.v1.FailedTask as JSON.
+const HeaderFailure = "switchyard-failure"
+
+// The values of FailedTask.cause.
+const (
+	CauseFailed           = "failed"
+	CauseDependencyFailed = "dependency_failed"
+	CauseExpired          = "expired"
+)

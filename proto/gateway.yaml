@@ -32,6 +32,7 @@ http:
     - {selector: switchyard.v1.QueueService.ExplainQueue, get: "/v1/namespaces/{namespace}/queues/{queue}/explanation"}
     - {selector: switchyard.v1.QueueService.GetQueueHistory, get: "/v1/namespaces/{namespace}/queues/{queue}/history"}
     - {selector: switchyard.v1.QueueService.ListQueueHistories, get: "/v1/namespaces/{namespace}/histories"}
+    - {selector: switchyard.v1.QueueService.HoldQueue, post: "/v1/namespaces/{namespace}/queues/{queue}:hold", body: "*"}
     - {selector: switchyard.v1.QueueService.PauseQueue, post: "/v1/namespaces/{namespace}/queues/{queue}:pause", body: "*"}
     - {selector: switchyard.v1.QueueService.ResumeQueue, post: "/v1/namespaces/{namespace}/queues/{queue}:resume", body: "*"}
     - {selector: switchyard.v1.QueueService.PurgeQueue, post: "/v1/namespaces/{namespace}/queues/{queue}:purge", body: "*"}

@@ -14,6 +14,8 @@ import (
 func mayMove(id *access.Identity, namespace, queue string, req any) error {
 	var field, to string
 	switch r := req.(type) {
+	case *v1.PutScheduleRequest:
+		return mayHandle(id, namespace, r.GetSpec().GetTask())
 	case interface{ GetConfig() *v1.QueueConfig }:
 		field, to = "dead_letter_queue", r.GetConfig().GetDeadLetterQueue()
 	case interface{ GetToQueue() string }:
@@ -36,9 +38,20 @@ func mayRefer(id *access.Identity, namespace string, t *v1.TaskSpec) error {
 			}
 		}
 	}
+	if err := mayHandle(id, namespace, t); err != nil {
+		return err
+	}
 	// A member can start the final task, or make it fail.
 	if queue := t.Batch.GetQueue(); queue != "" {
 		return needOn(id, access.Add, namespace, queue, "batch")
+	}
+	return nil
+}
+
+// mayHandle returns an error if a task has a failure handler in a queue to which its producer may not add.
+func mayHandle(id *access.Identity, namespace string, t *v1.TaskSpec) error {
+	if queue := t.GetOnFailure().GetQueue(); queue != "" {
+		return needOn(id, access.Add, namespace, queue, "on_failure")
 	}
 	return nil
 }

@@ -68,8 +68,10 @@ type rider struct {
 }
 
 // laneOf returns the lane of a checked request. Tasks with ties have none, because they can delay or fail a whole request.
+// Nor do those that need a right on another queue.
 func (f *Frontend) laneOf(req *v1.AddTasksRequest) (laneKey, bool) {
-	if f.laner == nil || len(req.Tasks) != 1 || req.StickyWorker != "" || tied(req.Tasks[0]) || taskBytes(req.Tasks[0]) > sharedTaskBytes {
+	if f.laner == nil || len(req.Tasks) != 1 || req.StickyWorker != "" || tied(req.Tasks[0]) || req.Tasks[0].OnFailure.GetQueue() != "" ||
+		taskBytes(req.Tasks[0]) > sharedTaskBytes {
 		return laneKey{}, false
 	}
 	partition, ok := f.laner.Lane(req.Namespace, req.Queue, req.Tasks[0].Id)

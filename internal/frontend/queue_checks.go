@@ -10,6 +10,7 @@ import (
 	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/base/feature"
 )
 
 // checkConfig checks a queue's configuration, which may be nil.
@@ -18,6 +19,11 @@ func (l *limits) checkConfig(c *v1.QueueConfig) error {
 		return nil
 	}
 	if err := cmp.Or(checkFairness(c), checkConcurrency(c), l.checkRetention(c), l.checkKeeping(c.Timeout, c.KeepResult, c.KeepCompleted), l.checkKeepBytes(c.KeepCompletedBytes)); err != nil {
+		return err
+	}
+	if n := c.GetRateBurst(); n < 0 {
+		return invalid(reason.InvalidRateLimit, "rate_burst", "rate_burst is %d; it must not be negative, and 0 means the tasks of one second", n)
+	} else if err := Require(l.level, feature.RateBurst); n > 0 && err != nil {
 		return err
 	}
 	return l.checkOptions(c.LeaseTime, c.MaxAttempts, c.Retry, c.TimeToLive)

@@ -136,3 +136,13 @@ func (f *Frontend) EndWorkerPolls(ctx context.Context, req *v1.EndWorkerPollsReq
 		return f.limits.Load().checkIdentity(req.Identity)
 	})
 }
+
+// HoldQueue implements v1.QueueServiceServer.
+func (f *Frontend) HoldQueue(ctx context.Context, req *v1.HoldQueueRequest) (*v1.HoldQueueResponse, error) {
+	return serve(ctx, f, v1.QueueService_HoldQueue_FullMethodName, req, f.backend.HoldQueue, func() error {
+		if req.Duration.CheckValid() != nil || req.Duration.AsDuration() < 0 {
+			return invalid(reason.InvalidDuration, "duration", "duration is required, and must not be negative")
+		}
+		return cmp.Or(f.limits.Load().address(&req.Namespace, req.Queue), checkFairnessKey("fairness_key", req.GetFairnessKey()), f.require(feature.Holds))
+	})
+}

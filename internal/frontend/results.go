@@ -182,6 +182,7 @@ func (f *Frontend) rerun(ctx context.Context, req *v1.RerunTaskRequest) (*v1.Rer
 	spec := &v1.TaskSpec{Id: req.NewId, Kind: t.Kind, Payload: t.Payload, PayloadFormat: t.PayloadFormat, Headers: t.Headers, Key: t.Key,
 		Priority: t.Priority, FairnessKey: t.FairnessKey, FairnessWeight: t.FairnessWeight, MaxAttempts: t.MaxAttempts, Retry: t.Retry,
 		LeaseTime: t.LeaseTime, Timeout: t.Timeout, KeepResult: t.KeepResult, KeepCompleted: t.KeepCompleted, JsonBytes: t.GetJsonBytes()}
+	spec.OnFailure = t.OnFailure
 	if delete(spec.Headers, api.HeaderDeadLetter); spec.JsonBytes {
 		spec.PayloadFormat = nil
 	}

@@ -1,6 +1,7 @@
 package frontend
 
 import (
+	"cmp"
 	"encoding/json"
 	"maps"
 	"time"
@@ -76,12 +77,29 @@ func (l *limits) checkTask(t *v1.TaskSpec, now time.Time) error {
 			return err
 		}
 	}
+	if t.OnFailure != nil {
+		if err := l.checkHandler(t.OnFailure); err != nil {
+			return err
+		}
+	}
 	if tied(t) {
 		if err := l.checkTies(t); err != nil {
 			return err
 		}
 	}
 	return l.checkOptions(t.LeaseTime, t.MaxAttempts, t.Retry, t.TimeToLive)
+}
+
+// checkHandler checks a task's failure handler.
+func (l *limits) checkHandler(h *v1.FailureHandler) error {
+	err := cmp.Or(l.checkKind(h.Kind), l.checkOtherQueue("queue", h.Queue), l.checkKeeping(h.Timeout, nil, nil), l.checkOptions(h.LeaseTime, h.MaxAttempts, h.Retry, nil))
+	if err == nil && !utf8.ValidString(h.Kind) {
+		err = invalid(reason.InvalidKind, "kind", "the kind is not valid UTF-8")
+	}
+	if err != nil {
+		err = invalid(reason.Of(err), "on_failure", "on_failure: %s", reason.From(err).Message())
+	}
+	return cmp.Or(Require(l.level, feature.FailureHandlers), err)
 }
 
 // checkFormat checks that a payload matches its format. Otherwise an HTTP response could not encode it.
@@ -241,7 +259,7 @@ func (l *limits) checkRetry(p *v1.RetryPolicy) error {
 
 // taskBytes estimates the size of a task in a request.
 func taskBytes(t *v1.TaskSpec) int64 {
-	n := int64(itemOverhead + len(t.Payload) + len(t.Kind) + len(t.FairnessKey))
+	n := int64(itemOverhead + len(t.Payload) + len(t.Kind) + len(t.FairnessKey) + len(t.OnFailure.GetKind()) + len(t.OnFailure.GetQueue()))
 	if tied(t) {
 		n += int64(tiesBytes(t))
 	}

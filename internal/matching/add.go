@@ -156,6 +156,10 @@ func (e *Engine) encodeItems(a *partition.Add, queue string, tasks []*v1.TaskSpe
 			return err
 		}
 		it.AddedAt = now
+		ttl := ttl
+		if it.Arrival != nil && it.Arrival.Handler {
+			ttl = 0 // It would expire for the same reason as the task that it reports.
+		}
 		var b rows.Body
 		convert.Body(&b, it.ID, now, ttl, t)
 		if it.Arrival != nil && it.Arrival.Moved && t.GetUnique() != nil {
@@ -163,6 +167,9 @@ func (e *Engine) encodeItems(a *partition.Add, queue string, tasks []*v1.TaskSpe
 		}
 		if len(t.GetAfter()) > 0 && e.Level.Level() >= feature.ExtensibleRows {
 			b.SetParents(convert.Parents(t, queue))
+			if t.GetBatchSize() != 0 && e.Level.Level() >= feature.Fourth {
+				b.MarkMembers()
+			}
 		}
 		it.QueueTTL = ttl > 0 && t.GetTimeToLive() == nil
 		if it.QueueTTL && convert.Waits(t) {

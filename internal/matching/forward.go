@@ -83,7 +83,7 @@ func (e *Engine) pollAt(ctx context.Context, r *runner.Runner, to routing.Partit
 		Request: &v1.PollTasksRequest{
 			Namespace: to.Namespace, Queue: to.Queue, Identity: p.Identity, MaxTasks: int32(p.Max), MaxTasksPerKey: p.MaxPerKey,
 			Wait: durationpb.New(wait), LeaseTime: leaseTimeProto(p.LeaseTime), HeartbeatSeconds: p.Heartbeat, WorkerVersion: p.Version,
-			Kinds: kinds, OnlyKinds: p.OnlyKinds,
+			Kinds: kinds, OnlyKinds: p.OnlyKinds, Isolates: p.Isolates,
 		},
 	})
 	return resp, local, err

@@ -32,7 +32,7 @@ func (e *Engine) PartitionPollTasks(ctx context.Context, preq *v1.PartitionPollT
 	p := &call.Poll
 	p.Origin, p.Source = originOf(h.GetForward()), h.GetSource()
 	p.MaxPerKey, p.Kinds, p.Heartbeat = req.GetMaxTasksPerKey(), req.GetKinds(), req.GetHeartbeatSeconds()
-	p.Version, p.OnlyKinds = req.GetWorkerVersion(), req.GetOnlyKinds()
+	p.Version, p.OnlyKinds, p.Isolates = req.GetWorkerVersion(), req.GetOnlyKinds(), req.GetIsolates()
 	p.Waited = time.Duration(max(preq.GetWaited(), 0))
 	wait := req.GetWait().AsDuration() // within the caller's deadline; see frontend
 	p.NoWait = wait <= 0
@@ -207,6 +207,9 @@ func (e *Engine) pollResponse(r *runner.Runner, p *partition.Poll) (*v1.PollTask
 		resp.Tasks[i] = t
 		convert.Leased(&b, t)
 		t.Attempt, t.MaxAttempts, t.LastError = g.Attempt, g.MaxAttempts, g.LastError
+		if g.Suspect {
+			t.Suspect, t.Alone = new(true), new(g.Alone)
+		}
 		if g.Timeout > 0 {
 			t.Timeout = durationpb.New(g.Timeout)
 		}

@@ -96,7 +96,7 @@ type QueueConfig struct {
 	// when the queue is created. If the number is reduced, the surplus partitions are polled until
 	// they are empty.
 	Partitions int32 `protobuf:"varint,5,opt,name=partitions,proto3" json:"partitions,omitempty"`
-	// Maximum number of tasks delivered per second, over all partitions, with bursts of one second. 0
+	// Maximum number of tasks delivered per second, over all partitions; see also rate_burst. 0
 	// stops delivery. Unset: no limit.
 	RateLimit *float64 `protobuf:"fixed64,6,opt,name=rate_limit,json=rateLimit,proto3,oneof" json:"rate_limit,omitempty"`
 	// The same for each fairness key, multiplied by its weight.
@@ -140,8 +140,11 @@ type QueueConfig struct {
 	KeepCompleted *durationpb.Duration `protobuf:"bytes,24,opt,name=keep_completed,json=keepCompleted,proto3" json:"keep_completed,omitempty"`
 	// Above this size, the kept tasks that would go first are removed early. Their results stay. Default 1 GiB.
 	KeepCompletedBytes int64 `protobuf:"varint,25,opt,name=keep_completed_bytes,json=keepCompletedBytes,proto3" json:"keep_completed_bytes,omitempty"`
-	unknownFields      protoimpl.UnknownFields
-	sizeCache          protoimpl.SizeCache
+	// How many tasks rate_limit lets through at once after a quiet time. Unset or 0: those of one second.
+	// Needs the feature "rate_burst".
+	RateBurst     *int32 `protobuf:"varint,26,opt,name=rate_burst,json=rateBurst,proto3,oneof" json:"rate_burst,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *QueueConfig) Reset() {
@@ -338,6 +341,13 @@ func (x *QueueConfig) GetKeepCompleted() *durationpb.Duration {
 func (x *QueueConfig) GetKeepCompletedBytes() int64 {
 	if x != nil {
 		return x.KeepCompletedBytes
+	}
+	return 0
+}
+
+func (x *QueueConfig) GetRateBurst() int32 {
+	if x != nil && x.RateBurst != nil {
+		return *x.RateBurst
 	}
 	return 0
 }
@@ -669,8 +679,10 @@ type Queue struct {
 	Deleting bool `protobuf:"varint,9,opt,name=deleting,proto3" json:"deleting,omitempty"`
 	// Output only. While the queue is paused: since when, and the name of the API key, certificate or
 	// token that paused it. The name is empty if the server needed none.
-	PausedAt      *timestamppb.Timestamp `protobuf:"bytes,10,opt,name=paused_at,json=pausedAt,proto3" json:"paused_at,omitempty"`
-	PausedBy      string                 `protobuf:"bytes,11,opt,name=paused_by,json=pausedBy,proto3" json:"paused_by,omitempty"`
+	PausedAt *timestamppb.Timestamp `protobuf:"bytes,10,opt,name=paused_at,json=pausedAt,proto3" json:"paused_at,omitempty"`
+	PausedBy string                 `protobuf:"bytes,11,opt,name=paused_by,json=pausedBy,proto3" json:"paused_by,omitempty"`
+	// Output only. The holds that have not ended; see HoldQueue.
+	Holds         []*QueueHold `protobuf:"bytes,12,rep,name=holds,proto3" json:"holds,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -782,6 +794,182 @@ func (x *Queue) GetPausedBy() string {
 	return ""
 }
 
+func (x *Queue) GetHolds() []*QueueHold {
+	if x != nil {
+		return x.Holds
+	}
+	return nil
+}
+
+// QueueHold keeps tasks from being delivered until a time.
+type QueueHold struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Unset: the whole queue. Empty: tasks without a fairness key.
+	FairnessKey   *string                `protobuf:"bytes,1,opt,name=fairness_key,json=fairnessKey,proto3,oneof" json:"fairness_key,omitempty"`
+	Until         *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=until,proto3" json:"until,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *QueueHold) Reset() {
+	*x = QueueHold{}
+	mi := &file_switchyard_v1_queue_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *QueueHold) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*QueueHold) ProtoMessage() {}
+
+func (x *QueueHold) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_queue_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use QueueHold.ProtoReflect.Descriptor instead.
+func (*QueueHold) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *QueueHold) GetFairnessKey() string {
+	if x != nil && x.FairnessKey != nil {
+		return *x.FairnessKey
+	}
+	return ""
+}
+
+func (x *QueueHold) GetUntil() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Until
+	}
+	return nil
+}
+
+type HoldQueueRequest struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Namespace string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Queue     string                 `protobuf:"bytes,2,opt,name=queue,proto3" json:"queue,omitempty"`
+	// As in QueueHold. At most 1000 keys can be held at a time.
+	FairnessKey *string `protobuf:"bytes,3,opt,name=fairness_key,json=fairnessKey,proto3,oneof" json:"fairness_key,omitempty"`
+	// More than 24 h counts as 24 h. So that concurrent calls share a write, the hold can last a tenth
+	// longer, but at most 1 s.
+	Duration      *durationpb.Duration `protobuf:"bytes,4,opt,name=duration,proto3" json:"duration,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *HoldQueueRequest) Reset() {
+	*x = HoldQueueRequest{}
+	mi := &file_switchyard_v1_queue_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *HoldQueueRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*HoldQueueRequest) ProtoMessage() {}
+
+func (x *HoldQueueRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_queue_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use HoldQueueRequest.ProtoReflect.Descriptor instead.
+func (*HoldQueueRequest) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *HoldQueueRequest) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *HoldQueueRequest) GetQueue() string {
+	if x != nil {
+		return x.Queue
+	}
+	return ""
+}
+
+func (x *HoldQueueRequest) GetFairnessKey() string {
+	if x != nil && x.FairnessKey != nil {
+		return *x.FairnessKey
+	}
+	return ""
+}
+
+func (x *HoldQueueRequest) GetDuration() *durationpb.Duration {
+	if x != nil {
+		return x.Duration
+	}
+	return nil
+}
+
+type HoldQueueResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Until         *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=until,proto3" json:"until,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *HoldQueueResponse) Reset() {
+	*x = HoldQueueResponse{}
+	mi := &file_switchyard_v1_queue_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *HoldQueueResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*HoldQueueResponse) ProtoMessage() {}
+
+func (x *HoldQueueResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_queue_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use HoldQueueResponse.ProtoReflect.Descriptor instead.
+func (*HoldQueueResponse) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *HoldQueueResponse) GetUntil() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Until
+	}
+	return nil
+}
+
 // SettingsChange is a call of UpdateQueue that has changed something. UpdateQueue with previous as its
 // config and paths as its update_mask undoes it.
 type SettingsChange struct {
@@ -799,7 +987,7 @@ type SettingsChange struct {
 
 func (x *SettingsChange) Reset() {
 	*x = SettingsChange{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[6]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -811,7 +999,7 @@ func (x *SettingsChange) String() string {
 func (*SettingsChange) ProtoMessage() {}
 
 func (x *SettingsChange) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[6]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -824,7 +1012,7 @@ func (x *SettingsChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SettingsChange.ProtoReflect.Descriptor instead.
 func (*SettingsChange) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{6}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *SettingsChange) GetChangedAt() *timestamppb.Timestamp {
@@ -871,7 +1059,7 @@ type FairnessKeyCounts struct {
 
 func (x *FairnessKeyCounts) Reset() {
 	*x = FairnessKeyCounts{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[7]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -883,7 +1071,7 @@ func (x *FairnessKeyCounts) String() string {
 func (*FairnessKeyCounts) ProtoMessage() {}
 
 func (x *FairnessKeyCounts) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[7]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -896,7 +1084,7 @@ func (x *FairnessKeyCounts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FairnessKeyCounts.ProtoReflect.Descriptor instead.
 func (*FairnessKeyCounts) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{7}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *FairnessKeyCounts) GetTop() []*FairnessKeyCounts_Count {
@@ -931,7 +1119,7 @@ type CreateQueueRequest struct {
 
 func (x *CreateQueueRequest) Reset() {
 	*x = CreateQueueRequest{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[8]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -943,7 +1131,7 @@ func (x *CreateQueueRequest) String() string {
 func (*CreateQueueRequest) ProtoMessage() {}
 
 func (x *CreateQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[8]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -956,7 +1144,7 @@ func (x *CreateQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateQueueRequest.ProtoReflect.Descriptor instead.
 func (*CreateQueueRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{8}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *CreateQueueRequest) GetNamespace() string {
@@ -989,7 +1177,7 @@ type CreateQueueResponse struct {
 
 func (x *CreateQueueResponse) Reset() {
 	*x = CreateQueueResponse{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[9]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1001,7 +1189,7 @@ func (x *CreateQueueResponse) String() string {
 func (*CreateQueueResponse) ProtoMessage() {}
 
 func (x *CreateQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[9]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1014,7 +1202,7 @@ func (x *CreateQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateQueueResponse.ProtoReflect.Descriptor instead.
 func (*CreateQueueResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{9}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *CreateQueueResponse) GetQueue() *Queue {
@@ -1044,7 +1232,7 @@ type UpdateQueueRequest struct {
 
 func (x *UpdateQueueRequest) Reset() {
 	*x = UpdateQueueRequest{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[10]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1056,7 +1244,7 @@ func (x *UpdateQueueRequest) String() string {
 func (*UpdateQueueRequest) ProtoMessage() {}
 
 func (x *UpdateQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[10]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1069,7 +1257,7 @@ func (x *UpdateQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateQueueRequest.ProtoReflect.Descriptor instead.
 func (*UpdateQueueRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{10}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *UpdateQueueRequest) GetNamespace() string {
@@ -1123,7 +1311,7 @@ type UpdateQueueResponse struct {
 
 func (x *UpdateQueueResponse) Reset() {
 	*x = UpdateQueueResponse{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[11]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1135,7 +1323,7 @@ func (x *UpdateQueueResponse) String() string {
 func (*UpdateQueueResponse) ProtoMessage() {}
 
 func (x *UpdateQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[11]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1148,7 +1336,7 @@ func (x *UpdateQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateQueueResponse.ProtoReflect.Descriptor instead.
 func (*UpdateQueueResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{11}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *UpdateQueueResponse) GetQueue() *Queue {
@@ -1169,7 +1357,7 @@ type DeleteQueueRequest struct {
 
 func (x *DeleteQueueRequest) Reset() {
 	*x = DeleteQueueRequest{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[12]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1181,7 +1369,7 @@ func (x *DeleteQueueRequest) String() string {
 func (*DeleteQueueRequest) ProtoMessage() {}
 
 func (x *DeleteQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[12]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1194,7 +1382,7 @@ func (x *DeleteQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteQueueRequest.ProtoReflect.Descriptor instead.
 func (*DeleteQueueRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{12}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *DeleteQueueRequest) GetNamespace() string {
@@ -1226,7 +1414,7 @@ type DeleteQueueResponse struct {
 
 func (x *DeleteQueueResponse) Reset() {
 	*x = DeleteQueueResponse{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[13]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1238,7 +1426,7 @@ func (x *DeleteQueueResponse) String() string {
 func (*DeleteQueueResponse) ProtoMessage() {}
 
 func (x *DeleteQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[13]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1251,7 +1439,7 @@ func (x *DeleteQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteQueueResponse.ProtoReflect.Descriptor instead.
 func (*DeleteQueueResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{13}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{16}
 }
 
 type ListQueuesRequest struct {
@@ -1266,7 +1454,7 @@ type ListQueuesRequest struct {
 
 func (x *ListQueuesRequest) Reset() {
 	*x = ListQueuesRequest{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[14]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1278,7 +1466,7 @@ func (x *ListQueuesRequest) String() string {
 func (*ListQueuesRequest) ProtoMessage() {}
 
 func (x *ListQueuesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[14]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1291,7 +1479,7 @@ func (x *ListQueuesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListQueuesRequest.ProtoReflect.Descriptor instead.
 func (*ListQueuesRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{14}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ListQueuesRequest) GetNamespace() string {
@@ -1325,7 +1513,7 @@ type ListQueuesResponse struct {
 
 func (x *ListQueuesResponse) Reset() {
 	*x = ListQueuesResponse{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[15]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1337,7 +1525,7 @@ func (x *ListQueuesResponse) String() string {
 func (*ListQueuesResponse) ProtoMessage() {}
 
 func (x *ListQueuesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[15]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1350,7 +1538,7 @@ func (x *ListQueuesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListQueuesResponse.ProtoReflect.Descriptor instead.
 func (*ListQueuesResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{15}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ListQueuesResponse) GetQueues() []*ListQueuesResponse_Entry {
@@ -1388,7 +1576,7 @@ type QueueCounts struct {
 
 func (x *QueueCounts) Reset() {
 	*x = QueueCounts{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[16]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1400,7 +1588,7 @@ func (x *QueueCounts) String() string {
 func (*QueueCounts) ProtoMessage() {}
 
 func (x *QueueCounts) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[16]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1413,7 +1601,7 @@ func (x *QueueCounts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueCounts.ProtoReflect.Descriptor instead.
 func (*QueueCounts) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{16}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *QueueCounts) GetReady() int64 {
@@ -1479,7 +1667,7 @@ type KeptCounts struct {
 
 func (x *KeptCounts) Reset() {
 	*x = KeptCounts{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[17]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1491,7 +1679,7 @@ func (x *KeptCounts) String() string {
 func (*KeptCounts) ProtoMessage() {}
 
 func (x *KeptCounts) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[17]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1504,7 +1692,7 @@ func (x *KeptCounts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeptCounts.ProtoReflect.Descriptor instead.
 func (*KeptCounts) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{17}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *KeptCounts) GetTasks() int64 {
@@ -1542,7 +1730,7 @@ type Poller struct {
 
 func (x *Poller) Reset() {
 	*x = Poller{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[18]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1554,7 +1742,7 @@ func (x *Poller) String() string {
 func (*Poller) ProtoMessage() {}
 
 func (x *Poller) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[18]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1567,7 +1755,7 @@ func (x *Poller) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Poller.ProtoReflect.Descriptor instead.
 func (*Poller) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{18}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Poller) GetIdentity() string {
@@ -1644,7 +1832,7 @@ type WorkerLoad struct {
 
 func (x *WorkerLoad) Reset() {
 	*x = WorkerLoad{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[19]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1656,7 +1844,7 @@ func (x *WorkerLoad) String() string {
 func (*WorkerLoad) ProtoMessage() {}
 
 func (x *WorkerLoad) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[19]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1669,7 +1857,7 @@ func (x *WorkerLoad) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerLoad.ProtoReflect.Descriptor instead.
 func (*WorkerLoad) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{19}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *WorkerLoad) GetHeld() int32 {
@@ -1755,7 +1943,7 @@ type PartitionDescription struct {
 
 func (x *PartitionDescription) Reset() {
 	*x = PartitionDescription{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[20]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1767,7 +1955,7 @@ func (x *PartitionDescription) String() string {
 func (*PartitionDescription) ProtoMessage() {}
 
 func (x *PartitionDescription) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[20]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1780,7 +1968,7 @@ func (x *PartitionDescription) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionDescription.ProtoReflect.Descriptor instead.
 func (*PartitionDescription) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{20}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *PartitionDescription) GetPartition() int32 {
@@ -1895,7 +2083,7 @@ type PriorityStats struct {
 
 func (x *PriorityStats) Reset() {
 	*x = PriorityStats{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[21]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1907,7 +2095,7 @@ func (x *PriorityStats) String() string {
 func (*PriorityStats) ProtoMessage() {}
 
 func (x *PriorityStats) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[21]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1920,7 +2108,7 @@ func (x *PriorityStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PriorityStats.ProtoReflect.Descriptor instead.
 func (*PriorityStats) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{21}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *PriorityStats) GetPriority() int32 {
@@ -1989,7 +2177,7 @@ type QueueStats struct {
 
 func (x *QueueStats) Reset() {
 	*x = QueueStats{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[22]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2001,7 +2189,7 @@ func (x *QueueStats) String() string {
 func (*QueueStats) ProtoMessage() {}
 
 func (x *QueueStats) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[22]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2014,7 +2202,7 @@ func (x *QueueStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueStats.ProtoReflect.Descriptor instead.
 func (*QueueStats) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{22}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *QueueStats) GetBacklogAge() *durationpb.Duration {
@@ -2097,7 +2285,7 @@ type DescribeQueueRequest struct {
 
 func (x *DescribeQueueRequest) Reset() {
 	*x = DescribeQueueRequest{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[23]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2109,7 +2297,7 @@ func (x *DescribeQueueRequest) String() string {
 func (*DescribeQueueRequest) ProtoMessage() {}
 
 func (x *DescribeQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[23]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2122,7 +2310,7 @@ func (x *DescribeQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeQueueRequest.ProtoReflect.Descriptor instead.
 func (*DescribeQueueRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{23}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *DescribeQueueRequest) GetNamespace() string {
@@ -2187,7 +2375,7 @@ type DescribeQueueResponse struct {
 
 func (x *DescribeQueueResponse) Reset() {
 	*x = DescribeQueueResponse{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[24]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2199,7 +2387,7 @@ func (x *DescribeQueueResponse) String() string {
 func (*DescribeQueueResponse) ProtoMessage() {}
 
 func (x *DescribeQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[24]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2212,7 +2400,7 @@ func (x *DescribeQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeQueueResponse.ProtoReflect.Descriptor instead.
 func (*DescribeQueueResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{24}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *DescribeQueueResponse) GetQueue() *Queue {
@@ -2309,7 +2497,7 @@ type PauseQueueRequest struct {
 
 func (x *PauseQueueRequest) Reset() {
 	*x = PauseQueueRequest{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[25]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2321,7 +2509,7 @@ func (x *PauseQueueRequest) String() string {
 func (*PauseQueueRequest) ProtoMessage() {}
 
 func (x *PauseQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[25]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2334,7 +2522,7 @@ func (x *PauseQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseQueueRequest.ProtoReflect.Descriptor instead.
 func (*PauseQueueRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{25}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *PauseQueueRequest) GetNamespace() string {
@@ -2360,7 +2548,7 @@ type PauseQueueResponse struct {
 
 func (x *PauseQueueResponse) Reset() {
 	*x = PauseQueueResponse{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[26]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2372,7 +2560,7 @@ func (x *PauseQueueResponse) String() string {
 func (*PauseQueueResponse) ProtoMessage() {}
 
 func (x *PauseQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[26]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2385,7 +2573,7 @@ func (x *PauseQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseQueueResponse.ProtoReflect.Descriptor instead.
 func (*PauseQueueResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{26}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *PauseQueueResponse) GetQueue() *Queue {
@@ -2405,7 +2593,7 @@ type ResumeQueueRequest struct {
 
 func (x *ResumeQueueRequest) Reset() {
 	*x = ResumeQueueRequest{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[27]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2417,7 +2605,7 @@ func (x *ResumeQueueRequest) String() string {
 func (*ResumeQueueRequest) ProtoMessage() {}
 
 func (x *ResumeQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[27]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2430,7 +2618,7 @@ func (x *ResumeQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeQueueRequest.ProtoReflect.Descriptor instead.
 func (*ResumeQueueRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{27}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ResumeQueueRequest) GetNamespace() string {
@@ -2456,7 +2644,7 @@ type ResumeQueueResponse struct {
 
 func (x *ResumeQueueResponse) Reset() {
 	*x = ResumeQueueResponse{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[28]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2468,7 +2656,7 @@ func (x *ResumeQueueResponse) String() string {
 func (*ResumeQueueResponse) ProtoMessage() {}
 
 func (x *ResumeQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[28]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2481,7 +2669,7 @@ func (x *ResumeQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeQueueResponse.ProtoReflect.Descriptor instead.
 func (*ResumeQueueResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{28}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ResumeQueueResponse) GetQueue() *Queue {
@@ -2507,7 +2695,7 @@ type PurgeQueueRequest struct {
 
 func (x *PurgeQueueRequest) Reset() {
 	*x = PurgeQueueRequest{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[29]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2519,7 +2707,7 @@ func (x *PurgeQueueRequest) String() string {
 func (*PurgeQueueRequest) ProtoMessage() {}
 
 func (x *PurgeQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[29]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2532,7 +2720,7 @@ func (x *PurgeQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeQueueRequest.ProtoReflect.Descriptor instead.
 func (*PurgeQueueRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{29}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *PurgeQueueRequest) GetNamespace() string {
@@ -2575,7 +2763,7 @@ type PurgeQueueResponse struct {
 
 func (x *PurgeQueueResponse) Reset() {
 	*x = PurgeQueueResponse{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[30]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2587,7 +2775,7 @@ func (x *PurgeQueueResponse) String() string {
 func (*PurgeQueueResponse) ProtoMessage() {}
 
 func (x *PurgeQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[30]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2600,7 +2788,7 @@ func (x *PurgeQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeQueueResponse.ProtoReflect.Descriptor instead.
 func (*PurgeQueueResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{30}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *PurgeQueueResponse) GetPurged() int64 {
@@ -2630,7 +2818,7 @@ type ListDeadTasksRequest struct {
 
 func (x *ListDeadTasksRequest) Reset() {
 	*x = ListDeadTasksRequest{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[31]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2642,7 +2830,7 @@ func (x *ListDeadTasksRequest) String() string {
 func (*ListDeadTasksRequest) ProtoMessage() {}
 
 func (x *ListDeadTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[31]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2655,7 +2843,7 @@ func (x *ListDeadTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeadTasksRequest.ProtoReflect.Descriptor instead.
 func (*ListDeadTasksRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{31}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ListDeadTasksRequest) GetNamespace() string {
@@ -2696,7 +2884,7 @@ type ListDeadTasksResponse struct {
 
 func (x *ListDeadTasksResponse) Reset() {
 	*x = ListDeadTasksResponse{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[32]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2708,7 +2896,7 @@ func (x *ListDeadTasksResponse) String() string {
 func (*ListDeadTasksResponse) ProtoMessage() {}
 
 func (x *ListDeadTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[32]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2721,7 +2909,7 @@ func (x *ListDeadTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeadTasksResponse.ProtoReflect.Descriptor instead.
 func (*ListDeadTasksResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{32}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ListDeadTasksResponse) GetTasks() []*Task {
@@ -2760,7 +2948,7 @@ type RedriveDeadTasksRequest struct {
 
 func (x *RedriveDeadTasksRequest) Reset() {
 	*x = RedriveDeadTasksRequest{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[33]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2772,7 +2960,7 @@ func (x *RedriveDeadTasksRequest) String() string {
 func (*RedriveDeadTasksRequest) ProtoMessage() {}
 
 func (x *RedriveDeadTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[33]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2785,7 +2973,7 @@ func (x *RedriveDeadTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RedriveDeadTasksRequest.ProtoReflect.Descriptor instead.
 func (*RedriveDeadTasksRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{33}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *RedriveDeadTasksRequest) GetNamespace() string {
@@ -2839,7 +3027,7 @@ type RedriveDeadTasksResponse struct {
 
 func (x *RedriveDeadTasksResponse) Reset() {
 	*x = RedriveDeadTasksResponse{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[34]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2851,7 +3039,7 @@ func (x *RedriveDeadTasksResponse) String() string {
 func (*RedriveDeadTasksResponse) ProtoMessage() {}
 
 func (x *RedriveDeadTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[34]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2864,7 +3052,7 @@ func (x *RedriveDeadTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RedriveDeadTasksResponse.ProtoReflect.Descriptor instead.
 func (*RedriveDeadTasksResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{34}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *RedriveDeadTasksResponse) GetRedriven() int64 {
@@ -2886,7 +3074,7 @@ type EndWorkerPollsRequest struct {
 
 func (x *EndWorkerPollsRequest) Reset() {
 	*x = EndWorkerPollsRequest{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[35]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2898,7 +3086,7 @@ func (x *EndWorkerPollsRequest) String() string {
 func (*EndWorkerPollsRequest) ProtoMessage() {}
 
 func (x *EndWorkerPollsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[35]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2911,7 +3099,7 @@ func (x *EndWorkerPollsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndWorkerPollsRequest.ProtoReflect.Descriptor instead.
 func (*EndWorkerPollsRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{35}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *EndWorkerPollsRequest) GetNamespace() string {
@@ -2945,7 +3133,7 @@ type EndWorkerPollsResponse struct {
 
 func (x *EndWorkerPollsResponse) Reset() {
 	*x = EndWorkerPollsResponse{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[36]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2957,7 +3145,7 @@ func (x *EndWorkerPollsResponse) String() string {
 func (*EndWorkerPollsResponse) ProtoMessage() {}
 
 func (x *EndWorkerPollsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[36]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2970,7 +3158,7 @@ func (x *EndWorkerPollsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndWorkerPollsResponse.ProtoReflect.Descriptor instead.
 func (*EndWorkerPollsResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{36}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *EndWorkerPollsResponse) GetEnded() int32 {
@@ -2992,7 +3180,7 @@ type QueueScaling_Rule struct {
 
 func (x *QueueScaling_Rule) Reset() {
 	*x = QueueScaling_Rule{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[37]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3004,7 +3192,7 @@ func (x *QueueScaling_Rule) String() string {
 func (*QueueScaling_Rule) ProtoMessage() {}
 
 func (x *QueueScaling_Rule) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[37]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3045,7 +3233,7 @@ type FairnessKeyCounts_Count struct {
 
 func (x *FairnessKeyCounts_Count) Reset() {
 	*x = FairnessKeyCounts_Count{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[38]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3057,7 +3245,7 @@ func (x *FairnessKeyCounts_Count) String() string {
 func (*FairnessKeyCounts_Count) ProtoMessage() {}
 
 func (x *FairnessKeyCounts_Count) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[38]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3070,7 +3258,7 @@ func (x *FairnessKeyCounts_Count) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FairnessKeyCounts_Count.ProtoReflect.Descriptor instead.
 func (*FairnessKeyCounts_Count) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{7, 0}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{10, 0}
 }
 
 func (x *FairnessKeyCounts_Count) GetKey() string {
@@ -3099,7 +3287,7 @@ type ListQueuesResponse_Entry struct {
 
 func (x *ListQueuesResponse_Entry) Reset() {
 	*x = ListQueuesResponse_Entry{}
-	mi := &file_switchyard_v1_queue_proto_msgTypes[39]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3111,7 +3299,7 @@ func (x *ListQueuesResponse_Entry) String() string {
 func (*ListQueuesResponse_Entry) ProtoMessage() {}
 
 func (x *ListQueuesResponse_Entry) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_queue_proto_msgTypes[39]
+	mi := &file_switchyard_v1_queue_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3124,7 +3312,7 @@ func (x *ListQueuesResponse_Entry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListQueuesResponse_Entry.ProtoReflect.Descriptor instead.
 func (*ListQueuesResponse_Entry) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{15, 0}
+	return file_switchyard_v1_queue_proto_rawDescGZIP(), []int{18, 0}
 }
 
 func (x *ListQueuesResponse_Entry) GetQueue() *Queue {
@@ -3152,7 +3340,7 @@ var File_switchyard_v1_queue_proto protoreflect.FileDescriptor
 
 const file_switchyard_v1_queue_proto_rawDesc = "" +
 	"\n" +
-	"\x19switchyard/v1/queue.proto\x12\rswitchyard.v1\x1a\x1egoogle/protobuf/duration.proto\x1a google/protobuf/field_mask.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1fswitchyard/v1/error_group.proto\x1a\x1dswitchyard/v1/operation.proto\x1a\x18switchyard/v1/task.proto\x1a\x19switchyard/v1/trend.proto\"\xae\t\n" +
+	"\x19switchyard/v1/queue.proto\x12\rswitchyard.v1\x1a\x1egoogle/protobuf/duration.proto\x1a google/protobuf/field_mask.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1fswitchyard/v1/error_group.proto\x1a\x1dswitchyard/v1/operation.proto\x1a\x18switchyard/v1/task.proto\x1a\x19switchyard/v1/trend.proto\"\xe1\t\n" +
 	"\vQueueConfig\x128\n" +
 	"\n" +
 	"lease_time\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\tleaseTime\x12!\n" +
@@ -3187,11 +3375,14 @@ const file_switchyard_v1_queue_proto_rawDesc = "" +
 	"\vkeep_result\x18\x17 \x01(\v2\x19.google.protobuf.DurationR\n" +
 	"keepResult\x12@\n" +
 	"\x0ekeep_completed\x18\x18 \x01(\v2\x19.google.protobuf.DurationR\rkeepCompleted\x120\n" +
-	"\x14keep_completed_bytes\x18\x19 \x01(\x03R\x12keepCompletedBytesB\r\n" +
+	"\x14keep_completed_bytes\x18\x19 \x01(\x03R\x12keepCompletedBytes\x12\"\n" +
+	"\n" +
+	"rate_burst\x18\x1a \x01(\x05H\x04R\trateBurst\x88\x01\x01B\r\n" +
 	"\v_rate_limitB\x11\n" +
 	"\x0f_key_rate_limitB\x0e\n" +
 	"\f_concurrencyB\x12\n" +
-	"\x10_key_concurrency\"V\n" +
+	"\x10_key_concurrencyB\r\n" +
+	"\v_rate_burst\"V\n" +
 	"\vKeyOverride\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12%\n" +
 	"\vconcurrency\x18\x02 \x01(\x05H\x00R\vconcurrency\x88\x01\x01B\x0e\n" +
@@ -3225,7 +3416,7 @@ const file_switchyard_v1_queue_proto_rawDesc = "" +
 	"\x06target\x18\x01 \x01(\x05R\x06target\x12\x18\n" +
 	"\alargest\x18\x02 \x01(\x05R\alargest\x12#\n" +
 	"\rshadow_target\x18\x03 \x01(\x05R\fshadowTarget\x12\x19\n" +
-	"\badd_rate\x18\x04 \x01(\x01R\aaddRate\"\xc1\x03\n" +
+	"\badd_rate\x18\x04 \x01(\x01R\aaddRate\"\xf1\x03\n" +
 	"\x05Queue\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x122\n" +
@@ -3240,7 +3431,20 @@ const file_switchyard_v1_queue_proto_rawDesc = "" +
 	"\bdeleting\x18\t \x01(\bR\bdeleting\x127\n" +
 	"\tpaused_at\x18\n" +
 	" \x01(\v2\x1a.google.protobuf.TimestampR\bpausedAt\x12\x1b\n" +
-	"\tpaused_by\x18\v \x01(\tR\bpausedBy\"\xb8\x01\n" +
+	"\tpaused_by\x18\v \x01(\tR\bpausedBy\x12.\n" +
+	"\x05holds\x18\f \x03(\v2\x18.switchyard.v1.QueueHoldR\x05holds\"v\n" +
+	"\tQueueHold\x12&\n" +
+	"\ffairness_key\x18\x01 \x01(\tH\x00R\vfairnessKey\x88\x01\x01\x120\n" +
+	"\x05until\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x05untilB\x0f\n" +
+	"\r_fairness_key\"\xb6\x01\n" +
+	"\x10HoldQueueRequest\x12\x1c\n" +
+	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
+	"\x05queue\x18\x02 \x01(\tR\x05queue\x12&\n" +
+	"\ffairness_key\x18\x03 \x01(\tH\x00R\vfairnessKey\x88\x01\x01\x125\n" +
+	"\bduration\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\bdurationB\x0f\n" +
+	"\r_fairness_key\"E\n" +
+	"\x11HoldQueueResponse\x120\n" +
+	"\x05until\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x05until\"\xb8\x01\n" +
 	"\x0eSettingsChange\x129\n" +
 	"\n" +
 	"changed_at\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\tchangedAt\x12\x1d\n" +
@@ -3434,7 +3638,7 @@ const file_switchyard_v1_queue_proto_rawDesc = "" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x1a\n" +
 	"\bidentity\x18\x03 \x01(\tR\bidentity\".\n" +
 	"\x16EndWorkerPollsResponse\x12\x14\n" +
-	"\x05ended\x18\x01 \x01(\x05R\x05ended2\xb2\x0e\n" +
+	"\x05ended\x18\x01 \x01(\x05R\x05ended2\x82\x0f\n" +
 	"\fQueueService\x12T\n" +
 	"\vCreateQueue\x12!.switchyard.v1.CreateQueueRequest\x1a\".switchyard.v1.CreateQueueResponse\x12T\n" +
 	"\vUpdateQueue\x12!.switchyard.v1.UpdateQueueRequest\x1a\".switchyard.v1.UpdateQueueResponse\x12T\n" +
@@ -3457,7 +3661,8 @@ const file_switchyard_v1_queue_proto_rawDesc = "" +
 	"\x0eListOperations\x12$.switchyard.v1.ListOperationsRequest\x1a%.switchyard.v1.ListOperationsResponse\x12Z\n" +
 	"\rStopOperation\x12#.switchyard.v1.StopOperationRequest\x1a$.switchyard.v1.StopOperationResponse\x12`\n" +
 	"\x0fListErrorGroups\x12%.switchyard.v1.ListErrorGroupsRequest\x1a&.switchyard.v1.ListErrorGroupsResponse\x12c\n" +
-	"\x10UpdateErrorGroup\x12&.switchyard.v1.UpdateErrorGroupRequest\x1a'.switchyard.v1.UpdateErrorGroupResponse\x12]\n" +
+	"\x10UpdateErrorGroup\x12&.switchyard.v1.UpdateErrorGroupRequest\x1a'.switchyard.v1.UpdateErrorGroupResponse\x12N\n" +
+	"\tHoldQueue\x12\x1f.switchyard.v1.HoldQueueRequest\x1a .switchyard.v1.HoldQueueResponse\x12]\n" +
 	"\x0eEndWorkerPolls\x12$.switchyard.v1.EndWorkerPollsRequest\x1a%.switchyard.v1.EndWorkerPollsResponseBEZCgithub.com/switchyard-dev/switchyard/api/switchyard/v1;switchyardv1b\x06proto3"
 
 var (
@@ -3473,7 +3678,7 @@ func file_switchyard_v1_queue_proto_rawDescGZIP() []byte {
 }
 
 var file_switchyard_v1_queue_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_switchyard_v1_queue_proto_msgTypes = make([]protoimpl.MessageInfo, 41)
+var file_switchyard_v1_queue_proto_msgTypes = make([]protoimpl.MessageInfo, 44)
 var file_switchyard_v1_queue_proto_goTypes = []any{
 	(QueueScaling_Mode)(0),             // 0: switchyard.v1.QueueScaling.Mode
 	(*QueueConfig)(nil),                // 1: switchyard.v1.QueueConfig
@@ -3482,164 +3687,173 @@ var file_switchyard_v1_queue_proto_goTypes = []any{
 	(*QueueScaling)(nil),               // 4: switchyard.v1.QueueScaling
 	(*QueueScalingStatus)(nil),         // 5: switchyard.v1.QueueScalingStatus
 	(*Queue)(nil),                      // 6: switchyard.v1.Queue
-	(*SettingsChange)(nil),             // 7: switchyard.v1.SettingsChange
-	(*FairnessKeyCounts)(nil),          // 8: switchyard.v1.FairnessKeyCounts
-	(*CreateQueueRequest)(nil),         // 9: switchyard.v1.CreateQueueRequest
-	(*CreateQueueResponse)(nil),        // 10: switchyard.v1.CreateQueueResponse
-	(*UpdateQueueRequest)(nil),         // 11: switchyard.v1.UpdateQueueRequest
-	(*UpdateQueueResponse)(nil),        // 12: switchyard.v1.UpdateQueueResponse
-	(*DeleteQueueRequest)(nil),         // 13: switchyard.v1.DeleteQueueRequest
-	(*DeleteQueueResponse)(nil),        // 14: switchyard.v1.DeleteQueueResponse
-	(*ListQueuesRequest)(nil),          // 15: switchyard.v1.ListQueuesRequest
-	(*ListQueuesResponse)(nil),         // 16: switchyard.v1.ListQueuesResponse
-	(*QueueCounts)(nil),                // 17: switchyard.v1.QueueCounts
-	(*KeptCounts)(nil),                 // 18: switchyard.v1.KeptCounts
-	(*Poller)(nil),                     // 19: switchyard.v1.Poller
-	(*WorkerLoad)(nil),                 // 20: switchyard.v1.WorkerLoad
-	(*PartitionDescription)(nil),       // 21: switchyard.v1.PartitionDescription
-	(*PriorityStats)(nil),              // 22: switchyard.v1.PriorityStats
-	(*QueueStats)(nil),                 // 23: switchyard.v1.QueueStats
-	(*DescribeQueueRequest)(nil),       // 24: switchyard.v1.DescribeQueueRequest
-	(*DescribeQueueResponse)(nil),      // 25: switchyard.v1.DescribeQueueResponse
-	(*PauseQueueRequest)(nil),          // 26: switchyard.v1.PauseQueueRequest
-	(*PauseQueueResponse)(nil),         // 27: switchyard.v1.PauseQueueResponse
-	(*ResumeQueueRequest)(nil),         // 28: switchyard.v1.ResumeQueueRequest
-	(*ResumeQueueResponse)(nil),        // 29: switchyard.v1.ResumeQueueResponse
-	(*PurgeQueueRequest)(nil),          // 30: switchyard.v1.PurgeQueueRequest
-	(*PurgeQueueResponse)(nil),         // 31: switchyard.v1.PurgeQueueResponse
-	(*ListDeadTasksRequest)(nil),       // 32: switchyard.v1.ListDeadTasksRequest
-	(*ListDeadTasksResponse)(nil),      // 33: switchyard.v1.ListDeadTasksResponse
-	(*RedriveDeadTasksRequest)(nil),    // 34: switchyard.v1.RedriveDeadTasksRequest
-	(*RedriveDeadTasksResponse)(nil),   // 35: switchyard.v1.RedriveDeadTasksResponse
-	(*EndWorkerPollsRequest)(nil),      // 36: switchyard.v1.EndWorkerPollsRequest
-	(*EndWorkerPollsResponse)(nil),     // 37: switchyard.v1.EndWorkerPollsResponse
-	(*QueueScaling_Rule)(nil),          // 38: switchyard.v1.QueueScaling.Rule
-	(*FairnessKeyCounts_Count)(nil),    // 39: switchyard.v1.FairnessKeyCounts.Count
-	(*ListQueuesResponse_Entry)(nil),   // 40: switchyard.v1.ListQueuesResponse.Entry
-	nil,                                // 41: switchyard.v1.DescribeQueueResponse.OutgoingEntry
-	(*durationpb.Duration)(nil),        // 42: google.protobuf.Duration
-	(*RetryPolicy)(nil),                // 43: switchyard.v1.RetryPolicy
-	(*timestamppb.Timestamp)(nil),      // 44: google.protobuf.Timestamp
-	(*fieldmaskpb.FieldMask)(nil),      // 45: google.protobuf.FieldMask
-	(*Task)(nil),                       // 46: switchyard.v1.Task
-	(*ExplainQueueRequest)(nil),        // 47: switchyard.v1.ExplainQueueRequest
-	(*GetQueueHistoryRequest)(nil),     // 48: switchyard.v1.GetQueueHistoryRequest
-	(*ListQueueHistoriesRequest)(nil),  // 49: switchyard.v1.ListQueueHistoriesRequest
-	(*UpdateTasksRequest)(nil),         // 50: switchyard.v1.UpdateTasksRequest
-	(*GetOperationRequest)(nil),        // 51: switchyard.v1.GetOperationRequest
-	(*ListOperationsRequest)(nil),      // 52: switchyard.v1.ListOperationsRequest
-	(*StopOperationRequest)(nil),       // 53: switchyard.v1.StopOperationRequest
-	(*ListErrorGroupsRequest)(nil),     // 54: switchyard.v1.ListErrorGroupsRequest
-	(*UpdateErrorGroupRequest)(nil),    // 55: switchyard.v1.UpdateErrorGroupRequest
-	(*ExplainQueueResponse)(nil),       // 56: switchyard.v1.ExplainQueueResponse
-	(*GetQueueHistoryResponse)(nil),    // 57: switchyard.v1.GetQueueHistoryResponse
-	(*ListQueueHistoriesResponse)(nil), // 58: switchyard.v1.ListQueueHistoriesResponse
-	(*UpdateTasksResponse)(nil),        // 59: switchyard.v1.UpdateTasksResponse
-	(*GetOperationResponse)(nil),       // 60: switchyard.v1.GetOperationResponse
-	(*ListOperationsResponse)(nil),     // 61: switchyard.v1.ListOperationsResponse
-	(*StopOperationResponse)(nil),      // 62: switchyard.v1.StopOperationResponse
-	(*ListErrorGroupsResponse)(nil),    // 63: switchyard.v1.ListErrorGroupsResponse
-	(*UpdateErrorGroupResponse)(nil),   // 64: switchyard.v1.UpdateErrorGroupResponse
+	(*QueueHold)(nil),                  // 7: switchyard.v1.QueueHold
+	(*HoldQueueRequest)(nil),           // 8: switchyard.v1.HoldQueueRequest
+	(*HoldQueueResponse)(nil),          // 9: switchyard.v1.HoldQueueResponse
+	(*SettingsChange)(nil),             // 10: switchyard.v1.SettingsChange
+	(*FairnessKeyCounts)(nil),          // 11: switchyard.v1.FairnessKeyCounts
+	(*CreateQueueRequest)(nil),         // 12: switchyard.v1.CreateQueueRequest
+	(*CreateQueueResponse)(nil),        // 13: switchyard.v1.CreateQueueResponse
+	(*UpdateQueueRequest)(nil),         // 14: switchyard.v1.UpdateQueueRequest
+	(*UpdateQueueResponse)(nil),        // 15: switchyard.v1.UpdateQueueResponse
+	(*DeleteQueueRequest)(nil),         // 16: switchyard.v1.DeleteQueueRequest
+	(*DeleteQueueResponse)(nil),        // 17: switchyard.v1.DeleteQueueResponse
+	(*ListQueuesRequest)(nil),          // 18: switchyard.v1.ListQueuesRequest
+	(*ListQueuesResponse)(nil),         // 19: switchyard.v1.ListQueuesResponse
+	(*QueueCounts)(nil),                // 20: switchyard.v1.QueueCounts
+	(*KeptCounts)(nil),                 // 21: switchyard.v1.KeptCounts
+	(*Poller)(nil),                     // 22: switchyard.v1.Poller
+	(*WorkerLoad)(nil),                 // 23: switchyard.v1.WorkerLoad
+	(*PartitionDescription)(nil),       // 24: switchyard.v1.PartitionDescription
+	(*PriorityStats)(nil),              // 25: switchyard.v1.PriorityStats
+	(*QueueStats)(nil),                 // 26: switchyard.v1.QueueStats
+	(*DescribeQueueRequest)(nil),       // 27: switchyard.v1.DescribeQueueRequest
+	(*DescribeQueueResponse)(nil),      // 28: switchyard.v1.DescribeQueueResponse
+	(*PauseQueueRequest)(nil),          // 29: switchyard.v1.PauseQueueRequest
+	(*PauseQueueResponse)(nil),         // 30: switchyard.v1.PauseQueueResponse
+	(*ResumeQueueRequest)(nil),         // 31: switchyard.v1.ResumeQueueRequest
+	(*ResumeQueueResponse)(nil),        // 32: switchyard.v1.ResumeQueueResponse
+	(*PurgeQueueRequest)(nil),          // 33: switchyard.v1.PurgeQueueRequest
+	(*PurgeQueueResponse)(nil),         // 34: switchyard.v1.PurgeQueueResponse
+	(*ListDeadTasksRequest)(nil),       // 35: switchyard.v1.ListDeadTasksRequest
+	(*ListDeadTasksResponse)(nil),      // 36: switchyard.v1.ListDeadTasksResponse
+	(*RedriveDeadTasksRequest)(nil),    // 37: switchyard.v1.RedriveDeadTasksRequest
+	(*RedriveDeadTasksResponse)(nil),   // 38: switchyard.v1.RedriveDeadTasksResponse
+	(*EndWorkerPollsRequest)(nil),      // 39: switchyard.v1.EndWorkerPollsRequest
+	(*EndWorkerPollsResponse)(nil),     // 40: switchyard.v1.EndWorkerPollsResponse
+	(*QueueScaling_Rule)(nil),          // 41: switchyard.v1.QueueScaling.Rule
+	(*FairnessKeyCounts_Count)(nil),    // 42: switchyard.v1.FairnessKeyCounts.Count
+	(*ListQueuesResponse_Entry)(nil),   // 43: switchyard.v1.ListQueuesResponse.Entry
+	nil,                                // 44: switchyard.v1.DescribeQueueResponse.OutgoingEntry
+	(*durationpb.Duration)(nil),        // 45: google.protobuf.Duration
+	(*RetryPolicy)(nil),                // 46: switchyard.v1.RetryPolicy
+	(*timestamppb.Timestamp)(nil),      // 47: google.protobuf.Timestamp
+	(*fieldmaskpb.FieldMask)(nil),      // 48: google.protobuf.FieldMask
+	(*Task)(nil),                       // 49: switchyard.v1.Task
+	(*ExplainQueueRequest)(nil),        // 50: switchyard.v1.ExplainQueueRequest
+	(*GetQueueHistoryRequest)(nil),     // 51: switchyard.v1.GetQueueHistoryRequest
+	(*ListQueueHistoriesRequest)(nil),  // 52: switchyard.v1.ListQueueHistoriesRequest
+	(*UpdateTasksRequest)(nil),         // 53: switchyard.v1.UpdateTasksRequest
+	(*GetOperationRequest)(nil),        // 54: switchyard.v1.GetOperationRequest
+	(*ListOperationsRequest)(nil),      // 55: switchyard.v1.ListOperationsRequest
+	(*StopOperationRequest)(nil),       // 56: switchyard.v1.StopOperationRequest
+	(*ListErrorGroupsRequest)(nil),     // 57: switchyard.v1.ListErrorGroupsRequest
+	(*UpdateErrorGroupRequest)(nil),    // 58: switchyard.v1.UpdateErrorGroupRequest
+	(*ExplainQueueResponse)(nil),       // 59: switchyard.v1.ExplainQueueResponse
+	(*GetQueueHistoryResponse)(nil),    // 60: switchyard.v1.GetQueueHistoryResponse
+	(*ListQueueHistoriesResponse)(nil), // 61: switchyard.v1.ListQueueHistoriesResponse
+	(*UpdateTasksResponse)(nil),        // 62: switchyard.v1.UpdateTasksResponse
+	(*GetOperationResponse)(nil),       // 63: switchyard.v1.GetOperationResponse
+	(*ListOperationsResponse)(nil),     // 64: switchyard.v1.ListOperationsResponse
+	(*StopOperationResponse)(nil),      // 65: switchyard.v1.StopOperationResponse
+	(*ListErrorGroupsResponse)(nil),    // 66: switchyard.v1.ListErrorGroupsResponse
+	(*UpdateErrorGroupResponse)(nil),   // 67: switchyard.v1.UpdateErrorGroupResponse
 }
 var file_switchyard_v1_queue_proto_depIdxs = []int32{
-	42, // 0: switchyard.v1.QueueConfig.lease_time:type_name -> google.protobuf.Duration
-	43, // 1: switchyard.v1.QueueConfig.retry:type_name -> switchyard.v1.RetryPolicy
-	42, // 2: switchyard.v1.QueueConfig.time_to_live:type_name -> google.protobuf.Duration
+	45, // 0: switchyard.v1.QueueConfig.lease_time:type_name -> google.protobuf.Duration
+	46, // 1: switchyard.v1.QueueConfig.retry:type_name -> switchyard.v1.RetryPolicy
+	45, // 2: switchyard.v1.QueueConfig.time_to_live:type_name -> google.protobuf.Duration
 	3,  // 3: switchyard.v1.QueueConfig.fairness_keys:type_name -> switchyard.v1.FairnessKey
 	4,  // 4: switchyard.v1.QueueConfig.scaling:type_name -> switchyard.v1.QueueScaling
 	2,  // 5: switchyard.v1.QueueConfig.key_overrides:type_name -> switchyard.v1.KeyOverride
-	42, // 6: switchyard.v1.QueueConfig.dead_max_age:type_name -> google.protobuf.Duration
-	42, // 7: switchyard.v1.QueueConfig.timeout:type_name -> google.protobuf.Duration
-	42, // 8: switchyard.v1.QueueConfig.keep_result:type_name -> google.protobuf.Duration
-	42, // 9: switchyard.v1.QueueConfig.keep_completed:type_name -> google.protobuf.Duration
+	45, // 6: switchyard.v1.QueueConfig.dead_max_age:type_name -> google.protobuf.Duration
+	45, // 7: switchyard.v1.QueueConfig.timeout:type_name -> google.protobuf.Duration
+	45, // 8: switchyard.v1.QueueConfig.keep_result:type_name -> google.protobuf.Duration
+	45, // 9: switchyard.v1.QueueConfig.keep_completed:type_name -> google.protobuf.Duration
 	0,  // 10: switchyard.v1.QueueScaling.mode:type_name -> switchyard.v1.QueueScaling.Mode
-	38, // 11: switchyard.v1.QueueScaling.up:type_name -> switchyard.v1.QueueScaling.Rule
-	38, // 12: switchyard.v1.QueueScaling.down:type_name -> switchyard.v1.QueueScaling.Rule
+	41, // 11: switchyard.v1.QueueScaling.up:type_name -> switchyard.v1.QueueScaling.Rule
+	41, // 12: switchyard.v1.QueueScaling.down:type_name -> switchyard.v1.QueueScaling.Rule
 	1,  // 13: switchyard.v1.Queue.config:type_name -> switchyard.v1.QueueConfig
-	44, // 14: switchyard.v1.Queue.created_at:type_name -> google.protobuf.Timestamp
-	44, // 15: switchyard.v1.Queue.updated_at:type_name -> google.protobuf.Timestamp
-	44, // 16: switchyard.v1.Queue.paused_at:type_name -> google.protobuf.Timestamp
-	44, // 17: switchyard.v1.SettingsChange.changed_at:type_name -> google.protobuf.Timestamp
-	1,  // 18: switchyard.v1.SettingsChange.previous:type_name -> switchyard.v1.QueueConfig
-	39, // 19: switchyard.v1.FairnessKeyCounts.top:type_name -> switchyard.v1.FairnessKeyCounts.Count
-	1,  // 20: switchyard.v1.CreateQueueRequest.config:type_name -> switchyard.v1.QueueConfig
-	6,  // 21: switchyard.v1.CreateQueueResponse.queue:type_name -> switchyard.v1.Queue
-	1,  // 22: switchyard.v1.UpdateQueueRequest.config:type_name -> switchyard.v1.QueueConfig
-	45, // 23: switchyard.v1.UpdateQueueRequest.update_mask:type_name -> google.protobuf.FieldMask
-	6,  // 24: switchyard.v1.UpdateQueueResponse.queue:type_name -> switchyard.v1.Queue
-	40, // 25: switchyard.v1.ListQueuesResponse.queues:type_name -> switchyard.v1.ListQueuesResponse.Entry
-	44, // 26: switchyard.v1.Poller.last_poll_at:type_name -> google.protobuf.Timestamp
-	20, // 27: switchyard.v1.Poller.load:type_name -> switchyard.v1.WorkerLoad
-	17, // 28: switchyard.v1.PartitionDescription.counts:type_name -> switchyard.v1.QueueCounts
-	23, // 29: switchyard.v1.PartitionDescription.stats:type_name -> switchyard.v1.QueueStats
-	22, // 30: switchyard.v1.PartitionDescription.priorities:type_name -> switchyard.v1.PriorityStats
-	19, // 31: switchyard.v1.PartitionDescription.pollers:type_name -> switchyard.v1.Poller
-	18, // 32: switchyard.v1.PartitionDescription.kept:type_name -> switchyard.v1.KeptCounts
-	42, // 33: switchyard.v1.PriorityStats.backlog_age:type_name -> google.protobuf.Duration
-	42, // 34: switchyard.v1.QueueStats.backlog_age:type_name -> google.protobuf.Duration
-	6,  // 35: switchyard.v1.DescribeQueueResponse.queue:type_name -> switchyard.v1.Queue
-	17, // 36: switchyard.v1.DescribeQueueResponse.counts:type_name -> switchyard.v1.QueueCounts
-	23, // 37: switchyard.v1.DescribeQueueResponse.stats:type_name -> switchyard.v1.QueueStats
-	19, // 38: switchyard.v1.DescribeQueueResponse.pollers:type_name -> switchyard.v1.Poller
-	21, // 39: switchyard.v1.DescribeQueueResponse.partitions:type_name -> switchyard.v1.PartitionDescription
-	22, // 40: switchyard.v1.DescribeQueueResponse.priorities:type_name -> switchyard.v1.PriorityStats
-	5,  // 41: switchyard.v1.DescribeQueueResponse.scaling:type_name -> switchyard.v1.QueueScalingStatus
-	1,  // 42: switchyard.v1.DescribeQueueResponse.settings:type_name -> switchyard.v1.QueueConfig
-	41, // 43: switchyard.v1.DescribeQueueResponse.outgoing:type_name -> switchyard.v1.DescribeQueueResponse.OutgoingEntry
-	7,  // 44: switchyard.v1.DescribeQueueResponse.last_change:type_name -> switchyard.v1.SettingsChange
-	8,  // 45: switchyard.v1.DescribeQueueResponse.fairness_keys:type_name -> switchyard.v1.FairnessKeyCounts
-	18, // 46: switchyard.v1.DescribeQueueResponse.kept:type_name -> switchyard.v1.KeptCounts
-	6,  // 47: switchyard.v1.PauseQueueResponse.queue:type_name -> switchyard.v1.Queue
-	6,  // 48: switchyard.v1.ResumeQueueResponse.queue:type_name -> switchyard.v1.Queue
-	46, // 49: switchyard.v1.ListDeadTasksResponse.tasks:type_name -> switchyard.v1.Task
-	42, // 50: switchyard.v1.QueueScaling.Rule.window:type_name -> google.protobuf.Duration
-	6,  // 51: switchyard.v1.ListQueuesResponse.Entry.queue:type_name -> switchyard.v1.Queue
-	17, // 52: switchyard.v1.ListQueuesResponse.Entry.counts:type_name -> switchyard.v1.QueueCounts
-	9,  // 53: switchyard.v1.QueueService.CreateQueue:input_type -> switchyard.v1.CreateQueueRequest
-	11, // 54: switchyard.v1.QueueService.UpdateQueue:input_type -> switchyard.v1.UpdateQueueRequest
-	13, // 55: switchyard.v1.QueueService.DeleteQueue:input_type -> switchyard.v1.DeleteQueueRequest
-	15, // 56: switchyard.v1.QueueService.ListQueues:input_type -> switchyard.v1.ListQueuesRequest
-	24, // 57: switchyard.v1.QueueService.DescribeQueue:input_type -> switchyard.v1.DescribeQueueRequest
-	47, // 58: switchyard.v1.QueueService.ExplainQueue:input_type -> switchyard.v1.ExplainQueueRequest
-	48, // 59: switchyard.v1.QueueService.GetQueueHistory:input_type -> switchyard.v1.GetQueueHistoryRequest
-	49, // 60: switchyard.v1.QueueService.ListQueueHistories:input_type -> switchyard.v1.ListQueueHistoriesRequest
-	26, // 61: switchyard.v1.QueueService.PauseQueue:input_type -> switchyard.v1.PauseQueueRequest
-	28, // 62: switchyard.v1.QueueService.ResumeQueue:input_type -> switchyard.v1.ResumeQueueRequest
-	30, // 63: switchyard.v1.QueueService.PurgeQueue:input_type -> switchyard.v1.PurgeQueueRequest
-	32, // 64: switchyard.v1.QueueService.ListDeadTasks:input_type -> switchyard.v1.ListDeadTasksRequest
-	34, // 65: switchyard.v1.QueueService.RedriveDeadTasks:input_type -> switchyard.v1.RedriveDeadTasksRequest
-	50, // 66: switchyard.v1.QueueService.UpdateTasks:input_type -> switchyard.v1.UpdateTasksRequest
-	51, // 67: switchyard.v1.QueueService.GetOperation:input_type -> switchyard.v1.GetOperationRequest
-	52, // 68: switchyard.v1.QueueService.ListOperations:input_type -> switchyard.v1.ListOperationsRequest
-	53, // 69: switchyard.v1.QueueService.StopOperation:input_type -> switchyard.v1.StopOperationRequest
-	54, // 70: switchyard.v1.QueueService.ListErrorGroups:input_type -> switchyard.v1.ListErrorGroupsRequest
-	55, // 71: switchyard.v1.QueueService.UpdateErrorGroup:input_type -> switchyard.v1.UpdateErrorGroupRequest
-	36, // 72: switchyard.v1.QueueService.EndWorkerPolls:input_type -> switchyard.v1.EndWorkerPollsRequest
-	10, // 73: switchyard.v1.QueueService.CreateQueue:output_type -> switchyard.v1.CreateQueueResponse
-	12, // 74: switchyard.v1.QueueService.UpdateQueue:output_type -> switchyard.v1.UpdateQueueResponse
-	14, // 75: switchyard.v1.QueueService.DeleteQueue:output_type -> switchyard.v1.DeleteQueueResponse
-	16, // 76: switchyard.v1.QueueService.ListQueues:output_type -> switchyard.v1.ListQueuesResponse
-	25, // 77: switchyard.v1.QueueService.DescribeQueue:output_type -> switchyard.v1.DescribeQueueResponse
-	56, // 78: switchyard.v1.QueueService.ExplainQueue:output_type -> switchyard.v1.ExplainQueueResponse
-	57, // 79: switchyard.v1.QueueService.GetQueueHistory:output_type -> switchyard.v1.GetQueueHistoryResponse
-	58, // 80: switchyard.v1.QueueService.ListQueueHistories:output_type -> switchyard.v1.ListQueueHistoriesResponse
-	27, // 81: switchyard.v1.QueueService.PauseQueue:output_type -> switchyard.v1.PauseQueueResponse
-	29, // 82: switchyard.v1.QueueService.ResumeQueue:output_type -> switchyard.v1.ResumeQueueResponse
-	31, // 83: switchyard.v1.QueueService.PurgeQueue:output_type -> switchyard.v1.PurgeQueueResponse
-	33, // 84: switchyard.v1.QueueService.ListDeadTasks:output_type -> switchyard.v1.ListDeadTasksResponse
-	35, // 85: switchyard.v1.QueueService.RedriveDeadTasks:output_type -> switchyard.v1.RedriveDeadTasksResponse
-	59, // 86: switchyard.v1.QueueService.UpdateTasks:output_type -> switchyard.v1.UpdateTasksResponse
-	60, // 87: switchyard.v1.QueueService.GetOperation:output_type -> switchyard.v1.GetOperationResponse
-	61, // 88: switchyard.v1.QueueService.ListOperations:output_type -> switchyard.v1.ListOperationsResponse
-	62, // 89: switchyard.v1.QueueService.StopOperation:output_type -> switchyard.v1.StopOperationResponse
-	63, // 90: switchyard.v1.QueueService.ListErrorGroups:output_type -> switchyard.v1.ListErrorGroupsResponse
-	64, // 91: switchyard.v1.QueueService.UpdateErrorGroup:output_type -> switchyard.v1.UpdateErrorGroupResponse
-	37, // 92: switchyard.v1.QueueService.EndWorkerPolls:output_type -> switchyard.v1.EndWorkerPollsResponse
-	73, // [73:93] is the sub-list for method output_type
-	53, // [53:73] is the sub-list for method input_type
-	53, // [53:53] is the sub-list for extension type_name
-	53, // [53:53] is the sub-list for extension extendee
-	0,  // [0:53] is the sub-list for field type_name
+	47, // 14: switchyard.v1.Queue.created_at:type_name -> google.protobuf.Timestamp
+	47, // 15: switchyard.v1.Queue.updated_at:type_name -> google.protobuf.Timestamp
+	47, // 16: switchyard.v1.Queue.paused_at:type_name -> google.protobuf.Timestamp
+	7,  // 17: switchyard.v1.Queue.holds:type_name -> switchyard.v1.QueueHold
+	47, // 18: switchyard.v1.QueueHold.until:type_name -> google.protobuf.Timestamp
+	45, // 19: switchyard.v1.HoldQueueRequest.duration:type_name -> google.protobuf.Duration
+	47, // 20: switchyard.v1.HoldQueueResponse.until:type_name -> google.protobuf.Timestamp
+	47, // 21: switchyard.v1.SettingsChange.changed_at:type_name -> google.protobuf.Timestamp
+	1,  // 22: switchyard.v1.SettingsChange.previous:type_name -> switchyard.v1.QueueConfig
+	42, // 23: switchyard.v1.FairnessKeyCounts.top:type_name -> switchyard.v1.FairnessKeyCounts.Count
+	1,  // 24: switchyard.v1.CreateQueueRequest.config:type_name -> switchyard.v1.QueueConfig
+	6,  // 25: switchyard.v1.CreateQueueResponse.queue:type_name -> switchyard.v1.Queue
+	1,  // 26: switchyard.v1.UpdateQueueRequest.config:type_name -> switchyard.v1.QueueConfig
+	48, // 27: switchyard.v1.UpdateQueueRequest.update_mask:type_name -> google.protobuf.FieldMask
+	6,  // 28: switchyard.v1.UpdateQueueResponse.queue:type_name -> switchyard.v1.Queue
+	43, // 29: switchyard.v1.ListQueuesResponse.queues:type_name -> switchyard.v1.ListQueuesResponse.Entry
+	47, // 30: switchyard.v1.Poller.last_poll_at:type_name -> google.protobuf.Timestamp
+	23, // 31: switchyard.v1.Poller.load:type_name -> switchyard.v1.WorkerLoad
+	20, // 32: switchyard.v1.PartitionDescription.counts:type_name -> switchyard.v1.QueueCounts
+	26, // 33: switchyard.v1.PartitionDescription.stats:type_name -> switchyard.v1.QueueStats
+	25, // 34: switchyard.v1.PartitionDescription.priorities:type_name -> switchyard.v1.PriorityStats
+	22, // 35: switchyard.v1.PartitionDescription.pollers:type_name -> switchyard.v1.Poller
+	21, // 36: switchyard.v1.PartitionDescription.kept:type_name -> switchyard.v1.KeptCounts
+	45, // 37: switchyard.v1.PriorityStats.backlog_age:type_name -> google.protobuf.Duration
+	45, // 38: switchyard.v1.QueueStats.backlog_age:type_name -> google.protobuf.Duration
+	6,  // 39: switchyard.v1.DescribeQueueResponse.queue:type_name -> switchyard.v1.Queue
+	20, // 40: switchyard.v1.DescribeQueueResponse.counts:type_name -> switchyard.v1.QueueCounts
+	26, // 41: switchyard.v1.DescribeQueueResponse.stats:type_name -> switchyard.v1.QueueStats
+	22, // 42: switchyard.v1.DescribeQueueResponse.pollers:type_name -> switchyard.v1.Poller
+	24, // 43: switchyard.v1.DescribeQueueResponse.partitions:type_name -> switchyard.v1.PartitionDescription
+	25, // 44: switchyard.v1.DescribeQueueResponse.priorities:type_name -> switchyard.v1.PriorityStats
+	5,  // 45: switchyard.v1.DescribeQueueResponse.scaling:type_name -> switchyard.v1.QueueScalingStatus
+	1,  // 46: switchyard.v1.DescribeQueueResponse.settings:type_name -> switchyard.v1.QueueConfig
+	44, // 47: switchyard.v1.DescribeQueueResponse.outgoing:type_name -> switchyard.v1.DescribeQueueResponse.OutgoingEntry
+	10, // 48: switchyard.v1.DescribeQueueResponse.last_change:type_name -> switchyard.v1.SettingsChange
+	11, // 49: switchyard.v1.DescribeQueueResponse.fairness_keys:type_name -> switchyard.v1.FairnessKeyCounts
+	21, // 50: switchyard.v1.DescribeQueueResponse.kept:type_name -> switchyard.v1.KeptCounts
+	6,  // 51: switchyard.v1.PauseQueueResponse.queue:type_name -> switchyard.v1.Queue
+	6,  // 52: switchyard.v1.ResumeQueueResponse.queue:type_name -> switchyard.v1.Queue
+	49, // 53: switchyard.v1.ListDeadTasksResponse.tasks:type_name -> switchyard.v1.Task
+	45, // 54: switchyard.v1.QueueScaling.Rule.window:type_name -> google.protobuf.Duration
+	6,  // 55: switchyard.v1.ListQueuesResponse.Entry.queue:type_name -> switchyard.v1.Queue
+	20, // 56: switchyard.v1.ListQueuesResponse.Entry.counts:type_name -> switchyard.v1.QueueCounts
+	12, // 57: switchyard.v1.QueueService.CreateQueue:input_type -> switchyard.v1.CreateQueueRequest
+	14, // 58: switchyard.v1.QueueService.UpdateQueue:input_type -> switchyard.v1.UpdateQueueRequest
+	16, // 59: switchyard.v1.QueueService.DeleteQueue:input_type -> switchyard.v1.DeleteQueueRequest
+	18, // 60: switchyard.v1.QueueService.ListQueues:input_type -> switchyard.v1.ListQueuesRequest
+	27, // 61: switchyard.v1.QueueService.DescribeQueue:input_type -> switchyard.v1.DescribeQueueRequest
+	50, // 62: switchyard.v1.QueueService.ExplainQueue:input_type -> switchyard.v1.ExplainQueueRequest
+	51, // 63: switchyard.v1.QueueService.GetQueueHistory:input_type -> switchyard.v1.GetQueueHistoryRequest
+	52, // 64: switchyard.v1.QueueService.ListQueueHistories:input_type -> switchyard.v1.ListQueueHistoriesRequest
+	29, // 65: switchyard.v1.QueueService.PauseQueue:input_type -> switchyard.v1.PauseQueueRequest
+	31, // 66: switchyard.v1.QueueService.ResumeQueue:input_type -> switchyard.v1.ResumeQueueRequest
+	33, // 67: switchyard.v1.QueueService.PurgeQueue:input_type -> switchyard.v1.PurgeQueueRequest
+	35, // 68: switchyard.v1.QueueService.ListDeadTasks:input_type -> switchyard.v1.ListDeadTasksRequest
+	37, // 69: switchyard.v1.QueueService.RedriveDeadTasks:input_type -> switchyard.v1.RedriveDeadTasksRequest
+	53, // 70: switchyard.v1.QueueService.UpdateTasks:input_type -> switchyard.v1.UpdateTasksRequest
+	54, // 71: switchyard.v1.QueueService.GetOperation:input_type -> switchyard.v1.GetOperationRequest
+	55, // 72: switchyard.v1.QueueService.ListOperations:input_type -> switchyard.v1.ListOperationsRequest
+	56, // 73: switchyard.v1.QueueService.StopOperation:input_type -> switchyard.v1.StopOperationRequest
+	57, // 74: switchyard.v1.QueueService.ListErrorGroups:input_type -> switchyard.v1.ListErrorGroupsRequest
+	58, // 75: switchyard.v1.QueueService.UpdateErrorGroup:input_type -> switchyard.v1.UpdateErrorGroupRequest
+	8,  // 76: switchyard.v1.QueueService.HoldQueue:input_type -> switchyard.v1.HoldQueueRequest
+	39, // 77: switchyard.v1.QueueService.EndWorkerPolls:input_type -> switchyard.v1.EndWorkerPollsRequest
+	13, // 78: switchyard.v1.QueueService.CreateQueue:output_type -> switchyard.v1.CreateQueueResponse
+	15, // 79: switchyard.v1.QueueService.UpdateQueue:output_type -> switchyard.v1.UpdateQueueResponse
+	17, // 80: switchyard.v1.QueueService.DeleteQueue:output_type -> switchyard.v1.DeleteQueueResponse
+	19, // 81: switchyard.v1.QueueService.ListQueues:output_type -> switchyard.v1.ListQueuesResponse
+	28, // 82: switchyard.v1.QueueService.DescribeQueue:output_type -> switchyard.v1.DescribeQueueResponse
+	59, // 83: switchyard.v1.QueueService.ExplainQueue:output_type -> switchyard.v1.ExplainQueueResponse
+	60, // 84: switchyard.v1.QueueService.GetQueueHistory:output_type -> switchyard.v1.GetQueueHistoryResponse
+	61, // 85: switchyard.v1.QueueService.ListQueueHistories:output_type -> switchyard.v1.ListQueueHistoriesResponse
+	30, // 86: switchyard.v1.QueueService.PauseQueue:output_type -> switchyard.v1.PauseQueueResponse
+	32, // 87: switchyard.v1.QueueService.ResumeQueue:output_type -> switchyard.v1.ResumeQueueResponse
+	34, // 88: switchyard.v1.QueueService.PurgeQueue:output_type -> switchyard.v1.PurgeQueueResponse
+	36, // 89: switchyard.v1.QueueService.ListDeadTasks:output_type -> switchyard.v1.ListDeadTasksResponse
+	38, // 90: switchyard.v1.QueueService.RedriveDeadTasks:output_type -> switchyard.v1.RedriveDeadTasksResponse
+	62, // 91: switchyard.v1.QueueService.UpdateTasks:output_type -> switchyard.v1.UpdateTasksResponse
+	63, // 92: switchyard.v1.QueueService.GetOperation:output_type -> switchyard.v1.GetOperationResponse
+	64, // 93: switchyard.v1.QueueService.ListOperations:output_type -> switchyard.v1.ListOperationsResponse
+	65, // 94: switchyard.v1.QueueService.StopOperation:output_type -> switchyard.v1.StopOperationResponse
+	66, // 95: switchyard.v1.QueueService.ListErrorGroups:output_type -> switchyard.v1.ListErrorGroupsResponse
+	67, // 96: switchyard.v1.QueueService.UpdateErrorGroup:output_type -> switchyard.v1.UpdateErrorGroupResponse
+	9,  // 97: switchyard.v1.QueueService.HoldQueue:output_type -> switchyard.v1.HoldQueueResponse
+	40, // 98: switchyard.v1.QueueService.EndWorkerPolls:output_type -> switchyard.v1.EndWorkerPollsResponse
+	78, // [78:99] is the sub-list for method output_type
+	57, // [57:78] is the sub-list for method input_type
+	57, // [57:57] is the sub-list for extension type_name
+	57, // [57:57] is the sub-list for extension extendee
+	0,  // [0:57] is the sub-list for field type_name
 }
 
 func init() { file_switchyard_v1_queue_proto_init() }
@@ -3654,14 +3868,16 @@ func file_switchyard_v1_queue_proto_init() {
 	file_switchyard_v1_queue_proto_msgTypes[0].OneofWrappers = []any{}
 	file_switchyard_v1_queue_proto_msgTypes[1].OneofWrappers = []any{}
 	file_switchyard_v1_queue_proto_msgTypes[2].OneofWrappers = []any{}
-	file_switchyard_v1_queue_proto_msgTypes[20].OneofWrappers = []any{}
+	file_switchyard_v1_queue_proto_msgTypes[6].OneofWrappers = []any{}
+	file_switchyard_v1_queue_proto_msgTypes[7].OneofWrappers = []any{}
+	file_switchyard_v1_queue_proto_msgTypes[23].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_switchyard_v1_queue_proto_rawDesc), len(file_switchyard_v1_queue_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   41,
+			NumMessages:   44,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

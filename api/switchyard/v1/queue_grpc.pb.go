@@ -38,6 +38,7 @@ const (
 	QueueService_StopOperation_FullMethodName      = "/switchyard.v1.QueueService/StopOperation"
 	QueueService_ListErrorGroups_FullMethodName    = "/switchyard.v1.QueueService/ListErrorGroups"
 	QueueService_UpdateErrorGroup_FullMethodName   = "/switchyard.v1.QueueService/UpdateErrorGroup"
+	QueueService_HoldQueue_FullMethodName          = "/switchyard.v1.QueueService/HoldQueue"
 	QueueService_EndWorkerPolls_FullMethodName     = "/switchyard.v1.QueueService/EndWorkerPolls"
 )
 
@@ -89,6 +90,10 @@ type QueueServiceClient interface {
 	// UpdateErrorGroup resolves, ignores or reopens an error group. It changes no task. A queue remembers
 	// 100 marks; beyond that, it forgets the oldest resolved group, or else the oldest ignored one.
 	UpdateErrorGroup(ctx context.Context, in *UpdateErrorGroupRequest, opts ...grpc.CallOption) (*UpdateErrorGroupResponse, error)
+	// HoldQueue stops delivering the tasks of a queue, or of one fairness key, for a time. It is for
+	// workers that were told to back off, and needs only their right. A hold is never shortened, except that
+	// ResumeQueue ends all of them. Needs the feature "holds".
+	HoldQueue(ctx context.Context, in *HoldQueueRequest, opts ...grpc.CallOption) (*HoldQueueResponse, error)
 	// EndWorkerPolls ends all waiting polls of a worker, identified by its identity, in all
 	// partitions of a queue and in its sticky queues. They return without tasks, or with the tasks
 	// that they already have. New polls are rejected with WORKER_CANCELLED for 30 s. Use it for a
@@ -294,6 +299,16 @@ func (c *queueServiceClient) UpdateErrorGroup(ctx context.Context, in *UpdateErr
 	return out, nil
 }
 
+func (c *queueServiceClient) HoldQueue(ctx context.Context, in *HoldQueueRequest, opts ...grpc.CallOption) (*HoldQueueResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(HoldQueueResponse)
+	err := c.cc.Invoke(ctx, QueueService_HoldQueue_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *queueServiceClient) EndWorkerPolls(ctx context.Context, in *EndWorkerPollsRequest, opts ...grpc.CallOption) (*EndWorkerPollsResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(EndWorkerPollsResponse)
@@ -352,6 +367,10 @@ type QueueServiceServer interface {
 	// UpdateErrorGroup resolves, ignores or reopens an error group. It changes no task. A queue remembers
 	// 100 marks; beyond that, it forgets the oldest resolved group, or else the oldest ignored one.
 	UpdateErrorGroup(context.Context, *UpdateErrorGroupRequest) (*UpdateErrorGroupResponse, error)
+	// HoldQueue stops delivering the tasks of a queue, or of one fairness key, for a time. It is for
+	// workers that were told to back off, and needs only their right. A hold is never shortened, except that
+	// ResumeQueue ends all of them. Needs the feature "holds".
+	HoldQueue(context.Context, *HoldQueueRequest) (*HoldQueueResponse, error)
 	// EndWorkerPolls ends all waiting polls of a worker, identified by its identity, in all
 	// partitions of a queue and in its sticky queues. They return without tasks, or with the tasks
 	// that they already have. New polls are rejected with WORKER_CANCELLED for 30 s. Use it for a
@@ -423,6 +442,9 @@ func (UnimplementedQueueServiceServer) ListErrorGroups(context.Context, *ListErr
 }
 func (UnimplementedQueueServiceServer) UpdateErrorGroup(context.Context, *UpdateErrorGroupRequest) (*UpdateErrorGroupResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method UpdateErrorGroup not implemented")
+}
+func (UnimplementedQueueServiceServer) HoldQueue(context.Context, *HoldQueueRequest) (*HoldQueueResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method HoldQueue not implemented")
 }
 func (UnimplementedQueueServiceServer) EndWorkerPolls(context.Context, *EndWorkerPollsRequest) (*EndWorkerPollsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method EndWorkerPolls not implemented")
@@ -790,6 +812,24 @@ func _QueueService_UpdateErrorGroup_Handler(srv interface{}, ctx context.Context
 	return interceptor(ctx, in, info, handler)
 }
 
+func _QueueService_HoldQueue_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(HoldQueueRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(QueueServiceServer).HoldQueue(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: QueueService_HoldQueue_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(QueueServiceServer).HoldQueue(ctx, req.(*HoldQueueRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _QueueService_EndWorkerPolls_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(EndWorkerPollsRequest)
 	if err := dec(in); err != nil {
@@ -890,6 +930,10 @@ var QueueService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "UpdateErrorGroup",
 			Handler:    _QueueService_UpdateErrorGroup_Handler,
+		},
+		{
+			MethodName: "HoldQueue",
+			Handler:    _QueueService_HoldQueue_Handler,
 		},
 		{
 			MethodName: "EndWorkerPolls",

@@ -394,7 +394,7 @@ func (x Unique_Mode) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Unique_Mode.Descriptor instead.
 func (Unique_Mode) EnumDescriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{6, 0}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{8, 0}
 }
 
 type Attempt_Outcome int32
@@ -453,7 +453,7 @@ func (x Attempt_Outcome) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Attempt_Outcome.Descriptor instead.
 func (Attempt_Outcome) EnumDescriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{33, 0}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{35, 0}
 }
 
 // RetryPolicy determines how long a failed task waits for its next attempt. Before attempt n+1, the
@@ -800,7 +800,9 @@ type TaskSpec struct {
 	// For a payload without a payload_format: its bytes are JSON. Readers get PAYLOAD_FORMAT_JSON, and
 	// over HTTP they find it in both "json" and "payload". The mark is ignored if the bytes are not JSON,
 	// and by a server without the feature "json_bytes".
-	JsonBytes     bool `protobuf:"varint,24,opt,name=json_bytes,json=jsonBytes,proto3" json:"json_bytes,omitempty"`
+	JsonBytes bool `protobuf:"varint,24,opt,name=json_bytes,json=jsonBytes,proto3" json:"json_bytes,omitempty"`
+	// A task to add when this one becomes dead or expires. Needs the feature "failure_handlers".
+	OnFailure     *FailureHandler `protobuf:"bytes,25,opt,name=on_failure,json=onFailure,proto3,oneof" json:"on_failure,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1003,6 +1005,232 @@ func (x *TaskSpec) GetJsonBytes() bool {
 	return false
 }
 
+func (x *TaskSpec) GetOnFailure() *FailureHandler {
+	if x != nil {
+		return x.OnFailure
+	}
+	return nil
+}
+
+// FailureHandler describes the task that is added, exactly once, each time another one becomes dead
+// or expires. It gets that task's payload, headers, priority and fairness key, and a FailedTask in the
+// header "switchyard-failure". It has no time to live.
+type FailureHandler struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Kind  string                 `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
+	// Empty: the queue in which the task fails. A missing queue is created.
+	Queue string `protobuf:"bytes,2,opt,name=queue,proto3" json:"queue,omitempty"`
+	// As in TaskSpec.
+	MaxAttempts   int32                `protobuf:"varint,3,opt,name=max_attempts,json=maxAttempts,proto3" json:"max_attempts,omitempty"`
+	Retry         *RetryPolicy         `protobuf:"bytes,4,opt,name=retry,proto3" json:"retry,omitempty"`
+	Timeout       *durationpb.Duration `protobuf:"bytes,5,opt,name=timeout,proto3" json:"timeout,omitempty"`
+	LeaseTime     *durationpb.Duration `protobuf:"bytes,6,opt,name=lease_time,json=leaseTime,proto3" json:"lease_time,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FailureHandler) Reset() {
+	*x = FailureHandler{}
+	mi := &file_switchyard_v1_task_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FailureHandler) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FailureHandler) ProtoMessage() {}
+
+func (x *FailureHandler) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_task_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FailureHandler.ProtoReflect.Descriptor instead.
+func (*FailureHandler) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *FailureHandler) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
+func (x *FailureHandler) GetQueue() string {
+	if x != nil {
+		return x.Queue
+	}
+	return ""
+}
+
+func (x *FailureHandler) GetMaxAttempts() int32 {
+	if x != nil {
+		return x.MaxAttempts
+	}
+	return 0
+}
+
+func (x *FailureHandler) GetRetry() *RetryPolicy {
+	if x != nil {
+		return x.Retry
+	}
+	return nil
+}
+
+func (x *FailureHandler) GetTimeout() *durationpb.Duration {
+	if x != nil {
+		return x.Timeout
+	}
+	return nil
+}
+
+func (x *FailureHandler) GetLeaseTime() *durationpb.Duration {
+	if x != nil {
+		return x.LeaseTime
+	}
+	return nil
+}
+
+// FailedTask tells a failure handler what has happened. Its header has it as JSON, without empty fields.
+type FailedTask struct {
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Id       string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Queue    string                 `protobuf:"bytes,2,opt,name=queue,proto3" json:"queue,omitempty"`
+	Kind     string                 `protobuf:"bytes,3,opt,name=kind,proto3" json:"kind,omitempty"`
+	Key      string                 `protobuf:"bytes,4,opt,name=key,proto3" json:"key,omitempty"`
+	Attempts int32                  `protobuf:"varint,5,opt,name=attempts,proto3" json:"attempts,omitempty"`
+	// "failed", "dependency_failed" or "expired".
+	Cause string `protobuf:"bytes,6,opt,name=cause,proto3" json:"cause,omitempty"`
+	// The type, message and stack of the last error, as in TaskError. If no worker has reported one, the
+	// type is "Timeout", "WorkerCrashed", "DependencyFailed" or "Expired".
+	ErrorType    string `protobuf:"bytes,7,opt,name=error_type,json=errorType,proto3" json:"error_type,omitempty"`
+	ErrorMessage string `protobuf:"bytes,8,opt,name=error_message,json=errorMessage,proto3" json:"error_message,omitempty"`
+	ErrorStack   string `protobuf:"bytes,9,opt,name=error_stack,json=errorStack,proto3" json:"error_stack,omitempty"`
+	// The details of the error, if they are JSON.
+	ErrorDetails string `protobuf:"bytes,10,opt,name=error_details,json=errorDetails,proto3" json:"error_details,omitempty"`
+	// For "dependency_failed": the parent or member, if it is known.
+	Dependency    *TaskRef `protobuf:"bytes,11,opt,name=dependency,proto3" json:"dependency,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FailedTask) Reset() {
+	*x = FailedTask{}
+	mi := &file_switchyard_v1_task_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FailedTask) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FailedTask) ProtoMessage() {}
+
+func (x *FailedTask) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_task_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FailedTask.ProtoReflect.Descriptor instead.
+func (*FailedTask) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *FailedTask) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *FailedTask) GetQueue() string {
+	if x != nil {
+		return x.Queue
+	}
+	return ""
+}
+
+func (x *FailedTask) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
+func (x *FailedTask) GetKey() string {
+	if x != nil {
+		return x.Key
+	}
+	return ""
+}
+
+func (x *FailedTask) GetAttempts() int32 {
+	if x != nil {
+		return x.Attempts
+	}
+	return 0
+}
+
+func (x *FailedTask) GetCause() string {
+	if x != nil {
+		return x.Cause
+	}
+	return ""
+}
+
+func (x *FailedTask) GetErrorType() string {
+	if x != nil {
+		return x.ErrorType
+	}
+	return ""
+}
+
+func (x *FailedTask) GetErrorMessage() string {
+	if x != nil {
+		return x.ErrorMessage
+	}
+	return ""
+}
+
+func (x *FailedTask) GetErrorStack() string {
+	if x != nil {
+		return x.ErrorStack
+	}
+	return ""
+}
+
+func (x *FailedTask) GetErrorDetails() string {
+	if x != nil {
+		return x.ErrorDetails
+	}
+	return ""
+}
+
+func (x *FailedTask) GetDependency() *TaskRef {
+	if x != nil {
+		return x.Dependency
+	}
+	return nil
+}
+
 // TaskRef names a task in the same namespace.
 type TaskRef struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1017,7 +1245,7 @@ type TaskRef struct {
 
 func (x *TaskRef) Reset() {
 	*x = TaskRef{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[5]
+	mi := &file_switchyard_v1_task_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1029,7 +1257,7 @@ func (x *TaskRef) String() string {
 func (*TaskRef) ProtoMessage() {}
 
 func (x *TaskRef) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[5]
+	mi := &file_switchyard_v1_task_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1042,7 +1270,7 @@ func (x *TaskRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskRef.ProtoReflect.Descriptor instead.
 func (*TaskRef) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{5}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *TaskRef) GetId() string {
@@ -1088,7 +1316,7 @@ type Unique struct {
 
 func (x *Unique) Reset() {
 	*x = Unique{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[6]
+	mi := &file_switchyard_v1_task_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1100,7 +1328,7 @@ func (x *Unique) String() string {
 func (*Unique) ProtoMessage() {}
 
 func (x *Unique) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[6]
+	mi := &file_switchyard_v1_task_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1113,7 +1341,7 @@ func (x *Unique) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Unique.ProtoReflect.Descriptor instead.
 func (*Unique) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{6}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Unique) GetValue() string {
@@ -1175,7 +1403,7 @@ type ItemError struct {
 
 func (x *ItemError) Reset() {
 	*x = ItemError{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[7]
+	mi := &file_switchyard_v1_task_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1187,7 +1415,7 @@ func (x *ItemError) String() string {
 func (*ItemError) ProtoMessage() {}
 
 func (x *ItemError) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[7]
+	mi := &file_switchyard_v1_task_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1200,7 +1428,7 @@ func (x *ItemError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ItemError.ProtoReflect.Descriptor instead.
 func (*ItemError) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{7}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ItemError) GetCode() int32 {
@@ -1245,7 +1473,7 @@ type AddTasksRequest struct {
 
 func (x *AddTasksRequest) Reset() {
 	*x = AddTasksRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[8]
+	mi := &file_switchyard_v1_task_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1257,7 +1485,7 @@ func (x *AddTasksRequest) String() string {
 func (*AddTasksRequest) ProtoMessage() {}
 
 func (x *AddTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[8]
+	mi := &file_switchyard_v1_task_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1270,7 +1498,7 @@ func (x *AddTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddTasksRequest.ProtoReflect.Descriptor instead.
 func (*AddTasksRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{8}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *AddTasksRequest) GetNamespace() string {
@@ -1311,7 +1539,7 @@ type AddTasksResponse struct {
 
 func (x *AddTasksResponse) Reset() {
 	*x = AddTasksResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[9]
+	mi := &file_switchyard_v1_task_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1323,7 +1551,7 @@ func (x *AddTasksResponse) String() string {
 func (*AddTasksResponse) ProtoMessage() {}
 
 func (x *AddTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[9]
+	mi := &file_switchyard_v1_task_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1336,7 +1564,7 @@ func (x *AddTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddTasksResponse.ProtoReflect.Descriptor instead.
 func (*AddTasksResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{9}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *AddTasksResponse) GetResults() []*AddTasksResponse_Result {
@@ -1366,7 +1594,7 @@ type NodeHint struct {
 
 func (x *NodeHint) Reset() {
 	*x = NodeHint{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[10]
+	mi := &file_switchyard_v1_task_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1378,7 +1606,7 @@ func (x *NodeHint) String() string {
 func (*NodeHint) ProtoMessage() {}
 
 func (x *NodeHint) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[10]
+	mi := &file_switchyard_v1_task_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1391,7 +1619,7 @@ func (x *NodeHint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeHint.ProtoReflect.Descriptor instead.
 func (*NodeHint) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{10}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *NodeHint) GetOwners() []string {
@@ -1440,14 +1668,16 @@ type PollTasksRequest struct {
 	// The tasks are completed at once, but the answer comes only when the poll ends, so its wait is cut to 1 s.
 	// If the call fails, they may or may not be completed. A poll has room for 4 KiB of them. Needs the
 	// feature "complete_and_poll".
-	Complete      *CompleteTasksRequest `protobuf:"bytes,14,opt,name=complete,proto3,oneof" json:"complete,omitempty"`
+	Complete *CompleteTasksRequest `protobuf:"bytes,14,opt,name=complete,proto3,oneof" json:"complete,omitempty"`
+	// The worker honours suspect and alone in LeasedTask. Without the feature "suspects", this has no effect.
+	Isolates      bool `protobuf:"varint,15,opt,name=isolates,proto3" json:"isolates,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *PollTasksRequest) Reset() {
 	*x = PollTasksRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[11]
+	mi := &file_switchyard_v1_task_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1459,7 +1689,7 @@ func (x *PollTasksRequest) String() string {
 func (*PollTasksRequest) ProtoMessage() {}
 
 func (x *PollTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[11]
+	mi := &file_switchyard_v1_task_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1472,7 +1702,7 @@ func (x *PollTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PollTasksRequest.ProtoReflect.Descriptor instead.
 func (*PollTasksRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{11}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *PollTasksRequest) GetNamespace() string {
@@ -1573,6 +1803,13 @@ func (x *PollTasksRequest) GetComplete() *CompleteTasksRequest {
 	return nil
 }
 
+func (x *PollTasksRequest) GetIsolates() bool {
+	if x != nil {
+		return x.Isolates
+	}
+	return false
+}
+
 // LeasedTask is a task that a worker holds until lease_deadline.
 type LeasedTask struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
@@ -1604,14 +1841,23 @@ type LeasedTask struct {
 	// The tasks that it has waited for. AwaitTasks returns their results.
 	After []*TaskRef `protobuf:"bytes,18,rep,name=after,proto3" json:"after,omitempty"`
 	// As it was added.
-	JsonBytes     *bool `protobuf:"varint,19,opt,name=json_bytes,json=jsonBytes,proto3,oneof" json:"json_bytes,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	JsonBytes *bool `protobuf:"varint,19,opt,name=json_bytes,json=jsonBytes,proto3,oneof" json:"json_bytes,omitempty"`
+	// For a poll with isolates: an attempt has ended without a word from its worker, so the task may have
+	// crashed that worker. Suspects should not all start together again.
+	Suspect *bool `protobuf:"varint,20,opt,name=suspect,proto3,oneof" json:"suspect,omitempty"`
+	// The suspect has lost two attempts in this way, or has only this one left. It must run alone, after an
+	// extension with begin. Until then its timeout does not run, and if the lease expires, the attempt does not count.
+	Alone *bool `protobuf:"varint,21,opt,name=alone,proto3,oneof" json:"alone,omitempty"`
+	// The task has waited for tasks that after does not list: the members of a batch, or the parents that it
+	// had in another queue.
+	AfterIncomplete *bool `protobuf:"varint,22,opt,name=after_incomplete,json=afterIncomplete,proto3,oneof" json:"after_incomplete,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *LeasedTask) Reset() {
 	*x = LeasedTask{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[12]
+	mi := &file_switchyard_v1_task_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1623,7 +1869,7 @@ func (x *LeasedTask) String() string {
 func (*LeasedTask) ProtoMessage() {}
 
 func (x *LeasedTask) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[12]
+	mi := &file_switchyard_v1_task_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1636,7 +1882,7 @@ func (x *LeasedTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeasedTask.ProtoReflect.Descriptor instead.
 func (*LeasedTask) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{12}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *LeasedTask) GetId() string {
@@ -1772,6 +2018,27 @@ func (x *LeasedTask) GetJsonBytes() bool {
 	return false
 }
 
+func (x *LeasedTask) GetSuspect() bool {
+	if x != nil && x.Suspect != nil {
+		return *x.Suspect
+	}
+	return false
+}
+
+func (x *LeasedTask) GetAlone() bool {
+	if x != nil && x.Alone != nil {
+		return *x.Alone
+	}
+	return false
+}
+
+func (x *LeasedTask) GetAfterIncomplete() bool {
+	if x != nil && x.AfterIncomplete != nil {
+		return *x.AfterIncomplete
+	}
+	return false
+}
+
 type PollTasksResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Tasks []*LeasedTask          `protobuf:"bytes,1,rep,name=tasks,proto3" json:"tasks,omitempty"`
@@ -1787,7 +2054,7 @@ type PollTasksResponse struct {
 
 func (x *PollTasksResponse) Reset() {
 	*x = PollTasksResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[13]
+	mi := &file_switchyard_v1_task_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1799,7 +2066,7 @@ func (x *PollTasksResponse) String() string {
 func (*PollTasksResponse) ProtoMessage() {}
 
 func (x *PollTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[13]
+	mi := &file_switchyard_v1_task_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1812,7 +2079,7 @@ func (x *PollTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PollTasksResponse.ProtoReflect.Descriptor instead.
 func (*PollTasksResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{13}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *PollTasksResponse) GetTasks() []*LeasedTask {
@@ -1853,7 +2120,7 @@ type ItemResult struct {
 
 func (x *ItemResult) Reset() {
 	*x = ItemResult{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[14]
+	mi := &file_switchyard_v1_task_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1865,7 +2132,7 @@ func (x *ItemResult) String() string {
 func (*ItemResult) ProtoMessage() {}
 
 func (x *ItemResult) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[14]
+	mi := &file_switchyard_v1_task_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1878,7 +2145,7 @@ func (x *ItemResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ItemResult.ProtoReflect.Descriptor instead.
 func (*ItemResult) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{14}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ItemResult) GetError() *ItemError {
@@ -1905,7 +2172,7 @@ type CompleteTasksRequest struct {
 
 func (x *CompleteTasksRequest) Reset() {
 	*x = CompleteTasksRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[15]
+	mi := &file_switchyard_v1_task_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1917,7 +2184,7 @@ func (x *CompleteTasksRequest) String() string {
 func (*CompleteTasksRequest) ProtoMessage() {}
 
 func (x *CompleteTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[15]
+	mi := &file_switchyard_v1_task_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1930,7 +2197,7 @@ func (x *CompleteTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CompleteTasksRequest.ProtoReflect.Descriptor instead.
 func (*CompleteTasksRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{15}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *CompleteTasksRequest) GetNamespace() string {
@@ -1977,7 +2244,7 @@ type CompleteTasksResponse struct {
 
 func (x *CompleteTasksResponse) Reset() {
 	*x = CompleteTasksResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[16]
+	mi := &file_switchyard_v1_task_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1989,7 +2256,7 @@ func (x *CompleteTasksResponse) String() string {
 func (*CompleteTasksResponse) ProtoMessage() {}
 
 func (x *CompleteTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[16]
+	mi := &file_switchyard_v1_task_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2002,7 +2269,7 @@ func (x *CompleteTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CompleteTasksResponse.ProtoReflect.Descriptor instead.
 func (*CompleteTasksResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{16}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *CompleteTasksResponse) GetResults() []*ItemResult {
@@ -2023,7 +2290,7 @@ type FailTasksRequest struct {
 
 func (x *FailTasksRequest) Reset() {
 	*x = FailTasksRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[17]
+	mi := &file_switchyard_v1_task_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2035,7 +2302,7 @@ func (x *FailTasksRequest) String() string {
 func (*FailTasksRequest) ProtoMessage() {}
 
 func (x *FailTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[17]
+	mi := &file_switchyard_v1_task_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2048,7 +2315,7 @@ func (x *FailTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailTasksRequest.ProtoReflect.Descriptor instead.
 func (*FailTasksRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{17}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *FailTasksRequest) GetNamespace() string {
@@ -2081,7 +2348,7 @@ type FailTasksResponse struct {
 
 func (x *FailTasksResponse) Reset() {
 	*x = FailTasksResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[18]
+	mi := &file_switchyard_v1_task_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2093,7 +2360,7 @@ func (x *FailTasksResponse) String() string {
 func (*FailTasksResponse) ProtoMessage() {}
 
 func (x *FailTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[18]
+	mi := &file_switchyard_v1_task_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2106,7 +2373,7 @@ func (x *FailTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailTasksResponse.ProtoReflect.Descriptor instead.
 func (*FailTasksResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{18}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *FailTasksResponse) GetResults() []*FailTasksResponse_Result {
@@ -2127,7 +2394,7 @@ type ExtendLeasesRequest struct {
 
 func (x *ExtendLeasesRequest) Reset() {
 	*x = ExtendLeasesRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[19]
+	mi := &file_switchyard_v1_task_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2139,7 +2406,7 @@ func (x *ExtendLeasesRequest) String() string {
 func (*ExtendLeasesRequest) ProtoMessage() {}
 
 func (x *ExtendLeasesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[19]
+	mi := &file_switchyard_v1_task_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2152,7 +2419,7 @@ func (x *ExtendLeasesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExtendLeasesRequest.ProtoReflect.Descriptor instead.
 func (*ExtendLeasesRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{19}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ExtendLeasesRequest) GetNamespace() string {
@@ -2185,7 +2452,7 @@ type ExtendLeasesResponse struct {
 
 func (x *ExtendLeasesResponse) Reset() {
 	*x = ExtendLeasesResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[20]
+	mi := &file_switchyard_v1_task_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2197,7 +2464,7 @@ func (x *ExtendLeasesResponse) String() string {
 func (*ExtendLeasesResponse) ProtoMessage() {}
 
 func (x *ExtendLeasesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[20]
+	mi := &file_switchyard_v1_task_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2210,7 +2477,7 @@ func (x *ExtendLeasesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExtendLeasesResponse.ProtoReflect.Descriptor instead.
 func (*ExtendLeasesResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{20}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ExtendLeasesResponse) GetResults() []*ExtendLeasesResponse_Result {
@@ -2233,7 +2500,7 @@ type ReleaseTasksRequest struct {
 
 func (x *ReleaseTasksRequest) Reset() {
 	*x = ReleaseTasksRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[21]
+	mi := &file_switchyard_v1_task_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2245,7 +2512,7 @@ func (x *ReleaseTasksRequest) String() string {
 func (*ReleaseTasksRequest) ProtoMessage() {}
 
 func (x *ReleaseTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[21]
+	mi := &file_switchyard_v1_task_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2258,7 +2525,7 @@ func (x *ReleaseTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseTasksRequest.ProtoReflect.Descriptor instead.
 func (*ReleaseTasksRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{21}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ReleaseTasksRequest) GetNamespace() string {
@@ -2298,7 +2565,7 @@ type ReleaseTasksResponse struct {
 
 func (x *ReleaseTasksResponse) Reset() {
 	*x = ReleaseTasksResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[22]
+	mi := &file_switchyard_v1_task_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2310,7 +2577,7 @@ func (x *ReleaseTasksResponse) String() string {
 func (*ReleaseTasksResponse) ProtoMessage() {}
 
 func (x *ReleaseTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[22]
+	mi := &file_switchyard_v1_task_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2323,7 +2590,7 @@ func (x *ReleaseTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseTasksResponse.ProtoReflect.Descriptor instead.
 func (*ReleaseTasksResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{22}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ReleaseTasksResponse) GetResults() []*ItemResult {
@@ -2344,7 +2611,7 @@ type ReportProgressRequest struct {
 
 func (x *ReportProgressRequest) Reset() {
 	*x = ReportProgressRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[23]
+	mi := &file_switchyard_v1_task_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2356,7 +2623,7 @@ func (x *ReportProgressRequest) String() string {
 func (*ReportProgressRequest) ProtoMessage() {}
 
 func (x *ReportProgressRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[23]
+	mi := &file_switchyard_v1_task_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2369,7 +2636,7 @@ func (x *ReportProgressRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportProgressRequest.ProtoReflect.Descriptor instead.
 func (*ReportProgressRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{23}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ReportProgressRequest) GetNamespace() string {
@@ -2402,7 +2669,7 @@ type ReportProgressResponse struct {
 
 func (x *ReportProgressResponse) Reset() {
 	*x = ReportProgressResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[24]
+	mi := &file_switchyard_v1_task_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2414,7 +2681,7 @@ func (x *ReportProgressResponse) String() string {
 func (*ReportProgressResponse) ProtoMessage() {}
 
 func (x *ReportProgressResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[24]
+	mi := &file_switchyard_v1_task_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2427,7 +2694,7 @@ func (x *ReportProgressResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportProgressResponse.ProtoReflect.Descriptor instead.
 func (*ReportProgressResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{24}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ReportProgressResponse) GetResults() []*ItemResult {
@@ -2450,7 +2717,7 @@ type WatchLeasesRequest struct {
 
 func (x *WatchLeasesRequest) Reset() {
 	*x = WatchLeasesRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[25]
+	mi := &file_switchyard_v1_task_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2462,7 +2729,7 @@ func (x *WatchLeasesRequest) String() string {
 func (*WatchLeasesRequest) ProtoMessage() {}
 
 func (x *WatchLeasesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[25]
+	mi := &file_switchyard_v1_task_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2475,7 +2742,7 @@ func (x *WatchLeasesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchLeasesRequest.ProtoReflect.Descriptor instead.
 func (*WatchLeasesRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{25}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *WatchLeasesRequest) GetNamespace() string {
@@ -2516,7 +2783,7 @@ type WatchLeasesResponse struct {
 
 func (x *WatchLeasesResponse) Reset() {
 	*x = WatchLeasesResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[26]
+	mi := &file_switchyard_v1_task_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2528,7 +2795,7 @@ func (x *WatchLeasesResponse) String() string {
 func (*WatchLeasesResponse) ProtoMessage() {}
 
 func (x *WatchLeasesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[26]
+	mi := &file_switchyard_v1_task_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2541,7 +2808,7 @@ func (x *WatchLeasesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchLeasesResponse.ProtoReflect.Descriptor instead.
 func (*WatchLeasesResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{26}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *WatchLeasesResponse) GetResults() []*ItemResult {
@@ -2568,7 +2835,7 @@ type AwaitTasksRequest struct {
 
 func (x *AwaitTasksRequest) Reset() {
 	*x = AwaitTasksRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[27]
+	mi := &file_switchyard_v1_task_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2580,7 +2847,7 @@ func (x *AwaitTasksRequest) String() string {
 func (*AwaitTasksRequest) ProtoMessage() {}
 
 func (x *AwaitTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[27]
+	mi := &file_switchyard_v1_task_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2593,7 +2860,7 @@ func (x *AwaitTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitTasksRequest.ProtoReflect.Descriptor instead.
 func (*AwaitTasksRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{27}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *AwaitTasksRequest) GetNamespace() string {
@@ -2647,7 +2914,7 @@ type AwaitTasksResponse struct {
 
 func (x *AwaitTasksResponse) Reset() {
 	*x = AwaitTasksResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[28]
+	mi := &file_switchyard_v1_task_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2659,7 +2926,7 @@ func (x *AwaitTasksResponse) String() string {
 func (*AwaitTasksResponse) ProtoMessage() {}
 
 func (x *AwaitTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[28]
+	mi := &file_switchyard_v1_task_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2672,7 +2939,7 @@ func (x *AwaitTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitTasksResponse.ProtoReflect.Descriptor instead.
 func (*AwaitTasksResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{28}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *AwaitTasksResponse) GetResults() []*AwaitTasksResponse_Result {
@@ -2695,7 +2962,7 @@ type AddAndAwaitRequest struct {
 
 func (x *AddAndAwaitRequest) Reset() {
 	*x = AddAndAwaitRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[29]
+	mi := &file_switchyard_v1_task_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2707,7 +2974,7 @@ func (x *AddAndAwaitRequest) String() string {
 func (*AddAndAwaitRequest) ProtoMessage() {}
 
 func (x *AddAndAwaitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[29]
+	mi := &file_switchyard_v1_task_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2720,7 +2987,7 @@ func (x *AddAndAwaitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddAndAwaitRequest.ProtoReflect.Descriptor instead.
 func (*AddAndAwaitRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{29}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *AddAndAwaitRequest) GetNamespace() string {
@@ -2766,7 +3033,7 @@ type AddAndAwaitResponse struct {
 
 func (x *AddAndAwaitResponse) Reset() {
 	*x = AddAndAwaitResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[30]
+	mi := &file_switchyard_v1_task_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2778,7 +3045,7 @@ func (x *AddAndAwaitResponse) String() string {
 func (*AddAndAwaitResponse) ProtoMessage() {}
 
 func (x *AddAndAwaitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[30]
+	mi := &file_switchyard_v1_task_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2791,7 +3058,7 @@ func (x *AddAndAwaitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddAndAwaitResponse.ProtoReflect.Descriptor instead.
 func (*AddAndAwaitResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{30}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *AddAndAwaitResponse) GetTask() *Task {
@@ -2844,7 +3111,7 @@ type RerunTaskRequest struct {
 
 func (x *RerunTaskRequest) Reset() {
 	*x = RerunTaskRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[31]
+	mi := &file_switchyard_v1_task_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2856,7 +3123,7 @@ func (x *RerunTaskRequest) String() string {
 func (*RerunTaskRequest) ProtoMessage() {}
 
 func (x *RerunTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[31]
+	mi := &file_switchyard_v1_task_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2869,7 +3136,7 @@ func (x *RerunTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RerunTaskRequest.ProtoReflect.Descriptor instead.
 func (*RerunTaskRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{31}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *RerunTaskRequest) GetNamespace() string {
@@ -2917,7 +3184,7 @@ type RerunTaskResponse struct {
 
 func (x *RerunTaskResponse) Reset() {
 	*x = RerunTaskResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[32]
+	mi := &file_switchyard_v1_task_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2929,7 +3196,7 @@ func (x *RerunTaskResponse) String() string {
 func (*RerunTaskResponse) ProtoMessage() {}
 
 func (x *RerunTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[32]
+	mi := &file_switchyard_v1_task_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2942,7 +3209,7 @@ func (x *RerunTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RerunTaskResponse.ProtoReflect.Descriptor instead.
 func (*RerunTaskResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{32}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *RerunTaskResponse) GetId() string {
@@ -2974,7 +3241,7 @@ type Attempt struct {
 
 func (x *Attempt) Reset() {
 	*x = Attempt{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[33]
+	mi := &file_switchyard_v1_task_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2986,7 +3253,7 @@ func (x *Attempt) String() string {
 func (*Attempt) ProtoMessage() {}
 
 func (x *Attempt) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[33]
+	mi := &file_switchyard_v1_task_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2999,7 +3266,7 @@ func (x *Attempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attempt.ProtoReflect.Descriptor instead.
 func (*Attempt) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{33}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Attempt) GetNumber() int32 {
@@ -3150,13 +3417,15 @@ type Task struct {
 	// For MOVED, if the task has died: the queue that its dead letter went to. AwaitTasks sets it also for
 	// a DEAD task whose queue has one. Lists do not have it.
 	DeadLetterQueue string `protobuf:"bytes,51,opt,name=dead_letter_queue,json=deadLetterQueue,proto3" json:"dead_letter_queue,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// One of the task's own settings; see lease_time.
+	OnFailure     *FailureHandler `protobuf:"bytes,52,opt,name=on_failure,json=onFailure,proto3,oneof" json:"on_failure,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Task) Reset() {
 	*x = Task{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[34]
+	mi := &file_switchyard_v1_task_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3168,7 +3437,7 @@ func (x *Task) String() string {
 func (*Task) ProtoMessage() {}
 
 func (x *Task) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[34]
+	mi := &file_switchyard_v1_task_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3181,7 +3450,7 @@ func (x *Task) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Task.ProtoReflect.Descriptor instead.
 func (*Task) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{34}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Task) GetId() string {
@@ -3541,6 +3810,13 @@ func (x *Task) GetDeadLetterQueue() string {
 	return ""
 }
 
+func (x *Task) GetOnFailure() *FailureHandler {
+	if x != nil {
+		return x.OnFailure
+	}
+	return nil
+}
+
 // Death says where and why a task died.
 type Death struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -3559,7 +3835,7 @@ type Death struct {
 
 func (x *Death) Reset() {
 	*x = Death{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[35]
+	mi := &file_switchyard_v1_task_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3571,7 +3847,7 @@ func (x *Death) String() string {
 func (*Death) ProtoMessage() {}
 
 func (x *Death) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[35]
+	mi := &file_switchyard_v1_task_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3584,7 +3860,7 @@ func (x *Death) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Death.ProtoReflect.Descriptor instead.
 func (*Death) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{35}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Death) GetQueue() string {
@@ -3635,7 +3911,7 @@ type GetTaskRequest struct {
 
 func (x *GetTaskRequest) Reset() {
 	*x = GetTaskRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[36]
+	mi := &file_switchyard_v1_task_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3647,7 +3923,7 @@ func (x *GetTaskRequest) String() string {
 func (*GetTaskRequest) ProtoMessage() {}
 
 func (x *GetTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[36]
+	mi := &file_switchyard_v1_task_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3660,7 +3936,7 @@ func (x *GetTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetTaskRequest.ProtoReflect.Descriptor instead.
 func (*GetTaskRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{36}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *GetTaskRequest) GetNamespace() string {
@@ -3700,7 +3976,7 @@ type GetTaskResponse struct {
 
 func (x *GetTaskResponse) Reset() {
 	*x = GetTaskResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[37]
+	mi := &file_switchyard_v1_task_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3712,7 +3988,7 @@ func (x *GetTaskResponse) String() string {
 func (*GetTaskResponse) ProtoMessage() {}
 
 func (x *GetTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[37]
+	mi := &file_switchyard_v1_task_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3725,7 +4001,7 @@ func (x *GetTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetTaskResponse.ProtoReflect.Descriptor instead.
 func (*GetTaskResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{37}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *GetTaskResponse) GetTask() *Task {
@@ -3778,7 +4054,7 @@ type TaskFilter struct {
 
 func (x *TaskFilter) Reset() {
 	*x = TaskFilter{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[38]
+	mi := &file_switchyard_v1_task_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3790,7 +4066,7 @@ func (x *TaskFilter) String() string {
 func (*TaskFilter) ProtoMessage() {}
 
 func (x *TaskFilter) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[38]
+	mi := &file_switchyard_v1_task_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3803,7 +4079,7 @@ func (x *TaskFilter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskFilter.ProtoReflect.Descriptor instead.
 func (*TaskFilter) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{38}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *TaskFilter) GetStates() []TaskState {
@@ -3935,7 +4211,7 @@ type ListTasksRequest struct {
 
 func (x *ListTasksRequest) Reset() {
 	*x = ListTasksRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[39]
+	mi := &file_switchyard_v1_task_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3947,7 +4223,7 @@ func (x *ListTasksRequest) String() string {
 func (*ListTasksRequest) ProtoMessage() {}
 
 func (x *ListTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[39]
+	mi := &file_switchyard_v1_task_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3960,7 +4236,7 @@ func (x *ListTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTasksRequest.ProtoReflect.Descriptor instead.
 func (*ListTasksRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{39}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *ListTasksRequest) GetNamespace() string {
@@ -4037,7 +4313,7 @@ type ListTasksResponse struct {
 
 func (x *ListTasksResponse) Reset() {
 	*x = ListTasksResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[40]
+	mi := &file_switchyard_v1_task_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4049,7 +4325,7 @@ func (x *ListTasksResponse) String() string {
 func (*ListTasksResponse) ProtoMessage() {}
 
 func (x *ListTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[40]
+	mi := &file_switchyard_v1_task_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4062,7 +4338,7 @@ func (x *ListTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTasksResponse.ProtoReflect.Descriptor instead.
 func (*ListTasksResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{40}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *ListTasksResponse) GetTasks() []*Task {
@@ -4115,7 +4391,7 @@ type ExplainTaskRequest struct {
 
 func (x *ExplainTaskRequest) Reset() {
 	*x = ExplainTaskRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[41]
+	mi := &file_switchyard_v1_task_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4127,7 +4403,7 @@ func (x *ExplainTaskRequest) String() string {
 func (*ExplainTaskRequest) ProtoMessage() {}
 
 func (x *ExplainTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[41]
+	mi := &file_switchyard_v1_task_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4140,7 +4416,7 @@ func (x *ExplainTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainTaskRequest.ProtoReflect.Descriptor instead.
 func (*ExplainTaskRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{41}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *ExplainTaskRequest) GetNamespace() string {
@@ -4199,7 +4475,7 @@ type ExplainTaskResponse struct {
 
 func (x *ExplainTaskResponse) Reset() {
 	*x = ExplainTaskResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[42]
+	mi := &file_switchyard_v1_task_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4211,7 +4487,7 @@ func (x *ExplainTaskResponse) String() string {
 func (*ExplainTaskResponse) ProtoMessage() {}
 
 func (x *ExplainTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[42]
+	mi := &file_switchyard_v1_task_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4224,7 +4500,7 @@ func (x *ExplainTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainTaskResponse.ProtoReflect.Descriptor instead.
 func (*ExplainTaskResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{42}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *ExplainTaskResponse) GetState() TaskState {
@@ -4292,7 +4568,7 @@ type RescheduleTaskRequest struct {
 
 func (x *RescheduleTaskRequest) Reset() {
 	*x = RescheduleTaskRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[43]
+	mi := &file_switchyard_v1_task_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4304,7 +4580,7 @@ func (x *RescheduleTaskRequest) String() string {
 func (*RescheduleTaskRequest) ProtoMessage() {}
 
 func (x *RescheduleTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[43]
+	mi := &file_switchyard_v1_task_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4317,7 +4593,7 @@ func (x *RescheduleTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RescheduleTaskRequest.ProtoReflect.Descriptor instead.
 func (*RescheduleTaskRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{43}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *RescheduleTaskRequest) GetNamespace() string {
@@ -4372,7 +4648,7 @@ type RescheduleTaskResponse struct {
 
 func (x *RescheduleTaskResponse) Reset() {
 	*x = RescheduleTaskResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[44]
+	mi := &file_switchyard_v1_task_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4384,7 +4660,7 @@ func (x *RescheduleTaskResponse) String() string {
 func (*RescheduleTaskResponse) ProtoMessage() {}
 
 func (x *RescheduleTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[44]
+	mi := &file_switchyard_v1_task_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4397,7 +4673,7 @@ func (x *RescheduleTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RescheduleTaskResponse.ProtoReflect.Descriptor instead.
 func (*RescheduleTaskResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{44}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *RescheduleTaskResponse) GetState() TaskState {
@@ -4420,7 +4696,7 @@ type CancelTaskRequest struct {
 
 func (x *CancelTaskRequest) Reset() {
 	*x = CancelTaskRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[45]
+	mi := &file_switchyard_v1_task_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4432,7 +4708,7 @@ func (x *CancelTaskRequest) String() string {
 func (*CancelTaskRequest) ProtoMessage() {}
 
 func (x *CancelTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[45]
+	mi := &file_switchyard_v1_task_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4445,7 +4721,7 @@ func (x *CancelTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelTaskRequest.ProtoReflect.Descriptor instead.
 func (*CancelTaskRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{45}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *CancelTaskRequest) GetNamespace() string {
@@ -4486,7 +4762,7 @@ type CancelTaskResponse struct {
 
 func (x *CancelTaskResponse) Reset() {
 	*x = CancelTaskResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[46]
+	mi := &file_switchyard_v1_task_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4498,7 +4774,7 @@ func (x *CancelTaskResponse) String() string {
 func (*CancelTaskResponse) ProtoMessage() {}
 
 func (x *CancelTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[46]
+	mi := &file_switchyard_v1_task_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4511,7 +4787,7 @@ func (x *CancelTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelTaskResponse.ProtoReflect.Descriptor instead.
 func (*CancelTaskResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{46}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *CancelTaskResponse) GetState() TaskState {
@@ -4536,7 +4812,7 @@ type CloseBatchRequest struct {
 
 func (x *CloseBatchRequest) Reset() {
 	*x = CloseBatchRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[47]
+	mi := &file_switchyard_v1_task_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4548,7 +4824,7 @@ func (x *CloseBatchRequest) String() string {
 func (*CloseBatchRequest) ProtoMessage() {}
 
 func (x *CloseBatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[47]
+	mi := &file_switchyard_v1_task_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4561,7 +4837,7 @@ func (x *CloseBatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloseBatchRequest.ProtoReflect.Descriptor instead.
 func (*CloseBatchRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{47}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *CloseBatchRequest) GetNamespace() string {
@@ -4607,7 +4883,7 @@ type CloseBatchResponse struct {
 
 func (x *CloseBatchResponse) Reset() {
 	*x = CloseBatchResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[48]
+	mi := &file_switchyard_v1_task_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4619,7 +4895,7 @@ func (x *CloseBatchResponse) String() string {
 func (*CloseBatchResponse) ProtoMessage() {}
 
 func (x *CloseBatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[48]
+	mi := &file_switchyard_v1_task_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4632,7 +4908,7 @@ func (x *CloseBatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloseBatchResponse.ProtoReflect.Descriptor instead.
 func (*CloseBatchResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{48}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{50}
 }
 
 type AddTasksResponse_Result struct {
@@ -4655,7 +4931,7 @@ type AddTasksResponse_Result struct {
 
 func (x *AddTasksResponse_Result) Reset() {
 	*x = AddTasksResponse_Result{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[50]
+	mi := &file_switchyard_v1_task_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4667,7 +4943,7 @@ func (x *AddTasksResponse_Result) String() string {
 func (*AddTasksResponse_Result) ProtoMessage() {}
 
 func (x *AddTasksResponse_Result) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[50]
+	mi := &file_switchyard_v1_task_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4680,7 +4956,7 @@ func (x *AddTasksResponse_Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddTasksResponse_Result.ProtoReflect.Descriptor instead.
 func (*AddTasksResponse_Result) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{9, 0}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{11, 0}
 }
 
 func (x *AddTasksResponse_Result) GetId() string {
@@ -4743,7 +5019,7 @@ type FailTasksRequest_Failure struct {
 
 func (x *FailTasksRequest_Failure) Reset() {
 	*x = FailTasksRequest_Failure{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[52]
+	mi := &file_switchyard_v1_task_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4755,7 +5031,7 @@ func (x *FailTasksRequest_Failure) String() string {
 func (*FailTasksRequest_Failure) ProtoMessage() {}
 
 func (x *FailTasksRequest_Failure) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[52]
+	mi := &file_switchyard_v1_task_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4768,7 +5044,7 @@ func (x *FailTasksRequest_Failure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailTasksRequest_Failure.ProtoReflect.Descriptor instead.
 func (*FailTasksRequest_Failure) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{17, 0}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{19, 0}
 }
 
 func (x *FailTasksRequest_Failure) GetLeaseToken() []byte {
@@ -4819,7 +5095,7 @@ type FailTasksResponse_Result struct {
 
 func (x *FailTasksResponse_Result) Reset() {
 	*x = FailTasksResponse_Result{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[53]
+	mi := &file_switchyard_v1_task_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4831,7 +5107,7 @@ func (x *FailTasksResponse_Result) String() string {
 func (*FailTasksResponse_Result) ProtoMessage() {}
 
 func (x *FailTasksResponse_Result) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[53]
+	mi := &file_switchyard_v1_task_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4844,7 +5120,7 @@ func (x *FailTasksResponse_Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailTasksResponse_Result.ProtoReflect.Descriptor instead.
 func (*FailTasksResponse_Result) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{18, 0}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{20, 0}
 }
 
 func (x *FailTasksResponse_Result) GetState() TaskState {
@@ -4872,14 +5148,16 @@ type ExtendLeasesRequest_Extension struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	LeaseToken []byte                 `protobuf:"bytes,1,opt,name=lease_token,json=leaseToken,proto3" json:"lease_token,omitempty"`
 	// Starts now. Empty: the lease time with which the task was leased.
-	LeaseTime     *durationpb.Duration `protobuf:"bytes,2,opt,name=lease_time,json=leaseTime,proto3" json:"lease_time,omitempty"`
+	LeaseTime *durationpb.Duration `protobuf:"bytes,2,opt,name=lease_time,json=leaseTime,proto3" json:"lease_time,omitempty"`
+	// The attempt of a task with alone begins now. For any other lease, this has no effect.
+	Begin         bool `protobuf:"varint,3,opt,name=begin,proto3" json:"begin,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ExtendLeasesRequest_Extension) Reset() {
 	*x = ExtendLeasesRequest_Extension{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[54]
+	mi := &file_switchyard_v1_task_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4891,7 +5169,7 @@ func (x *ExtendLeasesRequest_Extension) String() string {
 func (*ExtendLeasesRequest_Extension) ProtoMessage() {}
 
 func (x *ExtendLeasesRequest_Extension) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[54]
+	mi := &file_switchyard_v1_task_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4904,7 +5182,7 @@ func (x *ExtendLeasesRequest_Extension) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExtendLeasesRequest_Extension.ProtoReflect.Descriptor instead.
 func (*ExtendLeasesRequest_Extension) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{19, 0}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{21, 0}
 }
 
 func (x *ExtendLeasesRequest_Extension) GetLeaseToken() []byte {
@@ -4921,6 +5199,13 @@ func (x *ExtendLeasesRequest_Extension) GetLeaseTime() *durationpb.Duration {
 	return nil
 }
 
+func (x *ExtendLeasesRequest_Extension) GetBegin() bool {
+	if x != nil {
+		return x.Begin
+	}
+	return false
+}
+
 type ExtendLeasesResponse_Result struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	LeaseDeadline *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=lease_deadline,json=leaseDeadline,proto3" json:"lease_deadline,omitempty"`
@@ -4931,7 +5216,7 @@ type ExtendLeasesResponse_Result struct {
 
 func (x *ExtendLeasesResponse_Result) Reset() {
 	*x = ExtendLeasesResponse_Result{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[55]
+	mi := &file_switchyard_v1_task_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4943,7 +5228,7 @@ func (x *ExtendLeasesResponse_Result) String() string {
 func (*ExtendLeasesResponse_Result) ProtoMessage() {}
 
 func (x *ExtendLeasesResponse_Result) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[55]
+	mi := &file_switchyard_v1_task_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4956,7 +5241,7 @@ func (x *ExtendLeasesResponse_Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExtendLeasesResponse_Result.ProtoReflect.Descriptor instead.
 func (*ExtendLeasesResponse_Result) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{20, 0}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{22, 0}
 }
 
 func (x *ExtendLeasesResponse_Result) GetLeaseDeadline() *timestamppb.Timestamp {
@@ -4987,7 +5272,7 @@ type ReportProgressRequest_Report struct {
 
 func (x *ReportProgressRequest_Report) Reset() {
 	*x = ReportProgressRequest_Report{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[56]
+	mi := &file_switchyard_v1_task_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4999,7 +5284,7 @@ func (x *ReportProgressRequest_Report) String() string {
 func (*ReportProgressRequest_Report) ProtoMessage() {}
 
 func (x *ReportProgressRequest_Report) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[56]
+	mi := &file_switchyard_v1_task_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5012,7 +5297,7 @@ func (x *ReportProgressRequest_Report) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportProgressRequest_Report.ProtoReflect.Descriptor instead.
 func (*ReportProgressRequest_Report) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{23, 0}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{25, 0}
 }
 
 func (x *ReportProgressRequest_Report) GetLeaseToken() []byte {
@@ -5049,7 +5334,7 @@ type AwaitTasksRequest_Item struct {
 
 func (x *AwaitTasksRequest_Item) Reset() {
 	*x = AwaitTasksRequest_Item{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[57]
+	mi := &file_switchyard_v1_task_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5061,7 +5346,7 @@ func (x *AwaitTasksRequest_Item) String() string {
 func (*AwaitTasksRequest_Item) ProtoMessage() {}
 
 func (x *AwaitTasksRequest_Item) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[57]
+	mi := &file_switchyard_v1_task_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5074,7 +5359,7 @@ func (x *AwaitTasksRequest_Item) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitTasksRequest_Item.ProtoReflect.Descriptor instead.
 func (*AwaitTasksRequest_Item) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{27, 0}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{29, 0}
 }
 
 func (x *AwaitTasksRequest_Item) GetId() string {
@@ -5114,7 +5399,7 @@ type AwaitTasksResponse_Result struct {
 
 func (x *AwaitTasksResponse_Result) Reset() {
 	*x = AwaitTasksResponse_Result{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[58]
+	mi := &file_switchyard_v1_task_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5126,7 +5411,7 @@ func (x *AwaitTasksResponse_Result) String() string {
 func (*AwaitTasksResponse_Result) ProtoMessage() {}
 
 func (x *AwaitTasksResponse_Result) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[58]
+	mi := &file_switchyard_v1_task_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5139,7 +5424,7 @@ func (x *AwaitTasksResponse_Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitTasksResponse_Result.ProtoReflect.Descriptor instead.
 func (*AwaitTasksResponse_Result) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{28, 0}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{30, 0}
 }
 
 func (x *AwaitTasksResponse_Result) GetTask() *Task {
@@ -5193,7 +5478,7 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\x04type\x18\x01 \x01(\tR\x04type\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12\x14\n" +
 	"\x05stack\x18\x03 \x01(\tR\x05stack\x12.\n" +
-	"\adetails\x18\x04 \x01(\v2\x14.switchyard.v1.ValueR\adetails\"\x85\t\n" +
+	"\adetails\x18\x04 \x01(\v2\x14.switchyard.v1.ValueR\adetails\"\xd7\t\n" +
 	"\bTaskSpec\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x18\n" +
@@ -5224,11 +5509,40 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"keepResult\x12@\n" +
 	"\x0ekeep_completed\x18\x17 \x01(\v2\x19.google.protobuf.DurationR\rkeepCompleted\x12\x1d\n" +
 	"\n" +
-	"json_bytes\x18\x18 \x01(\bR\tjsonBytes\x1a:\n" +
+	"json_bytes\x18\x18 \x01(\bR\tjsonBytes\x12A\n" +
+	"\n" +
+	"on_failure\x18\x19 \x01(\v2\x1d.switchyard.v1.FailureHandlerH\x01R\tonFailure\x88\x01\x01\x1a:\n" +
 	"\fHeadersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x11\n" +
-	"\x0f_payload_format\"A\n" +
+	"\x0f_payload_formatB\r\n" +
+	"\v_on_failure\"\xfe\x01\n" +
+	"\x0eFailureHandler\x12\x12\n" +
+	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x14\n" +
+	"\x05queue\x18\x02 \x01(\tR\x05queue\x12!\n" +
+	"\fmax_attempts\x18\x03 \x01(\x05R\vmaxAttempts\x120\n" +
+	"\x05retry\x18\x04 \x01(\v2\x1a.switchyard.v1.RetryPolicyR\x05retry\x123\n" +
+	"\atimeout\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\atimeout\x128\n" +
+	"\n" +
+	"lease_time\x18\x06 \x01(\v2\x19.google.protobuf.DurationR\tleaseTime\"\xcc\x02\n" +
+	"\n" +
+	"FailedTask\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
+	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x12\n" +
+	"\x04kind\x18\x03 \x01(\tR\x04kind\x12\x10\n" +
+	"\x03key\x18\x04 \x01(\tR\x03key\x12\x1a\n" +
+	"\battempts\x18\x05 \x01(\x05R\battempts\x12\x14\n" +
+	"\x05cause\x18\x06 \x01(\tR\x05cause\x12\x1d\n" +
+	"\n" +
+	"error_type\x18\a \x01(\tR\terrorType\x12#\n" +
+	"\rerror_message\x18\b \x01(\tR\ferrorMessage\x12\x1f\n" +
+	"\verror_stack\x18\t \x01(\tR\n" +
+	"errorStack\x12#\n" +
+	"\rerror_details\x18\n" +
+	" \x01(\tR\ferrorDetails\x126\n" +
+	"\n" +
+	"dependency\x18\v \x01(\v2\x16.switchyard.v1.TaskRefR\n" +
+	"dependency\"A\n" +
 	"\aTaskRef\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x10\n" +
@@ -5271,7 +5585,7 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\b_warningB\a\n" +
 	"\x05_hint\"\"\n" +
 	"\bNodeHint\x12\x16\n" +
-	"\x06owners\x18\x01 \x03(\tR\x06owners\"\xbe\x04\n" +
+	"\x06owners\x18\x01 \x03(\tR\x06owners\"\xda\x04\n" +
 	"\x10PollTasksRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x1a\n" +
@@ -5289,8 +5603,9 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\n" +
 	"only_kinds\x18\f \x01(\bR\tonlyKinds\x12%\n" +
 	"\x0eworker_version\x18\r \x01(\tR\rworkerVersion\x12D\n" +
-	"\bcomplete\x18\x0e \x01(\v2#.switchyard.v1.CompleteTasksRequestH\x00R\bcomplete\x88\x01\x01B\v\n" +
-	"\t_complete\"\xd5\x06\n" +
+	"\bcomplete\x18\x0e \x01(\v2#.switchyard.v1.CompleteTasksRequestH\x00R\bcomplete\x88\x01\x01\x12\x1a\n" +
+	"\bisolates\x18\x0f \x01(\bR\bisolatesB\v\n" +
+	"\t_complete\"\xea\a\n" +
 	"\n" +
 	"LeasedTask\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
@@ -5317,12 +5632,19 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"checkpoint\x12,\n" +
 	"\x05after\x18\x12 \x03(\v2\x16.switchyard.v1.TaskRefR\x05after\x12\"\n" +
 	"\n" +
-	"json_bytes\x18\x13 \x01(\bH\x01R\tjsonBytes\x88\x01\x01\x1a:\n" +
+	"json_bytes\x18\x13 \x01(\bH\x01R\tjsonBytes\x88\x01\x01\x12\x1d\n" +
+	"\asuspect\x18\x14 \x01(\bH\x02R\asuspect\x88\x01\x01\x12\x19\n" +
+	"\x05alone\x18\x15 \x01(\bH\x03R\x05alone\x88\x01\x01\x12.\n" +
+	"\x10after_incomplete\x18\x16 \x01(\bH\x04R\x0fafterIncomplete\x88\x01\x01\x1a:\n" +
 	"\fHeadersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x11\n" +
 	"\x0f_payload_formatB\r\n" +
-	"\v_json_bytes\"\x93\x02\n" +
+	"\v_json_bytesB\n" +
+	"\n" +
+	"\b_suspectB\b\n" +
+	"\x06_aloneB\x13\n" +
+	"\x11_after_incomplete\"\x93\x02\n" +
 	"\x11PollTasksResponse\x12/\n" +
 	"\x05tasks\x18\x01 \x03(\v2\x19.switchyard.v1.LeasedTaskR\x05tasks\x12;\n" +
 	"\vserver_time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
@@ -5361,18 +5683,19 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\x06Result\x12.\n" +
 	"\x05state\x18\x01 \x01(\x0e2\x18.switchyard.v1.TaskStateR\x05state\x125\n" +
 	"\bretry_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\aretryAt\x12.\n" +
-	"\x05error\x18\x03 \x01(\v2\x18.switchyard.v1.ItemErrorR\x05error\"\xff\x01\n" +
+	"\x05error\x18\x03 \x01(\v2\x18.switchyard.v1.ItemErrorR\x05error\"\x95\x02\n" +
 	"\x13ExtendLeasesRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12L\n" +
 	"\n" +
 	"extensions\x18\x03 \x03(\v2,.switchyard.v1.ExtendLeasesRequest.ExtensionR\n" +
-	"extensions\x1af\n" +
+	"extensions\x1a|\n" +
 	"\tExtension\x12\x1f\n" +
 	"\vlease_token\x18\x01 \x01(\fR\n" +
 	"leaseToken\x128\n" +
 	"\n" +
-	"lease_time\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\tleaseTime\"\xd9\x01\n" +
+	"lease_time\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\tleaseTime\x12\x14\n" +
+	"\x05begin\x18\x03 \x01(\bR\x05begin\"\xd9\x01\n" +
 	"\x14ExtendLeasesResponse\x12D\n" +
 	"\aresults\x18\x01 \x03(\v2*.switchyard.v1.ExtendLeasesResponse.ResultR\aresults\x1a{\n" +
 	"\x06Result\x12A\n" +
@@ -5459,7 +5782,7 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\x0fOUTCOME_RUNNING\x10\x01\x12\x12\n" +
 	"\x0eOUTCOME_FAILED\x10\x02\x12\x19\n" +
 	"\x15OUTCOME_LEASE_EXPIRED\x10\x03\x12\x15\n" +
-	"\x11OUTCOME_COMPLETED\x10\x04\"\xd5\x12\n" +
+	"\x11OUTCOME_COMPLETED\x10\x04\"\xa7\x13\n" +
 	"\x04Task\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x14\n" +
@@ -5524,12 +5847,15 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\x0ekeep_completed\x181 \x01(\v2\x19.google.protobuf.DurationR\rkeepCompleted\x12\"\n" +
 	"\n" +
 	"json_bytes\x182 \x01(\bH\x01R\tjsonBytes\x88\x01\x01\x12*\n" +
-	"\x11dead_letter_queue\x183 \x01(\tR\x0fdeadLetterQueue\x1a:\n" +
+	"\x11dead_letter_queue\x183 \x01(\tR\x0fdeadLetterQueue\x12A\n" +
+	"\n" +
+	"on_failure\x184 \x01(\v2\x1d.switchyard.v1.FailureHandlerH\x02R\tonFailure\x88\x01\x01\x1a:\n" +
 	"\fHeadersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x11\n" +
 	"\x0f_payload_formatB\r\n" +
-	"\v_json_bytes\"\xb8\x01\n" +
+	"\v_json_bytesB\r\n" +
+	"\v_on_failure\"\xb8\x01\n" +
 	"\x05Death\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x12\x1a\n" +
 	"\battempts\x18\x02 \x01(\x05R\battempts\x12\x14\n" +
@@ -5695,7 +6021,7 @@ func file_switchyard_v1_task_proto_rawDescGZIP() []byte {
 }
 
 var file_switchyard_v1_task_proto_enumTypes = make([]protoimpl.EnumInfo, 7)
-var file_switchyard_v1_task_proto_msgTypes = make([]protoimpl.MessageInfo, 61)
+var file_switchyard_v1_task_proto_msgTypes = make([]protoimpl.MessageInfo, 63)
 var file_switchyard_v1_task_proto_goTypes = []any{
 	(PayloadFormat)(0),                    // 0: switchyard.v1.PayloadFormat
 	(ResultState)(0),                      // 1: switchyard.v1.ResultState
@@ -5709,231 +6035,239 @@ var file_switchyard_v1_task_proto_goTypes = []any{
 	(*Progress)(nil),                      // 9: switchyard.v1.Progress
 	(*TaskError)(nil),                     // 10: switchyard.v1.TaskError
 	(*TaskSpec)(nil),                      // 11: switchyard.v1.TaskSpec
-	(*TaskRef)(nil),                       // 12: switchyard.v1.TaskRef
-	(*Unique)(nil),                        // 13: switchyard.v1.Unique
-	(*ItemError)(nil),                     // 14: switchyard.v1.ItemError
-	(*AddTasksRequest)(nil),               // 15: switchyard.v1.AddTasksRequest
-	(*AddTasksResponse)(nil),              // 16: switchyard.v1.AddTasksResponse
-	(*NodeHint)(nil),                      // 17: switchyard.v1.NodeHint
-	(*PollTasksRequest)(nil),              // 18: switchyard.v1.PollTasksRequest
-	(*LeasedTask)(nil),                    // 19: switchyard.v1.LeasedTask
-	(*PollTasksResponse)(nil),             // 20: switchyard.v1.PollTasksResponse
-	(*ItemResult)(nil),                    // 21: switchyard.v1.ItemResult
-	(*CompleteTasksRequest)(nil),          // 22: switchyard.v1.CompleteTasksRequest
-	(*CompleteTasksResponse)(nil),         // 23: switchyard.v1.CompleteTasksResponse
-	(*FailTasksRequest)(nil),              // 24: switchyard.v1.FailTasksRequest
-	(*FailTasksResponse)(nil),             // 25: switchyard.v1.FailTasksResponse
-	(*ExtendLeasesRequest)(nil),           // 26: switchyard.v1.ExtendLeasesRequest
-	(*ExtendLeasesResponse)(nil),          // 27: switchyard.v1.ExtendLeasesResponse
-	(*ReleaseTasksRequest)(nil),           // 28: switchyard.v1.ReleaseTasksRequest
-	(*ReleaseTasksResponse)(nil),          // 29: switchyard.v1.ReleaseTasksResponse
-	(*ReportProgressRequest)(nil),         // 30: switchyard.v1.ReportProgressRequest
-	(*ReportProgressResponse)(nil),        // 31: switchyard.v1.ReportProgressResponse
-	(*WatchLeasesRequest)(nil),            // 32: switchyard.v1.WatchLeasesRequest
-	(*WatchLeasesResponse)(nil),           // 33: switchyard.v1.WatchLeasesResponse
-	(*AwaitTasksRequest)(nil),             // 34: switchyard.v1.AwaitTasksRequest
-	(*AwaitTasksResponse)(nil),            // 35: switchyard.v1.AwaitTasksResponse
-	(*AddAndAwaitRequest)(nil),            // 36: switchyard.v1.AddAndAwaitRequest
-	(*AddAndAwaitResponse)(nil),           // 37: switchyard.v1.AddAndAwaitResponse
-	(*RerunTaskRequest)(nil),              // 38: switchyard.v1.RerunTaskRequest
-	(*RerunTaskResponse)(nil),             // 39: switchyard.v1.RerunTaskResponse
-	(*Attempt)(nil),                       // 40: switchyard.v1.Attempt
-	(*Task)(nil),                          // 41: switchyard.v1.Task
-	(*Death)(nil),                         // 42: switchyard.v1.Death
-	(*GetTaskRequest)(nil),                // 43: switchyard.v1.GetTaskRequest
-	(*GetTaskResponse)(nil),               // 44: switchyard.v1.GetTaskResponse
-	(*TaskFilter)(nil),                    // 45: switchyard.v1.TaskFilter
-	(*ListTasksRequest)(nil),              // 46: switchyard.v1.ListTasksRequest
-	(*ListTasksResponse)(nil),             // 47: switchyard.v1.ListTasksResponse
-	(*ExplainTaskRequest)(nil),            // 48: switchyard.v1.ExplainTaskRequest
-	(*ExplainTaskResponse)(nil),           // 49: switchyard.v1.ExplainTaskResponse
-	(*RescheduleTaskRequest)(nil),         // 50: switchyard.v1.RescheduleTaskRequest
-	(*RescheduleTaskResponse)(nil),        // 51: switchyard.v1.RescheduleTaskResponse
-	(*CancelTaskRequest)(nil),             // 52: switchyard.v1.CancelTaskRequest
-	(*CancelTaskResponse)(nil),            // 53: switchyard.v1.CancelTaskResponse
-	(*CloseBatchRequest)(nil),             // 54: switchyard.v1.CloseBatchRequest
-	(*CloseBatchResponse)(nil),            // 55: switchyard.v1.CloseBatchResponse
-	nil,                                   // 56: switchyard.v1.TaskSpec.HeadersEntry
-	(*AddTasksResponse_Result)(nil),       // 57: switchyard.v1.AddTasksResponse.Result
-	nil,                                   // 58: switchyard.v1.LeasedTask.HeadersEntry
-	(*FailTasksRequest_Failure)(nil),      // 59: switchyard.v1.FailTasksRequest.Failure
-	(*FailTasksResponse_Result)(nil),      // 60: switchyard.v1.FailTasksResponse.Result
-	(*ExtendLeasesRequest_Extension)(nil), // 61: switchyard.v1.ExtendLeasesRequest.Extension
-	(*ExtendLeasesResponse_Result)(nil),   // 62: switchyard.v1.ExtendLeasesResponse.Result
-	(*ReportProgressRequest_Report)(nil),  // 63: switchyard.v1.ReportProgressRequest.Report
-	(*AwaitTasksRequest_Item)(nil),        // 64: switchyard.v1.AwaitTasksRequest.Item
-	(*AwaitTasksResponse_Result)(nil),     // 65: switchyard.v1.AwaitTasksResponse.Result
-	nil,                                   // 66: switchyard.v1.Task.HeadersEntry
-	nil,                                   // 67: switchyard.v1.TaskFilter.HeadersEntry
-	(*durationpb.Duration)(nil),           // 68: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil),         // 69: google.protobuf.Timestamp
-	(*WhatIf)(nil),                        // 70: switchyard.v1.WhatIf
-	(*WaitReason)(nil),                    // 71: switchyard.v1.WaitReason
-	(*Estimate)(nil),                      // 72: switchyard.v1.Estimate
-	(*ForecastBasis)(nil),                 // 73: switchyard.v1.ForecastBasis
+	(*FailureHandler)(nil),                // 12: switchyard.v1.FailureHandler
+	(*FailedTask)(nil),                    // 13: switchyard.v1.FailedTask
+	(*TaskRef)(nil),                       // 14: switchyard.v1.TaskRef
+	(*Unique)(nil),                        // 15: switchyard.v1.Unique
+	(*ItemError)(nil),                     // 16: switchyard.v1.ItemError
+	(*AddTasksRequest)(nil),               // 17: switchyard.v1.AddTasksRequest
+	(*AddTasksResponse)(nil),              // 18: switchyard.v1.AddTasksResponse
+	(*NodeHint)(nil),                      // 19: switchyard.v1.NodeHint
+	(*PollTasksRequest)(nil),              // 20: switchyard.v1.PollTasksRequest
+	(*LeasedTask)(nil),                    // 21: switchyard.v1.LeasedTask
+	(*PollTasksResponse)(nil),             // 22: switchyard.v1.PollTasksResponse
+	(*ItemResult)(nil),                    // 23: switchyard.v1.ItemResult
+	(*CompleteTasksRequest)(nil),          // 24: switchyard.v1.CompleteTasksRequest
+	(*CompleteTasksResponse)(nil),         // 25: switchyard.v1.CompleteTasksResponse
+	(*FailTasksRequest)(nil),              // 26: switchyard.v1.FailTasksRequest
+	(*FailTasksResponse)(nil),             // 27: switchyard.v1.FailTasksResponse
+	(*ExtendLeasesRequest)(nil),           // 28: switchyard.v1.ExtendLeasesRequest
+	(*ExtendLeasesResponse)(nil),          // 29: switchyard.v1.ExtendLeasesResponse
+	(*ReleaseTasksRequest)(nil),           // 30: switchyard.v1.ReleaseTasksRequest
+	(*ReleaseTasksResponse)(nil),          // 31: switchyard.v1.ReleaseTasksResponse
+	(*ReportProgressRequest)(nil),         // 32: switchyard.v1.ReportProgressRequest
+	(*ReportProgressResponse)(nil),        // 33: switchyard.v1.ReportProgressResponse
+	(*WatchLeasesRequest)(nil),            // 34: switchyard.v1.WatchLeasesRequest
+	(*WatchLeasesResponse)(nil),           // 35: switchyard.v1.WatchLeasesResponse
+	(*AwaitTasksRequest)(nil),             // 36: switchyard.v1.AwaitTasksRequest
+	(*AwaitTasksResponse)(nil),            // 37: switchyard.v1.AwaitTasksResponse
+	(*AddAndAwaitRequest)(nil),            // 38: switchyard.v1.AddAndAwaitRequest
+	(*AddAndAwaitResponse)(nil),           // 39: switchyard.v1.AddAndAwaitResponse
+	(*RerunTaskRequest)(nil),              // 40: switchyard.v1.RerunTaskRequest
+	(*RerunTaskResponse)(nil),             // 41: switchyard.v1.RerunTaskResponse
+	(*Attempt)(nil),                       // 42: switchyard.v1.Attempt
+	(*Task)(nil),                          // 43: switchyard.v1.Task
+	(*Death)(nil),                         // 44: switchyard.v1.Death
+	(*GetTaskRequest)(nil),                // 45: switchyard.v1.GetTaskRequest
+	(*GetTaskResponse)(nil),               // 46: switchyard.v1.GetTaskResponse
+	(*TaskFilter)(nil),                    // 47: switchyard.v1.TaskFilter
+	(*ListTasksRequest)(nil),              // 48: switchyard.v1.ListTasksRequest
+	(*ListTasksResponse)(nil),             // 49: switchyard.v1.ListTasksResponse
+	(*ExplainTaskRequest)(nil),            // 50: switchyard.v1.ExplainTaskRequest
+	(*ExplainTaskResponse)(nil),           // 51: switchyard.v1.ExplainTaskResponse
+	(*RescheduleTaskRequest)(nil),         // 52: switchyard.v1.RescheduleTaskRequest
+	(*RescheduleTaskResponse)(nil),        // 53: switchyard.v1.RescheduleTaskResponse
+	(*CancelTaskRequest)(nil),             // 54: switchyard.v1.CancelTaskRequest
+	(*CancelTaskResponse)(nil),            // 55: switchyard.v1.CancelTaskResponse
+	(*CloseBatchRequest)(nil),             // 56: switchyard.v1.CloseBatchRequest
+	(*CloseBatchResponse)(nil),            // 57: switchyard.v1.CloseBatchResponse
+	nil,                                   // 58: switchyard.v1.TaskSpec.HeadersEntry
+	(*AddTasksResponse_Result)(nil),       // 59: switchyard.v1.AddTasksResponse.Result
+	nil,                                   // 60: switchyard.v1.LeasedTask.HeadersEntry
+	(*FailTasksRequest_Failure)(nil),      // 61: switchyard.v1.FailTasksRequest.Failure
+	(*FailTasksResponse_Result)(nil),      // 62: switchyard.v1.FailTasksResponse.Result
+	(*ExtendLeasesRequest_Extension)(nil), // 63: switchyard.v1.ExtendLeasesRequest.Extension
+	(*ExtendLeasesResponse_Result)(nil),   // 64: switchyard.v1.ExtendLeasesResponse.Result
+	(*ReportProgressRequest_Report)(nil),  // 65: switchyard.v1.ReportProgressRequest.Report
+	(*AwaitTasksRequest_Item)(nil),        // 66: switchyard.v1.AwaitTasksRequest.Item
+	(*AwaitTasksResponse_Result)(nil),     // 67: switchyard.v1.AwaitTasksResponse.Result
+	nil,                                   // 68: switchyard.v1.Task.HeadersEntry
+	nil,                                   // 69: switchyard.v1.TaskFilter.HeadersEntry
+	(*durationpb.Duration)(nil),           // 70: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil),         // 71: google.protobuf.Timestamp
+	(*WhatIf)(nil),                        // 72: switchyard.v1.WhatIf
+	(*WaitReason)(nil),                    // 73: switchyard.v1.WaitReason
+	(*Estimate)(nil),                      // 74: switchyard.v1.Estimate
+	(*ForecastBasis)(nil),                 // 75: switchyard.v1.ForecastBasis
 }
 var file_switchyard_v1_task_proto_depIdxs = []int32{
-	68,  // 0: switchyard.v1.RetryPolicy.initial_backoff:type_name -> google.protobuf.Duration
-	68,  // 1: switchyard.v1.RetryPolicy.max_backoff:type_name -> google.protobuf.Duration
+	70,  // 0: switchyard.v1.RetryPolicy.initial_backoff:type_name -> google.protobuf.Duration
+	70,  // 1: switchyard.v1.RetryPolicy.max_backoff:type_name -> google.protobuf.Duration
 	0,   // 2: switchyard.v1.Value.payload_format:type_name -> switchyard.v1.PayloadFormat
-	69,  // 3: switchyard.v1.Progress.updated_at:type_name -> google.protobuf.Timestamp
+	71,  // 3: switchyard.v1.Progress.updated_at:type_name -> google.protobuf.Timestamp
 	8,   // 4: switchyard.v1.TaskError.details:type_name -> switchyard.v1.Value
-	56,  // 5: switchyard.v1.TaskSpec.headers:type_name -> switchyard.v1.TaskSpec.HeadersEntry
-	69,  // 6: switchyard.v1.TaskSpec.run_at:type_name -> google.protobuf.Timestamp
-	68,  // 7: switchyard.v1.TaskSpec.time_to_live:type_name -> google.protobuf.Duration
+	58,  // 5: switchyard.v1.TaskSpec.headers:type_name -> switchyard.v1.TaskSpec.HeadersEntry
+	71,  // 6: switchyard.v1.TaskSpec.run_at:type_name -> google.protobuf.Timestamp
+	70,  // 7: switchyard.v1.TaskSpec.time_to_live:type_name -> google.protobuf.Duration
 	7,   // 8: switchyard.v1.TaskSpec.retry:type_name -> switchyard.v1.RetryPolicy
-	68,  // 9: switchyard.v1.TaskSpec.lease_time:type_name -> google.protobuf.Duration
+	70,  // 9: switchyard.v1.TaskSpec.lease_time:type_name -> google.protobuf.Duration
 	0,   // 10: switchyard.v1.TaskSpec.payload_format:type_name -> switchyard.v1.PayloadFormat
-	68,  // 11: switchyard.v1.TaskSpec.delay:type_name -> google.protobuf.Duration
-	13,  // 12: switchyard.v1.TaskSpec.unique:type_name -> switchyard.v1.Unique
-	12,  // 13: switchyard.v1.TaskSpec.after:type_name -> switchyard.v1.TaskRef
-	12,  // 14: switchyard.v1.TaskSpec.batch:type_name -> switchyard.v1.TaskRef
-	68,  // 15: switchyard.v1.TaskSpec.timeout:type_name -> google.protobuf.Duration
-	68,  // 16: switchyard.v1.TaskSpec.keep_result:type_name -> google.protobuf.Duration
-	68,  // 17: switchyard.v1.TaskSpec.keep_completed:type_name -> google.protobuf.Duration
-	5,   // 18: switchyard.v1.Unique.mode:type_name -> switchyard.v1.Unique.Mode
-	68,  // 19: switchyard.v1.Unique.window:type_name -> google.protobuf.Duration
-	68,  // 20: switchyard.v1.Unique.debounce:type_name -> google.protobuf.Duration
-	68,  // 21: switchyard.v1.Unique.max_delay:type_name -> google.protobuf.Duration
-	68,  // 22: switchyard.v1.ItemError.retry_after:type_name -> google.protobuf.Duration
-	11,  // 23: switchyard.v1.AddTasksRequest.tasks:type_name -> switchyard.v1.TaskSpec
-	57,  // 24: switchyard.v1.AddTasksResponse.results:type_name -> switchyard.v1.AddTasksResponse.Result
-	17,  // 25: switchyard.v1.AddTasksResponse.hint:type_name -> switchyard.v1.NodeHint
-	68,  // 26: switchyard.v1.PollTasksRequest.wait:type_name -> google.protobuf.Duration
-	68,  // 27: switchyard.v1.PollTasksRequest.lease_time:type_name -> google.protobuf.Duration
-	22,  // 28: switchyard.v1.PollTasksRequest.complete:type_name -> switchyard.v1.CompleteTasksRequest
-	58,  // 29: switchyard.v1.LeasedTask.headers:type_name -> switchyard.v1.LeasedTask.HeadersEntry
-	69,  // 30: switchyard.v1.LeasedTask.added_at:type_name -> google.protobuf.Timestamp
-	69,  // 31: switchyard.v1.LeasedTask.lease_deadline:type_name -> google.protobuf.Timestamp
-	0,   // 32: switchyard.v1.LeasedTask.payload_format:type_name -> switchyard.v1.PayloadFormat
-	68,  // 33: switchyard.v1.LeasedTask.timeout:type_name -> google.protobuf.Duration
-	8,   // 34: switchyard.v1.LeasedTask.checkpoint:type_name -> switchyard.v1.Value
-	12,  // 35: switchyard.v1.LeasedTask.after:type_name -> switchyard.v1.TaskRef
-	19,  // 36: switchyard.v1.PollTasksResponse.tasks:type_name -> switchyard.v1.LeasedTask
-	69,  // 37: switchyard.v1.PollTasksResponse.server_time:type_name -> google.protobuf.Timestamp
-	23,  // 38: switchyard.v1.PollTasksResponse.completed:type_name -> switchyard.v1.CompleteTasksResponse
-	17,  // 39: switchyard.v1.PollTasksResponse.hint:type_name -> switchyard.v1.NodeHint
-	14,  // 40: switchyard.v1.ItemResult.error:type_name -> switchyard.v1.ItemError
-	8,   // 41: switchyard.v1.CompleteTasksRequest.results:type_name -> switchyard.v1.Value
-	21,  // 42: switchyard.v1.CompleteTasksResponse.results:type_name -> switchyard.v1.ItemResult
-	59,  // 43: switchyard.v1.FailTasksRequest.failures:type_name -> switchyard.v1.FailTasksRequest.Failure
-	60,  // 44: switchyard.v1.FailTasksResponse.results:type_name -> switchyard.v1.FailTasksResponse.Result
-	61,  // 45: switchyard.v1.ExtendLeasesRequest.extensions:type_name -> switchyard.v1.ExtendLeasesRequest.Extension
-	62,  // 46: switchyard.v1.ExtendLeasesResponse.results:type_name -> switchyard.v1.ExtendLeasesResponse.Result
-	68,  // 47: switchyard.v1.ReleaseTasksRequest.delay:type_name -> google.protobuf.Duration
-	21,  // 48: switchyard.v1.ReleaseTasksResponse.results:type_name -> switchyard.v1.ItemResult
-	63,  // 49: switchyard.v1.ReportProgressRequest.reports:type_name -> switchyard.v1.ReportProgressRequest.Report
-	21,  // 50: switchyard.v1.ReportProgressResponse.results:type_name -> switchyard.v1.ItemResult
-	68,  // 51: switchyard.v1.WatchLeasesRequest.wait:type_name -> google.protobuf.Duration
-	21,  // 52: switchyard.v1.WatchLeasesResponse.results:type_name -> switchyard.v1.ItemResult
-	64,  // 53: switchyard.v1.AwaitTasksRequest.tasks:type_name -> switchyard.v1.AwaitTasksRequest.Item
-	68,  // 54: switchyard.v1.AwaitTasksRequest.wait:type_name -> google.protobuf.Duration
-	65,  // 55: switchyard.v1.AwaitTasksResponse.results:type_name -> switchyard.v1.AwaitTasksResponse.Result
-	11,  // 56: switchyard.v1.AddAndAwaitRequest.task:type_name -> switchyard.v1.TaskSpec
-	68,  // 57: switchyard.v1.AddAndAwaitRequest.wait:type_name -> google.protobuf.Duration
-	41,  // 58: switchyard.v1.AddAndAwaitResponse.task:type_name -> switchyard.v1.Task
-	69,  // 59: switchyard.v1.Attempt.started_at:type_name -> google.protobuf.Timestamp
-	69,  // 60: switchyard.v1.Attempt.ended_at:type_name -> google.protobuf.Timestamp
-	6,   // 61: switchyard.v1.Attempt.outcome:type_name -> switchyard.v1.Attempt.Outcome
-	66,  // 62: switchyard.v1.Task.headers:type_name -> switchyard.v1.Task.HeadersEntry
-	2,   // 63: switchyard.v1.Task.state:type_name -> switchyard.v1.TaskState
-	69,  // 64: switchyard.v1.Task.added_at:type_name -> google.protobuf.Timestamp
-	69,  // 65: switchyard.v1.Task.run_at:type_name -> google.protobuf.Timestamp
-	69,  // 66: switchyard.v1.Task.lease_deadline:type_name -> google.protobuf.Timestamp
-	69,  // 67: switchyard.v1.Task.dead_at:type_name -> google.protobuf.Timestamp
-	69,  // 68: switchyard.v1.Task.expires_at:type_name -> google.protobuf.Timestamp
-	0,   // 69: switchyard.v1.Task.payload_format:type_name -> switchyard.v1.PayloadFormat
-	3,   // 70: switchyard.v1.Task.held_by:type_name -> switchyard.v1.HoldReason
-	40,  // 71: switchyard.v1.Task.attempts:type_name -> switchyard.v1.Attempt
-	68,  // 72: switchyard.v1.Task.lease_time:type_name -> google.protobuf.Duration
-	7,   // 73: switchyard.v1.Task.retry:type_name -> switchyard.v1.RetryPolicy
-	69,  // 74: switchyard.v1.Task.leased_at:type_name -> google.protobuf.Timestamp
-	69,  // 75: switchyard.v1.Task.lease_renewed_at:type_name -> google.protobuf.Timestamp
-	42,  // 76: switchyard.v1.Task.death:type_name -> switchyard.v1.Death
-	8,   // 77: switchyard.v1.Task.result:type_name -> switchyard.v1.Value
-	1,   // 78: switchyard.v1.Task.result_state:type_name -> switchyard.v1.ResultState
-	69,  // 79: switchyard.v1.Task.completed_at:type_name -> google.protobuf.Timestamp
-	69,  // 80: switchyard.v1.Task.result_kept_until:type_name -> google.protobuf.Timestamp
-	69,  // 81: switchyard.v1.Task.kept_until:type_name -> google.protobuf.Timestamp
-	9,   // 82: switchyard.v1.Task.progress:type_name -> switchyard.v1.Progress
-	8,   // 83: switchyard.v1.Task.checkpoint:type_name -> switchyard.v1.Value
-	10,  // 84: switchyard.v1.Task.error_parts:type_name -> switchyard.v1.TaskError
-	68,  // 85: switchyard.v1.Task.timeout:type_name -> google.protobuf.Duration
-	68,  // 86: switchyard.v1.Task.keep_result:type_name -> google.protobuf.Duration
-	68,  // 87: switchyard.v1.Task.keep_completed:type_name -> google.protobuf.Duration
-	4,   // 88: switchyard.v1.Death.cause:type_name -> switchyard.v1.DeathCause
-	12,  // 89: switchyard.v1.Death.dependency:type_name -> switchyard.v1.TaskRef
-	41,  // 90: switchyard.v1.GetTaskResponse.task:type_name -> switchyard.v1.Task
-	2,   // 91: switchyard.v1.TaskFilter.states:type_name -> switchyard.v1.TaskState
-	67,  // 92: switchyard.v1.TaskFilter.headers:type_name -> switchyard.v1.TaskFilter.HeadersEntry
-	69,  // 93: switchyard.v1.TaskFilter.added_after:type_name -> google.protobuf.Timestamp
-	69,  // 94: switchyard.v1.TaskFilter.added_before:type_name -> google.protobuf.Timestamp
-	68,  // 95: switchyard.v1.TaskFilter.silent_for:type_name -> google.protobuf.Duration
-	45,  // 96: switchyard.v1.ListTasksRequest.filter:type_name -> switchyard.v1.TaskFilter
-	41,  // 97: switchyard.v1.ListTasksResponse.tasks:type_name -> switchyard.v1.Task
-	70,  // 98: switchyard.v1.ExplainTaskRequest.what_if:type_name -> switchyard.v1.WhatIf
-	2,   // 99: switchyard.v1.ExplainTaskResponse.state:type_name -> switchyard.v1.TaskState
-	71,  // 100: switchyard.v1.ExplainTaskResponse.reasons:type_name -> switchyard.v1.WaitReason
-	72,  // 101: switchyard.v1.ExplainTaskResponse.start:type_name -> switchyard.v1.Estimate
-	72,  // 102: switchyard.v1.ExplainTaskResponse.what_if_start:type_name -> switchyard.v1.Estimate
-	73,  // 103: switchyard.v1.ExplainTaskResponse.basis:type_name -> switchyard.v1.ForecastBasis
-	69,  // 104: switchyard.v1.RescheduleTaskRequest.run_at:type_name -> google.protobuf.Timestamp
-	68,  // 105: switchyard.v1.RescheduleTaskRequest.delay:type_name -> google.protobuf.Duration
-	2,   // 106: switchyard.v1.RescheduleTaskResponse.state:type_name -> switchyard.v1.TaskState
-	2,   // 107: switchyard.v1.CancelTaskResponse.state:type_name -> switchyard.v1.TaskState
-	14,  // 108: switchyard.v1.AddTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
-	68,  // 109: switchyard.v1.FailTasksRequest.Failure.retry_delay:type_name -> google.protobuf.Duration
-	10,  // 110: switchyard.v1.FailTasksRequest.Failure.error_parts:type_name -> switchyard.v1.TaskError
-	2,   // 111: switchyard.v1.FailTasksResponse.Result.state:type_name -> switchyard.v1.TaskState
-	69,  // 112: switchyard.v1.FailTasksResponse.Result.retry_at:type_name -> google.protobuf.Timestamp
-	14,  // 113: switchyard.v1.FailTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
-	68,  // 114: switchyard.v1.ExtendLeasesRequest.Extension.lease_time:type_name -> google.protobuf.Duration
-	69,  // 115: switchyard.v1.ExtendLeasesResponse.Result.lease_deadline:type_name -> google.protobuf.Timestamp
-	14,  // 116: switchyard.v1.ExtendLeasesResponse.Result.error:type_name -> switchyard.v1.ItemError
-	9,   // 117: switchyard.v1.ReportProgressRequest.Report.progress:type_name -> switchyard.v1.Progress
-	8,   // 118: switchyard.v1.ReportProgressRequest.Report.checkpoint:type_name -> switchyard.v1.Value
-	69,  // 119: switchyard.v1.AwaitTasksRequest.Item.progress_after:type_name -> google.protobuf.Timestamp
-	41,  // 120: switchyard.v1.AwaitTasksResponse.Result.task:type_name -> switchyard.v1.Task
-	14,  // 121: switchyard.v1.AwaitTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
-	15,  // 122: switchyard.v1.TaskService.AddTasks:input_type -> switchyard.v1.AddTasksRequest
-	18,  // 123: switchyard.v1.TaskService.PollTasks:input_type -> switchyard.v1.PollTasksRequest
-	22,  // 124: switchyard.v1.TaskService.CompleteTasks:input_type -> switchyard.v1.CompleteTasksRequest
-	24,  // 125: switchyard.v1.TaskService.FailTasks:input_type -> switchyard.v1.FailTasksRequest
-	26,  // 126: switchyard.v1.TaskService.ExtendLeases:input_type -> switchyard.v1.ExtendLeasesRequest
-	28,  // 127: switchyard.v1.TaskService.ReleaseTasks:input_type -> switchyard.v1.ReleaseTasksRequest
-	30,  // 128: switchyard.v1.TaskService.ReportProgress:input_type -> switchyard.v1.ReportProgressRequest
-	32,  // 129: switchyard.v1.TaskService.WatchLeases:input_type -> switchyard.v1.WatchLeasesRequest
-	34,  // 130: switchyard.v1.TaskService.AwaitTasks:input_type -> switchyard.v1.AwaitTasksRequest
-	36,  // 131: switchyard.v1.TaskService.AddAndAwait:input_type -> switchyard.v1.AddAndAwaitRequest
-	38,  // 132: switchyard.v1.TaskService.RerunTask:input_type -> switchyard.v1.RerunTaskRequest
-	43,  // 133: switchyard.v1.TaskService.GetTask:input_type -> switchyard.v1.GetTaskRequest
-	46,  // 134: switchyard.v1.TaskService.ListTasks:input_type -> switchyard.v1.ListTasksRequest
-	48,  // 135: switchyard.v1.TaskService.ExplainTask:input_type -> switchyard.v1.ExplainTaskRequest
-	50,  // 136: switchyard.v1.TaskService.RescheduleTask:input_type -> switchyard.v1.RescheduleTaskRequest
-	52,  // 137: switchyard.v1.TaskService.CancelTask:input_type -> switchyard.v1.CancelTaskRequest
-	54,  // 138: switchyard.v1.TaskService.CloseBatch:input_type -> switchyard.v1.CloseBatchRequest
-	16,  // 139: switchyard.v1.TaskService.AddTasks:output_type -> switchyard.v1.AddTasksResponse
-	20,  // 140: switchyard.v1.TaskService.PollTasks:output_type -> switchyard.v1.PollTasksResponse
-	23,  // 141: switchyard.v1.TaskService.CompleteTasks:output_type -> switchyard.v1.CompleteTasksResponse
-	25,  // 142: switchyard.v1.TaskService.FailTasks:output_type -> switchyard.v1.FailTasksResponse
-	27,  // 143: switchyard.v1.TaskService.ExtendLeases:output_type -> switchyard.v1.ExtendLeasesResponse
-	29,  // 144: switchyard.v1.TaskService.ReleaseTasks:output_type -> switchyard.v1.ReleaseTasksResponse
-	31,  // 145: switchyard.v1.TaskService.ReportProgress:output_type -> switchyard.v1.ReportProgressResponse
-	33,  // 146: switchyard.v1.TaskService.WatchLeases:output_type -> switchyard.v1.WatchLeasesResponse
-	35,  // 147: switchyard.v1.TaskService.AwaitTasks:output_type -> switchyard.v1.AwaitTasksResponse
-	37,  // 148: switchyard.v1.TaskService.AddAndAwait:output_type -> switchyard.v1.AddAndAwaitResponse
-	39,  // 149: switchyard.v1.TaskService.RerunTask:output_type -> switchyard.v1.RerunTaskResponse
-	44,  // 150: switchyard.v1.TaskService.GetTask:output_type -> switchyard.v1.GetTaskResponse
-	47,  // 151: switchyard.v1.TaskService.ListTasks:output_type -> switchyard.v1.ListTasksResponse
-	49,  // 152: switchyard.v1.TaskService.ExplainTask:output_type -> switchyard.v1.ExplainTaskResponse
-	51,  // 153: switchyard.v1.TaskService.RescheduleTask:output_type -> switchyard.v1.RescheduleTaskResponse
-	53,  // 154: switchyard.v1.TaskService.CancelTask:output_type -> switchyard.v1.CancelTaskResponse
-	55,  // 155: switchyard.v1.TaskService.CloseBatch:output_type -> switchyard.v1.CloseBatchResponse
-	139, // [139:156] is the sub-list for method output_type
-	122, // [122:139] is the sub-list for method input_type
-	122, // [122:122] is the sub-list for extension type_name
-	122, // [122:122] is the sub-list for extension extendee
-	0,   // [0:122] is the sub-list for field type_name
+	70,  // 11: switchyard.v1.TaskSpec.delay:type_name -> google.protobuf.Duration
+	15,  // 12: switchyard.v1.TaskSpec.unique:type_name -> switchyard.v1.Unique
+	14,  // 13: switchyard.v1.TaskSpec.after:type_name -> switchyard.v1.TaskRef
+	14,  // 14: switchyard.v1.TaskSpec.batch:type_name -> switchyard.v1.TaskRef
+	70,  // 15: switchyard.v1.TaskSpec.timeout:type_name -> google.protobuf.Duration
+	70,  // 16: switchyard.v1.TaskSpec.keep_result:type_name -> google.protobuf.Duration
+	70,  // 17: switchyard.v1.TaskSpec.keep_completed:type_name -> google.protobuf.Duration
+	12,  // 18: switchyard.v1.TaskSpec.on_failure:type_name -> switchyard.v1.FailureHandler
+	7,   // 19: switchyard.v1.FailureHandler.retry:type_name -> switchyard.v1.RetryPolicy
+	70,  // 20: switchyard.v1.FailureHandler.timeout:type_name -> google.protobuf.Duration
+	70,  // 21: switchyard.v1.FailureHandler.lease_time:type_name -> google.protobuf.Duration
+	14,  // 22: switchyard.v1.FailedTask.dependency:type_name -> switchyard.v1.TaskRef
+	5,   // 23: switchyard.v1.Unique.mode:type_name -> switchyard.v1.Unique.Mode
+	70,  // 24: switchyard.v1.Unique.window:type_name -> google.protobuf.Duration
+	70,  // 25: switchyard.v1.Unique.debounce:type_name -> google.protobuf.Duration
+	70,  // 26: switchyard.v1.Unique.max_delay:type_name -> google.protobuf.Duration
+	70,  // 27: switchyard.v1.ItemError.retry_after:type_name -> google.protobuf.Duration
+	11,  // 28: switchyard.v1.AddTasksRequest.tasks:type_name -> switchyard.v1.TaskSpec
+	59,  // 29: switchyard.v1.AddTasksResponse.results:type_name -> switchyard.v1.AddTasksResponse.Result
+	19,  // 30: switchyard.v1.AddTasksResponse.hint:type_name -> switchyard.v1.NodeHint
+	70,  // 31: switchyard.v1.PollTasksRequest.wait:type_name -> google.protobuf.Duration
+	70,  // 32: switchyard.v1.PollTasksRequest.lease_time:type_name -> google.protobuf.Duration
+	24,  // 33: switchyard.v1.PollTasksRequest.complete:type_name -> switchyard.v1.CompleteTasksRequest
+	60,  // 34: switchyard.v1.LeasedTask.headers:type_name -> switchyard.v1.LeasedTask.HeadersEntry
+	71,  // 35: switchyard.v1.LeasedTask.added_at:type_name -> google.protobuf.Timestamp
+	71,  // 36: switchyard.v1.LeasedTask.lease_deadline:type_name -> google.protobuf.Timestamp
+	0,   // 37: switchyard.v1.LeasedTask.payload_format:type_name -> switchyard.v1.PayloadFormat
+	70,  // 38: switchyard.v1.LeasedTask.timeout:type_name -> google.protobuf.Duration
+	8,   // 39: switchyard.v1.LeasedTask.checkpoint:type_name -> switchyard.v1.Value
+	14,  // 40: switchyard.v1.LeasedTask.after:type_name -> switchyard.v1.TaskRef
+	21,  // 41: switchyard.v1.PollTasksResponse.tasks:type_name -> switchyard.v1.LeasedTask
+	71,  // 42: switchyard.v1.PollTasksResponse.server_time:type_name -> google.protobuf.Timestamp
+	25,  // 43: switchyard.v1.PollTasksResponse.completed:type_name -> switchyard.v1.CompleteTasksResponse
+	19,  // 44: switchyard.v1.PollTasksResponse.hint:type_name -> switchyard.v1.NodeHint
+	16,  // 45: switchyard.v1.ItemResult.error:type_name -> switchyard.v1.ItemError
+	8,   // 46: switchyard.v1.CompleteTasksRequest.results:type_name -> switchyard.v1.Value
+	23,  // 47: switchyard.v1.CompleteTasksResponse.results:type_name -> switchyard.v1.ItemResult
+	61,  // 48: switchyard.v1.FailTasksRequest.failures:type_name -> switchyard.v1.FailTasksRequest.Failure
+	62,  // 49: switchyard.v1.FailTasksResponse.results:type_name -> switchyard.v1.FailTasksResponse.Result
+	63,  // 50: switchyard.v1.ExtendLeasesRequest.extensions:type_name -> switchyard.v1.ExtendLeasesRequest.Extension
+	64,  // 51: switchyard.v1.ExtendLeasesResponse.results:type_name -> switchyard.v1.ExtendLeasesResponse.Result
+	70,  // 52: switchyard.v1.ReleaseTasksRequest.delay:type_name -> google.protobuf.Duration
+	23,  // 53: switchyard.v1.ReleaseTasksResponse.results:type_name -> switchyard.v1.ItemResult
+	65,  // 54: switchyard.v1.ReportProgressRequest.reports:type_name -> switchyard.v1.ReportProgressRequest.Report
+	23,  // 55: switchyard.v1.ReportProgressResponse.results:type_name -> switchyard.v1.ItemResult
+	70,  // 56: switchyard.v1.WatchLeasesRequest.wait:type_name -> google.protobuf.Duration
+	23,  // 57: switchyard.v1.WatchLeasesResponse.results:type_name -> switchyard.v1.ItemResult
+	66,  // 58: switchyard.v1.AwaitTasksRequest.tasks:type_name -> switchyard.v1.AwaitTasksRequest.Item
+	70,  // 59: switchyard.v1.AwaitTasksRequest.wait:type_name -> google.protobuf.Duration
+	67,  // 60: switchyard.v1.AwaitTasksResponse.results:type_name -> switchyard.v1.AwaitTasksResponse.Result
+	11,  // 61: switchyard.v1.AddAndAwaitRequest.task:type_name -> switchyard.v1.TaskSpec
+	70,  // 62: switchyard.v1.AddAndAwaitRequest.wait:type_name -> google.protobuf.Duration
+	43,  // 63: switchyard.v1.AddAndAwaitResponse.task:type_name -> switchyard.v1.Task
+	71,  // 64: switchyard.v1.Attempt.started_at:type_name -> google.protobuf.Timestamp
+	71,  // 65: switchyard.v1.Attempt.ended_at:type_name -> google.protobuf.Timestamp
+	6,   // 66: switchyard.v1.Attempt.outcome:type_name -> switchyard.v1.Attempt.Outcome
+	68,  // 67: switchyard.v1.Task.headers:type_name -> switchyard.v1.Task.HeadersEntry
+	2,   // 68: switchyard.v1.Task.state:type_name -> switchyard.v1.TaskState
+	71,  // 69: switchyard.v1.Task.added_at:type_name -> google.protobuf.Timestamp
+	71,  // 70: switchyard.v1.Task.run_at:type_name -> google.protobuf.Timestamp
+	71,  // 71: switchyard.v1.Task.lease_deadline:type_name -> google.protobuf.Timestamp
+	71,  // 72: switchyard.v1.Task.dead_at:type_name -> google.protobuf.Timestamp
+	71,  // 73: switchyard.v1.Task.expires_at:type_name -> google.protobuf.Timestamp
+	0,   // 74: switchyard.v1.Task.payload_format:type_name -> switchyard.v1.PayloadFormat
+	3,   // 75: switchyard.v1.Task.held_by:type_name -> switchyard.v1.HoldReason
+	42,  // 76: switchyard.v1.Task.attempts:type_name -> switchyard.v1.Attempt
+	70,  // 77: switchyard.v1.Task.lease_time:type_name -> google.protobuf.Duration
+	7,   // 78: switchyard.v1.Task.retry:type_name -> switchyard.v1.RetryPolicy
+	71,  // 79: switchyard.v1.Task.leased_at:type_name -> google.protobuf.Timestamp
+	71,  // 80: switchyard.v1.Task.lease_renewed_at:type_name -> google.protobuf.Timestamp
+	44,  // 81: switchyard.v1.Task.death:type_name -> switchyard.v1.Death
+	8,   // 82: switchyard.v1.Task.result:type_name -> switchyard.v1.Value
+	1,   // 83: switchyard.v1.Task.result_state:type_name -> switchyard.v1.ResultState
+	71,  // 84: switchyard.v1.Task.completed_at:type_name -> google.protobuf.Timestamp
+	71,  // 85: switchyard.v1.Task.result_kept_until:type_name -> google.protobuf.Timestamp
+	71,  // 86: switchyard.v1.Task.kept_until:type_name -> google.protobuf.Timestamp
+	9,   // 87: switchyard.v1.Task.progress:type_name -> switchyard.v1.Progress
+	8,   // 88: switchyard.v1.Task.checkpoint:type_name -> switchyard.v1.Value
+	10,  // 89: switchyard.v1.Task.error_parts:type_name -> switchyard.v1.TaskError
+	70,  // 90: switchyard.v1.Task.timeout:type_name -> google.protobuf.Duration
+	70,  // 91: switchyard.v1.Task.keep_result:type_name -> google.protobuf.Duration
+	70,  // 92: switchyard.v1.Task.keep_completed:type_name -> google.protobuf.Duration
+	12,  // 93: switchyard.v1.Task.on_failure:type_name -> switchyard.v1.FailureHandler
+	4,   // 94: switchyard.v1.Death.cause:type_name -> switchyard.v1.DeathCause
+	14,  // 95: switchyard.v1.Death.dependency:type_name -> switchyard.v1.TaskRef
+	43,  // 96: switchyard.v1.GetTaskResponse.task:type_name -> switchyard.v1.Task
+	2,   // 97: switchyard.v1.TaskFilter.states:type_name -> switchyard.v1.TaskState
+	69,  // 98: switchyard.v1.TaskFilter.headers:type_name -> switchyard.v1.TaskFilter.HeadersEntry
+	71,  // 99: switchyard.v1.TaskFilter.added_after:type_name -> google.protobuf.Timestamp
+	71,  // 100: switchyard.v1.TaskFilter.added_before:type_name -> google.protobuf.Timestamp
+	70,  // 101: switchyard.v1.TaskFilter.silent_for:type_name -> google.protobuf.Duration
+	47,  // 102: switchyard.v1.ListTasksRequest.filter:type_name -> switchyard.v1.TaskFilter
+	43,  // 103: switchyard.v1.ListTasksResponse.tasks:type_name -> switchyard.v1.Task
+	72,  // 104: switchyard.v1.ExplainTaskRequest.what_if:type_name -> switchyard.v1.WhatIf
+	2,   // 105: switchyard.v1.ExplainTaskResponse.state:type_name -> switchyard.v1.TaskState
+	73,  // 106: switchyard.v1.ExplainTaskResponse.reasons:type_name -> switchyard.v1.WaitReason
+	74,  // 107: switchyard.v1.ExplainTaskResponse.start:type_name -> switchyard.v1.Estimate
+	74,  // 108: switchyard.v1.ExplainTaskResponse.what_if_start:type_name -> switchyard.v1.Estimate
+	75,  // 109: switchyard.v1.ExplainTaskResponse.basis:type_name -> switchyard.v1.ForecastBasis
+	71,  // 110: switchyard.v1.RescheduleTaskRequest.run_at:type_name -> google.protobuf.Timestamp
+	70,  // 111: switchyard.v1.RescheduleTaskRequest.delay:type_name -> google.protobuf.Duration
+	2,   // 112: switchyard.v1.RescheduleTaskResponse.state:type_name -> switchyard.v1.TaskState
+	2,   // 113: switchyard.v1.CancelTaskResponse.state:type_name -> switchyard.v1.TaskState
+	16,  // 114: switchyard.v1.AddTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
+	70,  // 115: switchyard.v1.FailTasksRequest.Failure.retry_delay:type_name -> google.protobuf.Duration
+	10,  // 116: switchyard.v1.FailTasksRequest.Failure.error_parts:type_name -> switchyard.v1.TaskError
+	2,   // 117: switchyard.v1.FailTasksResponse.Result.state:type_name -> switchyard.v1.TaskState
+	71,  // 118: switchyard.v1.FailTasksResponse.Result.retry_at:type_name -> google.protobuf.Timestamp
+	16,  // 119: switchyard.v1.FailTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
+	70,  // 120: switchyard.v1.ExtendLeasesRequest.Extension.lease_time:type_name -> google.protobuf.Duration
+	71,  // 121: switchyard.v1.ExtendLeasesResponse.Result.lease_deadline:type_name -> google.protobuf.Timestamp
+	16,  // 122: switchyard.v1.ExtendLeasesResponse.Result.error:type_name -> switchyard.v1.ItemError
+	9,   // 123: switchyard.v1.ReportProgressRequest.Report.progress:type_name -> switchyard.v1.Progress
+	8,   // 124: switchyard.v1.ReportProgressRequest.Report.checkpoint:type_name -> switchyard.v1.Value
+	71,  // 125: switchyard.v1.AwaitTasksRequest.Item.progress_after:type_name -> google.protobuf.Timestamp
+	43,  // 126: switchyard.v1.AwaitTasksResponse.Result.task:type_name -> switchyard.v1.Task
+	16,  // 127: switchyard.v1.AwaitTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
+	17,  // 128: switchyard.v1.TaskService.AddTasks:input_type -> switchyard.v1.AddTasksRequest
+	20,  // 129: switchyard.v1.TaskService.PollTasks:input_type -> switchyard.v1.PollTasksRequest
+	24,  // 130: switchyard.v1.TaskService.CompleteTasks:input_type -> switchyard.v1.CompleteTasksRequest
+	26,  // 131: switchyard.v1.TaskService.FailTasks:input_type -> switchyard.v1.FailTasksRequest
+	28,  // 132: switchyard.v1.TaskService.ExtendLeases:input_type -> switchyard.v1.ExtendLeasesRequest
+	30,  // 133: switchyard.v1.TaskService.ReleaseTasks:input_type -> switchyard.v1.ReleaseTasksRequest
+	32,  // 134: switchyard.v1.TaskService.ReportProgress:input_type -> switchyard.v1.ReportProgressRequest
+	34,  // 135: switchyard.v1.TaskService.WatchLeases:input_type -> switchyard.v1.WatchLeasesRequest
+	36,  // 136: switchyard.v1.TaskService.AwaitTasks:input_type -> switchyard.v1.AwaitTasksRequest
+	38,  // 137: switchyard.v1.TaskService.AddAndAwait:input_type -> switchyard.v1.AddAndAwaitRequest
+	40,  // 138: switchyard.v1.TaskService.RerunTask:input_type -> switchyard.v1.RerunTaskRequest
+	45,  // 139: switchyard.v1.TaskService.GetTask:input_type -> switchyard.v1.GetTaskRequest
+	48,  // 140: switchyard.v1.TaskService.ListTasks:input_type -> switchyard.v1.ListTasksRequest
+	50,  // 141: switchyard.v1.TaskService.ExplainTask:input_type -> switchyard.v1.ExplainTaskRequest
+	52,  // 142: switchyard.v1.TaskService.RescheduleTask:input_type -> switchyard.v1.RescheduleTaskRequest
+	54,  // 143: switchyard.v1.TaskService.CancelTask:input_type -> switchyard.v1.CancelTaskRequest
+	56,  // 144: switchyard.v1.TaskService.CloseBatch:input_type -> switchyard.v1.CloseBatchRequest
+	18,  // 145: switchyard.v1.TaskService.AddTasks:output_type -> switchyard.v1.AddTasksResponse
+	22,  // 146: switchyard.v1.TaskService.PollTasks:output_type -> switchyard.v1.PollTasksResponse
+	25,  // 147: switchyard.v1.TaskService.CompleteTasks:output_type -> switchyard.v1.CompleteTasksResponse
+	27,  // 148: switchyard.v1.TaskService.FailTasks:output_type -> switchyard.v1.FailTasksResponse
+	29,  // 149: switchyard.v1.TaskService.ExtendLeases:output_type -> switchyard.v1.ExtendLeasesResponse
+	31,  // 150: switchyard.v1.TaskService.ReleaseTasks:output_type -> switchyard.v1.ReleaseTasksResponse
+	33,  // 151: switchyard.v1.TaskService.ReportProgress:output_type -> switchyard.v1.ReportProgressResponse
+	35,  // 152: switchyard.v1.TaskService.WatchLeases:output_type -> switchyard.v1.WatchLeasesResponse
+	37,  // 153: switchyard.v1.TaskService.AwaitTasks:output_type -> switchyard.v1.AwaitTasksResponse
+	39,  // 154: switchyard.v1.TaskService.AddAndAwait:output_type -> switchyard.v1.AddAndAwaitResponse
+	41,  // 155: switchyard.v1.TaskService.RerunTask:output_type -> switchyard.v1.RerunTaskResponse
+	46,  // 156: switchyard.v1.TaskService.GetTask:output_type -> switchyard.v1.GetTaskResponse
+	49,  // 157: switchyard.v1.TaskService.ListTasks:output_type -> switchyard.v1.ListTasksResponse
+	51,  // 158: switchyard.v1.TaskService.ExplainTask:output_type -> switchyard.v1.ExplainTaskResponse
+	53,  // 159: switchyard.v1.TaskService.RescheduleTask:output_type -> switchyard.v1.RescheduleTaskResponse
+	55,  // 160: switchyard.v1.TaskService.CancelTask:output_type -> switchyard.v1.CancelTaskResponse
+	57,  // 161: switchyard.v1.TaskService.CloseBatch:output_type -> switchyard.v1.CloseBatchResponse
+	145, // [145:162] is the sub-list for method output_type
+	128, // [128:145] is the sub-list for method input_type
+	128, // [128:128] is the sub-list for extension type_name
+	128, // [128:128] is the sub-list for extension extendee
+	0,   // [0:128] is the sub-list for field type_name
 }
 
 func init() { file_switchyard_v1_task_proto_init() }
@@ -5946,21 +6280,21 @@ func file_switchyard_v1_task_proto_init() {
 	file_switchyard_v1_task_proto_msgTypes[1].OneofWrappers = []any{}
 	file_switchyard_v1_task_proto_msgTypes[2].OneofWrappers = []any{}
 	file_switchyard_v1_task_proto_msgTypes[4].OneofWrappers = []any{}
-	file_switchyard_v1_task_proto_msgTypes[9].OneofWrappers = []any{}
 	file_switchyard_v1_task_proto_msgTypes[11].OneofWrappers = []any{}
-	file_switchyard_v1_task_proto_msgTypes[12].OneofWrappers = []any{}
 	file_switchyard_v1_task_proto_msgTypes[13].OneofWrappers = []any{}
-	file_switchyard_v1_task_proto_msgTypes[30].OneofWrappers = []any{}
-	file_switchyard_v1_task_proto_msgTypes[34].OneofWrappers = []any{}
-	file_switchyard_v1_task_proto_msgTypes[38].OneofWrappers = []any{}
-	file_switchyard_v1_task_proto_msgTypes[50].OneofWrappers = []any{}
+	file_switchyard_v1_task_proto_msgTypes[14].OneofWrappers = []any{}
+	file_switchyard_v1_task_proto_msgTypes[15].OneofWrappers = []any{}
+	file_switchyard_v1_task_proto_msgTypes[32].OneofWrappers = []any{}
+	file_switchyard_v1_task_proto_msgTypes[36].OneofWrappers = []any{}
+	file_switchyard_v1_task_proto_msgTypes[40].OneofWrappers = []any{}
+	file_switchyard_v1_task_proto_msgTypes[52].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_switchyard_v1_task_proto_rawDesc), len(file_switchyard_v1_task_proto_rawDesc)),
 			NumEnums:      7,
-			NumMessages:   61,
+			NumMessages:   63,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -39,6 +39,14 @@ const (
 	Timeouts = "timeouts"
 	// ErrorParts stores the type, stack and details of errors, and the versions of workers.
 	ErrorParts = "error_parts"
+	// FailureHandlers adds a task when another one becomes dead or expires.
+	FailureHandlers = "failure_handlers"
+	// Suspects tells workers which tasks may have crashed a worker.
+	Suspects = "suspects"
+	// Holds lets workers hold back a queue or a fairness key for a time.
+	Holds = "holds"
+	// RateBurst is the setting of that name.
+	RateBurst = "rate_burst"
 	// OnlyKinds gives a poll only the kinds that it names.
 	OnlyKinds = "only_kinds"
 	// ScheduleOwners prunes the schedules that a program no longer declares.
@@ -94,6 +102,10 @@ var All = []Feature{
 
 	{CompleteAndPoll, Fourth},
 	{RestoreOptions, Fourth},
+	{FailureHandlers, Fourth},
+	{Suspects, Fourth},
+	{Holds, Fourth},
+	{RateBurst, Fourth},
 }
 
 // Named returns the feature of a name, if this program has it.

@@ -36,6 +36,7 @@ var All = []*Method{
 	{Name: v1.QueueService_ListQueues_FullMethodName, Right: access.Read, Scope: ToNamespace, Traits: Viewer, Reserve: queuePage, Redact: queueNames},
 	{Name: v1.QueueService_DescribeQueue_FullMethodName, Right: access.Read, Traits: Viewer, Reserve: queueDescription, Redact: None},
 	{Name: v1.QueueService_PauseQueue_FullMethodName, Right: access.Manage, Traits: Viewer, Reserve: fanOut, Redact: None, Action: "pause queue %s"},
+	{Name: v1.QueueService_HoldQueue_FullMethodName, Right: access.Work, Reserve: fanOut, Redact: None},
 	{Name: v1.QueueService_ResumeQueue_FullMethodName, Right: access.Manage, Reserve: fanOut, Redact: None, Action: "resume queue %s"},
 	{Name: v1.QueueService_PurgeQueue_FullMethodName, Right: access.Manage, Reserve: fanOut, Redact: None, Action: "purge queue %s"},
 	{Name: v1.QueueService_ListDeadTasks_FullMethodName, Right: access.Read, Reserve: deadPage, Redact: taskContent},

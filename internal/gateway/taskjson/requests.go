@@ -103,6 +103,8 @@ func ReadPoll(namespace, queue string, body []byte) (*v1.PollTasksRequest, bool)
 			req.OnlyKinds = r.once(&seen, 12).bool()
 		case "workerVersion", "worker_version":
 			req.WorkerVersion = r.once(&seen, 13).string()
+		case "isolates":
+			req.Isolates = r.once(&seen, 15).bool()
 		case "complete":
 			req.Complete = &v1.CompleteTasksRequest{}
 			r.once(&seen, 14).completions(req.Complete)

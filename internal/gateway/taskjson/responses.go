@@ -118,10 +118,19 @@ func (w *writer) task(t *v1.LeasedTask) {
 		w.raw("}")
 	}
 	w.raw("]")
-	if t != nil && t.JsonBytes != nil {
-		w.bool(`,"jsonBytes":`, *t.JsonBytes)
+	if t != nil {
+		w.optionalBool(`,"jsonBytes":`, t.JsonBytes)
+		w.optionalBool(`,"suspect":`, t.Suspect)
+		w.optionalBool(`,"alone":`, t.Alone)
+		w.optionalBool(`,"afterIncomplete":`, t.AfterIncomplete)
 	}
 	w.raw("}")
+}
+
+func (w *writer) optionalBool(prefix string, b *bool) {
+	if b != nil {
+		w.bool(prefix, *b)
+	}
 }
 
 func (w *writer) payload(format v1.PayloadFormat, payload []byte) {

@@ -28,7 +28,7 @@
 //     does not use. Loading that partition, if necessary, fences all of its earlier owners; the new one stores "returned"
 //     and answers. Time alone returns nothing.
 //   - What a partition holds counts as free capacity of the limit: while it is held, nothing flows in for it. So a burst
-//     is never more than what flows in during a second, or one task if that is less, over all partitions together.
+//     is never more than SetBurst allows, over all partitions together.
 //   - Used only under the limit under which it was granted. Partitions hear of a new limit one after the other. So a question
 //     names the limit, and a root that knows another one grants nothing until both have read the queue's settings again.
 //     When the limit changes, partitions return what they have left.

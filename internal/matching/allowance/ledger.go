@@ -55,6 +55,7 @@ type State struct {
 // the root.
 type Ledger struct {
 	rate       float64 // tasks per second
+	burst      int     // 0: those of a second
 	state      State
 	held       uint64 // over all accounts
 	accounts   map[int32]*account
@@ -136,7 +137,15 @@ func (l *Ledger) Account(partition int32) Account { return l.accounts[partition]
 
 // room is how much can flow in while nobody uses anything. With less than one task of it, low rates would never let one
 // pass.
-func (l *Ledger) room() float64 { return max(l.rate, 1) }
+func (l *Ledger) room() float64 {
+	if l.burst > 0 {
+		return float64(l.burst)
+	}
+	return max(l.rate, 1)
+}
+
+// SetBurst sets that room, in tasks. 0 stands for what flows in during a second.
+func (l *Ledger) SetBurst(tasks int) { l.burst = tasks }
 
 func (l *Ledger) refill(now int64) {
 	// A new owner's clock may be behind the last change by a little.

@@ -2,6 +2,7 @@ package convert
 
 import (
 	"cmp"
+
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/matching/keygate"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
@@ -26,7 +27,10 @@ func Settings(q *v1.StoredQueue) partition.Settings {
 	s.KeepResult = cmp.Or(c.GetKeepResult().AsDuration(), s.KeepResult)
 	s.KeepBytes = cmp.Or(c.GetKeepCompletedBytes(), s.KeepBytes) / int64(max(q.GetWritePartitions(), 1))
 	s.KeyLimits, s.Ordered, s.SkipDead = keyLimitsOf(c), c.GetOrdered(), c.GetSkipDead()
-	s.Fairness = fairnessOf(c)
+	s.Fairness, s.Burst = fairnessOf(c), c.GetRateBurst()
+	for _, h := range q.GetHolds() {
+		s.Holds = append(s.Holds, partition.Hold{FairKey: h.FairnessKey, Until: h.GetUntil().AsTime().UnixNano()})
+	}
 	if c != nil {
 		s.Concurrency = c.Concurrency
 	}

@@ -26,6 +26,7 @@ func Restored(t *v1.RestoredTask, now int64, ttl time.Duration) (s *v1.TaskSpec,
 	// It comes from no other queue, and a dead letter stays one.
 	clear(s.Headers)
 	maps.Copy(s.Headers, headerMap(b.Headers))
+	noteParentsLost(s.Headers, b)
 	if death, letter := b.Letter(); letter {
 		m.Cause = death.Cause
 	}
@@ -42,6 +43,9 @@ func Restored(t *v1.RestoredTask, now int64, ttl time.Duration) (s *v1.TaskSpec,
 	if t.GetDead() {
 		m.Kind = rows.MessageReturn
 		s.Headers[api.HeaderAttempts], s.Headers[api.HeaderLastError] = strconv.Itoa(int(t.GetAttempts())), t.GetError()
+		// The cause marks the death as one that its failure handler has heard of.
+		death, _ := rows.DecodeDeath(func(name string) string { return s.Headers[name] }, m.Cause)
+		m.Cause = death.Cause
 	} else if b.Ties.GetUnique() != "" {
 		noteUnique(s.Headers, &f)
 		ReturnUnique(s)

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
@@ -29,6 +30,9 @@ func BodySize(t *v1.TaskSpec) int {
 	}
 	if tied := len(t.GetKey()) + len(t.GetUnique().GetValue()); tied > 0 || Waits(t) {
 		n += 16 + tied
+	}
+	if h := t.GetOnFailure(); h != nil {
+		n += 24 + proto.Size(h)
 	}
 	for k, v := range t.GetHeaders() {
 		n += 10 + len(k) + len(v)
@@ -61,6 +65,10 @@ func Body(t *rows.Body, id routing.TaskID, now int64, ttl time.Duration, s *v1.T
 	}
 	t.Extensions = t.Extensions.WithOptions(optionsOf(s))
 	t.Ties = tiesOf(s)
+	if h := s.GetOnFailure(); h != nil {
+		encoded, _ := proto.Marshal(h) // The frontend has checked its strings.
+		t.SetHandler(encoded)
+	}
 	t.MaxAttempts = s.GetMaxAttempts()
 	if d := s.GetLeaseTime(); d != nil {
 		t.LeaseTime = int64(d.AsDuration())
@@ -124,12 +132,15 @@ func Leased(b *rows.Body, t *v1.LeasedTask) {
 	t.Key, t.Sequence = b.Ties.GetKey(), b.Ties.GetSequence()
 	t.Priority, t.FairnessKey = int32(cmp.Or(b.Priority, rows.DefaultPriority)), b.FairKey
 	t.JsonBytes, t.After = jsonBytes(b.Format), ParentsProto(b)
+	if b.HasUnlistedParents() || t.After == nil && t.Headers[api.HeaderParentsLost] != "" {
+		t.AfterIncomplete = new(true)
+	}
 }
 
 // DescribeOwnSettings adds the settings that a task has instead of its queue's. For the policy, it reverses retryOf.
 func DescribeOwnSettings(b *rows.Body, t *v1.Task) {
 	t.Timeout, t.KeepResult, t.KeepCompleted = optionsProto(b)
-	t.LeaseTime = unlessZero(time.Duration(b.LeaseTime))
+	t.LeaseTime, t.OnFailure = unlessZero(time.Duration(b.LeaseTime)), handlerOf(b)
 	if p := b.Retry; p != nil {
 		t.Retry = &v1.RetryPolicy{InitialBackoff: unlessZero(p.Initial), MaxBackoff: unlessZero(p.Max), Multiplier: p.Multiplier, NoBackoff: p.Initial == rows.NoBackoff}
 		if p.Jitter >= 0 {
@@ -144,7 +155,7 @@ func MovedSpec(f *rows.Found, origin string, deadLetter bool) *v1.TaskSpec {
 	b := &f.Body
 	s := &v1.TaskSpec{
 		Kind: b.Kind, Payload: b.Payload, PayloadFormat: formatProto(b.Format), Key: b.Ties.GetKey(), Headers: map[string]string{},
-		Priority: int32(b.Priority), FairnessKey: b.FairKey, FairnessWeight: b.Weight, MaxAttempts: b.MaxAttempts,
+		Priority: int32(b.Priority), FairnessKey: b.FairKey, FairnessWeight: b.Weight, MaxAttempts: b.MaxAttempts, OnFailure: handlerOf(b),
 	}
 	s.Timeout, s.KeepResult, s.KeepCompleted = optionsProto(b)
 	if s.JsonBytes = b.Format == rows.FormatJSONBytes; s.JsonBytes {
@@ -157,6 +168,7 @@ func MovedSpec(f *rows.Found, origin string, deadLetter bool) *v1.TaskSpec {
 		s.Headers[api.HeaderOriginQueue], s.Headers[api.HeaderOriginID] = origin, f.ID.String()
 	}
 	noteUnique(s.Headers, f)
+	noteParentsLost(s.Headers, b)
 	if delete(s.Headers, api.HeaderDeadLetter); deadLetter {
 		s.Headers[api.HeaderDeadLetter] = "true"
 	}
@@ -178,6 +190,12 @@ func MovedSpec(f *rows.Found, origin string, deadLetter bool) *v1.TaskSpec {
 		s.Retry = &v1.RetryPolicy{InitialBackoff: durationpb.New(r.Initial), MaxBackoff: durationpb.New(r.Max), Multiplier: r.Multiplier, Jitter: &r.Jitter}
 	}
 	return s
+}
+
+func noteParentsLost(headers map[string]string, b *rows.Body) {
+	if b.Ties.Has(rows.TieWaits) {
+		headers[api.HeaderParentsLost] = "true"
+	}
 }
 
 // Rule returns what an add does to a task with the same unique value, or nil if it has no such value.

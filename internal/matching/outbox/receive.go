@@ -139,7 +139,7 @@ func (svc *Service) receive(ctx context.Context, p job.Partition, req *v1.Delive
 	}
 	// A lane has either tasks or notes.
 	switch all[0].Kind {
-	case rows.MessageAdd, rows.MessageMove, rows.MessageReturn:
+	case rows.MessageAdd, rows.MessageMove, rows.MessageReturn, rows.MessageHandler:
 		return svc.to.Tasks(ctx, p, req.GetPlacement(), all)
 	case rows.MessageNote:
 		return nil, svc.to.Notes(ctx, p, all)

@@ -246,8 +246,14 @@ func (c *relay) discard(u *partition.UpdateLane, m rows.Message, why string) {
 
 // sort puts tasks into the lanes of their homes.
 func (c *relay) sort(ctx context.Context, page []rows.Message) error {
+	if hasKind(page, rows.MessageFailure) {
+		return c.addressHandlers(page)
+	}
 	q, err := c.svc.GetRow(ctx, c.ID().Namespace, c.lane.Queue)
 	switch {
+	case reason.Of(err) == reason.QueueNotFound && page[0].Kind == rows.MessageHandler:
+		_, err = c.svc.CreateOnUse(ctx, c.ID().Namespace, c.lane.Queue)
+		return err
 	case reason.Of(err) == reason.QueueNotFound && c.lane.Queue != c.ID().Queue:
 		return c.turnBack(ctx, page)
 	case err != nil:
@@ -279,6 +285,8 @@ func (c *relay) turnBack(_ context.Context, page []rows.Message) error {
 		switch {
 		case c.lane.Tasks && c.lane.Partition != rows.Unsorted:
 			to = rows.TaskLane(c.lane.Queue) // Perhaps only the partition is gone.
+		case m.Kind == rows.MessageHandler:
+			continue // It creates its queue once it is first in the lane.
 		case m.Kind == rows.MessageMove:
 			body, err := turnedBack(&m, c.lane.Queue)
 			if err != nil {

@@ -256,7 +256,11 @@ func (c *Partition) addOne(it *AddItem) {
 	}
 	if it.arrivesDead() {
 		c.countBytes(len(it.Arrival.Dead.LastError))
-		c.putDead(b, taskRef{seq, it.ID, it.Ties}, it.Arrival.Dead)
+		if t := (taskRef{seq, it.ID, it.Ties}); it.Arrival.Cause.Kind != 0 {
+			c.putDead(b, t, it.Arrival.Dead) // It was dead before.
+		} else {
+			c.die(b, t, it.Arrival.Dead, rows.ErrorParts{})
+		}
 		return
 	}
 	if it.Dependencies != nil && it.Dependencies.Registration.Failure != nil {

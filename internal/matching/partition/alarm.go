@@ -37,6 +37,7 @@ func (c *Partition) dueAt() int64 {
 	at = min(at, c.lapsesDueAt())
 	at = min(at, c.keptDueAt())
 	at = min(at, c.dependenciesDueAt())
+	at = min(at, c.handlersDueAt())
 	if c.stopping.len() > 0 {
 		at = atOnce // No call may come that would free their slots.
 	}

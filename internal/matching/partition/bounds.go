@@ -32,6 +32,9 @@ func (c *Partition) setBounds(b Bounds) {
 
 // RefusesAt returns the length at which a task finds no room, or 0. A task that an operator moves never displaces another.
 func (b Bounds) RefusesAt(it *AddItem) int64 {
+	if it.Arrival != nil && it.Arrival.Handler {
+		return 0 // Producers could keep the queue full for ever.
+	}
 	if b.DropAbove > 0 && it.movedByOperator() {
 		return b.DropAbove
 	}

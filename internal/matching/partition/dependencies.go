@@ -110,7 +110,7 @@ func (c *Partition) storeDependencies(b *Batch, t taskRef, it *AddItem) {
 func (c *Partition) failDependent(b *Batch, t taskRef, death *rows.Death) {
 	c.countBytes(len(death.Error))
 	c.stats.count(c.now, StatDependencyFailed, 1)
-	c.putDead(b, t, &rows.DeadRow{Loc: rows.Location{Deferred: true}, DeadAt: c.wall, LastError: death.Error, Cause: death.Cause})
+	c.die(b, t, &rows.DeadRow{Loc: rows.Location{Deferred: true}, DeadAt: c.wall, LastError: death.Error, Cause: death.Cause}, rows.ErrorParts{})
 }
 
 // noteOutcome writes one row, however many dependents there are. A background job does the rest.

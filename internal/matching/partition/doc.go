@@ -122,6 +122,8 @@
 //	update_tasks.go, priority.go     operations, which change many tasks
 //	kept.go, await.go                results and completed tasks that are kept, and callers who wait for them
 //	progress.go, timeout.go          progress, checkpoints and the time limit of an attempt
+//	suspects.go, handlers.go         tasks that may have crashed their workers, and failure handlers
+//	holds.go                         a queue or fairness key that workers hold back for a time
 //	kinds*.go                        polls that take only some kinds
 //	batches.go, reads.go             what goes to the store
 //	timers*.go                       scheduled tasks: delays and retry pauses, and how many of them are due

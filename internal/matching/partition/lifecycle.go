@@ -33,6 +33,7 @@ func (c *Partition) onAdded(b *Batch, t taskRef, it *AddItem) {
 	c.claimValue(b, t, it)
 	c.storeDependencies(b, t, it)
 	c.spareMoved(it)
+	c.watchExpiry(t.ties, it.Body)
 }
 
 // onLeased runs when a lease has been granted. It does not run for the leases that a new owner loads.
@@ -52,6 +53,7 @@ func (c *Partition) onLeaseEnded(b *Batch, l *heldLease) {
 // onDied runs when a task has become dead.
 func (c *Partition) onDied(b *Batch, t taskRef, row *rows.DeadRow) {
 	c.noteDeath(row.DeadAt)
+	c.acquit(b, t.seq)
 	c.buryClaim(b, t)
 	// With SkipDead, this may be what unblocks the group.
 	c.wakeKey(b, t.ties)
@@ -72,6 +74,7 @@ func (c *Partition) onRedriven(b *Batch, t taskRef, addedAt int64, r *depend.Rev
 // onEnded runs when a task is gone for good, which includes the removal of a dead one. rows.EndingNone means completed.
 func (c *Partition) onEnded(b *Batch, t taskRef, how rows.Ending) {
 	c.dropCheckpoint(b, t.seq)
+	c.acquit(b, t.seq)
 	c.wakeAwaits(t.id, ForEnd)
 	c.leaveKey(b, t)
 	c.releaseValue(b, t, how == rows.EndingNone)

@@ -184,6 +184,7 @@ func (c *Partition) lease(b *Batch, t *task, ties *rows.Ties, p *Poll) {
 	l.Nonce, l.StartedAt, l.Duration, l.Deadline = c.rng.Uint64(), c.time(), int64(d), c.time()+int64(d)
 	// There is no grace: this partition has measured the whole lease itself. See loadLeases.
 	timeout := c.setOptions(l, t.body).Timeout
+	suspect := p.Isolates && c.isolate(l)
 	l.ends = l.endAt(l.Deadline, timeoutGrace)
 	b.PutRow(rows.SpaceLeases, c.m.UID, t.seq, &l.Lease)
 	if t.queue.bucket != nil {
@@ -197,7 +198,7 @@ func (c *Partition) lease(b *Batch, t *task, ties *rows.Ties, p *Poll) {
 	b.granted += len(t.body)
 	c.grantedBytes += len(t.body)
 	p.Granted = append(p.Granted, grant{Seq: t.seq, Nonce: l.Nonce, Attempt: l.Attempt, Deadline: c.now + c.timeLeft(l),
-		Timeout: time.Duration(timeout), HasCheckpoint: c.checkpoints[t.seq] > 0,
+		Timeout: time.Duration(timeout), HasCheckpoint: c.checkpoints[t.seq] > 0, Suspect: suspect, Alone: suspect && l.Alone() != 0,
 		ReadyAt: t.readyAt, LastError: t.lastError, Body: t.body, MaxAttempts: c.maxAttempts(l)})
 }
 
@@ -245,6 +246,9 @@ func (c *Partition) countBytes(n int) { c.m.Bytes = max(c.m.Bytes+int64(n), 0) }
 // so that a repeated add does not bring the task back.
 func (c *Partition) erase(b *Batch, t taskRef, addedAt int64, loc rows.Location, size int, how rows.Ending) {
 	seq, id := t.seq, t.id
+	if how == rows.EndingExpired {
+		c.postFailure(b, t, loc, rows.Failure{})
+	}
 	b.DeleteBody(loc, c.m.UID, seq)
 	c.countBytes(-size)
 	c.onEnded(b, t, how)

@@ -55,6 +55,8 @@ type Arrival struct {
 	// Moved says that the task has been in a queue before, perhaps this one. Only a task that still exists keeps it
 	// from using its id.
 	Moved bool
+	// Handler marks a failure handler. It counts as Moved, so that it is never dropped.
+	Handler bool
 	// Dead, if set, makes the task dead at once.
 	Dead *rows.DeadRow
 	// DeadLetter says that the task comes because it has died in another queue.

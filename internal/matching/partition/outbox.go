@@ -14,8 +14,13 @@ func (c *Partition) post(b *Batch, to rows.OutboxLane, m *rows.Message) {
 
 func (c *Partition) putMessage(b *Batch, to rows.OutboxLane, m *rows.Message) {
 	b.PutMessage(c.m.UID, to, m)
+	c.useLane(b, to, m.Number)
+}
+
+// useLane sees to it that a message is sent.
+func (c *Partition) useLane(b *Batch, to rows.OutboxLane, number uint64) {
 	// A lane that is in use has its row already, perhaps with a ticket that must not be overwritten.
-	if c.needJob(Job{Kind: SendMessages, Lane: to}, m.Number) {
+	if c.needJob(Job{Kind: SendMessages, Lane: to}, number) {
 		b.PutLane(c.m.UID, to, 0)
 	}
 }

@@ -78,6 +78,8 @@ type Partition struct {
 	awaits     map[routing.TaskID][]*Await
 	// checkpoints has the size of each checkpoint, by the sequence number of its task.
 	checkpoints map[uint64]int32
+	suspects    suspects
+	holds       holds
 	// keptSince has the earliest time that each lane of the kept tasks has got since the last ReviewKept, or 0.
 	keptSince [rows.KeptLanes]int64
 	operation uint64 // the number of the one whose page is being applied
@@ -141,7 +143,7 @@ func New(now, wall int64, id routing.Partition, q Settings, limits Limits, f For
 	if c.m.RangeID%sweepLoads == sweepLoads-1 {
 		c.nextSweep = now
 	}
-	c.limitStored, c.checkpoints = from.Limit, from.Checkpoints
+	c.limitStored, c.checkpoints, c.suspects.bySeq = from.Limit, from.Checkpoints, from.Suspects
 	c.loadPendingWork(from.PendingWork)
 	c.loadDependencies(from.Dependencies)
 	c.ready.init(now)
@@ -185,6 +187,7 @@ func New(now, wall int64, id routing.Partition, q Settings, limits Limits, f For
 func (c *Partition) configure(q Settings, share float64) {
 	// A negative limit means unlimited attempts, so any other is lower.
 	lowered := q.MaxAttempts < c.queue.MaxAttempts || c.queue.MaxAttempts < 0 && q.MaxAttempts > 0
+	q = c.holds.apply(q, c.wall)
 	c.queue = q
 	if lowered {
 		c.markSpentDead()
@@ -210,6 +213,7 @@ func (c *Partition) setShare(share float64) {
 // UseLevel says which forms of rows the partition may write from now on. The runner calls it before each turn.
 func (c *Partition) UseLevel(level feature.Level) {
 	c.m.Tagged = c.m.Tagged || level >= feature.ExtensibleRows
+	c.suspects.enabled = level >= feature.Fourth
 	c.shareKeyLimits(level)
 }
 

@@ -15,6 +15,7 @@ type Poll struct {
 	Version   string        // of the worker, if it says so
 	Kinds     []string      // that the worker handles, if it says so
 	OnlyKinds bool          // the poll gets no other tasks; see kinds.go
+	Isolates  bool          // the worker keeps suspects apart; see suspects.go
 	// Heartbeat is every how many seconds the worker promises to extend each lease, or 0. See silence.go.
 	Heartbeat int32
 	// Waited is how long the poll has waited before it came here. The partition updates it when it sends the poll on.
@@ -62,7 +63,8 @@ type grant struct {
 	MaxAttempts int32
 	Timeout     time.Duration
 	// HasCheckpoint says that the store has one for the task.
-	HasCheckpoint bool
+	HasCheckpoint  bool
+	Suspect, Alone bool // see suspects.go
 }
 
 // pollList is a doubly linked list, because polls are often cancelled while they wait, and there may be thousands.

@@ -89,7 +89,9 @@ func (c *Partition) setQueueLimit(rate *float64) {
 		c.limit = c.newQueueLimit(*rate, c.limitStored)
 	}
 	l := c.limit
-	c.ready.limit = l
+	if c.ready.limit = l; l.ledger != nil {
+		l.ledger.SetBurst(int(c.queue.Burst))
+	}
 	if l.rate == *rate {
 		return
 	}

@@ -36,6 +36,9 @@ type Settings struct {
 	DeadLetterQueue string
 	Bounds          Bounds
 	Fairness
+	// Burst is how many tasks Limit lets through at once; 0 means those of a second.
+	Burst int32
+	Holds []Hold
 }
 
 // The settings of a queue whose configuration does not set them.

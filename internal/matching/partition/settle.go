@@ -52,6 +52,7 @@ type settleItem struct {
 	HasDelay     bool
 	NotRetryable bool          // for SettleFail: the task becomes dead, whatever attempts are left
 	LeaseTime    time.Duration // for SettleExtend; 0: as long as before
+	Begin        bool          // for SettleExtend: a task that has waited to run alone starts now
 	Value        *rows.Value   // the result for SettleComplete, or the checkpoint for SettleReport
 	Progress     *Progress     // for SettleReport
 
@@ -105,6 +106,7 @@ func (c *Partition) settle(e *Settle) {
 			c.meter.Ran(c.ranFor(l))
 			c.measures.failed(l.taskKind())
 			c.history.finished(l.Identity, c.now, true)
+			c.acquit(c.open(), l.seq)
 			if u := c.failAttempt(l, it); !it.Dead {
 				back, it.Held = append(back, u), u == nil
 			}
@@ -169,7 +171,7 @@ func (c *Partition) failAttempt(l *heldLease, it *settleItem) *upcomingTask {
 	c.endLease(b, l)
 	c.noteAttempt(b, l, text, it.ErrorParts, false)
 	if it.NotRetryable || lastAttempt(l.Attempt, c.maxAttempts(l)) {
-		c.markDead(b, l, text)
+		c.markDead(b, l, text, it.ErrorParts)
 		it.Dead = true
 		return nil
 	}
@@ -185,10 +187,10 @@ func (c *Partition) failAttempt(l *heldLease, it *settleItem) *upcomingTask {
 }
 
 // markDead keeps a task whose lease has just ended as dead. It is not handed out again unless it is redriven.
-func (c *Partition) markDead(b *Batch, l *heldLease, text string) {
+func (c *Partition) markDead(b *Batch, l *heldLease, text string, parts rows.ErrorParts) {
 	c.moveBody(b, l)
 	c.countBytes(len(text) - len(l.LastError))
-	c.putDead(b, l.ref(), &rows.DeadRow{Attempt: l.Attempt, Loc: l.Loc, DeadAt: c.wall, LastError: text, Cause: rows.Cause{Kind: rows.CauseFailed}})
+	c.die(b, l.ref(), &rows.DeadRow{Attempt: l.Attempt, Loc: l.Loc, DeadAt: c.wall, LastError: text, Cause: rows.Cause{Kind: rows.CauseFailed}}, parts)
 }
 
 // reschedule lets a task whose lease has just ended wait until at, on the partition's clock. attempts is how many
@@ -219,6 +221,9 @@ func (c *Partition) release(l *heldLease, snooze time.Duration) *upcomingTask {
 	b := c.open()
 	c.endLease(b, l)
 	if snooze > 0 {
+		if l.Alone() == rows.AloneRunning {
+			c.acquit(b, l.seq)
+		}
 		c.stats.count(c.now, StatSnoozed, 1)
 		return c.reschedule(b, l, l.Attempt-1, c.time()+int64(snooze), l.LastError)
 	}
@@ -235,6 +240,10 @@ func (c *Partition) putBack(b *Batch, l *heldLease) *upcomingTask {
 }
 
 func (c *Partition) extend(l *heldLease, it *settleItem) {
+	if it.Begin && l.Alone() == rows.AloneWaiting {
+		l.SetAlone(rows.AloneRunning)
+		l.StartedAt = c.time()
+	}
 	if it.LeaseTime > 0 {
 		l.Duration = int64(it.LeaseTime)
 	}
@@ -264,13 +273,19 @@ func (c *Partition) expireLeases() {
 			return
 		}
 		l := c.leases.heap[0]
+		if l.Alone() == rows.AloneWaiting {
+			c.endStalePolls(l.Identity, d-c.ahead)
+			c.release(l, 0) // It has not run.
+			continue
+		}
+		c.suspect(l)
 		if l.TimesOutAt() <= l.Deadline {
 			c.timeOut(l)
 			continue
 		}
 		c.endStalePolls(l.Identity, d-c.ahead)
 		// Release 1c08e9f6 parses this text, so it must not change.
-		text := fmt.Sprintf("lease ran out: worker %q did not answer within %v", l.Identity, time.Duration(l.Duration))
+		text := fmt.Sprintf("lease ran out: worker %q did not answer within %v", l.Identity, time.Duration(l.Duration)) + l.verdict()
 		b := c.open()
 		c.endLease(b, l)
 		if at := l.TimesOutAt(); at == rows.Never {
@@ -284,7 +299,7 @@ func (c *Partition) expireLeases() {
 		c.measures.failed(l.taskKind())
 		// The attempt counts. Otherwise a task that crashes its workers would do so indefinitely.
 		if lastAttempt(l.Attempt, c.maxAttempts(l)) {
-			c.markDead(b, l, text)
+			c.markDead(b, l, text, rows.ErrorParts{Type: api.ErrorWorkerCrashed})
 			continue
 		}
 		// There is no pause, unlike after a failure: the lease itself was one.

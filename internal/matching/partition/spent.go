@@ -34,7 +34,7 @@ func (c *Partition) markSpentDead() {
 func (c *Partition) markUnleasedDead(t *task) {
 	b := c.open()
 	c.leaveReady(b, t)
-	c.putDead(b, t.ref(), &rows.DeadRow{Attempt: t.attempt, Loc: t.loc, DeadAt: c.wall, LastError: t.lastError, Cause: rows.Cause{Kind: rows.CauseFailed}})
+	c.die(b, t.ref(), &rows.DeadRow{Attempt: t.attempt, Loc: t.loc, DeadAt: c.wall, LastError: t.lastError, Cause: rows.Cause{Kind: rows.CauseFailed}}, rows.ErrorParts{})
 }
 
 func (c *Partition) putDead(b *Batch, t taskRef, row *rows.DeadRow) {

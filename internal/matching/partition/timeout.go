@@ -30,7 +30,7 @@ func (c *Partition) timeLeft(l *heldLease) int64 { return min(l.Deadline, l.Time
 
 // timeOut fails an attempt whose worker has not answered by its timeout. Unlike an expired lease, that is final.
 func (c *Partition) timeOut(l *heldLease) {
-	message := fmt.Sprintf("the attempt did not end within its timeout of %v", time.Duration(l.Extensions.Options().Timeout))
+	message := fmt.Sprintf("the attempt did not end within its timeout of %v", time.Duration(l.Extensions.Options().Timeout)) + l.verdict()
 	c.measures.failed(l.taskKind())
 	c.history.finished(l.Identity, c.now, true)
 	c.stats.count(c.now, StatFailed, 1)

@@ -72,7 +72,9 @@ func (c *Partition) takeContent(b *Batch, t *waitingTask, newer *rows.Body) {
 	// An operation that is removing tasks has to tell that the content is newer than itself.
 	ties := *old.Ties
 	ties.Replaced, ties.Origin, ties.Flags = c.m.NextSeq, 0, ties.Flags&^rows.TieFirst|rows.TieLatest
-	old.Ties, t.Ties, t.whole = &ties, &ties, true
+	old.Ties = &ties
+	old.SetHandler(newer.Handler()) // It goes with the payload too.
+	t.Ties, t.whole = old.Ties, true
 	c.storeBody(b, &t.StoredTask, old.Append(make([]byte, 0, len(newer.Payload)+128)))
 }
 
@@ -81,6 +83,7 @@ func (c *Partition) storeBody(b *Batch, t *rows.StoredTask, body []byte) {
 	b.ReplaceBody(t.Loc, c.m.UID, t.Seq, body)
 	c.countBytes(len(body) - t.Size)
 	t.Size = len(body)
+	c.watchExpiry(t.Ties, body)
 
 	// The task stays wherever it is, in memory or on its way there. If it had to be read again instead, a steady stream
 	// of adds could keep it from ever being handed out. Only bodies that outgrow the memory have to leave.

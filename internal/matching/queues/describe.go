@@ -76,7 +76,7 @@ func (q *Queues) DescribeQueue(ctx context.Context, req *v1.DescribeQueueRequest
 	if err != nil {
 		return nil, err
 	}
-	resp := &v1.DescribeQueueResponse{Queue: public(row), Counts: mergeCounts(all), Stats: mergeStats(all), Pollers: mergePollers(all)}
+	resp := &v1.DescribeQueueResponse{Queue: q.public(row), Counts: mergeCounts(all), Stats: mergeStats(all), Pollers: mergePollers(all)}
 	for _, d := range all {
 		if n, ok := routing.Parent(d.GetPartition().GetPartition()); ok && d.GetPartition() != nil {
 			d.Partition.Parent = &n

@@ -73,7 +73,7 @@ func withWait(req *v1.PollTasksRequest, wait time.Duration) *v1.PollTasksRequest
 		Namespace: req.GetNamespace(), Queue: req.GetQueue(), StickyWorker: req.GetStickyWorker(), QueueMustExist: req.GetQueueMustExist(),
 		Identity: req.GetIdentity(), WorkerVersion: req.GetWorkerVersion(), Kinds: req.GetKinds(), OnlyKinds: req.GetOnlyKinds(),
 		MaxTasks: req.GetMaxTasks(), MaxTasksPerKey: req.GetMaxTasksPerKey(), LeaseTime: req.GetLeaseTime(), HeartbeatSeconds: req.GetHeartbeatSeconds(),
-		Wait: durationpb.New(wait),
+		Isolates: req.GetIsolates(), Wait: durationpb.New(wait),
 	}
 }
 

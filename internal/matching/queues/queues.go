@@ -123,10 +123,11 @@ func checkPartitions(n int32) error {
 }
 
 // public is a queue's row as clients see it.
-func public(row *v1.StoredQueue) *v1.Queue {
+func (q *Queues) public(row *v1.StoredQueue) *v1.Queue {
 	return &v1.Queue{Namespace: row.GetNamespace(), Name: row.GetName(), Config: row.GetConfig(), Paused: row.GetPaused(),
 		CreatedAt: row.GetCreatedAt(), UpdatedAt: row.GetUpdatedAt(), WritePartitions: row.GetWritePartitions(),
-		ReadPartitions: row.GetReadPartitions(), Deleting: row.GetDeleting(), PausedAt: row.GetPausedAt(), PausedBy: row.GetPausedBy()}
+		ReadPartitions: row.GetReadPartitions(), Deleting: row.GetDeleting(), PausedAt: row.GetPausedAt(), PausedBy: row.GetPausedBy(),
+		Holds: activeHolds(row, q.now())}
 }
 
 // setPartitions follows a change of the configured number. More partitions are
@@ -153,7 +154,7 @@ func (q *Queues) CreateQueue(ctx context.Context, req *v1.CreateQueueRequest) (*
 	if err != nil {
 		return nil, err
 	}
-	return &v1.CreateQueueResponse{Queue: public(row)}, nil
+	return &v1.CreateQueueResponse{Queue: q.public(row)}, nil
 }
 
 // UpdateQueue changes a queue's configuration; see QueueService.
@@ -186,7 +187,7 @@ func (q *Queues) UpdateQueue(ctx context.Context, req *v1.UpdateQueueRequest) (*
 		return nil, err
 	}
 	q.loadAffected(ctx, row)
-	return &v1.UpdateQueueResponse{Queue: public(row)}, nil
+	return &v1.UpdateQueueResponse{Queue: q.public(row)}, nil
 }
 
 // PauseQueue stops handing out tasks; see QueueService.
@@ -200,7 +201,7 @@ func (q *Queues) PauseQueue(ctx context.Context, req *v1.PauseQueueRequest) (*v1
 	if err != nil {
 		return nil, err
 	}
-	return &v1.PauseQueueResponse{Queue: public(row)}, nil
+	return &v1.PauseQueueResponse{Queue: q.public(row)}, nil
 }
 
 // ResumeQueue hands out tasks again; see QueueService.
@@ -209,13 +210,13 @@ func (q *Queues) ResumeQueue(ctx context.Context, req *v1.ResumeQueueRequest) (*
 		if err := q.checkResume(ctx, row); err != nil {
 			return err
 		}
-		row.Paused, row.PausedAt, row.PausedBy, row.FrozenAt = false, nil, "", 0
+		row.Paused, row.PausedAt, row.PausedBy, row.FrozenAt, row.Holds = false, nil, "", 0, nil
 		return nil
 	})
 	if err != nil {
 		return nil, err
 	}
-	return &v1.ResumeQueueResponse{Queue: public(row)}, nil
+	return &v1.ResumeQueueResponse{Queue: q.public(row)}, nil
 }
 
 // ListQueues lists a namespace's queues by name; see QueueService.
@@ -274,7 +275,7 @@ func (q *Queues) ListQueues(ctx context.Context, req *v1.ListQueuesRequest) (*v1
 	}
 	resp := &v1.ListQueuesResponse{Queues: counts, NextPageToken: found.next}
 	for i, row := range found.rows {
-		resp.Queues[i].Queue = public(row)
+		resp.Queues[i].Queue = q.public(row)
 	}
 	return resp, nil
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
+	"time"
 
 	"google.golang.org/grpc/codes"
 
@@ -19,6 +20,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/schedules"
 	"github.com/switchyard-dev/switchyard/internal/shard/router"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
+	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
 // The calls of ScheduleService. Changes go to the owner of the queue's root. Reads go to the store, so that looking at
@@ -152,7 +154,26 @@ func (q *Queues) RunSchedule(ctx context.Context, req *v1.RunScheduleRequest) (*
 		}
 	}
 	resp, err := q.changeSchedule(ctx, req, &v1.ChangeScheduleRequest{Change: &v1.ChangeScheduleRequest_Run{Run: req.GetTaskId()}})
-	return &v1.RunScheduleResponse{TaskId: resp.GetTaskId(), Key: resp.GetSchedule().GetSpec().GetTask().GetKey()}, err
+	if err != nil {
+		return nil, err
+	}
+	task := &v1.GetTaskRequest{Namespace: root.Namespace, Queue: root.Queue, Id: resp.GetTaskId(), Key: resp.GetSchedule().GetSpec().GetTask().GetKey()}
+	q.awaitArrival(ctx, task)
+	return &v1.RunScheduleResponse{TaskId: task.Id, Key: task.Key}, nil
+}
+
+// arrivalTime is how long a caller waits for a task in the outbox. It stays there for longer if its queue is full.
+const arrivalTime = 2 * time.Second
+
+// awaitArrival waits until a task can be found, so that its caller can go on to await it.
+func (q *Queues) awaitArrival(ctx context.Context, task *v1.GetTaskRequest) {
+	ctx, cancel := context.WithTimeout(ctx, arrivalTime)
+	defer cancel()
+	for pause := pace.Doubling(time.Millisecond, 100*time.Millisecond); pause.Sleep(ctx); {
+		if _, err := q.GetTask(ctx, task); reason.Of(err) != reason.TaskNotFound {
+			return
+		}
+	}
 }
 
 // checkRun refuses a run whose task would not appear. The fire does not rely on this; it only keeps the caller from

@@ -41,12 +41,16 @@ type Batch struct {
 // not know a version stop.
 const WriteVersion = 2
 
+// AttachVersion takes the place of WriteVersion in a batch with an opAttach. It needs feature.FailureHandlers.
+const AttachVersion = 3
+
 // Kinds of operations. Their numbers are in the log.
 const (
 	OpPut byte = iota + 1
 	opDelete
 	OpDeleteRange
 	opMove
+	opAttach // see failure.go
 )
 
 const (
@@ -286,8 +290,8 @@ func (w *Write) Decode(args []byte) error {
 	// The master refuses an unknown version before the call enters the log, and a member that finds one there stops;
 	// see knownWrite in package matching. This check protects those that apply writes without a registry, such as
 	// simulations.
-	if v := r.Byte(); v != WriteVersion {
-		return fmt.Errorf("matching: write has version %d, but this program supports %d", v, WriteVersion)
+	if v := r.Byte(); v != WriteVersion && v != AttachVersion {
+		return fmt.Errorf("matching: write has version %d, but this program supports %d", v, AttachVersion)
 	}
 	w.Hash, w.UID, w.RangeID, w.Batch = r.U32(), r.U64(), r.U64(), r.U64()
 	n := int(r.U32())
@@ -321,11 +325,12 @@ func (w *Write) Apply(to Writer) error {
 			return err
 		}
 		order := uint64(space)
-		if kind == opMove {
-			order = math.MaxUint32 // It changes two spaces, so it ends the stretch and stays last.
+		twoSpaces := kind == opMove || kind == opAttach
+		if twoSpaces {
+			order = math.MaxUint32 // It ends the stretch and stays last.
 		}
 		stretch = append(stretch, order<<32|uint64(at))
-		if kind != opMove && len(stretch) < cap(stretch) && len(rest.Ops) > 0 {
+		if !twoSpaces && len(stretch) < cap(stretch) && len(rest.Ops) > 0 {
 			continue
 		}
 		slices.Sort(stretch)
@@ -353,6 +358,8 @@ func (w *Write) applyAt(to Writer, at uint32) error {
 	case opMove:
 		// It may need a row that an earlier operation of this batch has put.
 		return moveRow(to, w.Ops[:at], space, key, value)
+	case opAttach:
+		return attachRow(to, w.Ops[:at], space, key, value)
 	}
 	// A newer program would have announced a new kind of operation by a new version of the arguments.
 	return Corrupt("operation")

@@ -450,3 +450,16 @@ func (t *Body) Parents() (all []Parent) {
 	}
 	return all
 }
+
+// MarkMembers notes that a task with parents waits for the members of a batch too.
+func (t *Body) MarkMembers() { t.Extensions = t.Extensions.With(tagMembers, []byte{1}) }
+
+// HasUnlistedParents reports whether the task waits for others than its Parents.
+func (t *Body) HasUnlistedParents() bool {
+	if !t.Ties.Has(TieWaits) {
+		return false
+	}
+	_, listed := t.Extensions.Get(tagAfter)
+	_, members := t.Extensions.Get(tagMembers)
+	return members || !listed
+}

@@ -11,6 +11,7 @@
 //	stopping  uid seq                     the lease of a cancelled task that keeps its slot until the work has stopped
 //	late      uid seq                     the nonce of a task's last lease, if that has expired
 //	attempts  uid seq slot                one of the last attempts that ended badly: times, worker, error and its parts
+//	suspects  uid seq                     how many attempts of a task have ended without a word from their workers
 //	timers    uid time seq                a task that waits for a time: attempt, last error
 //	when      uid seq                     the time under which the task is in timers
 //	dead      uid seq                     a dead task: attempts, error, time of death, cause

@@ -167,6 +167,9 @@ const (
 	tagCause   Tag = iota + 1 // in a dead row, in the message that moves its task, and in the body of a dead letter
 	tagOptions                // in a body and its lease
 	tagAfter                  // in a body
+	tagHandler                // in a body
+	tagMembers                // in a body that has tagAfter too
+	tagAlone                  // in a lease
 )
 
 // Get returns the value of a tag, and whether there is one. The value must not be changed: it is not a copy, because

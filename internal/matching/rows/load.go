@@ -29,6 +29,7 @@ type Loaded struct {
 	Schedules    []*Schedule
 	// Checkpoints has the size of each checkpoint, by the sequence number of its task.
 	Checkpoints map[uint64]int32
+	Suspects    map[uint64]Suspicion
 	// FirstExpiry is when the next time to live ends, in unix nanoseconds; see ExpiredTasks.
 	FirstExpiry int64
 	// NoTimers says that no task waits for a time, which saves the partition its first read of the timer index.
@@ -87,6 +88,11 @@ func Load(v View, m Meta) (Loaded, error) {
 	}
 	if l.Dependencies, err = readDependencies(v, uid); err != nil {
 		return l, err
+	}
+	if m.Suspects {
+		if l.Suspects, err = readSuspects(v, uid); err != nil {
+			return l, err
+		}
 	}
 	if m.Checkpoints > 0 {
 		if l.Checkpoints, err = readCheckpoints(v, uid); err != nil {

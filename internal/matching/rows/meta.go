@@ -49,6 +49,9 @@ type Meta struct {
 	LastEnded   int64
 	Kept        KeptCounts
 	Checkpoints int64
+	// These need feature.Fourth. Suspects says that the space of that name has rows, and ExpiringHandled that a task with a
+	// failure handler may have a time to live.
+	Suspects, ExpiringHandled bool
 	// Tagged says that the row is stored in its last version, which needs feature.ExtensibleRows. Only that version
 	// has Extensions: those of its tagged fields that have no field here.
 	Tagged     bool
@@ -200,6 +203,8 @@ const (
 	metaTagLastEnded
 	metaTagKept
 	metaTagCheckpoints
+	metaTagSuspects
+	metaTagExpiringHandled
 )
 
 // version returns the version in which m is stored.
@@ -301,6 +306,12 @@ func (m *Meta) appendTagged(b []byte) []byte {
 	if m.Checkpoints != 0 {
 		b = appendExtension(b, metaTagCheckpoints, binary.AppendVarint(value, m.Checkpoints))
 	}
+	if m.Suspects {
+		b = appendExtension(b, metaTagSuspects, value)
+	}
+	if m.ExpiringHandled {
+		b = appendExtension(b, metaTagExpiringHandled, value)
+	}
 	return append(b, m.Extensions...)
 }
 
@@ -383,6 +394,10 @@ func (m *Meta) readTagged(r *Reader) bool {
 			m.Kept.read(&in)
 		case metaTagCheckpoints:
 			m.Checkpoints = in.varint()
+		case metaTagSuspects:
+			m.Suspects = true
+		case metaTagExpiringHandled:
+			m.ExpiringHandled = true
 		default:
 			m.Extensions = r.lastExtensions()
 			return true

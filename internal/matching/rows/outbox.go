@@ -77,6 +77,10 @@ const (
 	// MessageMove adds a task that has left the source. If the queue is gone, it comes back dead, as MessageReturn.
 	MessageMove
 	MessageReturn
+	// MessageHandler adds a failure handler. It waits for as long as its queue does not take it.
+	MessageHandler
+	// MessageFailure has a Failure. It never leaves its source, which turns it into a MessageHandler.
+	MessageFailure
 )
 
 // Message is an entry of the outbox, addressed to another partition.
@@ -105,7 +109,7 @@ func DecodeMessage(number uint64, b []byte) (Message, error) {
 		m.Cause = r.extensions(r.strBytes()).cause()
 	}
 	// An unknown kind is an error. Skipping the message could lose a task that exists nowhere else.
-	if r.Bad || version != FormatV1 && version != extendedRecord || m.Kind == 0 || m.Kind > MessageReturn {
+	if r.Bad || version != FormatV1 && version != extendedRecord || m.Kind == 0 || m.Kind > MessageFailure {
 		return Message{}, Corrupt("message")
 	}
 	m.Body = r.Rest

@@ -41,6 +41,7 @@ const (
 	SpaceStopping  keyspace.Space = 0x3f
 
 	SpaceOperations keyspace.Space = 0x32
+	SpaceSuspects   keyspace.Space = 0x31
 
 	SpaceKept        keyspace.Space = 0x44
 	SpaceKeptBodies  keyspace.Space = 0x45
@@ -95,6 +96,7 @@ var spaces = []struct {
 	{"kept due", SpaceKeptDue, (*checker).keptDue},
 	{"readers", SpaceReaders, (*checker).reader},
 	{"checkpoints", SpaceCheckpoints, (*checker).checkpoint},
+	{"suspects", SpaceSuspects, (*checker).suspect},
 }
 
 // PartitionSpaces are the numbers of those spaces.

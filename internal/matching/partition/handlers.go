@@ -1,0 +1,50 @@
+package partition
+
+import (
+	"cmp"
+
+	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+)
+
+// A task with a failure handler leaves a message in the outbox, in the write of its death or its expiry. Package outbox makes the
+// handler's task of it.
+
+// die makes a task dead that has just left its state.
+func (c *Partition) die(b *Batch, t taskRef, row *rows.DeadRow, parts rows.ErrorParts) {
+	parts.Message = cmp.Or(parts.Message, row.LastError)
+	c.postFailure(b, t, row.Loc, rows.Failure{Cause: row.Cause, Attempts: row.Attempt, Error: parts})
+	c.putDead(b, t, row)
+}
+
+// attachedBytes is what a body of unknown size counts towards the size of a batch.
+const attachedBytes = 64 << 10
+
+// postFailure tells the task's failure handler, if it has one. Its body must still be at loc.
+func (c *Partition) postFailure(b *Batch, t taskRef, loc rows.Location, f rows.Failure) {
+	if !t.ties.Has(rows.TieHandled) {
+		return
+	}
+	lane := rows.TaskLane(c.id.Queue)
+	b.PutFailure(c.m.UID, lane, c.m.NextSeq, loc, t.seq, f)
+	b.moved += attachedBytes
+	c.useLane(b, lane, c.m.NextSeq)
+	c.m.NextSeq++
+}
+
+// watchExpiry is called with each body that is written.
+func (c *Partition) watchExpiry(ties *rows.Ties, body []byte) {
+	if ties.Has(rows.TieHandled) && rows.BodyExpiresAt(body) != 0 {
+		c.m.ExpiringHandled = true
+	}
+}
+
+// handlersDueAt returns when a task with a handler may expire. That is most likely when nobody calls the partition.
+func (c *Partition) handlersDueAt() int64 {
+	switch {
+	case !c.m.ExpiringHandled || c.m.Counts.Waiting() == 0:
+		return rows.Never
+	case c.expiry.busy:
+		return atOnce
+	}
+	return c.expiry.at
+}
