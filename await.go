@@ -161,6 +161,7 @@ func (c *Client) AwaitEach(ctx context.Context, tasks []TaskRef, opts ...AwaitOp
 		if err == nil {
 			c.awaits.join(waiters, o.progress != nil)
 			defer c.awaits.leave(waiters)
+			defer noteAwait(ctx, tasks)()
 		}
 		yielded := make([]bool, len(tasks))
 		for left := len(tasks); left > 0 && err == nil; {

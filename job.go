@@ -43,7 +43,9 @@ type Job struct {
 
 	// removed says that the job has left the worker's store out of turn.
 	removed bool
-	source  *source
+	// These are as in LeasedTask.
+	suspect, alone, afterIncomplete bool
+	source                          *source
 	// origin is the job itself, and seat its place, from its start on.
 	origin *Job
 	seat   *seat
@@ -229,11 +231,16 @@ func (j *Job) After() []TaskRef {
 	return refs
 }
 
+// ErrParentsUnknown is the error of Job.Parents for a task that has waited for others, but has no list of them.
+var ErrParentsUnknown = errors.New("switchyard: the task has no list of its parents, because it ends a batch or has moved to another queue")
+
 // Parents returns the outcomes of the tasks of After, as Client.AwaitAll does.
 // Their results are kept until this task has ended. See also ParentResults.
 func (j *Job) Parents(ctx context.Context) ([]Outcome, error) {
 	refs := j.After()
-	if len(refs) == 0 {
+	if len(refs) == 0 && j.afterIncomplete {
+		return nil, NotRetryable(ErrParentsUnknown)
+	} else if len(refs) == 0 {
 		return nil, nil
 	}
 	return j.own().source.worker.client.AwaitAll(ctx, refs)

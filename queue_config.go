@@ -29,7 +29,7 @@ type QueueConfig struct {
 	// the queue is created.
 	Partitions int
 	// RateLimit is the maximum number of tasks that are delivered per second,
-	// with bursts of one second. 0 stops delivery, and nil means no limit.
+	// with bursts of RateBurst. 0 stops delivery, and nil means no limit.
 	// KeyRateLimit is the limit of each fairness key, multiplied by its weight.
 	RateLimit, KeyRateLimit *float64
 	// FairnessKeys overrides the settings of individual fairness keys, at most
@@ -75,6 +75,9 @@ type QueueConfig struct {
 	// KeepCompletedBytes is the size above which kept tasks are removed early: 1 GiB
 	// unless set. Their results stay.
 	KeepCompletedBytes int64
+	// RateBurst is how many tasks RateLimit lets through at once: those of one
+	// second unless set.
+	RateBurst int
 }
 
 // Limit returns a pointer to n, for the limits of QueueConfig where 0 differs
@@ -93,6 +96,10 @@ type FairnessKey struct {
 }
 
 func (c QueueConfig) proto() *v1.QueueConfig {
+	var burst *int32
+	if c.RateBurst != 0 {
+		burst = limitProto(&c.RateBurst)
+	}
 	return &v1.QueueConfig{
 		LeaseTime:   durationProto(c.LeaseTime),
 		MaxAttempts: int32(min(max(c.MaxAttempts, -1<<30), 1<<30)),
@@ -101,6 +108,7 @@ func (c QueueConfig) proto() *v1.QueueConfig {
 		Partitions:  int32(min(max(c.Partitions, -1), 1<<30)),
 
 		RateLimit:    c.RateLimit,
+		RateBurst:    burst,
 		KeyRateLimit: c.KeyRateLimit,
 		FairnessKeys: fairnessKeysProto(c.FairnessKeys),
 		Scaling:      c.Scaling.proto(),
@@ -185,6 +193,8 @@ type Queue struct {
 	// ReadPartitions is the number that are polled. It is higher while
 	// partitions that will be removed still have tasks.
 	WritePartitions, ReadPartitions int
+	// Holds are those that have not ended; see HoldQueue.
+	Holds []Hold
 }
 
 func queueOf(q *v1.Queue) Queue {
@@ -203,6 +213,7 @@ func queueOf(q *v1.Queue) Queue {
 			Partitions:  int(config.GetPartitions()),
 
 			RateLimit:    config.RateLimit,
+			RateBurst:    int(config.GetRateBurst()),
 			KeyRateLimit: config.KeyRateLimit,
 			FairnessKeys: fairnessKeysOf(config.GetFairnessKeys()),
 			Scaling:      scalingOf(config.GetScaling()),
@@ -226,6 +237,7 @@ func queueOf(q *v1.Queue) Queue {
 			KeepCompletedBytes: config.GetKeepCompletedBytes(),
 		},
 		Paused:    q.GetPaused(),
+		Holds:     holdsOf(q.GetHolds()),
 		CreatedAt: timeOf(q.GetCreatedAt()),
 		UpdatedAt: timeOf(q.GetUpdatedAt()),
 

@@ -81,6 +81,8 @@ const (
 	featureTimeouts        = "timeouts"
 	featureErrorParts      = "error_parts"
 	featureCompleteAndPoll = "complete_and_poll"
+	featureFailureHandlers = "failure_handlers"
+	featureRateBurst       = "rate_burst"
 	featureOnlyKinds       = "only_kinds"
 )
 
@@ -215,10 +217,20 @@ func (c *Client) requireSettings(ctx context.Context, timeout, keepResult, keepC
 }
 
 func (c *Client) requireForTask(ctx context.Context, t *Task) error {
+	if t.OnFailure != nil {
+		if err := c.require(ctx, featureFailureHandlers, "OnFailure"); err != nil {
+			return err
+		}
+	}
 	return c.requireSettings(ctx, t.Timeout != 0, t.KeepResult != 0, t.KeepCompleted != 0)
 }
 
 func (c *Client) requireForQueue(ctx context.Context, q *QueueConfig) error {
+	if q.RateBurst != 0 {
+		if err := c.require(ctx, featureRateBurst, "RateBurst"); err != nil {
+			return err
+		}
+	}
 	return c.requireSettings(ctx, q.Timeout != 0, q.KeepResult != 0, q.KeepCompleted != 0 || q.KeepCompletedBytes != 0)
 }
 

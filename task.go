@@ -83,6 +83,8 @@ type Task struct {
 	// KeepCompleted is how long the whole task is kept after its completion, so
 	// that it can be listed and run again, or DoNotKeep.
 	KeepCompleted time.Duration
+	// OnFailure is a task to add when this one becomes dead or expires.
+	OnFailure *FailureHandler
 }
 
 // UnlimitedAttempts is the MaxAttempts of a task that is retried until it
@@ -297,6 +299,8 @@ type TaskInfo struct {
 	// Timeout, KeepResult and KeepCompleted are the task's own settings. Only Get
 	// sets them.
 	Timeout, KeepResult, KeepCompleted time.Duration
+	// OnFailure is its failure handler, or nil. Only Get sets it.
+	OnFailure *FailureHandler
 }
 
 // Death says where and why a task died.
@@ -323,6 +327,8 @@ const (
 	DeathFailed DeathCause = "failed"
 	// DeathDependencyFailed means that a dependency died or was removed.
 	DeathDependencyFailed DeathCause = "dependency_failed"
+	// DeathExpired means that the time to live ended. Only a FailedTask has it.
+	DeathExpired DeathCause = api.CauseExpired
 )
 
 func deathOf(d *v1.Death) *Death {
@@ -373,6 +379,7 @@ func taskInfoOf(t *v1.Task) *TaskInfo {
 		Progress: progressOf(t.GetProgress()), Checkpoint: valueOf(t.GetCheckpoint()), Failure: failureOf(t.GetErrorParts()),
 		WorkerVersion: t.GetWorkerVersion(),
 		Timeout:       t.GetTimeout().AsDuration(), KeepResult: t.GetKeepResult().AsDuration(), KeepCompleted: keepOf(t.GetKeepCompleted()),
+		OnFailure: failureHandlerOf(t.GetOnFailure()),
 	}
 }
 
@@ -399,5 +406,6 @@ func taskOf(t *v1.TaskSpec) Task {
 		Priority: int(t.GetPriority()), FairnessKey: t.GetFairnessKey(), FairnessWeight: float64(t.GetFairnessWeight()),
 		Key: t.GetKey(), Unique: Unique{t.GetUnique()}, JSON: t.GetJsonBytes() || t.GetPayloadFormat() == v1.PayloadFormat_PAYLOAD_FORMAT_JSON,
 		Timeout: t.GetTimeout().AsDuration(), KeepResult: t.GetKeepResult().AsDuration(), KeepCompleted: keepOf(t.GetKeepCompleted()),
+		OnFailure: failureHandlerOf(t.GetOnFailure()),
 	}
 }

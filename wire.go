@@ -534,11 +534,11 @@ func (t *Task) orderMatters() bool { return t.Key != "" || t.Unique.spec != nil 
 // tasks have none, so this is left to the generated code.
 func encodeTies(t *Task) ([]byte, error) {
 	if t.Unique.spec == nil && !t.refers() && t.BatchSize == 0 && !t.IgnoreFailedDependencies &&
-		t.Timeout == 0 && t.KeepResult == 0 && t.KeepCompleted == 0 {
+		t.Timeout == 0 && t.KeepResult == 0 && t.KeepCompleted == 0 && t.OnFailure == nil {
 		return nil, nil
 	}
 	spec := &v1.TaskSpec{Unique: t.Unique.spec, BatchSize: int64(t.BatchSize), IgnoreFailedDependencies: t.IgnoreFailedDependencies,
-		Timeout: durationProto(t.Timeout), KeepResult: durationProto(t.KeepResult), KeepCompleted: keepProto(t.KeepCompleted)}
+		Timeout: durationProto(t.Timeout), KeepResult: durationProto(t.KeepResult), KeepCompleted: keepProto(t.KeepCompleted), OnFailure: t.OnFailure.proto()}
 	for _, ref := range t.After {
 		spec.After = append(spec.After, ref.proto())
 	}

@@ -130,6 +130,12 @@ func (j *Job) decode(data []byte) (leaseDeadline time.Time, err error) {
 			var ref v1.TaskRef
 			err = proto.Unmarshal(bytes, &ref)
 			j.extras().after = append(j.extras().after, TaskRef{ID: ref.GetId(), Queue: ref.GetQueue(), Key: ref.GetKey()})
+		case 20:
+			j.suspect = value != 0
+		case 21:
+			j.alone = value != 0
+		case 22:
+			j.afterIncomplete = value != 0
 		}
 		return err
 	})

@@ -48,7 +48,8 @@ type WorkerOptions struct {
 	// of Run has ended. Then their contexts are cancelled. The default is 30 s.
 	StopTimeout time.Duration
 	// CancelTimeout is how long Run waits for handlers whose context was
-	// cancelled. After that, it returns without them. The default is 5 s.
+	// cancelled. After that, it returns without them. A handler that exceeds its
+	// task's timeout by as much no longer counts towards Concurrency. The default is 5 s.
 	CancelTimeout time.Duration
 	// FlushTimeout is how long Run waits at the end until the server has
 	// acknowledged the last results. The default is 5 s.
@@ -97,6 +98,10 @@ type WorkerOptions struct {
 	// StrictOrder makes a worker of NewMultiWorker fetch from a queue only what the
 	// queues before it cannot supply.
 	StrictOrder bool
+	// OnFailure is called like OnError, for each attempt that fails in this worker,
+	// also while its handler hangs. It suits error trackers; for work that must
+	// follow a task's death, use Task.OnFailure.
+	OnFailure func(job *Job, err error)
 }
 
 // TaskError is an error that concerns a task of a worker.
@@ -212,10 +217,13 @@ type Worker struct {
 	// resultsDropped logs that the server cannot store results.
 	resultsDropped sync.Once
 
-	jobs    dispatch
-	seats   seats
-	results results
-	batches batches
+	jobs     dispatch
+	seats    seats
+	results  results
+	batches  batches
+	suspects suspects
+	// ended and stuck are for Alive.
+	ended, stuck atomic.Bool
 	// jobsCtx is the parent of the handlers' contexts.
 	jobsCtx  context.Context
 	stopJobs context.CancelCauseFunc
@@ -280,6 +288,7 @@ func (w *Worker) Run(ctx context.Context) error {
 	if !w.started.CompareAndSwap(false, true) {
 		return errors.New("switchyard: Worker.Run was called twice")
 	}
+	defer w.ended.Store(true)
 	// A stop is in steps, so none of the parts ends with ctx itself.
 	base := context.WithoutCancel(ctx)
 	w.jobsCtx, w.stopJobs = context.WithCancelCause(base)

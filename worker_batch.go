@@ -71,7 +71,7 @@ type (
 // seat no longer counts as a handler, and the batch takes its turn on another one.
 func (h *batchHandler) HandleTask(ctx context.Context, job *Job) error {
 	item, own := &BatchItem{Job: job, ctx: ctx}, job.own()
-	if own.seat == nil || own.seat.inGroup {
+	if own.seat == nil || own.seat.inGroup || own.alone {
 		h.run(ctx, []*BatchItem{item})
 		return item.err
 	}
@@ -138,7 +138,7 @@ func (h *batchHandler) run(ctx context.Context, items []*BatchItem) {
 func (w *Worker) park(s *seat) {
 	if s.parked.CompareAndSwap(false, true) {
 		w.handlers.Add(1)
-		go w.serve(w.seats.add(), true)
+		go func() { w.serve(w.seats.add(), true) }()
 	}
 }
 

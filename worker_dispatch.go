@@ -4,6 +4,7 @@ import (
 	"math"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/switchyard-dev/switchyard/internal/client/polling"
@@ -33,6 +34,8 @@ type dispatch struct {
 	idlePollers  int
 	stopping     bool
 	riders       riders
+	// halted says that nothing is fetched or started, because a suspect runs alone. It changes under mu.
+	halted atomic.Bool
 	// shyUntil is set while nothing is prefetched, because that has cost tasks too much of their timeouts.
 	shyUntil time.Time
 	// turns is nil unless the worker has several queues.
@@ -176,7 +179,7 @@ func (d *dispatch) take(now time.Time) (job *Job, late []*Job) {
 		d.calls = slices.Delete(d.calls, 0, 1)
 		return job, nil
 	}
-	for len(d.batches) > 0 {
+	for len(d.batches) > 0 && !d.halted.Load() {
 		batch := &d.batches[0]
 		job := &batch.jobs[0]
 		batch.jobs = batch.jobs[1:]
@@ -200,7 +203,7 @@ const shyFor = 30 * time.Second
 
 // losesTime reports whether a job has waited for too much of its timeout, and learns from that.
 func (d *dispatch) losesTime(job *Job, now time.Time) bool {
-	if !job.losesTime(now) {
+	if job.suspect || !job.losesTime(now) {
 		return false
 	}
 	if d.running >= d.concurrency-1 { // and not because the process was slow
@@ -286,7 +289,7 @@ func (d *dispatch) space() int {
 	room := free + d.ahead()
 	// With no handler to wait for it, fetch when half of the store is empty: few
 	// polls with many tasks.
-	if room <= 0 || free <= 0 && room < (d.ahead()+1)/2 {
+	if room <= 0 || d.halted.Load() || free <= 0 && room < (d.ahead()+1)/2 {
 		return 0
 	}
 	return room

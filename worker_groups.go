@@ -47,7 +47,7 @@ func (w *Worker) serveGroup(s *seat, head *Job) {
 	for head != nil {
 		job, g := head, &groupSeat{}
 		head, job.next, g.inGroup = job.next, nil, true
-		g.ctx = w.begin(&g.seat, job)
+		g.ctx = g.begin(w.jobsCtx, job)
 		group = append(group, g)
 	}
 	s.group.Store(&group)
@@ -60,7 +60,7 @@ func (w *Worker) serveGroup(s *seat, head *Job) {
 	handlers.Go(func() {
 		var timeout time.Duration // of the jobs that wait for their completion
 		for i, g := range group {
-			if w.jobs.stopped() || !g.leased() {
+			if w.jobs.stopped() || !g.leased() || g.job.alone {
 				return
 			}
 			if i > 0 && g.job.losesTime(time.Now()) || timeout > 0 && (g.job.Timeout == 0 || g.job.Timeout > timeout) {

@@ -204,7 +204,14 @@ type seat struct {
 	group atomic.Pointer[[]*groupSeat]
 	// inGroup marks the seat of a group's member.
 	inGroup bool
-	// parked says that its job waits in a batch, and that another seat has taken its place.
+	// begun is false while a suspect waits for its turn.
+	begun bool
+	// resume lets other tasks go on after one that runs alone.
+	resume func()
+	// awaits counts the handler's waits for tasks of the worker's own queues, the first of which began at awaitsSince.
+	awaits      int
+	awaitsSince time.Time
+	// parked says that its job waits in a batch or is stuck, and that another seat has taken its place.
 	parked atomic.Bool
 }
 

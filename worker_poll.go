@@ -53,6 +53,9 @@ func (s *source) poll(ctx context.Context, l *polling.Lane) {
 			}
 			return
 		}
+		if w.jobs.halted.Load() {
+			w.releaseWaiting(isInnocent)
+		}
 		if ctx.Err() != nil {
 			return
 		}
@@ -201,6 +204,7 @@ func (s *source) fetch(ctx context.Context, n int, wait time.Duration, riders []
 		MaxTasksPerKey:   int32(w.opts.TasksPerKey),
 		StickyWorker:     w.opts.Sticky,
 		QueueMustExist:   s.seen.Load(),
+		Isolates:         true,
 		HeartbeatSeconds: int32(longestSilence / time.Second),
 	}
 	response := pollResponse{now: time.Now, route: s.route, riders: len(riders)}

@@ -12,6 +12,7 @@ import (
 // that the seat's last task ended its goroutine.
 func (w *Worker) serve(s *seat, finished bool) {
 	var running *Job
+	base := context.WithValue(w.jobsCtx, seatKey{}, s)
 	defer func() {
 		if running == nil {
 			w.seats.remove(s)
@@ -33,11 +34,15 @@ func (w *Worker) serve(s *seat, finished bool) {
 			job.more.run()
 			continue
 		}
+		if job.alone {
+			w.results.release(job.next)
+			job.next = nil
+		}
 		if job.next != nil {
 			w.serveGroup(s, job)
 			continue
 		}
-		ctx := w.begin(s, job)
+		ctx := s.begin(base, job)
 		running = job
 		err := w.call(ctx, job)
 		running = nil
@@ -46,19 +51,26 @@ func (w *Worker) serve(s *seat, finished bool) {
 }
 
 // begin seats a job.
-func (w *Worker) begin(s *seat, job *Job) context.Context {
-	ctx, cancel := context.WithCancelCause(w.jobsCtx)
+func (s *seat) begin(ctx context.Context, job *Job) context.Context {
+	ctx, cancel := context.WithCancelCause(ctx)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.job, s.cancel = job, cancel
 	job.origin, job.seat = job, s
 	s.extendAt = job.deadline.Add(untilExtension(job.lease) - job.lease)
-	s.extending, s.lost = false, nil
+	s.extending, s.lost, s.begun, s.resume = false, nil, !job.suspect, nil
 	return ctx
 }
 
 // call makes an attempt.
 func (w *Worker) call(ctx context.Context, job *Job) (err error) {
+	if job.suspect {
+		leave, ok := w.admit(ctx, job)
+		defer leave()
+		if !ok {
+			return ErrRelease
+		}
+	}
 	if job.Timeout > 0 {
 		err = w.handleInTime(ctx, job)
 	} else {
@@ -138,12 +150,33 @@ func (w *Worker) settle(s *seat, job *Job, err error) {
 	case lost != nil:
 		// Somebody else has the task, or it is gone.
 	case errors.Is(err, ErrRelease), w.interrupted(err):
+		if hold, ok := errors.AsType[holdError](err); ok {
+			w.hold(job, hold)
+		}
 		var delay snoozeError
 		errors.As(err, &delay)
 		w.results.snooze(job, time.Duration(delay))
 	default:
-		w.log.attemptFailed(job, err)
-		w.results.failed(job, err)
+		w.fail(job, err)
+	}
+	if job.alone && s.resume != nil {
+		s.resume()
+	}
+}
+
+// fail reports a failed attempt.
+func (w *Worker) fail(job *Job, err error) {
+	w.log.attemptFailed(job, err)
+	if w.opts.OnFailure != nil {
+		w.opts.OnFailure(job, err)
+	}
+	w.results.failed(job, err)
+}
+
+// releaseWaiting releases the tasks that have not started, and for which is returns true.
+func (w *Worker) releaseWaiting(is func(*Job) bool) {
+	for _, job := range w.jobs.remove(is) {
+		w.results.release(job)
 	}
 }
 

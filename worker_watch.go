@@ -65,6 +65,7 @@ func (w *Worker) watch(ctx context.Context, wg *sync.WaitGroup) {
 			}
 		case <-tick.C:
 			now := time.Now()
+			w.unstick(wg, now)
 			old, reports := w.survey(now)
 			for _, s := range w.sources {
 				s.renewWatch(ctx, wg, old[s], now, answers)
@@ -156,14 +157,7 @@ func (s *source) watchLeases(ctx context.Context, jobs []*Job) (map[*Job]error, 
 }
 
 // leaseOver reports whether an item's error is about its lease, and not about the server or the caller.
-func leaseOver(err error) bool {
-	switch reason.Of(err) {
-	case reason.LeaseLost, reason.TaskCancelled, reason.TaskNotFound, reason.TaskDead, reason.TaskMoved, reason.TaskExpired,
-		reason.TaskSuperseded, reason.TaskAlreadyCompleted:
-		return true
-	}
-	return false
-}
+func leaseOver(err error) bool { return reason.LeaseOver.Has(reason.Of(err)) }
 
 // endLeases stops the jobs whose leases are over, whether they are running or waiting.
 func (w *Worker) endLeases(over map[*Job]error) {

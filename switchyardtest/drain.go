@@ -18,6 +18,7 @@ type DrainOption func(*drainOptions)
 type drainOptions struct {
 	queues     []string
 	skipDelays bool
+	skipLimits bool
 	maxRuns    int
 }
 
@@ -28,6 +29,11 @@ func InQueues(names ...string) DrainOption {
 
 // SkipDelays makes Drain advance the clock to the next delayed task or retry whenever nothing is ready, until none is left.
 func SkipDelays() DrainOption { return func(o *drainOptions) { o.skipDelays = true } }
+
+// SkipWaits is SkipDelays, and also advances the clock for tasks that wait for a rate limit or a hold.
+func SkipWaits() DrainOption {
+	return func(o *drainOptions) { o.skipDelays, o.skipLimits = true, true }
+}
 
 // MaxRuns sets after how many attempts Drain gives up and fails the test. The default is 1000.
 func MaxRuns(n int) DrainOption { return func(o *drainOptions) { o.maxRuns = n } }
@@ -46,6 +52,7 @@ func (s *Server) Drain(t testing.TB, handler switchyard.Handler, opts ...DrainOp
 		opt(&o)
 	}
 	var runs, left Runs
+	var limited time.Duration // skipped for limits since the last run
 	for skip := time.Duration(0); ; {
 		s.Advance(t, skip) // The end of a task takes a moment to reach other queues.
 		queues, before := s.queues(t, o.queues), len(runs)
@@ -63,6 +70,7 @@ func (s *Server) Drain(t testing.TB, handler switchyard.Handler, opts ...DrainOp
 			}
 		}
 		if skip = 0; len(runs) > before {
+			limited = 0
 			continue
 		}
 		// They are noted before each jump of the clock, in which they may expire.
@@ -73,11 +81,33 @@ func (s *Server) Drain(t testing.TB, handler switchyard.Handler, opts ...DrainOp
 				}
 			}
 		}
+		// Nobody tells when a limit lets the next task through, so the steps double.
+		step := max(limited, 10*time.Millisecond)
+		if o.skipLimits && limited < longestLimit && (!waiting || next.After(s.Now().Add(step))) && s.anyReady(t, kinds) {
+			skip, limited = step, limited+step
+			continue
+		}
 		if !waiting {
 			return append(runs, left...)
 		}
 		skip = max(next.Sub(s.Now()), 0)
 	}
+}
+
+// longestLimit is how long Drain waits for a ready task. Its limit may be 0.
+const longestLimit = 25 * time.Hour
+
+// anyReady reports whether a queue has a ready task of its kinds.
+func (s *Server) anyReady(t testing.TB, kinds map[string][]string) bool {
+	t.Helper()
+	for queue, kinds := range kinds {
+		ready := switchyard.TaskFilter{States: []switchyard.TaskState{switchyard.TaskReady}, Kinds: kinds}
+		for _, err := range s.Client.Tasks(t.Context(), queue, ready, switchyard.ListOptions{}) {
+			must(t, err, "list the tasks")
+			return true
+		}
+	}
+	return false
 }
 
 // unhandled returns the ready tasks that a worker for these kinds leaves. Without kinds, it takes all.

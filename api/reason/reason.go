@@ -389,10 +389,4 @@ func Code(reason string) codes.Code {
 
 // Retryable reports whether the same request may succeed soon without any
 // intervention. The server rejected it before it started, so nothing was done.
-func Retryable(reason string) bool {
-	switch reason {
-	case Overloaded, DiskFull, ShuttingDown, NotReady, PartitionMoved, StalePartitionCounts:
-		return true
-	}
-	return false
-}
+func Retryable(reason string) bool { return Refused.Has(reason) }

@@ -1843,10 +1843,10 @@ type LeasedTask struct {
 	// As it was added.
 	JsonBytes *bool `protobuf:"varint,19,opt,name=json_bytes,json=jsonBytes,proto3,oneof" json:"json_bytes,omitempty"`
 	// For a poll with isolates: an attempt has ended without a word from its worker, so the task may have
-	// crashed that worker. Suspects should not all start together again.
+	// crashed that worker. Suspects start a few at a time, each after an extension with begin. Until then the
+	// timeout does not run, and if the lease expires, the attempt does not count.
 	Suspect *bool `protobuf:"varint,20,opt,name=suspect,proto3,oneof" json:"suspect,omitempty"`
-	// The suspect has lost two attempts in this way, or has only this one left. It must run alone, after an
-	// extension with begin. Until then its timeout does not run, and if the lease expires, the attempt does not count.
+	// The suspect has lost two attempts in this way, or has only this one left. It must run alone.
 	Alone *bool `protobuf:"varint,21,opt,name=alone,proto3,oneof" json:"alone,omitempty"`
 	// The task has waited for tasks that after does not list: the members of a batch, or the parents that it
 	// had in another queue.
@@ -5149,7 +5149,7 @@ type ExtendLeasesRequest_Extension struct {
 	LeaseToken []byte                 `protobuf:"bytes,1,opt,name=lease_token,json=leaseToken,proto3" json:"lease_token,omitempty"`
 	// Starts now. Empty: the lease time with which the task was leased.
 	LeaseTime *durationpb.Duration `protobuf:"bytes,2,opt,name=lease_time,json=leaseTime,proto3" json:"lease_time,omitempty"`
-	// The attempt of a task with alone begins now. For any other lease, this has no effect.
+	// The attempt of a suspect begins now. For any other lease, this has no effect.
 	Begin         bool `protobuf:"varint,3,opt,name=begin,proto3" json:"begin,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

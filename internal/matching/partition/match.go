@@ -198,7 +198,7 @@ func (c *Partition) lease(b *Batch, t *task, ties *rows.Ties, p *Poll) {
 	b.granted += len(t.body)
 	c.grantedBytes += len(t.body)
 	p.Granted = append(p.Granted, grant{Seq: t.seq, Nonce: l.Nonce, Attempt: l.Attempt, Deadline: c.now + c.timeLeft(l),
-		Timeout: time.Duration(timeout), HasCheckpoint: c.checkpoints[t.seq] > 0, Suspect: suspect, Alone: suspect && l.Alone() != 0,
+		Timeout: time.Duration(timeout), HasCheckpoint: c.checkpoints[t.seq] > 0, Suspect: suspect, Alone: suspect && l.Isolation()&rows.Alone != 0,
 		ReadyAt: t.readyAt, LastError: t.lastError, Body: t.body, MaxAttempts: c.maxAttempts(l)})
 }
 

@@ -52,7 +52,7 @@ type settleItem struct {
 	HasDelay     bool
 	NotRetryable bool          // for SettleFail: the task becomes dead, whatever attempts are left
 	LeaseTime    time.Duration // for SettleExtend; 0: as long as before
-	Begin        bool          // for SettleExtend: a task that has waited to run alone starts now
+	Begin        bool          // for SettleExtend: a suspect starts now
 	Value        *rows.Value   // the result for SettleComplete, or the checkpoint for SettleReport
 	Progress     *Progress     // for SettleReport
 
@@ -221,7 +221,7 @@ func (c *Partition) release(l *heldLease, snooze time.Duration) *upcomingTask {
 	b := c.open()
 	c.endLease(b, l)
 	if snooze > 0 {
-		if l.Alone() == rows.AloneRunning {
+		if l.Begun() {
 			c.acquit(b, l.seq)
 		}
 		c.stats.count(c.now, StatSnoozed, 1)
@@ -240,8 +240,8 @@ func (c *Partition) putBack(b *Batch, l *heldLease) *upcomingTask {
 }
 
 func (c *Partition) extend(l *heldLease, it *settleItem) {
-	if it.Begin && l.Alone() == rows.AloneWaiting {
-		l.SetAlone(rows.AloneRunning)
+	if it.Begin && !l.Begun() {
+		l.SetIsolation(l.Isolation() &^ rows.NotBegun)
 		l.StartedAt = c.time()
 	}
 	if it.LeaseTime > 0 {
@@ -273,7 +273,7 @@ func (c *Partition) expireLeases() {
 			return
 		}
 		l := c.leases.heap[0]
-		if l.Alone() == rows.AloneWaiting {
+		if !l.Begun() {
 			c.endStalePolls(l.Identity, d-c.ahead)
 			c.release(l, 0) // It has not run.
 			continue

@@ -3,8 +3,8 @@ package partition
 import "github.com/switchyard-dev/switchyard/internal/matching/rows"
 
 // A worker that dies takes all its leases with it, and nobody knows which task was to blame. They all become suspects, which
-// workers start only a few at a time. A suspect that is lost again, or has one attempt left, has to run alone. Its attempt counts only
-// once the worker says that it begins, so no crash of another task can be its death. docs/protocol.md has the worker's part.
+// workers start only a few at a time. A suspect that is lost again, or has one attempt left, has to run alone. A suspect's attempt counts
+// only once the worker says that it begins, so no crash of another task can be its death. docs/protocol.md has the worker's part.
 
 const (
 	// aloneFrom is the suspicion from which a task runs alone.
@@ -41,18 +41,20 @@ func (c *Partition) acquit(b *Batch, seq uint64) {
 	}
 }
 
-// isolate reports whether the task of a new lease is a suspect, and marks the lease if it has to run alone.
+// isolate reports whether the task of a new lease is a suspect, and marks the lease if so.
 func (c *Partition) isolate(l *heldLease) bool {
 	n := c.suspects.bySeq[l.seq]
 	if n >= aloneFrom || n > 0 && lastAttempt(l.Attempt, c.maxAttempts(l)) {
-		l.SetAlone(rows.AloneWaiting)
+		l.SetIsolation(rows.NotBegun | rows.Alone)
+	} else if n > 0 {
+		l.SetIsolation(rows.NotBegun)
 	}
 	return n > 0
 }
 
 // verdict is the end of the error of an attempt that its worker has not reported.
 func (l *heldLease) verdict() string {
-	if l.Alone() != rows.AloneRunning {
+	if l.Isolation() != rows.Alone {
 		return ""
 	}
 	return "; the task was running alone because it had lost a worker before, so it probably crashes its process or runs out of memory"

@@ -41,7 +41,7 @@ type Lease struct {
 // TimesOutAt returns when the attempt reaches its timeout, on the same clock as Deadline, or Never. Deadline does not heed
 // that, so that it still tells when the lease was last extended.
 func (l *Lease) TimesOutAt() int64 {
-	if timeout := l.Extensions.Options().Timeout; timeout > 0 && l.Alone() != AloneWaiting {
+	if timeout := l.Extensions.Options().Timeout; timeout > 0 && l.Begun() {
 		return l.StartedAt + timeout
 	}
 	return Never

@@ -24,22 +24,27 @@ func (c *checker) suspect(key, value []byte) {
 	}
 }
 
-// Alone is the stage of a lease whose task has to run alone, or 0 for any other lease. The numbers are on disk.
-type Alone uint8
+// Isolation says how a worker treats the lease of a suspect. The bits are on disk.
+type Isolation uint8
 
-// The stages.
+// The bits of an Isolation.
 const (
-	AloneWaiting Alone = iota + 1 // its worker has not started it
-	AloneRunning
+	NotBegun Isolation = 1 << iota // the worker has not started the task
+	Alone                          // it runs without any other
 )
 
-// Alone returns the stage of the lease.
-func (l *Lease) Alone() Alone {
-	if value, _ := l.Extensions.Get(tagAlone); len(value) == 1 {
-		return Alone(value[0])
+// Isolation returns 0 for any other lease.
+func (l *Lease) Isolation() Isolation {
+	if value, _ := l.Extensions.Get(tagIsolation); len(value) == 1 {
+		return Isolation(value[0])
 	}
 	return 0
 }
 
-// SetAlone changes it.
-func (l *Lease) SetAlone(a Alone) { l.Extensions = l.Extensions.With(tagAlone, []byte{byte(a)}) }
+// SetIsolation changes it.
+func (l *Lease) SetIsolation(i Isolation) {
+	l.Extensions = l.Extensions.With(tagIsolation, []byte{byte(i)})
+}
+
+// Begun reports whether the attempt counts, and its timeout runs.
+func (l *Lease) Begun() bool { return l.Isolation()&NotBegun == 0 }

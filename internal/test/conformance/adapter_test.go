@@ -26,9 +26,10 @@ type settings struct {
 }
 
 type task struct {
-	Kind    string `json:"kind"`
-	Payload any    `json:"payload"`
-	Timeout int    `json:"timeout,omitzero"`
+	Kind      string `json:"kind"`
+	Payload   any    `json:"payload"`
+	Timeout   int    `json:"timeout,omitzero"`
+	OnFailure string `json:"on_failure,omitzero"`
 }
 
 func echo(value any) task { return task{Kind: "echo", Payload: object{"value": value}} }
@@ -36,6 +37,8 @@ func echo(value any) task { return task{Kind: "echo", Payload: object{"value": v
 type reply struct {
 	ID, State       string
 	Items           []reply
+	Count           int
+	Counts          map[string]int
 	Result, Failure json.RawMessage
 	// Error is the text of what the SDK has raised or returned.
 	Error, Reason string

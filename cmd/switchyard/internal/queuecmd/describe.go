@@ -159,6 +159,13 @@ func changeFields(t *cli.Table, d *v1.DescribeQueueResponse) {
 		}
 		return " by " + cli.Printable(name, 80)
 	}
+	for _, h := range viewHolds(d.GetQueue()) {
+		what := "all tasks"
+		if h.FairnessKey != nil {
+			what = fmt.Sprintf("fairness key %q", *h.FairnessKey)
+		}
+		t.Field("Held back", what+" until "+cli.TimeText(&h.Until))
+	}
 	if q := d.GetQueue(); q.GetPausedAt() != nil {
 		t.Field("Paused", cli.TimeText(cli.ViewTime(q.GetPausedAt()))+by(q.GetPausedBy()))
 	}

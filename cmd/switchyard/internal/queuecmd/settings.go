@@ -70,6 +70,7 @@ var settings = []setting{
 	{flag: "rate-limit", path: "rate_limit", label: "Rate limit", parser: parseRateLimit,
 		show:  func(c *v1.QueueConfig) []string { return lineIf(c.RateLimit != nil, text.PerSecond(c.GetRateLimit())) },
 		usage: `maximum tasks delivered per second; 0 stops delivery, "none" removes the limit`},
+	{flag: "rate-burst", path: "rate_burst", label: "Rate burst", feature: feature.RateBurst, usage: "tasks that --rate-limit lets through at once (default: those of one second)"},
 	{flag: "fairness-rate-limit", path: "key_rate_limit", label: "Fairness rate", parser: parseRateLimit,
 		show: func(c *v1.QueueConfig) []string {
 			return lineIf(c.KeyRateLimit != nil, text.PerSecond(c.GetKeyRateLimit())+" times its weight")
@@ -110,6 +111,7 @@ type configView struct {
 	Retry           *taskcmd.RetryView `json:"retry,omitempty"`
 	Scaling         *scalingView       `json:"scaling,omitempty"`
 	RateLimit       *float64           `json:"rate_limit,omitempty"`
+	RateBurst       int32              `json:"rate_burst,omitempty"`
 	KeyRateLimit    *float64           `json:"key_rate_limit,omitempty"`
 	FairnessKeys    []fairnessKeyView  `json:"fairness_keys,omitempty"`
 	Concurrency     *int32             `json:"concurrency,omitempty"`
@@ -135,7 +137,7 @@ func viewConfig(c *v1.QueueConfig) configView {
 	}
 	v := configView{
 		LeaseTime: cli.ViewSeconds(c.LeaseTime), MaxAttempts: c.MaxAttempts, TimeToLive: cli.ViewSeconds(c.TimeToLive), Partitions: c.Partitions,
-		Retry: taskcmd.ViewRetry(c.Retry), Scaling: viewScaling(c.Scaling), RateLimit: c.RateLimit, KeyRateLimit: c.KeyRateLimit,
+		Retry: taskcmd.ViewRetry(c.Retry), Scaling: viewScaling(c.Scaling), RateLimit: c.RateLimit, RateBurst: c.GetRateBurst(), KeyRateLimit: c.KeyRateLimit,
 		Concurrency: c.Concurrency, KeyConcurrency: c.KeyConcurrency, KeyOverrides: map[string]int32{}, Ordered: c.Ordered, SkipDead: c.SkipDead,
 		DeadMaxAge: cli.ViewSeconds(c.DeadMaxAge), DeadMaxCount: c.DeadMaxCount, DeadLetterQueue: c.DeadLetterQueue,
 		MaxLength: c.MaxLength, DropOldest: c.DropOldest, Timeout: cli.ViewSeconds(c.Timeout), KeepResult: cli.ViewSeconds(c.KeepResult),

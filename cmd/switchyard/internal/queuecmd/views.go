@@ -22,6 +22,7 @@ type queueView struct {
 	Paused    bool        `json:"paused"`
 	PausedAt  *time.Time  `json:"paused_at,omitempty"`
 	PausedBy  string      `json:"paused_by,omitempty"`
+	Holds     []holdView  `json:"holds,omitempty"`
 	CreatedAt *time.Time  `json:"created_at,omitempty"`
 	UpdatedAt *time.Time  `json:"updated_at,omitempty"`
 	Config    configView  `json:"config"`
@@ -109,7 +110,7 @@ func viewCounts(c *v1.QueueCounts) countsView {
 
 func viewQueue(q *v1.Queue) queueView {
 	return queueView{
-		Namespace: q.GetNamespace(), Name: q.GetName(), Paused: q.GetPaused(), PausedAt: cli.ViewTime(q.GetPausedAt()), PausedBy: q.GetPausedBy(),
+		Namespace: q.GetNamespace(), Name: q.GetName(), Paused: q.GetPaused(), PausedAt: cli.ViewTime(q.GetPausedAt()), PausedBy: q.GetPausedBy(), Holds: viewHolds(q),
 		CreatedAt: cli.ViewTime(q.GetCreatedAt()), UpdatedAt: cli.ViewTime(q.GetUpdatedAt()), Config: viewConfig(q.GetConfig()),
 		WritePartitions: q.GetWritePartitions(), ReadPartitions: q.GetReadPartitions(),
 	}
@@ -241,4 +242,16 @@ func viewFairnessCounts(c *v1.FairnessKeyCounts) *fairnessCountsView {
 		v.Top = append(v.Top, fairnessCountView{n.GetKey(), n.GetReady()})
 	}
 	return v
+}
+
+type holdView struct {
+	FairnessKey *string   `json:"fairness_key,omitempty"`
+	Until       time.Time `json:"until"`
+}
+
+func viewHolds(q *v1.Queue) (all []holdView) {
+	for _, h := range q.GetHolds() {
+		all = append(all, holdView{h.FairnessKey, h.GetUntil().AsTime()})
+	}
+	return all
 }

@@ -47,6 +47,7 @@ type addFlags struct {
 	wait                  waitFlags
 
 	timeout, keepResult, keepCompleted time.Duration
+	onFailure                          switchyard.FailureHandler
 }
 
 func NewAddCommand(a *cli.App) *cobra.Command {
@@ -157,6 +158,8 @@ If TRACEPARENT is set, the tasks continue that trace.`,
 	fs.Var(cli.NumberOrWord{N: &f.maxAttempts, Word: cli.UnlimitedAttempts}, "max-attempts", "attempts before the task becomes dead, or \"unlimited\" (default: the queue's setting)")
 	fs.DurationVar(&f.leaseTime, "lease-time", 0, "retry the task if its worker is silent for this long (default: the queue's setting)")
 	fs.DurationVar(&f.timeout, "task-timeout", 0, "stop and fail an attempt that takes longer (default: the queue's setting)")
+	fs.StringVar(&f.onFailure.Kind, "on-failure", "", "add a task of this `KIND`, with the same payload, if the task becomes dead or expires")
+	fs.StringVar(&f.onFailure.Queue, "on-failure-queue", "", "the `QUEUE` of that task (default: the same one)")
 	fs.DurationVar(&f.keepResult, "keep-result", 0, "how long the result is kept after the completion (default: the queue's setting)")
 	fs.DurationVar(&f.keepCompleted, "keep-completed", 0, "how long the whole task is kept after its completion; 0 for not at all (default: the queue's setting)")
 	fs.IntVar(&f.priority, "priority", 0, "1 (highest) to 5 (default: 3)")
@@ -181,6 +184,9 @@ func (f *addFlags) task(c *cobra.Command) (switchyard.Task, error) {
 		Timeout: f.timeout, KeepResult: f.keepResult, KeepCompleted: f.keepCompleted}
 	if given("keep-completed") && f.keepCompleted == 0 {
 		t.KeepCompleted = switchyard.DoNotKeep
+	}
+	if given("on-failure") || given("on-failure-queue") {
+		t.OnFailure = &f.onFailure
 	}
 	f.dependencies.apply(&t)
 	var err error

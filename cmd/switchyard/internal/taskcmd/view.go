@@ -67,11 +67,13 @@ type taskView struct {
 	KeptUntil       *time.Time    `json:"kept_until,omitempty"`
 
 	// These settings are set only if the task has its own.
-	Timeout       *float64   `json:"timeout_seconds,omitempty"`
-	KeepResult    *float64   `json:"keep_result_seconds,omitempty"`
-	KeepCompleted *float64   `json:"keep_completed_seconds,omitempty"`
-	LeaseTime     *float64   `json:"lease_time_seconds,omitempty"`
-	Retry         *RetryView `json:"retry,omitempty"`
+	Timeout        *float64   `json:"timeout_seconds,omitempty"`
+	OnFailure      string     `json:"on_failure,omitempty"`
+	OnFailureQueue string     `json:"on_failure_queue,omitempty"`
+	KeepResult     *float64   `json:"keep_result_seconds,omitempty"`
+	KeepCompleted  *float64   `json:"keep_completed_seconds,omitempty"`
+	LeaseTime      *float64   `json:"lease_time_seconds,omitempty"`
+	Retry          *RetryView `json:"retry,omitempty"`
 
 	Attempts []attemptView `json:"attempts,omitempty"`
 }
@@ -112,6 +114,7 @@ func ViewTask(t *v1.Task) taskView {
 		Key: t.GetKey(), Unique: t.GetUnique(), Sequence: t.GetSequence(), WaitingFor: t.GetWaitingFor(),
 		BatchMembers: t.GetBatchMembers(), BlockedBy: t.GetBlockedBy(), SupersededBy: t.GetSupersededBy(), Attempts: viewAttempts(t.GetAttempts()),
 		LeaseTime: cli.ViewSeconds(t.GetLeaseTime()), Retry: ViewRetry(t.GetRetry()), DeadLetterQueue: t.GetDeadLetterQueue(),
+		OnFailure: t.GetOnFailure().GetKind(), OnFailureQueue: t.GetOnFailure().GetQueue(),
 		Timeout: cli.ViewSeconds(t.GetTimeout()), KeepResult: cli.ViewSeconds(t.GetKeepResult()), KeepCompleted: cli.ViewSeconds(t.GetKeepCompleted()),
 		WorkerVersion: t.GetWorkerVersion(), ErrorType: t.GetErrorParts().GetType(), ErrorDetails: viewValue(valueOf(t.GetErrorParts().GetDetails())),
 		Progress: viewProgress(t.GetProgress()), Checkpoint: viewValue(valueOf(t.GetCheckpoint())), Result: viewValue(valueOf(t.GetResult())),
@@ -238,6 +241,9 @@ func printTask(a *cli.App, task *v1.Task) error {
 	}
 	t.Field("Expires", cli.TimeText(v.ExpiresAt))
 	t.Field("Task timeout", durationText(task.GetTimeout()))
+	if h := task.GetOnFailure(); h != nil {
+		t.Field("On failure", fmt.Sprintf("%q in queue %q", h.GetKind(), cmp.Or(h.GetQueue(), task.GetQueue())))
+	}
 	t.Field("Keep result", durationText(task.GetKeepResult()))
 	t.Field("Keep completed", durationText(task.GetKeepCompleted()))
 	for _, name := range slices.Sorted(maps.Keys(v.Headers)) {

@@ -26,22 +26,36 @@ type typed struct {
 
 // arguments are those of all other kinds.
 type arguments struct {
-	Value               any
-	Details             json.RawMessage
-	Type, Message, File string
-	Seconds             seconds
-	RetryAfter          seconds `json:"retry_after"`
+	Value                    any
+	Details                  json.RawMessage
+	Type, Message, File, How string
+	Seconds                  seconds
+	RetryAfter               seconds `json:"retry_after"`
 }
 
-func handlers() *switchyard.Mux {
+func handlers(client *switchyard.Client) *switchyard.Mux {
 	mux := switchyard.NewMux()
 	switchyard.HandleResult(mux, "typed", func(_ context.Context, _ *switchyard.Job, t typed) (record, error) {
 		t.Record.Tags = append([]string{}, t.Record.Tags...)
 		return t.Record, nil
 	})
-	for _, kind := range []string{"echo", "throw", "fail", "snooze", "checkpoint", "sleep", "wait", "block", "crash"} {
+	for _, kind := range []string{"echo", "throw", "fail", "snooze", "checkpoint", "sleep", "wait", "block", "crash", "poison", "gather"} {
 		switchyard.HandleResult(mux, kind, handle)
 	}
+	switchyard.HandleResult(mux, "mourn", func(_ context.Context, job *switchyard.Job, input any) (message, error) {
+		failed, err := job.Failed()
+		return message{"input": input, "id": failed.ID, "kind": failed.Kind, "cause": failed.Cause, "type": failed.Failure.Type, "message": failed.Failure.Message}, err
+	})
+	switchyard.Handle(mux, "hold", func(_ context.Context, _ *switchyard.Job, a message) error {
+		d, _ := switchyard.ParseRetryAfter(a["retry_after"].(string))
+		if a["key"] == true {
+			return switchyard.HoldFairnessKey(d)
+		}
+		return switchyard.HoldQueue(d)
+	})
+	switchyard.HandleResult(mux, "nest", func(ctx context.Context, _ *switchyard.Job, a message) (any, error) {
+		return switchyard.AddAndAwaitJSON[any](ctx, client, queue, "echo", a)
+	})
 	return mux
 }
 
@@ -79,6 +93,16 @@ func handle(ctx context.Context, job *switchyard.Job, a arguments) (any, error) 
 		return nil, ctx.Err()
 	case "block":
 		time.Sleep(a.Seconds.duration())
+	case "gather":
+		return switchyard.ParentResults[any](ctx, job)
+	case "poison":
+		switch self, _ := os.FindProcess(os.Getpid()); a.How {
+		case "exit":
+			os.Exit(3)
+		case "kill":
+			check(self.Kill())
+		}
+		select {}
 	case "crash":
 		if job.Attempt == 1 {
 			panic("crash")

@@ -25,12 +25,16 @@ func (s seconds) duration() time.Duration { return time.Duration(float64(s) * fl
 type command struct {
 	Op, ID string
 	Tasks  []struct {
-		Kind    string
-		Payload json.RawMessage
-		Timeout seconds
+		Kind      string
+		Payload   json.RawMessage
+		Timeout   seconds
+		OnFailure string `json:"on_failure"`
 	}
-	Slots       int
-	StopTimeout seconds `json:"stop_timeout"`
+	KeepDeadLetters bool    `json:"keep_dead_letters"`
+	RateLimit       float64 `json:"rate_limit"`
+	RateBurst       int     `json:"rate_burst"`
+	Slots           int
+	StopTimeout     seconds `json:"stop_timeout"`
 }
 
 type message = map[string]any
@@ -81,6 +85,31 @@ func answer(ctx context.Context, client *switchyard.Client, c command) message {
 		_, err := client.Cancel(ctx, queue, c.ID)
 		return unless(err, message{})
 	}
+	return manage(ctx, client.Queues(), c)
+}
+
+func manage(ctx context.Context, queues switchyard.Queues, c command) message {
+	switch c.Op {
+	case "purge":
+		n, err := queues.PurgeWith(ctx, queue, switchyard.PurgeOptions{KeepDeadLetters: c.KeepDeadLetters})
+		return unless(err, message{"count": n})
+	case "pause":
+		_, err := queues.Pause(ctx, queue)
+		return unless(err, message{})
+	case "resume":
+		_, err := queues.Resume(ctx, queue)
+		return unless(err, message{})
+	case "redrive":
+		n, err := queues.RedriveDead(ctx, queue, switchyard.Redrive{All: true})
+		return unless(err, message{"count": n})
+	case "configure":
+		_, err := queues.Update(ctx, queue, switchyard.QueueConfig{RateLimit: &c.RateLimit, RateBurst: c.RateBurst}, "rate_limit", "rate_burst")
+		return unless(err, message{})
+	case "counts":
+		d, err := queues.Describe(ctx, queue)
+		check(err)
+		return message{"counts": message{"ready": d.Counts.Ready, "delayed": d.Counts.Delayed, "retrying": d.Counts.Retrying, "dead": d.Counts.Dead}}
+	}
 	return unless(fmt.Errorf("unknown op %q", c.Op), nil)
 }
 
@@ -93,7 +122,9 @@ func tasks(c command) (tasks []switchyard.Task) {
 		check(json.Unmarshal(t.Payload, payload))
 		task, err := switchyard.NewTask(t.Kind, payload)
 		check(err)
-		task.Timeout = t.Timeout.duration()
+		if task.Timeout = t.Timeout.duration(); t.OnFailure != "" {
+			task.OnFailure = &switchyard.FailureHandler{Kind: t.OnFailure}
+		}
 		tasks = append(tasks, task)
 	}
 	return tasks
@@ -106,8 +137,8 @@ func work(client *switchyard.Client, c command) error {
 	}()
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
 	defer stop()
-	options := switchyard.WorkerOptions{Concurrency: c.Slots, StopTimeout: c.StopTimeout.duration()}
-	return switchyard.NewWorker(client, queue, handlers(), options).Run(ctx)
+	options := switchyard.WorkerOptions{Concurrency: c.Slots, StopTimeout: c.StopTimeout.duration(), CancelTimeout: time.Second}
+	return switchyard.NewWorker(client, queue, handlers(client), options).Run(ctx)
 }
 
 func unless(err error, reply message) message {

@@ -1,0 +1,105 @@
+package switchyard
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"sync"
+	"time"
+)
+
+// A goroutine cannot be killed. So a handler that ignores its timeout gives up its slot instead, and so do handlers that fill the
+// worker while they wait for tasks that it would have to run.
+
+const (
+	// lateReport is how long after its timeout a handler can still give its own error. The server waits for a second.
+	lateReport = 600 * time.Millisecond
+	// maxStuck is how many such handlers give up their slots.
+	maxStuck = 10_000
+)
+
+var errHangs = errors.New("the handler ignores its context, and is still running")
+
+// seatKey finds the seat of a handler in its context.
+type seatKey struct{}
+
+// noteAwait counts a wait of the handler that ctx belongs to, if its worker may have to run one of the tasks.
+func noteAwait(ctx context.Context, tasks []TaskRef) (done func()) {
+	s, ok := ctx.Value(seatKey{}).(*seat)
+	if !ok {
+		return func() {}
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	served := func(from *source) bool {
+		return slices.ContainsFunc(tasks, func(t TaskRef) bool { return t.Queue == from.queue })
+	}
+	if s.job == nil || !slices.ContainsFunc(s.job.source.worker.sources, served) {
+		return func() {}
+	}
+	if s.awaits++; s.awaits == 1 {
+		s.awaitsSince = time.Now()
+	}
+	return func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.awaits--
+	}
+}
+
+// overdue returns by how much the seat's handler has exceeded its timeout. Like waits, it is called with mu held.
+func (s *seat) overdue(now time.Time) time.Duration {
+	if s.job.Timeout == 0 || !s.begun || s.inGroup {
+		return 0
+	}
+	return now.Sub(s.job.received) - s.job.Timeout
+}
+
+func (s *seat) waits(now time.Time) bool { return s.awaits > 0 && now.Sub(s.awaitsSince) >= watchAfter }
+
+// unstick fails the attempts that hang, and frees slots.
+func (w *Worker) unstick(wg *sync.WaitGroup, now time.Time) {
+	var parked, stuck int
+	hangs := func(s *seat) bool { return s.overdue(now) > w.opts.CancelTimeout }
+	w.seats.each(func(s *seat) {
+		job := s.job
+		if s.lost == nil && s.overdue(now) > lateReport {
+			s.lost = ErrAttemptTimedOut
+			wg.Go(func() { w.fail(job, timedOut(job, errHangs)) })
+		}
+		switch {
+		case !hangs(s) && !s.waits(now):
+		case s.parked.Load():
+			parked++
+		default:
+			stuck++
+		}
+		if s.resume != nil && (hangs(s) || s.waits(now)) {
+			wg.Go(s.resume)
+		}
+	})
+	if w.stuck.Store(parked >= maxStuck); stuck == 0 || parked >= maxStuck {
+		return
+	}
+	w.seats.each(func(s *seat) {
+		if !s.parked.Load() && (hangs(s) || stuck >= w.opts.Concurrency && s.waits(now)) {
+			w.park(s)
+			w.log.write(slog.LevelWarn, "stuck "+s.job.Kind, "a handler hangs or waits for a subtask; another task gets its slot", "kind", s.job.Kind, "id", s.job.ID)
+		}
+	})
+}
+
+// Alive returns an error if the worker has stopped, or is so full of stuck handlers
+// that only a restart helps. It is for a liveness probe, so it does not depend on
+// the server.
+func (w *Worker) Alive() error {
+	switch {
+	case w.ended.Load():
+		return ErrWorkerStopped
+	case w.stuck.Load():
+		return fmt.Errorf("switchyard: %d handlers hang or wait for subtasks", maxStuck)
+	}
+	return w.optsErr
+}
