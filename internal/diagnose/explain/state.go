@@ -26,6 +26,10 @@ const (
 // stateOf asks all partitions of a queue for their present state.
 func (x *Explainer) stateOf(ctx context.Context, row *v1.StoredQueue) (lag.State, error) {
 	s := lag.State{Paused: row.GetPaused(), RateLimit: lag.NoLimit, Concurrency: lag.NoLimit, Recent: lag.Work{Seconds: rateSeconds}}
+	if !s.Paused {
+		s.HeldFor = queues.HeldFor(row, nil, x.queues.Now())
+		s.Paused = s.HeldFor > 0
+	}
 	if c := row.GetConfig(); c != nil && c.RateLimit != nil {
 		s.RateLimit = c.GetRateLimit()
 	}

@@ -107,6 +107,9 @@ func (x *Explainer) taskScene(ctx context.Context, row *v1.StoredQueue, id, key 
 	if err != nil {
 		return nil, nil, err
 	}
+	if t, held := survey.Task, queues.HeldFor(row, &task.FairnessKey, x.queues.Now()).Seconds(); held > max(t.Due, 0) && !t.Leased {
+		t.Due, t.Ready, sc.HeldBack = held, false, true
+	}
 	sc.Count(survey)
 	sc.Include(survey)
 	if err := x.surveyOthers(ctx, row, sc, home); err != nil {

@@ -33,6 +33,9 @@ func (f Finding) Text() string {
 	pace := when(f.Rate > 0, " at %s/s", number(f.Rate))
 	switch f.Cause {
 	case Paused:
+		if f.Time > 0 {
+			return queueIs + "held back by a worker for another " + span(f.Time)
+		}
 		return queueIs + "paused"
 	case NoWorkers:
 		return "no workers are polling" + when(f.Queue != "", " queue %q", f.Queue)

@@ -45,6 +45,11 @@ func (sc *Scene) reason(cause Cause, start Estimate) Reason {
 	removed := change{without: causeSet(0).with(cause)}
 	switch cause {
 	case Time:
+		if sc.HeldBack {
+			r.report(finding.Finding{Cause: finding.Paused, Time: Duration(t.Due)})
+			try(finding.Remedy{Action: finding.Resume}, removed)
+			break
+		}
 		if t.Attempts > 0 {
 			r.report(finding.Finding{Cause: finding.Backoff, Attempt: int(t.Attempts) + 1, Time: Duration(t.Due)})
 		} else {

@@ -260,7 +260,7 @@ func (q *queue) findCause() (Cause, finding.Finding) {
 	case q.stranded():
 		return Stalled, q.Silent.Finding()
 	case limit == Paused:
-		return limit, finding.Finding{Cause: finding.Paused}
+		return limit, finding.Finding{Cause: finding.Paused, Time: q.HeldFor}
 	case limit == RateLimit && q.RateLimit >= 0 && q.CompleteRate+q.FailRate >= q.RateLimit/2:
 		return limit, finding.Finding{Cause: finding.RateLimit, Rate: q.RateLimit}
 	case limit == RateLimit:

@@ -15,6 +15,8 @@ const NoLimit = -1
 type State struct {
 	Now    time.Time
 	Paused bool
+	// HeldFor is how long that will last, if it is only because of a hold.
+	HeldFor time.Duration
 	// RateLimit is in tasks per second, and Concurrency in leases. Each is NoLimit if it is not set; 0 stops the queue.
 	RateLimit   float64
 	Concurrency int64

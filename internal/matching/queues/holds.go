@@ -61,3 +61,13 @@ func addHold(row *v1.StoredQueue, key *string, now int64, d time.Duration) (*tim
 func activeHolds(row *v1.StoredQueue, now int64) []*v1.QueueHold {
 	return slices.DeleteFunc(slices.Clone(row.GetHolds()), func(h *v1.QueueHold) bool { return h.GetUntil().AsTime().UnixNano() <= now })
 }
+
+// HeldFor returns for how long the tasks of a fairness key are held back, or all tasks if key is nil.
+func HeldFor(row *v1.StoredQueue, key *string, now int64) (d time.Duration) {
+	for _, h := range row.GetHolds() {
+		if h.FairnessKey == nil || key != nil && *key == *h.FairnessKey {
+			d = max(d, h.GetUntil().AsTime().Sub(time.Unix(0, now)))
+		}
+	}
+	return d
+}

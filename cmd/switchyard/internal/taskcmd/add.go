@@ -186,7 +186,7 @@ func (f *addFlags) task(c *cobra.Command) (switchyard.Task, error) {
 		t.KeepCompleted = switchyard.DoNotKeep
 	}
 	if given("on-failure") || given("on-failure-queue") {
-		t.OnFailure = &f.onFailure
+		t.OnFailure = new(f.onFailure)
 	}
 	f.dependencies.apply(&t)
 	var err error

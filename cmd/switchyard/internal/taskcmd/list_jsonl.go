@@ -33,6 +33,8 @@ type taskLine struct {
 	Timeout        string            `json:"task_timeout,omitempty"`
 	KeepResult     string            `json:"keep_result,omitempty"`
 	KeepCompleted  string            `json:"keep_completed,omitempty"`
+	OnFailure      string            `json:"on_failure,omitempty"`
+	OnFailureQueue string            `json:"on_failure_queue,omitempty"`
 	Priority       int32             `json:"priority,omitempty"`
 	FairnessKey    string            `json:"fairness_key,omitempty"`
 	FairnessWeight float32           `json:"fairness_weight,omitempty"`
@@ -58,7 +60,7 @@ func lineOf(t *v1.Task) taskLine {
 	retry := cmp.Or(t.GetRetry(), &v1.RetryPolicy{})
 	l := taskLine{
 		ID: t.GetId(), Kind: t.GetKind(), Headers: t.GetHeaders(), RunAt: cli.ViewTime(t.GetRunAt()),
-		LeaseTime: durationText(t.GetLeaseTime()), Priority: t.GetPriority(),
+		LeaseTime: durationText(t.GetLeaseTime()), Priority: t.GetPriority(), OnFailure: t.GetOnFailure().GetKind(), OnFailureQueue: t.GetOnFailure().GetQueue(),
 		Timeout: durationText(t.GetTimeout()), KeepResult: durationText(t.GetKeepResult()), KeepCompleted: durationText(t.GetKeepCompleted()),
 		FairnessKey: t.GetFairnessKey(), FairnessWeight: t.GetFairnessWeight(), Key: t.GetKey(), Unique: t.GetUnique(),
 		Backoff: durationText(retry.InitialBackoff), MaxBackoff: durationText(retry.MaxBackoff), Multiplier: retry.Multiplier, Jitter: retry.Jitter, NoBackoff: retry.NoBackoff,
