@@ -20,6 +20,7 @@ from .errors import (
     TaskFailed,
     Unavailable,
 )
+from .failed import FailedTask
 from .handle import Handle
 from .job import Job, current_job
 from .options import Options, Retry, Unique
@@ -30,6 +31,7 @@ __all__ = [
     "App",
     "BatchError",
     "Cancelled",
+    "FailedTask",
     "Handle",
     "InvalidArguments",
     "Job",

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from datetime import datetime, timedelta
 from typing import Any
 
@@ -10,7 +11,15 @@ from msgspec import Raw
 
 NOTHING = Raw()
 
+FAILURE_HEADER = "switchyard-failure"
+# These two are notes from a producer to a worker of this package. Applications do not see them.
+APP_HEADER, KINDS_HEADER = "switchyard-app", "switchyard-parent-kinds"
+
 encode = msgspec.json.Encoder().encode
+
+
+def visible(headers: dict[str, str]) -> dict[str, str]:
+    return {name: value for name, value in headers.items() if name not in (APP_HEADER, KINDS_HEADER)}
 
 
 def duration(value: float | timedelta) -> str:
@@ -121,6 +130,21 @@ class TaskInfo(Value, kw_only=True):
 
     def __post_init__(self) -> None:
         self.state = self.state.removeprefix("TASK_STATE_").lower()
+        self.headers = visible(self.headers)
+
+    def __iter__(self) -> Iterator[tuple[str, Any]]:
+        """Let `dict(info)` return plain values. FastAPI relies on that."""
+        fields = msgspec.structs.asdict(self).items()
+        yield from ((name, _plain(value)) for name, value in fields if name not in Value.__struct_fields__)
+        yield "args", msgspec.to_builtins(self.decode())
+
+
+def _plain(value: Any) -> Any:
+    if isinstance(value, Value):
+        return msgspec.to_builtins(value.decode())
+    if isinstance(value, Message):
+        return {name: _plain(part) for name, part in msgspec.structs.asdict(value).items()}
+    return [_plain(part) for part in value] if isinstance(value, list) else msgspec.to_builtins(value)
 
 
 class Item(Message):
@@ -154,6 +178,7 @@ class Leased(Value, kw_only=True):
     timeout: str | None = None
     checkpoint: Value | None = None
     after: list[Ref] = []
+    after_incomplete: bool = False
 
 
 class Polled(Message):

@@ -13,7 +13,7 @@ from datetime import timedelta
 from typing import TYPE_CHECKING, Any, Generic, ParamSpec, Protocol, TypeVar, Unpack, overload
 from uuid import UUID
 
-from . import _threads, _wire, schedules
+from . import _strict, _threads, _wire, schedules
 from ._client import Client
 from ._config import Settings
 from .errors import BatchError, InvalidArguments, ServerError
@@ -80,6 +80,7 @@ class App:
 
     `name` owns the schedules, so that those which you remove from the code are deleted. Settings that are left out
     come from the environment; see `Settings`. `token` is called for each request instead of using `api_key`.
+    `strict` corrects or refuses what otherwise gets only a warning; the default is SWITCHYARD_STRICT.
     """
 
     def __init__(
@@ -96,10 +97,12 @@ class App:
         client_key: str | os.PathLike[str] | None = None,
         request_timeout: float = 10,
         follow_hints: bool = True,
+        strict: bool | None = None,
     ) -> None:
         if ":" in name:
             raise InvalidArguments("the first argument of App is its name; pass the server as address=...")
         self.name = name
+        self.strict = _strict.by_default() if strict is None else bool(strict)
         self.settings = Settings(
             address=address if isinstance(address, str) else ",".join(address or ()),
             namespace=namespace or "",
@@ -114,6 +117,7 @@ class App:
         self.token = token
         self.tasks: dict[str, Task[..., Any]] = {}
         """The tasks that a worker of this app runs, by kind."""
+        self._remotes: dict[str, Task[..., Any]] = {}
         self.schedules: list[schedules.Schedule] = []
         self.resources: list[Resource[Any]] = []
         self.middlewares: list[Callable[[Job], AbstractContextManager[object]]] = []
@@ -176,13 +180,21 @@ class App:
                 where = f"{other.fn.__module__}.{other.fn.__qualname__}"
                 raise InvalidArguments(f"the kind {task.kind!r} is taken by {where}; give one of them another `kind`")
             self.tasks[task.kind], task.at_most_once = task, bool(at_most_once)
+            if self.name and not kind:
+                task._belong_to(self.name)
             return task
 
         return decorate if fn is None else decorate(fn)
 
     def remote(self, *, kind: str = "", **options: Unpack[Options]) -> Callable[[Callable[P, R]], Task[P, R]]:
         """Declare the signature of a task that another program runs."""
-        return lambda fn: Task(self, fn, kind or fn.__name__, None, options)
+
+        def decorate(fn: Callable[P, R]) -> Task[P, R]:
+            task: Task[P, R] = Task(self, fn, kind or fn.__name__, None, options)
+            self._remotes[task.kind] = task
+            return task
+
+        return decorate
 
     def schedule(self, name: str, task: Prepared[Any], **times: Unpack[schedules.Times]) -> None:
         """Declare a schedule. Workers store it when they start, and from then on the server adds its tasks."""

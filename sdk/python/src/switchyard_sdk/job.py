@@ -12,17 +12,16 @@ from typing import TYPE_CHECKING, Any, Protocol, TypeVar, overload
 
 import msgspec
 
-from . import _threads, _wire
+from . import _parents, _threads, _wire
 from ._codec import Codec, dump
-from .errors import Cancelled, CancelReason, NotRetryable, ServerError
+from .errors import Cancelled, CancelReason, ServerError
+from .failed import FailedTask, failed_task
 from .handle import Handle
 
 if TYPE_CHECKING:
     from .app import App
 
 T = TypeVar("T")
-
-BATCH_HEADER = "final-of-batch"
 
 current: ContextVar[Job] = ContextVar("switchyard.job")
 
@@ -46,11 +45,12 @@ class Host(Protocol):
 class Job:
     """One attempt at a task."""
 
-    __slots__ = ("_app", "_host", "_noticed", "_slot", "_task", "queue")
+    __slots__ = ("_app", "_headers", "_host", "_noticed", "_slot", "_task", "queue")
 
     def __init__(self, app: App, host: Host, queue: str, task: _wire.Leased, slot: int = 0) -> None:
         self._app, self._host, self._task, self._slot = app, host, task, slot
         self._noticed = False
+        self._headers: dict[str, str] | None = None
         self.queue = queue
 
     def __repr__(self) -> str:
@@ -84,7 +84,9 @@ class Job:
 
     @property
     def headers(self) -> dict[str, str]:
-        return self._task.headers
+        if self._headers is None:
+            self._headers = _wire.visible(self._task.headers)
+        return self._headers
 
     @property
     def added_at(self) -> datetime | None:
@@ -104,9 +106,12 @@ class Job:
     @property
     def parents(self) -> Sequence[Handle[Any]]:
         """The tasks in `after`. Their results are kept until this task has ended."""
-        if BATCH_HEADER in self.headers and not self._task.after:
-            raise NotRetryable("a batch passes no results; use `after`, or add_batch with at most 1,000 members")
-        return [Handle(self._app, ref.queue or self.queue, ref.id, ref.key) for ref in self._task.after]
+        return _parents.handles(self._app, self.queue, self._task)
+
+    @property
+    def failed(self) -> FailedTask:
+        """In a failure handler, the task that has failed."""
+        return failed_task(self._task)
 
     @property
     def cancelled(self) -> CancelReason | None:

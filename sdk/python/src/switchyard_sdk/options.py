@@ -8,11 +8,14 @@ import uuid
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
-from typing import Any, Literal, TypedDict
+from typing import TYPE_CHECKING, Any, Literal, TypedDict
 
 from . import _wire
 from .errors import InvalidArguments
 from .handle import Handle
+
+if TYPE_CHECKING:
+    from .task import Task
 
 Duration = float | timedelta
 """A number is in seconds."""
@@ -70,6 +73,8 @@ class Options(TypedDict, total=False):
     """Makes this the final task of a batch with so many members, or with -1 of one that is closed later."""
     member_of: Handle[Any] | None
     sticky_worker: str | None
+    on_failure: Task[..., Any] | None
+    """Is added, with the same arguments, when the task becomes dead or expires. See `Job.failed`."""
     on_commit: Any
     """Adds the task when a transaction commits: True or an alias for Django, or a SQLAlchemy session."""
 
@@ -187,11 +192,12 @@ TASK_RULES: dict[str, Rule] = {
     "headers": lambda headers: {text(name): text(value) for name, value in dict(headers).items()},
     "keep_result": positive,
     "keep_completed": duration,
-    "after": lambda handles: [_ref(h) for h in ([handles] if isinstance(handles, Handle) else handles)],
+    "after": lambda handles: [_ref(h) for h in handles],
     "ignore_failed_dependencies": flag,
     "batch_size": integer,
     "member_of": _ref,
     "sticky_worker": text,
+    "on_failure": lambda task: task,
     "on_commit": lambda target: target,
 }
 
@@ -199,7 +205,7 @@ TASK_RULES: dict[str, Rule] = {
 _OTHER_NAMES = {"countdown": "delay", "eta": "run_at", "expires": "time_to_live", "max_retries": "max_attempts"}
 _OTHER_NAMES |= {"time_limit": "timeout", "soft_time_limit": "timeout", "task_id": "id", "name": "kind"}
 _OTHER_NAMES |= {"bind": "current_job()", "retry_backoff": "retry", "autoretry_for": "max_attempts"}
-_OTHER_NAMES |= {"rate_limit": "app.queues.create(queue, rate_limit=...)"}
+_OTHER_NAMES |= {"link_error": "on_failure", "rate_limit": "app.queues.create(queue, rate_limit=...)"}
 
 
 def render(options: Mapping[str, Any], rules: Mapping[str, Rule]) -> dict[str, Any]:

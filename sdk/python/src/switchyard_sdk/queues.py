@@ -8,7 +8,7 @@ from urllib.parse import quote, urlencode
 
 import msgspec
 
-from . import _wire, options
+from . import _strict, _wire, options
 from .errors import ServerError
 from .handle import Handle
 from .options import Duration, Retry
@@ -31,7 +31,12 @@ class QueueSettings(TypedDict, total=False):
     keep_completed_bytes: int | None
     partitions: int | None
     rate_limit: float | None
+    rate_burst: int | None
+    """How many tasks `rate_limit` lets through at once; by default those of one second."""
+    fairness_rate_limit: float | None
+    """The rate of each `fairness_key`."""
     key_rate_limit: float | None
+    """Deprecated: the same as `fairness_rate_limit`."""
     concurrency: int | None
     key_concurrency: int | None
     ordered: bool | None
@@ -53,8 +58,8 @@ _RULES: dict[str, options.Rule] = {
     for rule, names in (
         (options.duration, "lease_time timeout time_to_live keep_result keep_completed dead_max_age"),
         (options.integer, "max_attempts keep_completed_bytes partitions concurrency key_concurrency"),
-        (options.integer, "dead_max_count max_length max_dependents"),
-        (options.number, "rate_limit key_rate_limit"),
+        (options.integer, "dead_max_count max_length max_dependents rate_burst"),
+        (options.number, "rate_limit key_rate_limit fairness_rate_limit"),
         (options.flag, "ordered skip_dead drop_oldest"),
         (options.text, "dead_letter_queue"),
         (options.retry, "retry"),
@@ -65,10 +70,20 @@ _RULES: dict[str, options.Rule] = {
 }
 
 
+def _config(settings: QueueSettings) -> dict[str, Any]:
+    """Return the settings as the server takes them, with None for the defaults."""
+    config = dict.fromkeys(settings) | options.render(settings, _RULES)
+    if config.get("key_rate_limit") is not None:
+        _strict.warn("key_rate_limit limits each `fairness_key`, not each `key`; call it fairness_rate_limit")
+    if "fairness_rate_limit" in config:
+        config["key_rate_limit"] = config.pop("fairness_rate_limit")
+    return config
+
+
 class Counts(_wire.Message):
     ready: int = 0
     delayed: int = 0
-    """It includes `retrying`."""
+    """It does not include `retrying`."""
     retrying: int = 0
     held: int = 0
     leased: int = 0
@@ -97,7 +112,10 @@ class Queues:
     def create(self, queue: str, **settings: Unpack[QueueSettings]) -> None:
         """Create a queue, or change these settings of the one that exists."""
         transport = self._app.client.transport
-        body = {"queue": queue, "config": options.render(settings, _RULES)}
+        body = {
+            "queue": queue,
+            "config": {name: value for name, value in _config(settings).items() if value is not None},
+        }
         try:
             transport.json("POST", transport.root + "/queues", body)
         except ServerError as error:
@@ -108,7 +126,7 @@ class Queues:
     def update(self, queue: str, **settings: Unpack[QueueSettings]) -> None:
         """Change these settings, and leave the others."""
         if settings:
-            self._call("PATCH", queue, "", {"config": dict.fromkeys(settings) | options.render(settings, _RULES)})
+            self._call("PATCH", queue, "", {"config": _config(settings)})
 
     def describe(self, queue: str) -> QueueInfo:
         return _info(self._call("GET", queue))
@@ -127,9 +145,24 @@ class Queues:
     def resume(self, queue: str) -> None:
         self._call("POST", queue, ":resume", {})
 
-    def purge(self, queue: str, *, include_dead: bool = False) -> int:
-        """Remove the tasks that wait, and return their number."""
-        return int(self._call("POST", queue, ":purge", {"includeDead": include_dead})["purged"])
+    def purge(self, queue: str, *, include_dead: bool = False, keep_dead_letters: bool | None = None) -> int:
+        """Remove the tasks that wait, and return their number.
+
+        In strict mode, the dead letters of a dead-letter queue stay by default, unless you set `include_dead`.
+        """
+        if keep_dead_letters is None and not include_dead:
+            keep_dead_letters = self._app.strict
+            if not keep_dead_letters and self._has_letters(queue):
+                _strict.advise(f"purge removes the dead letters in {queue}, unless you pass keep_dead_letters=True")
+        body = {"includeDead": include_dead} | ({"keepDeadLetters": True} if keep_dead_letters else {})
+        return int(self._call("POST", queue, ":purge", body)["purged"])
+
+    def _has_letters(self, queue: str) -> bool:
+        try:
+            page = self._call("GET", queue, "/tasks?filter.states=TASK_STATE_DEAD")
+        except ServerError:  # It is only for a warning.
+            return False
+        return any(task["state"] != "TASK_STATE_DEAD" for task in page.get("tasks", ()))
 
     def delete(self, queue: str, *, force: bool = False) -> None:
         self._call("DELETE", queue, "?force=true" if force else "")
@@ -163,7 +196,7 @@ class Queues:
         self._call("POST", queue, f"/schedules/{quote(name, safe='')}:resume", {})
 
     def run_schedule(self, queue: str, name: str) -> Handle[Any]:
-        """Fire a schedule now. Its task follows a moment later."""
+        """Fire a schedule now."""
         fired = self._call("POST", queue, f"/schedules/{quote(name, safe='')}:run", {"taskId": new_id()})
         return Handle(self._app, queue, fired["taskId"], fired.get("key", ""))
 

@@ -8,16 +8,15 @@ import inspect
 import logging
 import os
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from typing import TYPE_CHECKING, Any, Generic, Literal, ParamSpec, TypeVar, Unpack
 
 import msgspec
 
-from . import _commit, _wire
+from . import _commit, _parents, _wire
 from ._codec import Mismatch, Signature
 from .errors import InvalidArguments, Unavailable
 from .handle import Handle
-from .job import BATCH_HEADER
 from .options import TASK_RULES, Options, render
 
 if TYPE_CHECKING:
@@ -114,11 +113,14 @@ class Prepared(Generic[R]):
         return other
 
     def _spec(self) -> dict[str, Any]:
-        spec = {"kind": self.task.kind, "json": msgspec.Raw(self.payload), **self.task.fields}
+        task = self.task
+        spec = {"kind": task.kind, "json": msgspec.Raw(self.payload), **task.fields}
         if "batch_size" in spec:
-            self.headers[BATCH_HEADER] = "true"
-        if self.headers:
-            spec["headers"] = self.headers
+            self.headers[_parents.BATCH_HEADER] = "true"
+        if self.headers or task._notes:
+            spec["headers"] = self.headers | task._notes
+        if "on_failure" in spec and spec["on_failure"]["queue"] == task.queue:
+            spec["on_failure"] = spec["on_failure"] | {"queue": ""}
         return spec
 
     def _encode(self) -> bytes:
@@ -147,7 +149,9 @@ class Task(Generic[P, R]):
         self.pool = pool
         """None for a task that another program runs."""
         self.is_async = inspect.iscoroutinefunction(fn)
-        self.signature = Signature(fn)
+        self.signature = Signature(fn, kind, app.strict)
+        self._owner = ""
+        self._notes: dict[str, str] = {}
         self.at_most_once = False
         self.queue = "default"
         self.sticky_worker = ""
@@ -204,7 +208,15 @@ class Task(Generic[P, R]):
     def _apply(self, options: Options) -> None:
         for name in options.keys() & {"kind", "pool", "at_most_once"}:
             raise InvalidArguments(f"`{name}` belongs on @app.task, not in `using`")
+        after: Any = options.get("after")
+        if isinstance(after, Handle | Iterable):
+            options["after"] = after = [after] if isinstance(after, Handle) else list(after)
         new = render(options, TASK_RULES)
+        if "after" in options:
+            notes = self._notes | {_wire.KINDS_HEADER: _parents.note(after or [])}
+            self._notes = {name: value for name, value in notes.items() if value}
+        if "on_failure" in new:
+            new["on_failure"] = self._failure_handler(new["on_failure"])
         if "headers" in new:
             new["headers"] = self.fields.get("headers", {}) | new["headers"]
         self.queue = new.pop("queue", self.queue)
@@ -215,3 +227,16 @@ class Task(Generic[P, R]):
         if "member_of" in new:
             new["batch"] = new.pop("member_of")
         self.fields = {name: value for name, value in self.fields.items() if name not in options} | new
+
+    def _failure_handler(self, handler: object) -> dict[str, Any]:
+        if not isinstance(handler, Task):
+            raise InvalidArguments(f"option `on_failure`: expected a task, got {type(handler).__name__}")
+        for name in handler.signature.required - self.signature.required:
+            raise InvalidArguments(f"{handler.kind} gets the arguments of {self.kind}, so `{name}` needs a default")
+        for name in handler.fields.keys() - {"max_attempts", "retry", "timeout", "lease_time"}:
+            raise InvalidArguments(f"{handler.kind} cannot have the option `{name}` as a failure handler")
+        return {"kind": handler.kind, "queue": handler.queue, **handler.fields}
+
+    def _belong_to(self, app: str) -> None:
+        """Keep the task apart from those of other apps whose functions have the same name."""
+        self._owner, self._notes = app, self._notes | {_wire.APP_HEADER: app}

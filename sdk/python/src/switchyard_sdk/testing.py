@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import contextvars
 import os
 import shutil
 import subprocess
@@ -12,30 +11,20 @@ import sys
 import sysconfig
 import tempfile
 import time
-from collections import Counter
-from collections.abc import Iterator
-from dataclasses import dataclass, field
-from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any, Self, TypeVar
 
-from . import _client, _wire, options
+from . import _client, _strict, options
 from ._config import Settings
+from ._drain import Attempt as Attempt
+from ._drain import Drain
 from .app import App, apps
-from .errors import CancelReason, ServerError, SwitchyardError
-from .job import Job
+from .errors import SwitchyardError
 from .task import Prepared, Task, observers
-from .worker import reports
-from .worker.demand import lanes_of
-from .worker.execute import execute, execute_async
-from .worker.messages import Kind, Outcome, Verdict
 
 R = TypeVar("R")
 
 _START_SECONDS = 60
-_MAX_ATTEMPTS = 10_000
-_MAX_RUNS_OF_ONE = 100
-_KEEP = 365 * 86400
 
 
 def server_program() -> str:
@@ -44,30 +33,6 @@ def server_program() -> str:
     if program := shutil.which("switchyard", path=search):
         return program
     raise SwitchyardError("tests need the server: install switchyard-sdk-server, or put `switchyard` on PATH")
-
-
-@dataclass
-class Attempt:
-    """One run of a handler by `Yard.drain`."""
-
-    job: Job
-    verdict: Verdict = "stopped"
-    """completed, failed, dead, or released for a Snooze."""
-    error: _wire.ErrorParts | None = None
-    delay: float | None = None
-    """That of a RetryAfter or Snooze."""
-    progress: list[_wire.Progress] = field(default_factory=list)
-
-
-class _Host:
-    def __init__(self) -> None:
-        self.reported: list[_wire.Progress] = []
-
-    def stop_reason(self, job: Job) -> CancelReason | None:
-        return None
-
-    def progress(self, job: Job, progress: _wire.Progress) -> None:
-        self.reported.append(progress)
 
 
 class Yard:
@@ -79,6 +44,7 @@ class Yard:
         self._stack = contextlib.ExitStack()
         self._added: list[Prepared[Any]] = []
         self._own = App()
+        self._dead: set[str] = set()
 
     def __enter__(self) -> Self:
         with self._stack as stack:
@@ -97,7 +63,8 @@ class Yard:
     @property
     def env(self) -> dict[str, str]:
         """The environment for other processes that are to use this server."""
-        return {**_plain_environment(), "SWITCHYARD_ADDRESS": self.address}
+        strict = {"SWITCHYARD_STRICT": "1"} if _strict.by_default() else {}
+        return {**_plain_environment(), **strict, "SWITCHYARD_ADDRESS": self.address}
 
     def added(self, task: Task[..., R] | None = None) -> list[Prepared[R]]:
         """Return what this process has added, of one task or of all. Each has its `args` and its `handle`."""
@@ -113,48 +80,24 @@ class Yard:
         self._own.client.transport.json("POST", "/v1/clock:advance", {"by": options.duration(by)})
 
     def drain(self, *only: App, skip_delays: bool = True, allow_dead: bool = False) -> list[Attempt]:
-        """Run handlers in this thread, one at a time, until no task is left for them. Time limits do not apply.
+        """Run handlers in this thread, one at a time, until no task is left for them.
 
-        `skip_delays` advances the clock to each delayed task and retry. A task that dies raises AssertionError,
-        unless you set `allow_dead`. Name apps if several declare the same kind.
+        `skip_delays` advances the clock over delays, retries, holds and rate limits. A task that dies raises
+        AssertionError, unless you set `allow_dead`. Name apps if several declare the same kind. Timeouts and the
+        retention of results apply only in strict mode.
         """
         with contextlib.suppress(RuntimeError):
             asyncio.get_running_loop()
             raise TypeError("in a coroutine, use `await yard.drain_async()`")
-        attempts: list[Attempt] = []
-        with contextlib.ExitStack() as stack:
-            runner, has_loop, loop_stack = asyncio.Runner(), False, contextlib.AsyncExitStack()
-            for task, attempt in self._work(only, skip_delays, attempts):
-                if task.is_async and not has_loop:
-                    has_loop = True
-                    stack.enter_context(runner)
-                    stack.callback(lambda: runner.run(loop_stack.aclose()))
-                for resource in task.app.resources:
-                    if not resource.is_open and not resource.is_async:
-                        resource.open(stack)
-                    elif not resource.is_open and task.is_async:
-                        runner.run(resource.open_async(loop_stack))
-                context, limit = contextvars.copy_context(), _wire.Limits().result_bytes
-                if task.is_async:
-                    self._report(attempt, runner.run(execute_async(task, attempt.job, limit), context=context))
-                else:
-                    self._report(attempt, context.run(execute, task, attempt.job, limit))
-        return _checked(attempts, allow_dead)
+        drain = Drain(self, only, skip_delays)
+        drain.run()
+        return drain.checked(allow_dead)
 
     async def drain_async(self, *only: App, skip_delays: bool = True, allow_dead: bool = False) -> list[Attempt]:
         """Like `drain`, for a test that is a coroutine. Coroutines run on its loop, and functions in a thread."""
-        attempts: list[Attempt] = []
-        async with contextlib.AsyncExitStack() as stack:
-            for task, attempt in self._work(only, skip_delays, attempts):
-                for resource in task.app.resources:
-                    if not resource.is_open and resource.is_async:
-                        await resource.open_async(stack)
-                    elif not resource.is_open:
-                        resource.open(stack.enter_context(contextlib.ExitStack()))
-                call = task, attempt.job, _wire.Limits().result_bytes
-                work = execute_async(*call) if task.is_async else asyncio.to_thread(execute, *call)
-                self._report(attempt, await asyncio.create_task(work))
-        return _checked(attempts, allow_dead)
+        drain = Drain(self, only, skip_delays)
+        await drain.run_async()
+        return drain.checked(allow_dead)
 
     def start_worker(self, target: str, *flags: str, **popen: Any) -> subprocess.Popen[bytes]:
         """Start `switchyard-py work` on this server. Its App must leave the address to the environment."""
@@ -179,78 +122,6 @@ class Yard:
                 raise SwitchyardError(f"{server_program()} has not started:\n{log.read_text()}")
             time.sleep(0.002)
         return file.read_text().strip()
-
-    def _work(
-        self, only: tuple[App, ...], skip_delays: bool, attempts: list[Attempt]
-    ) -> Iterator[tuple[Task[..., Any], Attempt]]:
-        settled, runs = False, Counter[str]()
-        while len(attempts) < _MAX_ATTEMPTS:
-            # An app that has added a task comes before others with the same kind, and a newer one before an older.
-            ranked = only or (*apps.values(), *dict.fromkeys(prepared.task.app for prepared in self._added))
-            tasks = {kind: task for app in ranked for kind, task in app.tasks.items()}
-            before = len(attempts)
-            for queue, leased in self._poll(tasks):
-                runs[leased.id] += 1
-                if runs[leased.id] > _MAX_RUNS_OF_ONE:
-                    raise AssertionError(f"{leased.kind} has run {_MAX_RUNS_OF_ONE} times; try skip_delays=False")
-                task, host = tasks[leased.kind], _Host()
-                attempts.append(Attempt(Job(task.app, host, queue, leased), progress=host.reported))
-                yield task, attempts[-1]
-            if len(attempts) > before:
-                settled = False
-            elif not settled:
-                self.advance(0)  # Dependents are released in the background.
-                settled = True
-            elif skip_delays and (wait := self._next_delay(tasks)) is not None:
-                self.advance(wait)
-            else:
-                return
-        raise AssertionError(f"tasks are still left after {_MAX_ATTEMPTS} attempts; the last was {attempts[-1]}")
-
-    def _poll(self, tasks: dict[str, Task[..., Any]]) -> Iterator[tuple[str, _wire.Leased]]:
-        """Yield a task of each queue that has one."""
-        transport = self._own.client.transport
-        queues = {}
-        for info in self._own.queues.list():
-            # Skipping a delay must not expire what the test is about to look at.
-            config, queues[info.name] = info.details["queue"].get("config", {}), 1.0
-            if "keepResult" not in config and "keepCompleted" not in config:
-                self._own.queues.update(info.name, keep_result=_KEEP, keep_completed=_KEEP)
-        # One pool stands for all, since every handler runs here.
-        for lane in lanes_of("thread", [Kind(kind, "", "thread", None) for kind in tasks], queues):
-            poll = {"identity": "drain", "wait": "0s", "leaseTime": "3600s", "kinds": lane.kinds, "onlyKinds": True}
-            polled: _wire.Polled = transport.json("POST", transport.path(lane.queue, "/tasks:poll"), poll, _wire.Polled)
-            yield from ((lane.queue, leased) for leased in polled.tasks)
-
-    def _next_delay(self, tasks: dict[str, Task[..., Any]]) -> float | None:
-        queues = self._own.queues
-        waiting = (task for q in queues.list() for task in queues.tasks(q.name, states=["delayed", "retrying"]))
-        due = [task.run_at for task in waiting if task.run_at and task.kind in tasks]
-        info: dict[str, Any] = self._own.client.transport.json("GET", "/v1/server")
-        now = datetime.fromisoformat(info["now"]).astimezone(UTC)
-        return max((min(due) - now).total_seconds(), 0) + 0.001 if due else None
-
-    def _report(self, attempt: Attempt, outcome: Outcome) -> None:
-        job, transport = attempt.job, self._own.client.transport
-        last = outcome.verdict == "failed" and job.attempt == job.max_attempts
-        attempt.verdict, attempt.error, attempt.delay = (
-            "dead" if last else outcome.verdict,
-            outcome.error,
-            outcome.delay,
-        )
-        if outcome.verdict == "stopped":
-            outcome = Outcome(0, "released")
-        path = transport.path(job.queue, "/tasks:" + reports.action_of(outcome))
-        [answer] = transport.batch(path, [(job._task, outcome)], reports.body)
-        if isinstance(answer, ServerError) and answer.reason != "TASK_CANCELLED":
-            raise answer
-
-
-def _checked(attempts: list[Attempt], allow_dead: bool) -> list[Attempt]:
-    for attempt in attempts:
-        if attempt.verdict == "dead" and attempt.error and not allow_dead:
-            raise AssertionError(f"{attempt.job} is dead; pass allow_dead=True if it should be\n{attempt.error.stack}")
-    return attempts
 
 
 def _close_apps() -> None:

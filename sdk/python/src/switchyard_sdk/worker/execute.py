@@ -11,6 +11,7 @@ from typing import Any
 import msgspec
 
 from .. import _wire
+from .._arguments import arguments
 from .._codec import Mismatch, dump
 from ..errors import Cancelled, NotRetryable, RetryAfter, Snooze
 from ..job import Job, current
@@ -28,9 +29,9 @@ def execute(task: Task[..., Any], job: Job, result_bytes: int) -> Outcome:
     try:
         if task.app.middlewares:
             with _middleware(task, job):
-                value = task.fn(**_arguments(task, job))
+                value = task.fn(**arguments(task, job._task))
         else:
-            value = task.fn(**_arguments(task, job))
+            value = task.fn(**arguments(task, job._task))
         return _returned(task, job, value, result_bytes)
     except BaseException as error:
         return raised(job, error)
@@ -41,9 +42,9 @@ async def execute_async(task: Task[..., Any], job: Job, result_bytes: int) -> Ou
     try:
         if task.app.middlewares:
             with _middleware(task, job):
-                value = await task.fn(**_arguments(task, job))
+                value = await task.fn(**arguments(task, job._task))
         else:
-            value = await task.fn(**_arguments(task, job))
+            value = await task.fn(**arguments(task, job._task))
         return _returned(task, job, value, result_bytes)
     except BaseException as error:
         return raised(job, error)
@@ -63,14 +64,6 @@ def _middleware(task: Task[..., Any], job: Job) -> Iterator[None]:
             raise
     if failure:
         raise failure
-
-
-def _arguments(task: Task[..., Any], job: Job) -> dict[str, Any]:
-    try:
-        arguments: dict[str, Any] = task.signature.codecs[0].decode(job._task.data() or b"{}")
-    except Mismatch as error:
-        raise NotRetryable(f"{task.kind}: {error}", type="InvalidPayload") from None
-    return arguments
 
 
 def _returned(task: Task[..., Any], job: Job, value: object, result_bytes: int) -> Outcome:

@@ -1,0 +1,248 @@
+"""A worker for tests, which runs one handler at a time and skips waits."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import contextvars
+import math
+import time
+from collections import Counter
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass, field
+from datetime import datetime
+from typing import TYPE_CHECKING, Any
+
+from . import _strict, _wire
+from .app import App, apps
+from .errors import CancelReason, ServerError
+from .job import Job
+from .queues import QueueInfo
+from .task import Task
+from .worker import reports
+from .worker.demand import lanes_of
+from .worker.execute import execute, execute_async
+from .worker.messages import Kind, Outcome, Verdict
+
+if TYPE_CHECKING:
+    from .testing import Yard
+
+_MAX_ATTEMPTS = 10_000
+_MAX_RUNS_OF_ONE = 100
+_KEEP, _USUAL_KEEP = 365 * 86400, 3600
+# A ready task is waited for so long. Its limit may be 0.
+_LONGEST_LIMIT = 25 * 3600
+_RESULT_BYTES = _wire.Limits().result_bytes
+
+
+@dataclass
+class Attempt:
+    """One run of a handler by `Yard.drain`."""
+
+    job: Job
+    verdict: Verdict = "stopped"
+    """completed, failed, dead, or released for a Snooze."""
+    error: _wire.ErrorParts | None = None
+    delay: float | None = None
+    """That of a RetryAfter or Snooze."""
+    progress: list[_wire.Progress] = field(default_factory=list)
+
+
+class _Run:
+    """The host of one job."""
+
+    def __init__(self, drain: Drain, task: Task[..., Any], queue: str, leased: _wire.Leased) -> None:
+        self.drain, self.task = drain, task
+        self.attempt = Attempt(Job(task.app, self, queue, leased))
+        self.timeout = _wire.seconds(leased.timeout) or math.inf
+        self.deadline = math.inf
+
+    def stop_reason(self, job: Job) -> CancelReason | None:
+        return "timeout" if self.task.app.strict and time.monotonic() >= self.deadline else None
+
+    def progress(self, job: Job, progress: _wire.Progress) -> None:
+        self.attempt.progress.append(progress)
+
+    @contextlib.contextmanager
+    def waiting(self, job: Job) -> Iterator[None]:
+        """Run the other tasks, since the handler waits for one of them."""
+        if self.task.is_async:
+            with ThreadPoolExecutor(1) as thread:
+                others = thread.submit(self.drain.run)
+                yield
+                others.result()
+        else:
+            self.drain.run()
+            yield
+
+    def call(self) -> Outcome:
+        self.deadline = time.monotonic() + self.timeout
+        return self._timed(execute(self.task, self.attempt.job, _RESULT_BYTES))
+
+    async def call_async(self) -> Outcome:
+        self.deadline = time.monotonic() + self.timeout
+        async with asyncio.timeout(self.timeout if self.task.app.strict and self.timeout < math.inf else None):
+            return self._timed(await execute_async(self.task, self.attempt.job, _RESULT_BYTES))
+
+    def _timed(self, outcome: Outcome) -> Outcome:
+        if time.monotonic() < self.deadline:
+            return outcome
+        problem = f"{self.task.kind} took longer than its timeout of {self.timeout:g} s"
+        if self.task.app.strict:
+            return Outcome(0, "failed", error=_wire.ErrorParts("Timeout", problem))
+        _strict.advise(f"{problem}, which drain ignores but a worker does not")
+        return outcome
+
+
+class Drain:
+    def __init__(self, yard: Yard, only: tuple[App, ...], skip_delays: bool) -> None:
+        self._yard, self._only, self._skip_delays = yard, only, skip_delays
+        self._queues, self._transport = yard._own.queues, yard._own.client.transport
+        self._attempts: list[Attempt] = []
+        self._runs = Counter[str]()
+        self._skipped = 0.0
+
+    def run(self) -> None:
+        with contextlib.ExitStack() as stack:
+            runner, has_loop, loop_stack = asyncio.Runner(), False, contextlib.AsyncExitStack()
+            for run in self._work():
+                if run.task.is_async and not has_loop:
+                    has_loop = True
+                    stack.enter_context(runner)
+                    stack.callback(lambda: runner.run(loop_stack.aclose()))
+                for resource in run.task.app.resources:
+                    if not resource.is_open and not resource.is_async:
+                        resource.open(stack)
+                    elif not resource.is_open and run.task.is_async:
+                        runner.run(resource.open_async(loop_stack))
+                context = contextvars.copy_context()
+                outcome = runner.run(run.call_async(), context=context) if run.task.is_async else context.run(run.call)
+                self._report(run, outcome)
+
+    async def run_async(self) -> None:
+        async with contextlib.AsyncExitStack() as stack:
+            for run in self._work():
+                for resource in run.task.app.resources:
+                    if not resource.is_open and resource.is_async:
+                        await resource.open_async(stack)
+                    elif not resource.is_open:
+                        resource.open(stack.enter_context(contextlib.ExitStack()))
+                work = run.call_async() if run.task.is_async else asyncio.to_thread(run.call)
+                self._report(run, await asyncio.create_task(work))
+
+    def checked(self, allow_dead: bool) -> list[Attempt]:
+        """Return the attempts, unless a task has died since the last drain, even without one."""
+        tasks = self._tasks()
+        found = (t for q in self._queues.list() for t in self._queues.tasks(q.name, states=["dead"]))
+        dead = {t.id: t for t in found if t.kind in tasks and t.death and t.death.attempts == 0}
+        deaths = [
+            (repr(a.job), a.error.stack or a.error.message) for a in self._attempts if a.verdict == "dead" and a.error
+        ]
+        deaths += [
+            (f"{t.kind} {id}", t.death.error) for id, t in dead.items() if t.death and id not in self._yard._dead
+        ]
+        self._yard._dead |= dead.keys()
+        for task, why in () if allow_dead else deaths:
+            raise AssertionError(f"{task} is dead; pass allow_dead=True if it should be\n{why}")
+        return self._attempts
+
+    def _apps(self) -> tuple[App, ...]:
+        """An app that has added a task goes before others with the same kind, and a newer one before an older."""
+        return self._only or (*apps.values(), *dict.fromkeys(prepared.task.app for prepared in self._yard._added))
+
+    def _tasks(self) -> dict[str, Task[..., Any]]:
+        return {kind: task for app in self._apps() for kind, task in app.tasks.items()}
+
+    def _work(self) -> Iterator[_Run]:
+        settled, limited = False, 0.0
+        while len(self._attempts) < _MAX_ATTEMPTS:
+            tasks, before = self._tasks(), len(self._attempts)
+            queues = self._worked_queues(tasks)
+            for queue, leased in self._poll(tasks, queues):
+                self._runs[leased.id] += 1
+                if self._runs[leased.id] > _MAX_RUNS_OF_ONE:
+                    raise AssertionError(f"{leased.kind} has run {_MAX_RUNS_OF_ONE} times; try skip_delays=False")
+                owners = (app for app in reversed(self._apps()) if app.name == leased.headers.get(_wire.APP_HEADER))
+                task = next((app.tasks for app in owners if leased.kind in app.tasks), tasks)[leased.kind]
+                if not task.app.strict:
+                    self._keep_results(next(q for q in queues if q.name == queue))
+                run = _Run(self, task, queue, leased)
+                self._attempts.append(run.attempt)
+                yield run
+            if len(self._attempts) > before:
+                settled, limited = False, 0
+            elif not settled:
+                self._yard.advance(0)  # Dependents are released in the background.
+                settled = True
+            elif self._skip_delays and (wait := self._next_wait(tasks, queues, limited)) < math.inf:
+                self._yard.advance(wait)
+                limited, self._skipped = limited + wait, self._skipped + wait
+            else:
+                return
+        raise AssertionError(f"tasks are still left after {_MAX_ATTEMPTS} attempts; the last was {self._attempts[-1]}")
+
+    def _worked_queues(self, tasks: dict[str, Task[..., Any]]) -> list[QueueInfo]:
+        """Return all queues but those that only keep dead letters."""
+        queues = list(self._queues.list())
+        letters = {_config(q).get("deadLetterQueue") for q in queues} - {task.queue for task in tasks.values()}
+        return [q for q in queues if q.name not in letters]
+
+    def _keep_results(self, queue: QueueInfo) -> None:
+        """Keep skipped delays from expiring what the test is about to look at."""
+        config = _config(queue)
+        if "keepResult" not in config and "keepCompleted" not in config:
+            self._queues.update(queue.name, keep_result=_KEEP, keep_completed=_KEEP)
+        elif self._skipped > _USUAL_KEEP and _wire.seconds(config.get("keepResult")) == _KEEP:
+            _strict.advise("drain has kept results for over an hour, after which they expire by default")
+
+    def _poll(self, tasks: dict[str, Task[..., Any]], queues: list[QueueInfo]) -> Iterator[tuple[str, _wire.Leased]]:
+        """Yield a task of each queue that has one."""
+        transport = self._transport
+        # One pool stands for all, since every handler runs here.
+        for lane in lanes_of(
+            "thread", [Kind(kind, "", "thread", None) for kind in tasks], {q.name: 1.0 for q in queues}
+        ):
+            poll = {"identity": "drain", "wait": "0s", "leaseTime": "3600s", "kinds": lane.kinds, "onlyKinds": True}
+            polled: _wire.Polled = transport.json("POST", transport.path(lane.queue, "/tasks:poll"), poll, _wire.Polled)
+            yield from ((lane.queue, leased) for leased in polled.tasks)
+
+    def _next_wait(self, tasks: dict[str, Task[..., Any]], queues: list[QueueInfo], waited: float) -> float:
+        """Return for how long no task can start, in seconds."""
+        info: dict[str, Any] = self._transport.json("GET", "/v1/server")
+        now, wait = datetime.fromisoformat(info["now"]), math.inf
+        for queue in queues:
+            config = _config(queue)
+            rates = [config.get("rateLimit"), config.get("keyRateLimit")]
+            rates += [key.get("rateLimit") for key in config.get("fairnessKeys", ())]
+            limits = not queue.paused and (any(rates) or queue.details["queue"].get("holds"))
+            for task in self._queues.tasks(queue.name, states=["delayed", "retrying", "ready"]):
+                if task.kind not in tasks:
+                    continue
+                if task.state != "ready" and task.run_at:
+                    wait = min(wait, max((task.run_at - now).total_seconds(), 0) + 0.001)
+                elif waited == 0 or (limits and waited < _LONGEST_LIMIT):
+                    # Nobody tells when a limit lets the next task through, so the steps double.
+                    wait = min(wait, max(waited, 0.01))
+        return wait
+
+    def _report(self, run: _Run, outcome: Outcome) -> None:
+        attempt, job = run.attempt, run.attempt.job
+        last = outcome.verdict == "failed" and job.attempt == job.max_attempts
+        attempt.verdict, attempt.error, attempt.delay = (
+            "dead" if last else outcome.verdict,
+            outcome.error,
+            outcome.delay,
+        )
+        if outcome.verdict == "stopped":
+            outcome = Outcome(0, "released")
+        path = self._transport.path(job.queue, "/tasks:" + reports.action_of(outcome))
+        [answer] = self._transport.batch(path, [(job._task, outcome)], reports.body)
+        # After a timeout, the server may have failed the attempt by itself.
+        if isinstance(answer, ServerError) and answer.reason != "TASK_CANCELLED" and not run.stop_reason(job):
+            raise answer
+
+
+def _config(queue: QueueInfo) -> dict[str, Any]:
+    config: dict[str, Any] = queue.details["queue"].get("config") or {}
+    return config
