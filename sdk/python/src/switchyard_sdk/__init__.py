@@ -9,6 +9,8 @@ from .app import App, Resource
 from .errors import (
     BatchError,
     Cancelled,
+    HoldFairnessKey,
+    HoldQueue,
     InvalidArguments,
     NotRetryable,
     ResultUnavailable,
@@ -24,15 +26,19 @@ from .failed import FailedTask
 from .handle import Handle
 from .job import Job, current_job
 from .options import Options, Retry, Unique
+from .outcome import AttemptOutcome
 from .queues import QueueInfo, Queues, QueueSettings
 from .task import Prepared, Task
 
 __all__ = [
     "App",
+    "AttemptOutcome",
     "BatchError",
     "Cancelled",
     "FailedTask",
     "Handle",
+    "HoldFairnessKey",
+    "HoldQueue",
     "InvalidArguments",
     "Job",
     "NotRetryable",

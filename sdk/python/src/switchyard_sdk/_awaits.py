@@ -11,7 +11,7 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from . import _threads, _wire
-from .errors import ServerError
+from .errors import ServerError, _Forgotten
 
 if TYPE_CHECKING:
     import asyncio
@@ -112,13 +112,20 @@ class Awaits:
 
     def _poll(self, tasks: Sequence[Awaited], wait: float, every: bool) -> list[_wire.Item | ServerError]:
         options = {"wait": _wire.duration(wait), "all": every, "withProgress": self._progress}
-        return self._transport.batch(
+        answers = self._transport.batch(
             self._path,
             tasks,
             lambda tasks: _wire.encode({"tasks": tasks, **options}),
             wait=wait,
             deadline=min(self._transport.deadline(wait), time.monotonic() + wait + 2) if wait else None,
         )
+        advice = "if it has ended, its result has expired; raise keep_result"
+        return [
+            _Forgotten(a.reason, f"{a.message}; {advice}", a.metadata)
+            if isinstance(a, ServerError) and a.reason == "TASK_NOT_FOUND"
+            else a
+            for a in answers
+        ]
 
     def _over(self, task: Awaited, answer: _wire.Item) -> bool:
         progress = answer.task.progress if self._progress and answer.task else None

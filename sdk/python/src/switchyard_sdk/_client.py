@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextvars
 import functools
 import os
 import sys
@@ -26,15 +27,29 @@ class Client:
 
         self.pid, self.override = os.getpid(), override
         self.transport = Transport(override) if override else Transport(settings.completed(), token)
-        self.adds = functools.lru_cache(_QUEUES)(self._adds)
-        self.awaits = functools.lru_cache(_QUEUES)(functools.partial(Awaits, self.transport))
+        self._token = None if override else token
+        self._shared_adds = functools.lru_cache(_QUEUES)(self._adds)
+        self._shared_awaits = functools.lru_cache(_QUEUES)(self._awaits)
 
-    def _adds(self, queue: str, sticky_worker: str) -> Adds:
+    # A token can depend on its caller, so only calls with the same one share a request.
+    def adds(self, queue: str, sticky_worker: str) -> Adds:
+        return self._shared_adds(queue, sticky_worker, self._token() if self._token else None)
+
+    def awaits(self, queue: str, progress: bool) -> Awaits:
+        return self._shared_awaits(queue, progress, self._token() if self._token else None)
+
+    def _awaits(self, queue: str, progress: bool, token: str | None) -> Awaits:
+        transport, context = self.transport, contextvars.copy_context()
+        if source := self._token:  # A wait can outlast its first token.
+            transport = transport.with_token(lambda: context.copy().run(source))
+        return Awaits(transport, queue, progress)
+
+    def _adds(self, queue: str, sticky_worker: str, token: str | None) -> Adds:
         # Only Django's test runner creates the outbox.
         testing = "PYTEST_CURRENT_TEST" in os.environ or hasattr(sys.modules.get("django.core.mail"), "outbox")
         if testing and not self.override:
-            warnings.warn("a test adds tasks to the usual server; use the fixture `yard`, or a Yard", stacklevel=5)
-        return Adds(self.transport, queue, sticky_worker)
+            warnings.warn("a test adds tasks to the usual server; use the fixture `yard`, or a Yard", stacklevel=6)
+        return Adds(self.transport if token is None else self.transport.with_token(lambda: token), queue, sticky_worker)
 
     def current(self) -> bool:
         # Servers such as uWSGI fork without calling the hooks of os.register_at_fork.

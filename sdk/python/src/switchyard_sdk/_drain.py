@@ -17,10 +17,10 @@ from typing import TYPE_CHECKING, Any
 from . import _strict, _wire
 from .app import App, apps
 from .errors import CancelReason, ServerError
-from .job import Job
+from .job import Job, send_checkpoint
 from .queues import QueueInfo
 from .task import Task
-from .worker import reports
+from .worker import hooks, reports
 from .worker.demand import lanes_of
 from .worker.execute import execute, execute_async
 from .worker.messages import Kind, Outcome, Verdict
@@ -64,8 +64,11 @@ class _Run:
     def progress(self, job: Job, progress: _wire.Progress) -> None:
         self.attempt.progress.append(progress)
 
+    def save_checkpoint(self, job: Job, value: _wire.Value) -> None:
+        send_checkpoint(job, value)
+
     @contextlib.contextmanager
-    def waiting(self, job: Job) -> Iterator[None]:
+    def waiting(self, job: Job, handles: object) -> Iterator[None]:
         """Run the other tasks, since the handler waits for one of them."""
         if self.task.is_async:
             with ThreadPoolExecutor(1) as thread:
@@ -236,11 +239,14 @@ class Drain:
         )
         if outcome.verdict == "stopped":
             outcome = Outcome(0, "released")
+        if outcome.hold:
+            reports.hold(self._transport, job.queue, job._task, outcome)
         path = self._transport.path(job.queue, "/tasks:" + reports.action_of(outcome))
         [answer] = self._transport.batch(path, [(job._task, outcome)], reports.body)
         # After a timeout, the server may have failed the attempt by itself.
         if isinstance(answer, ServerError) and answer.reason != "TASK_CANCELLED" and not run.stop_reason(job):
             raise answer
+        contextvars.copy_context().run(hooks.call, job, *hooks.stored(job._task, outcome, answer))
 
 
 def _config(queue: QueueInfo) -> dict[str, Any]:

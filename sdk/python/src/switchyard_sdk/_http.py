@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import copy
 import logging
 import math
 import random
@@ -16,11 +17,11 @@ from urllib.parse import quote
 
 import msgspec
 
-from . import _threads, _wire
+from . import _features, _reasons, _threads, _wire
 from ._config import Address, Settings, addresses
 from ._connection import Connection, Response
 from ._routes import Routes
-from .errors import InvalidArguments, ServerError, ServerTooOld, SwitchyardError, Unavailable
+from .errors import InvalidArguments, ServerError, ServerTooOld, SwitchyardError, Unavailable, _seconds
 
 if TYPE_CHECKING:
     import ssl
@@ -29,24 +30,7 @@ T = TypeVar("T")
 
 log = logging.getLogger("switchyard")
 
-RETRYABLE = frozenset(
-    {
-        "DEADLINE_EXCEEDED",
-        "NO_MAJORITY",
-        "NOT_READY",
-        "OUTCOME_UNKNOWN",
-        "OVERLOADED",
-        "PARTITION_FAILED",
-        "PARTITION_MOVED",
-        "REQUEST_CANCELLED",
-        "SHUTTING_DOWN",
-        "STALE_PARTITION_COUNTS",
-        "UNAVAILABLE",
-        "WRITES_BLOCKED",
-    }
-)
-# A server without these features rejects the fields and paths that belong to them.
-FEATURES = ("results", "progress", "watch_leases", "timeouts", "error_parts", "only_kinds", "schedule_owners")
+RETRYABLE = _reasons.REFUSED | _reasons.INTERRUPTED | {"UNAVAILABLE"}
 _MAYBE_TOO_OLD = ("INVALID_REQUEST", "UNKNOWN_METHOD", "FEATURE_NOT_ENABLED")
 # One item can make the server refuse the whole request for these reasons.
 _MAYBE_ONE_ITEM = ("INVALID_REQUEST", "REQUEST_TOO_LARGE", "BATCH_TOO_LARGE", "FEATURE_NOT_ENABLED", "UNKNOWN_FEATURE")
@@ -100,6 +84,12 @@ class Transport:
         self.reached_at = -math.inf
         self.root = "/v1/namespaces/" + quote(settings.namespace, safe="")
 
+    def with_token(self, token: Callable[[], str]) -> Transport:
+        """Return a transport that shares the connections."""
+        other = copy.copy(self)
+        other._token = token
+        return other
+
     def path(self, queue: str, rest: str = "") -> str:
         if not queue.strip("."):
             raise InvalidArguments(f"{queue!r} is not the name of a queue")
@@ -152,8 +142,8 @@ class Transport:
                     if self.credential() != used:  # It has just been rotated.
                         continue
                 if error.reason in _MAYBE_TOO_OLD and path != "/v1/server":
-                    self.server_info(deadline)
-                if error.reason in ("UNAVAILABLE", "SHUTTING_DOWN", "NOT_READY", "NO_MAJORITY"):
+                    self.server_info(deadline, _features.needed(path, body))
+                if error.reason == "UNAVAILABLE" or error.reason in _reasons.OTHER_ADDRESS:
                     self._routes.leave(at, time.monotonic())
                 if not retryable(error) or interrupt:
                     raise
@@ -204,7 +194,7 @@ class Transport:
             return [a for part in (items[:half], items[half:]) for a in self._batch(path, part, body, wait, deadline)]
         return [r if r.error is None else item_error(r.error) for r in results]
 
-    def server_info(self, deadline: float | None = None) -> _wire.ServerInfo:
+    def server_info(self, deadline: float | None = None, needed: Sequence[str] = ()) -> _wire.ServerInfo:
         """Describe the server, or raise ServerTooOld."""
         try:
             data = self.request("GET", "/v1/server", deadline=deadline)
@@ -213,7 +203,7 @@ class Transport:
             if error.reason != "UNKNOWN_METHOD":
                 raise
             info = _wire.ServerInfo()
-        missing = [name for name in FEATURES if name not in info.features]
+        missing = [name for name in (*_features.ALWAYS, *needed) if name not in info.features]
         if not missing:
             return info
         problem = f"the server at {self.settings.address} lacks features that this SDK needs ({', '.join(missing)})"
@@ -319,7 +309,9 @@ class Transport:
 
 def _refusal(address: Address, response: Response) -> ServerError:
     status, data, header = response.status, response.body, response.headers.get(b"retry-after", b"")
-    retry_after = float(header) if header.isdigit() else None
+    retry_after = None
+    with contextlib.suppress(ValueError):
+        retry_after = _seconds(header.decode()) if header else None
     try:
         refusal = msgspec.json.decode(data, type=_wire.Refusal)
     except msgspec.DecodeError:

@@ -51,6 +51,7 @@ def handles(app: App, queue: str, task: _wire.Leased) -> list[Handle[Any]]:
 
 class _Parent(Handle[Any]):
     _kind = ""
+    _has_ended = True
 
     def _value(self, item: _wire.Item) -> Any:
         plain, app = super()._value(item), self._app

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import contextvars
 import os
 import queue
 import threading
@@ -113,13 +114,13 @@ def _set_all(futures: list[tuple[asyncio.Future[T], T | BaseException]]) -> None
 
 
 def call(fn: Callable[[], T]) -> asyncio.Future[T]:
-    """Run fn in a thread."""
-    waiter = future()
+    """Run fn in a thread, with the context of the caller."""
+    waiter, context = future(), contextvars.copy_context()
 
     def run() -> None:
         value: T | BaseException
         try:
-            value = fn()
+            value = context.run(fn)
         except BaseException as error:
             value = error
         resolve([(waiter, value)])

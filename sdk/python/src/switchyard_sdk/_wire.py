@@ -157,6 +157,7 @@ class Item(Message):
     warning: str = ""
     task: TaskInfo | None = None
     done: bool = False
+    state: str = ""
 
 
 class Items(Message):
@@ -179,6 +180,9 @@ class Leased(Value, kw_only=True):
     checkpoint: Value | None = None
     after: list[Ref] = []
     after_incomplete: bool = False
+    fairness_key: str = ""
+    suspect: bool = False
+    alone: bool = False
 
 
 class Polled(Message):

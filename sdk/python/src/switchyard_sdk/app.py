@@ -17,9 +17,10 @@ from . import _strict, _threads, _wire, schedules
 from ._client import Client
 from ._config import Settings
 from .errors import BatchError, InvalidArguments, ServerError
-from .handle import Handle, until
+from .handle import Handle, until, waiting
 from .job import Job
 from .options import Options
+from .outcome import AttemptOutcome
 from .queues import Queues
 from .task import Pool, Prepared, Task
 
@@ -122,6 +123,7 @@ class App:
         self.resources: list[Resource[Any]] = []
         self.middlewares: list[Callable[[Job], AbstractContextManager[object]]] = []
         self.add_middlewares: list[Callable[[Prepared[Any]], AbstractContextManager[object]]] = []
+        self._hooks: list[Callable[[Job, AttemptOutcome], object]] = []
         self.queues = Queues(self)
         self._client: Client | None = None
         apps[id(self)] = self
@@ -217,6 +219,16 @@ class App:
         self.add_middlewares.append(contextlib.contextmanager(fn))
         return fn
 
+    def on_outcome(self, fn: Callable[[Job, AttemptOutcome], T]) -> Callable[[Job, AttemptOutcome], T]:
+        """Call a function when the server has stored how an attempt has ended, also after a timeout or a crash.
+
+        It runs in a thread of a worker's child, and cannot change the outcome. For what must happen, use `on_failure`.
+        """
+        if inspect.iscoroutinefunction(fn) or inspect.isgeneratorfunction(fn) or inspect.isasyncgenfunction(fn):
+            raise InvalidArguments("on_outcome needs a plain function, not a coroutine or generator")
+        self._hooks.append(fn)
+        return fn
+
     def resource(self, fn: Callable[[], Iterator[T]] | Callable[[], AsyncIterator[T]]) -> Resource[T]:
         """Declare a generator whose value each worker process holds from its start to its end."""
         self.resources.append(resource := Resource[T](fn))
@@ -266,9 +278,9 @@ class App:
         items: dict[int, _wire.Item] = {}
         for queue in {handle.queue for handle in handles}:
             some = [handle for handle in handles if handle.queue == queue]
-            items |= zip(
-                map(id, some), self.client.awaits(queue, False).wait([h._awaited() for h in some], end), strict=True
-            )
+            with waiting(some):
+                found = self.client.awaits(queue, False).wait([h._awaited() for h in some], end)
+            items |= zip(map(id, some), found, strict=True)
         return [handle._value(items[id(handle)]) for handle in handles]
 
     def _add_now(self, tasks: list[Prepared[R]], among: Sequence[Prepared[R]] = ()) -> None:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from datetime import timedelta
+from datetime import UTC, datetime, timedelta
 from typing import TYPE_CHECKING, Any, Literal
 
 if TYPE_CHECKING:
@@ -80,6 +80,10 @@ class ResultUnavailable(SwitchyardError):
     """The task is completed, but its result has expired, is withheld, or does not fit the return type."""
 
 
+class _Forgotten(ResultUnavailable, ServerError):
+    """The server cannot tell a task that has ended long ago from one that never existed."""
+
+
 class NotRetryable(Exception):
     """Raise this in a handler to make its task dead at once. Callers see `type` and the JSON value `details`.
 
@@ -93,9 +97,14 @@ class NotRetryable(Exception):
 
 
 class RetryAfter(Exception):
-    """Raise this in a handler to fail the attempt and choose when the next one starts."""
+    """Raise this in a handler to fail the attempt and choose when the next one starts.
 
-    def __init__(self, delay: float | timedelta, message: str = "", *, type: str = "", details: object = None) -> None:
+    Here, as in `Snooze` and the holds, `delay` can be the HTTP header Retry-After, with seconds or a date.
+    """
+
+    def __init__(
+        self, delay: float | timedelta | str, message: str = "", *, type: str = "", details: object = None
+    ) -> None:
         super().__init__(message)
         self.delay = _seconds(delay)
         self.type = type
@@ -105,9 +114,17 @@ class RetryAfter(Exception):
 class Snooze(Exception):
     """Raise this in a handler to run its task again later, without using an attempt."""
 
-    def __init__(self, delay: float | timedelta) -> None:
+    def __init__(self, delay: float | timedelta | str) -> None:
         super().__init__(delay)
         self.delay = _seconds(delay)
+
+
+class HoldQueue(Snooze):
+    """Like Snooze, and also keeps all workers from getting tasks of the queue meanwhile, but for a day at most."""
+
+
+class HoldFairnessKey(Snooze):
+    """Like HoldQueue, for the tasks with the same `fairness_key`."""
 
 
 class Cancelled(BaseException):
@@ -118,8 +135,17 @@ class Cancelled(BaseException):
         self.reason = reason
 
 
-def _seconds(delay: float | timedelta) -> float:
-    seconds = delay.total_seconds() if isinstance(delay, timedelta) else float(delay)
+def _seconds(delay: float | timedelta | str) -> float:
+    try:
+        seconds = delay.total_seconds() if isinstance(delay, timedelta) else float(delay)
+    except (TypeError, ValueError):
+        from email.utils import parsedate_to_datetime  # It is slow to import.
+
+        try:
+            at = parsedate_to_datetime(str(delay))
+        except (ValueError, OverflowError):
+            raise InvalidArguments(f"the delay must be seconds, a timedelta or an HTTP date, not {delay!r}") from None
+        seconds = (at.replace(tzinfo=at.tzinfo or UTC) - datetime.now(UTC)).total_seconds()
     if not seconds < 366 * 86400:
         raise ValueError(f"the delay must be at most a year, not {delay}")
     return max(seconds, 0)

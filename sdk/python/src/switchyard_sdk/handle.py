@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+import contextlib
 import math
 import time
-from collections.abc import AsyncIterator, Iterator
+from collections.abc import AsyncIterator, Iterator, Sequence
 from datetime import datetime, timedelta
 from typing import TYPE_CHECKING, Any, Generic, TypeVar, cast
 from urllib.parse import quote
@@ -28,6 +29,7 @@ class Handle(Generic[R]):
     """Names a task on the server. To get one in another process, pass its `id` to `Task.handle`."""
 
     __slots__ = ("_app", "_codec", "already_added", "id", "key", "merged", "queue", "warning")
+    _has_ended = False
 
     def __init__(self, app: App, queue: str, id: str, key: str = "", codec: Codec | None = None) -> None:
         self._app, self._codec = app, codec
@@ -53,10 +55,15 @@ class Handle(Generic[R]):
 
         Raises TaskFailed if the task will not complete, and TimeoutError if it goes on after `timeout`.
         """
-        [item] = self._app.client.awaits(self.queue, False).wait([self._awaited()], until(timeout))
+        with waiting([self]):
+            [item] = self._app.client.awaits(self.queue, False).wait([self._awaited()], until(timeout))
         return self._value(item)
 
     async def result_async(self, timeout: float | timedelta | None = None) -> R:
+        with waiting([self]):
+            return await self._result_async(timeout)
+
+    async def _result_async(self, timeout: float | timedelta | None) -> R:
         awaits = self._app.client.awaits(self.queue, False)
         if timeout is None:
             return self._value(await awaits.wait_async(self._awaited()))
@@ -72,13 +79,21 @@ class Handle(Generic[R]):
     def progress(self) -> Iterator[_wire.Progress]:
         """Yield the task's progress until it has ended. Reports that follow each other closely may be skipped."""
         awaits, task = self._app.client.awaits(self.queue, True), self._awaited()
-        while (item := awaits.wait([task])[0]).task and item.task.progress and not item.done:
+        while True:
+            with waiting([self]):
+                [item] = awaits.wait([task])
+            if item.done or not (item.task and item.task.progress):
+                return
             task = self._awaited(item.task.progress)
             yield item.task.progress
 
     async def progress_async(self) -> AsyncIterator[_wire.Progress]:
         awaits, task = self._app.client.awaits(self.queue, True), self._awaited()
-        while (item := await awaits.wait_async(task)).task and item.task.progress and not item.done:
+        while True:
+            with waiting([self]):
+                item = await awaits.wait_async(task)
+            if item.done or not (item.task and item.task.progress):
+                return
             task = self._awaited(item.task.progress)
             yield item.task.progress
 
@@ -155,6 +170,15 @@ class Handle(Generic[R]):
             return cast(R, self._codec.decode(task.result.data() if task.result else b"null"))
         except Mismatch as error:
             raise ResultUnavailable(f"task {self.id} is completed, but its result does not fit: {error}") from None
+
+
+def waiting(handles: Sequence[Handle[Any]]) -> contextlib.AbstractContextManager[None]:
+    """Tell the worker if one of its handlers waits, since it may have to run these tasks."""
+    from .job import current
+
+    if (job := current.get(None)) and not all(handle._has_ended for handle in handles):
+        return job._host.waiting(job, handles)
+    return contextlib.nullcontext()
 
 
 def until(timeout: float | timedelta | None) -> float:

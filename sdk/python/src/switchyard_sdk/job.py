@@ -6,6 +6,7 @@ import math
 import time
 import warnings
 from collections.abc import Sequence
+from contextlib import AbstractContextManager
 from contextvars import ContextVar
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, Protocol, TypeVar, overload
@@ -31,7 +32,7 @@ def current_job() -> Job:
     try:
         return current.get()
     except LookupError:
-        raise LookupError("no job is running: current_job() needs a worker, or yard.drain() in a test") from None
+        raise LookupError("no job is running: current_job() needs a worker, yard.drain(), or a strict App") from None
 
 
 class Host(Protocol):
@@ -41,15 +42,21 @@ class Host(Protocol):
 
     def progress(self, job: Job, progress: _wire.Progress) -> None: ...
 
+    def waiting(self, job: Job, handles: Sequence[Handle[Any]]) -> AbstractContextManager[None]:
+        """Surround a wait for other tasks."""
+
+    def save_checkpoint(self, job: Job, value: _wire.Value) -> None: ...
+
 
 class Job:
     """One attempt at a task."""
 
-    __slots__ = ("_app", "_headers", "_host", "_noticed", "_slot", "_task", "queue")
+    __slots__ = ("_app", "_exception", "_headers", "_host", "_noticed", "_slot", "_task", "queue")
 
     def __init__(self, app: App, host: Host, queue: str, task: _wire.Leased, slot: int = 0) -> None:
         self._app, self._host, self._task, self._slot = app, host, task, slot
         self._noticed = False
+        self._exception: BaseException | None = None
         self._headers: dict[str, str] | None = None
         self.queue = queue
 
@@ -67,6 +74,10 @@ class Job:
     @property
     def key(self) -> str:
         return self._task.key
+
+    @property
+    def fairness_key(self) -> str:
+        return self._task.fairness_key
 
     @property
     def priority(self) -> int:
@@ -153,17 +164,21 @@ class Job:
     def save_checkpoint(self, value: object) -> None:
         """Store a JSON value for later attempts. It is on disk when this returns."""
         saved = _wire.Value(msgspec.Raw(dump(value)))
-        transport = self._app.client.transport
-        [answer] = transport.batch(
-            transport.path(self.queue, "/tasks:progress"),
-            [{"leaseToken": self._task.lease_token, "checkpoint": saved}],
-            lambda reports: _wire.encode({"reports": reports}),
-        )
-        if isinstance(answer, ServerError):
-            if answer.reason in ("TASK_CANCELLED", "LEASE_LOST"):
-                raise Cancelled("cancelled" if answer.reason == "TASK_CANCELLED" else "lease_lost")
-            raise answer
+        self._host.save_checkpoint(self, saved)
         self._task.checkpoint = saved
 
     async def save_checkpoint_async(self, value: object) -> None:
         await _threads.call(lambda: self.save_checkpoint(value))
+
+
+def send_checkpoint(job: Job, value: _wire.Value) -> None:
+    transport = job._app.client.transport
+    [answer] = transport.batch(
+        transport.path(job.queue, "/tasks:progress"),
+        [{"leaseToken": job._task.lease_token, "checkpoint": value}],
+        lambda reports: _wire.encode({"reports": reports}),
+    )
+    if isinstance(answer, ServerError):
+        if answer.reason in ("TASK_CANCELLED", "LEASE_LOST"):
+            raise Cancelled("cancelled" if answer.reason == "TASK_CANCELLED" else "lease_lost")
+        raise answer

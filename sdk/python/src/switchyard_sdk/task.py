@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, Generic, Literal, ParamSpec, TypeVar, Unp
 
 import msgspec
 
-from . import _commit, _parents, _wire
+from . import _commit, _direct, _parents, _wire
 from ._codec import Mismatch, Signature
 from .errors import InvalidArguments, Unavailable
 from .handle import Handle
@@ -166,7 +166,8 @@ class Task(Generic[P, R]):
     def __call__(self, *args: P.args, **kwargs: P.kwargs) -> R:
         if self.pool is None:
             raise TypeError(f"{self.kind} runs in another program; use {self.kind}.add(...)")
-        result: R = self.fn(*args, **kwargs)
+        call = functools.partial(self.fn, *args, **kwargs)
+        result: R = _direct.call(self, new_id(), call) if self.app.strict else call()
         return result
 
     if not TYPE_CHECKING:  # A misspelt attribute stays a type error.

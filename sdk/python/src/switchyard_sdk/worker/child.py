@@ -22,7 +22,7 @@ import msgspec
 from .. import _wire
 from ..app import App
 from ..errors import CancelReason, InvalidArguments
-from ..job import Job
+from ..job import Job, send_checkpoint
 from . import messages
 from .messages import ENDED, ORDERS, RUNNING, Board, Outcome
 from .options import configure_logging
@@ -106,6 +106,12 @@ class Child:
 
     def progress(self, job: Job, progress: _wire.Progress) -> None:
         self._progress[job._task.lease_token] = progress
+
+    def save_checkpoint(self, job: Job, value: _wire.Value) -> None:
+        send_checkpoint(job, value)
+
+    def waiting(self, job: Job, handles: object) -> contextlib.AbstractContextManager[None]:
+        return contextlib.nullcontext()
 
     def flush(self) -> None:
         with self._sending:

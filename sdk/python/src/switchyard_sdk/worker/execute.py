@@ -13,7 +13,7 @@ import msgspec
 from .. import _wire
 from .._arguments import arguments
 from .._codec import Mismatch, dump
-from ..errors import Cancelled, NotRetryable, RetryAfter, Snooze
+from ..errors import Cancelled, HoldFairnessKey, HoldQueue, NotRetryable, RetryAfter, Snooze
 from ..job import Job, current
 from ..task import Task
 from .messages import Outcome, Verdict
@@ -84,7 +84,12 @@ def _returned(task: Task[..., Any], job: Job, value: object, result_bytes: int) 
 
 def raised(job: Job, error: BaseException) -> Outcome:
     if isinstance(error, Snooze):
-        return Outcome(job._slot, "released", delay=error.delay)
+        outcome = Outcome(job._slot, "released", delay=error.delay)
+        if error.delay and isinstance(error, HoldQueue | HoldFairnessKey):
+            outcome.hold = "queue" if isinstance(error, HoldQueue) else "key"
+        return outcome
+    if job._app._hooks:
+        job._exception = error
     parts = error_parts(error)
     if job._noticed or (isinstance(error, Cancelled) and job.cancelled):
         return Outcome(job._slot, "stopped", error=parts)

@@ -24,6 +24,7 @@ class Outcome(msgspec.Struct, array_like=True, gc=False):
     result: _wire.Value | None = None
     error: _wire.ErrorParts | None = None
     delay: float | None = None
+    hold: Literal["queue", "key"] | None = None
 
 
 class Kind(msgspec.Struct, frozen=True):

@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import time
 from collections import Counter, deque
 from collections.abc import Callable, Coroutine, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 from typing import Any, NamedTuple
 
-from .. import _threads, _wire
+from .. import _reasons, _threads, _wire
 from .._http import Transport, item_error, retryable
 from ..errors import ServerError
 from .messages import Outcome
@@ -32,7 +33,7 @@ def action_of(outcome: Outcome) -> str:
 
 def worth_resending(error: ServerError) -> bool:
     """The work is done, so its report also waits for what an operator has to mend."""
-    return retryable(error) or error.reason in ("UNAUTHENTICATED", "DISK_FULL", "STORAGE_FAILED")
+    return retryable(error) or error.reason in _reasons.MENDABLE
 
 
 def body(reports: Sequence[Report]) -> bytes:
@@ -54,6 +55,14 @@ def body(reports: Sequence[Report]) -> bytes:
 def _failure(task: _wire.Leased, outcome: Outcome) -> dict[str, Any]:
     failure = {"leaseToken": task.lease_token, "errorParts": outcome.error, "notRetryable": outcome.verdict == "dead"}
     return failure if outcome.delay is None else {**failure, "retryDelay": _wire.duration(outcome.delay)}
+
+
+def hold(transport: Transport, queue: str, task: _wire.Leased, outcome: Outcome) -> None:
+    """Hold back what the handler has asked for. It is quick, since nobody renews the lease any more."""
+    request = {"duration": _wire.duration(outcome.delay or 0)}
+    if outcome.hold == "key":
+        request["fairnessKey"] = task.fairness_key
+    transport.request("POST", transport.path(queue, ":hold"), _wire.encode(request), deadline=time.monotonic() + 2)
 
 
 class Riders(NamedTuple):
@@ -89,7 +98,10 @@ class Reports:
         else:
             key = queue, action_of(outcome), outcome.delay if outcome.verdict == "released" else None, False
         self.unsent += 1
-        self._enqueue(key, (task, outcome))
+        if outcome.hold:
+            self._spawn(self._hold(key, task, outcome))
+        else:
+            self._enqueue(key, (task, outcome))
 
     def board(self, queue: str) -> Riders | None:
         """Take the waiting completions of a queue, if all fit into a poll. The caller must call `arrived`."""
@@ -116,6 +128,13 @@ class Reports:
             )
         for report in again:
             self._enqueue((riders.queue, "complete", None, True), report)
+
+    async def _hold(self, key: _Key, task: _wire.Leased, outcome: Outcome) -> None:
+        try:
+            await _threads.call(partial(hold, self._transport, key[0], task, outcome))
+        except ServerError as error:
+            log.warning("cannot hold back other tasks, so only %s %s is snoozed: %s", task.kind, task.id, error)
+        self._enqueue(key, (task, outcome))
 
     def _enqueue(self, key: _Key, report: Report) -> None:
         line = self._lines.get(key) or self._lines.setdefault(key, _Line())

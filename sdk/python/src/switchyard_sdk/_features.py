@@ -1,0 +1,33 @@
+"""The features of the server that this package needs."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+import msgspec
+
+# A server without a feature rejects the fields and paths that belong to it, but does not know its name.
+ALWAYS = ("results", "progress", "watch_leases", "timeouts", "error_parts", "only_kinds", "schedule_owners")
+_OF_FIELD = {"on_failure": "failure_handlers", "rate_burst": "rate_burst"}
+
+
+def needed(path: str, body: bytes | None) -> list[str]:
+    """Return what a request needs beyond ALWAYS."""
+    if path.endswith(":hold"):
+        return ["holds"]
+    try:
+        return sorted(set(_of(msgspec.json.decode(body or b"{}"))))
+    except (msgspec.DecodeError, RecursionError):
+        return []
+
+
+def _of(message: object) -> Iterator[str]:
+    if isinstance(message, list):
+        for item in message:
+            yield from _of(item)
+    elif isinstance(message, dict):
+        for name, value in message.items():
+            if name in _OF_FIELD:
+                yield _OF_FIELD[name]
+            elif name not in ("json", "headers"):
+                yield from _of(value)
