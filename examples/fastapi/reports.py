@@ -17,7 +17,7 @@ from fastapi.responses import FileResponse, PlainTextResponse, StreamingResponse
 
 from switchyard_sdk import App, ResultUnavailable, ServerError, TaskFailed, current_job
 
-yard = App("reports")
+yard = App("reports", strict=True)
 web = FastAPI()
 
 

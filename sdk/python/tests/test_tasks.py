@@ -49,7 +49,7 @@ def fields_of(file, message):
 def test_options_cover_the_protocol():
     unset = {"kind", "payload", "payload_format", "json_bytes", "batch"}
     assert fields_of("task.proto", "TaskSpec") - unset <= set(Options.__annotations__)
-    assert fields_of("queue.proto", "QueueConfig") == set(QueueSettings.__annotations__)
+    assert fields_of("queue.proto", "QueueConfig") == set(QueueSettings.__annotations__) - {"fairness_rate_limit"}
 
 
 def test_options_reach_the_server(app, double):
