@@ -3,6 +3,7 @@ package switchyard
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 )
 
@@ -47,7 +48,11 @@ func DecodePayload[T any](job *Job) (T, error) { return decodePayload[T](JSON, j
 func decodePayload[T any](codec Codec, job *Job) (T, error) {
 	var value T
 	if err := codec.Unmarshal(job.Payload, &value); err != nil {
-		return value, NotRetryable(typed(FailureInvalidPayload, fmt.Errorf("cannot decode the payload as %T: %w", value, err)))
+		err = typed(FailureInvalidPayload, fmt.Errorf("cannot decode the payload as %T: %w", value, err))
+		if errors.Is(err, errUnknownField) {
+			return value, err
+		}
+		return value, NotRetryable(err)
 	}
 	return value, nil
 }
@@ -80,8 +85,7 @@ func HandleResultWith[In, Out any](mux *Mux, kind string, codec Codec, handler f
 }
 
 func isJSON(codec Codec) bool {
-	_, ok := codec.(jsonCodec)
-	return ok
+	return codec == jsonCodec{} || codec == strictCodec{}
 }
 
 // NewTask returns a task whose payload is value, encoded as JSON.
