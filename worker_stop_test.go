@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -221,4 +222,12 @@ func TestWorker_resultsOlderThanTheLeaseAreGivenUp(t *testing.T) {
 	case <-time.After(await.Limit):
 		t.Fatal("tried forever")
 	}
+}
+
+func TestWorker_isAliveUntilItHasStopped(t *testing.T) {
+	w := startWorker(t, dialFake(t, startFake(t)), NewMux(), WorkerOptions{})
+	require.NoError(t, w.Alive())
+	w.stop()
+	require.NoError(t, w.wait())
+	require.ErrorIs(t, w.Alive(), ErrWorkerStopped)
 }

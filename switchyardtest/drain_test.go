@@ -199,3 +199,31 @@ func TestDrain_leavesDeadLettersAndNoticesUnhandledTasksThatExpire(t *testing.T)
 	require.NoError(t, err)
 	require.Equal(t, "pay, attempt 1: not retryable: no\npya: no handler for this kind", yard.Drain(t, mux, switchyardtest.SkipDelays()).String())
 }
+
+func TestDrain_skipsTheWaitsOfRateLimitsAndHolds(t *testing.T) {
+	yard := switchyardtest.Start(t)
+	create(t, yard, "q", switchyard.QueueConfig{RateLimit: switchyard.Limit(0.01)})
+	for range 3 {
+		add(t, yard, "q", switchyard.Task{Kind: "k"})
+	}
+	verdict := switchyard.HoldQueue(time.Hour)
+	runs := yard.Drain(t, switchyard.HandlerFunc(func(context.Context, *switchyard.Job) (err error) {
+		err, verdict = verdict, nil
+		return err
+	}), switchyardtest.SkipWaits())
+	require.Len(t, runs, 4)
+	runs[1:].RequireCompleted(t)
+}
+
+func TestDrain_runsFailureHandlers(t *testing.T) {
+	yard := switchyardtest.Start(t)
+	charge := add(t, yard, "q", switchyard.Task{Kind: "charge", OnFailure: &switchyard.FailureHandler{Kind: "refund", Queue: "new"}})
+	var failed switchyard.FailedTask
+	runs := yard.Drain(t, switchyard.HandlerFunc(func(_ context.Context, job *switchyard.Job) (err error) {
+		failed, err = job.Failed() // This makes the first task dead.
+		return err
+	}))
+	runs[1:].RequireCompleted(t)
+	require.Equal(t, charge.ID, failed.ID)
+	require.Equal(t, switchyard.FailureInvalidPayload, failed.Failure.Type)
+}

@@ -18,7 +18,7 @@ func tied(t *v1.TaskSpec) bool {
 
 // errTiedSticky exists because a sticky queue is a partition of its own, which knows nothing about the queue's other tasks.
 var errTiedSticky = invalid(reason.InvalidRequest, "sticky_worker",
-	"a task for a sticky queue cannot have a key, a unique value, dependencies or a batch; add it without sticky_worker")
+	"a task for a sticky queue cannot have a key, a unique value, dependencies, a batch or a failure handler; add it without sticky_worker")
 
 // checkTies checks the key, the unique value and the dependencies of a task.
 func (l *limits) checkTies(t *v1.TaskSpec) error {

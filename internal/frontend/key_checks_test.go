@@ -42,7 +42,7 @@ func TestAdd_keysUniqueValuesAndDependenciesAreChecked(t *testing.T) {
 	c := call{f: f, identity: id}
 	for want, tasks := range map[string][]string{
 		"": {
-			`key: "a" max_attempts: -1 retry {no_backoff: true}`, `batch_size: -1`, `batch {ID queue: "add"}`,
+			`key: "a" max_attempts: -1 retry {no_backoff: true}`, `batch_size: -1`, `batch {ID queue: "add"}`, `on_failure {kind: "h" queue: "add"}`,
 			`unique {value: "v" window {seconds: 1}}`, `unique {value: "v" mode: MODE_DEBOUNCE debounce {seconds: 1}}`,
 			`after: [{ID queue: "q"}, {ID queue: "add"}, {ID queue: "read"}]`,
 		},
@@ -60,7 +60,7 @@ func TestAdd_keysUniqueValuesAndDependenciesAreChecked(t *testing.T) {
 		reason.InvalidTaskID:      {`after {}`, `batch {id: "x"}`},
 		reason.InvalidQueueName:   {`after {ID queue: "_x"}`},
 		reason.InvalidRetryPolicy: {`retry {no_backoff: true multiplier: 2}`},
-		reason.AccessDenied:       {`after {ID queue: "manage"}`, `batch {ID queue: "read"}`},
+		reason.AccessDenied:       {`after {ID queue: "manage"}`, `batch {ID queue: "read"}`, `on_failure {kind: "h" queue: "read"}`},
 	} {
 		for _, task := range tasks {
 			err := c.checkAdd(&v1.AddTasksRequest{Queue: "q"}, parsed(t, &v1.TaskSpec{}, `kind: "k" `+task))
@@ -119,5 +119,14 @@ func TestAuthorize_movingTasksNeedsRightsOnBothQueues(t *testing.T) {
 			_, err := f.authorize(t.Context(), method.Named(m), req)
 			assert.Equal(t, c.want, reason.Of(err), "%T %v", req, c)
 		}
+	}
+}
+
+func TestAuthorize_aFailureHandlerNeedsTheRightToAddToItsQueue(t *testing.T) {
+	f, _ := restricted()
+	for queue, want := range map[string]string{"": "", "add": "", "read": reason.AccessDenied} {
+		task := &v1.TaskSpec{Kind: "k", OnFailure: &v1.FailureHandler{Kind: "h", Queue: queue}}
+		_, err := f.authorize(t.Context(), method.Named("PutSchedule"), &v1.PutScheduleRequest{Queue: "manage-payloads", Spec: &v1.ScheduleSpec{Task: task}})
+		assert.Equal(t, want, reason.Of(err), queue)
 	}
 }

@@ -251,6 +251,9 @@ func (c *Partition) lendTokens(r *LendTokens) {
 		}
 		if r.Loans[i] = b.lending(c.now).Lend(c.now, r.From, r.Ask.Serial, want.Tokens); r.Loans[i].Tokens > 0 {
 			c.storeTokens(c.open(), want.Key, want.Weight, b)
+		} else if rate == 0 {
+			// A hold can end a moment earlier for the partition that asks.
+			r.Loans[i].Wait = min(r.Loans[i].Wait, max(time.Duration(c.holdWake()), firstLoanPause))
 		}
 	}
 	c.answerOnceDurable(r)
