@@ -25,6 +25,8 @@ from kombu.exceptions import OperationalError
 from test_connection import secure  # noqa: F401
 
 from switchyard_sdk import App, InvalidArguments, ServerError, ServerTooOld, SwitchyardError, Unavailable, _http
+from switchyard_sdk.celery.config import Options
+from switchyard_sdk.celery.order import Order
 from switchyard_sdk.testing import server_program
 
 TRANSPORT = "switchyard_sdk.celery:Transport"
@@ -40,6 +42,7 @@ def start_worker(tmp_path):
 
     def start(address, *flags, lease_time=30, module="celery_app", **popen):
         env = {"PYTHONPATH": str(Path(__file__).parent), "SHOP_ADDRESS": address, "SHOP_LEASE_TIME": str(lease_time)}
+        env |= popen.pop("env", {})
         command = [sys.executable, "-m", "celery", "-A", module, "worker", "-c", "2", *flags]
         worker = subprocess.Popen(command, cwd=tmp_path, env=env, start_new_session=True, **popen)
         stack.callback(lambda: worker.returncode is None and kill(worker))
@@ -251,10 +254,53 @@ def test_priorities_run_in_the_order_of_the_old_broker(yard, order, expected):
         assert [connection.default_channel.basic_get("q").payload for _ in expected] == expected
 
 
+@pytest.mark.parametrize(
+    ("strategy", "priorities", "expected"),
+    [("priority", (0, 0), "ba"), ("sorted", (0, 0), "ab"), ("round_robin", (0, 9), "ab"), ("sorted", (9, 0), "ba")],
+)
+def test_queues_are_served_by_priority_and_then_in_their_order(yard, strategy, priorities, expected):
+    received = []
+    with connect(yard.address, queue_order_strategy=strategy) as connection:
+        for name, priority in [*zip("ab", priorities, strict=True)] * 6:
+            connection.Producer().publish(name, routing_key=name, priority=priority)
+        with connection.Consumer(list(map(kombu.Queue, "ba")), on_message=received.append, prefetch_count=1):
+            while len(received) < 12:
+                connection.drain_events()
+                received[-1].ack()
+    assert [message.payload for message in received] == [name for name in expected for _ in range(6)]
+
+
+def test_a_queue_holds_up_others_only_until_it_is_silent_and_is_asked_again_when_passed_over():
+    order = Order(Options())
+    for queue in "high", "low":
+        order.add(queue)
+    for queue, priority in ("high", 1), ("low", 5):
+        order.answer(queue, priority, 0)
+    assert (order.may_poll("low"), order.ask("high", 0)) == (False, False)
+    order.tick(2)
+    assert order.may_poll("low")
+    order.answer("low", 5, 10)
+    assert not order.may_poll("low")
+    order.tick(10)
+    assert order.bar() == order.rank("low", 5)
+
+
+def test_options_without_effect_are_named_and_a_prefix_is_opt_in(yard, app, caplog):
+    with connect(yard.address, global_keyprefix="staging:", prefix_queues=True, max_retries=1) as connection:
+        connection.Producer().publish(1, routing_key="w@host")
+        assert connection.SimpleQueue("w@host").get().payload == 1
+    assert caplog.messages == []
+    with connect(yard.address, global_keyprefix="staging:", sep=":") as connection:
+        connection.Producer().publish(1, routing_key="q", declare=[kombu.Queue("q", message_ttl=1)])
+    assert [message.split()[2] for message in caplog.messages] == ["global_keyprefix", "sep", "x-message-ttl"]
+    assert {queue.name for queue in app.queues.list()} == {"q", "staging.w~40host"}
+
+
 def test_every_body_and_header_arrives_as_it_was_sent(connection):
     for body, more in [
         ({"big": 10**30, "text": "é<\ud800", "at": datetime.now(UTC)}, {}),
         (None, {}),
+        ("x" * (2 << 20), {}),
         ([math.inf], {}),
         ("", {}),
         (json.loads("[" * 200 + "]" * 200), {}),
@@ -300,13 +346,9 @@ def test_what_cannot_be_delivered_raises(shop):
     with pytest.raises(ServerError, match="INVALID_QUEUE_NAME"):
         add.apply_async((1, 2), queue="mail:high")
     with pytest.raises(ServerError, match="TOO_LARGE"):
-        add.delay("x" * (2 << 20), "")
+        add.delay(os.urandom(2 << 20).hex(), "")
     with pytest.raises(SwitchyardError, match="no queue is bound"):
         add.apply_async((1, 2), exchange="elsewhere", routing_key="nowhere")
-    with pytest.raises(SwitchyardError, match="no broadcast"):
-        shop.control.revoke("id")
-    with pytest.raises(SwitchyardError, match="no broadcast"):
-        shop.control.inspect().ping()
 
 
 def test_a_worker_stops_if_the_server_refuses_its_queue(yard, start_worker):
@@ -447,7 +489,6 @@ for name in dir(common):
         globals()["Test" + name] = type("Test" + name, (getattr(common, name),), {})
 """
 KOMBU_DOES_NOT_APPLY = {
-    "TestBaseExchangeTypes::test_fanout": "there is no broadcast",
     "TestBaseFailover::test_failover_switches_to_alternate_url": "the SDK fails over, so kombu keeps its first URL",
 }
 

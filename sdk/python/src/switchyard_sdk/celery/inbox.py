@@ -5,10 +5,12 @@ from __future__ import annotations
 import atexit
 import logging
 import math
+import operator
 import os
 import socket
 import threading
-from collections.abc import Callable
+import time
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
 from .. import _wire
@@ -16,7 +18,8 @@ from .._http import Interrupt, Transport, backoff, retryable
 from ..errors import ServerError
 from ..worker.messages import Outcome
 from ..worker.renewer import Renewer
-from . import config, messages
+from . import config, hooks, messages
+from .order import Order, Rank
 from .outbox import Outbox
 
 log = logging.getLogger("switchyard.celery")
@@ -26,9 +29,12 @@ RELEASED = Outcome(0, "released")
 _FOREIGN = Outcome(
     0, "dead", error=_wire.ErrorParts("InvalidPayload", "Celery reads this queue, and has not sent this")
 )
+_RANK = operator.attrgetter("rank")
 _POLL_WAIT = 20
 _POLL_TASKS = 100
 _STOP_SECONDS = 5
+_WATCH_PAUSE = 0.2
+_WATCH_WAIT = 0.5
 
 
 @dataclass
@@ -36,15 +42,19 @@ class Held:
     queue: str
     task: _wire.Leased
     message: messages.Message
+    rank: Rank = (0, 0)
+    watched: bool = True
 
 
 class Inbox:
     """It belongs to one process. `wake` is called, from any thread, when `take` may have something new."""
 
-    def __init__(self, http: Transport, lease_time: float, prefetch: int, wake: Callable[[], None]) -> None:
+    def __init__(self, http: Transport, options: config.Options, prefetch: int, wake: Callable[[], None]) -> None:
         self.pid = os.getpid()
         self.outbox = Outbox(http)
-        self._http, self._lease_time, self._prefetch, self._wake = http, lease_time, prefetch, wake
+        self._http, self._lease_time, self._prefetch, self._wake = http, options.lease_time, prefetch, wake
+        self._order = Order(options)
+        self._watched: set[str] = set()
         self._changed = threading.Condition()
         self._held: dict[str, Held] = {}
         self._waiting: dict[str, Held] = {}
@@ -52,7 +62,7 @@ class Inbox:
         self._pollers: dict[str, tuple[threading.Thread, Interrupt]] = {}
         self._refusal: ServerError | None = None
         self._closed = threading.Event()
-        self._renewer = Renewer(http.settings, lease_time)
+        self._renewer = Renewer(http.settings, options.lease_time)
         threading.Thread(target=self._keep, name="switchyard-leases", daemon=True).start()
         atexit.register(self.close)
 
@@ -70,7 +80,11 @@ class Inbox:
                 stop = Interrupt()
                 thread = threading.Thread(target=self._poll, args=(queue, stop), name="switchyard-poll", daemon=True)
                 self._pollers[queue] = thread, stop
+                self._order.add(queue)
                 thread.start()
+            if queue not in self._watched:
+                self._watched.add(queue)
+                threading.Thread(target=self._watch, args=(queue,), name="switchyard-watch", daemon=True).start()
 
     def cancel(self, queue: str) -> None:
         with self._changed:
@@ -78,7 +92,8 @@ class Inbox:
                 return
             thread, stop = self._pollers.pop(queue)
             stop.fire()
-            self._changed.notify_all()
+            self._order.remove(queue)
+            self._notify()
             for token in [token for token, held in self._waiting.items() if held.queue == queue]:
                 self.settle(token, RELEASED)
         thread.join(_STOP_SECONDS)
@@ -90,9 +105,13 @@ class Inbox:
                 raise refusal
             if not self._waiting or 0 < self._prefetch <= len(self._held) - len(self._waiting):
                 return None
+            waiting = self._waiting.values()
+            held = min(waiting, key=_RANK) if len(self._pollers) > 1 else next(iter(waiting))
+            if (bar := self._order.bar()) and held.rank > bar:
+                return None
             if not self._prefetch:
                 self._changed.notify_all()
-            return self._waiting.pop(next(iter(self._waiting)))
+            return self._waiting.pop(held.task.lease_token)
 
     def get(self, queue: str) -> Held | None:
         """Fetch one task without waiting."""
@@ -132,15 +151,24 @@ class Inbox:
     def _room(self) -> int:
         return self._prefetch - len(self._held) if self._prefetch else _POLL_TASKS - len(self._waiting)
 
+    def _wanted(self, queue: str) -> int:
+        """Return for how many tasks to poll. Those that wait for better ones do not keep them out."""
+        if not self._order.may_poll(queue):
+            return 0
+        bar = self._order.bar()
+        room = self._room() + (sum(held.rank > bar for held in self._waiting.values()) if bar else 0)
+        return min(math.ceil(room / len(self._pollers)), _POLL_TASKS)
+
     def _poll(self, queue: str, stop: Interrupt) -> None:
         polled, failures = False, 0
         while True:
             with self._changed:
-                self._changed.wait_for(lambda: stop.fired or self._room() > 0)
+                self._changed.wait_for(lambda: stop.fired or self._wanted(queue) > 0)
                 if stop.fired:
                     return
-                count = min(math.ceil(self._room() / len(self._pollers)), _POLL_TASKS)
-            request = {"maxTasks": count, "wait": _wire.duration(_POLL_WAIT if polled else 0), "queueMustExist": polled}
+                count = self._wanted(queue)
+                wait = _POLL_WAIT if self._order.ask(queue, time.monotonic()) and polled else 0
+            request = {"maxTasks": count, "wait": _wire.duration(wait), "queueMustExist": polled}
             try:
                 tasks = self._fetch(queue, request, stop)
             except ServerError as error:
@@ -149,6 +177,8 @@ class Inbox:
                     if not polled and not retryable(error) and error.reason != "WORKER_CANCELLED":
                         self._refusal = error
                         self._wake()
+                    self._order.forget(queue)
+                    self._notify()
                     failures += 1
                     if failures % 40 == 3:
                         log.warning("cannot poll queue %s, and will keep trying: %s", queue, config.advice(error))
@@ -160,7 +190,10 @@ class Inbox:
                     if stop.fired:
                         self.outbox.add(queue, task, RELEASED)
                     elif held := self._hold(queue, task):
+                        held.rank = self._order.rank(queue, task.priority)
                         self._waiting[task.lease_token] = held
+                if not stop.fired:
+                    self._order.answer(queue, tasks[-1].priority if len(tasks) == count else None, time.monotonic())
                 self._notify()
 
     def _fetch(self, queue: str, request: dict[str, object], stop: Interrupt | None = None) -> list[_wire.Leased]:
@@ -187,6 +220,28 @@ class Inbox:
         while not self._closed.wait(0.5):
             with self._changed:
                 # Polls of several queues can together bring more than the prefetch limit.
-                while self._prefetch and self._waiting and self._room() < 0:
-                    self.settle(next(reversed(self._waiting)), RELEASED)
+                while self._waiting and self._room() < 0:
+                    self.settle(max(reversed(self._waiting.values()), key=_RANK).task.lease_token, RELEASED)
+                self._order.tick(time.monotonic())
+                self._notify()
                 self._renewer.revive()
+
+    def _watch(self, queue: str) -> None:
+        """Keep cancelled tasks from starting. Tasks that pass quickly cost no request."""
+        path, seen = self._http.path(queue, "/tasks:watch"), set[str]()
+        while not self._closed.wait(_WATCH_PAUSE):
+            with self._changed:
+                held = {token for token, held in self._held.items() if held.queue == queue and held.watched}
+            tokens, seen = list(held & seen), held
+            answers = self._http.batch(path, tokens, _watch_request, wait=_WATCH_WAIT) if tokens else []
+            with self._changed:
+                for token, answer in zip(tokens, answers, strict=True):
+                    if isinstance(answer, ServerError) and not retryable(answer) and (over := self._held.get(token)):
+                        over.watched = False
+                        revoked = answer.reason == "TASK_CANCELLED" and hooks.revoke(over.message)
+                        if token in self._waiting and not revoked:
+                            self.settle(token, RELEASED)
+
+
+def _watch_request(tokens: Sequence[str]) -> bytes:
+    return _wire.encode({"leaseTokens": tokens, "wait": _wire.duration(_WATCH_WAIT)})

@@ -7,6 +7,8 @@ from __future__ import annotations
 
 import base64
 import contextlib
+import uuid
+import zlib
 from datetime import UTC, datetime, timedelta, timezone
 from typing import Any
 
@@ -20,6 +22,7 @@ Message = dict[str, Any]
 
 _ENVELOPE = "kombu"
 _MAX_ENVELOPE = 12_000  # A server allows 16 KiB of headers by default. A larger envelope becomes the payload.
+_MAX_PAYLOAD = 1 << 20  # The default limit of a server. A larger body is compressed.
 _IN_PAYLOAD = "payload"
 _EARLIEST_ZONE = timezone(timedelta(hours=14))
 
@@ -43,6 +46,13 @@ def to_task(message: Message, id: str, options: Options) -> bytes:
     return _wire.encode(task)
 
 
+def to_copy(message: Message, address: str, lifetime: float) -> bytes:
+    """Return a broadcast's task for one listener. If the publish is repeated, the ID is the same."""
+    id = uuid.uuid5(uuid.UUID(message["properties"]["delivery_tag"]), address)
+    task = {"id": id, "kind": address, "maxAttempts": 1, "timeToLive": _wire.duration(lifetime)}
+    return _wire.encode(task | _content(message))
+
+
 def from_task(task: _wire.Leased) -> Message | None:
     """Return None for a task that this transport has not added."""
     try:
@@ -60,6 +70,8 @@ def _content(message: Message) -> dict[str, Any]:
     envelope = dict(message)
     body = envelope.pop("body") or b""
     body = body.encode() if isinstance(body, str) else bytes(body)
+    if len(body) > _MAX_PAYLOAD and not message["headers"].get("compression"):
+        body, envelope["headers"] = zlib.compress(body), {**message["headers"], "compression": "application/x-gzip"}
     if len(text := json.dumps(envelope, separators=(",", ":"))) > _MAX_ENVELOPE:
         whole = json.dumps({**envelope, "body": base64.b64encode(body).decode()})
         return {"headers": {_ENVELOPE: _IN_PAYLOAD}, "text": whole}

@@ -13,8 +13,10 @@ from typing import Any, Self
 
 from kombu.transport import virtual
 
+from .. import _strict
 from ..errors import Unavailable
 from . import config
+from .broadcast import Broadcast
 from .channel import Channel, recoverable
 
 
@@ -52,14 +54,26 @@ class Transport(virtual.Transport):
     can_parse_url = True
     connection_errors: Any = (*virtual.Transport.connection_errors, Unavailable)
     recoverable_connection_errors = connection_errors
-    implements = virtual.Transport.implements.extend(asynchronous=True)
+    implements = virtual.Transport.implements.extend(
+        asynchronous=True, exchange_type=frozenset(["direct", "topic", "fanout"])
+    )
 
     def __init__(self, client: Any, **kwargs: Any) -> None:
         super().__init__(client, **kwargs)
         self.app, self.options = config.app_of(client), config.options_of(client)
         self.bound: set[str] = set()
         """The exchanges to which all queues are bound."""
+        self.transient: set[str] = set()
+        """The queues that are declared to end with their consumer."""
         self._bell: _Bell | None = None
+        self._broadcast: Broadcast | None = None
+        self._ignored = config.ignored(client, self.options)
+
+    @property
+    def broadcast(self) -> Broadcast:
+        if self._broadcast is None or self._broadcast.pid != os.getpid():
+            self._broadcast = Broadcast(self.app, self.options.prefix)
+        return self._broadcast
 
     @property
     def bell(self) -> _Bell:
@@ -68,6 +82,8 @@ class Transport(virtual.Transport):
         return self._bell
 
     def establish_connection(self) -> Self:
+        for warning in self._ignored:
+            _strict.warn(warning)
         http = self.app.client.transport
         patience = (self.client.connect_timeout or http.settings.request_timeout) * max(len(self.client.alt), 1)
         with recoverable():
@@ -82,9 +98,11 @@ class Transport(virtual.Transport):
             self._bell = None
 
     def drain_events(self, connection: Any, timeout: float | None = None, **kwargs: Any) -> None:
-        """Deliver the messages that have arrived, or else wait for the first."""
+        """Deliver one broadcast or the other messages that have arrived, or else wait for the first."""
         start = time.monotonic()
-        while not sum(c.deliver() for c in list(self.channels) for _ in range(len(c.inbox or ()) or 1)):
+        while not self._deliver_broadcast():
+            if sum(c.deliver() for c in list(self.channels) for _ in range(len(c.inbox or ()) or 1)):
+                return
             left = None if timeout is None else start + timeout - time.monotonic()
             if left is not None and left <= 0:
                 raise TimeoutError
@@ -97,5 +115,9 @@ class Transport(virtual.Transport):
     def on_readable(self, connection: Any, loop: Any) -> None:
         # One message in each turn of the loop, so that the solo pool notices a shutdown between two tasks.
         self.bell.wait(0)
-        if sum(channel.deliver() for channel in list(self.channels)):
+        if self._deliver_broadcast() or sum(channel.deliver() for channel in list(self.channels)):
             self.bell.ring()
+
+    def _deliver_broadcast(self) -> bool:
+        """It goes before tasks, since it may revoke one."""
+        return any(channel.deliver_broadcast() for channel in list(self.channels))
