@@ -21,7 +21,8 @@ def prepare(task: Message) -> Prepared[Any]:
     arguments = task["payload"]
     if task["kind"] == "typed":
         arguments = {"record": msgspec.convert(arguments["record"], Record)}
-    return app.tasks[task["kind"]].using(timeout=task.get("timeout")).prepare(**arguments)
+    on_failure = app.tasks.get(task.get("on_failure", ""))
+    return app.tasks[task["kind"]].using(timeout=task.get("timeout"), on_failure=on_failure).prepare(**arguments)
 
 
 def added(result: Handle[Any] | ServerError) -> Message:
@@ -49,6 +50,19 @@ def answer(command: Message) -> Message:
                 return {"state": error.state, "failure": failure}
         case "cancel":
             app.handle("default", command["id"]).cancel()
+        case "purge":
+            return {"count": app.queues.purge("default", keep_dead_letters=command["keep_dead_letters"])}
+        case "pause":
+            app.queues.pause("default")
+        case "resume":
+            app.queues.resume("default")
+        case "redrive":
+            return {"count": app.queues.redrive("default")}
+        case "configure":
+            app.queues.update("default", rate_limit=command["rate_limit"], rate_burst=command["rate_burst"])
+        case "counts":
+            counts = app.queues.describe("default").counts
+            return {"counts": {name: getattr(counts, name) for name in ("ready", "delayed", "retrying", "dead")}}
         case "work":
             threading.Thread(target=die_with_suite, daemon=True).start()
             flags = [f"--{name}={command['slots']}" for name in ("threads", "concurrency")]

@@ -1,17 +1,21 @@
 """The kinds that every adapter has. Coroutines and functions are mixed, so that both pools are tested."""
 
 import asyncio
+import contextlib
 import ctypes
 import os
 import signal
+import time
 from dataclasses import dataclass
 from datetime import datetime
 from decimal import Decimal
 from typing import Any
 
-from switchyard_sdk import App, NotRetryable, RetryAfter, Snooze, current_job
+from switchyard_sdk import App, HoldFairnessKey, HoldQueue, NotRetryable, RetryAfter, Snooze, current_job
 
 app = App(request_timeout=float(os.environ["CONFORMANCE_TIMEOUT"]))
+# The pool that `poison` shares with `sleep`.
+POOL: Any = os.environ.get("CONFORMANCE_POOL") or "async"
 
 
 @dataclass
@@ -64,10 +68,32 @@ def checkpoint(value: Any) -> Any:
     return job.checkpoint()
 
 
-@app.task
-async def sleep(seconds: float) -> None:
+def sleep(seconds: float) -> None:
+    announce()
+    current_job().sleep(seconds)
+
+
+async def sleep_async(seconds: float) -> None:
     announce()
     await asyncio.sleep(seconds)
+
+
+def poison(how: str) -> None:
+    if how == "exit":
+        os._exit(3)
+    if how == "kill":
+        os.kill(os.getpid(), signal.SIGKILL)
+    while True:
+        with contextlib.suppress(BaseException):
+            time.sleep(3600)
+
+
+async def poison_async(how: str) -> None:
+    poison(how)
+
+
+app.task(kind="sleep", pool=POOL)(sleep_async if POOL == "async" else sleep)
+app.task(kind="poison", pool=POOL)(poison_async if POOL == "async" else poison)
 
 
 @app.task
@@ -94,3 +120,24 @@ def spin() -> None:
 def crash() -> None:
     if current_job().attempt == 1:
         os.kill(os.getpid(), signal.SIGKILL)
+
+
+@app.task
+def mourn() -> dict[str, Any]:
+    failed = current_job().failed
+    return {"input": failed.args} | {name: getattr(failed, name) for name in ("id", "kind", "cause", "type", "message")}
+
+
+@app.task
+def hold(retry_after: str, key: bool) -> None:
+    raise (HoldFairnessKey if key else HoldQueue)(retry_after)
+
+
+@app.task
+def gather() -> list[Any]:
+    return app.results(current_job().parents)
+
+
+@app.task
+def nest(value: Any) -> Any:
+    return echo.add(value).result()

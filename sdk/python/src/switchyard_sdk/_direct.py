@@ -14,7 +14,7 @@ if TYPE_CHECKING:
     from .task import Task
 
 
-class _NoWorker:
+class NoWorker:
     def stop_reason(self, job: Job) -> None:
         """Nothing stops it."""
 
@@ -36,7 +36,7 @@ def call(task: Task[..., Any], id: str, fn: Callable[[], Any]) -> Any:
         now = datetime.now(UTC)
         leased = _wire.Leased(id=id, kind=task.kind, lease_token="", lease_deadline=now, added_at=now, max_attempts=1)
         outer = current.get(None)
-        token = current.set(outer or Job(task.app, _NoWorker(), task.queue, leased))
+        token = current.set(outer or Job(task.app, NoWorker(), task.queue, leased))
         try:
             yield
         finally:

@@ -51,7 +51,7 @@ class Host(Protocol):
 class Job:
     """One attempt at a task."""
 
-    __slots__ = ("_app", "_exception", "_headers", "_host", "_noticed", "_slot", "_task", "queue")
+    __slots__ = ("__weakref__", "_app", "_exception", "_headers", "_host", "_noticed", "_slot", "_task", "queue")
 
     def __init__(self, app: App, host: Host, queue: str, task: _wire.Leased, slot: int = 0) -> None:
         self._app, self._host, self._task, self._slot = app, host, task, slot

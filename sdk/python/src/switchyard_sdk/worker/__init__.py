@@ -6,11 +6,16 @@ the handlers. So no handler can starve its lease, and one that ignores its time 
     cli         the command                          child     a child's main program
     supervisor  connects the parts below             runners   the three pools in a child
     demand      decides what to poll for             execute   one call of a handler
-    leases      decides what a held task needs       messages  what the processes tell each other
-    keeper      renews and watches leases
-    reports     sends outcomes                       renewer   keeps the leases of a Celery worker
+    polls       sends polls                          describe  from an exception to an error
+    leases      decides what a held task needs       context   the variables that handlers start with
+    keeper      renews and watches leases            listener  passes notices to the app
+    reports     sends outcomes                       hooks     calls those of `on_outcome`
     children    starts, recycles and kills children
-    process     the supervisor's end of a child
+    process     the supervisor's end of a child      messages  what the processes tell each other
+    suspects    keeps apart what may have crashed    logs      where they log to
+    subtasks    frees the slots of waiting handlers
+    notices     brings outcomes and logs to a child  renewer   keeps the leases of a Celery worker
+    health      answers liveness probes
 """
 
 from .options import WorkerOptions

@@ -15,22 +15,27 @@ import socket
 import sys
 import threading
 import time
-from collections import deque
+from collections import Counter, deque
+from collections.abc import Iterator, Sequence
+from typing import Any
 
 import msgspec
 
 from .. import _wire
 from ..app import App
 from ..errors import CancelReason, InvalidArguments
+from ..handle import Handle
 from ..job import Job, send_checkpoint
-from . import messages
+from . import context, logs, messages
+from .listener import Listener
 from .messages import ENDED, ORDERS, RUNNING, Board, Outcome
-from .options import configure_logging
 from .runners import CANCEL_SIGNAL, STACK_SIGNAL, Alone, Coroutines, Threads
 
 log = logging.getLogger("switchyard.worker")
 
 _TOKEN_SECONDS = 5
+# By then, the tasks that were fetched before a hold have been given back.
+_HOLD_SECONDS = 1.5
 
 
 class Child:
@@ -38,6 +43,12 @@ class Child:
         self.app = app
         self.board = Board(launch.board)
         self.result_bytes = 0
+        self.context = context.snapshot()
+        self._listener = Listener(app, self.context, lambda: self._send(messages.Heard()))
+        self._queues: list[str] = []
+        self._waits: Counter[Job] = Counter()
+        self._holds: dict[tuple[str, str | None], float] = {}
+        self._lock = threading.Lock()
         self._options = launch.options
         self._socket = socket.socket(fileno=launch.socket)
         self._input = self._socket.makefile("rb")
@@ -58,13 +69,14 @@ class Child:
             if t.pool and t.signature.codecs  # Annotations that cannot work fail now.
         ]
         token = app.token() if app.token else None
-        self._send(messages.Hello(app.name, app.settings.completed(), token, kinds, app.schedules))
+        hears = bool(app._hooks), app._hears_completions, logs.console_level()
+        self._send(messages.Hello(app.name, app.settings.completed(), token, kinds, app.schedules, *hears))
         if app.token:
             threading.Thread(target=self._renew_token, name="switchyard-token", daemon=True).start()
         start = self._receive()
         if not isinstance(start, messages.Start):
             return
-        self.result_bytes = start.result_bytes
+        self.result_bytes, self._queues = start.result_bytes, start.queues
         with contextlib.ExitStack() as stack:
             for wanted in app.resources:
                 if not wanted.is_async:
@@ -78,6 +90,7 @@ class Child:
             gc.freeze()  # What the imports have made need not be examined again and again.
             threading.Thread(target=self._read, name="switchyard-reader", daemon=True).start()
             threading.Thread(target=self._write, name="switchyard-writer", daemon=True).start()
+            self._listener.start()
             if self._main:
                 self._main.run()
             else:
@@ -91,12 +104,18 @@ class Child:
         """Report whether the job may run."""
         # The supervisor does the same in the opposite order, so a task never both runs and is given back.
         self.board.state[job._slot] = RUNNING
-        if self.board.order[job._slot]:
-            self.end(Outcome(job._slot, "released"))
+        if self.board.order[job._slot] or (self._holds and self._is_held(job)):
+            self.end(job, Outcome(job._slot, "released"))
             return False
         return True
 
-    def end(self, outcome: Outcome) -> None:
+    def end(self, job: Job, outcome: Outcome) -> None:
+        if job._exception is not None:
+            self._listener.keep(job)
+        if outcome.hold:
+            held = job.queue, job.fairness_key if outcome.hold == "key" else None
+            with self._lock:
+                self._holds[held] = time.monotonic() + min(outcome.delay or 0, _HOLD_SECONDS)
         self.board.state[outcome.slot] = ENDED
         self._outcomes.append(outcome)
         self._wake_writer()
@@ -108,10 +127,30 @@ class Child:
         self._progress[job._task.lease_token] = progress
 
     def save_checkpoint(self, job: Job, value: _wire.Value) -> None:
+        self.board.saved[job._slot] = True
         send_checkpoint(job, value)
 
-    def waiting(self, job: Job, handles: object) -> contextlib.AbstractContextManager[None]:
-        return contextlib.nullcontext()
+    @contextlib.contextmanager
+    def waiting(self, job: Job, handles: Sequence[Handle[Any]]) -> Iterator[None]:
+        kinds = (h._codec.kind if h._codec else "" for h in handles if h.queue in self._queues)
+        ours = any(not kind or kind in self.app.tasks for kind in kinds)
+        self._count_waits(job, +ours)
+        try:
+            yield
+        finally:
+            self._count_waits(job, -ours)
+
+    def _count_waits(self, job: Job, change: int) -> None:
+        with self._lock:
+            if count := self._waits.pop(job, 0) + change:
+                self._waits[job] = count
+            self.board.awaits[job._slot] = count > 0
+
+    def _is_held(self, job: Job) -> bool:
+        with self._lock:
+            now = time.monotonic()
+            self._holds = {held: until for held, until in self._holds.items() if until > now}
+            return (job.queue, None) in self._holds or (job.queue, job.fairness_key) in self._holds
 
     def flush(self) -> None:
         with self._sending:
@@ -139,6 +178,10 @@ class Child:
                 self._runners[message.pool].submit([Job(self.app, self, message.queue, t, slot) for t, slot in pairs])
             elif isinstance(message, messages.Cancel) and isinstance(self._main, Coroutines):
                 self._main.cancel(message.slot)
+            elif isinstance(message, messages.Stored | messages.Log):
+                self._listener.notices.put(message)
+            elif isinstance(message, messages.Resize) and not isinstance(runner := self._runners[message.pool], Alone):
+                runner.resize(message.parked)
         self._exit.set()
         if self._main:
             self._main.exit()
@@ -206,14 +249,14 @@ def main() -> None:
     _leave_signals_to_supervisor()
     os.set_inheritable(launch.socket, False)
     os.set_inheritable(launch.board, False)
-    faulthandler.enable()
+    faulthandler.enable(launch.board)
     faulthandler.register(STACK_SIGNAL)
     sys.path[:] = launch.path
     try:
         app = load(launch.target)
     except _NoApp as error:
         sys.exit(f"switchyard-py: {error}")
-    configure_logging(launch.options)
+    logs.configure_logging(launch.options)
     Child(launch, app).run()
 
 

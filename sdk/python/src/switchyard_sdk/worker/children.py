@@ -1,22 +1,23 @@
-"""Keeps the children running: starts, recycles and kills them, and accounts for the tasks of those that die."""
+"""Keeps the children running: starts, recycles and kills them."""
 
 from __future__ import annotations
 
 import asyncio
 import logging
+import time
 from collections.abc import Callable
 
-from .. import _wire
 from .._http import backoff
 from ..task import Pool
 from . import messages
 from .leases import Lease
-from .messages import RUNNING, WAITING, Outcome
 from .options import WorkerOptions
 from .process import Process, describe_exit
 from .reports import Spawn
 
 log = logging.getLogger("switchyard.worker")
+
+_SPARE_SECONDS = 5
 
 
 class Children:
@@ -26,31 +27,50 @@ class Children:
         options: WorkerOptions,
         spawn: Spawn,
         receive: Callable[[Process, messages.FromChild], None],
-        ended: Callable[[list[tuple[Lease, Outcome]]], None],
+        ended: Callable[[Process, str], None],
         broken: Callable[[str], None],
     ) -> None:
         self.all: list[Process] = []
         self.closing = False
+        self.paused_until = 0.0
+        """After a child has failed to start."""
         self._target, self._options, self._spawn = target, options, spawn
         self._receive, self._ended, self._broken = receive, ended, broken
         self._ever_ready = False
         self._failures = 0
+        self._pools: set[Pool] = set()
 
-    def start(self, pools: list[Pool]) -> Process:
-        self.all.append(process := Process(pools))
+    def start(self, pools: list[Pool], solo: bool = False) -> Process:
+        self.all.append(process := Process(pools, solo))
         self._spawn(self._run(process))
         return process
 
+    @property
+    def failing(self) -> bool:
+        """Children keep dying before they get a task."""
+        return self._failures >= 3 and not all(self.taking(pool) for pool in self._pools)
+
+    def regular(self, pool: Pool) -> list[Process]:
+        """Return the children that have the pool's slots, ready or not."""
+        return [p for p in self.all if pool in p.pools and not (p.retiring or p.solo or p.parked["process"])]
+
     def taking(self, pool: Pool) -> list[Process]:
-        return [p for p in self.all if p.ready and not p.retiring and pool in p.pools and not p.stuck[pool]]
+        children = self.regular(pool)
+        if len(children) > self._options.processes:  # Some have stood in for those that waited for a subtask.
+            children = sorted(children, key=lambda p: not p.leases)[: self._options.processes]
+        return [p for p in children if p.ready and not p.exiting and not p.stuck[pool]]
+
+    def replenish(self, pools: list[Pool]) -> None:
+        if not self.closing and pools and len(self.regular(pools[0])) < self._options.processes:
+            self.start(pools)
 
     def retire(self, process: Process, why: str) -> None:
         """Start a replacement, and let the child finish its tasks."""
         if not process.retiring:
             process.retiring = True
-            if not self.closing:
+            if not self.closing and not process.solo:
                 log.info("replacing process %d: %s", process.pid, why)
-                self.start(process.pools)
+                self.replenish(process.pools)
 
     def kill(self, process: Process, culprit: Lease) -> None:
         if not process.killed:
@@ -58,47 +78,46 @@ class Children:
             self.retire(process, "a handler is stuck")
             process.kill_with_stacks()
 
-    def dismiss_idle(self) -> None:
+    def dismiss_idle(self, now: float, needed: Callable[[Process], bool]) -> None:
         for process in self.all:
-            if (process.retiring or self.closing) and all(lease.reported for lease in process.leases.values()):
+            process.observe(now)
+            if now > process.used[1] + _SPARE_SECONDS and (process.solo or self._is_spare(process)):
+                process.retiring = True
+            if process.retiring and all(lease.reported for lease in process.leases.values()) and not needed(process):
                 process.exit(self._options.kill_after)
+
+    def _is_spare(self, process: Process) -> bool:
+        return "process" in process.pools and process in self.regular("process")[self._options.processes :]
 
     async def _run(self, process: Process) -> None:
         try:
-            how = describe_exit(await process.run(self._target, self._options, lambda m: self._message(process, m)))
+            code = await process.run(self._target, self._options, lambda m: self._message(process, m))
+            how = describe_exit(code, process.memory)
         except OSError as error:
             how = f"could not be started: {error}"
         self.all.remove(process)
-        self._ended([(lease, _last_outcome(process, lease, how)) for lease in process.leases.values()])
+        if process.fatal_stacks and len(process.running()) != 1:  # Otherwise the task's error has them.
+            log.warning("process %d has crashed: %s", process.pid, process.fatal_stacks)
+        self._ended(process, how)
         if process.retiring or self.closing:
             return
         if not self._ever_ready and not process.ready:
             self._broken(f"cannot load {self._target}: its process {how}")
             return
-        log.error("process %d %s; starting another", process.pid, how)
+        log.log(logging.WARNING if process.leases else logging.ERROR, "process %d %s", process.pid, how)
         self._failures = 0 if process.given else self._failures + 1
-        asyncio.get_running_loop().call_later(
-            5 * backoff(self._failures) * bool(self._failures), self._restart, process
-        )
-
-    def _restart(self, process: Process) -> None:
-        if not self.closing:
-            self.start(process.pools)
+        pause = 5 * backoff(self._failures) * bool(self._failures)
+        self.paused_until = time.monotonic() + pause
+        if not process.solo:
+            asyncio.get_running_loop().call_later(pause, self.replenish, process.pools)
 
     def _message(self, process: Process, message: messages.FromChild) -> None:
         if isinstance(message, messages.Ready):
             process.ready = self._ever_ready = True
+            self._pools.update(process.pools)
         elif isinstance(message, messages.Done) and 0 < self._options.max_memory < message.peak_memory:
             self.retire(process, f"it has used {message.peak_memory >> 20} MiB")
         outcomes = message.outcomes if isinstance(message, messages.Done) and "process" in process.pools else ()
         if any(outcome.verdict == "stopped" for outcome in outcomes):
             self.retire(process, "its handler was interrupted, and may have left programs running")
         self._receive(process, message)
-
-
-def _last_outcome(process: Process, lease: Lease, how: str) -> Outcome:
-    """Only a crash costs an attempt, and only those tasks that were running: any of them may be its cause."""
-    state = process.board.state[lease.slot]
-    if process.killed or lease.stop or state != RUNNING:
-        return Outcome(lease.slot, "released" if state == WAITING else "stopped")
-    return Outcome(lease.slot, "failed", error=_wire.ErrorParts("WorkerCrashed", f"the process of the handler {how}"))

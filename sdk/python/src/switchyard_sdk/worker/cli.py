@@ -86,6 +86,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     flag("poll-wait", "how long a poll waits; keep it below the timeout of a proxy", type=seconds, metavar="TIME")
     flag("worker-version", "the version of your code, which is shown with attempts and errors", metavar="TEXT")
     flag("sticky-worker", "poll the sticky queues of this name instead of the shared ones", metavar="NAME")
+    flag("health-address", "answer a liveness probe over HTTP here, such as :8081", metavar="HOST:PORT")
     flag("reload", "start again when a .py file below the current directory changes", action="store_true")
     flag(
         "log-level", "unless the app configures logging", type=str.lower, choices=["debug", "info", "warning", "error"]
@@ -95,7 +96,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 def options_of(arguments: Mapping[str, Any]) -> WorkerOptions:
     named = {**arguments, "version": arguments["worker_version"]}
-    return WorkerOptions(**{name: named[name] for name in WorkerOptions.__struct_fields__})
+    return WorkerOptions(**{name: named[name] for name in WorkerOptions.__struct_fields__ if name in named})
 
 
 def main(argv: Sequence[str] | None = None) -> None:
@@ -105,7 +106,7 @@ def main(argv: Sequence[str] | None = None) -> None:
     work = parser.add_subparsers(dest="command", required=True).add_parser(
         "work",
         help="run the tasks of an app",
-        description="Runs the tasks of an app until SIGTERM or Ctrl-C. A second signal stops handlers at once.",
+        description="Runs the tasks of an app until SIGTERM or Ctrl-C. Another, 2 s later, stops handlers at once.",
         epilog="Settings that the App leaves out come from SWITCHYARD_ADDRESS, SWITCHYARD_API_KEY and so on.",
         allow_abbrev=False,
     )

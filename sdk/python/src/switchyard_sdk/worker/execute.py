@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import contextlib
 import logging
-import traceback
 from collections.abc import Iterator
 from typing import Any
 
@@ -12,27 +11,25 @@ import msgspec
 
 from .. import _wire
 from .._arguments import arguments
-from .._codec import Mismatch, dump
+from .._codec import Mismatch
 from ..errors import Cancelled, HoldFairnessKey, HoldQueue, NotRetryable, RetryAfter, Snooze
 from ..job import Job, current
 from ..task import Task
+from .describe import error_parts as error_parts
 from .messages import Outcome, Verdict
 
-log = logging.getLogger("switchyard.worker")
-
-_TEXT_LIMIT = 16 << 10
+log = logging.getLogger("switchyard.worker.attempts")
 
 
 def execute(task: Task[..., Any], job: Job, result_bytes: int) -> Outcome:
     """Run a function. It sets `current_job`, so give it a context of its own."""
     current.set(job)
     try:
-        if task.app.middlewares:
-            with _middleware(task, job):
-                value = task.fn(**arguments(task, job._task))
-        else:
-            value = task.fn(**arguments(task, job._task))
-        return _returned(task, job, value, result_bytes)
+        if not task.app.middlewares:
+            return _returned(task, job, task.fn(**arguments(task, job._task)), result_bytes)
+        with _middleware(task, job):
+            outcome = _returned(task, job, task.fn(**arguments(task, job._task)), result_bytes)
+        return Outcome(job._slot, "stopped") if job._noticed else outcome
     except BaseException as error:
         return raised(job, error)
 
@@ -40,12 +37,11 @@ def execute(task: Task[..., Any], job: Job, result_bytes: int) -> Outcome:
 async def execute_async(task: Task[..., Any], job: Job, result_bytes: int) -> Outcome:
     current.set(job)
     try:
-        if task.app.middlewares:
-            with _middleware(task, job):
-                value = await task.fn(**arguments(task, job._task))
-        else:
-            value = await task.fn(**arguments(task, job._task))
-        return _returned(task, job, value, result_bytes)
+        if not task.app.middlewares:
+            return _returned(task, job, await task.fn(**arguments(task, job._task)), result_bytes)
+        with _middleware(task, job):
+            outcome = _returned(task, job, await task.fn(**arguments(task, job._task)), result_bytes)
+        return Outcome(job._slot, "stopped") if job._noticed else outcome
     except BaseException as error:
         return raised(job, error)
 
@@ -59,6 +55,8 @@ def _middleware(task: Task[..., Any], job: Job) -> Iterator[None]:
             stack.enter_context(middleware(job))
         try:
             yield
+            if job._noticed or job._host.stop_reason(job) in ("timeout", "cancelled"):
+                job.raise_if_cancelled()  # Its return does not complete the task.
         except BaseException as error:
             failure = error
             raise
@@ -95,13 +93,14 @@ def raised(job: Job, error: BaseException) -> Outcome:
         return Outcome(job._slot, "stopped", error=parts)
     verdict: Verdict = "dead" if isinstance(error, NotRetryable) else "failed"
     outcome = Outcome(job._slot, verdict, error=parts, delay=error.delay if isinstance(error, RetryAfter) else None)
-    log_outcome(job._task, outcome, error)
+    log_outcome(job.queue, job._task, outcome, error)
     return outcome
 
 
-def log_outcome(task: _wire.Leased, outcome: Outcome, exception: BaseException | None = None) -> None:
+def log_outcome(queue: str, task: _wire.Leased, outcome: Outcome, exception: BaseException | None = None) -> None:
+    extra = {"switchyard": {"queue": queue, "kind": task.kind, "task": task.id, "attempt": task.attempt}}
     if outcome.error is None:
-        log.warning("%s %s was interrupted, and will start again", task.kind, task.id)
+        log.warning("%s %s was interrupted, and will start again", task.kind, task.id, extra=extra)
         return
     last = outcome.verdict == "dead" or task.attempt == task.max_attempts
     level, then = (logging.ERROR, "is dead") if last else (logging.WARNING, "will be retried")
@@ -118,45 +117,5 @@ def log_outcome(task: _wire.Leased, outcome: Outcome, exception: BaseException |
         then,
         why,
         exc_info=exception,
+        extra=extra,
     )
-
-
-def error_parts(error: BaseException) -> _wire.ErrorParts:
-    frames = error.__traceback__
-    while frames and frames.tb_frame.f_code.co_filename == __file__:
-        frames = frames.tb_next
-    stack = "".join(traceback.format_exception(type(error), error, frames))
-    name, message, details = _type_name(error), _message(error), None
-    if isinstance(error, NotRetryable | RetryAfter):
-        cause = error.__cause__ or error
-        name, message = error.type or _type_name(cause), message or _message(cause)
-        if error.details is not None:
-            try:
-                data = dump(error.details)
-            except Exception as problem:
-                data = dump(f"the details are not JSON: {_text(str(problem))}")
-            small = len(data) <= _TEXT_LIMIT
-            details = _wire.Value(msgspec.Raw(data)) if small else _wire.Value(text=_text(data.decode()))
-    return _wire.ErrorParts(
-        _text(str(name)).encode()[-255:].decode(errors="ignore"), _text(message), _text(stack), details
-    )
-
-
-def _type_name(error: BaseException) -> str:
-    kind = type(error)
-    plain = kind.__module__ in ("builtins", "__main__", NotRetryable.__module__)
-    return kind.__name__ if plain else f"{kind.__module__}.{kind.__qualname__}"
-
-
-def _message(error: BaseException) -> str:
-    try:
-        return str(error)
-    except Exception:
-        return "<the exception cannot be printed>"
-
-
-def _text(text: str) -> str:
-    """Return a text that fits into a request. The server shortens it further."""
-    if len(text) > _TEXT_LIMIT:
-        text = f"{text[: _TEXT_LIMIT // 2]}…{text[-_TEXT_LIMIT // 2 :]}"
-    return text.encode(errors="backslashreplace").decode()

@@ -8,13 +8,15 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any
 
-from .. import _threads, _wire
-from .._http import Transport, retryable
+import msgspec
+
+from .. import _reasons, _threads, _wire
+from .._http import Interrupt, Transport, retryable
 from ..errors import CancelReason, ServerError
 from . import leases
 from .execute import log_outcome
 from .leases import Lease, Timing
-from .messages import WAITING, Kind, Outcome
+from .messages import WAITING, Hello, Outcome
 from .options import WorkerOptions
 from .process import Process
 from .reports import Reports, Spawn
@@ -36,25 +38,32 @@ class Keeper:
         reports: Reports,
         spawn: Spawn,
         kill: Callable[[Process, Lease], None],
-        kinds: Iterable[Kind],
+        hello: Hello,
         options: WorkerOptions,
         max_items: int,
     ) -> None:
         self.held: dict[str, Lease] = {}
         """By lease token, the oldest first."""
         self._transport, self._reports, self._spawn, self._kill = transport, reports, spawn, kill
-        self._kinds, self._options, self._max_items = {kind.name: kind for kind in kinds}, options, max_items
+        self.kinds, self._options, self._max_items = {kind.name: kind for kind in hello.kinds}, options, max_items
+        self.unanswered: dict[str, tuple[Lease, bool]] = {}
+        """The settled leases whose answer somebody waits for, and whether the hooks do."""
+        self._hello = hello
         self._watched_at = 0.0
 
     def settle(self, lease: Lease, outcome: Outcome) -> None:
         if not lease.reported:
             lease.reported = True
             self.held.pop(lease.task.lease_token, None)
+            if self._hello.has_hooks or lease.task.alone:
+                self._expect_answer(lease, outcome)
+            if outcome.hold:
+                self._give_back_held(lease, outcome)
             if outcome.verdict == "stopped" or lease.stop:
                 interrupted = outcome.verdict == "stopped"
-                outcome = leases.settled(lease, outcome, self._kinds[lease.task.kind].at_most_once)
+                outcome = leases.settled(lease, outcome, self.kinds[lease.task.kind].at_most_once)
                 if lease.stop not in ("cancelled", "lease_lost") and (interrupted or lease.stop == "timeout"):
-                    log_outcome(lease.task, outcome)
+                    log_outcome(lease.lane.queue, lease.task, outcome)
             self._reports.add(lease.lane.queue, lease.task, outcome)
 
     def stop(self, lease: Lease, reason: CancelReason) -> None:
@@ -71,14 +80,25 @@ class Keeper:
         if lease.process:
             lease.process.stop(lease, reason)
 
+    async def begin(self, lease: Lease) -> bool:
+        """Start the attempt of a suspect. There is no retry, after which the start of its timeout would be unknown."""
+        transport = self._transport
+        path = transport.path(lease.lane.queue, "/tasks:extend")
+        body = _wire.encode({"extensions": [{"leaseToken": lease.task.lease_token, "begin": True}]})
+        try:
+            data = await _threads.call(lambda: transport.request("POST", path, body, interrupt=Interrupt()))
+            return [item.error for item in msgspec.json.decode(data, type=_wire.Items).results] == [None]
+        except (ServerError, msgspec.DecodeError):
+            return False
+
     def give_back_waiting(self) -> None:
         for lease in self.held.values():
-            self._timing(lease).start_by = 0
+            self.timing(lease).start_by = 0
 
     def progress(self, reports: Mapping[str, _wire.Progress]) -> None:
         for token, progress in reports.items():
             if lease := self.held.get(token):
-                t = self._timing(lease)
+                t = self.timing(lease)
                 t.progress, t.progress_sent = progress, False
 
     def sweep(self, now: float) -> None:
@@ -89,7 +109,7 @@ class Keeper:
         for lease in list(self.held.values()):
             if lease.timing is None and now < lease.received + TICK:
                 continue
-            t, queue = self._timing(lease), lease.lane.queue
+            t, queue = self.timing(lease), lease.lane.queue
             self._step(lease, t, now)
             if lease.reported:
                 continue
@@ -108,10 +128,27 @@ class Keeper:
                 for start in range(0, len(held), self._max_items):
                     self._spawn(send(queue, held[start : start + self._max_items]))
 
-    def _timing(self, lease: Lease) -> Timing:
+    def timing(self, lease: Lease) -> Timing:
         if lease.timing is None:
-            lease.timing = leases.timing(lease, self._kinds[lease.task.kind].timeout or self._options.default_timeout)
+            lease.timing = leases.timing(lease, self.kinds[lease.task.kind].timeout or self._options.default_timeout)
         return lease.timing
+
+    def _expect_answer(self, lease: Lease, outcome: Outcome) -> None:
+        if outcome.verdict == "completed" and not lease.stop:
+            heard = self._hello.hears_completions
+        else:
+            never_started = outcome.verdict == "released" and outcome.delay is None and lease.stop != "timeout"
+            heard = self._hello.has_hooks and not never_started
+        if heard or lease.task.alone:
+            self.unanswered[lease.task.lease_token] = lease, heard
+
+    def _give_back_held(self, holder: Lease, outcome: Outcome) -> None:
+        for lease in self.held.values():
+            covered = outcome.hold == "queue" or lease.task.fairness_key == holder.task.fairness_key
+            if covered and lease.lane.queue == holder.lane.queue:
+                self.timing(lease).start_by = 0
+                if lease.process:
+                    lease.process.skip(lease)
 
     def _step(self, lease: Lease, t: Timing, now: float) -> None:
         process = lease.process
@@ -123,7 +160,7 @@ class Keeper:
         elif step == "release":
             if process:
                 process.stuck[lease.lane.pool] += 1
-            else:
+            elif not lease.apart:
                 lease.lane.waiting.remove(lease)
             self.settle(lease, Outcome(lease.slot, "released"))
         elif step == "skip" and process:
@@ -161,8 +198,9 @@ class Keeper:
         """Stop the handler if the error says that its lease is over."""
         if error.reason in ("TASK_CANCELLED", "QUEUE_NOT_FOUND"):
             self.stop(lease, "cancelled")
-        elif error.reason in leases.LEASE_OVER:
-            self.stop(lease, "timeout" if time.monotonic() >= lease.received + t.timeout else "lease_lost")
+        elif error.reason in _reasons.LEASE_OVER:
+            late = not lease.apart and time.monotonic() >= lease.received + t.timeout
+            self.stop(lease, "timeout" if late else "lease_lost")
         elif not retryable(error):
             log.debug("cannot renew or watch %s: %s", lease.task.id, error)
         return lease.stop is not None

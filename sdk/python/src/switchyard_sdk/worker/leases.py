@@ -21,18 +21,6 @@ HEARTBEAT = 15
 _MAX_WAIT = 1.0
 # A second after a timeout, the server gives the key to the next task.
 _KEY_GRACE = 0.6
-LEASE_OVER = frozenset(
-    {
-        "LEASE_LOST",
-        "INVALID_LEASE_TOKEN",
-        "TASK_NOT_FOUND",
-        "TASK_ALREADY_COMPLETED",
-        "TASK_DEAD",
-        "TASK_EXPIRED",
-        "TASK_MOVED",
-        "TASK_SUPERSEDED",
-    }
-)
 
 Step = Literal["skip", "release", "timeout", "lease_lost", "kill"]
 
@@ -69,6 +57,10 @@ class Lease(msgspec.Struct, eq=False):
     stop: CancelReason | None = None
     stopped_at: float = 0
     reported: bool = False
+    apart: bool = False
+    """It waits for its turn among the suspects, not in its lane."""
+    parked: bool = False
+    """Its handler has waited for a subtask, and has given up its slot."""
 
 
 def timing(lease: Lease, own_timeout: float | None) -> Timing:
@@ -79,6 +71,11 @@ def timing(lease: Lease, own_timeout: float | None) -> Timing:
     t = Timing(lease_time, lease.received + lease_time, 0, timeout, lease.received + min(_MAX_WAIT, timeout / 10))
     t.renew_at = lease.received + t.interval
     return t
+
+
+def start_anew(lease: Lease, t: Timing, since: float, now: float) -> None:
+    """Its turn has come, and its timeout counts from `since`."""
+    lease.received, t.start_by = since, now + min(_MAX_WAIT, t.timeout / 10)
 
 
 def next_step(lease: Lease, t: Timing, state: int, now: float, kill_after: float) -> Step | None:

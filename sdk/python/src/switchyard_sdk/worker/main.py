@@ -3,19 +3,25 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import itertools
 import logging
 import os
 import signal
+import time
 from collections.abc import Iterator
 
 from .. import _threads
-from .options import WorkerOptions, configure_logging
+from . import health
+from .logs import configure_logging
+from .options import WorkerOptions
 from .supervisor import Supervisor
 
 log = logging.getLogger("switchyard.worker")
 
 _MAX_WATCHED = 20_000
+# A signal to a process group arrives again if a wrapper, such as `uv run`, passes it on.
+_ECHO_SECONDS = 2
 
 
 def run(target: str, options: WorkerOptions) -> int:
@@ -27,11 +33,23 @@ class _Worker:
     def __init__(self, target: str, options: WorkerOptions) -> None:
         self._target, self._options = target, options
         self._running: dict[Supervisor, asyncio.Task[bool]] = {}
-        self._signalled = False
+        self._signalled: dict[int, float] = {}
 
     async def run(self) -> int:
+        if not (address := self._options.health_address):
+            return await self._supervise()
+        try:
+            server = await health.serve(address, lambda: "".join(s.problem() for s in self._running))
+        except OSError as error:
+            log.error("cannot answer liveness probes at %s: %s", address, error)
+            return 1
+        log.info("answering liveness probes on port %d", server.sockets[0].getsockname()[1])
+        with contextlib.closing(server):
+            return await self._supervise()
+
+    async def _supervise(self) -> int:
         for number in (signal.SIGTERM, signal.SIGINT):
-            asyncio.get_running_loop().add_signal_handler(number, self._stop)
+            asyncio.get_running_loop().add_signal_handler(number, self._stop, number)
         while True:
             files = await _threads.call(_sources) if self._options.reload else None
             supervisor = Supervisor(self._target, self._options)
@@ -45,8 +63,10 @@ class _Worker:
             if self._signalled or not (self._options.reload or supervisor.outdated):
                 return 0 if (await asyncio.gather(*self._running.values()))[-1] else 1
 
-    def _stop(self) -> None:
-        self._signalled = True
+    def _stop(self, number: int) -> None:
+        if number in self._signalled and time.monotonic() < self._signalled[number] + _ECHO_SECONDS:
+            return
+        self._signalled[number] = time.monotonic()
         for supervisor in self._running:
             supervisor.stop()
 

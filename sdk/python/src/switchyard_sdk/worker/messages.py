@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import mmap
-from typing import Final, Literal
+from typing import Any, Final, Literal
 
 import msgspec
 
 from .. import _wire
 from .._config import Settings
 from ..errors import CancelReason
+from ..outcome import State
 from ..schedules import Schedule
 from ..task import Pool
 from .options import WorkerOptions
@@ -53,6 +54,9 @@ class Hello(msgspec.Struct, tag=True):
     token: str | None
     kinds: list[Kind]
     schedules: list[Schedule]
+    has_hooks: bool
+    hears_completions: bool
+    console_level: int
 
 
 class Ready(msgspec.Struct, tag=True):
@@ -73,6 +77,7 @@ class Done(msgspec.Struct, tag=True):
 class Start(msgspec.Struct, tag=True):
     pools: list[Pool]
     result_bytes: int
+    queues: list[str]
 
 
 class Run(msgspec.Struct, tag=True):
@@ -88,12 +93,39 @@ class Cancel(msgspec.Struct, tag=True):
     slot: int
 
 
+class Resize(msgspec.Struct, tag=True):
+    """So many handlers of a pool have given up their slots."""
+
+    pool: Pool
+    parked: int
+
+
+class Stored(msgspec.Struct, tag=True):
+    """For the app's hooks."""
+
+    queue: str
+    task: _wire.Leased
+    state: State
+    outcome: Outcome
+
+
+class Log(msgspec.Struct, tag=True):
+    """For the app's logging handlers."""
+
+    fields: dict[str, Any]
+    printed: bool
+
+
+class Heard(msgspec.Struct, tag=True):
+    """A child is done with its oldest Stored or Log."""
+
+
 class Exit(msgspec.Struct, tag=True):
     pass
 
 
-FromChild = Hello | Ready | Token | Done
-ToChild = Start | Run | Cancel | Exit
+FromChild = Hello | Ready | Token | Done | Heard
+ToChild = Start | Run | Cancel | Resize | Stored | Log | Exit
 
 HEADER: Final = 4
 decode_from_child = msgspec.json.Decoder(FromChild).decode
@@ -113,13 +145,19 @@ SKIP: Final = 1
 
 
 class Board:
-    """Two bytes for each task in a child. Unlike messages, they work while a handler holds the GIL, or has crashed."""
+    """Some bytes for each task in a child. Unlike messages, they work while a handler holds the GIL, or has crashed.
 
-    SIZE: Final = 2 * SLOTS
+    After them, the file has the stacks of a fatal signal.
+    """
+
+    SIZE: Final = 4 * SLOTS
 
     def __init__(self, fd: int) -> None:
         memory = memoryview(mmap.mmap(fd, self.SIZE))
-        self.state = memory[:SLOTS]
-        """Written by the child."""
-        self.order = memory[SLOTS:]
-        """Written by the supervisor."""
+        self.order = memory[:SLOTS]
+        """Written by the supervisor, and the others by the child."""
+        self.state = memory[SLOTS : 2 * SLOTS]
+        self.awaits = memory[2 * SLOTS : 3 * SLOTS]
+        """The handler waits for a task that this worker may have to run."""
+        self.saved = memory[3 * SLOTS :]
+        """The handler has saved a checkpoint."""

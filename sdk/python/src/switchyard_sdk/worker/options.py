@@ -2,10 +2,6 @@
 
 from __future__ import annotations
 
-import json
-import logging
-from datetime import UTC, datetime
-
 import msgspec
 
 from ..errors import InvalidArguments
@@ -32,6 +28,7 @@ class WorkerOptions(msgspec.Struct, frozen=True, kw_only=True):
     reload: bool = False
     log_level: str = "info"
     log_format: str = "text"
+    health_address: str = ""
 
     def __post_init__(self) -> None:
         year = 365 * 86400
@@ -49,32 +46,9 @@ class WorkerOptions(msgspec.Struct, frozen=True, kw_only=True):
         for name, (least, most) in ranges.items():
             if not least <= (value := getattr(self, name)) <= most:
                 raise InvalidArguments(f"{name.replace('_', '-')} must be from {least} to {most}, not {value}")
+        port = self.health_address.rpartition(":")[2]
+        if self.health_address and not (":" in self.health_address and port.isdecimal() and int(port) < 1 << 16):
+            raise InvalidArguments(f"health-address must be HOST:PORT or :PORT, not {self.health_address!r}")
         for queue, weight in self.queues.items():
             if not 0.001 <= weight <= 1e6:
                 raise InvalidArguments(f"the weight of queue {queue!r} must be from 0.001 to 1000000, not {weight}")
-
-
-class _JSONFormatter(logging.Formatter):
-    def format(self, record: logging.LogRecord) -> str:
-        from ..job import current
-
-        line = {
-            "time": datetime.fromtimestamp(record.created, UTC).isoformat(),
-            "level": record.levelname,
-            "logger": record.name,
-            "pid": record.process,
-            "message": record.getMessage(),
-        }
-        if job := current.get(None):
-            line |= {"queue": job.queue, "kind": job.kind, "task": job.id, "attempt": job.attempt}
-        if record.exc_info:
-            line["stack"] = self.formatException(record.exc_info)
-        return json.dumps(line)
-
-
-def configure_logging(options: WorkerOptions) -> None:
-    """Log to standard error, unless the program has chosen its own handlers."""
-    handler = logging.StreamHandler()
-    text = logging.Formatter("%(asctime)s %(levelname)s %(name)s[%(process)d] %(message)s")
-    handler.setFormatter(_JSONFormatter() if options.log_format == "json" else text)
-    logging.basicConfig(level=options.log_level.upper(), handlers=[handler])

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import math
 import os
 import signal
 import socket
@@ -25,8 +26,10 @@ _GUARD = "/bin/sh", "-c", "trap '' HUP INT TERM; read line; kill -KILL 0"
 
 
 class Process:
-    def __init__(self, pools: list[Pool]) -> None:
+    def __init__(self, pools: list[Pool], solo: bool) -> None:
         self.pools = pools
+        self.solo = solo
+        """It runs suspects, one at a time."""
         self.pid = 0
         self.ready = False
         self.retiring = False
@@ -36,12 +39,19 @@ class Process:
         self.held: Counter[Pool] = Counter()
         self.stuck: Counter[Pool] = Counter()
         """Tasks that it did not start in time, and has not skipped yet. It gets no more of their pool."""
+        self.parked: Counter[Pool] = Counter()
+        """They do not count as held."""
+        self.used = 0, math.inf
+        """How many tasks it had been given when it was last seen in use, and when that was."""
+        self.memory = 0
+        self.fatal_stacks = ""
         self._free: list[int] = []
         self._writer: asyncio.StreamWriter | None = None
-        self._exiting = False
+        self.exiting = False
         self._ended = False
         self._file = tempfile.TemporaryFile()  # noqa: SIM115 - run closes it.
         self._file.truncate(messages.Board.SIZE)
+        self._file.seek(messages.Board.SIZE)
         self.board = messages.Board(self._file.fileno())
 
     async def run(self, target: str, options: WorkerOptions, receive: Callable[[messages.FromChild], None]) -> int:
@@ -49,7 +59,7 @@ class Process:
         (ours, theirs), guard = socket.socketpair(), None
         reader, self._writer = await asyncio.open_unix_connection(sock=ours, limit=1 << 20)
         try:
-            with theirs, self._file:
+            with theirs:
                 fds = theirs.fileno(), self._file.fileno()
                 launch = messages.Launch(target, options, [os.getcwd(), *sys.path], *fds)
                 # In a process group of its own, it gets no Ctrl-C, and can be killed with all that it has started.
@@ -69,10 +79,13 @@ class Process:
             async with asyncio.TaskGroup() as group:
                 group.create_task(self._read(reader, receive))
                 code = await child.wait()
+                self.exiting = True
                 with contextlib.suppress(OSError):
                     ours.shutdown(socket.SHUT_RD)  # A process that it has forked may hold the other end.
+            self.fatal_stacks = os.pread(self._file.fileno(), 16 << 10, messages.Board.SIZE).decode(errors="replace")
             return code
         finally:
+            self._file.close()
             self._signal(os.killpg, signal.SIGKILL)
             self._ended = True
             self._writer.close()
@@ -95,9 +108,10 @@ class Process:
     def give(self, leases: list[Lease]) -> None:
         """They are all of one lane."""
         lane, state, order, held, free = leases[0].lane, self.board.state, self.board.order, self.leases, self._free
+        awaits, saved = self.board.awaits, self.board.saved
         for lease in leases:
             slot = free.pop() if free else len(held)
-            state[slot] = order[slot] = 0
+            state[slot] = order[slot] = awaits[slot] = saved[slot] = 0
             lease.process, lease.slot, held[slot] = self, slot, lease
         self.held[lane.pool] += len(leases)
         self.given += len(leases)
@@ -106,10 +120,31 @@ class Process:
     def take(self, slot: int) -> Lease:
         lease = self.leases.pop(slot)
         self._free.append(slot)
+        if lease.parked:
+            self.park(lease, False)
         self.held[lease.lane.pool] -= 1
         if lease.reported:
             self.stuck[lease.lane.pool] -= 1
         return lease
+
+    def park(self, lease: Lease, parked: bool = True) -> None:
+        lease.parked, pool, change = parked, lease.lane.pool, 1 if parked else -1
+        self.held[pool] -= change
+        self.parked[pool] += change
+        self.send(messages.Resize(pool, self.parked[pool]))
+
+    def running(self) -> list[Lease]:
+        return [x for x in self.leases.values() if self.board.state[x.slot] == messages.RUNNING and not x.reported]
+
+    def has_waiters(self) -> bool:
+        return 1 in self.board.awaits[: len(self.leases) + len(self._free)].tobytes()
+
+    def observe(self, now: float) -> None:
+        if self.leases or self.given != self.used[0] or not self.ready or self.used[1] > now:
+            self.used = self.given, now
+            # Only Linux has this file, and only until the process is gone.
+            with contextlib.suppress(OSError, IndexError), open(f"/proc/{self.pid}/statm", "rb") as sizes:
+                self.memory = int(sizes.read().split()[1]) * os.sysconf("SC_PAGE_SIZE") or self.memory
 
     def skip(self, lease: Lease) -> None:
         lease.skip = True
@@ -124,8 +159,8 @@ class Process:
 
     def exit(self, grace: float) -> None:
         """Let an idle child close its resources."""
-        if not self._exiting:
-            self._exiting = True
+        if not self.exiting:
+            self.exiting = True
             self.send(messages.Exit())
             asyncio.get_running_loop().call_later(grace if self.ready else 0, self.kill)
 
@@ -145,8 +180,10 @@ class Process:
                 send(self.pid, number)
 
 
-def describe_exit(code: int) -> str:
+def describe_exit(code: int, memory: int) -> str:
     if code >= 0:
         return f"exited with code {code}"
     hint = ", perhaps for lack of memory" if code == -signal.SIGKILL else ""
+    if hint and memory:
+        hint += f" (it was last seen with {memory >> 20} MiB)"
     return f"was ended by signal {-code} ({signal.strsignal(-code)}){hint}"

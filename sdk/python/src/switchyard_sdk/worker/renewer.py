@@ -17,8 +17,8 @@ import msgspec
 from .. import _wire
 from .._config import Settings
 from .._http import Transport
+from .._reasons import LEASE_OVER
 from ..errors import ServerError
-from .leases import LEASE_OVER
 
 log = logging.getLogger("switchyard.worker")
 
@@ -104,7 +104,7 @@ def main() -> None:
     os._exit(0)  # The reader holds the lock of the input.
 
 
-_OVER = LEASE_OVER | {"TASK_CANCELLED", "QUEUE_NOT_FOUND"}
+_OVER = LEASE_OVER | {"QUEUE_NOT_FOUND"}
 
 
 def _extend(transport: Transport, queue: str, tokens: list[str], lease_time: float) -> list[_wire.Item | ServerError]:

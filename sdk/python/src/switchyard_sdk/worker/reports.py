@@ -24,6 +24,7 @@ _MAX_RIDING_BYTES = 4096
 _NO_RESULT = _wire.Value()
 
 Report = tuple[_wire.Leased, Outcome]
+Answered = Callable[[list[Report], list[_wire.Item | ServerError]], None]
 Spawn = Callable[[Coroutine[Any, Any, None]], None]
 
 
@@ -84,11 +85,14 @@ class _Line:
 
 
 class Reports:
-    def __init__(self, transport: Transport, max_items: int, spawn: Spawn, sent: Callable[[], None]) -> None:
+    def __init__(
+        self, transport: Transport, max_items: int, spawn: Spawn, sent: Callable[[], None], answered: Answered
+    ) -> None:
         self.unsent = 0
         self.counts: Counter[str] = Counter()
         """The outcomes that the server has accepted."""
         self._transport, self._max_items, self._spawn, self._sent = transport, max_items, spawn, sent
+        self._on_answers = answered
         self._lines: dict[_Key, _Line] = {}
 
     def add(self, queue: str, task: _wire.Leased, outcome: Outcome) -> None:
@@ -165,6 +169,7 @@ class Reports:
         again = [r for r, a in zip(reports, answers, strict=True) if isinstance(a, ServerError) and self._refused(r, a)]
         self.unsent -= len(reports) - len(again)
         self.counts[action] += sum(not isinstance(a, ServerError) for a in answers)
+        self._on_answers(reports, answers)
         return again
 
     def _take(self, waiting: deque[Report]) -> list[Report]:

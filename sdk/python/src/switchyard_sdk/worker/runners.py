@@ -9,6 +9,7 @@ import queue
 import signal
 import threading
 from collections import deque
+from collections.abc import Callable
 from typing import TYPE_CHECKING, Protocol
 
 from ..app import App
@@ -29,9 +30,10 @@ class Child(Protocol):
     app: App
     board: Board
     result_bytes: int
+    context: Callable[[], contextvars.Context]
 
     def begin(self, job: Job) -> bool: ...
-    def end(self, outcome: Outcome) -> None: ...
+    def end(self, job: Job, outcome: Outcome) -> None: ...
     def flush(self) -> None: ...
     def ready(self) -> None: ...
 
@@ -40,19 +42,33 @@ class Threads:
     def __init__(self, child: Child, count: int) -> None:
         self._child = child
         self._jobs: queue.SimpleQueue[Job] = queue.SimpleQueue()
-        for i in range(count):
-            threading.Thread(target=self._serve, name=f"handler-{i}", daemon=True).start()
+        self._lock = threading.Lock()
+        self._slots, self._wanted, self._threads = count, count, 0
+        self.resize(0)
+
+    def resize(self, parked: int) -> None:
+        with self._lock:
+            self._wanted = self._slots + parked
+            while self._threads < self._wanted:
+                threading.Thread(target=self._serve, name=f"handler-{self._threads}", daemon=True).start()
+                self._threads += 1
 
     def submit(self, jobs: list[Job]) -> None:
         for job in jobs:
             self._jobs.put(job)
 
     def _serve(self) -> None:
-        child, base = self._child, contextvars.Context()
+        child = self._child
         while True:
             job = self._jobs.get()
+            if self._threads > self._wanted:
+                with self._lock:
+                    if self._threads > self._wanted:
+                        self._threads -= 1
+                        self._jobs.put(job)
+                        return
             if child.begin(job):
-                child.end(base.copy().run(execute, child.app.tasks[job.kind], job, child.result_bytes))
+                child.end(job, child.context().run(execute, child.app.tasks[job.kind], job, child.result_bytes))
 
 
 class Alone:
@@ -76,10 +92,10 @@ class Alone:
         while job := self._jobs.get():
             if self._child.begin(job):
                 try:
-                    outcome = contextvars.Context().run(self._execute, job)
+                    outcome = self._child.context().run(self._execute, job)
                 except Cancelled as error:  # It came just before or after the handler.
                     outcome = raised(job, error)
-                self._child.end(outcome)
+                self._child.end(job, outcome)
                 self._child.flush()  # The next task may crash the process.
 
     def _execute(self, job: Job) -> Outcome:
@@ -108,7 +124,7 @@ class Coroutines:
         import asyncio
 
         self._child = child
-        self._concurrency = concurrency
+        self._slots = self._concurrency = concurrency
         self._runner = asyncio.Runner()
         self._loop = self._runner.get_loop()
         self._exit = self._loop.create_future()
@@ -117,6 +133,10 @@ class Coroutines:
 
     def submit(self, jobs: list[Job]) -> None:
         self._loop.call_soon_threadsafe(self._take, jobs)
+
+    def resize(self, parked: int) -> None:
+        self._concurrency = self._slots + parked
+        self.submit([])
 
     def cancel(self, slot: int) -> None:
         self._loop.call_soon_threadsafe(self._cancel, slot)
@@ -149,15 +169,15 @@ class Coroutines:
 
     def _start_next(self) -> None:
         job = self._waiting.popleft()
-        self._running[job._slot] = job, self._loop.create_task(self._execute(job), context=contextvars.Context())
+        self._running[job._slot] = job, self._loop.create_task(self._execute(job), context=self._child.context())
 
     async def _execute(self, job: Job) -> None:
         child = self._child
         if child.begin(job):
-            child.end(await execute_async(child.app.tasks[job.kind], job, child.result_bytes))
+            child.end(job, await execute_async(child.app.tasks[job.kind], job, child.result_bytes))
         # Nothing else runs on the loop between the outcome and this, so the slot has no new task yet.
         del self._running[job._slot]
-        if self._waiting:
+        if self._waiting and len(self._running) < self._concurrency:
             self._start_next()
 
     def _cancel(self, slot: int) -> None:

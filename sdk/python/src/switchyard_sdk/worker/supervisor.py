@@ -5,45 +5,44 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import logging
-import math
-import os
-import socket
 import time
 from collections.abc import Callable, Coroutine
 from datetime import UTC, datetime
 from functools import partial
 from typing import Any, get_args
 
-from msgspec import Raw
-
 from .. import _threads, _wire, schedules
-from .._http import Interrupt, Transport, backoff, retryable
+from .._http import Transport, retryable
 from ..errors import ServerError, SwitchyardError
 from ..task import Pool
-from . import messages
+from . import hooks, messages
 from .children import Children
 from .demand import MAX_PREFETCH, Demand, Poll, lanes_of
 from .keeper import TICK, Keeper
-from .leases import HEARTBEAT, Lease
+from .leases import Lease
 from .messages import Outcome
+from .notices import MAX_PENDING, Notices
 from .options import WorkerOptions
+from .polls import Polls
 from .process import Process
-from .reports import Reports, Riders
+from .reports import Report, Reports, Riders, worth_resending
+from .subtasks import Subtasks
+from .suspects import Suspects
 
 log = logging.getLogger("switchyard.worker")
 
 _MAX_UNSENT = 10_000
 _FLUSH_SECONDS = 2.5
+_NOTICE_SECONDS = 5
 _PRUNE_SECONDS = 60
-# Completions that ride on a poll are confirmed only when it ends.
-_RIDE_WAIT = 0.05
-_RIDE_PAUSE = 60
 
 
 class Supervisor:
     _transport: Transport
     _keeper: Keeper
     _reports: Reports
+    _polls: Polls
+    _suspects: Suspects
 
     def __init__(self, target: str, options: WorkerOptions) -> None:
         self.stopping = asyncio.Event()
@@ -52,17 +51,15 @@ class Supervisor:
         self._failed = False
         self._hurry = False
         self._options = options
-        self._identity = f"{socket.gethostname()[:100]}:{os.getpid()}"
-        self._children = Children(target, options, self._spawn, self._receive, self._settle, self._fail)
+        self._children = Children(target, options, self._spawn, self._receive, self._child_ended, self._fail)
+        self._notices = Notices(self._children)
         self._hello: asyncio.Future[messages.Hello] = asyncio.get_running_loop().create_future()
         self._info: _wire.ServerInfo | None = None
         self._token = ""
-        self._warned_at: dict[str, float] = {}
+        self._queues: list[str] = []
         self._demands: dict[Pool, Demand] = {}
         self._slots: dict[Pool, int] = {"async": options.concurrency, "thread": options.threads, "process": 1}
-        self._interrupt = Interrupt()
-        self._rides_from = math.inf
-        """From when on polls take completions along."""
+        self._subtasks = Subtasks(self._children, {pool: n * options.processes for pool, n in self._slots.items()})
         self._tasks: set[asyncio.Task[None]] = set()
         self._ticker: asyncio.TimerHandle | None = None
 
@@ -70,6 +67,14 @@ class Supervisor:
         """Stop gracefully; when called again, without waiting for handlers."""
         self._hurry = self.stopping.is_set()
         self.stopping.set()
+
+    def problem(self) -> str:
+        """Return why the worker needs a restart, if it does. An outage of the server is no reason."""
+        if self.stopping.is_set():
+            return ""
+        if self._subtasks.exhausted:
+            return f"the pool {min(self._subtasks.exhausted)!r} is full of handlers that wait for subtasks"
+        return "the children keep failing to start" if self._children.failing else ""
 
     async def run(self) -> bool:
         """Work until stopped, and report whether all went well."""
@@ -80,6 +85,8 @@ class Supervisor:
         self._children.closing = True
         if self._demands:
             await self._drain()
+            await _until(lambda: not self._notices.can_be_heard(), _NOTICE_SECONDS)
+        self._notices.close()
         for process in self._children.all:
             process.exit(self._options.kill_after)
         await _until(lambda: not self._children.all, self._options.kill_after + 1)
@@ -96,13 +103,15 @@ class Supervisor:
             raise SwitchyardError("the app has no tasks; import the modules that declare them where it is defined")
         transport = self._transport = Transport(hello.settings, None if hello.token is None else lambda: self._token)
         info = self._info = await self._server_info()
-        if "complete_and_poll" in info.features:
-            self._rides_from = 0
+        self._notices.relay_log(hello.console_level)
         items = info.limits.batch_items
-        self._reports = Reports(transport, items, self._spawn, self._pump)
-        self._keeper = Keeper(transport, self._reports, self._spawn, self._children.kill, hello.kinds, options, items)
+        self._reports = Reports(transport, items, self._spawn, self._pump, self._answered)
+        self._keeper = Keeper(transport, self._reports, self._spawn, self._children.kill, hello, options, items)
+        self._polls = Polls(transport, self._reports, options, info.features, self._fail)
+        self._suspects = Suspects(self._children, self._keeper, self._spawn, self._pump)
 
         queues = options.queues or dict.fromkeys((kind.queue for kind in hello.kinds), 1.0)
+        self._queues = list(queues)
         for pool in get_args(Pool):
             if lanes := lanes_of(pool, hello.kinds, queues):
                 self._demands[pool] = Demand(lanes, options.strict_order, info.limits.poll_tasks)
@@ -113,7 +122,7 @@ class Supervisor:
         ]
         wanted = [pools for pools in sorts if pools] * options.processes
         first.pools = wanted[0]
-        first.send(messages.Start(first.pools, info.limits.result_bytes))
+        first.send(messages.Start(first.pools, info.limits.result_bytes, self._queues))
         for pools in wanted[1:]:
             self._children.start(pools)
         kinds = ", ".join(kind.name for kind in hello.kinds)
@@ -152,7 +161,7 @@ class Supervisor:
     async def _drain(self) -> None:
         options, keeper, reports = self._options, self._keeper, self._reports
         log.info("stopping; waiting up to %g s; tasks held: %d", options.stop_timeout, len(keeper.held))
-        self._interrupt.fire()
+        self._polls.interrupt.fire()
         keeper.give_back_waiting()
         await _until(lambda: not keeper.held or self._hurry, options.stop_timeout)
         for lease in keeper.held.values():
@@ -167,29 +176,54 @@ class Supervisor:
 
     def _tick(self) -> None:
         self._ticker = asyncio.get_running_loop().call_later(TICK, self._tick)
-        self._keeper.sweep(time.monotonic())
-        self._children.dismiss_idle()
+        self._keeper.sweep(now := time.monotonic())
+        self._notices.sweep(now)
+        self._children.dismiss_idle(now, self._has_hooks_to_call)
+        for pool in self._demands:
+            self._subtasks.unblock(pool, self._suspects.waiting[pool])
         self._pump()
+
+    def _has_hooks_to_call(self, process: Process) -> bool:
+        return self._notices.occupies(process) or any(x.process is process for x, _ in self._keeper.unanswered.values())
+
+    def _answered(self, reports: list[Report], answers: list[_wire.Item | ServerError]) -> None:
+        if not (unanswered := self._keeper.unanswered):
+            return
+        for (task, outcome), answer in zip(reports, answers, strict=True):
+            if task.lease_token in unanswered and not (isinstance(answer, ServerError) and worth_resending(answer)):
+                lease, heard = unanswered.pop(task.lease_token)
+                if heard:
+                    stored = messages.Stored(lease.lane.queue, task, *hooks.stored(task, outcome, answer))
+                    self._notices.tell(stored, lease.process)
+
+    def _child_ended(self, process: Process, how: str) -> None:
+        self._notices.lost(process)
+        if process.leases:
+            self._suspects.inherit(process, how)
+            self._pump()
 
     def _receive(self, process: Process, message: messages.FromChild) -> None:
         if isinstance(message, messages.Done):
             self._keeper.progress(message.progress)
             self._settle([(process.take(outcome.slot), outcome) for outcome in message.outcomes])
+        elif isinstance(message, messages.Heard):
+            self._notices.heard(process)
         elif isinstance(message, messages.Token):
             self._token = message.token
         elif isinstance(message, messages.Ready):
+            self._notices.sweep(time.monotonic())
             self._pump()
         elif not self._hello.done():
             self._token = message.token or ""
             self._hello.set_result(message)
-        elif self._hello.cancelled() or self.stopping.is_set() or not self._info:
+        elif self._hello.cancelled() or not self._info:
             return
-        elif message.kinds != self._hello.result().kinds:
+        elif message.kinds != self._hello.result().kinds and not self.stopping.is_set():
             log.info("the app declares other tasks now; starting again")
             self.outdated = True
             self.stopping.set()
         else:
-            process.send(messages.Start(process.pools, self._info.limits.result_bytes))
+            process.send(messages.Start(process.pools, self._info.limits.result_bytes, self._queues))
 
     def _settle(self, ended: list[tuple[Lease, Outcome]]) -> None:
         finished = dict.fromkeys(self._demands, 0)
@@ -205,16 +239,16 @@ class Supervisor:
         """Give waiting tasks to the children, and poll for more."""
         if self.stopping.is_set():
             return
-        now = time.monotonic()
+        self._suspects.admit(now := time.monotonic())
         for pool, demand in self._demands.items():
             if children := self._children.taking(pool):
                 room = self._distribute(pool, demand, children, now)
-                # While a child is being replaced, its tasks still count.
-                room -= sum(p.held[pool] - p.stuck[pool] for p in self._children.all if p.retiring)
-                if self._reports.unsent < _MAX_UNSENT:
+                # While a child is being replaced, its tasks still count, and so do suspects.
+                room -= sum(p.held[pool] - p.stuck[pool] for p in self._children.all if p.retiring or p.solo)
+                room -= self._suspects.waiting[pool]
+                if self._reports.unsent < _MAX_UNSENT and self._notices.pending < MAX_PENDING:
                     for poll in demand.plan(room, now):
-                        rides = now >= self._rides_from and poll.lane.polled and not poll.lane.failures
-                        self._spawn(self._poll(demand, poll, self._reports.board(poll.lane.queue) if rides else None))
+                        self._spawn(self._poll(demand, poll, self._polls.riders(poll.lane, now)))
 
     def _distribute(self, pool: Pool, demand: Demand, children: list[Process], now: float) -> int:
         """Return how many more tasks the children have room for."""
@@ -232,66 +266,19 @@ class Supervisor:
         return sum(max(min(limit - p.held[pool], most - p.given), 0) for p in children)
 
     async def _poll(self, demand: Demand, poll: Poll, riders: Riders | None) -> None:
-        lane, options, transport = poll.lane, self._options, self._transport
-        # The first poll, and one after a failure, only has to show whether polling works.
-        wait = options.poll_wait if poll.long and lane.polled and not lane.failures else 0
-        request = {
-            "identity": self._identity,
-            "maxTasks": poll.count,
-            "wait": _wire.duration(wait),
-            "kinds": lane.kinds,
-            "onlyKinds": True,
-            "heartbeatSeconds": HEARTBEAT,
-            "workerVersion": options.version,
-            "stickyWorker": options.sticky_worker,
-            "queueMustExist": lane.polled,  # A poll must not bring back a queue that was deleted.
-        }
-        interrupt = self._interrupt
-        if riders:
-            wait, interrupt = min(wait, _RIDE_WAIT), Interrupt()  # A shutdown lets it end by itself.
-            request |= {"wait": _wire.duration(wait), "complete": Raw(riders.body)}
-        path, body = transport.path(lane.queue, "/tasks:poll"), _wire.encode(request)
-        try:
-            data = await _threads.call(lambda: transport.request("POST", path, body, wait=wait, interrupt=interrupt))
-            polled = transport.parse(data, _wire.decode_polled)
-        except ServerError as error:
-            demand.answered(poll, 0)
-            if riders:
-                self._reports.arrived(riders, None)
-            if riders and not retryable(error):  # The node may be an older one. A plain poll will tell.
-                self._rides_from = time.monotonic() + _RIDE_PAUSE
-                self._pump()
-            else:
-                self._poll_failed(poll, error)
-            return
-        if riders:
-            self._reports.arrived(riders, polled.completed)
-        if lane.failures and self._warned_at.pop(lane.queue, 0):
-            log.info("polling queue %s again", lane.queue)
-        lane.polled, lane.failures = True, 0
+        lane, suspects = poll.lane, self._suspects
+        polled = await self._polls.send(poll, self._subtasks.kinds(lane), riders)
         demand.answered(poll, len(polled.tasks))
         now, server_time, held = time.monotonic(), polled.server_time or datetime.now(UTC), self._keeper.held
         for task in polled.tasks:
             held[task.lease_token] = lease = Lease(task, lane, now, server_time)
             if self.stopping.is_set():
                 self._keeper.settle(lease, Outcome(0, "released"))
+            elif task.suspect or task.id in suspects.known:
+                suspects.add(lease)
             else:
                 lane.waiting.append(lease)
         self._pump()
-
-    def _poll_failed(self, poll: Poll, error: ServerError) -> None:
-        lane = poll.lane
-        if self.stopping.is_set():
-            return
-        # Only the first poll can show that the worker is set up wrongly. Whatever happens later may pass.
-        if not lane.polled and not retryable(error) and error.reason not in ("QUEUE_NOT_FOUND", "WORKER_CANCELLED"):
-            self._fail(f"cannot poll queue {lane.queue!r}: {error}")
-            return
-        lane.failures += 1
-        lane.paused_until = time.monotonic() + (error.retry_after or backoff(lane.failures))
-        if lane.failures > 2 and time.monotonic() > self._warned_at.get(lane.queue, -60) + 60:
-            self._warned_at[lane.queue] = time.monotonic()
-            log.warning("cannot poll queue %s, and will keep trying: %s", lane.queue, error)
 
     def _fail(self, problem: str) -> None:
         log.error("%s", problem)

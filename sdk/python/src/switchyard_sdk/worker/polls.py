@@ -1,0 +1,107 @@
+"""Sends the polls that `demand` has planned."""
+
+from __future__ import annotations
+
+import logging
+import math
+import os
+import socket
+import time
+from collections.abc import Callable
+
+from msgspec import Raw
+
+from .. import _reasons, _threads, _wire
+from .._http import Interrupt, Transport, backoff, retryable
+from ..errors import ServerError
+from .demand import Lane, Poll
+from .leases import HEARTBEAT
+from .options import WorkerOptions
+from .reports import Reports, Riders
+
+log = logging.getLogger("switchyard.worker")
+
+# Completions that ride on a poll are confirmed only when it ends.
+_RIDE_WAIT = 0.05
+_RIDE_PAUSE = 60
+# A poll that leaves out some kinds must not outlast its reason for long.
+_NARROW_WAIT = 0.2
+
+
+class Polls:
+    def __init__(
+        self,
+        transport: Transport,
+        reports: Reports,
+        options: WorkerOptions,
+        features: list[str],
+        fail: Callable[[str], None],
+    ) -> None:
+        self.interrupt = Interrupt()
+        self._transport, self._reports, self._options, self._fail = transport, reports, options, fail
+        self._identity = f"{socket.gethostname()[:100]}:{os.getpid()}"
+        self._isolates = "suspects" in features
+        self._warned_at: dict[str, float] = {}
+        self._rides_from = 0 if "complete_and_poll" in features else math.inf
+        """From when on polls take completions along."""
+
+    def riders(self, lane: Lane, now: float) -> Riders | None:
+        rides = now >= self._rides_from and lane.polled and not lane.failures
+        return self._reports.board(lane.queue) if rides else None
+
+    async def send(self, poll: Poll, kinds: list[str], riders: Riders | None) -> _wire.Polled:
+        lane, options, transport = poll.lane, self._options, self._transport
+        # The first poll, and one after a failure, only has to show whether polling works.
+        wait = options.poll_wait if poll.long and lane.polled and not lane.failures else 0
+        if kinds is not lane.kinds:
+            wait = min(wait, _NARROW_WAIT)
+        request = {
+            "identity": self._identity,
+            "maxTasks": poll.count,
+            "wait": _wire.duration(wait),
+            "kinds": kinds,
+            "onlyKinds": True,
+            "heartbeatSeconds": HEARTBEAT,
+            "workerVersion": options.version,
+            "stickyWorker": options.sticky_worker,
+            "queueMustExist": lane.polled,  # A poll must not bring back a queue that was deleted.
+        }
+        if self._isolates:
+            request["isolates"] = True
+        interrupt = self.interrupt
+        if riders:
+            wait, interrupt = min(wait, _RIDE_WAIT), Interrupt()  # A shutdown lets it end by itself.
+            request |= {"wait": _wire.duration(wait), "complete": Raw(riders.body)}
+        path, body = transport.path(lane.queue, "/tasks:poll"), _wire.encode(request)
+        try:
+            data = await _threads.call(lambda: transport.request("POST", path, body, wait=wait, interrupt=interrupt))
+            polled = transport.parse(data, _wire.decode_polled)
+        except ServerError as error:
+            if riders:
+                self._reports.arrived(riders, None)
+            if riders and not retryable(error):  # The node may be an older one. A plain poll will tell.
+                self._rides_from = time.monotonic() + _RIDE_PAUSE
+            else:
+                self._poll_failed(poll, error)
+            return _wire.Polled()
+        if riders:
+            self._reports.arrived(riders, polled.completed)
+        if lane.failures and self._warned_at.pop(lane.queue, 0):
+            log.info("polling queue %s again", lane.queue)
+        lane.polled, lane.failures = True, 0
+        return polled
+
+    def _poll_failed(self, poll: Poll, error: ServerError) -> None:
+        lane = poll.lane
+        if self.interrupt.fired:
+            return
+        # Only the first poll can show that the worker is set up wrongly. Whatever happens later may pass.
+        wrong = not lane.polled and not retryable(error) and error.reason != "QUEUE_NOT_FOUND"
+        if wrong or error.reason in _reasons.ENDS_WORKER:
+            self._fail(f"cannot poll queue {lane.queue!r}: {error}")
+            return
+        lane.failures += 1
+        lane.paused_until = time.monotonic() + (error.retry_after or backoff(lane.failures))
+        if lane.failures > 2 and time.monotonic() > self._warned_at.get(lane.queue, -60) + 60:
+            self._warned_at[lane.queue] = time.monotonic()
+            log.warning("cannot poll queue %s, and will keep trying: %s", lane.queue, error)

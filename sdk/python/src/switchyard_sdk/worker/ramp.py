@@ -1,0 +1,29 @@
+"""Decides how many suspects may run at once. It does no I/O and reads no clock."""
+
+from __future__ import annotations
+
+import math
+
+_DOUBLES = 0.5
+_FORGETS = 10
+
+
+class Ramp:
+    """One at first, one more for each that ends, and twice as many for each half second."""
+
+    def __init__(self) -> None:
+        self._running = self._allowed = 0
+        self._doubled = self._left = -math.inf
+
+    def enter(self, now: float) -> bool:
+        if not self._running and now - self._left > _FORGETS:
+            self._allowed, self._doubled = 1, now
+        if self._running >= self._allowed:
+            if now - self._doubled < _DOUBLES:
+                return False
+            self._allowed, self._doubled = 2 * self._allowed, now
+        self._running += 1
+        return True
+
+    def leave(self, now: float) -> None:
+        self._running, self._allowed, self._left = self._running - 1, self._allowed + 1, now

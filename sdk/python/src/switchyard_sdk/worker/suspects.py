@@ -1,0 +1,154 @@
+"""Keeps tasks apart that may have crashed a child or a whole worker; see "Crashes" in docs/protocol.md."""
+
+from __future__ import annotations
+
+import logging
+import math
+import time
+from collections import Counter
+from collections.abc import Callable
+
+from .. import _wire
+from ..task import Pool
+from . import leases
+from .children import Children
+from .execute import log_outcome
+from .keeper import Keeper
+from .leases import Lease
+from .messages import WAITING, Outcome
+from .process import Process
+from .ramp import Ramp
+from .reports import Spawn
+
+log = logging.getLogger("switchyard.worker")
+
+# For each pool. Those that wait for subtasks count only towards the second limit.
+_SOLO_CHILDREN, _MAX_SOLO_CHILDREN = 8, 24
+_MAX_KNOWN = 10_000
+# A task that may take the whole worker with it keeps the next such task waiting, but only for so long.
+_ALONE_SECONDS = 30
+
+
+class Suspects:
+    def __init__(self, children: Children, keeper: Keeper, spawn: Spawn, changed: Callable[[], None]) -> None:
+        self.known: dict[str, None] = {}
+        """The IDs of tasks that get a child of their own when they come back, the oldest first."""
+        self.waiting: Counter[Pool] = Counter()
+        """As of the last `admit`."""
+        self._children, self._keeper, self._spawn, self._changed = children, keeper, spawn, changed
+        self._line: list[Lease] = []
+        self._beginning: dict[Lease, Process | None] = {}
+        self._ramp = Ramp()
+        self._on_ramp: set[Lease] = set()
+        self._alone: tuple[Lease, float] | None = None
+
+    def add(self, lease: Lease) -> None:
+        task, t = lease.task, self._keeper.timing(lease)
+        if task.suspect:
+            log.warning("%s %s has lost its worker, and may have crashed it", task.kind, task.id)
+        # The server's timeout cannot be paused. A task that has spent much of it is given back, and gets a new one.
+        t.start_by = lease.received + t.timeout / 10 if task.timeout and not task.suspect else math.inf
+        lease.apart = True
+        self._line.append(lease)
+
+    def inherit(self, process: Process, how: str) -> None:
+        """Deal with the tasks of a child that has ended. A crash costs an attempt only if its cause is certain."""
+        running, keeper = set(process.running()), self._keeper
+        for lease in process.leases.values():
+            crashed = lease in running and not process.killed and not lease.stop
+            if lease.lane.pool != "process" and (crashed or (lease in running and lease.stop)):
+                self._remember(lease)
+            if not crashed:
+                keeper.settle(
+                    lease, Outcome(0, "released" if process.board.state[lease.slot] == WAITING else "stopped")
+                )
+            elif len(running) == 1 or keeper.kinds[lease.task.kind].at_most_once:
+                doubt = f"; any of its {len(running)} tasks may be the cause" if len(running) > 1 else ""
+                problem = f"the process of the handler {how}{doubt}"
+                outcome = Outcome(0, "failed", error=_wire.ErrorParts("WorkerCrashed", problem, process.fatal_stacks))
+                log_outcome(lease.lane.queue, lease.task, outcome)
+                keeper.settle(lease, outcome)
+            elif self._children.closing or process.board.saved[lease.slot]:  # Only a new lease has its checkpoint.
+                keeper.settle(lease, Outcome(0, "stopped"))
+            else:
+                log.warning("%s %s will run again alone, since its process %s", lease.task.kind, lease.task.id, how)
+                lease.process, lease.skip, lease.parked = None, False, False
+                self.add(lease)
+
+    def admit(self, now: float) -> None:
+        """Start those whose turn has come."""
+        if not (self._line or self._on_ramp or self.waiting):
+            return
+        for lease in [lease for lease in self._on_ramp if lease.reported]:
+            self._on_ramp.remove(lease)
+            self._ramp.leave(now)
+        full: set[Pool] = set()
+        self._line = [lease for lease in self._line if not lease.reported and not self._admit(lease, now, full)]
+        self.waiting = Counter(lease.lane.pool for lease in (*self._line, *self._beginning))
+
+    def _admit(self, lease: Lease, now: float, full: set[Pool]) -> bool:
+        task, pool, child = lease.task, lease.lane.pool, None
+        if task.alone or not task.suspect or task.id in self.known:
+            if pool in full or (task.alone and self._another_is_alone(now)):
+                return False
+            if not (child := self._solo_child(pool, now)):
+                full.add(pool)
+                return False
+        if lease.stop or now >= self._keeper.timing(lease).start_by:
+            return False  # The keeper gives it back.
+        if not child:
+            if not self._ramp.enter(now):
+                return False
+            self._on_ramp.add(lease)
+        if task.alone:
+            self._alone = lease, now + _ALONE_SECONDS
+        if task.suspect:
+            self._beginning[lease] = child
+            self._spawn(self._begin(lease, child))
+        else:
+            self._start(lease, child, lease.received if task.timeout else now)
+        return True
+
+    def _another_is_alone(self, now: float) -> bool:
+        if self._alone is None:
+            return False
+        lease, until = self._alone
+        return (
+            now < until
+            and not lease.parked
+            and not (lease.reported and lease.task.lease_token not in self._keeper.unanswered)
+        )
+
+    def _solo_child(self, pool: Pool, now: float) -> Process | None:
+        """Return an idle one. They are started one after the other, since quick tasks need only a few."""
+        solos = [p for p in self._children.all if p.solo and pool in p.pools and not p.exiting]
+        for child in solos:
+            if child.ready and not child.retiring and not child.leases and child not in self._beginning.values():
+                return child
+        has_room = sum(not p.parked[pool] for p in solos) < _SOLO_CHILDREN and len(solos) < _MAX_SOLO_CHILDREN
+        if has_room and all(p.ready for p in solos) and now >= self._children.paused_until:
+            self._children.start([pool], solo=True)
+        return None
+
+    async def _begin(self, lease: Lease, child: Process | None) -> None:
+        begun = await self._keeper.begin(lease)
+        del self._beginning[lease]
+        lease.task.suspect = False
+        if not begun or lease.stop or lease.reported or self._children.closing or (child and child.exiting):
+            self._keeper.settle(lease, Outcome(0, "released"))
+        else:
+            self._start(lease, child, time.monotonic())
+        self._changed()
+
+    def _start(self, lease: Lease, child: Process | None, since: float) -> None:
+        lease.apart = False
+        leases.start_anew(lease, self._keeper.timing(lease), since, time.monotonic())
+        if child:
+            child.give([lease])
+        else:
+            lease.lane.waiting.appendleft(lease)
+
+    def _remember(self, lease: Lease) -> None:
+        self.known[lease.task.id] = None
+        if len(self.known) > _MAX_KNOWN:
+            del self.known[next(iter(self.known))]
