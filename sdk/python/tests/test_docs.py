@@ -11,7 +11,9 @@ def python(*arguments, **more):
     return done.stdout
 
 
-@pytest.mark.parametrize("page", ["README.md", "docs/python-start.md", "docs/python.md", "docs/from-celery.md"])
+@pytest.mark.parametrize(
+    "page", ["README.md", "docs/python-start.md", "docs/python.md", "docs/python-failures.md", "docs/from-celery.md"]
+)
 def test_every_snippet_runs(yard, tmp_path, page):
     names = snippets.save(page, tmp_path)
     yard.start_worker("tasks:app", cwd=tmp_path)
