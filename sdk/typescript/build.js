@@ -1,11 +1,15 @@
-// Checks the types, and builds dist/esm and dist/cjs.
+// Checks the types, and builds dist/esm and dist/cjs. Arguments go to tsc: with --noCheck, it needs none of the peers.
 import { execFileSync } from "node:child_process";
 import { cpSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { build } from "esbuild";
 
 rmSync("dist", { recursive: true, force: true });
-execFileSync(process.execPath, [createRequire(import.meta.url).resolve("typescript/bin/tsc")], { stdio: "inherit" });
+execFileSync(
+  process.execPath,
+  [createRequire(import.meta.url).resolve("typescript/bin/tsc"), ...process.argv.slice(2)],
+  { stdio: "inherit" },
+);
 rmSync("dist/esm/worker/thread", { recursive: true });
 cpSync("dist/esm", "dist/cjs", { recursive: true });
 writeFileSync("dist/cjs/package.json", '{ "type": "commonjs", "sideEffects": false }\n');

@@ -7,7 +7,10 @@ import { tasks } from "./tasks.js";
 const { CONFORMANCE_TIMEOUT, CONFORMANCE_FETCH } = process.env;
 const client = new Client({ requestTimeout: 1000 * CONFORMANCE_TIMEOUT, fetch: CONFORMANCE_FETCH && fetch });
 
-const argumentsOf = ({ payload, timeout }) => [payload, { timeout: timeout && 1000 * timeout }];
+const argumentsOf = ({ payload, timeout, on_failure }) => [
+  payload,
+  { timeout: timeout && 1000 * timeout, onFailure: tasks[on_failure] },
+];
 const handleOf = (id) => client.handleOf({ queue: "default" }, id);
 
 function refused(error) {
@@ -41,6 +44,18 @@ const commands = {
     await handleOf(id).cancel();
     return {};
   },
+  purge: async ({ keep_dead_letters: keepDeadLetters }) => ({
+    count: await client.queues.purge("default", { keepDeadLetters }),
+  }),
+  pause: () => client.queues.pause("default"),
+  resume: () => client.queues.resume("default"),
+  redrive: async () => ({ count: await client.queues.redrive("default") }),
+  configure: ({ rate_limit: rateLimit, rate_burst: rateBurst }) =>
+    client.queues.update("default", { rateLimit, rateBurst }),
+  async counts() {
+    const { ready, delayed, retrying, dead } = (await client.queues.describe("default")).counts;
+    return { counts: { ready, delayed, retrying, dead } };
+  },
   async work({ slots, stop_timeout, kill_after }) {
     // The input must not keep the process alive, so that the suite notices if the stopped worker does.
     process.stdin.on("end", () => process.kill(process.pid, "SIGKILL")).unref();
@@ -52,5 +67,5 @@ const commands = {
 createInterface({ input: process.stdin }).on("line", async (line) => {
   const command = JSON.parse(line);
   if (command.op === "work") return commands.work(command);
-  console.log(JSON.stringify(await commands[command.op](command).catch(refused)));
+  console.log(JSON.stringify((await commands[command.op](command).catch(refused)) ?? {}));
 });

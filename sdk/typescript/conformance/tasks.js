@@ -12,7 +12,23 @@ const record = v.object({
   tags: v.array(v.string()),
 });
 
-const untyped = ["echo", "throw", "fail", "snooze", "checkpoint", "sleep", "wait", "block", "spin", "crash"];
+const untyped = [
+  "echo",
+  "throw",
+  "fail",
+  "snooze",
+  "checkpoint",
+  "sleep",
+  "wait",
+  "block",
+  "spin",
+  "crash",
+  "poison",
+  "mourn",
+  "hold",
+  "gather",
+  "nest",
+];
 
 export const tasks = {
   ...Object.fromEntries(untyped.map((kind) => [kind, defineTask({ kind })])),

@@ -1,7 +1,7 @@
 // The handlers, and the worker that runs them.
 import { existsSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
-import { NotRetryable, RetryAfter, Snooze } from "@switchyard/sdk";
+import { HoldFairnessKey, HoldQueue, NotRetryable, RetryAfter, Snooze } from "@switchyard/sdk";
 import { Worker } from "@switchyard/sdk/worker";
 import { tasks } from "./tasks.js";
 
@@ -43,6 +43,19 @@ const code = {
     announce(job);
     for (;;);
   },
+  poison({ how }) {
+    if (how === "exit") process.exit(3);
+    if (how === "kill") process.kill(process.pid, "SIGKILL");
+    return new Promise(() => {});
+  },
+  mourn(input, { failed: { id, kind, cause, error } }) {
+    return { input, id, kind, cause, type: error.type, message: error.message };
+  },
+  hold({ retry_after, key }) {
+    throw key ? new HoldFairnessKey(retry_after) : new HoldQueue(retry_after);
+  },
+  gather: (_, job) => job.parentResults(tasks.echo),
+  nest: async (input, job) => (await job.client.add(tasks.echo, input)).result(),
   crash(_, job) {
     if (job.attempt > 1) return;
     if (isolation) process.kill(process.pid, "SIGKILL");

@@ -37,7 +37,7 @@ export class Adds {
       if (this.starting || (this.shared && this.senders >= MAX_REQUESTS)) return;
       this.starting = true;
       this.senders++;
-      queueMicrotask(() => void this.drain());
+      void Promise.resolve().then(() => this.drain()); // Fake timers can replace queueMicrotask.
     });
   }
 

@@ -25,6 +25,19 @@ interface Waiter {
   leave?: () => void;
 }
 
+const listening = new WeakMap<AbortSignal, Set<() => void>>();
+
+const abortAll = ({ target }: Event): void => listening.get(target as AbortSignal)?.forEach((abort) => abort());
+
+/** Waits share one listener, since Node.js takes more than ten for a leak. */
+function listen(signal: AbortSignal, abort: () => void, on: boolean): void {
+  const all = listening.get(signal) ?? new Set();
+  listening.set(signal, all);
+  all[on ? "add" : "delete"](abort);
+  if (all.size) signal.addEventListener("abort", abortAll);
+  else signal.removeEventListener("abort", abortAll);
+}
+
 /** The waits for the tasks of one queue. They end when a task is done, or with `progress` has some. */
 export class Awaits {
   private readonly path: string;
@@ -53,11 +66,11 @@ export class Awaits {
         task,
         settle: (answer) => {
           waiter.settle = undefined;
-          for (const signal of signals) signal.removeEventListener("abort", abort);
+          for (const signal of signals) listen(signal, abort, false);
           resolve(answer);
         },
       };
-      for (const signal of signals) signal.addEventListener("abort", abort);
+      for (const signal of signals) listen(signal, abort, true);
       this.waiting.push(waiter);
       this.start();
     });
@@ -80,7 +93,7 @@ export class Awaits {
     if (this.starting || (this.shared && this.polls >= LONG_POLLS && this.waiting.length < MAX_ITEMS)) return;
     this.starting = true;
     this.polls++;
-    queueMicrotask(() => {
+    void Promise.resolve().then(() => {
       this.starting = false;
       void this.serve();
     });

@@ -16,6 +16,8 @@ export type AddMiddleware = Middleware<readonly Prepared[]>;
 
 export interface ClientOptions extends ConnectionOptions {
   middleware?: readonly AddMiddleware[];
+  /** Prevents what is otherwise only a warning, also in workers with this client. By default it is SWITCHYARD_STRICT. */
+  strict?: boolean;
 }
 
 type Handles<T extends readonly Prepared[]> = {
@@ -38,7 +40,7 @@ export class Client {
   #pinned = false;
 
   constructor(options: ClientOptions = {}) {
-    this.#options = r.render(options, { ...CONNECTION, middleware: r.list(r.callable) });
+    this.#options = r.render(options, { ...CONNECTION, strict: r.flag, middleware: r.list(r.callable) });
     this.#middleware = (this.#options.middleware as AddMiddleware[] | undefined) ?? [];
   }
 
@@ -56,6 +58,11 @@ export class Client {
     return override ?? (this.#connection ??= new Connection(settingsOf(this.#options), this.#options));
   }
 
+  /** @internal */
+  get strict(): boolean {
+    return (this.#options.strict as boolean | undefined) ?? this.connection.strict;
+  }
+
   /** Adds a task, which is on disk when the promise resolves. Concurrent adds share requests. */
   async add<I extends Schema, O extends Schema>(
     task: Task<I, O>,
@@ -64,17 +71,19 @@ export class Client {
     const one = defined(task).prepare(...args);
     const send = async (): Promise<TaskHandle<OutputOf<O>>> => {
       const { connection } = this;
-      const added = this.#added(connection, one, await connection.adds(one.queue, one.stickyWorker).add(one.encode()));
+      const token = connection.transport.token && (await connection.transport.credential());
+      const answer = await connection.adds(one.queue, one.stickyWorker, token).add(one.encode());
+      const added = this.#added(connection, one, answer);
       if (added instanceof ServerError) throw added;
       return added;
     };
-    await one.check();
+    await one.check(this.strict);
     return this.#middleware.length ? around(this.#middleware, [one], send) : send();
   }
 
   /** Adds tasks in their order. If one fails its schema, none is sent. If the server refuses some, see BatchError. */
   async addMany<const T extends readonly Prepared[]>(tasks: T): Promise<Handles<T>> {
-    return (await this.#addAll(await checked(tasks))) as Handles<T>;
+    return (await this.#addAll(await checked(tasks, this.strict))) as Handles<T>;
   }
 
   /**
@@ -82,7 +91,7 @@ export class Client {
    * Up to 1,000 members are the `parents` of the final task, which can read their results.
    */
   async addBatch<Result>(members: readonly Prepared[], final: Prepared<Result>): Promise<TaskHandle<Result>> {
-    const tasks = await checked([...r.list(prepared)(members), final]);
+    const tasks = await checked([...r.list(prepared)(members), final], this.strict);
     if (final.fields.unique) throw new InvalidInput("a final task cannot be unique: merged, it would not wait");
     const after = [...members, ...((final.fields.after as TaskRef[] | undefined) ?? [])];
     if (after.length <= MAX_ITEMS) {
@@ -91,6 +100,7 @@ export class Client {
         task === final ? { after: after.map((member) => refOf(added.get(member as Prepared), member)) } : undefined;
       return (await this.#addAll(tasks, more, members.length)).at(-1) as TaskHandle<Result>;
     }
+    final.headers["final-of-batch"] = "1"; // An older server does not tell the worker.
     const batch = { batch: refOf(undefined, final) };
     const more = (task: Prepared): r.Fields => (task === final ? { batchSize: members.length } : batch);
     return (await this.#addAll([final, ...members], more, 1))[0] as TaskHandle<Result>;
@@ -147,11 +157,11 @@ export class Client {
   }
 }
 
-async function checked(values: unknown): Promise<Prepared[]> {
+async function checked(values: unknown, strict: boolean): Promise<Prepared[]> {
   const tasks = r.list(prepared)(values);
   if (new Set(tasks).size < tasks.length)
     throw new InvalidInput("a prepared task is in the list twice; prepare another");
-  for (const [i, task] of tasks.entries()) await task.check(`the input of ${task.task.kind}, at index ${i}`);
+  for (const [i, task] of tasks.entries()) await task.check(strict, `the input of ${task.task.kind}, at index ${i}`);
   return tasks;
 }
 

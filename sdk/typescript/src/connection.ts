@@ -2,17 +2,17 @@
 import { Adds } from "./adds.js";
 import { Awaits } from "./awaits.js";
 import { builtin, canShare, fetchSender, isNode, nodeSender } from "./platform.js";
-import type { ConnectionOptions, Settings } from "./settings.js";
+import { type ConnectionOptions, type Settings, strictByDefault } from "./settings.js";
 import type { Prepared } from "./task.js";
 import type { TaskHandle } from "./handle.js";
 import { Transport } from "./transport.js";
 
 export class Connection {
   readonly transport: Transport;
+  /** For clients that do not say. */
+  strict = strictByDefault();
   /** A test server listens here. */
   added?: (task: Prepared, handle: TaskHandle) => void;
-  /** A test server returns an error here if the caller would wait for itself. */
-  deadlock?: () => Error | undefined;
   private readonly shared = canShare();
   private readonly adders = new Map<string, Adds>();
   private readonly awaiters = new Map<string, Awaits>();
@@ -22,18 +22,19 @@ export class Connection {
     this.transport = new Transport(settings, send, builtin, token);
   }
 
-  adds(queue: string, sticky: string): Adds {
+  /** Only callers with the same `token` share requests. */
+  adds(queue: string, sticky: string, token = ""): Adds {
     hooks.adding?.(queue);
     return cached(
       this.adders,
-      `${queue}/${sticky}`,
+      `${queue}/${sticky}/${token}`,
       (idle) => new Adds(this.transport, queue, sticky, this.shared, idle),
     );
   }
 
-  awaits(queue: string, progress: boolean): Awaits {
+  awaits(queue: string, progress: boolean, token = ""): Awaits {
     const create = (idle: () => void): Awaits => new Awaits(this.transport, queue, progress, this.shared, idle);
-    return cached(this.awaiters, `${queue}/${progress}`, create);
+    return cached(this.awaiters, `${queue}/${progress}/${token}`, create);
   }
 }
 
@@ -44,10 +45,22 @@ function cached<T>(values: Map<string, T>, name: string, create: (idle: () => vo
   return value;
 }
 
-/** A child process of a worker listens here, in whichever module format a client was loaded. */
-export const hooks = ((globalThis as Record<symbol, { adding?: (queue: string) => void } | undefined>)[
-  Symbol.for("switchyard.hooks")
-] ??= {});
+/** A running handler. */
+export interface Caller {
+  /** Runs around each of its waits for a task. A wait is `limited` if it has a timeout. */
+  waits<T>(
+    wait: () => Promise<T>,
+    task: { queue: string; limited: boolean; isDone: () => Promise<unknown> },
+  ): Promise<T>;
+}
+
+interface Hooks {
+  adding?: (queue: string) => void;
+  callers?: { getStore(): Caller | undefined };
+}
+
+/** A worker listens here, in whichever module format a client was loaded. */
+export const hooks = ((globalThis as Record<symbol, Hooks | undefined>)[Symbol.for("switchyard.hooks")] ??= {});
 
 const OVERRIDES = Symbol.for("switchyard.testServers");
 

@@ -1,10 +1,11 @@
 import type { Awaited } from "./awaits.js";
 import type { Client } from "./client.js";
+import { hooks } from "./connection.js";
 import { messageOf, ResultUnavailable, ServerError, TaskFailed, WaitTimeout } from "./errors.js";
 import { infoOf, type Progress, progressOf, type TaskInfo } from "./info.js";
 import type { TaskRef } from "./options.js";
 import * as r from "./rules.js";
-import { read, type Schema, UNCHECKED } from "./schema.js";
+import { checksNothing, read, type Schema, UNCHECKED } from "./schema.js";
 import { newId } from "./task.js";
 import * as wire from "./wire.js";
 
@@ -32,6 +33,8 @@ export class TaskHandle<Result = unknown> implements TaskRef {
   // These stay out of logs and of JSON.
   readonly #client: Client;
   readonly #output: Schema;
+  /** What to say of a completed task once the server has forgotten it. */
+  #completed: wire.Task | undefined;
 
   /** @internal */
   constructor(client: Client, task: TaskRef, output: Schema = UNCHECKED, added: wire.Item = {}) {
@@ -48,14 +51,24 @@ export class TaskHandle<Result = unknown> implements TaskRef {
   /** Waits for the result, through retries and restarts. It rejects with TaskFailed if the task will not complete. */
   async result(options: WaitOptions = {}): Promise<Result> {
     const wait = this.#waits(options, false);
-    const { task } = await wait.next().finally(wait.end);
+    const { task } = await wait
+      .next()
+      .finally(wait.end)
+      .catch((error: unknown) => {
+        if (!this.#completed || (error as Partial<ServerError> | null)?.reason !== "TASK_NOT_FOUND") throw error;
+        return { task: this.#completed };
+      });
     const info = infoOf(task as wire.Task);
     if (info.state !== "completed") throw new TaskFailed(info);
     const { result, resultState } = info.raw;
+    this.#completed = {
+      state: info.raw.state,
+      resultState: result ? "RESULT_STATE_EXPIRED" : resultState,
+    } as wire.Task;
     const problem = `task ${this.id} is completed, but its result`;
     if (resultState === "RESULT_STATE_EXPIRED") throw new ResultUnavailable(`${problem} has expired; raise keepResult`);
     if (resultState === "RESULT_STATE_WITHHELD") throw new ResultUnavailable(`${problem} needs the right "payloads"`);
-    if (this.#output === UNCHECKED) return (info.result ?? null) as Result;
+    if (checksNothing(this.#output)) return (info.result ?? null) as Result;
     try {
       return (await read(this.#output, wire.parse(result, null), "the schema refuses it")) as Result;
     } catch (cause) {
@@ -134,15 +147,18 @@ export class TaskHandle<Result = unknown> implements TaskRef {
     const { connection } = this.#client;
     const next = async (progressAfter?: string): Promise<wire.Item> => {
       const task: Awaited = { id: this.id, key: this.key, progressAfter };
-      const deadlock = connection.deadlock?.();
-      if (deadlock && !(await connection.awaits(this.queue, progress).look(task)).done) throw deadlock;
+      const { queue } = this;
+      const token = connection.transport.token && (await connection.transport.credential());
+      const wait = (): Promise<wire.Item> => connection.awaits(queue, progress, token).wait(task, signals);
+      const look = (): Promise<wire.Item> => connection.awaits(queue, progress).look(task);
+      const isDone = async (): Promise<unknown> => (await look()).done;
       try {
-        return await connection.awaits(this.queue, progress).wait(task, signals);
+        return await (hooks.callers?.getStore()?.waits(wait, { queue, limited: !!late, isDone }) ?? wait());
       } catch (error) {
         if (!late?.signal.aborted || error !== late.signal.reason) throw error;
       }
       // One more look tells why, and finds a result that was there all along.
-      const item = await connection.awaits(this.queue, progress).look(task);
+      const item = await look();
       if (item.done) return item;
       const { state, error } = infoOf(item.task as wire.Task);
       const advice = connection.added

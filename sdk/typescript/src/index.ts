@@ -14,7 +14,7 @@ export {
 } from "./errors.js";
 export type { TaskHandle, WaitOptions } from "./handle.js";
 export type { Failure, Progress, TaskInfo, TaskState } from "./info.js";
-export type { Job } from "./job.js";
+export type { FailedTask, Job } from "./job.js";
 export type { AddOptions, Retry, TaskDefaults, TaskRef, Unique } from "./options.js";
 export type { QueueInfo, Queues, QueueSettings, TaskFilter } from "./queues.js";
 export type { Duration } from "./rules.js";
@@ -28,4 +28,14 @@ export {
   type Task,
   type TaskDefinition,
 } from "./task.js";
-export { type AbortCode, type FailureOptions, NotRetryable, RetryAfter, Snooze, TaskAborted } from "./verdicts.js";
+export {
+  type AbortCode,
+  type Delay,
+  type FailureOptions,
+  HoldFairnessKey,
+  HoldQueue,
+  NotRetryable,
+  RetryAfter,
+  Snooze,
+  TaskAborted,
+} from "./verdicts.js";

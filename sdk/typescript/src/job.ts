@@ -1,7 +1,19 @@
 import type { Client } from "./client.js";
 import type { TaskHandle } from "./handle.js";
+import type { Failure } from "./info.js";
+import type { TaskRef } from "./options.js";
 import type { OutputOf, Schema } from "./schema.js";
 import type { Task } from "./task.js";
+
+/** The task that a failure handler was added for. */
+export interface FailedTask extends TaskRef {
+  readonly kind: string;
+  readonly attempts: number;
+  readonly cause: "failed" | "dependency_failed" | "expired";
+  readonly error: Failure;
+  /** The parent or member that has failed, if it is known. */
+  readonly dependency?: TaskRef;
+}
 
 /** One attempt of a task, as its handler sees it. */
 export interface Job {
@@ -17,6 +29,8 @@ export interface Job {
   readonly addedAt: Date;
   /** The error of the previous attempt. */
   readonly lastError: string;
+  /** It is set if this task was added as the `onFailure` of another. */
+  readonly failed?: FailedTask | undefined;
   /** The worker's client, for adding more tasks. */
   readonly client: Client;
 

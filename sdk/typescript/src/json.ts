@@ -35,6 +35,7 @@ function loss(value: unknown, path: PropertyKey[], parents: object[]): string | 
   let problem: string | undefined;
   if (type === "Date" && isNaN(Number(value))) problem = "the Date is invalid";
   else if (typeof fields.toJSON === "function") problem = loss((fields.toJSON as () => unknown)(), path, parents);
+  else if (["String", "Number", "Boolean"].includes(type)) problem = loss(value.valueOf(), path, parents);
   else if (type !== "Object" && type !== "Array") problem = `JSON has no ${type}`;
   else {
     for (const key of Array.isArray(value) ? value.keys() : Object.keys(value)) {

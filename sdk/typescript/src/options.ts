@@ -1,6 +1,7 @@
 // The options of a task. One that is left out has the setting of the queue.
 import * as r from "./rules.js";
 import type { Duration } from "./rules.js";
+import type { Task } from "./task.js";
 
 /** Before attempt n+1, a task waits for `initial * multiplier ** (n - 1)`, at most `max`, less a random `jitter`. */
 export interface Retry {
@@ -56,6 +57,8 @@ export interface TaskDefaults {
   keepResult?: Duration;
   /** Keeps the whole task after its completion, so that it can be searched and run again. */
   keepCompleted?: Duration;
+  /** A task that is added, exactly once, when this one dies or expires. It gets the same input, and `job.failed`. */
+  onFailure?: Task;
 }
 
 export interface AddOptions extends TaskDefaults {
@@ -104,6 +107,16 @@ const ref: r.Rule<TaskRef> = (value) => {
   return { queue: r.queueName(queue), id: r.uuid(id), key: r.text(key ?? "") };
 };
 
+const onFailure: r.Rule = (value) => {
+  const { kind, defaults } = value as Partial<Task>;
+  r.expect(!!defaults, "what defineTask() returns", value);
+  const same: r.Rule = (checked) => checked;
+  return {
+    kind,
+    ...r.render(defaults, { queue: same, maxAttempts: same, retry: same, timeout: same, leaseTime: same }),
+  };
+};
+
 export const DEFAULTS: r.Rules<TaskDefaults> = {
   queue: r.queueName,
   timeToLive: r.positiveDuration,
@@ -119,6 +132,7 @@ export const DEFAULTS: r.Rules<TaskDefaults> = {
   headers,
   keepResult: r.positiveDuration,
   keepCompleted: r.duration,
+  onFailure,
 };
 
 export const ADD: r.Rules<AddOptions> = {

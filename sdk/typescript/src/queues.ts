@@ -4,6 +4,7 @@ import { infoOf, STATES, type TaskInfo, type TaskState } from "./info.js";
 import { attempts, retry, type Retry } from "./options.js";
 import * as r from "./rules.js";
 import type { Duration } from "./rules.js";
+import { advise, warn } from "./warnings.js";
 import type * as wire from "./wire.js";
 
 interface Values {
@@ -18,7 +19,11 @@ interface Values {
   partitions: number;
   /** Tasks per second, over all workers. */
   rateLimit: number;
-  /** The same for each fairness key. */
+  /** How many tasks `rateLimit` lets through at once; by default those of one second. */
+  rateBurst: number;
+  /** Tasks per second for each `fairnessKey`. */
+  fairnessRateLimit: number;
+  /** @deprecated Use `fairnessRateLimit`, which is the same: it does not follow `key`. */
   keyRateLimit: number;
   /** Running tasks, over all workers. */
   concurrency: number;
@@ -45,7 +50,6 @@ export type QueueSettings = { [Name in keyof Values]?: Values[Name] | null };
 export interface QueueInfo {
   readonly name: string;
   readonly paused: boolean;
-  /** `delayed` includes `retrying`. */
   readonly counts: Readonly<Record<(typeof COUNTS)[number], number>>;
   /** All that the HTTP API returns, such as `settings`, `stats` and `pollers`. */
   readonly raw: Record<string, unknown>;
@@ -77,6 +81,8 @@ const SETTINGS: r.Rules<Values> = {
   keepCompletedBytes: count,
   partitions: count,
   rateLimit: r.number,
+  rateBurst: count,
+  fairnessRateLimit: r.number,
   keyRateLimit: r.number,
   concurrency: count,
   keyConcurrency: count,
@@ -109,6 +115,14 @@ interface Entry extends r.Fields {
   counts?: Record<string, string>;
 }
 
+function configOf(settings: QueueSettings): r.Fields {
+  const fields = r.render(settings, SETTINGS);
+  if (fields.keyRateLimit) warn("keyRateLimit follows fairnessKey, not key; use fairnessRateLimit");
+  for (const [name, value] of Object.entries(settings)) if (value === null) fields[name] = null;
+  const { fairnessRateLimit: keyRateLimit, ...config } = fields;
+  return keyRateLimit === undefined ? config : { ...config, keyRateLimit };
+}
+
 function queueOf(raw: Entry): QueueInfo {
   const counts = Object.fromEntries(COUNTS.map((name) => [name, Number(raw.counts?.[name] ?? 0)]));
   return Object.defineProperty({ name: raw.queue.name, paused: raw.queue.paused, counts }, "raw", {
@@ -129,7 +143,7 @@ export class Queues {
   async create(queue: string, settings: QueueSettings = {}): Promise<void> {
     const { transport } = this.#client.connection;
     try {
-      await transport.request("POST", `${transport.root}/queues`, { queue, config: r.render(settings, SETTINGS) });
+      await transport.request("POST", `${transport.root}/queues`, { queue, config: configOf(settings) });
     } catch (error) {
       if (!(error instanceof ServerError) || error.reason !== "QUEUE_ALREADY_EXISTS") throw error;
       await this.update(queue, settings);
@@ -138,8 +152,7 @@ export class Queues {
 
   /** Changes these settings, and leaves the others. */
   async update(queue: string, settings: QueueSettings): Promise<void> {
-    const config = r.render(settings, SETTINGS);
-    for (const [name, value] of Object.entries(settings)) if (value === null) config[name] = null;
+    const config = configOf(settings);
     if (Object.keys(config).length) await this.#call("PATCH", queue, "", { config });
   }
 
@@ -165,9 +178,22 @@ export class Queues {
     await this.#call("POST", queue, ":resume", {});
   }
 
-  /** Removes the tasks that wait, and returns their number. */
-  async purge(queue: string, options: { includeDead?: boolean } = {}): Promise<number> {
-    const body = r.render(options, { includeDead: r.flag });
+  /**
+   * Removes the tasks that wait, and returns their number.
+   * In strict mode, the dead letters of a dead-letter queue stay by default, unless you set `includeDead`.
+   */
+  async purge(queue: string, options: { includeDead?: boolean; keepDeadLetters?: boolean } = {}): Promise<number> {
+    const { keepDeadLetters, ...body } = r.render(options, { includeDead: r.flag, keepDeadLetters: r.flag });
+    const undecided = keepDeadLetters === undefined && !body.includeDead;
+    if (undecided ? this.#client.strict : keepDeadLetters) {
+      await this.#client.connection.transport.serverInfo(undefined, ["keep_dead_letters"]);
+      body.keepDeadLetters = true;
+    } else if (undecided) {
+      const dead = await this.tasks(queue, { states: ["dead"] })
+        .next()
+        .catch(() => undefined); // It is only for a warning.
+      if (dead?.value && dead.value.state !== "dead") advise(`purge removes the dead letters in ${queue}`);
+    }
     return Number((await this.#call<{ purged: string }>("POST", queue, ":purge", body)).purged);
   }
 
@@ -183,7 +209,17 @@ export class Queues {
       for (const value of [values].flat()) query.append(`filter.${name}`, value as string);
     }
     for await (const task of transport.pages<wire.Task>(transport.path(queue, "/tasks"), "tasks", query)) {
-      yield infoOf(task);
+      const info = infoOf(task);
+      // Lists have no results.
+      yield info.state !== "completed"
+        ? info
+        : await this.#client
+            .handleOf({ queue }, task.id, { key: task.key })
+            .info()
+            .catch((error: ServerError) => {
+              if (error.reason !== "TASK_NOT_FOUND") throw error;
+              return info;
+            });
     }
   }
 

@@ -29,6 +29,13 @@ export function milliseconds(value: unknown): number {
   return [...value.matchAll(SPAN)].reduce((sum, [, n, unit = ""]) => sum + Number(n) * (UNITS[unit] ?? 0), 0);
 }
 
+/** Reads the HTTP header Retry-After, which has seconds or a date. For anything else it returns NaN. */
+export function retryAfter(header: string, now: number): number {
+  if (/^\s*\d+(\.\d+)?\s*$/.test(header)) return Number(header) * 1000;
+  // The oldest form of the date does not name its zone.
+  return /\d:\d\d:\d/.test(header) ? Math.max(Date.parse(header.replace(/ \d{4}$/, "$& GMT")) - now, 0) : NaN;
+}
+
 export const seconds = (ms: number): string => `${(ms / 1000).toFixed(6)}s`;
 
 export const span: Rule<number> = (value) => {

@@ -79,7 +79,7 @@ export class Schedules {
   async put(schedule: Schedule, options: { owner?: string } = {}): Promise<void> {
     r.expect(!!(schedule as Partial<Schedule> | null)?.times, "what task.schedule() returns", schedule);
     const { queue, name, task, times } = schedule;
-    await task.check(`the input of schedule ${name}`);
+    await task.check(this.#client.strict, `the input of schedule ${name}`);
     const spec = { ...times, task: JSON.parse(task.encode({ id: undefined })) as unknown };
     const body = { spec, ...r.render(options, { owner: r.queueName }) };
     const put = await this.#call<{ schedule?: { warnings?: string[] } }>("POST", queue, name, ":put", body);

@@ -27,6 +27,14 @@ export const UNCHECKED: Schema = {
   "~standard": { version: 1, vendor: "switchyard", validate: (value) => ({ value }) },
 };
 
+/** It differs from having no schema in that its type says what becomes of a Date. */
+const ONLY_TYPED: Schema = { ...UNCHECKED };
+
+export const checksNothing = (schema: Schema): boolean => schema["~standard"].vendor === "switchyard";
+
+/** A Date in JSON. */
+export const DATE = /\d\dT\d\d:\d\d:\d\d(\.\d+)?(Z|[+-]\d\d:\d\d)/;
+
 /** What is read when T was written: a Date has become a string. */
 export type Travelled<T> = T extends { toJSON(): infer Json }
   ? Json
@@ -38,13 +46,13 @@ export type Travelled<T> = T extends { toJSON(): infer Json }
 
 /** A schema that only gives a type. Values must still be JSON. */
 export function unchecked<T>(): Schema<T, Travelled<T>> {
-  return UNCHECKED as Schema<T, Travelled<T>>;
+  return ONLY_TYPED as Schema<T, Travelled<T>>;
 }
 
 const pathOf = (issue: SchemaIssue): Path =>
   Array.from(issue.path ?? [], (step) => (typeof step === "object" ? step.key : step));
 
-const at = (value: unknown, path: Path): unknown =>
+export const at = (value: unknown, path: Path): unknown =>
   path.reduce((part, key) => (part != null && Object.hasOwn(part, key) ? (part as never)[key] : undefined), value);
 
 interface Zod {
@@ -77,38 +85,47 @@ async function validate(schema: Schema, value: unknown, maybeNothing = true): Pr
   }
 }
 
-/** Checks `json` as its reader will, which is stricter than checking the `original`. */
-export async function check(schema: Schema, json: string, original: unknown, subject: string): Promise<void> {
-  if (schema === UNCHECKED) return;
-  const { issues } = await validate(schema, JSON.parse(json), original === undefined);
-  if (!issues) return;
-  throw new InvalidInput(
-    subject,
-    Array.from(issues, (issue) => {
-      const path = pathOf(issue);
-      const hint =
-        at(original, path) instanceof Date ? " (a Date travels as a string, so the schema must take one)" : "";
-      return { path: pathText(path), message: issue.message + hint };
-    }),
+/** Replaces a part of `root.value`. */
+export function put(root: { value: unknown }, path: Path, part: unknown): void {
+  const steps = ["value", ...path];
+  Reflect.set(at(root, steps.slice(0, -1)) as object, steps.at(-1) as PropertyKey, part);
+}
+
+/** Returns a copy with Dates for the texts that stand for one, or undefined if there are none. */
+function withDates(part: unknown): unknown {
+  const json = JSON.stringify(part) ?? "";
+  if (!DATE.test(json)) return undefined;
+  return JSON.parse(json, (_, text: unknown) =>
+    typeof text === "string" && DATE.test(text) && !isNaN(Date.parse(text)) ? new Date(text) : text,
   );
 }
 
-/** Returns the schema's output for a stored value, which it may change. */
-export async function read(schema: Schema, value: unknown, subject: string): Promise<unknown> {
-  if (schema === UNCHECKED) return value;
-  const first = await validate(schema, value);
+/**
+ * Returns the schema's output for parsed JSON, which it may change. Where the schema refuses a part, it is offered what
+ * that may stand for: a Date, or the empty list that Go writes as null. A sender passes what it has `sent`.
+ */
+export async function read(
+  schema: Schema,
+  value: unknown,
+  subject: string,
+  sent?: { value: unknown },
+): Promise<unknown> {
+  if (checksNothing(schema)) return value;
+  const maybeNothing = sent?.value === undefined;
+  const first = await validate(schema, value, maybeNothing);
   if (!first.issues) return first.value;
 
-  // Go writes an empty list as null.
   let issues = Array.from(first.issues, (issue) => ({ path: pathOf(issue), message: issue.message }));
-  const nulls = issues.filter(({ path }) => at(value, path) === null);
-  if (nulls.length) {
-    const root = { value };
-    for (const { path } of nulls) {
-      const [key = "", ...parents] = ["value", ...path].reverse();
-      Reflect.set(at(root, parents.reverse()) as object, key, []);
-    }
-    const second = await validate(schema, root.value);
+  const root = { value };
+  let mended = false;
+  for (const { path } of issues) {
+    const part = at(root.value, path);
+    const meant = part === null && !sent ? [] : withDates(part);
+    if (meant) put(root, path, meant);
+    mended ||= !!meant;
+  }
+  if (mended) {
+    const second = await validate(schema, root.value, maybeNothing);
     if (!second.issues) return second.value;
     const left = new Set(Array.from(second.issues, (issue) => pathText(pathOf(issue))));
     const same = issues.filter(({ path }) => left.has(pathText(path)));

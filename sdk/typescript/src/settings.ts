@@ -10,7 +10,7 @@ export interface ConnectionOptions {
   apiKey?: string;
   /** A file with a key or token. It is read again every second, so it can be rotated. */
   apiKeyFile?: string;
-  /** Returns a token for each request, so it should cache. A worker calls it every second. */
+  /** Returns a token for each call and request, in the caller's context, so it should cache. A worker calls it every second. */
   token?: () => string | Promise<string>;
   /** For TLS on Node.js, each as PEM or as the path of a file. */
   ca?: string;
@@ -100,3 +100,5 @@ function urlOf(address: string, tls: boolean): string {
   if (tls && url.protocol === "http:") throw new InvalidInput(`certificates are set, so use https:// for ${url.host}`);
   return url.origin + url.pathname.replace(/\/$/, "");
 }
+
+export const strictByDefault = (): boolean => /^(1|true)$/i.test(environment("SWITCHYARD_STRICT") ?? "");

@@ -5,7 +5,8 @@ import { stringify } from "./json.js";
 import { ADD, type AddOptions, DEFAULTS, headers, type TaskDefaults, type TaskRef } from "./options.js";
 import * as r from "./rules.js";
 import { declare, type Schedule, type ScheduleOptions } from "./schedules.js";
-import { check, type InputOf, type OutputOf, type Schema, UNCHECKED } from "./schema.js";
+import { check } from "./losses.js";
+import { type InputOf, type OutputOf, type Schema, UNCHECKED } from "./schema.js";
 
 export interface TaskDefinition<I extends Schema, O extends Schema> extends TaskDefaults {
   /** The name that selects the handler. Stored tasks have it, so do not change it. */
@@ -120,7 +121,7 @@ export class Prepared<Result = unknown> implements TaskRef {
   /** Middleware can change them. */
   readonly headers: Record<string, string>;
   /** @internal */
-  readonly payload: string;
+  payload: string;
   /** @internal */
   readonly stickyWorker: string;
   /** @internal The other fields of the server's TaskSpec. */
@@ -144,8 +145,8 @@ export class Prepared<Result = unknown> implements TaskRef {
   }
 
   /** @internal */
-  check(subject = `the input of ${this.task.kind}`): Promise<void> {
-    return check(this.task.input, this.payload, this.input, subject);
+  async check(strict: boolean, subject = `the input of ${this.task.kind}`): Promise<void> {
+    this.payload = await check(this.task.input, this.payload, this.input, subject, strict);
   }
 
   /** @internal Returns the TaskSpec. */

@@ -1,25 +1,18 @@
 // Requests to the server: failover and retries.
 import { messageOf, ServerError, ServerTooOld, SwitchyardError, Unavailable } from "./errors.js";
 import { type Load, readFile, type Response, type Send } from "./platform.js";
+import { INTERRUPTED, OTHER_ADDRESS, REFUSED } from "./reasons.js";
 import { Routes } from "./routes.js";
-import { MAX_TIMER, queueName } from "./rules.js";
+import { MAX_TIMER, queueName, retryAfter as readRetryAfter } from "./rules.js";
 import type { Settings } from "./settings.js";
 import * as wire from "./wire.js";
 
-const ANOTHER_ADDRESS = ["UNAVAILABLE", "SHUTTING_DOWN", "NOT_READY", "NO_MAJORITY"];
-const RETRYABLE = [
-  ...ANOTHER_ADDRESS,
-  "DEADLINE_EXCEEDED",
-  "OUTCOME_UNKNOWN",
-  "OVERLOADED",
-  "PARTITION_FAILED",
-  "PARTITION_MOVED",
-  "REQUEST_CANCELLED",
-  "STALE_PARTITION_COUNTS",
-  "WRITES_BLOCKED",
-];
+const ANOTHER_ADDRESS = ["UNAVAILABLE", ...OTHER_ADDRESS];
+const RETRYABLE = ["UNAVAILABLE", ...REFUSED, ...INTERRUPTED];
 /** A server without these features rejects the fields and paths that belong to them. */
 const FEATURES = ["results", "progress", "watch_leases", "timeouts", "error_parts", "only_kinds", "schedule_owners"];
+/** Only requests with these fields need these. */
+const FIELD_FEATURES = Object.entries({ onFailure: "failure_handlers", rateBurst: "rate_burst" });
 const MAYBE_TOO_OLD = ["INVALID_REQUEST", "UNKNOWN_METHOD", "FEATURE_NOT_ENABLED"];
 /** One item can make the server refuse the whole request for these reasons. */
 const MAYBE_ONE_ITEM = [
@@ -110,7 +103,10 @@ export class Transport {
           this.keyFile.readAt = -Infinity;
           if ((await this.credential()) !== key) continue; // It has just been rotated.
         }
-        if (MAYBE_TOO_OLD.includes(error.reason) && path !== "/v1/server") await this.serverInfo(deadline);
+        if (MAYBE_TOO_OLD.includes(error.reason) && path !== "/v1/server") {
+          const needed = FIELD_FEATURES.flatMap(([field, feature]) => (text?.includes(`"${field}":`) ? feature : []));
+          await this.serverInfo(deadline, needed);
+        }
         if (ANOTHER_ADDRESS.includes(error.reason)) this.routes.leave(at, now());
         // There is always a second try, at once: the first may have met a connection that the server had closed,
         // or have run out of time while the event loop was blocked.
@@ -152,14 +148,14 @@ export class Transport {
   }
 
   /** Describes the server, or throws ServerTooOld. */
-  async serverInfo(deadline?: number): Promise<wire.ServerInfo> {
+  async serverInfo(deadline?: number, needed: string[] = []): Promise<wire.ServerInfo> {
     const info = await this.request<Partial<wire.ServerInfo>>("GET", "/v1/server", undefined, { deadline }).catch(
       (error: unknown): Partial<wire.ServerInfo> => {
         if (error instanceof ServerError && error.reason === "UNKNOWN_METHOD") return {};
         throw error;
       },
     );
-    const missing = FEATURES.filter((name) => !info.features?.includes(name));
+    const missing = [...FEATURES, ...needed].filter((name) => !info.features?.includes(name));
     if (!missing.length) return info as wire.ServerInfo;
     const problem = `the server at ${this.settings.urls.join()} lacks features that this SDK needs (${missing.join(", ")})`;
     throw missing.every((name) => info.pendingFeatures?.includes(name))
@@ -248,7 +244,7 @@ const unavailable = (problem: string, retryAfter?: number): Unavailable =>
 
 function refusal(url: string, response: Response, answer: { reason?: unknown; message?: string } | null): ServerError {
   const { status, text } = response;
-  const retryAfter = Number(response.retryAfter) * 1000;
+  const retryAfter = readRetryAfter(response.retryAfter ?? "", Date.now());
   if (typeof answer?.reason === "string") return new ServerError(answer.reason, answer.message ?? "", retryAfter);
   const problem = `${url} answers with status ${status}, not like Switchyard: ${JSON.stringify(text.slice(0, 200))}`;
   // Proxies say this while they have no node.

@@ -1,6 +1,14 @@
 // What handlers throw to decide what becomes of their task, and what tells them to stop.
 import { brand } from "./errors.js";
-import { type Duration, milliseconds } from "./rules.js";
+import { type Duration, milliseconds, retryAfter } from "./rules.js";
+
+/** A duration, or the text of the HTTP header Retry-After: seconds or a date. A number is always milliseconds. */
+export type Delay = Duration | (string & {});
+
+function delayOf(delay: Delay): number {
+  const header = typeof delay === "string" ? retryAfter(delay, Date.now()) : NaN;
+  return Math.max(milliseconds(isNaN(header) ? delay : header), 0);
+}
 
 export interface FailureOptions extends ErrorOptions {
   /** What callers and error groups see as the type. By default it is the name of the cause, or of this class. */
@@ -35,9 +43,9 @@ export class RetryAfter extends Error {
   readonly type?: string;
   readonly details?: unknown;
 
-  constructor(delay: Duration, message?: string, options: FailureOptions = {}) {
+  constructor(delay: Delay, message?: string, options: FailureOptions = {}) {
     super(message, options);
-    this.delay = Math.max(milliseconds(delay), 0);
+    this.delay = delayOf(delay);
     this.type = options.type;
     this.details = options.details;
   }
@@ -51,9 +59,23 @@ export class Snooze extends Error {
 
   readonly delay: number;
 
-  constructor(delay: Duration) {
+  constructor(delay: Delay) {
     super("the task runs again later");
-    this.delay = Math.max(milliseconds(delay), 0);
+    this.delay = delayOf(delay);
+  }
+}
+
+/** Snoozes the task, and holds back its whole queue for that time, on all workers. */
+export class HoldQueue extends Snooze {
+  static {
+    brand(this, "HoldQueue");
+  }
+}
+
+/** Snoozes the task, and holds back those with the same fairness key for that time, on all workers. */
+export class HoldFairnessKey extends Snooze {
+  static {
+    brand(this, "HoldFairnessKey");
   }
 }
 

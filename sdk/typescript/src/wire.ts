@@ -53,7 +53,7 @@ export interface Task extends Common {
   completedAt?: string;
   errorHeadline?: string;
   errorParts?: ErrorParts;
-  death?: { error: string };
+  death?: { error: string; attempts?: number };
   progress?: Progress;
   result?: Value;
   resultState?: string;
@@ -66,6 +66,10 @@ export interface Leased extends Common {
   timeout?: string;
   checkpoint?: Value;
   after?: Ref[];
+  afterIncomplete?: boolean;
+  fairnessKey?: string;
+  suspect?: boolean;
+  alone?: boolean;
 }
 
 export interface Polled {

@@ -1,3 +1,4 @@
+import { AsyncLocalStorage } from "node:async_hooks";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -84,6 +85,22 @@ describe("keys and tokens", () => {
     const client = new Client({ address: yard.address, token: () => key });
     work(client, { handlers: [echo] });
     await expect((await client.add(task, 7)).result()).rejects.toThrow(ResultUnavailable);
+  });
+
+  test("concurrent adds go out with the token of their own caller", async ({ yard }) => {
+    const tenant = new AsyncLocalStorage<string>();
+    const sent: string[] = [];
+    const client = new Client({
+      address: yard.address,
+      token: () => tenant.getStore()!,
+      fetch(url, { headers, ...request } = {}) {
+        const inputs = JSON.parse(request.body as string).tasks.map(({ json }: { json: string }) => json);
+        sent.push(`${new Headers(headers).get("authorization")}: ${inputs}`);
+        return fetch(url, { ...request, headers: { "content-type": "application/json" } });
+      },
+    });
+    await Promise.allSettled([..."aba"].map((name) => tenant.run(name, () => client.add(task, name))));
+    expect(sent).toEqual(["Bearer a: a,a", "Bearer b: b"]);
   });
 
   test("a token function that fails is the cause of the error", async ({ yard }) => {

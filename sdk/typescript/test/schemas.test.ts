@@ -97,12 +97,7 @@ test("a Date travels as a string, which the schema can turn back", async ({ yard
 });
 
 test.for<[string, Schema, unknown, string]>([
-  [
-    "a Date where the schema takes no string",
-    z.object({ at: z.date() }),
-    { at: new Date() },
-    "a Date travels as a string",
-  ],
+  ["a Date where the schema takes a number", z.object({ at: z.number() }), { at: new Date() }, "at: "],
   ["a URL that is none", z.string().transform((text) => new URL(text)), "x", "Invalid URL"],
   ["a transform that throws", z.string().transform(BigInt), "x", "Cannot convert x to a BigInt"],
   ["an empty object for an optional schema", z.object({ id: z.string() }).optional(), {}, "id: "],

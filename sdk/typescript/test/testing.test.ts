@@ -1,4 +1,4 @@
-import { Client, defineTask, RetryAfter, Snooze } from "@switchyard/sdk";
+import { Client, defineTask, HoldQueue, RetryAfter, Snooze } from "@switchyard/sdk";
 import { startTestServer } from "@switchyard/sdk/testing";
 import { afterEach, expect, vi } from "vitest";
 import { all, test } from "./helpers.js";
@@ -65,7 +65,12 @@ test("a task that never ends fails the drain", async ({ yard, client }) => {
 });
 
 test("it works under fake timers, and with settings for another server", async () => {
-  vi.useFakeTimers({ now: 0 }).stubEnv("SWITCHYARD_NAMESPACE", "production").stubEnv("SWITCHYARD_LOG_LEVEL", "bad");
+  vi.useFakeTimers({
+    now: 0,
+    toFake: ["Date", "performance", "setTimeout", "clearTimeout", "setImmediate", "queueMicrotask"],
+  })
+    .stubEnv("SWITCHYARD_NAMESPACE", "production")
+    .stubEnv("SWITCHYARD_LOG_LEVEL", "bad");
   await using yard = await startTestServer();
   const handle = await new Client().add(task, 7, { delay: "1h" });
   await yard.drain([echo]);
@@ -85,11 +90,48 @@ test("drain skips the pauses of a rate limit", async ({ yard, client }) => {
   expect(await yard.drain([echo])).toHaveLength(3);
 });
 
-test("a handler that waits for a task which has not run fails the drain, instead of hanging", async ({
-  yard,
-  client,
-}) => {
-  await client.add(task);
+test("drain runs the task that a handler waits for, and rejects if it cannot", async ({ yard, client }) => {
   const waiting = task.handle(async () => (await client.add(other)).result());
-  await expect(yard.drain([waiting, other.handle(() => {})])).rejects.toThrow("one handler at a time");
+  const handle = await client.add(task);
+  await yard.drain([waiting, other.handle(() => 7)]);
+  expect(await handle.result()).toBe(7);
+  await client.add(task);
+  await expect(yard.drain([waiting])).rejects.toThrow("drain cannot finish");
+});
+
+test("drain skips holds and the rate limit of a fairness key", async ({ yard, client }) => {
+  await client.queues.create("default", { fairnessRateLimit: 0.1 });
+  await client.addMany([1, 2, 3].map((n) => task.prepare(n, { fairnessKey: "ann" })));
+  let runs = 0;
+  const attempts = await yard.drain([task.handle(() => runs++ || Promise.reject(new HoldQueue("60")))]);
+  expect(attempts.map(({ verdict }) => verdict)).toEqual(["released", "completed", "completed", "completed"]);
+});
+
+test("a task that dies of its parent fails one drain, which runs its failure handler", async ({ yard, client }) => {
+  const parent = await client.add(task);
+  const { id } = await client.add(task, 7, { after: [parent], onFailure: other });
+  await parent.cancel();
+  const mourned: unknown[] = [];
+  await expect(yard.drain([echo, other.handle((input, job) => mourned.push(input, job.failed))])).rejects.toThrow(
+    `${id} is dead`,
+  );
+  expect(mourned).toMatchObject([7, { id, cause: "dependency_failed", dependency: { id: parent.id } }]);
+  expect(await yard.drain([echo])).toEqual([]);
+});
+
+test("in strict mode, handlers time out and results expire", async () => {
+  await using yard = await startTestServer({ strict: true });
+  const [some, none] = await yard.client.addMany([
+    task.prepare(1),
+    task.prepare(0),
+    other.prepare({}, { timeout: 50, maxAttempts: 1 }),
+  ]);
+  const failures: unknown[] = [];
+  const handlers = [task.handle((n) => n || undefined), other.handle(() => new Promise(() => {}))];
+  await yard.drain(handlers, { allowDead: true, onFailed: (attempt) => failures.push(attempt) });
+  expect(failures).toMatchObject([{ dead: true, error: { type: "Timeout" } }]);
+  expect([await some.result(), await none.result()]).toEqual([1, null]);
+  await yard.advance("2h");
+  await expect(some.result()).rejects.toMatchObject({ name: "ResultUnavailable" });
+  expect(await none.result()).toBeNull();
 });

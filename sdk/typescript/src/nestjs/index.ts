@@ -2,3 +2,4 @@
 export { Handles, TaskHandlers } from "./handlers.js";
 export { SwitchyardModule } from "./module.js";
 export { SWITCHYARD_OPTIONS, type SwitchyardAsyncOptions, type SwitchyardOptions } from "./options.js";
+export { WorkerHealth } from "./runner.js";

@@ -3,7 +3,7 @@ import { Client } from "../client.js";
 import * as r from "../rules.js";
 import { TaskHandlers } from "./handlers.js";
 import { SWITCHYARD_OPTIONS, type SwitchyardAsyncOptions, type SwitchyardOptions } from "./options.js";
-import { Runner } from "./runner.js";
+import { EarlyStop, Runner, WorkerHealth } from "./runner.js";
 
 /** Makes `Client` injectable in every module. For the worker to drain on SIGTERM, call `app.enableShutdownHooks()`. */
 @Module({})
@@ -17,14 +17,15 @@ export class SwitchyardModule {
     return {
       module: SwitchyardModule,
       global: true,
-      imports: imports ?? [],
+      imports: [...(imports ?? []), EarlyStop],
       providers: [
         { provide: SWITCHYARD_OPTIONS, inject, useFactory },
         { provide: Client, inject: [SWITCHYARD_OPTIONS], useFactory: clientOf },
         TaskHandlers,
         Runner,
+        WorkerHealth,
       ],
-      exports: [Client, TaskHandlers],
+      exports: [Client, TaskHandlers, Runner, WorkerHealth],
     };
   }
 }

@@ -1,5 +1,5 @@
 // Runs the worker for as long as the application lives.
-import { Inject, Injectable, Logger, type OnApplicationBootstrap, type OnModuleDestroy } from "@nestjs/common";
+import { Inject, Injectable, Logger, Module, type OnApplicationBootstrap, type OnModuleDestroy } from "@nestjs/common";
 import { ModulesContainer } from "@nestjs/core";
 import { Client } from "../client.js";
 import { InvalidInput, messageOf } from "../errors.js";
@@ -11,6 +11,7 @@ import { SWITCHYARD_OPTIONS, type SwitchyardOptions } from "./options.js";
 export class Runner implements OnApplicationBootstrap, OnModuleDestroy {
   private readonly logger = new Logger("Switchyard");
   private readonly stop = new AbortController();
+  private worker: Worker | undefined;
   private running: Promise<void> | undefined;
 
   constructor(
@@ -39,7 +40,11 @@ export class Runner implements OnApplicationBootstrap, OnModuleDestroy {
       ...rest,
       handlers: all,
     });
-    this.running = this.run(worker);
+    this.running = this.run((this.worker = worker));
+  }
+
+  get alive(): boolean {
+    return this.worker?.alive ?? !this.options.worker;
   }
 
   async onModuleDestroy(): Promise<void> {
@@ -67,6 +72,32 @@ export class Runner implements OnApplicationBootstrap, OnModuleDestroy {
       this.logger.error(`onWorkerError has failed: ${messageOf(cause)}`);
       terminate();
     }
+  }
+}
+
+/** For a liveness probe. */
+@Injectable()
+export class WorkerHealth {
+  constructor(@Inject(Runner) private readonly runner: { readonly alive: boolean }) {}
+
+  /** As `Worker.alive`. It is true in an application that only adds tasks. */
+  get alive(): boolean {
+    return this.runner.alive;
+  }
+}
+
+/** Nest 10 destroys modules in the order of their start, so this one stops the worker from the other end. */
+@Module({})
+export class EarlyStop implements OnModuleDestroy {
+  constructor(
+    @Inject(Runner) private readonly runner: Runner,
+    @Inject(ModulesContainer) modules: ModulesContainer,
+  ) {
+    for (const module of modules.values()) if (module.metatype === EarlyStop) module.distance = Infinity;
+  }
+
+  onModuleDestroy(): Promise<void> {
+    return this.runner.onModuleDestroy();
   }
 }
 

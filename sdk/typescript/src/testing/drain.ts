@@ -1,32 +1,32 @@
 // Runs handlers in the test's own event loop, until no task is left for them.
-import { AsyncLocalStorage } from "node:async_hooks";
+import { performance } from "node:perf_hooks";
+import { clearTimeout, setTimeout } from "node:timers";
 import type { Client } from "../client.js";
+import type { Caller } from "../connection.js";
 import { ServerError, SwitchyardError } from "../errors.js";
 import { type Failure, failureOf, type Progress, progressOf } from "../info.js";
 import type { Job } from "../job.js";
 import * as r from "../rules.js";
 import type { Handler } from "../task.js";
 import { NotRetryable } from "../verdicts.js";
-import type * as wire from "../wire.js";
+import { advise } from "../warnings.js";
+import * as wire from "../wire.js";
+import { Origin } from "../worker/context.js";
 import { execute, type JobMiddleware } from "../worker/execute.js";
+import { callHook, type Hooks } from "../worker/hooks.js";
 import { RunningJob } from "../worker/job.js";
+import type { Outcome, Stored } from "../worker/messages.js";
 import { handlerList } from "../worker/options.js";
-import { actionOf, kindGroups, reportBody } from "../worker/requests.js";
+import { actionOf, holdBody, isLast, kindGroups, reportBody, timedOut } from "../worker/requests.js";
+import type { Clock } from "./clock.js";
 
 const MAX_ATTEMPTS = 10_000;
 const MAX_RUNS_OF_ONE = 100;
 const KEEP = "365d";
+const USUAL_KEEP = 3600_000;
 
-/** Its store is set while a handler runs. */
-const draining = new AsyncLocalStorage<{ running: boolean }>();
-
-function deadlock(): Error | undefined {
-  if (!draining.getStore()?.running) return undefined;
-  return new NotRetryable("drain runs one handler at a time, so none can wait for a task; use `after`, or a Worker");
-}
-
-export interface DrainOptions {
-  /** Advances the clock to each delayed task and retry; true by default. */
+export interface DrainOptions extends Hooks {
+  /** Advances the clock to each task that only waits for time; true by default. */
   skipDelays?: boolean;
   /** Without it, a task that dies makes `drain` reject. */
   allowDead?: boolean;
@@ -47,57 +47,87 @@ export interface Attempt {
   readonly progress: readonly Progress[];
 }
 
-export async function advance(client: Client, by: r.Duration): Promise<void> {
-  await client.connection.transport.request("POST", "/v1/clock:advance", { by: r.duration(by) });
-}
-
 export class Drain {
   private readonly handlers: Map<string, Handler>;
   private readonly options: DrainOptions;
   private readonly attempts: Attempt[] = [];
   private readonly runs = new Map<string, number>();
-  /** The clock has moved for a rate limit since the last attempt. */
-  private paced = false;
+  private readonly origin = new Origin();
+  private resultBytes = 0;
 
   constructor(
     private readonly client: Client,
+    private readonly clock: Clock,
+    /** The dead tasks that earlier drains have seen. */
+    private readonly mourned: Set<string>,
     handlers: readonly Handler[],
     options: DrainOptions,
   ) {
     this.handlers = r.render({ handlers: (handlers as unknown) ?? [] }, { handlers: handlerList }).handlers as never;
     if (!this.handlers.size) throw new SwitchyardError("drain needs handlers, as in drain([task.handle(run)])");
-    this.options = r.render(options, { skipDelays: r.flag, allowDead: r.flag, middleware: r.list(r.callable) });
+    this.options = r.render(options, {
+      skipDelays: r.flag,
+      allowDead: r.flag,
+      onCompleted: r.callable,
+      onFailed: r.callable,
+      middleware: r.list(r.callable),
+    });
   }
 
   async run(): Promise<Attempt[]> {
-    const { limits } = await this.client.connection.transport.serverInfo();
-    for (let settled = false; ;) {
-      const before = this.attempts.length;
-      for await (const [queue, task] of this.poll()) await this.attempt(queue, task, limits.resultBytes);
-      if (this.attempts.length > before) settled = this.paced = false;
-      else if (!settled) {
-        await advance(this.client, 0); // Dependents are released in the background.
-        settled = true;
-      } else {
-        const delay = this.options.skipDelays === false ? undefined : await this.nextDelay();
-        if (delay === undefined) break;
-        await advance(this.client, delay);
+    this.resultBytes = (await this.client.connection.transport.serverInfo()).limits.resultBytes;
+    await this.work();
+    const deaths = this.attempts
+      .filter(({ verdict }) => verdict === "dead")
+      .map(({ job, error, thrown }) => ({ name: `${job.kind} ${job.id}`, error, thrown }));
+    const { queues } = this.client;
+    for await (const { name } of queues.list()) {
+      for await (const { id, kind = "", error, raw } of queues.tasks(name, { states: ["dead"] })) {
+        if (raw.death?.attempts || !this.handlers.has(kind) || this.mourned.has(id)) continue;
+        this.mourned.add(id);
+        deaths.push({ name: `${kind} ${id}`, error, thrown: undefined });
       }
     }
-    const dead = this.options.allowDead ? undefined : this.attempts.find(({ verdict }) => verdict === "dead");
-    if (!dead) return this.attempts;
-    const problem = `${dead.job.kind} ${dead.job.id} is dead: ${dead.error?.message}; pass allowDead if it should be`;
+    const [dead] = deaths;
+    if (!dead || this.options.allowDead) return this.attempts;
+    const problem = `${dead.name} is dead: ${dead.error?.message}; pass allowDead if it should be`;
     throw new SwitchyardError(problem, { cause: dead.thrown });
   }
 
-  /** Yields a task of each queue that has one. */
+  /** Runs tasks until `isDone` holds or none is left, and reports whether it holds. */
+  private async work(isDone?: () => Promise<unknown>): Promise<boolean> {
+    for (let settled = false, waited = 0; !(await isDone?.());) {
+      const before = this.attempts.length;
+      for await (const [queue, task] of this.poll()) await this.attempt(queue, task);
+      if (this.attempts.length > before) [settled, waited] = [false, 0];
+      else if (!settled) {
+        await this.clock.advance(0); // Dependents are released in the background.
+        settled = true;
+      } else {
+        const wait = this.options.skipDelays === false ? Infinity : await this.clock.nextWait(this.handlers, waited);
+        if (wait === Infinity) return false;
+        await this.clock.advance(wait);
+        waited += wait;
+      }
+    }
+    return true;
+  }
+
+  /** Yields a task of each queue that has one, except those that only keep dead letters. */
   private async *poll(): AsyncGenerator<[string, wire.Leased]> {
-    const { queues, connection } = this.client;
-    for await (const { name, raw } of queues.list()) {
+    type Config = { keepResult?: string; keepCompleted?: string; deadLetterQueue?: string };
+    const { queues, connection, strict } = this.client;
+    const configs = new Map<string, Config>();
+    for await (const { name, raw } of queues.list()) configs.set(name, (raw.queue as { config?: Config }).config ?? {});
+    const letters = new Set([...configs.values()].map((config) => config.deadLetterQueue));
+    for (const { task } of this.handlers.values()) letters.delete(task.queue);
+    for (const [name, { keepResult, keepCompleted }] of configs) {
+      if (letters.has(name)) continue;
       // Skipping a delay must not expire what the test is about to look at.
-      const { config = {} } = raw.queue as { config?: object };
-      if (!("keepResult" in config || "keepCompleted" in config)) {
+      if (!strict && !keepResult && !keepCompleted)
         await queues.update(name, { keepResult: KEEP, keepCompleted: KEEP });
+      else if (!strict && this.clock.skipped > USUAL_KEEP && wire.ms(keepResult) === r.span(KEEP)) {
+        advise("drain has kept results for over an hour, after which they expire by default");
       }
       for (const kinds of kindGroups(this.handlers.keys())) {
         const poll = { identity: "drain", wait: "0s", leaseTime: "3600s", kinds, onlyKinds: true };
@@ -108,55 +138,88 @@ export class Drain {
     }
   }
 
-  private async attempt(queue: string, task: wire.Leased, resultBytes: number): Promise<void> {
+  private async attempt(queue: string, task: wire.Leased): Promise<void> {
     const runs = (this.runs.get(task.id) ?? 0) + 1;
     this.runs.set(task.id, runs);
-    if (runs > MAX_RUNS_OF_ONE || this.attempts.length >= MAX_ATTEMPTS) {
+    if (runs > MAX_RUNS_OF_ONE || Math.max(this.attempts.length, this.runs.size - 1) >= MAX_ATTEMPTS) {
       const count = runs > MAX_RUNS_OF_ONE ? `${runs - 1} runs of ${task.kind}` : `${MAX_ATTEMPTS} attempts`;
       throw new SwitchyardError(`tasks are still left after ${count}; try skipDelays: false`);
     }
 
-    const { client } = this;
-    const progress: Progress[] = [];
-    const record = (_: number, report: wire.Progress): void => void progress.push(progressOf(report));
-    const job = new RunningJob({ client, stopCode: () => undefined, progress: record, progressGap: 0 }, 0, queue, task);
-    const handler = this.handlers.get(task.kind) as Handler;
-    let thrown: unknown;
-    const call = { handler, middleware: this.options.middleware ?? [], job, payload: task, resultBytes };
-    const state = { running: true };
-    client.connection.deadlock = deadlock;
-    const outcome = await draining.run(state, () => execute(call, (error) => (thrown = error)));
-    state.running = false;
-
-    const last = outcome.verdict === "failed" && task.attempt === task.maxAttempts;
+    const { outcome, ...seen } = await this.call(queue, task);
     this.attempts.push({
-      ...{ job, thrown, progress, delay: outcome.delay },
-      verdict: last ? "dead" : outcome.verdict === "stopped" ? "released" : outcome.verdict,
+      ...seen,
+      delay: outcome.delay,
+      verdict: isLast(task, outcome) ? "dead" : outcome.verdict === "stopped" ? "released" : outcome.verdict,
       result: outcome.result && (JSON.parse(outcome.result) as unknown),
       error: outcome.error && failureOf(outcome.error),
     });
-    const { transport } = client.connection;
-    const path = transport.path(queue, `/tasks:${actionOf(outcome)}`);
-    const [answer] = await transport.batch(path, [{ task, outcome }], reportBody);
-    if (answer instanceof ServerError && answer.reason !== "TASK_CANCELLED") throw answer;
+    await this.report({ queue, task, outcome });
   }
 
-  private async nextDelay(): Promise<number | undefined> {
-    const { queues, connection } = this.client;
-    let due = Infinity;
-    let pause = 0;
-    for await (const { name, counts, raw } of queues.list()) {
-      const { rateLimit } = (raw.queue as { config?: { rateLimit?: number } }).config ?? {};
-      if (rateLimit && counts.ready) pause = Math.max(pause, 1000 / rateLimit);
-      for await (const { kind = "", runAt } of queues.tasks(name, { states: ["delayed", "retrying"] })) {
-        if (runAt && this.handlers.has(kind)) due = Math.min(due, runAt.getTime());
-      }
-    }
-    if (pause && !this.paced) {
-      this.paced = true;
-      return pause + 2;
-    }
-    const { now } = await connection.transport.serverInfo();
-    return due === Infinity ? undefined : Math.max(due - Date.parse(now), 0) + 2;
+  private async call(
+    queue: string,
+    task: wire.Leased,
+  ): Promise<{ outcome: Outcome } & Pick<Attempt, "job" | "thrown" | "progress">> {
+    const { client, handlers, resultBytes } = this;
+    const handler = handlers.get(task.kind) as Handler;
+    const timeout = wire.ms(task.timeout ?? (handler.task.defaults.timeout as string | undefined)) || Infinity;
+    const deadline = performance.now() + timeout;
+    let expired = false;
+    const late = (): boolean => expired || performance.now() >= deadline;
+    const stopCode = (): "timeout" | undefined => (client.strict && late() ? "timeout" : undefined);
+    const progress: Progress[] = [];
+    const record = (_: number, report: wire.Progress): void => void progress.push(progressOf(report));
+    const job = new RunningJob({ client, handlers, stopCode, progress: record, progressGap: 0 }, 0, queue, task);
+    const call = { handler, middleware: this.options.middleware ?? [], job, payload: task, resultBytes };
+
+    let thrown: unknown;
+    let timer: NodeJS.Timeout | undefined;
+    const caller = new Waits((isDone) => this.work(isDone));
+    let outcome = await new Promise<Outcome>((resolve) => {
+      const expire = (): void => {
+        expired = true;
+        job.abort("timeout");
+        resolve({ verdict: "stopped" });
+      };
+      if (client.strict && timeout < r.MAX_TIMER) timer = setTimeout(expire, timeout);
+      void this.origin.run(caller, () => execute(call, (error) => (thrown = error))).then(resolve);
+    });
+    clearTimeout(timer);
+    if (stopCode()) outcome = timedOut(timeout, outcome);
+    else if (late()) advise(`${task.kind} took longer than its timeout, which drain ignores but a worker does not`);
+    await caller.end();
+    return { outcome, job, thrown, progress };
+  }
+
+  private async report(attempt: Stored): Promise<void> {
+    const { queue, outcome } = attempt;
+    const { transport } = this.client.connection;
+    if (outcome.hold) await transport.request("POST", transport.path(queue, ":hold"), holdBody(outcome));
+    const [answer] = await transport.batch(transport.path(queue, `/tasks:${actionOf(outcome)}`), [attempt], reportBody);
+    // After a timeout, the server may have failed the attempt by itself.
+    if (!(answer instanceof ServerError) || outcome.imposed) await callHook(this.options, attempt);
+    else if (answer.reason !== "TASK_CANCELLED") throw answer;
+  }
+}
+
+/** Runs the other tasks while a handler waits for one of them. */
+class Waits implements Caller {
+  private last = Promise.resolve(true);
+  private ended = false;
+
+  constructor(private readonly work: (isDone: () => Promise<unknown>) => Promise<boolean>) {}
+
+  readonly waits: Caller["waits"] = async (wait, { limited, isDone }) => {
+    // The wait itself reports why a task cannot be looked up.
+    const over = async (): Promise<unknown> => this.ended || isDone().catch(() => true);
+    this.last = this.last.then(() => this.work(over));
+    if ((await this.last) || limited) return wait();
+    throw new NotRetryable("the handler waits for a task that drain cannot finish; is its handler missing?");
+  };
+
+  async end(): Promise<void> {
+    this.ended = true;
+    await this.last;
   }
 }

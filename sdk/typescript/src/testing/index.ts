@@ -6,7 +6,8 @@ import * as r from "../rules.js";
 import type { InputOf, OutputOf, Schema } from "../schema.js";
 import { settingsOf } from "../settings.js";
 import type { Handler, Task } from "../task.js";
-import { advance, type Attempt, Drain, type DrainOptions } from "./drain.js";
+import { Clock } from "./clock.js";
+import { type Attempt, Drain, type DrainOptions } from "./drain.js";
 import { plainEnvironment, type ServerProcess, startServer } from "./server.js";
 
 export type { Attempt, DrainOptions };
@@ -25,15 +26,22 @@ export interface TestServerOptions {
   program?: string;
   /** By default every Client of this process uses the server while it is open. Concurrent tests must turn that off. */
   takeOver?: boolean;
+  /** Strict mode, for `drain` and for clients that do not say. By default it is SWITCHYARD_STRICT. */
+  strict?: boolean;
 }
 
 /** Starts an empty server with its data in memory. Close it, or declare it with `await using`. */
 export async function startTestServer(options: TestServerOptions = {}): Promise<TestServer> {
-  const { program = "switchyard", takeOver = true } = r.render(options, {
+  const {
+    program = "switchyard",
+    takeOver = true,
+    strict,
+  } = r.render(options, {
     program: r.text,
     takeOver: r.flag,
+    strict: r.flag,
   }) as typeof options;
-  return new TestServer(await startServer(program), takeOver);
+  return new TestServer(await startServer(program), takeOver, strict);
 }
 
 class TestServer {
@@ -41,21 +49,29 @@ class TestServer {
   readonly client: Client;
   readonly #process: ServerProcess;
   readonly #added: Added[] = [];
+  readonly #clock: Clock;
+  readonly #mourned = new Set<string>();
 
   /** @internal */
-  constructor(process: ServerProcess, takeOver: boolean) {
+  constructor(process: ServerProcess, takeOver: boolean, strict?: boolean) {
     this.address = process.address;
     this.#process = process;
     const connection = new Connection(settingsOf({ address: this.address, requestTimeout: 60_000 }, () => undefined));
     connection.added = ({ task, input, headers }, handle) =>
       this.#added.push({ kind: task.kind, input, headers, handle });
+    connection.strict = strict ?? connection.strict;
     this.client = Client.on(connection);
+    this.#clock = new Clock(this.client);
     if (takeOver) overrides().push(connection);
   }
 
   /** The environment for other processes that are to use this server. */
   get env(): Record<string, string | undefined> {
-    return { ...plainEnvironment(), SWITCHYARD_ADDRESS: this.address };
+    return {
+      ...plainEnvironment(),
+      SWITCHYARD_ADDRESS: this.address,
+      ...(this.client.strict && { SWITCHYARD_STRICT: "1" }),
+    };
   }
 
   /** Returns what this process has added, of one kind or of all. */
@@ -63,14 +79,14 @@ class TestServer {
     return this.#added.filter(({ kind }) => !task || kind === task.kind);
   }
 
-  /** Runs handlers one at a time, until no task is left for them. Time limits do not apply. */
+  /** Runs handlers one at a time, until no task is left for them. Time limits apply only in strict mode. */
   async drain(handlers: readonly Handler[], options: DrainOptions = {}): Promise<Attempt[]> {
-    return new Drain(this.client, handlers, options).run();
+    return new Drain(this.client, this.#clock, this.#mourned, handlers, options).run();
   }
 
   /** Moves the server's clock, and waits until it has done what is due. */
   advance(by: r.Duration): Promise<void> {
-    return advance(this.client, by);
+    return this.#clock.advance(by);
   }
 
   async close(): Promise<void> {

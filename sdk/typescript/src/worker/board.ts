@@ -3,6 +3,8 @@ import type { AbortCode } from "../verdicts.js";
 
 /** How many tasks may wait for the handlers of one process. */
 export const MAX_PREFETCH = 2000;
+/** How many handlers of one process may go on without counting towards its concurrency. */
+export const MAX_PARKED = 10_000;
 
 const [WAITING, STARTED, RECALLED] = [0, 1, 2];
 const CODES = [undefined, "cancelled", "timeout", "lease_lost", "shutdown"] as const;
@@ -16,7 +18,7 @@ export class Board {
   }
 
   static for(concurrency: number): Board {
-    return new Board(new SharedArrayBuffer(2 * (concurrency + MAX_PREFETCH)));
+    return new Board(new SharedArrayBuffer(2 * (concurrency + MAX_PREFETCH + MAX_PARKED)));
   }
 
   clear(slot: number): void {

@@ -7,6 +7,7 @@ import type { Client } from "../client.js";
 import { hooks } from "../connection.js";
 import { InvalidInput } from "../errors.js";
 import { Desk } from "./desk.js";
+import { partsOf } from "./failure.js";
 import type { ChildReport, Isolation, Order } from "./messages.js";
 import type { Config } from "./options.js";
 import { killGroup } from "./pipes.js";
@@ -68,13 +69,18 @@ export function claimChildren(config: Config, client: Client): () => void {
   return () => void claimed.delete(name);
 }
 
+/** A word without a dash is the value of the flag before it. */
+function childFlags(words: string[]): string[] {
+  return words.filter((word, i) => !PARENT_ONLY.test(word.startsWith("-") ? word : (words[i - 1] ?? "")));
+}
+
 export function isolationOf(config: Config, client: Client): Isolation {
   const { entry = process.argv[1], processes, maxMemory } = config;
   if (!entry || entry === "-" || process.execArgv.some((flag) => /^(-e|-p|--eval|--print)/.test(flag))) {
     throw new InvalidInput("process isolation needs a program in a file");
   }
   const file = entry instanceof URL || entry.startsWith("file:") ? fileURLToPath(entry) : entry;
-  const args = [...process.execArgv.filter((flag) => !PARENT_ONLY.test(flag)), file, ...process.argv.slice(2)];
+  const args = [...childFlags(process.execArgv), file, ...process.argv.slice(2)];
   const env: NodeJS.ProcessEnv = {
     ...process.env,
     [VARIABLE]: `${process.pid}:${config.concurrency}:${signatureOf(config, client)}`,
@@ -97,6 +103,7 @@ export function serveParent(client: Client, config: Config): Promise<void> {
   (role as Role).signature = "";
   // A service manager may signal every process, but the parent decides when this one stops.
   for (const name of ["SIGTERM", "SIGINT"]) process.on(name, () => undefined);
+  process.on("uncaughtExceptionMonitor", (error) => tell({ uncaught: partsOf(error) }));
 
   const desk = new Desk(client, { ...config, concurrency }, tell, (started) => tell({ started }));
   const { port1, port2 } = new MessageChannel();

@@ -1,22 +1,40 @@
 // Runs handlers on the event loop, for the supervisor.
-import { setImmediate } from "node:timers";
+import { clearTimeout, setImmediate, setTimeout } from "node:timers";
 import type { Client } from "../client.js";
+import type { Caller } from "../connection.js";
 import type { Handler } from "../task.js";
 import type { AbortCode } from "../verdicts.js";
 import type * as wire from "../wire.js";
 import { Board } from "./board.js";
+import { Origin } from "./context.js";
 import { COMPLETED, execute } from "./execute.js";
+import { partsOf } from "./failure.js";
 import { RunningJob, type Surroundings } from "./job.js";
-import type { Given, Order, Report } from "./messages.js";
+import type { Given, Hold, Order, Report } from "./messages.js";
 import type { Config } from "./options.js";
+import { covers } from "./requests.js";
+import { type Seat, Seats } from "./seats.js";
 
 /** After so many milliseconds of handlers that never wait, timers and I/O get their turn. */
 const TURN = 10;
+/** A shorter wait for a task parks no handler. */
+const LONG_WAIT = 100;
+/** How long a dying process gives its thread to report why. */
+const LAST_WORDS = 500;
+/** Fake timers may replace it later. */
+const nextTick = process.nextTick.bind(process);
 
 export class Desk implements Surroundings {
   readonly board: Board;
   readonly progressGap = 50;
-  private readonly running = new Map<number, RunningJob>();
+  readonly handlers: Map<string, Handler>;
+  private readonly origin = new Origin();
+  private readonly seats = new Seats((slot, parked) => {
+    this.report({ slot, parked });
+    this.schedule();
+  });
+  /** The last suspect that has run alone in its last attempt. */
+  private doomed: Seat | undefined;
   private readonly waiting: { slot: number; given: Given }[] = [];
   private resultBytes = 0;
   private scheduled = false;
@@ -28,15 +46,21 @@ export class Desk implements Surroundings {
     private readonly report: (report: Report) => void,
     private readonly starting?: (slot: number) => void,
   ) {
+    this.handlers = config.handlers;
     this.board = Board.for(config.concurrency);
   }
 
   get busy(): number {
-    return this.running.size;
+    return this.seats.all.size;
   }
 
   receive(order: Order): void {
-    if (order.type === "stop") this.running.get(order.slot)?.abort(order.code);
+    const seat = "slot" in order ? this.seats.all.get(order.slot) : undefined;
+    if (order.type === "stop") seat?.job.abort(order.code);
+    if (order.type === "park" && seat) {
+      seat.hangs = true;
+      this.seats.review(seat);
+    }
     if (order.type !== "tasks") return;
     const tasks = JSON.parse(order.tasks) as Given[];
     order.slots.forEach((slot, i) => this.waiting.push({ slot, given: tasks[i] as Given }));
@@ -47,10 +71,28 @@ export class Desk implements Surroundings {
   /** Nobody renews the leases any more. */
   abandon(): void {
     this.waiting.length = 0;
-    for (const [slot, job] of this.running) {
+    for (const { slot, job } of this.seats.all.values()) {
       if (!this.board.stopCode(slot)) this.board.stop(slot, "lease_lost");
       job.abort(this.board.stopCode(slot) as AbortCode);
     }
+  }
+
+  /** Gives a task the exception with which it ends the process. With attempts left, it must stay a suspect instead. */
+  readonly uncaught = (error: unknown): void => {
+    const { doomed, seats } = this;
+    if (process.listenerCount("uncaughtException") || process.hasUncaughtExceptionCaptureCallback()) return;
+    if (!doomed || seats.all.get(doomed.slot) !== doomed || seats.counted > 1) return;
+    const parts = partsOf(error);
+    const message = `it ran alone, and its worker has ended after an uncaught ${parts.type}: ${parts.message}`;
+    this.report({
+      slot: doomed.slot,
+      outcome: { verdict: "failed", error: { ...parts, type: "WorkerCrashed", message } },
+    });
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, LAST_WORDS);
+  };
+
+  saved(slot: number, checkpoint: wire.Value): void {
+    this.report({ slot, checkpoint });
   }
 
   stopCode(slot: number): AbortCode | undefined {
@@ -63,13 +105,13 @@ export class Desk implements Surroundings {
 
   /** Each handler starts after all microtasks, so one that blocks holds back no outcome of an earlier one. */
   private schedule(): void {
-    if (this.scheduled || !this.waiting.length || this.running.size >= this.config.concurrency) return;
+    if (this.scheduled || !this.waiting.length || this.seats.counted >= this.config.concurrency) return;
     this.scheduled = true;
     if (performance.now() < this.turnEnds) void Promise.resolve().then(this.afterMicrotasks);
     else setImmediate(this.newTurn);
   }
 
-  private readonly afterMicrotasks = (): void => process.nextTick(this.next);
+  private readonly afterMicrotasks = (): void => nextTick(this.next);
 
   private readonly newTurn = (): void => {
     this.turnEnds = performance.now() + TURN;
@@ -87,12 +129,38 @@ export class Desk implements Surroundings {
   private async run(slot: number, [queue, task]: Given): Promise<void> {
     const { handlers, middleware } = this.config;
     const job = new RunningJob(this, slot, queue, task);
-    this.running.set(slot, job);
+    const seat: Seat = { slot, job, waits: 0, hangs: false };
+    this.seats.all.set(slot, seat);
+    if (task.alone && task.attempt === task.maxAttempts) this.doomed = seat;
     this.starting?.(slot);
     const handler = handlers.get(task.kind) as Handler;
-    const outcome = await execute({ handler, middleware, job, payload: task, resultBytes: this.resultBytes });
-    this.running.delete(slot);
+    const call = { handler, middleware, job, payload: task, resultBytes: this.resultBytes };
+    const caller: Caller = { waits: (wait, { queue }) => this.watch(seat, queue, wait()) };
+    const outcome = await this.origin.run(caller, () => execute(call));
+    this.seats.leave(seat);
     this.report(outcome === COMPLETED ? slot : { slot, outcome });
+    if (outcome.hold) this.holdBack(queue, outcome.hold);
     this.schedule();
+  }
+
+  private watch<T>(seat: Seat, queue: string, wait: Promise<T>): Promise<T> {
+    if (!this.config.queues.some(([name]) => name === queue)) return wait;
+    let long = false;
+    const timer = setTimeout(() => {
+      long = true;
+      seat.waits++;
+      this.seats.review(seat);
+    }, LONG_WAIT);
+    return wait.finally(() => {
+      clearTimeout(timer);
+      if (long) seat.waits--;
+      this.seats.review(seat);
+    });
+  }
+
+  /** These tasks would start before the supervisor could recall them. */
+  private holdBack(queue: string, hold: Hold): void {
+    for (const { slot, given } of this.waiting)
+      if (given[0] === queue && covers(hold, given[1])) this.board.recall(slot);
   }
 }

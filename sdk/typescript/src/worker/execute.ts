@@ -1,13 +1,16 @@
 // One call of a handler: from a payload to an outcome.
-import { InvalidInput, messageOf } from "../errors.js";
+import { InvalidInput } from "../errors.js";
 import type { Job } from "../job.js";
 import { stringify } from "../json.js";
+import { check, fieldName, unknownFields } from "../losses.js";
 import { around, type Middleware } from "../middleware.js";
-import { check, read, UNCHECKED } from "../schema.js";
+import { checksNothing, read } from "../schema.js";
 import type { Handler, Task } from "../task.js";
-import { NotRetryable, RetryAfter, Snooze } from "../verdicts.js";
+import { HoldFairnessKey, HoldQueue, NotRetryable, RetryAfter, Snooze } from "../verdicts.js";
+import { advise } from "../warnings.js";
 import * as wire from "../wire.js";
-import { type RunningJob, wellFormed } from "./job.js";
+import { partsOf } from "./failure.js";
+import type { RunningJob } from "./job.js";
 import type { Outcome } from "./messages.js";
 
 /** Runs around each handler. It can see or replace the handler's error, but not swallow it. */
@@ -15,15 +18,11 @@ export type JobMiddleware = Middleware<Job>;
 
 export const COMPLETED: Outcome = { verdict: "completed" };
 
-const MAX_TEXT = 16 << 10;
-const MAX_TYPE = 60;
-const MAX_CAUSES = 5;
-
 export interface Call {
   handler: Handler;
   middleware: readonly JobMiddleware[];
   job: RunningJob;
-  payload: wire.Value;
+  payload: wire.Leased;
   resultBytes: number;
 }
 
@@ -34,7 +33,16 @@ export async function execute(call: Call, thrown?: (error: unknown) => void): Pr
     return await (middleware.length ? around(middleware, job, () => run(call)) : run(call));
   } catch (error) {
     thrown?.(error);
-    if (error instanceof Snooze) return { verdict: "released", delay: error.delay };
+    if (error instanceof Snooze) {
+      const hold =
+        error instanceof HoldQueue
+          ? {}
+          : error instanceof HoldFairnessKey
+            ? { fairnessKey: call.payload.fairnessKey ?? "" }
+            : undefined;
+      return { verdict: "released", delay: error.delay, hold: error.delay ? hold : undefined };
+    }
+    if (job.returnedLate) return { verdict: "stopped", returned: true };
     const verdict = job.noticed ? "stopped" : error instanceof NotRetryable ? "dead" : "failed";
     return { verdict, error: partsOf(error), delay: error instanceof RetryAfter ? error.delay : undefined };
   } finally {
@@ -50,22 +58,19 @@ async function run({ handler, job, payload, resultBytes }: Call): Promise<Outcom
   } catch {
     throw new NotRetryable(`the input of ${task.kind} is not JSON`, { type: "InvalidPayload" });
   }
-  if (task.input !== UNCHECKED) {
-    input = await read(task.input, input, `the input of ${task.kind}`).catch((error: unknown) => {
-      throw misfit(error, "InvalidPayload");
-    });
-  }
+  if (!checksNothing(task.input)) input = await inputOf(task, input, job);
   const value: unknown = await handler.run(input as never, job);
-  if (job.noticed) return { verdict: "stopped" };
-  return value === undefined && task.output === UNCHECKED ? COMPLETED : completion(task, value, resultBytes);
+  job.returned();
+  return value === undefined && checksNothing(task.output)
+    ? COMPLETED
+    : completion(task, value, resultBytes, job.client.strict);
 }
 
-async function completion(task: Task, value: unknown, resultBytes: number): Promise<Outcome> {
+async function completion(task: Task, value: unknown, resultBytes: number, strict: boolean): Promise<Outcome> {
   const subject = `the result of ${task.kind}`;
   let result: string;
   try {
-    result = stringify(value ?? null, subject);
-    await check(task.output, result, value, subject);
+    result = await check(task.output, stringify(value ?? null, subject), value, subject, strict);
   } catch (error) {
     throw misfit(error, "InvalidResult");
   }
@@ -82,48 +87,15 @@ function misfit(error: unknown, type: string): unknown {
   return error instanceof InvalidInput ? new NotRetryable(error.message, { type }) : error;
 }
 
-/** Describes whatever was thrown, even if reading it throws. */
-function partsOf(error: unknown): wire.ErrorParts {
-  try {
-    const verdict = error instanceof NotRetryable || error instanceof RetryAfter ? error : undefined;
-    const origin = verdict?.cause ?? error;
-    return {
-      type: wellFormed((verdict?.type || typeOf(origin)).slice(0, MAX_TYPE)),
-      message: fit(messageOf(error) || messageOf(origin)),
-      stack: fit(stackOf(error)),
-      details: verdict?.details === undefined ? undefined : detailsOf(verdict.details),
-    };
-  } catch {
-    return { type: "Error", message: fit(messageOf(error)) };
-  }
-}
-
-function typeOf(error: unknown): string {
-  const { name, constructor } = Object(error) as { name?: unknown; constructor?: { name: string } };
-  if (typeof name !== "string" || !name) return "Error";
-  // Many subclasses do not set their name.
-  return name === "Error" ? constructor?.name || name : name;
-}
-
-function stackOf(error: unknown): string {
-  const stacks: string[] = [];
-  for (let next = error; next != null && stacks.length < MAX_CAUSES; next = (next as Error).cause) {
-    const { stack } = next as { stack?: unknown };
-    stacks.push(typeof stack === "string" ? stack : messageOf(next));
-  }
-  return stacks.join("\nCaused by: ");
-}
-
-function detailsOf(details: unknown): wire.Value {
-  try {
-    const json = stringify(details, "the details are not JSON");
-    return json.length <= MAX_TEXT ? { json: JSON.parse(json) as unknown } : { text: fit(json) };
-  } catch (error) {
-    return { text: fit(messageOf(error)) };
-  }
-}
-
-/** Returns a text that fits into a request. The server shortens it further. */
-function fit(text: string): string {
-  return wellFormed(text.length > MAX_TEXT ? `${text.slice(0, MAX_TEXT / 2)}…${text.slice(-MAX_TEXT / 2)}` : text);
+/** A newer producer may have sent fields that this worker would do without. */
+async function inputOf({ kind, input: schema }: Task, value: unknown, job: RunningJob): Promise<unknown> {
+  const input = await read(schema, value, `the input of ${kind}`).catch((error: unknown) => {
+    throw misfit(error, "InvalidPayload");
+  });
+  const [unknown] = job.failed ? [] : await unknownFields(schema, value, input);
+  if (!unknown) return input;
+  const problem = `the input of ${kind} has the field ${fieldName(unknown)}, which this worker does not know`;
+  if (job.client.strict) throw Object.assign(new Error(problem), { name: "UnknownField" });
+  advise(`${problem}, so the task runs without it`);
+  return input;
 }

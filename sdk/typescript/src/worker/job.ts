@@ -1,19 +1,23 @@
 import type { Client } from "../client.js";
 import { ServerError } from "../errors.js";
 import { TaskHandle } from "../handle.js";
-import type { Job } from "../job.js";
+import type { FailedTask, Job } from "../job.js";
 import { stringify } from "../json.js";
 import { expect } from "../rules.js";
-import type { OutputOf, Schema } from "../schema.js";
-import type { Task } from "../task.js";
+import { checksNothing, type OutputOf, type Schema } from "../schema.js";
+import type { Handler, Task } from "../task.js";
 import { type AbortCode, NotRetryable, TaskAborted } from "../verdicts.js";
+import { advise } from "../warnings.js";
 import * as wire from "../wire.js";
+import { callers } from "./context.js";
 
 /** What runs a job: a worker's desk, or a test. */
 export interface Surroundings {
   readonly client: Client;
   /** Of the reports within so many milliseconds, only the last is passed on. */
   readonly progressGap: number;
+  readonly handlers: ReadonlyMap<string, Handler>;
+  saved?(slot: number, checkpoint: wire.Value): void;
   stopCode(slot: number): AbortCode | undefined;
   progress(slot: number, progress: wire.Progress): void;
 }
@@ -36,6 +40,7 @@ export class RunningJob implements Job {
   readonly #task: wire.Leased;
   #controller: AbortController | undefined;
   #ended = false;
+  #returnedLate = false;
   #progressAt = -Infinity;
   #progressTimer: NodeJS.Timeout | undefined;
   #unsent: wire.Progress | undefined;
@@ -102,10 +107,16 @@ export class RunningJob implements Job {
       signal.throwIfAborted();
     }
     this.#task.checkpoint = checkpoint;
+    if (!this.#ended) this.#surroundings.saved?.(this.#slot, checkpoint);
   };
 
   get checkpoint(): unknown {
     return wire.decode(this.#task.checkpoint);
+  }
+
+  get failed(): FailedTask | undefined {
+    const header = this.headers["switchyard-failure"];
+    return header ? failedOf(header) : undefined;
   }
 
   get parents(): TaskHandle[] {
@@ -114,12 +125,33 @@ export class RunningJob implements Job {
 
   readonly parentResults = async <O extends Schema = Schema>(task?: Task<Schema, O>): Promise<OutputOf<O>[]> => {
     expect(!task || "output" in task, "what defineTask() returns", task);
-    return Promise.all(this.#parents(task?.output).map((parent) => parent.result()));
+    if (
+      !task &&
+      [...this.#surroundings.handlers.values()].some(
+        (other) => other.task.kind !== this.kind && !checksNothing(other.task.output),
+      )
+    ) {
+      const problem = `${this.kind} reads results without their schema, since it passes no task to parentResults()`;
+      if (this.client.strict) throw new NotRetryable(problem);
+      advise(problem);
+    }
+    // Parents have ended, so the handler does not count as waiting.
+    return callers.run(undefined, () => Promise.all(this.#parents(task?.output).map((parent) => parent.result())));
   };
 
   /** The handler may have seen that it should stop. Then its return does not show that the work is done. */
   get noticed(): boolean {
     return this.#controller?.signal.aborted ?? false;
+  }
+
+  get returnedLate(): boolean {
+    return this.#returnedLate;
+  }
+
+  /** Throws if the handler's return does not complete the task, so that middleware sees no success. */
+  returned(): void {
+    this.#returnedLate = !this.noticed && this.#surroundings.stopCode(this.#slot) === "timeout";
+    if (this.noticed || this.#returnedLate) this.signal.throwIfAborted();
   }
 
   abort(code: AbortCode): void {
@@ -148,13 +180,36 @@ export class RunningJob implements Job {
   }
 
   #parents(output?: Schema): TaskHandle[] {
-    const { after = [] } = this.#task;
-    if (!after.length && "final-of-batch" in this.headers) {
-      throw new NotRetryable("a batch passes no results; use `after`, or addBatch with at most 1,000 members");
+    const { after = [], afterIncomplete } = this.#task;
+    if (afterIncomplete || (!after.length && "final-of-batch" in this.headers)) {
+      throw new NotRetryable(
+        "a batch passes no results, and a moved task loses its parents; use `after`, or addBatch with at most 1,000 members",
+      );
     }
     return after.map(
       ({ id, queue, key }) => new TaskHandle(this.client, { id, key, queue: queue || this.queue }, output),
     );
+  }
+}
+
+function failedOf(header: string): FailedTask {
+  type Stored = Omit<FailedTask, "error"> & Partial<Record<`error${"Type" | "Message" | "Stack" | "Details"}`, string>>;
+  try {
+    const {
+      errorType: type = "",
+      errorMessage: message = "",
+      errorStack: stack = "",
+      errorDetails,
+      attempts = 0,
+      ...task
+    } = JSON.parse(header) as Stored;
+    return {
+      ...task,
+      attempts,
+      error: { type, message, stack, details: errorDetails && (JSON.parse(errorDetails) as unknown) },
+    };
+  } catch (cause) {
+    throw new NotRetryable("the header switchyard-failure is not the server's", { type: "InvalidPayload", cause });
   }
 }
 

@@ -12,6 +12,23 @@ export interface Outcome {
   result?: string;
   error?: wire.ErrorParts;
   delay?: number;
+  hold?: Hold;
+  /** A stopped handler has returned as if it were in time. */
+  returned?: boolean;
+  /** The error is the worker's own, such as a timeout or a crash. */
+  imposed?: boolean;
+}
+
+/** Without a fairness key, it is for the whole queue. */
+export interface Hold {
+  fairnessKey?: string;
+}
+
+/** An attempt whose outcome the server has. */
+export interface Stored {
+  queue: string;
+  task: wire.Leased;
+  outcome: Outcome;
 }
 
 /** A task has a slot from the order that brings it to the one report that ends it. */
@@ -20,15 +37,26 @@ export type Order =
   | { type: "tasks"; slots: number[]; tasks: string; resultBytes: number }
   | { type: "stop"; slot: number; code: AbortCode }
   | { type: "recall"; slot: number; token: string }
+  | { type: "park"; slot: number }
   | { type: "exit" };
 
 export type Given = [queue: string, task: wire.Leased];
 
 /** A bare slot is a completion without a result, which is cheap to send. */
-export type Report = number | ({ slot: number } & ({ outcome: Outcome } | { progress: wire.Progress }));
+export type Report =
+  | number
+  | ({ slot: number } & (
+      { outcome: Outcome } | { progress: wire.Progress } | { parked: boolean } | { checkpoint: wire.Value }
+    ));
 
 /** What only a child process says. */
-export type ChildReport = Report | { ready: true } | { started: number } | { recalled: string } | { memory: number };
+export type ChildReport =
+  | Report
+  | { ready: true }
+  | { started: number }
+  | { recalled: string }
+  | { memory: number }
+  | { uncaught: wire.ErrorParts };
 
 export interface Kind {
   name: string;
@@ -58,6 +86,8 @@ export interface Plan {
   version: string;
   stickyWorker: string;
   isolation: Isolation | undefined;
+  /** Which stored outcomes the program wants to hear of. */
+  hears: { complete: boolean; fail: boolean; release?: never };
 }
 
 export type Level = "info" | "warn" | "error";
@@ -72,4 +102,8 @@ export interface Problem {
 }
 
 export type FromThread =
-  { type: "log"; level: Level; message: string } | { type: "ready" } | { type: "done"; problem?: Problem };
+  | { type: "log"; level: Level; message: string }
+  | { type: "ready" }
+  | { type: "stored" | "suspected"; attempt: Stored }
+  | { type: "health"; problem: string }
+  | { type: "done"; problem?: Problem };

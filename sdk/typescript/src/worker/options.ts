@@ -4,12 +4,14 @@ import type { Schedule } from "../schedules.js";
 import type { Handler } from "../task.js";
 import { MAX_PREFETCH } from "./board.js";
 import type { JobMiddleware } from "./execute.js";
+import type { Hooks } from "./hooks.js";
 import type { Level } from "./messages.js";
+import { captureThrown, type Sentry } from "./sentry.js";
 
 /** `console` is one, and so are pino and winston. */
 export type Logger = Record<Level, (message: string) => void>;
 
-export interface WorkerOptions {
+export interface WorkerOptions extends Hooks {
   /** What `task.handle()` returns, for each kind. Tasks of other kinds are left to other workers. */
   handlers: readonly Handler[];
   /** How many handlers run at once in each process; 10 by default. */
@@ -25,6 +27,8 @@ export interface WorkerOptions {
   /** Owns the schedules: those of this name that no running worker declares are deleted. */
   name?: string;
   middleware?: readonly JobMiddleware[];
+  /** The module `@sentry/node`. It gets each error, timeout and crash, with the kind and ID of the task. */
+  sentry?: Sentry;
   /** By default, lines go to standard error. */
   logger?: Logger;
   /** The timeout of tasks that have none; 30 minutes by default. 0 is no limit. */
@@ -81,6 +85,16 @@ const RULES: r.Rules<WorkerOptions> = {
   }),
   name: r.queueName,
   middleware: r.list(r.callable),
+  onCompleted: r.callable,
+  onFailed: r.callable,
+  sentry: (value) => {
+    r.expect(
+      typeof (value as Partial<Sentry>).withIsolationScope === "function",
+      "the module @sentry/node, version 8 or newer",
+      value,
+    );
+    return value;
+  },
   logger: (value) => {
     const methods = ["info", "warn", "error"] as const;
     const ok = methods.every((level) => typeof (value as Partial<Logger>)[level] === "function");
@@ -122,7 +136,8 @@ const DEFAULTS = {
   stickyWorker: "",
 };
 
-export type Config = typeof DEFAULTS & { handlers: Map<string, Handler>; queues: [string, number][] };
+export type Config = typeof DEFAULTS &
+  Hooks & { sentry?: Sentry; handlers: Map<string, Handler>; queues: [string, number][] };
 
 export function configOf(options: WorkerOptions): Config {
   const fields = r.render(options, RULES) as Partial<Config>;
@@ -130,6 +145,7 @@ export function configOf(options: WorkerOptions): Config {
   if (!handlers?.size) throw new InvalidInput("a worker needs handlers, as in { handlers: [task.handle(run)] }");
   const stray = ["processes", "entry", "maxMemory"].find((name) => name in fields);
   if (stray && fields.isolation !== "process") throw new InvalidInput(`${stray} needs isolation: "process"`);
+  if (fields.sentry) fields.middleware = [captureThrown(fields.sentry), ...(fields.middleware ?? [])];
   const own = new Map([...handlers.values()].map(({ task }) => [task.queue, 1]));
   // A crash costs waiting tasks an attempt, and these have no other.
   const prefetch = [...handlers.values()].some(({ task }) => task.defaults.maxAttempts === 1) ? 0 : MAX_PREFETCH;

@@ -1,5 +1,7 @@
 // How workers and their process end.
 const SIGNALS = ["SIGTERM", "SIGINT"] as const;
+/** A launcher such as npm passes on a signal that the whole group has got already. */
+const ECHO = 3000;
 
 /**
  * Calls `stop` for SIGTERM and SIGINT, until the returned function is called. A signal is meant for the whole process.
@@ -8,10 +10,12 @@ const SIGNALS = ["SIGTERM", "SIGINT"] as const;
 export function takeSignals(stop: () => void, grace: number, warn: (message: string) => void): () => void {
   let received: NodeJS.Signals | undefined;
   let shared = false;
+  let firstAt: number | undefined;
   const listener: Listener = (name) => {
     received = name;
     shared ||= process.listeners(name).some((other) => !(OURS in other));
-    stop();
+    if (firstAt === undefined || performance.now() > firstAt + ECHO) stop();
+    firstAt ??= performance.now();
   };
   listener[OURS] = true;
   // It goes first, since a listener that was added with `once` is gone when it has been called.

@@ -1,6 +1,7 @@
 // What a worker's requests look like. Tests that drain a server send the same.
 import { seconds } from "../rules.js";
-import type { Outcome } from "./messages.js";
+import type * as wire from "../wire.js";
+import type { Hold, Outcome } from "./messages.js";
 
 // What one poll may list.
 const MAX_KINDS = 100;
@@ -25,6 +26,21 @@ export function kindGroups(kinds: Iterable<string>): string[][] {
 export function actionOf({ verdict }: Outcome): "complete" | "release" | "fail" {
   return verdict === "completed" ? "complete" : verdict === "failed" || verdict === "dead" ? "fail" : "release";
 }
+
+/** Returns what takes the place of an outcome that has come too late. */
+export function timedOut(timeout: number, { verdict, returned, error }: Outcome): Outcome {
+  const late = returned || verdict === "completed" ? ", although the handler went on to return normally" : "";
+  const message = `took longer than its timeout of ${timeout / 1000}s${late}`;
+  return { verdict: "failed", imposed: true, error: { type: "Timeout", message, stack: error?.stack } };
+}
+
+export const isLast = (task: wire.Leased, { verdict }: Outcome): boolean =>
+  verdict === "dead" || (verdict === "failed" && task.attempt === task.maxAttempts);
+
+export const covers = ({ fairnessKey }: Hold, task: wire.Leased): boolean =>
+  fairnessKey === undefined || fairnessKey === (task.fairnessKey ?? "");
+
+export const holdBody = ({ hold, delay = 0 }: Outcome): object => ({ ...hold, duration: seconds(delay) });
 
 const tokensOf = (ended: Ended[]): string[] => ended.map(({ task }) => task.leaseToken);
 

@@ -6,13 +6,16 @@ import * as r from "../rules.js";
 import * as wire from "../wire.js";
 import { claimChildren, isolationOf, isWorkerChild, serveParent } from "./child.js";
 import { Desk } from "./desk.js";
-import type { FromThread, Level, Order, Plan, Problem, ToThread } from "./messages.js";
+import { callHook } from "./hooks.js";
+import type { FromThread, Level, Order, Plan, Problem, Stored, ToThread } from "./messages.js";
 import { type Config, configOf, type WorkerOptions } from "./options.js";
 import { expectRun, takeSignals } from "./process.js";
 import { keepSchedules } from "./schedules.js";
+import { captureImposed, FLUSH_LIMIT } from "./sentry.js";
 import { spawnThread } from "./spawn.js";
 
 const TOKEN_EVERY = 1000;
+const MAX_HOOKS = 100_000;
 
 /** Runs handlers. A thread of its own polls, renews leases and reports, so a busy event loop loses no task. */
 export class Worker {
@@ -22,6 +25,8 @@ export class Worker {
   #running: Promise<void> | undefined;
   #thread: Thread | undefined;
   #stopping = false;
+  #sickness = "";
+  readonly #hooks = new Set<Promise<void>>();
   /** Ends a run whose thread has not started. */
   #giveUp: (() => void) | undefined;
 
@@ -52,6 +57,7 @@ export class Worker {
     const warn = (message: string): void => this.#log("warn", message);
     const releaseSignals = signal ? undefined : takeSignals(hurry, Math.min(this.#config.killAfter, r.MAX_TIMER), warn);
     this.#stopping = false;
+    this.#sickness = "";
     try {
       await (this.#running = this.#work());
     } finally {
@@ -60,6 +66,14 @@ export class Worker {
       releaseChildren?.();
       this.#running = this.#thread = undefined;
     }
+  }
+
+  /**
+   * For a liveness probe, so it does not depend on the server. It is false unless `run` is under way, and when only a
+   * restart helps: the worker is full of stuck handlers, or has had no child process for two minutes.
+   */
+  get alive(): boolean {
+    return !!this.#running && !this.#sickness;
   }
 
   /** Takes no more tasks, and waits until `run` has ended. With `now`, handlers' signals are aborted at once. */
@@ -87,6 +101,7 @@ export class Worker {
     port1.on("message", (order: Order) => desk.receive(order));
     const thread = (this.#thread = spawnThread({ plan, board: desk.board.memory, port: port2 }));
 
+    process.on("uncaughtExceptionMonitor", desk.uncaught);
     const chores = new AbortController();
     let failure: Error | undefined;
     const begin = (chore: Promise<void>): void =>
@@ -101,21 +116,49 @@ export class Worker {
       thread.on("message", (message: FromThread) => {
         if (message.type === "log") this.#log(message.level, message.message);
         else if (message.type === "done") resolve(message.problem);
-        else begin(keepSchedules(this.#client, config, this.#log, chores.signal));
+        else if (message.type === "health") this.#sickness = message.problem;
+        else if (message.type === "ready") begin(keepSchedules(this.#client, config, this.#log, chores.signal));
+        else this.#announce(message.attempt, message.type === "stored");
       });
     });
     chores.abort();
     port1.close();
     desk.abandon();
+    process.off("uncaughtExceptionMonitor", desk.uncaught);
     await thread.terminate();
+    await this.#finishHooks();
 
     if (failure) throw failure;
     if (problem) throw errorOf(problem);
     if (desk.busy) throw new SwitchyardError(`handlers that ignore job.signal are still running: ${desk.busy}`);
   }
 
+  #announce(attempt: Stored, withHook: boolean): void {
+    const call = async (): Promise<void> => {
+      if (this.#config.sentry) captureImposed(this.#config.sentry, attempt);
+      if (withHook) await callHook(this.#config, attempt);
+    };
+    const { kind, id } = attempt.task;
+    const called: Promise<void> = call()
+      .catch((error: unknown) => this.#log("error", `a hook for ${kind} ${id} has failed: ${messageOf(error)}`))
+      .finally(() => this.#hooks.delete(called));
+    if (this.#hooks.size < MAX_HOOKS) this.#hooks.add(called);
+  }
+
+  async #finishHooks(): Promise<void> {
+    const { killAfter, sentry } = this.#config;
+    const done = new AbortController();
+    await Promise.race([
+      Promise.all(this.#hooks),
+      sleep(Math.min(killAfter, r.MAX_TIMER), undefined, { signal: done.signal }),
+    ]);
+    done.abort();
+    await sentry?.flush(FLUSH_LIMIT);
+  }
+
   async #plan(): Promise<Plan> {
-    for (const { name, task } of this.#config.schedules) await task.check(`the input of schedule ${name}`);
+    for (const { name, task } of this.#config.schedules)
+      await task.check(this.#client.strict, `the input of schedule ${name}`);
     const {
       handlers,
       defaultTimeout,
@@ -131,6 +174,7 @@ export class Worker {
     const { transport } = this.#client.connection;
     return {
       ...{ queues, strictOrder, concurrency, prefetch, stopTimeout, killAfter, version, stickyWorker },
+      hears: { complete: !!this.#config.onCompleted, fail: !!(this.#config.onFailed ?? this.#config.sentry) },
       settings: transport.settings,
       token: transport.token && (await transport.credential()),
       kinds: [...handlers.values()].map(({ task, atMostOnce }) => {

@@ -2,6 +2,7 @@
 import { type ChildProcess, spawn } from "node:child_process";
 import type { Duplex } from "node:stream";
 import { now } from "../../transport.js";
+import type * as wire from "../../wire.js";
 import type { ChildReport, Isolation, Order, Outcome } from "../messages.js";
 import { type Events, Host, type Hosts } from "./host.js";
 import type { Lease } from "./leases.js";
@@ -11,6 +12,11 @@ import { killGroup, onLines } from "../pipes.js";
 const START_LIMIT = 60_000;
 /** A child that keeps dying is started no more often than this. */
 const RESTART_GAP = 500;
+/** So many children can run suspects, or as many as there are ordinary ones. Each ends when it has been idle for a while. */
+const SPARES = 4;
+const SPARE_IDLE = 5000;
+/** A process that lives for longer after an uncaught exception has not died of it. */
+const AGONY = 10_000;
 
 /** Up to this multiple of its memory, a child may finish its tasks. */
 const OVERDRAFT = 1.25;
@@ -22,6 +28,7 @@ export class Children implements Hosts {
   closing = false;
   /** A child has become ready, so the program is right, and whatever ends a later start may pass. */
   proven = false;
+  private sparedAt = -Infinity;
 
   constructor(
     readonly events: Events,
@@ -33,6 +40,19 @@ export class Children implements Hosts {
 
   start(pause: number): void {
     setTimeout(() => this.closing || this.all.push(new Child(this)), pause);
+  }
+
+  spare(): Host | undefined {
+    const spares = this.all.filter((child) => child.solitary);
+    const idle = spares.find((child) => child.ready && !child.retired && !child.leases.size && !child.reserved);
+    if (idle || this.closing || now() < this.sparedAt + RESTART_GAP) return idle;
+    // One that waits for a subtask must leave room for it, since that may be a suspect too.
+    const limit = Math.max(SPARES, this.isolation.processes) * (spares.every((child) => child.parked.size) ? 4 : 1);
+    if (spares.length < limit && spares.every((child) => child.ready)) {
+      this.sparedAt = now();
+      this.all.push(new Child(this, true));
+    }
+    return undefined;
   }
 
   async close(): Promise<void> {
@@ -48,14 +68,18 @@ class Child extends Host {
   private readonly bornAt = now();
   private readonly running = new WeakSet<Lease>();
   private deadline: NodeJS.Timeout;
-  private ready = false;
+  ready = false;
   private used = false;
-  private retired = false;
+  private busyAt = now();
+  private uncaught: { error: wire.ErrorParts; at: number } | undefined;
   private dismissed = false;
   /** What becomes of the running tasks, if the worker has killed the process. */
   private fate: Outcome | undefined;
 
-  constructor(private readonly family: Children) {
+  constructor(
+    private readonly family: Children,
+    readonly solitary = false,
+  ) {
     super(family.events);
     const { args, env } = family.isolation;
     // It leads a group of its own, so that a kill also ends the programs that its handlers have started.
@@ -77,7 +101,7 @@ class Child extends Host {
   }
 
   get taking(): boolean {
-    return this.ready && !this.retired;
+    return this.ready && !this.retired && !this.solitary;
   }
 
   send(order: Order): void {
@@ -113,8 +137,13 @@ class Child extends Host {
   }
 
   private hear(report: ChildReport): void {
+    // A child reports its memory all the time, so this needs no timer.
+    if (this.solitary && (!this.ready || this.leases.size || this.reserved)) this.busyAt = now();
+    else if (this.solitary && now() > this.busyAt + SPARE_IDLE) this.retire();
+
     if (typeof report === "number" || "slot" in report) this.receive(report);
     else if ("started" in report) this.running.add(this.leases.get(report.started) as Lease);
+    else if ("uncaught" in report) this.uncaught = { error: report.uncaught, at: now() };
     else if ("memory" in report) this.weigh(report.memory);
     else if ("recalled" in report) {
       const lease = [...this.leases.values()].find(({ task }) => task.leaseToken === report.recalled);
@@ -133,7 +162,11 @@ class Child extends Host {
     const problem = `process ${this.process.pid} uses ${mebibytes(memory)}, and maxMemory is ${mebibytes(maxMemory)}`;
     if (!this.used) return this.events.fail(`before its first task, ${problem}`);
     const kill = (): void => {
-      this.fate ??= { verdict: "failed", error: { type: "WorkerCrashed", message: `killed, because ${problem}` } };
+      this.fate ??= {
+        verdict: "failed",
+        imposed: true,
+        error: { type: "WorkerCrashed", message: `killed, because ${problem}` },
+      };
       this.end();
     };
     if (!this.retired) {
@@ -146,7 +179,7 @@ class Child extends Host {
   }
 
   private retire(): void {
-    if (!this.retired) this.family.start(Math.max(this.bornAt + RESTART_GAP - now(), 0));
+    if (!this.retired && !this.solitary) this.family.start(Math.max(this.bornAt + RESTART_GAP - now(), 0));
     this.retired = true;
   }
 
@@ -157,7 +190,10 @@ class Child extends Host {
   private bury(how: string): void {
     clearTimeout(this.deadline);
     this.family.all.splice(this.family.all.indexOf(this), 1);
-    const message = `process ${this.process.pid} has ended with ${how}`;
+    const thrown = this.uncaught && now() < this.uncaught.at + AGONY ? this.uncaught.error : undefined;
+    const guess = how === "SIGKILL" || how === "SIGABRT" ? ", perhaps for lack of memory" : "";
+    const why = thrown ? ` after an uncaught ${thrown.type}: ${thrown.message}` : this.ready ? guess : "";
+    const message = `process ${this.process.pid} has ended with ${how}${why}`;
     if (!this.family.proven && !this.dismissed) {
       const entry = this.family.isolation.args.join(" ");
       const advice = `a child runs \`${entry}\` again; name another file as entry, or skip the rest with isWorkerChild`;
@@ -165,9 +201,23 @@ class Child extends Host {
     }
     if (!this.fate && !this.dismissed) log("error", `${message}; replacing it`);
     this.retire();
-    const fate = this.fate ?? { verdict: "failed", error: { type: "WorkerCrashed", message } };
-    for (const lease of this.leases.values())
-      this.events.ended(lease, this.started(lease) ? fate : { verdict: "released" });
+    this.bequeath(
+      this.fate ?? { verdict: "failed", imposed: true, error: { ...thrown, type: "WorkerCrashed", message } },
+    );
     this.events.changed();
+  }
+
+  /** A crash counts only for a task that was alone, or that must not start again. */
+  private bequeath(fate: Outcome): void {
+    const leases = [...this.leases.values()];
+    const several = leases.filter((lease) => this.started(lease)).length > 1;
+    const crashed = fate.verdict === "failed";
+    for (const lease of leases) {
+      const started = this.started(lease);
+      const again = started && crashed && several && !lease.stop && !lease.kind.atMostOnce;
+      // One handler that blocks the event loop makes all of them time out.
+      if (started && (crashed || lease.stop === "timeout")) this.events.suspected(lease, again);
+      if (!again) this.events.ended(lease, started ? fate : { verdict: "released" });
+    }
   }
 }

@@ -12,6 +12,8 @@ const COMPLETED: Outcome = { verdict: "completed" };
 export interface Events {
   ended(lease: Lease, outcome: Outcome): void;
   progress(lease: Lease, progress: wire.Progress): void;
+  /** The task may have ended its process, so it runs alone from now on; with `again`, under the same lease. */
+  suspected(lease: Lease, again: boolean): void;
   /** There may be room for more tasks. */
   changed(): void;
   fail(problem: string): void;
@@ -20,6 +22,8 @@ export interface Events {
 /** Where handlers run. */
 export interface Hosts {
   readonly all: readonly Host[];
+  /** Returns an idle child for one task alone. If there is none, it may start one. */
+  spare?(): Host | undefined;
   close(): Promise<void>;
 }
 
@@ -28,9 +32,19 @@ export abstract class Host {
   abstract readonly taking: boolean;
   /** By slot. A lease stays here until the desk has reported on it, even if the server was told earlier. */
   readonly leases = new Map<number, Lease>();
+  /** Those whose handlers hang or wait for subtasks, and leave their room to others. */
+  readonly parked = new Set<Lease>();
+  /** The number of suspects that are about to come. */
+  reserved = 0;
+  /** It will run no more tasks. */
+  retired = false;
   private readonly free: number[] = [];
 
   constructor(protected readonly events: Events) {}
+
+  get load(): number {
+    return this.leases.size + this.reserved - this.parked.size;
+  }
 
   abstract send(order: Order): void;
   abstract started(lease: Lease): boolean;
@@ -45,6 +59,7 @@ export abstract class Host {
       try {
         tasks.push(JSON.stringify([lease.lane.queue, lease.task]));
       } catch {
+        lease.task.json = undefined; // Nor could a hook be sent it.
         const message = `the input of ${lease.task.kind} is nested too deeply`;
         this.events.ended(lease, { verdict: "dead", error: { type: "InvalidPayload", message } });
         continue;
@@ -59,7 +74,16 @@ export abstract class Host {
   protected receive(report: Report): void {
     const slot = typeof report === "number" ? report : report.slot;
     const lease = this.leases.get(slot) as Lease;
-    if (typeof report !== "number" && "progress" in report) return this.events.progress(lease, report.progress);
+    if (typeof report !== "number" && !("outcome" in report)) {
+      if ("progress" in report) this.events.progress(lease, report.progress);
+      else if ("checkpoint" in report) lease.task.checkpoint = report.checkpoint;
+      else {
+        this.parked[report.parked ? "add" : "delete"](lease);
+        this.events.changed();
+      }
+      return;
+    }
+    this.parked.delete(lease);
     this.leases.delete(slot);
     this.free.push(slot);
     this.events.ended(lease, typeof report === "number" ? COMPLETED : report.outcome);
@@ -101,7 +125,8 @@ export class MainThread extends Host implements Hosts {
 
   kill(lease: Lease): void {
     const advice = 'only isolation: "process" can end it';
-    log("warn", `${String(lease)} ignores job.signal, and keeps its slot until it ends; ${advice}`);
+    log("warn", `${String(lease)} ignores job.signal, so another task gets its slot; ${advice}`);
+    this.send({ type: "park", slot: lease.slot });
     // A release would start the next task of the key while this one runs.
     if (!lease.task.key || lease.stop === "timeout") this.events.ended(lease, { verdict: "stopped" });
   }

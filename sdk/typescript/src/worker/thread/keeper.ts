@@ -1,5 +1,6 @@
 // Looks after the tasks that the worker holds: renews their leases, notices cancellations and enforces time limits.
 import { ServerError } from "../../errors.js";
+import { LEASE_OVER } from "../../reasons.js";
 import { seconds } from "../../rules.js";
 import { type Answer, now, type Transport } from "../../transport.js";
 import type { AbortCode } from "../../verdicts.js";
@@ -13,16 +14,8 @@ export const TICK = 100;
 // A watch cannot take in more leases. So new ones wait a little for each other, and all are regrouped now and then.
 const WATCH_GAP = 250;
 const WATCH_WAIT = 5000;
-const LEASE_OVER = [
-  "LEASE_LOST",
-  "INVALID_LEASE_TOKEN",
-  "TASK_NOT_FOUND",
-  "TASK_ALREADY_COMPLETED",
-  "TASK_DEAD",
-  "TASK_EXPIRED",
-  "TASK_MOVED",
-  "TASK_SUPERSEDED",
-];
+/** The server's count of a timeout starts before the task arrives, by up to about this much. */
+const HEAD_START = 1000;
 
 const timing = (lease: Lease): Timing => (lease.timing ??= timingOf(lease));
 
@@ -61,8 +54,24 @@ export class Keeper {
   }
 
   /** Gives back the tasks that have not started. */
-  recallAll(): void {
-    for (const lease of this.held) if (!lease.host?.started(lease)) this.recall(lease);
+  recallAll(which: (lease: Lease) => boolean = () => true): void {
+    for (const lease of this.held) if (which(lease) && !lease.host?.started(lease)) this.recall(lease);
+  }
+
+  /** A task that is to start again needs a new lease if much of its timeout is spent. */
+  recallIfLate(lease: Lease, time: number): void {
+    this.step(lease, timing(lease), time);
+  }
+
+  /** Tells the server that a suspect starts. After a lost answer nobody knows since when its timeout runs, so there is no retry. */
+  async begin(lease: Lease): Promise<boolean> {
+    const path = this.transport.path(lease.lane.queue, "/tasks:extend");
+    const body = { extensions: [{ leaseToken: lease.task.leaseToken, begin: true }] };
+    const answer = await this.transport
+      .request<{ results?: wire.Item[] }>("POST", path, body, { once: true })
+      .catch(() => undefined);
+    lease.began = now();
+    return !!answer?.results?.[0] && !answer.results[0].error;
   }
 
   progress(lease: Lease, progress: wire.Progress): void {
@@ -108,7 +117,8 @@ export class Keeper {
 
   private recall(lease: Lease): void {
     if (lease.host) return lease.host.recall(lease);
-    lease.lane.waiting.splice(lease.lane.waiting.indexOf(lease), 1);
+    const at = lease.lane.waiting.indexOf(lease);
+    if (at >= 0) lease.lane.waiting.splice(at, 1);
     this.settle(lease, { verdict: "released" });
   }
 
@@ -164,7 +174,7 @@ export class Keeper {
   private ended(lease: Lease, { reason }: ServerError): boolean {
     if (reason === "TASK_CANCELLED" || reason === "QUEUE_NOT_FOUND") this.stop(lease, "cancelled");
     else if (LEASE_OVER.includes(reason)) {
-      this.stop(lease, now() >= lease.received + timing(lease).timeout ? "timeout" : "lease_lost");
+      this.stop(lease, now() + HEAD_START >= lease.began + timing(lease).timeout ? "timeout" : "lease_lost");
     }
     return !!lease.stop;
   }

@@ -2,6 +2,7 @@
 import type { AbortCode } from "../../verdicts.js";
 import * as wire from "../../wire.js";
 import type { Kind, Outcome } from "../messages.js";
+import { timedOut } from "../requests.js";
 import type { Lane } from "./demand.js";
 import type { Host } from "./host.js";
 
@@ -17,7 +18,6 @@ export interface Timing {
   interval: number;
   renewAt: number;
   timeout: number;
-  startBy: number;
   watched?: boolean;
   progress?: wire.Progress;
   progressSent?: boolean;
@@ -33,6 +33,10 @@ export class Lease {
   /** Its host has been told to kill it. */
   killed = false;
   reported = false;
+  /** When its timeout has started. For a suspect, that is once the server knows of its start. */
+  began: number;
+  /** It needs a child process of its own. */
+  isolated = false;
 
   constructor(
     readonly task: wire.Leased,
@@ -40,7 +44,9 @@ export class Lease {
     readonly lane: Lane,
     readonly received: number,
     readonly serverTime: string,
-  ) {}
+  ) {
+    this.began = task.suspect ? Infinity : received;
+  }
 
   toString(): string {
     return `${this.task.kind} ${this.task.id}`;
@@ -51,33 +57,31 @@ export function timingOf({ task, kind, received, serverTime }: Lease): Timing {
   const leaseTime = Date.parse(task.leaseDeadline) - Date.parse(serverTime);
   const timeout = wire.ms(task.timeout) || kind.timeout || Infinity;
   const interval = Math.min(leaseTime / 3, HEARTBEAT);
-  // A timeout counts from the start of the lease, so little of it may be spent waiting.
-  const startBy = received + Math.min(MAX_WAIT, timeout / 10);
-  return { leaseTime, expires: received + leaseTime, interval, renewAt: received + interval, timeout, startBy };
+  return { leaseTime, expires: received + leaseTime, interval, renewAt: received + interval, timeout };
 }
 
 export type Step = "recall" | "timeout" | "lease_lost" | "kill";
 
 export function nextStep(lease: Lease, t: Timing, started: boolean, now: number, killAfter: number): Step | undefined {
-  if (!started) return lease.stop || now >= t.startBy ? "recall" : undefined;
+  if (!started) {
+    // The timeout is running already, so little of it may be spent waiting.
+    const startBy = lease.began + Math.min(lease.isolated ? Infinity : MAX_WAIT, t.timeout / 10);
+    return lease.stop || now >= startBy ? "recall" : undefined;
+  }
   if (lease.stop) {
     const urgent = lease.task.key && (lease.stop === "timeout" || lease.stop === "lease_lost");
     const grace = urgent ? Math.min(killAfter, KEY_GRACE) : killAfter;
     return !lease.killed && now >= lease.stoppedAt + grace ? "kill" : undefined;
   }
-  if (now >= lease.received + t.timeout) return "timeout";
+  if (now >= lease.began + t.timeout) return "timeout";
   return now >= t.expires ? "lease_lost" : undefined;
 }
 
 /** Returns what the server is told, after a handler has ended with this outcome. */
 export function settled({ stop, timing, kind }: Lease, outcome: Outcome): Outcome {
-  if (stop === "timeout" && timing) {
-    const late = outcome.verdict === "completed" ? ", although the handler went on to return normally" : "";
-    const message = `took longer than its timeout of ${timing.timeout / 1000}s${late}`;
-    return { verdict: "failed", error: { type: "Timeout", message, stack: outcome.error?.stack } };
-  }
+  if (stop === "timeout" && timing) return timedOut(timing.timeout, outcome);
   if (outcome.verdict !== "stopped") return outcome;
   if (!kind.atMostOnce) return { verdict: "released" };
   const message = `${stop ?? "its process has ended"}, and atMostOnce forbids another start`;
-  return { verdict: "dead", error: { type: "Interrupted", message } };
+  return { verdict: "dead", imposed: true, error: { type: "Interrupted", message } };
 }

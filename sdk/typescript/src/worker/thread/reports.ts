@@ -1,21 +1,15 @@
 // Sends outcomes to the server. Those that arrive while a request is under way share the next one, or a poll.
 import { setImmediate as turn } from "node:timers/promises";
 import { ServerError } from "../../errors.js";
+import { MENDABLE } from "../../reasons.js";
 import { type Answer, answerOf, fitting, retryable, sleep, type Transport } from "../../transport.js";
 import type * as wire from "../../wire.js";
-import type { Outcome } from "../messages.js";
+import type { Outcome, Plan, Stored as Entry } from "../messages.js";
 import { actionOf, completionBody, reportBody } from "../requests.js";
-import { log } from "./log.js";
+import { log, post } from "./log.js";
 
 const MAX_REQUESTS = 2;
 const MAX_RIDING_BYTES = 4096;
-/** The work is done, so its report also waits for what an operator has to mend. */
-const MENDABLE = ["UNAUTHENTICATED", "DISK_FULL", "STORAGE_FAILED"];
-
-interface Entry {
-  task: wire.Leased;
-  outcome: Outcome;
-}
 
 /** Completions that go with a poll. */
 export interface Riders {
@@ -44,6 +38,7 @@ export class Reports {
   constructor(
     private readonly transport: Transport,
     private readonly maxItems: number,
+    private readonly hears: Plan["hears"],
     private readonly sent: () => void,
   ) {}
 
@@ -52,7 +47,7 @@ export class Reports {
     const action = actionOf(outcome);
     const name = action === "complete" ? queue : `${queue}/${action === "fail" ? action : (outcome.delay ?? 0)}`;
     this.unsent++;
-    this.enqueue(name, queue, action, { task, outcome });
+    this.enqueue(name, queue, action, { queue, task, outcome });
   }
 
   /** Takes the waiting completions of a queue, if all fit into a poll. The caller must call `arrived`. */
@@ -102,21 +97,29 @@ export class Reports {
     const again = entries.filter((entry, i) => {
       const answer = answers[i];
       if (answer instanceof ServerError) return this.refused(entry, answer);
-      this.counts[action]++;
+      this.stored(action, entry);
       return false;
     });
     this.unsent -= entries.length - again.length;
     return again;
   }
 
+  private stored(action: Line["action"], attempt: Entry): void {
+    this.counts[action]++;
+    if (this.hears[action]) post({ type: "stored", attempt });
+  }
+
   /** Reports whether to send it again. */
-  private refused({ task, outcome }: Entry, error: ServerError): boolean {
+  private refused(entry: Entry, error: ServerError): boolean {
+    const { task, outcome } = entry;
     const { reason, message } = error;
     if (MENDABLE.includes(reason) || retryable(error)) return true;
     const completed = outcome.verdict === "completed";
     if (reason === "TASK_ALREADY_COMPLETED") {
-      if (completed) this.counts.complete++; // The answer to an earlier try was lost.
-    } else if (reason !== "TASK_CANCELLED" && (completed || (reason !== "LEASE_LOST" && reason !== "TASK_DEAD"))) {
+      if (completed) this.stored("complete", entry); // The answer to an earlier try was lost.
+    } else if (!completed && (reason === "LEASE_LOST" || reason === "TASK_DEAD")) {
+      if (outcome.error) this.stored("fail", entry); // The server has failed the attempt already.
+    } else if (reason !== "TASK_CANCELLED") {
       log("warn", `the server has not accepted that ${task.kind} ${task.id} is ${outcome.verdict}: ${message}`);
     }
     return false;

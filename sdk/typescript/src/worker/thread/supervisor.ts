@@ -2,16 +2,20 @@
 import { setMaxListeners } from "node:events";
 import { hostname } from "node:os";
 import { ServerError, ServerTooOld } from "../../errors.js";
+import { ENDS_WORKER } from "../../reasons.js";
 import { seconds } from "../../rules.js";
 import { backoff, now, retryable, sleep, type Transport } from "../../transport.js";
 import type * as wire from "../../wire.js";
 import type { Kind, Outcome, Plan, Problem } from "../messages.js";
 import { Demand, type Lane, lanesOf, type Poll } from "./demand.js";
+import { Health } from "./health.js";
+import { Holds } from "./holds.js";
 import type { Events, Host, Hosts } from "./host.js";
 import { Keeper, TICK } from "./keeper.js";
 import { HEARTBEAT, Lease } from "./leases.js";
 import { log } from "./log.js";
 import { Reports } from "./reports.js";
+import { Suspects } from "./suspects.js";
 
 const POLL_WAIT = 20_000;
 /** Completions that ride on a poll are confirmed only when it ends. */
@@ -46,6 +50,9 @@ export class Supervisor implements Events {
   private readonly reports: Reports;
   private readonly keeper: Keeper;
   private readonly hosts: Hosts;
+  private readonly suspects: Suspects;
+  private readonly holds: Holds;
+  private readonly health = new Health();
   private readonly warnedAt = new Map<string, number>();
   private problem: Problem | undefined;
   private finished = 0;
@@ -64,9 +71,11 @@ export class Supervisor implements Events {
     this.ridesFrom = features.includes("complete_and_poll") ? 0 : Infinity;
     this.kinds = new Map(plan.kinds.map((kind) => [kind.name, kind]));
     this.demand = new Demand(lanesOf([...this.kinds.keys()], plan.queues), plan.strictOrder, limits.pollTasks);
-    this.reports = new Reports(transport, limits.batchItems, () => this.changed());
+    this.reports = new Reports(transport, limits.batchItems, plan.hears, () => this.changed());
     this.keeper = new Keeper(transport, this.reports, plan.killAfter, limits.batchItems);
     this.hosts = hosts(this);
+    this.holds = new Holds(transport, this.keeper);
+    this.suspects = new Suspects(this.hosts, this.keeper, this.reports, plan.concurrency, limits.resultBytes);
   }
 
   /** Works until it is stopped, and returns what has gone wrong. */
@@ -77,6 +86,7 @@ export class Supervisor implements Events {
     log("info", `working on ${where}; handlers at once: ${size}; kinds: ${[...this.kinds.keys()].join(", ")}`);
     const ticker = setInterval(() => {
       this.keeper.sweep(now());
+      this.health.check(this.hosts.all, now());
       this.pump();
     }, TICK);
     this.pump();
@@ -91,7 +101,17 @@ export class Supervisor implements Events {
   ended(lease: Lease, outcome: Outcome): void {
     if (outcome.verdict !== "released") this.finished++;
     this.changed(); // First, so that the next poll is planned before the report leaves, and can take it along.
-    this.keeper.settle(lease, outcome);
+    if (outcome.hold) void this.holds.place(lease, outcome.hold, outcome);
+    else this.keeper.settle(lease, outcome);
+  }
+
+  suspected(lease: Lease, again: boolean): void {
+    this.suspects.remember(lease);
+    if (!again) return;
+    log("warn", `${String(lease)} was in a process that has died, and will start again alone`);
+    lease.host = undefined;
+    this.accept(lease);
+    this.keeper.recallIfLate(lease, now());
   }
 
   progress(lease: Lease, progress: wire.Progress): void {
@@ -116,7 +136,7 @@ export class Supervisor implements Events {
     await until(() => !(keeper.held.size + reports.unsent) || this.stop.now, plan.stopTimeout);
     for (const lease of keeper.held) keeper.stop(lease, "shutdown");
     await until(() => !keeper.held.size, plan.killAfter + 500);
-    await until(() => !reports.unsent && !demand.polls.size, FLUSH_LIMIT);
+    await until(() => !reports.unsent && !this.holds.pending.size && !demand.polls.size, FLUSH_LIMIT);
     const left = reports.unsent + keeper.held.size;
     if (left) this.fail(`tasks that were not reported, and will run again when their leases expire: ${left}`);
     log("info", `stopped; tasks completed: ${reports.counts.complete}, attempts failed: ${reports.counts.fail}`);
@@ -129,24 +149,31 @@ export class Supervisor implements Events {
     this.demand.finished(this.finished, time);
     this.finished = 0;
     const taking = this.hosts.all.filter((host) => host.taking);
-    if (this.stop.wanted || !taking.length) return;
+    if (this.stop.wanted) return;
+    this.suspects.admit(time);
+    if (this.suspects.halted || !taking.length) return;
     let room = this.distribute(taking, time);
-    // While a process is being replaced, its tasks still count.
-    for (const host of this.hosts.all) if (!host.taking) room -= host.leases.size;
+    if (this.holds.pending.size) return;
+    // The tasks of a process that runs a suspect, or is being replaced, still count.
+    const others = this.hosts.all.filter((host) => !host.taking);
+    for (const host of others) room -= host.load;
+    // Those that wait behind a suspect must not keep its subtasks out.
+    if (!others.some((host) => host.parked.size)) room -= this.suspects.waiting.size;
     if (this.reports.unsent < MAX_UNSENT) for (const poll of this.demand.plan(room, time)) void this.poll(poll);
   }
 
   /** Returns how many more tasks the hosts have room for. */
   private distribute(hosts: Host[], time: number): number {
-    const { concurrency, prefetch } = this.plan;
+    const { concurrency } = this.plan;
+    const prefetch = this.suspects.waiting.size ? 0 : this.plan.prefetch; // A suspect needs a free slot.
     const limit = concurrency + Math.min(Math.floor(this.demand.prefetch(time) / hosts.length), prefetch);
     for (let lane; (lane = this.demand.nextWaiting());) {
-      const host = hosts.reduce((best, other) => (other.leases.size < best.leases.size ? other : best));
-      const count = Math.min(limit - host.leases.size, Math.ceil(lane.waiting.length / hosts.length));
+      const host = hosts.reduce((best, other) => (other.load < best.load ? other : best));
+      const count = Math.min(limit - host.load, Math.ceil(lane.waiting.length / hosts.length));
       if (count <= 0) break;
       host.give(lane.waiting.splice(0, count), this.server.limits.resultBytes);
     }
-    return hosts.reduce((room, host) => room + Math.max(limit - host.leases.size, 0), 0);
+    return hosts.reduce((room, host) => room + Math.max(limit - host.load, 0), 0);
   }
 
   private async poll(poll: Poll): Promise<void> {
@@ -161,6 +188,7 @@ export class Supervisor implements Events {
       wait: seconds(wait),
       kinds: lane.kinds,
       onlyKinds: true,
+      isolates: this.server.features.includes("suspects") || undefined,
       heartbeatSeconds: HEARTBEAT / 1000,
       workerVersion: this.plan.version,
       stickyWorker: this.plan.stickyWorker,
@@ -192,10 +220,15 @@ export class Supervisor implements Events {
       const lease = new Lease(task, this.kinds.get(task.kind) as Kind, lane, time, polled.serverTime);
       if (task.maxAttempts === 1) this.demand.fragile(time);
       this.keeper.held.add(lease);
-      if (this.stop.wanted) this.keeper.settle(lease, { verdict: "released" });
-      else lane.waiting.push(lease);
+      this.accept(lease);
     }
     this.pump();
+  }
+
+  private accept(lease: Lease): void {
+    const unwanted = this.stop.wanted || this.holds.cover(lease) || (this.suspects.halted && !lease.task.suspect);
+    if (unwanted) this.keeper.settle(lease, { verdict: "released" });
+    else if (!this.suspects.take(lease)) lease.lane.waiting.push(lease);
   }
 
   private pollFailed(lane: Lane, error: unknown): void {
@@ -203,7 +236,7 @@ export class Supervisor implements Events {
     const { reason, retryAfter, message } = error;
     // Only the first poll can show that the worker is set up wrongly. Whatever happens later may pass.
     const problem = problemOf(error, `cannot poll queue ${lane.queue}: `);
-    if (!lane.polled && reason !== "QUEUE_NOT_FOUND" && reason !== "WORKER_CANCELLED" && !retryable(error)) {
+    if (ENDS_WORKER.includes(reason) || (!lane.polled && reason !== "QUEUE_NOT_FOUND" && !retryable(error))) {
       return this.fail(problem);
     }
     lane.failures++;

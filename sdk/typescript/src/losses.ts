@@ -1,0 +1,90 @@
+// Finds what a schema accepts, but its reader does not get as it was sent.
+import { InvalidInput } from "./errors.js";
+import { type Path, pathText } from "./json.js";
+import { at, checksNothing, DATE, put, read, type Schema, UNCHECKED } from "./schema.js";
+import { advise } from "./warnings.js";
+
+const MAX_DEPTH = 200;
+const MAX_REMEMBERED = 1000;
+/** Whether a schema ignores a field. */
+const probed = new WeakMap<Schema, Map<string, boolean>>();
+
+const isObject = (value: unknown): value is Record<string, unknown> => typeof value === "object" && !!value;
+
+/** All items of a list go by one name. */
+export const fieldName = (path: Path): string => pathText(path).replace(/\[\d+\]/g, "[]");
+
+/** Returns the places at which `differs` holds for a value and the schema's output. */
+function find(
+  value: unknown,
+  output: unknown,
+  differs: (value: unknown, output: unknown) => boolean,
+  path: PropertyKey[] = [],
+  found: Path[] = [],
+): Path[] {
+  if (differs(value, output)) found.push([...path]);
+  else if (value !== output && isObject(value) && isObject(output) && path.length < MAX_DEPTH) {
+    for (const key of Array.isArray(value) ? value.keys() : Object.keys(value)) {
+      path.push(key);
+      find(value[key], output[key], differs, path, found);
+      path.pop();
+    }
+  }
+  return found;
+}
+
+const isDropped = (_: unknown, output: unknown): boolean => output === undefined;
+const isFlattened = (value: unknown, output: unknown): boolean => value instanceof Date && output === value.toJSON();
+
+/**
+ * Returns the fields of `value` that the schema does not know. A transform can drop known ones too, so each is probed:
+ * only an unknown field can hold anything without changing the output.
+ */
+export async function unknownFields(schema: Schema, value: unknown, output: unknown): Promise<Path[]> {
+  const unknown: Path[] = [];
+  for (const path of find(value, output, isDropped)) {
+    if (typeof path.at(-1) !== "string") continue;
+    const known = probed.get(schema) ?? new Map<string, boolean>();
+    let ignored = known.get(fieldName(path));
+    if (ignored === undefined) {
+      if (known.size >= MAX_REMEMBERED) continue;
+      const root = { value: JSON.parse(JSON.stringify(value)) as unknown };
+      put(root, path, Symbol());
+      ignored = await read(schema, root.value, "")
+        .then((other) => JSON.stringify(other) === JSON.stringify(output))
+        .catch(() => false);
+      probed.set(schema, known.set(fieldName(path), ignored));
+    }
+    if (ignored) unknown.push(path);
+  }
+  return unknown;
+}
+
+/** Checks `json` as its reader will, which is stricter than checking the `original`. It returns the JSON to send. */
+export async function check(
+  schema: Schema,
+  json: string,
+  original: unknown,
+  subject: string,
+  strict: boolean,
+): Promise<string> {
+  const dated = DATE.test(json);
+  if (checksNothing(schema) && !(dated && schema === UNCHECKED)) return json;
+  const value: unknown = JSON.parse(json);
+  const output = await read(schema, value, subject, { value: original });
+  const [date] = dated ? find(original, output, isFlattened) : [];
+  if (date) {
+    const issues = [{ path: fieldName(date), message: "a Date arrives as a string, unless the schema takes a Date" }];
+    if (strict) throw new InvalidInput(subject, issues);
+    advise(new InvalidInput("a value changes", issues).message);
+  }
+  const unknown = await unknownFields(schema, value, output);
+  if (!unknown[0]) return json;
+  if (!strict) {
+    advise(`the field ${fieldName(unknown[0])} is stored, although its schema strips it`);
+    return json;
+  }
+  const root = { value: JSON.parse(json) as unknown };
+  for (const path of unknown) if (at(root.value, path) !== undefined) put(root, path, undefined);
+  return JSON.stringify(root.value);
+}

@@ -1,0 +1,46 @@
+// The clock of a test server.
+import type { Client } from "../client.js";
+import * as r from "../rules.js";
+
+/** A ready task is waited for no longer than this, since its limit may be 0. */
+const LONGEST_LIMIT = 25 * 3600_000;
+const FIRST_STEP = 10;
+
+interface Limits {
+  holds?: unknown[];
+  config?: { rateLimit?: number; keyRateLimit?: number; fairnessKeys?: { rateLimit?: number }[] };
+}
+
+export class Clock {
+  /** In milliseconds. */
+  skipped = 0;
+
+  constructor(private readonly client: Client) {}
+
+  async advance(by: r.Duration): Promise<void> {
+    await this.client.connection.transport.request("POST", "/v1/clock:advance", { by: r.duration(by) });
+    this.skipped += r.span(by);
+  }
+
+  /** Returns for how long no task of these kinds can start, if none has for `waited` milliseconds. */
+  async nextWait(kinds: { has(kind: string): boolean }, waited: number): Promise<number> {
+    const { queues, connection } = this.client;
+    const now = Date.parse((await connection.transport.serverInfo()).now);
+    let wait = Infinity;
+    for await (const { name, paused, raw } of queues.list()) {
+      const { holds, config: { rateLimit, keyRateLimit, fairnessKeys } = {} } = raw.queue as Limits;
+      const limited =
+        !paused && (holds?.length || rateLimit || keyRateLimit || fairnessKeys?.some((key) => key.rateLimit));
+      const patience = Math.max(LONGEST_LIMIT, 2000 / (rateLimit || Infinity));
+      for await (const { kind = "", state, runAt } of queues.tasks(name, {
+        states: ["delayed", "retrying", "ready"],
+      })) {
+        if (!kinds.has(kind)) continue;
+        if (state !== "ready" && runAt) wait = Math.min(wait, Math.max(runAt.getTime() - now, 0) + 2);
+        // Nobody tells when a limit lets the next task through, so the steps double.
+        else if (!waited || (limited && waited < patience)) wait = Math.min(wait, Math.max(waited, FIRST_STEP));
+      }
+    }
+    return wait;
+  }
+}

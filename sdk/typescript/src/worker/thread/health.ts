@@ -1,0 +1,23 @@
+// Notices when only a restart can help the worker.
+import { MAX_PARKED } from "../board.js";
+import type { Host } from "./host.js";
+import { log, post } from "./log.js";
+
+const CHILDLESS = 120_000;
+
+export class Health {
+  private problem = "";
+  private takingAt: number | undefined;
+
+  check(hosts: readonly Host[], now: number): void {
+    if (this.takingAt === undefined || hosts.some((host) => host.taking)) this.takingAt = now;
+    let problem = "";
+    if (hosts.some((host) => host.parked.size >= MAX_PARKED))
+      problem = `${MAX_PARKED} handlers hang or wait for subtasks`;
+    else if (now > this.takingAt + CHILDLESS) problem = "no child process starts";
+    if (problem === this.problem) return;
+    this.problem = problem;
+    post({ type: "health", problem });
+    if (problem) log("error", `the worker needs a restart: ${problem}`);
+  }
+}

@@ -1,0 +1,104 @@
+import { AsyncLocalStorage } from "node:async_hooks";
+import { once } from "node:events";
+import { createServer } from "node:http";
+import type { AddressInfo } from "node:net";
+import { text } from "node:stream/consumers";
+import { createGunzip } from "node:zlib";
+import { defineTask, RetryAfter } from "@switchyard/sdk";
+import { expect, onTestFinished } from "vitest";
+import { file, gate, test, work } from "./helpers.js";
+import { background, SDK } from "./snippets.js";
+
+const task = defineTask({ kind: "task", maxAttempts: 1 });
+
+test("a crash costs only the culprit an attempt, and its error has the exception", async ({ client }) => {
+  const [bad, ...healthy] = await client.addMany(["bad", "healthy", "healthy"].map((input) => task.prepare(input)));
+  work(client, { handlers: [task.handle(() => {})], isolation: "process", entry: file("programs/crashing.js") });
+  expect(await Promise.all(healthy.map((handle) => handle.result()))).toEqual([1, 1]);
+  await expect(bad.result()).rejects.toMatchObject({
+    type: "WorkerCrashed",
+    message: expect.stringContaining("missing.csv"),
+    details: { code: "ENOENT" },
+  });
+});
+
+test.for([
+  ["process", "dies", "WorkerCrashed"],
+  ["none", "forgets", "SyntaxError"],
+])(
+  "Sentry gets an exception, a timeout and a crash, with isolation %s",
+  { timeout: 180_000 },
+  async ([isolation, crash, crashType], { yard, client }) => {
+    const events: unknown[] = [];
+    const sentry = createServer(async (request, response) => {
+      const body = await text(request.headers["content-encoding"] ? request.pipe(createGunzip()) : request);
+      for (const { exception, tags } of body
+        .trim()
+        .split("\n")
+        .map((line) => JSON.parse(line))) {
+        if (exception) events.push([exception.values[0].type, tags?.["switchyard.kind"], tags?.["switchyard.id"]]);
+      }
+      response.end();
+    }).listen(0, "127.0.0.1");
+    onTestFinished(() => void sentry.close());
+    await once(sentry, "listening");
+    const env = { ...yard.env, SENTRY_DSN: `http://key@127.0.0.1:${(sentry.address() as AddressInfo).port}/1` };
+    background({ cwd: SDK, env }, process.execPath, file("programs/sentry.js"), isolation);
+    for (const [how, type] of [
+      ["throws", "RangeError"],
+      ["hangs", "Timeout"],
+      [crash, crashType],
+    ]) {
+      const { id } = await client.add(task, how, { timeout: how === "hangs" ? 500 : "1h" });
+      await expect.poll(() => events.at(-1), { timeout: 120_000 }).toEqual([type, "task", id]);
+    }
+    expect(events).toHaveLength(3);
+  },
+);
+
+test("hooks and middleware see the outcome that is stored", async ({ client }) => {
+  const [completed, failed, seen] = [gate<unknown>(), gate<unknown>(), gate<unknown>()];
+  const worker = work(client, {
+    handlers: [task.handle((input) => (input === "late" ? failed : 7))],
+    killAfter: 0,
+    middleware: [(_, next) => next().catch(seen.open)],
+    onCompleted: (attempt) => (completed.open(attempt), Promise.reject(new Error("a bug in the hook"))),
+    onFailed: failed.open,
+  });
+  await client.addMany([task.prepare("fine"), task.prepare("late", { timeout: 300 })]);
+  expect(await completed).toMatchObject({ input: "fine", result: 7 });
+  expect(await failed).toMatchObject({ input: "late", dead: true, error: { type: "Timeout" } });
+  expect(await seen).toMatchObject({ code: "timeout" });
+  expect(worker.alive).toBe(true);
+  await worker.stop();
+  await expect.poll(() => worker.alive).toBe(false);
+});
+
+test("an error keeps its code, its status and its inner errors", async ({ yard, client }) => {
+  const refused = Object.assign(new Error("refused by ::1"), { code: "ECONNREFUSED" });
+  const thrown = [new AggregateError([refused, new Error("second")]), new Response("", { status: 502 })];
+  refused.cause = thrown[0];
+  await client.addMany(thrown.map(() => task.prepare()));
+  expect(await yard.drain([task.handle(() => Promise.reject(thrown.shift()))], { allowDead: true })).toMatchObject([
+    {
+      error: { message: "refused by ::1", details: { code: "ECONNREFUSED" }, stack: expect.stringContaining("second") },
+    },
+    { error: { type: "Response", message: "HTTP 502", details: { status: 502 } } },
+  ]);
+});
+
+test("a delay can be the header Retry-After", () => {
+  expect(["30", 30, "30s", "Sun, 06 Nov 1994 08:49:37 GMT"].map((delay) => new RetryAfter(delay).delay)).toEqual([
+    30_000, 30, 30_000, 0,
+  ]);
+  expect(new RetryAfter(new Date(Date.now() + 864e5).toUTCString()).delay / 864e5).toBeCloseTo(1, 1);
+  expect(() => new RetryAfter("soon")).toThrow('got "soon"');
+});
+
+test("each handler starts in the context of run(), whatever another has entered", async ({ client }) => {
+  const tenant = new AsyncLocalStorage<unknown>();
+  const handles = await client.addMany(Array.from({ length: 20 }, (_, n) => task.prepare(n)));
+  const handler = task.handle((n) => [tenant.getStore(), tenant.enterWith(n)][0]);
+  tenant.run("root", () => work(client, { handlers: [handler] }));
+  expect(new Set(await Promise.all(handles.map((handle) => handle.result())))).toEqual(new Set(["root"]));
+});
