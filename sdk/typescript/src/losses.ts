@@ -6,10 +6,13 @@ import { advise } from "./warnings.js";
 
 const MAX_DEPTH = 200;
 const MAX_REMEMBERED = 1000;
-/** Whether a schema ignores a field. */
-const probed = new WeakMap<Schema, Map<string, boolean>>();
+/** The fields of a schema that need no further probe. */
+const probed = new WeakMap<Schema, Set<string>>();
 
 const isObject = (value: unknown): value is Record<string, unknown> => typeof value === "object" && !!value;
+/** An instance of a class may keep its data out of sight. */
+const isPlain = (value: unknown): value is Record<string, unknown> =>
+  Array.isArray(value) || (isObject(value) && value.constructor?.name === "Object");
 
 /** All items of a list go by one name. */
 export const fieldName = (path: Path): string => pathText(path).replace(/\[\d+\]/g, "[]");
@@ -23,7 +26,7 @@ function find(
   found: Path[] = [],
 ): Path[] {
   if (differs(value, output)) found.push([...path]);
-  else if (value !== output && isObject(value) && isObject(output) && path.length < MAX_DEPTH) {
+  else if (value !== output && isObject(value) && isPlain(output) && path.length < MAX_DEPTH) {
     for (const key of Array.isArray(value) ? value.keys() : Object.keys(value)) {
       path.push(key);
       find(value[key], output[key], differs, path, found);
@@ -37,27 +40,34 @@ const isDropped = (_: unknown, output: unknown): boolean => output === undefined
 const isFlattened = (value: unknown, output: unknown): boolean => value instanceof Date && output === value.toJSON();
 
 /**
- * Returns the fields of `value` that the schema does not know. A transform can drop known ones too, so each is probed:
- * only an unknown field can hold anything without changing the output.
+ * Returns the fields of `value` that the schema does not know; without `strict`, each only once.
+ * A transform can drop known ones too, so the schema runs again, to see which it never reads.
  */
-export async function unknownFields(schema: Schema, value: unknown, output: unknown): Promise<Path[]> {
-  const unknown: Path[] = [];
-  for (const path of find(value, output, isDropped)) {
-    if (typeof path.at(-1) !== "string") continue;
-    const known = probed.get(schema) ?? new Map<string, boolean>();
-    let ignored = known.get(fieldName(path));
-    if (ignored === undefined) {
-      if (known.size >= MAX_REMEMBERED) continue;
-      const root = { value: JSON.parse(JSON.stringify(value)) as unknown };
-      put(root, path, Symbol());
-      ignored = await read(schema, root.value, "")
-        .then((other) => JSON.stringify(other) === JSON.stringify(output))
-        .catch(() => false);
-      probed.set(schema, known.set(fieldName(path), ignored));
+export async function unknownFields(schema: Schema, value: unknown, output: unknown, strict: boolean): Promise<Path[]> {
+  const nameOf = (path: Path): string => `${strict} ${fieldName(path)}`;
+  const settled = probed.get(schema) ?? new Set();
+  probed.set(schema, settled);
+  const dropped = find(value, output, isDropped).filter(
+    (path) => typeof path.at(-1) === "string" && !settled.has(nameOf(path)),
+  );
+  if (!dropped.length) return dropped;
+
+  const unread = new Set(dropped);
+  try {
+    const copy = structuredClone(value);
+    for (const path of dropped) {
+      const part = at(copy, path);
+      Object.defineProperty(at(copy, path.slice(0, -1)), path.at(-1) as string, {
+        get: () => (unread.delete(path), part),
+      });
     }
-    if (ignored) unknown.push(path);
+    JSON.stringify(await read(schema, copy, "")); // This reads what the schema has only passed on.
+  } catch {
+    unread.clear();
   }
-  return unknown;
+  for (const path of dropped)
+    if (settled.size < MAX_REMEMBERED && !(strict && unread.has(path))) settled.add(nameOf(path));
+  return [...unread];
 }
 
 /** Checks `json` as its reader will, which is stricter than checking the `original`. It returns the JSON to send. */
@@ -78,7 +88,7 @@ export async function check(
     if (strict) throw new InvalidInput(subject, issues);
     advise(new InvalidInput("a value changes", issues).message);
   }
-  const unknown = await unknownFields(schema, value, output);
+  const unknown = await unknownFields(schema, value, output, strict);
   if (!unknown[0]) return json;
   if (!strict) {
     advise(`the field ${fieldName(unknown[0])} is stored, although its schema strips it`);

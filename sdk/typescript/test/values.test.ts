@@ -71,6 +71,12 @@ test("strict mode stores no stripped field and flattens no Date; otherwise both 
   const user = { name: "Ann", hash: "secret" };
   expect((await (await strict.add(renaming, user)).info()).input).toEqual({ name: "Ann" });
   expect((await (await client.add(renaming, user)).info()).input).toEqual(user);
+  for (const input of [
+    z.record(z.string(), z.any()).transform((all) => ({ all: new Map(Object.entries(all)) })),
+    z.any().transform((all) => ({ all })),
+  ]) {
+    expect((await (await strict.add(defineTask({ kind: "whole", input }), user)).info()).input).toEqual(user);
+  }
   const loose = defineTask({ kind: "loose" });
   await expect(strict.add(loose, { at: [new Date()] })).rejects.toThrow("at[]: a Date arrives as a string");
   await client.add(loose, { at: new Date() });

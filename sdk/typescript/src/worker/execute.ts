@@ -92,7 +92,7 @@ async function inputOf({ kind, input: schema }: Task, value: unknown, job: Runni
   const input = await read(schema, value, `the input of ${kind}`).catch((error: unknown) => {
     throw misfit(error, "InvalidPayload");
   });
-  const [unknown] = job.failed ? [] : await unknownFields(schema, value, input);
+  const [unknown] = job.failed ? [] : await unknownFields(schema, value, input, job.client.strict);
   if (!unknown) return input;
   const problem = `the input of ${kind} has the field ${fieldName(unknown)}, which this worker does not know`;
   if (job.client.strict) throw Object.assign(new Error(problem), { name: "UnknownField" });
