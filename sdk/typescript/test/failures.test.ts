@@ -36,7 +36,7 @@ test.for([
         .trim()
         .split("\n")
         .map((line) => JSON.parse(line))) {
-        if (exception) events.push([exception.values[0].type, tags?.["switchyard.kind"], tags?.["switchyard.id"]]);
+        if (exception) events.push([exception.values[0].type, tags?.["task.kind"], tags?.["task.id"]]);
       }
       response.end();
     }).listen(0, "127.0.0.1");

@@ -1,7 +1,8 @@
 // Reports failed attempts to the application's own copy of Sentry.
 import type { Job } from "../job.js";
-import { Snooze } from "../verdicts.js";
+import { RetryAfter, Snooze } from "../verdicts.js";
 import type { JobMiddleware } from "./execute.js";
+import type { RunningJob } from "./job.js";
 import type { Stored } from "./messages.js";
 
 type Tags = Record<string, string | number>;
@@ -16,7 +17,7 @@ export interface Sentry {
 export const FLUSH_LIMIT = 2000;
 
 function tagsOf({ id, kind, attempt }: Pick<Job, "id" | "kind" | "attempt">, queue: string): Tags {
-  return { "switchyard.kind": kind, "switchyard.id": id, "switchyard.queue": queue, "switchyard.attempt": attempt };
+  return { "task.kind": kind, "task.id": id, "task.queue": queue, "task.attempt": attempt };
 }
 
 /** Gives each handler a scope of its own, and captures its error where that still has its frames and causes. */
@@ -25,7 +26,8 @@ export function captureThrown(sentry: Sentry): JobMiddleware {
     sentry.withIsolationScope((scope) => {
       scope.setTags(tagsOf(job, job.queue));
       return next().catch((error: unknown) => {
-        if (!(error instanceof Snooze) && !(job as Job & { noticed: boolean }).noticed) sentry.captureException(error);
+        const planned = error instanceof Snooze || (error instanceof RetryAfter && job.attempt !== job.maxAttempts);
+        if (!planned && !(job as RunningJob).noticed) sentry.captureException(error);
       });
     });
 }
