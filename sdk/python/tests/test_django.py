@@ -1,5 +1,6 @@
 """Django keeps its state in globals, so each test is a program in a project of its own."""
 
+import re
 import subprocess
 import sys
 import textwrap
@@ -16,9 +17,12 @@ TASKS["default"]["QUEUES"].append(LONG)
 """
 
 TASKS = """
-import json
+import json, os, time
+from asgiref.sync import sync_to_async
+from django.core.cache import caches
 from django.db import connection
 from switchyard_sdk.django import get_app
+from switchyard_sdk.django._api import signals
 
 @task
 def divide(a, b=1):
@@ -39,6 +43,33 @@ def connected() -> bool:
     was = connection.connection is not None
     connection.ensure_connection()
     return was
+
+@get_app().task(queue="unlisted")
+async def connected_async() -> bool:
+    return await sync_to_async(connected.fn)()
+
+@get_app().task
+async def in_transaction() -> bool:
+    return await sync_to_async(lambda: connection.in_atomic_block)()
+
+@get_app().task
+def cache_uses() -> int:
+    caches["default"].uses = getattr(caches["default"], "uses", 0) + 1
+    return caches["default"].uses
+
+@task(queue_name="mail")
+def mourn(how):
+    return [how, current_job().failed.type]
+
+@task(on_failure=mourn, pool="process")
+def doomed(how):
+    os._exit(3) if how == "crash" else time.sleep(600)
+
+def record(task_result, **_):
+    with open("finished", "a") as file:
+        print(task_result.task.name, task_result.status, task_result._return_value, file=file)
+
+signals.task_finished.connect(record)
 """
 
 PRELUDE = """
@@ -101,10 +132,60 @@ def test_a_worker_runs_tasks_and_results_describe_them(manage):
         assert (retried.return_value, retried.attempts) == (retried.id, 2)
         assert retried.errors[0].exception_class is json.JSONDecodeError
         assert [connected.add().result() for _ in range(2)] == [False, False]
+        assert [connected_async.add().result() for _ in range(2)] == [False, False]
+        assert [cache_uses.add().result() for _ in range(2)] == [1, 2]
+        assert get_app().queues.run_schedule("mail", "probe").result() == "sent to ops@example.com"
     """
     run(manage, program)
     worker.terminate()
     assert worker.wait() == 0
+
+
+def test_signals_and_failure_handlers_tell_what_was_stored(manage, app, tmp_path, eventually):
+    with (tmp_path / "settings.py").open("a") as settings:
+        settings.write('del TASKS["default"]["OPTIONS"]["name"]')
+    (finished := tmp_path / "finished").touch()
+    manage("switchyard_work")
+    program = """
+        doomed.enqueue("crash")
+        sdk_task(doomed).using(timeout=3).add("hang")
+        sdk_task(divide).using(max_attempts=2).add(1, b=0)
+    """
+    run(manage, program)
+    eventually(lambda: finished.read_text().count("\n") >= 5)
+    assert sorted(finished.read_text().splitlines()) == [
+        "divide FAILED None",
+        *["doomed FAILED None"] * 2,
+        "mourn SUCCESSFUL ['crash', 'WorkerCrashed']",
+        "mourn SUCCESSFUL ['hang', 'Timeout']",
+    ]
+    assert [schedule["owner"][:7] for schedule in app.queues.schedules()] == ["django-"]
+
+
+def test_what_no_worker_could_run_is_refused(manage):
+    program = """
+        from switchyard_sdk import InvalidArguments
+        with pytest.raises(InvalidArguments, match="add it to QUEUES"):
+            connected.using(queue="elsewhere").add()
+        with pytest.raises(TypeError, match="mourn gets the arguments of shop.tasks.divide"):
+            sdk_task(divide).using(on_failure=sdk_task(mourn)).add(1, 2)
+    """
+    run(manage, program)
+
+
+def test_with_another_backend_drain_runs_tasks_in_the_transaction_of_the_test(manage, tmp_path):
+    package = "django.tasks" if django.VERSION >= (6,) else "django_tasks"
+    with (tmp_path / "settings.py").open("a") as settings:
+        settings.write(f'TASKS["default"]["BACKEND"] = "{package}.backends.immediate.ImmediateBackend"')
+    tasks = tmp_path / "shop/tasks.py"  # That backend takes none of our options.
+    tasks.write_text(re.sub(r"@task\(.*", "@task", tasks.read_text()))
+    program = """
+        with Yard() as yard, transaction.atomic():
+            handles = in_transaction.add(), sdk_task(divide).add(6, 3)
+            yard.drain()
+            assert get_app().results(handles) == [True, 2]
+    """
+    run(manage, program)
 
 
 def test_signals_priorities_and_delays(manage):
@@ -134,7 +215,8 @@ def test_only_what_is_committed_is_added(manage):
                     dropped = welcome.enqueue("dropped")
                     raise KeyError
                 assert yard.added() == []
-            assert [added.args["args"] for added in yard.added()] == [["kept"]]
+            assert [added.args["args"] for added in yard.added(welcome)] == [["kept"]]
+            assert yard.added(divide) == []
             for id in (dropped.id, "", "nonsense", "a/b.mail", kept.id + "x", kept.id.replace("mail", "..")):
                 with pytest.raises(TaskResultDoesNotExist):
                     task_backends["default"].get_result(id)

@@ -183,7 +183,7 @@ class Task(Generic[P, R]):
 
     def using(self, **options: Unpack[Options]) -> Task[P, R]:
         """Return this task with other options: `charge.using(delay=30).add(order)`."""
-        task: Task[P, R] = Task.__new__(Task)
+        task: Task[P, R] = Task.__new__(type(self))
         vars(task).update(vars(self))
         task._apply(options)
         return task

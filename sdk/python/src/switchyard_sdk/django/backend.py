@@ -1,29 +1,34 @@
-"""The backend, and the handler that runs Django's tasks."""
+"""The backend, and the ways from its tasks to those of the SDK."""
 
 from __future__ import annotations
 
 import dataclasses
 import inspect
-import os
-import socket
+import json
 import threading
-import traceback
-from collections.abc import Callable
-from typing import Any
+from collections.abc import Callable, Iterator
+from typing import Any, ParamSpec, TypeVar, cast
 
 from django.core.exceptions import ImproperlyConfigured
 from django.utils import timezone
 from django.utils.module_loading import autodiscover_modules
 
+from .. import _strict
 from ..app import App
-from ..errors import NotRetryable, ResultUnavailable, ServerError, Snooze
-from ..job import current_job
+from ..errors import InvalidArguments, ResultUnavailable, ServerError
+from ..handle import Handle
+from ..job import Job
 from ..options import Duration, Retry
-from ..task import Pool
-from ..worker.execute import error_parts
+from ..outcome import AttemptOutcome
+from ..task import Pool, Prepared
+from ..task import Task as SDKTask
 from . import results
-from ._api import BaseTaskBackend, TaskResultDoesNotExist, base, normalize_json, signals, task_backends
-from .results import Status
+from ._api import BaseTaskBackend, TaskResultDoesNotExist, base, signals, task_backends
+from .adapter import Adapter
+from .handler import finish, handler
+
+P = ParamSpec("P")
+R = TypeVar("R")
 
 
 @dataclasses.dataclass(frozen=True, kw_only=True)
@@ -37,6 +42,12 @@ class Task(base.Task):  # type: ignore[type-arg]  # That of Django 6 is not gene
     on_commit: bool | str | None = None
     pool: Pool | None = None
     at_most_once: bool | None = None
+    on_failure: base.Task[..., Any] | None = None
+
+    @property
+    def fn(self) -> Callable[..., Any]:
+        """What a worker calls. `Yard.added` knows a task by it."""
+        return sdk_task(self).fn
 
 
 _TASK_DEFAULTS = dict.fromkeys(("retry", "timeout", "key", "on_commit", "pool", "at_most_once")) | {"max_attempts": 1}
@@ -66,6 +77,8 @@ class Backend(BaseTaskBackend):
         with _lock:
             if alias not in _apps:
                 _apps[alias] = App(**{name: value for name, value in self.options.items() if name in connection})
+                _apps[alias].add_middleware(self._check_queue)
+                _apps[alias].on_outcome(self._finish)
         self.app = _apps[alias]
 
     def validate_task(self, task: base.Task[..., Any]) -> None:
@@ -73,24 +86,12 @@ class Backend(BaseTaskBackend):
         super().validate_task(task)
         with _lock:
             if (self.alias, task.module_path) not in _declared:
-                self.app.task(kind=task.module_path, queue=task.queue_name, **self._options(task))(_handler(task))
+                declare = self.app.task(kind=task.module_path, queue=task.queue_name, **self._options(task))
+                declare(handler(Backend, task))
                 _declared[self.alias, task.module_path] = task
 
     def enqueue(self, task: base.Task[..., Any], args: Any, kwargs: Any) -> base.TaskResult[Any]:
-        self.validate_task(task)
-        inspect.signature(task.func).bind(*[None] * task.takes_context, *args, **kwargs)
-        options, keep, start = self._options(task), self._defaults["keep"], task.run_after
-        del options["pool"], options["at_most_once"]
-        ours = self.app.tasks[task.module_path].using(
-            queue=task.queue_name,
-            priority=results.band(task.priority),
-            run_at=timezone.make_aware(start) if start and timezone.is_naive(start) else start,
-            headers={_PRIORITY: str(task.priority)} if task.priority else None,
-            keep_completed=keep,
-            keep_result=keep or None,
-            **options,
-        )
-        handle = ours.add(normalize_json(args), normalize_json(kwargs))
+        handle = self._adapt(task).add(*args, **kwargs)
         result = results.new(task, task.queue_name, handle.id, args, kwargs)
         signals.task_enqueued.send(type(self), task_result=result)
         return result
@@ -116,51 +117,70 @@ class Backend(BaseTaskBackend):
             raise TaskResultDoesNotExist(result_id)
         return results.stored(task.using(queue_name=queue, priority=int(info.headers.get(_PRIORITY, 0))), info)
 
+    def _adapt(self, task: base.Task[..., Any]) -> SDKTask[..., Any]:
+        self.validate_task(task)
+        options, keep, start = self._options(task), self._defaults["keep"], task.run_after
+        del options["pool"], options["at_most_once"]
+        if on_failure := getattr(task, "on_failure", None):
+            options["on_failure"] = sdk_task(on_failure) if isinstance(on_failure, base.Task) else on_failure
+        return Adapter(self.app.tasks[task.module_path], task).using(
+            queue=task.queue_name,
+            priority=results.band(task.priority),
+            run_at=timezone.make_aware(start) if start and timezone.is_naive(start) else start,
+            headers={_PRIORITY: str(task.priority)} if task.priority else None,
+            keep_completed=keep,
+            keep_result=keep or None,
+            **options,
+        )
+
+    def _worked_queues(self) -> set[str]:
+        """Return the queues that a worker polls by default."""
+        tasks = self.app.tasks.copy()
+        scheduled = (s.queue for s in self.app.schedules if json.loads(s.spec)["task"]["kind"] in tasks)
+        return {*self.queues, *(task.queue for task in tasks.values()), *scheduled}
+
+    def _check_queue(self, prepared: Prepared[Any]) -> Iterator[None]:
+        task = prepared.task
+        failure = task.fields.get("on_failure", {})
+        for kind, queue in (task.kind, task.queue), (failure.get("kind"), failure.get("queue")):
+            declared = self.app.tasks.get(kind)
+            if declared and queue not in (declared.queue, *self.queues) and queue not in self._worked_queues():
+                problem = f"{kind} goes to the queue {queue!r}, which workers do not poll by default; add it to QUEUES"
+                if self.app.strict:
+                    raise InvalidArguments(problem)
+                _strict.advise(problem)
+        yield
+
+    def _finish(self, job: Job, outcome: AttemptOutcome) -> None:
+        if task := _declared.get((self.alias, job.kind)):
+            finish(Backend, task, job, outcome)
+
     def _options(self, task: base.Task[..., Any]) -> dict[str, Any]:
         own = {name: getattr(task, name, None) for name in _TASK_DEFAULTS}
         return {name: self._defaults[name] if value is None else value for name, value in own.items()}
 
 
+def backend_of(alias: str) -> Backend:
+    """Test settings often have another backend, and modules that declare tasks must still load."""
+    backend = task_backends[alias]
+    return backend if isinstance(backend, Backend) else Backend(alias, {"QUEUES": backend.queues})
+
+
 def get_app(alias: str = "default") -> App:
     """Return the App of a backend. `manage.py switchyard_work` also runs the tasks that you declare on it."""
-    backend = task_backends[alias]
-    if not isinstance(backend, Backend):
-        raise ImproperlyConfigured(f'TASKS[{alias!r}]["BACKEND"] is not "switchyard_sdk.django.Backend"')
-    return backend.app
+    return backend_of(alias).app
 
 
-def _handler(task: base.Task[..., Any]) -> Callable[..., Any]:
-    def run(args: list[Any], kwargs: dict[str, Any]) -> Any:
-        job, now = current_job(), timezone.now()
-        result = results.new(task, job.queue, job.id, args, kwargs)
-        workers = [""] * (job.attempt - 1) + [f"{socket.gethostname()}:{os.getppid()}"]
-        results.update(result, status=Status.RUNNING, enqueued_at=results.local(job.added_at), worker_ids=workers)
-        results.update(result, started_at=now, last_attempted_at=now)
-        signals.task_started.send(Backend, task_result=result)
-        try:
-            value = _call(task, result)
-        except Snooze:
-            raise
-        except BaseException as error:
-            result.errors.append(results.error(error_parts(error).type, traceback.format_exc()))
-            results.update(result, status=Status.FAILED, finished_at=timezone.now())
-            signals.task_finished.send_robust(Backend, task_result=result)
-            raise
-        results.update(result, status=Status.SUCCESSFUL, finished_at=timezone.now(), _return_value=value)
-        signals.task_finished.send_robust(Backend, task_result=result)
-        return value
-
-    return run
+def sdk_task(task: base.Task[P, R]) -> SDKTask[P, R]:
+    """Return a task of Django's as one of the SDK, to schedule, batch or chain it, or to give it any option."""
+    if not isinstance(task, base.Task):
+        raise InvalidArguments(f"expected a function with Django's @task, not {task!r}")
+    return cast("SDKTask[P, R]", backend_of(task.backend)._adapt(task))
 
 
-def _call(task: base.Task[..., Any], result: base.TaskResult[Any]) -> Any:
-    context = [base.TaskContext(task_result=result)] if task.takes_context else []
-    try:
-        inspect.signature(task.func).bind(*context, *result.args, **result.kwargs)
-    except TypeError as error:
-        raise NotRetryable(f"{task.module_path}: {error}", type="InvalidPayload") from None
-    value = task.call(*context, *result.args, **result.kwargs)
-    try:
-        return normalize_json(value)
-    except (TypeError, ValueError) as error:
-        raise NotRetryable(f"the result of {task.module_path}: {error}", type="InvalidResult") from None
+def handle_of(result: base.TaskResult[R]) -> Handle[R]:
+    """Return the handle of an enqueued task: for `after`, its progress, waiting or cancelling."""
+    if not isinstance(result, base.TaskResult) or not isinstance(task_backends[result.backend], Backend):
+        raise InvalidArguments("expected the TaskResult of a task that was enqueued on Switchyard")
+    # The result does not tell with which key the task was added.
+    return sdk_task(result.task).using(key=None).handle(result.id.partition(".")[0])

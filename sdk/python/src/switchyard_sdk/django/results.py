@@ -62,9 +62,13 @@ def update(result: base.TaskResult[Any], **fields: object) -> None:
         object.__setattr__(result, name, value)  # It is frozen.
 
 
+def arguments(task: _wire.Value) -> tuple[Any, Any]:
+    payload = task.decode()
+    return (payload.get("args", []), payload.get("kwargs", {})) if isinstance(payload, dict) else ([], {})
+
+
 def stored(task: base.Task[..., Any], info: _wire.TaskInfo) -> base.TaskResult[Any]:
-    payload = info.decode() if info.json else {}
-    result = new(task, info.queue, info.id, payload.get("args", []), payload.get("kwargs", {}))
+    result = new(task, info.queue, info.id, *arguments(info))
     attempts = info.attempts
     errors = [error(a.error_type, a.error) for a in attempts if a.error]
     if info.error_parts and info.error_parts.stack and errors:

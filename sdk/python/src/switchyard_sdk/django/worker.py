@@ -2,19 +2,18 @@
 
 from __future__ import annotations
 
+import hashlib
 import importlib
 import logging
 import os
-from collections.abc import Iterator
 
 import django
 from django.conf import settings
-from django.db import close_old_connections, reset_queries
 from django.utils.module_loading import autodiscover_modules
 
 from ..app import App
-from ..job import Job
-from .backend import get_app
+from . import connections
+from .backend import backend_of
 
 BACKEND_VARIABLE = "DJANGO_TASKS_BACKEND"
 
@@ -26,18 +25,15 @@ def load() -> App:
         importlib.import_module(urls)
     if settings.DEBUG and not logging.root.handlers:  # Django then prints its records itself.
         logging.getLogger("django").propagate = False
-    app = get_app(os.environ.get(BACKEND_VARIABLE, "default"))
-
-    @app.middleware
-    def like_a_request(job: Job) -> Iterator[None]:
-        if app.tasks[job.kind].is_async:
-            yield
-            return
-        reset_queries()
-        close_old_connections()
-        try:
-            yield
-        finally:
-            close_old_connections()
-
+    backend = backend_of(os.environ.get(BACKEND_VARIABLE, "default"))
+    app = backend.app
+    app.name = app.name or _owner(backend.alias)
+    app._more_queues = sorted(backend._worked_queues())
+    connections.install(app)
     return app
+
+
+def _owner(alias: str) -> str:
+    """Name the owner of the schedules. Two projects with one name would delete each other's."""
+    project = repr([settings.SETTINGS_MODULE, alias, *sorted(settings.INSTALLED_APPS)])
+    return "django-" + hashlib.sha256(project.encode()).hexdigest()[:12]

@@ -13,7 +13,7 @@ from django.db import connections
 from ....errors import InvalidArguments
 from ....worker import cli, run
 from ..._api import task_backends
-from ...backend import get_app
+from ...backend import Backend
 from ...worker import BACKEND_VARIABLE
 
 
@@ -27,9 +27,9 @@ class Command(BaseCommand):
     def handle(self, *args: Any, **options: Any) -> None:
         alias = os.environ[BACKEND_VARIABLE] = options["backend"]
         try:
-            get_app(alias)
-            queues = options["queues"] or dict.fromkeys(sorted(task_backends[alias].queues), 1.0)
-            chosen = cli.options_of({**options, "queues": queues})
+            if not isinstance(task_backends[alias], Backend):
+                raise CommandError(f'TASKS[{alias!r}]["BACKEND"] is not "switchyard_sdk.django.Backend"')
+            chosen = cli.options_of(options)
         except (ImproperlyConfigured, InvalidArguments) as error:
             raise CommandError(error) from None
         connections.close_all()  # This process only supervises.

@@ -1,0 +1,91 @@
+"""Runs a task of Django's, and sends the signals of its start and its end."""
+
+from __future__ import annotations
+
+import contextlib
+import copy
+import os
+import socket
+from collections import OrderedDict
+from collections.abc import Callable
+from datetime import datetime
+from typing import Any
+
+from django.utils import timezone
+
+from ..errors import NotRetryable, ServerError
+from ..job import Job, current_job
+from ..outcome import AttemptOutcome
+from . import results
+from ._api import base, normalize_json, signals
+from .adapter import check_arguments
+from .results import Status
+
+_MAX_STARTED = 10_000
+
+# The attempts whose outcome is not stored yet, by lease token.
+_started: OrderedDict[str, datetime] = OrderedDict()
+
+
+def handler(sender: type, task: base.Task[..., Any]) -> Callable[..., Any]:
+    def run(args: list[Any], kwargs: dict[str, Any]) -> Any:
+        job = current_job()
+        now = _started[job._task.lease_token] = timezone.now()
+        if len(_started) > _MAX_STARTED:
+            _started.popitem(last=False)
+        result = _running(task, job, args, kwargs, now)
+        signals.task_started.send(sender, task_result=result)
+        return _call(task, result)
+
+    return run
+
+
+def finish(sender: type, task: base.Task[..., Any], job: Job, outcome: AttemptOutcome) -> None:
+    """Send `task_finished`, unless the task will run again."""
+    start = _started.pop(job._task.lease_token, None)
+    if outcome.state in ("retrying", "released"):
+        return
+    result = _running(task, job, *results.arguments(job._task), start or _stored_start(job))
+    results.update(result, status=Status.SUCCESSFUL, finished_at=timezone.now(), _return_value=outcome.result)
+    if outcome.state == "completed":
+        signals.task_finished.send_robust(sender, task_result=result)
+        return
+    headline = f"{outcome.type}: {outcome.message}" if outcome.type else f"the task is {outcome.state}"
+    results.update(result, status=Status.FAILED, errors=[results.error(outcome.type, outcome.stack or headline)])
+    try:
+        raise outcome.exception or NotRetryable(headline, type=outcome.type)
+    except BaseException:  # Receivers, such as Django's own, look at the current exception.
+        signals.task_finished.send_robust(sender, task_result=result)
+
+
+def _stored_start(job: Job) -> datetime | None:
+    """Ask the server about an attempt whose process has ended."""
+    with contextlib.suppress(ServerError, IndexError):
+        return results.local(job._app.handle(job.queue, job.id, job.key).info().attempts[-1].started_at)
+    return None
+
+
+def _running(
+    task: base.Task[..., Any], job: Job, args: Any, kwargs: Any, start: datetime | None
+) -> base.TaskResult[Any]:
+    if job.queue != task.queue_name:
+        task = copy.copy(task)  # `using` would refuse a queue that is not in QUEUES.
+        object.__setattr__(task, "queue_name", job.queue)
+    result = results.new(task, job.queue, job.id, args, kwargs)
+    workers = [""] * (job.attempt - 1) + [f"{socket.gethostname()}:{os.getppid()}"]
+    results.update(result, status=Status.RUNNING, enqueued_at=results.local(job.added_at), worker_ids=workers)
+    results.update(result, started_at=start, last_attempted_at=start)
+    return result
+
+
+def _call(task: base.Task[..., Any], result: base.TaskResult[Any]) -> Any:
+    context = [base.TaskContext(task_result=result)] if task.takes_context else []
+    try:
+        check_arguments(task, result.args, result.kwargs)
+    except TypeError as error:
+        raise NotRetryable(f"{task.module_path}: {error}", type="InvalidPayload") from None
+    value = task.call(*context, *result.args, **result.kwargs)
+    try:
+        return normalize_json(value)
+    except (TypeError, ValueError) as error:
+        raise NotRetryable(f"the result of {task.module_path}: {error}", type="InvalidResult") from None
