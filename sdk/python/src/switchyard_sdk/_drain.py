@@ -6,6 +6,7 @@ import asyncio
 import contextlib
 import contextvars
 import math
+import sys
 import time
 from collections import Counter
 from collections.abc import Iterator
@@ -120,7 +121,7 @@ class Drain:
                     elif not resource.is_open and run.task.is_async:
                         runner.run(resource.open_async(loop_stack))
                 context = contextvars.copy_context()
-                outcome = runner.run(run.call_async(), context=context) if run.task.is_async else context.run(run.call)
+                outcome = context.run(_await, runner, run) if run.task.is_async else context.run(run.call)
                 self._report(run, outcome)
 
     async def run_async(self) -> None:
@@ -247,6 +248,20 @@ class Drain:
         if isinstance(answer, ServerError) and answer.reason != "TASK_CANCELLED" and not run.stop_reason(job):
             raise answer
         contextvars.copy_context().run(hooks.call, job, *hooks.stored(job._task, outcome, answer))
+
+
+def _await(runner: asyncio.Runner, run: _Run) -> Outcome:
+    def call() -> Outcome:
+        return runner.run(run.call_async(), context=contextvars.copy_context())
+
+    db = sys.modules.get("django.db")
+    configured = db and sys.modules["django.conf"].settings.configured
+    if db and configured and any(c.in_atomic_block for c in db.connections.all(initialized_only=True)):
+        from asgiref.sync import async_to_sync, sync_to_async
+
+        # The test's transaction belongs to this thread. It serves the queries while the loop runs in another.
+        return async_to_sync(sync_to_async(call, thread_sensitive=False))()
+    return call()
 
 
 def _config(queue: QueueInfo) -> dict[str, Any]:
