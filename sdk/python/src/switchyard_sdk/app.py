@@ -125,6 +125,7 @@ class App:
         self.add_middlewares: list[Callable[[Prepared[Any]], AbstractContextManager[object]]] = []
         self._hooks: list[Callable[[Job, AttemptOutcome], object]] = []
         self._hears_completions = False
+        self._more_queues: list[str] = []
         self.queues = Queues(self)
         self._client: Client | None = None
         apps[id(self)] = self

@@ -70,7 +70,8 @@ class Child:
         ]
         token = app.token() if app.token else None
         hears = bool(app._hooks), app._hears_completions, logs.console_level()
-        self._send(messages.Hello(app.name, app.settings.completed(), token, kinds, app.schedules, *hears))
+        queues = [*app._more_queues, *(kind.queue for kind in kinds)]
+        self._send(messages.Hello(app.name, app.settings.completed(), token, kinds, app.schedules, *hears, queues))
         if app.token:
             threading.Thread(target=self._renew_token, name="switchyard-token", daemon=True).start()
         start = self._receive()

@@ -57,6 +57,8 @@ class Hello(msgspec.Struct, tag=True):
     has_hooks: bool
     hears_completions: bool
     console_level: int
+    queues: list[str]
+    """Those to poll by default."""
 
 
 class Ready(msgspec.Struct, tag=True):

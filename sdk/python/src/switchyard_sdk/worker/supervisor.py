@@ -110,7 +110,7 @@ class Supervisor:
         self._polls = Polls(transport, self._reports, options, info.features, self._fail)
         self._suspects = Suspects(self._children, self._keeper, self._spawn, self._pump)
 
-        queues = options.queues or dict.fromkeys((kind.queue for kind in hello.kinds), 1.0)
+        queues = options.queues or dict.fromkeys(hello.queues, 1.0)
         self._queues = list(queues)
         for pool in get_args(Pool):
             if lanes := lanes_of(pool, hello.kinds, queues):
