@@ -52,9 +52,12 @@ def finish(sender: type, task: base.Task[..., Any], job: Job, outcome: AttemptOu
         return
     headline = f"{outcome.type}: {outcome.message}" if outcome.type else f"the task is {outcome.state}"
     results.update(result, status=Status.FAILED, errors=[results.error(outcome.type, outcome.stack or headline)])
+    error = outcome.exception or NotRetryable(headline, type=outcome.type)
+    frames = error.__traceback__
     try:
-        raise outcome.exception or NotRetryable(headline, type=outcome.type)
+        raise error
     except BaseException:  # Receivers, such as Django's own, look at the current exception.
+        error.__traceback__ = frames
         signals.task_finished.send_robust(sender, task_result=result)
 
 
