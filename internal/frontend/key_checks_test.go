@@ -123,10 +123,11 @@ func TestAuthorize_movingTasksNeedsRightsOnBothQueues(t *testing.T) {
 }
 
 func TestAuthorize_aFailureHandlerNeedsTheRightToAddToItsQueue(t *testing.T) {
-	f, _ := restricted()
+	f, id := restricted()
+	id.Grants[0].Rights |= access.Manage
 	for queue, want := range map[string]string{"": "", "add": "", "read": reason.AccessDenied} {
 		task := &v1.TaskSpec{Kind: "k", OnFailure: &v1.FailureHandler{Kind: "h", Queue: queue}}
-		_, err := f.authorize(t.Context(), method.Named("PutSchedule"), &v1.PutScheduleRequest{Queue: "manage-payloads", Spec: &v1.ScheduleSpec{Task: task}})
+		_, err := f.authorize(t.Context(), method.Named("PutSchedule"), &v1.PutScheduleRequest{Queue: "add", Spec: &v1.ScheduleSpec{Task: task}})
 		assert.Equal(t, want, reason.Of(err), queue)
 	}
 }

@@ -29,6 +29,7 @@ var statNames = [partition.NumStats]string{
 	partition.StatDependenciesMet: "dependencies_met", partition.StatDependencyFailed: "dependency_failed",
 	partition.StatRedriven: "redriven", partition.StatBroughtForward: "brought_forward",
 	partition.StatDropped: "dropped", partition.StatDeadRemoved: "dead_removed",
+	partition.StatSuspected: "suspected", partition.StatFailureHandler: "failure_handler",
 }
 
 // observe creates the metrics that belong to no feature, and returns what counts the tasks of all queues.

@@ -29,6 +29,7 @@ func (c *Partition) postFailure(b *Batch, t taskRef, loc rows.Location, f rows.F
 	b.moved += attachedBytes
 	c.useLane(b, lane, c.m.NextSeq)
 	c.m.NextSeq++
+	c.stats.count(c.now, StatFailureHandler, 1)
 }
 
 // watchExpiry is called with each body that is written.

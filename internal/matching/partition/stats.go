@@ -33,6 +33,8 @@ const (
 	StatDeadRemoved                  // dead ones
 	StatSnoozed                      // releases with a delay
 	StatReleased                     // releases without one
+	StatSuspected                    // tasks that were with a worker when it died
+	StatFailureHandler               // deaths and expiries of tasks with a failure handler
 	NumStats                         // the number of stats
 )
 

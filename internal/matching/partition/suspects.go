@@ -30,6 +30,7 @@ func (c *Partition) suspect(l *heldLease) {
 	}
 	s.bySeq[l.seq], c.m.Suspects = min(s.bySeq[l.seq]+1, aloneFrom), true
 	b.PutRow(rows.SpaceSuspects, c.m.UID, l.seq, s.bySeq[l.seq])
+	c.stats.count(c.now, StatSuspected, 1)
 }
 
 // acquit forgets the suspicion of a task that has ended or died, or whose worker has survived it.

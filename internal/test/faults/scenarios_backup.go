@@ -35,7 +35,7 @@ func backups(r *run) {
 	r.operate("add s3", exists, addSet("s3"))
 	// Messages between partitions are then under way for much of the time.
 	r.slowWires(time.Duration(2+r.seed%3*4) * time.Millisecond)
-	t := newTied(r)
+	t := newTied(r).withHandlers()
 	t.startClients()
 	t.flow()
 	t.schedule("tick")
@@ -155,7 +155,7 @@ func (t *tied) restore(b taken) (err error) {
 		return err
 	}
 
-	next := &tied{run: r, fires: t.fires}
+	next := &tied{run: r, fires: t.fires, onFailure: t.onFailure}
 	queue := func(q *tiedQueue) *tiedQueue {
 		q = &tiedQueue{name: q.name, config: q.config, recorder: rewound(q.recorder, b)}
 		next.queues = append(next.queues, q)

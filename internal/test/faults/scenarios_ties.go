@@ -39,6 +39,7 @@ type tied struct {
 	letters, limited, ordered, unique, joined *tiedQueue
 	queues                                    []*tiedQueue
 	fires                                     []history.Fire
+	onFailure                                 *v1.FailureHandler
 
 	adding, working    atomic.Bool
 	producers, workers sync.WaitGroup
@@ -75,7 +76,7 @@ func newTied(r *run) *tied {
 }
 
 func ties(r *run) {
-	t := newTied(r)
+	t := newTied(r).withHandlers()
 	t.startClients()
 
 	for i, partitions := range []int32{4, 16, 2} {
@@ -107,6 +108,9 @@ func (t *tied) drain() {
 	}
 	if err == nil {
 		err = t.eventually(waitLimit, t.arrived)
+	}
+	if err == nil && t.onFailure != nil {
+		err = t.eventually(waitLimit, t.handlersMatchLetters)
 	}
 	if err != nil {
 		t.fault("%v", err)
@@ -202,7 +206,7 @@ func (t *tied) startClients() {
 		t.produce(t.unique, 0, func() { t.add(unique, t.uniqueTask(unique.rnd), t.uniqueTask(unique.rnd), t.uniqueTask(unique.rnd)) })
 		// Adds without dependencies are faster, and keep the queue at its limits.
 		filler := connect(t.limited, "filler")
-		t.produce(t.limited, 3, func() { t.add(filler, t.keyed(filler.rnd, 3)...) })
+		t.produce(t.limited, 3, func() { t.add(filler, t.handled(t.keyed(filler.rnd, 3))...) })
 		t.produce(t.limited, 4, func() { t.fanOut(limited, joined) })
 	}
 }
@@ -266,7 +270,7 @@ func (t *tied) uniqueTask(rnd *rand.Rand) *v1.TaskSpec {
 // fanOut adds some tasks to one queue, and to another a task that waits for them, by name or as a batch.
 func (t *tied) fanOut(limited, joined *client) {
 	rnd := limited.rnd
-	parts, last := append(t.keyed(rnd, 3), t.load.newTask(rnd)), t.keyed(rnd, 1)[0]
+	parts, last := t.handled(append(t.keyed(rnd, 3), t.load.newTask(rnd))), t.keyed(rnd, 1)[0]
 	last.IgnoreFailedDependencies = rnd.IntN(2) == 0
 	ref := func(q *tiedQueue, task *v1.TaskSpec) *v1.TaskRef {
 		return &v1.TaskRef{Queue: q.name, Id: task.Id, Key: []string{"", task.Key}[rnd.IntN(2)]}
