@@ -35,7 +35,7 @@ func TestPebble_isAskedForSlowDisksOnlyIfItTimesThem(t *testing.T) {
 	listens := o.EventListener.DiskSlow != nil
 	defaults := &pebble.Options{FS: o.FS}
 	defaults.EnsureDefaults()
-	if times := defaults.FS != vfs.FS(disk); listens != times {
+	if times := defaults.FS != o.FS; listens != times {
 		t.Errorf("there is a listener: %v; Pebble times the disk: %v", listens, times)
 	}
 }

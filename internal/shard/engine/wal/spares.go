@@ -1,6 +1,7 @@
 package wal
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"path/filepath"
@@ -8,6 +9,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
 const (
@@ -165,7 +168,7 @@ func (s *spares) fill(path string, size int64) error {
 		chunk, unsynced := int64(fillChunk), int64(fillSync)
 		if !s.urgent.Load() {
 			if chunk, unsynced = gentleChunk, gentleChunk; off > 0 {
-				time.Sleep(gentlePause)
+				pace.Sleep(context.Background(), gentlePause)
 			}
 		}
 		select {
