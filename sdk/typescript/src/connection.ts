@@ -56,7 +56,7 @@ export interface Caller {
 
 interface Hooks {
   adding?: (queue: string) => void;
-  callers?: { getStore(): Caller | undefined };
+  callers?: Caller;
 }
 
 /** A worker listens here, in whichever module format a client was loaded. */

@@ -153,7 +153,7 @@ export class TaskHandle<Result = unknown> implements TaskRef {
       const look = (): Promise<wire.Item> => connection.awaits(queue, progress).look(task);
       const isDone = async (): Promise<unknown> => (await look()).done;
       try {
-        return await (hooks.callers?.getStore()?.waits(wait, { queue, limited: !!late, isDone }) ?? wait());
+        return await (hooks.callers?.waits(wait, { queue, limited: !!late, isDone }) ?? wait());
       } catch (error) {
         if (!late?.signal.aborted || error !== late.signal.reason) throw error;
       }

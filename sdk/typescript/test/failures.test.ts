@@ -6,7 +6,7 @@ import { text } from "node:stream/consumers";
 import { createGunzip } from "node:zlib";
 import { defineTask, RetryAfter } from "@switchyard/sdk";
 import { expect, onTestFinished } from "vitest";
-import { file, gate, test, work } from "./helpers.js";
+import { exec, file, gate, test, work } from "./helpers.js";
 import { background, SDK } from "./snippets.js";
 
 const task = defineTask({ kind: "task", maxAttempts: 1 });
@@ -101,4 +101,26 @@ test("each handler starts in the context of run(), whatever another has entered"
   const handler = task.handle((n) => [tenant.getStore(), tenant.enterWith(n)][0]);
   tenant.run("root", () => work(client, { handlers: [handler] }));
   expect(new Set(await Promise.all(handles.map((handle) => handle.result())))).toEqual(new Set(["root"]));
+});
+
+test("a suspect that crashes its worker alone is named, and the next one survives", async ({ yard, client }) => {
+  const [bad, healthy] = await client.addMany(
+    ["bad", "healthy"].map((input, i) => task.prepare(input, { maxAttempts: 2, priority: i + 1 })),
+  );
+  const poll = {
+    method: "POST",
+    headers: { "content-type": "application/json" },
+    body: '{"maxTasks":2,"isolates":true}',
+  };
+  await (await fetch(`http://${yard.address}/v1/namespaces/default/queues/default/tasks:poll`, poll)).text();
+  const expire = () => yard.advance("1h").then(() => yard.advance("1h"));
+  await expire();
+  await expect(exec(process.execPath, [file("programs/unisolated.js")], { env: yard.env })).rejects.toThrow(
+    "forgotten",
+  );
+  await expire();
+  work(client, { handlers: [task.handle(() => 7)] });
+  expect(await healthy.result()).toBe(7);
+  // On a busy machine, the process can end before its report is sent.
+  expect((await bad.info()).error?.message).toMatch(/alone/);
 });

@@ -1,5 +1,5 @@
 // The package as users get it. This needs the registry, and `make typescript-deep` runs it.
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { copyFileSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
@@ -14,11 +14,12 @@ const timeout = 900_000;
 const root = mkdtempSync(join(tmpdir(), "packages-"));
 afterAll(() => rmSync(root, { recursive: true }));
 
+let packed: Promise<string> | undefined;
+const pack = async () =>
+  join(root, (await (packed ??= run({ cwd: SDK }, "npm", "pack", "--silent", "--pack-destination", root))).trim());
+
 const sources = {
-  "npm pack": async () => {
-    const name = await run({ cwd: SDK }, "npm", "pack", "--silent", "--pack-destination", root);
-    return join(root, name.trim());
-  },
+  "npm pack": pack,
   "a git URL": async () => `git+${pathToFileURL(REPOSITORY).href.replace(/\/$/, "")}`,
 };
 
@@ -90,4 +91,25 @@ describe.for(Object.entries(sources))("the five-minute start with the package fr
     const problems = ts.getPreEmitDiagnostics(ts.createProgram([file], options));
     expect(problems.map(({ messageText }) => ts.flattenDiagnosticMessageText(messageText, "\n"))).toEqual([]);
   });
+});
+
+test.for([10, 11, 12])(
+  "beside NestJS %i, the worker stops before providers are destroyed",
+  { timeout },
+  async (major) => {
+    const cwd = mkdtempSync(join(root, "nest-"));
+    writeFileSync(join(cwd, "package.json"), "{}");
+    await run({ cwd }, "npm", "install", `@nestjs/common@${major}`, `@nestjs/core@${major}`, await pack());
+    copyFileSync(join(SDK, "test/programs/nest-stops.cjs"), join(cwd, "main.cjs"));
+    await using yard = await startTestServer({ takeOver: false });
+    expect(await run({ cwd, env: yard.env }, node, "main.cjs")).toBe("alive true\nhandled\ndestroyed\n");
+  },
+);
+
+test("pnpm installs from a git URL", { timeout }, async () => {
+  const cwd = mkdtempSync(join(root, "pnpm-"));
+  writeFileSync(join(cwd, "package.json"), "{}");
+  const url = `${await sources["a git URL"]()}#${(await run({ cwd: SDK }, "git", "rev-parse", "HEAD")).trim()}`;
+  await run({ cwd }, "npx", "--yes", "pnpm@10.34.10", "add", `--allow-build=@switchyard/sdk@${url}`, url);
+  expect(await run({ cwd }, node, "-p", 'typeof require("@switchyard/sdk/worker").Worker')).toBe("function\n");
 });

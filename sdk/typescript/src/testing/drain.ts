@@ -11,7 +11,7 @@ import type { Handler } from "../task.js";
 import { NotRetryable } from "../verdicts.js";
 import { advise } from "../warnings.js";
 import * as wire from "../wire.js";
-import { Origin } from "../worker/context.js";
+import { callers, Origin } from "../worker/context.js";
 import { execute, type JobMiddleware } from "../worker/execute.js";
 import { callHook, type Hooks } from "../worker/hooks.js";
 import { RunningJob } from "../worker/job.js";
@@ -76,6 +76,7 @@ export class Drain {
 
   async run(): Promise<Attempt[]> {
     this.resultBytes = (await this.client.connection.transport.serverInfo()).limits.resultBytes;
+    callers.track();
     await this.work();
     const deaths = this.attempts
       .filter(({ verdict }) => verdict === "dead")

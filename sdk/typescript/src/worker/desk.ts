@@ -6,7 +6,7 @@ import type { Handler } from "../task.js";
 import type { AbortCode } from "../verdicts.js";
 import type * as wire from "../wire.js";
 import { Board } from "./board.js";
-import { Origin } from "./context.js";
+import { callers, Origin } from "./context.js";
 import { COMPLETED, execute } from "./execute.js";
 import { partsOf } from "./failure.js";
 import { RunningJob, type Surroundings } from "./job.js";
@@ -36,6 +36,8 @@ export class Desk implements Surroundings {
   /** The last suspect that has run alone in its last attempt. */
   private doomed: Seat | undefined;
   private readonly waiting: { slot: number; given: Given }[] = [];
+  /** The handlers that any stray wait may belong to. */
+  private untracked = new Set<Seat>();
   private resultBytes = 0;
   private scheduled = false;
   private turnEnds = 0;
@@ -47,6 +49,7 @@ export class Desk implements Surroundings {
     private readonly starting?: (slot: number) => void,
   ) {
     this.handlers = config.handlers;
+    callers.listeners.add(this);
     this.board = Board.for(config.concurrency);
   }
 
@@ -70,6 +73,7 @@ export class Desk implements Surroundings {
 
   /** Nobody renews the leases any more. */
   abandon(): void {
+    callers.listeners.delete(this);
     this.waiting.length = 0;
     for (const { slot, job } of this.seats.all.values()) {
       if (!this.board.stopCode(slot)) this.board.stop(slot, "lease_lost");
@@ -86,10 +90,18 @@ export class Desk implements Surroundings {
     const message = `it ran alone, and its worker has ended after an uncaught ${parts.type}: ${parts.message}`;
     this.report({
       slot: doomed.slot,
-      outcome: { verdict: "failed", error: { ...parts, type: "WorkerCrashed", message } },
+      outcome: { verdict: "failed", fatal: true, error: { ...parts, type: "WorkerCrashed", message } },
     });
     Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, LAST_WORDS);
   };
+
+  lose(): void {
+    this.untracked = new Set(this.seats.all.values());
+  }
+
+  stray(queue: string, wait: Promise<unknown>): void {
+    if (this.untracked.size) void this.watch(this.untracked, queue, wait);
+  }
 
   saved(slot: number, checkpoint: wire.Value): void {
     this.report({ slot, checkpoint });
@@ -135,27 +147,29 @@ export class Desk implements Surroundings {
     this.starting?.(slot);
     const handler = handlers.get(task.kind) as Handler;
     const call = { handler, middleware, job, payload: task, resultBytes: this.resultBytes };
-    const caller: Caller = { waits: (wait, { queue }) => this.watch(seat, queue, wait()) };
+    const caller: Caller = { waits: (wait, { queue }) => this.watch([seat], queue, wait()) };
     const outcome = await this.origin.run(caller, () => execute(call));
     this.seats.leave(seat);
+    if (this.untracked.size) this.untracked.delete(seat);
     this.report(outcome === COMPLETED ? slot : { slot, outcome });
     if (outcome.hold) this.holdBack(queue, outcome.hold);
     this.schedule();
   }
 
-  private watch<T>(seat: Seat, queue: string, wait: Promise<T>): Promise<T> {
+  private watch<T>(seats: Iterable<Seat>, queue: string, wait: Promise<T>): Promise<T> {
     if (!this.config.queues.some(([name]) => name === queue)) return wait;
     let long = false;
-    const timer = setTimeout(() => {
+    const count = (change: number): void => {
       long = true;
-      seat.waits++;
-      this.seats.review(seat);
-    }, LONG_WAIT);
-    return wait.finally(() => {
-      clearTimeout(timer);
-      if (long) seat.waits--;
-      this.seats.review(seat);
-    });
+      for (const seat of seats) {
+        seat.waits += change;
+        this.seats.review(seat);
+      }
+    };
+    const timer = setTimeout(count, LONG_WAIT, 1);
+    const end = (): void => (long ? count(-1) : clearTimeout(timer));
+    wait.then(end, end);
+    return wait;
   }
 
   /** These tasks would start before the supervisor could recall them. */

@@ -9,7 +9,7 @@ import type { Handler, Task } from "../task.js";
 import { type AbortCode, NotRetryable, TaskAborted } from "../verdicts.js";
 import { advise } from "../warnings.js";
 import * as wire from "../wire.js";
-import { callers } from "./context.js";
+import { asNobody } from "./context.js";
 
 /** What runs a job: a worker's desk, or a test. */
 export interface Surroundings {
@@ -136,7 +136,7 @@ export class RunningJob implements Job {
       advise(problem);
     }
     // Parents have ended, so the handler does not count as waiting.
-    return callers.run(undefined, () => Promise.all(this.#parents(task?.output).map((parent) => parent.result())));
+    return asNobody(() => Promise.all(this.#parents(task?.output).map((parent) => parent.result())));
   };
 
   /** The handler may have seen that it should stop. Then its return does not show that the work is done. */

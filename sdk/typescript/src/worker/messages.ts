@@ -17,6 +17,8 @@ export interface Outcome {
   returned?: boolean;
   /** The error is the worker's own, such as a timeout or a crash. */
   imposed?: boolean;
+  /** The worker's process is about to end, so no other task may begin. */
+  fatal?: boolean;
 }
 
 /** Without a fairness key, it is for the whole queue. */

@@ -99,6 +99,7 @@ export class Supervisor implements Events {
   }
 
   ended(lease: Lease, outcome: Outcome): void {
+    if (outcome.fatal) this.fail(`${String(lease)} has crashed the worker`);
     if (outcome.verdict !== "released") this.finished++;
     this.changed(); // First, so that the next poll is planned before the report leaves, and can take it along.
     if (outcome.hold) void this.holds.place(lease, outcome.hold, outcome);
