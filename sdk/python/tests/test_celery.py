@@ -282,7 +282,7 @@ def test_a_queue_holds_up_others_only_until_it_is_silent_and_is_asked_again_when
     order.answer("low", 5, 10)
     assert not order.may_poll("low")
     order.tick(10)
-    assert order.bar() == order.rank("low", 5)
+    assert order.bar == order.rank("low", 5)
 
 
 def test_options_without_effect_are_named_and_a_prefix_is_opt_in(yard, app, caplog):

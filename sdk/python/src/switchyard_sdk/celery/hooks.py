@@ -6,6 +6,7 @@ import importlib
 import sys
 from typing import Any
 
+from .. import _strict
 from .messages import Message
 
 in_worker = False
@@ -47,6 +48,8 @@ def _on_worker_init(sender: Any, **_: object) -> None:
         if connection.transport.driver_type != "switchyard":
             return
     in_worker = True
+    if sys.modules["celery"].VERSION[:2] == (5, 6):  # Its revoke overwrites a result, and races with the failure.
+        _strict.warn("with Celery 5.6, a group after a failed chord can end as REVOKED instead of FAILURE; use 5.7")
     # This is how a new worker learns what has been revoked.
     _celery("worker.consumer.mingle").Mingle.compatible_transports.add("switchyard")
     pool = _celery("concurrency").get_implementation(sender.pool_cls)

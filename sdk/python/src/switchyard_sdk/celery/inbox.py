@@ -59,6 +59,8 @@ class Inbox:
         self._held: dict[str, Held] = {}
         self._waiting: dict[str, Held] = {}
         """Those of `_held` that no consumer has seen. Both go by lease token, the oldest first."""
+        self._ranks: set[Rank] = set()
+        """At least those of `_waiting`. Usually there is one, which saves looking at each task."""
         self._pollers: dict[str, tuple[threading.Thread, Interrupt]] = {}
         self._refusal: ServerError | None = None
         self._closed = threading.Event()
@@ -106,8 +108,8 @@ class Inbox:
             if not self._waiting or 0 < self._prefetch <= len(self._held) - len(self._waiting):
                 return None
             waiting = self._waiting.values()
-            held = min(waiting, key=_RANK) if len(self._pollers) > 1 else next(iter(waiting))
-            if (bar := self._order.bar()) and held.rank > bar:
+            held = min(waiting, key=_RANK) if len(self._ranks) > 1 else next(iter(waiting))
+            if (bar := self._order.bar) and held.rank > bar:
                 return None
             if not self._prefetch:
                 self._changed.notify_all()
@@ -153,10 +155,11 @@ class Inbox:
 
     def _wanted(self, queue: str) -> int:
         """Return for how many tasks to poll. Those that wait for better ones do not keep them out."""
-        if not self._order.may_poll(queue):
+        room, bar = self._room(), self._order.bar
+        if bar and self._waiting and max(self._ranks) > bar:
+            room += sum(held.rank > bar for held in self._waiting.values())
+        if room <= 0 or not self._order.may_poll(queue):
             return 0
-        bar = self._order.bar()
-        room = self._room() + (sum(held.rank > bar for held in self._waiting.values()) if bar else 0)
         return min(math.ceil(room / len(self._pollers)), _POLL_TASKS)
 
     def _poll(self, queue: str, stop: Interrupt) -> None:
@@ -186,11 +189,14 @@ class Inbox:
                 continue
             polled, failures = True, 0
             with self._changed:
+                if not self._waiting:
+                    self._ranks.clear()
                 for task in tasks:
                     if stop.fired:
                         self.outbox.add(queue, task, RELEASED)
                     elif held := self._hold(queue, task):
                         held.rank = self._order.rank(queue, task.priority)
+                        self._ranks.add(held.rank)
                         self._waiting[task.lease_token] = held
                 if not stop.fired:
                     self._order.answer(queue, tasks[-1].priority if len(tasks) == count else None, time.monotonic())

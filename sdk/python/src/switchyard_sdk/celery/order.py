@@ -17,6 +17,8 @@ class Order:
 
     def __init__(self, options: Options) -> None:
         self._strategy, self._by_priority = options.queue_order_strategy, options.priority_order == "redis"
+        self.bar: Rank | None = None
+        """The rank beyond which tasks have to wait: the best of `_next`."""
         self._queues: list[str] = []
         self._next: dict[str, Rank] = {}
         """For each queue that may have a backlog, the best rank that its next task is likely to have."""
@@ -27,7 +29,7 @@ class Order:
         self._queues.append(queue)
         if self._strategy == "sorted":
             self._queues.sort()
-        self._next[queue] = _UNKNOWN
+        self._expect(queue, _UNKNOWN)
 
     def remove(self, queue: str) -> None:
         self._queues.remove(queue)
@@ -37,17 +39,14 @@ class Order:
         """Let no task wait for a queue until it answers again."""
         for known in (self._next, self._asked_at, self._answered_at):
             known.pop(queue, None)
+        self.bar = min(self._next.values(), default=None)
 
     def rank(self, queue: str, priority: int) -> Rank:
         place = self._queues.index(queue) if self._strategy in ("priority", "sorted") else 0
         return priority if self._by_priority else 1, place
 
-    def bar(self) -> Rank | None:
-        """Return the rank beyond which tasks have to wait, if there is one."""
-        return min(self._next.values()) if self._next else None
-
     def may_poll(self, queue: str) -> bool:
-        return queue not in self._next or self._next[queue] == self.bar()
+        return queue not in self._next or self._next[queue] == self.bar
 
     def ask(self, queue: str, now: float) -> bool:
         """Note that a poll begins, and return whether it may wait."""
@@ -61,10 +60,16 @@ class Order:
         if len(self._queues) > 1:
             self._answered_at[queue] = now
             if last_priority is not None:
-                self._next[queue] = self.rank(queue, last_priority)
+                self._expect(queue, self.rank(queue, last_priority))
 
     def tick(self, now: float) -> None:
         """A queue that is not polled may have got urgent tasks. One that does not answer must not stop the others."""
-        self._next |= {queue: _UNKNOWN for queue, at in self._answered_at.items() if now - at > _STALE_SECONDS}
+        for queue, at in self._answered_at.items():
+            if now - at > _STALE_SECONDS:
+                self._expect(queue, _UNKNOWN)
         for queue in [queue for queue, at in self._asked_at.items() if now - at > _SILENT_SECONDS]:
             self.forget(queue)
+
+    def _expect(self, queue: str, rank: Rank) -> None:
+        self._next[queue] = rank
+        self.bar = min(self._next.values())
