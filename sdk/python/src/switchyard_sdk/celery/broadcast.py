@@ -30,6 +30,8 @@ LIFETIME = 60
 
 _MAX_EVENTS = 10_000
 _EVENT_PAUSE = 0.1
+_MAX_AWAITED = 1000
+_COMMAND_WAIT = 0.2
 
 
 class Binding(NamedTuple):
@@ -65,14 +67,23 @@ class Broadcast:
     def unbind(self, address: str, bindings: Iterable[Binding]) -> None:
         self._replace(address, bindings, timeToLive="0.001s")
 
-    def send(self, posts: Sequence[Post]) -> None:
+    def send(self, posts: Sequence[Post]) -> list[str]:
+        """Return the IDs of the copies."""
         bound = {exchange: self._bound(exchange) for exchange in {post.exchange for post in posts}}
         copies = [
             messages.to_copy(post.message, address, LIFETIME)
             for post in posts
             for address in {to for to, pattern in bound[post.exchange] if names.matches(pattern, post.routing_key)}
         ]
-        self._add(self.queue, copies)
+        return self._add(self.queue, copies)
+
+    def command(self, post: Post) -> None:
+        """Send, and wait briefly until all have it, so that the caller's next task does not overtake a revoke."""
+        if ids := self.send([post])[:_MAX_AWAITED]:
+            http = self.app.client.transport
+            request = {"tasks": [{"id": id} for id in ids], "all": True, "wait": _wire.duration(_COMMAND_WAIT)}
+            with contextlib.suppress(ServerError):
+                http.json("POST", http.path(self.queue, "/tasks:await"), request)
 
     def reply(self, post: Post) -> None:
         address = reply_address(post.exchange, post.routing_key)
@@ -134,7 +145,10 @@ class Broadcast:
             raise
         return [(value[0], value[2]) for value in values if len(value) == 3]
 
-    def _add(self, queue: str, tasks: list[bytes]) -> None:
+    def _add(self, queue: str, tasks: list[bytes]) -> list[str]:
+        ids = []
         for answer in list(self.app.client.adds(queue, "").add_many(tasks)) if tasks else ():
             if isinstance(answer, ServerError):
                 raise answer
+            ids.append(answer.id)
+        return ids

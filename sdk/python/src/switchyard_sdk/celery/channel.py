@@ -195,7 +195,7 @@ class Channel(virtual.Channel):
         broadcast, post = self.connection.broadcast, Post(exchange, routing_key or "", copy)
         if hooks.is_control(exchange):
             with self._optional_in_worker():
-                broadcast.reply(post) if self._is_reply(exchange) else broadcast.send([post])
+                broadcast.reply(post) if self._is_reply(exchange) else broadcast.command(post)
         elif hooks.is_events(exchange):
             broadcast.send_event(post)
         else:

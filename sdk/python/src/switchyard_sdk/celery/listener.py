@@ -75,7 +75,7 @@ class Listener:
         path = self._http.path(queue, "/tasks:poll")
         data = self._http.request("POST", path, _wire.encode(request), wait=wait, interrupt=stop)
         for task in self._http.parse(data, _wire.decode_polled).tasks:
-            self._outbox.add(queue, task, Outcome(0, "completed"))
             if message := messages.from_task(task):
                 self.waiting.append(message)
                 self._wake()
+            self._outbox.add(queue, task, Outcome(0, "completed"))
