@@ -152,9 +152,10 @@ def test_signals_and_failure_handlers_tell_what_was_stored(manage, app, tmp_path
         sdk_task(divide).using(max_attempts=2).add(1, b=0)
     """
     run(manage, program)
-    eventually(lambda: finished.read_text().count("\n") >= 5)
+    eventually(lambda: finished.read_text().count("\n") >= 6)
     assert sorted(finished.read_text().splitlines()) == [
         "divide FAILED None",
+        "divide READY None",
         *["doomed FAILED None"] * 2,
         "mourn SUCCESSFUL ['crash', 'WorkerCrashed']",
         "mourn SUCCESSFUL ['hang', 'Timeout']",
@@ -202,6 +203,10 @@ def test_signals_priorities_and_delays(manage):
             yard.drain()
         assert [n for n, status in seen if status == "SUCCESSFUL"] == [51, 50, 0, -1, -51, 1000]
         assert [status for n, status in seen if n == 0] == ["READY", "RUNNING", "SUCCESSFUL"]
+        with Yard() as yard:
+            sdk_task(divide).using(max_attempts=2).add(7, 0)
+            yard.drain(allow_dead=True)
+        assert [status for n, status in seen if n == 7] == ["RUNNING", "READY", "RUNNING", "FAILED"]
     """
     run(manage, program)
 

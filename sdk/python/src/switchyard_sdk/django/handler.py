@@ -41,9 +41,9 @@ def handler(sender: type, task: base.Task[..., Any]) -> Callable[..., Any]:
 
 
 def finish(sender: type, task: base.Task[..., Any], job: Job, outcome: AttemptOutcome) -> None:
-    """Send `task_finished`, unless the task will run again."""
+    """Send `task_finished` with the stored status, unless the attempt does not count."""
     start = _started.pop(job._task.lease_token, None)
-    if outcome.state in ("retrying", "released"):
+    if outcome.state == "released":
         return
     result = _running(task, job, *results.arguments(job._task), start or _stored_start(job))
     results.update(result, status=Status.SUCCESSFUL, finished_at=timezone.now(), _return_value=outcome.result)
@@ -52,6 +52,8 @@ def finish(sender: type, task: base.Task[..., Any], job: Job, outcome: AttemptOu
         return
     headline = f"{outcome.type}: {outcome.message}" if outcome.type else f"the task is {outcome.state}"
     results.update(result, status=Status.FAILED, errors=[results.error(outcome.type, outcome.stack or headline)])
+    if outcome.state == "retrying":
+        results.update(result, status=Status.READY)
     error = outcome.exception or NotRetryable(headline, type=outcome.type)
     frames = error.__traceback__
     try:

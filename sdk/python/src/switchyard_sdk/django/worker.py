@@ -11,6 +11,7 @@ import django
 from django.conf import settings
 from django.utils.module_loading import autodiscover_modules
 
+from .. import _strict
 from ..app import App
 from . import connections
 from .backend import backend_of
@@ -27,7 +28,10 @@ def load() -> App:
         logging.getLogger("django").propagate = False
     backend = backend_of(os.environ.get(BACKEND_VARIABLE, "default"))
     app = backend.app
-    app.name = app.name or _owner(backend.alias)
+    if app.strict:
+        app.name = app.name or _owner(backend.alias)
+    elif app.schedules and not app.name:
+        _strict.advise('without OPTIONS["name"], a schedule goes on firing after it is removed from the code')
     app._more_queues = sorted(backend._worked_queues())
     connections.install(app)
     return app
