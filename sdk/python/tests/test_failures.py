@@ -84,6 +84,14 @@ def test_a_crash_costs_only_the_culprit_and_what_must_not_run_twice(work, tmp_pa
     assert "in bad" in culprit.stack
 
 
+def test_a_memory_error_costs_only_a_task_that_gets_it_alone(work, tmp_path):
+    worker = work("--threads", "1")
+    first, hog, victim = troubles.app.add_many(troubles.allocate.prepare(keep) for keep in (False, True, False))
+    assert (first.result(), victim.result(), failure(hog).type) == (None, None, "MemoryError")
+    worker.terminate()
+    assert (worker.wait(), outcomes(tmp_path)[hog.id]) == (0, ["dead", "MemoryError", None])
+
+
 def test_hooks_logs_and_sentry_hear_of_an_exception_a_timeout_and_a_crash(work, serve, tmp_path, eventually):
     events = {}
 
@@ -229,6 +237,7 @@ def test_a_delay_can_be_the_header_retry_after():
     for header in ("soon", "", None):
         with pytest.raises(InvalidArguments, match="HTTP date"):
             RetryAfter(header)
+        assert HoldFairnessKey(header).delay == 30
 
 
 def test_the_result_of_a_forgotten_task_is_unavailable(yard, app):

@@ -4,7 +4,7 @@ import random
 import uuid
 from collections import OrderedDict
 from collections.abc import Iterable
-from datetime import UTC, date, datetime, timedelta
+from datetime import UTC, date, datetime, time, timedelta
 from decimal import Decimal
 from pathlib import Path
 from typing import Any, Literal
@@ -129,13 +129,19 @@ def test_ordinary_annotations_work(annotation, sent, got):
 
 @pytest.mark.parametrize(
     ("annotation", "sent", "got"),
-    [(Any, Plan.PRO, "pro"), (dict, {7: "a"}, {"7": "a"}), (list, [Line(1)], [{"cents": 1, "tags": []}])],
+    [
+        (Any, Plan.PRO, "pro"),
+        (float, 2**53 + 1, 2.0**53),
+        (time, time(3, tzinfo=ZoneInfo("Europe/Berlin")), time(3)),
+        (dict, {7: "a"}, {"7": "a"}),
+        (list, [Line(1)], [{"cents": 1, "tags": []}]),
+    ],
 )
 def test_a_loose_annotation_warns_or_in_strict_mode_refuses(caplog, annotation, sent, got):
     _strict.warn.cache_clear()
     assert carried(annotation, sent, strict=False) == got
-    assert "arrives as" in caplog.text
-    with pytest.raises(InvalidArguments, match="arrives as"):
+    assert "arrives" in caplog.text
+    with pytest.raises(InvalidArguments, match="arrives"):
         carried(annotation, sent)
 
 

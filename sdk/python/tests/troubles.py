@@ -100,3 +100,14 @@ def with_processes():
     part = app.task(kind="part", pool="process")(lambda: None)
     app.task(kind="whole", pool="process")(lambda: part.add().result())
     return app
+
+
+exhausted = False
+
+
+@app.task(max_attempts=1)
+def allocate(keep: bool) -> None:
+    """Once a task has kept the memory, no other in its process gets any."""
+    global exhausted
+    if exhausted := exhausted or keep:
+        bytes(1 << 60)

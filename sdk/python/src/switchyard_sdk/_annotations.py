@@ -89,6 +89,12 @@ def uses_pydantic(annotation: Any) -> bool:
     return "pydantic" in sys.modules and any(map(_is_pydantic, _parts(annotation, set())))
 
 
+def mentions(annotation: Any, wanted: type) -> bool:
+    with contextlib.suppress(NameError):
+        return any(part is wanted for part in _parts(annotation, set()))
+    return True
+
+
 def typed_dict(fields: dict[str, Any]) -> Any:
     # Before Python 3.12, pydantic accepts only the TypedDict of typing_extensions, which it has imported.
     make: Any = sys.modules.get("typing_extensions", typing).TypedDict

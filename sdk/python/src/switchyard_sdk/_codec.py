@@ -6,6 +6,7 @@ import collections
 import inspect
 import os
 from collections.abc import Callable, Iterable, Mapping
+from datetime import time
 from typing import Any, NotRequired
 
 import msgspec
@@ -26,6 +27,7 @@ class Codec:
         self._pydantic = _annotations.uses_pydantic(annotation)
         self._annotation = _annotations.readable(annotation, not self._pydantic)
         self._searches = _SEARCHED if self._pydantic and not strict else 0
+        self._has_times = _annotations.mentions(annotation, time)
         self._dump: Callable[[Any], bytes]
         self._load: Callable[[Any], Any]
         if self._pydantic:
@@ -52,6 +54,8 @@ class Codec:
             if (moved := _values.with_whole_offsets(value)) is not value:
                 return self.encode(moved)
             self._compare(value, received)
+        if self._has_times and _values.has_zone_without_offset(value):
+            self._object_to("a `time` arrives without its zone", "send a `datetime`, or the zone's name")
         if self._searches > 0:
             self._searches -= 1
             for model, _ in _values.unset_fields(value):
@@ -61,15 +65,17 @@ class Codec:
     def _compare(self, sent: object, received: object) -> None:
         if loss := _values.loss(sent, received, "$", self._check):
             raise Mismatch(loss)
-        if not (change := _values.change(sent, received, "$")):
-            return
+        if change := _values.change(sent, received, "$"):
+            self._object_to(change, "annotate its type")
+
+    def _object_to(self, change: str, remedy: str) -> None:
         summary = change.partition(" - at ")[0]  # Paths can hold data, and would make each warning new.
         if self._check != "types":
-            _strict.warn(f"the result of {self.kind}: {summary}; annotate its type")
+            _strict.warn(f"the result of {self.kind}: {summary}; {remedy}")
         elif self._strict:
-            raise Mismatch(f"{change}; annotate its type")
+            raise Mismatch(f"{change}; {remedy}")
         else:
-            _strict.advise(f"{self.kind}: {summary}; annotate its type")
+            _strict.advise(f"{self.kind}: {summary}; {remedy}")
 
     def decode(self, data: bytes | msgspec.Raw) -> Any:
         try:

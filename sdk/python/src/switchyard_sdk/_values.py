@@ -106,7 +106,8 @@ def change(sent: Any, got: Any, path: str) -> str | None:
     if _instants(sent) == _instants(got):
         return None
     like: Any = {dict: Mapping, list: list | tuple, str: str, int: int | float | str, float: int | float | str}
-    if not isinstance(sent, like.get(type(got), object)):
+    rounded = isinstance(sent, int) and isinstance(got, float) and abs(sent) > 2**53
+    if rounded or not isinstance(sent, like.get(type(got), object)):
         return f"`{type(sent).__name__}` arrives as `{type(got).__name__}` - at `{path}`"
     if isinstance(sent, Mapping) and isinstance(got, Mapping) and all(type(key) is str for key in got):
         for key in sent:
@@ -121,6 +122,11 @@ def walk(value: Any) -> Iterator[Any]:
     yield value
     for part in value if isinstance(value, set | frozenset) else (members(value) or {}).values():
         yield from walk(part)
+
+
+def has_zone_without_offset(value: Any) -> bool:
+    """Such a time of day equals the naive one that arrives."""
+    return any(isinstance(part, time) and part.tzinfo and part.utcoffset() is None for part in walk(value))
 
 
 def with_whole_offsets(value: Any) -> Any:

@@ -119,11 +119,21 @@ class Snooze(Exception):
         self.delay = _seconds(delay)
 
 
-class HoldQueue(Snooze):
+class _Hold(Snooze):
+    def __init__(self, delay: float | timedelta | str | None) -> None:
+        try:
+            super().__init__("" if delay is None else delay)
+        except (InvalidArguments, ValueError):
+            if not isinstance(delay, str | None):
+                raise
+            super().__init__(30)  # The service's mistake must not cost an attempt.
+
+
+class HoldQueue(_Hold):
     """Like Snooze, and also keeps all workers from getting tasks of the queue meanwhile, but for a day at most."""
 
 
-class HoldFairnessKey(Snooze):
+class HoldFairnessKey(_Hold):
     """Like HoldQueue, for the tasks with the same `fairness_key`."""
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import logging
+import traceback
 from collections.abc import Iterator
 from typing import Any
 
@@ -86,6 +87,9 @@ def raised(job: Job, error: BaseException) -> Outcome:
         if error.delay and isinstance(error, HoldQueue | HoldFairnessKey):
             outcome.hold = "queue" if isinstance(error, HoldQueue) else "key"
         return outcome
+    if isinstance(error, MemoryError):  # The supervisor decides who is to blame.
+        traceback.clear_frames(error.__traceback__)
+        return Outcome(job._slot, "failed", error=error_parts(error), out_of_memory=True)
     if job._app._hooks:
         job._exception = error
     parts = error_parts(error)

@@ -26,6 +26,7 @@ class Outcome(msgspec.Struct, array_like=True, gc=False):
     error: _wire.ErrorParts | None = None
     delay: float | None = None
     hold: Literal["queue", "key"] | None = None
+    out_of_memory: bool = False
 
 
 class Kind(msgspec.Struct, frozen=True):

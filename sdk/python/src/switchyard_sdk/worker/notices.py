@@ -97,7 +97,7 @@ class Notices:
         return any(self._sent.values()) or (coming and bool(self._unsent))
 
     def _send(self, notice: _Notice, process: Process | None) -> None:
-        if not process or process.exiting or process.killed:
+        if not process or process.exiting or process.killed or process.out_of_memory:
             able = (p for p in self._children.all if p.ready and not (p.retiring or p.exiting))
             process = min(able, key=lambda p: p.solo, default=None)
         if process:

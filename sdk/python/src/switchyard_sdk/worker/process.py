@@ -34,6 +34,7 @@ class Process:
         self.ready = False
         self.retiring = False
         self.killed = False
+        self.out_of_memory = False
         self.given = 0
         self.leases: dict[int, Lease] = {}
         self.held: Counter[Pool] = Counter()

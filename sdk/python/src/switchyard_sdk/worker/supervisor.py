@@ -229,7 +229,7 @@ class Supervisor:
         finished = dict.fromkeys(self._demands, 0)
         for lease, outcome in ended:
             finished[lease.lane.pool] += outcome.verdict != "released"
-            self._keeper.settle(lease, outcome)
+            self._keeper.settle(lease, self._suspects.starved(lease, outcome) if outcome.out_of_memory else outcome)
         now = time.monotonic()
         for pool, count in finished.items():
             self._demands[pool].finished(count, now)

@@ -45,7 +45,7 @@ class Suspects:
     def add(self, lease: Lease) -> None:
         task, t = lease.task, self._keeper.timing(lease)
         if task.suspect:
-            log.warning("%s %s has lost its worker, and may have crashed it", task.kind, task.id)
+            log.warning("%s %s was never reported on, so it may hang or crash its worker", task.kind, task.id)
         # The server's timeout cannot be paused. A task that has spent much of it is given back, and gets a new one.
         t.start_by = lease.received + t.timeout / 10 if task.timeout and not task.suspect else math.inf
         lease.apart = True
@@ -74,6 +74,18 @@ class Suspects:
                 log.warning("%s %s will run again alone, since its process %s", lease.task.kind, lease.task.id, how)
                 lease.process, lease.skip, lease.parked = None, False, False
                 self.add(lease)
+
+    def starved(self, lease: Lease, outcome: Outcome) -> Outcome:
+        """Deal with a MemoryError, which any task of a child can get for another's fault, even after that has ended."""
+        if process := lease.process:
+            alone = process.given == 1 or process.solo
+            process.out_of_memory = True
+            self._children.retire(process, "it has run out of memory")
+            self._remember(lease)
+            if not alone and not self._keeper.kinds[lease.task.kind].at_most_once:
+                return Outcome(0, "stopped")
+        log_outcome(lease.lane.queue, lease.task, outcome)
+        return outcome
 
     def admit(self, now: float) -> None:
         """Start those whose turn has come."""
