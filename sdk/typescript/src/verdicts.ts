@@ -65,10 +65,24 @@ export class Snooze extends Error {
   }
 }
 
+/** A service's missing or malformed header must not cost an attempt. */
+function holdOf(delay: Delay | null | undefined): number {
+  try {
+    return delayOf(delay ?? "");
+  } catch (error) {
+    if (typeof (delay ?? "") !== "string") throw error;
+    return 30_000;
+  }
+}
+
 /** Snoozes the task, and holds back its whole queue for that time, on all workers. */
 export class HoldQueue extends Snooze {
   static {
     brand(this, "HoldQueue");
+  }
+
+  constructor(delay: Delay | null | undefined) {
+    super(holdOf(delay));
   }
 }
 
@@ -76,6 +90,10 @@ export class HoldQueue extends Snooze {
 export class HoldFairnessKey extends Snooze {
   static {
     brand(this, "HoldFairnessKey");
+  }
+
+  constructor(delay: Delay | null | undefined) {
+    super(holdOf(delay));
   }
 }
 

@@ -46,13 +46,14 @@ test.for([
     background({ cwd: SDK, env }, process.execPath, file("programs/sentry.js"), isolation);
     for (const [how, type] of [
       ["throws", "RangeError"],
+      ["throws", "RangeError"],
       ["hangs", "Timeout"],
       [crash, crashType],
     ]) {
       const { id } = await client.add(task, how, { timeout: how === "hangs" ? 500 : "1h" });
       await expect.poll(() => events.at(-1), { timeout: 120_000 }).toEqual([type, "task", id]);
     }
-    expect(events).toHaveLength(3);
+    expect(events).toHaveLength(4);
   },
 );
 

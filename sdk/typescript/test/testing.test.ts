@@ -103,7 +103,7 @@ test("drain skips holds and the rate limit of a fairness key", async ({ yard, cl
   await client.queues.create("default", { fairnessRateLimit: 0.1 });
   await client.addMany([1, 2, 3].map((n) => task.prepare(n, { fairnessKey: "ann" })));
   let runs = 0;
-  const attempts = await yard.drain([task.handle(() => runs++ || Promise.reject(new HoldQueue("60")))]);
+  const attempts = await yard.drain([task.handle(() => runs++ || Promise.reject(new HoldQueue("soon")))]);
   expect(attempts.map(({ verdict }) => verdict)).toEqual(["released", "completed", "completed", "completed"]);
 });
 

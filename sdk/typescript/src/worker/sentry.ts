@@ -7,10 +7,15 @@ import type { Stored } from "./messages.js";
 
 type Tags = Record<string, string | number>;
 
+interface Scope {
+  setTags(tags: Tags): unknown;
+  addEventProcessor(processor: <Event extends { fingerprint?: string[] }>(event: Event) => Event): unknown;
+}
+
 /** What a worker uses of `import * as Sentry from "@sentry/node"`. */
 export interface Sentry {
   captureException(error: unknown, context?: { tags: Tags; fingerprint: string[] }): unknown;
-  withIsolationScope(action: (scope: { setTags(tags: Tags): unknown }) => unknown): unknown;
+  withIsolationScope(action: (scope: Scope) => unknown): unknown;
   flush(timeout: number): PromiseLike<unknown>;
 }
 
@@ -20,6 +25,23 @@ function tagsOf({ id, kind, attempt }: Pick<Job, "id" | "kind" | "attempt">, que
   return { "task.kind": kind, "task.id": id, "task.queue": queue, "task.attempt": attempt };
 }
 
+const captured = new WeakSet<object>();
+
+/** Sentry drops an object that it has seen, and an event like the last one. But these are about another attempt. */
+function captureAnew(sentry: Sentry, scope: Scope, job: Job, error: unknown): void {
+  if (typeof error === "object" && error) {
+    if (captured.has(error)) Reflect.deleteProperty(error, "__sentry_captured__");
+    captured.add(error);
+  }
+  // A scope's processors run after that check, so the mark does not affect how events are grouped.
+  const mark = `${job.id}/${job.attempt}`;
+  scope.addEventProcessor((event) => {
+    const rest = event.fingerprint?.filter((part) => part !== mark);
+    return { ...event, fingerprint: rest?.length ? rest : undefined };
+  });
+  sentry.captureException(error, { tags: {}, fingerprint: [mark] });
+}
+
 /** Gives each handler a scope of its own, and captures its error where that still has its frames and causes. */
 export function captureThrown(sentry: Sentry): JobMiddleware {
   return (job, next) =>
@@ -27,7 +49,7 @@ export function captureThrown(sentry: Sentry): JobMiddleware {
       scope.setTags(tagsOf(job, job.queue));
       return next().catch((error: unknown) => {
         const planned = error instanceof Snooze || (error instanceof RetryAfter && job.attempt !== job.maxAttempts);
-        if (!planned && !(job as RunningJob).noticed) sentry.captureException(error);
+        if (!planned && !(job as RunningJob).noticed) captureAnew(sentry, scope, job, error);
       });
     });
 }
@@ -35,7 +57,7 @@ export function captureThrown(sentry: Sentry): JobMiddleware {
 /** Captures a failure that no handler has thrown. */
 export function captureImposed(sentry: Sentry, { queue, task, outcome: { error, imposed } }: Stored): void {
   if (!error || !imposed) return;
-  const exception = new Error(`${task.kind} ${task.id}: ${error.message}`);
+  const exception = new Error(`${task.kind} ${task.id}, attempt ${task.attempt}: ${error.message}`);
   Object.assign(exception, { name: error.type, stack: error.stack ?? "" });
   sentry.captureException(exception, { tags: tagsOf(task, queue), fingerprint: [task.kind, error.type] });
 }

@@ -4,8 +4,9 @@ import { Client, defineTask } from "@switchyard/sdk";
 import { Worker } from "@switchyard/sdk/worker";
 
 Sentry.init();
+const cached = new RangeError("no");
 const handler = defineTask({ kind: "task" }).handle(async (how, { signal }) => {
-  if (how === "throws") throw new RangeError("no");
+  if (how === "throws") throw cached;
   if (how === "dies") process.kill(process.pid, "SIGKILL");
   if (how === "forgets") setImmediate(() => JSON.parse("{"));
   await new Promise((resolve) => signal.addEventListener("abort", resolve));

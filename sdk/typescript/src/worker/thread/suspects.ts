@@ -77,8 +77,9 @@ export class Suspects {
   private giveTurn(lease: Lease, now: number): void {
     this.turn = { lease, ends: now + ALONE_WAIT };
     if (this.halted) this.keeper.recallAll(({ task }) => !task.suspect);
-    const message = "has lost its worker, and may have crashed it; it runs alone now";
+    const message = "was never reported on, so it may hang or crash its worker; it runs alone now";
     log("warn", `${String(lease)} ${message}`);
+    if (this.remembered.has(lease.task.id)) return; // This worker has reported what it really was.
     const outcome: Outcome = { verdict: "failed", imposed: true, error: { type: "WorkerCrashed", message } };
     post({
       type: "suspected",
