@@ -37,7 +37,7 @@ func isInnocent(job *Job) bool { return !job.suspect }
 
 // admit waits for the turn of a suspect, and begins its attempt. The caller calls leave after the attempt, even without ok.
 func (w *Worker) admit(ctx context.Context, job *Job) (leave func(), ok bool) {
-	w.log.write(slog.LevelWarn, "suspect "+job.Kind, "a task has lost its worker, and may have crashed it",
+	w.log.write(slog.LevelWarn, "suspect "+job.Kind, "a task was never reported on, so it may hang or crash its worker",
 		"kind", job.Kind, "id", job.ID, "attempt", job.Attempt, "alone", job.alone, "error", job.LastError)
 	s, leave := &w.suspects, func() {}
 	s.with(func() { s.waiting++ })

@@ -58,5 +58,5 @@ func (l *heldLease) verdict() string {
 	if l.Isolation() != rows.Alone {
 		return ""
 	}
-	return "; the task was running alone because it had lost a worker before, so it probably crashes its process or runs out of memory"
+	return "; the task was running alone because no worker had answered for an earlier attempt either, so it probably hangs, crashes its process or runs out of memory"
 }

@@ -3,6 +3,7 @@ package taskcmd
 import (
 	"context"
 	"fmt"
+	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -22,8 +23,19 @@ func NewTaskCommand(a *cli.App) *cobra.Command {
   switchyard task get thumbnails 01976f0e-7d3c-7b1e-a8d4-0f6c1f3b2a10
   switchyard task cancel thumbnails 01976f0e-7d3c-7b1e-a8d4-0f6c1f3b2a10`,
 	}
-	return cli.AsGroup(c, newTaskListCommand(a), newTaskUpdateCommand(a),
+	c = cli.AsGroup(c, newTaskListCommand(a), newTaskUpdateCommand(a),
 		newTaskGetCommand(a), newTaskWaitCommand(a), newTaskRerunCommand(a), newTaskRescheduleCommand(a), newTaskCancelCommand(a), newCloseBatchCommand(a))
+	for _, sub := range c.Commands() {
+		run := sub.RunE
+		sub.RunE = func(c *cobra.Command, args []string) error {
+			// Django's IDs are ID.QUEUE.
+			for i := 1; i < len(args); i++ {
+				args[i] = strings.TrimSuffix(args[i], "."+args[0])
+			}
+			return run(c, args)
+		}
+	}
+	return c
 }
 
 func newTaskGetCommand(a *cli.App) *cobra.Command {
