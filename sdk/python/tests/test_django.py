@@ -163,6 +163,13 @@ def test_signals_and_failure_handlers_tell_what_was_stored(manage, app, tmp_path
     assert [schedule["owner"][:7] for schedule in app.queues.schedules()] == ["django-"]
 
 
+def test_a_worker_finds_tasks_in_any_module_of_an_app(manage, tmp_path):
+    (tmp_path / "shop/other.py").write_text("from shop.tasks import task\n@task\ndef seven(): return 7")
+    (tmp_path / "shop/broken.py").write_text("@task\ndef unused(): pass")
+    manage("switchyard_work")
+    run(manage, "from shop.other import seven\nassert sdk_task(seven).add().result() == 7")
+
+
 def test_what_no_worker_could_run_is_refused(manage):
     program = """
         from switchyard_sdk import InvalidArguments

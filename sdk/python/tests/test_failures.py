@@ -84,6 +84,14 @@ def test_a_crash_costs_only_the_culprit_and_what_must_not_run_twice(work, tmp_pa
     assert "in bad" in culprit.stack
 
 
+@pytest.mark.parametrize("gil", [False, True], ids=["event loop", "GIL"])
+def test_a_timeout_does_not_count_while_a_neighbour_blocks_the_process(work, gil):
+    work("--kill-after", "1", "--default-timeout", "5")
+    next((victim := (troubles.blocked if gil else troubles.blocked_async).add()).progress())
+    culprit = troubles.block.add(gil)
+    assert (victim.result(), failure(culprit).type) == (None, "Timeout")
+
+
 def test_a_memory_error_costs_only_a_task_that_gets_it_alone(work, tmp_path):
     worker = work("--threads", "1")
     first, hog, victim = troubles.app.add_many(troubles.allocate.prepare(keep) for keep in (False, True, False))

@@ -1,4 +1,5 @@
 import asyncio
+import contextvars
 import json
 from decimal import Decimal
 
@@ -69,6 +70,16 @@ def test_drain_applies_timeouts(yard, pool):
     app = App(strict=True)
     app.task(timeout=0.05, max_attempts=1)(sleep if pool == "async" else lambda: current_job().sleep(3600)).add()
     assert [(a.verdict, a.error.type) for a in yard.drain(app, allow_dead=True)] == [("dead", "Timeout")]
+
+
+@pytest.mark.parametrize("strict", [False, True])
+def test_drain_hides_the_context_of_the_test(yard, strict):
+    (user := contextvars.ContextVar("user")).set("import")
+    app = App(strict=strict)
+    handle = app.task(lambda: user.get()).add()
+    user.set("test")
+    yard.drain(app)
+    assert handle.result() == ("import" if strict else "test")
 
 
 def test_purge_keeps_dead_letters(either, yard):

@@ -131,6 +131,7 @@ def test_ordinary_annotations_work(annotation, sent, got):
     ("annotation", "sent", "got"),
     [
         (Any, Plan.PRO, "pro"),
+        (str | Decimal, "1.5", Decimal("1.5")),
         (float, 2**53 + 1, 2.0**53),
         (time, time(3, tzinfo=ZoneInfo("Europe/Berlin")), time(3)),
         (dict, {7: "a"}, {"7": "a"}),

@@ -111,3 +111,22 @@ def allocate(keep: bool) -> None:
     global exhausted
     if exhausted := exhausted or keep:
         bytes(1 << 60)
+
+
+@app.task(max_attempts=1)
+async def block(gil: bool) -> None:
+    (ctypes.PyDLL(None) if gil else time).sleep(1000)
+
+
+def quick_the_second_time() -> None:
+    if not (ran := Path(current_job().id)).exists():
+        ran.touch()
+        stand_by()
+
+
+blocked = app.task(max_attempts=1)(quick_the_second_time)
+
+
+@app.task(max_attempts=1)
+async def blocked_async() -> None:
+    await asyncio.to_thread(quick_the_second_time)

@@ -22,6 +22,18 @@ test("a crash costs only the culprit an attempt, and its error has the exception
   });
 });
 
+test("a timeout does not count while a neighbour blocks the event loop", async ({ client }) => {
+  const [bad, healthy] = await client.addMany(["bad", "healthy"].map((input) => task.prepare(input)));
+  work(client, {
+    handlers: [defineTask({ kind: "task", timeout: "4s" }).handle(() => {})],
+    isolation: "process",
+    killAfter: "1s",
+    entry: file("programs/blocking.js"),
+  });
+  expect(await healthy.result()).toBe(1);
+  await expect(bad.result()).rejects.toMatchObject({ type: "Timeout" });
+});
+
 test.for([
   ["process", "dies", "WorkerCrashed"],
   ["none", "forgets", "SyntaxError"],

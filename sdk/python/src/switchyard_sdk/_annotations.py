@@ -95,6 +95,13 @@ def mentions(annotation: Any, wanted: type) -> bool:
     return True
 
 
+def reinterprets_text(annotation: Any) -> bool:
+    """Report whether a `str` is a valid value, and yet may be read as something else."""
+    with contextlib.suppress(NameError):
+        return any(isinstance(part, _Either) and str in part.options for part in _parts(annotation, set()))
+    return False
+
+
 def typed_dict(fields: dict[str, Any]) -> Any:
     # Before Python 3.12, pydantic accepts only the TypedDict of typing_extensions, which it has imported.
     make: Any = sys.modules.get("typing_extensions", typing).TypedDict

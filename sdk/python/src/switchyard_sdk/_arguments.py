@@ -5,12 +5,16 @@ from __future__ import annotations
 import random
 from typing import TYPE_CHECKING, Any
 
+import msgspec
+
 from . import _strict, _wire
 from ._codec import Mismatch
 from .errors import InvalidArguments, NotRetryable, Snooze
 
 if TYPE_CHECKING:
     from .task import Task
+
+_fields = msgspec.json.Decoder(dict[str, msgspec.Raw] | None).decode
 
 
 def arguments(task: Task[..., Any], leased: _wire.Leased) -> dict[str, Any]:
@@ -27,8 +31,8 @@ def arguments(task: Task[..., Any], leased: _wire.Leased) -> dict[str, Any]:
     except Mismatch as error:
         raise NotRetryable(f"{task.kind}: {error}", type="InvalidPayload") from None
     # A failure handler takes only what it needs.
-    if (unknown := task.signature.unknown(payload)) and _wire.FAILURE_HEADER not in leased.headers:
-        problem = f"{task.kind} has no parameter {min(unknown)[:100]!r} in this worker"
+    if len(sent := _fields(payload) or {}) > len(named) and _wire.FAILURE_HEADER not in leased.headers:
+        problem = f"{task.kind} has no parameter {min(sent.keys() - named.keys())[:100]!r} in this worker"
         if app.strict:
             raise InvalidArguments(problem)  # A newer worker may get the retry.
         _strict.advise(f"{problem}, and runs without that argument")

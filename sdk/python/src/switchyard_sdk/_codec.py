@@ -28,6 +28,7 @@ class Codec:
         self._annotation = _annotations.readable(annotation, not self._pydantic)
         self._searches = _SEARCHED if self._pydantic and not strict else 0
         self._has_times = _annotations.mentions(annotation, time)
+        self._texts = _annotations.reinterprets_text(self._annotation)
         self._dump: Callable[[Any], bytes]
         self._load: Callable[[Any], Any]
         if self._pydantic:
@@ -65,8 +66,8 @@ class Codec:
     def _compare(self, sent: object, received: object) -> None:
         if loss := _values.loss(sent, received, "$", self._check):
             raise Mismatch(loss)
-        if change := _values.change(sent, received, "$"):
-            self._object_to(change, "annotate its type")
+        if change := _values.change(sent, received, "$", self._texts):
+            self._object_to(change, "annotate its exact type")
 
     def _object_to(self, change: str, remedy: str) -> None:
         summary = change.partition(" - at ")[0]  # Paths can hold data, and would make each warning new.
@@ -127,10 +128,6 @@ class Signature:
                 named[name] = list(named[name])
         return named
 
-    def unknown(self, payload: bytes | msgspec.Raw) -> set[str]:
-        """Return the arguments in a valid payload for which the function has no parameter."""
-        return (_names(payload) or {}).keys() - self._names
-
     @property
     def codecs(self) -> tuple[Codec, Codec]:
         """Those of the arguments and of the result. They are made late, when forward references can be resolved."""
@@ -148,9 +145,6 @@ class Signature:
             except (NameError, TypeError) as error:
                 raise TypeError(f"{self._fn.__qualname__}: its annotations cannot describe JSON: {error}") from error
         return self._codecs
-
-
-_names = msgspec.json.Decoder(dict[str, msgspec.Raw] | None).decode
 
 
 def _other(value: object) -> object:

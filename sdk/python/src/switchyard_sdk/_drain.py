@@ -15,13 +15,14 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import TYPE_CHECKING, Any
 
-from . import _strict, _wire
+from . import _origin, _strict, _wire
 from .app import App, apps
 from .errors import CancelReason, ServerError
 from .job import Job, send_checkpoint
 from .queues import QueueInfo
 from .task import Task
 from .worker import hooks, reports
+from .worker.context import snapshot
 from .worker.demand import lanes_of
 from .worker.execute import execute, execute_async
 from .worker.messages import Kind, Outcome, Verdict
@@ -80,6 +81,9 @@ class _Run:
             self.drain.run()
             yield
 
+    def context(self) -> contextvars.Context:
+        return _origin.context.copy().run(snapshot)() if self.task.app.strict else contextvars.copy_context()
+
     def call(self) -> Outcome:
         self.deadline = time.monotonic() + self.timeout
         return self._timed(execute(self.task, self.attempt.job, _RESULT_BYTES))
@@ -120,7 +124,7 @@ class Drain:
                         resource.open(stack)
                     elif not resource.is_open and run.task.is_async:
                         runner.run(resource.open_async(loop_stack))
-                context = contextvars.copy_context()
+                context = run.context()
                 outcome = context.run(_await, runner, run) if run.task.is_async else context.run(run.call)
                 self._report(run, outcome)
 
@@ -133,7 +137,7 @@ class Drain:
                     elif not resource.is_open:
                         resource.open(stack.enter_context(contextlib.ExitStack()))
                 work = run.call_async() if run.task.is_async else asyncio.to_thread(run.call)
-                self._report(run, await asyncio.create_task(work))
+                self._report(run, await asyncio.create_task(work, context=run.context()))
 
     def checked(self, allow_dead: bool) -> list[Attempt]:
         """Return the attempts, unless a task has died since the last drain, even without one."""

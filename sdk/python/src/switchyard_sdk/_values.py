@@ -100,14 +100,15 @@ def members(value: Any) -> dict[str, Any] | None:
     return None
 
 
-def change(sent: Any, got: Any, path: str) -> str | None:
+def change(sent: Any, got: Any, path: str, texts: bool) -> str | None:
     """Say where a value without a `loss` arrives as another type, because its annotation does not lead back to it."""
     sent = as_base(sent)
     if _instants(sent) == _instants(got):
         return None
     like: Any = {dict: Mapping, list: list | tuple, str: str, int: int | float | str, float: int | float | str}
     rounded = isinstance(sent, int) and isinstance(got, float) and abs(sent) > 2**53
-    if rounded or not isinstance(sent, like.get(type(got), object)):
+    reread = texts and isinstance(sent, str) and not isinstance(got, str)
+    if rounded or reread or not isinstance(sent, like.get(type(got), object)):
         return f"`{type(sent).__name__}` arrives as `{type(got).__name__}` - at `{path}`"
     if isinstance(sent, Mapping) and isinstance(got, Mapping) and all(type(key) is str for key in got):
         for key in sent:
@@ -115,7 +116,7 @@ def change(sent: Any, got: Any, path: str) -> str | None:
                 return f"a key of the type `{type(key).__name__}` arrives as `str` - at `{path}`"
     arrived = members(got) or {}
     parts = ((name, part) for name, part in (members(sent) or {}).items() if name in arrived)
-    return next(filter(None, (change(part, arrived[name], path + name) for name, part in parts)), None)
+    return next(filter(None, (change(part, arrived[name], path + name, texts) for name, part in parts)), None)
 
 
 def walk(value: Any) -> Iterator[Any]:

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, Generic, Literal, ParamSpec, TypeVar, Unp
 
 import msgspec
 
-from . import _commit, _direct, _parents, _wire
+from . import _commit, _direct, _origin, _parents, _wire
 from ._codec import Mismatch, Signature
 from .errors import InvalidArguments, Unavailable
 from .handle import Handle
@@ -150,6 +150,7 @@ class Task(Generic[P, R]):
         """None for a task that another program runs."""
         self.is_async = inspect.iscoroutinefunction(fn)
         self.signature = Signature(fn, kind, app.strict)
+        _origin.note()
         self._owner = ""
         self._notes: dict[str, str] = {}
         self.at_most_once = False

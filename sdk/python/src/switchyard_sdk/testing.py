@@ -14,7 +14,7 @@ import time
 from pathlib import Path
 from typing import Any, Self, TypeVar
 
-from . import _client, _strict, options
+from . import _client, _origin, _strict, options
 from ._config import Settings
 from ._drain import Attempt as Attempt
 from ._drain import Drain
@@ -47,6 +47,7 @@ class Yard:
         self._dead: set[str] = set()
 
     def __enter__(self) -> Self:
+        _origin.note()
         with self._stack as stack:
             self.address = self._start(Path(stack.enter_context(tempfile.TemporaryDirectory())))
             stack.callback(setattr, _client, "override", _client.override)

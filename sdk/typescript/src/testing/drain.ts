@@ -11,7 +11,7 @@ import type { Handler } from "../task.js";
 import { NotRetryable } from "../verdicts.js";
 import { advise } from "../warnings.js";
 import * as wire from "../wire.js";
-import { callers, Origin } from "../worker/context.js";
+import { callers, type Origin } from "../worker/context.js";
 import { execute, type JobMiddleware } from "../worker/execute.js";
 import { callHook, type Hooks } from "../worker/hooks.js";
 import { RunningJob } from "../worker/job.js";
@@ -52,7 +52,6 @@ export class Drain {
   private readonly options: DrainOptions;
   private readonly attempts: Attempt[] = [];
   private readonly runs = new Map<string, number>();
-  private readonly origin = new Origin();
   private resultBytes = 0;
 
   constructor(
@@ -60,6 +59,7 @@ export class Drain {
     private readonly clock: Clock,
     /** The dead tasks that earlier drains have seen. */
     private readonly mourned: Set<string>,
+    private readonly origin: Origin,
     handlers: readonly Handler[],
     options: DrainOptions,
   ) {

@@ -6,6 +6,7 @@ import * as r from "../rules.js";
 import type { InputOf, OutputOf, Schema } from "../schema.js";
 import { settingsOf } from "../settings.js";
 import type { Handler, Task } from "../task.js";
+import { Origin } from "../worker/context.js";
 import { Clock } from "./clock.js";
 import { type Attempt, Drain, type DrainOptions } from "./drain.js";
 import { plainEnvironment, type ServerProcess, startServer } from "./server.js";
@@ -51,6 +52,7 @@ class TestServer {
   readonly #added: Added[] = [];
   readonly #clock: Clock;
   readonly #mourned = new Set<string>();
+  readonly #origin = new Origin();
 
   /** @internal */
   constructor(process: ServerProcess, takeOver: boolean, strict?: boolean) {
@@ -81,7 +83,8 @@ class TestServer {
 
   /** Runs handlers one at a time, until no task is left for them. Time limits apply only in strict mode. */
   async drain(handlers: readonly Handler[], options: DrainOptions = {}): Promise<Attempt[]> {
-    return new Drain(this.client, this.#clock, this.#mourned, handlers, options).run();
+    const origin = this.client.strict ? this.#origin : new Origin();
+    return new Drain(this.client, this.#clock, this.#mourned, origin, handlers, options).run();
   }
 
   /** Moves the server's clock, and waits until it has done what is due. */

@@ -59,7 +59,10 @@ export class Desk implements Surroundings {
 
   receive(order: Order): void {
     const seat = "slot" in order ? this.seats.all.get(order.slot) : undefined;
-    if (order.type === "stop") seat?.job.abort(order.code);
+    if (order.type === "stop" && seat) {
+      this.report({ slot: order.slot, aborted: true });
+      seat.job.abort(order.code);
+    }
     if (order.type === "park" && seat) {
       seat.hangs = true;
       this.seats.review(seat);

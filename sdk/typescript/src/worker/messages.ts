@@ -48,7 +48,11 @@ export type Given = [queue: string, task: wire.Leased];
 export type Report =
   | number
   | ({ slot: number } & (
-      { outcome: Outcome } | { progress: wire.Progress } | { parked: boolean } | { checkpoint: wire.Value }
+      | { outcome: Outcome }
+      | { progress: wire.Progress }
+      | { parked: boolean }
+      | { aborted: true }
+      | { checkpoint: wire.Value }
     ));
 
 /** What only a child process says. */

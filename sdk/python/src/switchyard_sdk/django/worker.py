@@ -3,17 +3,15 @@
 from __future__ import annotations
 
 import hashlib
-import importlib
 import logging
 import os
 
 import django
 from django.conf import settings
-from django.utils.module_loading import autodiscover_modules
 
 from .. import _strict
 from ..app import App
-from . import connections
+from . import connections, discovery
 from .backend import backend_of
 
 BACKEND_VARIABLE = "DJANGO_TASKS_BACKEND"
@@ -21,9 +19,7 @@ BACKEND_VARIABLE = "DJANGO_TASKS_BACKEND"
 
 def load() -> App:
     django.setup()
-    autodiscover_modules("tasks")
-    if urls := getattr(settings, "ROOT_URLCONF", None):  # Tasks can be declared in any module that views import.
-        importlib.import_module(urls)
+    discovery.import_tasks()
     if settings.DEBUG and not logging.root.handlers:  # Django then prints its records itself.
         logging.getLogger("django").propagate = False
     backend = backend_of(os.environ.get(BACKEND_VARIABLE, "default"))

@@ -177,6 +177,8 @@ class Child:
             if isinstance(message, messages.Run):
                 pairs = zip(message.tasks, message.slots, strict=True)
                 self._runners[message.pool].submit([Job(self.app, self, message.queue, t, slot) for t, slot in pairs])
+            elif isinstance(message, messages.Cancel) and message.pool == "thread":
+                self.board.heard[message.slot] = True
             elif isinstance(message, messages.Cancel) and isinstance(self._main, Coroutines):
                 self._main.cancel(message.slot)
             elif isinstance(message, messages.Stored | messages.Log):

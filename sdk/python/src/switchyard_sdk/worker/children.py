@@ -76,7 +76,10 @@ class Children:
         if not process.killed:
             log.error("killing process %d: %s %s has not stopped", process.pid, culprit.task.kind, culprit.task.id)
             self.retire(process, "a handler is stuck")
-            process.kill_with_stacks()
+            if process.frozen:  # The signal for the stacks could thaw it.
+                process.kill()
+            else:
+                process.kill_with_stacks()
 
     def dismiss_idle(self, now: float, needed: Callable[[Process], bool]) -> None:
         for process in self.all:

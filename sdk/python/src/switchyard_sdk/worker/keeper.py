@@ -165,6 +165,9 @@ class Keeper:
             self.settle(lease, Outcome(lease.slot, "released"))
         elif step == "skip" and process:
             process.skip(lease)
+        elif process and not process.killed and leases.is_blocked(lease, process, now):
+            process.frozen = True
+            self._kill(process, lease)
         elif step == "kill" and process:
             self._kill(process, lease)
 

@@ -21,6 +21,8 @@ HEARTBEAT = 15
 _MAX_WAIT = 1.0
 # A second after a timeout, the server gives the key to the next task.
 _KEY_GRACE = 0.6
+# The tasks of a frozen child must be given back within that second too.
+_FROZEN_AFTER = 0.3
 
 Step = Literal["skip", "release", "timeout", "lease_lost", "kill"]
 
@@ -94,6 +96,14 @@ def next_step(lease: Lease, t: Timing, state: int, now: float, kill_after: float
     if now >= lease.received + t.timeout:
         return "timeout"
     return "lease_lost" if now >= t.expires else None
+
+
+def is_blocked(lease: Lease, process: Process, now: float) -> bool:
+    """Report whether a timeout may be the fault of a neighbour that holds the GIL or the event loop."""
+    if lease.stop != "timeout" or now < lease.stopped_at + _FROZEN_AFTER or process.board.heard[lease.slot]:
+        return False
+    running = process.running()
+    return lease in running and len(running) > 1
 
 
 def settled(lease: Lease, outcome: Outcome, at_most_once: bool) -> Outcome:

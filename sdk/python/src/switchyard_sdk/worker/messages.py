@@ -94,6 +94,7 @@ class Cancel(msgspec.Struct, tag=True):
     """The board has an order for a coroutine."""
 
     slot: int
+    pool: Pool
 
 
 class Resize(msgspec.Struct, tag=True):
@@ -153,7 +154,7 @@ class Board:
     After them, the file has the stacks of a fatal signal.
     """
 
-    SIZE: Final = 4 * SLOTS
+    SIZE: Final = 5 * SLOTS
 
     def __init__(self, fd: int) -> None:
         memory = memoryview(mmap.mmap(fd, self.SIZE))
@@ -162,5 +163,7 @@ class Board:
         self.state = memory[SLOTS : 2 * SLOTS]
         self.awaits = memory[2 * SLOTS : 3 * SLOTS]
         """The handler waits for a task that this worker may have to run."""
-        self.saved = memory[3 * SLOTS :]
+        self.saved = memory[3 * SLOTS : 4 * SLOTS]
         """The handler has saved a checkpoint."""
+        self.heard = memory[4 * SLOTS :]
+        """The child has got round to a Cancel."""

@@ -35,6 +35,8 @@ class Process:
         self.retiring = False
         self.killed = False
         self.out_of_memory = False
+        self.frozen = False
+        """It was killed because one of its handlers blocked the others."""
         self.given = 0
         self.leases: dict[int, Lease] = {}
         self.held: Counter[Pool] = Counter()
@@ -153,10 +155,11 @@ class Process:
 
     def stop(self, lease: Lease, reason: CancelReason) -> None:
         self.board.order[lease.slot] = messages.ORDERS.index(reason)
-        if lease.lane.pool == "async":
-            self.send(messages.Cancel(lease.slot))
-        elif lease.lane.pool == "process":
+        if lease.lane.pool == "process":
             self._signal(os.kill, CANCEL_SIGNAL)
+        else:
+            self.board.heard[lease.slot] = False
+            self.send(messages.Cancel(lease.slot, lease.lane.pool))
 
     def exit(self, grace: float) -> None:
         """Let an idle child close its resources."""

@@ -166,9 +166,10 @@ class Reports:
 
     def _answered(self, action: str, reports: list[Report], answers: list[_wire.Item | ServerError]) -> list[Report]:
         """Return the reports to send again."""
-        again = [r for r, a in zip(reports, answers, strict=True) if isinstance(a, ServerError) and self._refused(r, a)]
+        errors = [(r, a) for r, a in zip(reports, answers, strict=True) if isinstance(a, ServerError)]
+        again = [report for report, error in errors if self._refused(report, error)]
         self.unsent -= len(reports) - len(again)
-        self.counts[action] += sum(not isinstance(a, ServerError) for a in answers)
+        self.counts[action] += len(answers) - len(errors)
         self._on_answers(reports, answers)
         return again
 

@@ -181,6 +181,7 @@ class Coroutines:
             self._start_next()
 
     def _cancel(self, slot: int) -> None:
+        self._child.board.heard[slot] = True
         # One that has not begun finds the order on the board.
         if slot in self._running and self._child.board.state[slot] == RUNNING:
             job, task = self._running[slot]

@@ -56,8 +56,10 @@ class Suspects:
         running, keeper = set(process.running()), self._keeper
         for lease in process.leases.values():
             crashed = lease in running and not process.killed and not lease.stop
-            if lease.lane.pool != "process" and (crashed or (lease in running and lease.stop)):
+            if lease.lane.pool != "process" and (crashed or (lease in running and (lease.stop or process.frozen))):
                 self._remember(lease)
+            if process.frozen and lease.stop == "timeout" and not keeper.kinds[lease.task.kind].at_most_once:
+                lease.stop = None
             if not crashed:
                 keeper.settle(
                     lease, Outcome(0, "released" if process.board.state[lease.slot] == WAITING else "stopped")

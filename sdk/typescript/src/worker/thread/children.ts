@@ -73,6 +73,8 @@ class Child extends Host {
   private busyAt = now();
   private uncaught: { error: wire.ErrorParts; at: number } | undefined;
   private dismissed = false;
+  /** It was killed because one of its handlers blocked the others. */
+  private frozen = false;
   /** What becomes of the running tasks, if the worker has killed the process. */
   private fate: Outcome | undefined;
 
@@ -123,6 +125,12 @@ class Child extends Host {
     this.fate = { verdict: "stopped" };
     this.retire();
     this.end();
+  }
+
+  override blocked(lease: Lease): void {
+    if (this.fate || ![...this.leases.values()].some((other) => other !== lease && this.started(other))) return;
+    this.frozen = true;
+    this.kill(lease);
   }
 
   /** Lets the program end by itself, for a while. */
@@ -215,8 +223,8 @@ class Child extends Host {
     for (const lease of leases) {
       const started = this.started(lease);
       const again = started && crashed && several && !lease.stop && !lease.kind.atMostOnce;
-      // One handler that blocks the event loop makes all of them time out.
-      if (started && (crashed || lease.stop === "timeout")) this.events.suspected(lease, again);
+      if (started && (crashed || this.frozen || lease.stop === "timeout")) this.events.suspected(lease, again);
+      if (this.frozen && lease.stop === "timeout" && !lease.kind.atMostOnce) lease.stop = undefined;
       if (!again) this.events.ended(lease, started ? fate : { verdict: "released" });
     }
   }

@@ -53,6 +53,9 @@ export abstract class Host {
   /** Deals with a handler that has not stopped in time. */
   abstract kill(lease: Lease): void;
 
+  /** Deals with a timeout that the event loop has not even noticed. */
+  blocked?(lease: Lease): void;
+
   give(leases: Lease[], resultBytes: number): void {
     const [slots, tasks]: [number[], string[]] = [[], []];
     for (const lease of leases) {
@@ -77,6 +80,7 @@ export abstract class Host {
     if (typeof report !== "number" && !("outcome" in report)) {
       if ("progress" in report) this.events.progress(lease, report.progress);
       else if ("checkpoint" in report) lease.task.checkpoint = report.checkpoint;
+      else if ("aborted" in report) lease.aborted = true;
       else {
         this.parked[report.parked ? "add" : "delete"](lease);
         this.events.changed();

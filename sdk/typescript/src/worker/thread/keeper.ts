@@ -6,7 +6,7 @@ import { type Answer, now, type Transport } from "../../transport.js";
 import type { AbortCode } from "../../verdicts.js";
 import type * as wire from "../../wire.js";
 import type { Outcome } from "../messages.js";
-import { type Lease, nextStep, settled, type Timing, timingOf } from "./leases.js";
+import { isBlocked, type Lease, nextStep, settled, type Timing, timingOf } from "./leases.js";
 import { log, logFailure } from "./log.js";
 import type { Reports } from "./reports.js";
 
@@ -107,6 +107,7 @@ export class Keeper {
   }
 
   private step(lease: Lease, t: Timing, time: number): void {
+    if (isBlocked(lease, time)) lease.host?.blocked?.(lease);
     const step = nextStep(lease, t, lease.host?.started(lease) ?? false, time, this.killAfter);
     if (step === "recall") this.recall(lease);
     else if (step === "kill") {

@@ -10,6 +10,8 @@ export const HEARTBEAT = 15_000;
 const MAX_WAIT = 1000;
 /** A second after a timeout, the server gives the key to the next task. */
 const KEY_GRACE = 600;
+/** The tasks of a blocked child must be given back within that second too. */
+const BLOCKED_AFTER = 300;
 
 /** Most tasks end before they need this. */
 export interface Timing {
@@ -30,6 +32,8 @@ export class Lease {
   timing: Timing | undefined;
   stop: AbortCode | undefined;
   stoppedAt = 0;
+  /** Its event loop has got round to the stop. */
+  aborted = false;
   /** Its host has been told to kill it. */
   killed = false;
   reported = false;
@@ -76,6 +80,9 @@ export function nextStep(lease: Lease, t: Timing, started: boolean, now: number,
   if (now >= lease.began + t.timeout) return "timeout";
   return now >= t.expires ? "lease_lost" : undefined;
 }
+
+export const isBlocked = (lease: Lease, now: number): boolean =>
+  lease.stop === "timeout" && !lease.aborted && now >= lease.stoppedAt + BLOCKED_AFTER;
 
 /** Returns what the server is told, after a handler has ended with this outcome. */
 export function settled({ stop, timing, kind }: Lease, outcome: Outcome): Outcome {
