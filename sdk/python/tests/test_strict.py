@@ -42,7 +42,7 @@ def test_an_app_leaves_the_namesake_of_its_task_to_another_app(either, yard):
     billing = App("billing")
     either.task(lambda: "shop")
     handle = billing.task(lambda: "billing").add()
-    yard.drain(either, skip_delays=False)
+    yard.drain(either)
     yard.drain(billing, either)
     assert handle.result() == ("billing" if either.strict else "shop")
 

@@ -17,10 +17,16 @@ if TYPE_CHECKING:
 _fields = msgspec.json.Decoder(dict[str, msgspec.Raw] | None).decode
 
 
+def other_owner(task: Task[..., Any], leased: _wire.Leased) -> str:
+    """Return the app that has added the task, if it meant a function of its own."""
+    owner = leased.headers.get(_wire.APP_HEADER, "")
+    return owner if task._owner and owner != task.app.name else ""
+
+
 def arguments(task: Task[..., Any], leased: _wire.Leased) -> dict[str, Any]:
     """Return the arguments, or raise what becomes of a task that this function must not run."""
     app, payload = task.app, leased.data() or b"{}"
-    if task._owner and (owner := leased.headers.get(_wire.APP_HEADER, app.name)) != app.name:
+    if task._owner and (owner := other_owner(task, leased)):
         problem = f"the apps {owner!r} and {app.name!r} both have a task {task.kind}; give it another kind or queue"
         if app.strict:
             _strict.warn(problem)

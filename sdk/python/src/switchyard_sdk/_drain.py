@@ -16,6 +16,7 @@ from datetime import datetime
 from typing import TYPE_CHECKING, Any
 
 from . import _origin, _strict, _wire
+from ._arguments import other_owner
 from .app import App, apps
 from .errors import CancelReason, ServerError
 from .job import Job, send_checkpoint
@@ -110,6 +111,7 @@ class Drain:
         self._attempts: list[Attempt] = []
         self._runs = Counter[str]()
         self._skipped = 0.0
+        self._of_other_apps: set[str] = set()
 
     def run(self) -> None:
         with contextlib.ExitStack() as stack:
@@ -175,6 +177,9 @@ class Drain:
                 task = next((app.tasks for app in owners if leased.kind in app.tasks), tasks)[leased.kind]
                 if not task.app.strict:
                     self._keep_results(next(q for q in queues if q.name == queue))
+                elif other_owner(task, leased):
+                    self._of_other_apps.add(leased.id)
+                    del self._runs[leased.id]
                 run = _Run(self, task, queue, leased)
                 self._attempts.append(run.attempt)
                 yield run
@@ -225,7 +230,7 @@ class Drain:
             rates += [key.get("rateLimit") for key in config.get("fairnessKeys", ())]
             limits = not queue.paused and (any(rates) or queue.details["queue"].get("holds"))
             for task in self._queues.tasks(queue.name, states=["delayed", "retrying", "ready"]):
-                if task.kind not in tasks:
+                if task.kind not in tasks or task.id in self._of_other_apps:
                     continue
                 if task.state != "ready" and task.run_at:
                     wait = min(wait, max((task.run_at - now).total_seconds(), 0) + 0.001)

@@ -220,6 +220,7 @@ class Child extends Host {
     const leases = [...this.leases.values()];
     const several = leases.filter((lease) => this.started(lease)).length > 1;
     const crashed = fate.verdict === "failed";
+    if (several && fate.error) fate.error.message += "; any of its tasks may be the cause";
     for (const lease of leases) {
       const started = this.started(lease);
       const again = started && crashed && several && !lease.stop && !lease.kind.atMostOnce;

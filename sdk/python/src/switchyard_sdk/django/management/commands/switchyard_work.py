@@ -32,5 +32,8 @@ class Command(BaseCommand):
             chosen = cli.options_of(options)
         except (ImproperlyConfigured, InvalidArguments) as error:
             raise CommandError(error) from None
+        for other, config in task_backends.settings.items():
+            if other != alias and config.get("BACKEND") == task_backends.settings[alias]["BACKEND"]:
+                self.stderr.write(f"the tasks of TASKS[{other!r}] need another worker, with --backend {other}")
         connections.close_all()  # This process only supervises.
         sys.exit(run("switchyard_sdk.django.worker:load", chosen))
