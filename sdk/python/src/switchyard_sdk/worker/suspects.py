@@ -58,7 +58,8 @@ class Suspects:
             crashed = lease in running and not process.killed and not lease.stop
             if lease.lane.pool != "process" and (crashed or (lease in running and (lease.stop or process.frozen))):
                 self._remember(lease)
-            if process.frozen and lease.stop == "timeout" and not keeper.kinds[lease.task.kind].at_most_once:
+            blocked = process.frozen and lease.stop == "timeout" and not process.board.heard[lease.slot]
+            if blocked and not keeper.kinds[lease.task.kind].at_most_once:
                 lease.stop = None
             if not crashed:
                 keeper.settle(

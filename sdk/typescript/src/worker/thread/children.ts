@@ -225,7 +225,7 @@ class Child extends Host {
       const started = this.started(lease);
       const again = started && crashed && several && !lease.stop && !lease.kind.atMostOnce;
       if (started && (crashed || this.frozen || lease.stop === "timeout")) this.events.suspected(lease, again);
-      if (this.frozen && lease.stop === "timeout" && !lease.kind.atMostOnce) lease.stop = undefined;
+      if (this.frozen && lease.stop === "timeout" && !lease.aborted && !lease.kind.atMostOnce) lease.stop = undefined;
       if (!again) this.events.ended(lease, started ? fate : { verdict: "released" });
     }
   }
