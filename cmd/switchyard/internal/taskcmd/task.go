@@ -26,13 +26,11 @@ func NewTaskCommand(a *cli.App) *cobra.Command {
 	c = cli.AsGroup(c, newTaskListCommand(a), newTaskUpdateCommand(a),
 		newTaskGetCommand(a), newTaskWaitCommand(a), newTaskRerunCommand(a), newTaskRescheduleCommand(a), newTaskCancelCommand(a), newCloseBatchCommand(a))
 	for _, sub := range c.Commands() {
-		run := sub.RunE
-		sub.RunE = func(c *cobra.Command, args []string) error {
+		sub.PreRun = func(_ *cobra.Command, args []string) {
 			// Django's IDs are ID.QUEUE.
 			for i := 1; i < len(args); i++ {
 				args[i] = strings.TrimSuffix(args[i], "."+args[0])
 			}
-			return run(c, args)
 		}
 	}
 	return c
