@@ -64,6 +64,8 @@ const (
 	// HeldByDependency means that a task in After, or a member of its batch, has
 	// not ended.
 	HeldByDependency HoldReason = "dependency"
+	// HeldSuspended means that its handler sleeps, or waits for a signal or for children.
+	HeldSuspended HoldReason = "suspended"
 	// HeldByRunAgain means that another task with the same unique value goes first.
 	HeldByRunAgain HoldReason = "run_again"
 )
@@ -72,6 +74,7 @@ var holdReasons = map[v1.HoldReason]HoldReason{
 	v1.HoldReason_HOLD_REASON_KEY_CONCURRENCY: HeldByKeyConcurrency,
 	v1.HoldReason_HOLD_REASON_GROUP:           HeldByGroup,
 	v1.HoldReason_HOLD_REASON_DEPENDENCY:      HeldByDependency,
+	v1.HoldReason_HOLD_REASON_SUSPENDED:       HeldSuspended,
 	v1.HoldReason_HOLD_REASON_RUN_AGAIN:       HeldByRunAgain,
 }
 

@@ -11,4 +11,9 @@ const (
 	// ErrorResultTooLarge and ErrorInvalidResult say that the handler has succeeded, but its result cannot be stored.
 	ErrorResultTooLarge = "ResultTooLarge"
 	ErrorInvalidResult  = "InvalidResult"
+	// ErrorInvalidStep says that a step breaks a rule or exceeds a limit, or that its recorded value no longer decodes.
+	ErrorInvalidStep = "InvalidStep"
+	// ErrorCancelled and ErrorExpired are the failures of a child that was removed, or that no worker has started in time.
+	ErrorCancelled = "Cancelled"
+	ErrorExpired   = "Expired"
 )

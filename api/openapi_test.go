@@ -137,7 +137,7 @@ func TestOpenAPI_isValidAndHasEveryCall(t *testing.T) {
 			operations[id] = true
 		}
 	}
-	for _, service := range []grpc.ServiceDesc{v1.TaskService_ServiceDesc, v1.CallService_ServiceDesc, v1.QueueService_ServiceDesc, v1.NamespaceService_ServiceDesc, v1.ScheduleService_ServiceDesc} {
+	for _, service := range []grpc.ServiceDesc{v1.TaskService_ServiceDesc, v1.CallService_ServiceDesc, v1.StepService_ServiceDesc, v1.QueueService_ServiceDesc, v1.NamespaceService_ServiceDesc, v1.ScheduleService_ServiceDesc} {
 		for _, m := range service.Methods {
 			if id := strings.TrimPrefix(service.ServiceName, "switchyard.v1.") + "_" + m.MethodName; !operations[id] {
 				t.Errorf("%s is missing", id)

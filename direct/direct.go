@@ -56,7 +56,7 @@ type Options struct {
 	Registerer prometheus.Registerer
 }
 
-// Conn sends the calls of TaskService and CallService to the matching nodes. It
+// Conn sends the calls of TaskService, StepService and CallService to the matching nodes. It
 // implements grpc.ClientConnInterface, for generated clients and
 // switchyard.WithDirect. All methods are safe for concurrent use.
 type Conn struct {
@@ -99,7 +99,7 @@ func New(o Options) (*Conn, error) {
 		return nil, errors.Join(fmt.Errorf("direct: %w", err), c.Close())
 	}
 	c.calls = map[string]call{}
-	for _, service := range []*grpc.ServiceDesc{&v1.TaskService_ServiceDesc, &v1.CallService_ServiceDesc} {
+	for _, service := range []*grpc.ServiceDesc{&v1.TaskService_ServiceDesc, &v1.CallService_ServiceDesc, &v1.StepService_ServiceDesc} {
 		for _, d := range service.Methods {
 			if m := method.Named(d.MethodName); !m.Is(method.NotDirect) {
 				c.calls[m.Name] = bind(c.front, d, m.Response())

@@ -21,6 +21,13 @@ http:
     - {selector: switchyard.v1.TaskService.ExplainTask, post: "/v1/namespaces/{namespace}/queues/{queue}/tasks/{id}:explain", body: "*"}
     - {selector: switchyard.v1.TaskService.CancelTask, post: "/v1/namespaces/{namespace}/queues/{queue}/tasks/{id}:cancel", body: "*"}
     - {selector: switchyard.v1.TaskService.CloseBatch, post: "/v1/namespaces/{namespace}/queues/{queue}/tasks/{id}:closeBatch", body: "*"}
+    - {selector: switchyard.v1.StepService.RecordSteps, post: "/v1/namespaces/{namespace}/queues/{queue}/tasks:record", body: "*"}
+    - {selector: switchyard.v1.StepService.ReadJournal, post: "/v1/namespaces/{namespace}/queues/{queue}/tasks:journal", body: "*"}
+    - {selector: switchyard.v1.StepService.ListSteps, get: "/v1/namespaces/{namespace}/queues/{queue}/tasks/{id}/steps"}
+    - {selector: switchyard.v1.StepService.SignalTask, post: "/v1/namespaces/{namespace}/queues/{queue}/tasks/{id}:signal", body: "*"}
+    - {selector: switchyard.v1.StepService.RedriveFromStep, post: "/v1/namespaces/{namespace}/queues/{queue}/tasks/{id}:redriveFromStep", body: "*"}
+    - {selector: switchyard.v1.StepService.AppendLogs, post: "/v1/namespaces/{namespace}/queues/{queue}/tasks:log", body: "*"}
+    - {selector: switchyard.v1.StepService.ReadLog, get: "/v1/namespaces/{namespace}/queues/{queue}/tasks/{id}/log"}
     - {selector: switchyard.v1.CallService.Call, post: "/v1/namespaces/{namespace}/queues/{queue}:call", body: "*"}
     - {selector: switchyard.v1.CallService.PollCalls, post: "/v1/namespaces/{namespace}/queues/{queue}/calls:poll", body: "*"}
     - {selector: switchyard.v1.CallService.AnswerCalls, post: "/v1/namespaces/{namespace}/queues/{queue}/calls:answer", body: "*"}

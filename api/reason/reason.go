@@ -70,6 +70,14 @@ const (
 	InvalidResult = "INVALID_RESULT"
 	// CheckpointTooLarge: the checkpoint is over the limit, and the last one stays.
 	CheckpointTooLarge = "CHECKPOINT_TOO_LARGE"
+	// InvalidStep: a step or a signal breaks a rule or exceeds a limit.
+	InvalidStep = "INVALID_STEP"
+	// StepNotFound: the task has no step of that name.
+	StepNotFound = "STEP_NOT_FOUND"
+	// SignalExists: the task has a signal of that name with another value.
+	SignalExists = "SIGNAL_EXISTS"
+	// TaskNotDead: only a dead task can be redriven from a step.
+	TaskNotDead = "TASK_NOT_DEAD"
 	// TaskNotKept: the task is not a completed one that is kept whole.
 	TaskNotKept = "TASK_NOT_KEPT"
 	// TaskLeased: a worker holds the task.
@@ -281,6 +289,10 @@ var table = []struct {
 	{ResultTooLarge, codes.InvalidArgument},
 	{InvalidResult, codes.InvalidArgument},
 	{CheckpointTooLarge, codes.InvalidArgument},
+	{InvalidStep, codes.InvalidArgument},
+	{StepNotFound, codes.NotFound},
+	{SignalExists, codes.AlreadyExists},
+	{TaskNotDead, codes.FailedPrecondition},
 	{TaskNotKept, codes.FailedPrecondition},
 	{TaskLeased, codes.FailedPrecondition},
 	{TaskMoved, codes.FailedPrecondition},

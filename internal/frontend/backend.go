@@ -17,6 +17,7 @@ import (
 // after ctx is done. It owns the request: payloads may be kept without a copy.
 type Backend interface {
 	v1.TaskServiceServer
+	v1.StepServiceServer
 	v1.CallServiceServer
 	v1.QueueServiceServer
 	v1.ScheduleServiceServer
@@ -28,6 +29,7 @@ type Backend interface {
 // implementation, and the compiler reports every rpc that the implementation lacks.
 type Services struct {
 	v1.UnsafeTaskServiceServer
+	v1.UnsafeStepServiceServer
 	v1.UnsafeCallServiceServer
 	v1.UnsafeQueueServiceServer
 	v1.UnsafeScheduleServiceServer

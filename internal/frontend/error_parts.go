@@ -13,10 +13,7 @@ import (
 // other error to report.
 func (f *Frontend) fitError(failure *v1.FailTasksRequest_Failure) {
 	if e := failure.ErrorParts; e != nil {
-		e.Type = api.CutError(e.Type, api.MaxErrorTypeBytes)
-		e.Message = api.CutError(e.Message, api.MaxErrorMessageBytes)
-		e.Stack = api.CutError(e.Stack, api.MaxErrorStackBytes)
-		e.Details = fitDetails(e.Details)
+		fitParts(e)
 		if failure.Error == "" {
 			failure.Error = joined(joined(e.Type, ": ", e.Message), "\n", e.Stack)
 		}
@@ -25,6 +22,13 @@ func (f *Frontend) fitError(failure *v1.FailTasksRequest_Failure) {
 		}
 	}
 	failure.Error = api.CutError(failure.Error, f.limits.Load().ErrorBytes)
+}
+
+func fitParts(e *v1.TaskError) {
+	e.Type = api.CutError(e.Type, api.MaxErrorTypeBytes)
+	e.Message = api.CutError(e.Message, api.MaxErrorMessageBytes)
+	e.Stack = api.CutError(e.Stack, api.MaxErrorStackBytes)
+	e.Details = fitDetails(e.Details)
 }
 
 // joined puts a separator between two texts, unless one is empty.

@@ -58,6 +58,7 @@ type Frontend struct {
 	v1.UnimplementedTaskServiceServer
 	v1.UnimplementedQueueServiceServer
 	v1.UnimplementedCallServiceServer
+	v1.UnimplementedStepServiceServer
 	v1.UnimplementedScheduleServiceServer
 	v1.UnimplementedNamespaceServiceServer
 	v1.UnimplementedServerServiceServer
@@ -153,6 +154,9 @@ var (
 	mWatchLeases    = method.Named(v1.TaskService_WatchLeases_FullMethodName)
 	mAwaitTasks     = method.Named(v1.TaskService_AwaitTasks_FullMethodName)
 	mAddAndAwait    = method.Named(v1.TaskService_AddAndAwait_FullMethodName)
+	mRecordSteps    = method.Named(v1.StepService_RecordSteps_FullMethodName)
+	mAppendLogs     = method.Named(v1.StepService_AppendLogs_FullMethodName)
+	mReadLog        = method.Named(v1.StepService_ReadLog_FullMethodName)
 	mPollCalls      = method.Named(v1.CallService_PollCalls_FullMethodName)
 	mAnswerCalls    = method.Named(v1.CallService_AnswerCalls_FullMethodName)
 	mCall           = method.Named(v1.CallService_Call_FullMethodName)

@@ -22,12 +22,13 @@ type noBackend struct {
 	v1.UnimplementedTaskServiceServer
 	v1.UnimplementedQueueServiceServer
 	v1.UnimplementedCallServiceServer
+	v1.UnimplementedStepServiceServer
 	v1.UnimplementedScheduleServiceServer
 }
 
 // apiMethods returns the methods of the frontend under their full names.
 func apiMethods() (all []grpc.MethodDesc) {
-	for _, service := range []grpc.ServiceDesc{v1.TaskService_ServiceDesc, v1.QueueService_ServiceDesc, v1.CallService_ServiceDesc, v1.NamespaceService_ServiceDesc, v1.ScheduleService_ServiceDesc} {
+	for _, service := range []grpc.ServiceDesc{v1.TaskService_ServiceDesc, v1.QueueService_ServiceDesc, v1.CallService_ServiceDesc, v1.StepService_ServiceDesc, v1.NamespaceService_ServiceDesc, v1.ScheduleService_ServiceDesc} {
 		for _, m := range service.Methods {
 			all = append(all, grpc.MethodDesc{MethodName: "/" + service.ServiceName + "/" + m.MethodName, Handler: m.Handler})
 		}

@@ -120,6 +120,7 @@ func registerAPI(s grpc.ServiceRegistrar, o Options) registrar {
 	r := registrar{ServiceRegistrar: s, frontend: f, gate: o.Gate, logger: o.Logger, limits: f.Limits()}
 	v1.RegisterTaskServiceServer(r, f)
 	v1.RegisterQueueServiceServer(r, f)
+	v1.RegisterStepServiceServer(r, f)
 	v1.RegisterCallServiceServer(r, f)
 	v1.RegisterScheduleServiceServer(r, f)
 	v1.RegisterNamespaceServiceServer(r, f)

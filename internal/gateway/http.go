@@ -64,6 +64,7 @@ func NewHTTPServer(o Options, mux *http.ServeMux) (*plainhttp.Server, error) {
 	ctx := context.Background()
 	if err := errors.Join(
 		v1.RegisterTaskServiceHandlerServer(ctx, routes, httpFrontend{o.Frontend}),
+		v1.RegisterStepServiceHandlerServer(ctx, routes, httpFrontend{o.Frontend}),
 		v1.RegisterCallServiceHandlerServer(ctx, routes, httpFrontend{o.Frontend}),
 		v1.RegisterQueueServiceHandlerServer(ctx, routes, o.Frontend),
 		v1.RegisterScheduleServiceHandlerServer(ctx, routes, o.Frontend),

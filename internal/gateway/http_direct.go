@@ -16,7 +16,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/net/plainhttp"
 )
 
-// Add, poll, complete and extend are nearly all of the requests, so they go directly from package taskjson to the frontend. They pass
+// Add, poll, complete, extend and record are nearly all of the requests, so they go directly from package taskjson to the frontend. They pass
 // the same guards as others. Anything unusual is left to the generated gateway before it has had an effect.
 
 // directCall decodes a body and calls the frontend. If it declines the body, it returns false and has done nothing.
@@ -41,6 +41,7 @@ var directCalls = map[string]directCall{
 	"tasks:poll":     direct(taskjson.ReadPoll, httpFrontend.PollTasks),
 	"tasks:complete": direct(taskjson.ReadComplete, httpFrontend.CompleteTasks),
 	"tasks:extend":   direct(taskjson.ReadExtend, httpFrontend.ExtendLeases),
+	"tasks:record":   direct(taskjson.ReadRecord, httpFrontend.RecordSteps),
 }
 
 // directRoute is what the path and headers of a request say. Its call is nil for a request that needs the generated gateway.
@@ -94,7 +95,7 @@ func (h *apiHandler) plainKind(r *http.Request) plainhttp.Kind {
 	switch action {
 	case "tasks:poll":
 		return plainhttp.Waiting
-	case "tasks:add", "tasks:complete", "tasks:extend", "tasks:fail", "tasks:release":
+	case "tasks:add", "tasks:complete", "tasks:extend", "tasks:fail", "tasks:release", "tasks:record", "tasks:log":
 		return plainhttp.Brief
 	}
 	return plainhttp.Other

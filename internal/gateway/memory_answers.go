@@ -30,6 +30,9 @@ func answerBytes(resp any) (n int) {
 			if n += len(t.GetCheckpoint().GetPayload()); t.GetJsonBytes() {
 				n += len(t.GetPayload()) // It is in JSON twice.
 			}
+			if j := t.GetJournal(); j != nil {
+				n += proto.Size(j)
+			}
 			for _, parent := range t.GetAfter() {
 				n += proto.Size(parent)
 			}
@@ -37,7 +40,7 @@ func answerBytes(resp any) (n int) {
 				n += len(name) + len(value)
 			}
 		}
-	case *v1.PollCallsResponse, *v1.CallResponse, *v1.AwaitTasksResponse, *v1.AddAndAwaitResponse:
+	case *v1.PollCallsResponse, *v1.CallResponse, *v1.AwaitTasksResponse, *v1.AddAndAwaitResponse, *v1.RecordStepsResponse, *v1.ReadLogResponse:
 		n = proto.Size(r.(proto.Message))
 	}
 	return n
@@ -53,7 +56,8 @@ type answer struct {
 // admitAnswer holds n bytes for a response. If that of a poll does not fit, what the poll took goes back to the queue.
 func admitAnswer(f *frontend.Frontend, account *budget.Account, req, resp any, n int) (*answer, error) {
 	a := &answer{message: resp.(proto.Message), undo: f.UndoPoll(req, resp)}
-	if _, ok := resp.(*v1.AwaitTasksResponse); ok {
+	switch resp.(type) {
+	case *v1.AwaitTasksResponse, *v1.RecordStepsResponse, *v1.ReadLogResponse:
 		a.undo = func() {} // It has taken nothing, and can be repeated.
 	}
 	if a.undo == nil {
@@ -101,6 +105,16 @@ func (f httpFrontend) AwaitTasks(ctx context.Context, req *v1.AwaitTasksRequest)
 
 func (f httpFrontend) AddAndAwait(ctx context.Context, req *v1.AddAndAwaitRequest) (*v1.AddAndAwaitResponse, error) {
 	resp, err := f.Frontend.AddAndAwait(ctx, req)
+	return resp, f.admit(ctx, req, resp, err)
+}
+
+func (f httpFrontend) RecordSteps(ctx context.Context, req *v1.RecordStepsRequest) (*v1.RecordStepsResponse, error) {
+	resp, err := f.Frontend.RecordSteps(ctx, req)
+	return resp, f.admit(ctx, req, resp, err)
+}
+
+func (f httpFrontend) ReadLog(ctx context.Context, req *v1.ReadLogRequest) (*v1.ReadLogResponse, error) {
+	resp, err := f.Frontend.ReadLog(ctx, req)
 	return resp, f.admit(ctx, req, resp, err)
 }
 

@@ -165,6 +165,9 @@ func (e *Engine) encodeItems(a *partition.Add, queue string, tasks []*v1.TaskSpe
 		if it.Arrival != nil && it.Arrival.Moved && t.GetUnique() != nil {
 			convert.Returned(&b, t)
 		}
+		if it.Arrival != nil && it.Arrival.Caller != nil {
+			b.SetCaller(it.Arrival.Caller)
+		}
 		if len(t.GetAfter()) > 0 && e.Level.Level() >= feature.ExtensibleRows {
 			b.SetParents(convert.Parents(t, queue))
 			if t.GetBatchSize() != 0 && e.Level.Level() >= feature.Fourth {

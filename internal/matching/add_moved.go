@@ -76,6 +76,9 @@ func (e *Engine) receiveTasks(ctx context.Context, to job.Partition, placement i
 func arrivalOf(m outbox.Incoming, spec *v1.TaskSpec, now int64) *partition.Arrival {
 	death, letter := rows.DecodeDeath(func(name string) string { return spec.GetHeaders()[name] }, m.Cause)
 	a := &partition.Arrival{Receipt: m.Receipt, Moved: m.Kind != rows.MessageAdd, Handler: m.Kind == rows.MessageHandler, DeadLetter: letter, Cause: m.Cause}
+	if a.Caller, _ = m.Child(); a.Caller != nil {
+		a.Moved = false
+	}
 	if m.Kind == rows.MessageReturn {
 		a.Dead = &rows.DeadRow{Attempt: death.Attempts, Loc: rows.Location{Deferred: true}, DeadAt: now, LastError: death.Error, Cause: death.Cause}
 	}

@@ -1,13 +1,16 @@
 package matching
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/dependents"
 	"github.com/switchyard-dev/switchyard/internal/matching/job"
+	"github.com/switchyard-dev/switchyard/internal/matching/journal"
 	"github.com/switchyard-dev/switchyard/internal/matching/owner"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
 	"github.com/switchyard-dev/switchyard/internal/matching/queues"
@@ -203,6 +206,12 @@ func (w *taskWatcher) read(v rows.View, p job.Partition, i int) (*rows.Found, er
 	task.PayloadFormat, task.JsonBytes, task.Headers = nil, nil, nil
 	if task.State == v1.TaskState_TASK_STATE_DEAD {
 		task.DeadLetterQueue = p.Settings().DeadLetterQueue
+	}
+	if f.State == rows.StoredHeld {
+		_, task.Progress, err = journal.Describe(w.e.Site(v, p), &f)
+		if err = cmp.Or(err, dependents.DescribeProgress(v, p.UID(), &f, task)); err != nil {
+			return nil, err
+		}
 	}
 	result := &v1.AwaitTasksResponse_Result{Task: task}
 	if result.Done = queues.AwaitOver(result); f.Kept.HasResult() && !w.room.Full() {

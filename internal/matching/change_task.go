@@ -61,29 +61,15 @@ func checkStart(f *rows.Found, at int64) error {
 	return nil
 }
 
-// namedTask is a request about one task.
-type namedTask interface {
-	GetNamespace() string
-	GetQueue() string
-	GetId() string
-}
-
 // taskChange makes the request for a task that a lookup has found. It also returns the request's copy of the task, in
 // which the partition sets Changed.
 type taskChange func(f rows.Found, look uint64) (partition.AnyRequest, *rows.StoredTask, error)
 
 // changeTask repeats a change until it meets the task as it was found, and returns the state that the task had then.
-func (e *Engine) changeTask(ctx context.Context, h *v1.PartitionHeader, req namedTask, change taskChange) (was v1.TaskState, err error) {
-	at, err := job.PartitionOf(h, req.GetNamespace(), req.GetQueue())
+func (e *Engine) changeTask(ctx context.Context, h *v1.PartitionHeader, req job.NamedTask, change taskChange) (was v1.TaskState, err error) {
+	at, id, err := e.Locate(ctx, h, req)
 	if err != nil {
 		return was, err
-	}
-	id, err := queues.ParseUUID(req.GetId())
-	if err != nil {
-		return was, err
-	}
-	if unknown, err := e.UnknownTask(ctx, at, id); err != nil || unknown {
-		return was, cmp.Or(err, queues.TaskNotFound(req.GetQueue(), req.GetId()))
 	}
 	err = e.WithRunner(ctx, at, owner.ToUse, func(r *runner.Runner) error {
 		for {

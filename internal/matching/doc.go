@@ -27,6 +27,7 @@
 //	dependencies and batches              depend             dependents
 //	max_length, retention of dead tasks   bound              trim
 //	results and kept tasks                forget             forget, await.go
+//	steps, signals, children and logs     journal            runs
 //	messages between partitions           delivery           outbox
 //	changes of many tasks                 bulk               operation
 //	managed partition counts              scaling            scaler

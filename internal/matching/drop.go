@@ -94,6 +94,8 @@ func (e *Engine) dropRows(ctx context.Context, id routing.Partition, uid, rangeI
 		}
 	} else if err := e.SendLastNotes(ctx, id); err != nil {
 		return 0, err
+	} else if err := e.SendLastReports(ctx, id); err != nil {
+		return 0, err
 	}
 	return 0, e.StoreError(fence.Drop(ctx, e.Router, id, uid, rangeID))
 }
@@ -104,7 +106,7 @@ func (e *Engine) dropStored(ctx context.Context, id routing.Partition) (empty bo
 	if err != nil {
 		return false, e.StoreError(err)
 	}
-	if m.Counts.Tasks() > 0 || m.Kept.Tasks > 0 {
+	if m.Counts.Tasks() > 0 || m.Kept.Tasks > 0 || m.FirstChore != 0 {
 		return false, nil
 	}
 	if windows, err := e.holdsAnyKey(ctx, id); err != nil || windows {

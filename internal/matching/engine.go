@@ -29,6 +29,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/runner"
+	"github.com/switchyard-dev/switchyard/internal/matching/runs"
 	"github.com/switchyard-dev/switchyard/internal/matching/scaler"
 	"github.com/switchyard-dev/switchyard/internal/matching/trim"
 	"github.com/switchyard-dev/switchyard/internal/shard/router"
@@ -121,6 +122,7 @@ type (
 	limitService     = limits.Service
 	operationService = operation.Service
 	outboxService    = outbox.Service
+	runService       = runs.Service
 	trimService      = trim.Service
 
 	// The extra level keeps these methods from competing with the real ones.
@@ -141,6 +143,7 @@ type Engine struct {
 	*limitService
 	*operationService
 	*outboxService
+	*runService
 	*trimService
 	unimplemented
 
@@ -209,8 +212,10 @@ func (e *Engine) wire() {
 	})
 	n.Owner = e.Table
 
+	e.runService = runs.New(n, runs.Engine{CheckChildren: e.checkChildren, WhyLost: e.whyLost})
 	e.outboxService = outbox.New(n, outbox.Receivers{
-		Tasks: e.receiveTasks,
+		Reports: e.ReceiveReports,
+		Tasks:   e.receiveTasks,
 		Notes: func(ctx context.Context, p job.Partition, all []outbox.Incoming) error {
 			return e.ReceiveNotes(ctx, p, all)
 		},

@@ -8,6 +8,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/convert"
 	"github.com/switchyard-dev/switchyard/internal/matching/dependents"
 	"github.com/switchyard-dev/switchyard/internal/matching/job"
+	"github.com/switchyard-dev/switchyard/internal/matching/journal"
 	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
@@ -15,19 +16,13 @@ import (
 
 func (e *Engine) PartitionGetTask(ctx context.Context, preq *v1.PartitionGetTaskRequest) (*v1.PartitionGetTaskResponse, error) {
 	req := preq.GetRequest()
-	at, err := job.PartitionOf(preq.GetHeader(), req.GetNamespace(), req.GetQueue())
+	at, id, err := e.Locate(ctx, preq.GetHeader(), req)
 	if err != nil {
 		return nil, err
-	}
-	id, err := queues.ParseUUID(req.GetId())
-	if err != nil {
-		return nil, err
-	}
-	if unknown, err := e.UnknownTask(ctx, at, id); err != nil || unknown {
-		return nil, cmp.Or(err, queues.TaskNotFound(req.GetQueue(), req.GetId()))
 	}
 	var f rows.Found
 	var from job.Partition
+	resp := &v1.GetTaskResponse{}
 	task, err := job.Durable(ctx, e.Node, at, func(v *storage.View, p job.Partition) (*v1.Task, error) {
 		found, ok, err := rows.FindOutcome(v, p.UID(), id)
 		if f, from = found, p; err == nil {
@@ -50,14 +45,21 @@ func (e *Engine) PartitionGetTask(ctx context.Context, preq *v1.PartitionGetTask
 		if task.ErrorParts, err = queues.ErrorPartsProto(v, p.UID(), &f); err != nil {
 			return nil, err
 		}
-		return task, dependents.DescribeWait(v, p.UID(), &f, task)
+		if req.GetWithRelatives() {
+			if resp.Relatives, err = dependents.Relatives(v, p.UID(), &f); err != nil {
+				return nil, err
+			}
+		}
+		task.Run, task.Progress, err = journal.Describe(e.Site(v, p), &f)
+		return task, cmp.Or(err, dependents.DescribeWait(v, p.UID(), &f, task), dependents.DescribeProgress(v, p.UID(), &f, task))
 	})
 	if err != nil {
 		return nil, err
 	}
 	// Progress is only in the partition's memory, so the view cannot have it.
 	addProgress(ctx, from, []*rows.Found{&f}, []*v1.Task{task})
-	return &v1.PartitionGetTaskResponse{Response: &v1.GetTaskResponse{Task: task}}, nil
+	resp.Task = task
+	return &v1.PartitionGetTaskResponse{Response: resp}, nil
 }
 
 // readValues adds the result or the checkpoint of a task.

@@ -32,6 +32,8 @@ func (h *host) Job(j partition.Job) (next job.Round, ended func()) {
 		next = e.dependentService.Follow(r)
 	case partition.ForgetKept:
 		next = forget.Job(e.dependentService, r)
+	case partition.DoChores:
+		next = e.Chores(r)
 	case partition.RunOperation:
 		return e.operationService.Run(r, j.Operation)
 	}

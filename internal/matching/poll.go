@@ -1,6 +1,7 @@
 package matching
 
 import (
+	"cmp"
 	"context"
 	"sync"
 	"time"
@@ -91,7 +92,7 @@ func (e *Engine) PartitionPollTasks(ctx context.Context, preq *v1.PartitionPollT
 		if resp, err = e.pollResponse(r, p); err != nil {
 			return nil, err
 		}
-		if err := e.addCheckpoints(ctx, r, p, resp.Tasks); err != nil {
+		if err := cmp.Or(e.addCheckpoints(ctx, r, p, resp.Tasks), e.AddJournals(ctx, r, p, resp.Tasks)); err != nil {
 			e.UndoPoll(id.Namespace, id.Queue, resp.Tasks, nil)
 			return nil, err
 		}

@@ -1,6 +1,7 @@
 package matching
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -45,7 +46,7 @@ func addProgress(ctx context.Context, p job.Partition, found []*rows.Found, task
 	ask := &partition.DescribeProgress{Tasks: found}
 	if slices.ContainsFunc(found, func(f *rows.Found) bool { return f.State == rows.StoredLeased }) && p.Do(ctx, ask) == nil {
 		for i, progress := range ask.Progress {
-			tasks[i].Progress = convert.ProgressProto(progress)
+			tasks[i].Progress = cmp.Or(convert.ProgressProto(progress), tasks[i].Progress)
 		}
 	}
 }

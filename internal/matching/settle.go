@@ -118,13 +118,13 @@ func (e *Engine) completeLate(ctx context.Context, r *runner.Runner, c *partitio
 }
 
 // timeOf reads the clock of a partition.
-func (e *Engine) timeOf(r *runner.Runner) int64 {
+func (e *Engine) timeOf(r job.Partition) int64 {
 	c := r.Clock(e.Now())
 	return c.Now - c.Drift
 }
 
 // passedTimeout returns the timeout of a task if its last attempt has run beyond it, and otherwise 0.
-func (e *Engine) passedTimeout(v rows.View, r *runner.Runner, t routing.Token, f *rows.Found) (time.Duration, error) {
+func (e *Engine) passedTimeout(v rows.View, r job.Partition, t routing.Token, f *rows.Found) (time.Duration, error) {
 	timeout := cmp.Or(time.Duration(f.Body.Extensions.Options().Timeout), r.Settings().Timeout)
 	if timeout <= 0 || f.Gone {
 		return 0, nil
@@ -137,7 +137,7 @@ func (e *Engine) passedTimeout(v rows.View, r *runner.Runner, t routing.Token, f
 }
 
 // whyLost explains why a lease token is no longer valid.
-func (e *Engine) whyLost(ctx context.Context, r *runner.Runner, t routing.Token) (why, err error) {
+func (e *Engine) whyLost(ctx context.Context, r job.Partition, t routing.Token) (why, err error) {
 	why, err = job.View(ctx, r, func(v *storage.View) (why, err error) {
 		f, ok, err := rows.FindTask(v, r.UID(), t.ID)
 		if err != nil {

@@ -60,6 +60,10 @@ const (
 	WaitCause_WAIT_CAUSE_FAILURES WaitCause = 16
 	// Tasks that silent workers hold until their leases expire; see SilentLeases.
 	WaitCause_WAIT_CAUSE_SILENT_WORKERS WaitCause = 17
+	// Its handler sleeps, waits for a signal, or waits for children.
+	WaitCause_WAIT_CAUSE_SLEEP    WaitCause = 18
+	WaitCause_WAIT_CAUSE_SIGNAL   WaitCause = 19
+	WaitCause_WAIT_CAUSE_CHILDREN WaitCause = 20
 )
 
 // Enum value maps for WaitCause.
@@ -83,6 +87,9 @@ var (
 		15: "WAIT_CAUSE_EXPIRES",
 		16: "WAIT_CAUSE_FAILURES",
 		17: "WAIT_CAUSE_SILENT_WORKERS",
+		18: "WAIT_CAUSE_SLEEP",
+		19: "WAIT_CAUSE_SIGNAL",
+		20: "WAIT_CAUSE_CHILDREN",
 	}
 	WaitCause_value = map[string]int32{
 		"WAIT_CAUSE_UNSPECIFIED":         0,
@@ -103,6 +110,9 @@ var (
 		"WAIT_CAUSE_EXPIRES":             15,
 		"WAIT_CAUSE_FAILURES":            16,
 		"WAIT_CAUSE_SILENT_WORKERS":      17,
+		"WAIT_CAUSE_SLEEP":               18,
+		"WAIT_CAUSE_SIGNAL":              19,
+		"WAIT_CAUSE_CHILDREN":            20,
 	}
 )
 
@@ -782,7 +792,7 @@ const file_switchyard_v1_forecast_proto_rawDesc = "" +
 	"\tcaught_up\x18\x01 \x01(\v2\x17.switchyard.v1.EstimateR\bcaughtUp\x127\n" +
 	"\n" +
 	"limited_by\x18\x02 \x01(\x0e2\x18.switchyard.v1.WaitCauseR\tlimitedBy\x12\x18\n" +
-	"\aworkers\x18\x03 \x01(\x05R\aworkers*\xef\x03\n" +
+	"\aworkers\x18\x03 \x01(\x05R\aworkers*\xb5\x04\n" +
 	"\tWaitCause\x12\x1a\n" +
 	"\x16WAIT_CAUSE_UNSPECIFIED\x10\x00\x12\x13\n" +
 	"\x0fWAIT_CAUSE_TIME\x10\x01\x12\x15\n" +
@@ -802,7 +812,10 @@ const file_switchyard_v1_forecast_proto_rawDesc = "" +
 	"\x0fWAIT_CAUSE_DEAD\x10\x0e\x12\x16\n" +
 	"\x12WAIT_CAUSE_EXPIRES\x10\x0f\x12\x17\n" +
 	"\x13WAIT_CAUSE_FAILURES\x10\x10\x12\x1d\n" +
-	"\x19WAIT_CAUSE_SILENT_WORKERS\x10\x11BEZCgithub.com/switchyard-dev/switchyard/api/switchyard/v1;switchyardv1b\x06proto3"
+	"\x19WAIT_CAUSE_SILENT_WORKERS\x10\x11\x12\x14\n" +
+	"\x10WAIT_CAUSE_SLEEP\x10\x12\x12\x15\n" +
+	"\x11WAIT_CAUSE_SIGNAL\x10\x13\x12\x17\n" +
+	"\x13WAIT_CAUSE_CHILDREN\x10\x14BEZCgithub.com/switchyard-dev/switchyard/api/switchyard/v1;switchyardv1b\x06proto3"
 
 var (
 	file_switchyard_v1_forecast_proto_rawDescOnce sync.Once

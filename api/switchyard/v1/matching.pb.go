@@ -1118,6 +1118,705 @@ func (x *PartitionReportProgressResponse) GetResponse() *ReportProgressResponse 
 	return nil
 }
 
+type PartitionRecordStepsRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Header        *PartitionHeader       `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
+	Request       *RecordStepsRequest    `protobuf:"bytes,2,opt,name=request,proto3" json:"request,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PartitionRecordStepsRequest) Reset() {
+	*x = PartitionRecordStepsRequest{}
+	mi := &file_switchyard_v1_matching_proto_msgTypes[18]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PartitionRecordStepsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PartitionRecordStepsRequest) ProtoMessage() {}
+
+func (x *PartitionRecordStepsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_matching_proto_msgTypes[18]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PartitionRecordStepsRequest.ProtoReflect.Descriptor instead.
+func (*PartitionRecordStepsRequest) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{18}
+}
+
+func (x *PartitionRecordStepsRequest) GetHeader() *PartitionHeader {
+	if x != nil {
+		return x.Header
+	}
+	return nil
+}
+
+func (x *PartitionRecordStepsRequest) GetRequest() *RecordStepsRequest {
+	if x != nil {
+		return x.Request
+	}
+	return nil
+}
+
+type PartitionRecordStepsResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Response      *RecordStepsResponse   `protobuf:"bytes,1,opt,name=response,proto3" json:"response,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PartitionRecordStepsResponse) Reset() {
+	*x = PartitionRecordStepsResponse{}
+	mi := &file_switchyard_v1_matching_proto_msgTypes[19]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PartitionRecordStepsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PartitionRecordStepsResponse) ProtoMessage() {}
+
+func (x *PartitionRecordStepsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_matching_proto_msgTypes[19]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PartitionRecordStepsResponse.ProtoReflect.Descriptor instead.
+func (*PartitionRecordStepsResponse) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{19}
+}
+
+func (x *PartitionRecordStepsResponse) GetResponse() *RecordStepsResponse {
+	if x != nil {
+		return x.Response
+	}
+	return nil
+}
+
+type PartitionReadJournalRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Header        *PartitionHeader       `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
+	Request       *ReadJournalRequest    `protobuf:"bytes,2,opt,name=request,proto3" json:"request,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PartitionReadJournalRequest) Reset() {
+	*x = PartitionReadJournalRequest{}
+	mi := &file_switchyard_v1_matching_proto_msgTypes[20]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PartitionReadJournalRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PartitionReadJournalRequest) ProtoMessage() {}
+
+func (x *PartitionReadJournalRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_matching_proto_msgTypes[20]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PartitionReadJournalRequest.ProtoReflect.Descriptor instead.
+func (*PartitionReadJournalRequest) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{20}
+}
+
+func (x *PartitionReadJournalRequest) GetHeader() *PartitionHeader {
+	if x != nil {
+		return x.Header
+	}
+	return nil
+}
+
+func (x *PartitionReadJournalRequest) GetRequest() *ReadJournalRequest {
+	if x != nil {
+		return x.Request
+	}
+	return nil
+}
+
+type PartitionReadJournalResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Response      *ReadJournalResponse   `protobuf:"bytes,1,opt,name=response,proto3" json:"response,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PartitionReadJournalResponse) Reset() {
+	*x = PartitionReadJournalResponse{}
+	mi := &file_switchyard_v1_matching_proto_msgTypes[21]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PartitionReadJournalResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PartitionReadJournalResponse) ProtoMessage() {}
+
+func (x *PartitionReadJournalResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_matching_proto_msgTypes[21]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PartitionReadJournalResponse.ProtoReflect.Descriptor instead.
+func (*PartitionReadJournalResponse) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{21}
+}
+
+func (x *PartitionReadJournalResponse) GetResponse() *ReadJournalResponse {
+	if x != nil {
+		return x.Response
+	}
+	return nil
+}
+
+type PartitionListStepsRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Header        *PartitionHeader       `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
+	Request       *ListStepsRequest      `protobuf:"bytes,2,opt,name=request,proto3" json:"request,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PartitionListStepsRequest) Reset() {
+	*x = PartitionListStepsRequest{}
+	mi := &file_switchyard_v1_matching_proto_msgTypes[22]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PartitionListStepsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PartitionListStepsRequest) ProtoMessage() {}
+
+func (x *PartitionListStepsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_matching_proto_msgTypes[22]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PartitionListStepsRequest.ProtoReflect.Descriptor instead.
+func (*PartitionListStepsRequest) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{22}
+}
+
+func (x *PartitionListStepsRequest) GetHeader() *PartitionHeader {
+	if x != nil {
+		return x.Header
+	}
+	return nil
+}
+
+func (x *PartitionListStepsRequest) GetRequest() *ListStepsRequest {
+	if x != nil {
+		return x.Request
+	}
+	return nil
+}
+
+type PartitionListStepsResponse struct {
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Response *ListStepsResponse     `protobuf:"bytes,1,opt,name=response,proto3" json:"response,omitempty"`
+	// Set if the task has ended, since another partition may have a newer one with its ID.
+	Ended         *Task `protobuf:"bytes,2,opt,name=ended,proto3" json:"ended,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PartitionListStepsResponse) Reset() {
+	*x = PartitionListStepsResponse{}
+	mi := &file_switchyard_v1_matching_proto_msgTypes[23]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PartitionListStepsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PartitionListStepsResponse) ProtoMessage() {}
+
+func (x *PartitionListStepsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_matching_proto_msgTypes[23]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PartitionListStepsResponse.ProtoReflect.Descriptor instead.
+func (*PartitionListStepsResponse) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{23}
+}
+
+func (x *PartitionListStepsResponse) GetResponse() *ListStepsResponse {
+	if x != nil {
+		return x.Response
+	}
+	return nil
+}
+
+func (x *PartitionListStepsResponse) GetEnded() *Task {
+	if x != nil {
+		return x.Ended
+	}
+	return nil
+}
+
+type PartitionSignalTaskRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Header        *PartitionHeader       `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
+	Request       *SignalTaskRequest     `protobuf:"bytes,2,opt,name=request,proto3" json:"request,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PartitionSignalTaskRequest) Reset() {
+	*x = PartitionSignalTaskRequest{}
+	mi := &file_switchyard_v1_matching_proto_msgTypes[24]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PartitionSignalTaskRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PartitionSignalTaskRequest) ProtoMessage() {}
+
+func (x *PartitionSignalTaskRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_matching_proto_msgTypes[24]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PartitionSignalTaskRequest.ProtoReflect.Descriptor instead.
+func (*PartitionSignalTaskRequest) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{24}
+}
+
+func (x *PartitionSignalTaskRequest) GetHeader() *PartitionHeader {
+	if x != nil {
+		return x.Header
+	}
+	return nil
+}
+
+func (x *PartitionSignalTaskRequest) GetRequest() *SignalTaskRequest {
+	if x != nil {
+		return x.Request
+	}
+	return nil
+}
+
+type PartitionSignalTaskResponse struct {
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Response *SignalTaskResponse    `protobuf:"bytes,1,opt,name=response,proto3" json:"response,omitempty"`
+	// As in PartitionListStepsResponse.
+	Ended         *Task `protobuf:"bytes,2,opt,name=ended,proto3" json:"ended,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PartitionSignalTaskResponse) Reset() {
+	*x = PartitionSignalTaskResponse{}
+	mi := &file_switchyard_v1_matching_proto_msgTypes[25]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PartitionSignalTaskResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PartitionSignalTaskResponse) ProtoMessage() {}
+
+func (x *PartitionSignalTaskResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_matching_proto_msgTypes[25]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PartitionSignalTaskResponse.ProtoReflect.Descriptor instead.
+func (*PartitionSignalTaskResponse) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{25}
+}
+
+func (x *PartitionSignalTaskResponse) GetResponse() *SignalTaskResponse {
+	if x != nil {
+		return x.Response
+	}
+	return nil
+}
+
+func (x *PartitionSignalTaskResponse) GetEnded() *Task {
+	if x != nil {
+		return x.Ended
+	}
+	return nil
+}
+
+type PartitionRedriveFromStepRequest struct {
+	state         protoimpl.MessageState  `protogen:"open.v1"`
+	Header        *PartitionHeader        `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
+	Request       *RedriveFromStepRequest `protobuf:"bytes,2,opt,name=request,proto3" json:"request,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PartitionRedriveFromStepRequest) Reset() {
+	*x = PartitionRedriveFromStepRequest{}
+	mi := &file_switchyard_v1_matching_proto_msgTypes[26]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PartitionRedriveFromStepRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PartitionRedriveFromStepRequest) ProtoMessage() {}
+
+func (x *PartitionRedriveFromStepRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_matching_proto_msgTypes[26]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PartitionRedriveFromStepRequest.ProtoReflect.Descriptor instead.
+func (*PartitionRedriveFromStepRequest) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{26}
+}
+
+func (x *PartitionRedriveFromStepRequest) GetHeader() *PartitionHeader {
+	if x != nil {
+		return x.Header
+	}
+	return nil
+}
+
+func (x *PartitionRedriveFromStepRequest) GetRequest() *RedriveFromStepRequest {
+	if x != nil {
+		return x.Request
+	}
+	return nil
+}
+
+type PartitionRedriveFromStepResponse struct {
+	state         protoimpl.MessageState   `protogen:"open.v1"`
+	Response      *RedriveFromStepResponse `protobuf:"bytes,1,opt,name=response,proto3" json:"response,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PartitionRedriveFromStepResponse) Reset() {
+	*x = PartitionRedriveFromStepResponse{}
+	mi := &file_switchyard_v1_matching_proto_msgTypes[27]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PartitionRedriveFromStepResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PartitionRedriveFromStepResponse) ProtoMessage() {}
+
+func (x *PartitionRedriveFromStepResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_matching_proto_msgTypes[27]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PartitionRedriveFromStepResponse.ProtoReflect.Descriptor instead.
+func (*PartitionRedriveFromStepResponse) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{27}
+}
+
+func (x *PartitionRedriveFromStepResponse) GetResponse() *RedriveFromStepResponse {
+	if x != nil {
+		return x.Response
+	}
+	return nil
+}
+
+type PartitionAppendLogsRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Header        *PartitionHeader       `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
+	Request       *AppendLogsRequest     `protobuf:"bytes,2,opt,name=request,proto3" json:"request,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PartitionAppendLogsRequest) Reset() {
+	*x = PartitionAppendLogsRequest{}
+	mi := &file_switchyard_v1_matching_proto_msgTypes[28]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PartitionAppendLogsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PartitionAppendLogsRequest) ProtoMessage() {}
+
+func (x *PartitionAppendLogsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_matching_proto_msgTypes[28]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PartitionAppendLogsRequest.ProtoReflect.Descriptor instead.
+func (*PartitionAppendLogsRequest) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{28}
+}
+
+func (x *PartitionAppendLogsRequest) GetHeader() *PartitionHeader {
+	if x != nil {
+		return x.Header
+	}
+	return nil
+}
+
+func (x *PartitionAppendLogsRequest) GetRequest() *AppendLogsRequest {
+	if x != nil {
+		return x.Request
+	}
+	return nil
+}
+
+type PartitionAppendLogsResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Response      *AppendLogsResponse    `protobuf:"bytes,1,opt,name=response,proto3" json:"response,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PartitionAppendLogsResponse) Reset() {
+	*x = PartitionAppendLogsResponse{}
+	mi := &file_switchyard_v1_matching_proto_msgTypes[29]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PartitionAppendLogsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PartitionAppendLogsResponse) ProtoMessage() {}
+
+func (x *PartitionAppendLogsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_matching_proto_msgTypes[29]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PartitionAppendLogsResponse.ProtoReflect.Descriptor instead.
+func (*PartitionAppendLogsResponse) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{29}
+}
+
+func (x *PartitionAppendLogsResponse) GetResponse() *AppendLogsResponse {
+	if x != nil {
+		return x.Response
+	}
+	return nil
+}
+
+type PartitionReadLogRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Header        *PartitionHeader       `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
+	Request       *ReadLogRequest        `protobuf:"bytes,2,opt,name=request,proto3" json:"request,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PartitionReadLogRequest) Reset() {
+	*x = PartitionReadLogRequest{}
+	mi := &file_switchyard_v1_matching_proto_msgTypes[30]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PartitionReadLogRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PartitionReadLogRequest) ProtoMessage() {}
+
+func (x *PartitionReadLogRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_matching_proto_msgTypes[30]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PartitionReadLogRequest.ProtoReflect.Descriptor instead.
+func (*PartitionReadLogRequest) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{30}
+}
+
+func (x *PartitionReadLogRequest) GetHeader() *PartitionHeader {
+	if x != nil {
+		return x.Header
+	}
+	return nil
+}
+
+func (x *PartitionReadLogRequest) GetRequest() *ReadLogRequest {
+	if x != nil {
+		return x.Request
+	}
+	return nil
+}
+
+type PartitionReadLogResponse struct {
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Response *ReadLogResponse       `protobuf:"bytes,1,opt,name=response,proto3" json:"response,omitempty"`
+	// Set if the task has ended, since another partition may have a newer one with its ID.
+	Ended         *Task `protobuf:"bytes,2,opt,name=ended,proto3" json:"ended,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PartitionReadLogResponse) Reset() {
+	*x = PartitionReadLogResponse{}
+	mi := &file_switchyard_v1_matching_proto_msgTypes[31]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PartitionReadLogResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PartitionReadLogResponse) ProtoMessage() {}
+
+func (x *PartitionReadLogResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_matching_proto_msgTypes[31]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PartitionReadLogResponse.ProtoReflect.Descriptor instead.
+func (*PartitionReadLogResponse) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{31}
+}
+
+func (x *PartitionReadLogResponse) GetResponse() *ReadLogResponse {
+	if x != nil {
+		return x.Response
+	}
+	return nil
+}
+
+func (x *PartitionReadLogResponse) GetEnded() *Task {
+	if x != nil {
+		return x.Ended
+	}
+	return nil
+}
+
 type PartitionWatchLeasesRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Header        *PartitionHeader       `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
@@ -1128,7 +1827,7 @@ type PartitionWatchLeasesRequest struct {
 
 func (x *PartitionWatchLeasesRequest) Reset() {
 	*x = PartitionWatchLeasesRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[18]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1140,7 +1839,7 @@ func (x *PartitionWatchLeasesRequest) String() string {
 func (*PartitionWatchLeasesRequest) ProtoMessage() {}
 
 func (x *PartitionWatchLeasesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[18]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1153,7 +1852,7 @@ func (x *PartitionWatchLeasesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionWatchLeasesRequest.ProtoReflect.Descriptor instead.
 func (*PartitionWatchLeasesRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{18}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *PartitionWatchLeasesRequest) GetHeader() *PartitionHeader {
@@ -1179,7 +1878,7 @@ type PartitionWatchLeasesResponse struct {
 
 func (x *PartitionWatchLeasesResponse) Reset() {
 	*x = PartitionWatchLeasesResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[19]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1191,7 +1890,7 @@ func (x *PartitionWatchLeasesResponse) String() string {
 func (*PartitionWatchLeasesResponse) ProtoMessage() {}
 
 func (x *PartitionWatchLeasesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[19]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1204,7 +1903,7 @@ func (x *PartitionWatchLeasesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionWatchLeasesResponse.ProtoReflect.Descriptor instead.
 func (*PartitionWatchLeasesResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{19}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *PartitionWatchLeasesResponse) GetResponse() *WatchLeasesResponse {
@@ -1224,7 +1923,7 @@ type PartitionAwaitTasksRequest struct {
 
 func (x *PartitionAwaitTasksRequest) Reset() {
 	*x = PartitionAwaitTasksRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[20]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1236,7 +1935,7 @@ func (x *PartitionAwaitTasksRequest) String() string {
 func (*PartitionAwaitTasksRequest) ProtoMessage() {}
 
 func (x *PartitionAwaitTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[20]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1249,7 +1948,7 @@ func (x *PartitionAwaitTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionAwaitTasksRequest.ProtoReflect.Descriptor instead.
 func (*PartitionAwaitTasksRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{20}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *PartitionAwaitTasksRequest) GetHeader() *PartitionHeader {
@@ -1275,7 +1974,7 @@ type PartitionAwaitTasksResponse struct {
 
 func (x *PartitionAwaitTasksResponse) Reset() {
 	*x = PartitionAwaitTasksResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[21]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1287,7 +1986,7 @@ func (x *PartitionAwaitTasksResponse) String() string {
 func (*PartitionAwaitTasksResponse) ProtoMessage() {}
 
 func (x *PartitionAwaitTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[21]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1300,7 +1999,7 @@ func (x *PartitionAwaitTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionAwaitTasksResponse.ProtoReflect.Descriptor instead.
 func (*PartitionAwaitTasksResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{21}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *PartitionAwaitTasksResponse) GetResponse() *AwaitTasksResponse {
@@ -1323,7 +2022,7 @@ type LinkTasksRequest struct {
 
 func (x *LinkTasksRequest) Reset() {
 	*x = LinkTasksRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[22]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1335,7 +2034,7 @@ func (x *LinkTasksRequest) String() string {
 func (*LinkTasksRequest) ProtoMessage() {}
 
 func (x *LinkTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[22]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1348,7 +2047,7 @@ func (x *LinkTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LinkTasksRequest.ProtoReflect.Descriptor instead.
 func (*LinkTasksRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{22}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *LinkTasksRequest) GetNamespace() string {
@@ -1389,7 +2088,7 @@ type LinkTasksResponse struct {
 
 func (x *LinkTasksResponse) Reset() {
 	*x = LinkTasksResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[23]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1401,7 +2100,7 @@ func (x *LinkTasksResponse) String() string {
 func (*LinkTasksResponse) ProtoMessage() {}
 
 func (x *LinkTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[23]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1414,7 +2113,7 @@ func (x *LinkTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LinkTasksResponse.ProtoReflect.Descriptor instead.
 func (*LinkTasksResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{23}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *LinkTasksResponse) GetReplies() [][]byte {
@@ -1440,7 +2139,7 @@ type TrimPartitionRequest struct {
 
 func (x *TrimPartitionRequest) Reset() {
 	*x = TrimPartitionRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[24]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1452,7 +2151,7 @@ func (x *TrimPartitionRequest) String() string {
 func (*TrimPartitionRequest) ProtoMessage() {}
 
 func (x *TrimPartitionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[24]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1465,7 +2164,7 @@ func (x *TrimPartitionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrimPartitionRequest.ProtoReflect.Descriptor instead.
 func (*TrimPartitionRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{24}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *TrimPartitionRequest) GetNamespace() string {
@@ -1518,7 +2217,7 @@ type TrimPartitionResponse struct {
 
 func (x *TrimPartitionResponse) Reset() {
 	*x = TrimPartitionResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[25]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1530,7 +2229,7 @@ func (x *TrimPartitionResponse) String() string {
 func (*TrimPartitionResponse) ProtoMessage() {}
 
 func (x *TrimPartitionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[25]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1543,7 +2242,7 @@ func (x *TrimPartitionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrimPartitionResponse.ProtoReflect.Descriptor instead.
 func (*TrimPartitionResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{25}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{39}
 }
 
 type PartitionRescheduleTaskRequest struct {
@@ -1556,7 +2255,7 @@ type PartitionRescheduleTaskRequest struct {
 
 func (x *PartitionRescheduleTaskRequest) Reset() {
 	*x = PartitionRescheduleTaskRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[26]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1568,7 +2267,7 @@ func (x *PartitionRescheduleTaskRequest) String() string {
 func (*PartitionRescheduleTaskRequest) ProtoMessage() {}
 
 func (x *PartitionRescheduleTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[26]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1581,7 +2280,7 @@ func (x *PartitionRescheduleTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionRescheduleTaskRequest.ProtoReflect.Descriptor instead.
 func (*PartitionRescheduleTaskRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{26}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *PartitionRescheduleTaskRequest) GetHeader() *PartitionHeader {
@@ -1607,7 +2306,7 @@ type PartitionRescheduleTaskResponse struct {
 
 func (x *PartitionRescheduleTaskResponse) Reset() {
 	*x = PartitionRescheduleTaskResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[27]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1619,7 +2318,7 @@ func (x *PartitionRescheduleTaskResponse) String() string {
 func (*PartitionRescheduleTaskResponse) ProtoMessage() {}
 
 func (x *PartitionRescheduleTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[27]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1632,7 +2331,7 @@ func (x *PartitionRescheduleTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionRescheduleTaskResponse.ProtoReflect.Descriptor instead.
 func (*PartitionRescheduleTaskResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{27}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *PartitionRescheduleTaskResponse) GetResponse() *RescheduleTaskResponse {
@@ -1652,7 +2351,7 @@ type PartitionCancelTaskRequest struct {
 
 func (x *PartitionCancelTaskRequest) Reset() {
 	*x = PartitionCancelTaskRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[28]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1664,7 +2363,7 @@ func (x *PartitionCancelTaskRequest) String() string {
 func (*PartitionCancelTaskRequest) ProtoMessage() {}
 
 func (x *PartitionCancelTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[28]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1677,7 +2376,7 @@ func (x *PartitionCancelTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionCancelTaskRequest.ProtoReflect.Descriptor instead.
 func (*PartitionCancelTaskRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{28}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *PartitionCancelTaskRequest) GetHeader() *PartitionHeader {
@@ -1703,7 +2402,7 @@ type PartitionCancelTaskResponse struct {
 
 func (x *PartitionCancelTaskResponse) Reset() {
 	*x = PartitionCancelTaskResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[29]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1715,7 +2414,7 @@ func (x *PartitionCancelTaskResponse) String() string {
 func (*PartitionCancelTaskResponse) ProtoMessage() {}
 
 func (x *PartitionCancelTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[29]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1728,7 +2427,7 @@ func (x *PartitionCancelTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionCancelTaskResponse.ProtoReflect.Descriptor instead.
 func (*PartitionCancelTaskResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{29}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *PartitionCancelTaskResponse) GetResponse() *CancelTaskResponse {
@@ -1762,7 +2461,7 @@ type OfferTasksRequest struct {
 
 func (x *OfferTasksRequest) Reset() {
 	*x = OfferTasksRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[30]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1774,7 +2473,7 @@ func (x *OfferTasksRequest) String() string {
 func (*OfferTasksRequest) ProtoMessage() {}
 
 func (x *OfferTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[30]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1787,7 +2486,7 @@ func (x *OfferTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferTasksRequest.ProtoReflect.Descriptor instead.
 func (*OfferTasksRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{30}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *OfferTasksRequest) GetNamespace() string {
@@ -1863,7 +2562,7 @@ type OfferTasksResponse struct {
 
 func (x *OfferTasksResponse) Reset() {
 	*x = OfferTasksResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[31]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1875,7 +2574,7 @@ func (x *OfferTasksResponse) String() string {
 func (*OfferTasksResponse) ProtoMessage() {}
 
 func (x *OfferTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[31]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1888,7 +2587,7 @@ func (x *OfferTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferTasksResponse.ProtoReflect.Descriptor instead.
 func (*OfferTasksResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{31}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *OfferTasksResponse) GetTaken() bool {
@@ -1912,7 +2611,7 @@ type AllowanceReport struct {
 
 func (x *AllowanceReport) Reset() {
 	*x = AllowanceReport{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[32]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1924,7 +2623,7 @@ func (x *AllowanceReport) String() string {
 func (*AllowanceReport) ProtoMessage() {}
 
 func (x *AllowanceReport) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[32]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1937,7 +2636,7 @@ func (x *AllowanceReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllowanceReport.ProtoReflect.Descriptor instead.
 func (*AllowanceReport) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{32}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *AllowanceReport) GetUid() uint64 {
@@ -1982,7 +2681,7 @@ type TakeAllowanceRequest struct {
 
 func (x *TakeAllowanceRequest) Reset() {
 	*x = TakeAllowanceRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[33]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1994,7 +2693,7 @@ func (x *TakeAllowanceRequest) String() string {
 func (*TakeAllowanceRequest) ProtoMessage() {}
 
 func (x *TakeAllowanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[33]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2007,7 +2706,7 @@ func (x *TakeAllowanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeAllowanceRequest.ProtoReflect.Descriptor instead.
 func (*TakeAllowanceRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{33}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *TakeAllowanceRequest) GetNamespace() string {
@@ -2082,7 +2781,7 @@ type TakeAllowanceResponse struct {
 
 func (x *TakeAllowanceResponse) Reset() {
 	*x = TakeAllowanceResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[34]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2094,7 +2793,7 @@ func (x *TakeAllowanceResponse) String() string {
 func (*TakeAllowanceResponse) ProtoMessage() {}
 
 func (x *TakeAllowanceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[34]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2107,7 +2806,7 @@ func (x *TakeAllowanceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeAllowanceResponse.ProtoReflect.Descriptor instead.
 func (*TakeAllowanceResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{34}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *TakeAllowanceResponse) GetGranted() uint64 {
@@ -2151,7 +2850,7 @@ type ReturnAllowanceRequest struct {
 
 func (x *ReturnAllowanceRequest) Reset() {
 	*x = ReturnAllowanceRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[35]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2163,7 +2862,7 @@ func (x *ReturnAllowanceRequest) String() string {
 func (*ReturnAllowanceRequest) ProtoMessage() {}
 
 func (x *ReturnAllowanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[35]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2176,7 +2875,7 @@ func (x *ReturnAllowanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReturnAllowanceRequest.ProtoReflect.Descriptor instead.
 func (*ReturnAllowanceRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{35}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *ReturnAllowanceRequest) GetNamespace() string {
@@ -2216,7 +2915,7 @@ type ReturnAllowanceResponse struct {
 
 func (x *ReturnAllowanceResponse) Reset() {
 	*x = ReturnAllowanceResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[36]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2228,7 +2927,7 @@ func (x *ReturnAllowanceResponse) String() string {
 func (*ReturnAllowanceResponse) ProtoMessage() {}
 
 func (x *ReturnAllowanceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[36]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2241,7 +2940,7 @@ func (x *ReturnAllowanceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReturnAllowanceResponse.ProtoReflect.Descriptor instead.
 func (*ReturnAllowanceResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{36}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *ReturnAllowanceResponse) GetReport() *AllowanceReport {
@@ -2269,7 +2968,7 @@ type LendTokensRequest struct {
 
 func (x *LendTokensRequest) Reset() {
 	*x = LendTokensRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[37]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2281,7 +2980,7 @@ func (x *LendTokensRequest) String() string {
 func (*LendTokensRequest) ProtoMessage() {}
 
 func (x *LendTokensRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[37]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2294,7 +2993,7 @@ func (x *LendTokensRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LendTokensRequest.ProtoReflect.Descriptor instead.
 func (*LendTokensRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{37}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *LendTokensRequest) GetNamespace() string {
@@ -2358,7 +3057,7 @@ type LendTokensResponse struct {
 
 func (x *LendTokensResponse) Reset() {
 	*x = LendTokensResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[38]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2370,7 +3069,7 @@ func (x *LendTokensResponse) String() string {
 func (*LendTokensResponse) ProtoMessage() {}
 
 func (x *LendTokensResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[38]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2383,7 +3082,7 @@ func (x *LendTokensResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LendTokensResponse.ProtoReflect.Descriptor instead.
 func (*LendTokensResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{38}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *LendTokensResponse) GetLoans() []*LendTokensResponse_Loan {
@@ -2422,7 +3121,7 @@ type ChangeScheduleRequest struct {
 
 func (x *ChangeScheduleRequest) Reset() {
 	*x = ChangeScheduleRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[39]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2434,7 +3133,7 @@ func (x *ChangeScheduleRequest) String() string {
 func (*ChangeScheduleRequest) ProtoMessage() {}
 
 func (x *ChangeScheduleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[39]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2447,7 +3146,7 @@ func (x *ChangeScheduleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeScheduleRequest.ProtoReflect.Descriptor instead.
 func (*ChangeScheduleRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{39}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *ChangeScheduleRequest) GetNamespace() string {
@@ -2592,7 +3291,7 @@ type ChangeScheduleResponse struct {
 
 func (x *ChangeScheduleResponse) Reset() {
 	*x = ChangeScheduleResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[40]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2604,7 +3303,7 @@ func (x *ChangeScheduleResponse) String() string {
 func (*ChangeScheduleResponse) ProtoMessage() {}
 
 func (x *ChangeScheduleResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[40]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2617,7 +3316,7 @@ func (x *ChangeScheduleResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeScheduleResponse.ProtoReflect.Descriptor instead.
 func (*ChangeScheduleResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{40}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *ChangeScheduleResponse) GetSchedule() *Schedule {
@@ -2640,7 +3339,7 @@ type DeliverMessagesRequest struct {
 	Queue     string                 `protobuf:"bytes,2,opt,name=queue,proto3" json:"queue,omitempty"`
 	Partition int32                  `protobuf:"varint,3,opt,name=partition,proto3" json:"partition,omitempty"`
 	// 0 asks for a ticket. Only the first request with a ticket can apply messages; later ones learn
-	// what it has applied.
+	// what it has applied. The reports of children can be repeated, and come without a ticket.
 	Ticket          uint64                            `protobuf:"fixed64,4,opt,name=ticket,proto3" json:"ticket,omitempty"`
 	SourceQueue     string                            `protobuf:"bytes,5,opt,name=source_queue,json=sourceQueue,proto3" json:"source_queue,omitempty"`
 	SourcePartition int32                             `protobuf:"varint,6,opt,name=source_partition,json=sourcePartition,proto3" json:"source_partition,omitempty"`
@@ -2653,7 +3352,7 @@ type DeliverMessagesRequest struct {
 
 func (x *DeliverMessagesRequest) Reset() {
 	*x = DeliverMessagesRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[41]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2665,7 +3364,7 @@ func (x *DeliverMessagesRequest) String() string {
 func (*DeliverMessagesRequest) ProtoMessage() {}
 
 func (x *DeliverMessagesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[41]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2678,7 +3377,7 @@ func (x *DeliverMessagesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeliverMessagesRequest.ProtoReflect.Descriptor instead.
 func (*DeliverMessagesRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{41}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *DeliverMessagesRequest) GetNamespace() string {
@@ -2751,7 +3450,7 @@ type DeliverMessagesResponse struct {
 
 func (x *DeliverMessagesResponse) Reset() {
 	*x = DeliverMessagesResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[42]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2763,7 +3462,7 @@ func (x *DeliverMessagesResponse) String() string {
 func (*DeliverMessagesResponse) ProtoMessage() {}
 
 func (x *DeliverMessagesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[42]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2776,7 +3475,7 @@ func (x *DeliverMessagesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeliverMessagesResponse.ProtoReflect.Descriptor instead.
 func (*DeliverMessagesResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{42}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *DeliverMessagesResponse) GetTicket() uint64 {
@@ -2814,7 +3513,7 @@ type ShareSlotsRequest struct {
 
 func (x *ShareSlotsRequest) Reset() {
 	*x = ShareSlotsRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[43]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2826,7 +3525,7 @@ func (x *ShareSlotsRequest) String() string {
 func (*ShareSlotsRequest) ProtoMessage() {}
 
 func (x *ShareSlotsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[43]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2839,7 +3538,7 @@ func (x *ShareSlotsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShareSlotsRequest.ProtoReflect.Descriptor instead.
 func (*ShareSlotsRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{43}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *ShareSlotsRequest) GetNamespace() string {
@@ -2878,7 +3577,7 @@ type ShareSlotsResponse struct {
 
 func (x *ShareSlotsResponse) Reset() {
 	*x = ShareSlotsResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[44]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2890,7 +3589,7 @@ func (x *ShareSlotsResponse) String() string {
 func (*ShareSlotsResponse) ProtoMessage() {}
 
 func (x *ShareSlotsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[44]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2903,7 +3602,7 @@ func (x *ShareSlotsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShareSlotsResponse.ProtoReflect.Descriptor instead.
 func (*ShareSlotsResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{44}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{58}
 }
 
 type CollectSlotsRequest struct {
@@ -2919,7 +3618,7 @@ type CollectSlotsRequest struct {
 
 func (x *CollectSlotsRequest) Reset() {
 	*x = CollectSlotsRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[45]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2931,7 +3630,7 @@ func (x *CollectSlotsRequest) String() string {
 func (*CollectSlotsRequest) ProtoMessage() {}
 
 func (x *CollectSlotsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[45]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2944,7 +3643,7 @@ func (x *CollectSlotsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CollectSlotsRequest.ProtoReflect.Descriptor instead.
 func (*CollectSlotsRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{45}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *CollectSlotsRequest) GetNamespace() string {
@@ -2992,7 +3691,7 @@ type CollectSlotsResponse struct {
 
 func (x *CollectSlotsResponse) Reset() {
 	*x = CollectSlotsResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[46]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3004,7 +3703,7 @@ func (x *CollectSlotsResponse) String() string {
 func (*CollectSlotsResponse) ProtoMessage() {}
 
 func (x *CollectSlotsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[46]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3017,7 +3716,7 @@ func (x *CollectSlotsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CollectSlotsResponse.ProtoReflect.Descriptor instead.
 func (*CollectSlotsResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{46}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *CollectSlotsResponse) GetTicket() uint64 {
@@ -3073,7 +3772,7 @@ type GrantSlotsRequest struct {
 
 func (x *GrantSlotsRequest) Reset() {
 	*x = GrantSlotsRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[47]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3085,7 +3784,7 @@ func (x *GrantSlotsRequest) String() string {
 func (*GrantSlotsRequest) ProtoMessage() {}
 
 func (x *GrantSlotsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[47]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3098,7 +3797,7 @@ func (x *GrantSlotsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GrantSlotsRequest.ProtoReflect.Descriptor instead.
 func (*GrantSlotsRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{47}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *GrantSlotsRequest) GetNamespace() string {
@@ -3160,7 +3859,7 @@ type GrantSlotsResponse struct {
 
 func (x *GrantSlotsResponse) Reset() {
 	*x = GrantSlotsResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[48]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3172,7 +3871,7 @@ func (x *GrantSlotsResponse) String() string {
 func (*GrantSlotsResponse) ProtoMessage() {}
 
 func (x *GrantSlotsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[48]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3185,7 +3884,7 @@ func (x *GrantSlotsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GrantSlotsResponse.ProtoReflect.Descriptor instead.
 func (*GrantSlotsResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{48}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *GrantSlotsResponse) GetAccepted() bool {
@@ -3208,7 +3907,7 @@ type CancelPollRequest struct {
 
 func (x *CancelPollRequest) Reset() {
 	*x = CancelPollRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[49]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3220,7 +3919,7 @@ func (x *CancelPollRequest) String() string {
 func (*CancelPollRequest) ProtoMessage() {}
 
 func (x *CancelPollRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[49]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3233,7 +3932,7 @@ func (x *CancelPollRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelPollRequest.ProtoReflect.Descriptor instead.
 func (*CancelPollRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{49}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *CancelPollRequest) GetNamespace() string {
@@ -3273,7 +3972,7 @@ type CancelPollResponse struct {
 
 func (x *CancelPollResponse) Reset() {
 	*x = CancelPollResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[50]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3285,7 +3984,7 @@ func (x *CancelPollResponse) String() string {
 func (*CancelPollResponse) ProtoMessage() {}
 
 func (x *CancelPollResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[50]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3298,7 +3997,7 @@ func (x *CancelPollResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelPollResponse.ProtoReflect.Descriptor instead.
 func (*CancelPollResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{50}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *CancelPollResponse) GetFound() bool {
@@ -3323,7 +4022,7 @@ type CancelWorkerPollsRequest struct {
 
 func (x *CancelWorkerPollsRequest) Reset() {
 	*x = CancelWorkerPollsRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[51]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3335,7 +4034,7 @@ func (x *CancelWorkerPollsRequest) String() string {
 func (*CancelWorkerPollsRequest) ProtoMessage() {}
 
 func (x *CancelWorkerPollsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[51]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3348,7 +4047,7 @@ func (x *CancelWorkerPollsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelWorkerPollsRequest.ProtoReflect.Descriptor instead.
 func (*CancelWorkerPollsRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{51}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *CancelWorkerPollsRequest) GetNamespace() string {
@@ -3396,7 +4095,7 @@ type CancelWorkerPollsResponse struct {
 
 func (x *CancelWorkerPollsResponse) Reset() {
 	*x = CancelWorkerPollsResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[52]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3408,7 +4107,7 @@ func (x *CancelWorkerPollsResponse) String() string {
 func (*CancelWorkerPollsResponse) ProtoMessage() {}
 
 func (x *CancelWorkerPollsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[52]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3421,7 +4120,7 @@ func (x *CancelWorkerPollsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelWorkerPollsResponse.ProtoReflect.Descriptor instead.
 func (*CancelWorkerPollsResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{52}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *CancelWorkerPollsResponse) GetCancelled() int32 {
@@ -3442,7 +4141,7 @@ type ForceLoadPartitionRequest struct {
 
 func (x *ForceLoadPartitionRequest) Reset() {
 	*x = ForceLoadPartitionRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[53]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3454,7 +4153,7 @@ func (x *ForceLoadPartitionRequest) String() string {
 func (*ForceLoadPartitionRequest) ProtoMessage() {}
 
 func (x *ForceLoadPartitionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[53]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3467,7 +4166,7 @@ func (x *ForceLoadPartitionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForceLoadPartitionRequest.ProtoReflect.Descriptor instead.
 func (*ForceLoadPartitionRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{53}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *ForceLoadPartitionRequest) GetNamespace() string {
@@ -3503,7 +4202,7 @@ type ForceLoadPartitionResponse struct {
 
 func (x *ForceLoadPartitionResponse) Reset() {
 	*x = ForceLoadPartitionResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[54]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3515,7 +4214,7 @@ func (x *ForceLoadPartitionResponse) String() string {
 func (*ForceLoadPartitionResponse) ProtoMessage() {}
 
 func (x *ForceLoadPartitionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[54]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3528,7 +4227,7 @@ func (x *ForceLoadPartitionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForceLoadPartitionResponse.ProtoReflect.Descriptor instead.
 func (*ForceLoadPartitionResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{54}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *ForceLoadPartitionResponse) GetWasLoaded() bool {
@@ -3557,7 +4256,7 @@ type ForceUnloadPartitionRequest struct {
 
 func (x *ForceUnloadPartitionRequest) Reset() {
 	*x = ForceUnloadPartitionRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[55]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3569,7 +4268,7 @@ func (x *ForceUnloadPartitionRequest) String() string {
 func (*ForceUnloadPartitionRequest) ProtoMessage() {}
 
 func (x *ForceUnloadPartitionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[55]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3582,7 +4281,7 @@ func (x *ForceUnloadPartitionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForceUnloadPartitionRequest.ProtoReflect.Descriptor instead.
 func (*ForceUnloadPartitionRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{55}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *ForceUnloadPartitionRequest) GetNamespace() string {
@@ -3622,7 +4321,7 @@ type ForceUnloadPartitionResponse struct {
 
 func (x *ForceUnloadPartitionResponse) Reset() {
 	*x = ForceUnloadPartitionResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[56]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3634,7 +4333,7 @@ func (x *ForceUnloadPartitionResponse) String() string {
 func (*ForceUnloadPartitionResponse) ProtoMessage() {}
 
 func (x *ForceUnloadPartitionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[56]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3647,7 +4346,7 @@ func (x *ForceUnloadPartitionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForceUnloadPartitionResponse.ProtoReflect.Descriptor instead.
 func (*ForceUnloadPartitionResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{56}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *ForceUnloadPartitionResponse) GetWasLoaded() bool {
@@ -3668,7 +4367,7 @@ type ConfigurePartitionRequest struct {
 
 func (x *ConfigurePartitionRequest) Reset() {
 	*x = ConfigurePartitionRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[57]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3680,7 +4379,7 @@ func (x *ConfigurePartitionRequest) String() string {
 func (*ConfigurePartitionRequest) ProtoMessage() {}
 
 func (x *ConfigurePartitionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[57]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3693,7 +4392,7 @@ func (x *ConfigurePartitionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigurePartitionRequest.ProtoReflect.Descriptor instead.
 func (*ConfigurePartitionRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{57}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *ConfigurePartitionRequest) GetNamespace() string {
@@ -3725,7 +4424,7 @@ type ConfigurePartitionResponse struct {
 
 func (x *ConfigurePartitionResponse) Reset() {
 	*x = ConfigurePartitionResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[58]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3737,7 +4436,7 @@ func (x *ConfigurePartitionResponse) String() string {
 func (*ConfigurePartitionResponse) ProtoMessage() {}
 
 func (x *ConfigurePartitionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[58]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3750,7 +4449,7 @@ func (x *ConfigurePartitionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigurePartitionResponse.ProtoReflect.Descriptor instead.
 func (*ConfigurePartitionResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{58}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{72}
 }
 
 type ConfirmPlacementRequest struct {
@@ -3766,7 +4465,7 @@ type ConfirmPlacementRequest struct {
 
 func (x *ConfirmPlacementRequest) Reset() {
 	*x = ConfirmPlacementRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[59]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3778,7 +4477,7 @@ func (x *ConfirmPlacementRequest) String() string {
 func (*ConfirmPlacementRequest) ProtoMessage() {}
 
 func (x *ConfirmPlacementRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[59]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3791,7 +4490,7 @@ func (x *ConfirmPlacementRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmPlacementRequest.ProtoReflect.Descriptor instead.
 func (*ConfirmPlacementRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{59}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *ConfirmPlacementRequest) GetNamespace() string {
@@ -3832,7 +4531,7 @@ type ConfirmPlacementResponse struct {
 
 func (x *ConfirmPlacementResponse) Reset() {
 	*x = ConfirmPlacementResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[60]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3844,7 +4543,7 @@ func (x *ConfirmPlacementResponse) String() string {
 func (*ConfirmPlacementResponse) ProtoMessage() {}
 
 func (x *ConfirmPlacementResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[60]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3857,7 +4556,7 @@ func (x *ConfirmPlacementResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmPlacementResponse.ProtoReflect.Descriptor instead.
 func (*ConfirmPlacementResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{60}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *ConfirmPlacementResponse) GetHighestId() []byte {
@@ -3884,7 +4583,7 @@ type FindKeysRequest struct {
 
 func (x *FindKeysRequest) Reset() {
 	*x = FindKeysRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[61]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3896,7 +4595,7 @@ func (x *FindKeysRequest) String() string {
 func (*FindKeysRequest) ProtoMessage() {}
 
 func (x *FindKeysRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[61]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3909,7 +4608,7 @@ func (x *FindKeysRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindKeysRequest.ProtoReflect.Descriptor instead.
 func (*FindKeysRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{61}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *FindKeysRequest) GetNamespace() string {
@@ -3969,7 +4668,7 @@ type FindKeysResponse struct {
 
 func (x *FindKeysResponse) Reset() {
 	*x = FindKeysResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[62]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3981,7 +4680,7 @@ func (x *FindKeysResponse) String() string {
 func (*FindKeysResponse) ProtoMessage() {}
 
 func (x *FindKeysResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[62]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3994,7 +4693,7 @@ func (x *FindKeysResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindKeysResponse.ProtoReflect.Descriptor instead.
 func (*FindKeysResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{62}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *FindKeysResponse) GetHeld() []string {
@@ -4037,7 +4736,7 @@ type PublishCountsRequest struct {
 
 func (x *PublishCountsRequest) Reset() {
 	*x = PublishCountsRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[63]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4049,7 +4748,7 @@ func (x *PublishCountsRequest) String() string {
 func (*PublishCountsRequest) ProtoMessage() {}
 
 func (x *PublishCountsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[63]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4062,7 +4761,7 @@ func (x *PublishCountsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PublishCountsRequest.ProtoReflect.Descriptor instead.
 func (*PublishCountsRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{63}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *PublishCountsRequest) GetNamespace() string {
@@ -4109,7 +4808,7 @@ type PublishCountsResponse struct {
 
 func (x *PublishCountsResponse) Reset() {
 	*x = PublishCountsResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[64]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4121,7 +4820,7 @@ func (x *PublishCountsResponse) String() string {
 func (*PublishCountsResponse) ProtoMessage() {}
 
 func (x *PublishCountsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[64]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4134,7 +4833,7 @@ func (x *PublishCountsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PublishCountsResponse.ProtoReflect.Descriptor instead.
 func (*PublishCountsResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{64}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *PublishCountsResponse) GetWasLoaded() bool {
@@ -4182,7 +4881,7 @@ type DropPartitionRequest struct {
 
 func (x *DropPartitionRequest) Reset() {
 	*x = DropPartitionRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[65]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4194,7 +4893,7 @@ func (x *DropPartitionRequest) String() string {
 func (*DropPartitionRequest) ProtoMessage() {}
 
 func (x *DropPartitionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[65]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4207,7 +4906,7 @@ func (x *DropPartitionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropPartitionRequest.ProtoReflect.Descriptor instead.
 func (*DropPartitionRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{65}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *DropPartitionRequest) GetNamespace() string {
@@ -4262,7 +4961,7 @@ type DropPartitionResponse struct {
 
 func (x *DropPartitionResponse) Reset() {
 	*x = DropPartitionResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[66]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4274,7 +4973,7 @@ func (x *DropPartitionResponse) String() string {
 func (*DropPartitionResponse) ProtoMessage() {}
 
 func (x *DropPartitionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[66]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4287,7 +4986,7 @@ func (x *DropPartitionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropPartitionResponse.ProtoReflect.Descriptor instead.
 func (*DropPartitionResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{66}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *DropPartitionResponse) GetTasks() int64 {
@@ -4317,7 +5016,7 @@ type DescribePartitionRequest struct {
 
 func (x *DescribePartitionRequest) Reset() {
 	*x = DescribePartitionRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[67]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4329,7 +5028,7 @@ func (x *DescribePartitionRequest) String() string {
 func (*DescribePartitionRequest) ProtoMessage() {}
 
 func (x *DescribePartitionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[67]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4342,7 +5041,7 @@ func (x *DescribePartitionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribePartitionRequest.ProtoReflect.Descriptor instead.
 func (*DescribePartitionRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{67}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *DescribePartitionRequest) GetNamespace() string {
@@ -4434,7 +5133,7 @@ type DescribePartitionResponse struct {
 
 func (x *DescribePartitionResponse) Reset() {
 	*x = DescribePartitionResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[68]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4446,7 +5145,7 @@ func (x *DescribePartitionResponse) String() string {
 func (*DescribePartitionResponse) ProtoMessage() {}
 
 func (x *DescribePartitionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[68]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4459,7 +5158,7 @@ func (x *DescribePartitionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribePartitionResponse.ProtoReflect.Descriptor instead.
 func (*DescribePartitionResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{68}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *DescribePartitionResponse) GetLoaded() bool {
@@ -4611,7 +5310,7 @@ type QueueActivity struct {
 
 func (x *QueueActivity) Reset() {
 	*x = QueueActivity{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[69]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4623,7 +5322,7 @@ func (x *QueueActivity) String() string {
 func (*QueueActivity) ProtoMessage() {}
 
 func (x *QueueActivity) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[69]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4636,7 +5335,7 @@ func (x *QueueActivity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueActivity.ProtoReflect.Descriptor instead.
 func (*QueueActivity) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{69}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *QueueActivity) GetNamespace() string {
@@ -4799,7 +5498,7 @@ type KindActivity struct {
 
 func (x *KindActivity) Reset() {
 	*x = KindActivity{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[70]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4811,7 +5510,7 @@ func (x *KindActivity) String() string {
 func (*KindActivity) ProtoMessage() {}
 
 func (x *KindActivity) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[70]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4824,7 +5523,7 @@ func (x *KindActivity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KindActivity.ProtoReflect.Descriptor instead.
 func (*KindActivity) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{70}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *KindActivity) GetTaken() []uint64 {
@@ -4857,7 +5556,7 @@ type SilentActivity struct {
 
 func (x *SilentActivity) Reset() {
 	*x = SilentActivity{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[71]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4869,7 +5568,7 @@ func (x *SilentActivity) String() string {
 func (*SilentActivity) ProtoMessage() {}
 
 func (x *SilentActivity) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[71]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4882,7 +5581,7 @@ func (x *SilentActivity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SilentActivity.ProtoReflect.Descriptor instead.
 func (*SilentActivity) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{71}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *SilentActivity) GetTasks() int64 {
@@ -4929,7 +5628,7 @@ type ReportActivityRequest struct {
 
 func (x *ReportActivityRequest) Reset() {
 	*x = ReportActivityRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[72]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4941,7 +5640,7 @@ func (x *ReportActivityRequest) String() string {
 func (*ReportActivityRequest) ProtoMessage() {}
 
 func (x *ReportActivityRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[72]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4954,7 +5653,7 @@ func (x *ReportActivityRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportActivityRequest.ProtoReflect.Descriptor instead.
 func (*ReportActivityRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{72}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *ReportActivityRequest) GetQueues() []*QueueActivity {
@@ -4972,7 +5671,7 @@ type ReportActivityResponse struct {
 
 func (x *ReportActivityResponse) Reset() {
 	*x = ReportActivityResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[73]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4984,7 +5683,7 @@ func (x *ReportActivityResponse) String() string {
 func (*ReportActivityResponse) ProtoMessage() {}
 
 func (x *ReportActivityResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[73]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4997,7 +5696,7 @@ func (x *ReportActivityResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportActivityResponse.ProtoReflect.Descriptor instead.
 func (*ReportActivityResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{73}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{87}
 }
 
 type RankQueuesRequest struct {
@@ -5014,7 +5713,7 @@ type RankQueuesRequest struct {
 
 func (x *RankQueuesRequest) Reset() {
 	*x = RankQueuesRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[74]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5026,7 +5725,7 @@ func (x *RankQueuesRequest) String() string {
 func (*RankQueuesRequest) ProtoMessage() {}
 
 func (x *RankQueuesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[74]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5039,7 +5738,7 @@ func (x *RankQueuesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RankQueuesRequest.ProtoReflect.Descriptor instead.
 func (*RankQueuesRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{74}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *RankQueuesRequest) GetNamespace() string {
@@ -5087,7 +5786,7 @@ type RankQueuesResponse struct {
 
 func (x *RankQueuesResponse) Reset() {
 	*x = RankQueuesResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[75]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5099,7 +5798,7 @@ func (x *RankQueuesResponse) String() string {
 func (*RankQueuesResponse) ProtoMessage() {}
 
 func (x *RankQueuesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[75]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5112,7 +5811,7 @@ func (x *RankQueuesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RankQueuesResponse.ProtoReflect.Descriptor instead.
 func (*RankQueuesResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{75}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *RankQueuesResponse) GetQueues() []string {
@@ -5147,7 +5846,7 @@ type ReadTrendsRequest struct {
 
 func (x *ReadTrendsRequest) Reset() {
 	*x = ReadTrendsRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[76]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5159,7 +5858,7 @@ func (x *ReadTrendsRequest) String() string {
 func (*ReadTrendsRequest) ProtoMessage() {}
 
 func (x *ReadTrendsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[76]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5172,7 +5871,7 @@ func (x *ReadTrendsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadTrendsRequest.ProtoReflect.Descriptor instead.
 func (*ReadTrendsRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{76}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *ReadTrendsRequest) GetMinutes() int32 {
@@ -5235,7 +5934,7 @@ type ReadTrendsResponse struct {
 
 func (x *ReadTrendsResponse) Reset() {
 	*x = ReadTrendsResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[77]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5247,7 +5946,7 @@ func (x *ReadTrendsResponse) String() string {
 func (*ReadTrendsResponse) ProtoMessage() {}
 
 func (x *ReadTrendsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[77]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5260,7 +5959,7 @@ func (x *ReadTrendsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadTrendsResponse.ProtoReflect.Descriptor instead.
 func (*ReadTrendsResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{77}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *ReadTrendsResponse) GetFirstMinute() int32 {
@@ -5321,7 +6020,7 @@ type QueueTrend struct {
 
 func (x *QueueTrend) Reset() {
 	*x = QueueTrend{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[78]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5333,7 +6032,7 @@ func (x *QueueTrend) String() string {
 func (*QueueTrend) ProtoMessage() {}
 
 func (x *QueueTrend) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[78]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5346,7 +6045,7 @@ func (x *QueueTrend) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueTrend.ProtoReflect.Descriptor instead.
 func (*QueueTrend) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{78}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *QueueTrend) GetNamespace() string {
@@ -5401,7 +6100,7 @@ type SurveyPartitionRequest struct {
 
 func (x *SurveyPartitionRequest) Reset() {
 	*x = SurveyPartitionRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[79]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5413,7 +6112,7 @@ func (x *SurveyPartitionRequest) String() string {
 func (*SurveyPartitionRequest) ProtoMessage() {}
 
 func (x *SurveyPartitionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[79]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5426,7 +6125,7 @@ func (x *SurveyPartitionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SurveyPartitionRequest.ProtoReflect.Descriptor instead.
 func (*SurveyPartitionRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{79}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *SurveyPartitionRequest) GetNamespace() string {
@@ -5481,7 +6180,7 @@ type SurveyPartitionResponse struct {
 
 func (x *SurveyPartitionResponse) Reset() {
 	*x = SurveyPartitionResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[80]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5493,7 +6192,7 @@ func (x *SurveyPartitionResponse) String() string {
 func (*SurveyPartitionResponse) ProtoMessage() {}
 
 func (x *SurveyPartitionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[80]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5506,7 +6205,7 @@ func (x *SurveyPartitionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SurveyPartitionResponse.ProtoReflect.Descriptor instead.
 func (*SurveyPartitionResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{80}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *SurveyPartitionResponse) GetSurvey() []byte {
@@ -5529,7 +6228,7 @@ type PurgePartitionRequest struct {
 
 func (x *PurgePartitionRequest) Reset() {
 	*x = PurgePartitionRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[81]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5541,7 +6240,7 @@ func (x *PurgePartitionRequest) String() string {
 func (*PurgePartitionRequest) ProtoMessage() {}
 
 func (x *PurgePartitionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[81]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5554,7 +6253,7 @@ func (x *PurgePartitionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgePartitionRequest.ProtoReflect.Descriptor instead.
 func (*PurgePartitionRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{81}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *PurgePartitionRequest) GetNamespace() string {
@@ -5601,7 +6300,7 @@ type PurgePartitionResponse struct {
 
 func (x *PurgePartitionResponse) Reset() {
 	*x = PurgePartitionResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[82]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5613,7 +6312,7 @@ func (x *PurgePartitionResponse) String() string {
 func (*PurgePartitionResponse) ProtoMessage() {}
 
 func (x *PurgePartitionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[82]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5626,7 +6325,7 @@ func (x *PurgePartitionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgePartitionResponse.ProtoReflect.Descriptor instead.
 func (*PurgePartitionResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{82}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *PurgePartitionResponse) GetPurged() int64 {
@@ -5647,7 +6346,7 @@ type ListPartitionDeadTasksRequest struct {
 
 func (x *ListPartitionDeadTasksRequest) Reset() {
 	*x = ListPartitionDeadTasksRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[83]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5659,7 +6358,7 @@ func (x *ListPartitionDeadTasksRequest) String() string {
 func (*ListPartitionDeadTasksRequest) ProtoMessage() {}
 
 func (x *ListPartitionDeadTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[83]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5672,7 +6371,7 @@ func (x *ListPartitionDeadTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListPartitionDeadTasksRequest.ProtoReflect.Descriptor instead.
 func (*ListPartitionDeadTasksRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{83}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *ListPartitionDeadTasksRequest) GetPartition() int32 {
@@ -5698,7 +6397,7 @@ type ListPartitionDeadTasksResponse struct {
 
 func (x *ListPartitionDeadTasksResponse) Reset() {
 	*x = ListPartitionDeadTasksResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[84]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5710,7 +6409,7 @@ func (x *ListPartitionDeadTasksResponse) String() string {
 func (*ListPartitionDeadTasksResponse) ProtoMessage() {}
 
 func (x *ListPartitionDeadTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[84]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5723,7 +6422,7 @@ func (x *ListPartitionDeadTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListPartitionDeadTasksResponse.ProtoReflect.Descriptor instead.
 func (*ListPartitionDeadTasksResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{84}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *ListPartitionDeadTasksResponse) GetResponse() *ListDeadTasksResponse {
@@ -5746,7 +6445,7 @@ type RedrivePartitionRequest struct {
 
 func (x *RedrivePartitionRequest) Reset() {
 	*x = RedrivePartitionRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[85]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5758,7 +6457,7 @@ func (x *RedrivePartitionRequest) String() string {
 func (*RedrivePartitionRequest) ProtoMessage() {}
 
 func (x *RedrivePartitionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[85]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5771,7 +6470,7 @@ func (x *RedrivePartitionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RedrivePartitionRequest.ProtoReflect.Descriptor instead.
 func (*RedrivePartitionRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{85}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *RedrivePartitionRequest) GetPartition() int32 {
@@ -5812,7 +6511,7 @@ type RedrivePartitionResponse struct {
 
 func (x *RedrivePartitionResponse) Reset() {
 	*x = RedrivePartitionResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[86]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5824,7 +6523,7 @@ func (x *RedrivePartitionResponse) String() string {
 func (*RedrivePartitionResponse) ProtoMessage() {}
 
 func (x *RedrivePartitionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[86]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5837,7 +6536,7 @@ func (x *RedrivePartitionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RedrivePartitionResponse.ProtoReflect.Descriptor instead.
 func (*RedrivePartitionResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{86}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *RedrivePartitionResponse) GetRedriven() int64 {
@@ -5878,7 +6577,7 @@ type PartitionCallRequest struct {
 
 func (x *PartitionCallRequest) Reset() {
 	*x = PartitionCallRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[87]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5890,7 +6589,7 @@ func (x *PartitionCallRequest) String() string {
 func (*PartitionCallRequest) ProtoMessage() {}
 
 func (x *PartitionCallRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[87]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5903,7 +6602,7 @@ func (x *PartitionCallRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionCallRequest.ProtoReflect.Descriptor instead.
 func (*PartitionCallRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{87}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *PartitionCallRequest) GetHeader() *PartitionHeader {
@@ -5930,7 +6629,7 @@ type PartitionCallResponse struct {
 
 func (x *PartitionCallResponse) Reset() {
 	*x = PartitionCallResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[88]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5942,7 +6641,7 @@ func (x *PartitionCallResponse) String() string {
 func (*PartitionCallResponse) ProtoMessage() {}
 
 func (x *PartitionCallResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[88]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5955,7 +6654,7 @@ func (x *PartitionCallResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionCallResponse.ProtoReflect.Descriptor instead.
 func (*PartitionCallResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{88}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *PartitionCallResponse) GetResponse() *CallResponse {
@@ -5983,7 +6682,7 @@ type PartitionPollCallsRequest struct {
 
 func (x *PartitionPollCallsRequest) Reset() {
 	*x = PartitionPollCallsRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[89]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5995,7 +6694,7 @@ func (x *PartitionPollCallsRequest) String() string {
 func (*PartitionPollCallsRequest) ProtoMessage() {}
 
 func (x *PartitionPollCallsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[89]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6008,7 +6707,7 @@ func (x *PartitionPollCallsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionPollCallsRequest.ProtoReflect.Descriptor instead.
 func (*PartitionPollCallsRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{89}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *PartitionPollCallsRequest) GetHeader() *PartitionHeader {
@@ -6042,7 +6741,7 @@ type PartitionPollCallsResponse struct {
 
 func (x *PartitionPollCallsResponse) Reset() {
 	*x = PartitionPollCallsResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[90]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6054,7 +6753,7 @@ func (x *PartitionPollCallsResponse) String() string {
 func (*PartitionPollCallsResponse) ProtoMessage() {}
 
 func (x *PartitionPollCallsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[90]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6067,7 +6766,7 @@ func (x *PartitionPollCallsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionPollCallsResponse.ProtoReflect.Descriptor instead.
 func (*PartitionPollCallsResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{90}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *PartitionPollCallsResponse) GetResponse() *PollCallsResponse {
@@ -6094,7 +6793,7 @@ type PartitionAnswerCallsRequest struct {
 
 func (x *PartitionAnswerCallsRequest) Reset() {
 	*x = PartitionAnswerCallsRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[91]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6106,7 +6805,7 @@ func (x *PartitionAnswerCallsRequest) String() string {
 func (*PartitionAnswerCallsRequest) ProtoMessage() {}
 
 func (x *PartitionAnswerCallsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[91]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6119,7 +6818,7 @@ func (x *PartitionAnswerCallsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionAnswerCallsRequest.ProtoReflect.Descriptor instead.
 func (*PartitionAnswerCallsRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{91}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *PartitionAnswerCallsRequest) GetHeader() *PartitionHeader {
@@ -6145,7 +6844,7 @@ type PartitionAnswerCallsResponse struct {
 
 func (x *PartitionAnswerCallsResponse) Reset() {
 	*x = PartitionAnswerCallsResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[92]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6157,7 +6856,7 @@ func (x *PartitionAnswerCallsResponse) String() string {
 func (*PartitionAnswerCallsResponse) ProtoMessage() {}
 
 func (x *PartitionAnswerCallsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[92]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6170,7 +6869,7 @@ func (x *PartitionAnswerCallsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionAnswerCallsResponse.ProtoReflect.Descriptor instead.
 func (*PartitionAnswerCallsResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{92}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *PartitionAnswerCallsResponse) GetResponse() *AnswerCallsResponse {
@@ -6229,7 +6928,7 @@ type StoredQueue struct {
 
 func (x *StoredQueue) Reset() {
 	*x = StoredQueue{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[93]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6241,7 +6940,7 @@ func (x *StoredQueue) String() string {
 func (*StoredQueue) ProtoMessage() {}
 
 func (x *StoredQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[93]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6254,7 +6953,7 @@ func (x *StoredQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoredQueue.ProtoReflect.Descriptor instead.
 func (*StoredQueue) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{93}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *StoredQueue) GetNamespace() string {
@@ -6438,7 +7137,7 @@ type StoredErrorMark struct {
 
 func (x *StoredErrorMark) Reset() {
 	*x = StoredErrorMark{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[94]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6450,7 +7149,7 @@ func (x *StoredErrorMark) String() string {
 func (*StoredErrorMark) ProtoMessage() {}
 
 func (x *StoredErrorMark) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[94]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6463,7 +7162,7 @@ func (x *StoredErrorMark) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoredErrorMark.ProtoReflect.Descriptor instead.
 func (*StoredErrorMark) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{94}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *StoredErrorMark) GetGroup() string {
@@ -6501,7 +7200,7 @@ type StoredPlacement struct {
 
 func (x *StoredPlacement) Reset() {
 	*x = StoredPlacement{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[95]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6513,7 +7212,7 @@ func (x *StoredPlacement) String() string {
 func (*StoredPlacement) ProtoMessage() {}
 
 func (x *StoredPlacement) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[95]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6526,7 +7225,7 @@ func (x *StoredPlacement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoredPlacement.ProtoReflect.Descriptor instead.
 func (*StoredPlacement) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{95}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *StoredPlacement) GetVersion() int64 {
@@ -6568,7 +7267,7 @@ type StoredKeyPlacement struct {
 
 func (x *StoredKeyPlacement) Reset() {
 	*x = StoredKeyPlacement{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[96]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6580,7 +7279,7 @@ func (x *StoredKeyPlacement) String() string {
 func (*StoredKeyPlacement) ProtoMessage() {}
 
 func (x *StoredKeyPlacement) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[96]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6593,7 +7292,7 @@ func (x *StoredKeyPlacement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoredKeyPlacement.ProtoReflect.Descriptor instead.
 func (*StoredKeyPlacement) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{96}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *StoredKeyPlacement) GetVersion() int64 {
@@ -6645,7 +7344,7 @@ type PastPartitions struct {
 
 func (x *PastPartitions) Reset() {
 	*x = PastPartitions{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[97]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6657,7 +7356,7 @@ func (x *PastPartitions) String() string {
 func (*PastPartitions) ProtoMessage() {}
 
 func (x *PastPartitions) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[97]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6670,7 +7369,7 @@ func (x *PastPartitions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PastPartitions.ProtoReflect.Descriptor instead.
 func (*PastPartitions) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{97}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *PastPartitions) GetWritePartitions() int32 {
@@ -6707,7 +7406,7 @@ type RepairPartitionRequest struct {
 
 func (x *RepairPartitionRequest) Reset() {
 	*x = RepairPartitionRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[98]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6719,7 +7418,7 @@ func (x *RepairPartitionRequest) String() string {
 func (*RepairPartitionRequest) ProtoMessage() {}
 
 func (x *RepairPartitionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[98]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6732,7 +7431,7 @@ func (x *RepairPartitionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RepairPartitionRequest.ProtoReflect.Descriptor instead.
 func (*RepairPartitionRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{98}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *RepairPartitionRequest) GetNamespace() string {
@@ -6779,7 +7478,7 @@ type RepairPartitionResponse struct {
 
 func (x *RepairPartitionResponse) Reset() {
 	*x = RepairPartitionResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[99]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6791,7 +7490,7 @@ func (x *RepairPartitionResponse) String() string {
 func (*RepairPartitionResponse) ProtoMessage() {}
 
 func (x *RepairPartitionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[99]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6804,7 +7503,7 @@ func (x *RepairPartitionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RepairPartitionResponse.ProtoReflect.Descriptor instead.
 func (*RepairPartitionResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{99}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *RepairPartitionResponse) GetReport() *RepairReport {
@@ -6831,7 +7530,7 @@ type StoredOperation struct {
 
 func (x *StoredOperation) Reset() {
 	*x = StoredOperation{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[100]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6843,7 +7542,7 @@ func (x *StoredOperation) String() string {
 func (*StoredOperation) ProtoMessage() {}
 
 func (x *StoredOperation) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[100]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6856,7 +7555,7 @@ func (x *StoredOperation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoredOperation.ProtoReflect.Descriptor instead.
 func (*StoredOperation) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{100}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *StoredOperation) GetOperation() *Operation {
@@ -6908,7 +7607,7 @@ type OperationPart struct {
 
 func (x *OperationPart) Reset() {
 	*x = OperationPart{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[101]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6920,7 +7619,7 @@ func (x *OperationPart) String() string {
 func (*OperationPart) ProtoMessage() {}
 
 func (x *OperationPart) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[101]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6933,7 +7632,7 @@ func (x *OperationPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OperationPart.ProtoReflect.Descriptor instead.
 func (*OperationPart) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{101}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *OperationPart) GetPartition() int32 {
@@ -7014,7 +7713,7 @@ type ChangeOperationRequest struct {
 
 func (x *ChangeOperationRequest) Reset() {
 	*x = ChangeOperationRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[102]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7026,7 +7725,7 @@ func (x *ChangeOperationRequest) String() string {
 func (*ChangeOperationRequest) ProtoMessage() {}
 
 func (x *ChangeOperationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[102]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7039,7 +7738,7 @@ func (x *ChangeOperationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeOperationRequest.ProtoReflect.Descriptor instead.
 func (*ChangeOperationRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{102}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *ChangeOperationRequest) GetChange() isChangeOperationRequest_Change {
@@ -7099,7 +7798,7 @@ type ChangeOperationResponse struct {
 
 func (x *ChangeOperationResponse) Reset() {
 	*x = ChangeOperationResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[103]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7111,7 +7810,7 @@ func (x *ChangeOperationResponse) String() string {
 func (*ChangeOperationResponse) ProtoMessage() {}
 
 func (x *ChangeOperationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[103]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7124,7 +7823,7 @@ func (x *ChangeOperationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeOperationResponse.ProtoReflect.Descriptor instead.
 func (*ChangeOperationResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{103}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *ChangeOperationResponse) GetOperation() *Operation {
@@ -7150,7 +7849,7 @@ type StepOperationRequest struct {
 
 func (x *StepOperationRequest) Reset() {
 	*x = StepOperationRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[104]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7162,7 +7861,7 @@ func (x *StepOperationRequest) String() string {
 func (*StepOperationRequest) ProtoMessage() {}
 
 func (x *StepOperationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[104]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7175,7 +7874,7 @@ func (x *StepOperationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepOperationRequest.ProtoReflect.Descriptor instead.
 func (*StepOperationRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{104}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *StepOperationRequest) GetOperation() *Operation {
@@ -7222,7 +7921,7 @@ type StepOperationResponse struct {
 
 func (x *StepOperationResponse) Reset() {
 	*x = StepOperationResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[105]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7234,7 +7933,7 @@ func (x *StepOperationResponse) String() string {
 func (*StepOperationResponse) ProtoMessage() {}
 
 func (x *StepOperationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[105]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7247,7 +7946,7 @@ func (x *StepOperationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepOperationResponse.ProtoReflect.Descriptor instead.
 func (*StepOperationResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{105}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *StepOperationResponse) GetPart() *OperationPart {
@@ -7270,7 +7969,7 @@ type LendTokensRequest_Want struct {
 
 func (x *LendTokensRequest_Want) Reset() {
 	*x = LendTokensRequest_Want{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[106]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7282,7 +7981,7 @@ func (x *LendTokensRequest_Want) String() string {
 func (*LendTokensRequest_Want) ProtoMessage() {}
 
 func (x *LendTokensRequest_Want) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[106]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7295,7 +7994,7 @@ func (x *LendTokensRequest_Want) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LendTokensRequest_Want.ProtoReflect.Descriptor instead.
 func (*LendTokensRequest_Want) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{37, 0}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{51, 0}
 }
 
 func (x *LendTokensRequest_Want) GetKey() []byte {
@@ -7331,7 +8030,7 @@ type LendTokensRequest_Repayment struct {
 
 func (x *LendTokensRequest_Repayment) Reset() {
 	*x = LendTokensRequest_Repayment{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[107]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7343,7 +8042,7 @@ func (x *LendTokensRequest_Repayment) String() string {
 func (*LendTokensRequest_Repayment) ProtoMessage() {}
 
 func (x *LendTokensRequest_Repayment) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[107]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7356,7 +8055,7 @@ func (x *LendTokensRequest_Repayment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LendTokensRequest_Repayment.ProtoReflect.Descriptor instead.
 func (*LendTokensRequest_Repayment) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{37, 1}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{51, 1}
 }
 
 func (x *LendTokensRequest_Repayment) GetKey() []byte {
@@ -7392,7 +8091,7 @@ type LendTokensResponse_Loan struct {
 
 func (x *LendTokensResponse_Loan) Reset() {
 	*x = LendTokensResponse_Loan{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[108]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7404,7 +8103,7 @@ func (x *LendTokensResponse_Loan) String() string {
 func (*LendTokensResponse_Loan) ProtoMessage() {}
 
 func (x *LendTokensResponse_Loan) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[108]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7417,7 +8116,7 @@ func (x *LendTokensResponse_Loan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LendTokensResponse_Loan.ProtoReflect.Descriptor instead.
 func (*LendTokensResponse_Loan) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{38, 0}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{52, 0}
 }
 
 func (x *LendTokensResponse_Loan) GetTokens() int32 {
@@ -7446,7 +8145,7 @@ type DeliverMessagesRequest_Message struct {
 
 func (x *DeliverMessagesRequest_Message) Reset() {
 	*x = DeliverMessagesRequest_Message{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[109]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7458,7 +8157,7 @@ func (x *DeliverMessagesRequest_Message) String() string {
 func (*DeliverMessagesRequest_Message) ProtoMessage() {}
 
 func (x *DeliverMessagesRequest_Message) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[109]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7471,7 +8170,7 @@ func (x *DeliverMessagesRequest_Message) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeliverMessagesRequest_Message.ProtoReflect.Descriptor instead.
 func (*DeliverMessagesRequest_Message) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{41, 0}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{55, 0}
 }
 
 func (x *DeliverMessagesRequest_Message) GetNumber() uint64 {
@@ -7502,7 +8201,7 @@ type DeliverMessagesResponse_Refusal struct {
 
 func (x *DeliverMessagesResponse_Refusal) Reset() {
 	*x = DeliverMessagesResponse_Refusal{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[110]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7514,7 +8213,7 @@ func (x *DeliverMessagesResponse_Refusal) String() string {
 func (*DeliverMessagesResponse_Refusal) ProtoMessage() {}
 
 func (x *DeliverMessagesResponse_Refusal) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[110]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7527,7 +8226,7 @@ func (x *DeliverMessagesResponse_Refusal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeliverMessagesResponse_Refusal.ProtoReflect.Descriptor instead.
 func (*DeliverMessagesResponse_Refusal) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{42, 0}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{56, 0}
 }
 
 func (x *DeliverMessagesResponse_Refusal) GetNumber() uint64 {
@@ -7562,7 +8261,7 @@ var File_switchyard_v1_matching_proto protoreflect.FileDescriptor
 
 const file_switchyard_v1_matching_proto_rawDesc = "" +
 	"\n" +
-	"\x1cswitchyard/v1/matching.proto\x12\rswitchyard.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18switchyard/v1/call.proto\x1a\x1dswitchyard/v1/operation.proto\x1a\x19switchyard/v1/queue.proto\x1a\x1aswitchyard/v1/repair.proto\x1a\x1cswitchyard/v1/schedule.proto\x1a\x18switchyard/v1/task.proto\"\xb9\x01\n" +
+	"\x1cswitchyard/v1/matching.proto\x12\rswitchyard.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18switchyard/v1/call.proto\x1a\x1dswitchyard/v1/operation.proto\x1a\x19switchyard/v1/queue.proto\x1a\x1aswitchyard/v1/repair.proto\x1a\x1cswitchyard/v1/schedule.proto\x1a\x18switchyard/v1/step.proto\x1a\x18switchyard/v1/task.proto\"\xb9\x01\n" +
 	"\x0fPartitionCounts\x12\x12\n" +
 	"\x04read\x18\x01 \x01(\x05R\x04read\x12\x14\n" +
 	"\x05write\x18\x02 \x01(\x05R\x05write\x12\x1f\n" +
@@ -7629,6 +8328,44 @@ const file_switchyard_v1_matching_proto_rawDesc = "" +
 	"\arequest\x18\x02 \x01(\v2$.switchyard.v1.ReportProgressRequestR\arequest\"d\n" +
 	"\x1fPartitionReportProgressResponse\x12A\n" +
 	"\bresponse\x18\x01 \x01(\v2%.switchyard.v1.ReportProgressResponseR\bresponse\"\x92\x01\n" +
+	"\x1bPartitionRecordStepsRequest\x126\n" +
+	"\x06header\x18\x01 \x01(\v2\x1e.switchyard.v1.PartitionHeaderR\x06header\x12;\n" +
+	"\arequest\x18\x02 \x01(\v2!.switchyard.v1.RecordStepsRequestR\arequest\"^\n" +
+	"\x1cPartitionRecordStepsResponse\x12>\n" +
+	"\bresponse\x18\x01 \x01(\v2\".switchyard.v1.RecordStepsResponseR\bresponse\"\x92\x01\n" +
+	"\x1bPartitionReadJournalRequest\x126\n" +
+	"\x06header\x18\x01 \x01(\v2\x1e.switchyard.v1.PartitionHeaderR\x06header\x12;\n" +
+	"\arequest\x18\x02 \x01(\v2!.switchyard.v1.ReadJournalRequestR\arequest\"^\n" +
+	"\x1cPartitionReadJournalResponse\x12>\n" +
+	"\bresponse\x18\x01 \x01(\v2\".switchyard.v1.ReadJournalResponseR\bresponse\"\x8e\x01\n" +
+	"\x19PartitionListStepsRequest\x126\n" +
+	"\x06header\x18\x01 \x01(\v2\x1e.switchyard.v1.PartitionHeaderR\x06header\x129\n" +
+	"\arequest\x18\x02 \x01(\v2\x1f.switchyard.v1.ListStepsRequestR\arequest\"\x85\x01\n" +
+	"\x1aPartitionListStepsResponse\x12<\n" +
+	"\bresponse\x18\x01 \x01(\v2 .switchyard.v1.ListStepsResponseR\bresponse\x12)\n" +
+	"\x05ended\x18\x02 \x01(\v2\x13.switchyard.v1.TaskR\x05ended\"\x90\x01\n" +
+	"\x1aPartitionSignalTaskRequest\x126\n" +
+	"\x06header\x18\x01 \x01(\v2\x1e.switchyard.v1.PartitionHeaderR\x06header\x12:\n" +
+	"\arequest\x18\x02 \x01(\v2 .switchyard.v1.SignalTaskRequestR\arequest\"\x87\x01\n" +
+	"\x1bPartitionSignalTaskResponse\x12=\n" +
+	"\bresponse\x18\x01 \x01(\v2!.switchyard.v1.SignalTaskResponseR\bresponse\x12)\n" +
+	"\x05ended\x18\x02 \x01(\v2\x13.switchyard.v1.TaskR\x05ended\"\x9a\x01\n" +
+	"\x1fPartitionRedriveFromStepRequest\x126\n" +
+	"\x06header\x18\x01 \x01(\v2\x1e.switchyard.v1.PartitionHeaderR\x06header\x12?\n" +
+	"\arequest\x18\x02 \x01(\v2%.switchyard.v1.RedriveFromStepRequestR\arequest\"f\n" +
+	" PartitionRedriveFromStepResponse\x12B\n" +
+	"\bresponse\x18\x01 \x01(\v2&.switchyard.v1.RedriveFromStepResponseR\bresponse\"\x90\x01\n" +
+	"\x1aPartitionAppendLogsRequest\x126\n" +
+	"\x06header\x18\x01 \x01(\v2\x1e.switchyard.v1.PartitionHeaderR\x06header\x12:\n" +
+	"\arequest\x18\x02 \x01(\v2 .switchyard.v1.AppendLogsRequestR\arequest\"\\\n" +
+	"\x1bPartitionAppendLogsResponse\x12=\n" +
+	"\bresponse\x18\x01 \x01(\v2!.switchyard.v1.AppendLogsResponseR\bresponse\"\x8a\x01\n" +
+	"\x17PartitionReadLogRequest\x126\n" +
+	"\x06header\x18\x01 \x01(\v2\x1e.switchyard.v1.PartitionHeaderR\x06header\x127\n" +
+	"\arequest\x18\x02 \x01(\v2\x1d.switchyard.v1.ReadLogRequestR\arequest\"\x81\x01\n" +
+	"\x18PartitionReadLogResponse\x12:\n" +
+	"\bresponse\x18\x01 \x01(\v2\x1e.switchyard.v1.ReadLogResponseR\bresponse\x12)\n" +
+	"\x05ended\x18\x02 \x01(\v2\x13.switchyard.v1.TaskR\x05ended\"\x92\x01\n" +
 	"\x1bPartitionWatchLeasesRequest\x126\n" +
 	"\x06header\x18\x01 \x01(\v2\x1e.switchyard.v1.PartitionHeaderR\x06header\x12;\n" +
 	"\arequest\x18\x02 \x01(\v2!.switchyard.v1.WatchLeasesRequestR\arequest\"^\n" +
@@ -8113,7 +8850,7 @@ const file_switchyard_v1_matching_proto_rawDesc = "" +
 	"\aForward\x12\x17\n" +
 	"\x13FORWARD_UNSPECIFIED\x10\x00\x12\x15\n" +
 	"\x11FORWARD_TO_PARENT\x10\x01\x12\x14\n" +
-	"\x10FORWARD_TO_CHILD\x10\x022\xf2#\n" +
+	"\x10FORWARD_TO_CHILD\x10\x022\xfd)\n" +
 	"\x0fMatchingService\x12f\n" +
 	"\x11PartitionAddTasks\x12'.switchyard.v1.PartitionAddTasksRequest\x1a(.switchyard.v1.PartitionAddTasksResponse\x12i\n" +
 	"\x12PartitionPollTasks\x12(.switchyard.v1.PartitionPollTasksRequest\x1a).switchyard.v1.PartitionPollTasksResponse\x12u\n" +
@@ -8126,7 +8863,14 @@ const file_switchyard_v1_matching_proto_rawDesc = "" +
 	"\x13PartitionCancelTask\x12).switchyard.v1.PartitionCancelTaskRequest\x1a*.switchyard.v1.PartitionCancelTaskResponse\x12x\n" +
 	"\x17PartitionReportProgress\x12-.switchyard.v1.PartitionReportProgressRequest\x1a..switchyard.v1.PartitionReportProgressResponse\x12o\n" +
 	"\x14PartitionWatchLeases\x12*.switchyard.v1.PartitionWatchLeasesRequest\x1a+.switchyard.v1.PartitionWatchLeasesResponse\x12l\n" +
-	"\x13PartitionAwaitTasks\x12).switchyard.v1.PartitionAwaitTasksRequest\x1a*.switchyard.v1.PartitionAwaitTasksResponse\x12N\n" +
+	"\x13PartitionAwaitTasks\x12).switchyard.v1.PartitionAwaitTasksRequest\x1a*.switchyard.v1.PartitionAwaitTasksResponse\x12o\n" +
+	"\x14PartitionRecordSteps\x12*.switchyard.v1.PartitionRecordStepsRequest\x1a+.switchyard.v1.PartitionRecordStepsResponse\x12o\n" +
+	"\x14PartitionReadJournal\x12*.switchyard.v1.PartitionReadJournalRequest\x1a+.switchyard.v1.PartitionReadJournalResponse\x12i\n" +
+	"\x12PartitionListSteps\x12(.switchyard.v1.PartitionListStepsRequest\x1a).switchyard.v1.PartitionListStepsResponse\x12l\n" +
+	"\x13PartitionSignalTask\x12).switchyard.v1.PartitionSignalTaskRequest\x1a*.switchyard.v1.PartitionSignalTaskResponse\x12{\n" +
+	"\x18PartitionRedriveFromStep\x12..switchyard.v1.PartitionRedriveFromStepRequest\x1a/.switchyard.v1.PartitionRedriveFromStepResponse\x12l\n" +
+	"\x13PartitionAppendLogs\x12).switchyard.v1.PartitionAppendLogsRequest\x1a*.switchyard.v1.PartitionAppendLogsResponse\x12c\n" +
+	"\x10PartitionReadLog\x12&.switchyard.v1.PartitionReadLogRequest\x1a'.switchyard.v1.PartitionReadLogResponse\x12N\n" +
 	"\tLinkTasks\x12\x1f.switchyard.v1.LinkTasksRequest\x1a .switchyard.v1.LinkTasksResponse\x12Q\n" +
 	"\n" +
 	"OfferTasks\x12 .switchyard.v1.OfferTasksRequest\x1a!.switchyard.v1.OfferTasksResponse\x12Z\n" +
@@ -8182,374 +8926,441 @@ func file_switchyard_v1_matching_proto_rawDescGZIP() []byte {
 }
 
 var file_switchyard_v1_matching_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_switchyard_v1_matching_proto_msgTypes = make([]protoimpl.MessageInfo, 112)
+var file_switchyard_v1_matching_proto_msgTypes = make([]protoimpl.MessageInfo, 126)
 var file_switchyard_v1_matching_proto_goTypes = []any{
-	(Forward)(0),                            // 0: switchyard.v1.Forward
-	(*PartitionCounts)(nil),                 // 1: switchyard.v1.PartitionCounts
-	(*PartitionHeader)(nil),                 // 2: switchyard.v1.PartitionHeader
-	(*PartitionAddTasksRequest)(nil),        // 3: switchyard.v1.PartitionAddTasksRequest
-	(*PartitionAddTasksResponse)(nil),       // 4: switchyard.v1.PartitionAddTasksResponse
-	(*PartitionPollTasksRequest)(nil),       // 5: switchyard.v1.PartitionPollTasksRequest
-	(*PartitionPollTasksResponse)(nil),      // 6: switchyard.v1.PartitionPollTasksResponse
-	(*PartitionCompleteTasksRequest)(nil),   // 7: switchyard.v1.PartitionCompleteTasksRequest
-	(*PartitionCompleteTasksResponse)(nil),  // 8: switchyard.v1.PartitionCompleteTasksResponse
-	(*PartitionFailTasksRequest)(nil),       // 9: switchyard.v1.PartitionFailTasksRequest
-	(*PartitionFailTasksResponse)(nil),      // 10: switchyard.v1.PartitionFailTasksResponse
-	(*PartitionExtendLeasesRequest)(nil),    // 11: switchyard.v1.PartitionExtendLeasesRequest
-	(*PartitionExtendLeasesResponse)(nil),   // 12: switchyard.v1.PartitionExtendLeasesResponse
-	(*PartitionReleaseTasksRequest)(nil),    // 13: switchyard.v1.PartitionReleaseTasksRequest
-	(*PartitionReleaseTasksResponse)(nil),   // 14: switchyard.v1.PartitionReleaseTasksResponse
-	(*PartitionGetTaskRequest)(nil),         // 15: switchyard.v1.PartitionGetTaskRequest
-	(*PartitionGetTaskResponse)(nil),        // 16: switchyard.v1.PartitionGetTaskResponse
-	(*PartitionReportProgressRequest)(nil),  // 17: switchyard.v1.PartitionReportProgressRequest
-	(*PartitionReportProgressResponse)(nil), // 18: switchyard.v1.PartitionReportProgressResponse
-	(*PartitionWatchLeasesRequest)(nil),     // 19: switchyard.v1.PartitionWatchLeasesRequest
-	(*PartitionWatchLeasesResponse)(nil),    // 20: switchyard.v1.PartitionWatchLeasesResponse
-	(*PartitionAwaitTasksRequest)(nil),      // 21: switchyard.v1.PartitionAwaitTasksRequest
-	(*PartitionAwaitTasksResponse)(nil),     // 22: switchyard.v1.PartitionAwaitTasksResponse
-	(*LinkTasksRequest)(nil),                // 23: switchyard.v1.LinkTasksRequest
-	(*LinkTasksResponse)(nil),               // 24: switchyard.v1.LinkTasksResponse
-	(*TrimPartitionRequest)(nil),            // 25: switchyard.v1.TrimPartitionRequest
-	(*TrimPartitionResponse)(nil),           // 26: switchyard.v1.TrimPartitionResponse
-	(*PartitionRescheduleTaskRequest)(nil),  // 27: switchyard.v1.PartitionRescheduleTaskRequest
-	(*PartitionRescheduleTaskResponse)(nil), // 28: switchyard.v1.PartitionRescheduleTaskResponse
-	(*PartitionCancelTaskRequest)(nil),      // 29: switchyard.v1.PartitionCancelTaskRequest
-	(*PartitionCancelTaskResponse)(nil),     // 30: switchyard.v1.PartitionCancelTaskResponse
-	(*OfferTasksRequest)(nil),               // 31: switchyard.v1.OfferTasksRequest
-	(*OfferTasksResponse)(nil),              // 32: switchyard.v1.OfferTasksResponse
-	(*AllowanceReport)(nil),                 // 33: switchyard.v1.AllowanceReport
-	(*TakeAllowanceRequest)(nil),            // 34: switchyard.v1.TakeAllowanceRequest
-	(*TakeAllowanceResponse)(nil),           // 35: switchyard.v1.TakeAllowanceResponse
-	(*ReturnAllowanceRequest)(nil),          // 36: switchyard.v1.ReturnAllowanceRequest
-	(*ReturnAllowanceResponse)(nil),         // 37: switchyard.v1.ReturnAllowanceResponse
-	(*LendTokensRequest)(nil),               // 38: switchyard.v1.LendTokensRequest
-	(*LendTokensResponse)(nil),              // 39: switchyard.v1.LendTokensResponse
-	(*ChangeScheduleRequest)(nil),           // 40: switchyard.v1.ChangeScheduleRequest
-	(*ChangeScheduleResponse)(nil),          // 41: switchyard.v1.ChangeScheduleResponse
-	(*DeliverMessagesRequest)(nil),          // 42: switchyard.v1.DeliverMessagesRequest
-	(*DeliverMessagesResponse)(nil),         // 43: switchyard.v1.DeliverMessagesResponse
-	(*ShareSlotsRequest)(nil),               // 44: switchyard.v1.ShareSlotsRequest
-	(*ShareSlotsResponse)(nil),              // 45: switchyard.v1.ShareSlotsResponse
-	(*CollectSlotsRequest)(nil),             // 46: switchyard.v1.CollectSlotsRequest
-	(*CollectSlotsResponse)(nil),            // 47: switchyard.v1.CollectSlotsResponse
-	(*GrantSlotsRequest)(nil),               // 48: switchyard.v1.GrantSlotsRequest
-	(*GrantSlotsResponse)(nil),              // 49: switchyard.v1.GrantSlotsResponse
-	(*CancelPollRequest)(nil),               // 50: switchyard.v1.CancelPollRequest
-	(*CancelPollResponse)(nil),              // 51: switchyard.v1.CancelPollResponse
-	(*CancelWorkerPollsRequest)(nil),        // 52: switchyard.v1.CancelWorkerPollsRequest
-	(*CancelWorkerPollsResponse)(nil),       // 53: switchyard.v1.CancelWorkerPollsResponse
-	(*ForceLoadPartitionRequest)(nil),       // 54: switchyard.v1.ForceLoadPartitionRequest
-	(*ForceLoadPartitionResponse)(nil),      // 55: switchyard.v1.ForceLoadPartitionResponse
-	(*ForceUnloadPartitionRequest)(nil),     // 56: switchyard.v1.ForceUnloadPartitionRequest
-	(*ForceUnloadPartitionResponse)(nil),    // 57: switchyard.v1.ForceUnloadPartitionResponse
-	(*ConfigurePartitionRequest)(nil),       // 58: switchyard.v1.ConfigurePartitionRequest
-	(*ConfigurePartitionResponse)(nil),      // 59: switchyard.v1.ConfigurePartitionResponse
-	(*ConfirmPlacementRequest)(nil),         // 60: switchyard.v1.ConfirmPlacementRequest
-	(*ConfirmPlacementResponse)(nil),        // 61: switchyard.v1.ConfirmPlacementResponse
-	(*FindKeysRequest)(nil),                 // 62: switchyard.v1.FindKeysRequest
-	(*FindKeysResponse)(nil),                // 63: switchyard.v1.FindKeysResponse
-	(*PublishCountsRequest)(nil),            // 64: switchyard.v1.PublishCountsRequest
-	(*PublishCountsResponse)(nil),           // 65: switchyard.v1.PublishCountsResponse
-	(*DropPartitionRequest)(nil),            // 66: switchyard.v1.DropPartitionRequest
-	(*DropPartitionResponse)(nil),           // 67: switchyard.v1.DropPartitionResponse
-	(*DescribePartitionRequest)(nil),        // 68: switchyard.v1.DescribePartitionRequest
-	(*DescribePartitionResponse)(nil),       // 69: switchyard.v1.DescribePartitionResponse
-	(*QueueActivity)(nil),                   // 70: switchyard.v1.QueueActivity
-	(*KindActivity)(nil),                    // 71: switchyard.v1.KindActivity
-	(*SilentActivity)(nil),                  // 72: switchyard.v1.SilentActivity
-	(*ReportActivityRequest)(nil),           // 73: switchyard.v1.ReportActivityRequest
-	(*ReportActivityResponse)(nil),          // 74: switchyard.v1.ReportActivityResponse
-	(*RankQueuesRequest)(nil),               // 75: switchyard.v1.RankQueuesRequest
-	(*RankQueuesResponse)(nil),              // 76: switchyard.v1.RankQueuesResponse
-	(*ReadTrendsRequest)(nil),               // 77: switchyard.v1.ReadTrendsRequest
-	(*ReadTrendsResponse)(nil),              // 78: switchyard.v1.ReadTrendsResponse
-	(*QueueTrend)(nil),                      // 79: switchyard.v1.QueueTrend
-	(*SurveyPartitionRequest)(nil),          // 80: switchyard.v1.SurveyPartitionRequest
-	(*SurveyPartitionResponse)(nil),         // 81: switchyard.v1.SurveyPartitionResponse
-	(*PurgePartitionRequest)(nil),           // 82: switchyard.v1.PurgePartitionRequest
-	(*PurgePartitionResponse)(nil),          // 83: switchyard.v1.PurgePartitionResponse
-	(*ListPartitionDeadTasksRequest)(nil),   // 84: switchyard.v1.ListPartitionDeadTasksRequest
-	(*ListPartitionDeadTasksResponse)(nil),  // 85: switchyard.v1.ListPartitionDeadTasksResponse
-	(*RedrivePartitionRequest)(nil),         // 86: switchyard.v1.RedrivePartitionRequest
-	(*RedrivePartitionResponse)(nil),        // 87: switchyard.v1.RedrivePartitionResponse
-	(*PartitionCallRequest)(nil),            // 88: switchyard.v1.PartitionCallRequest
-	(*PartitionCallResponse)(nil),           // 89: switchyard.v1.PartitionCallResponse
-	(*PartitionPollCallsRequest)(nil),       // 90: switchyard.v1.PartitionPollCallsRequest
-	(*PartitionPollCallsResponse)(nil),      // 91: switchyard.v1.PartitionPollCallsResponse
-	(*PartitionAnswerCallsRequest)(nil),     // 92: switchyard.v1.PartitionAnswerCallsRequest
-	(*PartitionAnswerCallsResponse)(nil),    // 93: switchyard.v1.PartitionAnswerCallsResponse
-	(*StoredQueue)(nil),                     // 94: switchyard.v1.StoredQueue
-	(*StoredErrorMark)(nil),                 // 95: switchyard.v1.StoredErrorMark
-	(*StoredPlacement)(nil),                 // 96: switchyard.v1.StoredPlacement
-	(*StoredKeyPlacement)(nil),              // 97: switchyard.v1.StoredKeyPlacement
-	(*PastPartitions)(nil),                  // 98: switchyard.v1.PastPartitions
-	(*RepairPartitionRequest)(nil),          // 99: switchyard.v1.RepairPartitionRequest
-	(*RepairPartitionResponse)(nil),         // 100: switchyard.v1.RepairPartitionResponse
-	(*StoredOperation)(nil),                 // 101: switchyard.v1.StoredOperation
-	(*OperationPart)(nil),                   // 102: switchyard.v1.OperationPart
-	(*ChangeOperationRequest)(nil),          // 103: switchyard.v1.ChangeOperationRequest
-	(*ChangeOperationResponse)(nil),         // 104: switchyard.v1.ChangeOperationResponse
-	(*StepOperationRequest)(nil),            // 105: switchyard.v1.StepOperationRequest
-	(*StepOperationResponse)(nil),           // 106: switchyard.v1.StepOperationResponse
-	(*LendTokensRequest_Want)(nil),          // 107: switchyard.v1.LendTokensRequest.Want
-	(*LendTokensRequest_Repayment)(nil),     // 108: switchyard.v1.LendTokensRequest.Repayment
-	(*LendTokensResponse_Loan)(nil),         // 109: switchyard.v1.LendTokensResponse.Loan
-	(*DeliverMessagesRequest_Message)(nil),  // 110: switchyard.v1.DeliverMessagesRequest.Message
-	(*DeliverMessagesResponse_Refusal)(nil), // 111: switchyard.v1.DeliverMessagesResponse.Refusal
-	nil,                                     // 112: switchyard.v1.KindActivity.WaitingEntry
-	(*AddTasksRequest)(nil),                 // 113: switchyard.v1.AddTasksRequest
-	(*AddTasksResponse)(nil),                // 114: switchyard.v1.AddTasksResponse
-	(*PollTasksRequest)(nil),                // 115: switchyard.v1.PollTasksRequest
-	(*CompleteTasksRequest)(nil),            // 116: switchyard.v1.CompleteTasksRequest
-	(*PollTasksResponse)(nil),               // 117: switchyard.v1.PollTasksResponse
-	(*CompleteTasksResponse)(nil),           // 118: switchyard.v1.CompleteTasksResponse
-	(*FailTasksRequest)(nil),                // 119: switchyard.v1.FailTasksRequest
-	(*FailTasksResponse)(nil),               // 120: switchyard.v1.FailTasksResponse
-	(*ExtendLeasesRequest)(nil),             // 121: switchyard.v1.ExtendLeasesRequest
-	(*ExtendLeasesResponse)(nil),            // 122: switchyard.v1.ExtendLeasesResponse
-	(*ReleaseTasksRequest)(nil),             // 123: switchyard.v1.ReleaseTasksRequest
-	(*ReleaseTasksResponse)(nil),            // 124: switchyard.v1.ReleaseTasksResponse
-	(*GetTaskRequest)(nil),                  // 125: switchyard.v1.GetTaskRequest
-	(*GetTaskResponse)(nil),                 // 126: switchyard.v1.GetTaskResponse
-	(*ReportProgressRequest)(nil),           // 127: switchyard.v1.ReportProgressRequest
-	(*ReportProgressResponse)(nil),          // 128: switchyard.v1.ReportProgressResponse
-	(*WatchLeasesRequest)(nil),              // 129: switchyard.v1.WatchLeasesRequest
-	(*WatchLeasesResponse)(nil),             // 130: switchyard.v1.WatchLeasesResponse
-	(*AwaitTasksRequest)(nil),               // 131: switchyard.v1.AwaitTasksRequest
-	(*AwaitTasksResponse)(nil),              // 132: switchyard.v1.AwaitTasksResponse
-	(*RescheduleTaskRequest)(nil),           // 133: switchyard.v1.RescheduleTaskRequest
-	(*RescheduleTaskResponse)(nil),          // 134: switchyard.v1.RescheduleTaskResponse
-	(*CancelTaskRequest)(nil),               // 135: switchyard.v1.CancelTaskRequest
-	(*CancelTaskResponse)(nil),              // 136: switchyard.v1.CancelTaskResponse
-	(*durationpb.Duration)(nil),             // 137: google.protobuf.Duration
-	(*ScheduleSpec)(nil),                    // 138: switchyard.v1.ScheduleSpec
-	(*Schedule)(nil),                        // 139: switchyard.v1.Schedule
-	(*PartitionDescription)(nil),            // 140: switchyard.v1.PartitionDescription
-	(*QueueStats)(nil),                      // 141: switchyard.v1.QueueStats
-	(*Poller)(nil),                          // 142: switchyard.v1.Poller
-	(*QueueScalingStatus)(nil),              // 143: switchyard.v1.QueueScalingStatus
-	(*ListDeadTasksRequest)(nil),            // 144: switchyard.v1.ListDeadTasksRequest
-	(*ListDeadTasksResponse)(nil),           // 145: switchyard.v1.ListDeadTasksResponse
-	(*RedriveDeadTasksRequest)(nil),         // 146: switchyard.v1.RedriveDeadTasksRequest
-	(*CallRequest)(nil),                     // 147: switchyard.v1.CallRequest
-	(*CallResponse)(nil),                    // 148: switchyard.v1.CallResponse
-	(*PollCallsRequest)(nil),                // 149: switchyard.v1.PollCallsRequest
-	(*PollCallsResponse)(nil),               // 150: switchyard.v1.PollCallsResponse
-	(*AnswerCallsRequest)(nil),              // 151: switchyard.v1.AnswerCallsRequest
-	(*AnswerCallsResponse)(nil),             // 152: switchyard.v1.AnswerCallsResponse
-	(*QueueConfig)(nil),                     // 153: switchyard.v1.QueueConfig
-	(*timestamppb.Timestamp)(nil),           // 154: google.protobuf.Timestamp
-	(*SettingsChange)(nil),                  // 155: switchyard.v1.SettingsChange
-	(*QueueHold)(nil),                       // 156: switchyard.v1.QueueHold
-	(*RepairReport)(nil),                    // 157: switchyard.v1.RepairReport
-	(*Operation)(nil),                       // 158: switchyard.v1.Operation
-	(*UpdateTasksRequest)(nil),              // 159: switchyard.v1.UpdateTasksRequest
-	(*StopOperationRequest)(nil),            // 160: switchyard.v1.StopOperationRequest
-	(*ItemError)(nil),                       // 161: switchyard.v1.ItemError
+	(Forward)(0),                             // 0: switchyard.v1.Forward
+	(*PartitionCounts)(nil),                  // 1: switchyard.v1.PartitionCounts
+	(*PartitionHeader)(nil),                  // 2: switchyard.v1.PartitionHeader
+	(*PartitionAddTasksRequest)(nil),         // 3: switchyard.v1.PartitionAddTasksRequest
+	(*PartitionAddTasksResponse)(nil),        // 4: switchyard.v1.PartitionAddTasksResponse
+	(*PartitionPollTasksRequest)(nil),        // 5: switchyard.v1.PartitionPollTasksRequest
+	(*PartitionPollTasksResponse)(nil),       // 6: switchyard.v1.PartitionPollTasksResponse
+	(*PartitionCompleteTasksRequest)(nil),    // 7: switchyard.v1.PartitionCompleteTasksRequest
+	(*PartitionCompleteTasksResponse)(nil),   // 8: switchyard.v1.PartitionCompleteTasksResponse
+	(*PartitionFailTasksRequest)(nil),        // 9: switchyard.v1.PartitionFailTasksRequest
+	(*PartitionFailTasksResponse)(nil),       // 10: switchyard.v1.PartitionFailTasksResponse
+	(*PartitionExtendLeasesRequest)(nil),     // 11: switchyard.v1.PartitionExtendLeasesRequest
+	(*PartitionExtendLeasesResponse)(nil),    // 12: switchyard.v1.PartitionExtendLeasesResponse
+	(*PartitionReleaseTasksRequest)(nil),     // 13: switchyard.v1.PartitionReleaseTasksRequest
+	(*PartitionReleaseTasksResponse)(nil),    // 14: switchyard.v1.PartitionReleaseTasksResponse
+	(*PartitionGetTaskRequest)(nil),          // 15: switchyard.v1.PartitionGetTaskRequest
+	(*PartitionGetTaskResponse)(nil),         // 16: switchyard.v1.PartitionGetTaskResponse
+	(*PartitionReportProgressRequest)(nil),   // 17: switchyard.v1.PartitionReportProgressRequest
+	(*PartitionReportProgressResponse)(nil),  // 18: switchyard.v1.PartitionReportProgressResponse
+	(*PartitionRecordStepsRequest)(nil),      // 19: switchyard.v1.PartitionRecordStepsRequest
+	(*PartitionRecordStepsResponse)(nil),     // 20: switchyard.v1.PartitionRecordStepsResponse
+	(*PartitionReadJournalRequest)(nil),      // 21: switchyard.v1.PartitionReadJournalRequest
+	(*PartitionReadJournalResponse)(nil),     // 22: switchyard.v1.PartitionReadJournalResponse
+	(*PartitionListStepsRequest)(nil),        // 23: switchyard.v1.PartitionListStepsRequest
+	(*PartitionListStepsResponse)(nil),       // 24: switchyard.v1.PartitionListStepsResponse
+	(*PartitionSignalTaskRequest)(nil),       // 25: switchyard.v1.PartitionSignalTaskRequest
+	(*PartitionSignalTaskResponse)(nil),      // 26: switchyard.v1.PartitionSignalTaskResponse
+	(*PartitionRedriveFromStepRequest)(nil),  // 27: switchyard.v1.PartitionRedriveFromStepRequest
+	(*PartitionRedriveFromStepResponse)(nil), // 28: switchyard.v1.PartitionRedriveFromStepResponse
+	(*PartitionAppendLogsRequest)(nil),       // 29: switchyard.v1.PartitionAppendLogsRequest
+	(*PartitionAppendLogsResponse)(nil),      // 30: switchyard.v1.PartitionAppendLogsResponse
+	(*PartitionReadLogRequest)(nil),          // 31: switchyard.v1.PartitionReadLogRequest
+	(*PartitionReadLogResponse)(nil),         // 32: switchyard.v1.PartitionReadLogResponse
+	(*PartitionWatchLeasesRequest)(nil),      // 33: switchyard.v1.PartitionWatchLeasesRequest
+	(*PartitionWatchLeasesResponse)(nil),     // 34: switchyard.v1.PartitionWatchLeasesResponse
+	(*PartitionAwaitTasksRequest)(nil),       // 35: switchyard.v1.PartitionAwaitTasksRequest
+	(*PartitionAwaitTasksResponse)(nil),      // 36: switchyard.v1.PartitionAwaitTasksResponse
+	(*LinkTasksRequest)(nil),                 // 37: switchyard.v1.LinkTasksRequest
+	(*LinkTasksResponse)(nil),                // 38: switchyard.v1.LinkTasksResponse
+	(*TrimPartitionRequest)(nil),             // 39: switchyard.v1.TrimPartitionRequest
+	(*TrimPartitionResponse)(nil),            // 40: switchyard.v1.TrimPartitionResponse
+	(*PartitionRescheduleTaskRequest)(nil),   // 41: switchyard.v1.PartitionRescheduleTaskRequest
+	(*PartitionRescheduleTaskResponse)(nil),  // 42: switchyard.v1.PartitionRescheduleTaskResponse
+	(*PartitionCancelTaskRequest)(nil),       // 43: switchyard.v1.PartitionCancelTaskRequest
+	(*PartitionCancelTaskResponse)(nil),      // 44: switchyard.v1.PartitionCancelTaskResponse
+	(*OfferTasksRequest)(nil),                // 45: switchyard.v1.OfferTasksRequest
+	(*OfferTasksResponse)(nil),               // 46: switchyard.v1.OfferTasksResponse
+	(*AllowanceReport)(nil),                  // 47: switchyard.v1.AllowanceReport
+	(*TakeAllowanceRequest)(nil),             // 48: switchyard.v1.TakeAllowanceRequest
+	(*TakeAllowanceResponse)(nil),            // 49: switchyard.v1.TakeAllowanceResponse
+	(*ReturnAllowanceRequest)(nil),           // 50: switchyard.v1.ReturnAllowanceRequest
+	(*ReturnAllowanceResponse)(nil),          // 51: switchyard.v1.ReturnAllowanceResponse
+	(*LendTokensRequest)(nil),                // 52: switchyard.v1.LendTokensRequest
+	(*LendTokensResponse)(nil),               // 53: switchyard.v1.LendTokensResponse
+	(*ChangeScheduleRequest)(nil),            // 54: switchyard.v1.ChangeScheduleRequest
+	(*ChangeScheduleResponse)(nil),           // 55: switchyard.v1.ChangeScheduleResponse
+	(*DeliverMessagesRequest)(nil),           // 56: switchyard.v1.DeliverMessagesRequest
+	(*DeliverMessagesResponse)(nil),          // 57: switchyard.v1.DeliverMessagesResponse
+	(*ShareSlotsRequest)(nil),                // 58: switchyard.v1.ShareSlotsRequest
+	(*ShareSlotsResponse)(nil),               // 59: switchyard.v1.ShareSlotsResponse
+	(*CollectSlotsRequest)(nil),              // 60: switchyard.v1.CollectSlotsRequest
+	(*CollectSlotsResponse)(nil),             // 61: switchyard.v1.CollectSlotsResponse
+	(*GrantSlotsRequest)(nil),                // 62: switchyard.v1.GrantSlotsRequest
+	(*GrantSlotsResponse)(nil),               // 63: switchyard.v1.GrantSlotsResponse
+	(*CancelPollRequest)(nil),                // 64: switchyard.v1.CancelPollRequest
+	(*CancelPollResponse)(nil),               // 65: switchyard.v1.CancelPollResponse
+	(*CancelWorkerPollsRequest)(nil),         // 66: switchyard.v1.CancelWorkerPollsRequest
+	(*CancelWorkerPollsResponse)(nil),        // 67: switchyard.v1.CancelWorkerPollsResponse
+	(*ForceLoadPartitionRequest)(nil),        // 68: switchyard.v1.ForceLoadPartitionRequest
+	(*ForceLoadPartitionResponse)(nil),       // 69: switchyard.v1.ForceLoadPartitionResponse
+	(*ForceUnloadPartitionRequest)(nil),      // 70: switchyard.v1.ForceUnloadPartitionRequest
+	(*ForceUnloadPartitionResponse)(nil),     // 71: switchyard.v1.ForceUnloadPartitionResponse
+	(*ConfigurePartitionRequest)(nil),        // 72: switchyard.v1.ConfigurePartitionRequest
+	(*ConfigurePartitionResponse)(nil),       // 73: switchyard.v1.ConfigurePartitionResponse
+	(*ConfirmPlacementRequest)(nil),          // 74: switchyard.v1.ConfirmPlacementRequest
+	(*ConfirmPlacementResponse)(nil),         // 75: switchyard.v1.ConfirmPlacementResponse
+	(*FindKeysRequest)(nil),                  // 76: switchyard.v1.FindKeysRequest
+	(*FindKeysResponse)(nil),                 // 77: switchyard.v1.FindKeysResponse
+	(*PublishCountsRequest)(nil),             // 78: switchyard.v1.PublishCountsRequest
+	(*PublishCountsResponse)(nil),            // 79: switchyard.v1.PublishCountsResponse
+	(*DropPartitionRequest)(nil),             // 80: switchyard.v1.DropPartitionRequest
+	(*DropPartitionResponse)(nil),            // 81: switchyard.v1.DropPartitionResponse
+	(*DescribePartitionRequest)(nil),         // 82: switchyard.v1.DescribePartitionRequest
+	(*DescribePartitionResponse)(nil),        // 83: switchyard.v1.DescribePartitionResponse
+	(*QueueActivity)(nil),                    // 84: switchyard.v1.QueueActivity
+	(*KindActivity)(nil),                     // 85: switchyard.v1.KindActivity
+	(*SilentActivity)(nil),                   // 86: switchyard.v1.SilentActivity
+	(*ReportActivityRequest)(nil),            // 87: switchyard.v1.ReportActivityRequest
+	(*ReportActivityResponse)(nil),           // 88: switchyard.v1.ReportActivityResponse
+	(*RankQueuesRequest)(nil),                // 89: switchyard.v1.RankQueuesRequest
+	(*RankQueuesResponse)(nil),               // 90: switchyard.v1.RankQueuesResponse
+	(*ReadTrendsRequest)(nil),                // 91: switchyard.v1.ReadTrendsRequest
+	(*ReadTrendsResponse)(nil),               // 92: switchyard.v1.ReadTrendsResponse
+	(*QueueTrend)(nil),                       // 93: switchyard.v1.QueueTrend
+	(*SurveyPartitionRequest)(nil),           // 94: switchyard.v1.SurveyPartitionRequest
+	(*SurveyPartitionResponse)(nil),          // 95: switchyard.v1.SurveyPartitionResponse
+	(*PurgePartitionRequest)(nil),            // 96: switchyard.v1.PurgePartitionRequest
+	(*PurgePartitionResponse)(nil),           // 97: switchyard.v1.PurgePartitionResponse
+	(*ListPartitionDeadTasksRequest)(nil),    // 98: switchyard.v1.ListPartitionDeadTasksRequest
+	(*ListPartitionDeadTasksResponse)(nil),   // 99: switchyard.v1.ListPartitionDeadTasksResponse
+	(*RedrivePartitionRequest)(nil),          // 100: switchyard.v1.RedrivePartitionRequest
+	(*RedrivePartitionResponse)(nil),         // 101: switchyard.v1.RedrivePartitionResponse
+	(*PartitionCallRequest)(nil),             // 102: switchyard.v1.PartitionCallRequest
+	(*PartitionCallResponse)(nil),            // 103: switchyard.v1.PartitionCallResponse
+	(*PartitionPollCallsRequest)(nil),        // 104: switchyard.v1.PartitionPollCallsRequest
+	(*PartitionPollCallsResponse)(nil),       // 105: switchyard.v1.PartitionPollCallsResponse
+	(*PartitionAnswerCallsRequest)(nil),      // 106: switchyard.v1.PartitionAnswerCallsRequest
+	(*PartitionAnswerCallsResponse)(nil),     // 107: switchyard.v1.PartitionAnswerCallsResponse
+	(*StoredQueue)(nil),                      // 108: switchyard.v1.StoredQueue
+	(*StoredErrorMark)(nil),                  // 109: switchyard.v1.StoredErrorMark
+	(*StoredPlacement)(nil),                  // 110: switchyard.v1.StoredPlacement
+	(*StoredKeyPlacement)(nil),               // 111: switchyard.v1.StoredKeyPlacement
+	(*PastPartitions)(nil),                   // 112: switchyard.v1.PastPartitions
+	(*RepairPartitionRequest)(nil),           // 113: switchyard.v1.RepairPartitionRequest
+	(*RepairPartitionResponse)(nil),          // 114: switchyard.v1.RepairPartitionResponse
+	(*StoredOperation)(nil),                  // 115: switchyard.v1.StoredOperation
+	(*OperationPart)(nil),                    // 116: switchyard.v1.OperationPart
+	(*ChangeOperationRequest)(nil),           // 117: switchyard.v1.ChangeOperationRequest
+	(*ChangeOperationResponse)(nil),          // 118: switchyard.v1.ChangeOperationResponse
+	(*StepOperationRequest)(nil),             // 119: switchyard.v1.StepOperationRequest
+	(*StepOperationResponse)(nil),            // 120: switchyard.v1.StepOperationResponse
+	(*LendTokensRequest_Want)(nil),           // 121: switchyard.v1.LendTokensRequest.Want
+	(*LendTokensRequest_Repayment)(nil),      // 122: switchyard.v1.LendTokensRequest.Repayment
+	(*LendTokensResponse_Loan)(nil),          // 123: switchyard.v1.LendTokensResponse.Loan
+	(*DeliverMessagesRequest_Message)(nil),   // 124: switchyard.v1.DeliverMessagesRequest.Message
+	(*DeliverMessagesResponse_Refusal)(nil),  // 125: switchyard.v1.DeliverMessagesResponse.Refusal
+	nil,                                      // 126: switchyard.v1.KindActivity.WaitingEntry
+	(*AddTasksRequest)(nil),                  // 127: switchyard.v1.AddTasksRequest
+	(*AddTasksResponse)(nil),                 // 128: switchyard.v1.AddTasksResponse
+	(*PollTasksRequest)(nil),                 // 129: switchyard.v1.PollTasksRequest
+	(*CompleteTasksRequest)(nil),             // 130: switchyard.v1.CompleteTasksRequest
+	(*PollTasksResponse)(nil),                // 131: switchyard.v1.PollTasksResponse
+	(*CompleteTasksResponse)(nil),            // 132: switchyard.v1.CompleteTasksResponse
+	(*FailTasksRequest)(nil),                 // 133: switchyard.v1.FailTasksRequest
+	(*FailTasksResponse)(nil),                // 134: switchyard.v1.FailTasksResponse
+	(*ExtendLeasesRequest)(nil),              // 135: switchyard.v1.ExtendLeasesRequest
+	(*ExtendLeasesResponse)(nil),             // 136: switchyard.v1.ExtendLeasesResponse
+	(*ReleaseTasksRequest)(nil),              // 137: switchyard.v1.ReleaseTasksRequest
+	(*ReleaseTasksResponse)(nil),             // 138: switchyard.v1.ReleaseTasksResponse
+	(*GetTaskRequest)(nil),                   // 139: switchyard.v1.GetTaskRequest
+	(*GetTaskResponse)(nil),                  // 140: switchyard.v1.GetTaskResponse
+	(*ReportProgressRequest)(nil),            // 141: switchyard.v1.ReportProgressRequest
+	(*ReportProgressResponse)(nil),           // 142: switchyard.v1.ReportProgressResponse
+	(*RecordStepsRequest)(nil),               // 143: switchyard.v1.RecordStepsRequest
+	(*RecordStepsResponse)(nil),              // 144: switchyard.v1.RecordStepsResponse
+	(*ReadJournalRequest)(nil),               // 145: switchyard.v1.ReadJournalRequest
+	(*ReadJournalResponse)(nil),              // 146: switchyard.v1.ReadJournalResponse
+	(*ListStepsRequest)(nil),                 // 147: switchyard.v1.ListStepsRequest
+	(*ListStepsResponse)(nil),                // 148: switchyard.v1.ListStepsResponse
+	(*Task)(nil),                             // 149: switchyard.v1.Task
+	(*SignalTaskRequest)(nil),                // 150: switchyard.v1.SignalTaskRequest
+	(*SignalTaskResponse)(nil),               // 151: switchyard.v1.SignalTaskResponse
+	(*RedriveFromStepRequest)(nil),           // 152: switchyard.v1.RedriveFromStepRequest
+	(*RedriveFromStepResponse)(nil),          // 153: switchyard.v1.RedriveFromStepResponse
+	(*AppendLogsRequest)(nil),                // 154: switchyard.v1.AppendLogsRequest
+	(*AppendLogsResponse)(nil),               // 155: switchyard.v1.AppendLogsResponse
+	(*ReadLogRequest)(nil),                   // 156: switchyard.v1.ReadLogRequest
+	(*ReadLogResponse)(nil),                  // 157: switchyard.v1.ReadLogResponse
+	(*WatchLeasesRequest)(nil),               // 158: switchyard.v1.WatchLeasesRequest
+	(*WatchLeasesResponse)(nil),              // 159: switchyard.v1.WatchLeasesResponse
+	(*AwaitTasksRequest)(nil),                // 160: switchyard.v1.AwaitTasksRequest
+	(*AwaitTasksResponse)(nil),               // 161: switchyard.v1.AwaitTasksResponse
+	(*RescheduleTaskRequest)(nil),            // 162: switchyard.v1.RescheduleTaskRequest
+	(*RescheduleTaskResponse)(nil),           // 163: switchyard.v1.RescheduleTaskResponse
+	(*CancelTaskRequest)(nil),                // 164: switchyard.v1.CancelTaskRequest
+	(*CancelTaskResponse)(nil),               // 165: switchyard.v1.CancelTaskResponse
+	(*durationpb.Duration)(nil),              // 166: google.protobuf.Duration
+	(*ScheduleSpec)(nil),                     // 167: switchyard.v1.ScheduleSpec
+	(*Schedule)(nil),                         // 168: switchyard.v1.Schedule
+	(*PartitionDescription)(nil),             // 169: switchyard.v1.PartitionDescription
+	(*QueueStats)(nil),                       // 170: switchyard.v1.QueueStats
+	(*Poller)(nil),                           // 171: switchyard.v1.Poller
+	(*QueueScalingStatus)(nil),               // 172: switchyard.v1.QueueScalingStatus
+	(*ListDeadTasksRequest)(nil),             // 173: switchyard.v1.ListDeadTasksRequest
+	(*ListDeadTasksResponse)(nil),            // 174: switchyard.v1.ListDeadTasksResponse
+	(*RedriveDeadTasksRequest)(nil),          // 175: switchyard.v1.RedriveDeadTasksRequest
+	(*CallRequest)(nil),                      // 176: switchyard.v1.CallRequest
+	(*CallResponse)(nil),                     // 177: switchyard.v1.CallResponse
+	(*PollCallsRequest)(nil),                 // 178: switchyard.v1.PollCallsRequest
+	(*PollCallsResponse)(nil),                // 179: switchyard.v1.PollCallsResponse
+	(*AnswerCallsRequest)(nil),               // 180: switchyard.v1.AnswerCallsRequest
+	(*AnswerCallsResponse)(nil),              // 181: switchyard.v1.AnswerCallsResponse
+	(*QueueConfig)(nil),                      // 182: switchyard.v1.QueueConfig
+	(*timestamppb.Timestamp)(nil),            // 183: google.protobuf.Timestamp
+	(*SettingsChange)(nil),                   // 184: switchyard.v1.SettingsChange
+	(*QueueHold)(nil),                        // 185: switchyard.v1.QueueHold
+	(*RepairReport)(nil),                     // 186: switchyard.v1.RepairReport
+	(*Operation)(nil),                        // 187: switchyard.v1.Operation
+	(*UpdateTasksRequest)(nil),               // 188: switchyard.v1.UpdateTasksRequest
+	(*StopOperationRequest)(nil),             // 189: switchyard.v1.StopOperationRequest
+	(*ItemError)(nil),                        // 190: switchyard.v1.ItemError
 }
 var file_switchyard_v1_matching_proto_depIdxs = []int32{
 	1,   // 0: switchyard.v1.PartitionHeader.counts:type_name -> switchyard.v1.PartitionCounts
 	0,   // 1: switchyard.v1.PartitionHeader.forward:type_name -> switchyard.v1.Forward
 	2,   // 2: switchyard.v1.PartitionAddTasksRequest.header:type_name -> switchyard.v1.PartitionHeader
-	113, // 3: switchyard.v1.PartitionAddTasksRequest.request:type_name -> switchyard.v1.AddTasksRequest
-	114, // 4: switchyard.v1.PartitionAddTasksResponse.response:type_name -> switchyard.v1.AddTasksResponse
+	127, // 3: switchyard.v1.PartitionAddTasksRequest.request:type_name -> switchyard.v1.AddTasksRequest
+	128, // 4: switchyard.v1.PartitionAddTasksResponse.response:type_name -> switchyard.v1.AddTasksResponse
 	1,   // 5: switchyard.v1.PartitionAddTasksResponse.counts:type_name -> switchyard.v1.PartitionCounts
 	2,   // 6: switchyard.v1.PartitionPollTasksRequest.header:type_name -> switchyard.v1.PartitionHeader
-	115, // 7: switchyard.v1.PartitionPollTasksRequest.request:type_name -> switchyard.v1.PollTasksRequest
-	116, // 8: switchyard.v1.PartitionPollTasksRequest.complete:type_name -> switchyard.v1.CompleteTasksRequest
-	117, // 9: switchyard.v1.PartitionPollTasksResponse.response:type_name -> switchyard.v1.PollTasksResponse
+	129, // 7: switchyard.v1.PartitionPollTasksRequest.request:type_name -> switchyard.v1.PollTasksRequest
+	130, // 8: switchyard.v1.PartitionPollTasksRequest.complete:type_name -> switchyard.v1.CompleteTasksRequest
+	131, // 9: switchyard.v1.PartitionPollTasksResponse.response:type_name -> switchyard.v1.PollTasksResponse
 	1,   // 10: switchyard.v1.PartitionPollTasksResponse.counts:type_name -> switchyard.v1.PartitionCounts
 	2,   // 11: switchyard.v1.PartitionCompleteTasksRequest.header:type_name -> switchyard.v1.PartitionHeader
-	116, // 12: switchyard.v1.PartitionCompleteTasksRequest.request:type_name -> switchyard.v1.CompleteTasksRequest
-	118, // 13: switchyard.v1.PartitionCompleteTasksResponse.response:type_name -> switchyard.v1.CompleteTasksResponse
+	130, // 12: switchyard.v1.PartitionCompleteTasksRequest.request:type_name -> switchyard.v1.CompleteTasksRequest
+	132, // 13: switchyard.v1.PartitionCompleteTasksResponse.response:type_name -> switchyard.v1.CompleteTasksResponse
 	2,   // 14: switchyard.v1.PartitionFailTasksRequest.header:type_name -> switchyard.v1.PartitionHeader
-	119, // 15: switchyard.v1.PartitionFailTasksRequest.request:type_name -> switchyard.v1.FailTasksRequest
-	120, // 16: switchyard.v1.PartitionFailTasksResponse.response:type_name -> switchyard.v1.FailTasksResponse
+	133, // 15: switchyard.v1.PartitionFailTasksRequest.request:type_name -> switchyard.v1.FailTasksRequest
+	134, // 16: switchyard.v1.PartitionFailTasksResponse.response:type_name -> switchyard.v1.FailTasksResponse
 	2,   // 17: switchyard.v1.PartitionExtendLeasesRequest.header:type_name -> switchyard.v1.PartitionHeader
-	121, // 18: switchyard.v1.PartitionExtendLeasesRequest.request:type_name -> switchyard.v1.ExtendLeasesRequest
-	122, // 19: switchyard.v1.PartitionExtendLeasesResponse.response:type_name -> switchyard.v1.ExtendLeasesResponse
+	135, // 18: switchyard.v1.PartitionExtendLeasesRequest.request:type_name -> switchyard.v1.ExtendLeasesRequest
+	136, // 19: switchyard.v1.PartitionExtendLeasesResponse.response:type_name -> switchyard.v1.ExtendLeasesResponse
 	2,   // 20: switchyard.v1.PartitionReleaseTasksRequest.header:type_name -> switchyard.v1.PartitionHeader
-	123, // 21: switchyard.v1.PartitionReleaseTasksRequest.request:type_name -> switchyard.v1.ReleaseTasksRequest
-	124, // 22: switchyard.v1.PartitionReleaseTasksResponse.response:type_name -> switchyard.v1.ReleaseTasksResponse
+	137, // 21: switchyard.v1.PartitionReleaseTasksRequest.request:type_name -> switchyard.v1.ReleaseTasksRequest
+	138, // 22: switchyard.v1.PartitionReleaseTasksResponse.response:type_name -> switchyard.v1.ReleaseTasksResponse
 	2,   // 23: switchyard.v1.PartitionGetTaskRequest.header:type_name -> switchyard.v1.PartitionHeader
-	125, // 24: switchyard.v1.PartitionGetTaskRequest.request:type_name -> switchyard.v1.GetTaskRequest
-	126, // 25: switchyard.v1.PartitionGetTaskResponse.response:type_name -> switchyard.v1.GetTaskResponse
+	139, // 24: switchyard.v1.PartitionGetTaskRequest.request:type_name -> switchyard.v1.GetTaskRequest
+	140, // 25: switchyard.v1.PartitionGetTaskResponse.response:type_name -> switchyard.v1.GetTaskResponse
 	2,   // 26: switchyard.v1.PartitionReportProgressRequest.header:type_name -> switchyard.v1.PartitionHeader
-	127, // 27: switchyard.v1.PartitionReportProgressRequest.request:type_name -> switchyard.v1.ReportProgressRequest
-	128, // 28: switchyard.v1.PartitionReportProgressResponse.response:type_name -> switchyard.v1.ReportProgressResponse
-	2,   // 29: switchyard.v1.PartitionWatchLeasesRequest.header:type_name -> switchyard.v1.PartitionHeader
-	129, // 30: switchyard.v1.PartitionWatchLeasesRequest.request:type_name -> switchyard.v1.WatchLeasesRequest
-	130, // 31: switchyard.v1.PartitionWatchLeasesResponse.response:type_name -> switchyard.v1.WatchLeasesResponse
-	2,   // 32: switchyard.v1.PartitionAwaitTasksRequest.header:type_name -> switchyard.v1.PartitionHeader
-	131, // 33: switchyard.v1.PartitionAwaitTasksRequest.request:type_name -> switchyard.v1.AwaitTasksRequest
-	132, // 34: switchyard.v1.PartitionAwaitTasksResponse.response:type_name -> switchyard.v1.AwaitTasksResponse
-	2,   // 35: switchyard.v1.PartitionRescheduleTaskRequest.header:type_name -> switchyard.v1.PartitionHeader
-	133, // 36: switchyard.v1.PartitionRescheduleTaskRequest.request:type_name -> switchyard.v1.RescheduleTaskRequest
-	134, // 37: switchyard.v1.PartitionRescheduleTaskResponse.response:type_name -> switchyard.v1.RescheduleTaskResponse
-	2,   // 38: switchyard.v1.PartitionCancelTaskRequest.header:type_name -> switchyard.v1.PartitionHeader
-	135, // 39: switchyard.v1.PartitionCancelTaskRequest.request:type_name -> switchyard.v1.CancelTaskRequest
-	136, // 40: switchyard.v1.PartitionCancelTaskResponse.response:type_name -> switchyard.v1.CancelTaskResponse
-	137, // 41: switchyard.v1.OfferTasksRequest.age:type_name -> google.protobuf.Duration
-	137, // 42: switchyard.v1.OfferTasksRequest.hold:type_name -> google.protobuf.Duration
-	33,  // 43: switchyard.v1.TakeAllowanceRequest.report:type_name -> switchyard.v1.AllowanceReport
-	137, // 44: switchyard.v1.TakeAllowanceResponse.wait:type_name -> google.protobuf.Duration
-	33,  // 45: switchyard.v1.ReturnAllowanceResponse.report:type_name -> switchyard.v1.AllowanceReport
-	108, // 46: switchyard.v1.LendTokensRequest.repayments:type_name -> switchyard.v1.LendTokensRequest.Repayment
-	107, // 47: switchyard.v1.LendTokensRequest.wants:type_name -> switchyard.v1.LendTokensRequest.Want
-	109, // 48: switchyard.v1.LendTokensResponse.loans:type_name -> switchyard.v1.LendTokensResponse.Loan
-	138, // 49: switchyard.v1.ChangeScheduleRequest.put:type_name -> switchyard.v1.ScheduleSpec
-	137, // 50: switchyard.v1.ChangeScheduleRequest.omit:type_name -> google.protobuf.Duration
-	139, // 51: switchyard.v1.ChangeScheduleResponse.schedule:type_name -> switchyard.v1.Schedule
-	110, // 52: switchyard.v1.DeliverMessagesRequest.messages:type_name -> switchyard.v1.DeliverMessagesRequest.Message
-	111, // 53: switchyard.v1.DeliverMessagesResponse.refusals:type_name -> switchyard.v1.DeliverMessagesResponse.Refusal
-	1,   // 54: switchyard.v1.PublishCountsRequest.counts:type_name -> switchyard.v1.PartitionCounts
-	140, // 55: switchyard.v1.DescribePartitionResponse.partition:type_name -> switchyard.v1.PartitionDescription
-	141, // 56: switchyard.v1.DescribePartitionResponse.stats:type_name -> switchyard.v1.QueueStats
-	142, // 57: switchyard.v1.DescribePartitionResponse.pollers:type_name -> switchyard.v1.Poller
-	1,   // 58: switchyard.v1.DescribePartitionResponse.counts:type_name -> switchyard.v1.PartitionCounts
-	143, // 59: switchyard.v1.DescribePartitionResponse.scaling:type_name -> switchyard.v1.QueueScalingStatus
-	70,  // 60: switchyard.v1.DescribePartitionResponse.activity:type_name -> switchyard.v1.QueueActivity
-	72,  // 61: switchyard.v1.QueueActivity.silent:type_name -> switchyard.v1.SilentActivity
-	71,  // 62: switchyard.v1.QueueActivity.kinds:type_name -> switchyard.v1.KindActivity
-	112, // 63: switchyard.v1.KindActivity.waiting:type_name -> switchyard.v1.KindActivity.WaitingEntry
-	70,  // 64: switchyard.v1.ReportActivityRequest.queues:type_name -> switchyard.v1.QueueActivity
-	137, // 65: switchyard.v1.RankQueuesRequest.late_after:type_name -> google.protobuf.Duration
-	79,  // 66: switchyard.v1.ReadTrendsResponse.queues:type_name -> switchyard.v1.QueueTrend
-	144, // 67: switchyard.v1.ListPartitionDeadTasksRequest.request:type_name -> switchyard.v1.ListDeadTasksRequest
-	145, // 68: switchyard.v1.ListPartitionDeadTasksResponse.response:type_name -> switchyard.v1.ListDeadTasksResponse
-	146, // 69: switchyard.v1.RedrivePartitionRequest.request:type_name -> switchyard.v1.RedriveDeadTasksRequest
-	2,   // 70: switchyard.v1.PartitionCallRequest.header:type_name -> switchyard.v1.PartitionHeader
-	147, // 71: switchyard.v1.PartitionCallRequest.request:type_name -> switchyard.v1.CallRequest
-	148, // 72: switchyard.v1.PartitionCallResponse.response:type_name -> switchyard.v1.CallResponse
-	1,   // 73: switchyard.v1.PartitionCallResponse.counts:type_name -> switchyard.v1.PartitionCounts
-	2,   // 74: switchyard.v1.PartitionPollCallsRequest.header:type_name -> switchyard.v1.PartitionHeader
-	149, // 75: switchyard.v1.PartitionPollCallsRequest.request:type_name -> switchyard.v1.PollCallsRequest
-	150, // 76: switchyard.v1.PartitionPollCallsResponse.response:type_name -> switchyard.v1.PollCallsResponse
-	1,   // 77: switchyard.v1.PartitionPollCallsResponse.counts:type_name -> switchyard.v1.PartitionCounts
-	2,   // 78: switchyard.v1.PartitionAnswerCallsRequest.header:type_name -> switchyard.v1.PartitionHeader
-	151, // 79: switchyard.v1.PartitionAnswerCallsRequest.request:type_name -> switchyard.v1.AnswerCallsRequest
-	152, // 80: switchyard.v1.PartitionAnswerCallsResponse.response:type_name -> switchyard.v1.AnswerCallsResponse
-	153, // 81: switchyard.v1.StoredQueue.config:type_name -> switchyard.v1.QueueConfig
-	154, // 82: switchyard.v1.StoredQueue.created_at:type_name -> google.protobuf.Timestamp
-	154, // 83: switchyard.v1.StoredQueue.updated_at:type_name -> google.protobuf.Timestamp
-	98,  // 84: switchyard.v1.StoredQueue.past_partitions:type_name -> switchyard.v1.PastPartitions
-	96,  // 85: switchyard.v1.StoredQueue.placement:type_name -> switchyard.v1.StoredPlacement
-	97,  // 86: switchyard.v1.StoredQueue.key_placement:type_name -> switchyard.v1.StoredKeyPlacement
-	95,  // 87: switchyard.v1.StoredQueue.error_marks:type_name -> switchyard.v1.StoredErrorMark
-	154, // 88: switchyard.v1.StoredQueue.paused_at:type_name -> google.protobuf.Timestamp
-	155, // 89: switchyard.v1.StoredQueue.last_change:type_name -> switchyard.v1.SettingsChange
-	156, // 90: switchyard.v1.StoredQueue.holds:type_name -> switchyard.v1.QueueHold
-	154, // 91: switchyard.v1.StoredKeyPlacement.settled:type_name -> google.protobuf.Timestamp
-	154, // 92: switchyard.v1.PastPartitions.until:type_name -> google.protobuf.Timestamp
-	157, // 93: switchyard.v1.RepairPartitionResponse.report:type_name -> switchyard.v1.RepairReport
-	158, // 94: switchyard.v1.StoredOperation.operation:type_name -> switchyard.v1.Operation
-	102, // 95: switchyard.v1.StoredOperation.parts:type_name -> switchyard.v1.OperationPart
-	159, // 96: switchyard.v1.ChangeOperationRequest.start:type_name -> switchyard.v1.UpdateTasksRequest
-	160, // 97: switchyard.v1.ChangeOperationRequest.stop:type_name -> switchyard.v1.StopOperationRequest
-	158, // 98: switchyard.v1.ChangeOperationResponse.operation:type_name -> switchyard.v1.Operation
-	158, // 99: switchyard.v1.StepOperationRequest.operation:type_name -> switchyard.v1.Operation
-	102, // 100: switchyard.v1.StepOperationRequest.part:type_name -> switchyard.v1.OperationPart
-	137, // 101: switchyard.v1.StepOperationRequest.time_to_live:type_name -> google.protobuf.Duration
-	102, // 102: switchyard.v1.StepOperationResponse.part:type_name -> switchyard.v1.OperationPart
-	137, // 103: switchyard.v1.LendTokensResponse.Loan.wait:type_name -> google.protobuf.Duration
-	161, // 104: switchyard.v1.DeliverMessagesResponse.Refusal.error:type_name -> switchyard.v1.ItemError
-	3,   // 105: switchyard.v1.MatchingService.PartitionAddTasks:input_type -> switchyard.v1.PartitionAddTasksRequest
-	5,   // 106: switchyard.v1.MatchingService.PartitionPollTasks:input_type -> switchyard.v1.PartitionPollTasksRequest
-	7,   // 107: switchyard.v1.MatchingService.PartitionCompleteTasks:input_type -> switchyard.v1.PartitionCompleteTasksRequest
-	9,   // 108: switchyard.v1.MatchingService.PartitionFailTasks:input_type -> switchyard.v1.PartitionFailTasksRequest
-	11,  // 109: switchyard.v1.MatchingService.PartitionExtendLeases:input_type -> switchyard.v1.PartitionExtendLeasesRequest
-	13,  // 110: switchyard.v1.MatchingService.PartitionReleaseTasks:input_type -> switchyard.v1.PartitionReleaseTasksRequest
-	15,  // 111: switchyard.v1.MatchingService.PartitionGetTask:input_type -> switchyard.v1.PartitionGetTaskRequest
-	27,  // 112: switchyard.v1.MatchingService.PartitionRescheduleTask:input_type -> switchyard.v1.PartitionRescheduleTaskRequest
-	29,  // 113: switchyard.v1.MatchingService.PartitionCancelTask:input_type -> switchyard.v1.PartitionCancelTaskRequest
-	17,  // 114: switchyard.v1.MatchingService.PartitionReportProgress:input_type -> switchyard.v1.PartitionReportProgressRequest
-	19,  // 115: switchyard.v1.MatchingService.PartitionWatchLeases:input_type -> switchyard.v1.PartitionWatchLeasesRequest
-	21,  // 116: switchyard.v1.MatchingService.PartitionAwaitTasks:input_type -> switchyard.v1.PartitionAwaitTasksRequest
-	23,  // 117: switchyard.v1.MatchingService.LinkTasks:input_type -> switchyard.v1.LinkTasksRequest
-	31,  // 118: switchyard.v1.MatchingService.OfferTasks:input_type -> switchyard.v1.OfferTasksRequest
-	34,  // 119: switchyard.v1.MatchingService.TakeAllowance:input_type -> switchyard.v1.TakeAllowanceRequest
-	36,  // 120: switchyard.v1.MatchingService.ReturnAllowance:input_type -> switchyard.v1.ReturnAllowanceRequest
-	38,  // 121: switchyard.v1.MatchingService.LendTokens:input_type -> switchyard.v1.LendTokensRequest
-	44,  // 122: switchyard.v1.MatchingService.ShareSlots:input_type -> switchyard.v1.ShareSlotsRequest
-	46,  // 123: switchyard.v1.MatchingService.CollectSlots:input_type -> switchyard.v1.CollectSlotsRequest
-	48,  // 124: switchyard.v1.MatchingService.GrantSlots:input_type -> switchyard.v1.GrantSlotsRequest
-	73,  // 125: switchyard.v1.MatchingService.ReportActivity:input_type -> switchyard.v1.ReportActivityRequest
-	75,  // 126: switchyard.v1.MatchingService.RankQueues:input_type -> switchyard.v1.RankQueuesRequest
-	77,  // 127: switchyard.v1.MatchingService.ReadTrends:input_type -> switchyard.v1.ReadTrendsRequest
-	40,  // 128: switchyard.v1.MatchingService.ChangeSchedule:input_type -> switchyard.v1.ChangeScheduleRequest
-	103, // 129: switchyard.v1.MatchingService.ChangeOperation:input_type -> switchyard.v1.ChangeOperationRequest
-	105, // 130: switchyard.v1.MatchingService.StepOperation:input_type -> switchyard.v1.StepOperationRequest
-	42,  // 131: switchyard.v1.MatchingService.DeliverMessages:input_type -> switchyard.v1.DeliverMessagesRequest
-	50,  // 132: switchyard.v1.MatchingService.CancelPoll:input_type -> switchyard.v1.CancelPollRequest
-	52,  // 133: switchyard.v1.MatchingService.CancelWorkerPolls:input_type -> switchyard.v1.CancelWorkerPollsRequest
-	54,  // 134: switchyard.v1.MatchingService.ForceLoadPartition:input_type -> switchyard.v1.ForceLoadPartitionRequest
-	56,  // 135: switchyard.v1.MatchingService.ForceUnloadPartition:input_type -> switchyard.v1.ForceUnloadPartitionRequest
-	58,  // 136: switchyard.v1.MatchingService.ConfigurePartition:input_type -> switchyard.v1.ConfigurePartitionRequest
-	60,  // 137: switchyard.v1.MatchingService.ConfirmPlacement:input_type -> switchyard.v1.ConfirmPlacementRequest
-	62,  // 138: switchyard.v1.MatchingService.FindKeys:input_type -> switchyard.v1.FindKeysRequest
-	64,  // 139: switchyard.v1.MatchingService.PublishCounts:input_type -> switchyard.v1.PublishCountsRequest
-	66,  // 140: switchyard.v1.MatchingService.DropPartition:input_type -> switchyard.v1.DropPartitionRequest
-	99,  // 141: switchyard.v1.MatchingService.RepairPartition:input_type -> switchyard.v1.RepairPartitionRequest
-	68,  // 142: switchyard.v1.MatchingService.DescribePartition:input_type -> switchyard.v1.DescribePartitionRequest
-	80,  // 143: switchyard.v1.MatchingService.SurveyPartition:input_type -> switchyard.v1.SurveyPartitionRequest
-	82,  // 144: switchyard.v1.MatchingService.PurgePartition:input_type -> switchyard.v1.PurgePartitionRequest
-	25,  // 145: switchyard.v1.MatchingService.TrimPartition:input_type -> switchyard.v1.TrimPartitionRequest
-	84,  // 146: switchyard.v1.MatchingService.ListPartitionDeadTasks:input_type -> switchyard.v1.ListPartitionDeadTasksRequest
-	86,  // 147: switchyard.v1.MatchingService.RedrivePartition:input_type -> switchyard.v1.RedrivePartitionRequest
-	88,  // 148: switchyard.v1.MatchingService.PartitionCall:input_type -> switchyard.v1.PartitionCallRequest
-	90,  // 149: switchyard.v1.MatchingService.PartitionPollCalls:input_type -> switchyard.v1.PartitionPollCallsRequest
-	92,  // 150: switchyard.v1.MatchingService.PartitionAnswerCalls:input_type -> switchyard.v1.PartitionAnswerCallsRequest
-	4,   // 151: switchyard.v1.MatchingService.PartitionAddTasks:output_type -> switchyard.v1.PartitionAddTasksResponse
-	6,   // 152: switchyard.v1.MatchingService.PartitionPollTasks:output_type -> switchyard.v1.PartitionPollTasksResponse
-	8,   // 153: switchyard.v1.MatchingService.PartitionCompleteTasks:output_type -> switchyard.v1.PartitionCompleteTasksResponse
-	10,  // 154: switchyard.v1.MatchingService.PartitionFailTasks:output_type -> switchyard.v1.PartitionFailTasksResponse
-	12,  // 155: switchyard.v1.MatchingService.PartitionExtendLeases:output_type -> switchyard.v1.PartitionExtendLeasesResponse
-	14,  // 156: switchyard.v1.MatchingService.PartitionReleaseTasks:output_type -> switchyard.v1.PartitionReleaseTasksResponse
-	16,  // 157: switchyard.v1.MatchingService.PartitionGetTask:output_type -> switchyard.v1.PartitionGetTaskResponse
-	28,  // 158: switchyard.v1.MatchingService.PartitionRescheduleTask:output_type -> switchyard.v1.PartitionRescheduleTaskResponse
-	30,  // 159: switchyard.v1.MatchingService.PartitionCancelTask:output_type -> switchyard.v1.PartitionCancelTaskResponse
-	18,  // 160: switchyard.v1.MatchingService.PartitionReportProgress:output_type -> switchyard.v1.PartitionReportProgressResponse
-	20,  // 161: switchyard.v1.MatchingService.PartitionWatchLeases:output_type -> switchyard.v1.PartitionWatchLeasesResponse
-	22,  // 162: switchyard.v1.MatchingService.PartitionAwaitTasks:output_type -> switchyard.v1.PartitionAwaitTasksResponse
-	24,  // 163: switchyard.v1.MatchingService.LinkTasks:output_type -> switchyard.v1.LinkTasksResponse
-	32,  // 164: switchyard.v1.MatchingService.OfferTasks:output_type -> switchyard.v1.OfferTasksResponse
-	35,  // 165: switchyard.v1.MatchingService.TakeAllowance:output_type -> switchyard.v1.TakeAllowanceResponse
-	37,  // 166: switchyard.v1.MatchingService.ReturnAllowance:output_type -> switchyard.v1.ReturnAllowanceResponse
-	39,  // 167: switchyard.v1.MatchingService.LendTokens:output_type -> switchyard.v1.LendTokensResponse
-	45,  // 168: switchyard.v1.MatchingService.ShareSlots:output_type -> switchyard.v1.ShareSlotsResponse
-	47,  // 169: switchyard.v1.MatchingService.CollectSlots:output_type -> switchyard.v1.CollectSlotsResponse
-	49,  // 170: switchyard.v1.MatchingService.GrantSlots:output_type -> switchyard.v1.GrantSlotsResponse
-	74,  // 171: switchyard.v1.MatchingService.ReportActivity:output_type -> switchyard.v1.ReportActivityResponse
-	76,  // 172: switchyard.v1.MatchingService.RankQueues:output_type -> switchyard.v1.RankQueuesResponse
-	78,  // 173: switchyard.v1.MatchingService.ReadTrends:output_type -> switchyard.v1.ReadTrendsResponse
-	41,  // 174: switchyard.v1.MatchingService.ChangeSchedule:output_type -> switchyard.v1.ChangeScheduleResponse
-	104, // 175: switchyard.v1.MatchingService.ChangeOperation:output_type -> switchyard.v1.ChangeOperationResponse
-	106, // 176: switchyard.v1.MatchingService.StepOperation:output_type -> switchyard.v1.StepOperationResponse
-	43,  // 177: switchyard.v1.MatchingService.DeliverMessages:output_type -> switchyard.v1.DeliverMessagesResponse
-	51,  // 178: switchyard.v1.MatchingService.CancelPoll:output_type -> switchyard.v1.CancelPollResponse
-	53,  // 179: switchyard.v1.MatchingService.CancelWorkerPolls:output_type -> switchyard.v1.CancelWorkerPollsResponse
-	55,  // 180: switchyard.v1.MatchingService.ForceLoadPartition:output_type -> switchyard.v1.ForceLoadPartitionResponse
-	57,  // 181: switchyard.v1.MatchingService.ForceUnloadPartition:output_type -> switchyard.v1.ForceUnloadPartitionResponse
-	59,  // 182: switchyard.v1.MatchingService.ConfigurePartition:output_type -> switchyard.v1.ConfigurePartitionResponse
-	61,  // 183: switchyard.v1.MatchingService.ConfirmPlacement:output_type -> switchyard.v1.ConfirmPlacementResponse
-	63,  // 184: switchyard.v1.MatchingService.FindKeys:output_type -> switchyard.v1.FindKeysResponse
-	65,  // 185: switchyard.v1.MatchingService.PublishCounts:output_type -> switchyard.v1.PublishCountsResponse
-	67,  // 186: switchyard.v1.MatchingService.DropPartition:output_type -> switchyard.v1.DropPartitionResponse
-	100, // 187: switchyard.v1.MatchingService.RepairPartition:output_type -> switchyard.v1.RepairPartitionResponse
-	69,  // 188: switchyard.v1.MatchingService.DescribePartition:output_type -> switchyard.v1.DescribePartitionResponse
-	81,  // 189: switchyard.v1.MatchingService.SurveyPartition:output_type -> switchyard.v1.SurveyPartitionResponse
-	83,  // 190: switchyard.v1.MatchingService.PurgePartition:output_type -> switchyard.v1.PurgePartitionResponse
-	26,  // 191: switchyard.v1.MatchingService.TrimPartition:output_type -> switchyard.v1.TrimPartitionResponse
-	85,  // 192: switchyard.v1.MatchingService.ListPartitionDeadTasks:output_type -> switchyard.v1.ListPartitionDeadTasksResponse
-	87,  // 193: switchyard.v1.MatchingService.RedrivePartition:output_type -> switchyard.v1.RedrivePartitionResponse
-	89,  // 194: switchyard.v1.MatchingService.PartitionCall:output_type -> switchyard.v1.PartitionCallResponse
-	91,  // 195: switchyard.v1.MatchingService.PartitionPollCalls:output_type -> switchyard.v1.PartitionPollCallsResponse
-	93,  // 196: switchyard.v1.MatchingService.PartitionAnswerCalls:output_type -> switchyard.v1.PartitionAnswerCallsResponse
-	151, // [151:197] is the sub-list for method output_type
-	105, // [105:151] is the sub-list for method input_type
-	105, // [105:105] is the sub-list for extension type_name
-	105, // [105:105] is the sub-list for extension extendee
-	0,   // [0:105] is the sub-list for field type_name
+	141, // 27: switchyard.v1.PartitionReportProgressRequest.request:type_name -> switchyard.v1.ReportProgressRequest
+	142, // 28: switchyard.v1.PartitionReportProgressResponse.response:type_name -> switchyard.v1.ReportProgressResponse
+	2,   // 29: switchyard.v1.PartitionRecordStepsRequest.header:type_name -> switchyard.v1.PartitionHeader
+	143, // 30: switchyard.v1.PartitionRecordStepsRequest.request:type_name -> switchyard.v1.RecordStepsRequest
+	144, // 31: switchyard.v1.PartitionRecordStepsResponse.response:type_name -> switchyard.v1.RecordStepsResponse
+	2,   // 32: switchyard.v1.PartitionReadJournalRequest.header:type_name -> switchyard.v1.PartitionHeader
+	145, // 33: switchyard.v1.PartitionReadJournalRequest.request:type_name -> switchyard.v1.ReadJournalRequest
+	146, // 34: switchyard.v1.PartitionReadJournalResponse.response:type_name -> switchyard.v1.ReadJournalResponse
+	2,   // 35: switchyard.v1.PartitionListStepsRequest.header:type_name -> switchyard.v1.PartitionHeader
+	147, // 36: switchyard.v1.PartitionListStepsRequest.request:type_name -> switchyard.v1.ListStepsRequest
+	148, // 37: switchyard.v1.PartitionListStepsResponse.response:type_name -> switchyard.v1.ListStepsResponse
+	149, // 38: switchyard.v1.PartitionListStepsResponse.ended:type_name -> switchyard.v1.Task
+	2,   // 39: switchyard.v1.PartitionSignalTaskRequest.header:type_name -> switchyard.v1.PartitionHeader
+	150, // 40: switchyard.v1.PartitionSignalTaskRequest.request:type_name -> switchyard.v1.SignalTaskRequest
+	151, // 41: switchyard.v1.PartitionSignalTaskResponse.response:type_name -> switchyard.v1.SignalTaskResponse
+	149, // 42: switchyard.v1.PartitionSignalTaskResponse.ended:type_name -> switchyard.v1.Task
+	2,   // 43: switchyard.v1.PartitionRedriveFromStepRequest.header:type_name -> switchyard.v1.PartitionHeader
+	152, // 44: switchyard.v1.PartitionRedriveFromStepRequest.request:type_name -> switchyard.v1.RedriveFromStepRequest
+	153, // 45: switchyard.v1.PartitionRedriveFromStepResponse.response:type_name -> switchyard.v1.RedriveFromStepResponse
+	2,   // 46: switchyard.v1.PartitionAppendLogsRequest.header:type_name -> switchyard.v1.PartitionHeader
+	154, // 47: switchyard.v1.PartitionAppendLogsRequest.request:type_name -> switchyard.v1.AppendLogsRequest
+	155, // 48: switchyard.v1.PartitionAppendLogsResponse.response:type_name -> switchyard.v1.AppendLogsResponse
+	2,   // 49: switchyard.v1.PartitionReadLogRequest.header:type_name -> switchyard.v1.PartitionHeader
+	156, // 50: switchyard.v1.PartitionReadLogRequest.request:type_name -> switchyard.v1.ReadLogRequest
+	157, // 51: switchyard.v1.PartitionReadLogResponse.response:type_name -> switchyard.v1.ReadLogResponse
+	149, // 52: switchyard.v1.PartitionReadLogResponse.ended:type_name -> switchyard.v1.Task
+	2,   // 53: switchyard.v1.PartitionWatchLeasesRequest.header:type_name -> switchyard.v1.PartitionHeader
+	158, // 54: switchyard.v1.PartitionWatchLeasesRequest.request:type_name -> switchyard.v1.WatchLeasesRequest
+	159, // 55: switchyard.v1.PartitionWatchLeasesResponse.response:type_name -> switchyard.v1.WatchLeasesResponse
+	2,   // 56: switchyard.v1.PartitionAwaitTasksRequest.header:type_name -> switchyard.v1.PartitionHeader
+	160, // 57: switchyard.v1.PartitionAwaitTasksRequest.request:type_name -> switchyard.v1.AwaitTasksRequest
+	161, // 58: switchyard.v1.PartitionAwaitTasksResponse.response:type_name -> switchyard.v1.AwaitTasksResponse
+	2,   // 59: switchyard.v1.PartitionRescheduleTaskRequest.header:type_name -> switchyard.v1.PartitionHeader
+	162, // 60: switchyard.v1.PartitionRescheduleTaskRequest.request:type_name -> switchyard.v1.RescheduleTaskRequest
+	163, // 61: switchyard.v1.PartitionRescheduleTaskResponse.response:type_name -> switchyard.v1.RescheduleTaskResponse
+	2,   // 62: switchyard.v1.PartitionCancelTaskRequest.header:type_name -> switchyard.v1.PartitionHeader
+	164, // 63: switchyard.v1.PartitionCancelTaskRequest.request:type_name -> switchyard.v1.CancelTaskRequest
+	165, // 64: switchyard.v1.PartitionCancelTaskResponse.response:type_name -> switchyard.v1.CancelTaskResponse
+	166, // 65: switchyard.v1.OfferTasksRequest.age:type_name -> google.protobuf.Duration
+	166, // 66: switchyard.v1.OfferTasksRequest.hold:type_name -> google.protobuf.Duration
+	47,  // 67: switchyard.v1.TakeAllowanceRequest.report:type_name -> switchyard.v1.AllowanceReport
+	166, // 68: switchyard.v1.TakeAllowanceResponse.wait:type_name -> google.protobuf.Duration
+	47,  // 69: switchyard.v1.ReturnAllowanceResponse.report:type_name -> switchyard.v1.AllowanceReport
+	122, // 70: switchyard.v1.LendTokensRequest.repayments:type_name -> switchyard.v1.LendTokensRequest.Repayment
+	121, // 71: switchyard.v1.LendTokensRequest.wants:type_name -> switchyard.v1.LendTokensRequest.Want
+	123, // 72: switchyard.v1.LendTokensResponse.loans:type_name -> switchyard.v1.LendTokensResponse.Loan
+	167, // 73: switchyard.v1.ChangeScheduleRequest.put:type_name -> switchyard.v1.ScheduleSpec
+	166, // 74: switchyard.v1.ChangeScheduleRequest.omit:type_name -> google.protobuf.Duration
+	168, // 75: switchyard.v1.ChangeScheduleResponse.schedule:type_name -> switchyard.v1.Schedule
+	124, // 76: switchyard.v1.DeliverMessagesRequest.messages:type_name -> switchyard.v1.DeliverMessagesRequest.Message
+	125, // 77: switchyard.v1.DeliverMessagesResponse.refusals:type_name -> switchyard.v1.DeliverMessagesResponse.Refusal
+	1,   // 78: switchyard.v1.PublishCountsRequest.counts:type_name -> switchyard.v1.PartitionCounts
+	169, // 79: switchyard.v1.DescribePartitionResponse.partition:type_name -> switchyard.v1.PartitionDescription
+	170, // 80: switchyard.v1.DescribePartitionResponse.stats:type_name -> switchyard.v1.QueueStats
+	171, // 81: switchyard.v1.DescribePartitionResponse.pollers:type_name -> switchyard.v1.Poller
+	1,   // 82: switchyard.v1.DescribePartitionResponse.counts:type_name -> switchyard.v1.PartitionCounts
+	172, // 83: switchyard.v1.DescribePartitionResponse.scaling:type_name -> switchyard.v1.QueueScalingStatus
+	84,  // 84: switchyard.v1.DescribePartitionResponse.activity:type_name -> switchyard.v1.QueueActivity
+	86,  // 85: switchyard.v1.QueueActivity.silent:type_name -> switchyard.v1.SilentActivity
+	85,  // 86: switchyard.v1.QueueActivity.kinds:type_name -> switchyard.v1.KindActivity
+	126, // 87: switchyard.v1.KindActivity.waiting:type_name -> switchyard.v1.KindActivity.WaitingEntry
+	84,  // 88: switchyard.v1.ReportActivityRequest.queues:type_name -> switchyard.v1.QueueActivity
+	166, // 89: switchyard.v1.RankQueuesRequest.late_after:type_name -> google.protobuf.Duration
+	93,  // 90: switchyard.v1.ReadTrendsResponse.queues:type_name -> switchyard.v1.QueueTrend
+	173, // 91: switchyard.v1.ListPartitionDeadTasksRequest.request:type_name -> switchyard.v1.ListDeadTasksRequest
+	174, // 92: switchyard.v1.ListPartitionDeadTasksResponse.response:type_name -> switchyard.v1.ListDeadTasksResponse
+	175, // 93: switchyard.v1.RedrivePartitionRequest.request:type_name -> switchyard.v1.RedriveDeadTasksRequest
+	2,   // 94: switchyard.v1.PartitionCallRequest.header:type_name -> switchyard.v1.PartitionHeader
+	176, // 95: switchyard.v1.PartitionCallRequest.request:type_name -> switchyard.v1.CallRequest
+	177, // 96: switchyard.v1.PartitionCallResponse.response:type_name -> switchyard.v1.CallResponse
+	1,   // 97: switchyard.v1.PartitionCallResponse.counts:type_name -> switchyard.v1.PartitionCounts
+	2,   // 98: switchyard.v1.PartitionPollCallsRequest.header:type_name -> switchyard.v1.PartitionHeader
+	178, // 99: switchyard.v1.PartitionPollCallsRequest.request:type_name -> switchyard.v1.PollCallsRequest
+	179, // 100: switchyard.v1.PartitionPollCallsResponse.response:type_name -> switchyard.v1.PollCallsResponse
+	1,   // 101: switchyard.v1.PartitionPollCallsResponse.counts:type_name -> switchyard.v1.PartitionCounts
+	2,   // 102: switchyard.v1.PartitionAnswerCallsRequest.header:type_name -> switchyard.v1.PartitionHeader
+	180, // 103: switchyard.v1.PartitionAnswerCallsRequest.request:type_name -> switchyard.v1.AnswerCallsRequest
+	181, // 104: switchyard.v1.PartitionAnswerCallsResponse.response:type_name -> switchyard.v1.AnswerCallsResponse
+	182, // 105: switchyard.v1.StoredQueue.config:type_name -> switchyard.v1.QueueConfig
+	183, // 106: switchyard.v1.StoredQueue.created_at:type_name -> google.protobuf.Timestamp
+	183, // 107: switchyard.v1.StoredQueue.updated_at:type_name -> google.protobuf.Timestamp
+	112, // 108: switchyard.v1.StoredQueue.past_partitions:type_name -> switchyard.v1.PastPartitions
+	110, // 109: switchyard.v1.StoredQueue.placement:type_name -> switchyard.v1.StoredPlacement
+	111, // 110: switchyard.v1.StoredQueue.key_placement:type_name -> switchyard.v1.StoredKeyPlacement
+	109, // 111: switchyard.v1.StoredQueue.error_marks:type_name -> switchyard.v1.StoredErrorMark
+	183, // 112: switchyard.v1.StoredQueue.paused_at:type_name -> google.protobuf.Timestamp
+	184, // 113: switchyard.v1.StoredQueue.last_change:type_name -> switchyard.v1.SettingsChange
+	185, // 114: switchyard.v1.StoredQueue.holds:type_name -> switchyard.v1.QueueHold
+	183, // 115: switchyard.v1.StoredKeyPlacement.settled:type_name -> google.protobuf.Timestamp
+	183, // 116: switchyard.v1.PastPartitions.until:type_name -> google.protobuf.Timestamp
+	186, // 117: switchyard.v1.RepairPartitionResponse.report:type_name -> switchyard.v1.RepairReport
+	187, // 118: switchyard.v1.StoredOperation.operation:type_name -> switchyard.v1.Operation
+	116, // 119: switchyard.v1.StoredOperation.parts:type_name -> switchyard.v1.OperationPart
+	188, // 120: switchyard.v1.ChangeOperationRequest.start:type_name -> switchyard.v1.UpdateTasksRequest
+	189, // 121: switchyard.v1.ChangeOperationRequest.stop:type_name -> switchyard.v1.StopOperationRequest
+	187, // 122: switchyard.v1.ChangeOperationResponse.operation:type_name -> switchyard.v1.Operation
+	187, // 123: switchyard.v1.StepOperationRequest.operation:type_name -> switchyard.v1.Operation
+	116, // 124: switchyard.v1.StepOperationRequest.part:type_name -> switchyard.v1.OperationPart
+	166, // 125: switchyard.v1.StepOperationRequest.time_to_live:type_name -> google.protobuf.Duration
+	116, // 126: switchyard.v1.StepOperationResponse.part:type_name -> switchyard.v1.OperationPart
+	166, // 127: switchyard.v1.LendTokensResponse.Loan.wait:type_name -> google.protobuf.Duration
+	190, // 128: switchyard.v1.DeliverMessagesResponse.Refusal.error:type_name -> switchyard.v1.ItemError
+	3,   // 129: switchyard.v1.MatchingService.PartitionAddTasks:input_type -> switchyard.v1.PartitionAddTasksRequest
+	5,   // 130: switchyard.v1.MatchingService.PartitionPollTasks:input_type -> switchyard.v1.PartitionPollTasksRequest
+	7,   // 131: switchyard.v1.MatchingService.PartitionCompleteTasks:input_type -> switchyard.v1.PartitionCompleteTasksRequest
+	9,   // 132: switchyard.v1.MatchingService.PartitionFailTasks:input_type -> switchyard.v1.PartitionFailTasksRequest
+	11,  // 133: switchyard.v1.MatchingService.PartitionExtendLeases:input_type -> switchyard.v1.PartitionExtendLeasesRequest
+	13,  // 134: switchyard.v1.MatchingService.PartitionReleaseTasks:input_type -> switchyard.v1.PartitionReleaseTasksRequest
+	15,  // 135: switchyard.v1.MatchingService.PartitionGetTask:input_type -> switchyard.v1.PartitionGetTaskRequest
+	41,  // 136: switchyard.v1.MatchingService.PartitionRescheduleTask:input_type -> switchyard.v1.PartitionRescheduleTaskRequest
+	43,  // 137: switchyard.v1.MatchingService.PartitionCancelTask:input_type -> switchyard.v1.PartitionCancelTaskRequest
+	17,  // 138: switchyard.v1.MatchingService.PartitionReportProgress:input_type -> switchyard.v1.PartitionReportProgressRequest
+	33,  // 139: switchyard.v1.MatchingService.PartitionWatchLeases:input_type -> switchyard.v1.PartitionWatchLeasesRequest
+	35,  // 140: switchyard.v1.MatchingService.PartitionAwaitTasks:input_type -> switchyard.v1.PartitionAwaitTasksRequest
+	19,  // 141: switchyard.v1.MatchingService.PartitionRecordSteps:input_type -> switchyard.v1.PartitionRecordStepsRequest
+	21,  // 142: switchyard.v1.MatchingService.PartitionReadJournal:input_type -> switchyard.v1.PartitionReadJournalRequest
+	23,  // 143: switchyard.v1.MatchingService.PartitionListSteps:input_type -> switchyard.v1.PartitionListStepsRequest
+	25,  // 144: switchyard.v1.MatchingService.PartitionSignalTask:input_type -> switchyard.v1.PartitionSignalTaskRequest
+	27,  // 145: switchyard.v1.MatchingService.PartitionRedriveFromStep:input_type -> switchyard.v1.PartitionRedriveFromStepRequest
+	29,  // 146: switchyard.v1.MatchingService.PartitionAppendLogs:input_type -> switchyard.v1.PartitionAppendLogsRequest
+	31,  // 147: switchyard.v1.MatchingService.PartitionReadLog:input_type -> switchyard.v1.PartitionReadLogRequest
+	37,  // 148: switchyard.v1.MatchingService.LinkTasks:input_type -> switchyard.v1.LinkTasksRequest
+	45,  // 149: switchyard.v1.MatchingService.OfferTasks:input_type -> switchyard.v1.OfferTasksRequest
+	48,  // 150: switchyard.v1.MatchingService.TakeAllowance:input_type -> switchyard.v1.TakeAllowanceRequest
+	50,  // 151: switchyard.v1.MatchingService.ReturnAllowance:input_type -> switchyard.v1.ReturnAllowanceRequest
+	52,  // 152: switchyard.v1.MatchingService.LendTokens:input_type -> switchyard.v1.LendTokensRequest
+	58,  // 153: switchyard.v1.MatchingService.ShareSlots:input_type -> switchyard.v1.ShareSlotsRequest
+	60,  // 154: switchyard.v1.MatchingService.CollectSlots:input_type -> switchyard.v1.CollectSlotsRequest
+	62,  // 155: switchyard.v1.MatchingService.GrantSlots:input_type -> switchyard.v1.GrantSlotsRequest
+	87,  // 156: switchyard.v1.MatchingService.ReportActivity:input_type -> switchyard.v1.ReportActivityRequest
+	89,  // 157: switchyard.v1.MatchingService.RankQueues:input_type -> switchyard.v1.RankQueuesRequest
+	91,  // 158: switchyard.v1.MatchingService.ReadTrends:input_type -> switchyard.v1.ReadTrendsRequest
+	54,  // 159: switchyard.v1.MatchingService.ChangeSchedule:input_type -> switchyard.v1.ChangeScheduleRequest
+	117, // 160: switchyard.v1.MatchingService.ChangeOperation:input_type -> switchyard.v1.ChangeOperationRequest
+	119, // 161: switchyard.v1.MatchingService.StepOperation:input_type -> switchyard.v1.StepOperationRequest
+	56,  // 162: switchyard.v1.MatchingService.DeliverMessages:input_type -> switchyard.v1.DeliverMessagesRequest
+	64,  // 163: switchyard.v1.MatchingService.CancelPoll:input_type -> switchyard.v1.CancelPollRequest
+	66,  // 164: switchyard.v1.MatchingService.CancelWorkerPolls:input_type -> switchyard.v1.CancelWorkerPollsRequest
+	68,  // 165: switchyard.v1.MatchingService.ForceLoadPartition:input_type -> switchyard.v1.ForceLoadPartitionRequest
+	70,  // 166: switchyard.v1.MatchingService.ForceUnloadPartition:input_type -> switchyard.v1.ForceUnloadPartitionRequest
+	72,  // 167: switchyard.v1.MatchingService.ConfigurePartition:input_type -> switchyard.v1.ConfigurePartitionRequest
+	74,  // 168: switchyard.v1.MatchingService.ConfirmPlacement:input_type -> switchyard.v1.ConfirmPlacementRequest
+	76,  // 169: switchyard.v1.MatchingService.FindKeys:input_type -> switchyard.v1.FindKeysRequest
+	78,  // 170: switchyard.v1.MatchingService.PublishCounts:input_type -> switchyard.v1.PublishCountsRequest
+	80,  // 171: switchyard.v1.MatchingService.DropPartition:input_type -> switchyard.v1.DropPartitionRequest
+	113, // 172: switchyard.v1.MatchingService.RepairPartition:input_type -> switchyard.v1.RepairPartitionRequest
+	82,  // 173: switchyard.v1.MatchingService.DescribePartition:input_type -> switchyard.v1.DescribePartitionRequest
+	94,  // 174: switchyard.v1.MatchingService.SurveyPartition:input_type -> switchyard.v1.SurveyPartitionRequest
+	96,  // 175: switchyard.v1.MatchingService.PurgePartition:input_type -> switchyard.v1.PurgePartitionRequest
+	39,  // 176: switchyard.v1.MatchingService.TrimPartition:input_type -> switchyard.v1.TrimPartitionRequest
+	98,  // 177: switchyard.v1.MatchingService.ListPartitionDeadTasks:input_type -> switchyard.v1.ListPartitionDeadTasksRequest
+	100, // 178: switchyard.v1.MatchingService.RedrivePartition:input_type -> switchyard.v1.RedrivePartitionRequest
+	102, // 179: switchyard.v1.MatchingService.PartitionCall:input_type -> switchyard.v1.PartitionCallRequest
+	104, // 180: switchyard.v1.MatchingService.PartitionPollCalls:input_type -> switchyard.v1.PartitionPollCallsRequest
+	106, // 181: switchyard.v1.MatchingService.PartitionAnswerCalls:input_type -> switchyard.v1.PartitionAnswerCallsRequest
+	4,   // 182: switchyard.v1.MatchingService.PartitionAddTasks:output_type -> switchyard.v1.PartitionAddTasksResponse
+	6,   // 183: switchyard.v1.MatchingService.PartitionPollTasks:output_type -> switchyard.v1.PartitionPollTasksResponse
+	8,   // 184: switchyard.v1.MatchingService.PartitionCompleteTasks:output_type -> switchyard.v1.PartitionCompleteTasksResponse
+	10,  // 185: switchyard.v1.MatchingService.PartitionFailTasks:output_type -> switchyard.v1.PartitionFailTasksResponse
+	12,  // 186: switchyard.v1.MatchingService.PartitionExtendLeases:output_type -> switchyard.v1.PartitionExtendLeasesResponse
+	14,  // 187: switchyard.v1.MatchingService.PartitionReleaseTasks:output_type -> switchyard.v1.PartitionReleaseTasksResponse
+	16,  // 188: switchyard.v1.MatchingService.PartitionGetTask:output_type -> switchyard.v1.PartitionGetTaskResponse
+	42,  // 189: switchyard.v1.MatchingService.PartitionRescheduleTask:output_type -> switchyard.v1.PartitionRescheduleTaskResponse
+	44,  // 190: switchyard.v1.MatchingService.PartitionCancelTask:output_type -> switchyard.v1.PartitionCancelTaskResponse
+	18,  // 191: switchyard.v1.MatchingService.PartitionReportProgress:output_type -> switchyard.v1.PartitionReportProgressResponse
+	34,  // 192: switchyard.v1.MatchingService.PartitionWatchLeases:output_type -> switchyard.v1.PartitionWatchLeasesResponse
+	36,  // 193: switchyard.v1.MatchingService.PartitionAwaitTasks:output_type -> switchyard.v1.PartitionAwaitTasksResponse
+	20,  // 194: switchyard.v1.MatchingService.PartitionRecordSteps:output_type -> switchyard.v1.PartitionRecordStepsResponse
+	22,  // 195: switchyard.v1.MatchingService.PartitionReadJournal:output_type -> switchyard.v1.PartitionReadJournalResponse
+	24,  // 196: switchyard.v1.MatchingService.PartitionListSteps:output_type -> switchyard.v1.PartitionListStepsResponse
+	26,  // 197: switchyard.v1.MatchingService.PartitionSignalTask:output_type -> switchyard.v1.PartitionSignalTaskResponse
+	28,  // 198: switchyard.v1.MatchingService.PartitionRedriveFromStep:output_type -> switchyard.v1.PartitionRedriveFromStepResponse
+	30,  // 199: switchyard.v1.MatchingService.PartitionAppendLogs:output_type -> switchyard.v1.PartitionAppendLogsResponse
+	32,  // 200: switchyard.v1.MatchingService.PartitionReadLog:output_type -> switchyard.v1.PartitionReadLogResponse
+	38,  // 201: switchyard.v1.MatchingService.LinkTasks:output_type -> switchyard.v1.LinkTasksResponse
+	46,  // 202: switchyard.v1.MatchingService.OfferTasks:output_type -> switchyard.v1.OfferTasksResponse
+	49,  // 203: switchyard.v1.MatchingService.TakeAllowance:output_type -> switchyard.v1.TakeAllowanceResponse
+	51,  // 204: switchyard.v1.MatchingService.ReturnAllowance:output_type -> switchyard.v1.ReturnAllowanceResponse
+	53,  // 205: switchyard.v1.MatchingService.LendTokens:output_type -> switchyard.v1.LendTokensResponse
+	59,  // 206: switchyard.v1.MatchingService.ShareSlots:output_type -> switchyard.v1.ShareSlotsResponse
+	61,  // 207: switchyard.v1.MatchingService.CollectSlots:output_type -> switchyard.v1.CollectSlotsResponse
+	63,  // 208: switchyard.v1.MatchingService.GrantSlots:output_type -> switchyard.v1.GrantSlotsResponse
+	88,  // 209: switchyard.v1.MatchingService.ReportActivity:output_type -> switchyard.v1.ReportActivityResponse
+	90,  // 210: switchyard.v1.MatchingService.RankQueues:output_type -> switchyard.v1.RankQueuesResponse
+	92,  // 211: switchyard.v1.MatchingService.ReadTrends:output_type -> switchyard.v1.ReadTrendsResponse
+	55,  // 212: switchyard.v1.MatchingService.ChangeSchedule:output_type -> switchyard.v1.ChangeScheduleResponse
+	118, // 213: switchyard.v1.MatchingService.ChangeOperation:output_type -> switchyard.v1.ChangeOperationResponse
+	120, // 214: switchyard.v1.MatchingService.StepOperation:output_type -> switchyard.v1.StepOperationResponse
+	57,  // 215: switchyard.v1.MatchingService.DeliverMessages:output_type -> switchyard.v1.DeliverMessagesResponse
+	65,  // 216: switchyard.v1.MatchingService.CancelPoll:output_type -> switchyard.v1.CancelPollResponse
+	67,  // 217: switchyard.v1.MatchingService.CancelWorkerPolls:output_type -> switchyard.v1.CancelWorkerPollsResponse
+	69,  // 218: switchyard.v1.MatchingService.ForceLoadPartition:output_type -> switchyard.v1.ForceLoadPartitionResponse
+	71,  // 219: switchyard.v1.MatchingService.ForceUnloadPartition:output_type -> switchyard.v1.ForceUnloadPartitionResponse
+	73,  // 220: switchyard.v1.MatchingService.ConfigurePartition:output_type -> switchyard.v1.ConfigurePartitionResponse
+	75,  // 221: switchyard.v1.MatchingService.ConfirmPlacement:output_type -> switchyard.v1.ConfirmPlacementResponse
+	77,  // 222: switchyard.v1.MatchingService.FindKeys:output_type -> switchyard.v1.FindKeysResponse
+	79,  // 223: switchyard.v1.MatchingService.PublishCounts:output_type -> switchyard.v1.PublishCountsResponse
+	81,  // 224: switchyard.v1.MatchingService.DropPartition:output_type -> switchyard.v1.DropPartitionResponse
+	114, // 225: switchyard.v1.MatchingService.RepairPartition:output_type -> switchyard.v1.RepairPartitionResponse
+	83,  // 226: switchyard.v1.MatchingService.DescribePartition:output_type -> switchyard.v1.DescribePartitionResponse
+	95,  // 227: switchyard.v1.MatchingService.SurveyPartition:output_type -> switchyard.v1.SurveyPartitionResponse
+	97,  // 228: switchyard.v1.MatchingService.PurgePartition:output_type -> switchyard.v1.PurgePartitionResponse
+	40,  // 229: switchyard.v1.MatchingService.TrimPartition:output_type -> switchyard.v1.TrimPartitionResponse
+	99,  // 230: switchyard.v1.MatchingService.ListPartitionDeadTasks:output_type -> switchyard.v1.ListPartitionDeadTasksResponse
+	101, // 231: switchyard.v1.MatchingService.RedrivePartition:output_type -> switchyard.v1.RedrivePartitionResponse
+	103, // 232: switchyard.v1.MatchingService.PartitionCall:output_type -> switchyard.v1.PartitionCallResponse
+	105, // 233: switchyard.v1.MatchingService.PartitionPollCalls:output_type -> switchyard.v1.PartitionPollCallsResponse
+	107, // 234: switchyard.v1.MatchingService.PartitionAnswerCalls:output_type -> switchyard.v1.PartitionAnswerCallsResponse
+	182, // [182:235] is the sub-list for method output_type
+	129, // [129:182] is the sub-list for method input_type
+	129, // [129:129] is the sub-list for extension type_name
+	129, // [129:129] is the sub-list for extension extendee
+	0,   // [0:129] is the sub-list for field type_name
 }
 
 func init() { file_switchyard_v1_matching_proto_init() }
@@ -8562,8 +9373,9 @@ func file_switchyard_v1_matching_proto_init() {
 	file_switchyard_v1_queue_proto_init()
 	file_switchyard_v1_repair_proto_init()
 	file_switchyard_v1_schedule_proto_init()
+	file_switchyard_v1_step_proto_init()
 	file_switchyard_v1_task_proto_init()
-	file_switchyard_v1_matching_proto_msgTypes[39].OneofWrappers = []any{
+	file_switchyard_v1_matching_proto_msgTypes[53].OneofWrappers = []any{
 		(*ChangeScheduleRequest_Put)(nil),
 		(*ChangeScheduleRequest_Paused)(nil),
 		(*ChangeScheduleRequest_Run)(nil),
@@ -8571,19 +9383,19 @@ func file_switchyard_v1_matching_proto_init() {
 		(*ChangeScheduleRequest_Keep)(nil),
 		(*ChangeScheduleRequest_Omit)(nil),
 	}
-	file_switchyard_v1_matching_proto_msgTypes[69].OneofWrappers = []any{}
-	file_switchyard_v1_matching_proto_msgTypes[102].OneofWrappers = []any{
+	file_switchyard_v1_matching_proto_msgTypes[83].OneofWrappers = []any{}
+	file_switchyard_v1_matching_proto_msgTypes[116].OneofWrappers = []any{
 		(*ChangeOperationRequest_Start)(nil),
 		(*ChangeOperationRequest_Stop)(nil),
 	}
-	file_switchyard_v1_matching_proto_msgTypes[110].OneofWrappers = []any{}
+	file_switchyard_v1_matching_proto_msgTypes[124].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_switchyard_v1_matching_proto_rawDesc), len(file_switchyard_v1_matching_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   112,
+			NumMessages:   126,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

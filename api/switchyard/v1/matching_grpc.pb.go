@@ -19,52 +19,59 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	MatchingService_PartitionAddTasks_FullMethodName       = "/switchyard.v1.MatchingService/PartitionAddTasks"
-	MatchingService_PartitionPollTasks_FullMethodName      = "/switchyard.v1.MatchingService/PartitionPollTasks"
-	MatchingService_PartitionCompleteTasks_FullMethodName  = "/switchyard.v1.MatchingService/PartitionCompleteTasks"
-	MatchingService_PartitionFailTasks_FullMethodName      = "/switchyard.v1.MatchingService/PartitionFailTasks"
-	MatchingService_PartitionExtendLeases_FullMethodName   = "/switchyard.v1.MatchingService/PartitionExtendLeases"
-	MatchingService_PartitionReleaseTasks_FullMethodName   = "/switchyard.v1.MatchingService/PartitionReleaseTasks"
-	MatchingService_PartitionGetTask_FullMethodName        = "/switchyard.v1.MatchingService/PartitionGetTask"
-	MatchingService_PartitionRescheduleTask_FullMethodName = "/switchyard.v1.MatchingService/PartitionRescheduleTask"
-	MatchingService_PartitionCancelTask_FullMethodName     = "/switchyard.v1.MatchingService/PartitionCancelTask"
-	MatchingService_PartitionReportProgress_FullMethodName = "/switchyard.v1.MatchingService/PartitionReportProgress"
-	MatchingService_PartitionWatchLeases_FullMethodName    = "/switchyard.v1.MatchingService/PartitionWatchLeases"
-	MatchingService_PartitionAwaitTasks_FullMethodName     = "/switchyard.v1.MatchingService/PartitionAwaitTasks"
-	MatchingService_LinkTasks_FullMethodName               = "/switchyard.v1.MatchingService/LinkTasks"
-	MatchingService_OfferTasks_FullMethodName              = "/switchyard.v1.MatchingService/OfferTasks"
-	MatchingService_TakeAllowance_FullMethodName           = "/switchyard.v1.MatchingService/TakeAllowance"
-	MatchingService_ReturnAllowance_FullMethodName         = "/switchyard.v1.MatchingService/ReturnAllowance"
-	MatchingService_LendTokens_FullMethodName              = "/switchyard.v1.MatchingService/LendTokens"
-	MatchingService_ShareSlots_FullMethodName              = "/switchyard.v1.MatchingService/ShareSlots"
-	MatchingService_CollectSlots_FullMethodName            = "/switchyard.v1.MatchingService/CollectSlots"
-	MatchingService_GrantSlots_FullMethodName              = "/switchyard.v1.MatchingService/GrantSlots"
-	MatchingService_ReportActivity_FullMethodName          = "/switchyard.v1.MatchingService/ReportActivity"
-	MatchingService_RankQueues_FullMethodName              = "/switchyard.v1.MatchingService/RankQueues"
-	MatchingService_ReadTrends_FullMethodName              = "/switchyard.v1.MatchingService/ReadTrends"
-	MatchingService_ChangeSchedule_FullMethodName          = "/switchyard.v1.MatchingService/ChangeSchedule"
-	MatchingService_ChangeOperation_FullMethodName         = "/switchyard.v1.MatchingService/ChangeOperation"
-	MatchingService_StepOperation_FullMethodName           = "/switchyard.v1.MatchingService/StepOperation"
-	MatchingService_DeliverMessages_FullMethodName         = "/switchyard.v1.MatchingService/DeliverMessages"
-	MatchingService_CancelPoll_FullMethodName              = "/switchyard.v1.MatchingService/CancelPoll"
-	MatchingService_CancelWorkerPolls_FullMethodName       = "/switchyard.v1.MatchingService/CancelWorkerPolls"
-	MatchingService_ForceLoadPartition_FullMethodName      = "/switchyard.v1.MatchingService/ForceLoadPartition"
-	MatchingService_ForceUnloadPartition_FullMethodName    = "/switchyard.v1.MatchingService/ForceUnloadPartition"
-	MatchingService_ConfigurePartition_FullMethodName      = "/switchyard.v1.MatchingService/ConfigurePartition"
-	MatchingService_ConfirmPlacement_FullMethodName        = "/switchyard.v1.MatchingService/ConfirmPlacement"
-	MatchingService_FindKeys_FullMethodName                = "/switchyard.v1.MatchingService/FindKeys"
-	MatchingService_PublishCounts_FullMethodName           = "/switchyard.v1.MatchingService/PublishCounts"
-	MatchingService_DropPartition_FullMethodName           = "/switchyard.v1.MatchingService/DropPartition"
-	MatchingService_RepairPartition_FullMethodName         = "/switchyard.v1.MatchingService/RepairPartition"
-	MatchingService_DescribePartition_FullMethodName       = "/switchyard.v1.MatchingService/DescribePartition"
-	MatchingService_SurveyPartition_FullMethodName         = "/switchyard.v1.MatchingService/SurveyPartition"
-	MatchingService_PurgePartition_FullMethodName          = "/switchyard.v1.MatchingService/PurgePartition"
-	MatchingService_TrimPartition_FullMethodName           = "/switchyard.v1.MatchingService/TrimPartition"
-	MatchingService_ListPartitionDeadTasks_FullMethodName  = "/switchyard.v1.MatchingService/ListPartitionDeadTasks"
-	MatchingService_RedrivePartition_FullMethodName        = "/switchyard.v1.MatchingService/RedrivePartition"
-	MatchingService_PartitionCall_FullMethodName           = "/switchyard.v1.MatchingService/PartitionCall"
-	MatchingService_PartitionPollCalls_FullMethodName      = "/switchyard.v1.MatchingService/PartitionPollCalls"
-	MatchingService_PartitionAnswerCalls_FullMethodName    = "/switchyard.v1.MatchingService/PartitionAnswerCalls"
+	MatchingService_PartitionAddTasks_FullMethodName        = "/switchyard.v1.MatchingService/PartitionAddTasks"
+	MatchingService_PartitionPollTasks_FullMethodName       = "/switchyard.v1.MatchingService/PartitionPollTasks"
+	MatchingService_PartitionCompleteTasks_FullMethodName   = "/switchyard.v1.MatchingService/PartitionCompleteTasks"
+	MatchingService_PartitionFailTasks_FullMethodName       = "/switchyard.v1.MatchingService/PartitionFailTasks"
+	MatchingService_PartitionExtendLeases_FullMethodName    = "/switchyard.v1.MatchingService/PartitionExtendLeases"
+	MatchingService_PartitionReleaseTasks_FullMethodName    = "/switchyard.v1.MatchingService/PartitionReleaseTasks"
+	MatchingService_PartitionGetTask_FullMethodName         = "/switchyard.v1.MatchingService/PartitionGetTask"
+	MatchingService_PartitionRescheduleTask_FullMethodName  = "/switchyard.v1.MatchingService/PartitionRescheduleTask"
+	MatchingService_PartitionCancelTask_FullMethodName      = "/switchyard.v1.MatchingService/PartitionCancelTask"
+	MatchingService_PartitionReportProgress_FullMethodName  = "/switchyard.v1.MatchingService/PartitionReportProgress"
+	MatchingService_PartitionWatchLeases_FullMethodName     = "/switchyard.v1.MatchingService/PartitionWatchLeases"
+	MatchingService_PartitionAwaitTasks_FullMethodName      = "/switchyard.v1.MatchingService/PartitionAwaitTasks"
+	MatchingService_PartitionRecordSteps_FullMethodName     = "/switchyard.v1.MatchingService/PartitionRecordSteps"
+	MatchingService_PartitionReadJournal_FullMethodName     = "/switchyard.v1.MatchingService/PartitionReadJournal"
+	MatchingService_PartitionListSteps_FullMethodName       = "/switchyard.v1.MatchingService/PartitionListSteps"
+	MatchingService_PartitionSignalTask_FullMethodName      = "/switchyard.v1.MatchingService/PartitionSignalTask"
+	MatchingService_PartitionRedriveFromStep_FullMethodName = "/switchyard.v1.MatchingService/PartitionRedriveFromStep"
+	MatchingService_PartitionAppendLogs_FullMethodName      = "/switchyard.v1.MatchingService/PartitionAppendLogs"
+	MatchingService_PartitionReadLog_FullMethodName         = "/switchyard.v1.MatchingService/PartitionReadLog"
+	MatchingService_LinkTasks_FullMethodName                = "/switchyard.v1.MatchingService/LinkTasks"
+	MatchingService_OfferTasks_FullMethodName               = "/switchyard.v1.MatchingService/OfferTasks"
+	MatchingService_TakeAllowance_FullMethodName            = "/switchyard.v1.MatchingService/TakeAllowance"
+	MatchingService_ReturnAllowance_FullMethodName          = "/switchyard.v1.MatchingService/ReturnAllowance"
+	MatchingService_LendTokens_FullMethodName               = "/switchyard.v1.MatchingService/LendTokens"
+	MatchingService_ShareSlots_FullMethodName               = "/switchyard.v1.MatchingService/ShareSlots"
+	MatchingService_CollectSlots_FullMethodName             = "/switchyard.v1.MatchingService/CollectSlots"
+	MatchingService_GrantSlots_FullMethodName               = "/switchyard.v1.MatchingService/GrantSlots"
+	MatchingService_ReportActivity_FullMethodName           = "/switchyard.v1.MatchingService/ReportActivity"
+	MatchingService_RankQueues_FullMethodName               = "/switchyard.v1.MatchingService/RankQueues"
+	MatchingService_ReadTrends_FullMethodName               = "/switchyard.v1.MatchingService/ReadTrends"
+	MatchingService_ChangeSchedule_FullMethodName           = "/switchyard.v1.MatchingService/ChangeSchedule"
+	MatchingService_ChangeOperation_FullMethodName          = "/switchyard.v1.MatchingService/ChangeOperation"
+	MatchingService_StepOperation_FullMethodName            = "/switchyard.v1.MatchingService/StepOperation"
+	MatchingService_DeliverMessages_FullMethodName          = "/switchyard.v1.MatchingService/DeliverMessages"
+	MatchingService_CancelPoll_FullMethodName               = "/switchyard.v1.MatchingService/CancelPoll"
+	MatchingService_CancelWorkerPolls_FullMethodName        = "/switchyard.v1.MatchingService/CancelWorkerPolls"
+	MatchingService_ForceLoadPartition_FullMethodName       = "/switchyard.v1.MatchingService/ForceLoadPartition"
+	MatchingService_ForceUnloadPartition_FullMethodName     = "/switchyard.v1.MatchingService/ForceUnloadPartition"
+	MatchingService_ConfigurePartition_FullMethodName       = "/switchyard.v1.MatchingService/ConfigurePartition"
+	MatchingService_ConfirmPlacement_FullMethodName         = "/switchyard.v1.MatchingService/ConfirmPlacement"
+	MatchingService_FindKeys_FullMethodName                 = "/switchyard.v1.MatchingService/FindKeys"
+	MatchingService_PublishCounts_FullMethodName            = "/switchyard.v1.MatchingService/PublishCounts"
+	MatchingService_DropPartition_FullMethodName            = "/switchyard.v1.MatchingService/DropPartition"
+	MatchingService_RepairPartition_FullMethodName          = "/switchyard.v1.MatchingService/RepairPartition"
+	MatchingService_DescribePartition_FullMethodName        = "/switchyard.v1.MatchingService/DescribePartition"
+	MatchingService_SurveyPartition_FullMethodName          = "/switchyard.v1.MatchingService/SurveyPartition"
+	MatchingService_PurgePartition_FullMethodName           = "/switchyard.v1.MatchingService/PurgePartition"
+	MatchingService_TrimPartition_FullMethodName            = "/switchyard.v1.MatchingService/TrimPartition"
+	MatchingService_ListPartitionDeadTasks_FullMethodName   = "/switchyard.v1.MatchingService/ListPartitionDeadTasks"
+	MatchingService_RedrivePartition_FullMethodName         = "/switchyard.v1.MatchingService/RedrivePartition"
+	MatchingService_PartitionCall_FullMethodName            = "/switchyard.v1.MatchingService/PartitionCall"
+	MatchingService_PartitionPollCalls_FullMethodName       = "/switchyard.v1.MatchingService/PartitionPollCalls"
+	MatchingService_PartitionAnswerCalls_FullMethodName     = "/switchyard.v1.MatchingService/PartitionAnswerCalls"
 )
 
 // MatchingServiceClient is the client API for MatchingService service.
@@ -92,6 +99,14 @@ type MatchingServiceClient interface {
 	PartitionReportProgress(ctx context.Context, in *PartitionReportProgressRequest, opts ...grpc.CallOption) (*PartitionReportProgressResponse, error)
 	PartitionWatchLeases(ctx context.Context, in *PartitionWatchLeasesRequest, opts ...grpc.CallOption) (*PartitionWatchLeasesResponse, error)
 	PartitionAwaitTasks(ctx context.Context, in *PartitionAwaitTasksRequest, opts ...grpc.CallOption) (*PartitionAwaitTasksResponse, error)
+	// The calls of StepService, aimed at one partition. They are called from feature level 4 on.
+	PartitionRecordSteps(ctx context.Context, in *PartitionRecordStepsRequest, opts ...grpc.CallOption) (*PartitionRecordStepsResponse, error)
+	PartitionReadJournal(ctx context.Context, in *PartitionReadJournalRequest, opts ...grpc.CallOption) (*PartitionReadJournalResponse, error)
+	PartitionListSteps(ctx context.Context, in *PartitionListStepsRequest, opts ...grpc.CallOption) (*PartitionListStepsResponse, error)
+	PartitionSignalTask(ctx context.Context, in *PartitionSignalTaskRequest, opts ...grpc.CallOption) (*PartitionSignalTaskResponse, error)
+	PartitionRedriveFromStep(ctx context.Context, in *PartitionRedriveFromStepRequest, opts ...grpc.CallOption) (*PartitionRedriveFromStepResponse, error)
+	PartitionAppendLogs(ctx context.Context, in *PartitionAppendLogsRequest, opts ...grpc.CallOption) (*PartitionAppendLogsResponse, error)
+	PartitionReadLog(ctx context.Context, in *PartitionReadLogRequest, opts ...grpc.CallOption) (*PartitionReadLogResponse, error)
 	// LinkTasks applies notes about dependencies and batches to the tasks of a partition.
 	LinkTasks(ctx context.Context, in *LinkTasksRequest, opts ...grpc.CallOption) (*LinkTasksResponse, error)
 	// OfferTasks comes from a child that has tasks and no poller. It is held until
@@ -285,6 +300,76 @@ func (c *matchingServiceClient) PartitionAwaitTasks(ctx context.Context, in *Par
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(PartitionAwaitTasksResponse)
 	err := c.cc.Invoke(ctx, MatchingService_PartitionAwaitTasks_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *matchingServiceClient) PartitionRecordSteps(ctx context.Context, in *PartitionRecordStepsRequest, opts ...grpc.CallOption) (*PartitionRecordStepsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(PartitionRecordStepsResponse)
+	err := c.cc.Invoke(ctx, MatchingService_PartitionRecordSteps_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *matchingServiceClient) PartitionReadJournal(ctx context.Context, in *PartitionReadJournalRequest, opts ...grpc.CallOption) (*PartitionReadJournalResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(PartitionReadJournalResponse)
+	err := c.cc.Invoke(ctx, MatchingService_PartitionReadJournal_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *matchingServiceClient) PartitionListSteps(ctx context.Context, in *PartitionListStepsRequest, opts ...grpc.CallOption) (*PartitionListStepsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(PartitionListStepsResponse)
+	err := c.cc.Invoke(ctx, MatchingService_PartitionListSteps_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *matchingServiceClient) PartitionSignalTask(ctx context.Context, in *PartitionSignalTaskRequest, opts ...grpc.CallOption) (*PartitionSignalTaskResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(PartitionSignalTaskResponse)
+	err := c.cc.Invoke(ctx, MatchingService_PartitionSignalTask_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *matchingServiceClient) PartitionRedriveFromStep(ctx context.Context, in *PartitionRedriveFromStepRequest, opts ...grpc.CallOption) (*PartitionRedriveFromStepResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(PartitionRedriveFromStepResponse)
+	err := c.cc.Invoke(ctx, MatchingService_PartitionRedriveFromStep_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *matchingServiceClient) PartitionAppendLogs(ctx context.Context, in *PartitionAppendLogsRequest, opts ...grpc.CallOption) (*PartitionAppendLogsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(PartitionAppendLogsResponse)
+	err := c.cc.Invoke(ctx, MatchingService_PartitionAppendLogs_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *matchingServiceClient) PartitionReadLog(ctx context.Context, in *PartitionReadLogRequest, opts ...grpc.CallOption) (*PartitionReadLogResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(PartitionReadLogResponse)
+	err := c.cc.Invoke(ctx, MatchingService_PartitionReadLog_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -656,6 +741,14 @@ type MatchingServiceServer interface {
 	PartitionReportProgress(context.Context, *PartitionReportProgressRequest) (*PartitionReportProgressResponse, error)
 	PartitionWatchLeases(context.Context, *PartitionWatchLeasesRequest) (*PartitionWatchLeasesResponse, error)
 	PartitionAwaitTasks(context.Context, *PartitionAwaitTasksRequest) (*PartitionAwaitTasksResponse, error)
+	// The calls of StepService, aimed at one partition. They are called from feature level 4 on.
+	PartitionRecordSteps(context.Context, *PartitionRecordStepsRequest) (*PartitionRecordStepsResponse, error)
+	PartitionReadJournal(context.Context, *PartitionReadJournalRequest) (*PartitionReadJournalResponse, error)
+	PartitionListSteps(context.Context, *PartitionListStepsRequest) (*PartitionListStepsResponse, error)
+	PartitionSignalTask(context.Context, *PartitionSignalTaskRequest) (*PartitionSignalTaskResponse, error)
+	PartitionRedriveFromStep(context.Context, *PartitionRedriveFromStepRequest) (*PartitionRedriveFromStepResponse, error)
+	PartitionAppendLogs(context.Context, *PartitionAppendLogsRequest) (*PartitionAppendLogsResponse, error)
+	PartitionReadLog(context.Context, *PartitionReadLogRequest) (*PartitionReadLogResponse, error)
 	// LinkTasks applies notes about dependencies and batches to the tasks of a partition.
 	LinkTasks(context.Context, *LinkTasksRequest) (*LinkTasksResponse, error)
 	// OfferTasks comes from a child that has tasks and no poller. It is held until
@@ -770,6 +863,27 @@ func (UnimplementedMatchingServiceServer) PartitionWatchLeases(context.Context, 
 }
 func (UnimplementedMatchingServiceServer) PartitionAwaitTasks(context.Context, *PartitionAwaitTasksRequest) (*PartitionAwaitTasksResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method PartitionAwaitTasks not implemented")
+}
+func (UnimplementedMatchingServiceServer) PartitionRecordSteps(context.Context, *PartitionRecordStepsRequest) (*PartitionRecordStepsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method PartitionRecordSteps not implemented")
+}
+func (UnimplementedMatchingServiceServer) PartitionReadJournal(context.Context, *PartitionReadJournalRequest) (*PartitionReadJournalResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method PartitionReadJournal not implemented")
+}
+func (UnimplementedMatchingServiceServer) PartitionListSteps(context.Context, *PartitionListStepsRequest) (*PartitionListStepsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method PartitionListSteps not implemented")
+}
+func (UnimplementedMatchingServiceServer) PartitionSignalTask(context.Context, *PartitionSignalTaskRequest) (*PartitionSignalTaskResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method PartitionSignalTask not implemented")
+}
+func (UnimplementedMatchingServiceServer) PartitionRedriveFromStep(context.Context, *PartitionRedriveFromStepRequest) (*PartitionRedriveFromStepResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method PartitionRedriveFromStep not implemented")
+}
+func (UnimplementedMatchingServiceServer) PartitionAppendLogs(context.Context, *PartitionAppendLogsRequest) (*PartitionAppendLogsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method PartitionAppendLogs not implemented")
+}
+func (UnimplementedMatchingServiceServer) PartitionReadLog(context.Context, *PartitionReadLogRequest) (*PartitionReadLogResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method PartitionReadLog not implemented")
 }
 func (UnimplementedMatchingServiceServer) LinkTasks(context.Context, *LinkTasksRequest) (*LinkTasksResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method LinkTasks not implemented")
@@ -1106,6 +1220,132 @@ func _MatchingService_PartitionAwaitTasks_Handler(srv interface{}, ctx context.C
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(MatchingServiceServer).PartitionAwaitTasks(ctx, req.(*PartitionAwaitTasksRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _MatchingService_PartitionRecordSteps_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(PartitionRecordStepsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(MatchingServiceServer).PartitionRecordSteps(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: MatchingService_PartitionRecordSteps_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(MatchingServiceServer).PartitionRecordSteps(ctx, req.(*PartitionRecordStepsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _MatchingService_PartitionReadJournal_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(PartitionReadJournalRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(MatchingServiceServer).PartitionReadJournal(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: MatchingService_PartitionReadJournal_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(MatchingServiceServer).PartitionReadJournal(ctx, req.(*PartitionReadJournalRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _MatchingService_PartitionListSteps_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(PartitionListStepsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(MatchingServiceServer).PartitionListSteps(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: MatchingService_PartitionListSteps_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(MatchingServiceServer).PartitionListSteps(ctx, req.(*PartitionListStepsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _MatchingService_PartitionSignalTask_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(PartitionSignalTaskRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(MatchingServiceServer).PartitionSignalTask(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: MatchingService_PartitionSignalTask_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(MatchingServiceServer).PartitionSignalTask(ctx, req.(*PartitionSignalTaskRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _MatchingService_PartitionRedriveFromStep_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(PartitionRedriveFromStepRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(MatchingServiceServer).PartitionRedriveFromStep(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: MatchingService_PartitionRedriveFromStep_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(MatchingServiceServer).PartitionRedriveFromStep(ctx, req.(*PartitionRedriveFromStepRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _MatchingService_PartitionAppendLogs_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(PartitionAppendLogsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(MatchingServiceServer).PartitionAppendLogs(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: MatchingService_PartitionAppendLogs_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(MatchingServiceServer).PartitionAppendLogs(ctx, req.(*PartitionAppendLogsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _MatchingService_PartitionReadLog_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(PartitionReadLogRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(MatchingServiceServer).PartitionReadLog(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: MatchingService_PartitionReadLog_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(MatchingServiceServer).PartitionReadLog(ctx, req.(*PartitionReadLogRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -1776,6 +2016,34 @@ var MatchingService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "PartitionAwaitTasks",
 			Handler:    _MatchingService_PartitionAwaitTasks_Handler,
+		},
+		{
+			MethodName: "PartitionRecordSteps",
+			Handler:    _MatchingService_PartitionRecordSteps_Handler,
+		},
+		{
+			MethodName: "PartitionReadJournal",
+			Handler:    _MatchingService_PartitionReadJournal_Handler,
+		},
+		{
+			MethodName: "PartitionListSteps",
+			Handler:    _MatchingService_PartitionListSteps_Handler,
+		},
+		{
+			MethodName: "PartitionSignalTask",
+			Handler:    _MatchingService_PartitionSignalTask_Handler,
+		},
+		{
+			MethodName: "PartitionRedriveFromStep",
+			Handler:    _MatchingService_PartitionRedriveFromStep_Handler,
+		},
+		{
+			MethodName: "PartitionAppendLogs",
+			Handler:    _MatchingService_PartitionAppendLogs_Handler,
+		},
+		{
+			MethodName: "PartitionReadLog",
+			Handler:    _MatchingService_PartitionReadLog_Handler,
 		},
 		{
 			MethodName: "LinkTasks",

@@ -80,6 +80,132 @@ func (PayloadFormat) EnumDescriptor() ([]byte, []int) {
 	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{0}
 }
 
+type StepType int32
+
+const (
+	StepType_STEP_TYPE_UNSPECIFIED StepType = 0
+	// A function of the handler.
+	StepType_STEP_TYPE_RUN   StepType = 1
+	StepType_STEP_TYPE_SLEEP StepType = 2
+	// A wait for a signal.
+	StepType_STEP_TYPE_RECEIVE StepType = 3
+	// A wait for children. One CHILD for each follows it in the journal, with the same name.
+	StepType_STEP_TYPE_GATHER StepType = 4
+	// A child that nobody waits for.
+	StepType_STEP_TYPE_ADD   StepType = 5
+	StepType_STEP_TYPE_CHILD StepType = 6
+	// A signal that has arrived. It can have the same name as a step.
+	StepType_STEP_TYPE_SIGNAL StepType = 7
+)
+
+// Enum value maps for StepType.
+var (
+	StepType_name = map[int32]string{
+		0: "STEP_TYPE_UNSPECIFIED",
+		1: "STEP_TYPE_RUN",
+		2: "STEP_TYPE_SLEEP",
+		3: "STEP_TYPE_RECEIVE",
+		4: "STEP_TYPE_GATHER",
+		5: "STEP_TYPE_ADD",
+		6: "STEP_TYPE_CHILD",
+		7: "STEP_TYPE_SIGNAL",
+	}
+	StepType_value = map[string]int32{
+		"STEP_TYPE_UNSPECIFIED": 0,
+		"STEP_TYPE_RUN":         1,
+		"STEP_TYPE_SLEEP":       2,
+		"STEP_TYPE_RECEIVE":     3,
+		"STEP_TYPE_GATHER":      4,
+		"STEP_TYPE_ADD":         5,
+		"STEP_TYPE_CHILD":       6,
+		"STEP_TYPE_SIGNAL":      7,
+	}
+)
+
+func (x StepType) Enum() *StepType {
+	p := new(StepType)
+	*p = x
+	return p
+}
+
+func (x StepType) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (StepType) Descriptor() protoreflect.EnumDescriptor {
+	return file_switchyard_v1_task_proto_enumTypes[1].Descriptor()
+}
+
+func (StepType) Type() protoreflect.EnumType {
+	return &file_switchyard_v1_task_proto_enumTypes[1]
+}
+
+func (x StepType) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use StepType.Descriptor instead.
+func (StepType) EnumDescriptor() ([]byte, []int) {
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{1}
+}
+
+type StepState int32
+
+const (
+	StepState_STEP_STATE_UNSPECIFIED StepState = 0
+	StepState_STEP_STATE_COMPLETED   StepState = 1
+	// The handler gets the error, and can deal with it.
+	StepState_STEP_STATE_FAILED StepState = 2
+	// It has failed, and runs again in the next attempt.
+	StepState_STEP_STATE_RETRYING StepState = 3
+	StepState_STEP_STATE_WAITING  StepState = 4
+)
+
+// Enum value maps for StepState.
+var (
+	StepState_name = map[int32]string{
+		0: "STEP_STATE_UNSPECIFIED",
+		1: "STEP_STATE_COMPLETED",
+		2: "STEP_STATE_FAILED",
+		3: "STEP_STATE_RETRYING",
+		4: "STEP_STATE_WAITING",
+	}
+	StepState_value = map[string]int32{
+		"STEP_STATE_UNSPECIFIED": 0,
+		"STEP_STATE_COMPLETED":   1,
+		"STEP_STATE_FAILED":      2,
+		"STEP_STATE_RETRYING":    3,
+		"STEP_STATE_WAITING":     4,
+	}
+)
+
+func (x StepState) Enum() *StepState {
+	p := new(StepState)
+	*p = x
+	return p
+}
+
+func (x StepState) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (StepState) Descriptor() protoreflect.EnumDescriptor {
+	return file_switchyard_v1_task_proto_enumTypes[2].Descriptor()
+}
+
+func (StepState) Type() protoreflect.EnumType {
+	return &file_switchyard_v1_task_proto_enumTypes[2]
+}
+
+func (x StepState) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use StepState.Descriptor instead.
+func (StepState) EnumDescriptor() ([]byte, []int) {
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{2}
+}
+
 // ResultState says whether a completed task has a result.
 type ResultState int32
 
@@ -120,11 +246,11 @@ func (x ResultState) String() string {
 }
 
 func (ResultState) Descriptor() protoreflect.EnumDescriptor {
-	return file_switchyard_v1_task_proto_enumTypes[1].Descriptor()
+	return file_switchyard_v1_task_proto_enumTypes[3].Descriptor()
 }
 
 func (ResultState) Type() protoreflect.EnumType {
-	return &file_switchyard_v1_task_proto_enumTypes[1]
+	return &file_switchyard_v1_task_proto_enumTypes[3]
 }
 
 func (x ResultState) Number() protoreflect.EnumNumber {
@@ -133,7 +259,7 @@ func (x ResultState) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ResultState.Descriptor instead.
 func (ResultState) EnumDescriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{1}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{3}
 }
 
 type TaskState int32
@@ -207,11 +333,11 @@ func (x TaskState) String() string {
 }
 
 func (TaskState) Descriptor() protoreflect.EnumDescriptor {
-	return file_switchyard_v1_task_proto_enumTypes[2].Descriptor()
+	return file_switchyard_v1_task_proto_enumTypes[4].Descriptor()
 }
 
 func (TaskState) Type() protoreflect.EnumType {
-	return &file_switchyard_v1_task_proto_enumTypes[2]
+	return &file_switchyard_v1_task_proto_enumTypes[4]
 }
 
 func (x TaskState) Number() protoreflect.EnumNumber {
@@ -220,7 +346,7 @@ func (x TaskState) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use TaskState.Descriptor instead.
 func (TaskState) EnumDescriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{2}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{4}
 }
 
 // HoldReason says what a held task is waiting for.
@@ -236,6 +362,8 @@ const (
 	HoldReason_HOLD_REASON_DEPENDENCY HoldReason = 3
 	// Another task with the same unique value goes first.
 	HoldReason_HOLD_REASON_RUN_AGAIN HoldReason = 4
+	// Its handler sleeps, or waits for a signal or for children, until run_at at the latest.
+	HoldReason_HOLD_REASON_SUSPENDED HoldReason = 5
 )
 
 // Enum value maps for HoldReason.
@@ -246,6 +374,7 @@ var (
 		2: "HOLD_REASON_GROUP",
 		3: "HOLD_REASON_DEPENDENCY",
 		4: "HOLD_REASON_RUN_AGAIN",
+		5: "HOLD_REASON_SUSPENDED",
 	}
 	HoldReason_value = map[string]int32{
 		"HOLD_REASON_UNSPECIFIED":     0,
@@ -253,6 +382,7 @@ var (
 		"HOLD_REASON_GROUP":           2,
 		"HOLD_REASON_DEPENDENCY":      3,
 		"HOLD_REASON_RUN_AGAIN":       4,
+		"HOLD_REASON_SUSPENDED":       5,
 	}
 )
 
@@ -267,11 +397,11 @@ func (x HoldReason) String() string {
 }
 
 func (HoldReason) Descriptor() protoreflect.EnumDescriptor {
-	return file_switchyard_v1_task_proto_enumTypes[3].Descriptor()
+	return file_switchyard_v1_task_proto_enumTypes[5].Descriptor()
 }
 
 func (HoldReason) Type() protoreflect.EnumType {
-	return &file_switchyard_v1_task_proto_enumTypes[3]
+	return &file_switchyard_v1_task_proto_enumTypes[5]
 }
 
 func (x HoldReason) Number() protoreflect.EnumNumber {
@@ -280,7 +410,7 @@ func (x HoldReason) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use HoldReason.Descriptor instead.
 func (HoldReason) EnumDescriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{3}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{5}
 }
 
 // DeathCause classifies the death of a task.
@@ -319,11 +449,11 @@ func (x DeathCause) String() string {
 }
 
 func (DeathCause) Descriptor() protoreflect.EnumDescriptor {
-	return file_switchyard_v1_task_proto_enumTypes[4].Descriptor()
+	return file_switchyard_v1_task_proto_enumTypes[6].Descriptor()
 }
 
 func (DeathCause) Type() protoreflect.EnumType {
-	return &file_switchyard_v1_task_proto_enumTypes[4]
+	return &file_switchyard_v1_task_proto_enumTypes[6]
 }
 
 func (x DeathCause) Number() protoreflect.EnumNumber {
@@ -332,7 +462,7 @@ func (x DeathCause) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use DeathCause.Descriptor instead.
 func (DeathCause) EnumDescriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{4}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{6}
 }
 
 type Unique_Mode int32
@@ -381,11 +511,11 @@ func (x Unique_Mode) String() string {
 }
 
 func (Unique_Mode) Descriptor() protoreflect.EnumDescriptor {
-	return file_switchyard_v1_task_proto_enumTypes[5].Descriptor()
+	return file_switchyard_v1_task_proto_enumTypes[7].Descriptor()
 }
 
 func (Unique_Mode) Type() protoreflect.EnumType {
-	return &file_switchyard_v1_task_proto_enumTypes[5]
+	return &file_switchyard_v1_task_proto_enumTypes[7]
 }
 
 func (x Unique_Mode) Number() protoreflect.EnumNumber {
@@ -440,11 +570,11 @@ func (x Attempt_Outcome) String() string {
 }
 
 func (Attempt_Outcome) Descriptor() protoreflect.EnumDescriptor {
-	return file_switchyard_v1_task_proto_enumTypes[6].Descriptor()
+	return file_switchyard_v1_task_proto_enumTypes[8].Descriptor()
 }
 
 func (Attempt_Outcome) Type() protoreflect.EnumType {
-	return &file_switchyard_v1_task_proto_enumTypes[6]
+	return &file_switchyard_v1_task_proto_enumTypes[8]
 }
 
 func (x Attempt_Outcome) Number() protoreflect.EnumNumber {
@@ -453,7 +583,7 @@ func (x Attempt_Outcome) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Attempt_Outcome.Descriptor instead.
 func (Attempt_Outcome) EnumDescriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{35, 0}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{39, 0}
 }
 
 // RetryPolicy determines how long a failed task waits for its next attempt. Before attempt n+1, the
@@ -1851,8 +1981,10 @@ type LeasedTask struct {
 	// The task has waited for tasks that after does not list: the members of a batch, or the parents that it
 	// had in another queue.
 	AfterIncomplete *bool `protobuf:"varint,22,opt,name=after_incomplete,json=afterIncomplete,proto3,oneof" json:"after_incomplete,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// Set if the task has steps or signals.
+	Journal       *Journal `protobuf:"bytes,23,opt,name=journal,proto3,oneof" json:"journal,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *LeasedTask) Reset() {
@@ -2039,6 +2171,396 @@ func (x *LeasedTask) GetAfterIncomplete() bool {
 	return false
 }
 
+func (x *LeasedTask) GetJournal() *Journal {
+	if x != nil {
+		return x.Journal
+	}
+	return nil
+}
+
+// Journal is a page of the steps of a task, for its worker. It has no signals, times or workers.
+type Journal struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Steps []*Step                `protobuf:"bytes,1,rep,name=steps,proto3" json:"steps,omitempty"`
+	// Unless it is empty, ReadJournal has more. A page can be empty.
+	NextPageToken string `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
+	// The epoch of the steps that are not in the journal.
+	Epoch         int32 `protobuf:"varint,3,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Journal) Reset() {
+	*x = Journal{}
+	mi := &file_switchyard_v1_task_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Journal) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Journal) ProtoMessage() {}
+
+func (x *Journal) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_task_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Journal.ProtoReflect.Descriptor instead.
+func (*Journal) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *Journal) GetSteps() []*Step {
+	if x != nil {
+		return x.Steps
+	}
+	return nil
+}
+
+func (x *Journal) GetNextPageToken() string {
+	if x != nil {
+		return x.NextPageToken
+	}
+	return ""
+}
+
+func (x *Journal) GetEpoch() int32 {
+	if x != nil {
+		return x.Epoch
+	}
+	return 0
+}
+
+// Step is an entry of a task's journal; see StepService.
+type Step struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Type  StepType               `protobuf:"varint,2,opt,name=type,proto3,enum=switchyard.v1.StepType" json:"type,omitempty"`
+	State StepState              `protobuf:"varint,3,opt,name=state,proto3,enum=switchyard.v1.StepState" json:"state,omitempty"`
+	// What a RUN or a CHILD has returned, or the value of the signal.
+	Value *Value `protobuf:"bytes,4,opt,name=value,proto3" json:"value,omitempty"`
+	// The last error, which a COMPLETED step has overcome. For a GATHER, it has the type, stack and details of
+	// the first failed child. An ADD has one if its task could not be delivered.
+	Error *TaskError `protobuf:"bytes,5,opt,name=error,proto3" json:"error,omitempty"`
+	// How often RedriveFromStep had been called before. It is part of the idempotency key.
+	Epoch int32 `protobuf:"varint,6,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	// For a COMPLETED RECEIVE: the signal that has arrived. Empty if it has timed out.
+	Signal string `protobuf:"bytes,7,opt,name=signal,proto3" json:"signal,omitempty"`
+	// For ADD and CHILD, and the first failed child of a GATHER.
+	Task *TaskRef `protobuf:"bytes,8,opt,name=task,proto3" json:"task,omitempty"`
+	// Left out for workers.
+	Details       *StepDetails `protobuf:"bytes,9,opt,name=details,proto3" json:"details,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Step) Reset() {
+	*x = Step{}
+	mi := &file_switchyard_v1_task_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Step) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Step) ProtoMessage() {}
+
+func (x *Step) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_task_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Step.ProtoReflect.Descriptor instead.
+func (*Step) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *Step) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Step) GetType() StepType {
+	if x != nil {
+		return x.Type
+	}
+	return StepType_STEP_TYPE_UNSPECIFIED
+}
+
+func (x *Step) GetState() StepState {
+	if x != nil {
+		return x.State
+	}
+	return StepState_STEP_STATE_UNSPECIFIED
+}
+
+func (x *Step) GetValue() *Value {
+	if x != nil {
+		return x.Value
+	}
+	return nil
+}
+
+func (x *Step) GetError() *TaskError {
+	if x != nil {
+		return x.Error
+	}
+	return nil
+}
+
+func (x *Step) GetEpoch() int32 {
+	if x != nil {
+		return x.Epoch
+	}
+	return 0
+}
+
+func (x *Step) GetSignal() string {
+	if x != nil {
+		return x.Signal
+	}
+	return ""
+}
+
+func (x *Step) GetTask() *TaskRef {
+	if x != nil {
+		return x.Task
+	}
+	return nil
+}
+
+func (x *Step) GetDetails() *StepDetails {
+	if x != nil {
+		return x.Details
+	}
+	return nil
+}
+
+// StepDetails is what people want to know about a step.
+type StepDetails struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	StartedAt *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=started_at,json=startedAt,proto3" json:"started_at,omitempty"`
+	// Empty while it is WAITING.
+	EndedAt *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=ended_at,json=endedAt,proto3" json:"ended_at,omitempty"`
+	// When a wait ends at the latest.
+	Deadline *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=deadline,proto3" json:"deadline,omitempty"`
+	// For RUN: how often it has returned or failed.
+	Attempts       int32  `protobuf:"varint,4,opt,name=attempts,proto3" json:"attempts,omitempty"`
+	WorkerIdentity string `protobuf:"bytes,5,opt,name=worker_identity,json=workerIdentity,proto3" json:"worker_identity,omitempty"`
+	WorkerVersion  string `protobuf:"bytes,6,opt,name=worker_version,json=workerVersion,proto3" json:"worker_version,omitempty"`
+	// The size of the value, even if it is left out. Needs the right "payloads".
+	ValueBytes int32 `protobuf:"varint,7,opt,name=value_bytes,json=valueBytes,proto3" json:"value_bytes,omitempty"`
+	// For RECEIVE: the signals that end it.
+	Signals []string `protobuf:"bytes,8,rep,name=signals,proto3" json:"signals,omitempty"`
+	// For GATHER: all its children, those that have ended or died, and those of them that have failed.
+	Children       int32 `protobuf:"varint,9,opt,name=children,proto3" json:"children,omitempty"`
+	ChildrenEnded  int32 `protobuf:"varint,10,opt,name=children_ended,json=childrenEnded,proto3" json:"children_ended,omitempty"`
+	ChildrenFailed int32 `protobuf:"varint,11,opt,name=children_failed,json=childrenFailed,proto3" json:"children_failed,omitempty"`
+	// The kind of the step's task.
+	Kind          string `protobuf:"bytes,12,opt,name=kind,proto3" json:"kind,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StepDetails) Reset() {
+	*x = StepDetails{}
+	mi := &file_switchyard_v1_task_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StepDetails) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StepDetails) ProtoMessage() {}
+
+func (x *StepDetails) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_task_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StepDetails.ProtoReflect.Descriptor instead.
+func (*StepDetails) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{17}
+}
+
+func (x *StepDetails) GetStartedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.StartedAt
+	}
+	return nil
+}
+
+func (x *StepDetails) GetEndedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.EndedAt
+	}
+	return nil
+}
+
+func (x *StepDetails) GetDeadline() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Deadline
+	}
+	return nil
+}
+
+func (x *StepDetails) GetAttempts() int32 {
+	if x != nil {
+		return x.Attempts
+	}
+	return 0
+}
+
+func (x *StepDetails) GetWorkerIdentity() string {
+	if x != nil {
+		return x.WorkerIdentity
+	}
+	return ""
+}
+
+func (x *StepDetails) GetWorkerVersion() string {
+	if x != nil {
+		return x.WorkerVersion
+	}
+	return ""
+}
+
+func (x *StepDetails) GetValueBytes() int32 {
+	if x != nil {
+		return x.ValueBytes
+	}
+	return 0
+}
+
+func (x *StepDetails) GetSignals() []string {
+	if x != nil {
+		return x.Signals
+	}
+	return nil
+}
+
+func (x *StepDetails) GetChildren() int32 {
+	if x != nil {
+		return x.Children
+	}
+	return 0
+}
+
+func (x *StepDetails) GetChildrenEnded() int32 {
+	if x != nil {
+		return x.ChildrenEnded
+	}
+	return 0
+}
+
+func (x *StepDetails) GetChildrenFailed() int32 {
+	if x != nil {
+		return x.ChildrenFailed
+	}
+	return 0
+}
+
+func (x *StepDetails) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
+// Run summarises the journal and the log of a task.
+type Run struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The number of entries in the journal.
+	Steps int32 `protobuf:"varint,1,opt,name=steps,proto3" json:"steps,omitempty"`
+	// The number of the last line of the log.
+	LogLines int64 `protobuf:"varint,2,opt,name=log_lines,json=logLines,proto3" json:"log_lines,omitempty"`
+	// The step at which the task waits.
+	Waiting       *Step `protobuf:"bytes,3,opt,name=waiting,proto3" json:"waiting,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Run) Reset() {
+	*x = Run{}
+	mi := &file_switchyard_v1_task_proto_msgTypes[18]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Run) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Run) ProtoMessage() {}
+
+func (x *Run) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_task_proto_msgTypes[18]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Run.ProtoReflect.Descriptor instead.
+func (*Run) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{18}
+}
+
+func (x *Run) GetSteps() int32 {
+	if x != nil {
+		return x.Steps
+	}
+	return 0
+}
+
+func (x *Run) GetLogLines() int64 {
+	if x != nil {
+		return x.LogLines
+	}
+	return 0
+}
+
+func (x *Run) GetWaiting() *Step {
+	if x != nil {
+		return x.Waiting
+	}
+	return nil
+}
+
 type PollTasksResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Tasks []*LeasedTask          `protobuf:"bytes,1,rep,name=tasks,proto3" json:"tasks,omitempty"`
@@ -2054,7 +2576,7 @@ type PollTasksResponse struct {
 
 func (x *PollTasksResponse) Reset() {
 	*x = PollTasksResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[15]
+	mi := &file_switchyard_v1_task_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2066,7 +2588,7 @@ func (x *PollTasksResponse) String() string {
 func (*PollTasksResponse) ProtoMessage() {}
 
 func (x *PollTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[15]
+	mi := &file_switchyard_v1_task_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2079,7 +2601,7 @@ func (x *PollTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PollTasksResponse.ProtoReflect.Descriptor instead.
 func (*PollTasksResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{15}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *PollTasksResponse) GetTasks() []*LeasedTask {
@@ -2120,7 +2642,7 @@ type ItemResult struct {
 
 func (x *ItemResult) Reset() {
 	*x = ItemResult{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[16]
+	mi := &file_switchyard_v1_task_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2132,7 +2654,7 @@ func (x *ItemResult) String() string {
 func (*ItemResult) ProtoMessage() {}
 
 func (x *ItemResult) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[16]
+	mi := &file_switchyard_v1_task_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2145,7 +2667,7 @@ func (x *ItemResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ItemResult.ProtoReflect.Descriptor instead.
 func (*ItemResult) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{16}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ItemResult) GetError() *ItemError {
@@ -2172,7 +2694,7 @@ type CompleteTasksRequest struct {
 
 func (x *CompleteTasksRequest) Reset() {
 	*x = CompleteTasksRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[17]
+	mi := &file_switchyard_v1_task_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2184,7 +2706,7 @@ func (x *CompleteTasksRequest) String() string {
 func (*CompleteTasksRequest) ProtoMessage() {}
 
 func (x *CompleteTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[17]
+	mi := &file_switchyard_v1_task_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2197,7 +2719,7 @@ func (x *CompleteTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CompleteTasksRequest.ProtoReflect.Descriptor instead.
 func (*CompleteTasksRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{17}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *CompleteTasksRequest) GetNamespace() string {
@@ -2244,7 +2766,7 @@ type CompleteTasksResponse struct {
 
 func (x *CompleteTasksResponse) Reset() {
 	*x = CompleteTasksResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[18]
+	mi := &file_switchyard_v1_task_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2256,7 +2778,7 @@ func (x *CompleteTasksResponse) String() string {
 func (*CompleteTasksResponse) ProtoMessage() {}
 
 func (x *CompleteTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[18]
+	mi := &file_switchyard_v1_task_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2269,7 +2791,7 @@ func (x *CompleteTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CompleteTasksResponse.ProtoReflect.Descriptor instead.
 func (*CompleteTasksResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{18}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *CompleteTasksResponse) GetResults() []*ItemResult {
@@ -2290,7 +2812,7 @@ type FailTasksRequest struct {
 
 func (x *FailTasksRequest) Reset() {
 	*x = FailTasksRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[19]
+	mi := &file_switchyard_v1_task_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2302,7 +2824,7 @@ func (x *FailTasksRequest) String() string {
 func (*FailTasksRequest) ProtoMessage() {}
 
 func (x *FailTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[19]
+	mi := &file_switchyard_v1_task_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2315,7 +2837,7 @@ func (x *FailTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailTasksRequest.ProtoReflect.Descriptor instead.
 func (*FailTasksRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{19}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *FailTasksRequest) GetNamespace() string {
@@ -2348,7 +2870,7 @@ type FailTasksResponse struct {
 
 func (x *FailTasksResponse) Reset() {
 	*x = FailTasksResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[20]
+	mi := &file_switchyard_v1_task_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2360,7 +2882,7 @@ func (x *FailTasksResponse) String() string {
 func (*FailTasksResponse) ProtoMessage() {}
 
 func (x *FailTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[20]
+	mi := &file_switchyard_v1_task_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2373,7 +2895,7 @@ func (x *FailTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailTasksResponse.ProtoReflect.Descriptor instead.
 func (*FailTasksResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{20}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *FailTasksResponse) GetResults() []*FailTasksResponse_Result {
@@ -2394,7 +2916,7 @@ type ExtendLeasesRequest struct {
 
 func (x *ExtendLeasesRequest) Reset() {
 	*x = ExtendLeasesRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[21]
+	mi := &file_switchyard_v1_task_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2406,7 +2928,7 @@ func (x *ExtendLeasesRequest) String() string {
 func (*ExtendLeasesRequest) ProtoMessage() {}
 
 func (x *ExtendLeasesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[21]
+	mi := &file_switchyard_v1_task_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2419,7 +2941,7 @@ func (x *ExtendLeasesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExtendLeasesRequest.ProtoReflect.Descriptor instead.
 func (*ExtendLeasesRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{21}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ExtendLeasesRequest) GetNamespace() string {
@@ -2452,7 +2974,7 @@ type ExtendLeasesResponse struct {
 
 func (x *ExtendLeasesResponse) Reset() {
 	*x = ExtendLeasesResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[22]
+	mi := &file_switchyard_v1_task_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2464,7 +2986,7 @@ func (x *ExtendLeasesResponse) String() string {
 func (*ExtendLeasesResponse) ProtoMessage() {}
 
 func (x *ExtendLeasesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[22]
+	mi := &file_switchyard_v1_task_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2477,7 +2999,7 @@ func (x *ExtendLeasesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExtendLeasesResponse.ProtoReflect.Descriptor instead.
 func (*ExtendLeasesResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{22}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ExtendLeasesResponse) GetResults() []*ExtendLeasesResponse_Result {
@@ -2500,7 +3022,7 @@ type ReleaseTasksRequest struct {
 
 func (x *ReleaseTasksRequest) Reset() {
 	*x = ReleaseTasksRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[23]
+	mi := &file_switchyard_v1_task_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2512,7 +3034,7 @@ func (x *ReleaseTasksRequest) String() string {
 func (*ReleaseTasksRequest) ProtoMessage() {}
 
 func (x *ReleaseTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[23]
+	mi := &file_switchyard_v1_task_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2525,7 +3047,7 @@ func (x *ReleaseTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseTasksRequest.ProtoReflect.Descriptor instead.
 func (*ReleaseTasksRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{23}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ReleaseTasksRequest) GetNamespace() string {
@@ -2565,7 +3087,7 @@ type ReleaseTasksResponse struct {
 
 func (x *ReleaseTasksResponse) Reset() {
 	*x = ReleaseTasksResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[24]
+	mi := &file_switchyard_v1_task_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2577,7 +3099,7 @@ func (x *ReleaseTasksResponse) String() string {
 func (*ReleaseTasksResponse) ProtoMessage() {}
 
 func (x *ReleaseTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[24]
+	mi := &file_switchyard_v1_task_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2590,7 +3112,7 @@ func (x *ReleaseTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseTasksResponse.ProtoReflect.Descriptor instead.
 func (*ReleaseTasksResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{24}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ReleaseTasksResponse) GetResults() []*ItemResult {
@@ -2611,7 +3133,7 @@ type ReportProgressRequest struct {
 
 func (x *ReportProgressRequest) Reset() {
 	*x = ReportProgressRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[25]
+	mi := &file_switchyard_v1_task_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2623,7 +3145,7 @@ func (x *ReportProgressRequest) String() string {
 func (*ReportProgressRequest) ProtoMessage() {}
 
 func (x *ReportProgressRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[25]
+	mi := &file_switchyard_v1_task_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2636,7 +3158,7 @@ func (x *ReportProgressRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportProgressRequest.ProtoReflect.Descriptor instead.
 func (*ReportProgressRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{25}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ReportProgressRequest) GetNamespace() string {
@@ -2669,7 +3191,7 @@ type ReportProgressResponse struct {
 
 func (x *ReportProgressResponse) Reset() {
 	*x = ReportProgressResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[26]
+	mi := &file_switchyard_v1_task_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2681,7 +3203,7 @@ func (x *ReportProgressResponse) String() string {
 func (*ReportProgressResponse) ProtoMessage() {}
 
 func (x *ReportProgressResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[26]
+	mi := &file_switchyard_v1_task_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2694,7 +3216,7 @@ func (x *ReportProgressResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportProgressResponse.ProtoReflect.Descriptor instead.
 func (*ReportProgressResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{26}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ReportProgressResponse) GetResults() []*ItemResult {
@@ -2717,7 +3239,7 @@ type WatchLeasesRequest struct {
 
 func (x *WatchLeasesRequest) Reset() {
 	*x = WatchLeasesRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[27]
+	mi := &file_switchyard_v1_task_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2729,7 +3251,7 @@ func (x *WatchLeasesRequest) String() string {
 func (*WatchLeasesRequest) ProtoMessage() {}
 
 func (x *WatchLeasesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[27]
+	mi := &file_switchyard_v1_task_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2742,7 +3264,7 @@ func (x *WatchLeasesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchLeasesRequest.ProtoReflect.Descriptor instead.
 func (*WatchLeasesRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{27}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *WatchLeasesRequest) GetNamespace() string {
@@ -2783,7 +3305,7 @@ type WatchLeasesResponse struct {
 
 func (x *WatchLeasesResponse) Reset() {
 	*x = WatchLeasesResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[28]
+	mi := &file_switchyard_v1_task_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2795,7 +3317,7 @@ func (x *WatchLeasesResponse) String() string {
 func (*WatchLeasesResponse) ProtoMessage() {}
 
 func (x *WatchLeasesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[28]
+	mi := &file_switchyard_v1_task_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2808,7 +3330,7 @@ func (x *WatchLeasesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchLeasesResponse.ProtoReflect.Descriptor instead.
 func (*WatchLeasesResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{28}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *WatchLeasesResponse) GetResults() []*ItemResult {
@@ -2835,7 +3357,7 @@ type AwaitTasksRequest struct {
 
 func (x *AwaitTasksRequest) Reset() {
 	*x = AwaitTasksRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[29]
+	mi := &file_switchyard_v1_task_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2847,7 +3369,7 @@ func (x *AwaitTasksRequest) String() string {
 func (*AwaitTasksRequest) ProtoMessage() {}
 
 func (x *AwaitTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[29]
+	mi := &file_switchyard_v1_task_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2860,7 +3382,7 @@ func (x *AwaitTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitTasksRequest.ProtoReflect.Descriptor instead.
 func (*AwaitTasksRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{29}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *AwaitTasksRequest) GetNamespace() string {
@@ -2914,7 +3436,7 @@ type AwaitTasksResponse struct {
 
 func (x *AwaitTasksResponse) Reset() {
 	*x = AwaitTasksResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[30]
+	mi := &file_switchyard_v1_task_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2926,7 +3448,7 @@ func (x *AwaitTasksResponse) String() string {
 func (*AwaitTasksResponse) ProtoMessage() {}
 
 func (x *AwaitTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[30]
+	mi := &file_switchyard_v1_task_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2939,7 +3461,7 @@ func (x *AwaitTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitTasksResponse.ProtoReflect.Descriptor instead.
 func (*AwaitTasksResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{30}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *AwaitTasksResponse) GetResults() []*AwaitTasksResponse_Result {
@@ -2962,7 +3484,7 @@ type AddAndAwaitRequest struct {
 
 func (x *AddAndAwaitRequest) Reset() {
 	*x = AddAndAwaitRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[31]
+	mi := &file_switchyard_v1_task_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2974,7 +3496,7 @@ func (x *AddAndAwaitRequest) String() string {
 func (*AddAndAwaitRequest) ProtoMessage() {}
 
 func (x *AddAndAwaitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[31]
+	mi := &file_switchyard_v1_task_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2987,7 +3509,7 @@ func (x *AddAndAwaitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddAndAwaitRequest.ProtoReflect.Descriptor instead.
 func (*AddAndAwaitRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{31}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *AddAndAwaitRequest) GetNamespace() string {
@@ -3033,7 +3555,7 @@ type AddAndAwaitResponse struct {
 
 func (x *AddAndAwaitResponse) Reset() {
 	*x = AddAndAwaitResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[32]
+	mi := &file_switchyard_v1_task_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3045,7 +3567,7 @@ func (x *AddAndAwaitResponse) String() string {
 func (*AddAndAwaitResponse) ProtoMessage() {}
 
 func (x *AddAndAwaitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[32]
+	mi := &file_switchyard_v1_task_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3058,7 +3580,7 @@ func (x *AddAndAwaitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddAndAwaitResponse.ProtoReflect.Descriptor instead.
 func (*AddAndAwaitResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{32}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *AddAndAwaitResponse) GetTask() *Task {
@@ -3111,7 +3633,7 @@ type RerunTaskRequest struct {
 
 func (x *RerunTaskRequest) Reset() {
 	*x = RerunTaskRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[33]
+	mi := &file_switchyard_v1_task_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3123,7 +3645,7 @@ func (x *RerunTaskRequest) String() string {
 func (*RerunTaskRequest) ProtoMessage() {}
 
 func (x *RerunTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[33]
+	mi := &file_switchyard_v1_task_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3136,7 +3658,7 @@ func (x *RerunTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RerunTaskRequest.ProtoReflect.Descriptor instead.
 func (*RerunTaskRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{33}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *RerunTaskRequest) GetNamespace() string {
@@ -3184,7 +3706,7 @@ type RerunTaskResponse struct {
 
 func (x *RerunTaskResponse) Reset() {
 	*x = RerunTaskResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[34]
+	mi := &file_switchyard_v1_task_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3196,7 +3718,7 @@ func (x *RerunTaskResponse) String() string {
 func (*RerunTaskResponse) ProtoMessage() {}
 
 func (x *RerunTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[34]
+	mi := &file_switchyard_v1_task_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3209,7 +3731,7 @@ func (x *RerunTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RerunTaskResponse.ProtoReflect.Descriptor instead.
 func (*RerunTaskResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{34}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *RerunTaskResponse) GetId() string {
@@ -3241,7 +3763,7 @@ type Attempt struct {
 
 func (x *Attempt) Reset() {
 	*x = Attempt{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[35]
+	mi := &file_switchyard_v1_task_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3253,7 +3775,7 @@ func (x *Attempt) String() string {
 func (*Attempt) ProtoMessage() {}
 
 func (x *Attempt) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[35]
+	mi := &file_switchyard_v1_task_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3266,7 +3788,7 @@ func (x *Attempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attempt.ProtoReflect.Descriptor instead.
 func (*Attempt) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{35}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Attempt) GetNumber() int32 {
@@ -3400,7 +3922,7 @@ type Task struct {
 	// whole goes. Empty if it is not kept.
 	ResultKeptUntil *timestamppb.Timestamp `protobuf:"bytes,41,opt,name=result_kept_until,json=resultKeptUntil,proto3" json:"result_kept_until,omitempty"`
 	KeptUntil       *timestamppb.Timestamp `protobuf:"bytes,42,opt,name=kept_until,json=keptUntil,proto3" json:"kept_until,omitempty"`
-	// For LEASED. Lists do not have it.
+	// For LEASED, and for a task that waits for its children or the members of its batch. Lists do not have it.
 	Progress *Progress `protobuf:"bytes,43,opt,name=progress,proto3" json:"progress,omitempty"`
 	// Only GetTask sets it, and needs the right "payloads" for it.
 	Checkpoint *Value `protobuf:"bytes,44,opt,name=checkpoint,proto3" json:"checkpoint,omitempty"`
@@ -3418,14 +3940,18 @@ type Task struct {
 	// a DEAD task whose queue has one. Lists do not have it.
 	DeadLetterQueue string `protobuf:"bytes,51,opt,name=dead_letter_queue,json=deadLetterQueue,proto3" json:"dead_letter_queue,omitempty"`
 	// One of the task's own settings; see lease_time.
-	OnFailure     *FailureHandler `protobuf:"bytes,52,opt,name=on_failure,json=onFailure,proto3,oneof" json:"on_failure,omitempty"`
+	OnFailure *FailureHandler `protobuf:"bytes,52,opt,name=on_failure,json=onFailure,proto3,oneof" json:"on_failure,omitempty"`
+	// Set if the task has steps, signals or a log. Only GetTask sets it.
+	Run *Run `protobuf:"bytes,53,opt,name=run,proto3,oneof" json:"run,omitempty"`
+	// For a child: the task that has started it.
+	Caller        *TaskRef `protobuf:"bytes,54,opt,name=caller,proto3,oneof" json:"caller,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Task) Reset() {
 	*x = Task{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[36]
+	mi := &file_switchyard_v1_task_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3437,7 +3963,7 @@ func (x *Task) String() string {
 func (*Task) ProtoMessage() {}
 
 func (x *Task) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[36]
+	mi := &file_switchyard_v1_task_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3450,7 +3976,7 @@ func (x *Task) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Task.ProtoReflect.Descriptor instead.
 func (*Task) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{36}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *Task) GetId() string {
@@ -3817,6 +4343,20 @@ func (x *Task) GetOnFailure() *FailureHandler {
 	return nil
 }
 
+func (x *Task) GetRun() *Run {
+	if x != nil {
+		return x.Run
+	}
+	return nil
+}
+
+func (x *Task) GetCaller() *TaskRef {
+	if x != nil {
+		return x.Caller
+	}
+	return nil
+}
+
 // Death says where and why a task died.
 type Death struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -3835,7 +4375,7 @@ type Death struct {
 
 func (x *Death) Reset() {
 	*x = Death{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[37]
+	mi := &file_switchyard_v1_task_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3847,7 +4387,7 @@ func (x *Death) String() string {
 func (*Death) ProtoMessage() {}
 
 func (x *Death) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[37]
+	mi := &file_switchyard_v1_task_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3860,7 +4400,7 @@ func (x *Death) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Death.ProtoReflect.Descriptor instead.
 func (*Death) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{37}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Death) GetQueue() string {
@@ -3904,14 +4444,16 @@ type GetTaskRequest struct {
 	Queue     string                 `protobuf:"bytes,2,opt,name=queue,proto3" json:"queue,omitempty"`
 	Id        string                 `protobuf:"bytes,3,opt,name=id,proto3" json:"id,omitempty"`
 	// The task's key, if it has one. Optional; it saves a search in all partitions.
-	Key           string `protobuf:"bytes,4,opt,name=key,proto3" json:"key,omitempty"`
+	Key string `protobuf:"bytes,4,opt,name=key,proto3" json:"key,omitempty"`
+	// Asks for relatives. Without the feature "steps", there may be none.
+	WithRelatives bool `protobuf:"varint,5,opt,name=with_relatives,json=withRelatives,proto3" json:"with_relatives,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GetTaskRequest) Reset() {
 	*x = GetTaskRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[38]
+	mi := &file_switchyard_v1_task_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3923,7 +4465,7 @@ func (x *GetTaskRequest) String() string {
 func (*GetTaskRequest) ProtoMessage() {}
 
 func (x *GetTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[38]
+	mi := &file_switchyard_v1_task_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3936,7 +4478,7 @@ func (x *GetTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetTaskRequest.ProtoReflect.Descriptor instead.
 func (*GetTaskRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{38}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *GetTaskRequest) GetNamespace() string {
@@ -3967,16 +4509,24 @@ func (x *GetTaskRequest) GetKey() string {
 	return ""
 }
 
+func (x *GetTaskRequest) GetWithRelatives() bool {
+	if x != nil {
+		return x.WithRelatives
+	}
+	return false
+}
+
 type GetTaskResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Task          *Task                  `protobuf:"bytes,1,opt,name=task,proto3" json:"task,omitempty"`
+	Relatives     *Relatives             `protobuf:"bytes,2,opt,name=relatives,proto3,oneof" json:"relatives,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GetTaskResponse) Reset() {
 	*x = GetTaskResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[39]
+	mi := &file_switchyard_v1_task_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3988,7 +4538,7 @@ func (x *GetTaskResponse) String() string {
 func (*GetTaskResponse) ProtoMessage() {}
 
 func (x *GetTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[39]
+	mi := &file_switchyard_v1_task_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4001,7 +4551,7 @@ func (x *GetTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetTaskResponse.ProtoReflect.Descriptor instead.
 func (*GetTaskResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{39}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *GetTaskResponse) GetTask() *Task {
@@ -4009,6 +4559,86 @@ func (x *GetTaskResponse) GetTask() *Task {
 		return x.Task
 	}
 	return nil
+}
+
+func (x *GetTaskResponse) GetRelatives() *Relatives {
+	if x != nil {
+		return x.Relatives
+	}
+	return nil
+}
+
+// Relatives are the tasks that are tied to one by dependencies, up to 100 of each sort.
+type Relatives struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The tasks in its field after.
+	Parents []*TaskRef `protobuf:"bytes,1,rep,name=parents,proto3" json:"parents,omitempty"`
+	// The members of its batch, those that have not ended first.
+	Members []*TaskRef `protobuf:"bytes,2,rep,name=members,proto3" json:"members,omitempty"`
+	// The tasks that wait for it or may still read its result, including the final task of its batch.
+	Dependents []*TaskRef `protobuf:"bytes,3,rep,name=dependents,proto3" json:"dependents,omitempty"`
+	// One of the lists was cut short.
+	More          bool `protobuf:"varint,4,opt,name=more,proto3" json:"more,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Relatives) Reset() {
+	*x = Relatives{}
+	mi := &file_switchyard_v1_task_proto_msgTypes[44]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Relatives) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Relatives) ProtoMessage() {}
+
+func (x *Relatives) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_task_proto_msgTypes[44]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Relatives.ProtoReflect.Descriptor instead.
+func (*Relatives) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{44}
+}
+
+func (x *Relatives) GetParents() []*TaskRef {
+	if x != nil {
+		return x.Parents
+	}
+	return nil
+}
+
+func (x *Relatives) GetMembers() []*TaskRef {
+	if x != nil {
+		return x.Members
+	}
+	return nil
+}
+
+func (x *Relatives) GetDependents() []*TaskRef {
+	if x != nil {
+		return x.Dependents
+	}
+	return nil
+}
+
+func (x *Relatives) GetMore() bool {
+	if x != nil {
+		return x.More
+	}
+	return false
 }
 
 // TaskFilter selects tasks. A task must meet all conditions that are set. Of a task that has ended and is not
@@ -4054,7 +4684,7 @@ type TaskFilter struct {
 
 func (x *TaskFilter) Reset() {
 	*x = TaskFilter{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[40]
+	mi := &file_switchyard_v1_task_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4066,7 +4696,7 @@ func (x *TaskFilter) String() string {
 func (*TaskFilter) ProtoMessage() {}
 
 func (x *TaskFilter) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[40]
+	mi := &file_switchyard_v1_task_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4079,7 +4709,7 @@ func (x *TaskFilter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskFilter.ProtoReflect.Descriptor instead.
 func (*TaskFilter) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{40}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *TaskFilter) GetStates() []TaskState {
@@ -4211,7 +4841,7 @@ type ListTasksRequest struct {
 
 func (x *ListTasksRequest) Reset() {
 	*x = ListTasksRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[41]
+	mi := &file_switchyard_v1_task_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4223,7 +4853,7 @@ func (x *ListTasksRequest) String() string {
 func (*ListTasksRequest) ProtoMessage() {}
 
 func (x *ListTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[41]
+	mi := &file_switchyard_v1_task_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4236,7 +4866,7 @@ func (x *ListTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTasksRequest.ProtoReflect.Descriptor instead.
 func (*ListTasksRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{41}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *ListTasksRequest) GetNamespace() string {
@@ -4313,7 +4943,7 @@ type ListTasksResponse struct {
 
 func (x *ListTasksResponse) Reset() {
 	*x = ListTasksResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[42]
+	mi := &file_switchyard_v1_task_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4325,7 +4955,7 @@ func (x *ListTasksResponse) String() string {
 func (*ListTasksResponse) ProtoMessage() {}
 
 func (x *ListTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[42]
+	mi := &file_switchyard_v1_task_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4338,7 +4968,7 @@ func (x *ListTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTasksResponse.ProtoReflect.Descriptor instead.
 func (*ListTasksResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{42}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *ListTasksResponse) GetTasks() []*Task {
@@ -4391,7 +5021,7 @@ type ExplainTaskRequest struct {
 
 func (x *ExplainTaskRequest) Reset() {
 	*x = ExplainTaskRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[43]
+	mi := &file_switchyard_v1_task_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4403,7 +5033,7 @@ func (x *ExplainTaskRequest) String() string {
 func (*ExplainTaskRequest) ProtoMessage() {}
 
 func (x *ExplainTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[43]
+	mi := &file_switchyard_v1_task_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4416,7 +5046,7 @@ func (x *ExplainTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainTaskRequest.ProtoReflect.Descriptor instead.
 func (*ExplainTaskRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{43}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *ExplainTaskRequest) GetNamespace() string {
@@ -4475,7 +5105,7 @@ type ExplainTaskResponse struct {
 
 func (x *ExplainTaskResponse) Reset() {
 	*x = ExplainTaskResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[44]
+	mi := &file_switchyard_v1_task_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4487,7 +5117,7 @@ func (x *ExplainTaskResponse) String() string {
 func (*ExplainTaskResponse) ProtoMessage() {}
 
 func (x *ExplainTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[44]
+	mi := &file_switchyard_v1_task_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4500,7 +5130,7 @@ func (x *ExplainTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainTaskResponse.ProtoReflect.Descriptor instead.
 func (*ExplainTaskResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{44}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *ExplainTaskResponse) GetState() TaskState {
@@ -4568,7 +5198,7 @@ type RescheduleTaskRequest struct {
 
 func (x *RescheduleTaskRequest) Reset() {
 	*x = RescheduleTaskRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[45]
+	mi := &file_switchyard_v1_task_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4580,7 +5210,7 @@ func (x *RescheduleTaskRequest) String() string {
 func (*RescheduleTaskRequest) ProtoMessage() {}
 
 func (x *RescheduleTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[45]
+	mi := &file_switchyard_v1_task_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4593,7 +5223,7 @@ func (x *RescheduleTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RescheduleTaskRequest.ProtoReflect.Descriptor instead.
 func (*RescheduleTaskRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{45}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *RescheduleTaskRequest) GetNamespace() string {
@@ -4648,7 +5278,7 @@ type RescheduleTaskResponse struct {
 
 func (x *RescheduleTaskResponse) Reset() {
 	*x = RescheduleTaskResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[46]
+	mi := &file_switchyard_v1_task_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4660,7 +5290,7 @@ func (x *RescheduleTaskResponse) String() string {
 func (*RescheduleTaskResponse) ProtoMessage() {}
 
 func (x *RescheduleTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[46]
+	mi := &file_switchyard_v1_task_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4673,7 +5303,7 @@ func (x *RescheduleTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RescheduleTaskResponse.ProtoReflect.Descriptor instead.
 func (*RescheduleTaskResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{46}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *RescheduleTaskResponse) GetState() TaskState {
@@ -4696,7 +5326,7 @@ type CancelTaskRequest struct {
 
 func (x *CancelTaskRequest) Reset() {
 	*x = CancelTaskRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[47]
+	mi := &file_switchyard_v1_task_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4708,7 +5338,7 @@ func (x *CancelTaskRequest) String() string {
 func (*CancelTaskRequest) ProtoMessage() {}
 
 func (x *CancelTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[47]
+	mi := &file_switchyard_v1_task_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4721,7 +5351,7 @@ func (x *CancelTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelTaskRequest.ProtoReflect.Descriptor instead.
 func (*CancelTaskRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{47}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *CancelTaskRequest) GetNamespace() string {
@@ -4762,7 +5392,7 @@ type CancelTaskResponse struct {
 
 func (x *CancelTaskResponse) Reset() {
 	*x = CancelTaskResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[48]
+	mi := &file_switchyard_v1_task_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4774,7 +5404,7 @@ func (x *CancelTaskResponse) String() string {
 func (*CancelTaskResponse) ProtoMessage() {}
 
 func (x *CancelTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[48]
+	mi := &file_switchyard_v1_task_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4787,7 +5417,7 @@ func (x *CancelTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelTaskResponse.ProtoReflect.Descriptor instead.
 func (*CancelTaskResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{48}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *CancelTaskResponse) GetState() TaskState {
@@ -4812,7 +5442,7 @@ type CloseBatchRequest struct {
 
 func (x *CloseBatchRequest) Reset() {
 	*x = CloseBatchRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[49]
+	mi := &file_switchyard_v1_task_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4824,7 +5454,7 @@ func (x *CloseBatchRequest) String() string {
 func (*CloseBatchRequest) ProtoMessage() {}
 
 func (x *CloseBatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[49]
+	mi := &file_switchyard_v1_task_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4837,7 +5467,7 @@ func (x *CloseBatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloseBatchRequest.ProtoReflect.Descriptor instead.
 func (*CloseBatchRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{49}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *CloseBatchRequest) GetNamespace() string {
@@ -4883,7 +5513,7 @@ type CloseBatchResponse struct {
 
 func (x *CloseBatchResponse) Reset() {
 	*x = CloseBatchResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[50]
+	mi := &file_switchyard_v1_task_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4895,7 +5525,7 @@ func (x *CloseBatchResponse) String() string {
 func (*CloseBatchResponse) ProtoMessage() {}
 
 func (x *CloseBatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[50]
+	mi := &file_switchyard_v1_task_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4908,7 +5538,7 @@ func (x *CloseBatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloseBatchResponse.ProtoReflect.Descriptor instead.
 func (*CloseBatchResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{50}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{55}
 }
 
 type AddTasksResponse_Result struct {
@@ -4931,7 +5561,7 @@ type AddTasksResponse_Result struct {
 
 func (x *AddTasksResponse_Result) Reset() {
 	*x = AddTasksResponse_Result{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[52]
+	mi := &file_switchyard_v1_task_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4943,7 +5573,7 @@ func (x *AddTasksResponse_Result) String() string {
 func (*AddTasksResponse_Result) ProtoMessage() {}
 
 func (x *AddTasksResponse_Result) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[52]
+	mi := &file_switchyard_v1_task_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5019,7 +5649,7 @@ type FailTasksRequest_Failure struct {
 
 func (x *FailTasksRequest_Failure) Reset() {
 	*x = FailTasksRequest_Failure{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[54]
+	mi := &file_switchyard_v1_task_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5031,7 +5661,7 @@ func (x *FailTasksRequest_Failure) String() string {
 func (*FailTasksRequest_Failure) ProtoMessage() {}
 
 func (x *FailTasksRequest_Failure) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[54]
+	mi := &file_switchyard_v1_task_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5044,7 +5674,7 @@ func (x *FailTasksRequest_Failure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailTasksRequest_Failure.ProtoReflect.Descriptor instead.
 func (*FailTasksRequest_Failure) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{19, 0}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{23, 0}
 }
 
 func (x *FailTasksRequest_Failure) GetLeaseToken() []byte {
@@ -5095,7 +5725,7 @@ type FailTasksResponse_Result struct {
 
 func (x *FailTasksResponse_Result) Reset() {
 	*x = FailTasksResponse_Result{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[55]
+	mi := &file_switchyard_v1_task_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5107,7 +5737,7 @@ func (x *FailTasksResponse_Result) String() string {
 func (*FailTasksResponse_Result) ProtoMessage() {}
 
 func (x *FailTasksResponse_Result) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[55]
+	mi := &file_switchyard_v1_task_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5120,7 +5750,7 @@ func (x *FailTasksResponse_Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailTasksResponse_Result.ProtoReflect.Descriptor instead.
 func (*FailTasksResponse_Result) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{20, 0}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{24, 0}
 }
 
 func (x *FailTasksResponse_Result) GetState() TaskState {
@@ -5157,7 +5787,7 @@ type ExtendLeasesRequest_Extension struct {
 
 func (x *ExtendLeasesRequest_Extension) Reset() {
 	*x = ExtendLeasesRequest_Extension{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[56]
+	mi := &file_switchyard_v1_task_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5169,7 +5799,7 @@ func (x *ExtendLeasesRequest_Extension) String() string {
 func (*ExtendLeasesRequest_Extension) ProtoMessage() {}
 
 func (x *ExtendLeasesRequest_Extension) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[56]
+	mi := &file_switchyard_v1_task_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5182,7 +5812,7 @@ func (x *ExtendLeasesRequest_Extension) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExtendLeasesRequest_Extension.ProtoReflect.Descriptor instead.
 func (*ExtendLeasesRequest_Extension) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{21, 0}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{25, 0}
 }
 
 func (x *ExtendLeasesRequest_Extension) GetLeaseToken() []byte {
@@ -5216,7 +5846,7 @@ type ExtendLeasesResponse_Result struct {
 
 func (x *ExtendLeasesResponse_Result) Reset() {
 	*x = ExtendLeasesResponse_Result{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[57]
+	mi := &file_switchyard_v1_task_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5228,7 +5858,7 @@ func (x *ExtendLeasesResponse_Result) String() string {
 func (*ExtendLeasesResponse_Result) ProtoMessage() {}
 
 func (x *ExtendLeasesResponse_Result) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[57]
+	mi := &file_switchyard_v1_task_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5241,7 +5871,7 @@ func (x *ExtendLeasesResponse_Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExtendLeasesResponse_Result.ProtoReflect.Descriptor instead.
 func (*ExtendLeasesResponse_Result) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{22, 0}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{26, 0}
 }
 
 func (x *ExtendLeasesResponse_Result) GetLeaseDeadline() *timestamppb.Timestamp {
@@ -5272,7 +5902,7 @@ type ReportProgressRequest_Report struct {
 
 func (x *ReportProgressRequest_Report) Reset() {
 	*x = ReportProgressRequest_Report{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[58]
+	mi := &file_switchyard_v1_task_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5284,7 +5914,7 @@ func (x *ReportProgressRequest_Report) String() string {
 func (*ReportProgressRequest_Report) ProtoMessage() {}
 
 func (x *ReportProgressRequest_Report) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[58]
+	mi := &file_switchyard_v1_task_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5297,7 +5927,7 @@ func (x *ReportProgressRequest_Report) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportProgressRequest_Report.ProtoReflect.Descriptor instead.
 func (*ReportProgressRequest_Report) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{25, 0}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{29, 0}
 }
 
 func (x *ReportProgressRequest_Report) GetLeaseToken() []byte {
@@ -5334,7 +5964,7 @@ type AwaitTasksRequest_Item struct {
 
 func (x *AwaitTasksRequest_Item) Reset() {
 	*x = AwaitTasksRequest_Item{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[59]
+	mi := &file_switchyard_v1_task_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5346,7 +5976,7 @@ func (x *AwaitTasksRequest_Item) String() string {
 func (*AwaitTasksRequest_Item) ProtoMessage() {}
 
 func (x *AwaitTasksRequest_Item) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[59]
+	mi := &file_switchyard_v1_task_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5359,7 +5989,7 @@ func (x *AwaitTasksRequest_Item) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitTasksRequest_Item.ProtoReflect.Descriptor instead.
 func (*AwaitTasksRequest_Item) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{29, 0}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{33, 0}
 }
 
 func (x *AwaitTasksRequest_Item) GetId() string {
@@ -5399,7 +6029,7 @@ type AwaitTasksResponse_Result struct {
 
 func (x *AwaitTasksResponse_Result) Reset() {
 	*x = AwaitTasksResponse_Result{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[60]
+	mi := &file_switchyard_v1_task_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5411,7 +6041,7 @@ func (x *AwaitTasksResponse_Result) String() string {
 func (*AwaitTasksResponse_Result) ProtoMessage() {}
 
 func (x *AwaitTasksResponse_Result) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[60]
+	mi := &file_switchyard_v1_task_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5424,7 +6054,7 @@ func (x *AwaitTasksResponse_Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitTasksResponse_Result.ProtoReflect.Descriptor instead.
 func (*AwaitTasksResponse_Result) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{30, 0}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{34, 0}
 }
 
 func (x *AwaitTasksResponse_Result) GetTask() *Task {
@@ -5605,7 +6235,7 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\x0eworker_version\x18\r \x01(\tR\rworkerVersion\x12D\n" +
 	"\bcomplete\x18\x0e \x01(\v2#.switchyard.v1.CompleteTasksRequestH\x00R\bcomplete\x88\x01\x01\x12\x1a\n" +
 	"\bisolates\x18\x0f \x01(\bR\bisolatesB\v\n" +
-	"\t_complete\"\xea\a\n" +
+	"\t_complete\"\xad\b\n" +
 	"\n" +
 	"LeasedTask\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
@@ -5635,7 +6265,8 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"json_bytes\x18\x13 \x01(\bH\x01R\tjsonBytes\x88\x01\x01\x12\x1d\n" +
 	"\asuspect\x18\x14 \x01(\bH\x02R\asuspect\x88\x01\x01\x12\x19\n" +
 	"\x05alone\x18\x15 \x01(\bH\x03R\x05alone\x88\x01\x01\x12.\n" +
-	"\x10after_incomplete\x18\x16 \x01(\bH\x04R\x0fafterIncomplete\x88\x01\x01\x1a:\n" +
+	"\x10after_incomplete\x18\x16 \x01(\bH\x04R\x0fafterIncomplete\x88\x01\x01\x125\n" +
+	"\ajournal\x18\x17 \x01(\v2\x16.switchyard.v1.JournalH\x05R\ajournal\x88\x01\x01\x1a:\n" +
 	"\fHeadersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x11\n" +
@@ -5644,7 +6275,43 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\n" +
 	"\b_suspectB\b\n" +
 	"\x06_aloneB\x13\n" +
-	"\x11_after_incomplete\"\x93\x02\n" +
+	"\x11_after_incompleteB\n" +
+	"\n" +
+	"\b_journal\"r\n" +
+	"\aJournal\x12)\n" +
+	"\x05steps\x18\x01 \x03(\v2\x13.switchyard.v1.StepR\x05steps\x12&\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x12\x14\n" +
+	"\x05epoch\x18\x03 \x01(\x05R\x05epoch\"\xe3\x02\n" +
+	"\x04Step\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12+\n" +
+	"\x04type\x18\x02 \x01(\x0e2\x17.switchyard.v1.StepTypeR\x04type\x12.\n" +
+	"\x05state\x18\x03 \x01(\x0e2\x18.switchyard.v1.StepStateR\x05state\x12*\n" +
+	"\x05value\x18\x04 \x01(\v2\x14.switchyard.v1.ValueR\x05value\x12.\n" +
+	"\x05error\x18\x05 \x01(\v2\x18.switchyard.v1.TaskErrorR\x05error\x12\x14\n" +
+	"\x05epoch\x18\x06 \x01(\x05R\x05epoch\x12\x16\n" +
+	"\x06signal\x18\a \x01(\tR\x06signal\x12*\n" +
+	"\x04task\x18\b \x01(\v2\x16.switchyard.v1.TaskRefR\x04task\x124\n" +
+	"\adetails\x18\t \x01(\v2\x1a.switchyard.v1.StepDetailsR\adetails\"\xde\x03\n" +
+	"\vStepDetails\x129\n" +
+	"\n" +
+	"started_at\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\tstartedAt\x125\n" +
+	"\bended_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\aendedAt\x126\n" +
+	"\bdeadline\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\bdeadline\x12\x1a\n" +
+	"\battempts\x18\x04 \x01(\x05R\battempts\x12'\n" +
+	"\x0fworker_identity\x18\x05 \x01(\tR\x0eworkerIdentity\x12%\n" +
+	"\x0eworker_version\x18\x06 \x01(\tR\rworkerVersion\x12\x1f\n" +
+	"\vvalue_bytes\x18\a \x01(\x05R\n" +
+	"valueBytes\x12\x18\n" +
+	"\asignals\x18\b \x03(\tR\asignals\x12\x1a\n" +
+	"\bchildren\x18\t \x01(\x05R\bchildren\x12%\n" +
+	"\x0echildren_ended\x18\n" +
+	" \x01(\x05R\rchildrenEnded\x12'\n" +
+	"\x0fchildren_failed\x18\v \x01(\x05R\x0echildrenFailed\x12\x12\n" +
+	"\x04kind\x18\f \x01(\tR\x04kind\"g\n" +
+	"\x03Run\x12\x14\n" +
+	"\x05steps\x18\x01 \x01(\x05R\x05steps\x12\x1b\n" +
+	"\tlog_lines\x18\x02 \x01(\x03R\blogLines\x12-\n" +
+	"\awaiting\x18\x03 \x01(\v2\x13.switchyard.v1.StepR\awaiting\"\x93\x02\n" +
 	"\x11PollTasksResponse\x12/\n" +
 	"\x05tasks\x18\x01 \x03(\v2\x19.switchyard.v1.LeasedTaskR\x05tasks\x12;\n" +
 	"\vserver_time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
@@ -5782,7 +6449,7 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\x0fOUTCOME_RUNNING\x10\x01\x12\x12\n" +
 	"\x0eOUTCOME_FAILED\x10\x02\x12\x19\n" +
 	"\x15OUTCOME_LEASE_EXPIRED\x10\x03\x12\x15\n" +
-	"\x11OUTCOME_COMPLETED\x10\x04\"\xa7\x13\n" +
+	"\x11OUTCOME_COMPLETED\x10\x04\"\x9a\x14\n" +
 	"\x04Task\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x14\n" +
@@ -5849,13 +6516,17 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"json_bytes\x182 \x01(\bH\x01R\tjsonBytes\x88\x01\x01\x12*\n" +
 	"\x11dead_letter_queue\x183 \x01(\tR\x0fdeadLetterQueue\x12A\n" +
 	"\n" +
-	"on_failure\x184 \x01(\v2\x1d.switchyard.v1.FailureHandlerH\x02R\tonFailure\x88\x01\x01\x1a:\n" +
+	"on_failure\x184 \x01(\v2\x1d.switchyard.v1.FailureHandlerH\x02R\tonFailure\x88\x01\x01\x12)\n" +
+	"\x03run\x185 \x01(\v2\x12.switchyard.v1.RunH\x03R\x03run\x88\x01\x01\x123\n" +
+	"\x06caller\x186 \x01(\v2\x16.switchyard.v1.TaskRefH\x04R\x06caller\x88\x01\x01\x1a:\n" +
 	"\fHeadersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x11\n" +
 	"\x0f_payload_formatB\r\n" +
 	"\v_json_bytesB\r\n" +
-	"\v_on_failure\"\xb8\x01\n" +
+	"\v_on_failureB\x06\n" +
+	"\x04_runB\t\n" +
+	"\a_caller\"\xb8\x01\n" +
 	"\x05Death\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x12\x1a\n" +
 	"\battempts\x18\x02 \x01(\x05R\battempts\x12\x14\n" +
@@ -5863,14 +6534,25 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\x05cause\x18\x04 \x01(\x0e2\x19.switchyard.v1.DeathCauseR\x05cause\x126\n" +
 	"\n" +
 	"dependency\x18\x05 \x01(\v2\x16.switchyard.v1.TaskRefR\n" +
-	"dependency\"f\n" +
+	"dependency\"\x8d\x01\n" +
 	"\x0eGetTaskRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x0e\n" +
 	"\x02id\x18\x03 \x01(\tR\x02id\x12\x10\n" +
-	"\x03key\x18\x04 \x01(\tR\x03key\":\n" +
+	"\x03key\x18\x04 \x01(\tR\x03key\x12%\n" +
+	"\x0ewith_relatives\x18\x05 \x01(\bR\rwithRelatives\"\x85\x01\n" +
 	"\x0fGetTaskResponse\x12'\n" +
-	"\x04task\x18\x01 \x01(\v2\x13.switchyard.v1.TaskR\x04task\"\xbe\x05\n" +
+	"\x04task\x18\x01 \x01(\v2\x13.switchyard.v1.TaskR\x04task\x12;\n" +
+	"\trelatives\x18\x02 \x01(\v2\x18.switchyard.v1.RelativesH\x00R\trelatives\x88\x01\x01B\f\n" +
+	"\n" +
+	"_relatives\"\xbb\x01\n" +
+	"\tRelatives\x120\n" +
+	"\aparents\x18\x01 \x03(\v2\x16.switchyard.v1.TaskRefR\aparents\x120\n" +
+	"\amembers\x18\x02 \x03(\v2\x16.switchyard.v1.TaskRefR\amembers\x126\n" +
+	"\n" +
+	"dependents\x18\x03 \x03(\v2\x16.switchyard.v1.TaskRefR\n" +
+	"dependents\x12\x12\n" +
+	"\x04more\x18\x04 \x01(\bR\x04more\"\xbe\x05\n" +
 	"\n" +
 	"TaskFilter\x120\n" +
 	"\x06states\x18\x01 \x03(\x0e2\x18.switchyard.v1.TaskStateR\x06states\x12\x14\n" +
@@ -5954,7 +6636,22 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\rPayloadFormat\x12\x1e\n" +
 	"\x1aPAYLOAD_FORMAT_UNSPECIFIED\x10\x00\x12\x17\n" +
 	"\x13PAYLOAD_FORMAT_TEXT\x10\x01\x12\x17\n" +
-	"\x13PAYLOAD_FORMAT_JSON\x10\x02*w\n" +
+	"\x13PAYLOAD_FORMAT_JSON\x10\x02*\xb8\x01\n" +
+	"\bStepType\x12\x19\n" +
+	"\x15STEP_TYPE_UNSPECIFIED\x10\x00\x12\x11\n" +
+	"\rSTEP_TYPE_RUN\x10\x01\x12\x13\n" +
+	"\x0fSTEP_TYPE_SLEEP\x10\x02\x12\x15\n" +
+	"\x11STEP_TYPE_RECEIVE\x10\x03\x12\x14\n" +
+	"\x10STEP_TYPE_GATHER\x10\x04\x12\x11\n" +
+	"\rSTEP_TYPE_ADD\x10\x05\x12\x13\n" +
+	"\x0fSTEP_TYPE_CHILD\x10\x06\x12\x14\n" +
+	"\x10STEP_TYPE_SIGNAL\x10\a*\x89\x01\n" +
+	"\tStepState\x12\x1a\n" +
+	"\x16STEP_STATE_UNSPECIFIED\x10\x00\x12\x18\n" +
+	"\x14STEP_STATE_COMPLETED\x10\x01\x12\x15\n" +
+	"\x11STEP_STATE_FAILED\x10\x02\x12\x17\n" +
+	"\x13STEP_STATE_RETRYING\x10\x03\x12\x16\n" +
+	"\x12STEP_STATE_WAITING\x10\x04*w\n" +
 	"\vResultState\x12\x1c\n" +
 	"\x18RESULT_STATE_UNSPECIFIED\x10\x00\x12\x15\n" +
 	"\x11RESULT_STATE_KEPT\x10\x01\x12\x18\n" +
@@ -5973,14 +6670,15 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\x0fTASK_STATE_HELD\x10\t\x12\x14\n" +
 	"\x10TASK_STATE_MOVED\x10\n" +
 	"\x12\x19\n" +
-	"\x15TASK_STATE_SUPERSEDED\x10\v*\x98\x01\n" +
+	"\x15TASK_STATE_SUPERSEDED\x10\v*\xb3\x01\n" +
 	"\n" +
 	"HoldReason\x12\x1b\n" +
 	"\x17HOLD_REASON_UNSPECIFIED\x10\x00\x12\x1f\n" +
 	"\x1bHOLD_REASON_KEY_CONCURRENCY\x10\x01\x12\x15\n" +
 	"\x11HOLD_REASON_GROUP\x10\x02\x12\x1a\n" +
 	"\x16HOLD_REASON_DEPENDENCY\x10\x03\x12\x19\n" +
-	"\x15HOLD_REASON_RUN_AGAIN\x10\x04*d\n" +
+	"\x15HOLD_REASON_RUN_AGAIN\x10\x04\x12\x19\n" +
+	"\x15HOLD_REASON_SUSPENDED\x10\x05*d\n" +
 	"\n" +
 	"DeathCause\x12\x1b\n" +
 	"\x17DEATH_CAUSE_UNSPECIFIED\x10\x00\x12\x16\n" +
@@ -6020,254 +6718,279 @@ func file_switchyard_v1_task_proto_rawDescGZIP() []byte {
 	return file_switchyard_v1_task_proto_rawDescData
 }
 
-var file_switchyard_v1_task_proto_enumTypes = make([]protoimpl.EnumInfo, 7)
-var file_switchyard_v1_task_proto_msgTypes = make([]protoimpl.MessageInfo, 63)
+var file_switchyard_v1_task_proto_enumTypes = make([]protoimpl.EnumInfo, 9)
+var file_switchyard_v1_task_proto_msgTypes = make([]protoimpl.MessageInfo, 68)
 var file_switchyard_v1_task_proto_goTypes = []any{
 	(PayloadFormat)(0),                    // 0: switchyard.v1.PayloadFormat
-	(ResultState)(0),                      // 1: switchyard.v1.ResultState
-	(TaskState)(0),                        // 2: switchyard.v1.TaskState
-	(HoldReason)(0),                       // 3: switchyard.v1.HoldReason
-	(DeathCause)(0),                       // 4: switchyard.v1.DeathCause
-	(Unique_Mode)(0),                      // 5: switchyard.v1.Unique.Mode
-	(Attempt_Outcome)(0),                  // 6: switchyard.v1.Attempt.Outcome
-	(*RetryPolicy)(nil),                   // 7: switchyard.v1.RetryPolicy
-	(*Value)(nil),                         // 8: switchyard.v1.Value
-	(*Progress)(nil),                      // 9: switchyard.v1.Progress
-	(*TaskError)(nil),                     // 10: switchyard.v1.TaskError
-	(*TaskSpec)(nil),                      // 11: switchyard.v1.TaskSpec
-	(*FailureHandler)(nil),                // 12: switchyard.v1.FailureHandler
-	(*FailedTask)(nil),                    // 13: switchyard.v1.FailedTask
-	(*TaskRef)(nil),                       // 14: switchyard.v1.TaskRef
-	(*Unique)(nil),                        // 15: switchyard.v1.Unique
-	(*ItemError)(nil),                     // 16: switchyard.v1.ItemError
-	(*AddTasksRequest)(nil),               // 17: switchyard.v1.AddTasksRequest
-	(*AddTasksResponse)(nil),              // 18: switchyard.v1.AddTasksResponse
-	(*NodeHint)(nil),                      // 19: switchyard.v1.NodeHint
-	(*PollTasksRequest)(nil),              // 20: switchyard.v1.PollTasksRequest
-	(*LeasedTask)(nil),                    // 21: switchyard.v1.LeasedTask
-	(*PollTasksResponse)(nil),             // 22: switchyard.v1.PollTasksResponse
-	(*ItemResult)(nil),                    // 23: switchyard.v1.ItemResult
-	(*CompleteTasksRequest)(nil),          // 24: switchyard.v1.CompleteTasksRequest
-	(*CompleteTasksResponse)(nil),         // 25: switchyard.v1.CompleteTasksResponse
-	(*FailTasksRequest)(nil),              // 26: switchyard.v1.FailTasksRequest
-	(*FailTasksResponse)(nil),             // 27: switchyard.v1.FailTasksResponse
-	(*ExtendLeasesRequest)(nil),           // 28: switchyard.v1.ExtendLeasesRequest
-	(*ExtendLeasesResponse)(nil),          // 29: switchyard.v1.ExtendLeasesResponse
-	(*ReleaseTasksRequest)(nil),           // 30: switchyard.v1.ReleaseTasksRequest
-	(*ReleaseTasksResponse)(nil),          // 31: switchyard.v1.ReleaseTasksResponse
-	(*ReportProgressRequest)(nil),         // 32: switchyard.v1.ReportProgressRequest
-	(*ReportProgressResponse)(nil),        // 33: switchyard.v1.ReportProgressResponse
-	(*WatchLeasesRequest)(nil),            // 34: switchyard.v1.WatchLeasesRequest
-	(*WatchLeasesResponse)(nil),           // 35: switchyard.v1.WatchLeasesResponse
-	(*AwaitTasksRequest)(nil),             // 36: switchyard.v1.AwaitTasksRequest
-	(*AwaitTasksResponse)(nil),            // 37: switchyard.v1.AwaitTasksResponse
-	(*AddAndAwaitRequest)(nil),            // 38: switchyard.v1.AddAndAwaitRequest
-	(*AddAndAwaitResponse)(nil),           // 39: switchyard.v1.AddAndAwaitResponse
-	(*RerunTaskRequest)(nil),              // 40: switchyard.v1.RerunTaskRequest
-	(*RerunTaskResponse)(nil),             // 41: switchyard.v1.RerunTaskResponse
-	(*Attempt)(nil),                       // 42: switchyard.v1.Attempt
-	(*Task)(nil),                          // 43: switchyard.v1.Task
-	(*Death)(nil),                         // 44: switchyard.v1.Death
-	(*GetTaskRequest)(nil),                // 45: switchyard.v1.GetTaskRequest
-	(*GetTaskResponse)(nil),               // 46: switchyard.v1.GetTaskResponse
-	(*TaskFilter)(nil),                    // 47: switchyard.v1.TaskFilter
-	(*ListTasksRequest)(nil),              // 48: switchyard.v1.ListTasksRequest
-	(*ListTasksResponse)(nil),             // 49: switchyard.v1.ListTasksResponse
-	(*ExplainTaskRequest)(nil),            // 50: switchyard.v1.ExplainTaskRequest
-	(*ExplainTaskResponse)(nil),           // 51: switchyard.v1.ExplainTaskResponse
-	(*RescheduleTaskRequest)(nil),         // 52: switchyard.v1.RescheduleTaskRequest
-	(*RescheduleTaskResponse)(nil),        // 53: switchyard.v1.RescheduleTaskResponse
-	(*CancelTaskRequest)(nil),             // 54: switchyard.v1.CancelTaskRequest
-	(*CancelTaskResponse)(nil),            // 55: switchyard.v1.CancelTaskResponse
-	(*CloseBatchRequest)(nil),             // 56: switchyard.v1.CloseBatchRequest
-	(*CloseBatchResponse)(nil),            // 57: switchyard.v1.CloseBatchResponse
-	nil,                                   // 58: switchyard.v1.TaskSpec.HeadersEntry
-	(*AddTasksResponse_Result)(nil),       // 59: switchyard.v1.AddTasksResponse.Result
-	nil,                                   // 60: switchyard.v1.LeasedTask.HeadersEntry
-	(*FailTasksRequest_Failure)(nil),      // 61: switchyard.v1.FailTasksRequest.Failure
-	(*FailTasksResponse_Result)(nil),      // 62: switchyard.v1.FailTasksResponse.Result
-	(*ExtendLeasesRequest_Extension)(nil), // 63: switchyard.v1.ExtendLeasesRequest.Extension
-	(*ExtendLeasesResponse_Result)(nil),   // 64: switchyard.v1.ExtendLeasesResponse.Result
-	(*ReportProgressRequest_Report)(nil),  // 65: switchyard.v1.ReportProgressRequest.Report
-	(*AwaitTasksRequest_Item)(nil),        // 66: switchyard.v1.AwaitTasksRequest.Item
-	(*AwaitTasksResponse_Result)(nil),     // 67: switchyard.v1.AwaitTasksResponse.Result
-	nil,                                   // 68: switchyard.v1.Task.HeadersEntry
-	nil,                                   // 69: switchyard.v1.TaskFilter.HeadersEntry
-	(*durationpb.Duration)(nil),           // 70: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil),         // 71: google.protobuf.Timestamp
-	(*WhatIf)(nil),                        // 72: switchyard.v1.WhatIf
-	(*WaitReason)(nil),                    // 73: switchyard.v1.WaitReason
-	(*Estimate)(nil),                      // 74: switchyard.v1.Estimate
-	(*ForecastBasis)(nil),                 // 75: switchyard.v1.ForecastBasis
+	(StepType)(0),                         // 1: switchyard.v1.StepType
+	(StepState)(0),                        // 2: switchyard.v1.StepState
+	(ResultState)(0),                      // 3: switchyard.v1.ResultState
+	(TaskState)(0),                        // 4: switchyard.v1.TaskState
+	(HoldReason)(0),                       // 5: switchyard.v1.HoldReason
+	(DeathCause)(0),                       // 6: switchyard.v1.DeathCause
+	(Unique_Mode)(0),                      // 7: switchyard.v1.Unique.Mode
+	(Attempt_Outcome)(0),                  // 8: switchyard.v1.Attempt.Outcome
+	(*RetryPolicy)(nil),                   // 9: switchyard.v1.RetryPolicy
+	(*Value)(nil),                         // 10: switchyard.v1.Value
+	(*Progress)(nil),                      // 11: switchyard.v1.Progress
+	(*TaskError)(nil),                     // 12: switchyard.v1.TaskError
+	(*TaskSpec)(nil),                      // 13: switchyard.v1.TaskSpec
+	(*FailureHandler)(nil),                // 14: switchyard.v1.FailureHandler
+	(*FailedTask)(nil),                    // 15: switchyard.v1.FailedTask
+	(*TaskRef)(nil),                       // 16: switchyard.v1.TaskRef
+	(*Unique)(nil),                        // 17: switchyard.v1.Unique
+	(*ItemError)(nil),                     // 18: switchyard.v1.ItemError
+	(*AddTasksRequest)(nil),               // 19: switchyard.v1.AddTasksRequest
+	(*AddTasksResponse)(nil),              // 20: switchyard.v1.AddTasksResponse
+	(*NodeHint)(nil),                      // 21: switchyard.v1.NodeHint
+	(*PollTasksRequest)(nil),              // 22: switchyard.v1.PollTasksRequest
+	(*LeasedTask)(nil),                    // 23: switchyard.v1.LeasedTask
+	(*Journal)(nil),                       // 24: switchyard.v1.Journal
+	(*Step)(nil),                          // 25: switchyard.v1.Step
+	(*StepDetails)(nil),                   // 26: switchyard.v1.StepDetails
+	(*Run)(nil),                           // 27: switchyard.v1.Run
+	(*PollTasksResponse)(nil),             // 28: switchyard.v1.PollTasksResponse
+	(*ItemResult)(nil),                    // 29: switchyard.v1.ItemResult
+	(*CompleteTasksRequest)(nil),          // 30: switchyard.v1.CompleteTasksRequest
+	(*CompleteTasksResponse)(nil),         // 31: switchyard.v1.CompleteTasksResponse
+	(*FailTasksRequest)(nil),              // 32: switchyard.v1.FailTasksRequest
+	(*FailTasksResponse)(nil),             // 33: switchyard.v1.FailTasksResponse
+	(*ExtendLeasesRequest)(nil),           // 34: switchyard.v1.ExtendLeasesRequest
+	(*ExtendLeasesResponse)(nil),          // 35: switchyard.v1.ExtendLeasesResponse
+	(*ReleaseTasksRequest)(nil),           // 36: switchyard.v1.ReleaseTasksRequest
+	(*ReleaseTasksResponse)(nil),          // 37: switchyard.v1.ReleaseTasksResponse
+	(*ReportProgressRequest)(nil),         // 38: switchyard.v1.ReportProgressRequest
+	(*ReportProgressResponse)(nil),        // 39: switchyard.v1.ReportProgressResponse
+	(*WatchLeasesRequest)(nil),            // 40: switchyard.v1.WatchLeasesRequest
+	(*WatchLeasesResponse)(nil),           // 41: switchyard.v1.WatchLeasesResponse
+	(*AwaitTasksRequest)(nil),             // 42: switchyard.v1.AwaitTasksRequest
+	(*AwaitTasksResponse)(nil),            // 43: switchyard.v1.AwaitTasksResponse
+	(*AddAndAwaitRequest)(nil),            // 44: switchyard.v1.AddAndAwaitRequest
+	(*AddAndAwaitResponse)(nil),           // 45: switchyard.v1.AddAndAwaitResponse
+	(*RerunTaskRequest)(nil),              // 46: switchyard.v1.RerunTaskRequest
+	(*RerunTaskResponse)(nil),             // 47: switchyard.v1.RerunTaskResponse
+	(*Attempt)(nil),                       // 48: switchyard.v1.Attempt
+	(*Task)(nil),                          // 49: switchyard.v1.Task
+	(*Death)(nil),                         // 50: switchyard.v1.Death
+	(*GetTaskRequest)(nil),                // 51: switchyard.v1.GetTaskRequest
+	(*GetTaskResponse)(nil),               // 52: switchyard.v1.GetTaskResponse
+	(*Relatives)(nil),                     // 53: switchyard.v1.Relatives
+	(*TaskFilter)(nil),                    // 54: switchyard.v1.TaskFilter
+	(*ListTasksRequest)(nil),              // 55: switchyard.v1.ListTasksRequest
+	(*ListTasksResponse)(nil),             // 56: switchyard.v1.ListTasksResponse
+	(*ExplainTaskRequest)(nil),            // 57: switchyard.v1.ExplainTaskRequest
+	(*ExplainTaskResponse)(nil),           // 58: switchyard.v1.ExplainTaskResponse
+	(*RescheduleTaskRequest)(nil),         // 59: switchyard.v1.RescheduleTaskRequest
+	(*RescheduleTaskResponse)(nil),        // 60: switchyard.v1.RescheduleTaskResponse
+	(*CancelTaskRequest)(nil),             // 61: switchyard.v1.CancelTaskRequest
+	(*CancelTaskResponse)(nil),            // 62: switchyard.v1.CancelTaskResponse
+	(*CloseBatchRequest)(nil),             // 63: switchyard.v1.CloseBatchRequest
+	(*CloseBatchResponse)(nil),            // 64: switchyard.v1.CloseBatchResponse
+	nil,                                   // 65: switchyard.v1.TaskSpec.HeadersEntry
+	(*AddTasksResponse_Result)(nil),       // 66: switchyard.v1.AddTasksResponse.Result
+	nil,                                   // 67: switchyard.v1.LeasedTask.HeadersEntry
+	(*FailTasksRequest_Failure)(nil),      // 68: switchyard.v1.FailTasksRequest.Failure
+	(*FailTasksResponse_Result)(nil),      // 69: switchyard.v1.FailTasksResponse.Result
+	(*ExtendLeasesRequest_Extension)(nil), // 70: switchyard.v1.ExtendLeasesRequest.Extension
+	(*ExtendLeasesResponse_Result)(nil),   // 71: switchyard.v1.ExtendLeasesResponse.Result
+	(*ReportProgressRequest_Report)(nil),  // 72: switchyard.v1.ReportProgressRequest.Report
+	(*AwaitTasksRequest_Item)(nil),        // 73: switchyard.v1.AwaitTasksRequest.Item
+	(*AwaitTasksResponse_Result)(nil),     // 74: switchyard.v1.AwaitTasksResponse.Result
+	nil,                                   // 75: switchyard.v1.Task.HeadersEntry
+	nil,                                   // 76: switchyard.v1.TaskFilter.HeadersEntry
+	(*durationpb.Duration)(nil),           // 77: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil),         // 78: google.protobuf.Timestamp
+	(*WhatIf)(nil),                        // 79: switchyard.v1.WhatIf
+	(*WaitReason)(nil),                    // 80: switchyard.v1.WaitReason
+	(*Estimate)(nil),                      // 81: switchyard.v1.Estimate
+	(*ForecastBasis)(nil),                 // 82: switchyard.v1.ForecastBasis
 }
 var file_switchyard_v1_task_proto_depIdxs = []int32{
-	70,  // 0: switchyard.v1.RetryPolicy.initial_backoff:type_name -> google.protobuf.Duration
-	70,  // 1: switchyard.v1.RetryPolicy.max_backoff:type_name -> google.protobuf.Duration
+	77,  // 0: switchyard.v1.RetryPolicy.initial_backoff:type_name -> google.protobuf.Duration
+	77,  // 1: switchyard.v1.RetryPolicy.max_backoff:type_name -> google.protobuf.Duration
 	0,   // 2: switchyard.v1.Value.payload_format:type_name -> switchyard.v1.PayloadFormat
-	71,  // 3: switchyard.v1.Progress.updated_at:type_name -> google.protobuf.Timestamp
-	8,   // 4: switchyard.v1.TaskError.details:type_name -> switchyard.v1.Value
-	58,  // 5: switchyard.v1.TaskSpec.headers:type_name -> switchyard.v1.TaskSpec.HeadersEntry
-	71,  // 6: switchyard.v1.TaskSpec.run_at:type_name -> google.protobuf.Timestamp
-	70,  // 7: switchyard.v1.TaskSpec.time_to_live:type_name -> google.protobuf.Duration
-	7,   // 8: switchyard.v1.TaskSpec.retry:type_name -> switchyard.v1.RetryPolicy
-	70,  // 9: switchyard.v1.TaskSpec.lease_time:type_name -> google.protobuf.Duration
+	78,  // 3: switchyard.v1.Progress.updated_at:type_name -> google.protobuf.Timestamp
+	10,  // 4: switchyard.v1.TaskError.details:type_name -> switchyard.v1.Value
+	65,  // 5: switchyard.v1.TaskSpec.headers:type_name -> switchyard.v1.TaskSpec.HeadersEntry
+	78,  // 6: switchyard.v1.TaskSpec.run_at:type_name -> google.protobuf.Timestamp
+	77,  // 7: switchyard.v1.TaskSpec.time_to_live:type_name -> google.protobuf.Duration
+	9,   // 8: switchyard.v1.TaskSpec.retry:type_name -> switchyard.v1.RetryPolicy
+	77,  // 9: switchyard.v1.TaskSpec.lease_time:type_name -> google.protobuf.Duration
 	0,   // 10: switchyard.v1.TaskSpec.payload_format:type_name -> switchyard.v1.PayloadFormat
-	70,  // 11: switchyard.v1.TaskSpec.delay:type_name -> google.protobuf.Duration
-	15,  // 12: switchyard.v1.TaskSpec.unique:type_name -> switchyard.v1.Unique
-	14,  // 13: switchyard.v1.TaskSpec.after:type_name -> switchyard.v1.TaskRef
-	14,  // 14: switchyard.v1.TaskSpec.batch:type_name -> switchyard.v1.TaskRef
-	70,  // 15: switchyard.v1.TaskSpec.timeout:type_name -> google.protobuf.Duration
-	70,  // 16: switchyard.v1.TaskSpec.keep_result:type_name -> google.protobuf.Duration
-	70,  // 17: switchyard.v1.TaskSpec.keep_completed:type_name -> google.protobuf.Duration
-	12,  // 18: switchyard.v1.TaskSpec.on_failure:type_name -> switchyard.v1.FailureHandler
-	7,   // 19: switchyard.v1.FailureHandler.retry:type_name -> switchyard.v1.RetryPolicy
-	70,  // 20: switchyard.v1.FailureHandler.timeout:type_name -> google.protobuf.Duration
-	70,  // 21: switchyard.v1.FailureHandler.lease_time:type_name -> google.protobuf.Duration
-	14,  // 22: switchyard.v1.FailedTask.dependency:type_name -> switchyard.v1.TaskRef
-	5,   // 23: switchyard.v1.Unique.mode:type_name -> switchyard.v1.Unique.Mode
-	70,  // 24: switchyard.v1.Unique.window:type_name -> google.protobuf.Duration
-	70,  // 25: switchyard.v1.Unique.debounce:type_name -> google.protobuf.Duration
-	70,  // 26: switchyard.v1.Unique.max_delay:type_name -> google.protobuf.Duration
-	70,  // 27: switchyard.v1.ItemError.retry_after:type_name -> google.protobuf.Duration
-	11,  // 28: switchyard.v1.AddTasksRequest.tasks:type_name -> switchyard.v1.TaskSpec
-	59,  // 29: switchyard.v1.AddTasksResponse.results:type_name -> switchyard.v1.AddTasksResponse.Result
-	19,  // 30: switchyard.v1.AddTasksResponse.hint:type_name -> switchyard.v1.NodeHint
-	70,  // 31: switchyard.v1.PollTasksRequest.wait:type_name -> google.protobuf.Duration
-	70,  // 32: switchyard.v1.PollTasksRequest.lease_time:type_name -> google.protobuf.Duration
-	24,  // 33: switchyard.v1.PollTasksRequest.complete:type_name -> switchyard.v1.CompleteTasksRequest
-	60,  // 34: switchyard.v1.LeasedTask.headers:type_name -> switchyard.v1.LeasedTask.HeadersEntry
-	71,  // 35: switchyard.v1.LeasedTask.added_at:type_name -> google.protobuf.Timestamp
-	71,  // 36: switchyard.v1.LeasedTask.lease_deadline:type_name -> google.protobuf.Timestamp
+	77,  // 11: switchyard.v1.TaskSpec.delay:type_name -> google.protobuf.Duration
+	17,  // 12: switchyard.v1.TaskSpec.unique:type_name -> switchyard.v1.Unique
+	16,  // 13: switchyard.v1.TaskSpec.after:type_name -> switchyard.v1.TaskRef
+	16,  // 14: switchyard.v1.TaskSpec.batch:type_name -> switchyard.v1.TaskRef
+	77,  // 15: switchyard.v1.TaskSpec.timeout:type_name -> google.protobuf.Duration
+	77,  // 16: switchyard.v1.TaskSpec.keep_result:type_name -> google.protobuf.Duration
+	77,  // 17: switchyard.v1.TaskSpec.keep_completed:type_name -> google.protobuf.Duration
+	14,  // 18: switchyard.v1.TaskSpec.on_failure:type_name -> switchyard.v1.FailureHandler
+	9,   // 19: switchyard.v1.FailureHandler.retry:type_name -> switchyard.v1.RetryPolicy
+	77,  // 20: switchyard.v1.FailureHandler.timeout:type_name -> google.protobuf.Duration
+	77,  // 21: switchyard.v1.FailureHandler.lease_time:type_name -> google.protobuf.Duration
+	16,  // 22: switchyard.v1.FailedTask.dependency:type_name -> switchyard.v1.TaskRef
+	7,   // 23: switchyard.v1.Unique.mode:type_name -> switchyard.v1.Unique.Mode
+	77,  // 24: switchyard.v1.Unique.window:type_name -> google.protobuf.Duration
+	77,  // 25: switchyard.v1.Unique.debounce:type_name -> google.protobuf.Duration
+	77,  // 26: switchyard.v1.Unique.max_delay:type_name -> google.protobuf.Duration
+	77,  // 27: switchyard.v1.ItemError.retry_after:type_name -> google.protobuf.Duration
+	13,  // 28: switchyard.v1.AddTasksRequest.tasks:type_name -> switchyard.v1.TaskSpec
+	66,  // 29: switchyard.v1.AddTasksResponse.results:type_name -> switchyard.v1.AddTasksResponse.Result
+	21,  // 30: switchyard.v1.AddTasksResponse.hint:type_name -> switchyard.v1.NodeHint
+	77,  // 31: switchyard.v1.PollTasksRequest.wait:type_name -> google.protobuf.Duration
+	77,  // 32: switchyard.v1.PollTasksRequest.lease_time:type_name -> google.protobuf.Duration
+	30,  // 33: switchyard.v1.PollTasksRequest.complete:type_name -> switchyard.v1.CompleteTasksRequest
+	67,  // 34: switchyard.v1.LeasedTask.headers:type_name -> switchyard.v1.LeasedTask.HeadersEntry
+	78,  // 35: switchyard.v1.LeasedTask.added_at:type_name -> google.protobuf.Timestamp
+	78,  // 36: switchyard.v1.LeasedTask.lease_deadline:type_name -> google.protobuf.Timestamp
 	0,   // 37: switchyard.v1.LeasedTask.payload_format:type_name -> switchyard.v1.PayloadFormat
-	70,  // 38: switchyard.v1.LeasedTask.timeout:type_name -> google.protobuf.Duration
-	8,   // 39: switchyard.v1.LeasedTask.checkpoint:type_name -> switchyard.v1.Value
-	14,  // 40: switchyard.v1.LeasedTask.after:type_name -> switchyard.v1.TaskRef
-	21,  // 41: switchyard.v1.PollTasksResponse.tasks:type_name -> switchyard.v1.LeasedTask
-	71,  // 42: switchyard.v1.PollTasksResponse.server_time:type_name -> google.protobuf.Timestamp
-	25,  // 43: switchyard.v1.PollTasksResponse.completed:type_name -> switchyard.v1.CompleteTasksResponse
-	19,  // 44: switchyard.v1.PollTasksResponse.hint:type_name -> switchyard.v1.NodeHint
-	16,  // 45: switchyard.v1.ItemResult.error:type_name -> switchyard.v1.ItemError
-	8,   // 46: switchyard.v1.CompleteTasksRequest.results:type_name -> switchyard.v1.Value
-	23,  // 47: switchyard.v1.CompleteTasksResponse.results:type_name -> switchyard.v1.ItemResult
-	61,  // 48: switchyard.v1.FailTasksRequest.failures:type_name -> switchyard.v1.FailTasksRequest.Failure
-	62,  // 49: switchyard.v1.FailTasksResponse.results:type_name -> switchyard.v1.FailTasksResponse.Result
-	63,  // 50: switchyard.v1.ExtendLeasesRequest.extensions:type_name -> switchyard.v1.ExtendLeasesRequest.Extension
-	64,  // 51: switchyard.v1.ExtendLeasesResponse.results:type_name -> switchyard.v1.ExtendLeasesResponse.Result
-	70,  // 52: switchyard.v1.ReleaseTasksRequest.delay:type_name -> google.protobuf.Duration
-	23,  // 53: switchyard.v1.ReleaseTasksResponse.results:type_name -> switchyard.v1.ItemResult
-	65,  // 54: switchyard.v1.ReportProgressRequest.reports:type_name -> switchyard.v1.ReportProgressRequest.Report
-	23,  // 55: switchyard.v1.ReportProgressResponse.results:type_name -> switchyard.v1.ItemResult
-	70,  // 56: switchyard.v1.WatchLeasesRequest.wait:type_name -> google.protobuf.Duration
-	23,  // 57: switchyard.v1.WatchLeasesResponse.results:type_name -> switchyard.v1.ItemResult
-	66,  // 58: switchyard.v1.AwaitTasksRequest.tasks:type_name -> switchyard.v1.AwaitTasksRequest.Item
-	70,  // 59: switchyard.v1.AwaitTasksRequest.wait:type_name -> google.protobuf.Duration
-	67,  // 60: switchyard.v1.AwaitTasksResponse.results:type_name -> switchyard.v1.AwaitTasksResponse.Result
-	11,  // 61: switchyard.v1.AddAndAwaitRequest.task:type_name -> switchyard.v1.TaskSpec
-	70,  // 62: switchyard.v1.AddAndAwaitRequest.wait:type_name -> google.protobuf.Duration
-	43,  // 63: switchyard.v1.AddAndAwaitResponse.task:type_name -> switchyard.v1.Task
-	71,  // 64: switchyard.v1.Attempt.started_at:type_name -> google.protobuf.Timestamp
-	71,  // 65: switchyard.v1.Attempt.ended_at:type_name -> google.protobuf.Timestamp
-	6,   // 66: switchyard.v1.Attempt.outcome:type_name -> switchyard.v1.Attempt.Outcome
-	68,  // 67: switchyard.v1.Task.headers:type_name -> switchyard.v1.Task.HeadersEntry
-	2,   // 68: switchyard.v1.Task.state:type_name -> switchyard.v1.TaskState
-	71,  // 69: switchyard.v1.Task.added_at:type_name -> google.protobuf.Timestamp
-	71,  // 70: switchyard.v1.Task.run_at:type_name -> google.protobuf.Timestamp
-	71,  // 71: switchyard.v1.Task.lease_deadline:type_name -> google.protobuf.Timestamp
-	71,  // 72: switchyard.v1.Task.dead_at:type_name -> google.protobuf.Timestamp
-	71,  // 73: switchyard.v1.Task.expires_at:type_name -> google.protobuf.Timestamp
-	0,   // 74: switchyard.v1.Task.payload_format:type_name -> switchyard.v1.PayloadFormat
-	3,   // 75: switchyard.v1.Task.held_by:type_name -> switchyard.v1.HoldReason
-	42,  // 76: switchyard.v1.Task.attempts:type_name -> switchyard.v1.Attempt
-	70,  // 77: switchyard.v1.Task.lease_time:type_name -> google.protobuf.Duration
-	7,   // 78: switchyard.v1.Task.retry:type_name -> switchyard.v1.RetryPolicy
-	71,  // 79: switchyard.v1.Task.leased_at:type_name -> google.protobuf.Timestamp
-	71,  // 80: switchyard.v1.Task.lease_renewed_at:type_name -> google.protobuf.Timestamp
-	44,  // 81: switchyard.v1.Task.death:type_name -> switchyard.v1.Death
-	8,   // 82: switchyard.v1.Task.result:type_name -> switchyard.v1.Value
-	1,   // 83: switchyard.v1.Task.result_state:type_name -> switchyard.v1.ResultState
-	71,  // 84: switchyard.v1.Task.completed_at:type_name -> google.protobuf.Timestamp
-	71,  // 85: switchyard.v1.Task.result_kept_until:type_name -> google.protobuf.Timestamp
-	71,  // 86: switchyard.v1.Task.kept_until:type_name -> google.protobuf.Timestamp
-	9,   // 87: switchyard.v1.Task.progress:type_name -> switchyard.v1.Progress
-	8,   // 88: switchyard.v1.Task.checkpoint:type_name -> switchyard.v1.Value
-	10,  // 89: switchyard.v1.Task.error_parts:type_name -> switchyard.v1.TaskError
-	70,  // 90: switchyard.v1.Task.timeout:type_name -> google.protobuf.Duration
-	70,  // 91: switchyard.v1.Task.keep_result:type_name -> google.protobuf.Duration
-	70,  // 92: switchyard.v1.Task.keep_completed:type_name -> google.protobuf.Duration
-	12,  // 93: switchyard.v1.Task.on_failure:type_name -> switchyard.v1.FailureHandler
-	4,   // 94: switchyard.v1.Death.cause:type_name -> switchyard.v1.DeathCause
-	14,  // 95: switchyard.v1.Death.dependency:type_name -> switchyard.v1.TaskRef
-	43,  // 96: switchyard.v1.GetTaskResponse.task:type_name -> switchyard.v1.Task
-	2,   // 97: switchyard.v1.TaskFilter.states:type_name -> switchyard.v1.TaskState
-	69,  // 98: switchyard.v1.TaskFilter.headers:type_name -> switchyard.v1.TaskFilter.HeadersEntry
-	71,  // 99: switchyard.v1.TaskFilter.added_after:type_name -> google.protobuf.Timestamp
-	71,  // 100: switchyard.v1.TaskFilter.added_before:type_name -> google.protobuf.Timestamp
-	70,  // 101: switchyard.v1.TaskFilter.silent_for:type_name -> google.protobuf.Duration
-	47,  // 102: switchyard.v1.ListTasksRequest.filter:type_name -> switchyard.v1.TaskFilter
-	43,  // 103: switchyard.v1.ListTasksResponse.tasks:type_name -> switchyard.v1.Task
-	72,  // 104: switchyard.v1.ExplainTaskRequest.what_if:type_name -> switchyard.v1.WhatIf
-	2,   // 105: switchyard.v1.ExplainTaskResponse.state:type_name -> switchyard.v1.TaskState
-	73,  // 106: switchyard.v1.ExplainTaskResponse.reasons:type_name -> switchyard.v1.WaitReason
-	74,  // 107: switchyard.v1.ExplainTaskResponse.start:type_name -> switchyard.v1.Estimate
-	74,  // 108: switchyard.v1.ExplainTaskResponse.what_if_start:type_name -> switchyard.v1.Estimate
-	75,  // 109: switchyard.v1.ExplainTaskResponse.basis:type_name -> switchyard.v1.ForecastBasis
-	71,  // 110: switchyard.v1.RescheduleTaskRequest.run_at:type_name -> google.protobuf.Timestamp
-	70,  // 111: switchyard.v1.RescheduleTaskRequest.delay:type_name -> google.protobuf.Duration
-	2,   // 112: switchyard.v1.RescheduleTaskResponse.state:type_name -> switchyard.v1.TaskState
-	2,   // 113: switchyard.v1.CancelTaskResponse.state:type_name -> switchyard.v1.TaskState
-	16,  // 114: switchyard.v1.AddTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
-	70,  // 115: switchyard.v1.FailTasksRequest.Failure.retry_delay:type_name -> google.protobuf.Duration
-	10,  // 116: switchyard.v1.FailTasksRequest.Failure.error_parts:type_name -> switchyard.v1.TaskError
-	2,   // 117: switchyard.v1.FailTasksResponse.Result.state:type_name -> switchyard.v1.TaskState
-	71,  // 118: switchyard.v1.FailTasksResponse.Result.retry_at:type_name -> google.protobuf.Timestamp
-	16,  // 119: switchyard.v1.FailTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
-	70,  // 120: switchyard.v1.ExtendLeasesRequest.Extension.lease_time:type_name -> google.protobuf.Duration
-	71,  // 121: switchyard.v1.ExtendLeasesResponse.Result.lease_deadline:type_name -> google.protobuf.Timestamp
-	16,  // 122: switchyard.v1.ExtendLeasesResponse.Result.error:type_name -> switchyard.v1.ItemError
-	9,   // 123: switchyard.v1.ReportProgressRequest.Report.progress:type_name -> switchyard.v1.Progress
-	8,   // 124: switchyard.v1.ReportProgressRequest.Report.checkpoint:type_name -> switchyard.v1.Value
-	71,  // 125: switchyard.v1.AwaitTasksRequest.Item.progress_after:type_name -> google.protobuf.Timestamp
-	43,  // 126: switchyard.v1.AwaitTasksResponse.Result.task:type_name -> switchyard.v1.Task
-	16,  // 127: switchyard.v1.AwaitTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
-	17,  // 128: switchyard.v1.TaskService.AddTasks:input_type -> switchyard.v1.AddTasksRequest
-	20,  // 129: switchyard.v1.TaskService.PollTasks:input_type -> switchyard.v1.PollTasksRequest
-	24,  // 130: switchyard.v1.TaskService.CompleteTasks:input_type -> switchyard.v1.CompleteTasksRequest
-	26,  // 131: switchyard.v1.TaskService.FailTasks:input_type -> switchyard.v1.FailTasksRequest
-	28,  // 132: switchyard.v1.TaskService.ExtendLeases:input_type -> switchyard.v1.ExtendLeasesRequest
-	30,  // 133: switchyard.v1.TaskService.ReleaseTasks:input_type -> switchyard.v1.ReleaseTasksRequest
-	32,  // 134: switchyard.v1.TaskService.ReportProgress:input_type -> switchyard.v1.ReportProgressRequest
-	34,  // 135: switchyard.v1.TaskService.WatchLeases:input_type -> switchyard.v1.WatchLeasesRequest
-	36,  // 136: switchyard.v1.TaskService.AwaitTasks:input_type -> switchyard.v1.AwaitTasksRequest
-	38,  // 137: switchyard.v1.TaskService.AddAndAwait:input_type -> switchyard.v1.AddAndAwaitRequest
-	40,  // 138: switchyard.v1.TaskService.RerunTask:input_type -> switchyard.v1.RerunTaskRequest
-	45,  // 139: switchyard.v1.TaskService.GetTask:input_type -> switchyard.v1.GetTaskRequest
-	48,  // 140: switchyard.v1.TaskService.ListTasks:input_type -> switchyard.v1.ListTasksRequest
-	50,  // 141: switchyard.v1.TaskService.ExplainTask:input_type -> switchyard.v1.ExplainTaskRequest
-	52,  // 142: switchyard.v1.TaskService.RescheduleTask:input_type -> switchyard.v1.RescheduleTaskRequest
-	54,  // 143: switchyard.v1.TaskService.CancelTask:input_type -> switchyard.v1.CancelTaskRequest
-	56,  // 144: switchyard.v1.TaskService.CloseBatch:input_type -> switchyard.v1.CloseBatchRequest
-	18,  // 145: switchyard.v1.TaskService.AddTasks:output_type -> switchyard.v1.AddTasksResponse
-	22,  // 146: switchyard.v1.TaskService.PollTasks:output_type -> switchyard.v1.PollTasksResponse
-	25,  // 147: switchyard.v1.TaskService.CompleteTasks:output_type -> switchyard.v1.CompleteTasksResponse
-	27,  // 148: switchyard.v1.TaskService.FailTasks:output_type -> switchyard.v1.FailTasksResponse
-	29,  // 149: switchyard.v1.TaskService.ExtendLeases:output_type -> switchyard.v1.ExtendLeasesResponse
-	31,  // 150: switchyard.v1.TaskService.ReleaseTasks:output_type -> switchyard.v1.ReleaseTasksResponse
-	33,  // 151: switchyard.v1.TaskService.ReportProgress:output_type -> switchyard.v1.ReportProgressResponse
-	35,  // 152: switchyard.v1.TaskService.WatchLeases:output_type -> switchyard.v1.WatchLeasesResponse
-	37,  // 153: switchyard.v1.TaskService.AwaitTasks:output_type -> switchyard.v1.AwaitTasksResponse
-	39,  // 154: switchyard.v1.TaskService.AddAndAwait:output_type -> switchyard.v1.AddAndAwaitResponse
-	41,  // 155: switchyard.v1.TaskService.RerunTask:output_type -> switchyard.v1.RerunTaskResponse
-	46,  // 156: switchyard.v1.TaskService.GetTask:output_type -> switchyard.v1.GetTaskResponse
-	49,  // 157: switchyard.v1.TaskService.ListTasks:output_type -> switchyard.v1.ListTasksResponse
-	51,  // 158: switchyard.v1.TaskService.ExplainTask:output_type -> switchyard.v1.ExplainTaskResponse
-	53,  // 159: switchyard.v1.TaskService.RescheduleTask:output_type -> switchyard.v1.RescheduleTaskResponse
-	55,  // 160: switchyard.v1.TaskService.CancelTask:output_type -> switchyard.v1.CancelTaskResponse
-	57,  // 161: switchyard.v1.TaskService.CloseBatch:output_type -> switchyard.v1.CloseBatchResponse
-	145, // [145:162] is the sub-list for method output_type
-	128, // [128:145] is the sub-list for method input_type
-	128, // [128:128] is the sub-list for extension type_name
-	128, // [128:128] is the sub-list for extension extendee
-	0,   // [0:128] is the sub-list for field type_name
+	77,  // 38: switchyard.v1.LeasedTask.timeout:type_name -> google.protobuf.Duration
+	10,  // 39: switchyard.v1.LeasedTask.checkpoint:type_name -> switchyard.v1.Value
+	16,  // 40: switchyard.v1.LeasedTask.after:type_name -> switchyard.v1.TaskRef
+	24,  // 41: switchyard.v1.LeasedTask.journal:type_name -> switchyard.v1.Journal
+	25,  // 42: switchyard.v1.Journal.steps:type_name -> switchyard.v1.Step
+	1,   // 43: switchyard.v1.Step.type:type_name -> switchyard.v1.StepType
+	2,   // 44: switchyard.v1.Step.state:type_name -> switchyard.v1.StepState
+	10,  // 45: switchyard.v1.Step.value:type_name -> switchyard.v1.Value
+	12,  // 46: switchyard.v1.Step.error:type_name -> switchyard.v1.TaskError
+	16,  // 47: switchyard.v1.Step.task:type_name -> switchyard.v1.TaskRef
+	26,  // 48: switchyard.v1.Step.details:type_name -> switchyard.v1.StepDetails
+	78,  // 49: switchyard.v1.StepDetails.started_at:type_name -> google.protobuf.Timestamp
+	78,  // 50: switchyard.v1.StepDetails.ended_at:type_name -> google.protobuf.Timestamp
+	78,  // 51: switchyard.v1.StepDetails.deadline:type_name -> google.protobuf.Timestamp
+	25,  // 52: switchyard.v1.Run.waiting:type_name -> switchyard.v1.Step
+	23,  // 53: switchyard.v1.PollTasksResponse.tasks:type_name -> switchyard.v1.LeasedTask
+	78,  // 54: switchyard.v1.PollTasksResponse.server_time:type_name -> google.protobuf.Timestamp
+	31,  // 55: switchyard.v1.PollTasksResponse.completed:type_name -> switchyard.v1.CompleteTasksResponse
+	21,  // 56: switchyard.v1.PollTasksResponse.hint:type_name -> switchyard.v1.NodeHint
+	18,  // 57: switchyard.v1.ItemResult.error:type_name -> switchyard.v1.ItemError
+	10,  // 58: switchyard.v1.CompleteTasksRequest.results:type_name -> switchyard.v1.Value
+	29,  // 59: switchyard.v1.CompleteTasksResponse.results:type_name -> switchyard.v1.ItemResult
+	68,  // 60: switchyard.v1.FailTasksRequest.failures:type_name -> switchyard.v1.FailTasksRequest.Failure
+	69,  // 61: switchyard.v1.FailTasksResponse.results:type_name -> switchyard.v1.FailTasksResponse.Result
+	70,  // 62: switchyard.v1.ExtendLeasesRequest.extensions:type_name -> switchyard.v1.ExtendLeasesRequest.Extension
+	71,  // 63: switchyard.v1.ExtendLeasesResponse.results:type_name -> switchyard.v1.ExtendLeasesResponse.Result
+	77,  // 64: switchyard.v1.ReleaseTasksRequest.delay:type_name -> google.protobuf.Duration
+	29,  // 65: switchyard.v1.ReleaseTasksResponse.results:type_name -> switchyard.v1.ItemResult
+	72,  // 66: switchyard.v1.ReportProgressRequest.reports:type_name -> switchyard.v1.ReportProgressRequest.Report
+	29,  // 67: switchyard.v1.ReportProgressResponse.results:type_name -> switchyard.v1.ItemResult
+	77,  // 68: switchyard.v1.WatchLeasesRequest.wait:type_name -> google.protobuf.Duration
+	29,  // 69: switchyard.v1.WatchLeasesResponse.results:type_name -> switchyard.v1.ItemResult
+	73,  // 70: switchyard.v1.AwaitTasksRequest.tasks:type_name -> switchyard.v1.AwaitTasksRequest.Item
+	77,  // 71: switchyard.v1.AwaitTasksRequest.wait:type_name -> google.protobuf.Duration
+	74,  // 72: switchyard.v1.AwaitTasksResponse.results:type_name -> switchyard.v1.AwaitTasksResponse.Result
+	13,  // 73: switchyard.v1.AddAndAwaitRequest.task:type_name -> switchyard.v1.TaskSpec
+	77,  // 74: switchyard.v1.AddAndAwaitRequest.wait:type_name -> google.protobuf.Duration
+	49,  // 75: switchyard.v1.AddAndAwaitResponse.task:type_name -> switchyard.v1.Task
+	78,  // 76: switchyard.v1.Attempt.started_at:type_name -> google.protobuf.Timestamp
+	78,  // 77: switchyard.v1.Attempt.ended_at:type_name -> google.protobuf.Timestamp
+	8,   // 78: switchyard.v1.Attempt.outcome:type_name -> switchyard.v1.Attempt.Outcome
+	75,  // 79: switchyard.v1.Task.headers:type_name -> switchyard.v1.Task.HeadersEntry
+	4,   // 80: switchyard.v1.Task.state:type_name -> switchyard.v1.TaskState
+	78,  // 81: switchyard.v1.Task.added_at:type_name -> google.protobuf.Timestamp
+	78,  // 82: switchyard.v1.Task.run_at:type_name -> google.protobuf.Timestamp
+	78,  // 83: switchyard.v1.Task.lease_deadline:type_name -> google.protobuf.Timestamp
+	78,  // 84: switchyard.v1.Task.dead_at:type_name -> google.protobuf.Timestamp
+	78,  // 85: switchyard.v1.Task.expires_at:type_name -> google.protobuf.Timestamp
+	0,   // 86: switchyard.v1.Task.payload_format:type_name -> switchyard.v1.PayloadFormat
+	5,   // 87: switchyard.v1.Task.held_by:type_name -> switchyard.v1.HoldReason
+	48,  // 88: switchyard.v1.Task.attempts:type_name -> switchyard.v1.Attempt
+	77,  // 89: switchyard.v1.Task.lease_time:type_name -> google.protobuf.Duration
+	9,   // 90: switchyard.v1.Task.retry:type_name -> switchyard.v1.RetryPolicy
+	78,  // 91: switchyard.v1.Task.leased_at:type_name -> google.protobuf.Timestamp
+	78,  // 92: switchyard.v1.Task.lease_renewed_at:type_name -> google.protobuf.Timestamp
+	50,  // 93: switchyard.v1.Task.death:type_name -> switchyard.v1.Death
+	10,  // 94: switchyard.v1.Task.result:type_name -> switchyard.v1.Value
+	3,   // 95: switchyard.v1.Task.result_state:type_name -> switchyard.v1.ResultState
+	78,  // 96: switchyard.v1.Task.completed_at:type_name -> google.protobuf.Timestamp
+	78,  // 97: switchyard.v1.Task.result_kept_until:type_name -> google.protobuf.Timestamp
+	78,  // 98: switchyard.v1.Task.kept_until:type_name -> google.protobuf.Timestamp
+	11,  // 99: switchyard.v1.Task.progress:type_name -> switchyard.v1.Progress
+	10,  // 100: switchyard.v1.Task.checkpoint:type_name -> switchyard.v1.Value
+	12,  // 101: switchyard.v1.Task.error_parts:type_name -> switchyard.v1.TaskError
+	77,  // 102: switchyard.v1.Task.timeout:type_name -> google.protobuf.Duration
+	77,  // 103: switchyard.v1.Task.keep_result:type_name -> google.protobuf.Duration
+	77,  // 104: switchyard.v1.Task.keep_completed:type_name -> google.protobuf.Duration
+	14,  // 105: switchyard.v1.Task.on_failure:type_name -> switchyard.v1.FailureHandler
+	27,  // 106: switchyard.v1.Task.run:type_name -> switchyard.v1.Run
+	16,  // 107: switchyard.v1.Task.caller:type_name -> switchyard.v1.TaskRef
+	6,   // 108: switchyard.v1.Death.cause:type_name -> switchyard.v1.DeathCause
+	16,  // 109: switchyard.v1.Death.dependency:type_name -> switchyard.v1.TaskRef
+	49,  // 110: switchyard.v1.GetTaskResponse.task:type_name -> switchyard.v1.Task
+	53,  // 111: switchyard.v1.GetTaskResponse.relatives:type_name -> switchyard.v1.Relatives
+	16,  // 112: switchyard.v1.Relatives.parents:type_name -> switchyard.v1.TaskRef
+	16,  // 113: switchyard.v1.Relatives.members:type_name -> switchyard.v1.TaskRef
+	16,  // 114: switchyard.v1.Relatives.dependents:type_name -> switchyard.v1.TaskRef
+	4,   // 115: switchyard.v1.TaskFilter.states:type_name -> switchyard.v1.TaskState
+	76,  // 116: switchyard.v1.TaskFilter.headers:type_name -> switchyard.v1.TaskFilter.HeadersEntry
+	78,  // 117: switchyard.v1.TaskFilter.added_after:type_name -> google.protobuf.Timestamp
+	78,  // 118: switchyard.v1.TaskFilter.added_before:type_name -> google.protobuf.Timestamp
+	77,  // 119: switchyard.v1.TaskFilter.silent_for:type_name -> google.protobuf.Duration
+	54,  // 120: switchyard.v1.ListTasksRequest.filter:type_name -> switchyard.v1.TaskFilter
+	49,  // 121: switchyard.v1.ListTasksResponse.tasks:type_name -> switchyard.v1.Task
+	79,  // 122: switchyard.v1.ExplainTaskRequest.what_if:type_name -> switchyard.v1.WhatIf
+	4,   // 123: switchyard.v1.ExplainTaskResponse.state:type_name -> switchyard.v1.TaskState
+	80,  // 124: switchyard.v1.ExplainTaskResponse.reasons:type_name -> switchyard.v1.WaitReason
+	81,  // 125: switchyard.v1.ExplainTaskResponse.start:type_name -> switchyard.v1.Estimate
+	81,  // 126: switchyard.v1.ExplainTaskResponse.what_if_start:type_name -> switchyard.v1.Estimate
+	82,  // 127: switchyard.v1.ExplainTaskResponse.basis:type_name -> switchyard.v1.ForecastBasis
+	78,  // 128: switchyard.v1.RescheduleTaskRequest.run_at:type_name -> google.protobuf.Timestamp
+	77,  // 129: switchyard.v1.RescheduleTaskRequest.delay:type_name -> google.protobuf.Duration
+	4,   // 130: switchyard.v1.RescheduleTaskResponse.state:type_name -> switchyard.v1.TaskState
+	4,   // 131: switchyard.v1.CancelTaskResponse.state:type_name -> switchyard.v1.TaskState
+	18,  // 132: switchyard.v1.AddTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
+	77,  // 133: switchyard.v1.FailTasksRequest.Failure.retry_delay:type_name -> google.protobuf.Duration
+	12,  // 134: switchyard.v1.FailTasksRequest.Failure.error_parts:type_name -> switchyard.v1.TaskError
+	4,   // 135: switchyard.v1.FailTasksResponse.Result.state:type_name -> switchyard.v1.TaskState
+	78,  // 136: switchyard.v1.FailTasksResponse.Result.retry_at:type_name -> google.protobuf.Timestamp
+	18,  // 137: switchyard.v1.FailTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
+	77,  // 138: switchyard.v1.ExtendLeasesRequest.Extension.lease_time:type_name -> google.protobuf.Duration
+	78,  // 139: switchyard.v1.ExtendLeasesResponse.Result.lease_deadline:type_name -> google.protobuf.Timestamp
+	18,  // 140: switchyard.v1.ExtendLeasesResponse.Result.error:type_name -> switchyard.v1.ItemError
+	11,  // 141: switchyard.v1.ReportProgressRequest.Report.progress:type_name -> switchyard.v1.Progress
+	10,  // 142: switchyard.v1.ReportProgressRequest.Report.checkpoint:type_name -> switchyard.v1.Value
+	78,  // 143: switchyard.v1.AwaitTasksRequest.Item.progress_after:type_name -> google.protobuf.Timestamp
+	49,  // 144: switchyard.v1.AwaitTasksResponse.Result.task:type_name -> switchyard.v1.Task
+	18,  // 145: switchyard.v1.AwaitTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
+	19,  // 146: switchyard.v1.TaskService.AddTasks:input_type -> switchyard.v1.AddTasksRequest
+	22,  // 147: switchyard.v1.TaskService.PollTasks:input_type -> switchyard.v1.PollTasksRequest
+	30,  // 148: switchyard.v1.TaskService.CompleteTasks:input_type -> switchyard.v1.CompleteTasksRequest
+	32,  // 149: switchyard.v1.TaskService.FailTasks:input_type -> switchyard.v1.FailTasksRequest
+	34,  // 150: switchyard.v1.TaskService.ExtendLeases:input_type -> switchyard.v1.ExtendLeasesRequest
+	36,  // 151: switchyard.v1.TaskService.ReleaseTasks:input_type -> switchyard.v1.ReleaseTasksRequest
+	38,  // 152: switchyard.v1.TaskService.ReportProgress:input_type -> switchyard.v1.ReportProgressRequest
+	40,  // 153: switchyard.v1.TaskService.WatchLeases:input_type -> switchyard.v1.WatchLeasesRequest
+	42,  // 154: switchyard.v1.TaskService.AwaitTasks:input_type -> switchyard.v1.AwaitTasksRequest
+	44,  // 155: switchyard.v1.TaskService.AddAndAwait:input_type -> switchyard.v1.AddAndAwaitRequest
+	46,  // 156: switchyard.v1.TaskService.RerunTask:input_type -> switchyard.v1.RerunTaskRequest
+	51,  // 157: switchyard.v1.TaskService.GetTask:input_type -> switchyard.v1.GetTaskRequest
+	55,  // 158: switchyard.v1.TaskService.ListTasks:input_type -> switchyard.v1.ListTasksRequest
+	57,  // 159: switchyard.v1.TaskService.ExplainTask:input_type -> switchyard.v1.ExplainTaskRequest
+	59,  // 160: switchyard.v1.TaskService.RescheduleTask:input_type -> switchyard.v1.RescheduleTaskRequest
+	61,  // 161: switchyard.v1.TaskService.CancelTask:input_type -> switchyard.v1.CancelTaskRequest
+	63,  // 162: switchyard.v1.TaskService.CloseBatch:input_type -> switchyard.v1.CloseBatchRequest
+	20,  // 163: switchyard.v1.TaskService.AddTasks:output_type -> switchyard.v1.AddTasksResponse
+	28,  // 164: switchyard.v1.TaskService.PollTasks:output_type -> switchyard.v1.PollTasksResponse
+	31,  // 165: switchyard.v1.TaskService.CompleteTasks:output_type -> switchyard.v1.CompleteTasksResponse
+	33,  // 166: switchyard.v1.TaskService.FailTasks:output_type -> switchyard.v1.FailTasksResponse
+	35,  // 167: switchyard.v1.TaskService.ExtendLeases:output_type -> switchyard.v1.ExtendLeasesResponse
+	37,  // 168: switchyard.v1.TaskService.ReleaseTasks:output_type -> switchyard.v1.ReleaseTasksResponse
+	39,  // 169: switchyard.v1.TaskService.ReportProgress:output_type -> switchyard.v1.ReportProgressResponse
+	41,  // 170: switchyard.v1.TaskService.WatchLeases:output_type -> switchyard.v1.WatchLeasesResponse
+	43,  // 171: switchyard.v1.TaskService.AwaitTasks:output_type -> switchyard.v1.AwaitTasksResponse
+	45,  // 172: switchyard.v1.TaskService.AddAndAwait:output_type -> switchyard.v1.AddAndAwaitResponse
+	47,  // 173: switchyard.v1.TaskService.RerunTask:output_type -> switchyard.v1.RerunTaskResponse
+	52,  // 174: switchyard.v1.TaskService.GetTask:output_type -> switchyard.v1.GetTaskResponse
+	56,  // 175: switchyard.v1.TaskService.ListTasks:output_type -> switchyard.v1.ListTasksResponse
+	58,  // 176: switchyard.v1.TaskService.ExplainTask:output_type -> switchyard.v1.ExplainTaskResponse
+	60,  // 177: switchyard.v1.TaskService.RescheduleTask:output_type -> switchyard.v1.RescheduleTaskResponse
+	62,  // 178: switchyard.v1.TaskService.CancelTask:output_type -> switchyard.v1.CancelTaskResponse
+	64,  // 179: switchyard.v1.TaskService.CloseBatch:output_type -> switchyard.v1.CloseBatchResponse
+	163, // [163:180] is the sub-list for method output_type
+	146, // [146:163] is the sub-list for method input_type
+	146, // [146:146] is the sub-list for extension type_name
+	146, // [146:146] is the sub-list for extension extendee
+	0,   // [0:146] is the sub-list for field type_name
 }
 
 func init() { file_switchyard_v1_task_proto_init() }
@@ -6283,18 +7006,19 @@ func file_switchyard_v1_task_proto_init() {
 	file_switchyard_v1_task_proto_msgTypes[11].OneofWrappers = []any{}
 	file_switchyard_v1_task_proto_msgTypes[13].OneofWrappers = []any{}
 	file_switchyard_v1_task_proto_msgTypes[14].OneofWrappers = []any{}
-	file_switchyard_v1_task_proto_msgTypes[15].OneofWrappers = []any{}
-	file_switchyard_v1_task_proto_msgTypes[32].OneofWrappers = []any{}
+	file_switchyard_v1_task_proto_msgTypes[19].OneofWrappers = []any{}
 	file_switchyard_v1_task_proto_msgTypes[36].OneofWrappers = []any{}
 	file_switchyard_v1_task_proto_msgTypes[40].OneofWrappers = []any{}
-	file_switchyard_v1_task_proto_msgTypes[52].OneofWrappers = []any{}
+	file_switchyard_v1_task_proto_msgTypes[43].OneofWrappers = []any{}
+	file_switchyard_v1_task_proto_msgTypes[45].OneofWrappers = []any{}
+	file_switchyard_v1_task_proto_msgTypes[57].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_switchyard_v1_task_proto_rawDesc), len(file_switchyard_v1_task_proto_rawDesc)),
-			NumEnums:      7,
-			NumMessages:   63,
+			NumEnums:      9,
+			NumMessages:   68,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -64,7 +64,8 @@ type TaskServiceClient interface {
 	// ExtendLeases extends leases. The new deadline of each is the current time plus lease_time.
 	ExtendLeases(ctx context.Context, in *ExtendLeasesRequest, opts ...grpc.CallOption) (*ExtendLeasesResponse, error)
 	// ReleaseTasks returns tasks without a result. They are ready again immediately, in their old
-	// position, and the attempt does not count.
+	// position, and the attempt does not count. A task whose worker has begun a wait is suspended instead; see
+	// RecordSteps.
 	ReleaseTasks(ctx context.Context, in *ReleaseTasksRequest, opts ...grpc.CallOption) (*ReleaseTasksResponse, error)
 	// ReportProgress says how far leased tasks have come, and stores their checkpoints. It extends no
 	// lease. Needs the feature "progress".
@@ -307,7 +308,8 @@ type TaskServiceServer interface {
 	// ExtendLeases extends leases. The new deadline of each is the current time plus lease_time.
 	ExtendLeases(context.Context, *ExtendLeasesRequest) (*ExtendLeasesResponse, error)
 	// ReleaseTasks returns tasks without a result. They are ready again immediately, in their old
-	// position, and the attempt does not count.
+	// position, and the attempt does not count. A task whose worker has begun a wait is suspended instead; see
+	// RecordSteps.
 	ReleaseTasks(context.Context, *ReleaseTasksRequest) (*ReleaseTasksResponse, error)
 	// ReportProgress says how far leased tasks have come, and stores their checkpoints. It extends no
 	// lease. Needs the feature "progress".

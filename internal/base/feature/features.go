@@ -45,6 +45,8 @@ const (
 	Suspects = "suspects"
 	// Holds lets workers hold back a queue or a fairness key for a time.
 	Holds = "holds"
+	// Steps keeps a journal of steps, signals and children for a task, and its log.
+	Steps = "steps"
 	// RateBurst is the setting of that name.
 	RateBurst = "rate_burst"
 	// OnlyKinds gives a poll only the kinds that it names.
@@ -106,6 +108,7 @@ var All = []Feature{
 	{Suspects, Fourth},
 	{Holds, Fourth},
 	{RateBurst, Fourth},
+	{Steps, Fourth},
 }
 
 // Named returns the feature of a name, if this program has it.

@@ -19,7 +19,7 @@ import (
 // markingServices give each of their errors a reason, in every release, or have none of their own.
 var markingServices = []*grpc.ServiceDesc{
 	&v1.TaskService_ServiceDesc, &v1.QueueService_ServiceDesc, &v1.CallService_ServiceDesc, &v1.ScheduleService_ServiceDesc,
-	&v1.NamespaceService_ServiceDesc, &v1.ServerService_ServiceDesc, &healthpb.Health_ServiceDesc,
+	&v1.StepService_ServiceDesc, &v1.NamespaceService_ServiceDesc, &v1.ServerService_ServiceDesc, &healthpb.Health_ServiceDesc,
 }
 
 // UnmarkedAsUnavailable reports what a proxy answers in the server's place as what it is: a server that was not reached.

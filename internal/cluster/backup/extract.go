@@ -164,6 +164,8 @@ func restoredTask(body, state record.Record) *v1.RestoredTask {
 	switch at := max(f.At, f.Held.At); {
 	case !known:
 		t.Dead, t.Error = true, "restored from a damaged backup that lacks its state"
+	case rows.BodyHasSteps(t.Body):
+		t.Waited, t.Dead, t.Error = true, true, "restored without its steps and signals; a redrive runs it from the start"
 	case f.State == rows.StoredDead:
 		t.Dead, t.Error = true, strings.ToValidUTF8(f.LastError, "")
 	case f.Blocked():

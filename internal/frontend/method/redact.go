@@ -54,12 +54,33 @@ var taskContent = &Redaction{func(id *access.Identity, namespace, queue string, 
 		if t.ErrorParts != nil {
 			t.ErrorParts.Details = nil
 		}
+		if s := t.Run.GetWaiting(); s != nil {
+			hideStep(s)
+		}
 		// The origin of a dead letter is one of its headers.
 		if t.GetDeath() != nil && t.GetState() != v1.TaskState_TASK_STATE_DEAD && t.GetState() != v1.TaskState_TASK_STATE_MOVED {
 			t.Death.Queue = ""
 		}
 	}
 }}
+
+var stepValues = &Redaction{func(id *access.Identity, namespace, queue string, resp any) {
+	if id.May(access.Payloads, namespace, queue) {
+		return
+	}
+	for _, s := range resp.(*v1.ListStepsResponse).GetSteps() {
+		hideStep(s)
+	}
+}}
+
+func hideStep(s *v1.Step) {
+	if s.Value = nil; s.Error != nil {
+		s.Error.Details = nil
+	}
+	if s.Details != nil {
+		s.Details.ValueBytes = 0
+	}
+}
 
 var scheduleTasks = &Redaction{func(id *access.Identity, _, _ string, resp any) {
 	var schedules []*v1.Schedule

@@ -17,16 +17,16 @@ const (
 
 // These are the values of Method.Reserve. A factor of 2 counts rows both as stored and as decoded.
 
-func fanOut(*api.Limits) int         { return fanOutBytes }
-func onePage(*api.Limits) int        { return api.PageBytes }
-func oneTask(l *api.Limits) int      { return 2 * l.PayloadBytes } // with its result or checkpoint
-func oneSchedule(l *api.Limits) int  { return 2 * l.PayloadBytes }
-func schedulePage(l *api.Limits) int { return 2 * (api.PageBytes + l.PayloadBytes) }
-func taskPage(l *api.Limits) int     { return 2*(api.PageBytes+l.PayloadBytes) + fanOutBytes }
-func deadPage(l *api.Limits) int     { return 2*api.PageBytes + l.PayloadBytes }
-func queuePage(*api.Limits) int      { return 2*api.PageBytes + fanOutBytes }
-func historyPage(*api.Limits) int    { return 4*fanOutBytes + api.ListedHistories*historyBytes }
-func allOperations(*api.Limits) int  { return 3*api.PageBytes + fanOutBytes }
+func fanOut(*api.Limits) int        { return fanOutBytes }
+func onePage(*api.Limits) int       { return api.PageBytes }
+func oneTask(l *api.Limits) int     { return 2 * l.PayloadBytes } // with its result or checkpoint
+func oneSchedule(l *api.Limits) int { return 2 * l.PayloadBytes }
+func payloadPage(l *api.Limits) int { return 2 * (api.PageBytes + l.PayloadBytes) }
+func taskPage(l *api.Limits) int    { return 2*(api.PageBytes+l.PayloadBytes) + fanOutBytes }
+func deadPage(l *api.Limits) int    { return 2*api.PageBytes + l.PayloadBytes }
+func queuePage(*api.Limits) int     { return 2*api.PageBytes + fanOutBytes }
+func historyPage(*api.Limits) int   { return 4*fanOutBytes + api.ListedHistories*historyBytes }
+func allOperations(*api.Limits) int { return 3*api.PageBytes + fanOutBytes }
 
 // errorGroups covers one step of the search, and the groups.
 func errorGroups(*api.Limits) int { return 2*api.PageBytes + errorgroup.TallyBytes + fanOutBytes }

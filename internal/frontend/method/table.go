@@ -26,6 +26,14 @@ var All = []*Method{
 	{Name: v1.TaskService_CancelTask_FullMethodName, Right: access.Manage, Redact: None, Action: "cancel a task in %s"},
 	{Name: v1.TaskService_CloseBatch_FullMethodName, Right: access.Add, Redact: None},
 
+	{Name: v1.StepService_RecordSteps_FullMethodName, Right: access.Work, Traits: Batch, Redact: forReceiver},
+	{Name: v1.StepService_ReadJournal_FullMethodName, Right: access.Work, Reserve: payloadPage, Redact: forReceiver},
+	{Name: v1.StepService_ListSteps_FullMethodName, Right: access.Read, Reserve: payloadPage, Redact: stepValues},
+	{Name: v1.StepService_SignalTask_FullMethodName, Right: access.Add, Redact: None, Action: "signal a task in %s"},
+	{Name: v1.StepService_RedriveFromStep_FullMethodName, Right: access.Manage, Reserve: deadPage, Redact: None, Action: "redrive a task from a step in %s"},
+	{Name: v1.StepService_AppendLogs_FullMethodName, Right: access.Work, Traits: Batch, Redact: None},
+	{Name: v1.StepService_ReadLog_FullMethodName, Right: access.Payloads, Traits: Waits, Redact: forReceiver},
+
 	{Name: v1.CallService_Call_FullMethodName, Right: access.Add, Traits: Waits, Redact: forReceiver},
 	{Name: v1.CallService_PollCalls_FullMethodName, Right: access.Work, Traits: Batch | Poll | Waits, Redact: forReceiver},
 	{Name: v1.CallService_AnswerCalls_FullMethodName, Right: access.Work, Traits: Batch, Redact: None},
@@ -52,12 +60,12 @@ var All = []*Method{
 	// The frontend also requires Add to put a schedule.
 	{Name: v1.ScheduleService_PutSchedule_FullMethodName, Right: access.Manage, Redact: scheduleTasks, Action: "set schedule %s"},
 	{Name: v1.ScheduleService_GetSchedule_FullMethodName, Right: access.Read, Reserve: oneSchedule, Redact: scheduleTasks},
-	{Name: v1.ScheduleService_ListSchedules_FullMethodName, Right: access.Read, Scope: ToQueueIfNamed, Traits: Viewer, Reserve: schedulePage, Redact: scheduleTasks},
+	{Name: v1.ScheduleService_ListSchedules_FullMethodName, Right: access.Read, Scope: ToQueueIfNamed, Traits: Viewer, Reserve: payloadPage, Redact: scheduleTasks},
 	{Name: v1.ScheduleService_PauseSchedule_FullMethodName, Right: access.Manage, Reserve: oneSchedule, Redact: scheduleTasks, Action: "pause schedule %s"},
 	{Name: v1.ScheduleService_ResumeSchedule_FullMethodName, Right: access.Manage, Reserve: oneSchedule, Redact: scheduleTasks, Action: "resume schedule %s"},
 	{Name: v1.ScheduleService_RunSchedule_FullMethodName, Right: access.Manage, Reserve: oneSchedule, Redact: None, Action: "run schedule %s"},
 	{Name: v1.ScheduleService_DeleteSchedule_FullMethodName, Right: access.Manage, Redact: None, Action: "delete schedule %s"},
-	{Name: v1.ScheduleService_PruneSchedules_FullMethodName, Right: access.Manage, Scope: ToNamespace, Traits: Viewer, Reserve: schedulePage, Redact: None, Action: "prune schedules"},
+	{Name: v1.ScheduleService_PruneSchedules_FullMethodName, Right: access.Manage, Scope: ToNamespace, Traits: Viewer, Reserve: payloadPage, Redact: None, Action: "prune schedules"},
 
 	// The frontend also accepts Manage for GetOperation.
 	{Name: v1.QueueService_UpdateTasks_FullMethodName, Right: access.Manage, Traits: Viewer, Reserve: allOperations, Redact: operationFilters, Action: "change tasks in %s"},

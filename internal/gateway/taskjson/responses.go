@@ -21,6 +21,8 @@ func Append(out []byte, response proto.Message) ([]byte, bool) {
 		w.itemResults(`{"results":`, m.GetResults())
 	case *v1.ExtendLeasesResponse:
 		w.extended(m)
+	case *v1.RecordStepsResponse:
+		w.recorded(m)
 	default:
 		return out, false
 	}
@@ -123,6 +125,7 @@ func (w *writer) task(t *v1.LeasedTask) {
 		w.optionalBool(`,"suspect":`, t.Suspect)
 		w.optionalBool(`,"alone":`, t.Alone)
 		w.optionalBool(`,"afterIncomplete":`, t.AfterIncomplete)
+		w.journal(t.Journal)
 	}
 	w.raw("}")
 }

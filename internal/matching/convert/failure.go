@@ -61,7 +61,7 @@ func failedTask(f rows.Failure, b *rows.Body, queue string) *v1.FailedTask {
 	}
 	switch f.Cause.Kind {
 	case 0:
-		t.Cause, t.ErrorType, t.ErrorMessage = api.CauseExpired, "Expired", "no worker started the task within its time to live"
+		t.Cause, t.ErrorType, t.ErrorMessage = api.CauseExpired, api.ErrorExpired, "no worker started the task within its time to live"
 	case rows.CauseDependency:
 		if t.Cause, t.ErrorType = api.CauseDependencyFailed, "DependencyFailed"; f.Cause.ParentQueue != "" {
 			t.Dependency = &v1.TaskRef{Id: f.Cause.ParentID.String(), Queue: f.Cause.ParentQueue}

@@ -14,6 +14,10 @@ type Links struct {
 
 // Has reports whether a task has links. It reads least if tasks come in the order of their sequence numbers.
 func (l *Links) Has(t *rows.StoredTask) (bool, error) {
+	// A move would also repeat every step of a task, and keep a child from being redriven with its caller.
+	if t.Ties.Has(rows.TieSteps | rows.TieGathered) {
+		return true, nil
+	}
 	if w := (&rows.Wait{Seq: t.Seq}); t.Ties.Has(rows.TieWaits) {
 		if ok, err := rows.Get(l.View, l.UID, w); err != nil || ok && w.Left() != 0 {
 			return ok, err

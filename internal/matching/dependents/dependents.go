@@ -239,28 +239,16 @@ func (svc *Service) SendLastNotes(ctx context.Context, id routing.Partition) err
 
 // sendLeftNotes sends the notes that are still in the outbox of such a partition.
 func (svc *Service) sendLeftNotes(ctx context.Context, id routing.Partition) error {
-	lanes, err := svc.outbox.StoredLanes(ctx, id)
-	for _, l := range lanes {
-		for from := uint64(0); err == nil && !l.Tasks; {
-			var page []rows.Message
-			page, err = queues.ViewStored(ctx, svc.Queues, id, func(v *storage.View, uid uint64) ([]rows.Message, error) {
-				return rows.Messages(v, uid, l.OutboxLane, from, job.PageRows, job.PageBytes)
-			})
-			if err != nil || len(page) == 0 {
-				break
+	return svc.outbox.EachLeftPage(ctx, id, func(_ rows.OutboxLane, page []rows.Message) error {
+		var notes []depend.Note
+		for _, m := range page {
+			// It may have been delivered already.
+			if n := (depend.Note{}); m.Kind == rows.MessageNote && rows.Decode(m.Body, &n) == nil && n.Verb != depend.Leave {
+				notes = append(notes, n)
 			}
-			var notes []depend.Note
-			for _, m := range page {
-				// It may have been delivered already.
-				if n := (depend.Note{}); rows.Decode(m.Body, &n) == nil && n.Verb != depend.Leave {
-					notes = append(notes, n)
-				}
-				from = m.Number + 1
-			}
-			err = svc.Tell(ctx, id.Namespace, notes)
 		}
-	}
-	return err
+		return svc.Tell(ctx, id.Namespace, notes)
+	})
 }
 
 // DescribeWait adds to the description of a task what it waits for.
@@ -270,7 +258,7 @@ func DescribeWait(v rows.View, uid uint64, f *rows.Found, t *v1.Task) (err error
 			return err
 		}
 	}
-	if t.BlockedBy == "" && f.State == rows.StoredHeld && !f.Blocked() {
+	if t.BlockedBy == "" && f.State == rows.StoredHeld && !f.Blocked() && !f.Held.Suspended() {
 		if t.BlockedBy, err = rows.StoppingAhead(v, uid, f); err != nil {
 			return err
 		}

@@ -1,10 +1,14 @@
 package job
 
 import (
+	"cmp"
+	"context"
+
 	"google.golang.org/grpc/codes"
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 )
 
@@ -65,4 +69,24 @@ func Addressed(req interface {
 		id.Sticky = req.GetStickyWorker()
 	}
 	return id, CheckNumber(id.Number)
+}
+
+// NamedTask is a request about one task.
+type NamedTask interface {
+	GetNamespace() string
+	GetQueue() string
+	GetId() string
+}
+
+// Locate returns the partition that a request is aimed at, or an error if it is known to lack the task.
+func (n *Node) Locate(ctx context.Context, h *v1.PartitionHeader, req NamedTask) (routing.Partition, routing.TaskID, error) {
+	at, err := PartitionOf(h, req.GetNamespace(), req.GetQueue())
+	id, invalid := queues.ParseUUID(req.GetId())
+	if err = cmp.Or(err, invalid); err != nil {
+		return at, id, err
+	}
+	if unknown, err := n.UnknownTask(ctx, at, id); err != nil || unknown {
+		return at, id, cmp.Or(err, queues.TaskNotFound(req.GetQueue(), req.GetId()))
+	}
+	return at, id, nil
 }

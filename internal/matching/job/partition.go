@@ -24,6 +24,8 @@ type Partition interface {
 	Counts() *v1.PartitionCounts
 	// Clock relates the partition's own times to a moment of the wall clock.
 	Clock(now int64) search.Clock
+	// Time reads its own clock, which stands still while the queue is frozen.
+	Time() int64
 
 	// Do waits for the answer to a client's request. If the caller leaves early, the request is still carried out.
 	Do(ctx context.Context, r partition.AnyRequest) error

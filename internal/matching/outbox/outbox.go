@@ -37,6 +37,8 @@ func New(n *job.Node, to Receivers) *Service {
 type Receivers struct {
 	Tasks func(ctx context.Context, p job.Partition, placement int64, all []Incoming) ([]*Refusal, error)
 	Notes func(ctx context.Context, p job.Partition, all []Incoming) error
+	// Reports can be applied again, and so need no receipts.
+	Reports func(ctx context.Context, p job.Partition, all []rows.Report) error
 }
 
 // Incoming is a message with the receipt that the partition has to store together with its effect.
@@ -51,7 +53,8 @@ type Refusal = v1.DeliverMessagesResponse_Refusal
 // SpecOf returns the task that a message in a lane of tasks is about.
 func SpecOf(m *rows.Message) (*v1.TaskSpec, error) {
 	spec := &v1.TaskSpec{}
-	if err := proto.Unmarshal(m.Body, spec); err != nil {
+	_, body := m.Child()
+	if err := proto.Unmarshal(body, spec); err != nil {
 		return nil, rows.Corrupt("task in the outbox")
 	}
 	spec.Id = m.ID.String()
@@ -97,4 +100,22 @@ func (svc *Service) StoredLanes(ctx context.Context, id routing.Partition) ([]ro
 	ctx, cancel := context.WithTimeout(ctx, DeliveryTime)
 	defer cancel()
 	return queues.ViewStored(ctx, svc.Queues, id, func(v *storage.View, uid uint64) ([]rows.StoredLane, error) { return rows.Lanes(v, uid) })
+}
+
+// EachLeftPage calls fn for the notes and reports that a partition without an owner has yet to deliver.
+func (svc *Service) EachLeftPage(ctx context.Context, id routing.Partition, fn func(rows.OutboxLane, []rows.Message) error) error {
+	lanes, err := svc.StoredLanes(ctx, id)
+	for _, l := range lanes {
+		for from := uint64(0); err == nil && !l.Tasks; {
+			var page []rows.Message
+			page, err = queues.ViewStored(ctx, svc.Queues, id, func(v *storage.View, uid uint64) ([]rows.Message, error) {
+				return rows.Messages(v, uid, l.OutboxLane, from, job.PageRows, job.PageBytes)
+			})
+			if err != nil || len(page) == 0 {
+				break
+			}
+			from, err = page[len(page)-1].Number+1, fn(l.OutboxLane, page)
+		}
+	}
+	return err
 }

@@ -56,6 +56,9 @@ func (svc *Service) DeliverMessages(ctx context.Context, req *v1.DeliverMessages
 	applied := func(v *storage.View, uid uint64) ([]uint64, error) { return rows.Applied(v, uid, req.GetTicket()) }
 	// If the ticket is from another owner, loading the partition has fenced that one.
 	err = svc.With(ctx, id, func(p job.Partition) (err error) {
+		if req.GetTicket() == 0 && len(req.GetMessages()) > 0 {
+			return svc.receiveReports(ctx, p, req)
+		}
 		if req.GetTicket() == 0 {
 			resp.Ticket = max(rand.Uint64(), 1)
 			job.State[inbox](p).with(func(d delivery.Receiver) { d.Issue(delivery.Ticket(resp.GetTicket())) })
@@ -139,7 +142,7 @@ func (svc *Service) receive(ctx context.Context, p job.Partition, req *v1.Delive
 	}
 	// A lane has either tasks or notes.
 	switch all[0].Kind {
-	case rows.MessageAdd, rows.MessageMove, rows.MessageReturn, rows.MessageHandler:
+	case rows.MessageAdd, rows.MessageMove, rows.MessageReturn, rows.MessageHandler, rows.MessageChild:
 		return svc.to.Tasks(ctx, p, req.GetPlacement(), all)
 	case rows.MessageNote:
 		return nil, svc.to.Notes(ctx, p, all)

@@ -139,8 +139,11 @@ func (c *relay) call(ctx context.Context, req *v1.DeliverMessagesRequest) (*v1.D
 
 // send delivers the first messages of the lane with a new ticket.
 func (c *relay) send(ctx context.Context, page []rows.Message) error {
-	if i := slices.IndexFunc(page, func(m rows.Message) bool { return m.Kind == rows.MessageCancel }); i == 0 {
-		return c.cancel(ctx, page)
+	if hasKind(page, rows.MessageReport) {
+		return c.report(ctx, page)
+	}
+	if i := slices.IndexFunc(page, isOrder); i == 0 {
+		return c.carryOut(ctx, page)
 	} else if i > 0 {
 		page = page[:i]
 	}
@@ -195,7 +198,7 @@ func (c *relay) refused(u *partition.UpdateLane, m rows.Message, r *v1.DeliverMe
 	switch {
 	case r.Partition != nil:
 		u.Divert = append(u.Divert, partition.Diverted{To: c.laneTo(r.GetPartition()), Message: m})
-	case r.GetIdTaken() && m.Kind == rows.MessageAdd:
+	case r.GetIdTaken() && isNew(m):
 		u.Done = append(u.Done, m.Number)
 	case r.GetIdTaken():
 		// Ids are unique only within a queue. The other task may never end, and this one must not be lost.
@@ -203,7 +206,7 @@ func (c *relay) refused(u *partition.UpdateLane, m rows.Message, r *v1.DeliverMe
 		// It keeps its place in this lane, where the later tasks of its key have stayed too. If its home depends on its
 		// id, the destination names the new one.
 		u.Divert = append(u.Divert, partition.Diverted{To: c.lane, Message: m})
-	case m.Kind == rows.MessageAdd && r.GetError().GetReason() == reason.InvalidTime:
+	case isNew(m) && r.GetError().GetReason() == reason.InvalidTime:
 		c.discard(u, m, r.GetError().GetMessage())
 	default:
 		if m.Kind == rows.MessageAdd { // Only schedules send these.
@@ -213,6 +216,9 @@ func (c *relay) refused(u *partition.UpdateLane, m rows.Message, r *v1.DeliverMe
 	}
 	return nil
 }
+
+// isNew reports whether a message adds a task that can have no twin but itself.
+func isNew(m rows.Message) bool { return m.Kind == rows.MessageAdd || m.Kind == rows.MessageChild }
 
 // refusedTask is the error of a destination that has answered, and does not take a task.
 type refusedTask struct {
@@ -237,9 +243,15 @@ func (c *relay) update(u *partition.UpdateLane) error {
 }
 
 func (c *relay) discard(u *partition.UpdateLane, m rows.Message, why string) {
-	u.Done = append(u.Done, m.Number)
+	if caller, _ := m.Child(); caller != nil {
+		lost := lostChild(caller, m.ID, "could not be added: "+why)
+		lost.Number = m.Number
+		u.Divert = append(u.Divert, partition.Diverted{To: caller.Lane(), Message: lost})
+	} else {
+		u.Done = append(u.Done, m.Number)
+	}
 	c.svc.messages.WithLabelValues("dropped").Inc()
-	if m.Kind == rows.MessageAdd {
+	if isNew(m) {
 		c.svc.Log.Warn("a task cannot be added and is dropped", "partition", c.ID().String(), "queue", c.lane.Queue, "task", m.ID.String(), "cause", why)
 	}
 }
@@ -301,57 +313,6 @@ func (c *relay) turnBack(_ context.Context, page []rows.Message) error {
 		u.Divert = append(u.Divert, partition.Diverted{To: to, Message: m})
 	}
 	return c.update(u)
-}
-
-// cancel carries out the cancellations at the start of a page. Repeating one does no harm, so they need no ticket.
-func (c *relay) cancel(ctx context.Context, page []rows.Message) (err error) {
-	ctx, stop := c.patient(ctx)
-	defer stop()
-	u := &partition.UpdateLane{}
-	for _, m := range page {
-		if m.Kind != rows.MessageCancel {
-			break
-		}
-		if err = c.cancelTask(ctx, &m); err != nil {
-			break
-		}
-		u.Done = append(u.Done, m.Number)
-	}
-	if len(u.Done) == 0 {
-		return err
-	}
-	return c.update(u)
-}
-
-func (c *relay) cancelTask(ctx context.Context, m *rows.Message) error {
-	spec, err := SpecOf(m)
-	if err != nil {
-		return err
-	}
-	// The add of this task may still be in another lane. Asking afterwards would miss one that arrives in between.
-	overtakes, err := job.View(ctx, c.Partition, func(v *storage.View) (found bool, err error) {
-		lanes, err := rows.Lanes(v, c.UID())
-		for _, l := range lanes {
-			if err == nil && !found && l.Tasks && l.Queue == c.lane.Queue {
-				found, err = rows.HasMessages(v, c.UID(), l.OutboxLane, 0, m.Number)
-			}
-		}
-		return found, err
-	})
-	if err != nil {
-		return err
-	}
-	_, err = c.svc.CancelTask(ctx, &v1.CancelTaskRequest{Namespace: c.ID().Namespace, Queue: c.lane.Queue, Id: spec.GetId(), Key: spec.GetKey()})
-	switch reason.Of(err) {
-	case reason.TaskNotFound:
-		if overtakes {
-			return job.ErrLater
-		}
-		return nil
-	case reason.TaskAlreadyCompleted, reason.TaskCancelled, reason.TaskExpired, reason.TaskMoved, reason.TaskSuperseded:
-		return nil
-	}
-	return err
 }
 
 // turnedBack returns the body of a message whose task comes back dead, because the queue that it was sent to is gone.

@@ -38,6 +38,7 @@ func (c *Partition) dueAt() int64 {
 	at = min(at, c.keptDueAt())
 	at = min(at, c.dependenciesDueAt())
 	at = min(at, c.handlersDueAt())
+	at = min(at, c.stepper().dueAt())
 	if c.stopping.len() > 0 {
 		at = atOnce // No call may come that would free their slots.
 	}

@@ -14,6 +14,7 @@ const (
 	ForEnd      AwaitFor = 1 << iota // it has ended or died
 	ForProgress                      // its worker has reported progress
 	ForLeaseEnd                      // its lease is over
+	ForLog                           // its log has grown
 )
 
 // Await is answered when something has happened to one of some tasks, and that is durable. The partition does not know

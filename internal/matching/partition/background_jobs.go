@@ -30,6 +30,7 @@ const (
 	FollowUp                     // tells dependents and parents what has become of a task
 	RunOperation                 // has the partitions carry out an operation of this root
 	ForgetKept                   // removes results and completed tasks whose time is over
+	DoChores                     // ends waits, and tidies up after tasks with journals
 )
 
 // NoNews is the value of CheckIn.From when no row has been added.

@@ -174,6 +174,7 @@ func (c *Partition) applyPlan(l *ApplyPlan) {
 		c.watches.add(t.Seq, e.Watches)
 		c.watches.add(e.Heir, e.Inherited)
 		c.applyEffect(b, e)
+		c.wakeAwaits(t.ID, ForProgress) // A member of its batch may have ended.
 	}
 	c.answerOnceDurable(l)
 }

@@ -34,6 +34,7 @@
 //	Move, Reschedule, Trim    the same: to another queue, to another time, or out of a queue that is over its bounds
 //	UpdateTasks               the same, for a page of an operation; PutOperation starts, stops or ends one in a root
 //	ApplyPlan                 the same, for what package depend has decided; DescribeWatches asks for room first
+//	ApplyEdits                the same, for what package journal has decided; ReviewChores begins a round of its job
 //	PostNotes                 puts notes to parents and final tasks into the outbox
 //	CheckIn                   begins a round of a background job, or ends the job
 //	UpdateLane                what has become of messages in the outbox; DescribeOutbox asks whether any are left
@@ -123,6 +124,7 @@
 //	kept.go, await.go                results and completed tasks that are kept, and callers who wait for them
 //	progress.go, timeout.go          progress, checkpoints and the time limit of an attempt
 //	suspects.go, handlers.go         tasks that may have crashed their workers, and failure handlers
+//	journal.go, journal_edits.go     steps, signals, children and logs
 //	holds.go                         a queue or fairness key that workers hold back for a time
 //	kinds*.go                        polls that take only some kinds
 //	batches.go, reads.go             what goes to the store

@@ -13,6 +13,7 @@ import (
 func (c *Partition) die(b *Batch, t taskRef, row *rows.DeadRow, parts rows.ErrorParts) {
 	parts.Message = cmp.Or(parts.Message, row.LastError)
 	c.postFailure(b, t, row.Loc, rows.Failure{Cause: row.Cause, Attempts: row.Attempt, Error: parts})
+	c.stepper().report(b, t, rows.OutcomeDead, nil, parts)
 	c.putDead(b, t, row)
 }
 
@@ -34,7 +35,7 @@ func (c *Partition) postFailure(b *Batch, t taskRef, loc rows.Location, f rows.F
 
 // watchExpiry is called with each body that is written.
 func (c *Partition) watchExpiry(ties *rows.Ties, body []byte) {
-	if ties.Has(rows.TieHandled) && rows.BodyExpiresAt(body) != 0 {
+	if ties.Has(rows.TieHandled|rows.TieGathered) && rows.BodyExpiresAt(body) != 0 {
 		c.m.ExpiringHandled = true
 	}
 }

@@ -39,6 +39,7 @@ func (c *Partition) keep(b *Batch, t *rows.StoredTask, done *Completion) {
 		k.BodyUntil, k.BodySize, k.Failures = now+whole, int64(t.Size), t.EndedAttempts()
 		k.StartedAt, k.Worker = done.Attempt.StartedAt, done.Attempt.Worker
 		k.Version = done.Attempt.Extensions.WorkerVersion()
+		k.NoteJournal(t.Ties)
 		b.KeepBody(t.Loc, c.m.UID, t.Seq)
 		b.moved += t.Size
 	} else {
@@ -47,6 +48,7 @@ func (c *Partition) keep(b *Batch, t *rows.StoredTask, done *Completion) {
 	}
 	c.countBytes(-t.Size - t.ErrorSize)
 	c.changeKept(b, nil, k)
+	c.stepper().report(b, refOf(t), rows.OutcomeCompleted, done.Result, rows.ErrorParts{})
 	c.onEnded(b, refOf(t), rows.EndingNone)
 	c.noteErased(t.Seq)
 }
@@ -67,6 +69,9 @@ func (c *Partition) changeKept(b *Batch, old, now *rows.Kept) {
 	}
 	if old != nil {
 		count(old, -1)
+	}
+	if old.Whole() && !now.Whole() && old.HasJournal() {
+		c.stepper().removeAfter(b, old.Seq, old.CompletedAt+rows.OutcomeWindow-c.wall)
 	}
 }
 

@@ -33,6 +33,7 @@ func (c *Partition) onAdded(b *Batch, t taskRef, it *AddItem) {
 	c.claimValue(b, t, it)
 	c.storeDependencies(b, t, it)
 	c.spareMoved(it)
+	c.stepper().added(b, t)
 	c.watchExpiry(t.ties, it.Body)
 }
 
@@ -74,6 +75,7 @@ func (c *Partition) onRedriven(b *Batch, t taskRef, addedAt int64, r *depend.Rev
 // onEnded runs when a task is gone for good, which includes the removal of a dead one. rows.EndingNone means completed.
 func (c *Partition) onEnded(b *Batch, t taskRef, how rows.Ending) {
 	c.dropCheckpoint(b, t.seq)
+	c.stepper().ended(b, t, how)
 	c.acquit(b, t.seq)
 	c.wakeAwaits(t.id, ForEnd)
 	c.leaveKey(b, t)
@@ -114,6 +116,9 @@ func (c *Partition) leaveState(b *Batch, t *rows.StoredTask) {
 		c.endLease(b, l)
 	case rows.StoredHeld:
 		b.DeleteRow(rows.SpaceHeld, c.m.UID, t.Seq)
+		if t.Held.Suspended() {
+			b.Change(rows.Delete(c.m.UID, t.Held.Chore(t.Seq)))
+		}
 		if c.m.Counts.Held--; t.Held.Aside() {
 			c.m.Blocked = max(c.m.Blocked-1, 0)
 		}
@@ -146,6 +151,9 @@ func (c *Partition) schedule(b *Batch, seq uint64, at int64, row rows.Scheduled)
 // hold lets a task without a state wait for other tasks. Its body must be deferred.
 func (c *Partition) hold(b *Batch, seq uint64, row *rows.Held) {
 	b.PutRow(rows.SpaceHeld, c.m.UID, seq, row)
+	if row.Suspended() {
+		c.stepper().putChore(b, row.Chore(seq))
+	}
 	if c.m.Counts.Held++; row.Aside() {
 		c.m.Blocked++
 	}

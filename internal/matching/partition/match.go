@@ -198,7 +198,7 @@ func (c *Partition) lease(b *Batch, t *task, ties *rows.Ties, p *Poll) {
 	b.granted += len(t.body)
 	c.grantedBytes += len(t.body)
 	p.Granted = append(p.Granted, grant{Seq: t.seq, Nonce: l.Nonce, Attempt: l.Attempt, Deadline: c.now + c.timeLeft(l),
-		Timeout: time.Duration(timeout), HasCheckpoint: c.checkpoints[t.seq] > 0, Suspect: suspect, Alone: suspect && l.Isolation()&rows.Alone != 0,
+		Timeout: time.Duration(timeout), HasCheckpoint: c.checkpoints[t.seq] > 0, HasSteps: ties.Has(rows.TieSteps), Suspect: suspect, Alone: suspect && l.Isolation()&rows.Alone != 0,
 		ReadyAt: t.readyAt, LastError: t.lastError, Body: t.body, MaxAttempts: c.maxAttempts(l)})
 }
 
@@ -251,6 +251,7 @@ func (c *Partition) erase(b *Batch, t taskRef, addedAt int64, loc rows.Location,
 	}
 	b.DeleteBody(loc, c.m.UID, seq)
 	c.countBytes(-size)
+	c.stepper().report(b, t, how.Outcome(), nil, rows.ErrorParts{})
 	c.onEnded(b, t, how)
 	c.noteErased(seq)
 	// The sweep finds the id in this list later and deletes it.

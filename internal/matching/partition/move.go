@@ -57,6 +57,8 @@ type Arrival struct {
 	Moved bool
 	// Handler marks a failure handler. It counts as Moved, so that it is never dropped.
 	Handler bool
+	// Caller is set for a child.
+	Caller *rows.Caller
 	// Dead, if set, makes the task dead at once.
 	Dead *rows.DeadRow
 	// DeadLetter says that the task comes because it has died in another queue.

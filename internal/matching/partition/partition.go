@@ -82,10 +82,12 @@ type Partition struct {
 	holds       holds
 	// keptSince has the earliest time that each lane of the kept tasks has got since the last ReviewKept, or 0.
 	keptSince [rows.KeptLanes]int64
-	operation uint64 // the number of the one whose page is being applied
-	returning []returned
-	sweeping  bool
-	nextSweep int64 // monotonic clock
+	// choresSince is the earliest time of a chore that was added since the last ReviewChores, or 0.
+	choresSince int64
+	operation   uint64 // the number of the one whose page is being applied
+	returning   []returned
+	sweeping    bool
+	nextSweep   int64 // monotonic clock
 
 	// lookups is the number of lookups for Remove and Redrive that are under way, and looks the number that have ever
 	// begun. touched has each task that changed during a lookup, with the value of looks at that time. See remove.go.

@@ -64,6 +64,7 @@ type grant struct {
 	Timeout     time.Duration
 	// HasCheckpoint says that the store has one for the task.
 	HasCheckpoint  bool
+	HasSteps       bool
 	Suspect, Alone bool // see suspects.go
 }
 

@@ -216,10 +216,14 @@ func (c *Partition) reschedule(b *Batch, l *heldLease, attempts int32, at int64,
 	return u
 }
 
-// release puts a task back into its old place, or snoozes it. The attempt does not count.
+// release puts a task back into its old place, snoozes it, or suspends it. The attempt does not count.
 func (c *Partition) release(l *heldLease, snooze time.Duration) *upcomingTask {
 	b := c.open()
 	c.endLease(b, l)
+	if l.WaitsUntil() != 0 {
+		c.stepper().suspend(b, l)
+		return nil
+	}
 	if snooze > 0 {
 		if l.Begun() {
 			c.acquit(b, l.seq)

@@ -35,6 +35,9 @@ const (
 	StatReleased                     // releases without one
 	StatSuspected                    // tasks that were with a worker when it died
 	StatFailureHandler               // deaths and expiries of tasks with a failure handler
+	StatStep                         // steps that were recorded
+	StatSignal                       // signals that were stored
+	StatSuspended                    // releases of tasks that wait at a step
 	NumStats                         // the number of stats
 )
 

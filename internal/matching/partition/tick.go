@@ -37,6 +37,7 @@ var timedFeatures = [...]timedFeature{
 	{(*Partition).storeMarks, (*Partition).countWake},
 	{(*Partition).noteReturned, nil},
 	{ageing((*Partition).startForgetting), nil}, // woken by the alarm
+	{ageing(startChores), choreWake},
 	{(*Partition).sweep, (*Partition).sweepWake},
 	{nil, (*Partition).rateWake},      // match
 	{nil, (*Partition).neighbourWake}, // forward

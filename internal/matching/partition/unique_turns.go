@@ -37,7 +37,7 @@ func (c *Partition) takeTurns(b *Batch, ref taskRef, lapsed bool) {
 			Seq: seq, Latest: t.Ties.Has(rows.TieLatest), First: t.Ties.Has(rows.TieFirst),
 			Running: t.State == rows.StoredLeased, Started: t.Started(), Returned: t.Attempt == 0 && (t.Started() || t.Ties.Origin != 0 || t.Held.Reasons&rows.HeldRevived != 0),
 			Held:    t.Held.Reasons&rows.HeldByValue != 0,
-			Blocked: t.Blocked(), Watched: c.watches.bySeq[seq] > 0,
+			Blocked: t.Blocked(), Watched: c.watches.bySeq[seq] > 0, Stepped: t.Ties.Has(rows.TieSteps),
 		})
 	}
 	ranks := unique.Rank(all)

@@ -56,6 +56,34 @@ func (c *Client) PartitionAwaitTasks(ctx context.Context, req *v1.PartitionAwait
 	return invoke(ctx, "PartitionAwaitTasks", c.client.PartitionAwaitTasks, req)
 }
 
+func (c *Client) PartitionRecordSteps(ctx context.Context, req *v1.PartitionRecordStepsRequest) (*v1.PartitionRecordStepsResponse, error) {
+	return invoke(ctx, "PartitionRecordSteps", c.client.PartitionRecordSteps, req)
+}
+
+func (c *Client) PartitionReadJournal(ctx context.Context, req *v1.PartitionReadJournalRequest) (*v1.PartitionReadJournalResponse, error) {
+	return invoke(ctx, "PartitionReadJournal", c.client.PartitionReadJournal, req)
+}
+
+func (c *Client) PartitionListSteps(ctx context.Context, req *v1.PartitionListStepsRequest) (*v1.PartitionListStepsResponse, error) {
+	return invoke(ctx, "PartitionListSteps", c.client.PartitionListSteps, req)
+}
+
+func (c *Client) PartitionSignalTask(ctx context.Context, req *v1.PartitionSignalTaskRequest) (*v1.PartitionSignalTaskResponse, error) {
+	return invoke(ctx, "PartitionSignalTask", c.client.PartitionSignalTask, req)
+}
+
+func (c *Client) PartitionRedriveFromStep(ctx context.Context, req *v1.PartitionRedriveFromStepRequest) (*v1.PartitionRedriveFromStepResponse, error) {
+	return invoke(ctx, "PartitionRedriveFromStep", c.client.PartitionRedriveFromStep, req)
+}
+
+func (c *Client) PartitionAppendLogs(ctx context.Context, req *v1.PartitionAppendLogsRequest) (*v1.PartitionAppendLogsResponse, error) {
+	return invoke(ctx, "PartitionAppendLogs", c.client.PartitionAppendLogs, req)
+}
+
+func (c *Client) PartitionReadLog(ctx context.Context, req *v1.PartitionReadLogRequest) (*v1.PartitionReadLogResponse, error) {
+	return invoke(ctx, "PartitionReadLog", c.client.PartitionReadLog, req)
+}
+
 func (c *Client) LinkTasks(ctx context.Context, req *v1.LinkTasksRequest) (*v1.LinkTasksResponse, error) {
 	return invoke(ctx, "LinkTasks", c.client.LinkTasks, req)
 }

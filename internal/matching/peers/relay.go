@@ -147,3 +147,31 @@ func (r Relay) SurveyPartition(ctx context.Context, req *v1.SurveyPartitionReque
 func (r Relay) ConfirmPlacement(ctx context.Context, req *v1.ConfirmPlacementRequest) (*v1.ConfirmPlacementResponse, error) {
 	return relay(ctx, r, addressed(req, req), req, service.ConfirmPlacement)
 }
+
+func (r Relay) PartitionRecordSteps(ctx context.Context, req *v1.PartitionRecordStepsRequest) (*v1.PartitionRecordStepsResponse, error) {
+	return relay(ctx, r, addressed(req.GetRequest(), req.GetHeader()), req, service.PartitionRecordSteps)
+}
+
+func (r Relay) PartitionReadJournal(ctx context.Context, req *v1.PartitionReadJournalRequest) (*v1.PartitionReadJournalResponse, error) {
+	return relay(ctx, r, addressed(req.GetRequest(), req.GetHeader()), req, service.PartitionReadJournal)
+}
+
+func (r Relay) PartitionListSteps(ctx context.Context, req *v1.PartitionListStepsRequest) (*v1.PartitionListStepsResponse, error) {
+	return relay(ctx, r, addressed(req.GetRequest(), req.GetHeader()), req, service.PartitionListSteps)
+}
+
+func (r Relay) PartitionSignalTask(ctx context.Context, req *v1.PartitionSignalTaskRequest) (*v1.PartitionSignalTaskResponse, error) {
+	return relay(ctx, r, addressed(req.GetRequest(), req.GetHeader()), req, service.PartitionSignalTask)
+}
+
+func (r Relay) PartitionRedriveFromStep(ctx context.Context, req *v1.PartitionRedriveFromStepRequest) (*v1.PartitionRedriveFromStepResponse, error) {
+	return relay(ctx, r, addressed(req.GetRequest(), req.GetHeader()), req, service.PartitionRedriveFromStep)
+}
+
+func (r Relay) PartitionAppendLogs(ctx context.Context, req *v1.PartitionAppendLogsRequest) (*v1.PartitionAppendLogsResponse, error) {
+	return relay(ctx, r, addressed(req.GetRequest(), req.GetHeader()), req, service.PartitionAppendLogs)
+}
+
+func (r Relay) PartitionReadLog(ctx context.Context, req *v1.PartitionReadLogRequest) (*v1.PartitionReadLogResponse, error) {
+	return relay(ctx, r, addressed(req.GetRequest(), req.GetHeader()), req, service.PartitionReadLog)
+}

@@ -76,7 +76,9 @@ func TaskProto(f *rows.Found, id routing.Partition, maxAttempts int32, c search.
 		t.WorkerVersion = f.WorkerVersion
 		t.LeasedAt, t.LeaseRenewedAt = Timestamp(f.StartedAt+c.Drift), Timestamp(f.RenewedAt+c.Drift)
 	case search.Held:
-		t.HeldBy = holdReasonProto(&f.Held)
+		if t.HeldBy = holdReasonProto(&f.Held); f.Held.Suspended() {
+			t.RunAt = Timestamp(rows.WallTime(f.Held.At, c.Drift))
+		}
 	case search.Dead:
 		t.DeadAt = Timestamp(f.DeadAt)
 	}
@@ -137,6 +139,8 @@ func holdReasonProto(h *rows.Held) v1.HoldReason {
 	switch {
 	case h.Reasons&rows.HeldByDependency != 0:
 		return v1.HoldReason_HOLD_REASON_DEPENDENCY
+	case h.Suspended():
+		return v1.HoldReason_HOLD_REASON_SUSPENDED
 	case h.Reasons&rows.HeldByValue != 0:
 		return v1.HoldReason_HOLD_REASON_RUN_AGAIN
 	case h.Place.Priority == rows.GroupLane:

@@ -213,7 +213,7 @@ type Census struct {
 	Bytes   int64
 	LastSeq uint64
 	// As in Meta.
-	Kept, KeptBodyBytes, Checkpoints int64
+	Kept, KeptBodyBytes, Checkpoints, FirstChore int64
 	// Backlog has the fresh tasks of each priority, with their lowest and highest pass.
 	Backlog [MaxPriority + 1]struct {
 		Fresh     int64
@@ -276,6 +276,10 @@ func (c *Census) Correct(key string, stored []byte, now int64) (m Meta, findings
 	if m.Kept, m.Checkpoints = (KeptCounts{}), c.Checkpoints; c.Kept > 0 {
 		m.Kept = KeptCounts{c.Kept, c.KeptBodyBytes, [KeptLanes]int64{1, 1}}
 	}
-	m.Tagged = m.Tagged || c.Kept+c.Checkpoints > 0
+	if c.FirstChore != 0 && (m.FirstChore == 0 || m.FirstChore > c.FirstChore) {
+		report("it hides waits that have to end, or journals that have to be removed")
+		m.FirstChore = c.FirstChore
+	}
+	m.Tagged = m.Tagged || c.Kept+c.Checkpoints > 0 || c.FirstChore != 0
 	return m, findings
 }

@@ -164,6 +164,7 @@ func (c *checker) countTask(id routing.TaskID, loc Location, seq uint64, size in
 		if h.Aside() {
 			c.Census.Blocked++
 		}
+		c.suspended(seq, &h)
 		return keep(SpaceHeld, "held", &counts.Held, h.LastError)
 	}
 	var s Scheduled

@@ -170,6 +170,8 @@ const (
 	tagHandler                  // in a body
 	tagMembers                  // in a body that has tagAfter too
 	tagIsolation                // in a lease
+	tagWait                     // in a lease
+	tagJournal                  // in the row of a kept task
 )
 
 // Get returns the value of a tag, and whether there is one. The value must not be changed: it is not a copy, because

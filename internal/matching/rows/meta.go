@@ -26,7 +26,7 @@ type Meta struct {
 	Counts    Counts
 	// Timers is stored only while there are scheduled tasks. Without any, its counts are 0 wherever the marks are.
 	Timers TimerCounts
-	// Bytes is the size of the bodies and last errors of all tasks, of their checkpoints, of what is kept of completed
+	// Bytes is the size of the bodies and last errors of all tasks, of their checkpoints, journals and logs, of what is kept of completed
 	// ones, of schedules and of unique windows.
 	// What earlier versions have stored may be missing.
 	Bytes      int64
@@ -50,8 +50,10 @@ type Meta struct {
 	Kept        KeptCounts
 	Checkpoints int64
 	// These need feature.Fourth. Suspects says that the space of that name has rows, and ExpiringHandled that a task with a
-	// failure handler may have a time to live.
+	// failure handler or a waiting caller may have a time to live.
 	Suspects, ExpiringHandled bool
+	// FirstChore is a lower bound of the times of all Chores, or 0 if there are none. It needs feature.Steps.
+	FirstChore int64
 	// Tagged says that the row is stored in its last version, which needs feature.ExtensibleRows. Only that version
 	// has Extensions: those of its tagged fields that have no field here.
 	Tagged     bool
@@ -205,6 +207,7 @@ const (
 	metaTagCheckpoints
 	metaTagSuspects
 	metaTagExpiringHandled
+	metaTagFirstChore
 )
 
 // version returns the version in which m is stored.
@@ -312,6 +315,9 @@ func (m *Meta) appendTagged(b []byte) []byte {
 	if m.ExpiringHandled {
 		b = appendExtension(b, metaTagExpiringHandled, value)
 	}
+	if m.FirstChore != 0 {
+		b = appendExtension(b, metaTagFirstChore, binary.AppendVarint(value, m.FirstChore))
+	}
 	return append(b, m.Extensions...)
 }
 
@@ -398,6 +404,8 @@ func (m *Meta) readTagged(r *Reader) bool {
 			m.Suspects = true
 		case metaTagExpiringHandled:
 			m.ExpiringHandled = true
+		case metaTagFirstChore:
+			m.FirstChore = in.varint()
 		default:
 			m.Extensions = r.lastExtensions()
 			return true

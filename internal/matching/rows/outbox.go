@@ -81,6 +81,12 @@ const (
 	MessageHandler
 	// MessageFailure has a Failure. It never leaves its source, which turns it into a MessageHandler.
 	MessageFailure
+	// MessageChild adds a child; see ChildMessage. It and the following kinds need feature.Steps.
+	MessageChild
+	// MessageRedrive redrives a task if it is dead. Its body is like that of MessageCancel.
+	MessageRedrive
+	// MessageReport has a Report, in a lane of notes.
+	MessageReport
 )
 
 // Message is an entry of the outbox, addressed to another partition.
@@ -109,7 +115,7 @@ func DecodeMessage(number uint64, b []byte) (Message, error) {
 		m.Cause = r.extensions(r.strBytes()).cause()
 	}
 	// An unknown kind is an error. Skipping the message could lose a task that exists nowhere else.
-	if r.Bad || version != FormatV1 && version != extendedRecord || m.Kind == 0 || m.Kind > MessageFailure {
+	if r.Bad || version != FormatV1 && version != extendedRecord || m.Kind == 0 || m.Kind > MessageReport {
 		return Message{}, Corrupt("message")
 	}
 	m.Body = r.Rest

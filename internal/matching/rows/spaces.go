@@ -49,6 +49,7 @@ const (
 	SpaceKeptDue     keyspace.Space = 0x47
 	SpaceReaders     keyspace.Space = 0x48
 	SpaceCheckpoints keyspace.Space = 0x49
+	SpaceJournals    keyspace.Space = 0x4a
 )
 
 // spaces are those whose keys start with a partition's uid, each with the function that checks its rows. Deleting a
@@ -97,6 +98,7 @@ var spaces = []struct {
 	{"readers", SpaceReaders, (*checker).reader},
 	{"checkpoints", SpaceCheckpoints, (*checker).checkpoint},
 	{"suspects", SpaceSuspects, (*checker).suspect},
+	{"journals", SpaceJournals, (*checker).journal},
 }
 
 // PartitionSpaces are the numbers of those spaces.

@@ -251,6 +251,10 @@ const (
 	HeldByValue // for other tasks with its unique value
 	// HeldRevived goes with HeldByDependency, and says that the task has come back with a parent. It needs feature.Superseding.
 	HeldRevived
+	// HeldByWait suspends a task until its wait is over, at Held.At at the latest. HeldToRewind holds a redriven task until
+	// the failures in its journal have been reopened. Both need feature.Steps.
+	HeldByWait
+	HeldToRewind
 )
 
 // Held is a row of the space held: a task that waits for other tasks. Its body is deferred.
@@ -267,9 +271,12 @@ type Held struct {
 // Blocked reports whether the task waits for parents or members.
 func (h *Held) Blocked() bool { return h.Reasons&HeldByDependency != 0 }
 
-// Aside reports whether the task waits for parents, members or another task with its value. It then counts towards its queue's
+// Aside reports whether the task waits for parents, members, another task with its value, or a step. It then counts towards its queue's
 // max_dependents instead of max_length, and is not dropped.
-func (h *Held) Aside() bool { return h.Reasons&(HeldByDependency|HeldByValue) != 0 }
+func (h *Held) Aside() bool { return h.Reasons&(HeldByDependency|HeldByValue) != 0 || h.Suspended() }
+
+// Suspended reports whether the task's journal decides when it goes on. It then has a Chore at h.At.
+func (h *Held) Suspended() bool { return h.Reasons&(HeldByWait|HeldToRewind) != 0 }
 
 // Append appends the stored form of h.
 func (h *Held) Append(b []byte) []byte {

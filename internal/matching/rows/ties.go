@@ -23,15 +23,18 @@ type Ties struct {
 	// Origin is set if the task was moved here from another queue: when it was first added, in unix nanoseconds. It
 	// needs feature.Superseding.
 	Origin int64
+	// Caller is set for a child; see GetCaller. It needs feature.Steps.
+	Caller string
 }
 
 // TieFlags are options of a task's ties. Their bits are on disk.
 type TieFlags uint32
 
-// These are set only in the stored form, where they say that Ties.Replaced and Ties.Origin follow.
+// These are set only in the stored form, where they say that Ties.Replaced, Ties.Origin and Ties.Caller follow.
 const (
 	tieReplaced TieFlags = 1 << 0
 	tieOrigin   TieFlags = 1 << 4
+	tieCaller   TieFlags = 1 << 13
 )
 
 // The flags of a task with a unique value. Programs that do not know one keep it and ignore it.
@@ -84,11 +87,17 @@ func (t *Ties) Append(b []byte) []byte {
 	if t.Origin != 0 {
 		flags |= tieOrigin
 	}
+	if t.Caller != "" {
+		flags |= tieCaller
+	}
 	if b = binary.AppendUvarint(b, uint64(flags)); t.Replaced != 0 {
 		b = binary.AppendUvarint(b, t.Replaced)
 	}
 	if t.Origin != 0 {
 		b = binary.AppendUvarint(b, uint64(t.Origin))
+	}
+	if t.Caller != "" {
+		b = appendString(b, t.Caller)
 	}
 	return b
 }
@@ -104,6 +113,9 @@ func readTies(r *Reader) *Ties {
 	if t.Has(tieOrigin) {
 		t.Flags, t.Origin = t.Flags&^tieOrigin, int64(r.uvarint())
 	}
+	if t.Has(tieCaller) {
+		t.Flags, t.Caller = t.Flags&^tieCaller, r.str()
+	}
 	return t
 }
 
@@ -112,8 +124,12 @@ func skipTies(r *Reader) (key []byte) {
 	r.Bytes(8 + 1) // sequence number and lane
 	key = r.Bytes(int(r.Byte()))
 	r.strBytes() // unique value
-	for range bits.OnesCount32(uint32(TieFlags(r.uvarint()) & (tieReplaced | tieOrigin))) {
+	flags := TieFlags(r.uvarint())
+	for range bits.OnesCount32(uint32(flags & (tieReplaced | tieOrigin))) {
 		r.uvarint()
+	}
+	if flags&tieCaller != 0 {
+		r.strBytes()
 	}
 	return key
 }

@@ -135,3 +135,8 @@ func (r *Runner) Doubt() { r.doubts.Add(1) }
 
 // Uncertain reports whether Confirm has yet to dispel a doubt.
 func (r *Runner) Uncertain() bool { return r.doubts.Load() != r.confirmed.Load() }
+
+func (r *Runner) Time() int64 {
+	wall := r.env.Now()
+	return r.env.Monotonic() + r.ahead - (wall - r.Settings().At(wall))
+}

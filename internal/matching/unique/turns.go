@@ -20,6 +20,7 @@ type Task struct {
 	Held     bool // for its value
 	Blocked  bool // it waits for parents
 	Watched  bool // it has dependents
+	Stepped  bool // it has steps or signals
 }
 
 // Age returns a number that is higher for newer content. Tasks that were moved from another queue have lost their sequence
@@ -68,7 +69,7 @@ type Value struct {
 // for it, and so for its parents.
 func (v *Value) heir(t *Task) (heir *Task) {
 	// Dependents must not be passed to a task that may be waiting for them, as a dependent or in a group.
-	if t.binds() || t.Watched && v.Grouped {
+	if t.Stepped || t.binds() || t.Watched && v.Grouped {
 		return nil
 	}
 	for i := range v.Tasks {

@@ -1,0 +1,21 @@
+package api
+
+// The limits of a task's journal and log. Values have the limit of results, and waits that of delays.
+const (
+	// MaxStepNameBytes limits the name of a step or a signal.
+	MaxStepNameBytes = 255
+	// MaxJournalEntries and MaxJournalBytes limit the steps, signals and children of a task together.
+	MaxJournalEntries = 10_000
+	MaxJournalBytes   = 32 << 20
+	// MaxChildren and MaxSignals limit what one step can wait for.
+	MaxChildren = 1000
+	MaxSignals  = 100
+
+	// MaxLogBytes is the size beyond which a log drops its oldest lines.
+	MaxLogBytes = 1 << 20
+	// MaxLogLineBytes is the size beyond which a line loses its middle.
+	MaxLogLineBytes = 8 << 10
+	// MaxLogBatchBytes limits the lines of one batch, each of which counts LogLineOverhead beside its text.
+	MaxLogBatchBytes = 256 << 10
+	LogLineOverhead  = 64
+)

@@ -1,0 +1,96 @@
+package taskjson
+
+import (
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+)
+
+// ReadRecord reads the body of a request that records what steps have returned.
+func ReadRecord(namespace, queue string, body []byte) (*v1.RecordStepsRequest, bool) {
+	r, req := &reader{rest: body}, &v1.RecordStepsRequest{Namespace: namespace, Queue: queue}
+	var seen fieldSet
+	for name := range r.members() {
+		if string(name) != "records" {
+			r.decline()
+		}
+		for range r.once(&seen, 3).elements() {
+			req.Records = append(req.Records, r.record())
+		}
+	}
+	return req, r.done()
+}
+
+func (r *reader) record() *v1.RecordStepsRequest_Record {
+	s := &v1.RecordStepsRequest_Record{}
+	var seen fieldSet
+	for name := range r.members() {
+		switch string(name) {
+		case "leaseToken", "lease_token":
+			s.LeaseToken = r.once(&seen, 1).bytes()
+		case "name":
+			s.Name = r.once(&seen, 2).string()
+		case "value":
+			s.Value = r.once(&seen, 4).result()
+		case "elapsed":
+			s.Elapsed = r.once(&seen, 7).duration()
+		default:
+			r.decline()
+		}
+	}
+	return s
+}
+
+func (w *writer) recorded(m *v1.RecordStepsResponse) {
+	w.raw(`{"results":[`)
+	for i, r := range m.GetResults() {
+		w.comma(i)
+		w.raw("{")
+		if w.itemError(`"error":`, r.GetError()); r.GetError() != nil {
+			w.raw(",")
+		}
+		if s := r.GetStep(); s != nil {
+			w.raw(`"step":`)
+			w.step(s)
+			w.raw(",")
+		}
+		w.int32(`"attempt":`, r.GetAttempt())
+		w.raw("}")
+	}
+	w.raw("]")
+}
+
+// journal writes nothing for nil.
+func (w *writer) journal(j *v1.Journal) {
+	if j == nil {
+		return
+	}
+	w.raw(`,"journal":{"steps":[`)
+	for i, s := range j.Steps {
+		w.comma(i)
+		w.step(s)
+	}
+	w.string(`],"nextPageToken":`, j.NextPageToken)
+	w.int32(`,"epoch":`, j.Epoch)
+	w.raw("}")
+}
+
+func (w *writer) step(s *v1.Step) {
+	kind, state := v1.StepType_name[int32(s.GetType())], v1.StepState_name[int32(s.GetState())]
+	w.declined = w.declined || kind == "" || state == "" || s.GetError() != nil || s.GetDetails() != nil
+	w.string(`{"name":`, s.GetName())
+	w.string(`,"type":`, kind)
+	w.string(`,"state":`, state)
+	if v := s.GetValue(); v != nil {
+		w.raw(`,"value":{`)
+		w.payload(v.GetPayloadFormat(), v.GetPayload())
+		w.raw("}")
+	}
+	w.int32(`,"epoch":`, s.GetEpoch())
+	w.string(`,"signal":`, s.GetSignal())
+	if t := s.GetTask(); t != nil {
+		w.string(`,"task":{"id":`, t.Id)
+		w.string(`,"queue":`, t.Queue)
+		w.string(`,"key":`, t.Key)
+		w.raw("}")
+	}
+	w.raw("}")
+}

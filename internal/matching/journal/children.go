@@ -1,0 +1,173 @@
+package journal
+
+import (
+	"cmp"
+	"fmt"
+
+	"github.com/google/uuid"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/switchyard-dev/switchyard/api"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+)
+
+// start posts the task of a child or an add.
+func (r *Run) start(s *entry, c *v1.RecordStepsRequest_Child) {
+	t := c.GetTask()
+	id, invalid := uuid.Parse(t.GetId())
+	spec, err := proto.Marshal(t)
+	r.err = cmp.Or(r.err, invalid, err)
+	s.Task = rows.StepTask{ID: routing.TaskID(id), Queue: c.GetQueue(), Key: t.GetKey(), Kind: t.GetKind()}
+	caller := &rows.Caller{Address: rows.Address{Queue: r.ID.Queue, Partition: r.ID.Number, ID: r.task.ID}, Key: r.task.Ties.GetKey(),
+		Seq: s.Seq, Number: s.Number, Gathers: s.Type == rows.StepChild}
+	r.edit.Messages = append(r.edit.Messages, rows.QueueMessage{Queue: s.Task.Queue, Message: rows.ChildMessage(caller, s.Task.ID, spec)})
+}
+
+// order has a child cancelled or redriven.
+func (r *Run) order(kind rows.MessageKind, child *entry) {
+	spec, err := proto.Marshal(&v1.TaskSpec{Key: child.Task.Key})
+	r.err = cmp.Or(r.err, err)
+	r.edit.Messages = append(r.edit.Messages, rows.QueueMessage{Queue: child.Task.Queue, Message: rows.Message{Kind: kind, ID: child.Task.ID, Body: spec}})
+}
+
+// cancel cancels the unfinished children among some entries.
+func (r *Run) cancel(entries []*entry) {
+	for _, s := range entries {
+		if s.Type == rows.StepChild && s.State == rows.StepWaiting {
+			r.order(rows.MessageCancel, s)
+		}
+	}
+}
+
+func (r *Run) childrenOf(s *entry) []*entry {
+	return r.between(s.Number+1, s.Number+1+uint64(s.Children))
+}
+
+// gather starts the children of a step. After a redrive, only the failed ones start again.
+func (r *Run) gather(s *entry, req *Record) {
+	specs := req.GetChildren()
+	s.IgnoreFailures, s.Children, s.Error, s.Task = req.GetIgnoreFailures(), int32(len(specs)), rows.ErrorParts{}, rows.StepTask{}
+	if s.State != rows.StepRetrying {
+		for _, spec := range specs {
+			child := r.append(s.Name, rows.StepChild)
+			child.Gather = s.Number
+			r.start(child, spec)
+			r.save(child, rows.StepWaiting)
+		}
+		return
+	}
+	for _, child := range r.childrenOf(s) {
+		if child.State != rows.StepFailed {
+			continue
+		}
+		if child.Dead {
+			r.order(rows.MessageRedrive, child)
+		} else {
+			r.start(child, specs[child.Number-s.Number-1])
+		}
+		child.Dead, child.Error = false, rows.ErrorParts{}
+		r.settle(s, child, rows.StepWaiting)
+	}
+}
+
+// settle gives a child another state, and counts that in its gather, which the caller has to save.
+func (r *Run) settle(s, child *entry, state rows.StepState) {
+	count := func(n int32) {
+		if child.State != rows.StepWaiting {
+			s.Ended += n
+		}
+		if child.State == rows.StepFailed {
+			s.Failed += n
+		}
+	}
+	count(-1)
+	r.save(child, state)
+	count(1)
+}
+
+// gathered ends a gather whose children have all ended or died.
+func (r *Run) gathered(s *entry) {
+	if s.Failed == 0 || s.IgnoreFailures {
+		r.save(s, rows.StepCompleted)
+		return
+	}
+	for _, child := range r.childrenOf(s) {
+		if child.State == rows.StepFailed {
+			s.Task, s.Error = child.Task, child.Error
+			break
+		}
+	}
+	others := ""
+	if s.Failed > 1 {
+		others = fmt.Sprintf(" and %d more", s.Failed-1)
+	}
+	s.Error.Message = api.CutError(fmt.Sprintf("child %s %s%s: %s", s.Task.Kind, s.Task.ID, others, s.Error.Message), api.MaxErrorMessageBytes)
+	r.save(s, rows.StepFailed)
+}
+
+// giveUp ends a gather at its deadline. The children that are left fail.
+func (r *Run) giveUp(s *entry) {
+	children := r.childrenOf(s)
+	r.cancel(children)
+	timeout := rows.ErrorParts{Type: api.ErrorTimeout, Message: "it did not end within the timeout of the step, and was cancelled"}
+	for _, child := range children {
+		if child.State == rows.StepWaiting {
+			child.Error = timeout
+			r.settle(s, child, rows.StepFailed)
+		}
+	}
+	if s.Ended < s.Children { // A repair has removed one.
+		s.Error = rows.ErrorParts{Type: api.ErrorInvalidStep, Message: "the record of a child is lost; redrive the task from this step"}
+		r.save(s, rows.StepFailed)
+		return
+	}
+	r.gathered(s)
+}
+
+// Report records what has become of a child.
+func (r *Run) Report(report *rows.Report) {
+	child := r.step(report.Caller.Number)
+	if child == nil || child.Task.ID != report.Child {
+		return // It was discarded or replaced.
+	}
+	if child.Type == rows.StepAdd {
+		child.Error = failureOf(report)
+		r.save(child, child.State)
+		return
+	}
+	// The handler has read the children of a completed gather, so they never change.
+	s := r.step(child.Gather)
+	if s == nil || s.State == rows.StepCompleted || child.State != rows.StepWaiting && !child.Dead {
+		return
+	}
+	state, dead := rows.StepFailed, report.Outcome == rows.OutcomeDead
+	switch why := r.full(0, len(report.Value)); {
+	case report.Outcome != rows.OutcomeCompleted:
+		// A dead child that is removed has still failed of what it died of.
+		if dead || !child.Dead {
+			child.Error = failureOf(report)
+		}
+	case why != "":
+		child.Error = rows.ErrorParts{Type: api.ErrorResultTooLarge, Message: why}
+	default:
+		state, child.Value, child.Error = rows.StepCompleted, report.Value, rows.ErrorParts{}
+	}
+	child.Dead, r.edit.Progressed = dead, true
+	r.settle(s, child, state)
+	r.save(s, s.State)
+	r.resolve(s)
+}
+
+func failureOf(r *rows.Report) rows.ErrorParts {
+	switch r.Outcome {
+	case rows.OutcomeDead:
+		return r.Error
+	case rows.OutcomeDeleted:
+		return rows.ErrorParts{Type: api.ErrorCancelled, Message: "it " + r.Error.Message}
+	case rows.EndingExpired.Outcome():
+		return rows.ErrorParts{Type: api.ErrorExpired, Message: "no worker started it within its time to live"}
+	}
+	return rows.ErrorParts{Type: api.ErrorCancelled, Message: "it was cancelled, purged or dropped"}
+}

@@ -1,0 +1,20 @@
+// Package journal has the rules for steps, signals, children and logs. It is pure: a Run reads a task's rows from a view, and
+// collects a rows.JournalEdit. Package runs makes sure that one Run at a time edits a journal, and the partition carries out the edit
+// unless the task has changed meanwhile.
+//
+// # Waits
+//
+// A wait is an entry like any other. Recording it marks the lease, and releasing a marked lease suspends the task: it is held, with
+// a chore at its deadline. Whatever ends the wait also removes the mark or resumes the task, in the same write. So no signal can fall
+// between the check and the suspension, and a resumed handler finds the outcome of its wait in its poll.
+//
+// # Children
+//
+// They enter the outbox in the write of their step, and carry the address of their entry. The write in which a gathered child dies or
+// ends posts a report. Reports can arrive twice. Only that of a death can be overruled, because the child can be redriven.
+//
+// # Failures
+//
+// A step that has failed for good stays so once the handler has gone on to another, since that may have undone earlier work.
+// A redrive reopens the other failures.
+package journal

@@ -1,0 +1,72 @@
+package journal
+
+import (
+	"cmp"
+
+	"github.com/switchyard-dev/switchyard/api"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+)
+
+// Log adds a batch of lines that the frontend has cut to size. Call it once for each Run.
+func (r *Run) Log(batch *v1.AppendLogsRequest_Batch) {
+	h := &r.head
+	if id := batch.GetId(); id != "" && id == h.LogBatch {
+		return
+	}
+	r.mark(rows.TieLogged)
+	lines := make([]rows.LogLine, len(batch.GetLines()))
+	for i, l := range batch.GetLines() {
+		if lines[i] = (rows.LogLine{At: r.Wall, Level: l.GetLevel(), Step: l.GetStep(), Text: l.GetText()}); l.GetTime() != nil {
+			lines[i].At = l.GetTime().AsTime().UnixNano()
+		}
+	}
+	h.LogBatch, r.edit.Logged = batch.GetId(), true
+	if h.LogLines += int64(batch.GetDropped()) + int64(len(lines)); len(lines) == 0 {
+		return
+	}
+	chunk := &rows.LogChunk{Seq: h.Seq, Last: h.LogLines, Attempt: r.lease.Attempt}
+	chunk.SetLines(lines)
+	r.put(chunk)
+	if h.LogBytes += chunk.Size(); h.LogBytes > api.MaxLogBytes {
+		r.eachChunk(0, func(old *rows.LogChunk) bool {
+			r.delete(old)
+			h.LogFrom, h.LogBytes = old.Last+1, h.LogBytes-old.Size()
+			return h.LogBytes > api.MaxLogBytes
+		})
+	}
+}
+
+// eachChunk calls fn for the stored chunks from a line on, until it returns false.
+func (r *Run) eachChunk(from int64, fn func(*rows.LogChunk) bool) {
+	h := &r.head
+	r.err = cmp.Or(r.err, rows.Each(r.View, r.UID, &rows.LogChunk{Seq: h.Seq, Last: max(from, h.LogFrom)}, &rows.LogChunk{Seq: h.Seq, Last: rows.Never}, fn))
+}
+
+// ReadLog returns a page of the lines after a cursor, without the state of the task.
+func ReadLog(s Site, f *rows.Found, cursor int64) (*v1.ReadLogResponse, error) {
+	r := Open(s, f)
+	page := &v1.ReadLogResponse{Cursor: r.head.LogLines}
+	if cursor = min(cursor, page.Cursor); cursor < 0 {
+		cursor = max(page.Cursor+cursor, 0)
+	}
+	size := 0
+	r.eachChunk(cursor+1, func(chunk *rows.LogChunk) bool {
+		lines := chunk.Lines()
+		for i, l := range lines {
+			number := chunk.Last - int64(len(lines)-1-i)
+			if page.More = size >= api.MaxLogBatchBytes; page.More {
+				page.Cursor = number - 1
+				return false
+			}
+			if number > cursor {
+				size += api.LogLineOverhead + len(l.Text) + len(l.Step)
+				page.Lines = append(page.Lines, &v1.LogLine{Text: l.Text, Level: l.Level, Step: l.Step, Time: timestamp(l.At), Number: number, Attempt: chunk.Attempt})
+			}
+		}
+		return true
+	})
+	page.Dropped = page.Cursor - cursor - int64(len(page.Lines))
+	page.Done = !page.More && (f.Gone || f.State == rows.StoredDead)
+	return page, r.err
+}

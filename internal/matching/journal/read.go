@@ -1,0 +1,120 @@
+package journal
+
+import (
+	"cmp"
+	"fmt"
+	"strconv"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/switchyard-dev/switchyard/api"
+	"github.com/switchyard-dev/switchyard/api/reason"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/convert"
+	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+)
+
+// listedSteps is the most entries in a page of List.
+const listedSteps = 1000
+
+// ParseToken returns the number of the entry at which a page begins.
+func ParseToken(token string) (uint64, error) {
+	from, err := strconv.ParseUint(cmp.Or(token, "1"), 10, 32)
+	if err != nil {
+		return 0, refusal(reason.InvalidPageToken, "the page token is not from this call; copy it unchanged from the previous response")
+	}
+	return from, nil
+}
+
+// page calls fn for the entries of task seq until it returns false, and returns the token of that entry.
+func (s Site) page(seq, from uint64, fn func(*rows.Step) bool) (next string, err error) {
+	err = rows.Each(s.View, s.UID, &rows.Step{Seq: seq, Number: from}, &rows.Step{Seq: seq, Number: rows.SeqEnd}, func(row *rows.Step) bool {
+		if !fn(row) {
+			next = strconv.FormatUint(row.Number, 10)
+		}
+		return next == ""
+	})
+	return next, err
+}
+
+// ForWorker returns a page of the journal of task seq. It deducts its bytes from room, and ends when that is used up.
+func ForWorker(s Site, seq, from uint64, room *int64) (_ *v1.Journal, err error) {
+	head := &rows.Journal{Seq: seq}
+	if _, err := rows.Get(s.View, s.UID, head); err != nil {
+		return nil, err
+	}
+	j := &v1.Journal{Epoch: head.Epoch}
+	j.NextPageToken, err = s.page(seq, from, func(row *rows.Step) bool {
+		if row.Type == rows.StepSignal {
+			return true
+		}
+		if *room <= 0 {
+			return false
+		}
+		*room -= row.Size()
+		j.Steps = append(j.Steps, forWorker(row))
+		return true
+	})
+	return j, err
+}
+
+// List returns a page of a task's journal for people. It leaves out values above maxValue, unless that is 0.
+func List(s Site, f *rows.Found, from uint64, maxValue int32) (_ *v1.ListStepsResponse, err error) {
+	r, list, size := Open(s, f), &v1.ListStepsResponse{}, int64(0)
+	list.NextPageToken, err = s.page(f.Seq, from, func(row *rows.Step) bool {
+		if size >= api.PageBytes || len(list.Steps) == listedSteps {
+			return false
+		}
+		step := r.forPeople(row)
+		if maxValue > 0 && step.Details.ValueBytes > maxValue {
+			step.Value, row.Value = nil, ""
+		}
+		list.Steps, size = append(list.Steps, step), size+row.Size()
+		return true
+	})
+	return list, cmp.Or(r.err, err)
+}
+
+// Describe returns the summary of a task's journal, and the progress of the children that it waits for. Either may be nil.
+func Describe(s Site, f *rows.Found) (run *v1.Run, progress *v1.Progress, _ error) {
+	r := Open(s, f)
+	if r.head.Entries+r.head.LogLines == 0 {
+		return nil, nil, r.err
+	}
+	run = &v1.Run{Steps: int32(r.head.Entries), LogLines: r.head.LogLines}
+	if wait := r.step(r.head.Waiting); wait != nil && f.Held.Reasons&rows.HeldByWait != 0 {
+		if run.Waiting = r.forPeople(&wait.Step); wait.Children > 0 {
+			text := fmt.Sprintf("%s: %d of %d children", wait.Name, wait.Ended, wait.Children)
+			progress = &v1.Progress{Fraction: new(float64(wait.Ended) / float64(wait.Children)), Text: api.CutError(text, api.MaxProgressBytes), UpdatedAt: timestamp(wait.ChangedAt)}
+		}
+	}
+	return run, progress, r.err
+}
+
+func forWorker(s *rows.Step) *v1.Step {
+	step := &v1.Step{Name: s.Name, Type: v1.StepType(s.Type), State: v1.StepState(s.State), Value: convert.ValueProto(s.Value.Unpack()), Epoch: s.Epoch, Signal: s.Signal}
+	if s.State == rows.StepFailed {
+		step.Error = cmp.Or(convert.ErrorPartsProto(s.Error), &v1.TaskError{})
+	}
+	if t := &s.Task; t.Queue != "" {
+		step.Task = &v1.TaskRef{Id: t.ID.String(), Queue: t.Queue, Key: t.Key}
+	}
+	return step
+}
+
+func (r *Run) forPeople(s *rows.Step) *v1.Step {
+	step := forWorker(s)
+	d := &v1.StepDetails{StartedAt: timestamp(s.StartedAt), Attempts: s.Attempts, WorkerIdentity: s.Worker, WorkerVersion: s.Version, Kind: s.Task.Kind,
+		ValueBytes: int32(len(step.Value.GetPayload())), Signals: signalsOf(s), Children: s.Children, ChildrenEnded: s.Ended, ChildrenFailed: s.Failed}
+	if s.State != rows.StepWaiting {
+		d.EndedAt = timestamp(s.ChangedAt)
+	}
+	if s.Deadline != 0 {
+		d.Deadline = timestamp(r.deadline(s) + r.Drift)
+	}
+	step.Details, step.Error = d, convert.ErrorPartsProto(s.Error)
+	return step
+}
+
+func timestamp(at int64) *timestamppb.Timestamp { return timestamppb.New(time.Unix(0, at)) }

@@ -1,0 +1,81 @@
+package outbox
+
+import (
+	"context"
+
+	"github.com/switchyard-dev/switchyard/api/reason"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/job"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition"
+	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/shard/storage"
+)
+
+// isOrder reports whether a message changes a task that exists.
+func isOrder(m rows.Message) bool {
+	return m.Kind == rows.MessageCancel || m.Kind == rows.MessageRedrive
+}
+
+// carryOut carries out the orders at the start of a page. Repeating one does no harm, so they need no ticket.
+func (c *relay) carryOut(ctx context.Context, page []rows.Message) (err error) {
+	ctx, stop := c.patient(ctx)
+	defer stop()
+	u := &partition.UpdateLane{}
+	for _, m := range page {
+		if !isOrder(m) {
+			break
+		}
+		do := c.cancelTask
+		if m.Kind == rows.MessageRedrive {
+			do = c.redriveTask
+		}
+		if err = do(ctx, &m); err != nil {
+			break
+		}
+		u.Done = append(u.Done, m.Number)
+	}
+	if len(u.Done) == 0 {
+		return err
+	}
+	return c.update(u)
+}
+
+func (c *relay) cancelTask(ctx context.Context, m *rows.Message) error {
+	spec, err := SpecOf(m)
+	if err != nil {
+		return err
+	}
+	// The add of this task may still be in another lane. Asking afterwards would miss one that arrives in between.
+	overtakes, err := job.View(ctx, c.Partition, func(v *storage.View) (found bool, err error) {
+		lanes, err := rows.Lanes(v, c.UID())
+		for _, l := range lanes {
+			if err == nil && !found && l.Tasks && l.Queue == c.lane.Queue {
+				found, err = rows.HasMessages(v, c.UID(), l.OutboxLane, 0, m.Number)
+			}
+		}
+		return found, err
+	})
+	if err != nil {
+		return err
+	}
+	_, err = c.svc.CancelTask(ctx, &v1.CancelTaskRequest{Namespace: c.ID().Namespace, Queue: c.lane.Queue, Id: spec.GetId(), Key: spec.GetKey()})
+	switch reason.Of(err) {
+	case reason.TaskNotFound:
+		if overtakes {
+			return job.ErrLater
+		}
+		return nil
+	case reason.TaskAlreadyCompleted, reason.TaskCancelled, reason.TaskExpired, reason.TaskMoved, reason.TaskSuperseded:
+		return nil
+	}
+	return err
+}
+
+func (c *relay) redriveTask(ctx context.Context, m *rows.Message) error {
+	_, err := c.svc.RedriveDeadTasks(ctx, &v1.RedriveDeadTasksRequest{Namespace: c.ID().Namespace, Queue: c.lane.Queue, Ids: []string{m.ID.String()}})
+	// A child that is no longer dead has sent its caller another report, or will send one.
+	if reason.Of(err) == reason.TaskNotFound {
+		return nil
+	}
+	return err
+}

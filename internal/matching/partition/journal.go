@@ -1,0 +1,96 @@
+package partition
+
+import (
+	"time"
+
+	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+)
+
+// stepper is the partition's part of steps, signals, children and logs. Package journal has the rules, and memory has nothing
+// of a journal but the time of the first chore. This file has what happens at the hooks.
+type stepper struct{ *Partition }
+
+func (c *Partition) stepper() stepper { return stepper{c} }
+
+func (c stepper) added(b *Batch, t taskRef) {
+	if t.ties.Has(rows.TieGathered) {
+		b.Change(rows.Put(c.m.UID, &rows.Gathered{Seq: t.seq, ID: t.id, Caller: *t.ties.GetCaller()}))
+	}
+}
+
+// report tells the caller of a gathered task that it has died or ended.
+func (c stepper) report(b *Batch, t taskRef, outcome rows.Outcome, result *rows.Value, failure rows.ErrorParts) {
+	if !t.ties.Has(rows.TieGathered) {
+		return
+	}
+	if caller := t.ties.GetCaller(); caller != nil {
+		r := rows.Report{Caller: *caller, Child: t.id, Outcome: outcome, Value: result.Pack(), Error: failure}
+		c.post(b, caller.Lane(), new(r.Message()))
+	}
+	if outcome.Gone() {
+		b.Change(rows.Delete(c.m.UID, &rows.Gathered{Seq: t.seq}))
+	}
+}
+
+func (c stepper) ended(b *Batch, t taskRef, how rows.Ending) {
+	if !t.ties.Has(rows.TieSteps | rows.TieLogged) {
+		return
+	}
+	if how != rows.EndingNone && t.ties.Has(rows.TieSteps) {
+		c.putChore(b, &rows.Chore{At: c.time(), Seq: t.seq, Kind: rows.ChoreCancel})
+	}
+	c.removeAfter(b, t.seq, rows.OutcomeWindow)
+}
+
+// removeAfter has a journal removed after a time in nanoseconds, together with the others of that second.
+func (c stepper) removeAfter(b *Batch, seq uint64, d int64) {
+	at := c.time() + max(d, 0) + forgetLag
+	c.putChore(b, &rows.Chore{At: at - at%forgetLag, Seq: seq, Kind: rows.ChoreRemove})
+}
+
+// suspend holds a task whose lease has just ended, and whose wait has not.
+func (c stepper) suspend(b *Batch, l *heldLease) {
+	c.acquit(b, l.seq)
+	c.moveBody(b, l)
+	c.hold(b, l.seq, &rows.Held{Reasons: rows.HeldByWait, At: l.WaitsUntil() + rows.OwnTime, Attempt: l.Attempt - 1, LastError: l.LastError})
+	c.stats.count(c.now, StatSuspended, 1)
+	c.wakeAwaits(l.ID, ForProgress)
+}
+
+func (c stepper) putChore(b *Batch, chore *rows.Chore) {
+	b.Change(rows.Put(c.m.UID, chore))
+	c.m.FirstChore, c.choresSince = earliest(c.m.FirstChore, chore.At), earliest(c.choresSince, chore.At)
+}
+
+// dueAt returns when the job DoChores is needed, by the wall clock.
+func (c stepper) dueAt() int64 {
+	if c.m.FirstChore == 0 {
+		return rows.Never
+	}
+	// The drift differs a little in each turn, and must not cause a write each time.
+	return c.m.FirstChore + int64(time.Duration(c.drift).Round(time.Second))
+}
+
+func startChores(c *Partition) {
+	if c.m.FirstChore != 0 && c.m.FirstChore <= c.time() && !c.closing {
+		c.needJob(Job{Kind: DoChores}, NoNews)
+	}
+}
+
+func choreWake(c *Partition) int64 {
+	if c.m.FirstChore > c.time() {
+		return c.m.FirstChore - c.time()
+	}
+	return rows.Never
+}
+
+// ReviewChores begins a round of the job DoChores. When it is answered, a read sees all chores that were added before.
+type ReviewChores struct {
+	Request
+	First int64 // result; see rows.Meta.FirstChore
+}
+
+func (r *ReviewChores) step(c *Partition) {
+	r.First, c.choresSince = c.m.FirstChore, 0
+	c.answerOnceDurable(r)
+}

@@ -1,0 +1,118 @@
+package partition
+
+import (
+	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+)
+
+// ApplyEdits carries out what package journal has decided. Its caller lets nobody else edit these journals until it is answered.
+type ApplyEdits struct {
+	Request
+	// Look is BeginLookup.Number, or 0 if all edits are made under leases.
+	Look  uint64
+	Edits []*rows.JournalEdit
+	// NextChore ends a round that ReviewChores has begun, unless it is nil. It is the time of the first chore that the round has not
+	// dealt with, or 0.
+	NextChore *int64
+}
+
+func (r *ApplyEdits) step(c *Partition) {
+	stale := false
+	for _, e := range r.Edits {
+		t := &e.Task
+		if r.Look != 0 {
+			t.Changed = c.changedSince(r.Look, t.Seq)
+		} else {
+			l := c.leases.bySeq[t.Seq]
+			t.Changed = l == nil || l.Nonce != e.Nonce
+		}
+		if stale = stale || t.Changed; !t.Changed {
+			c.stepper().apply(c.open(), e)
+		}
+	}
+	if r.Look != 0 {
+		c.endLookup()
+	}
+	if r.NextChore != nil && !stale {
+		b := c.open()
+		// The mark is stored with the meta row, which takes a write.
+		b.Change(rows.Delete(c.m.UID, &rows.Chore{}))
+		c.m.FirstChore = earliest(*r.NextChore, c.choresSince)
+	}
+	c.answerOnceDurable(r)
+}
+
+func (c stepper) apply(b *Batch, e *rows.JournalEdit) {
+	t := &e.Task
+	for _, change := range e.Changes {
+		b.Change(change)
+	}
+	if e.DeleteAll {
+		b.DeleteJournal(c.m.UID, t.Seq)
+	}
+	for i := range e.Messages {
+		c.post(b, rows.TaskLane(e.Messages[i].Queue), &e.Messages[i].Message)
+	}
+	c.countBytes(int(e.Bytes))
+	c.stats.count(c.now, StatStep, e.Steps)
+	c.stats.count(c.now, StatSignal, e.Signals)
+	if e.Logged {
+		c.wakeAwaits(t.ID, ForLog)
+	}
+	if e.Progressed {
+		c.wakeAwaits(t.ID, ForProgress)
+	}
+	switch {
+	case t.State == rows.StoredLeased:
+		c.changeLease(b, c.leases.bySeq[t.Seq], e)
+	case e.Flags != 0:
+		t.Ties = t.Ties.With(e.Flags)
+		c.storeBody(b, t, e.Body)
+		c.touch(t.Seq)
+	case e.Resume:
+		c.resume(b, t, e.Body)
+	case e.Redrive:
+		c.revive(b, t, nil)
+	}
+}
+
+func (c stepper) changeLease(b *Batch, l *heldLease, e *rows.JournalEdit) {
+	was := l.Lease
+	if e.Flags != 0 {
+		b.ReplaceBody(l.Loc, c.m.UID, l.seq, e.Body)
+		if _, ok := c.unique.replaced[l.seq]; ok {
+			c.unique.replaced[l.seq] = replacedBody{e.Body, b.number}
+		}
+		c.countBytes(len(e.Body) - int(l.Size))
+		l.Ties, l.Size = l.Ties.With(e.Flags), int32(len(e.Body))
+	}
+	if e.FirstAttempt {
+		b.DeleteAttempts(c.m.UID, l.seq, l.Attempt-1)
+		c.countBytes(-len(l.LastError))
+		l.Attempt, l.LastError = 1, ""
+	}
+	if e.WaitUntil != nil && *e.WaitUntil != l.WaitsUntil() {
+		l.SetWait(*e.WaitUntil)
+	}
+	if l.Lease != was {
+		c.touch(l.seq)
+		b.PutRow(rows.SpaceLeases, c.m.UID, l.seq, &l.Lease)
+	}
+}
+
+// resume lets a suspended task go on.
+func (c stepper) resume(b *Batch, t *rows.StoredTask, body []byte) {
+	h := t.Held
+	c.leaveState(b, t)
+	h.At = c.time() + rows.OwnTime
+	if h.Reasons &^= rows.HeldByWait | rows.HeldToRewind; h.Reasons != 0 {
+		c.hold(b, t.Seq, &h)
+		return
+	}
+	c.spareUnblocked(t)
+	overtakes := c.pauses.mayBeDue(h.At) || !c.roomForDue() || c.frozen()
+	u := c.schedule(b, t.Seq, h.At, rows.Scheduled{Attempt: h.Attempt, LastError: h.LastError})
+	// With the body at hand, a waiting poll can get the task in this very write.
+	if !overtakes && !c.pauses.beyond(u.at, u.seq) && c.pauses.remove(u.at, u.seq) != nil {
+		c.cameDue(u, body, nil)
+	}
+}

@@ -1,0 +1,93 @@
+package rows
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+)
+
+// journal checks a row of the space journals.
+func (c *checker) journal(key, _ []byte) {
+	const partAt = 8 + 1 + 8
+	switch {
+	case len(key) > 8 && key[8] == journalChores:
+		if chore := new(Chore); c.intact(chore, "") {
+			c.countChore(chore)
+		}
+	case len(key) <= partAt || key[8] != journalTasks:
+		c.intact(&Gathered{}, "")
+	case key[partAt] == partHead:
+		j := new(Journal)
+		if seq := c.seqOf(key[:partAt], partAt); c.intact(j, "") {
+			c.Census.Bytes += j.Size()
+		} else {
+			c.needHead(seq)
+		}
+	case key[partAt] == partNames:
+		c.intact(&StepName{}, "")
+	case key[partAt] == partSteps:
+		c.step()
+	default:
+		if chunk := new(LogChunk); c.intact(chunk, "; some lines of a log are lost") {
+			c.needHead(chunk.Seq)
+		}
+	}
+}
+
+func (c *checker) countChore(chore *Chore) {
+	c.Census.FirstChore = min(cmp.Or(c.Census.FirstChore, chore.At), chore.At)
+}
+
+func (c *checker) step() {
+	s := new(Step)
+	if !c.intact(s, "; a step runs again, a signal is lost, or a wait for children lasts until its deadline") {
+		return
+	}
+	if c.needHead(s.Seq); s.Type != StepChild && c.lacks(s.Index()) {
+		c.report(fmt.Sprintf("step %q cannot be found by its name", s.Name), "rebuild the index")
+		c.put(s.Index())
+	}
+}
+
+// needHead rebuilds the head of a journal if it is missing.
+func (c *checker) needHead(seq uint64) {
+	j := &Journal{Seq: seq}
+	if !c.lacks(j) {
+		return
+	}
+	err := c.view.Scan(SpaceJournals, journalKey(c.UID, seq, partSteps), journalKey(c.UID, seq+1, partHead), false, func(_, value []byte) bool {
+		if s := new(Step); Decode(value, s) == nil {
+			j.Last, j.Entries, j.Bytes = max(j.Last, s.Number), j.Entries+1, j.Bytes+s.Size()
+			if j.Epoch, j.Advances = max(j.Epoch, s.Epoch), max(j.Advances, s.Advances); s.State == StepWaiting && s.Type != StepChild {
+				j.Waiting = s.Number
+			}
+		} else if chunk := new(LogChunk); Decode(value, chunk) == nil {
+			j.LogLines, j.LogBytes = chunk.Last, j.LogBytes+chunk.Size()
+		}
+		return true
+	})
+	if c.err = cmp.Or(c.err, err); j.Size() > 0 {
+		c.report("the counts of a task's steps and log are missing", "recompute them")
+		c.put(j)
+		c.Census.Bytes += j.Size()
+	}
+}
+
+// suspended checks that a held task is going to be looked at when its wait ends.
+func (c *checker) suspended(seq uint64, h *Held) {
+	if !h.Suspended() {
+		return
+	}
+	if chore := h.Chore(seq); !bytes.Equal(c.get(chore.Key(c.UID)), Encode(chore)) {
+		c.report("the task's wait would never end", "rebuild the index")
+		c.put(chore)
+		c.countChore(chore)
+	}
+}
+
+func (c *checker) lacks(r Row) bool { return c.get(r.Key(c.UID)) == nil }
+
+func (c *checker) put(r Row) {
+	put := Put(c.UID, r)
+	c.set(put.Space, put.Key, put.Value)
+}

@@ -1,0 +1,112 @@
+package runs
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+
+	"github.com/switchyard-dev/switchyard/internal/matching/job"
+	"github.com/switchyard-dev/switchyard/internal/matching/journal"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition"
+	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/shard/storage"
+)
+
+// Chores returns the job DoChores.
+func (svc *Service) Chores(p job.Partition) job.Round {
+	return func(ctx context.Context, _ *uint64) (idle bool, err error) {
+		// The partition starts the job again for as long as something is due.
+		return true, svc.WithPage(ctx, func() error { return svc.doChores(ctx, p) })
+	}
+}
+
+// doChores deals with a page of the chores that are due.
+func (svc *Service) doChores(ctx context.Context, p job.Partition) error {
+	review := &partition.ReviewChores{}
+	if err := p.Request(review); err != nil {
+		return err
+	}
+	var seqs []uint64
+	var next int64
+	now := p.Time()
+	due, err := job.View(ctx, p, func(v *storage.View) (due []*rows.Chore, err error) {
+		seqs, next = nil, 0
+		err = rows.Each(v, p.UID(), &rows.Chore{At: review.First}, &rows.Chore{At: rows.Never}, func(c *rows.Chore) bool {
+			// A second chore of a task has to see what the first has done.
+			if c.At > now || len(due) == job.PageRows || slices.Contains(seqs, c.Seq) {
+				next = c.At
+				return false
+			}
+			due, seqs = append(due, c), append(seqs, c.Seq)
+			return true
+		})
+		return due, err
+	})
+	if err != nil {
+		return err
+	}
+	_, err = svc.edit(ctx, p, seqs, func(pl *plan) error {
+		for _, c := range due {
+			if pl.NextChore = &c.At; pl.full() {
+				return nil
+			}
+			f, err := rows.FindDeferred(pl.View, pl.UID, c.Seq)
+			r := journal.Open(pl.Site, &f)
+			r.Do(c)
+			if err = cmp.Or(err, pl.add(r)); err != nil {
+				return err
+			}
+		}
+		pl.NextChore = &next
+		return nil
+	})
+	return err
+}
+
+// ReceiveReports records what has become of children.
+func (svc *Service) ReceiveReports(ctx context.Context, p job.Partition, all []rows.Report) error {
+	byCaller := map[uint64][]*rows.Report{}
+	for i := range all {
+		seq := all[i].Caller.Seq
+		byCaller[seq] = append(byCaller[seq], &all[i])
+	}
+	for len(byCaller) > 0 {
+		seqs := slices.Sorted(maps.Keys(byCaller))
+		edits, err := svc.edit(ctx, p, seqs, func(pl *plan) (err error) {
+			for i := 0; i < len(seqs) && !pl.full() && err == nil; i++ {
+				err = pl.report(byCaller[seqs[i]])
+			}
+			return err
+		})
+		if err != nil {
+			return err
+		}
+		for _, e := range edits {
+			if !e.Task.Changed {
+				delete(byCaller, e.Task.Seq)
+			}
+		}
+	}
+	return nil
+}
+
+// report plans the reports to the task with one sequence number. Some may be meant for a task of a queue that was deleted.
+func (pl *plan) report(reports []*rows.Report) error {
+	seq := reports[0].Caller.Seq
+	for _, report := range reports {
+		f, ok, err := rows.FindTask(pl.View, pl.UID, report.Caller.ID)
+		if err != nil {
+			return err
+		}
+		if ok && f.Seq == seq {
+			r := journal.Open(pl.Site, &f)
+			for _, report := range reports {
+				r.Report(report)
+			}
+			return pl.add(r)
+		}
+	}
+	pl.Edits = append(pl.Edits, &rows.JournalEdit{Task: rows.StoredTask{Seq: seq}})
+	return nil
+}

@@ -1,0 +1,96 @@
+package runs
+
+import (
+	"context"
+
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/job"
+	"github.com/switchyard-dev/switchyard/internal/matching/journal"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition"
+	"github.com/switchyard-dev/switchyard/internal/matching/queues"
+	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/shard/storage"
+)
+
+// Service serves all partitions of a node.
+type Service struct {
+	*job.Node
+	engine Engine
+}
+
+// Engine has what the service needs of package matching.
+type Engine struct {
+	// CheckChildren creates the queues of children as an add would, and returns an error if one cannot be added.
+	CheckChildren func(ctx context.Context, namespace string, children []*v1.RecordStepsRequest_Child) error
+	// WhyLost explains why a lease is over.
+	WhyLost func(context.Context, job.Partition, routing.Token) (why, err error)
+}
+
+// New returns the service of a node.
+func New(n *job.Node, e Engine) *Service { return &Service{n, e} }
+
+// Site describes a partition to package journal.
+func (svc *Service) Site(v rows.View, p job.Partition) journal.Site {
+	now, q := svc.Now(), p.Settings()
+	return journal.Site{View: v, ID: p.ID(), UID: p.UID(), Wall: now, Time: p.Time(), Drift: p.Clock(now).Drift, MaxAttempts: q.MaxAttempts, Ordered: q.Ordered}
+}
+
+// maxEffort is the journal.Run.Effort beyond which further tasks are left to another write.
+const maxEffort = 4 * job.PageBytes
+
+// plan collects the edits of one write.
+type plan struct {
+	journal.Site
+	partition.ApplyEdits
+	effort int64
+}
+
+func (pl *plan) add(r *journal.Run) error {
+	e, err := r.Finish()
+	pl.Edits, pl.effort = append(pl.Edits, e), pl.effort+r.Effort+int64(len(e.Body))
+	return err
+}
+
+func (pl *plan) full() bool { return pl.effort >= maxEffort }
+
+// edit carries out what decide plans for some tasks, and returns the edits. Those whose tasks have changed meanwhile have had no effect.
+func (svc *Service) edit(ctx context.Context, p job.Partition, seqs []uint64, decide func(*plan) error) (edits []*rows.JournalEdit, err error) {
+	err = locked(ctx, p, seqs, func() error {
+		// The locks must outlast the write, even if the caller leaves.
+		ctx, cancel := context.WithTimeout(p.Alive(), job.StoreTimeout)
+		defer cancel()
+		pl, err := job.Lookup(ctx, p, func(v *storage.View) (*plan, error) {
+			pl := &plan{Site: svc.Site(v, p)}
+			return pl, decide(pl)
+		}, func(pl *plan, look uint64) partition.AnyRequest {
+			pl.Look = look
+			return &pl.ApplyEdits
+		})
+		if err == nil {
+			edits = pl.Edits
+		} else if ctx.Err() != nil {
+			p.Stop() // Only the next owner can tell what has become of the write.
+			return job.ErrUnloaded
+		}
+		return err
+	})
+	return edits, err
+}
+
+// Find looks up a task that has to exist, but may have ended.
+func Find(v rows.View, p job.Partition, id routing.TaskID) (*rows.Found, error) {
+	f, ok, err := rows.FindOutcome(v, p.UID(), id)
+	if err == nil && !ok {
+		err = queues.TaskNotFound(p.ID().Queue, id.String())
+	}
+	return &f, err
+}
+
+// Ended returns the task if it has ended, and otherwise nil.
+func Ended(f *rows.Found, at routing.Partition) *v1.Task {
+	if !f.Gone {
+		return nil
+	}
+	return queues.EndedTask(f, at)
+}

@@ -1,0 +1,237 @@
+package runs
+
+import (
+	"cmp"
+	"context"
+	"errors"
+
+	"google.golang.org/grpc/codes"
+
+	"github.com/switchyard-dev/switchyard/api"
+	"github.com/switchyard-dev/switchyard/api/reason"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/job"
+	"github.com/switchyard-dev/switchyard/internal/matching/journal"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition"
+	"github.com/switchyard-dev/switchyard/internal/matching/queues"
+	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/shard/storage"
+)
+
+// The calls that name a task by its lease.
+
+var (
+	errSticky = reason.New(codes.InvalidArgument, reason.InvalidStep, nil, "a task in a sticky queue can have neither steps nor a log")
+	errLater  = reason.New(codes.ResourceExhausted, reason.Overloaded, nil, "the request has more work than one write can take; send the rest again")
+	errLost   = errors.New("the lease is over")
+)
+
+// parseToken returns a token of a partition.
+func parseToken(p job.Partition, token []byte) (routing.Token, error) {
+	t, ok := routing.ParseToken(token)
+	switch {
+	case !ok || t.UID != p.UID() || t.Partition != p.ID().Number || t.Sticky != p.ID().Sticky:
+		return t, queues.ErrInvalidToken
+	case p.ID().Sticky != "":
+		return t, errSticky
+	}
+	return t, nil
+}
+
+type leased interface{ GetLeaseToken() []byte }
+
+// editLeased calls decide for each item with the journal of its task, carries out the edits, and returns the errors of the items.
+func editLeased[T leased](ctx context.Context, svc *Service, at routing.Partition, items []T, decide func(r *journal.Run, i int) error) ([]error, error) {
+	errs := make([]error, len(items))
+	return errs, svc.With(ctx, at, func(p job.Partition) error {
+		var leases []routing.Token
+		var seqs []uint64
+		places := map[routing.Token][]int{}
+		for i, item := range items {
+			t, err := parseToken(p, item.GetLeaseToken())
+			if errs[i] = err; err != nil {
+				continue
+			}
+			if places[t] = append(places[t], i); len(places[t]) == 1 {
+				leases, seqs = append(leases, t), append(seqs, t.Seq)
+			}
+		}
+		var refusals []error
+		err := locked(ctx, p, seqs, func() (err error) {
+			refusals, err = svc.underLeases(ctx, p, leases, func(r *journal.Run, t routing.Token) {
+				for _, i := range places[t] {
+					if errs[i] = errLater; r.Effort < maxEffort {
+						errs[i] = decide(r, i)
+					}
+				}
+			})
+			return err
+		})
+		for k, why := range refusals {
+			if why == errLost && err == nil {
+				why, err = svc.engine.WhyLost(ctx, p, leases[k])
+			}
+			for _, i := range places[leases[k]] {
+				errs[i] = cmp.Or(why, errs[i])
+			}
+		}
+		return err
+	})
+}
+
+// underLeases edits the journals of leased tasks, whose locks the caller holds. It returns why it has left one alone.
+func (svc *Service) underLeases(ctx context.Context, p job.Partition, leases []routing.Token, decide func(*journal.Run, routing.Token)) ([]error, error) {
+	refusals := make([]error, len(leases))
+	pl, err := job.View(ctx, p, func(v *storage.View) (*plan, error) {
+		pl := &plan{Site: svc.Site(v, p)}
+		for k, t := range leases {
+			if refusals[k] = errLater; pl.full() {
+				continue
+			}
+			l, err := rows.FindLease(v, t)
+			if refusals[k] = errLost; l != nil {
+				r := journal.OpenLeased(pl.Site, t.Seq, l)
+				decide(r, t)
+				refusals[k], err = nil, pl.add(r)
+			}
+			if err != nil {
+				return nil, err
+			}
+		}
+		return pl, nil
+	})
+	if err != nil {
+		return nil, svc.StoreError(err)
+	}
+	// The locks must outlast the write, even if the caller leaves.
+	if err := p.Do(context.Background(), &pl.ApplyEdits); err != nil {
+		return nil, err
+	}
+	edits := pl.Edits
+	for k := range refusals {
+		if refusals[k] == nil {
+			if edits[0].Task.Changed {
+				refusals[k] = errLost
+			}
+			edits = edits[1:]
+		}
+	}
+	return refusals, nil
+}
+
+func (svc *Service) PartitionRecordSteps(ctx context.Context, preq *v1.PartitionRecordStepsRequest) (*v1.PartitionRecordStepsResponse, error) {
+	req := preq.GetRequest()
+	at, err := job.PartitionOf(preq.GetHeader(), req.GetNamespace(), req.GetQueue())
+	if err != nil {
+		return nil, err
+	}
+	records := req.GetRecords()
+	refused := make([]error, len(records))
+	for i, record := range records {
+		refused[i] = svc.engine.CheckChildren(ctx, at.Namespace, record.GetChildren())
+	}
+	results := make([]*v1.RecordStepsResponse_Result, len(records))
+	errs, err := editLeased(ctx, svc, at, records, func(r *journal.Run, i int) (err error) {
+		if err = refused[i]; err == nil {
+			results[i], err = r.Record(records[i])
+		}
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	for i, err := range errs {
+		if err != nil {
+			results[i] = &v1.RecordStepsResponse_Result{Error: reason.Item(err)}
+		}
+	}
+	return &v1.PartitionRecordStepsResponse{Response: &v1.RecordStepsResponse{Results: results}}, nil
+}
+
+func (svc *Service) PartitionAppendLogs(ctx context.Context, preq *v1.PartitionAppendLogsRequest) (*v1.PartitionAppendLogsResponse, error) {
+	req := preq.GetRequest()
+	at, err := job.PartitionOf(preq.GetHeader(), req.GetNamespace(), req.GetQueue())
+	if err != nil {
+		return nil, err
+	}
+	if svc.Router.NoRoom(svc.BucketOf(at)) {
+		return nil, queues.ErrNoRoom(at.Queue)
+	}
+	var last *journal.Run
+	errs, err := editLeased(ctx, svc, at, req.GetBatches(), func(r *journal.Run, i int) error {
+		if r == last {
+			return errLater
+		}
+		last = r
+		r.Log(req.GetBatches()[i])
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	resp := &v1.AppendLogsResponse{}
+	for _, err := range errs {
+		resp.Results = append(resp.Results, &v1.ItemResult{Error: reason.Item(err)})
+	}
+	return &v1.PartitionAppendLogsResponse{Response: resp}, nil
+}
+
+func (svc *Service) PartitionReadJournal(ctx context.Context, preq *v1.PartitionReadJournalRequest) (*v1.PartitionReadJournalResponse, error) {
+	req := preq.GetRequest()
+	from, invalid := journal.ParseToken(req.GetPageToken())
+	at, err := job.PartitionOf(preq.GetHeader(), req.GetNamespace(), req.GetQueue())
+	if err = cmp.Or(invalid, err); err != nil {
+		return nil, err
+	}
+	resp := &v1.ReadJournalResponse{}
+	err = svc.With(ctx, at, func(p job.Partition) error {
+		t, err := parseToken(p, req.GetLeaseToken())
+		if err != nil {
+			return err
+		}
+		// A process that has crashed under this lease may have a step on its way.
+		err = locked(ctx, p, []uint64{t.Seq}, func() (err error) {
+			resp.Journal, err = job.View(ctx, p, func(v *storage.View) (*v1.Journal, error) {
+				if l, err := rows.FindLease(v, t); l == nil {
+					return nil, err
+				}
+				return journal.ForWorker(svc.Site(v, p), t.Seq, from, new(int64(api.PageBytes)))
+			})
+			return svc.StoreError(err)
+		})
+		if err == nil && resp.Journal == nil {
+			return cmp.Or(svc.engine.WhyLost(ctx, p, t))
+		}
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	return &v1.PartitionReadJournalResponse{Response: resp}, nil
+}
+
+// polledBytes is the room for journals in the answer to a poll.
+const polledBytes = 256 << 10
+
+// AddJournals gives the tasks of a poll their journals. Their leases are durable, so no earlier attempt can add to these.
+func (svc *Service) AddJournals(ctx context.Context, p job.Partition, poll *partition.Poll, tasks []*v1.LeasedTask) error {
+	for i := range poll.Granted {
+		if poll.Granted[i].HasSteps {
+			return svc.readJournals(ctx, p, poll, tasks)
+		}
+	}
+	return nil
+}
+
+func (svc *Service) readJournals(ctx context.Context, p job.Partition, poll *partition.Poll, tasks []*v1.LeasedTask) error {
+	return svc.StoreError(p.View(ctx, func(v *storage.View) (err error) {
+		site, room := svc.Site(v, p), int64(polledBytes)
+		for i := 0; i < len(tasks) && err == nil; i++ {
+			if g := &poll.Granted[i]; g.HasSteps {
+				tasks[i].Journal, err = journal.ForWorker(site, g.Seq, 1, &room)
+			}
+		}
+		return err
+	}))
+}

@@ -1,0 +1,83 @@
+package matching
+
+import (
+	"context"
+	"time"
+
+	"google.golang.org/grpc/codes"
+
+	"github.com/switchyard-dev/switchyard/api/reason"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/convert"
+	"github.com/switchyard-dev/switchyard/internal/matching/job"
+	"github.com/switchyard-dev/switchyard/internal/matching/journal"
+	"github.com/switchyard-dev/switchyard/internal/matching/owner"
+	"github.com/switchyard-dev/switchyard/internal/matching/partition"
+	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+	"github.com/switchyard-dev/switchyard/internal/matching/runner"
+	"github.com/switchyard-dev/switchyard/internal/matching/runs"
+	"github.com/switchyard-dev/switchyard/internal/matching/search"
+	"github.com/switchyard-dev/switchyard/internal/shard"
+	"github.com/switchyard-dev/switchyard/internal/shard/storage"
+)
+
+// The parts of steps and logs that need the Engine. Package runs has the others.
+
+func (e *Engine) checkChildren(ctx context.Context, namespace string, children []*v1.RecordStepsRequest_Child) error {
+	timeToLive := map[string]time.Duration{}
+	for _, c := range children {
+		if _, known := timeToLive[c.GetQueue()]; !known {
+			q, err := e.QueueToLoad(ctx, routing.Root(namespace, c.GetQueue()), owner.ToCreate)
+			if err != nil {
+				return err
+			}
+			timeToLive[c.GetQueue()] = convert.Settings(q).TimeToLive
+		}
+		if late := neverStarted([]*v1.TaskSpec{c.GetTask()}, e.Now(), timeToLive[c.GetQueue()]); late != nil {
+			return reason.New(codes.InvalidArgument, reason.InvalidStep, nil, "%s", late[0].GetError().GetMessage())
+		}
+	}
+	return nil
+}
+
+func (e *Engine) PartitionReadLog(ctx context.Context, preq *v1.PartitionReadLogRequest) (*v1.PartitionReadLogResponse, error) {
+	req := preq.GetRequest()
+	at, id, err := e.Locate(ctx, preq.GetHeader(), req)
+	if err != nil {
+		return nil, err
+	}
+	w := &logWatcher{e: e, id: id, cursor: req.GetCursor()}
+	if err := e.watch(ctx, at, req.GetWait().AsDuration(), w); err != nil {
+		return nil, err
+	}
+	return w.resp, nil
+}
+
+// logWatcher waits for lines of a log.
+type logWatcher struct {
+	e      *Engine
+	id     routing.TaskID
+	cursor int64
+	resp   *v1.PartitionReadLogResponse
+}
+
+func (w *logWatcher) next() *partition.Await {
+	return &partition.Await{IDs: []routing.TaskID{w.id}, For: partition.ForLog | partition.ForEnd}
+}
+
+func (w *logWatcher) look(ctx context.Context, r *runner.Runner, _ bool) (over bool, err error) {
+	w.resp, err = job.View(shard.Patient(ctx), r, func(v *storage.View) (*v1.PartitionReadLogResponse, error) {
+		f, err := runs.Find(v, r, w.id)
+		if err != nil {
+			return nil, err
+		}
+		page, err := journal.ReadLog(w.e.Site(v, r), f, w.cursor)
+		w.id, page.State = f.ID, v1.TaskState(search.StateOf(f, r.Clock(w.e.Now())))
+		return &v1.PartitionReadLogResponse{Response: page, Ended: runs.Ended(f, r.ID())}, err
+	})
+	page := w.resp.GetResponse()
+	if err == nil {
+		w.cursor = page.Cursor - page.Dropped - int64(len(page.Lines)) // One that counted from the end stays where it was.
+	}
+	return page.GetDone() || page.GetCursor() > w.cursor, w.e.StoreError(err)
+}
