@@ -42,6 +42,7 @@ type Client struct {
 	tasks  v1.TaskServiceClient
 	queues v1.QueueServiceClient
 	calls  v1.CallServiceClient
+	steps  v1.StepServiceClient
 
 	// ctx ends with Close; shared requests run under it.
 	ctx     context.Context
@@ -140,6 +141,7 @@ func Dial(target string, opts ...DialOption) (*Client, error) {
 		tasks:  v1.NewTaskServiceClient(conn),
 		queues: v1.NewQueueServiceClient(conn),
 		calls:  v1.NewCallServiceClient(conn),
+		steps:  v1.NewStepServiceClient(conn),
 		adders: make(map[string]*adder),
 	}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
@@ -147,7 +149,7 @@ func Dial(target string, opts ...DialOption) (*Client, error) {
 	c.hot = conn
 	if o.direct != nil {
 		c.hot = directConn{o.direct}
-		c.tasks, c.calls = v1.NewTaskServiceClient(c.hot), v1.NewCallServiceClient(c.hot)
+		c.tasks, c.steps, c.calls = v1.NewTaskServiceClient(c.hot), v1.NewStepServiceClient(c.hot), v1.NewCallServiceClient(c.hot)
 	} else if err := c.useLink(target); err != nil {
 		return nil, errors.Join(err, conn.Close())
 	}

@@ -109,6 +109,7 @@ const (
 	FailureWorkerCrashed  = api.ErrorWorkerCrashed
 	FailureResultTooLarge = api.ErrorResultTooLarge
 	FailureInvalidResult  = api.ErrorInvalidResult
+	FailureInvalidStep    = api.ErrorInvalidStep
 	FailurePanic          = "panic"
 )
 

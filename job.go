@@ -50,6 +50,8 @@ type Job struct {
 	origin *Job
 	seat   *seat
 	more   *jobExtras
+	// journal is the page that came with the poll, or nil.
+	journal *v1.Journal
 	// received is when its poll returned, which stands for the start of its lease.
 	received time.Time
 	// next is the following job of its group, until the group starts.
@@ -63,6 +65,12 @@ type Job struct {
 
 // LastAttempt reports whether the task becomes dead if this attempt fails.
 func (j *Job) LastAttempt() bool {
+	if s := j.own().seat; s != nil {
+		// Attempts count from the last step that has succeeded.
+		if r := s.recorder.Load(); r != nil && r.job == j.own() && r.restarted.Load() {
+			return j.MaxAttempts == 1
+		}
+	}
 	return j.MaxAttempts != UnlimitedAttempts && j.Attempt >= j.MaxAttempts
 }
 

@@ -82,6 +82,7 @@ const (
 	featureErrorParts      = "error_parts"
 	featureCompleteAndPoll = "complete_and_poll"
 	featureFailureHandlers = "failure_handlers"
+	featureSteps           = "steps"
 	featureRateBurst       = "rate_burst"
 	featureOnlyKinds       = "only_kinds"
 )

@@ -288,7 +288,8 @@ type TaskInfo struct {
 	// CompletedAt is set if the task or a result was kept. ResultKeptUntil and
 	// KeptUntil are when they go.
 	CompletedAt, ResultKeptUntil, KeptUntil time.Time
-	// Progress is the last report of a leased task, or nil. Lists do not have it.
+	// Progress is the last report of a leased task, or counts the children or members
+	// that a task waits for. Otherwise it is nil. Lists do not have it.
 	Progress *Progress
 	// Checkpoint is the last one. Only Get sets it.
 	Checkpoint Value
@@ -301,6 +302,11 @@ type TaskInfo struct {
 	Timeout, KeepResult, KeepCompleted time.Duration
 	// OnFailure is its failure handler, or nil. Only Get sets it.
 	OnFailure *FailureHandler
+	// Caller is the task whose step has started this one, if any.
+	Caller TaskRef
+	// WaitingAt is the step at which the task is suspended, until RunAt at the
+	// latest. Only Get sets it.
+	WaitingAt string
 }
 
 // Death says where and why a task died.
@@ -379,7 +385,8 @@ func taskInfoOf(t *v1.Task) *TaskInfo {
 		Progress: progressOf(t.GetProgress()), Checkpoint: valueOf(t.GetCheckpoint()), Failure: failureOf(t.GetErrorParts()),
 		WorkerVersion: t.GetWorkerVersion(),
 		Timeout:       t.GetTimeout().AsDuration(), KeepResult: t.GetKeepResult().AsDuration(), KeepCompleted: keepOf(t.GetKeepCompleted()),
-		OnFailure: failureHandlerOf(t.GetOnFailure()),
+		OnFailure: failureHandlerOf(t.GetOnFailure()), WaitingAt: t.GetRun().GetWaiting().GetName(),
+		Caller: TaskRef{ID: t.GetCaller().GetId(), Queue: t.GetCaller().GetQueue(), Key: t.GetCaller().GetKey()},
 	}
 }
 

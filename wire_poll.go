@@ -136,6 +136,9 @@ func (j *Job) decode(data []byte) (leaseDeadline time.Time, err error) {
 			j.alone = value != 0
 		case 22:
 			j.afterIncomplete = value != 0
+		case 23:
+			j.journal = &v1.Journal{}
+			err = proto.Unmarshal(bytes, j.journal)
 		}
 		return err
 	})

@@ -102,6 +102,9 @@ type WorkerOptions struct {
 	// also while its handler hangs. It suits error trackers; for work that must
 	// follow a task's death, use Task.OnFailure.
 	OnFailure func(job *Job, err error)
+	// TaskLogs keeps what handlers write through Job.Log, Job.Logger and LogHandler
+	// with their tasks. See Client.FollowLog.
+	TaskLogs bool
 }
 
 // TaskError is an error that concerns a task of a worker.

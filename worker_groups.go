@@ -47,7 +47,7 @@ func (w *Worker) serveGroup(s *seat, head *Job) {
 	for head != nil {
 		job, g := head, &groupSeat{}
 		head, job.next, g.inGroup = job.next, nil, true
-		g.ctx = g.begin(w.jobsCtx, job)
+		g.ctx = g.begin(job)
 		group = append(group, g)
 	}
 	s.group.Store(&group)

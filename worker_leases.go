@@ -192,7 +192,10 @@ func (w *Worker) extended(e extension, err error, lost bool, start time.Time) {
 type seat struct {
 	mu     sync.Mutex
 	job    *Job // nil between two jobs
+	ctx    context.Context
 	cancel context.CancelCauseFunc
+	// recorder is nil unless the job has used steps or its log. It changes under mu.
+	recorder atomic.Pointer[recorder]
 	// extendAt is when the lease is to be extended; extending: that is on its
 	// way.
 	extendAt  time.Time
@@ -225,7 +228,8 @@ func cancelled(lost error) bool {
 func (s *seat) vacate() (lost error) {
 	s.mu.Lock()
 	cancel, lost := s.cancel, s.lost
-	s.job, s.cancel, s.progress = nil, nil, seatProgress{}
+	s.job, s.ctx, s.cancel, s.progress = nil, nil, nil, seatProgress{}
+	s.recorder.Store(nil)
 	s.mu.Unlock()
 	cancel(context.Canceled)
 	return lost

@@ -150,12 +150,18 @@ func (r *results) completed(job *Job) {
 }
 
 func (r *results) failed(job *Job, err error) {
+	failure := failureReport(err)
+	failure.LeaseToken = job.token
+	r.take(&job.source.fail, ack{token: job.token, job: job, failure: failure}, true)
+}
+
+func failureReport(err error) *v1.FailTasksRequest_Failure {
 	parts := FailureOf(err)
 	text := err.Error()
 	if parts.Stack != "" && !strings.Contains(text, parts.Stack) {
 		text += "\n\n" + parts.Stack
 	}
-	failure := &v1.FailTasksRequest_Failure{LeaseToken: job.token, Error: cut(text, maxErrorText), ErrorParts: parts.proto()}
+	failure := &v1.FailTasksRequest_Failure{Error: cut(text, maxErrorText), ErrorParts: parts.proto()}
 	var order *handlerError
 	for rest := err; errors.As(rest, &order); rest = order.cause {
 		failure.NotRetryable = failure.NotRetryable || order.notRetryable
@@ -163,7 +169,7 @@ func (r *results) failed(job *Job, err error) {
 			failure.RetryDelay = durationpb.New(order.after)
 		}
 	}
-	r.take(&job.source.fail, ack{token: job.token, job: job, failure: failure}, true)
+	return failure
 }
 
 // release also releases the rest of a group that has not started.

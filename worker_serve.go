@@ -12,7 +12,6 @@ import (
 // that the seat's last task ended its goroutine.
 func (w *Worker) serve(s *seat, finished bool) {
 	var running *Job
-	base := context.WithValue(w.jobsCtx, seatKey{}, s)
 	defer func() {
 		if running == nil {
 			w.seats.remove(s)
@@ -42,7 +41,7 @@ func (w *Worker) serve(s *seat, finished bool) {
 			w.serveGroup(s, job)
 			continue
 		}
-		ctx := s.begin(base, job)
+		ctx := s.begin(job)
 		running = job
 		err := w.call(ctx, job)
 		running = nil
@@ -51,11 +50,11 @@ func (w *Worker) serve(s *seat, finished bool) {
 }
 
 // begin seats a job.
-func (s *seat) begin(ctx context.Context, job *Job) context.Context {
-	ctx, cancel := context.WithCancelCause(ctx)
+func (s *seat) begin(job *Job) context.Context {
+	ctx, cancel := context.WithCancelCause((*jobContext)(job))
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.job, s.cancel = job, cancel
+	s.job, s.ctx, s.cancel = job, ctx, cancel
 	job.origin, job.seat = job, s
 	s.extendAt = job.deadline.Add(untilExtension(job.lease) - job.lease)
 	s.extending, s.lost, s.begun, s.resume = false, nil, !job.suspect, nil
@@ -130,6 +129,9 @@ func (w *Worker) handle(ctx context.Context, job *Job) (err error) {
 		if value := recover(); value != nil {
 			w.panics.Add(1)
 			err = newPanicError(value)
+		}
+		if r := job.seat.recorder.Load(); r != nil {
+			err = r.end(err)
 		}
 	}()
 	err = w.handler.HandleTask(ctx, job)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/switchyard-dev/switchyard"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 )
 
 // Runs are the attempts of a Drain, in their order, and then the tasks that were Unhandled.
@@ -19,6 +20,7 @@ type drainOptions struct {
 	queues     []string
 	skipDelays bool
 	skipLimits bool
+	restart    bool
 	maxRuns    int
 }
 
@@ -35,6 +37,10 @@ func SkipWaits() DrainOption {
 	return func(o *drainOptions) { o.skipDelays, o.skipLimits = true, true }
 }
 
+// RestartAfterSteps makes Drain start a handler from the top after each of its steps, as a crash would. That shows
+// whether it relies on anything that no step has recorded.
+func RestartAfterSteps() DrainOption { return func(o *drainOptions) { o.restart = true } }
+
 // MaxRuns sets after how many attempts Drain gives up and fails the test. The default is 1000.
 func MaxRuns(n int) DrainOption { return func(o *drainOptions) { o.maxRuns = n } }
 
@@ -42,6 +48,9 @@ func MaxRuns(n int) DrainOption { return func(o *drainOptions) { o.maxRuns = n }
 // that the handler adds, and those that waited for the tasks that it completes. A real worker runs them one at a time, and
 // the queues take turns in the order of their names. A BatchHandler gets the ready tasks of a queue together, up to its Size
 // and without its Wait.
+//
+// When nothing is ready, the clock advances to the end of the next steps.Sleep. A task that waits for a signal stays: send
+// the signal, or Advance beyond its timeout, and call Drain again.
 //
 // A handler's error does not fail the test; see Runs.RequireCompleted. Its task stays for its retry, like those that are
 // delayed, paused or held back by a rate limit. Ready tasks for which the Mux has no handler come last, as Unhandled.
@@ -57,13 +66,10 @@ func (s *Server) Drain(t testing.TB, handler switchyard.Handler, opts ...DrainOp
 		s.Advance(t, skip) // The end of a task takes a moment to reach other queues.
 		queues, before := s.queues(t, o.queues), len(runs)
 		// This comes before the polls, because a task that becomes ready after them would be neither run nor waiting.
-		next, waiting := time.Time{}, false
-		if o.skipDelays {
-			next, waiting = s.nextStart(t, queues)
-		}
+		next, waiting := s.nextStart(t, queues, o.skipDelays)
 		kinds := map[string][]string{}
 		for _, queue := range queues {
-			r := s.runRound(t, queue, handler, o.maxRuns+1-len(runs))
+			r := s.runRound(t, queue, handler, o.maxRuns+1-len(runs), o.restart)
 			runs, kinds[queue] = append(runs, r.runs...), r.kinds
 			if len(runs) > o.maxRuns {
 				t.Fatalf("tasks were still ready after %d attempts; if they do come to an end, raise MaxRuns:%s", o.maxRuns, listed(runs, Run.located))
@@ -141,14 +147,17 @@ func (s *Server) queues(t testing.TB, only []string) (names []string) {
 	return slices.DeleteFunc(names, func(name string) bool { return letters[name] })
 }
 
-// nextStart returns when the first task that waits for its time will be ready.
-func (s *Server) nextStart(t testing.TB, queues []string) (first time.Time, ok bool) {
+// nextStart returns when the first task that sleeps will be ready, or with delays any that waits for its time.
+func (s *Server) nextStart(t testing.TB, queues []string, delays bool) (first time.Time, ok bool) {
 	t.Helper()
-	waiting := switchyard.TaskFilter{States: []switchyard.TaskState{switchyard.TaskDelayed, switchyard.TaskRetrying}}
+	waiting := switchyard.TaskFilter{States: []switchyard.TaskState{switchyard.TaskHeld}}
+	if delays {
+		waiting.States = append(waiting.States, switchyard.TaskDelayed, switchyard.TaskRetrying)
+	}
 	for _, queue := range queues {
 		for task, err := range s.Client.Tasks(t.Context(), queue, waiting, switchyard.ListOptions{}) {
 			must(t, err, "list the tasks")
-			if !ok || task.RunAt.Before(first) {
+			if (!ok || task.RunAt.Before(first)) && (task.State != switchyard.TaskHeld || s.sleeps(t, task)) {
 				first, ok = task.RunAt, true
 			}
 		}
@@ -156,7 +165,19 @@ func (s *Server) nextStart(t testing.TB, queues []string) (first time.Time, ok b
 	return first, ok
 }
 
-// RequireCompleted fails the test unless there was a run, each has completed its task, and no task was Unhandled.
+// sleeps reports whether a held task waits at a steps.Sleep.
+func (s *Server) sleeps(t testing.TB, task *switchyard.TaskInfo) bool {
+	t.Helper()
+	if task.HeldBy != switchyard.HeldSuspended {
+		return false
+	}
+	got, err := s.Client.TaskService().GetTask(t.Context(), &v1.GetTaskRequest{Namespace: task.Namespace, Queue: task.Queue, Id: task.ID, Key: task.Key})
+	must(t, err, "look at a task")
+	return got.GetTask().GetRun().GetWaiting().GetType() == v1.StepType_STEP_TYPE_SLEEP
+}
+
+// RequireCompleted fails the test unless there was a run, each has completed its task or was Suspended before one that has,
+// and no task was Unhandled.
 func (runs Runs) RequireCompleted(t testing.TB) {
 	t.Helper()
 	if len(runs) == 0 {
@@ -165,7 +186,10 @@ func (runs Runs) RequireCompleted(t testing.TB) {
 	if left := slices.DeleteFunc(slices.Clone(runs), func(r Run) bool { return r.Outcome != Unhandled }); len(left) > 0 {
 		t.Fatalf("tasks are still ready; add a handler, or leave their queue out with InQueues:%s", listed(left, Run.located))
 	}
-	if bad := slices.DeleteFunc(slices.Clone(runs), func(r Run) bool { return r.Outcome == Completed }); len(bad) > 0 {
+	completed := func(r Run) bool {
+		return r.Outcome == Completed || r.Outcome == Suspended && slices.ContainsFunc(runs, func(o Run) bool { return o.ID == r.ID && o.Outcome == Completed })
+	}
+	if bad := slices.DeleteFunc(slices.Clone(runs), completed); len(bad) > 0 {
 		t.Fatalf("%d of %d attempts did not complete their task:%s", len(bad), len(runs), listed(bad, Run.located))
 	}
 }

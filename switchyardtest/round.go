@@ -35,11 +35,11 @@ type member struct {
 }
 
 // runRound starts at most limit tasks of a queue, and returns when all have ended.
-func (s *Server) runRound(t testing.TB, queue string, handler switchyard.Handler, limit int) *round {
+func (s *Server) runRound(t testing.TB, queue string, handler switchyard.Handler, limit int, restart bool) *round {
 	t.Helper()
 	r := &round{server: s, t: t}
 	for more := true; more; limit-- {
-		more = r.follow(s.startTurn(t, queue, handler)) && len(r.filling) > 0 && limit > 1
+		more = r.follow(s.startTurn(t, queue, handler, restart)) && len(r.filling) > 0 && limit > 1
 	}
 	for len(r.filling) > 0 {
 		r.call(0)

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/switchyard-dev/switchyard"
+	"github.com/switchyard-dev/switchyard/internal/client/attempt"
+	"github.com/switchyard-dev/switchyard/steps"
 )
 
 // Outcome is what a worker has made of an attempt.
@@ -22,6 +24,8 @@ const (
 	RetryAfter   Outcome = "retry after"
 	Snoozed      Outcome = "snoozed"
 	Released     Outcome = "released"
+	// Suspended means that the handler waits at a step, or is restarted after one.
+	Suspended Outcome = "suspended"
 	// Refused means that the handler has succeeded, but the server has not completed the task: it was cancelled, for
 	// example, or its lease had expired.
 	Refused Outcome = "refused"
@@ -56,7 +60,7 @@ func (s *Server) Run(t testing.TB, handler switchyard.Handler, task switchyard.T
 	task.RunAt, task.Delay = time.Time{}, 0
 	_, err = s.Client.Add(t.Context(), queue, task)
 	must(t, err, "add the task")
-	runs := s.runRound(t, queue, handler, 1).runs
+	runs := s.runRound(t, queue, handler, 1, false).runs
 	if len(runs) == 0 {
 		t.Fatalf("the handler got no task: it does not handle the kind %q, or the task waits for others", task.Kind)
 	}
@@ -65,8 +69,11 @@ func (s *Server) Run(t testing.TB, handler switchyard.Handler, task switchyard.T
 
 // startTurn starts a real worker that runs a task of a queue, if one is ready. The spy knows its calls by its identity,
 // records them, and stops it after one task.
-func (s *Server) startTurn(t testing.TB, queue string, handler switchyard.Handler) *turn {
+func (s *Server) startTurn(t testing.TB, queue string, handler switchyard.Handler, restart bool) *turn {
 	ctx, stop := context.WithCancel(t.Context())
+	if restart {
+		ctx = context.WithValue(ctx, attempt.RestartKey{}, true)
+	}
 	turn, identity := &turn{queue: queue, over: stop, joins: make(chan member), ended: make(chan error, 1)}, ownPrefix+switchyard.NewID()
 	s.spy.turns.Store(identity, turn)
 	gather := func(handler any, size int, item any, call func([]any)) {
@@ -90,7 +97,7 @@ func (s *Server) startTurn(t testing.TB, queue string, handler switchyard.Handle
 		})
 	}
 	worker := switchyard.NewWorker(s.Client, queue, handler, switchyard.WorkerOptions{
-		Identity: identity, Concurrency: 1, Polls: 1, Prefetch: -1, FlushTimeout: time.Minute,
+		Identity: identity, Concurrency: 1, Polls: 1, Prefetch: -1, FlushTimeout: time.Minute, TaskLogs: true,
 		Middleware: []switchyard.Middleware{note, switchyard.Recover()},
 		Logger:     slog.New(slog.DiscardHandler), // The run tells what happened.
 		OnError: func(e switchyard.TaskError) {
@@ -126,6 +133,8 @@ func (s *Server) runOf(t testing.TB, turn *turn) (run Run, ok bool) {
 		run.Outcome, run.Delay = RetryAfter, failure.GetRetryDelay().AsDuration()
 	case release.GetDelay().AsDuration() > 0:
 		run.Outcome, run.Delay = Snoozed, release.GetDelay().AsDuration()
+	case release != nil && (errors.Is(returned, steps.ErrSuspended) || turn.waits):
+		run.Outcome = Suspended
 	case release != nil:
 		run.Outcome = Released
 	case failure != nil || returned != nil:
@@ -152,7 +161,7 @@ func (r Run) String() string {
 		return fmt.Sprintf("%s: %s", r.Kind, r.Outcome)
 	}
 	text := fmt.Sprintf("%s, attempt %d: %s", r.Kind, r.Attempt, outcomeText(r.Outcome, r.Delay))
-	if r.Err != nil && r.Outcome != Snoozed && r.Outcome != Released {
+	if r.Err != nil && r.Outcome != Snoozed && r.Outcome != Released && r.Outcome != Suspended {
 		text += ": " + r.Err.Error()
 	}
 	return text

@@ -40,7 +40,7 @@ type turn struct {
 	ended chan error // of the worker
 
 	mu                sync.Mutex
-	polled            bool
+	polled, waits     bool
 	kinds             []string // of the poll, if it takes no others
 	returned, refusal error
 	task              *v1.LeasedTask
@@ -63,19 +63,61 @@ func (s *spy) AddTasks(ctx context.Context, req *v1.AddTasksRequest) (*v1.AddTas
 	if strings.HasPrefix(sent.GetQueue(), ownPrefix) {
 		return resp, err
 	}
+	for i, result := range resp.GetResults() {
+		if result.GetError() == nil && !result.GetAlreadyAdded() {
+			task := AddedTask{Task: taskOf(sent.GetTasks()[i]), Queue: sent.GetQueue(), Merged: result.GetMerged()}
+			task.ID = result.GetId()
+			s.note(sent.GetNamespace(), task)
+		}
+	}
+	return resp, err
+}
+
+// RecordSteps notes waits, and counts children as added.
+func (s *spy) RecordSteps(ctx context.Context, req *v1.RecordStepsRequest) (*v1.RecordStepsResponse, error) {
+	s.adding.RLock()
+	defer s.adding.RUnlock()
+	resp, err := s.Backend.RecordSteps(ctx, proto.CloneOf(req))
+	for i, result := range resp.GetResults() {
+		record := req.GetRecords()[i]
+		if t := s.turnOf(string(record.GetLeaseToken())); t != nil && result.GetStep().GetState() == v1.StepState_STEP_STATE_WAITING {
+			t.mu.Lock()
+			t.waits = true
+			t.mu.Unlock()
+		}
+		if len(record.GetChildren()) > 0 {
+			s.noteChildren(ctx, req, record)
+		}
+	}
+	return resp, err
+}
+
+// noteChildren goes by the journal, because a step that is recorded again does not start them again.
+func (s *spy) noteChildren(ctx context.Context, req *v1.RecordStepsRequest, record *v1.RecordStepsRequest_Record) {
+	started := map[string]bool{}
+	for page := (&v1.ReadJournalRequest{Namespace: req.GetNamespace(), Queue: req.GetQueue(), LeaseToken: record.GetLeaseToken()}); ; {
+		read, _ := s.ReadJournal(ctx, page) // Without a lease, there are none.
+		for _, step := range read.GetJournal().GetSteps() {
+			started[step.GetTask().GetId()] = true
+		}
+		if page.PageToken = read.GetJournal().GetNextPageToken(); page.PageToken == "" {
+			break
+		}
+	}
+	for _, child := range record.GetChildren() {
+		if started[child.GetTask().GetId()] {
+			s.note(req.GetNamespace(), AddedTask{Task: taskOf(child.GetTask()), Queue: child.GetQueue()})
+		}
+	}
+}
+
+func (s *spy) note(namespace string, task AddedTask) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.added == nil {
 		s.added = map[string][]AddedTask{}
 	}
-	for i, result := range resp.GetResults() {
-		if result.GetError() == nil && !result.GetAlreadyAdded() {
-			task := AddedTask{Task: taskOf(sent.GetTasks()[i]), Queue: sent.GetQueue(), Merged: result.GetMerged()}
-			task.ID = result.GetId()
-			s.added[sent.GetNamespace()] = append(s.added[sent.GetNamespace()], task)
-		}
-	}
-	return resp, err
+	s.added[namespace] = append(s.added[namespace], task)
 }
 
 // addedIn returns the adds so far, including those in progress.

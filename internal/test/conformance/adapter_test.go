@@ -37,6 +37,7 @@ func echo(value any) task { return task{Kind: "echo", Payload: object{"value": v
 type reply struct {
 	ID, State       string
 	Items           []reply
+	Lines           []string
 	Count           int
 	Counts          map[string]int
 	Result, Failure json.RawMessage

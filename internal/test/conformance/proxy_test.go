@@ -54,7 +54,7 @@ type exchange struct {
 var calls = map[string]string{
 	"AddTasks": "add", "AddAndAwait": "addAndAwait", "AwaitTasks": "await", "PollTasks": "poll", "CompleteTasks": "complete",
 	"FailTasks": "fail", "ReleaseTasks": "release", "ExtendLeases": "extend", "WatchLeases": "watch",
-	"ReportProgress": "progress", "GetServerInfo": "server",
+	"ReportProgress": "progress", "GetServerInfo": "server", "RecordSteps": "record", "AppendLogs": "log",
 }
 
 type connKey struct{}

@@ -56,6 +56,7 @@ func handlers(client *switchyard.Client) *switchyard.Mux {
 	switchyard.HandleResult(mux, "nest", func(ctx context.Context, _ *switchyard.Job, a message) (any, error) {
 		return switchyard.AddAndAwaitJSON[any](ctx, client, queue, "echo", a)
 	})
+	switchyard.HandleResult(mux, "script", runScript)
 	return mux
 }
 

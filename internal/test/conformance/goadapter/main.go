@@ -23,8 +23,9 @@ type seconds float64
 func (s seconds) duration() time.Duration { return time.Duration(float64(s) * float64(time.Second)) }
 
 type command struct {
-	Op, ID string
-	Tasks  []struct {
+	Op, ID, Name string
+	Value        any
+	Tasks        []struct {
 		Kind      string
 		Payload   json.RawMessage
 		Timeout   seconds
@@ -81,6 +82,15 @@ func answer(ctx context.Context, client *switchyard.Client, c command) message {
 			return message{"state": f.Task.State.String(), "failure": failure}
 		}
 		return unless(err, message{"state": "completed", "result": result})
+	case "signal":
+		return unless(client.Signal(ctx, switchyard.TaskRef{Queue: queue, ID: c.ID}, c.Name, c.Value), message{})
+	case "log":
+		var lines []string
+		for line, err := range client.FollowLog(ctx, switchyard.TaskRef{Queue: queue, ID: c.ID}, 0) {
+			check(err)
+			lines = append(lines, line.Text)
+		}
+		return message{"lines": lines}
 	case "cancel":
 		_, err := client.Cancel(ctx, queue, c.ID)
 		return unless(err, message{})
@@ -137,7 +147,7 @@ func work(client *switchyard.Client, c command) error {
 	}()
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
 	defer stop()
-	options := switchyard.WorkerOptions{Concurrency: c.Slots, StopTimeout: c.StopTimeout.duration(), CancelTimeout: time.Second}
+	options := switchyard.WorkerOptions{Concurrency: c.Slots, StopTimeout: c.StopTimeout.duration(), CancelTimeout: time.Second, TaskLogs: true}
 	return switchyard.NewWorker(client, queue, handlers(client), options).Run(ctx)
 }
 

@@ -1,0 +1,134 @@
+package switchyard
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"iter"
+	"time"
+
+	"google.golang.org/grpc/codes"
+
+	"github.com/switchyard-dev/switchyard/api/reason"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/client/errclass"
+)
+
+// StepService returns the generated client of the step service, which can also
+// list the steps of a task. Handlers use package steps.
+func (c *Client) StepService() v1.StepServiceClient { return c.steps }
+
+// Signal sends a task a named value, which is encoded as JSON unless it is a
+// Value. The task keeps it until its handler calls steps.Receive. Each name holds
+// one value: sending that again has no effect, and another one gets ErrSignalExists.
+func (c *Client) Signal(ctx context.Context, task TaskRef, name string, value any) (err error) {
+	encoded, ok := value.(Value)
+	if !ok {
+		if encoded, err = JSONValue(value); err != nil {
+			return fmt.Errorf("encode signal %q: %w", name, err)
+		}
+	}
+	if err := c.require(ctx, featureSteps, "signals"); err != nil {
+		return err
+	}
+	if size := len(encoded.Data); size > c.requestRoom(c.peekFacts()) {
+		return reason.New(codes.InvalidArgument, reason.InvalidStep, nil, "signal %q: its value has %d bytes, more than fit into a request", name, size)
+	}
+	request := &v1.SignalTaskRequest{Namespace: c.opts.namespace, Queue: task.Queue, Id: task.ID, Key: task.Key, Name: name, Value: encoded.proto()}
+	return c.do(ctx, "signal task", task.ID, func(ctx context.Context, _ bool) error {
+		return c.hot.Invoke(ctx, v1.StepService_SignalTask_FullMethodName, request, &v1.SignalTaskResponse{})
+	})
+}
+
+// RedriveFromStep redrives a dead task. The named step and all later ones run
+// again, with new keys.
+func (c *Client) RedriveFromStep(ctx context.Context, task TaskRef, step string) error {
+	if err := c.require(ctx, featureSteps, "RedriveFromStep"); err != nil {
+		return err
+	}
+	request := &v1.RedriveFromStepRequest{Namespace: c.opts.namespace, Queue: task.Queue, Id: task.ID, Key: task.Key, Step: step}
+	var unsure error // A second try could discard what the task has done since the first.
+	err := c.do(ctx, "redrive task", task.ID, func(ctx context.Context, _ bool) error {
+		_, err := c.steps.RedriveFromStep(ctx, request)
+		if errclass.Transient(err) && !errclass.RefusedForNow(err) {
+			unsure, err = callError(ctx, "redrive task", task.ID, err), nil
+		}
+		return err
+	})
+	return cmp.Or(err, unsure)
+}
+
+// LogLine is a line of a task's log.
+type LogLine struct {
+	// Number is the cursor behind the line.
+	Number            int64
+	Time              time.Time
+	Attempt           int
+	Level, Step, Text string
+	// Dropped is set for a line that only says that so many are missing.
+	Dropped int64
+}
+
+// logWait is how long one request of FollowLog waits.
+const logWait = 20 * time.Second
+
+// Log returns the lines of a task's log that follow a cursor. The cursor 0 is the
+// start, and -n stands for the last n lines. It needs the right to payloads.
+func (c *Client) Log(ctx context.Context, task TaskRef, cursor int64) iter.Seq2[LogLine, error] {
+	return c.readLog(ctx, task, cursor, 0)
+}
+
+// FollowLog is like Log, but waits for further lines until the task has ended or is dead.
+func (c *Client) FollowLog(ctx context.Context, task TaskRef, cursor int64) iter.Seq2[LogLine, error] {
+	return c.readLog(ctx, task, cursor, logWait)
+}
+
+func (c *Client) readLog(ctx context.Context, task TaskRef, cursor int64, wait time.Duration) iter.Seq2[LogLine, error] {
+	return func(yield func(LogLine, error) bool) {
+		request := &v1.ReadLogRequest{Namespace: c.opts.namespace, Queue: task.Queue, Id: task.ID, Key: task.Key, Cursor: cursor, Wait: durationProto(wait)}
+		for {
+			page, err := c.logPage(ctx, request)
+			if err != nil {
+				yield(LogLine{}, err)
+				return
+			}
+			for _, line := range linesOf(page) {
+				if !yield(line, nil) {
+					return
+				}
+			}
+			if request.Cursor = page.GetCursor(); page.GetDone() || wait == 0 && !page.GetMore() {
+				return
+			}
+		}
+	}
+}
+
+func (c *Client) logPage(ctx context.Context, request *v1.ReadLogRequest) (page *v1.ReadLogResponse, err error) {
+	if err := c.require(ctx, featureSteps, "logs"); err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, request.Wait.AsDuration()+c.opts.timeout)
+	defer cancel()
+	err = c.do(ctx, "read the log of task", request.Id, func(ctx context.Context, _ bool) (err error) {
+		page, err = c.steps.ReadLog(ctx, request)
+		return err
+	})
+	return page, err
+}
+
+func linesOf(page *v1.ReadLogResponse) (lines []LogLine) {
+	last := page.GetCursor() - page.GetDropped() - int64(len(page.GetLines()))
+	skipTo := func(number int64) {
+		if n := number - last; n > 0 {
+			lines = append(lines, LogLine{Number: number, Level: "warn", Text: fmt.Sprint("lines dropped: ", n), Dropped: n})
+		}
+	}
+	for _, l := range page.GetLines() {
+		skipTo(l.GetNumber() - 1)
+		last = l.GetNumber()
+		lines = append(lines, LogLine{Number: last, Time: timeOf(l.GetTime()), Attempt: int(l.GetAttempt()), Level: l.GetLevel(), Step: l.GetStep(), Text: l.GetText()})
+	}
+	skipTo(page.GetCursor())
+	return lines
+}

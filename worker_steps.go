@@ -1,0 +1,211 @@
+package switchyard
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/switchyard-dev/switchyard/api/reason"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/client/attempt"
+	"github.com/switchyard-dev/switchyard/internal/client/tasklog"
+	"github.com/switchyard-dev/switchyard/internal/net/link"
+)
+
+// jobContext is the parent of a handler's context. It leads to the job without costing an allocation.
+type jobContext Job
+
+func (j *jobContext) Deadline() (time.Time, bool) { return time.Time{}, false }
+func (j *jobContext) Done() <-chan struct{}       { return j.source.worker.jobsCtx.Done() }
+func (j *jobContext) Err() error                  { return j.source.worker.jobsCtx.Err() }
+
+func (j *jobContext) Value(key any) any {
+	switch key.(type) {
+	case seatKey:
+		if !j.seat.inGroup {
+			return j.seat
+		}
+	case attempt.Key:
+		if r := (*Job)(j).recorder(); r != nil {
+			return r
+		}
+	}
+	return j.source.worker.jobsCtx.Value(key)
+}
+
+// recorder has the steps and the log of an attempt. It is an attempt.Attempt.
+type recorder struct {
+	*source
+	job *Job
+	ctx context.Context // of the handler
+	log tasklog.Buffer
+	// replaying says that the handler has yet to pass the steps of its journal, and restarted that its attempts count anew.
+	replaying, restarted atomic.Bool
+
+	mu  sync.Mutex
+	run attempt.Run
+}
+
+// recorder returns nil unless the job is running in a worker.
+func (j *Job) recorder() *recorder {
+	j = j.own()
+	s := j.seat
+	if s == nil {
+		return nil
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.job != j {
+		return nil
+	}
+	if s.recorder.Load() == nil {
+		r := &recorder{source: j.source, job: j, ctx: s.ctx}
+		r.log.Send = r.sendLog
+		r.replaying.Store(j.journal.GetNextPageToken() != "" || slices.ContainsFunc(j.journal.GetSteps(), attempt.Finished))
+		s.recorder.Store(r)
+	}
+	return s.recorder.Load()
+}
+
+// end returns the outcome of a handler that has returned err, once its steps and lines are stored.
+func (r *recorder) end(err error) error {
+	if run := r.Run(func() attempt.Run { return nil }); run != nil {
+		err = run.End(err)
+	}
+	r.log.Close()
+	s := r.job.seat
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if r.restarted.Load() && s.lost == nil { // Otherwise others may be reading the job.
+		r.job.Attempt = 1
+	}
+	return err
+}
+
+func (r *recorder) Run(first func() attempt.Run) attempt.Run {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.run == nil {
+		r.run = first()
+	}
+	return r.run
+}
+
+func (r *recorder) TaskID() string { return r.job.ID }
+func (r *recorder) Stopping() bool { return r.worker.jobs.stopped() }
+func (r *recorder) CaughtUp()      { r.replaying.Store(false) }
+
+func (r *recorder) Over() bool {
+	return r.ctx.Err() != nil || r.job.Timeout > 0 && time.Since(r.job.received) >= r.job.Timeout
+}
+
+// call makes a call of StepService, and repeats it until ctx ends. itemError looks into the response.
+func (r *recorder) call(ctx context.Context, method string, request, response proto.Message, itemError func() error) (err error) {
+	c, results := r.worker.client, &r.worker.results
+	if !c.peekFacts().has(featureSteps) {
+		if err := c.require(ctx, featureSteps, "steps and logs"); err != nil {
+			return err
+		}
+	}
+	tries := c.attempts("record")
+	defer func() { tries.end(err) }()
+	for {
+		// What a step has done is worth one try even after the handler was told to stop.
+		try := link.WithDeadline(results.ctx, time.Now().Add(c.opts.timeout))
+		err = c.invoke(try, r.route, method, request, response)
+		if try.Release(); err == nil {
+			err = itemError()
+		}
+		if err == nil || !results.again(err) {
+			return err
+		}
+		if !tries.again(ctx, err) {
+			return cmp.Or(context.Cause(ctx), err)
+		}
+	}
+}
+
+// onlyItem returns the error of the one result that a response must have.
+func onlyItem[R interface{ GetError() *v1.ItemError }](results []R) error {
+	if len(results) != 1 {
+		return errResultCount
+	}
+	return reason.FromItem(results[0].GetError())
+}
+
+func (r *recorder) Journal() (*v1.Journal, error) {
+	first := r.job.journal
+	all := &v1.Journal{Steps: slices.Clip(first.GetSteps()), Epoch: first.GetEpoch()}
+	for token := first.GetNextPageToken(); token != ""; {
+		request := &v1.ReadJournalRequest{Namespace: r.worker.client.opts.namespace, Queue: r.queue, LeaseToken: r.job.token, PageToken: token}
+		response := &v1.ReadJournalResponse{}
+		if err := r.call(r.ctx, v1.StepService_ReadJournal_FullMethodName, request, response, func() error { return nil }); err != nil {
+			return nil, err
+		}
+		all.Steps, token = append(all.Steps, response.GetJournal().GetSteps()...), response.GetJournal().GetNextPageToken()
+	}
+	// A step that could never be recorded must not run.
+	if c := r.worker.client; !c.facts(r.ctx).has(featureSteps) {
+		return all, c.require(r.ctx, featureSteps, "steps")
+	}
+	if r.worker.opts.Sticky != "" {
+		return all, reason.New(codes.InvalidArgument, reason.InvalidStep, nil, "a task in a sticky queue cannot have steps")
+	}
+	return all, nil
+}
+
+func (r *recorder) Record(record *v1.RecordStepsRequest_Record) (*v1.Step, error) {
+	c := r.worker.client
+	if size := proto.Size(record); size > c.requestRoom(c.peekFacts()) {
+		return nil, reason.New(codes.InvalidArgument, reason.InvalidStep, nil, "step %q: it has %d bytes, more than fit into a request", record.Name, size)
+	}
+	record.LeaseToken = r.job.token
+	request, response := &v1.RecordStepsRequest{Namespace: c.opts.namespace, Queue: r.queue, Records: []*v1.RecordStepsRequest_Record{record}}, &v1.RecordStepsResponse{}
+	if err := r.call(r.ctx, v1.StepService_RecordSteps_FullMethodName, request, response, func() error { return onlyItem(response.Results) }); err != nil {
+		return nil, err
+	}
+	if response.Results[0].GetAttempt() == 1 {
+		r.restarted.Store(true)
+	}
+	return response.Results[0].GetStep(), nil
+}
+
+func (r *recorder) Describe(err error) (*v1.TaskError, bool) {
+	f := failureReport(err)
+	return cmp.Or(f.ErrorParts, &v1.TaskError{Message: f.Error}), f.NotRetryable
+}
+
+func (r *recorder) AddChildren(ctx context.Context, queue string, tasks any, add func([]*v1.TaskSpec) ([]string, error)) error {
+	_, err := r.worker.client.wrapAdd(func(_ context.Context, _ string, tasks []Task) (_ []AddResult, err error) {
+		specs, results := make([]*v1.TaskSpec, len(tasks)), make([]AddResult, len(tasks))
+		for i := range tasks {
+			if specs[i], err = tasks[i].spec(tasks[i].ID); err != nil {
+				return nil, err
+			}
+		}
+		ids, err := add(specs)
+		for i, id := range ids {
+			results[i].ID = id
+		}
+		return results, err
+	})(ctx, cmp.Or(queue, r.queue), tasks.([]Task))
+	return err
+}
+
+func (r *recorder) sendLog(ctx context.Context, batch *v1.AppendLogsRequest_Batch) error {
+	batch.LeaseToken = r.job.token
+	request := &v1.AppendLogsRequest{Namespace: r.worker.client.opts.namespace, Queue: r.queue, Batches: []*v1.AppendLogsRequest_Batch{batch}}
+	response := &v1.AppendLogsResponse{}
+	err := r.call(ctx, v1.StepService_AppendLogs_FullMethodName, request, response, func() error { return onlyItem(response.Results) })
+	if err != nil && !reason.LeaseOver.Has(reason.Of(err)) {
+		r.worker.log.write(slog.LevelWarn, "task log", "cannot store lines of a task's log", "id", r.job.ID, "err", err)
+	}
+	return err
+}
