@@ -32,6 +32,9 @@ type maxAge struct {
 	age time.Duration
 }
 
+// passing is the option of a call whose response is summarised and dropped at once, so the request holds no memory for it.
+type passing struct{ grpc.EmptyCallOption }
+
 // Invoke implements grpc.ClientConnInterface. The refreshes of open pages share their responses, so that many consoles
 // cost little more than one.
 func (c calls) Invoke(ctx context.Context, method string, req, resp any, opts ...grpc.CallOption) error {
@@ -40,9 +43,13 @@ func (c calls) Invoke(ctx context.Context, method string, req, resp any, opts ..
 	if c.r.live {
 		age = console.streams.pause() * 9 / 10
 	}
+	hold := c.r.hold
 	for _, o := range opts {
-		if o, ok := o.(maxAge); ok {
+		switch o := o.(type) {
+		case maxAge:
 			age = max(age, o.age)
+		case passing:
+			hold = func(int) error { return nil }
 		}
 	}
 	var key recentKey
@@ -53,7 +60,7 @@ func (c calls) Invoke(ctx context.Context, method string, req, resp any, opts ..
 		// Of those who ask at the same moment, one makes the call, and the others find its response.
 		defer console.recent.turn(ctx, key)()
 		if data, ok := console.recent.get(key, age); ok {
-			if err := c.r.hold(responseCopies * len(data)); err != nil {
+			if err := hold(responseCopies * len(data)); err != nil {
 				return err
 			}
 			return proto.Unmarshal(data, resp.(proto.Message))
@@ -70,7 +77,7 @@ func (c calls) Invoke(ctx context.Context, method string, req, resp any, opts ..
 		console.recent.put(key, resp.(proto.Message), began)
 	}
 	// A change that has been made must not be reported as refused.
-	if err := c.r.hold(responseCopies * proto.Size(resp.(proto.Message))); err != nil && !c.r.posted() {
+	if err := hold(responseCopies * proto.Size(resp.(proto.Message))); err != nil && !c.r.posted() {
 		return err
 	}
 	return nil
@@ -78,7 +85,7 @@ func (c calls) Invoke(ctx context.Context, method string, req, resp any, opts ..
 
 // onlyReads reports whether the name of a method says that it changes nothing.
 func onlyReads(method string) bool {
-	return slices.ContainsFunc([]string{"Get", "List", "Describe", "Explain"}, func(verb string) bool { return strings.HasPrefix(path.Base(method), verb) })
+	return slices.ContainsFunc([]string{"Get", "List", "Describe", "Explain", "Read"}, func(verb string) bool { return strings.HasPrefix(path.Base(method), verb) })
 }
 
 func (calls) NewStream(context.Context, *grpc.StreamDesc, string, ...grpc.CallOption) (grpc.ClientStream, error) {

@@ -173,6 +173,10 @@ func routes() map[string]route {
 		"dead":           {tab: "dead", get: deadPage},
 		"dead/mark":      pressed("dead", markError),
 
+		"task/step":         {tab: "tasks", get: stepPage},
+		"task/signal":       entered("tasks", askSignal, signalTask),
+		"task/redrive-from": confirmed("tasks", askRedriveFromStep, redriveFromStep),
+
 		"schedules":       {tab: "schedules", get: schedulesPage},
 		"schedule/new":    entered("schedules", askNewSchedule, createSchedule),
 		"schedule/edit":   entered("schedules", askEditSchedule, editSchedule),

@@ -31,6 +31,7 @@ var deeds = map[string]string{
 	"queue/new": "create", "queue/settings": "change", "queue/pause": "pause", "queue/resume": "resume",
 	"queue/purge": "purge", "queue/delete": "delete", "add": "add tasks to",
 	"task/run": "run tasks of", "task/redrive": "redrive tasks of", "task/cancel": "cancel tasks of",
+	"task/step": "see the tasks of", "task/signal": "signal tasks of", "task/redrive-from": "redrive tasks of",
 }
 
 // Request returns what somebody who was refused can send to an administrator.

@@ -62,6 +62,8 @@ type errorRow struct {
 	Tasks, Share int64
 	// AtLeast says that not all tasks were counted.
 	AtLeast bool
+	// Consequence says that its tasks have died because others failed.
+	Consequence bool
 	// Open says that its details are shown.
 	Open bool
 	// Toggle, See, Change and Trial are addresses.
@@ -224,8 +226,9 @@ func (l *errorList) add(c groupCall) {
 
 // arrangeErrors sorts the groups, and gives them their links and their places on the time axis.
 func (r *request) arrangeErrors(l *errorList) {
+	r.markConsequences(l.Groups)
 	slices.SortFunc(l.Groups, func(a, b *errorRow) int {
-		return cmp.Or(cmp.Compare(b.Tasks, a.Tasks), strings.Compare(a.Id+a.Queue, b.Id+b.Queue))
+		return cmp.Or(trueLast(a.Consequence, b.Consequence), cmp.Compare(b.Tasks, a.Tasks), strings.Compare(a.Id+a.Queue, b.Id+b.Queue))
 	})
 	kept := min(len(l.Groups), listedGroups)
 	for _, g := range l.Groups[kept:] {

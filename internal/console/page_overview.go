@@ -182,10 +182,13 @@ func (r *request) failing(rows []queueRow, span show.Span) (fails []failingQueue
 		for _, m := range q.hour {
 			failed, completed, most = failed+m.GetFailed(), completed+m.GetCompleted(), max(most, m.GetFailed())
 		}
-		if failed == 0 {
+		// Until a minute with failures is on record, only the present rates have them.
+		f := failingQueue{Name: q.Name, Share: q.FailShare()}
+		if failed > 0 {
+			f.Share = float64(failed) / float64(failed+completed)
+		} else if f.Share == 0 {
 			continue
 		}
-		f := failingQueue{Name: q.Name, Share: float64(failed) / float64(failed+completed)}
 		class := byte('a')
 		if f.Share >= failingShare {
 			class = 'd'

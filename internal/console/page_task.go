@@ -59,6 +59,10 @@ func (r *request) Moment(t any) template.HTML { return r.writeTime(t, show.Momen
 // taskDetail is the data of a task's page.
 type taskDetail struct {
 	*v1.Task
+	taskRun
+	Family family
+	// Cause is nil unless the task has died of the failure of another.
+	Cause  *failureCause
 	Status taskState
 	Track  []taskview.Stop
 	// Shown has the payload, unless this is a refresh. It and the other values are nil if there is none to show.
@@ -101,10 +105,11 @@ func (r *request) namedTask(id string) (*v1.Task, error) {
 }
 
 func taskPage(r *request) (*view, error) {
-	t, err := r.namedTask(r.Query.Get("id"))
+	resp, err := r.tasks.GetTask(r.ctx, &v1.GetTaskRequest{Namespace: r.Namespace, Queue: r.Query.Get("queue"), Id: r.Query.Get("id"), WithRelatives: true})
 	if err != nil {
 		return nil, err
 	}
+	t := resp.GetTask()
 	d := &taskDetail{
 		Task: t, Status: taskState(t.GetState()), Track: taskview.Track(t.GetAttempts(), r.Now), Group: t.GetErrorGroup(),
 		Command:         "switchyard task get " + text.ShellWord(t.GetQueue()) + " " + t.GetId(),
@@ -126,6 +131,8 @@ func taskPage(r *request) (*view, error) {
 		// The page says what the task is even if no forecast can be made.
 		d.Why, _ = r.tasks.ExplainTask(r.ctx, &v1.ExplainTaskRequest{Namespace: r.Namespace, Queue: t.GetQueue(), Id: t.GetId(), Key: t.GetKey()}, r.seldom())
 	}
+	d.taskRun, d.Family = r.readRun(t), r.familyOf(t, resp.GetRelatives())
+	d.Cause = r.causeOf(t, d.timeline)
 	return page("task", cmp.Or(t.GetKind(), "Task"), d), nil
 }
 
@@ -184,10 +191,17 @@ func (d *taskDetail) Backoff() string {
 	}
 }
 
-// Reasons returns what holds the task besides its time or its death, which the verdict has already.
+// Reasons returns what holds the task besides its time, its step or its death, which the verdict has already.
 func (d *taskDetail) Reasons() (reasons []*v1.WaitReason) {
 	for _, reason := range d.Why.GetReasons() {
-		if c := reason.GetCause(); c != v1.WaitCause_WAIT_CAUSE_TIME && c != v1.WaitCause_WAIT_CAUSE_DEAD {
+		switch reason.GetCause() {
+		case v1.WaitCause_WAIT_CAUSE_TIME, v1.WaitCause_WAIT_CAUSE_DEAD, v1.WaitCause_WAIT_CAUSE_SLEEP, v1.WaitCause_WAIT_CAUSE_SIGNAL:
+		case v1.WaitCause_WAIT_CAUSE_CHILDREN:
+			// Further findings say what holds up a child.
+			if len(reason.GetFindings()) > 1 {
+				reasons = append(reasons, reason)
+			}
+		default:
 			reasons = append(reasons, reason)
 		}
 	}
@@ -211,6 +225,10 @@ func (d *taskDetail) FirstWait() time.Duration {
 
 func (d *taskDetail) oldest() taskview.Try { return d.Track[len(d.Track)-1].Oldest() }
 
+func taskFacts(t *v1.Task) []fact {
+	return []fact{{"Queue", t.GetQueue()}, {"Kind", t.GetKind()}, {"ID", t.GetId()}, {"State", taskState(t.GetState()).String()}}
+}
+
 // askAboutTask returns the question before a change of the task that the URL names.
 func askAboutTask(verb, effect string, grave bool) func(*request) (*question, error) {
 	return func(r *request) (*question, error) {
@@ -220,16 +238,16 @@ func askAboutTask(verb, effect string, grave bool) func(*request) (*question, er
 		t, err := r.namedTask(r.Query.Get("id"))
 		return &question{
 			Title: verb + " this task?", Text: effect, Button: verb + " the task", Grave: grave, Back: r.TaskURL(t.GetQueue(), t.GetId()),
-			Facts: []fact{{"Queue", t.GetQueue()}, {"Kind", t.GetKind()}, {"ID", t.GetId()}, {"State", taskState(t.GetState()).String()}},
+			Facts: taskFacts(t),
 			Seen:  taskState(t.GetState()).String(),
 		}, err
 	}
 }
 
 var (
-	askRunTask     = askAboutTask("Run", "The task's delay ends now. It still waits for a worker, its key and its dependencies.", false)
-	askRedriveTask = askAboutTask("Redrive", "The task becomes ready again, and its attempts are reset.", false)
-	askCancelTask  = askAboutTask("Cancel", "The task is removed, even if it is running. "+dependentsFail+" This cannot be undone.", true)
+	askRunTask     = askAboutTask("Run", "The task's delay or sleep ends now. It still waits for a worker, its key and its dependencies.", false)
+	askRedriveTask = askAboutTask("Redrive", "The task becomes ready again, and its attempts are reset. Steps that it has completed do not run again.", false)
+	askCancelTask  = askAboutTask("Cancel", "The task is removed, even if it is running, and so are children that it waits for. "+dependentsFail+" This cannot be undone.", true)
 )
 
 func askRerunTask(r *request) (*question, error) {
@@ -252,6 +270,14 @@ func rerunTask(r *request) (*view, error) {
 
 func runTask(r *request) (*view, error) {
 	queue, id := r.Query.Get("queue"), r.Query.Get("id")
+	t, err := r.namedTask(id)
+	if err != nil {
+		return nil, err
+	}
+	// Whoever agrees to end a delay or a sleep has not agreed to time out a wait that has begun since.
+	if wait := t.GetRun().GetWaiting(); wait != nil && wait.GetType() != v1.StepType_STEP_TYPE_SLEEP {
+		return nil, invalid("nothing was changed, because the task now waits for a signal or for children")
+	}
 	if _, err := r.tasks.RescheduleTask(r.ctx, &v1.RescheduleTaskRequest{Namespace: r.Namespace, Queue: queue, Id: id}); err != nil {
 		return nil, err
 	}

@@ -52,6 +52,8 @@ type chip struct {
 // taskRow is a task in a list.
 type taskRow struct {
 	*v1.Task
+	// Doing is its progress, or what it waits for.
+	Doing  string
 	header string // the name of the one that the search asks for
 }
 
@@ -112,6 +114,7 @@ func tasksPage(r *request) (*view, error) {
 	}
 	if err == nil {
 		err = r.findTasks(list)
+		r.addDoing(list.Rows)
 	}
 	// The ID of a group tells nobody which error it is.
 	for i, c := range list.Chips {
@@ -228,7 +231,7 @@ func (r *request) findTasks(list *taskList) error {
 	}
 	header, _, _ := strings.Cut(list.Query.Get("header"), "=")
 	for _, t := range list.tasks {
-		list.Rows = append(list.Rows, taskRow{t, header})
+		list.Rows = append(list.Rows, taskRow{Task: t, header: header})
 	}
 
 	if token != "" || r.Query.Has("from") {

@@ -330,7 +330,7 @@ func askEndPolls(r *request) (*question, error) {
 	return &question{
 		Title: "End the polls of " + r.Query.Get("worker") + "?", Button: "End its polls", Facts: []fact{{"Queue", queue}}, Back: r.URL("workers"),
 		Text: "This stops the worker for good if it is “switchyard work” or uses the Go SDK: it exits when its next poll is refused, " +
-			"and must be restarted. The server ends its waiting polls and rejects new ones for 30 seconds. Its leases are not affected.",
+			"and must be restarted. Other workers may keep trying. The server ends its waiting polls and rejects new ones for 30 seconds. Its leases are not affected.",
 		Grave: true,
 	}, r.need("manage", queue)
 }

@@ -56,6 +56,7 @@ type request struct {
 	// The services take ctx, which carries the caller's credential. They are safe for concurrent use.
 	ctx        context.Context
 	tasks      v1.TaskServiceClient
+	steps      v1.StepServiceClient
 	queues     v1.QueueServiceClient
 	schedules  v1.ScheduleServiceClient
 	namespaces v1.NamespaceServiceClient
@@ -95,6 +96,7 @@ func (c *Console) newRequest(w http.ResponseWriter, hr *http.Request, path strin
 	conn := calls{r}
 	r.tasks, r.queues, r.schedules = v1.NewTaskServiceClient(conn), v1.NewQueueServiceClient(conn), v1.NewScheduleServiceClient(conn)
 	r.namespaces, r.cluster, r.keys = v1.NewNamespaceServiceClient(conn), v1.NewClusterServiceClient(conn), v1.NewAccessServiceClient(conn)
+	r.steps = v1.NewStepServiceClient(conn)
 	return r
 }
 

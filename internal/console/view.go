@@ -91,7 +91,8 @@ func (c *Console) parseTemplates() (map[string]*template.Template, error) {
 		"duration":     func(d any) string { return show.Duration(duration(d)) },
 		"wholePercent": show.WholePercent, "word": func(n any) string { return word(int(integer(n))) },
 		"placeholders": show.Placeholders, "exactValue": exactValue,
-		"asset": c.assetURL,
+		"shortID": func(id string) string { return "…" + show.Plain(id[max(len(id)-6, 0):]) },
+		"asset":   c.assetURL,
 	}).ParseFS(templateFiles, "templates/frame/*.html")
 	if err != nil {
 		return nil, err

@@ -67,7 +67,8 @@
     const old = document.getElementById(next.id);
     if (!old) return;
     deferred.delete(next.id);
-    if ($(":is(tbody > tr, .grp):is(:hover, :focus-within)", old) && rowNames(old) !== rowNames(next)) {
+    // Rows that are added at the end move no others.
+    if ($(":is(tbody > tr, .grp):is(:hover, :focus-within)", old) && !(rowNames(next) + "\n").startsWith(rowNames(old) + "\n")) {
       deferred.set(next.id, next);
       return;
     }

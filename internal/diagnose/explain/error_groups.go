@@ -30,6 +30,8 @@ type failedTask struct {
 	task      rows.StoredTask
 	worker    string
 	attempts  int32 // for a dead letter, those in the queue where it died
+	// ofDependency says that it has died because a dependency failed.
+	ofDependency bool
 }
 
 type errorGroup = errorgroup.Group[failedTask]
@@ -65,7 +67,17 @@ func (x *Explainer) ListErrorGroups(ctx context.Context, req *v1.ListErrorGroups
 		s, _ := g.Status(markOf(row, g), now)
 		return s
 	}
-	slices.SortStableFunc(groups, func(a, b *errorGroup) int { return cmp.Compare(status(a), status(b)) })
+	// Deaths that other failures have caused follow those, however many they are.
+	tier := func(g *errorGroup) int {
+		switch {
+		case status(g) >= errorgroup.Resolved:
+			return 2
+		case g.Newest.Task.ofDependency:
+			return 1
+		}
+		return 0
+	}
+	slices.SortStableFunc(groups, func(a, b *errorGroup) int { return cmp.Or(tier(a)-tier(b), cmp.Compare(status(a), status(b))) })
 	for _, g := range groups {
 		switch {
 		case status(g) >= errorgroup.Resolved && !req.GetIncludeHidden():
@@ -182,7 +194,7 @@ func deathsOf(id routing.Partition, tasks []rows.Found) (failures []errorgroup.F
 	for i := range tasks {
 		f := &tasks[i]
 		if death, ok := f.Death(); ok && f.State != rows.StoredDead {
-			failures = append(failures, errorgroup.Failure[failedTask]{Task: failedTask{partition: id, task: f.StoredTask, attempts: death.Attempts}, Kind: f.Body.Kind,
+			failures = append(failures, errorgroup.Failure[failedTask]{Task: failedTask{partition: id, task: f.StoredTask, attempts: death.Attempts, ofDependency: f.DiedOfDependency()}, Kind: f.Body.Kind,
 				Error: death.Error, Type: death.ErrorType, Dead: f.State != rows.StoredLeased, AddedAt: f.AddedAt, At: f.AddedAt})
 		}
 	}
@@ -199,7 +211,7 @@ func (x *Explainer) failuresOf(ctx context.Context, id routing.Partition, tasks 
 	for i, last := range attempts {
 		// A task has no history if it died without an attempt in this queue, or has ended since it was found.
 		f := &tasks[i]
-		failures[i] = errorgroup.Failure[failedTask]{Task: failedTask{id, f.StoredTask, last.Worker, f.EndedAttempts()}, Kind: f.Body.Kind,
+		failures[i] = errorgroup.Failure[failedTask]{Task: failedTask{id, f.StoredTask, last.Worker, f.EndedAttempts(), f.Cause.Kind == rows.CauseDependency}, Kind: f.Body.Kind,
 			Error: f.LastError, Dead: f.State == rows.StoredDead, AddedAt: f.AddedAt, At: cmp.Or(last.EndedAt, f.DeadAt, f.AddedAt)}
 		if f.Cause.Kind != rows.CauseDependency {
 			failures[i].Type, failures[i].Version = last.ErrorType(), last.Extensions.WorkerVersion()

@@ -145,13 +145,14 @@ func (s *scene) fill(suffix string) (paths []string) {
 		"type": "CodecError" + suffix, "message": "no such codec" + suffix, "stack": "at open (codec.js:7)\nat encode (film.js:12)" + suffix, "details": Object{"text": "av1" + suffix},
 	}}}}, nil))
 	s.must(s.Call(s.t.Context(), "/queues/hooks/tasks:update", Object{"all": true, "action": "TASK_ACTION_REDRIVE", "rateLimit": 0.01}, nil))
+	paths = s.fillRuns(suffix)
 	s.Key = s.run("access", "key", "add", "boss", "--can", "admin")
-	return []string{
+	return append(paths,
 		"/", "/start", "/start?with=go", "/queues", "/queue?queue=hooks", "/queue/settings?queue=hooks", "/queue/purge?queue=hooks", "/tasks", "/tasks?queue=hooks&state=dead&select=all",
 		"/tasks/change?queue=hooks&select=all&action=cancel", "/task?queue=hooks&id=" + id, "/add?queue=hooks&clone=" + id, "/dead", "/schedules",
 		"/schedule/edit?queue=hooks&name=hourly", "/workers", "/workers?open=hooks+worker-2", "/cluster", "/cluster/check", "/access?log=1", "/key/new", "/queue?queue=missing", "/login",
 		"/task?queue=films&id=" + kept.ID, "/task?queue=films&id=" + running.ID, "/task?queue=films&id=" + failed.ID, "/tasks?queue=films&state=completed&payload=metro",
-	}
+	)
 }
 
 func TestPages_showHostileTextsAsText(t *testing.T) {

@@ -1,0 +1,48 @@
+package runview
+
+import (
+	"strings"
+
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+)
+
+// Log is a part of a task's log.
+type Log struct {
+	Lines []Line
+	// Dropped counts the lines that are missing at its end.
+	Dropped int64
+}
+
+// Line is a line of a log.
+type Line struct {
+	*v1.LogLine
+	// Dropped counts the lines that are missing before it.
+	Dropped int64
+	// NewAttempt says that the line before it is from another attempt.
+	NewAttempt bool
+}
+
+// NewLog returns the lines with numbers above after and up to last, with the gaps between them.
+func NewLog(lines []*v1.LogLine, after, last int64) (log Log) {
+	attempt := int32(1)
+	for _, l := range lines {
+		if l.GetNumber() > last {
+			break
+		}
+		log.Lines = append(log.Lines, Line{l, l.GetNumber() - after - 1, l.GetAttempt() != attempt})
+		after, attempt = l.GetNumber(), l.GetAttempt()
+	}
+	log.Dropped = last - after
+	return log
+}
+
+// Class returns the colour of the line's level.
+func (l Line) Class() string {
+	switch strings.ToLower(l.GetLevel()) {
+	case "warn", "warning":
+		return "retrying"
+	case "error", "critical", "fatal":
+		return "dead"
+	}
+	return "muted"
+}
