@@ -2,6 +2,7 @@
 import process from "node:process";
 import { createInterface } from "node:readline";
 import { BatchError, Client, ServerError, TaskFailed } from "@switchyard/sdk";
+import { followLog } from "@switchyard/sdk/steps";
 import { tasks } from "./tasks.js";
 
 const { CONFORMANCE_TIMEOUT, CONFORMANCE_FETCH } = process.env;
@@ -43,6 +44,12 @@ const commands = {
   async cancel({ id }) {
     await handleOf(id).cancel();
     return {};
+  },
+  signal: ({ id, name, value }) => handleOf(id).signal(name, value),
+  async log({ id }) {
+    const lines = [];
+    for await (const { text } of followLog(handleOf(id))) lines.push(text);
+    return { lines };
   },
   purge: async ({ keep_dead_letters: keepDeadLetters }) => ({
     count: await client.queues.purge("default", { keepDeadLetters }),

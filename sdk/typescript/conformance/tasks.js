@@ -28,6 +28,7 @@ const untyped = [
   "hold",
   "gather",
   "nest",
+  "script",
 ];
 
 export const tasks = {

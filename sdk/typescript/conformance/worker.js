@@ -3,6 +3,7 @@ import { existsSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { HoldFairnessKey, HoldQueue, NotRetryable, RetryAfter, Snooze } from "@switchyard/sdk";
 import { Worker } from "@switchyard/sdk/worker";
+import { script } from "./script.js";
 import { tasks } from "./tasks.js";
 
 const isolation = process.env.CONFORMANCE_ISOLATION;
@@ -10,6 +11,7 @@ const isolation = process.env.CONFORMANCE_ISOLATION;
 const announce = (job) => job.progress(0.5, String(process.pid));
 
 const code = {
+  script,
   echo: ({ value }) => value,
   typed: ({ record }) => record,
   throw({ message }) {
@@ -66,5 +68,5 @@ const code = {
 export function work(client, options) {
   const handlers = Object.entries(code).map(([kind, run]) => tasks[kind].handle(run));
   const entry = isolation && new URL("child.js", import.meta.url);
-  return new Worker(client, { handlers, isolation, entry, ...options }).run();
+  return new Worker(client, { handlers, isolation, entry, taskLogs: true, ...options }).run();
 }

@@ -4,12 +4,12 @@ import { seconds } from "./rules.js";
 import { type Answer, MAX_ITEMS, now, own, retryable, type Transport } from "./transport.js";
 import type * as wire from "./wire.js";
 
-const LONG_WAIT = 20_000;
+export const LONG_WAIT = 20_000;
 /** From so many polls on, they are short, and take the newcomers along when they start again. */
 const LONG_POLLS = 32;
 const SHORT_WAIT = 250;
 /** A wait outlasts restarts and failovers, but not an outage that is longer than this. */
-const OUTAGE = 60_000;
+export const OUTAGE = 60_000;
 
 export interface Awaited {
   id: string;

@@ -24,7 +24,8 @@ type Handles<T extends readonly Prepared[]> = {
   -readonly [N in keyof T]: T[N] extends Prepared<infer Result> ? TaskHandle<Result> : never;
 };
 
-const prepared: r.Rule<Prepared> = (value) => {
+/** @internal */
+export const prepared: r.Rule<Prepared> = (value) => {
   r.expect(typeof (value as Partial<Prepared> | null)?.encode === "function", "what task.prepare() returns", value);
   return value as Prepared;
 };
@@ -63,6 +64,11 @@ export class Client {
     return (this.#options.strict as boolean | undefined) ?? this.connection.strict;
   }
 
+  /** @internal Runs an action that adds tasks within the middleware. */
+  around<T>(tasks: Prepared[], action: () => Promise<T>): Promise<T> {
+    return around(this.#middleware, tasks, action);
+  }
+
   /** Adds a task, which is on disk when the promise resolves. Concurrent adds share requests. */
   async add<I extends Schema, O extends Schema>(
     task: Task<I, O>,
@@ -78,7 +84,7 @@ export class Client {
       return added;
     };
     await one.check(this.strict);
-    return this.#middleware.length ? around(this.#middleware, [one], send) : send();
+    return this.#middleware.length ? this.around([one], send) : send();
   }
 
   /** Adds tasks in their order. If one fails its schema, none is sent. If the server refuses some, see BatchError. */
@@ -124,7 +130,7 @@ export class Client {
     more?: (task: Prepared, added: Map<Prepared, TaskHandle | ServerError>) => r.Fields | undefined,
     barrier = tasks.length,
   ): Promise<TaskHandle[]> {
-    return around(this.#middleware, tasks, async () => {
+    return this.around(tasks, async () => {
       const { connection } = this;
       const added = new Map<Prepared, TaskHandle | ServerError>();
       let stop: ServerError | undefined;
@@ -157,7 +163,8 @@ export class Client {
   }
 }
 
-async function checked(values: unknown, strict: boolean): Promise<Prepared[]> {
+/** @internal */
+export async function checked(values: unknown, strict: boolean): Promise<Prepared[]> {
   const tasks = r.list(prepared)(values);
   if (new Set(tasks).size < tasks.length)
     throw new InvalidInput("a prepared task is in the list twice; prepare another");

@@ -3,10 +3,12 @@ import type { Client } from "./client.js";
 import { hooks } from "./connection.js";
 import { messageOf, ResultUnavailable, ServerError, TaskFailed, WaitTimeout } from "./errors.js";
 import { infoOf, type Progress, progressOf, type TaskInfo } from "./info.js";
+import { stringify } from "./json.js";
 import type { TaskRef } from "./options.js";
 import * as r from "./rules.js";
 import { checksNothing, read, type Schema, UNCHECKED } from "./schema.js";
 import { newId } from "./task.js";
+import type { Call } from "./transport.js";
 import * as wire from "./wire.js";
 
 export interface WaitOptions {
@@ -96,14 +98,14 @@ export class TaskHandle<Result = unknown> implements TaskRef {
 
   /** Returns the task's state, progress and error, without waiting. */
   async info(): Promise<TaskInfo> {
-    const { task } = await this.#call<{ task: wire.Task }>(`?key=${encodeURIComponent(this.key)}`);
+    const { task } = await this.call<{ task: wire.Task }>(`?key=${encodeURIComponent(this.key)}`);
     return infoOf(task);
   }
 
   /** Cancels the task, and aborts the signal of its handler. It returns false if the task had ended in another way. */
   async cancel(): Promise<boolean> {
     try {
-      await this.#call(":cancel", {});
+      await this.call(":cancel", {});
     } catch (error) {
       if (!(error instanceof ServerError)) throw error;
       if (ENDED_OTHERWISE.includes(error.reason)) return false;
@@ -112,30 +114,37 @@ export class TaskHandle<Result = unknown> implements TaskRef {
     return true;
   }
 
-  /** Changes when the task starts; by default to now. */
+  /** Sends a JSON value for `steps.receive`, which is kept until the task asks for it. Each name holds one value. */
+  async signal(name: string, value: unknown = null): Promise<void> {
+    const json: unknown = JSON.parse(stringify(value, `signal ${r.text(name)}`));
+    await this.call(":signal", { name, value: { json } }, { needs: ["steps"] });
+  }
+
+  /** Changes when the task starts, or when its sleep or wait ends; by default to now. */
   async reschedule(options: { delay?: r.Duration; runAt?: Date } = {}): Promise<void> {
-    await this.#call(":reschedule", r.render(options, { delay: r.delay, runAt: r.moment }));
+    await this.call(":reschedule", r.render(options, { delay: r.delay, runAt: r.moment }));
   }
 
   /** Says how many members the batch of this final task has. */
   async closeBatch(size: number): Promise<void> {
-    await this.#call(":closeBatch", { size: r.integer(0)(size) });
+    await this.call(":closeBatch", { size: r.integer(0)(size) });
   }
 
   /** Adds a copy of a completed task that `keepCompleted` has kept. */
   async rerun(): Promise<TaskHandle<Result>> {
-    return new TaskHandle(this.#client, this, this.#output, await this.#call(":rerun", { newId: newId() }));
+    return new TaskHandle(this.#client, this, this.#output, await this.call(":rerun", { newId: newId() }));
   }
 
   /** Says why the task waits and when it will start, as the HTTP API does. */
   explain(): Promise<Record<string, unknown>> {
-    return this.#call(":explain", {});
+    return this.call(":explain", {});
   }
 
-  async #call<T>(rest: string, body?: r.Fields): Promise<T> {
+  /** @internal */
+  async call<T>(rest: string, body?: r.Fields, call?: Call): Promise<T> {
     const { transport } = this.#client.connection;
     const path = transport.path(this.queue, `/tasks/${this.id}${rest}`);
-    return transport.request(body ? "POST" : "GET", path, body && { key: this.key, ...body });
+    return transport.request(body ? "POST" : "GET", path, body && { key: this.key, ...body }, call);
   }
 
   /** Returns a series of waits that share the signal and the timeout. */

@@ -55,7 +55,7 @@ export interface TaskInfo {
   readonly raw: wire.Task & Record<string, unknown>;
 }
 
-const date = (time: string | undefined): Date | undefined => (time ? new Date(time) : undefined);
+export const date = (time: string | undefined): Date | undefined => (time ? new Date(time) : undefined);
 
 export const progressOf = ({ fraction, text = "" }: wire.Progress): Progress => ({ fraction, text });
 

@@ -3,6 +3,7 @@ import type { TaskHandle } from "./handle.js";
 import type { Failure } from "./info.js";
 import type { TaskRef } from "./options.js";
 import type { OutputOf, Schema } from "./schema.js";
+import type { Steps } from "./steps/types.js";
 import type { Task } from "./task.js";
 
 /** The task that a failure handler was added for. */
@@ -22,7 +23,7 @@ export interface Job {
   readonly queue: string;
   readonly key: string;
   readonly headers: Readonly<Record<string, string>>;
-  /** It starts at 1. */
+  /** It starts at 1, and again after each step that succeeds. */
   readonly attempt: number;
   /** -1 is no limit. */
   readonly maxAttempts: number;
@@ -53,4 +54,18 @@ export interface Job {
    * It rejects if one has failed. For parents of several kinds, or that may fail, use `parents`.
    */
   readonly parentResults: <O extends Schema = Schema>(task?: Task<Schema, O>) => Promise<OutputOf<O>[]>;
+}
+
+export type LogLevel = "debug" | "info" | "warn" | "error";
+
+type Write = (...parts: unknown[]) => void;
+
+/** It takes the arguments of `console.log`, and neither waits nor throws. Called directly, it writes at the level "info". */
+export type TaskLog = Write & Readonly<Record<LogLevel, Write>>;
+
+/** What every handler gets. Code that needs neither steps nor the log can take a Job, which is easier to fake. */
+export interface DurableJob extends Job {
+  readonly steps: Steps;
+  /** Writes to the task's log, if the worker has `taskLogs`. */
+  readonly log: TaskLog;
 }

@@ -1,6 +1,6 @@
 // Definitions of tasks, which producers and workers share.
 import { InvalidInput } from "./errors.js";
-import type { Job } from "./job.js";
+import type { DurableJob, Job } from "./job.js";
 import { stringify } from "./json.js";
 import { ADD, type AddOptions, DEFAULTS, headers, type TaskDefaults, type TaskRef } from "./options.js";
 import * as r from "./rules.js";
@@ -37,8 +37,13 @@ export interface Handler {
   readonly atMostOnce: boolean;
 }
 
-const schema: r.Rule = (value) => {
-  r.expect(typeof (value as Partial<Schema>)["~standard"]?.validate === "function", "a Standard Schema", value);
+/** @internal */
+export const isSchema = (value: unknown): value is Schema =>
+  typeof (value as Partial<Schema> | null)?.["~standard"]?.validate === "function";
+
+/** @internal */
+export const schema: r.Rule<Schema> = (value) => {
+  r.expect(isSchema(value), "a Standard Schema", value);
   return value;
 };
 
@@ -76,7 +81,7 @@ export class Task<I extends Schema = Schema, O extends Schema = Schema> {
 
   /** Gives the task its code. */
   handle(
-    run: (input: OutputOf<I>, job: Job) => InputOf<O> | PromiseLike<InputOf<O>>,
+    run: (input: OutputOf<I>, job: DurableJob) => InputOf<O> | PromiseLike<InputOf<O>>,
     options: HandlerOptions = {},
   ): Handler {
     r.callable(run);
@@ -84,7 +89,7 @@ export class Task<I extends Schema = Schema, O extends Schema = Schema> {
     if (atMostOnce && this.defaults.maxAttempts !== 1) {
       throw new InvalidInput(`atMostOnce needs maxAttempts: 1 in the definition of ${this.kind}`);
     }
-    return { task: this, run, atMostOnce };
+    return { task: this, run: run as unknown as Handler["run"], atMostOnce };
   }
 
   /** Returns one task for `addMany` or `addBatch`. It has its ID already, so it is added only once. */
@@ -120,6 +125,8 @@ export class Prepared<Result = unknown> implements TaskRef {
   readonly key: string;
   /** Middleware can change them. */
   readonly headers: Record<string, string>;
+  /** @internal The caller has chosen the ID. */
+  declare readonly ownId?: true;
   /** @internal */
   payload: string;
   /** @internal */
@@ -134,6 +141,7 @@ export class Prepared<Result = unknown> implements TaskRef {
     options: r.Fields,
   ) {
     const { id, queue, headers, stickyWorker = "", memberOf, ...fields } = { ...task.defaults, ...options };
+    if (id) this.ownId = true;
     if (memberOf) fields.batch = memberOf;
     this.id = (id as string | undefined) ?? newId();
     this.queue = queue as string;

@@ -1,5 +1,6 @@
 // Requests to the server: failover and retries.
 import { messageOf, ServerError, ServerTooOld, SwitchyardError, Unavailable } from "./errors.js";
+import { FEATURES, featuresOf } from "./features.js";
 import { type Load, readFile, type Response, type Send } from "./platform.js";
 import { INTERRUPTED, OTHER_ADDRESS, REFUSED } from "./reasons.js";
 import { Routes } from "./routes.js";
@@ -9,10 +10,6 @@ import * as wire from "./wire.js";
 
 const ANOTHER_ADDRESS = ["UNAVAILABLE", ...OTHER_ADDRESS];
 const RETRYABLE = ["UNAVAILABLE", ...REFUSED, ...INTERRUPTED];
-/** A server without these features rejects the fields and paths that belong to them. */
-const FEATURES = ["results", "progress", "watch_leases", "timeouts", "error_parts", "only_kinds", "schedule_owners"];
-/** Only requests with these fields need these. */
-const FIELD_FEATURES = Object.entries({ onFailure: "failure_handlers", rateBurst: "rate_burst" });
 const MAYBE_TOO_OLD = ["INVALID_REQUEST", "UNKNOWN_METHOD", "FEATURE_NOT_ENABLED"];
 /** One item can make the server refuse the whole request for these reasons. */
 const MAYBE_ONE_ITEM = [
@@ -51,6 +48,8 @@ export interface Call {
   deadline?: number;
   signal?: AbortSignal;
   once?: boolean;
+  /** The features that its path belongs to. */
+  needs?: string[];
   /** The JSON of a task that is added alone. */
   spec?: string;
 }
@@ -109,8 +108,7 @@ export class Transport {
           if ((await this.credential()) !== key) continue; // It has just been rotated.
         }
         if (MAYBE_TOO_OLD.includes(error.reason) && path !== "/v1/server") {
-          const needed = FIELD_FEATURES.flatMap(([field, feature]) => (text?.includes(`"${field}":`) ? feature : []));
-          await this.serverInfo(deadline, needed);
+          await this.serverInfo(deadline, call.needs ?? featuresOf(text));
         }
         if (ANOTHER_ADDRESS.includes(error.reason)) this.routes.leave(at, now());
         // There is always a second try, at once: the first may have met a connection that the server had closed,
@@ -141,7 +139,7 @@ export class Transport {
       }
     };
     const answers = await send(items);
-    for (let failures = 0; answers.some(retryable); failures++) {
+    for (let failures = 0; !call.once && answers.some(retryable); failures++) {
       const again = [...answers.keys()].filter((i) => retryable(answers[i]));
       const pause = Math.max(...again.map((i) => (answers[i] as ServerError).retryAfter ?? backoff(failures)));
       if (now() + pause >= deadline) break;

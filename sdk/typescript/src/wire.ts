@@ -58,6 +58,8 @@ export interface Task extends Common {
   result?: Value;
   resultState?: string;
   attempts?: Attempt[];
+  heldBy?: string;
+  run?: { waiting?: Step };
 }
 
 export interface Leased extends Common {
@@ -70,6 +72,34 @@ export interface Leased extends Common {
   fairnessKey?: string;
   suspect?: boolean;
   alone?: boolean;
+  journal?: Journal;
+  /** The worker sets it when a handler has already run under this lease, so `journal` is out of date. */
+  startsAgain?: boolean;
+}
+
+export interface Step {
+  name: string;
+  type: string;
+  state: string;
+  value?: Value;
+  error?: ErrorParts;
+  epoch?: number;
+  signal?: string;
+  task?: Required<Ref>;
+  details?: { startedAt?: string; endedAt?: string; deadline?: string };
+}
+
+export interface Journal {
+  steps?: Step[];
+  nextPageToken?: string;
+  epoch?: number;
+}
+
+export interface LogLine {
+  text: string;
+  level: string;
+  time: string;
+  step?: string;
 }
 
 export interface Polled {
@@ -92,6 +122,8 @@ export interface Item {
   warning?: string;
   task?: Task;
   done?: boolean;
+  step?: Step;
+  attempt?: number;
 }
 
 export interface ServerInfo {

@@ -2,7 +2,7 @@ import "reflect-metadata";
 import { Controller, Global, Inject, Injectable, Module, type ModuleMetadata, Scope } from "@nestjs/common";
 import { REQUEST } from "@nestjs/core";
 import { Test } from "@nestjs/testing";
-import { Client, defineTask, type Job, NotRetryable } from "@switchyard/sdk";
+import { Client, defineTask, type DurableJob, type Job, NotRetryable } from "@switchyard/sdk";
 import { Handles, SWITCHYARD_OPTIONS, SwitchyardModule, TaskHandlers } from "@switchyard/sdk/nestjs";
 import { expect } from "vitest";
 import { z } from "zod";
@@ -41,6 +41,18 @@ test("a provider adds through the injected client, and a method handles the task
   const handle = await app.get(Shop).client.add(greet, { name: "Ada" });
   expect(await handle.result()).toBe("Hello, Ada");
   expect(yard.added(greet)).toHaveLength(1);
+});
+
+test("a method can gather the result of another", async ({ client }) => {
+  @Injectable()
+  class Party {
+    @Handles(other)
+    open(_: unknown, { steps }: DurableJob) {
+      return steps.gather("guests", [greet.prepare({ name: "Ada" })]);
+    }
+  }
+  await start({ imports: [SwitchyardModule.forRoot({ worker: {} })], providers: [Party, Greeter] });
+  expect(await (await client.add(other)).result()).toEqual(["Hello, Ada"]);
 });
 
 test("forRootAsync takes its options from other providers", async ({ client }) => {

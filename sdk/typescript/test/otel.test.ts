@@ -87,3 +87,15 @@ test("a handler that returns because of a cancel has not completed", async ({ ya
   await handle.cancel();
   await expect.poll(() => spans("process mails")[0]?.attributes["switchyard.task.outcome"]).toBe("cancelled");
 });
+
+test("a wait is no error, even if the handler wraps it", async ({ yard }) => {
+  await client.add(mail);
+  const handler = mail.handle((_, { steps }) => steps.sleep("nap", "1m").catch(() => Promise.reject(new Error("no"))));
+  await yard.drain([handler], { middleware });
+  expect(
+    spans("process mails").map(({ status, attributes }) => [status.code, attributes["switchyard.task.outcome"]]),
+  ).toEqual([
+    [SpanStatusCode.UNSET, "released"],
+    [SpanStatusCode.UNSET, "completed"],
+  ]);
+});

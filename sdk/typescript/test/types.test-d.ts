@@ -1,6 +1,7 @@
 // types.test.ts compiles this file. It is never run.
-import { Client, defineTask, type Job, type TaskHandle, unchecked } from "@switchyard/sdk";
+import { Client, defineTask, type DurableJob, type Job, type TaskHandle, unchecked } from "@switchyard/sdk";
 import { Handles } from "@switchyard/sdk/nestjs";
+import type { Settled } from "@switchyard/sdk/steps";
 import type { TestServer } from "@switchyard/sdk/testing";
 import { Worker } from "@switchyard/sdk/worker";
 import { type } from "arktype";
@@ -58,10 +59,49 @@ parse.schedule("s", { n: 1 }, { every: "1h" });
 // @ts-expect-error A schedule's tasks have no delay.
 bare.schedule("s", {}, { every: "1h", task: { delay: "1s" } });
 
+// A fake job needs no steps.
+declare const fake: Omit<DurableJob, "steps" | "log">;
+bare.handle(() => 1).run({} as never, fake);
+
+declare class Row {
+  at: Date;
+  parts?: Row[];
+  save(): void;
+}
+bare.handle(async (_, { steps: { run, receive, receiveAny, gather, gatherSettled, add } }) => {
+  const row = await run("a", async () => new Row());
+  expectTypeOf(row.parts![0]!.at).toEqualTypeOf<string>();
+  expectTypeOf<keyof typeof row>().toEqualTypeOf<"at" | "parts">();
+  expectTypeOf(await run("a", () => {})).toBeVoid();
+  expectTypeOf(run("a", () => new Map())).toEqualTypeOf<Promise<never>>();
+  expectTypeOf(await run("a", parse.output, async () => 1)).toEqualTypeOf<string>();
+  // @ts-expect-error The function gives the schema's input.
+  await run("a", parse.output, () => "1");
+  expectTypeOf(await receive("a", z.date(), { timeout: "1h" })).toEqualTypeOf<Date | undefined>();
+  expectTypeOf((await receiveAny("a", ["x", "y"]))!.name).toEqualTypeOf<"x" | "y">();
+  expectTypeOf(await receiveAny("a", { x: z.date(), y: z.number() })).toEqualTypeOf<
+    { name: "x"; value: Date } | { name: "y"; value: number } | undefined
+  >();
+  const [text, flag] = [parse.prepare({ n: "1" }), ark.prepare({ n: "1" })];
+  expectTypeOf(await gather("a", [text, flag])).toEqualTypeOf<[string, boolean]>();
+  expectTypeOf(
+    await gatherSettled(
+      "a",
+      [1, 2].map(() => flag),
+    ),
+  ).toEqualTypeOf<Settled<boolean>[]>();
+  expectTypeOf(await add("a", text)).toEqualTypeOf<TaskHandle<string>>();
+});
+
 export class Provider {
   @Handles(parse)
   async fits(input: { n: number }, job: Job) {
     return input.n + job.attempt;
+  }
+
+  @Handles(bare)
+  sleeps(_: unknown, { steps }: DurableJob) {
+    return steps.sleep("nap", new Date());
   }
 
   @Handles(bare)

@@ -1,5 +1,6 @@
 // The clock of a test server.
 import type { Client } from "../client.js";
+import type { TaskInfo } from "../info.js";
 import * as r from "../rules.js";
 
 /** A ready task is waited for no longer than this, since its limit may be 0. */
@@ -32,15 +33,24 @@ export class Clock {
       const limited =
         !paused && (holds?.length || rateLimit || keyRateLimit || fairnessKeys?.some((key) => key.rateLimit));
       const patience = Math.max(LONGEST_LIMIT, 2000 / (rateLimit || Infinity));
-      for await (const { kind = "", state, runAt } of queues.tasks(name, {
-        states: ["delayed", "retrying", "ready"],
-      })) {
+      for await (const task of queues.tasks(name, { states: ["delayed", "retrying", "ready", "held"] })) {
+        const { kind = "", state } = task;
         if (!kinds.has(kind)) continue;
+        const runAt = state === "held" ? await this.wakesAt(task) : task.runAt;
+        if (state === "held" && !runAt) continue;
         if (state !== "ready" && runAt) wait = Math.min(wait, Math.max(runAt.getTime() - now, 0) + 2);
         // Nobody tells when a limit lets the next task through, so the steps double.
         else if (!waited || (limited && waited < patience)) wait = Math.min(wait, Math.max(waited, FIRST_STEP));
       }
     }
     return wait;
+  }
+
+  /** Returns when a held task goes on by itself. Waits for signals and children are not skipped. */
+  private async wakesAt({ queue, id, key, raw }: TaskInfo): Promise<Date | undefined> {
+    if (raw.heldBy !== "HOLD_REASON_SUSPENDED") return undefined;
+    const task = await this.client.handleOf({ queue }, id, { key }).info();
+    if (task.state === "ready") return new Date(0); // It has woken since the list was read.
+    return task.raw.run?.waiting?.type === "STEP_TYPE_SLEEP" ? task.runAt : undefined;
   }
 }

@@ -5,7 +5,7 @@ import type { Client } from "../client.js";
 import type { Caller } from "../connection.js";
 import { ServerError, SwitchyardError } from "../errors.js";
 import { type Failure, failureOf, type Progress, progressOf } from "../info.js";
-import type { Job } from "../job.js";
+import type { Job, LogLevel } from "../job.js";
 import * as r from "../rules.js";
 import type { Handler } from "../task.js";
 import { NotRetryable } from "../verdicts.js";
@@ -14,7 +14,9 @@ import * as wire from "../wire.js";
 import { callers, type Origin } from "../worker/context.js";
 import { execute, type JobMiddleware } from "../worker/execute.js";
 import { callHook, type Hooks } from "../worker/hooks.js";
-import { RunningJob } from "../worker/job.js";
+import { RunningJob, type Surroundings } from "../worker/job.js";
+import { taskLogs } from "../worker/log.js";
+import { LogSender } from "../worker/log-sender.js";
 import type { Outcome, Stored } from "../worker/messages.js";
 import { handlerList } from "../worker/options.js";
 import { actionOf, holdBody, isLast, kindGroups, reportBody, timedOut } from "../worker/requests.js";
@@ -22,22 +24,29 @@ import type { Clock } from "./clock.js";
 
 const MAX_ATTEMPTS = 10_000;
 const MAX_RUNS_OF_ONE = 100;
+const MAX_SUSPENSIONS = 1000;
 const KEEP = "365d";
 const USUAL_KEEP = 3600_000;
 
 export interface DrainOptions extends Hooks {
-  /** Advances the clock to each task that only waits for time; true by default. */
+  /** Advances the clock to each task that only waits for time, as in `steps.sleep`; true by default. */
   skipDelays?: boolean;
   /** Without it, a task that dies makes `drain` reject. */
   allowDead?: boolean;
   middleware?: readonly JobMiddleware[];
+  /** Starts a handler again after each of its steps, which shows whether it can be replayed. */
+  restartAfterSteps?: boolean;
+  /** As for a worker, but true by default. */
+  taskLogs?: boolean | LogLevel;
 }
 
 /** One run of a handler. */
 export interface Attempt {
   readonly job: Job;
-  /** "released" is a Snooze. */
+  /** "released" is a Snooze or a suspension. */
   readonly verdict: "completed" | "failed" | "dead" | "released";
+  /** The step at which the task was suspended. */
+  readonly suspendedAt?: string;
   readonly result?: unknown;
   readonly error?: Failure;
   /** What the handler has thrown. */
@@ -52,6 +61,7 @@ export class Drain {
   private readonly options: DrainOptions;
   private readonly attempts: Attempt[] = [];
   private readonly runs = new Map<string, number>();
+  private readonly suspensions = new Map<string, number>();
   private resultBytes = 0;
 
   constructor(
@@ -68,6 +78,8 @@ export class Drain {
     this.options = r.render(options, {
       skipDelays: r.flag,
       allowDead: r.flag,
+      restartAfterSteps: r.flag,
+      taskLogs,
       onCompleted: r.callable,
       onFailed: r.callable,
       middleware: r.list(r.callable),
@@ -142,14 +154,19 @@ export class Drain {
   private async attempt(queue: string, task: wire.Leased): Promise<void> {
     const runs = (this.runs.get(task.id) ?? 0) + 1;
     this.runs.set(task.id, runs);
-    if (runs > MAX_RUNS_OF_ONE || Math.max(this.attempts.length, this.runs.size - 1) >= MAX_ATTEMPTS) {
-      const count = runs > MAX_RUNS_OF_ONE ? `${runs - 1} runs of ${task.kind}` : `${MAX_ATTEMPTS} attempts`;
+    const suspensions = this.suspensions.get(task.id) ?? 0;
+    const endless = runs - suspensions > MAX_RUNS_OF_ONE || suspensions > MAX_SUSPENSIONS;
+    if (endless || Math.max(this.attempts.length, this.runs.size - 1) >= MAX_ATTEMPTS) {
+      const count = endless ? `${runs - 1} runs of ${task.kind}` : `${MAX_ATTEMPTS} attempts`;
       throw new SwitchyardError(`tasks are still left after ${count}; try skipDelays: false`);
     }
 
     const { outcome, ...seen } = await this.call(queue, task);
+    const { suspendedAt } = outcome;
+    if (suspendedAt) this.suspensions.set(task.id, suspensions + 1);
     this.attempts.push({
       ...seen,
+      ...(suspendedAt && { suspendedAt }),
       delay: outcome.delay,
       verdict: isLast(task, outcome) ? "dead" : outcome.verdict === "stopped" ? "released" : outcome.verdict,
       result: outcome.result && (JSON.parse(outcome.result) as unknown),
@@ -171,7 +188,14 @@ export class Drain {
     const stopCode = (): "timeout" | undefined => (client.strict && late() ? "timeout" : undefined);
     const progress: Progress[] = [];
     const record = (_: number, report: wire.Progress): void => void progress.push(progressOf(report));
-    const job = new RunningJob({ client, handlers, stopCode, progress: record, progressGap: 0 }, 0, queue, task);
+    const log = new LogSender(client.connection.transport, queue, task.leaseToken);
+    const surroundings: Surroundings = {
+      ...{ client, handlers, stopCode, progress: record, progressGap: 0 },
+      taskLogs: this.options.taskLogs ?? true,
+      test: { restarts: !!this.options.restartAfterSteps, skipped: this.clock.skipped },
+      log: (_, line) => log.add(line),
+    };
+    const job = new RunningJob(surroundings, 0, queue, task);
     const call = { handler, middleware: this.options.middleware ?? [], job, payload: task, resultBytes };
 
     let thrown: unknown;
@@ -189,6 +213,7 @@ export class Drain {
     clearTimeout(timer);
     if (stopCode()) outcome = timedOut(timeout, outcome);
     else if (late()) advise(`${task.kind} took longer than its timeout, which drain ignores but a worker does not`);
+    await log.close();
     await caller.end();
     return { outcome, job, thrown, progress };
   }

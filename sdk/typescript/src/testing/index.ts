@@ -1,10 +1,12 @@
 // Tests against the real server, with any test runner.
 import { Client } from "../client.js";
 import { Connection, overrides } from "../connection.js";
+import { InvalidInput } from "../errors.js";
 import type { TaskHandle } from "../handle.js";
 import * as r from "../rules.js";
 import type { InputOf, OutputOf, Schema } from "../schema.js";
 import { settingsOf } from "../settings.js";
+import { handleOf } from "../steps/call.js";
 import type { Handler, Task } from "../task.js";
 import { Origin } from "../worker/context.js";
 import { Clock } from "./clock.js";
@@ -90,6 +92,14 @@ class TestServer {
   /** Moves the server's clock, and waits until it has done what is due. */
   advance(by: r.Duration): Promise<void> {
     return this.#clock.advance(by);
+  }
+
+  /** Lets the wait of a suspended task time out, without moving the clock. The next `drain` goes on from there. */
+  async timeOut(handle: TaskHandle): Promise<void> {
+    const { state, raw } = await handleOf(handle).info();
+    if (!raw.run?.waiting) throw new InvalidInput(`task ${handle.id} is ${state}, and waits at no step`);
+    await handle.reschedule();
+    await this.advance(0);
   }
 
   async close(): Promise<void> {

@@ -21,6 +21,7 @@ const ORPHAN_CHECK = 200;
 
 interface Role {
   concurrency: number;
+  taskLogs: Config["taskLogs"];
   /** It is empty once a worker has taken the role. */
   signature: string;
   /** These end the runs of the program's other workers. */
@@ -32,7 +33,7 @@ const role = ((globalThis as Record<symbol, Role | undefined>)[Symbol.for(VARIAB
 
 /** The variable moves out of the environment, since programs that handlers start are not children of a worker. */
 function takeRole(): Role | undefined {
-  const [parent, concurrency, signature] = process.env[VARIABLE]?.split(":") ?? [];
+  const [parent, concurrency, signature, logs] = process.env[VARIABLE]?.split(":") ?? [];
   if (!signature) return undefined;
   Reflect.deleteProperty(process.env, VARIABLE);
   // The relay notices the death of the parent only once the program runs its worker, which may be never.
@@ -42,7 +43,8 @@ function takeRole(): Role | undefined {
     hooks.adding = undefined;
     process.emitWarning(`every child of the worker adds this task to ${queue} again; check isWorkerChild first`);
   };
-  return { concurrency: Number(concurrency), signature, idle: [] };
+  const taskLogs = logs ? (JSON.parse(logs) as Role["taskLogs"]) : undefined;
+  return { concurrency: Number(concurrency), taskLogs, signature, idle: [] };
 }
 
 /** True in a child of a worker with process isolation. Use it to skip what only the parent should do. */
@@ -83,7 +85,7 @@ export function isolationOf(config: Config, client: Client): Isolation {
   const args = [...childFlags(process.execArgv), file, ...process.argv.slice(2)];
   const env: NodeJS.ProcessEnv = {
     ...process.env,
-    [VARIABLE]: `${process.pid}:${config.concurrency}:${signatureOf(config, client)}`,
+    [VARIABLE]: `${process.pid}:${config.concurrency}:${signatureOf(config, client)}:${JSON.stringify(config.taskLogs) ?? ""}`,
   };
   const { added: testServer, transport } = client.connection;
   const { urls, namespace } = transport.settings;
@@ -93,7 +95,7 @@ export function isolationOf(config: Config, client: Client): Isolation {
 
 /** Runs handlers until the parent needs this process no more. The program's other workers do nothing here. */
 export function serveParent(client: Client, config: Config): Promise<void> {
-  const { concurrency, signature, idle } = role as Role;
+  const { concurrency, taskLogs = config.taskLogs, signature, idle } = role as Role;
   if (signature !== signatureOf(config, client)) {
     return new Promise((resolve) => {
       idle.push(resolve);
@@ -105,7 +107,7 @@ export function serveParent(client: Client, config: Config): Promise<void> {
   for (const name of ["SIGTERM", "SIGINT"]) process.on(name, () => undefined);
   process.on("uncaughtExceptionMonitor", (error) => tell({ uncaught: partsOf(error) }));
 
-  const desk = new Desk(client, { ...config, concurrency }, tell, (started) => tell({ started }));
+  const desk = new Desk(client, { ...config, concurrency, taskLogs }, tell, (started) => tell({ started }));
   const { port1, port2 } = new MessageChannel();
   const relay = spawnThread({ board: desk.board.memory, port: port2 });
   return new Promise((resolve, reject) => {

@@ -14,6 +14,7 @@ import type { Given, Hold, Order, Report } from "./messages.js";
 import type { Config } from "./options.js";
 import { covers } from "./requests.js";
 import { type Seat, Seats } from "./seats.js";
+import { nextTick } from "./turns.js";
 
 /** After so many milliseconds of handlers that never wait, timers and I/O get their turn. */
 const TURN = 10;
@@ -21,13 +22,13 @@ const TURN = 10;
 const LONG_WAIT = 100;
 /** How long a dying process gives its thread to report why. */
 const LAST_WORDS = 500;
-/** Fake timers may replace it later. */
-const nextTick = process.nextTick.bind(process);
 
 export class Desk implements Surroundings {
   readonly board: Board;
   readonly progressGap = 50;
   readonly handlers: Map<string, Handler>;
+  readonly taskLogs: Config["taskLogs"];
+  stopping = false;
   private readonly origin = new Origin();
   private readonly seats = new Seats((slot, parked) => {
     this.report({ slot, parked });
@@ -49,6 +50,7 @@ export class Desk implements Surroundings {
     private readonly starting?: (slot: number) => void,
   ) {
     this.handlers = config.handlers;
+    this.taskLogs = config.taskLogs;
     callers.listeners.add(this);
     this.board = Board.for(config.concurrency);
   }
@@ -67,6 +69,7 @@ export class Desk implements Surroundings {
       seat.hangs = true;
       this.seats.review(seat);
     }
+    if (order.type === "stopping") this.stopping = true;
     if (order.type !== "tasks") return;
     const tasks = JSON.parse(order.tasks) as Given[];
     order.slots.forEach((slot, i) => this.waiting.push({ slot, given: tasks[i] as Given }));
@@ -108,6 +111,15 @@ export class Desk implements Surroundings {
 
   saved(slot: number, checkpoint: wire.Value): void {
     this.report({ slot, checkpoint });
+  }
+
+  renumbered(slot: number, attempt: number): void {
+    if (this.doomed?.slot === slot) this.doomed = undefined;
+    this.report({ slot, attempt });
+  }
+
+  log(slot: number, line: wire.LogLine): void {
+    this.report({ slot, line });
   }
 
   stopCode(slot: number): AbortCode | undefined {

@@ -5,6 +5,7 @@ import { stringify } from "../json.js";
 import { check, fieldName, unknownFields } from "../losses.js";
 import { around, type Middleware } from "../middleware.js";
 import { checksNothing, read } from "../schema.js";
+import { Suspended } from "../steps/errors.js";
 import type { Handler, Task } from "../task.js";
 import { HoldFairnessKey, HoldQueue, NotRetryable, RetryAfter, Snooze } from "../verdicts.js";
 import { advise } from "../warnings.js";
@@ -30,9 +31,13 @@ export interface Call {
 export async function execute(call: Call, thrown?: (error: unknown) => void): Promise<Outcome> {
   const { middleware, job } = call;
   try {
+    if (call.payload.journal || call.payload.startsAgain) await job.openRun().load();
     return await (middleware.length ? around(middleware, job, () => run(call)) : run(call));
   } catch (error) {
     thrown?.(error);
+    // Middleware that wraps every error must not turn a wait into a failure.
+    const ending = job.run?.ending?.error;
+    if (ending instanceof Suspended) return { verdict: "released", suspendedAt: ending.step };
     if (error instanceof Snooze) {
       const hold =
         error instanceof HoldQueue
@@ -59,7 +64,12 @@ async function run({ handler, job, payload, resultBytes }: Call): Promise<Outcom
     throw new NotRetryable(`the input of ${task.kind} is not JSON`, { type: "InvalidPayload" });
   }
   if (!checksNothing(task.input)) input = await inputOf(task, input, job);
-  const value: unknown = await handler.run(input as never, job);
+  let value: unknown;
+  try {
+    value = await handler.run(input as never, job);
+  } finally {
+    if (job.run) await job.run.close();
+  }
   job.returned();
   return value === undefined && checksNothing(task.output)
     ? COMPLETED

@@ -3,9 +3,8 @@ import { messageOf, typeOf } from "../errors.js";
 import { stringify } from "../json.js";
 import { NotRetryable, RetryAfter } from "../verdicts.js";
 import type * as wire from "../wire.js";
-import { wellFormed } from "./job.js";
+import { fit, MAX_TEXT, wellFormed } from "./text.js";
 
-const MAX_TEXT = 16 << 10;
 const MAX_TYPE = 60;
 const MAX_ERRORS = 20;
 /** Other fields stay out, since those of HTTP clients' errors hold credentials. */
@@ -66,9 +65,4 @@ function detailsOf(details: unknown): wire.Value {
   } catch (error) {
     return { text: fit(messageOf(error)) };
   }
-}
-
-/** Returns a text that fits into a request. The server shortens it further. */
-function fit(text: string): string {
-  return wellFormed(text.length > MAX_TEXT ? `${text.slice(0, MAX_TEXT / 2)}…${text.slice(-MAX_TEXT / 2)}` : text);
 }

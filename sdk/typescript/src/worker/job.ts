@@ -1,15 +1,21 @@
 import type { Client } from "../client.js";
 import { ServerError } from "../errors.js";
 import { TaskHandle } from "../handle.js";
-import type { FailedTask, Job } from "../job.js";
+import type { DurableJob, FailedTask, LogLevel, TaskLog } from "../job.js";
 import { stringify } from "../json.js";
 import { expect } from "../rules.js";
 import { checksNothing, type OutputOf, type Schema } from "../schema.js";
+import type { Steps } from "../steps/types.js";
 import type { Handler, Task } from "../task.js";
 import { type AbortCode, NotRetryable, TaskAborted } from "../verdicts.js";
 import { advise } from "../warnings.js";
 import * as wire from "../wire.js";
 import { asNobody } from "./context.js";
+import { logOf } from "./log.js";
+import { stepsOf } from "./steps/calls.js";
+import { Run } from "./steps/run.js";
+import { currentStep } from "./steps/scope.js";
+import { wellFormed } from "./text.js";
 
 /** What runs a job: a worker's desk, or a test. */
 export interface Surroundings {
@@ -17,6 +23,12 @@ export interface Surroundings {
   /** Of the reports within so many milliseconds, only the last is passed on. */
   readonly progressGap: number;
   readonly handlers: ReadonlyMap<string, Handler>;
+  readonly taskLogs: boolean | LogLevel | undefined;
+  readonly stopping?: boolean;
+  /** Whether a test ends the run after each step, and how many milliseconds its server's clock has skipped. */
+  readonly test?: { restarts: boolean; skipped: number };
+  log(slot: number, line: wire.LogLine): void;
+  renumbered?(slot: number, attempt: number): void;
   saved?(slot: number, checkpoint: wire.Value): void;
   stopCode(slot: number): AbortCode | undefined;
   progress(slot: number, progress: wire.Progress): void;
@@ -24,14 +36,11 @@ export interface Surroundings {
 
 const MAX_PROGRESS_TEXT = 1024;
 
-/** Replaces halves of surrogate pairs, which the server refuses. */
-export const wellFormed = (text: string): string => text.replace(/\p{Cs}/gu, "\uFFFD");
-
-export class RunningJob implements Job {
+export class RunningJob implements DurableJob {
   readonly id: string;
   readonly kind: string;
   readonly key: string;
-  readonly attempt: number;
+  attempt: number;
   readonly maxAttempts: number;
   readonly headers: Record<string, string>;
   readonly lastError: string;
@@ -39,6 +48,9 @@ export class RunningJob implements Job {
   readonly #slot: number;
   readonly #task: wire.Leased;
   #controller: AbortController | undefined;
+  #run: Run | undefined;
+  #steps: Steps | undefined;
+  #log: TaskLog | undefined;
   #ended = false;
   #returnedLate = false;
   #progressAt = -Infinity;
@@ -78,6 +90,18 @@ export class RunningJob implements Job {
     return this.#controller.signal;
   }
 
+  get steps(): Steps {
+    return (this.#steps ??= stepsOf(this.openRun()));
+  }
+
+  get log(): TaskLog {
+    return (this.#log ??= logOf(this.#surroundings.taskLogs, {
+      replaying: () => !!this.#run?.journal.ahead.size,
+      step: () => this.#run && currentStep(this.#run),
+      write: (line) => this.#ended || this.#surroundings.log(this.#slot, line),
+    }));
+  }
+
   // The functions are properties, so that a handler can take them out of its job.
   readonly throwIfAborted = (): void => {
     if (this.#look()) this.signal.throwIfAborted();
@@ -102,9 +126,7 @@ export class RunningJob implements Job {
     const [answer] = await transport.batch(path, [report], (reports) => ({ reports }));
     if (answer instanceof ServerError) {
       if (answer.reason !== "TASK_CANCELLED" && answer.reason !== "LEASE_LOST") throw answer;
-      const { signal } = this;
-      this.abort(answer.reason === "LEASE_LOST" ? "lease_lost" : "cancelled");
-      signal.throwIfAborted();
+      this.lose(answer.reason);
     }
     this.#task.checkpoint = checkpoint;
     if (!this.#ended) this.#surroundings.saved?.(this.#slot, checkpoint);
@@ -138,6 +160,32 @@ export class RunningJob implements Job {
     // Parents have ended, so the handler does not count as waiting.
     return asNobody(() => Promise.all(this.#parents(task?.output).map((parent) => parent.result())));
   };
+
+  /** Only a task with steps has one. */
+  get run(): Run | undefined {
+    return this.#run;
+  }
+
+  openRun(): Run {
+    if (this.#run) return this.#run;
+    this.#run = new Run(this, this.#task, this.#surroundings);
+    if (this.#ended) void this.#run.close();
+    return this.#run;
+  }
+
+  /** Attempts count from the last step that has succeeded. */
+  renumber(attempt: number): void {
+    if (attempt === this.attempt || this.#ended) return;
+    this.attempt = this.#task.attempt = attempt;
+    this.#surroundings.renumbered?.(this.#slot, attempt);
+  }
+
+  /** Aborts the signal and throws its reason, after the server has said that the lease is over. */
+  lose(reason: string): void {
+    const { signal } = this;
+    this.abort(reason === "TASK_CANCELLED" ? "cancelled" : "lease_lost");
+    signal.throwIfAborted();
+  }
 
   /** The handler may have seen that it should stop. Then its return does not show that the work is done. */
   get noticed(): boolean {

@@ -13,6 +13,8 @@ export interface Outcome {
   error?: wire.ErrorParts;
   delay?: number;
   hold?: Hold;
+  /** The step at which a released task goes on. */
+  suspendedAt?: string;
   /** A stopped handler has returned as if it were in time. */
   returned?: boolean;
   /** The error is the worker's own, such as a timeout or a crash. */
@@ -40,6 +42,7 @@ export type Order =
   | { type: "stop"; slot: number; code: AbortCode }
   | { type: "recall"; slot: number; token: string }
   | { type: "park"; slot: number }
+  | { type: "stopping" }
   | { type: "exit" };
 
 export type Given = [queue: string, task: wire.Leased];
@@ -50,6 +53,8 @@ export type Report =
   | ({ slot: number } & (
       | { outcome: Outcome }
       | { progress: wire.Progress }
+      | { line: wire.LogLine }
+      | { attempt: number }
       | { parked: boolean }
       | { aborted: true }
       | { checkpoint: wire.Value }

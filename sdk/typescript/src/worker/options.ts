@@ -1,10 +1,12 @@
 import { InvalidInput } from "../errors.js";
+import type { LogLevel } from "../job.js";
 import * as r from "../rules.js";
 import type { Schedule } from "../schedules.js";
 import type { Handler } from "../task.js";
 import { MAX_PREFETCH } from "./board.js";
 import type { JobMiddleware } from "./execute.js";
 import type { Hooks } from "./hooks.js";
+import { taskLogs } from "./log.js";
 import type { Level } from "./messages.js";
 import { captureThrown, type Sentry } from "./sentry.js";
 
@@ -31,6 +33,8 @@ export interface WorkerOptions extends Hooks {
   sentry?: Sentry;
   /** By default, lines go to standard error. */
   logger?: Logger;
+  /** Keeps what handlers write to `job.log` with their tasks, from this level on. true stands for "info". */
+  taskLogs?: boolean | LogLevel;
   /** The timeout of tasks that have none; 30 minutes by default. 0 is no limit. */
   defaultTimeout?: r.Duration;
   /** How long handlers may go on when the worker stops, before their signals are aborted; 15 s by default. */
@@ -101,6 +105,7 @@ const RULES: r.Rules<WorkerOptions> = {
     r.expect(ok, "an object with info, warn and error", value);
     return value;
   },
+  taskLogs,
   defaultTimeout: r.span,
   stopTimeout: r.span,
   killAfter: r.span,
@@ -125,6 +130,7 @@ const DEFAULTS = {
   name: "",
   middleware: [] as JobMiddleware[],
   logger: { info: line("INFO"), warn: line("WARN"), error: line("ERROR") },
+  taskLogs: undefined as WorkerOptions["taskLogs"],
   defaultTimeout: 30 * 60_000,
   stopTimeout: 15_000,
   killAfter: 5000,

@@ -5,7 +5,8 @@ import { Worker } from "@switchyard/sdk/worker";
 
 Sentry.init();
 const cached = new RangeError("no");
-const handler = defineTask({ kind: "task" }).handle(async (how, { signal }) => {
+const handler = defineTask({ kind: "task" }).handle(async (how, { signal, steps }) => {
+  await steps.sleep("a wait is no event", 1);
   if (how === "throws") throw cached;
   if (how === "dies") process.kill(process.pid, "SIGKILL");
   if (how === "forgets") setImmediate(() => JSON.parse("{"));

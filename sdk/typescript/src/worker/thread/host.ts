@@ -12,6 +12,7 @@ const COMPLETED: Outcome = { verdict: "completed" };
 export interface Events {
   ended(lease: Lease, outcome: Outcome): void;
   progress(lease: Lease, progress: wire.Progress): void;
+  logged(lease: Lease, line: wire.LogLine): void;
   /** The task may have ended its process, so it runs alone from now on; with `again`, under the same lease. */
   suspected(lease: Lease, again: boolean): void;
   /** There may be room for more tasks. */
@@ -80,6 +81,8 @@ export abstract class Host {
     if (typeof report !== "number" && !("outcome" in report)) {
       if ("progress" in report) this.events.progress(lease, report.progress);
       else if ("checkpoint" in report) lease.task.checkpoint = report.checkpoint;
+      else if ("line" in report) this.events.logged(lease, report.line);
+      else if ("attempt" in report) lease.task.attempt = report.attempt;
       else if ("aborted" in report) lease.aborted = true;
       else {
         this.parked[report.parked ? "add" : "delete"](lease);

@@ -41,7 +41,7 @@ export class Keeper {
       if (outcome.verdict === "stopped" && !final.error)
         log("warn", `${String(lease)} was interrupted, and will start again`);
     }
-    this.reports.add(lease.lane.queue, lease.task, final);
+    this.reports.add(lease.lane.queue, lease.task, final, lease.log?.close());
   }
 
   stop(lease: Lease, code: AbortCode): void {

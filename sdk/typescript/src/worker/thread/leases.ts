@@ -1,6 +1,7 @@
 // Decides what a task that the worker holds needs next. It does no I/O and reads no clock.
 import type { AbortCode } from "../../verdicts.js";
 import * as wire from "../../wire.js";
+import type { LogSender } from "../log-sender.js";
 import type { Kind, Outcome } from "../messages.js";
 import { timedOut } from "../requests.js";
 import type { Lane } from "./demand.js";
@@ -30,6 +31,7 @@ export class Lease {
   host: Host | undefined;
   slot = 0;
   timing: Timing | undefined;
+  log: LogSender | undefined;
   stop: AbortCode | undefined;
   stoppedAt = 0;
   /** Its event loop has got round to the stop. */

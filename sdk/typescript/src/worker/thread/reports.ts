@@ -42,12 +42,14 @@ export class Reports {
     private readonly sent: () => void,
   ) {}
 
-  /** The report is sent in the next turn of the event loop, unless a poll takes it along before. */
-  add(queue: string, task: wire.Leased, outcome: Outcome): void {
+  /** The report is sent in the next turn of the event loop, unless a poll takes it along before. It waits for `logged`. */
+  add(queue: string, task: wire.Leased, outcome: Outcome, logged?: Promise<void>): void {
     const action = actionOf(outcome);
     const name = action === "complete" ? queue : `${queue}/${action === "fail" ? action : (outcome.delay ?? 0)}`;
     this.unsent++;
-    this.enqueue(name, queue, action, { queue, task, outcome });
+    const entry = { queue, task, outcome };
+    if (logged) void logged.then(() => this.enqueue(name, queue, action, entry));
+    else this.enqueue(name, queue, action, entry);
   }
 
   /** Takes the waiting completions of a queue, if all fit into a poll. The caller must call `arrived`. */

@@ -6,6 +6,7 @@ import { ENDS_WORKER } from "../../reasons.js";
 import { seconds } from "../../rules.js";
 import { backoff, now, retryable, sleep, type Transport } from "../../transport.js";
 import type * as wire from "../../wire.js";
+import { LogSender } from "../log-sender.js";
 import type { Kind, Outcome, Plan, Problem } from "../messages.js";
 import { Demand, type Lane, lanesOf, type Poll } from "./demand.js";
 import { Health } from "./health.js";
@@ -100,7 +101,7 @@ export class Supervisor implements Events {
 
   ended(lease: Lease, outcome: Outcome): void {
     if (outcome.fatal) this.fail(`${String(lease)} has crashed the worker`);
-    if (outcome.verdict !== "released") this.finished++;
+    if (outcome.verdict !== "released" || outcome.suspendedAt) this.finished++;
     this.changed(); // First, so that the next poll is planned before the report leaves, and can take it along.
     if (outcome.hold) void this.holds.place(lease, outcome.hold, outcome);
     else this.keeper.settle(lease, outcome);
@@ -111,12 +112,18 @@ export class Supervisor implements Events {
     if (!again) return;
     log("warn", `${String(lease)} was in a process that has died, and will start again alone`);
     lease.host = undefined;
+    lease.task.startsAgain = true;
     this.accept(lease);
     this.keeper.recallIfLate(lease, now());
   }
 
   progress(lease: Lease, progress: wire.Progress): void {
     this.keeper.progress(lease, progress);
+  }
+
+  logged(lease: Lease, line: wire.LogLine): void {
+    if (!lease.reported)
+      (lease.log ??= new LogSender(this.transport, lease.lane.queue, lease.task.leaseToken)).add(line);
   }
 
   /** The outcomes of one turn of the event loop make room together, so that polls are few and large. */
@@ -132,6 +139,7 @@ export class Supervisor implements Events {
 
   private async drain(): Promise<void> {
     const { keeper, reports, demand, plan } = this;
+    for (const host of this.hosts.all) if (host.leases.size) host.send({ type: "stopping" });
     log("info", `stopping; waiting up to ${plan.stopTimeout / 1000} s; tasks held: ${keeper.held.size}`);
     keeper.recallAll();
     await until(() => !(keeper.held.size + reports.unsent) || this.stop.now, plan.stopTimeout);

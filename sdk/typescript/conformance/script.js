@@ -1,0 +1,45 @@
+// The kind "script" of docs/protocol-steps.md.
+import { appendFileSync, existsSync, readFileSync } from "node:fs";
+import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
+import { defineTask, NotRetryable } from "@switchyard/sdk";
+import { StepFailed } from "@switchyard/sdk/steps";
+import * as v from "valibot";
+
+const childOf = ({ kind, payload, queue }) => defineTask({ kind, queue: queue || undefined }).prepare(payload);
+const waitOf = (seconds) => ({ timeout: seconds ? 1000 * seconds : undefined });
+
+export function script({ dir }, { steps, log, signal }) {
+  const operations = {
+    run: ({ name, value, until, fail, ops, integer }) =>
+      steps.run(name, integer ? v.pipe(v.number(), v.integer()) : undefined, async () => {
+        appendFileSync(join(dir, "trace"), `${name} ${steps.key(name)}\n`);
+        while (until && !existsSync(join(dir, until))) await sleep(20, undefined, { signal });
+        await each(ops);
+        if (fail) throw fail === "permanent" ? new NotRetryable(fail, { type: "Declined" }) : new Error(fail);
+        return value;
+      }),
+    sleep: ({ name, seconds = 0 }) => steps.sleep(name, 1000 * seconds),
+    async receive({ name, seconds, signals }) {
+      if (!signals) return steps.receive(name, waitOf(seconds));
+      const first = await steps.receiveAny(name, signals, waitOf(seconds));
+      return first && [first.name, first.value];
+    },
+    gather: ({ name, children }) => steps.gather(name, (children ?? []).map(childOf)),
+    add: async ({ name, children: [child] }) => (await steps.add(name, childOf(child))).id,
+    parallel: ({ ops }) => Promise.all(ops.map(one)),
+    catch: ({ ops }) =>
+      each(ops).then(
+        () => null,
+        (error) => (error instanceof StepFailed ? error.type : null),
+      ),
+    log: ({ value }) => log(value),
+  };
+  const one = async (operation) => (await operations[operation.op](operation)) ?? null;
+  async function each(ops) {
+    const values = [];
+    for (const operation of ops ?? []) values.push(await one(operation));
+    return values;
+  }
+  return each(JSON.parse(readFileSync(join(dir, "script.json"), "utf8")));
+}

@@ -1,0 +1,5 @@
+// The errors of steps, and the calls that look into a run. Like the producer, it needs only fetch.
+export { StepFailed, Suspended } from "./errors.js";
+export { listSteps, redriveFromStep, type StepInfo } from "./journal.js";
+export { followLog, type FollowOptions, type LogLine } from "./log.js";
+export type { Received, Recorded, Settled, Steps, StepWaitOptions } from "./types.js";

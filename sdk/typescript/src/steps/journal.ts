@@ -1,0 +1,62 @@
+// A task's journal, for callers.
+import type { TaskHandle } from "../handle.js";
+import { date, type Failure, failureOf } from "../info.js";
+import type { TaskRef } from "../options.js";
+import * as r from "../rules.js";
+import * as wire from "../wire.js";
+import { get, handleOf, STEPS } from "./call.js";
+
+export interface StepInfo {
+  readonly name: string;
+  /** The children of a gather follow it, with the same name. */
+  readonly type: "run" | "sleep" | "receive" | "gather" | "add" | "child" | "signal";
+  readonly state: "completed" | "failed" | "retrying" | "waiting";
+  /** It needs the right "payloads". */
+  readonly value: unknown;
+  /** The last one, which a completed step has overcome. */
+  readonly error?: Failure;
+  /** The signal that has ended a wait. */
+  readonly signal?: string;
+  readonly task?: TaskRef;
+  readonly startedAt?: Date;
+  readonly endedAt?: Date;
+  /** When a wait ends at the latest. */
+  readonly deadline?: Date;
+  /** The step as the HTTP API returns it. */
+  readonly raw: Record<string, unknown>;
+}
+
+function stepOf(step: wire.Step): StepInfo {
+  const { name, type, state, value, error, signal, task, details } = step;
+  const info = {
+    name,
+    type: type.replace("STEP_TYPE_", "").toLowerCase(),
+    state: state.replace("STEP_STATE_", "").toLowerCase(),
+    value: wire.decode(value),
+    error: error && failureOf(error),
+    signal: signal || undefined,
+    task,
+    startedAt: date(details?.startedAt),
+    endedAt: date(details?.endedAt),
+    deadline: date(details?.deadline),
+  };
+  return Object.defineProperty(info, "raw", { value: step }) as StepInfo;
+}
+
+/** Returns the steps, signals and children of a task, in the order in which they were recorded. */
+export async function listSteps(handle: TaskHandle): Promise<StepInfo[]> {
+  const steps: StepInfo[] = [];
+  let pageToken = "";
+  do {
+    const page = await get<wire.Journal>(handle, "steps", { pageToken });
+    steps.push(...(page.steps ?? []).map(stepOf));
+    pageToken = page.nextPageToken ?? "";
+  } while (pageToken);
+  return steps;
+}
+
+/** Redrives a dead task so that a step and all later ones run again, and returns their number. */
+export async function redriveFromStep(handle: TaskHandle, step: string): Promise<number> {
+  return (await handleOf(handle).call<{ discarded: number }>(":redriveFromStep", { step: r.text(step) }, STEPS))
+    .discarded;
+}

@@ -1,0 +1,62 @@
+// A task's log, for callers.
+import { LONG_WAIT, OUTAGE } from "../awaits.js";
+import type { TaskHandle } from "../handle.js";
+import * as r from "../rules.js";
+import { now } from "../transport.js";
+import type * as wire from "../wire.js";
+import { get } from "./call.js";
+
+export interface LogLine {
+  /** It starts at 1. Pass it as `cursor` to go on after this line. */
+  readonly number: number;
+  readonly text: string;
+  readonly level: string;
+  readonly time: Date;
+  readonly attempt: number;
+  /** The step that wrote it, if any. */
+  readonly step?: string;
+  /** How many lines just before this one were dropped. */
+  readonly dropped: number;
+}
+
+export interface FollowOptions {
+  /** The number of the last line that you have, or -n for the last n lines. By default it reads from the start. */
+  cursor?: number;
+  /** With false, it ends after the lines that are stored now. */
+  wait?: boolean;
+  /** Ends it with the signal's reason. */
+  signal?: AbortSignal;
+}
+
+interface Page {
+  lines: (wire.LogLine & { number: string; attempt: number })[];
+  cursor: string;
+  more: boolean;
+  done: boolean;
+}
+
+/** Yields the lines of a task's log as they are written, through retries and waits, until the task has ended or is dead. */
+export async function* followLog(
+  handle: TaskHandle,
+  options: FollowOptions = {},
+): AsyncGenerator<LogLine, void, undefined> {
+  const rules: r.Rules<FollowOptions> = {
+    cursor: r.integer(-Infinity, Infinity, "a whole number"),
+    wait: r.flag,
+    signal: r.signal,
+  };
+  const { cursor: start = 0, wait: waits = true, signal } = r.render(options, rules) as FollowOptions;
+  const wait = waits ? LONG_WAIT : 0;
+  for (let cursor = String(start), last = start; ;) {
+    const call = { wait, signal, deadline: waits ? now() + wait + OUTAGE : undefined };
+    const page = await get<Page>(handle, "log", { cursor, wait: r.seconds(wait) }, call);
+    for (const { text, level, time, attempt, step, ...line } of page.lines) {
+      const number = Number(line.number);
+      const dropped = last < 0 ? 0 : number - last - 1;
+      yield { number, text, level, time: new Date(time), attempt, step: step || undefined, dropped };
+      last = number;
+    }
+    if (page.done || !(waits || page.more)) return;
+    cursor = page.cursor;
+  }
+}
