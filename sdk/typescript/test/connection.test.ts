@@ -145,3 +145,21 @@ test("a token that never comes fails the call", async () => {
   const client = new Client({ address: "127.0.0.1:1", requestTimeout: 50, token: () => new Promise(() => {}) });
   await expect(client.queues.describe("a")).rejects.toThrow("token() has not answered");
 });
+
+test("a missing feature is told from a request's fields, not from its payload", async ({ yard }) => {
+  const info = await (await fetch(`http://${yard.address.replace("http://", "")}/v1/server`)).json();
+  info.features = info.features.filter((name: string) => !["failure_handlers", "rate_burst", "steps"].includes(name));
+  const older = async (url: unknown) =>
+    String(url).endsWith("/v1/server")
+      ? Response.json(info)
+      : Response.json({ reason: "INVALID_REQUEST" }, { status: 400 });
+  const client = new Client({ address: yard.address, fetch: older });
+  const options = { onFailure: task };
+  await expect(client.add(task, { onFailure: 1, rateBurst: 1 })).rejects.toMatchObject({ reason: "INVALID_REQUEST" });
+  await expect(client.add(task, {}, options)).rejects.toThrow("(failure_handlers)");
+  await expect(client.schedules.put(task.schedule("s", {}, { every: "1h", task: options }))).rejects.toThrow(
+    "(failure_handlers)",
+  );
+  await expect(client.queues.update("default", { rateBurst: 1 })).rejects.toThrow("(rate_burst)");
+  await expect(client.handleOf(task, crypto.randomUUID()).signal("go")).rejects.toThrow("(steps)");
+});
