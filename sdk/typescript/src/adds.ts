@@ -13,11 +13,11 @@ interface Waiter {
 
 /** The adds to one queue, or to the sticky queue of one worker. */
 export class Adds {
-  private readonly path: string;
-  private readonly end: string;
-  private readonly waiting: Waiter[] = [];
-  private senders = 0;
-  private starting = false;
+  readonly #path: string;
+  readonly #end: string;
+  readonly #waiting: Waiter[] = [];
+  #senders = 0;
+  #starting = false;
 
   /** Without `shared`, only adds of the same turn of the event loop share a request. */
   constructor(
@@ -27,17 +27,17 @@ export class Adds {
     private readonly shared: boolean,
     private readonly idle: () => void,
   ) {
-    this.path = transport.path(queue, "/tasks:add");
-    this.end = stickyWorker ? `],"stickyWorker":${JSON.stringify(stickyWorker)}}` : "]}";
+    this.#path = transport.path(queue, "/tasks:add");
+    this.#end = stickyWorker ? `],"stickyWorker":${JSON.stringify(stickyWorker)}}` : "]}";
   }
 
   add(spec: string): Promise<Answer> {
     return new Promise((resolve, reject) => {
-      this.waiting.push({ spec, deadline: this.transport.deadline(), resolve, reject });
-      if (this.starting || (this.shared && this.senders >= MAX_REQUESTS)) return;
-      this.starting = true;
-      this.senders++;
-      void Promise.resolve().then(() => this.drain()); // Fake timers can replace queueMicrotask.
+      this.#waiting.push({ spec, deadline: this.transport.deadline(), resolve, reject });
+      if (this.#starting || (this.shared && this.#senders >= MAX_REQUESTS)) return;
+      this.#starting = true;
+      this.#senders++;
+      void Promise.resolve().then(() => this.#drain()); // Fake timers can replace queueMicrotask.
     });
   }
 
@@ -47,41 +47,41 @@ export class Adds {
     while (answers.length < specs.length) {
       const last = answers.at(-1);
       const some = specs.slice(answers.length, answers.length + fitting(specs, (spec) => spec.length, answers.length));
-      answers.push(...(retryable(last) ? some.map(() => last) : await this.send(some)));
+      answers.push(...(retryable(last) ? some.map(() => last) : await this.#send(some)));
     }
-    if (!this.senders) this.idle();
+    if (!this.#senders) this.idle();
     return answers;
   }
 
-  private async drain(): Promise<void> {
-    this.starting = false;
-    const waiting = this.shared ? this.waiting : this.waiting.splice(0);
+  async #drain(): Promise<void> {
+    this.#starting = false;
+    const waiting = this.shared ? this.#waiting : this.#waiting.splice(0);
     while (waiting.length) {
       const taken = waiting.splice(
         0,
         fitting(waiting, ({ spec }) => spec.length),
       );
       try {
-        const answers = await this.send(taken.map(({ spec }) => spec));
+        const answers = await this.#send(taken.map(({ spec }) => spec));
         taken.forEach(({ resolve }, i) => resolve(answers[i] as Answer));
         const error = answers.at(-1);
-        if (retryable(error)) this.expire(waiting, error);
+        if (retryable(error)) this.#expire(waiting, error);
       } catch (error) {
         for (const { reject } of taken) reject(error);
       }
     }
-    if (!--this.senders) this.idle();
+    if (!--this.#senders) this.idle();
   }
 
   /** In an outage, those who have waited long enough fail without a try of their own. */
-  private expire(waiting: Waiter[], error: Answer): void {
+  #expire(waiting: Waiter[], error: Answer): void {
     const time = performance.now();
     const count = waiting.findLastIndex(({ deadline }) => deadline <= time) + 1;
     for (const { resolve } of waiting.splice(0, count)) resolve(error);
   }
 
-  private send(specs: string[]): Promise<Answer[]> {
+  #send(specs: string[]): Promise<Answer[]> {
     const spec = specs.length === 1 ? specs[0] : undefined;
-    return this.transport.batch(this.path, specs, (some) => `{"tasks":[${some.join()}${this.end}`, { spec });
+    return this.transport.batch(this.#path, specs, (some) => `{"tasks":[${some.join()}${this.#end}`, { spec });
   }
 }

@@ -40,10 +40,10 @@ function listen(signal: AbortSignal, abort: () => void, on: boolean): void {
 
 /** The waits for the tasks of one queue. They end when a task is done, or with `progress` has some. */
 export class Awaits {
-  private readonly path: string;
-  private readonly waiting: Waiter[] = [];
-  private polls = 0;
-  private starting = false;
+  readonly #path: string;
+  readonly #waiting: Waiter[] = [];
+  #polls = 0;
+  #starting = false;
 
   constructor(
     private readonly transport: Transport,
@@ -52,7 +52,7 @@ export class Awaits {
     private readonly shared: boolean,
     private readonly idle: () => void,
   ) {
-    this.path = transport.path(queue, "/tasks:await");
+    this.#path = transport.path(queue, "/tasks:await");
   }
 
   async wait(task: Awaited, signals: AbortSignal[]): Promise<wire.Item> {
@@ -71,8 +71,8 @@ export class Awaits {
         },
       };
       for (const signal of signals) listen(signal, abort, true);
-      this.waiting.push(waiter);
-      this.start();
+      this.#waiting.push(waiter);
+      this.#start();
     });
     if (answer instanceof Error) throw answer instanceof ServerError ? own(answer) : answer;
     if (!answer.task) for (const signal of signals) signal.throwIfAborted();
@@ -81,47 +81,47 @@ export class Awaits {
 
   /** Returns what is known of a task now. */
   async look(task: Awaited): Promise<wire.Item> {
-    const [answer] = await this.transport.batch(this.path, [task], (tasks) => ({ tasks, wait: "0s" }), {
+    const [answer] = await this.transport.batch(this.#path, [task], (tasks) => ({ tasks, wait: "0s" }), {
       deadline: now() + 1000,
     });
-    if (!this.polls) this.idle();
+    if (!this.#polls) this.idle();
     if (answer instanceof ServerError) throw answer;
     return answer as wire.Item;
   }
 
-  private start(): void {
-    if (this.starting || (this.shared && this.polls >= LONG_POLLS && this.waiting.length < MAX_ITEMS)) return;
-    this.starting = true;
-    this.polls++;
+  #start(): void {
+    if (this.#starting || (this.shared && this.#polls >= LONG_POLLS && this.#waiting.length < MAX_ITEMS)) return;
+    this.#starting = true;
+    this.#polls++;
     void Promise.resolve().then(() => {
-      this.starting = false;
-      void this.serve();
+      this.#starting = false;
+      void this.#serve();
     });
   }
 
-  private async serve(): Promise<void> {
+  async #serve(): Promise<void> {
     // Without `shared`, a poll has only the waits of the turn that started it.
     for (let mine: Waiter[] = [], first = true; ; first = false) {
       mine = mine.filter((waiter) => waiter.settle);
-      if (first || this.shared) mine.push(...this.waiting.splice(0, MAX_ITEMS - mine.length));
-      if (this.waiting.length) this.start();
+      if (first || this.shared) mine.push(...this.#waiting.splice(0, MAX_ITEMS - mine.length));
+      if (this.#waiting.length) this.#start();
       if (!mine.length) break;
-      await this.poll(mine.filter((waiter) => waiter.settle));
+      await this.#poll(mine.filter((waiter) => waiter.settle));
     }
-    if (!--this.polls) this.idle();
+    if (!--this.#polls) this.idle();
   }
 
-  private async poll(waiters: Waiter[]): Promise<void> {
+  async #poll(waiters: Waiter[]): Promise<void> {
     let left = waiters.length;
     if (!left) return;
     // A poll that nobody waits for would keep the process alive.
     const controller = new AbortController();
     for (const waiter of waiters) waiter.leave = () => void (--left || controller.abort());
-    const wait = this.shared && this.polls >= LONG_POLLS ? SHORT_WAIT : LONG_WAIT;
+    const wait = this.shared && this.#polls >= LONG_POLLS ? SHORT_WAIT : LONG_WAIT;
     let answers: Answer[];
     try {
       answers = await this.transport.batch(
-        this.path,
+        this.#path,
         waiters.map(({ task }) => task),
         (tasks) => ({ tasks, wait: seconds(wait), withProgress: this.progress }),
         { wait, deadline: now() + wait + 2000, signal: controller.signal },
@@ -132,11 +132,11 @@ export class Awaits {
     }
     waiters.forEach(({ task, settle }, i) => {
       const answer = answers[i] as Answer;
-      if (this.over(task, answer)) settle?.(answer);
+      if (this.#over(task, answer)) settle?.(answer);
     });
   }
 
-  private over(task: Awaited, answer: Answer): boolean {
+  #over(task: Awaited, answer: Answer): boolean {
     if (answer instanceof ServerError) return !retryable(answer) || now() > this.transport.reachedAt + OUTAGE;
     const updatedAt = this.progress ? answer.task?.progress?.updatedAt : undefined;
     return !!answer.done || (!!updatedAt && updatedAt !== task.progressAfter);

@@ -13,9 +13,9 @@ export class Connection {
   strict = strictByDefault();
   /** A test server listens here. */
   added?: (task: Prepared, handle: TaskHandle) => void;
-  private readonly shared = canShare();
-  private readonly adders = new Map<string, Adds>();
-  private readonly awaiters = new Map<string, Awaits>();
+  readonly #shared = canShare();
+  readonly #adders = new Map<string, Adds>();
+  readonly #awaiters = new Map<string, Awaits>();
 
   constructor(settings: Settings, { fetch, token }: ConnectionOptions = {}) {
     const send = isNode() && !fetch ? nodeSender(settings, builtin) : fetchSender(settings, fetch);
@@ -26,15 +26,15 @@ export class Connection {
   adds(queue: string, sticky: string, token = ""): Adds {
     hooks.adding?.(queue);
     return cached(
-      this.adders,
+      this.#adders,
       `${queue}/${sticky}/${token}`,
-      (idle) => new Adds(this.transport, queue, sticky, this.shared, idle),
+      (idle) => new Adds(this.transport, queue, sticky, this.#shared, idle),
     );
   }
 
   awaits(queue: string, progress: boolean, token = ""): Awaits {
-    const create = (idle: () => void): Awaits => new Awaits(this.transport, queue, progress, this.shared, idle);
-    return cached(this.awaiters, `${queue}/${progress}/${token}`, create);
+    const create = (idle: () => void): Awaits => new Awaits(this.transport, queue, progress, this.#shared, idle);
+    return cached(this.#awaiters, `${queue}/${progress}/${token}`, create);
   }
 }
 

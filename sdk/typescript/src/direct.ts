@@ -16,7 +16,7 @@ interface Line {
  */
 export class Direct {
   usable = true;
-  private idle: Line[] = [];
+  #idle: Line[] = [];
 
   constructor(
     private readonly module: typeof net,
@@ -25,7 +25,7 @@ export class Direct {
 
   send(path: string, { method, headers, body = "", limit }: Request): Promise<Response> {
     return new Promise((resolve, reject) => {
-      const line = this.idle.pop() ?? this.connect();
+      const line = this.#idle.pop() ?? this.#connect();
       const timer = setTimeout(() => line.socket.destroy(new Error("it has not answered in time")), limit);
       line.socket.ref();
       line.settle = (answer) => {
@@ -41,7 +41,7 @@ export class Direct {
     });
   }
 
-  private connect(): Line {
+  #connect(): Line {
     const { hostname, port } = this.origin;
     const socket = this.module.connect({
       host: hostname.replace(/[[\]]/g, ""),
@@ -54,7 +54,7 @@ export class Direct {
     let received: Buffer | undefined;
     const close = (error = new Error("the connection was closed")): void => {
       socket.destroy();
-      this.idle = this.idle.filter((other) => other !== line);
+      this.#idle = this.#idle.filter((other) => other !== line);
       line.settle?.(error);
     };
     socket
@@ -78,7 +78,7 @@ export class Direct {
           retryAfter: /\nretry-after: *(.*)/i.exec(head)?.[1],
         });
         received = undefined;
-        if (this.idle.push(line) > MAX_IDLE || /^HTTP\/1\.0|\nconnection: *close/i.test(head)) close();
+        if (this.#idle.push(line) > MAX_IDLE || /^HTTP\/1\.0|\nconnection: *close/i.test(head)) close();
       });
     return line;
   }

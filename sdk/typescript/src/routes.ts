@@ -18,23 +18,23 @@ export function partitionOf(id: string, partitions: number): number {
 export class Routes {
   /** The node at each address, if it is known. */
   readonly nodes: (string | undefined)[] = [];
-  private readonly shunnedUntil: number[] = [];
+  readonly #shunnedUntil: number[] = [];
   /** The last hint for each queue. */
-  private readonly owners = new Map<string, string[]>();
-  private current: number;
-  private askAt = -Infinity;
-  private gap = FIRST_GAP;
+  readonly #owners = new Map<string, string[]>();
+  #current: number;
+  #askAt = -Infinity;
+  #gap = FIRST_GAP;
 
   constructor(
     private readonly count: number,
     private readonly seed: number,
   ) {
-    this.current = seed % count;
+    this.#current = seed % count;
   }
 
   /** `spec` is the JSON of a task that is added alone. */
   choose(queue: string, spec: string | undefined, now: number): number {
-    const owners = this.owners.get(queue) ?? [];
+    const owners = this.#owners.get(queue) ?? [];
     let first = this.seed;
     if (spec && owners.length > 1) {
       const { id, key, unique } = JSON.parse(spec) as { id: string; key?: string; unique?: object };
@@ -43,27 +43,28 @@ export class Routes {
     for (let i = 0; i < owners.length; i++) {
       const owner = owners[(first + i) % owners.length];
       const at = this.nodes.indexOf(owner);
-      if (owner && at >= 0 && now >= (this.shunnedUntil[at] ?? 0)) return at;
+      if (owner && at >= 0 && now >= (this.#shunnedUntil[at] ?? 0)) return at;
     }
-    return this.current;
+    return this.#current;
   }
 
   /** Hints lead there again only once it has said who it is, since a new owner does not revoke an old hint. */
   leave(at: number, now: number): void {
     this.nodes[at] = "";
-    this.shunnedUntil[at] = now + SHUN;
-    if (at === this.current) this.current = (at + 1) % this.count;
+    this.#shunnedUntil[at] = now + SHUN;
+    if (at === this.#current) this.#current = (at + 1) % this.count;
   }
 
   /** Notes the hint that an address has sent, and reports whether to ask all addresses who they are. */
   hinted(at: number, queue: string, owners: string[] | undefined, now: number): boolean {
     if (!Array.isArray(owners) || !owners.length || owners.length > MAX_OWNERS) return false;
-    if (this.owners.set(queue, owners).size > MAX_QUEUES) this.owners.delete(this.owners.keys().next().value as string);
+    if (this.#owners.set(queue, owners).size > MAX_QUEUES)
+      this.#owners.delete(this.#owners.keys().next().value as string);
     // A sole owner sends no hint: this is another node.
     if (owners.length === 1 && owners[0] === this.nodes[at]) this.nodes[at] = "";
-    if (now < this.askAt || owners.every((owner) => !owner || this.nodes.includes(owner))) return false;
-    this.gap = now > this.askAt + LONGEST_GAP ? FIRST_GAP : Math.min(2 * this.gap, LONGEST_GAP);
-    this.askAt = now + this.gap;
+    if (now < this.#askAt || owners.every((owner) => !owner || this.nodes.includes(owner))) return false;
+    this.#gap = now > this.#askAt + LONGEST_GAP ? FIRST_GAP : Math.min(2 * this.#gap, LONGEST_GAP);
+    this.#askAt = now + this.#gap;
     return true;
   }
 }

@@ -63,8 +63,8 @@ export class Transport {
   /** When a server last answered. */
   reachedAt = -Infinity;
   readonly root: string;
-  private readonly routes: Routes;
-  private keyFile = { key: "", readAt: -Infinity };
+  readonly #routes: Routes;
+  #keyFile = { key: "", readAt: -Infinity };
 
   constructor(
     readonly settings: Settings,
@@ -73,7 +73,7 @@ export class Transport {
     readonly token?: () => string | Promise<string>,
   ) {
     this.root = `/v1/namespaces/${settings.namespace}`;
-    this.routes = new Routes(settings.urls.length, Math.floor(Math.random() * 1e9));
+    this.#routes = new Routes(settings.urls.length, Math.floor(Math.random() * 1e9));
   }
 
   path(queue: string, rest = ""): string {
@@ -89,28 +89,28 @@ export class Transport {
     for (let failures = 0; ; failures++) {
       const key = await this.credential();
       signal?.throwIfAborted();
-      const at = this.routes.choose(queue, call.spec, now());
+      const at = this.#routes.choose(queue, call.spec, now());
       const limit = Math.min(Math.max(deadline - now(), SHORTEST_TRY), urls.length > 1 ? wait + FAILOVER : MAX_TIMER);
       try {
-        const answer = await this.exchange<T>(
+        const answer = await this.#exchange<T>(
           urls[at] as string,
           path,
           { method, body: text, limit, signal, lone: !!call.spec },
           key,
         );
-        if (queue && this.routes.hinted(at, queue, (answer as wire.Hinted).hint?.owners, now())) this.identify(key);
+        if (queue && this.#routes.hinted(at, queue, (answer as wire.Hinted).hint?.owners, now())) this.#identify(key);
         return answer;
       } catch (error) {
         signal?.throwIfAborted();
         if (!(error instanceof ServerError)) throw error;
-        if (error.reason === "UNAUTHENTICATED" && this.keyFile.key) {
-          this.keyFile.readAt = -Infinity;
+        if (error.reason === "UNAUTHENTICATED" && this.#keyFile.key) {
+          this.#keyFile.readAt = -Infinity;
           if ((await this.credential()) !== key) continue; // It has just been rotated.
         }
         if (MAYBE_TOO_OLD.includes(error.reason) && path !== "/v1/server") {
           await this.serverInfo(deadline, call.needs ?? featuresOf(text));
         }
-        if (ANOTHER_ADDRESS.includes(error.reason)) this.routes.leave(at, now());
+        if (ANOTHER_ADDRESS.includes(error.reason)) this.#routes.leave(at, now());
         // There is always a second try, at once: the first may have met a connection that the server had closed,
         // or have run out of time while the event loop was blocked.
         const pause = error.retryAfter ?? (failures ? backoff(failures) : 0);
@@ -182,10 +182,10 @@ export class Transport {
   async credential(): Promise<string> {
     const { apiKey, apiKeyFile } = this.settings;
     try {
-      if (!this.token && apiKeyFile && now() > this.keyFile.readAt + 1000) {
-        this.keyFile = { key: readFile(this.load, "apiKeyFile", apiKeyFile), readAt: now() };
+      if (!this.token && apiKeyFile && now() > this.#keyFile.readAt + 1000) {
+        this.#keyFile = { key: readFile(this.load, "apiKeyFile", apiKeyFile), readAt: now() };
       }
-      const key: unknown = this.token ? await this.askForToken(this.token) : apiKeyFile ? this.keyFile.key : apiKey;
+      const key: unknown = this.token ? await this.#askForToken(this.token) : apiKeyFile ? this.#keyFile.key : apiKey;
       if (typeof key === "string" && /^[ -~]*$/.test(key)) return key;
     } catch (cause) {
       throw Object.assign(new ServerError("UNAUTHENTICATED", `there is no key: ${messageOf(cause)}`), { cause });
@@ -194,16 +194,16 @@ export class Transport {
   }
 
   /** Asks each address which node it is. Nobody waits for that. */
-  private identify(key: string): void {
+  #identify(key: string): void {
     this.settings.urls.forEach((url, at) => {
-      this.exchange<wire.ServerInfo>(url, "/v1/server", { method: "GET", limit: IDENTIFY, unref: true }, key).then(
-        ({ node }) => (this.routes.nodes[at] = node),
-        () => (this.routes.nodes[at] = ""),
+      this.#exchange<wire.ServerInfo>(url, "/v1/server", { method: "GET", limit: IDENTIFY, unref: true }, key).then(
+        ({ node }) => (this.#routes.nodes[at] = node),
+        () => (this.#routes.nodes[at] = ""),
       );
     });
   }
 
-  private async askForToken(token: () => unknown): Promise<unknown> {
+  async #askForToken(token: () => unknown): Promise<unknown> {
     let timer: ReturnType<typeof setTimeout> | undefined;
     const late = new Promise((_, reject) => {
       const limit = Math.min(this.settings.requestTimeout, MAX_TIMER);
@@ -212,7 +212,7 @@ export class Transport {
     return Promise.race([late, (async () => await token())()]).finally(() => clearTimeout(timer));
   }
 
-  private async exchange<T>(
+  async #exchange<T>(
     url: string,
     path: string,
     request: Omit<Parameters<Send>[1], "headers">,
