@@ -53,17 +53,26 @@ func Relatives(v rows.View, uid uint64, f *rows.Found) (*v1.Relatives, error) {
 	return all, err
 }
 
-// DescribeProgress gives the final task of a batch the progress of its members, while it waits for them.
+// DescribeProgress gives a task the progress of the members of its batch or of several parents, while it waits for them.
 func DescribeProgress(v rows.View, uid uint64, f *rows.Found, t *v1.Task) error {
 	if !f.Blocked() {
 		return nil
 	}
 	w := &rows.Wait{Seq: f.Seq}
-	if _, err := rows.Get(v, uid, w); err != nil || !w.Batch {
+	if _, err := rows.Get(v, uid, w); err != nil {
 		return err
 	}
+	what := "members"
+	if !w.Batch {
+		// SDKs make the members of a small batch the parents of its final task, so that it can read their results.
+		n := int64(len(convert.ParentsProto(&f.Body)))
+		if n < 2 {
+			return nil
+		}
+		what, w.Size, w.Done = "parents", n, max(n-w.Open, 0)
+	}
 	// No time is stored. This one grows with each member, and stays before the task's own reports.
-	t.Progress = &v1.Progress{Text: fmt.Sprintf("%d of %d members", w.Done, max(w.Size, w.Joined)), UpdatedAt: queues.Timestamp(f.AddedAt + w.Done*int64(time.Microsecond))}
+	t.Progress = &v1.Progress{Text: fmt.Sprintf("%d of %d %s", w.Done, max(w.Size, w.Joined), what), UpdatedAt: queues.Timestamp(f.AddedAt + w.Done*int64(time.Microsecond))}
 	if w.Size > 0 {
 		t.Progress.Fraction = new(min(float64(w.Done)/float64(w.Size), 1))
 	}
