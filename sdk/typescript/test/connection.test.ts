@@ -147,7 +147,9 @@ test("a token that never comes fails the call", async () => {
 });
 
 test("a missing feature is told from a request's fields, not from its payload", async ({ yard }) => {
-  const info = await (await fetch(`http://${yard.address.replace("http://", "")}/v1/server`)).json();
+  const info = (await (await fetch(`http://${yard.address.replace("http://", "")}/v1/server`)).json()) as {
+    features: string[];
+  };
   info.features = info.features.filter((name: string) => !["failure_handlers", "rate_burst", "steps"].includes(name));
   const older = async (url: unknown) =>
     String(url).endsWith("/v1/server")
