@@ -50,6 +50,10 @@ def answer(command: Message) -> Message:
                 return {"state": error.state, "failure": failure}
         case "cancel":
             app.handle("default", command["id"]).cancel()
+        case "signal":
+            app.handle("default", command["id"]).signal(command["name"], command.get("value"))
+        case "log":
+            return {"lines": [line.text for line in app.handle("default", command["id"]).log(follow=True)]}
         case "purge":
             return {"count": app.queues.purge("default", keep_dead_letters=command["keep_dead_letters"])}
         case "pause":
@@ -67,7 +71,7 @@ def answer(command: Message) -> Message:
             threading.Thread(target=die_with_suite, daemon=True).start()
             flags = [f"--{name}={command['slots']}" for name in ("threads", "concurrency")]
             flags += [f"--stop-timeout={command['stop_timeout']}", f"--kill-after={command['kill_after']}"]
-            cli.main(["work", "conformance.handlers:app", *flags])
+            cli.main(["work", "conformance.handlers:app", "--task-logs", *flags])
         case "serve":
             flags = ["--preload", "--workers=2", "--threads=4", "--bind", command["address"]]
             os.execv(sys.executable, [sys.executable, "-m", "gunicorn", *flags, "conformance.web:application"])

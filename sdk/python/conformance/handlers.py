@@ -13,6 +13,8 @@ from typing import Any
 
 from switchyard_sdk import App, HoldFairnessKey, HoldQueue, NotRetryable, RetryAfter, Snooze, current_job
 
+from .script import script, script_async
+
 app = App(request_timeout=float(os.environ["CONFORMANCE_TIMEOUT"]))
 # The pool that `poison` shares with `sleep`.
 POOL: Any = os.environ.get("CONFORMANCE_POOL") or "async"
@@ -94,6 +96,7 @@ async def poison_async(how: str) -> None:
 
 app.task(kind="sleep", pool=POOL)(sleep_async if POOL == "async" else sleep)
 app.task(kind="poison", pool=POOL)(poison_async if POOL == "async" else poison)
+app.task(kind="script", pool=POOL)(script_async if POOL == "async" else script)
 
 
 @app.task

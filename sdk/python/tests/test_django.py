@@ -35,6 +35,11 @@ async def second_try(context):
     return context.task_result.id
 
 @task
+async def nap():
+    await current_job().steps.sleep_async("nap", 60)
+    return await current_job().steps.run_async("query", sync_to_async(lambda: connection.vendor))
+
+@task
 def odd():
     return object()
 
@@ -93,7 +98,8 @@ def manage(yard, tmp_path):
     snippets.save("docs/python-frameworks.md", tmp_path)
     settings, tasks = tmp_path / "settings.py", tmp_path / "shop/tasks.py"
     settings.write_text(settings.read_text() + SETTINGS)
-    source = tasks.read_text() + TASKS
+    snippets.save("docs/python-steps.md", tmp_path / "steps")
+    source = tasks.read_text() + (tmp_path / "steps/shop/tasks.py").read_text() + TASKS
     tasks.write_text(source if django.VERSION >= (6,) else source.replace("django.tasks", "django_tasks"))
     started = []
 
@@ -115,7 +121,7 @@ def run(manage, program):
 def test_a_worker_runs_tasks_and_results_describe_them(manage):
     worker = manage("switchyard_work", "--threads", "1")
     program = """
-        import settings, shop.usage
+        import settings, shop.usage, steps.shop.usage
         good = finished(divide.using(queue_name=settings.LONG, priority=100).enqueue(6, b=4))
         assert (good.return_value, good.attempts, len(good.id) < 64) == (1.5, 1, True)
         assert good.enqueued_at <= good.started_at <= good.finished_at
@@ -245,3 +251,16 @@ def test_djangos_own_runner_gets_a_server(manage):
 def test_a_wrong_backend_is_named(manage):
     command = manage("switchyard_work", "--backend", "other", stderr=subprocess.PIPE, text=True)
     assert "CommandError" in command.communicate()[1]
+
+
+def test_a_wait_does_not_finish_a_task(manage, tmp_path):
+    program = """
+        with Yard() as yard:
+            result = nap.enqueue()
+            yard.drain(skip_delays=False)
+            result.refresh()
+            assert (result.status, result.errors) == ("READY", [])
+            yard.drain()
+    """
+    run(manage, program)
+    assert (tmp_path / "finished").read_text() == "nap SUCCESSFUL sqlite\n"

@@ -12,25 +12,33 @@ def python(*arguments, **more):
 
 
 @pytest.mark.parametrize(
-    "page", ["README.md", "docs/python-start.md", "docs/python.md", "docs/python-failures.md", "docs/from-celery.md"]
+    "page",
+    [
+        "README.md",
+        "docs/python-start.md",
+        "docs/python.md",
+        "docs/python-failures.md",
+        "docs/python-steps.md",
+        "docs/from-celery.md",
+    ],
 )
 def test_every_snippet_runs(yard, tmp_path, page):
     names = snippets.save(page, tmp_path)
-    yard.start_worker("tasks:app", cwd=tmp_path)
+    yard.start_worker("tasks:app", *["--task-logs"] * ("steps" in page), cwd=tmp_path)
     for name in names:
         if name.startswith("test_"):
             python("-m", "pytest", name, cwd=tmp_path)
         elif name.startswith("celery_"):
             eager = "task_always_eager=True, result_backend='cache+memory://', broker_url='memory://'"
             python("-c", f"from celery_tasks import app; app.conf.update({eager}); import {name[:-3]}", cwd=tmp_path)
-        else:
+        elif not name.startswith("shop/"):  # test_django.py runs those.
             python(name, cwd=tmp_path, env=yard.env)
     assert len(names) > 0
 
 
 TYPED = """
 from typing import assert_type
-from switchyard_sdk import Handle
+from switchyard_sdk import Handle, StepFailed, current_job
 from tasks import app, export, square
 
 assert_type(square.add(1), Handle[int])
@@ -44,6 +52,14 @@ export.delay(1)  # type: ignore[attr-defined]
 async def main() -> None:
     assert_type(await square(1), int)
     assert_type(await (await square.add_async(1)).result_async(), int)
+    steps = current_job().steps
+    assert_type(steps.run("a", export, 1), int)
+    assert_type(await steps.run_async("b", square, n=1), int)
+    assert_type(steps.receive("c", bool), bool | None)
+    assert_type(steps.gather("d", [square.prepare(1)]), list[int])
+    assert_type(await steps.gather_async("e", [square.prepare(1)], return_exceptions=True), list[int | StepFailed])
+    assert_type(steps.add("f", square.prepare(1)), Handle[int])
+    steps.run("g", export, "1")  # type: ignore[arg-type]
 """
 
 

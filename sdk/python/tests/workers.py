@@ -1,12 +1,13 @@
 """The app of the tests that start real workers."""
 
 import asyncio
+import logging
 import os
 import subprocess
 import time
 from pathlib import Path
 
-from switchyard_sdk import App, Cancelled, current_job
+from switchyard_sdk import App, Cancelled, Retry, current_job
 
 app = App("workers")
 hoard = []
@@ -76,6 +77,13 @@ def return_early() -> None:
     current_job().progress(0)
     while not current_job().cancelled:
         time.sleep(0.01)
+
+
+@app.task(max_attempts=2, retry=Retry(0))
+def last_words() -> None:
+    current_job().steps.run("first", logging.getLogger("shop").info, "step")
+    current_job().log("bye")
+    os._exit(3)
 
 
 if name := os.environ.get("SCHEDULE"):

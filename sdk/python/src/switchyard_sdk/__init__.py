@@ -12,22 +12,27 @@ from .errors import (
     HoldFairnessKey,
     HoldQueue,
     InvalidArguments,
+    InvalidStep,
     NotRetryable,
     ResultUnavailable,
     RetryAfter,
     ServerError,
     ServerTooOld,
     Snooze,
+    StepFailed,
+    Suspended,
     SwitchyardError,
     TaskFailed,
     Unavailable,
 )
 from .failed import FailedTask
 from .handle import Handle
+from .history import LogLine, StepInfo
 from .job import Job, current_job
 from .options import Options, Retry, Unique
 from .outcome import AttemptOutcome
 from .queues import QueueInfo, Queues, QueueSettings
+from .steps import Steps
 from .task import Prepared, Task
 
 __all__ = [
@@ -40,7 +45,9 @@ __all__ = [
     "HoldFairnessKey",
     "HoldQueue",
     "InvalidArguments",
+    "InvalidStep",
     "Job",
+    "LogLine",
     "NotRetryable",
     "Options",
     "Prepared",
@@ -56,6 +63,10 @@ __all__ = [
     "ServerTooOld",
     "Settings",
     "Snooze",
+    "StepFailed",
+    "StepInfo",
+    "Steps",
+    "Suspended",
     "SwitchyardError",
     "Task",
     "TaskFailed",

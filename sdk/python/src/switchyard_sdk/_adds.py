@@ -1,4 +1,4 @@
-"""Concurrent adds share requests. A lone add is sent at once, by its own thread."""
+"""Concurrent adds share requests, and so do the records of steps. A lone one is sent at once, by its own thread."""
 
 from __future__ import annotations
 
@@ -26,9 +26,11 @@ Answer = _wire.Item | ServerError
 class Adds:
     """The adds to one queue, or to the sticky queue of one worker."""
 
+    _action, _start = "/tasks:add", b'{"tasks":['
+
     def __init__(self, transport: Transport, queue: str, sticky_worker: str) -> None:
         self._transport = transport
-        self._path = transport.path(queue, "/tasks:add")
+        self._path = transport.path(queue, self._action)
         self._end = b'],"stickyWorker":%b}' % _wire.encode(sticky_worker) if sticky_worker else b"]}"
         self._lock = threading.Lock()
         self._waiting: deque[tuple[bytes, _threads.Waiter[_wire.Item]]] = deque()
@@ -101,7 +103,13 @@ class Adds:
             )
 
     def _send(self, specs: Sequence[bytes]) -> list[Answer]:
-        return self._transport.batch(self._path, specs, lambda specs: b'{"tasks":[' + b",".join(specs) + self._end)
+        return self._transport.batch(self._path, specs, lambda specs: self._start + b",".join(specs) + self._end)
+
+
+class Records(Adds):
+    """The steps of the tasks of one queue."""
+
+    _action, _start = "/tasks:record", b'{"records":['
 
 
 def _fitting(specs: Iterator[bytes]) -> int:

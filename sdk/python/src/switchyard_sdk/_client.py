@@ -9,7 +9,7 @@ import sys
 import warnings
 from collections.abc import Callable
 
-from ._adds import Adds
+from ._adds import Adds, Records
 from ._awaits import Awaits
 from ._config import Settings
 
@@ -29,6 +29,7 @@ class Client:
         self.transport = Transport(override) if override else Transport(settings.completed(), token)
         self._token = None if override else token
         self._shared_adds = functools.lru_cache(_QUEUES)(self._adds)
+        self._shared_records = functools.lru_cache(_QUEUES)(self._records)
         self._shared_awaits = functools.lru_cache(_QUEUES)(self._awaits)
 
     # A token can depend on its caller, so only calls with the same one share a request.
@@ -37,6 +38,12 @@ class Client:
 
     def awaits(self, queue: str, progress: bool) -> Awaits:
         return self._shared_awaits(queue, progress, self._token() if self._token else None)
+
+    def records(self, queue: str) -> Records:
+        return self._shared_records(queue, self._token() if self._token else None)
+
+    def _records(self, queue: str, token: str | None) -> Records:
+        return Records(self.transport if token is None else self.transport.with_token(lambda: token), queue, "")
 
     def _awaits(self, queue: str, progress: bool, token: str | None) -> Awaits:
         transport, context = self.transport, contextvars.copy_context()

@@ -28,15 +28,19 @@ class NoWorker:
         return contextlib.nullcontext()
 
 
+def job_of(task: Task[..., Any], id: str) -> Job:
+    now = datetime.now(UTC)
+    leased = _wire.Leased(id=id, kind=task.kind, lease_token="", lease_deadline=now, added_at=now, max_attempts=1)
+    return Job(task.app, NoWorker(), task.queue, leased)
+
+
 def call(task: Task[..., Any], id: str, fn: Callable[[], Any]) -> Any:
     """Within a handler, the function shares that handler's job."""
 
     @contextlib.contextmanager
     def running() -> Iterator[None]:
-        now = datetime.now(UTC)
-        leased = _wire.Leased(id=id, kind=task.kind, lease_token="", lease_deadline=now, added_at=now, max_attempts=1)
         outer = current.get(None)
-        token = current.set(outer or Job(task.app, NoWorker(), task.queue, leased))
+        token = current.set(outer or job_of(task, id))
         try:
             yield
         finally:

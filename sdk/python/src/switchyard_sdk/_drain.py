@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import contextvars
+import logging
 import math
 import sys
 import time
@@ -12,15 +13,16 @@ from collections import Counter
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
-from datetime import datetime
+from datetime import datetime, timedelta
 from typing import TYPE_CHECKING, Any
 
-from . import _origin, _strict, _wire
+from . import _origin, _strict, _task_log, _wire
 from ._arguments import other_owner
 from .app import App, apps
-from .errors import CancelReason, ServerError
+from .errors import CancelReason, ServerError, Suspended
 from .job import Job, send_checkpoint
 from .queues import QueueInfo
+from .steps._stores import StepHost
 from .task import Task
 from .worker import hooks, reports
 from .worker.context import snapshot
@@ -32,7 +34,9 @@ if TYPE_CHECKING:
     from .testing import Yard
 
 _MAX_ATTEMPTS = 10_000
-_MAX_RUNS_OF_ONE = 100
+_MAX_RUNS_OF_ONE, _MAX_WAITS_OF_ONE = 100, 1000
+# A wait without a timeout ends after a year.
+_NO_TIMEOUT = timedelta(days=364)
 _KEEP, _USUAL_KEEP = 365 * 86400, 3600
 # A ready task is waited for so long. Its limit may be 0.
 _LONGEST_LIMIT = 25 * 3600
@@ -45,21 +49,35 @@ class Attempt:
 
     job: Job
     verdict: Verdict = "stopped"
-    """completed, failed, dead, or released for a Snooze."""
+    """completed, failed, dead, or released for a Snooze or a wait between steps."""
     error: _wire.ErrorParts | None = None
     delay: float | None = None
     """That of a RetryAfter or Snooze."""
     progress: list[_wire.Progress] = field(default_factory=list)
 
 
-class _Run:
+class _Run(StepHost, _task_log.LogHost):
     """The host of one job."""
+
+    outlasts_outages = False
 
     def __init__(self, drain: Drain, task: Task[..., Any], queue: str, leased: _wire.Leased) -> None:
         self.drain, self.task = drain, task
         self.attempt = Attempt(Job(task.app, self, queue, leased))
         self.timeout = _wire.seconds(leased.timeout) or math.inf
         self.deadline = math.inf
+        self.log_level = logging.INFO if drain.task_logs else None
+        self.tail = _task_log.Tail(leased.lease_token)
+        self.has_recorded = False
+
+    def stopping(self) -> bool:
+        return self.drain.restart_after_steps
+
+    def recording(self, job: Job) -> None:
+        self.has_recorded = True
+
+    def log(self, job: Job, line: _wire.Line) -> None:
+        self.tail.append(line)
 
     def stop_reason(self, job: Job) -> CancelReason | None:
         return "timeout" if self.task.app.strict and time.monotonic() >= self.deadline else None
@@ -105,16 +123,26 @@ class _Run:
 
 
 class Drain:
-    def __init__(self, yard: Yard, only: tuple[App, ...], skip_delays: bool) -> None:
+    def __init__(
+        self,
+        yard: Yard,
+        only: tuple[App, ...],
+        skip_delays: bool,
+        time_out_waits: bool,
+        restart_after_steps: bool,
+        task_logs: bool,
+    ) -> None:
+        self._time_out_waits, self.restart_after_steps, self.task_logs = time_out_waits, restart_after_steps, task_logs
         self._yard, self._only, self._skip_delays = yard, only, skip_delays
         self._queues, self._transport = yard._own.queues, yard._own.client.transport
         self._attempts: list[Attempt] = []
-        self._runs = Counter[str]()
+        self._runs, self._waits = Counter[str](), Counter[str]()
         self._skipped = 0.0
         self._of_other_apps: set[str] = set()
 
     def run(self) -> None:
         with contextlib.ExitStack() as stack:
+            self._capture_logs(stack)
             runner, has_loop, loop_stack = asyncio.Runner(), False, contextlib.AsyncExitStack()
             for run in self._work():
                 if run.task.is_async and not has_loop:
@@ -132,6 +160,7 @@ class Drain:
 
     async def run_async(self) -> None:
         async with contextlib.AsyncExitStack() as stack:
+            self._capture_logs(stack)
             for run in self._work():
                 for resource in run.task.app.resources:
                     if not resource.is_open and resource.is_async:
@@ -156,6 +185,11 @@ class Drain:
         for task, why in () if allow_dead else deaths:
             raise AssertionError(f"{task} is dead; pass allow_dead=True if it should be\n{why}")
         return self._attempts
+
+    def _capture_logs(self, stack: contextlib.ExitStack | contextlib.AsyncExitStack) -> None:
+        if self.task_logs and not any(isinstance(handler, _task_log.Capture) for handler in logging.root.handlers):
+            logging.root.addHandler(capture := _task_log.Capture())
+            stack.callback(logging.root.removeHandler, capture)
 
     def _apps(self) -> tuple[App, ...]:
         """An app that has added a task goes before others with the same kind, and a newer one before an older."""
@@ -237,7 +271,20 @@ class Drain:
                 elif waited == 0 or (limits and waited < _LONGEST_LIMIT):
                     # Nobody tells when a limit lets the next task through, so the steps double.
                     wait = min(wait, max(waited, 0.01))
+            for end in self._ends_of_waits(tasks, queue.name):
+                wait = min(wait, max((end - now).total_seconds(), 0) + 0.001)
         return wait
+
+    def _ends_of_waits(self, tasks: dict[str, Task[..., Any]], queue: str) -> Iterator[datetime]:
+        """Yield the deadlines of suspended tasks that the clock may skip to."""
+        path = self._transport.path(queue, "/tasks")
+        for task in self._queues._pages(path, "tasks", {"filter.states": "TASK_STATE_HELD"}):
+            if task["kind"] in tasks and task.get("heldBy") == "HOLD_REASON_SUSPENDED":
+                got: dict[str, Any] = self._transport.json("GET", f"{path}/{task['id']}")
+                if step := got["task"].get("run", {}).get("waiting"):
+                    start, end = (datetime.fromisoformat(step["details"][name]) for name in ("startedAt", "deadline"))
+                    if step["type"] == "STEP_TYPE_SLEEP" or (self._time_out_waits and end - start < _NO_TIMEOUT):
+                        yield end
 
     def _report(self, run: _Run, outcome: Outcome) -> None:
         attempt, job = run.attempt, run.attempt.job
@@ -249,6 +296,13 @@ class Drain:
         )
         if outcome.verdict == "stopped":
             outcome = Outcome(0, "released")
+        if run.has_recorded and isinstance(job.steps._run.ending, Suspended):
+            attempt.delay, self._runs[job.id] = None, 0
+            self._waits[job.id] += 1
+            if self._waits[job.id] > _MAX_WAITS_OF_ONE:
+                raise AssertionError(f"{job.kind} was suspended {_MAX_WAITS_OF_ONE} times; try skip_delays=False")
+        if run.tail.lines:
+            self._transport.batch(self._transport.path(job.queue, "/tasks:log"), [run.tail], _task_log.body)
         if outcome.hold:
             reports.hold(self._transport, job.queue, job._task, outcome)
         path = self._transport.path(job.queue, "/tasks:" + reports.action_of(outcome))

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 
 import msgspec
 
 # A server without a feature rejects the fields and paths that belong to it, but does not know its name.
 ALWAYS = ("results", "progress", "watch_leases", "timeouts", "error_parts", "only_kinds", "schedule_owners")
+_STEP_CALL = r":(record|journal|log|signal|redriveFromStep)$|/tasks/[^/]+/(steps|log)\?"
 _OF_FIELD = {"on_failure": "failure_handlers", "rate_burst": "rate_burst"}
 
 
@@ -15,6 +17,8 @@ def needed(path: str, body: bytes | None) -> list[str]:
     """Return what a request needs beyond ALWAYS."""
     if path.endswith(":hold"):
         return ["holds"]
+    if re.search(_STEP_CALL, path):
+        return ["steps"]
     try:
         return sorted(set(_of(msgspec.json.decode(body or b"{}"))))
     except (msgspec.DecodeError, RecursionError):

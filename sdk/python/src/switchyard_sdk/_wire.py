@@ -147,6 +147,55 @@ def _plain(value: Any) -> Any:
     return [_plain(part) for part in value] if isinstance(value, list) else msgspec.to_builtins(value)
 
 
+class StepDetails(Message):
+    attempts: int = 0
+    started_at: datetime | None = None
+    ended_at: datetime | None = None
+    deadline: datetime | None = None
+
+
+class Step(Message):
+    name: str = ""
+    type: str = ""
+    state: str = ""
+    value: Value | None = None
+    error: ErrorParts | None = None
+    epoch: int = 0
+    signal: str = ""
+    task: Ref | None = None
+    details: StepDetails | None = None
+
+
+class Journal(Message):
+    steps: list[Step] = []
+    next_page_token: str = ""
+    epoch: int = 0
+
+
+class Record(Message):
+    """The server has a fast path for those with only the first four fields."""
+
+    lease_token: str = ""
+    name: str = ""
+    value: Value | None = None
+    elapsed: str | None = None
+    type: str = "STEP_TYPE_RUN"
+    error: ErrorParts | None = None
+    not_retryable: bool = False
+    concurrent: bool = False
+    wait: str | None = None
+    signals: list[str] | None = None
+    children: list[dict[str, Any]] | None = None
+    ignore_failures: bool = False
+
+
+class Line(Message):
+    text: str
+    level: str
+    time: datetime
+    step: str = ""
+
+
 class Item(Message):
     """The result of one item of any batch."""
 
@@ -158,6 +207,8 @@ class Item(Message):
     task: TaskInfo | None = None
     done: bool = False
     state: str = ""
+    step: Step | None = None
+    attempt: int = 0
 
 
 class Items(Message):
@@ -183,6 +234,7 @@ class Leased(Value, kw_only=True):
     fairness_key: str = ""
     suspect: bool = False
     alone: bool = False
+    journal: Journal | None = None
 
 
 class Polled(Message):

@@ -7,7 +7,8 @@ from datetime import UTC, datetime, timedelta
 from typing import TYPE_CHECKING, Any, Literal
 
 if TYPE_CHECKING:
-    from ._wire import TaskInfo
+    from ._wire import Step, TaskInfo
+    from .app import App
     from .handle import Handle
 
 CancelReason = Literal["cancelled", "timeout", "lease_lost", "shutdown"]
@@ -94,6 +95,34 @@ class NotRetryable(Exception):
         super().__init__(message)
         self.type = type
         self.details = details
+
+
+class StepFailed(SwitchyardError, NotRetryable):
+    """A step has failed for good. Unless the handler catches this, its task is dead.
+
+    `type`, `message`, `stack` and `details` describe the recorded error. `child` is the task that it came from, if any.
+    """
+
+    def __init__(self, app: App, entry: Step) -> None:
+        error, ref = entry.error, entry.task
+        self.step = entry.name
+        self.message, self.stack = (error.message, error.stack) if error else ("", "")
+        self.child = app.handle(ref.queue, ref.id, ref.key) if ref else None
+        super().__init__(f'step "{self.step}": {self.message}', type=error.type if error else "")
+        self._details = error.details if error else None
+        self.details: Any = self._details.decode() if self._details else None
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        make, args, state = super().__reduce__()
+        return make, args, state | {"child": None}  # Its app cannot be copied.
+
+
+class InvalidStep(SwitchyardError):
+    """A recorded step does not fit the code. The attempt fails, since another version may understand it."""
+
+
+class Suspended(BaseException):
+    """Ends a run at a wait between steps. It is no failure, and catching it changes nothing."""
 
 
 class RetryAfter(Exception):

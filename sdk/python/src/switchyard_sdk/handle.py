@@ -10,10 +10,12 @@ from datetime import datetime, timedelta
 from typing import TYPE_CHECKING, Any, Generic, TypeVar, cast
 from urllib.parse import quote
 
-from . import _threads, _wire
+import msgspec
+
+from . import _threads, _values, _wire, history
 from ._awaits import Awaited
-from ._codec import Codec, Mismatch
-from .errors import ResultUnavailable, ServerError, TaskFailed
+from ._codec import Codec, Mismatch, dump
+from .errors import InvalidArguments, ResultUnavailable, ServerError, TaskFailed
 
 if TYPE_CHECKING:
     from .app import App
@@ -120,10 +122,56 @@ class Handle(Generic[R]):
         return await _threads.call(self.cancel)
 
     def reschedule(self, *, delay: float | timedelta | None = None, run_at: datetime | None = None) -> None:
-        """Change when the task starts; by default to now."""
+        """Change when the task starts, or when its sleep or wait ends; by default to now."""
         from .options import TASK_RULES, render
 
         self._post(":reschedule", **render({"delay": delay, "run_at": run_at}, TASK_RULES))
+
+    def signal(self, name: str, value: object = None) -> None:
+        """Send the task a value, which is kept until it asks for it. Each name holds one; repeating it is harmless."""
+        try:
+            data = dump(value)
+            if loss := _values.loss(value, msgspec.json.decode(data), "$", "numbers"):
+                raise ValueError(loss)
+        except (TypeError, ValueError, OverflowError, RecursionError, msgspec.MsgspecError) as error:
+            raise InvalidArguments(f'signal "{name}": {error}') from None
+        self._post(":signal", name=name, value=_wire.Value(msgspec.Raw(data)))
+
+    async def signal_async(self, name: str, value: object = None) -> None:
+        await _threads.call(lambda: self.signal(name, value))
+
+    def steps(self) -> list[history.StepInfo]:
+        """Return the task's steps, signals and children, in the order in which they were recorded."""
+        return list(history.steps(self))
+
+    async def steps_async(self) -> list[history.StepInfo]:
+        return await _threads.call(self.steps)
+
+    def redrive_from(self, step: str) -> int:
+        """Run a dead task again without this step and all later ones, and return their number."""
+        return int(self._post(":redriveFromStep", step=step).get("discarded", 0))
+
+    async def redrive_from_async(self, step: str) -> int:
+        return await _threads.call(lambda: self.redrive_from(step))
+
+    def log(self, cursor: int = 0, *, follow: bool = False) -> Iterator[history.LogLine]:
+        """Yield the lines after the one numbered `cursor`, or for -n the last n.
+
+        With `follow`, wait for more until the task has ended or is dead.
+        """
+        reader = history.LogReader(self, cursor, follow)
+        while not reader.done:
+            with waiting([self] * follow):
+                lines = reader.read()
+            yield from lines
+
+    async def log_async(self, cursor: int = 0, *, follow: bool = False) -> AsyncIterator[history.LogLine]:
+        reader = history.LogReader(self, cursor, follow)
+        while not reader.done:
+            with waiting([self] * follow):
+                lines = await _threads.call(reader.read)
+            for line in lines:
+                yield line
 
     def close_batch(self, size: int) -> None:
         """Say how many members the batch of this final task has."""

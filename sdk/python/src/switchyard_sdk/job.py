@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import logging
 import math
+import threading
 import time
 import warnings
 from collections.abc import Sequence
@@ -15,16 +17,18 @@ import msgspec
 
 from . import _parents, _threads, _wire
 from ._codec import Codec, dump
-from .errors import Cancelled, CancelReason, ServerError
+from .errors import Cancelled, CancelReason, InvalidArguments, ServerError
 from .failed import FailedTask, failed_task
 from .handle import Handle
 
 if TYPE_CHECKING:
     from .app import App
+    from .steps import Steps
 
 T = TypeVar("T")
 
 current: ContextVar[Job] = ContextVar("switchyard.job")
+_making_steps = threading.Lock()
 
 
 def current_job() -> Job:
@@ -51,13 +55,25 @@ class Host(Protocol):
 class Job:
     """One attempt at a task."""
 
-    __slots__ = ("__weakref__", "_app", "_exception", "_headers", "_host", "_noticed", "_slot", "_task", "queue")
+    __slots__ = (
+        "__weakref__",
+        "_app",
+        "_exception",
+        "_headers",
+        "_host",
+        "_noticed",
+        "_slot",
+        "_steps",
+        "_task",
+        "queue",
+    )
 
     def __init__(self, app: App, host: Host, queue: str, task: _wire.Leased, slot: int = 0) -> None:
         self._app, self._host, self._task, self._slot = app, host, task, slot
         self._noticed = False
         self._exception: BaseException | None = None
         self._headers: dict[str, str] | None = None
+        self._steps: Steps | None = None
         self.queue = queue
 
     def __repr__(self) -> str:
@@ -85,7 +101,7 @@ class Job:
 
     @property
     def attempt(self) -> int:
-        """It starts at 1."""
+        """It starts at 1, and again after each step that succeeds."""
         return self._task.attempt
 
     @property
@@ -123,6 +139,25 @@ class Job:
     def failed(self) -> FailedTask:
         """In a failure handler, the task that has failed."""
         return failed_task(self._task)
+
+    @property
+    def steps(self) -> Steps:
+        """Durable steps, waits and children."""
+        if self._steps is None:
+            from .steps import Steps
+
+            steps = Steps(self)
+            with _making_steps:
+                self._steps = self._steps or steps
+        return self._steps
+
+    def log(self, text: object, *, level: int = logging.INFO) -> None:
+        """Write to the task's log, if the worker keeps logs, and to the logger `switchyard.task`."""
+        from ._task_log import write
+
+        if not isinstance(level, int):
+            raise InvalidArguments(f"the level must be one of `logging`, such as logging.WARNING, not {level!r}")
+        write(self, str(text), level)
 
     @property
     def cancelled(self) -> CancelReason | None:

@@ -8,7 +8,7 @@ from typing import Any
 from opentelemetry import propagate, trace
 
 from .app import App
-from .errors import Snooze
+from .errors import Snooze, Suspended
 from .job import Job
 from .task import Prepared
 
@@ -32,7 +32,7 @@ def instrument(app: App, provider: trace.TracerProvider | None = None) -> None:
         with tracer.start_as_current_span(f"process {job.queue}", parent, trace.SpanKind.CONSUMER, attributes):
             try:
                 yield
-            except Snooze as error:  # It is not an error of the span.
+            except (Snooze, Suspended) as error:  # It is not an error of the span.
                 snooze = error
         if snooze:
             raise snooze

@@ -13,7 +13,7 @@ class AttemptOutcome(msgspec.Struct, frozen=True, kw_only=True):
     """How an attempt has ended, as the server has stored it."""
 
     state: State
-    """A "released" task was snoozed or interrupted, and has lost no attempt."""
+    """A "released" task was snoozed, suspended or interrupted, and has lost no attempt."""
     result: Any = None
     """As plain JSON."""
     type: str = ""

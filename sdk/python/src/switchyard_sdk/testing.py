@@ -80,23 +80,43 @@ class Yard:
         """Move the server's clock, and wait until it has done what is due."""
         self._own.client.transport.json("POST", "/v1/clock:advance", {"by": options.duration(by)})
 
-    def drain(self, *only: App, skip_delays: bool = True, allow_dead: bool = False) -> list[Attempt]:
+    def drain(
+        self,
+        *only: App,
+        skip_delays: bool = True,
+        allow_dead: bool = False,
+        time_out_waits: bool = False,
+        restart_after_steps: bool = False,
+        task_logs: bool = False,
+    ) -> list[Attempt]:
         """Run handlers in this thread, one at a time, until no task is left for them.
 
         `skip_delays` advances the clock over delays, retries, holds and rate limits. A task that dies raises
         AssertionError, unless you set `allow_dead`. Name apps if several declare the same kind. Timeouts and the
         retention of results apply only in strict mode.
+
+        Sleeps between steps are delays too. A task that waits for a signal is left waiting, unless the wait has a
+        timeout and you set `time_out_waits`. `restart_after_steps` starts the handler from the top between any two
+        steps. `task_logs` keeps logs, as the worker's flag does.
         """
         with contextlib.suppress(RuntimeError):
             asyncio.get_running_loop()
             raise TypeError("in a coroutine, use `await yard.drain_async()`")
-        drain = Drain(self, only, skip_delays)
+        drain = Drain(self, only, skip_delays, time_out_waits, restart_after_steps, task_logs)
         drain.run()
         return drain.checked(allow_dead)
 
-    async def drain_async(self, *only: App, skip_delays: bool = True, allow_dead: bool = False) -> list[Attempt]:
+    async def drain_async(
+        self,
+        *only: App,
+        skip_delays: bool = True,
+        allow_dead: bool = False,
+        time_out_waits: bool = False,
+        restart_after_steps: bool = False,
+        task_logs: bool = False,
+    ) -> list[Attempt]:
         """Like `drain`, for a test that is a coroutine. Coroutines run on its loop, and functions in a thread."""
-        drain = Drain(self, only, skip_delays)
+        drain = Drain(self, only, skip_delays, time_out_waits, restart_after_steps, task_logs)
         await drain.run_async()
         return drain.checked(allow_dead)
 

@@ -15,7 +15,7 @@ the handlers. So no handler can starve its lease, and one that ignores its time 
     suspects    keeps apart what may have crashed    logs      where they log to
     subtasks    frees the slots of waiting handlers
     notices     brings outcomes and logs to a child  renewer   keeps the leases of a Celery worker
-    health      answers liveness probes
+    health      answers liveness probes              tails     sends the logs of tasks
 """
 
 from .options import WorkerOptions

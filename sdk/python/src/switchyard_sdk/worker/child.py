@@ -22,10 +22,12 @@ from typing import Any
 import msgspec
 
 from .. import _wire
+from .._task_log import Capture, LogHost
 from ..app import App
 from ..errors import CancelReason, InvalidArguments
 from ..handle import Handle
 from ..job import Job, send_checkpoint
+from ..steps._stores import StepHost
 from . import context, logs, messages
 from .listener import Listener
 from .messages import ENDED, ORDERS, RUNNING, Board, Outcome
@@ -38,7 +40,7 @@ _TOKEN_SECONDS = 5
 _HOLD_SECONDS = 1.5
 
 
-class Child:
+class Child(StepHost, LogHost):
     def __init__(self, launch: messages.Launch, app: App) -> None:
         self.app = app
         self.board = Board(launch.board)
@@ -60,6 +62,10 @@ class Child:
         self._exit = threading.Event()
         self._runners: dict[str, Threads | Alone | Coroutines] = {}
         self._main: Alone | Coroutines | None = None
+        self._pid = os.getpid()
+        if launch.options.task_logs:
+            self.log_level = logging.getLevelNamesMapping()[launch.options.task_log_level.upper()]
+            logging.root.addHandler(Capture())
 
     def run(self) -> None:
         app = self.app
@@ -128,8 +134,23 @@ class Child:
         self._progress[job._task.lease_token] = progress
 
     def save_checkpoint(self, job: Job, value: _wire.Value) -> None:
-        self.board.saved[job._slot] = True
+        self.board.saved[job._slot] |= messages.SAVED
         send_checkpoint(job, value)
+
+    def stopping(self) -> bool:
+        return bool(self.board.stopping[0])
+
+    def recording(self, job: Job) -> None:
+        self.board.saved[job._slot] |= messages.FIRST_ATTEMPT if job._task.attempt == 1 else messages.SAVED
+
+    def log(self, job: Job, line: _wire.Line) -> None:
+        if os.getpid() != self._pid:  # A fork shares the socket, but not its lock.
+            return
+        try:
+            signal.pthread_sigmask(signal.SIG_BLOCK, [CANCEL_SIGNAL])  # It would leave half a message.
+            self._send(messages.Logged(job._task.lease_token, line))
+        finally:
+            signal.pthread_sigmask(signal.SIG_UNBLOCK, [CANCEL_SIGNAL])
 
     @contextlib.contextmanager
     def waiting(self, job: Job, handles: Sequence[Handle[Any]]) -> Iterator[None]:

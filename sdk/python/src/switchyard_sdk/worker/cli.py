@@ -11,7 +11,7 @@ from typing import Any
 
 from ..errors import InvalidArguments
 from . import run
-from .options import WorkerOptions
+from .options import LEVELS, WorkerOptions
 
 
 def queues(text: str) -> dict[str, float]:
@@ -88,10 +88,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     flag("sticky-worker", "poll the sticky queues of this name instead of the shared ones", metavar="NAME")
     flag("health-address", "answer a liveness probe over HTTP here, such as :8081", metavar="HOST:PORT")
     flag("reload", "start again when a .py file below the current directory changes", action="store_true")
-    flag(
-        "log-level", "unless the app configures logging", type=str.lower, choices=["debug", "info", "warning", "error"]
-    )
+    flag("log-level", "unless the app configures logging", type=str.lower, choices=LEVELS)
     flag("log-format", "unless the app configures logging", choices=["text", "json"])
+    flag("task-logs", "keep what handlers log with their tasks, on the server", action="store_true")
+    flag("task-log-level", "the lowest level that --task-logs keeps", type=str.lower, choices=LEVELS)
 
 
 def options_of(arguments: Mapping[str, Any]) -> WorkerOptions:

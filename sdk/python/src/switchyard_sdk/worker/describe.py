@@ -11,17 +11,20 @@ import msgspec
 
 from .. import _wire
 from .._codec import dump
-from ..errors import NotRetryable, RetryAfter
+from ..errors import NotRetryable, RetryAfter, StepFailed
 
 _TEXT_LIMIT = 16 << 10
 _MAX_INNER = 16
+_PLUMBING = [os.path.join(os.path.dirname(os.path.dirname(__file__)), name) for name in ("worker", "steps")]
 # Where the standard library, database drivers and HTTP clients keep what their messages may leave out.
 _CODES = "code", "errno", "returncode", "sqlstate", "pgcode", "sqlite_errorname", "status", "status_code"
 
 
 def error_parts(error: BaseException) -> _wire.ErrorParts:
+    if isinstance(error, StepFailed):  # It passes the root cause on.
+        return _wire.ErrorParts(error.type, _text(str(error)), error.stack, error._details)
     frames = error.__traceback__
-    while frames and os.path.dirname(frames.tb_frame.f_code.co_filename) == os.path.dirname(__file__):
+    while frames and os.path.dirname(frames.tb_frame.f_code.co_filename) in _PLUMBING:
         frames = frames.tb_next
     stack = "".join(traceback.format_exception(type(error), error, frames))
     for inner in _family(error):

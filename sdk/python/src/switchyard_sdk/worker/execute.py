@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import logging
+import sys
 import traceback
 from collections.abc import Iterator
 from typing import Any
@@ -13,8 +14,9 @@ import msgspec
 from .. import _wire
 from .._arguments import arguments
 from .._codec import Mismatch
-from ..errors import Cancelled, HoldFairnessKey, HoldQueue, NotRetryable, RetryAfter, Snooze
+from ..errors import Cancelled, HoldFairnessKey, HoldQueue, NotRetryable, RetryAfter, Snooze, Suspended
 from ..job import Job, current
+from ..steps._run import block
 from ..task import Task
 from .describe import error_parts as error_parts
 from .messages import Outcome, Verdict
@@ -27,9 +29,9 @@ def execute(task: Task[..., Any], job: Job, result_bytes: int) -> Outcome:
     current.set(job)
     try:
         if not task.app.middlewares:
-            return _returned(task, job, task.fn(**arguments(task, job._task)), result_bytes)
+            return _returned(task, job, _call(task, job), result_bytes)
         with _middleware(task, job):
-            outcome = _returned(task, job, task.fn(**arguments(task, job._task)), result_bytes)
+            outcome = _returned(task, job, _call(task, job), result_bytes)
         return Outcome(job._slot, "stopped") if job._noticed else outcome
     except BaseException as error:
         return raised(job, error)
@@ -39,12 +41,28 @@ async def execute_async(task: Task[..., Any], job: Job, result_bytes: int) -> Ou
     current.set(job)
     try:
         if not task.app.middlewares:
-            return _returned(task, job, await task.fn(**arguments(task, job._task)), result_bytes)
+            return _returned(task, job, await _call_async(task, job), result_bytes)
         with _middleware(task, job):
-            outcome = _returned(task, job, await task.fn(**arguments(task, job._task)), result_bytes)
+            outcome = _returned(task, job, await _call_async(task, job), result_bytes)
         return Outcome(job._slot, "stopped") if job._noticed else outcome
     except BaseException as error:
         return raised(job, error)
+
+
+def _call(task: Task[..., Any], job: Job) -> object:
+    try:
+        return task.fn(**arguments(task, job._task))
+    finally:
+        if job._steps:
+            block(job._steps._run.conclude(sys.exception(), True))
+
+
+async def _call_async(task: Task[..., Any], job: Job) -> object:
+    try:
+        return await task.fn(**arguments(task, job._task))
+    finally:
+        if job._steps:
+            await job._steps._run.conclude(sys.exception(), False)
 
 
 @contextlib.contextmanager
@@ -82,6 +100,8 @@ def _returned(task: Task[..., Any], job: Job, value: object, result_bytes: int) 
 
 
 def raised(job: Job, error: BaseException) -> Outcome:
+    if job._steps and isinstance(job._steps._run.ending, Suspended) and not job._noticed:
+        return Outcome(job._slot, "released", delay=0)
     if isinstance(error, Snooze):
         outcome = Outcome(job._slot, "released", delay=error.delay)
         if error.delay and isinstance(error, HoldQueue | HoldFairnessKey):

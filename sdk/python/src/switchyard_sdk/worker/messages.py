@@ -77,6 +77,13 @@ class Done(msgspec.Struct, tag=True):
     peak_memory: int
 
 
+class Logged(msgspec.Struct, tag=True):
+    """A line for the log of a task."""
+
+    lease_token: str
+    line: _wire.Line
+
+
 class Start(msgspec.Struct, tag=True):
     pools: list[Pool]
     result_bytes: int
@@ -128,7 +135,7 @@ class Exit(msgspec.Struct, tag=True):
     pass
 
 
-FromChild = Hello | Ready | Token | Done | Heard
+FromChild = Hello | Ready | Token | Done | Heard | Logged
 ToChild = Start | Run | Cancel | Resize | Stored | Log | Exit
 
 HEADER: Final = 4
@@ -146,6 +153,7 @@ WAITING, RUNNING, ENDED = range(3)
 # A task that has any order before it starts is skipped. The first tells one that has started nothing.
 ORDERS: Final[tuple[CancelReason | None, ...]] = (None, None, "cancelled", "timeout", "lease_lost", "shutdown")
 SKIP: Final = 1
+SAVED, FIRST_ATTEMPT = 1, 2
 
 
 class Board:
@@ -154,7 +162,7 @@ class Board:
     After them, the file has the stacks of a fatal signal.
     """
 
-    SIZE: Final = 5 * SLOTS
+    SIZE: Final = 5 * SLOTS + 1
 
     def __init__(self, fd: int) -> None:
         memory = memoryview(mmap.mmap(fd, self.SIZE))
@@ -164,6 +172,8 @@ class Board:
         self.awaits = memory[2 * SLOTS : 3 * SLOTS]
         """The handler waits for a task that this worker may have to run."""
         self.saved = memory[3 * SLOTS : 4 * SLOTS]
-        """The handler has saved a checkpoint."""
-        self.heard = memory[4 * SLOTS :]
+        """SAVED if the handler has saved a checkpoint or a step, and FIRST_ATTEMPT if its attempts count anew."""
+        self.heard = memory[4 * SLOTS : 5 * SLOTS]
         """The child has got round to a Cancel."""
+        self.stopping = memory[5 * SLOTS :]
+        """One byte, which the supervisor sets when the worker begins to stop."""

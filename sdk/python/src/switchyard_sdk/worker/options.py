@@ -7,6 +7,7 @@ import msgspec
 from ..errors import InvalidArguments
 
 MAX_CONCURRENCY = 50_000
+LEVELS = "debug", "info", "warning", "error"
 
 
 class WorkerOptions(msgspec.Struct, frozen=True, kw_only=True):
@@ -29,6 +30,8 @@ class WorkerOptions(msgspec.Struct, frozen=True, kw_only=True):
     log_level: str = "info"
     log_format: str = "text"
     health_address: str = ""
+    task_logs: bool = False
+    task_log_level: str = "info"
 
     def __post_init__(self) -> None:
         year = 365 * 86400
@@ -46,6 +49,8 @@ class WorkerOptions(msgspec.Struct, frozen=True, kw_only=True):
         for name, (least, most) in ranges.items():
             if not least <= (value := getattr(self, name)) <= most:
                 raise InvalidArguments(f"{name.replace('_', '-')} must be from {least} to {most}, not {value}")
+        if self.task_log_level not in LEVELS:
+            raise InvalidArguments(f"task-log-level must be one of {', '.join(LEVELS)}, not {self.task_log_level!r}")
         port = self.health_address.rpartition(":")[2]
         if self.health_address and not (":" in self.health_address and port.isdecimal() and int(port) < 1 << 16):
             raise InvalidArguments(f"health-address must be HOST:PORT or :PORT, not {self.health_address!r}")

@@ -123,12 +123,18 @@ class Process:
     def take(self, slot: int) -> Lease:
         lease = self.leases.pop(slot)
         self._free.append(slot)
+        if self.board.saved[slot]:
+            self.recount(lease)
         if lease.parked:
             self.park(lease, False)
         self.held[lease.lane.pool] -= 1
         if lease.reported:
             self.stuck[lease.lane.pool] -= 1
         return lease
+
+    def recount(self, lease: Lease) -> None:
+        if self.board.saved[lease.slot] & messages.FIRST_ATTEMPT:
+            lease.task.attempt = 1
 
     def park(self, lease: Lease, parked: bool = True) -> None:
         lease.parked, pool, change = parked, lease.lane.pool, 1 if parked else -1

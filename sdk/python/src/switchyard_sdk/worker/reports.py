@@ -15,6 +15,7 @@ from .. import _reasons, _threads, _wire
 from .._http import Transport, item_error, retryable
 from ..errors import ServerError
 from .messages import Outcome
+from .tails import Tails
 
 log = logging.getLogger("switchyard.worker")
 
@@ -92,6 +93,7 @@ class Reports:
         self.counts: Counter[str] = Counter()
         """The outcomes that the server has accepted."""
         self._transport, self._max_items, self._spawn, self._sent = transport, max_items, spawn, sent
+        self.tails = Tails(transport, max_items, spawn)
         self._on_answers = answered
         self._lines: dict[_Key, _Line] = {}
 
@@ -104,6 +106,8 @@ class Reports:
         self.unsent += 1
         if outcome.hold:
             self._spawn(self._hold(key, task, outcome))
+        elif self.tails.queues and self.tails.has(queue, task.lease_token):
+            self._spawn(self._after_log(key, task, outcome))
         else:
             self._enqueue(key, (task, outcome))
 
@@ -138,6 +142,10 @@ class Reports:
             await _threads.call(partial(hold, self._transport, key[0], task, outcome))
         except ServerError as error:
             log.warning("cannot hold back other tasks, so only %s %s is snoozed: %s", task.kind, task.id, error)
+        await self._after_log(key, task, outcome)
+
+    async def _after_log(self, key: _Key, task: _wire.Leased, outcome: Outcome) -> None:
+        await self.tails.flush(key[0], task.lease_token)
         self._enqueue(key, (task, outcome))
 
     def _enqueue(self, key: _Key, report: Report) -> None:

@@ -160,6 +160,8 @@ class Supervisor:
 
     async def _drain(self) -> None:
         options, keeper, reports = self._options, self._keeper, self._reports
+        for process in self._children.all:
+            process.board.stopping[0] = True
         log.info("stopping; waiting up to %g s; tasks held: %d", options.stop_timeout, len(keeper.held))
         self._polls.interrupt.fire()
         keeper.give_back_waiting()
@@ -206,6 +208,9 @@ class Supervisor:
         if isinstance(message, messages.Done):
             self._keeper.progress(message.progress)
             self._settle([(process.take(outcome.slot), outcome) for outcome in message.outcomes])
+        elif isinstance(message, messages.Logged):
+            if lease := self._keeper.held.get(message.lease_token):
+                self._reports.tails.append(lease.lane.queue, message.lease_token, message.line)
         elif isinstance(message, messages.Heard):
             self._notices.heard(process)
         elif isinstance(message, messages.Token):
@@ -228,7 +233,7 @@ class Supervisor:
     def _settle(self, ended: list[tuple[Lease, Outcome]]) -> None:
         finished = dict.fromkeys(self._demands, 0)
         for lease, outcome in ended:
-            finished[lease.lane.pool] += outcome.verdict != "released"
+            finished[lease.lane.pool] += outcome.verdict != "released" or outcome.delay == 0
             self._keeper.settle(lease, self._suspects.starved(lease, outcome) if outcome.out_of_memory else outcome)
         now = time.monotonic()
         for pool, count in finished.items():

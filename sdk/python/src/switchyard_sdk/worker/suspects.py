@@ -55,6 +55,7 @@ class Suspects:
         """Deal with the tasks of a child that has ended. A crash costs an attempt only if its cause is certain."""
         running, keeper = set(process.running()), self._keeper
         for lease in process.leases.values():
+            process.recount(lease)
             crashed = lease in running and not process.killed and not lease.stop
             if lease.lane.pool != "process" and (crashed or (lease in running and (lease.stop or process.frozen))):
                 self._remember(lease)
@@ -71,7 +72,7 @@ class Suspects:
                 outcome = Outcome(0, "failed", error=_wire.ErrorParts("WorkerCrashed", problem, process.fatal_stacks))
                 log_outcome(lease.lane.queue, lease.task, outcome)
                 keeper.settle(lease, outcome)
-            elif self._children.closing or process.board.saved[lease.slot]:  # Only a new lease has its checkpoint.
+            elif self._children.closing or process.board.saved[lease.slot]:  # Only a new lease has what it saved.
                 keeper.settle(lease, Outcome(0, "stopped"))
             else:
                 log.warning("%s %s will run again alone, since its process %s", lease.task.kind, lease.task.id, how)

@@ -1,0 +1,89 @@
+"""From what a handler logs to the lines of its task's log."""
+
+from __future__ import annotations
+
+import abc
+import contextlib
+import logging
+import os
+from collections import deque
+from collections.abc import Sequence
+from datetime import UTC, datetime
+
+from . import _wire
+from .job import Job, current
+from .steps._run import inside
+
+MAX_BYTES = 256 << 10
+_MAX_LINE, _LINE_OVERHEAD = 8 << 10, 64
+_LEVELS = "debug", "debug", "info", "warn", "error"
+
+_log = logging.getLogger("switchyard.task")
+
+
+class LogHost(abc.ABC):
+    """A host that can keep logs."""
+
+    log_level: int | None = None
+    """None if it keeps none."""
+
+    @abc.abstractmethod
+    def log(self, job: Job, line: _wire.Line) -> None: ...
+
+
+class Capture(logging.Handler):
+    """Keeps the records of handlers, except those of this package."""
+
+    def handle(self, record: logging.LogRecord) -> bool:
+        job = current.get(None)
+        if job and str(record.name).partition(".")[0] != "switchyard" and (host := _keeper(job, record.levelno)):
+            with contextlib.suppress(Exception):  # The program's own handlers complain of a bad format.
+                host.log(job, _line(job, self.format(record), record.levelno))
+        return True
+
+
+def write(job: Job, text: str, level: int) -> None:
+    if host := _keeper(job, level):
+        host.log(job, _line(job, text, level))
+    _log.log(level, "%s", text, stacklevel=3)
+
+
+def _keeper(job: Job, level: int) -> LogHost | None:
+    host = job._host
+    if not isinstance(host, LogHost) or host.log_level is None or level < host.log_level:
+        return None
+    return None if level < logging.WARNING and job._task.journal and job.steps._run.journal.replaying else host
+
+
+def _line(job: Job, text: str, level: int) -> _wire.Line:
+    data, call, half = text.encode(errors="backslashreplace"), inside.get(), _MAX_LINE // 2 - 2
+    if len(data) > _MAX_LINE:
+        data = data[:half] + "…".encode() + data[-half:]
+    step = call.name if call and call.run.job is job else ""
+    return _wire.Line(data.decode(errors="ignore"), _LEVELS[min(level // 10, 4)], datetime.now(UTC), step)
+
+
+class Tail:
+    """The newest lines of a task that are not sent yet."""
+
+    def __init__(self, lease_token: str) -> None:
+        self.lease_token = lease_token
+        self.lines: deque[_wire.Line] = deque()
+        self.size = self.dropped = 0
+        self.id = os.urandom(8).hex()
+
+    def append(self, line: _wire.Line) -> None:
+        self.lines.append(line)
+        self.size += _size(line)
+        while self.size > MAX_BYTES:
+            self.size -= _size(self.lines.popleft())
+            self.dropped += 1
+
+
+def body(tails: Sequence[Tail]) -> bytes:
+    batches = [{"leaseToken": t.lease_token, "lines": list(t.lines), "dropped": t.dropped, "id": t.id} for t in tails]
+    return _wire.encode({"batches": batches})
+
+
+def _size(line: _wire.Line) -> int:
+    return len(line.text.encode()) + len(line.step) + _LINE_OVERHEAD

@@ -1,0 +1,109 @@
+"""What a caller can read of a task's steps and its log."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from datetime import datetime
+from typing import TYPE_CHECKING, Any
+from urllib.parse import urlencode
+
+import msgspec
+
+from . import _wire
+from .errors import InvalidArguments
+
+if TYPE_CHECKING:
+    from .handle import Handle
+
+_WAIT_SECONDS = 20
+
+
+class StepInfo(msgspec.Struct, frozen=True, kw_only=True):
+    """An entry of a task's journal."""
+
+    name: str
+    type: str
+    """run, sleep, receive, gather, add, signal, or child for each task of a gather."""
+    state: str
+    """completed, failed, retrying or waiting."""
+    value: Any
+    """As plain JSON. It needs the right `payloads`."""
+    error_type: str
+    error: str
+    """The message of its last error, even if it has overcome that."""
+    signal: str
+    """The one that has ended a wait."""
+    child_id: str
+    child_queue: str
+    attempts: int
+    started_at: datetime | None
+    ended_at: datetime | None
+    deadline: datetime | None
+
+
+class LogLine(msgspec.Struct, kw_only=True):
+    """A line of a task's log."""
+
+    number: int
+    """Pass it as the cursor to go on after this line."""
+    text: str = ""
+    level: str = ""
+    time: datetime | None = None
+    step: str = ""
+    attempt: int = 0
+    dropped: int = 0
+    """How many lines are missing just before this one."""
+
+
+class _Page(msgspec.Struct):
+    lines: list[LogLine] = []
+    cursor: int = 0
+    more: bool = False
+    done: bool = False
+
+
+_decode_page = msgspec.json.Decoder(_Page, strict=False).decode
+
+
+def steps(handle: Handle[Any]) -> Iterator[StepInfo]:
+    token = ""
+    while True:
+        path = handle._path("/steps?" + urlencode({"key": handle.key, "pageToken": token}))
+        page: _wire.Journal = handle._app.client.transport.json("GET", path, into=_wire.Journal)
+        yield from map(_info, page.steps)
+        if not (token := page.next_page_token):
+            return
+
+
+def _info(step: _wire.Step) -> StepInfo:
+    error, child = step.error or _wire.ErrorParts(), step.task or _wire.Ref("")
+    return StepInfo(
+        name=step.name,
+        type=step.type.removeprefix("STEP_TYPE_").lower(),
+        state=step.state.removeprefix("STEP_STATE_").lower(),
+        value=step.value.decode() if step.value else None,
+        error_type=error.type,
+        error=error.message,
+        signal=step.signal,
+        child_id=child.id,
+        child_queue=child.queue,
+        **msgspec.structs.asdict(step.details or _wire.StepDetails()),
+    )
+
+
+class LogReader:
+    def __init__(self, handle: Handle[Any], cursor: int, follow: bool) -> None:
+        if not isinstance(cursor, int):
+            raise InvalidArguments(f"the cursor must be the number of a line, not {cursor!r}")
+        self._handle, self._wait = handle, _WAIT_SECONDS if follow else 0
+        self._cursor = self._last = cursor
+        self.done = False
+
+    def read(self) -> list[LogLine]:
+        handle, transport = self._handle, self._handle._app.client.transport
+        query = urlencode({"key": handle.key, "cursor": self._cursor, "wait": f"{self._wait}s"})
+        page = transport.parse(transport.request("GET", handle._path("/log?" + query), wait=self._wait), _decode_page)
+        for line in page.lines:
+            line.dropped, self._last = line.number - self._last - 1 if self._last >= 0 else 0, line.number
+        self._cursor, self.done = page.cursor, page.done or not (self._wait or page.more)
+        return page.lines
