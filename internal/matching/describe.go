@@ -64,6 +64,9 @@ func (e *Engine) DescribePartition(ctx context.Context, req *v1.DescribePartitio
 	resp.Partition.Failure, _ = e.Panics.Of(id, e.Monotonic())
 	resp.DeadLetters, resp.Worked = d.Use.Letters, d.Use.Worked
 	if d.Workers != nil {
+		// An explanation counts each run between two waits as a task.
+		resp.Stats.AddRate += d.Rates[partition.StatResumed]
+		resp.Stats.CompleteRate += d.Rates[partition.StatSuspended]
 		resp.ReviveRate = d.Rates[partition.StatRedriven] + d.Rates[partition.StatBroughtForward]
 		if d.Rates[partition.StatMoved] > 0 {
 			resp.Movers = []string{id.Queue}

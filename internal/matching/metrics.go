@@ -30,7 +30,7 @@ var statNames = [partition.NumStats]string{
 	partition.StatRedriven: "redriven", partition.StatBroughtForward: "brought_forward",
 	partition.StatDropped: "dropped", partition.StatDeadRemoved: "dead_removed",
 	partition.StatSuspected: "suspected", partition.StatFailureHandler: "failure_handler",
-	partition.StatStep: "step", partition.StatSignal: "signal", partition.StatSuspended: "suspended",
+	partition.StatStep: "step", partition.StatSignal: "signal", partition.StatSuspended: "suspended", partition.StatResumed: "resumed",
 }
 
 // observe creates the metrics that belong to no feature, and returns what counts the tasks of all queues.

@@ -82,7 +82,8 @@ func (h *host) report(c *partition.Partition, leaving bool) {
 	events := seen.Events
 	added, completed, failed := events[partition.StatAdded], events[partition.StatCompleted], events[partition.StatFailed]+events[partition.StatLeaseExpired]
 	// To the workers, a task that is ready again is as much work as a new one.
-	added += events[partition.StatRedriven] + events[partition.StatBroughtForward]
+	added += events[partition.StatRedriven] + events[partition.StatBroughtForward] + events[partition.StatResumed]
+	completed += events[partition.StatSuspended]
 	r.Namespace, r.Queue = h.ID().Namespace, h.ID().Queue
 	r.Added, r.Completed, r.Failed, r.LeaseSeconds = added-a.added, completed-a.completed, failed-a.failed, a.leaseTime/1e9
 	a.added, a.completed, a.failed, a.leaseTime = added, completed, failed, 0

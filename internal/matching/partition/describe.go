@@ -118,7 +118,7 @@ func (c *Partition) describe(d *Describe) {
 	}
 	d.SyncRate = c.stats.share(c.now, StatSyncMatched, StatDispatched)
 	d.Expired = c.stats.recentlyExpired(c.now)
-	d.SteadyAdds, d.Sending = c.stats.steady(c.now, StatAdded), c.sendingTasks()
+	d.SteadyAdds, d.Sending = c.stats.steady(c.now, StatAdded)+c.stats.steady(c.now, StatResumed), c.sendingTasks()
 	if d.Workers != nil {
 		*d.Workers = c.Workers()
 	}

@@ -53,6 +53,10 @@ func (c stepper) suspend(b *Batch, l *heldLease) {
 	c.acquit(b, l.seq)
 	c.moveBody(b, l)
 	c.hold(b, l.seq, &rows.Held{Reasons: rows.HeldByWait, At: l.WaitsUntil() + rows.OwnTime, Attempt: l.Attempt - 1, LastError: l.LastError})
+	// To forecasts, a run that has reached a wait is as good as a completed one.
+	c.meter.Ran(c.ranFor(l))
+	c.history.finished(l.Identity, c.now, false)
+	c.stats.completedAt = c.now
 	c.stats.count(c.now, StatSuspended, 1)
 	c.wakeAwaits(l.ID, ForProgress)
 }

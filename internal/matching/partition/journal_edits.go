@@ -102,6 +102,9 @@ func (c stepper) changeLease(b *Batch, l *heldLease, e *rows.JournalEdit) {
 // resume lets a suspended task go on.
 func (c stepper) resume(b *Batch, t *rows.StoredTask, body []byte) {
 	h := t.Held
+	if h.Reasons&rows.HeldByWait != 0 {
+		c.stats.count(c.now, StatResumed, 1)
+	}
 	c.leaveState(b, t)
 	h.At = c.time() + rows.OwnTime
 	if h.Reasons &^= rows.HeldByWait | rows.HeldToRewind; h.Reasons != 0 {

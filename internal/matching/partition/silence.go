@@ -62,7 +62,7 @@ func (c *Partition) silenceOf(l *heldLease) time.Duration {
 	// may be waiting for the same service.
 	longest, known := c.meter.Longest()
 	patience := max(longest, leastSilence)
-	if !known || c.stats.total[StatCompleted] == 0 || silence-(c.now-c.stats.completedAt) <= patience {
+	if !known || c.stats.total[StatCompleted]+c.stats.total[StatSuspended] == 0 || silence-(c.now-c.stats.completedAt) <= patience {
 		return 0
 	}
 	if r := c.history.by[l.Identity]; r != nil && (r.waiting > 0 || c.stats.completedAt-max(r.last, r.finishedAt) <= patience) {

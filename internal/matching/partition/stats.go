@@ -38,6 +38,7 @@ const (
 	StatStep                         // steps that were recorded
 	StatSignal                       // signals that were stored
 	StatSuspended                    // releases of tasks that wait at a step
+	StatResumed                      // suspended tasks that went on
 	NumStats                         // the number of stats
 )
 
@@ -58,7 +59,7 @@ type stats struct {
 	current    int64 // the newest bucket: its time divided by statBucket
 	slot       int   // its index
 	ends       int64 // when it ends
-	// completedAt is when the last task was completed, if there is one in total.
+	// completedAt is when the last task was completed or suspended, if there is one in total.
 	completedAt int64
 	// expired counts expired tasks by minute, from the minute expiredIn backwards. They often go all at once, and would
 	// have left the rates before anybody looks.

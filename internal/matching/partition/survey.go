@@ -153,7 +153,7 @@ func (c *Partition) surveyTokens(a *meter.Activity) {
 func (s *stats) lately(now int64) (n int64, seconds float64) {
 	s.turn(now)
 	for _, slot := range [...]int{s.slot, (s.slot + statBuckets - 1) % statBuckets} {
-		n += s.buckets[slot][StatCompleted] + s.buckets[slot][StatFailed]
+		n += s.buckets[slot][StatCompleted] + s.buckets[slot][StatSuspended] + s.buckets[slot][StatFailed]
 	}
 	return n, time.Duration(min(statBucket+now%statBucket, now-s.started)).Seconds()
 }
