@@ -32,6 +32,9 @@ const (
 	WaitExpires           WaitCause = "expires"
 	WaitFailures          WaitCause = "failures"
 	WaitSilentWorkers     WaitCause = "silent_workers"
+	WaitSleep             WaitCause = "sleep"
+	WaitSignal            WaitCause = "signal"
+	WaitChildren          WaitCause = "children"
 )
 
 // Estimate says when something will happen if the present rates continue.

@@ -50,7 +50,7 @@ type QueueExplanation struct {
 	// BacklogAge is how long the oldest ready task has waited.
 	BacklogAge    time.Duration
 	Ready, Leased int64
-	// Held tasks wait for their keys or for other tasks, Delayed ones for
+	// Held tasks wait for their keys, other tasks or a step, Delayed ones for
 	// their start time, and Retrying ones for the time of another attempt.
 	Held, Delayed, Retrying, Dead int64
 	// Outgoing tasks have left for other queues and not yet arrived. From 1,000

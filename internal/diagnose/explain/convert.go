@@ -18,7 +18,7 @@ func explanationProto(row *v1.StoredQueue, s *lag.State, e *lag.Explanation) *v1
 		Behind: e.Behind, Cause: v1.QueueExplanation_Cause(e.Cause), Summary: finding.Summary(e.Findings), Findings: findingsProto(row, e.Findings),
 		SinceOrEarlier: e.OrEarlier, BacklogAge: durationpb.New(s.Age),
 		AddRate: e.AddRate, CompleteRate: e.CompleteRate, FailRate: e.FailRate, ReleaseRate: e.ReleaseRate,
-		Ready: s.Ready, Leased: s.Leased + s.Silent.Tasks, Held: s.Held, Delayed: s.Delayed - s.Retrying, Retrying: s.Retrying, Dead: s.Dead, Outgoing: s.Outgoing,
+		Ready: s.Ready, Leased: s.Leased + s.Silent.Tasks, Held: s.Held + s.Suspended, Delayed: s.Delayed - s.Retrying, Retrying: s.Retrying, Dead: s.Dead, Outgoing: s.Outgoing,
 		Workers: &v1.WorkerDemand{
 			Present: int32(s.Workers), Wanted: int32(e.Wanted), RatePerWorker: e.PerWorker, CappedBy: v1.QueueExplanation_Cause(e.CappedBy), MoreWouldNotHelp: e.Futile,
 		},

@@ -89,10 +89,11 @@ func (x *Explainer) stateOf(ctx context.Context, row *v1.StoredQueue) (lag.State
 	return s, err
 }
 
-// addDetails adds the parts of a state that only affect its findings. An error only costs a finding.
+// addDetails adds the parts of a state that only a queue's explanation needs. An error only costs a finding.
 func (x *Explainer) addDetails(ctx context.Context, row *v1.StoredQueue, s *lag.State) {
 	s.MaxLength, s.DropOldest = row.GetConfig().GetMaxLength(), row.GetConfig().GetDropOldest()
 	x.addOperation(ctx, row, s)
+	x.setSuspendedAside(ctx, row, s)
 	// This spares most calls a second round to the partitions.
 	if !s.Waiting() && s.LongestRun <= meter.LeastSilence {
 		return

@@ -15,7 +15,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 )
 
-// surveyedParents limits the dependencies, direct or not, whose own starts are forecast.
+// surveyedParents limits the dependencies and children, direct or not, whose own starts are forecast.
 const surveyedParents = 3
 
 // ExplainTask says why a task waits.
@@ -110,6 +110,7 @@ func (x *Explainer) taskScene(ctx context.Context, row *v1.StoredQueue, id, key 
 	if t, held := survey.Task, queues.HeldFor(row, &task.FairnessKey, x.queues.Now()).Seconds(); held > max(t.Due, 0) && !t.Leased {
 		t.Due, t.Ready, sc.HeldBack = held, false, true
 	}
+	sc.Wait = waitOf(task, survey.Task)
 	sc.Count(survey)
 	sc.Include(survey)
 	if err := x.surveyOthers(ctx, row, sc, home); err != nil {
@@ -139,6 +140,9 @@ func (x *Explainer) taskScene(ctx context.Context, row *v1.StoredQueue, id, key 
 		sc.Silence = new(state.Silent.Finding())
 	}
 	if err := x.surveyParents(ctx, row, sc, parents); err != nil {
+		return nil, nil, err
+	}
+	if err := x.surveyChildren(ctx, task, sc.Wait, parents); err != nil {
 		return nil, nil, err
 	}
 	return sc, task, x.surveyHead(ctx, row, sc, parents)

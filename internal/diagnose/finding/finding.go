@@ -8,7 +8,7 @@ import (
 // Finding is one fact about a queue or a task. Its Cause determines which other fields are set.
 type Finding struct {
 	Cause Cause
-	// Tasks and Workers are counts, and Total is the number of workers there used to be.
+	// Tasks and Workers are counts, and Total is the number of workers there used to be, or of children.
 	Tasks          int64
 	Workers, Total int
 	// AtLeast marks Tasks as a lower bound, and About as an estimate.
@@ -19,8 +19,10 @@ type Finding struct {
 	Time, Usual time.Duration
 	// Attempt is the number of an attempt, and Partitions the number of partitions of the queue.
 	Attempt, Partitions int
-	// Queue is empty in a queue's findings about itself. Name is a key or a kind.
+	// Queue is empty in a queue's findings about itself. Name is a key, a kind or a step.
 	Queue, Task, Name string
+	// Signals are those that end a wait.
+	Signals []string
 	// Nested is set if the finding is about the task that the previous finding names.
 	Nested   bool
 	Remedies []Remedy
@@ -62,6 +64,7 @@ const (
 	TasksBlocked      Cause = "tasks_blocked"
 	KeysStopped       Cause = "keys_stopped"
 	TasksDelayed      Cause = "tasks_delayed"
+	TasksSuspended    Cause = "tasks_suspended"
 	TasksDead         Cause = "tasks_dead"
 	RecentFailures    Cause = "recent_failures"
 	TasksOutgoing     Cause = "tasks_outgoing"
@@ -89,6 +92,10 @@ const (
 	MemberDelayed     Cause = "member_delayed"
 	Dependencies      Cause = "dependencies"
 	BatchOpen         Cause = "batch_open"
+	BatchUnfilled     Cause = "batch_unfilled"
+	Sleeping          Cause = "sleeping"
+	AwaitsSignal      Cause = "awaits_signal"
+	AwaitsChildren    Cause = "awaits_children"
 	ParentDead        Cause = "parent_dead"
 	ParentRemoved     Cause = "parent_removed"
 	ParentFailed      Cause = "parent_failed"
@@ -118,7 +125,9 @@ type Remedy struct {
 	Queue string
 	// Task and Key select tasks, Operation is the ID of an operation, and To is the destination of a move.
 	Task, Key, Operation, To string
-	// Value is a new limit or a number of workers.
+	// Signal is the name of one to send.
+	Signal string
+	// Value is a new limit, or a number of workers or members.
 	Value float64
 	// Time is how long the leases to take back have gone without a heartbeat.
 	Time time.Duration
@@ -146,6 +155,9 @@ const (
 	ScaleWorkers        Action = "scale_workers"
 	AddHandler          Action = "add_handler"
 	RunNow              Action = "run_now"
+	Wake                Action = "wake"
+	SendSignal          Action = "send_signal"
+	CloseBatch          Action = "close_batch"
 	Prioritize          Action = "prioritize"
 	Cancel              Action = "cancel"
 	Redrive             Action = "redrive"

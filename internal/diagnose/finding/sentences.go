@@ -88,6 +88,8 @@ func (f Finding) Text() string {
 		return tasksAre + " held because key concurrency is 0"
 	case TasksDelayed:
 		return tasksAre + " delayed or retrying"
+	case TasksSuspended:
+		return tasksAre + " sleeping or waiting for signals or children"
 	case TasksDead:
 		return tasksAre + " dead"
 	case RecentFailures:
@@ -144,6 +146,15 @@ func (f Finding) Text() string {
 		return "it depends on " + f.count("unfinished task", "unfinished tasks") + when(f.Task != "", ", including %s", other)
 	case BatchOpen:
 		return "its batch is still open" + when(f.Task != "", " and includes %s", other)
+	case BatchUnfilled:
+		return "its batch lacks " + f.count("member that has", "members that have") + " not been added"
+	case Sleeping:
+		return fmt.Sprintf("it sleeps at step %q for another %s", f.Name, longSpan(f.Time))
+	case AwaitsSignal:
+		return fmt.Sprintf("its step %q needs the signal %s, and times out in %s", f.Name, anyOf(f.Signals), longSpan(f.Time))
+	case AwaitsChildren:
+		return fmt.Sprintf("its step %q waits up to %s for %d of %s", f.Name, longSpan(f.Time), f.Tasks, text.Counted(f.Total, "child", "children")) +
+			when(f.Task != "", ", including %s", other)
 	case ParentDead:
 		return "it depends on " + other + ", which is dead"
 	case ParentRemoved:
@@ -259,6 +270,14 @@ func (r Remedy) Advice(namespace, queue string) Advice {
 		return Advice{Text: "add a handler for that kind"}
 	case RunNow:
 		return run("run task "+r.Task+" now", "task reschedule", r.Task)
+	case Wake:
+		return run("end the sleep of task "+r.Task, "task reschedule", r.Task)
+	case SendSignal:
+		return Advice{fmt.Sprintf("send the signal %q", r.Signal), text.Command(namespace, "task signal", []string{queue, r.Task, r.Signal, "JSON"}),
+			"Replace JSON with its value, which cannot be changed later."}
+	case CloseBatch:
+		return Advice{"add the members, or close the batch without them", text.Command(namespace, "task close-batch", []string{queue, r.Task, value}),
+			"Further members are then refused."}
 	case Prioritize:
 		return run("give it priority 1", "task update", r.Task, "--priority", "1")
 	case Cancel:
@@ -330,6 +349,22 @@ func rate(perSecond float64) string {
 		return strconv.FormatFloat(perSecond*60, 'g', 2, 64) + "/min"
 	}
 	return strconv.FormatFloat(perSecond, 'g', 2, 64) + "/s"
+}
+
+// anyOf quotes the first of some names as alternatives.
+func anyOf(names []string) string {
+	const named = 5
+	var quoted []string
+	for _, name := range names[:min(len(names), named)] {
+		quoted = append(quoted, strconv.Quote(name))
+	}
+	return strings.Join(quoted, " or ") + when(len(names) > named, " or one of %d more", len(names)-named)
+}
+
+// longSpan is like span for a duration that may be many days.
+func longSpan(d time.Duration) string {
+	const day = 24 * time.Hour
+	return cmp.Or(when(d > 3*day, "%d days", d.Round(day)/day), span(d))
 }
 
 // span rounds a duration to the precision of a forecast.

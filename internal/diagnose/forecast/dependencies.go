@@ -29,13 +29,7 @@ func (sc *Scene) explainDependencies(r *Reason, start Estimate) {
 		r.suggest(p.Queue, finding.Remedy{Action: finding.Redrive, Task: p.ID})
 		return
 	}
-	var last *Scene
-	var end Estimate
-	for _, p := range sc.Parents {
-		if e := p.end(change{}); last == nil || end.Never == NoCause && (e.Never != NoCause || e.Wait > end.Wait) {
-			last, end = p, e
-		}
-	}
+	last, end := lastToEnd(sc.Parents)
 	if p := sc.Removed; p != nil && end.Never == NoCause {
 		sc.name(r, finding.Finding{Cause: finding.ParentRemoved}, p.Parent)
 		if r.TaskID = ""; len(p.Operations) == 1 {
@@ -43,7 +37,14 @@ func (sc *Scene) explainDependencies(r *Reason, start Estimate) {
 		}
 		return
 	}
-	f := finding.Finding{Cause: finding.Dependencies, Tasks: sc.task.Open}
+	f := finding.Finding{Cause: finding.Dependencies, Tasks: sc.task.Open - sc.task.Missing}
+	if t := sc.task; t.Missing > 0 {
+		r.report(finding.Finding{Cause: finding.BatchUnfilled, Tasks: t.Missing})
+		defer r.suggest(sc.Queue, finding.Remedy{Action: finding.CloseBatch, Task: t.ID, Value: float64(t.Joined)})
+		if f.Tasks <= 0 {
+			return
+		}
+	}
 	if f.Tasks < 0 {
 		f = finding.Finding{Cause: finding.BatchOpen}
 	}
@@ -62,13 +63,27 @@ func (sc *Scene) explainDependencies(r *Reason, start Estimate) {
 	}
 }
 
+// lastToEnd returns the scene whose task ends last, or nil if there are none.
+func lastToEnd(all []*Scene) (last *Scene, end Estimate) {
+	for _, p := range all {
+		if e := p.end(change{}); last == nil || end.Never == NoCause && (e.Never != NoCause || e.Wait > end.Wait) {
+			last, end = p, e
+		}
+	}
+	return last, end
+}
+
 // addObstacle adds what holds up the scene's task to the reason of a task that waits for it. An ordinary wait for its
 // turn is not an obstacle.
 func (sc *Scene) addObstacle(r *Reason) {
 	var own Reason
-	if sc.task.Leased {
+	switch {
+	case sc.task.Leased:
 		own, _ = sc.LeasedTask()
-	} else {
+	case sc.Wait != nil:
+		own.Cause = sc.Wait.Cause
+		sc.explainWait(&own)
+	default:
 		causes := append(sc.under(change{}).blocks(), sc.gates()...)
 		if i := slices.IndexFunc(causes, func(c Cause) bool { return c != Backlog && (c != KeyConcurrency || sc.task.Line.Slots <= 0) }); i >= 0 {
 			own = sc.reason(causes[i], sc.estimate(change{}))

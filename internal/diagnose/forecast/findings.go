@@ -102,6 +102,8 @@ func (sc *Scene) reason(cause Cause, start Estimate) Reason {
 		sc.reportStopping(&r)
 	case Dependency:
 		sc.explainDependencies(&r, start)
+	case Sleep, Signal, Children:
+		sc.explainWait(&r)
 	case Failures:
 		f := sc.Trouble.Finding
 		// Between two polls, a queue whose slots are held by silent workers looks merely stalled.

@@ -87,7 +87,10 @@ type builder struct {
 func Read(src Source) (*Survey, error) {
 	r := &reader{Source: src, streams: map[streamID]*builder{}, leased: make(map[uint64]bool, len(src.Activity.Leases))}
 	r.survey = Survey{Activity: src.Activity, Waiting: src.Meta.Counts.Waiting(), Leased: src.Meta.Counts.Leased}
-	var err error
+	err := r.countSuspended()
+	if err != nil {
+		return nil, err
+	}
 	if r.survey.Mortal, err = rows.HasExpiries(src.View, src.Meta.UID); err != nil || src.Rows == 0 {
 		return &r.survey, err
 	}
@@ -169,7 +172,9 @@ func (r *reader) readTask() error {
 		r.readyAt = max(rows.WallTime(f.Held.At, r.Drift), r.Now)
 		t.RunAgain = f.Held.Reasons&rows.HeldByValue != 0
 	}
-	if f.State != rows.StoredFresh {
+	if f.Held.Suspended() {
+		t.Suspended = new(r.seconds(r.readyAt))
+	} else if f.State != rows.StoredFresh {
 		t.Due = max(r.seconds(r.readyAt), 0)
 	}
 	if f.Body.ExpiresAt != 0 && !f.Started() {
@@ -196,7 +201,7 @@ func (r *reader) readParents(t *Task) error {
 	if _, err := rows.Get(r.View, r.Meta.UID, w); err != nil {
 		return err
 	}
-	t.Open = w.Left()
+	t.Open, t.Joined, t.Missing = w.Left(), w.Joined, max(w.Size-w.Joined, 0)
 	// The members of a batch keep their edges when they end, so there may be many to skip.
 	left := r.Rows
 	return rows.Each(r.View, r.Meta.UID, &rows.Edge{Seq: seq}, &rows.Edge{Seq: seq + 1}, func(e *rows.Edge) bool {

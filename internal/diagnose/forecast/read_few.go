@@ -26,7 +26,7 @@ type listed struct {
 // wantsList reports whether the partition is small enough to be listed, and has keys that make it worthwhile.
 func (r *reader) wantsList() bool {
 	c := &r.Meta.Counts
-	return c.Held > 0 && c.Waiting()+c.Leased <= int64(min(fewTasks, r.Rows))
+	return c.Held > r.survey.Suspended && r.survey.Waiting+c.Leased <= int64(min(fewTasks, r.Rows))
 }
 
 // list notes a task for Survey.Few.

@@ -234,7 +234,7 @@ func (r *reader) readKeys() error {
 	if len(r.followers) == r.Rows {
 		r.usualFollowers = sum / float64(r.Rows)
 	} else {
-		r.survey.Unplaced = max(float64(r.Meta.Counts.Held)-placed, 0)
+		r.survey.Unplaced = max(float64(r.Meta.Counts.Held-r.survey.Suspended)-placed, 0)
 		r.survey.Lined, r.survey.LineSlots = placed, lineSlots
 	}
 	if err != nil || r.Task != nil || !r.Limits.Ordered || r.Limits.SkipDead || r.Meta.Counts.Dead == 0 {

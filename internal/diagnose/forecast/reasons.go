@@ -48,6 +48,10 @@ func (sc *Scene) Explain() Explanation {
 	lasting, t := *sc, *sc.task
 	t.Expires, lasting.task = nil, &t
 	causes := sc.under(change{}).blocks()
+	// What a suspended task waits for comes first. Workers are often stopped until it needs one.
+	if sc.Wait != nil {
+		causes = slices.Insert(causes, 0, sc.Wait.Cause)
+	}
 	// No experiment shows how long an operation takes.
 	if sc.Removed != nil && !slices.Contains(causes, Dependency) {
 		causes = append(causes, Dependency)

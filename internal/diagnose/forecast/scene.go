@@ -33,6 +33,9 @@ const (
 	Expires
 	Failures
 	SilentWorkers
+	Sleep
+	Signal
+	Children
 )
 
 // causeSet has a bit for each cause.
@@ -95,6 +98,8 @@ type Scene struct {
 	Blocked *Parent
 	// Removed is a dependency that is gone. The task may not be told until an operation ends.
 	Removed *Removal
+	// Wait is set if the task is suspended.
+	Wait *Wait
 	// Head is the scene of the first task of the group, if that waits for other tasks.
 	Head *Scene
 	// Trouble is set if attempts fail, hang or are released. Growing is true if more tasks are added than completed.
@@ -454,6 +459,7 @@ func (sc *Scene) estimate(c change) Estimate {
 		if !w.without.has(Time) {
 			e.Wait = sc.task.Due
 		}
+		e.Wait = max(e.Wait, w.resumption().Wait)
 		return e
 	}
 	e := w.simulate(due.Wait)
@@ -474,10 +480,10 @@ func (w *world) due() (due Estimate) {
 	if t == nil {
 		return due
 	}
-	if !w.without.has(Time) {
-		due.Wait = t.Due
+	if due = w.resumption(); !w.without.has(Time) {
+		due.Wait = max(due.Wait, t.Due)
 	}
-	due.AtLeast = t.RunAgain && !w.without.has(RunAgain)
+	due.AtLeast = due.AtLeast || t.RunAgain && !w.without.has(RunAgain)
 	if l := t.Line; l != nil && !w.without.has(Group) && (w.Limits.Ordered || !w.without.has(KeyConcurrency)) {
 		turn := w.turn(l)
 		if turn.Never != NoCause {
@@ -508,6 +514,7 @@ func (sc *Scene) end(c change) Estimate {
 		return Estimate{Wait: w.remaining(t.Age, 1), AtLeast: w.guessed || t.Age > meter.Overdue*w.runTime}
 	}
 	e := sc.estimate(c)
-	e.Wait, e.AtLeast = e.Wait+w.runTime, e.AtLeast || w.guessed || sc.Trouble != nil
+	// A task that is suspended may have further waits.
+	e.Wait, e.AtLeast = e.Wait+w.runTime, e.AtLeast || w.guessed || sc.Trouble != nil || sc.Wait != nil
 	return e
 }

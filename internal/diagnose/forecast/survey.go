@@ -73,9 +73,12 @@ type Survey struct {
 	Activity meter.Activity
 	// Root is true if it is partition 0.
 	Root bool `json:",omitempty"`
-	// Waiting counts the tasks that are neither leased nor dead.
+	// Waiting counts the tasks that are neither leased, suspended nor dead.
 	Waiting, Leased int64
-	Streams         []Stream
+	// Suspended tasks wait at a step. Sampled says that their number is an estimate.
+	Suspended int64 `json:",omitempty"`
+	Sampled   bool  `json:",omitempty"`
+	Streams   []Stream
 	// Partial is true if tasks are missing that are already due, or due before the target.
 	Partial bool
 	// Stuck is why some tasks that wait for their keys will never start, and Unplaced counts the held tasks that follow no
@@ -190,6 +193,10 @@ type Task struct {
 	Open     int64
 	Parents  []Parent
 	RunAgain bool
+	// Joined members of its batch have been added, and Missing ones have not. Open includes those.
+	Joined, Missing int64 `json:",omitempty"`
+	// Suspended is the seconds until its wait at a step ends at the latest.
+	Suspended *float64 `json:",omitempty"`
 	// Stopping is a cancelled task that keeps the key or the unique value of this one until its worker has stopped.
 	Stopping string `json:",omitempty"`
 }

@@ -48,6 +48,9 @@ func (q *queue) advise() {
 		q.report(finding.Finding{Cause: finding.AttemptsFailing, Share: share}, finding.Remedy{Action: finding.ShowErrors})
 	}
 	quiet := q.Cause == None || q.Cause == Held || q.Cause == Blocked || q.Cause == Expired
+	if q.Suspended > 0 && quiet && !finding.Has(q.Findings, finding.TasksSuspended) {
+		q.report(q.suspended())
+	}
 	if q.Dead > 0 && quiet && !finding.Has(q.Findings, finding.TasksDead) {
 		q.report(finding.Finding{Cause: finding.TasksDead, Tasks: q.Dead}, finding.Remedy{Action: finding.ShowErrors})
 	}

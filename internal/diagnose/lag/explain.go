@@ -275,7 +275,7 @@ func (q *queue) findCause() (Cause, finding.Finding) {
 		return Blocked, outgoing
 	case q.Held > 0 && q.Ready+q.Leased == 0 && q.KeysStopped:
 		return Blocked, counted(finding.KeysStopped, q.Held)
-	case q.Held > 0 && q.Ready+q.Leased+q.Delayed == 0 && q.Dead > 0 && q.Recent.Completed == 0:
+	case q.Held > 0 && q.Ready+q.Leased+q.Delayed+q.Suspended == 0 && q.Dead > 0 && q.Recent.Completed == 0:
 		return Blocked, counted(finding.TasksBlocked, q.Held)
 	}
 	// While most attempts fail, the number of workers does not matter.
@@ -313,10 +313,16 @@ func (q *queue) findCause() (Cause, finding.Finding) {
 		return None, counted(finding.TasksDelayed, q.Delayed)
 	case q.Outgoing > 0:
 		return None, outgoing
+	case q.Suspended > 0:
+		return None, q.suspended()
 	case q.Dead > 0:
 		return None, counted(finding.TasksDead, q.Dead)
 	}
 	return None, finding.Finding{Cause: finding.Idle}
+}
+
+func (q *queue) suspended() finding.Finding {
+	return finding.Finding{Cause: finding.TasksSuspended, Tasks: q.Suspended, About: q.SuspendedSampled}
 }
 
 // lapsed reports whether unseen workers may still be alive, because they lost their leases only recently.

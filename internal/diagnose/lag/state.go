@@ -28,6 +28,9 @@ type State struct {
 
 	// Held tasks wait for their keys or for other tasks, and Delayed ones for their time or a retry.
 	Ready, Leased, Held, Delayed, Dead int64
+	// Suspended tasks wait at a step, and are not among Held. SuspendedSampled says that their number is an estimate.
+	Suspended        int64
+	SuspendedSampled bool
 	// Silent has the other leases, whose workers have probably died. No other field counts them or their workers.
 	Silent Silence
 	// Retrying are those of Delayed that wait for a retry.

@@ -26,7 +26,7 @@ var skipTexts = [...]struct {
 		[]v1.TaskAction{doDelay, doMove}},
 	v1.Skip_REASON_SAME_PRIORITY: {"already at this priority", "", []v1.TaskAction{doSetPriority}},
 	v1.Skip_REASON_STICKY:        {"in a sticky queue", "", []v1.TaskAction{doMove}},
-	v1.Skip_REASON_LINKED: {"linked by a dependency", "A move would cut the link, so run or cancel such tasks in their own queue.",
+	v1.Skip_REASON_LINKED: {"linked by a dependency, by steps or to a caller", "A move would cut the link, so run or cancel such tasks in their own queue.",
 		[]v1.TaskAction{doMove}},
 	v1.Skip_REASON_DEPENDENCY_FAILED: {"dead because a dependency failed", "Such tasks would run without it. To move them anyway, give their IDs or include failed dependents.",
 		[]v1.TaskAction{doMove}},
