@@ -25,7 +25,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	testscript.Main(testenv.Isolated{M: m}, map[string]func(){"switchyard": main})
+	testscript.Main(testenv.Isolated{M: m}, map[string]func(){"switchyard": main, "upload-worker": uploadWorker})
 }
 
 // waitLimit bounds every wait of a script.

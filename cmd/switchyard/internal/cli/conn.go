@@ -196,6 +196,11 @@ func (a *App) Tasks() v1.TaskServiceClient {
 	return v1.NewTaskServiceClient(perCall{a.Timeout, a.withPublic})
 }
 
+// Steps is like Queues for the step service.
+func (a *App) Steps() v1.StepServiceClient {
+	return v1.NewStepServiceClient(perCall{a.Timeout, a.withPublic})
+}
+
 // ServerInfo describes the server. It fails unless the server has the required features.
 func (a *App) ServerInfo(ctx context.Context, require ...string) (switchyard.ServerInfo, error) {
 	client, err := a.Connect(ctx, switchyard.WithGRPC(FailFast))

@@ -256,7 +256,9 @@ func estimateText(e *v1.Estimate) string {
 	// More digits would claim an accuracy that a forecast does not have.
 	wait := e.GetWait().AsDuration()
 	rounded := wait.Round(time.Second).String()
-	if wait >= 10*time.Minute {
+	if day := 24 * time.Hour; wait >= 10*day {
+		rounded = text.Plural(int64(wait.Round(day)/day), "day")
+	} else if wait >= 10*time.Minute {
 		rounded = strings.TrimSuffix(wait.Round(time.Minute).String(), "0s")
 	}
 	switch {

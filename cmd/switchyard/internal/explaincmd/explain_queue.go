@@ -126,7 +126,7 @@ func printQueueExplanation(a *cli.App, queue string, resp *v1.ExplainQueueRespon
 		t.Field("Silent", silentText(s))
 	}
 	if e.GetHeld() > 0 {
-		t.Field("Held", text.Count(e.GetHeld())+" (by keys or dependencies)")
+		t.Field("Held", text.Count(e.GetHeld())+" (by keys, dependencies or steps)")
 	}
 	if e.GetDelayed() > 0 {
 		t.Field("Delayed", text.Count(e.GetDelayed()))

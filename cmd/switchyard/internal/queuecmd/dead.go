@@ -13,6 +13,7 @@ import (
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/cli"
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/hints"
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/taskcmd"
+	"github.com/switchyard-dev/switchyard/internal/base/feature"
 	"github.com/switchyard-dev/switchyard/internal/base/text"
 )
 
@@ -102,7 +103,7 @@ func listDead(ctx context.Context, a *cli.App, conn *cli.Conn, queue string, lim
 func newQueueRedriveCommand(a *cli.App) *cobra.Command {
 	var limit int64
 	var all, yes bool
-	var to string
+	var to, step string
 	c := &cobra.Command{
 		Use:   "redrive QUEUE (ID... | --all)",
 		Short: "Retry dead tasks",
@@ -111,8 +112,12 @@ not a dead task, nothing is redriven. --limit takes the longest-dead tasks first
 
 --to moves the tasks to another queue. It also moves dead letters, in order of
 arrival, and asks for confirmation if some came from a different queue. It skips
-tasks with dependencies or dependents. Tasks that died because a dependency
-failed would run without it, so they move only if you give their IDs.
+tasks with dependencies, dependents or steps, and gathered children. Tasks that
+died because a dependency failed would run without it, so they move only if you
+give their IDs.
+
+A task keeps its completed steps. With --from-step and one ID, that step and all
+later ones run again, with new idempotency keys and new children.
 
 --all succeeds if nothing is dead. It exits with code 4 if the queue has dead
 tasks or dead letters but none can be redriven.
@@ -125,6 +130,12 @@ To filter the tasks or limit the rate, use "task update --redrive".`,
   switchyard queue redrive thumbnails 01976f0e-7d3c-7b1e-a8d4-0f6c1f3b2a10`,
 		Args: cli.AtLeast("QUEUE"),
 		RunE: func(c *cobra.Command, args []string) error {
+			if c.Flags().Changed("from-step") {
+				if step == "" || len(args) != 2 || all || to != "" || limit != 0 {
+					return cli.UsageOf(c, fmt.Errorf("--from-step needs the name of a step and exactly one ID, without --all, --to and --limit"))
+				}
+				return redriveFromStep(c.Context(), a, args[0], args[1], step)
+			}
 			if all && len(args) > 1 {
 				return cli.UsageOf(c, fmt.Errorf("specify IDs or --all, not both"))
 			}
@@ -170,10 +181,26 @@ To filter the tasks or limit the rate, use "task update --redrive".`,
 		},
 	}
 	c.Flags().StringVar(&to, "to", "", "move the tasks to this `QUEUE`")
+	c.Flags().StringVar(&step, "from-step", "", "run the step with this `NAME` and all later ones again")
 	c.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask before moving dead letters to a queue they did not come from")
 	c.Flags().BoolVar(&all, "all", false, "redrive all dead tasks")
 	c.Flags().Int64Var(&limit, "limit", 0, "maximum number of tasks; 0 for no limit")
 	return c
+}
+
+func redriveFromStep(ctx context.Context, a *cli.App, queue, id, step string) error {
+	if err := a.Require(ctx, feature.Steps, "--from-step"); err != nil {
+		return err
+	}
+	resp, err := a.Steps().RedriveFromStep(ctx, &v1.RedriveFromStepRequest{Namespace: a.Namespace, Queue: queue, Id: id, Step: step})
+	if err != nil {
+		return err
+	}
+	if a.JSON() {
+		return a.PrintJSON(map[string]int64{"redriven": 1, "discarded_steps": int64(resp.GetDiscarded())})
+	}
+	_, err = fmt.Fprintf(a.Stdout, "redrove task %s from step %q; %s will run again\n", id, step, text.Plural(resp.GetDiscarded(), "step"))
+	return err
 }
 
 // reportNotRedriven reports what "queue redrive --all" skipped. Skipping everything is an error.
@@ -192,7 +219,7 @@ func reportNotRedriven(ctx context.Context, a *cli.App, queue, to string, redriv
 			return
 		}
 		if n > 0 {
-			fmt.Fprintf(a.Stderr, "Queue %s still has %s. Tasks that are still linked to a dependency or a dependent can only be redriven without --to.\n", queue, text.Plural(n, "dead task"))
+			fmt.Fprintf(a.Stderr, "Queue %s still has %s. Tasks that have steps, or are still linked to a dependency, a dependent or a caller, can only be redriven without --to.\n", queue, text.Plural(n, "dead task"))
 		}
 		if left = n > 0; len(hints.FindFailedDependents(ctx, a, conn, hints.Selection{Queue: queue})) > 0 {
 			left = true

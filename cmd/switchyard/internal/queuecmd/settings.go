@@ -94,7 +94,7 @@ var settings = []setting{
 		usage: "maximum number of waiting tasks; with several partitions, a burst can reach twice that plus one per partition (default: no limit)"},
 	{flag: "drop-oldest", path: "drop_oldest", usage: "at --max-length, drop the oldest tasks instead of rejecting new ones"},
 	{flag: "max-dependents", path: "max_dependents", label: "Max dependents",
-		usage: "maximum number of tasks that wait for parents or members (default: the same as --max-length)"},
+		usage: "maximum number of tasks that wait for parents or members; those that wait at a step count too (default: the same as --max-length)"},
 	{flag: "key-override", path: "key_overrides", parser: each(setKeyOverride),
 		usage: "`KEY=N` overrides --key-concurrency, KEY=none removes the override; can be repeated"},
 }

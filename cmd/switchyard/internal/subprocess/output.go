@@ -98,8 +98,9 @@ const tailBytes = 64 << 10
 // tailWriter passes whole lines on and keeps the first and the last bytes of all
 // of them. It is written to by one goroutine at a time.
 type tailWriter struct {
-	lines io.Writer
-	mu    *sync.Mutex // guards lines among commands
+	lines  io.Writer
+	mu     *sync.Mutex // guards lines among commands
+	onLine func(string)
 
 	line []byte
 	kept []byte // the first MaxErrorText bytes, and then at least the last tailBytes
@@ -109,7 +110,7 @@ func (t *tailWriter) Write(p []byte) (int, error) {
 	if t.kept = append(t.kept, p...); len(t.kept) > MaxErrorText+2*tailBytes {
 		t.kept = append(t.kept[:MaxErrorText], t.kept[len(t.kept)-tailBytes:]...)
 	}
-	if t.lines == nil {
+	if t.lines == nil && t.onLine == nil {
 		return len(p), nil
 	}
 	t.line = append(t.line, p...)
@@ -126,6 +127,14 @@ func (t *tailWriter) Write(p []byte) (int, error) {
 
 // pass forwards output. A write error does not stop the command.
 func (t *tailWriter) pass(p []byte) {
+	if t.onLine != nil {
+		for line := range bytes.Lines(p) {
+			t.onLine(string(bytes.TrimRight(line, "\r\n")))
+		}
+	}
+	if t.lines == nil {
+		return
+	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.lines.Write(p)

@@ -99,7 +99,7 @@ func (r *Runner) Run(ctx context.Context, t Task, stdout io.Writer) error {
 
 	out := &spill{dir: r.TempDir, to: stdout, mu: &r.outMu, noFile: r.reportNoTempFile}
 	defer out.close()
-	tail := &tailWriter{lines: r.Stderr, mu: &r.errMu}
+	tail := &tailWriter{lines: r.Stderr, mu: &r.errMu, onLine: t.OnLine}
 
 	cmd := exec.CommandContext(limited, r.Args[0], r.Args[1:]...)
 	// If this worker is itself the command of a task, that one's headers must not show as this one's. Nor does a task
@@ -227,6 +227,8 @@ type Task struct {
 	// OnReport, if set, gets the lines of standard error that begin with the value of SWITCHYARD_REPORT and a space,
 	// without that. cut says that the line was longer than MaxVariable.
 	OnReport func(line string, cut bool)
+	// OnLine, if set, gets the other lines of standard error, without their line breaks. A very long one comes in parts.
+	OnLine func(line string)
 }
 
 // environment returns the variables of a task. Characters that a variable

@@ -269,6 +269,9 @@ func stateDetail(t *v1.Task) string {
 		// The name comes last, because a long one is cut.
 		return leaseAges(t, time.Now()) + "by " + cmp.Or(t.GetWorkerIdentity(), "an unnamed worker")
 	case v1.TaskState_TASK_STATE_HELD:
+		if t.GetHeldBy() == v1.HoldReason_HOLD_REASON_SUSPENDED {
+			return "at a step, until " + cli.TimeText(cli.ViewTime(t.GetRunAt()))
+		}
 		return "by " + strings.ToLower(strings.ReplaceAll(strings.TrimPrefix(t.GetHeldBy().String(), "HOLD_REASON_"), "_", " "))
 	}
 	return ""

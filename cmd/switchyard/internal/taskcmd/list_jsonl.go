@@ -65,6 +65,9 @@ func lineOf(t *v1.Task) taskLine {
 		FairnessKey: t.GetFairnessKey(), FairnessWeight: t.GetFairnessWeight(), Key: t.GetKey(), Unique: t.GetUnique(),
 		Backoff: durationText(retry.InitialBackoff), MaxBackoff: durationText(retry.MaxBackoff), Multiplier: retry.Multiplier, Jitter: retry.Jitter, NoBackoff: retry.NoBackoff,
 	}
+	if t.GetHeldBy() == v1.HoldReason_HOLD_REASON_SUSPENDED {
+		l.RunAt = nil // That is the end of its wait, and a copy starts afresh.
+	}
 	if t.GetUniqueReplaces() {
 		l.UniqueMode = "run-again" // The other modes differ only in the start time, which the line has.
 	}

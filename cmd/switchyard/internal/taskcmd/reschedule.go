@@ -20,6 +20,7 @@ func newTaskRescheduleCommand(a *cli.App) *cobra.Command {
 		Short: "Change when a waiting task runs",
 		Long: `Change when a waiting task can start: now, unless --delay or --run-at is given.
 The task keeps its attempts, and still waits for its dependencies and its key.
+For a task that waits at a step, this moves the end of its sleep or its timeout.
 
 Dependents and later tasks of its group can expire during the delay. Unlike
 "task update --delay", this command does not check for that.`,

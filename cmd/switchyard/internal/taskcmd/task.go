@@ -2,6 +2,7 @@ package taskcmd
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 
@@ -18,17 +19,18 @@ import (
 func NewTaskCommand(a *cli.App) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "task",
-		Short: "Find, show, wait for, change or cancel tasks",
+		Short: "Find, show, wait for, signal, change or cancel tasks",
 		Example: `  switchyard task list thumbnails --state retrying
   switchyard task get thumbnails 01976f0e-7d3c-7b1e-a8d4-0f6c1f3b2a10
   switchyard task cancel thumbnails 01976f0e-7d3c-7b1e-a8d4-0f6c1f3b2a10`,
 	}
 	c = cli.AsGroup(c, newTaskListCommand(a), newTaskUpdateCommand(a),
-		newTaskGetCommand(a), newTaskWaitCommand(a), newTaskRerunCommand(a), newTaskRescheduleCommand(a), newTaskCancelCommand(a), newCloseBatchCommand(a))
+		newTaskGetCommand(a), newTaskLogsCommand(a), newTaskWaitCommand(a), newTaskSignalCommand(a),
+		newTaskRerunCommand(a), newTaskRescheduleCommand(a), newTaskCancelCommand(a), newCloseBatchCommand(a))
 	for _, sub := range c.Commands() {
 		sub.PreRun = func(_ *cobra.Command, args []string) {
-			// Django's IDs are ID.QUEUE.
-			for i := 1; i < len(args); i++ {
+			// Django's IDs are ID.QUEUE. The name of a signal may end in the same way.
+			for i := 1; i < len(args) && (i == 1 || sub.Name() != "signal"); i++ {
 				args[i] = strings.TrimSuffix(args[i], "."+args[0])
 			}
 		}
@@ -42,7 +44,7 @@ func newTaskGetCommand(a *cli.App) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "get QUEUE ID",
 		Short: "Show a task",
-		Long: `Show a task's state, payload, progress, result and last ten attempts.
+		Long: `Show a task's state, payload, progress, result, steps and last ten attempts.
 
 How a task ended is remembered for at least 10 minutes after its end. Its result
 stays for --keep-result of "add" or of its queue, and the whole task for
@@ -71,10 +73,15 @@ stays for --keep-result of "add" or of its queue, and the whole task for
 						args[1], cli.StateName(resp.GetTask().GetState()))
 				case payload:
 					return a.PrintPayload(resp.GetTask().GetPayload())
-				case a.JSON():
-					return a.PrintJSON(ViewTask(resp.GetTask()))
 				}
-				return printTask(a, resp.GetTask())
+				steps, err := listSteps(c.Context(), a, resp.GetTask())
+				if err != nil {
+					return err
+				}
+				if a.JSON() {
+					return a.PrintJSON(viewRun(resp.GetTask(), steps))
+				}
+				return errors.Join(printTask(a, resp.GetTask()), printSteps(a, steps))
 			})
 		},
 	}

@@ -176,6 +176,11 @@ func waitsFor(task *v1.Task) string {
 		return "an earlier task of its key"
 	case v1.HoldReason_HOLD_REASON_RUN_AGAIN:
 		return "another task with the same unique value"
+	case v1.HoldReason_HOLD_REASON_SUSPENDED:
+		if s := task.GetRun().GetWaiting(); s != nil {
+			return fmt.Sprintf("%s, at step %q", awaited(s), s.GetName())
+		}
+		return "its redrive to take effect"
 	case v1.HoldReason_HOLD_REASON_DEPENDENCY:
 		if task.GetWaitingFor() < 0 {
 			return "its batch, which is still open"
@@ -206,6 +211,7 @@ func printTask(a *cli.App, task *v1.Task) error {
 	t.Field("Kind", cli.Printable(v.Kind, 255))
 	t.Field("State", v.State)
 	t.Field("Waiting for", waitsFor(task))
+	t.Field("Caller", refText(task.GetCaller()))
 	t.Field("Blocked by", v.BlockedBy)
 	t.Field("Superseded by", v.SupersededBy)
 	t.Field("Dead letter in", v.DeadLetterQueue)
@@ -216,7 +222,11 @@ func printTask(a *cli.App, task *v1.Task) error {
 	t.Field("Unique", v.Unique)
 	t.Field("Attempt", attemptText(task, " of "))
 	t.Field("Added", cli.TimeText(v.AddedAt))
-	t.Field("Runs at", cli.TimeText(v.RunAt))
+	if task.GetHeldBy() == v1.HoldReason_HOLD_REASON_SUSPENDED {
+		t.Field("Wait ends by", cli.TimeText(v.RunAt))
+	} else {
+		t.Field("Runs at", cli.TimeText(v.RunAt))
+	}
 	t.Field("Leased until", cli.TimeText(v.LeaseDeadline))
 	t.Field("Completed", cli.TimeText(v.CompletedAt))
 	t.Field("Kept until", cli.TimeText(v.KeptUntil))
@@ -256,6 +266,9 @@ func printTask(a *cli.App, task *v1.Task) error {
 	}
 	t.Field("Result", cmp.Or(valueText(task.GetResult()), absentResults[task.GetResultState()]))
 	t.Field("Result until", cli.TimeText(v.ResultKeptUntil))
+	if n := task.GetRun().GetLogLines(); n > 0 {
+		t.Field("Log", text.Plural(n, "line")+"; see: "+a.Command("task logs", v.Queue, v.ID))
+	}
 	if err := t.Flush(); err != nil {
 		return err
 	}

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -44,6 +45,7 @@ type commandHandler struct {
 	onlyKinds      []string
 	timeout        time.Duration // of a request
 	manyQueues     bool
+	taskLogs       bool
 	stdout, stderr io.Writer
 	lineMu         sync.Mutex
 	// stats are the worker's: what the server has acknowledged.
@@ -182,10 +184,14 @@ func (h *commandHandler) run(ctx context.Context, job *switchyard.Job, stdout io
 	said := &reports{ctx: ctx, job: job, timeout: h.timeout, warn: func(err error) {
 		fmt.Fprintf(h.stderr, "switchyard: task %s: %s\n", job.ID, cli.Printable(err.Error(), cli.Unlimited))
 	}}
+	var keep func(string)
+	if h.taskLogs {
+		keep = func(line string) { job.Log(slog.LevelInfo, line) }
+	}
 	err := h.runner.Run(ctx, subprocess.Task{
 		ID: job.ID, Kind: job.Kind, Queue: job.Queue, Namespace: h.namespace, Key: job.Key,
 		Attempt: job.Attempt, MaxAttempts: job.MaxAttempts, Headers: job.Headers, Payload: job.Payload,
-		Env: append(cli.TraceEnvironment(ctx), history(job)...), OnReport: said.take,
+		Env: append(cli.TraceEnvironment(ctx), history(job)...), OnReport: said.take, OnLine: keep,
 	}, stdout)
 	said.finish()
 	if f, ok := errors.AsType[*subprocess.Failure](err); ok {
@@ -311,7 +317,7 @@ func (h *commandHandler) summary(a *cli.App, queue string, left *v1.QueueCounts)
 		msg += fmt.Sprintf("; %s waiting for a retry", text.Plural(v.Retrying, "task"))
 	}
 	if v.Held > 0 {
-		msg += fmt.Sprintf("; %s waiting for a key or for other tasks", text.Plural(v.Held, "task"))
+		msg += fmt.Sprintf("; %s waiting for a key, for other tasks or at a step", text.Plural(v.Held, "task"))
 	}
 	// Standard output belongs to the commands.
 	_, err := fmt.Fprintln(a.Stderr, msg)

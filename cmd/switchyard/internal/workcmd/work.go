@@ -41,7 +41,7 @@ type workFlags struct {
 	leaseTime, taskTimeout, stopTimeout time.Duration
 	tasksPerKey                         int
 	snooze, pollWait                    time.Duration
-	progress                            bool
+	progress, taskLogs                  bool
 	kinds                               []string
 	onlyKinds, strictOrder              bool
 	result, version                     string
@@ -64,7 +64,7 @@ If CMD exits with 0, the task is completed. With %d (EX_DATAERR, see
 --dead-exit-code) the task becomes dead immediately. With any other code it is
 retried after its backoff, until its attempts run out. The end of CMD's standard
 error is stored as the task's error. Standard output is printed in one piece
-when CMD exits.
+when CMD exits. With --task-logs, standard error is also kept as the task's log.
 
 With --result, the standard output of a successful command also becomes the
 task's result. If it is too large or not in that format, the task becomes dead.
@@ -146,6 +146,7 @@ attempts failed whose tasks still wait for a retry.`, subprocess.DefaultDeadExit
 	fs.Var(cli.NewChoice(&f.result, cli.None, "text", "json", "bytes"), "result", "store standard output as the task's result, in this `FORMAT`: text, json or bytes")
 	fs.StringVar(&f.version, "worker-version", "", "`VERSION` of CMD, shown with the worker, its attempts and its errors (default: that of switchyard)")
 	fs.BoolVar(&f.strictOrder, "strict-order", false, "with several queues: take tasks from one only if those before it have none")
+	fs.BoolVar(&f.taskLogs, "task-logs", false, `keep standard error as the log of the task, for "task logs" and the console`)
 	fs.BoolVar(&f.progress, "progress", false, "show progress even when standard error is not a terminal")
 	return c
 }
@@ -199,7 +200,7 @@ func work(parent context.Context, a *cli.App, queues []switchyard.WorkerQueue, c
 	defer guard.Close()
 
 	// All output goes through the progress line, which would otherwise end up in the middle of it.
-	h := &commandHandler{namespace: a.Namespace, start: time.Now(), json: a.JSON(), snooze: f.snooze, timeout: a.Timeout, manyQueues: len(queues) > 1}
+	h := &commandHandler{namespace: a.Namespace, start: time.Now(), json: a.JSON(), snooze: f.snooze, timeout: a.Timeout, manyQueues: len(queues) > 1, taskLogs: f.taskLogs}
 	if f.result != cli.None {
 		h.results = &results{format: f.result, client: client, timeout: a.Timeout}
 	}
@@ -222,7 +223,7 @@ func work(parent context.Context, a *cli.App, queues []switchyard.WorkerQueue, c
 	}
 	defer flush()
 	opts := switchyard.WorkerOptions{
-		OnlyKinds: f.onlyKinds, Version: f.version, StrictOrder: f.strictOrder,
+		OnlyKinds: f.onlyKinds, Version: f.version, StrictOrder: f.strictOrder, TaskLogs: f.taskLogs,
 		Concurrency: f.concurrency, LeaseTime: f.leaseTime, TasksPerKey: f.tasksPerKey, Kinds: f.kinds, PollWait: f.pollWait,
 		StopTimeout:   max(f.stopTimeout, 1), // 0 would be the default
 		CancelTimeout: subprocess.DefaultKillDelay + 5*time.Second,
