@@ -3,6 +3,8 @@
 Declare tasks with `App.task`, add them with `Task.add`, and run them with `switchyard-py work module:app`.
 """
 
+import typing
+
 from ._config import Settings
 from ._wire import Progress, TaskInfo
 from .app import App, Resource
@@ -32,8 +34,19 @@ from .job import Job, current_job
 from .options import Options, Retry, Unique
 from .outcome import AttemptOutcome
 from .queues import QueueInfo, Queues, QueueSettings
-from .steps import Steps
 from .task import Prepared, Task
+
+if typing.TYPE_CHECKING:
+    from .steps import Steps
+else:
+
+    def __getattr__(name: str) -> object:
+        if name != "Steps":
+            raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+        from .steps import Steps  # A program that only adds tasks need not import it.
+
+        return Steps
+
 
 __all__ = [
     "App",
