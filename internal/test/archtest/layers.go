@@ -9,6 +9,7 @@ var Switchyard = Rules{
 	Groups: Order{Layers: []string{
 		"cmd examples",
 		"switchyardtest store/storetest internal/console/consoletest tracing",
+		"steps",
 		// The SDK stands high so that no server package can import it. ClientImports limits what it imports itself.
 		". direct server",
 		"internal/node",
@@ -60,11 +61,11 @@ var queues = Order{In: "internal", Layers: []string{
 	"matching/runner",
 	"matching/operation matching/forget",
 	"matching/dependents",
-	"matching/outbox matching/trim matching/scaler matching/calls matching/repair",
+	"matching/runs matching/outbox matching/trim matching/scaler matching/calls matching/repair",
 	"matching/job diagnose/explain",
 	"diagnose/activity diagnose/trend",
 	"matching/fence diagnose/depth diagnose/forecast diagnose/lag",
-	"matching/queues",
+	"matching/queues matching/journal",
 	"matching/partition/partitiontest matching/convert",
 	"matching/partition",
 	"matching/bulk",

@@ -8,6 +8,7 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"log"
 	"os"
 	"os/signal"
 	"slices"
@@ -23,6 +24,9 @@ import (
 )
 
 func main() {
+	if addresses := os.Getenv(workerVariable); addresses != "" {
+		log.Fatal(workOnPipelines(addresses))
+	}
 	flag.Usage = func() {
 		fmt.Fprintln(os.Stderr, "faults [flags] [SCENARIO[:VARIANT]…]")
 		for _, s := range scenarios {

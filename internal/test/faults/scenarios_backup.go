@@ -144,16 +144,26 @@ func rewound(from *history.Recorder, b taken) *history.Recorder {
 	return to
 }
 
-// restore fills a new cluster from a backup, lets workers empty it, and judges the histories.
-func (t *tied) restore(b taken) (err error) {
+// restoredCluster fills a new cluster from a backup. The caller closes it.
+func (t *tied) restoredCluster(b taken) (*run, error) {
 	r := &run{scenario: t.scenario, seed: t.seed, ctx: t.ctx, rnd: t.fork(), began: t.began, recorder: t.recorder, log: t.log, load: t.load}
 	if err := r.startTarget(filepath.Join(t.dir, "restored"), t.program, t.engine, t.variant == "three"); err != nil {
+		return nil, err
+	}
+	if err := t.restoreInto(r, b); err != nil {
+		r.close()
+		return nil, err
+	}
+	return r, nil
+}
+
+// restore lets workers empty a restored cluster, and judges the histories.
+func (t *tied) restore(b taken) error {
+	r, err := t.restoredCluster(b)
+	if err != nil {
 		return err
 	}
 	defer r.close()
-	if err := t.restoreInto(r, b); err != nil {
-		return err
-	}
 
 	next := &tied{run: r, fires: t.fires, onFailure: t.onFailure}
 	queue := func(q *tiedQueue) *tiedQueue {
@@ -180,6 +190,11 @@ func (t *tied) restore(b taken) (err error) {
 	}
 	next.lenient = true
 	next.drain()
+	return t.adopt(r)
+}
+
+// adopt checks the rows of a restored cluster, and takes over what was wrong there.
+func (t *tied) adopt(r *run) error {
 	if len(r.nodes) > 1 {
 		if err := r.checkRows(); err != nil {
 			r.fault("the restored cluster: %v", err)

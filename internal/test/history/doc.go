@@ -23,4 +23,7 @@
 //   - a result that was seen although its task was not durably completed with it, or that was missed afterwards;
 //   - a delivery without the last acknowledged checkpoint;
 //   - a fire of a schedule, or a dead letter, that did not become exactly one task.
+//
+// CheckRuns judges tasks with steps: no recorded step runs again, no acknowledged signal is lost, no child is added twice, and
+// every run ends.
 package history

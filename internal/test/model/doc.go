@@ -16,6 +16,8 @@
 // The test counts how often each two features have met, and goes on until each rule for merges, waits, slots and schedules has
 // made a difference.
 //
+// A third kind (runs_test.go) takes tasks through steps, sleeps, signals and children under the same kills.
+//
 // Most operations are chosen by their own seeds from what is there. A program that fails can
 // therefore be made smaller by leaving out operations. The test prints what is left, with all
 // requests and answers, and the seed that repeats it:
