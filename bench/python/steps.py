@@ -103,22 +103,23 @@ def _compare(base: str, base_times: list[float], other: str, other_times: list[f
 
 
 def memory(options: argparse.Namespace) -> Figures:
-    for sort in ("delayed", "sleeping"):
-        with fresh("switchyard", options.switchyard) as rig:
-            app = App(address=rig.address, request_timeout=120)
-            _fill(app, 1, sort)
-            before = _memory(app, rig)
+    with fresh("switchyard", options.switchyard) as rig:
+        app = App(address=rig.address, request_timeout=120)
+        _fill(app, 1)
+        before = _memory(app, rig)
+        for n, part in enumerate(("first", "second"), 1):
             for done in range(0, options.tasks, 1000):
-                _fill(app, min(options.tasks - done, 1000), sort)
+                _fill(app, min(options.tasks - done, 1000))
             time.sleep(options.seconds)
             after, counts = _memory(app, rig), app.queues.describe("q").counts
-            if (counts.held if sort == "sleeping" else counts.delayed) != options.tasks + 1:
-                raise RuntimeError(f"not all tasks are {sort}: {counts}")
+            if counts.held != n * options.tasks + 1:
+                raise RuntimeError(f"not all tasks are sleeping: {counts}")
             for what in before:
-                yield f"{options.tasks} {sort} tasks, {what}: MB more", (after[what] - before[what]) / 1e6
+                yield f"{part} {options.tasks} sleeping tasks, {what}: MB more", (after[what] - before[what]) / 1e6
+            before = after
 
 
-def _fill(app: App, count: int, sort: str) -> None:
+def _fill(app: App, count: int) -> None:
     def post(action: str, **body: object) -> Any:
         transport = app.client.transport
         answer: Any = transport.json("POST", transport.path("q", "/tasks:" + action), body)
@@ -127,8 +128,8 @@ def _fill(app: App, count: int, sort: str) -> None:
                 raise RuntimeError(f"{action}: {result['error']}")
         return answer
 
-    post("add", tasks=[{"kind": "nap", "json": "x" * 256, "delay": "86400s" if sort == "delayed" else "0s"}] * count)
-    while sort == "sleeping" and count > 0:
+    post("add", tasks=[{"kind": "nap", "json": "x" * 256}] * count)
+    while count > 0:
         tokens = [task["leaseToken"] for task in post("poll", identity="bench", maxTasks=count, wait="30s")["tasks"]]
         post(
             "record",

@@ -30,7 +30,7 @@ func readsAlike[M proto.Message](t *testing.T, read func(string, string, []byte)
 func anyReadsAlike(t *testing.T, body string) bool {
 	add, poll := readsAlike(t, taskjson.ReadAdd, body), readsAlike(t, taskjson.ReadPoll, body)
 	complete, extend := readsAlike(t, taskjson.ReadComplete, body), readsAlike(t, taskjson.ReadExtend, body)
-	return add || poll || complete || extend
+	return readsAlike(t, taskjson.ReadRecord, body) || add || poll || complete || extend
 }
 
 func addOf(fields string) string { return `{"tasks":[{` + fields + `}]}` }
@@ -46,6 +46,7 @@ var usualBodies = []string{
 	`{"max_tasks":10,"lease_time":"60s","sticky_worker":"w","queue_must_exist":false,"max_tasks_per_key":2,"heartbeat_seconds":5}`,
 	`{"complete":{"leaseTokens":["AQ=="],"results":[{"json":[1]}],"acceptExpired":true},"maxTasks":2}`, `{"complete":{}}`,
 	`{"leaseTokens":["AQ==","AQID"],"acceptExpired":true}`, `{"lease_tokens":[],"accept_expired":false}`,
+	`{"records":[{"leaseToken":"AQ==","name":"é","value":{"json":[1]},"elapsed":"0.5s"},{"lease_token":"AQI="}]}`,
 	`{"extensions":[{"leaseToken":"AQ==","leaseTime":"120s"},{"lease_token":"AQI=","lease_time":"1s"}]}`,
 }
 
@@ -89,7 +90,7 @@ func writesAlike(t *testing.T, m proto.Message) bool {
 }
 
 func directResponses() []proto.Message {
-	return []proto.Message{&v1.AddTasksResponse{}, &v1.PollTasksResponse{}, &v1.CompleteTasksResponse{}, &v1.ExtendLeasesResponse{}}
+	return []proto.Message{&v1.AddTasksResponse{}, &v1.PollTasksResponse{}, &v1.CompleteTasksResponse{}, &v1.ExtendLeasesResponse{}, &v1.RecordStepsResponse{}}
 }
 
 // fill sets every field that the descriptor of m has.
@@ -118,6 +119,7 @@ func fill(m protoreflect.Message) proto.Message {
 	}
 	for i := range m.Descriptor().Fields().Len() {
 		switch f := m.Descriptor().Fields().Get(i); {
+		case f.FullName() == "switchyard.v1.Step.details": // Only ListSteps has them.
 		case f.IsMap():
 			entries := m.Mutable(f).Map()
 			for _, key := range []string{"b", "a", "é"} {

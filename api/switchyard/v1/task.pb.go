@@ -3922,7 +3922,7 @@ type Task struct {
 	// whole goes. Empty if it is not kept.
 	ResultKeptUntil *timestamppb.Timestamp `protobuf:"bytes,41,opt,name=result_kept_until,json=resultKeptUntil,proto3" json:"result_kept_until,omitempty"`
 	KeptUntil       *timestamppb.Timestamp `protobuf:"bytes,42,opt,name=kept_until,json=keptUntil,proto3" json:"kept_until,omitempty"`
-	// For LEASED, and for a task that waits for its children or the members of its batch. Lists do not have it.
+	// For LEASED, and for a task that waits for children, several parents or the members of its batch. Lists do not have it.
 	Progress *Progress `protobuf:"bytes,43,opt,name=progress,proto3" json:"progress,omitempty"`
 	// Only GetTask sets it, and needs the right "payloads" for it.
 	Checkpoint *Value `protobuf:"bytes,44,opt,name=checkpoint,proto3" json:"checkpoint,omitempty"`

@@ -77,3 +77,16 @@ func TestRestoreTasks_afterAPurgeKeepsOrderAndAddsNothingTwice(t *testing.T) {
 	assert.EqualValues(t, 10, resp.GetRepeated())
 	assert.Empty(t, n.states("q"))
 }
+
+func TestRestoreTasks_bringsATaskWithAJournalBackDead(t *testing.T) {
+	t.Parallel()
+	n := start(t)
+	id := n.add("q").GetId()
+	call(n, n.Client.StepService().SignalTask, `"queue":"q","id":%q,"name":"go"`, id)
+	b := n.backUp()
+	call(n, n.DeleteQueue, `"queue":"q","force":true`)
+	n.restoreQueue(b, false)
+	assert.Equal(t, map[string]string{id: "DEAD"}, n.states("q"))
+	call(n, n.RedriveDeadTasks, `"queue":"q","all":true`)
+	assert.Equal(t, id, n.finish("q"))
+}

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
 
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/access"
 )
 
@@ -116,7 +117,8 @@ func TestRedact_coversEveryResponseThatCanHoldTaskContent(t *testing.T) {
 		if m.Redact == None {
 			assert.Empty(t, fields, "%s says None, but its response can hold task content", name)
 		} else if m.Redact == forReceiver {
-			assert.True(t, m.Is(Waits), "%s does not deliver tasks or calls", name)
+			forLease := name == v1.StepService_RecordSteps_FullMethodName || name == v1.StepService_ReadJournal_FullMethodName
+			assert.True(t, m.Is(Waits) || forLease, "%s does not deliver tasks, their journals or calls", name)
 		} else {
 			assert.NotContains(t, text, secret, "%s shows one of %v without the payloads right", name, fields)
 			text, _ = shown(everythingElse | access.Payloads)

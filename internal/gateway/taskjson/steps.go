@@ -75,13 +75,16 @@ func (w *writer) journal(j *v1.Journal) {
 
 func (w *writer) step(s *v1.Step) {
 	kind, state := v1.StepType_name[int32(s.GetType())], v1.StepState_name[int32(s.GetState())]
-	w.declined = w.declined || kind == "" || state == "" || s.GetError() != nil || s.GetDetails() != nil
+	w.declined = w.declined || kind == "" || state == "" || s.GetDetails() != nil
 	w.string(`{"name":`, s.GetName())
 	w.string(`,"type":`, kind)
 	w.string(`,"state":`, state)
-	if v := s.GetValue(); v != nil {
-		w.raw(`,"value":{`)
-		w.payload(v.GetPayloadFormat(), v.GetPayload())
+	w.optionalValue(`,"value":{`, s.GetValue())
+	if e := s.GetError(); e != nil {
+		w.string(`,"error":{"type":`, e.Type)
+		w.string(`,"message":`, e.Message)
+		w.string(`,"stack":`, e.Stack)
+		w.optionalValue(`,"details":{`, e.Details)
 		w.raw("}")
 	}
 	w.int32(`,"epoch":`, s.GetEpoch())
@@ -93,4 +96,12 @@ func (w *writer) step(s *v1.Step) {
 		w.raw("}")
 	}
 	w.raw("}")
+}
+
+func (w *writer) optionalValue(before string, v *v1.Value) {
+	if v != nil {
+		w.raw(before)
+		w.payload(v.GetPayloadFormat(), v.GetPayload())
+		w.raw("}")
+	}
 }

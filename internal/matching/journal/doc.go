@@ -1,4 +1,4 @@
-// Package journal has the rules for steps, signals, children and logs. It is pure: a Run reads a task's rows from a view, and
+// Package journal has the rules for steps, signals, children and logs. It writes nothing and reads no clock: a Run reads a task's rows from a view, and
 // collects a rows.JournalEdit. Package runs makes sure that one Run at a time edits a journal, and the partition carries out the edit
 // unless the task has changed meanwhile.
 //
