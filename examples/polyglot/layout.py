@@ -1,18 +1,21 @@
-"""The Python worker. It counts the words of a text, and finds a place for each on a spiral."""
+"""The Python worker. It finds a place for each word on a spiral."""
 
 import math
-from collections import Counter
 from dataclasses import dataclass
 
-from switchyard_sdk import App, NotRetryable, current_job
+from switchyard_sdk import App, current_job
 
 app = App()
 
 
 @dataclass
-class Word:
+class Count:
     text: str
     count: int
+
+
+@dataclass
+class Word(Count):
     width: float
     height: float
     x: float = 0  # of the centre
@@ -26,19 +29,15 @@ class Word:
 
 
 @app.task(queue="layouts")
-def layout(text: str, limit: int) -> list[Word]:
-    words = (word.strip(".,;:!?\"'()") for word in text.lower().split())
-    common = Counter(word for word in words if 3 < len(word) <= 40 and word.isprintable()).most_common(limit)
-    if not common:
-        raise NotRetryable("The text has no word of 4 to 40 characters.")
-
+def layout(words: list[Count]) -> list[Word]:
+    """The most frequent word comes first."""
     job = current_job()
     placed: list[Word] = []
-    for name, count in common:
+    for each in words:
         job.raise_if_cancelled()
-        job.progress(len(placed) / len(common), f"Python is placing “{name}”")
-        height = 12 + 48 * count / common[0][1]
-        word = Word(name, count, width=0.6 * height * len(name), height=height)
+        job.progress(len(placed) / len(words), f"Python is placing “{each.text}”")
+        height = 12 + 48 * each.count / words[0].count
+        word = Word(each.text, each.count, width=0.6 * height * len(each.text), height=height)
         angle = 0.0
         while any(word.overlaps(other) for other in placed):
             angle += 0.02

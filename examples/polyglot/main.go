@@ -1,4 +1,4 @@
-// Command polyglot is the Go worker of the example in this directory. It draws the words that layout.py has placed.
+// Command polyglot is the Go worker of the example in this directory. It counts words, and draws those that layout.py has placed.
 // start.sh runs it together with the other parts.
 package main
 
@@ -14,9 +14,17 @@ import (
 	"os/signal"
 	"strings"
 	"syscall"
+	"unicode"
+	"unicode/utf8"
 
 	"github.com/switchyard-dev/switchyard"
 )
+
+// tally is an item in the output of the task count in tasks.js.
+type tally struct {
+	Text  string `json:"text"`
+	Count int    `json:"count"`
+}
 
 // word is the class Word of layout.py.
 type word struct {
@@ -25,7 +33,7 @@ type word struct {
 	X, Y, Width, Height float64
 }
 
-// picture is the output of the task draw in web.js.
+// picture is the output of the task draw in tasks.js.
 type picture struct {
 	SVG     string `json:"svg"`
 	Caption string `json:"caption"`
@@ -40,22 +48,35 @@ func main() {
 	}
 	defer client.Close()
 	mux := switchyard.NewMux()
+	switchyard.HandleResult(mux, "count", count)
 	switchyard.HandleResult(mux, "draw", draw)
-	if err := switchyard.NewWorker(client, "drawings", mux, switchyard.WorkerOptions{}).Run(ctx); err != nil {
+	if err := switchyard.NewWorker(client, "words", mux, switchyard.WorkerOptions{}).Run(ctx); err != nil {
 		log.Fatal(err)
 	}
 }
 
-// draw needs no payload: the server holds the task until its parent is completed, and keeps that one's result for it.
-func draw(ctx context.Context, job *switchyard.Job, _ struct{}) (picture, error) {
-	layouts, err := switchyard.ParentResults[[]word](ctx, job)
-	if err != nil {
-		return picture{}, err
+// count counts the words of 4 to 40 characters in one part of an upload.
+func count(_ context.Context, _ *switchyard.Job, part string) ([]tally, error) {
+	tallies, index := []tally{}, map[string]int{}
+	unprintable := func(r rune) bool { return !unicode.IsPrint(r) }
+	for text := range strings.FieldsSeq(strings.ToLower(part)) {
+		text = strings.Trim(text, `.,;:!?"'()`)
+		if n := utf8.RuneCountInString(text); n < 4 || n > 40 || strings.ContainsFunc(text, unprintable) {
+			continue
+		}
+		if _, ok := index[text]; !ok {
+			index[text] = len(tallies)
+			tallies = append(tallies, tally{Text: text})
+		}
+		tallies[index[text]].Count++
 	}
-	if len(layouts) != 1 || len(layouts[0]) == 0 {
-		return picture{}, switchyard.NotRetryable(errors.New("a drawing needs one layout with words"))
+	return tallies, nil
+}
+
+func draw(_ context.Context, _ *switchyard.Job, words []word) (picture, error) {
+	if len(words) == 0 {
+		return picture{}, switchyard.NotRetryable(errors.New("a drawing needs words"))
 	}
-	words := layouts[0]
 	var texts strings.Builder
 	var right, bottom float64
 	for i, w := range words {

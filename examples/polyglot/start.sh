@@ -41,8 +41,10 @@ install() { npm ci --loglevel error --no-audit --no-fund; }
 start .bin/switchyard dev --data "$temp/data" --listen 127.0.0.1:0 --address-file "$temp/address" --exit-with-parent
 until [ -s "$temp/address" ]; do check; done
 SWITCHYARD_ADDRESS=$(<"$temp/address")
-export SWITCHYARD_ADDRESS
+export SWITCHYARD_ADDRESS PUBLISHED=$temp/published
+mkdir "$PUBLISHED"
 start .venv/bin/switchyard-py work layout:app
 start .bin/polyglot
+start node pipeline.js
 start node web.js
 while true; do check; done

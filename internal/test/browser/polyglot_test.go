@@ -80,9 +80,34 @@ func TestPolyglot(t *testing.T) {
 		tab.Open("/")
 		return tab
 	}
-	submit := func(tab *Tab, text string) {
-		until[bool](tab, "paste", `text => { document.querySelector("textarea").value = text; return true }`, text)
-		tab.Press("Start")
+	sample, err := os.ReadFile("../../../examples/polyglot/sample.txt")
+	if err != nil {
+		t.Fatal(err)
+	}
+	upload := func(tab *Tab, name, content string) {
+		until[bool](tab, "choose a file", `(name, content) => {
+			const chosen = new DataTransfer()
+			chosen.items.add(new File([Uint8Array.from(atob(content), c => c.charCodeAt(0))], name))
+			document.querySelector("[type=file]").files = chosen.files
+			return true
+		}`, name, []byte(content))
+		tab.Press("Upload")
+	}
+	// timeline follows the page's link to the console, in another tab.
+	timeline := func(t *testing.T, tab *Tab) *Tab {
+		console := open(t)
+		console.Open(tab.Eval(`document.querySelector("#timeline").pathname`))
+		return console
+	}
+	seeRows := func(console *Tab, n int, texts ...string) {
+		until[bool](console, fmt.Sprintf("see %d rows with %q", n, texts), `(n, texts) =>
+			[...document.querySelectorAll("tr")].filter(row => texts.every(text => row.innerText.includes(text))).length == n || null`, n, texts)
+	}
+	expectUnpublished := func(t *testing.T, tab *Tab) {
+		t.Helper()
+		if status := tab.Eval(`fetch("/published/" + location.hash.slice(1)).then(r => String(r.status))`); status != "404" {
+			t.Errorf("a picture without approval has the status %s", status)
+		}
 	}
 	// drawn returns the words of the picture, once the browser has shown it.
 	drawn := func(tab *Tab) string {
@@ -91,10 +116,67 @@ func TestPolyglot(t *testing.T) {
 			[...new DOMParser().parseFromString(svg, "image/svg+xml").querySelectorAll("text")].map(e => e.textContent).join(" "))`)
 	}
 
-	t.Run("shows the result, also after a reload, and is accessible", func(t *testing.T) {
+	t.Run("publishes after approval, with a live timeline in the console", func(t *testing.T) {
 		tab := open(t)
-		tab.Press("Start")
+		upload(tab, "sample.txt", string(sample))
 		tab.See("The most frequent word is “that” (13×).")
+		expectUnpublished(t, tab)
+
+		console := timeline(t, tab)
+		console.See("It waits for the signal “approval”")
+		seeRows(console, 1, "scan step", "Completed")
+		seeRows(console, 1, "merge step", "Completed")
+		seeRows(console, 1, "count gather", "4 of 4 children completed")
+		seeRows(console, 1, "approval wait", "Waiting")
+		if n := console.Eval(`String(document.querySelectorAll("#timeline tr.child").length)`); n != "6" {
+			t.Errorf("the timeline has %s children, not four of count and one each of layout and draw", n)
+		}
+		console.See("Scanning sample.txt")
+
+		tab.Press("Approve")
+		tab.See("The cloud is published.")
+		if words := drawn(tab); !strings.HasPrefix(words, "that here nation ") {
+			t.Errorf("the published picture has %q", words)
+		}
+		path := "/published/" + tab.Eval("location.hash.slice(1)")
+		tab.See("Log Scanning sample.txt Go is counting the words of each part Python is placing the most frequent words " +
+			"Go is drawing them Waiting up to an hour for approval Published at " + path)
+		console.See("received “approval”")
+		seeRows(console, 1, `"`+path)
+	})
+
+	t.Run("publishes nothing after a rejection", func(t *testing.T) {
+		tab := open(t)
+		upload(tab, "largest.txt", strings.Repeat("long ", 30_000))
+		tab.See("“long” (30000×)")
+		tab.Press("Reject")
+		tab.See("The cloud is rejected.")
+		late := tab.Eval(`fetch("/uploads/" + location.hash.slice(1) + "/approval",
+			{method: "POST", headers: {"Content-Type": "application/json"}, body: "true"}).then(r => r.text())`)
+		if late != "The review of this upload is over." {
+			t.Errorf("a late approval gets %q", late)
+		}
+		expectUnpublished(t, tab)
+	})
+
+	t.Run("publishes nothing after the timeout", func(t *testing.T) {
+		tab := open(t)
+		upload(tab, "short.txt", "forgotten")
+		tab.See("Publish it?")
+		console := timeline(t, tab)
+		console.See("It waits for the signal “approval”")
+		server := Node{&harness.Node{Addr: console.Eval("location.host")}}
+		if err := server.Call(t.Context(), "/queues/uploads/tasks/"+tab.Eval("location.hash.slice(1)")+":reschedule", Object{}, nil); err != nil {
+			t.Fatal(err)
+		}
+		tab.See("Nobody approved the cloud in time.")
+		expectUnpublished(t, tab)
+	})
+
+	t.Run("shows the review again after a reload, and is accessible", func(t *testing.T) {
+		tab := open(t)
+		upload(tab, "sample.txt", string(sample))
+		tab.See("Publish it?")
 		tab.Open("/?" + tab.Eval("location.hash"))
 		if words := drawn(tab); !strings.HasPrefix(words, "that here nation ") {
 			t.Errorf("the picture has %q", words)
@@ -120,34 +202,43 @@ func TestPolyglot(t *testing.T) {
 			fmt.Fprintf(&text, "<img/src=x/onerror=hacked=%d> ", i)
 		}
 		tab.Type("limit", "2000")
-		submit(tab, text.String())
+		upload(tab, "many.txt", text.String())
+		tab.See("Python is placing the most frequent words")
 		tab.See("Python is placing “<img/src=x/onerror=hacked=")
 		until[bool](tab, "the bar moves", `() => { const {value} = document.querySelector("progress"); return value > 0 && value < 1 || null }`)
+		console := timeline(t, tab)
+		console.See("Python is placing “<img/src=x/onerror=hacked=")
 		tab.Press("Cancel")
-		tab.See("The cloud is cancelled.")
+		tab.See("The upload is cancelled.")
 	})
 
 	t.Run("shows hostile text as text", func(t *testing.T) {
 		tab := open(t)
 		const word = `</text><script>hacked=1</script>&`
-		submit(tab, word+" "+word+" "+hostile)
+		upload(tab, "%s"+word, word+" "+word+" "+hostile)
+		tab.See("Scanning %s" + word)
 		tab.See("The most frequent word is “" + word + "” (2×).")
 		if words := drawn(tab); words != word+" ><img src=x" {
 			t.Errorf("the picture has %q", words)
 		}
-		if tab.Eval(`String(window.hacked || document.querySelector("main script, #note *"))`) != "null" {
+		if tab.Eval(`String(window.hacked || document.querySelector("main script, #note *, #log div *"))`) != "null" {
 			t.Error("the page lets a hostile text through")
 		}
 	})
 
 	t.Run("shows errors", func(t *testing.T) {
 		tab := open(t)
-		submit(tab, "a b c")
-		tab.See("The text has no word of 4 to 40 characters.")
-		submit(tab, strings.Repeat("long ", 20_001))
-		tab.See("text: Too big")
+		for _, bad := range [][2]string{
+			{"\x89PNG\r\n", "The file is not UTF-8 text."},
+			{" \n", "The file is empty."},
+			{"a b c", "The text has no word of 4 to 40 characters."},
+			{strings.Repeat("x", 150_001), "The file is larger than 150 kB."},
+		} {
+			upload(tab, "bad.txt", bad[0])
+			until[bool](tab, "see "+bad[1], `text => document.querySelector("#note").textContent == text || null`, bad[1])
+		}
 		const id = "01900000-0000-7000-8000-000000000000"
-		tab.Open("/?#" + id + "/" + id)
-		tab.See("There is no such cloud, or it is no longer kept.")
+		tab.Open("/?#" + id)
+		tab.See("There is no such upload, or it is no longer kept.")
 	})
 }
