@@ -144,6 +144,10 @@ func (c *company) run(ctx context.Context) {
 			all.Go(func() { c.work(ctx, l, i) })
 		}
 	}
+	// The order comes late, so that its wait does not dwarf its steps in the timeline.
+	if pause(ctx, c.length-20*time.Second) {
+		complain(ctx, c.orderBook(ctx))
+	}
 	all.Wait()
 }
 
