@@ -156,7 +156,7 @@ var errAbandoned = errors.New("abandoned")
 func (r *run) call(ctx context.Context, name string, fn func(context.Context) (any, error)) (*v1.Step, error) {
 	began, failures := time.Now(), r.failures.Load()
 	value, err := guarded(context.WithValue(ctx, attempt.StepKey{}, name), fn)
-	report := &record{Name: name, Elapsed: durationpb.New(time.Since(began)), Concurrent: r.failures.Load() != failures}
+	report := &record{Name: name, Elapsed: durationpb.New(time.Since(began)), AfterFailure: failures > 0 && r.failures.Load() == failures}
 	switch ended := r.end(nil); {
 	case err == nil:
 		data, err := json.Marshal(value)
@@ -203,6 +203,9 @@ func (r *run) wait(w *record) (*v1.Step, error) {
 }
 
 func (r *run) record(report *record) (*v1.Step, error) {
+	if report.Elapsed == nil { // It has no function, and so begins now.
+		report.AfterFailure = r.failures.Load() > 0
+	}
 	s, err := r.Record(report)
 	r.recorded.Store(true)
 	return s, refused(err)

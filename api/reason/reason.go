@@ -76,7 +76,7 @@ const (
 	StepNotFound = "STEP_NOT_FOUND"
 	// SignalExists: the task has a signal of that name with another value.
 	SignalExists = "SIGNAL_EXISTS"
-	// TaskNotDead: only a dead task can be redriven from a step.
+	// TaskNotDead: only a dead or retrying task can be redriven from a step.
 	TaskNotDead = "TASK_NOT_DEAD"
 	// TaskNotKept: the task is not a completed one that is kept whole.
 	TaskNotKept = "TASK_NOT_KEPT"

@@ -142,6 +142,8 @@ func signalTask(r *request, _ *entry) (*view, error) {
 		return nil, err
 	case resp.GetAlreadySent():
 		return r.afterTask("The task had this signal already."), nil
+	case resp.GetLate():
+		return r.afterTask("Sent the signal, but too late: the wait for it has timed out."), nil
 	case resp.GetReceived():
 		return r.afterTask("Sent the signal, which ended the task’s wait."), nil
 	}

@@ -14,6 +14,11 @@ func TestChildren_areCancelledWithTheirCallerOrAtTheTimeout(t *testing.T) {
 		"cancel": (*fixture).cancelTask,
 		"purge":  func(f *fixture, _ *v1.TaskSpec) { f.purge("q") },
 		"bulk":   func(f *fixture, _ *v1.TaskSpec) { f.startUpdate(&taskUpdate{Action: v1.TaskAction_TASK_ACTION_CANCEL}) },
+		"delete": func(f *fixture, _ *v1.TaskSpec) {
+			_, err := f.DeleteQueue(f.ctx, &v1.DeleteQueueRequest{Namespace: "default", Queue: "q", Force: true})
+			require.NoError(f, err)
+			f.createWith("q", nil)
+		},
 		"timeout": func(f *fixture, _ *v1.TaskSpec) {
 			time.Sleep(time.Hour)
 			require.Equal(f, stepFailed, firstStep(f.next()).GetState())
@@ -30,6 +35,20 @@ func TestChildren_areCancelledWithTheirCallerOrAtTheTimeout(t *testing.T) {
 					require.Equal(f, v1.TaskState_TASK_STATE_CANCELLED, f.get("parts", child.GetId()).GetState())
 				}
 			})
+		})
+	}
+}
+
+func TestChildren_thatAreDeadGoWithTheirStep(t *testing.T) {
+	for _, end := range []func(*fixture, *v1.TaskSpec){(*fixture).cancelTask, (*fixture).redriveFromWait} {
+		withEnds(t, nil, func(f *fixture) {
+			child := spec("child")
+			s := f.waiting(spec("caller"), aGather("q", child))
+			f.bury(f.only("child"))
+			f.bury(f.only("caller"))
+			end(f, s)
+			time.Sleep(5 * time.Second)
+			require.Equal(f, v1.TaskState_TASK_STATE_CANCELLED, f.state(child))
 		})
 	}
 }

@@ -94,6 +94,8 @@ func (e *Engine) dropRows(ctx context.Context, id routing.Partition, uid, rangeI
 		}
 	} else if err := e.SendLastNotes(ctx, id); err != nil {
 		return 0, err
+	} else if err := e.CancelChildren(ctx, id); err != nil {
+		return 0, err
 	} else if err := e.SendLastReports(ctx, id); err != nil {
 		return 0, err
 	}

@@ -138,20 +138,20 @@ func TestSteps_theTimeoutLimitsEachRunAndTheTimeToLiveOnlyTheFirst(t *testing.T)
 	})
 }
 
-func TestSteps_aRedriveReopensOnlyFailuresAfterTheLastSuccess(t *testing.T) {
+func TestSteps_aRedriveReopensOnlyFailuresThatNoStepHasDealtWith(t *testing.T) {
 	withEnds(t, &v1.QueueConfig{Partitions: 1}, func(f *fixture) {
 		s := spec("a")
 		f.add("q", s)
 		l := f.next()
 		f.record(l, &stepRecord{Name: "ship", Error: &v1.TaskError{}, NotRetryable: true})
-		f.record(l, &stepRecord{Name: "refund"})
-		f.record(l, &stepRecord{Name: "mail", Error: &v1.TaskError{}, NotRetryable: true})
+		f.record(l, &stepRecord{Name: "refund", Error: &v1.TaskError{}, NotRetryable: true, AfterFailure: true})
+		f.record(l, &stepRecord{Name: "beside them"})
 		f.bury(l)
 		f.redriveTasks(s)
 		l = f.next()
 		require.Equal(f, stepFailed, f.record(l, &stepRecord{Name: "ship"}).GetStep().GetState())
-		f.record(l, &stepRecord{Name: "mail"})
-		require.Equal(f, stepCompleted, f.stepsOf(s)[2].GetState())
+		f.record(l, &stepRecord{Name: "refund"})
+		require.Equal(f, stepCompleted, f.stepsOf(s)[1].GetState())
 	})
 }
 
@@ -195,6 +195,7 @@ func TestSteps_aRescheduleMovesTheEndOfAWait(t *testing.T) {
 	withEnds(t, &v1.QueueConfig{Partitions: 1}, func(f *fixture) {
 		for _, wait := range []*stepRecord{aSleep(), aReceive()} {
 			s := f.waiting(spec("a"), wait)
+			require.EqualValues(f, 1, f.endOf(f.startUpdate(&taskUpdate{Action: v1.TaskAction_TASK_ACTION_RUN_NOW})).GetSkipped())
 			require.NoError(f, f.reschedule(s, 2*time.Hour))
 			time.Sleep(time.Hour)
 			f.requireNothingStarts()
@@ -261,6 +262,42 @@ func TestSignals_holdOneValueAndCanBeRepeatedAfterTheEnd(t *testing.T) {
 		require.True(f, resp.GetAlreadySent())
 		_, err = f.signal(s, "late", "")
 		require.Equal(f, reason.TaskAlreadyCompleted, reason.Of(err))
+	})
+}
+
+func (f *fixture) redriveFromWait(s *v1.TaskSpec) {
+	f.Helper()
+	_, err := f.RedriveFromStep(f.ctx, &v1.RedriveFromStepRequest{Namespace: "default", Queue: "q", Id: s.GetId(), Step: "s"})
+	require.NoError(f, err)
+	time.Sleep(time.Second)
+}
+
+func TestSignals_canBeCorrectedWhileTheTaskRetries(t *testing.T) {
+	for _, c := range []*v1.QueueConfig{{}, {Ordered: true}, {KeyConcurrency: new(int32(1))}} {
+		for _, backoff := range []time.Duration{time.Millisecond, time.Hour} {
+			withEnds(t, c, func(f *fixture) {
+				s := f.waiting(ofAnn("a"), aReceive())
+				f.wake(s)
+				f.fail("q", &v1.FailTasksRequest_Failure{LeaseToken: f.next().GetLeaseToken(), Error: "no bool", RetryDelay: durationpb.New(backoff)})
+				time.Sleep(time.Second)
+				f.redriveFromWait(s)
+				f.requireSound("q")
+				f.suspendForAnHour(f.only("a"), aReceive())
+				_, err := f.signal(s, "go", "true")
+				require.NoError(f, err)
+				require.Equal(f, "true", string(firstStep(f.only("a")).GetValue().GetPayload()))
+			})
+		}
+	}
+}
+
+func TestSignals_sayThatTheyAreLate(t *testing.T) {
+	withEnds(t, nil, func(f *fixture) {
+		s := f.waiting(spec("a"), &stepRecord{Type: v1.StepType_STEP_TYPE_RECEIVE, Signals: []string{"s"}})
+		time.Sleep(time.Hour)
+		resp, err := f.signal(s, "s", "")
+		require.NoError(f, err)
+		require.True(f, resp.GetLate())
 	})
 }
 

@@ -190,6 +190,8 @@ const (
 	Skip_REASON_LINKED Skip_Reason = 11
 	// The task died because a dependency failed; see include_failed_dependents.
 	Skip_REASON_DEPENDENCY_FAILED Skip_Reason = 12
+	// The task sleeps or waits at a step, and was not selected by its ID.
+	Skip_REASON_SUSPENDED Skip_Reason = 13
 )
 
 // Enum value maps for Skip_Reason.
@@ -208,6 +210,7 @@ var (
 		10: "REASON_STICKY",
 		11: "REASON_LINKED",
 		12: "REASON_DEPENDENCY_FAILED",
+		13: "REASON_SUSPENDED",
 	}
 	Skip_Reason_value = map[string]int32{
 		"REASON_UNSPECIFIED":       0,
@@ -223,6 +226,7 @@ var (
 		"REASON_STICKY":            10,
 		"REASON_LINKED":            11,
 		"REASON_DEPENDENCY_FAILED": 12,
+		"REASON_SUSPENDED":         13,
 	}
 )
 
@@ -1091,12 +1095,12 @@ const file_switchyard_v1_operation_proto_rawDesc = "" +
 	"\n" +
 	"STATE_DONE\x10\x03\x12\x11\n" +
 	"\rSTATE_STOPPED\x10\x04\x12\x10\n" +
-	"\fSTATE_FAILED\x10\x05\"\xbd\x03\n" +
+	"\fSTATE_FAILED\x10\x05\"\xd3\x03\n" +
 	"\x04Skip\x122\n" +
 	"\x06reason\x18\x01 \x01(\x0e2\x1a.switchyard.v1.Skip.ReasonR\x06reason\x12\x14\n" +
 	"\x05count\x18\x02 \x01(\x03R\x05count\x12 \n" +
 	"\vdescription\x18\x03 \x01(\tR\vdescription\x12\x16\n" +
-	"\x06remedy\x18\x04 \x01(\tR\x06remedy\"\xb0\x02\n" +
+	"\x06remedy\x18\x04 \x01(\tR\x06remedy\"\xc6\x02\n" +
 	"\x06Reason\x12\x16\n" +
 	"\x12REASON_UNSPECIFIED\x10\x00\x12\x11\n" +
 	"\rREASON_LEASED\x10\x01\x12\x15\n" +
@@ -1111,7 +1115,8 @@ const file_switchyard_v1_operation_proto_rawDesc = "" +
 	"\rREASON_STICKY\x10\n" +
 	"\x12\x11\n" +
 	"\rREASON_LINKED\x10\v\x12\x1c\n" +
-	"\x18REASON_DEPENDENCY_FAILED\x10\f\"Y\n" +
+	"\x18REASON_DEPENDENCY_FAILED\x10\f\x12\x14\n" +
+	"\x10REASON_SUSPENDED\x10\r\"Y\n" +
 	"\x13GetOperationRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x0e\n" +

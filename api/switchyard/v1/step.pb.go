@@ -473,7 +473,9 @@ type SignalTaskResponse struct {
 	// An earlier request has sent this value.
 	AlreadySent bool `protobuf:"varint,2,opt,name=already_sent,json=alreadySent,proto3" json:"already_sent,omitempty"`
 	// The signal has ended a wait.
-	Received      bool `protobuf:"varint,3,opt,name=received,proto3" json:"received,omitempty"`
+	Received bool `protobuf:"varint,3,opt,name=received,proto3" json:"received,omitempty"`
+	// The wait of that name has timed out. The signal is kept, but only another wait can receive it.
+	Late          bool `protobuf:"varint,4,opt,name=late,proto3" json:"late,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -525,6 +527,13 @@ func (x *SignalTaskResponse) GetAlreadySent() bool {
 func (x *SignalTaskResponse) GetReceived() bool {
 	if x != nil {
 		return x.Received
+	}
+	return false
+}
+
+func (x *SignalTaskResponse) GetLate() bool {
+	if x != nil {
+		return x.Late
 	}
 	return false
 }
@@ -1036,8 +1045,9 @@ type RecordStepsRequest_Record struct {
 	NotRetryable bool       `protobuf:"varint,6,opt,name=not_retryable,json=notRetryable,proto3" json:"not_retryable,omitempty"`
 	// For RUN: how long it took.
 	Elapsed *durationpb.Duration `protobuf:"bytes,7,opt,name=elapsed,proto3" json:"elapsed,omitempty"`
-	// The handler had begun this step when another one became FAILED, so it does not deal with that failure.
-	Concurrent bool `protobuf:"varint,8,opt,name=concurrent,proto3" json:"concurrent,omitempty"`
+	// The handler had been told of a FAILED step when it began this one, and of no other since. So it
+	// deals with that failure, which a redrive then no longer reopens.
+	AfterFailure bool `protobuf:"varint,8,opt,name=after_failure,json=afterFailure,proto3" json:"after_failure,omitempty"`
 	// The length of a SLEEP, or the timeout of a RECEIVE or GATHER. Empty: the longest, by default a year.
 	Wait *durationpb.Duration `protobuf:"bytes,9,opt,name=wait,proto3" json:"wait,omitempty"`
 	// For RECEIVE: the names of up to 100 signals, of which the first to arrive ends the wait. Empty: the
@@ -1130,9 +1140,9 @@ func (x *RecordStepsRequest_Record) GetElapsed() *durationpb.Duration {
 	return nil
 }
 
-func (x *RecordStepsRequest_Record) GetConcurrent() bool {
+func (x *RecordStepsRequest_Record) GetAfterFailure() bool {
 	if x != nil {
-		return x.Concurrent
+		return x.AfterFailure
 	}
 	return false
 }
@@ -1358,11 +1368,11 @@ var File_switchyard_v1_step_proto protoreflect.FileDescriptor
 
 const file_switchyard_v1_step_proto_rawDesc = "" +
 	"\n" +
-	"\x18switchyard/v1/step.proto\x12\rswitchyard.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18switchyard/v1/task.proto\"\xd2\x05\n" +
+	"\x18switchyard/v1/step.proto\x12\rswitchyard.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18switchyard/v1/task.proto\"\xd7\x05\n" +
 	"\x12RecordStepsRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12B\n" +
-	"\arecords\x18\x03 \x03(\v2(.switchyard.v1.RecordStepsRequest.RecordR\arecords\x1a\xf7\x03\n" +
+	"\arecords\x18\x03 \x03(\v2(.switchyard.v1.RecordStepsRequest.RecordR\arecords\x1a\xfc\x03\n" +
 	"\x06Record\x12\x1f\n" +
 	"\vlease_token\x18\x01 \x01(\fR\n" +
 	"leaseToken\x12\x12\n" +
@@ -1371,10 +1381,8 @@ const file_switchyard_v1_step_proto_rawDesc = "" +
 	"\x05value\x18\x04 \x01(\v2\x14.switchyard.v1.ValueR\x05value\x12.\n" +
 	"\x05error\x18\x05 \x01(\v2\x18.switchyard.v1.TaskErrorR\x05error\x12#\n" +
 	"\rnot_retryable\x18\x06 \x01(\bR\fnotRetryable\x123\n" +
-	"\aelapsed\x18\a \x01(\v2\x19.google.protobuf.DurationR\aelapsed\x12\x1e\n" +
-	"\n" +
-	"concurrent\x18\b \x01(\bR\n" +
-	"concurrent\x12-\n" +
+	"\aelapsed\x18\a \x01(\v2\x19.google.protobuf.DurationR\aelapsed\x12#\n" +
+	"\rafter_failure\x18\b \x01(\bR\fafterFailure\x12-\n" +
 	"\x04wait\x18\t \x01(\v2\x19.google.protobuf.DurationR\x04wait\x12\x18\n" +
 	"\asignals\x18\n" +
 	" \x03(\tR\asignals\x12C\n" +
@@ -1415,11 +1423,12 @@ const file_switchyard_v1_step_proto_rawDesc = "" +
 	"\x02id\x18\x03 \x01(\tR\x02id\x12\x10\n" +
 	"\x03key\x18\x04 \x01(\tR\x03key\x12\x12\n" +
 	"\x04name\x18\x05 \x01(\tR\x04name\x12*\n" +
-	"\x05value\x18\x06 \x01(\v2\x14.switchyard.v1.ValueR\x05value\"\x83\x01\n" +
+	"\x05value\x18\x06 \x01(\v2\x14.switchyard.v1.ValueR\x05value\"\x97\x01\n" +
 	"\x12SignalTaskResponse\x12.\n" +
 	"\x05state\x18\x01 \x01(\x0e2\x18.switchyard.v1.TaskStateR\x05state\x12!\n" +
 	"\falready_sent\x18\x02 \x01(\bR\valreadySent\x12\x1a\n" +
-	"\breceived\x18\x03 \x01(\bR\breceived\"\x82\x01\n" +
+	"\breceived\x18\x03 \x01(\bR\breceived\x12\x12\n" +
+	"\x04late\x18\x04 \x01(\bR\x04late\"\x82\x01\n" +
 	"\x16RedriveFromStepRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x0e\n" +

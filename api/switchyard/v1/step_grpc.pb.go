@@ -48,8 +48,9 @@ type StepServiceClient interface {
 	// value. Sending it again has no effect, and another one is refused with SIGNAL_EXISTS. A dead task keeps
 	// signals for its redrive, and one that has ended refuses new ones.
 	SignalTask(ctx context.Context, in *SignalTaskRequest, opts ...grpc.CallOption) (*SignalTaskResponse, error)
-	// RedriveFromStep redrives a dead task without a step and all later ones. They get new idempotency keys,
-	// and their unfinished children are cancelled. Signals stay, except one that the named step has received.
+	// RedriveFromStep runs a dead or retrying task again, without a step and all later ones. They get new
+	// idempotency keys, and their unfinished or dead children are cancelled.
+	// Signals stay, except one that the named step has received.
 	RedriveFromStep(ctx context.Context, in *RedriveFromStepRequest, opts ...grpc.CallOption) (*RedriveFromStepResponse, error)
 	// AppendLogs adds lines to the logs of leased tasks. A log keeps about its last 1 MiB.
 	AppendLogs(ctx context.Context, in *AppendLogsRequest, opts ...grpc.CallOption) (*AppendLogsResponse, error)
@@ -155,8 +156,9 @@ type StepServiceServer interface {
 	// value. Sending it again has no effect, and another one is refused with SIGNAL_EXISTS. A dead task keeps
 	// signals for its redrive, and one that has ended refuses new ones.
 	SignalTask(context.Context, *SignalTaskRequest) (*SignalTaskResponse, error)
-	// RedriveFromStep redrives a dead task without a step and all later ones. They get new idempotency keys,
-	// and their unfinished children are cancelled. Signals stay, except one that the named step has received.
+	// RedriveFromStep runs a dead or retrying task again, without a step and all later ones. They get new
+	// idempotency keys, and their unfinished or dead children are cancelled.
+	// Signals stay, except one that the named step has received.
 	RedriveFromStep(context.Context, *RedriveFromStepRequest) (*RedriveFromStepResponse, error)
 	// AppendLogs adds lines to the logs of leased tasks. A log keeps about its last 1 MiB.
 	AppendLogs(context.Context, *AppendLogsRequest) (*AppendLogsResponse, error)

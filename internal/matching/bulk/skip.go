@@ -25,6 +25,7 @@ const (
 	SkipSticky
 	SkipLinked
 	SkipDependencyFailed
+	SkipSuspended
 )
 
 // skip returns why the action cannot change a task, judging by the task alone.
@@ -49,6 +50,8 @@ func (p *Plan) skip(f *rows.Found) Skip {
 		return SkipNotDead
 	case (a == RunNow || a == Delay) && dead:
 		return SkipDead
+	case (a == RunNow || a == Delay) && f.Held.Suspended() && len(p.IDs) == 0:
+		return SkipSuspended // Its time is a timeout, which decides what the handler does.
 	case a == RunNow && p.Start(f) == 0:
 		return SkipNotDelayed
 	case a == Delay && p.At <= max(p.Start(f), p.Now):

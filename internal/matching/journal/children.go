@@ -32,10 +32,10 @@ func (r *Run) order(kind rows.MessageKind, child *entry) {
 	r.edit.Messages = append(r.edit.Messages, rows.QueueMessage{Queue: child.Task.Queue, Message: rows.Message{Kind: kind, ID: child.Task.ID, Body: spec}})
 }
 
-// cancel cancels the unfinished children among some entries.
+// cancel cancels the unfinished and the dead children among some entries.
 func (r *Run) cancel(entries []*entry) {
 	for _, s := range entries {
-		if s.Type == rows.StepChild && s.State == rows.StepWaiting {
+		if s.Type == rows.StepChild && (s.State == rows.StepWaiting || s.Dead) {
 			r.order(rows.MessageCancel, s)
 		}
 	}
@@ -110,10 +110,10 @@ func (r *Run) gathered(s *entry) {
 // giveUp ends a gather at its deadline. The children that are left fail.
 func (r *Run) giveUp(s *entry) {
 	children := r.childrenOf(s)
-	r.cancel(children)
 	timeout := rows.ErrorParts{Type: api.ErrorTimeout, Message: "it did not end within the timeout of the step, and was cancelled"}
 	for _, child := range children {
 		if child.State == rows.StepWaiting {
+			r.order(rows.MessageCancel, child)
 			child.Error = timeout
 			r.settle(s, child, rows.StepFailed)
 		}

@@ -55,10 +55,11 @@ func (r *Run) remove() {
 	}
 }
 
-// RedriveFrom redrives a dead task without a step and the later ones, and returns their number.
+// RedriveFrom runs a dead or retrying task again without a step and the later ones, and returns their number.
 func (r *Run) RedriveFrom(name string) (discarded int32, _ error) {
-	if r.task.State != rows.StoredDead {
-		return 0, refusal(reason.TaskNotDead, "task %s is not dead; only a dead task can be redriven", r.task.ID)
+	retrying := r.task.State == rows.StoredScheduled && r.task.Attempt > 0
+	if r.task.State != rows.StoredDead && !retrying {
+		return 0, refusal(reason.TaskNotDead, "task %s is neither dead nor waiting for a retry", r.task.ID)
 	}
 	first := r.named(name, false)
 	if first == nil {
@@ -80,6 +81,9 @@ func (r *Run) RedriveFrom(name string) (discarded int32, _ error) {
 	}
 	r.head.Epoch++
 	r.head.Advances++ // Earlier failures stay, since they have led to this step.
-	r.head.Waiting, r.edit.Redrive = 0, true
+	r.head.Waiting, r.head.Failed, r.edit.Redrive, r.edit.Resume = 0, false, !retrying, retrying
+	if retrying {
+		r.edit.Task.Held = rows.Held{Attempt: r.task.Attempt, LastError: r.task.LastError}
+	}
 	return discarded, nil
 }

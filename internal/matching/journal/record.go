@@ -88,14 +88,13 @@ func (r *Run) begin(s *entry, req *Record) {
 
 // count lets the attempts count anew after a success. A step that deals with a failure gets all of them too.
 func (r *Run) count(req *Record) {
-	succeeds, follows := req.GetError() == nil, !req.GetConcurrent()
+	succeeds, follows := req.GetError() == nil, req.GetAfterFailure()
 	if r.head.Failed && follows || !r.head.Failed && succeeds {
 		r.lease.Attempt, r.edit.FirstAttempt, r.head.Failed = 1, true, false
+		r.head.Advances++
 	}
 	if succeeds {
-		if r.edit.Steps++; follows {
-			r.head.Advances++
-		}
+		r.edit.Steps++
 	}
 }
 

@@ -1,6 +1,8 @@
 package journal
 
 import (
+	"bytes"
+	"encoding/json"
 	"strings"
 
 	"github.com/switchyard-dev/switchyard/api/reason"
@@ -61,6 +63,10 @@ func signalsOf(s *rows.Step) []string {
 
 // Signal stores a signal. For a task that has ended, it returns nil, unless the signal had arrived before.
 func (r *Run) Signal(name string, v *v1.Value) (*v1.SignalTaskResponse, error) {
+	// Senders differ in their white space.
+	if compact := new(bytes.Buffer); v.GetPayloadFormat() == v1.PayloadFormat_PAYLOAD_FORMAT_JSON && json.Compact(compact, v.Payload) == nil {
+		v = &v1.Value{Payload: compact.Bytes(), PayloadFormat: v.PayloadFormat}
+	}
 	value := convert.Value(v).Pack()
 	switch old := r.named(name, true); {
 	case old != nil && old.Value == value:
@@ -68,7 +74,8 @@ func (r *Run) Signal(name string, v *v1.Value) (*v1.SignalTaskResponse, error) {
 	case r.task.Gone:
 		return nil, nil
 	case old != nil:
-		return nil, refusal(reason.SignalExists, "task %s has already got it with another value, and each name holds only one", r.task.ID)
+		return nil, refusal(reason.SignalExists, "task %s has already got it with another value, and each name holds only one; "+
+			"if the handler has failed of that value, redrive the task from the step that received it", r.task.ID)
 	}
 	if why := r.full(1, len(value)); why != "" {
 		return nil, refusal(reason.InvalidStep, "%s", why)
@@ -81,5 +88,7 @@ func (r *Run) Signal(name string, v *v1.Value) (*v1.SignalTaskResponse, error) {
 	r.save(s, rows.StepCompleted)
 	r.edit.Signals++
 	r.resolve(wait)
-	return &v1.SignalTaskResponse{Received: wait != nil && wait.Signal == name}, nil
+	received, own := wait != nil && wait.Signal == name, r.named(name, false)
+	late := !received && own != nil && own.Type == rows.StepReceive && own.State == rows.StepCompleted && own.Signal == ""
+	return &v1.SignalTaskResponse{Received: received, Late: late}, nil
 }

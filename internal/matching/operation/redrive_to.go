@@ -28,7 +28,7 @@ func movableByID(v rows.View, uid uint64, ids []routing.TaskID) (chunk, error) {
 		if linked, err = links.Has(&c.tasks[i]); linked && err == nil {
 			id := c.tasks[i].ID.String()
 			err = reason.New(codes.InvalidArgument, reason.InvalidRequest, map[string]string{"task": id},
-				"task %s waits for others or others wait for it, and a move would cut that link; redrive it in its own queue", id)
+				"task %s is linked by a dependency, by steps or to a caller, and a move would cut that link; redrive it in its own queue", id)
 		}
 	}
 	return c, err

@@ -2,11 +2,17 @@ package outbox
 
 import (
 	"context"
+	"slices"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/matching/job"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
+	"github.com/switchyard-dev/switchyard/internal/matching/queues"
+	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 )
@@ -78,4 +84,30 @@ func (c *relay) redriveTask(ctx context.Context, m *rows.Message) error {
 		return nil
 	}
 	return err
+}
+
+// CancelChildren cancels the tasks in other queues that the callers of a partition have gathered, before its rows are deleted.
+func (svc *Service) CancelChildren(ctx context.Context, id routing.Partition) error {
+	for from, more := []byte(nil), true; more; more = from != nil {
+		var next []byte
+		children, err := queues.ViewStored(ctx, svc.Queues, id, func(v *storage.View, uid uint64) (children []rows.StepTask, err error) {
+			children, next, err = rows.WaitingChildren(v, uid, from, job.PageRows)
+			return children, err
+		})
+		if err != nil {
+			return err
+		}
+		children = slices.DeleteFunc(children, func(t rows.StepTask) bool { return t.Queue == id.Queue })
+		if err := job.Each(svc.Node, slices.All(children), func(_ int, t rows.StepTask) error {
+			_, err := svc.CancelTask(ctx, &v1.CancelTaskRequest{Namespace: id.Namespace, Queue: t.Queue, Id: t.ID.String(), Key: t.Key})
+			if code := status.Code(err); code == codes.NotFound || code == codes.FailedPrecondition {
+				return nil // It has ended or never arrived, or its own queue is being deleted.
+			}
+			return err
+		}); err != nil {
+			return err
+		}
+		from = next
+	}
+	return nil
 }

@@ -30,6 +30,7 @@ var skipTexts = [...]struct {
 		[]v1.TaskAction{doMove}},
 	v1.Skip_REASON_DEPENDENCY_FAILED: {"dead because a dependency failed", "Such tasks would run without it. To move them anyway, give their IDs or include failed dependents.",
 		[]v1.TaskAction{doMove}},
+	v1.Skip_REASON_SUSPENDED: {"suspended at a step", "To move the end of a sleep or the timeout of a wait, give the IDs of the tasks.", nil},
 }
 
 const (

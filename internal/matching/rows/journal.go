@@ -51,7 +51,7 @@ type Journal struct {
 	Epoch          int32
 	// Waiting is the number of the wait that a worker has last begun, until that ends.
 	Waiting uint64
-	// Advances counts the steps that have succeeded or begun to wait, and Failed says that one has failed for good since.
+	// Advances counts the steps that have succeeded, begun to wait or followed a failure, and Failed says that one has failed for good since.
 	Advances int64
 	Failed   bool
 	// No chunk of the log is below LogFrom. LogBatch is the ID of the last batch.

@@ -1,6 +1,7 @@
 package rows
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/binary"
 
@@ -182,4 +183,22 @@ type JournalEdit struct {
 type QueueMessage struct {
 	Queue string
 	Message
+}
+
+// WaitingChildren reads up to limit rows of all journals, and returns the unfinished children among them. from is nil at the start,
+// and next at the end.
+func WaitingChildren(v View, uid uint64, from []byte, limit int) (children []StepTask, next []byte, err error) {
+	first := journalKey(uid, 0, partHead)
+	if from == nil {
+		from = first
+	}
+	err = v.Scan(SpaceJournals, from, journalKey(uid, SeqEnd, partHead), false, func(key, value []byte) bool {
+		if limit--; limit < 0 {
+			next = bytes.Clone(key)
+		} else if s := new(Step); len(key) > len(first) && key[len(first)-1] == partSteps && Decode(value, s) == nil && s.Type == StepChild && s.State == StepWaiting {
+			children = append(children, s.Task)
+		}
+		return next == nil
+	})
+	return children, next, err
 }

@@ -149,9 +149,9 @@ func (s *scene) fill(suffix string) (paths []string) {
 	s.Key = s.run("access", "key", "add", "boss", "--can", "admin")
 	return append(paths,
 		"/", "/start", "/start?with=go", "/queues", "/queue?queue=hooks", "/queue/settings?queue=hooks", "/queue/purge?queue=hooks", "/tasks", "/tasks?queue=hooks&state=dead&select=all",
-		"/tasks/change?queue=hooks&select=all&action=cancel", "/task?queue=hooks&id=" + id, "/add?queue=hooks&clone=" + id, "/dead", "/schedules",
+		"/tasks/change?queue=hooks&select=all&action=cancel", "/task?queue=hooks&id="+id, "/add?queue=hooks&clone="+id, "/dead", "/schedules",
 		"/schedule/edit?queue=hooks&name=hourly", "/workers", "/workers?open=hooks+worker-2", "/cluster", "/cluster/check", "/access?log=1", "/key/new", "/queue?queue=missing", "/login",
-		"/task?queue=films&id=" + kept.ID, "/task?queue=films&id=" + running.ID, "/task?queue=films&id=" + failed.ID, "/tasks?queue=films&state=completed&payload=metro",
+		"/task?queue=films&id="+kept.ID, "/task?queue=films&id="+running.ID, "/task?queue=films&id="+failed.ID, "/tasks?queue=films&state=completed&payload=metro",
 	)
 }
 

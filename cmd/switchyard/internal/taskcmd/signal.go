@@ -17,6 +17,7 @@ type signalView struct {
 	Was         string `json:"was"`
 	AlreadySent bool   `json:"already_sent"`
 	Received    bool   `json:"received"`
+	Late        bool   `json:"late"`
 }
 
 func newTaskSignalCommand(a *cli.App) *cobra.Command {
@@ -46,13 +47,15 @@ refused. A dead task keeps signals for its redrive.`,
 			if err != nil {
 				return err
 			}
-			v := signalView{req.Id, req.Name, cli.StateName(resp.GetState()), resp.GetAlreadySent(), resp.GetReceived()}
+			v := signalView{req.Id, req.Name, cli.StateName(resp.GetState()), resp.GetAlreadySent(), resp.GetReceived(), resp.GetLate()}
 			effect := "it is kept until the task waits for it"
 			switch {
 			case v.AlreadySent:
 				effect = "the task had it already"
 			case v.Received:
 				effect = "it ended the task's wait"
+			case v.Late:
+				effect = "it is too late, since the wait for it has timed out"
 			case resp.GetState() == v1.TaskState_TASK_STATE_DEAD:
 				effect = "the task is dead, and keeps it for its redrive"
 			}

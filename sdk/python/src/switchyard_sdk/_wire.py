@@ -182,7 +182,7 @@ class Record(Message):
     type: str = "STEP_TYPE_RUN"
     error: ErrorParts | None = None
     not_retryable: bool = False
-    concurrent: bool = False
+    after_failure: bool = False
     wait: str | None = None
     signals: list[str] | None = None
     children: list[dict[str, Any]] | None = None

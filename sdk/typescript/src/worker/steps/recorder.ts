@@ -40,12 +40,12 @@ export class Recorder {
     while (page.nextPageToken) yield (page = await this.read(page.nextPageToken));
   }
 
-  /** `fields` is JSON without its braces. `concurrent` is asked once, when the record leaves. */
-  record(name: string, fields: string, shortAnswer: boolean, concurrent: () => boolean): Promise<wire.Item> {
+  /** `fields` is JSON without its braces. */
+  record(name: string, fields: string, shortAnswer: boolean, afterFailure: boolean): Promise<wire.Item> {
     const { transport, job, task } = this;
     const head = `{"leaseToken":"${task.leaseToken}","name":${JSON.stringify(name)},${fields}`;
     let text: string | undefined;
-    const json = (): string => (text ??= head + (concurrent() ? ',"concurrent":true}' : "}"));
+    const json = (): string => (text ??= head + (afterFailure ? ',"afterFailure":true}' : "}"));
     return this.repeat(async () => {
       const token = transport.token ? await transport.credential() : "";
       // The answer to a repetition has the whole value.

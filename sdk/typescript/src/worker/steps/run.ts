@@ -170,12 +170,11 @@ export class Run {
     this.job.throwIfAborted();
     if (stopping && this.recorded) throw this.end(new Suspended(name));
     const step = await plan.begin(async (fields, fails = false) => {
-      const concurrent = (): boolean => (fails ? this.failures++ : this.failures) !== failures;
-      return (await this.recorder.record(name, fields, plan.type === "RUN" && !fails, concurrent)).step;
+      const afterFailure = this.failures === failures && failures > 0;
+      return (await this.recorder.record(name, fields, plan.type === "RUN" && !fails, afterFailure)).step;
     });
     if (!step) throw new Error(about(name, "the server's answer lacks it"));
     this.recorded = true;
-    if (hasFailed(step)) this.failures++;
     // The results of children come only with the next poll.
     if (!isFinished(step) || (plan.children && !hasFailed(step)) || test?.restarts) throw new Suspended(name);
     return { step, position: Number.MAX_VALUE, children: [] };
