@@ -198,3 +198,22 @@ func TestUnhandledTasks_areCountedWhileAllWorkersAreBusy(t *testing.T) {
 		require.Contains(f, f.explainQueue("q").GetSummary(), `no worker has a handler for kind "new"`)
 	})
 }
+
+func TestOnlyKinds_ofSimultaneousPollsAllCountForTheirWorker(t *testing.T) {
+	withEnds(t, &v1.QueueConfig{Partitions: 1}, func(f *fixture) {
+		var polls sync.WaitGroup
+		kindsAfter := func(kinds ...string) []string {
+			for _, kind := range kinds {
+				req := pollRequest("q", 1, 50*time.Second)
+				req.Kinds, req.OnlyKinds = []string{kind}, true
+				polls.Go(func() { _, _ = f.PollTasks(f.ctx, req) })
+			}
+			polls.Wait()
+			return f.describe("q").GetPollers()[0].GetKinds()
+		}
+		require.Equal(f, []string{"a", "b"}, kindsAfter("b", "a"))
+		require.Equal(f, []string{"a", "b"}, kindsAfter("a"))
+		kindsAfter("a")
+		require.Equal(f, []string{"a"}, kindsAfter("a"))
+	})
+}

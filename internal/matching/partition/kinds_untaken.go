@@ -30,7 +30,7 @@ func (c *Partition) kindsOf(workers map[string]struct{}) *Kinds {
 			k.Taken[kind] = true
 		}
 	}
-	// Workers with different lists can share an identity, of which the history has only the last poll.
+	// The history forgets a pool that has been too busy to poll.
 	for _, l := range c.leases.heap {
 		if c.silenceOf(l) == 0 {
 			k.Taken[l.taskKind()] = true

@@ -18,6 +18,11 @@ const (
 
 type kindList struct{ kinds []string }
 
+type namedList struct {
+	*kindList
+	at int64
+}
+
 // namedKinds returns the kinds of a worker, or nil if they are not known.
 func (r *pollerRecord) namedKinds() []string {
 	if r.kinds == nil || r.last-r.namedAt > kindsTTL {
@@ -32,14 +37,43 @@ func (h *pollerHistory) named(identity string, kinds []string, now int64) {
 	if r == nil {
 		return
 	}
-	r.kinds, r.namedAt = nil, now
-	if i := slices.IndexFunc(h.lists, func(l *kindList) bool { return slices.Equal(l.kinds, kinds) }); i >= 0 {
-		r.kinds = h.lists[i]
-	} else if len(h.lists) < kindLists {
-		r.kinds = &kindList{slices.Clone(kinds)}
-		h.lists = append(h.lists, r.kinds)
+	last, list := namedList{r.kinds, r.namedAt}, h.listOf(kinds)
+	if r.kinds, r.namedAt = list, now; list == nil || last.kindList == nil {
+		r.pools = nil
+		return
 	}
-	// Otherwise the worker counts as one that handles everything, until pruneKinds has made room.
+	// A worker with several pools polls for different kinds at once, and handles them all.
+	if len(r.pools) < 2 {
+		if r.pools = nil; list == last.kindList || r.waiting < 2 {
+			return
+		}
+		r.pools = []namedList{last}
+	}
+	before := len(r.pools)
+	r.pools = slices.DeleteFunc(r.pools, func(p namedList) bool { return now-p.at > kindsTTL })
+	if i := slices.IndexFunc(r.pools, func(p namedList) bool { return slices.Equal(p.kinds, kinds) }); i < 0 {
+		r.pools = append(r.pools[max(len(r.pools)+1-kindLists, 0):], namedList{list, now})
+	} else if r.pools[i].at = now; len(r.pools) == before {
+		r.kinds = last.kindList
+		return
+	}
+	var all []string
+	for _, p := range r.pools {
+		all = append(all, p.kinds...)
+	}
+	slices.Sort(all)
+	r.kinds = h.listOf(slices.Compact(all))
+}
+
+// listOf returns nil if there are too many lists. The worker then counts as one that handles everything, until pruneKinds has made room.
+func (h *pollerHistory) listOf(kinds []string) *kindList {
+	if i := slices.IndexFunc(h.lists, func(l *kindList) bool { return slices.Equal(l.kinds, kinds) }); i >= 0 {
+		return h.lists[i]
+	} else if len(h.lists) == kindLists {
+		return nil
+	}
+	h.lists = append(h.lists, &kindList{slices.Clone(kinds)})
+	return h.lists[len(h.lists)-1]
 }
 
 // pruneKinds drops the lists that no worker has any more.

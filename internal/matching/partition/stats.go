@@ -206,7 +206,8 @@ type pollerRecord struct {
 	waiting   int
 	version   string    // as in its last poll
 	onlyKinds bool      // likewise
-	kinds     *kindList // what it has named last, at the time namedAt
+	kinds     *kindList // what it has named last, at the time namedAt, or all kinds of its pools
+	pools     []namedList
 	namedAt   int64
 	busyAt    int64 // see noteBusyWorkers
 	// lapsedAt is when a lease of it expired, or 0 if it has polled since.

@@ -117,7 +117,8 @@ died because a dependency failed would run without it, so they move only if you
 give their IDs.
 
 A task keeps its completed steps. With --from-step and one ID, that step and all
-later ones run again, with new idempotency keys and new children.
+later ones run again, with new idempotency keys and new children. That also works
+for a task that waits for a retry.
 
 --all succeeds if nothing is dead. It exits with code 4 if the queue has dead
 tasks or dead letters but none can be redriven.

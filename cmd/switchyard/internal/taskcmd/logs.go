@@ -92,7 +92,7 @@ func printLog(ctx context.Context, a *cli.App, task switchyard.TaskRef, cursor i
 		}
 	}
 	if cursor <= 0 {
-		fmt.Fprintln(a.Stderr, `The task has no log. Workers keep one only if asked to, as with "work --task-logs".`)
+		fmt.Fprintln(a.Stderr, `The task has no log. Workers keep one only if asked to, as with "work --task-logs". That of a dead letter stays in its first queue.`)
 	}
 	return nil
 }

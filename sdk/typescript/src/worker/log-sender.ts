@@ -58,7 +58,7 @@ export class LogSender {
     [this.lines, this.bytes, this.dropped, this.timer] = [[], 0, 0, undefined];
     if (!lines.length && !dropped) return;
     const json = JSON.stringify({ leaseToken, lines, dropped: Math.min(dropped, MAX_DROPPED), id: randomUUID() });
-    const cargo = { size: json.length, json: () => json };
+    const cargo = { size: json.length, json };
     for (let failures = 0; !this.closed; failures++) {
       const answer = await shuttle.send(this.transport, this.queue, "", cargo).catch(() => undefined);
       if (answer && !(answer instanceof ServerError)) return;

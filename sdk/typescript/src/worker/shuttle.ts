@@ -8,8 +8,7 @@ const MAX_DIRECT = 64;
 
 export interface Cargo {
   size: number;
-  /** It is called when the request leaves. */
-  json: () => string;
+  json: string;
   /** The task's ID and key as JSON, if the answer will be short. Then the request takes the way of a lone add. */
   spec?: string;
 }
@@ -38,7 +37,7 @@ export class Shuttle {
   }
 
   private async serve(transport: Transport, queue: string, name: string, waiting: Waiter[]): Promise<void> {
-    const body = (some: Waiter[]): string => `{"${this.field}":[${some.map(({ cargo }) => cargo.json()).join()}]}`;
+    const body = (some: Waiter[]): string => `{"${this.field}":[${some.map(({ cargo }) => cargo.json).join()}]}`;
     const lanes = this.lanes.get(transport) ?? new Map<string, Waiter[]>();
     this.lanes.set(transport, lanes.set(name, waiting));
     while (waiting.length) {

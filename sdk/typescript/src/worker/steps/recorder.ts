@@ -44,12 +44,12 @@ export class Recorder {
   record(name: string, fields: string, shortAnswer: boolean, afterFailure: boolean): Promise<wire.Item> {
     const { transport, job, task } = this;
     const head = `{"leaseToken":"${task.leaseToken}","name":${JSON.stringify(name)},${fields}`;
-    let text: string | undefined;
-    const json = (): string => (text ??= head + (afterFailure ? ',"afterFailure":true}' : "}"));
+    const json = head + (afterFailure ? ',"afterFailure":true}' : "}");
+    let tries = 0;
     return this.repeat(async () => {
       const token = transport.token ? await transport.credential() : "";
       // The answer to a repetition has the whole value.
-      const cargo = { size: head.length, json, spec: shortAnswer && !text ? this.spec : undefined };
+      const cargo = { size: head.length, json, spec: shortAnswer && !tries++ ? this.spec : undefined };
       const answer = await shuttle.send(transport, job.queue, `${this.lane}/${token}`, cargo);
       if (answer instanceof ServerError) throw own(answer);
       if (answer.attempt) job.renumber(answer.attempt);
