@@ -43,7 +43,8 @@ type run struct {
 	// ahead counts the finished steps that the handler has yet to pass.
 	ahead    int
 	recorded atomic.Bool
-	failures atomic.Int64
+	// failed says that the handler has been given a *Failed.
+	failed atomic.Bool
 }
 
 var errOver = errors.New("switchyard: steps need the context of a handler that is running")
@@ -91,7 +92,7 @@ func step(ctx context.Context, name string, kind v1.StepType, do func(*run) (*v1
 		}
 	}
 	if s.GetState() == v1.StepState_STEP_STATE_FAILED {
-		r.failures.Add(1)
+		r.failed.Store(true)
 		return failureOf(s)
 	}
 	if err := decode(r, s); err != nil {
@@ -154,9 +155,9 @@ var errAbandoned = errors.New("abandoned")
 
 // call runs the function of a step, and records its outcome.
 func (r *run) call(ctx context.Context, name string, fn func(context.Context) (any, error)) (*v1.Step, error) {
-	began, failures := time.Now(), r.failures.Load()
+	began, failed := time.Now(), r.failed.Load()
 	value, err := guarded(context.WithValue(ctx, attempt.StepKey{}, name), fn)
-	report := &record{Name: name, Elapsed: durationpb.New(time.Since(began)), AfterFailure: failures > 0 && r.failures.Load() == failures}
+	report := &record{Name: name, Elapsed: durationpb.New(time.Since(began)), AfterFailure: failed}
 	switch ended := r.end(nil); {
 	case err == nil:
 		data, err := json.Marshal(value)
@@ -204,7 +205,7 @@ func (r *run) wait(w *record) (*v1.Step, error) {
 
 func (r *run) record(report *record) (*v1.Step, error) {
 	if report.Elapsed == nil { // It has no function, and so begins now.
-		report.AfterFailure = r.failures.Load() > 0
+		report.AfterFailure = r.failed.Load()
 	}
 	s, err := r.Record(report)
 	r.recorded.Store(true)

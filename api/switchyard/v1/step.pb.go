@@ -1045,8 +1045,8 @@ type RecordStepsRequest_Record struct {
 	NotRetryable bool       `protobuf:"varint,6,opt,name=not_retryable,json=notRetryable,proto3" json:"not_retryable,omitempty"`
 	// For RUN: how long it took.
 	Elapsed *durationpb.Duration `protobuf:"bytes,7,opt,name=elapsed,proto3" json:"elapsed,omitempty"`
-	// The handler had been told of a FAILED step when it began this one, and of no other since. So it
-	// deals with that failure, which a redrive then no longer reopens.
+	// The handler had been told of a FAILED step when it began this one. So it may deal with the
+	// failures so far, which a redrive then no longer reopens.
 	AfterFailure bool `protobuf:"varint,8,opt,name=after_failure,json=afterFailure,proto3" json:"after_failure,omitempty"`
 	// The length of a SLEEP, or the timeout of a RECEIVE or GATHER. Empty: the longest, by default a year.
 	Wait *durationpb.Duration `protobuf:"bytes,9,opt,name=wait,proto3" json:"wait,omitempty"`

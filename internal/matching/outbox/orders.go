@@ -91,7 +91,7 @@ func (svc *Service) CancelChildren(ctx context.Context, id routing.Partition) er
 	for from, more := []byte(nil), true; more; more = from != nil {
 		var next []byte
 		children, err := queues.ViewStored(ctx, svc.Queues, id, func(v *storage.View, uid uint64) (children []rows.StepTask, err error) {
-			children, next, err = rows.WaitingChildren(v, uid, from, job.PageRows)
+			children, next, err = rows.OpenChildren(v, uid, from, job.PageRows)
 			return children, err
 		})
 		if err != nil {

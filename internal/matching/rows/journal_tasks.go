@@ -185,9 +185,9 @@ type QueueMessage struct {
 	Message
 }
 
-// WaitingChildren reads up to limit rows of all journals, and returns the unfinished children among them. from is nil at the start,
+// OpenChildren reads up to limit rows of all journals, and returns the unfinished and dead children among them. from is nil at the start,
 // and next at the end.
-func WaitingChildren(v View, uid uint64, from []byte, limit int) (children []StepTask, next []byte, err error) {
+func OpenChildren(v View, uid uint64, from []byte, limit int) (children []StepTask, next []byte, err error) {
 	first := journalKey(uid, 0, partHead)
 	if from == nil {
 		from = first
@@ -195,7 +195,7 @@ func WaitingChildren(v View, uid uint64, from []byte, limit int) (children []Ste
 	err = v.Scan(SpaceJournals, from, journalKey(uid, SeqEnd, partHead), false, func(key, value []byte) bool {
 		if limit--; limit < 0 {
 			next = bytes.Clone(key)
-		} else if s := new(Step); len(key) > len(first) && key[len(first)-1] == partSteps && Decode(value, s) == nil && s.Type == StepChild && s.State == StepWaiting {
+		} else if s := new(Step); len(key) > len(first) && key[len(first)-1] == partSteps && Decode(value, s) == nil && s.Type == StepChild && (s.State == StepWaiting || s.Dead) {
 			children = append(children, s.Task)
 		}
 		return next == nil

@@ -111,7 +111,7 @@ class Run:
         self, call: Call, record: _wire.Record, children: Sequence[Prepared[Any]] = ()
     ) -> _wire.Step | None:
         record.lease_token, record.name, record.type = self.job._task.lease_token, call.name, call.type
-        record.after_failure = self.failures == call.failures > 0
+        record.after_failure = call.failures > 0
         entry = await self._store.record(record, children, call.blocking)
         self._recorded = True
         return entry

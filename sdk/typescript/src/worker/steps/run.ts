@@ -170,7 +170,7 @@ export class Run {
     this.job.throwIfAborted();
     if (stopping && this.recorded) throw this.end(new Suspended(name));
     const step = await plan.begin(async (fields, fails = false) => {
-      const afterFailure = this.failures === failures && failures > 0;
+      const afterFailure = failures > 0;
       return (await this.recorder.record(name, fields, plan.type === "RUN" && !fails, afterFailure)).step;
     });
     if (!step) throw new Error(about(name, "the server's answer lacks it"));
