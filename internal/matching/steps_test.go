@@ -291,6 +291,18 @@ func TestSignals_canBeCorrectedWhileTheTaskRetries(t *testing.T) {
 	}
 }
 
+func TestSignals_doNotPassToNewerContent(t *testing.T) {
+	inEachMode(t, func(f *fixture, version func(string) *v1.TaskSpec) {
+		old := version("old")
+		f.add("q", old)
+		_, err := f.signal(old, "go", "")
+		require.NoError(f, err)
+		f.add("q", version("newer"), version("newest"))
+		f.complete("q", f.only("old"))
+		require.Nil(f, f.only("newest").GetJournal())
+	})
+}
+
 func TestSignals_sayThatTheyAreLate(t *testing.T) {
 	withEnds(t, nil, func(f *fixture) {
 		s := f.waiting(spec("a"), &stepRecord{Type: v1.StepType_STEP_TYPE_RECEIVE, Signals: []string{"s"}})

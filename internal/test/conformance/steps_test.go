@@ -159,6 +159,18 @@ func TestSteps_cannotSwallowAWaitOrAnOrdinaryError(t *testing.T) {
 	})
 }
 
+func TestSteps_aRedriveGoesOnWithACompensationThatHasFailed(t *testing.T) {
+	each(t, func(s *scene) {
+		x := s.script(catch(step("ship", 1, permanent)), step("refund", 2, permanent))
+		s.worker(settings{})
+		x.dies(1, "Declined", "refund")
+		x.deploy(catch(step("ship", 1)), step("refund", 2))
+		x.redrive()
+		x.returns(`["Declined", 2]`)
+		x.ran("ship", "refund", "refund")
+	})
+}
+
 func TestSteps_thatBreakARuleMakeTheTaskDeadAndLoseNothing(t *testing.T) {
 	each(t, func(s *scene) {
 		s.worker(settings{})
