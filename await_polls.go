@@ -47,6 +47,8 @@ type waiter struct {
 	trouble error
 	// last is what lastLook has found.
 	last *TaskInfo
+	// missed is when the server first lacked a task from an outbox.
+	missed time.Time
 }
 
 func (w *waiter) over() bool { return w.gone || w.outcome != nil }
@@ -100,12 +102,7 @@ func (a *awaits) join(waiters []waiter, progress bool) {
 			w.fail(errNoQueue)
 			continue
 		}
-		key := awaitKey{w.ref.Queue, progress}
-		pool := a.pools[key]
-		if pool == nil {
-			pool = &awaitPool{awaitKey: key, polls: map[*awaitPoll]struct{}{}}
-			a.pools[key] = pool
-		}
+		pool := a.pool(awaitKey{w.ref.Queue, progress})
 		if pool.pending = append(pool.pending, w); len(pool.pending) == 1 {
 			pools = append(pools, pool)
 		}
@@ -113,6 +110,13 @@ func (a *awaits) join(waiters []waiter, progress bool) {
 	for _, pool := range pools {
 		a.tend(pool)
 	}
+}
+
+func (a *awaits) pool(key awaitKey) *awaitPool {
+	if a.pools[key] == nil {
+		a.pools[key] = &awaitPool{awaitKey: key, polls: map[*awaitPoll]struct{}{}}
+	}
+	return a.pools[key]
 }
 
 func (a *awaits) leave(waiters []waiter) {
@@ -312,7 +316,7 @@ func (a *awaits) answered(ctx context.Context, pool *awaitPool, poll *awaitPoll,
 			cutShort = cutShort && !r.GetDone() && r.GetError() == nil && !(pool.progress && newer(r.GetTask().GetProgress(), w.progress))
 		}
 	}
-	var paused []*waiter
+	var paused, early []*waiter
 	trouble := err
 	for i, w := range poll.waiters {
 		if w.poll = nil; w.gone {
@@ -325,6 +329,8 @@ func (a *awaits) answered(ctx context.Context, pool *awaitPool, poll *awaitPoll,
 		case w.outcome != nil:
 		case cutShort, a.client.repeats(w.trouble, 1), code == codes.DeadlineExceeded:
 			w.poll, paused, trouble = poll, append(paused, w), w.trouble
+		case w.mayArrive():
+			early = append(early, w)
 		case w.trouble == nil:
 			pool.pending = append(pool.pending, w)
 		case err != nil && len(poll.waiters) > 1 && (code == codes.InvalidArgument || code == codes.Internal):
@@ -337,6 +343,7 @@ func (a *awaits) answered(ctx context.Context, pool *awaitPool, poll *awaitPoll,
 	if poll.waiters, poll.live = paused, len(paused); len(paused) == 0 {
 		delete(pool.polls, poll)
 	}
+	a.askLater(pool.awaitKey, early)
 	a.tend(pool)
 	return len(paused) > 0, trouble
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/configcmd"
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/doctorcmd"
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/explaincmd"
+	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/outboxcmd"
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/postgrescmd"
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/queuecmd"
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/servercmd"
@@ -55,7 +56,7 @@ failure; 8 failed tasks are waiting for a retry; 130 interrupted.`,
 		},
 		"tasks": {
 			taskcmd.NewAddCommand(a), workcmd.NewWorkCommand(a), taskcmd.NewCallCommand(a), taskcmd.NewTaskCommand(a),
-			taskcmd.NewOperationCommand(a), taskcmd.NewScheduleCommand(a),
+			taskcmd.NewOperationCommand(a), taskcmd.NewScheduleCommand(a), outboxcmd.NewOutboxCommand(a),
 		},
 		"manage": {
 			queuecmd.NewQueueCommand(a), explaincmd.NewTopCommand(a), explaincmd.NewExplainCommand(a), queuecmd.NewNamespaceCommand(a),

@@ -9,7 +9,7 @@ var Switchyard = Rules{
 	Groups: Order{Layers: []string{
 		"cmd examples",
 		"switchyardtest store/storetest internal/console/consoletest tracing",
-		"steps",
+		"steps outbox",
 		// The SDK stands high so that no server package can import it. ClientImports limits what it imports itself.
 		". direct server",
 		"internal/node",

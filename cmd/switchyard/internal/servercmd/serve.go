@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"os/signal"
 	"syscall"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/cli"
+	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/outboxcmd"
 	"github.com/switchyard-dev/switchyard/internal/base/testclock"
 	"github.com/switchyard-dev/switchyard/internal/node/serverhook"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftengine"
@@ -21,7 +23,7 @@ import (
 
 func NewDevCommand(a *cli.App) *cobra.Command {
 	var flags server.Config
-	var addressFile string
+	var addressFile, outboxURL string
 	var testClock, withParent bool
 	var postgres cli.PostgresFlags
 	c := &cobra.Command{
@@ -81,7 +83,14 @@ when the suite is killed.`,
 			if err := cfg.Validate(); err != nil {
 				return cli.UsageOf(c, err)
 			}
-			return serve(c.Context(), a, cfg, serving{addressFile: addressFile, banner: devBanner, test: test, withParent: withParent})
+			how := serving{addressFile: addressFile, banner: devBanner, test: test, withParent: withParent}
+			// SWITCHYARD_OUTBOX_URL does not count, since a test's server would take away the tasks of a real one.
+			if c.Flags().Changed("outbox-url") {
+				if how.beside, err = outboxcmd.ForDev(c.Context(), a, outboxURL); err != nil {
+					return err
+				}
+			}
+			return serve(c.Context(), a, cfg, how)
 		},
 	}
 	postgres.Bind(c)
@@ -97,6 +106,7 @@ when the suite is killed.`,
 	flags.Log.Level = "warn"
 	f.Var(&cli.Choice{Value: &flags.Log.Level, Allowed: []string{"debug", "info", "audit", "warn", "error"}}, "log-level", "debug, info, audit, warn or error")
 	f.StringVar(&addressFile, "address-file", "", "write the address to this `FILE` once the server accepts calls (for scripts)")
+	f.StringVar(&outboxURL, "outbox-url", "", "create the outbox in the application's PostgreSQL database at this `URL`, and relay its tasks")
 	f.BoolVar(&testClock, "test-clock", false, "let tests advance the clock; implies --memory")
 	f.BoolVar(&withParent, "exit-with-parent", false, "shut down when the process that started this one ends, even if it is killed")
 	return c
@@ -173,6 +183,8 @@ type serving struct {
 	banner     func(a *cli.App, cfg server.Config, addr, console string)
 	test       serverhook.Options
 	withParent bool
+	// beside, if set, runs from then until the server stops.
+	beside func(ctx context.Context, addr string, log *slog.Logger)
 }
 
 // serve runs a server until it is interrupted.
@@ -246,6 +258,9 @@ func serve(parent context.Context, a *cli.App, cfg server.Config, how serving) e
 		}
 		if how.banner != nil {
 			how.banner(a, cfg, addr, console)
+		}
+		if how.beside != nil {
+			go how.beside(ctx, addr, logger)
 		}
 	}
 }

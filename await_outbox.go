@@ -1,0 +1,45 @@
+package switchyard
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/switchyard-dev/switchyard/api/reason"
+	"github.com/switchyard-dev/switchyard/internal/client/taskid"
+	"github.com/switchyard-dev/switchyard/retry/pace"
+)
+
+// relayPatience is how long an await lets a task from an outbox be missing.
+const relayPatience = time.Minute
+
+// mayArrive reports whether the waiter's trouble may only mean that no relay has added its task yet.
+func (w *waiter) mayArrive() bool {
+	why := reason.Of(w.trouble)
+	if why != reason.TaskNotFound && why != reason.QueueNotFound || !taskid.FromOutbox(w.ref.ID) {
+		return false
+	}
+	e := reason.From(w.trouble)
+	w.trouble = reason.New(e.Code(), why, e.Meta(), `%s; if its transaction has committed, see "switchyard outbox status"`, e.Message())
+	w.missed = cmp.Or(w.missed, time.Now())
+	return time.Since(w.missed) < relayPatience
+}
+
+// askLater gives such waiters a new poll, after a pause that grows with their wait. Called with mu held.
+func (a *awaits) askLater(key awaitKey, waiters []*waiter) {
+	if len(waiters) == 0 {
+		return
+	}
+	newest := slices.MaxFunc(waiters, func(a, b *waiter) int { return a.missed.Compare(b.missed) })
+	pause := min(10*time.Millisecond+time.Since(newest.missed)/4, time.Second)
+	a.client.flights.Add(1)
+	go func() {
+		defer a.client.flights.Done()
+		pace.Sleep(a.client.ctx, pause)
+		a.mu.Lock()
+		defer a.mu.Unlock()
+		pool := a.pool(key)
+		pool.pending = append(pool.pending, waiters...)
+		a.tend(pool)
+	}()
+}

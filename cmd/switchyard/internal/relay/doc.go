@@ -1,0 +1,19 @@
+// Package relay takes tasks from the outbox in an application's PostgreSQL database to a server, as an ordinary client.
+//
+// A round is one short transaction: it reads a page of rows, adds their tasks, and deletes the rows that the server has acknowledged.
+// It keeps nothing in the session, so it works through PgBouncer. An advisory lock saves a second relay from doing the same work. Nothing
+// depends on that lock: the server recognises IDs, and each relay sends a task only with or after all earlier ones of its key.
+//
+// # Finding rows
+//
+// Transactions commit in another order than their rows are numbered, so a cursor alone would skip rows. Reading from the start each time
+// would pass all deleted rows that a long transaction keeps from being vacuumed. A position therefore has a cursor and a snapshot,
+// and a page has the rows after the cursor, and those of transactions that the snapshot could not see. It is never stored, and is dropped after
+// an error and once a minute, in case the database was restored.
+//
+// # Lanes
+//
+// A row waits in the lane of its queue. If that queue does not take it, the lane is held: the main loop leaves it out, and a second loop
+// retries it until it is empty. A dependent moves to the lane of its waiting parent, so that its own queue goes on. One with a key or a
+// unique value holds its own lane instead, since it must not be overtaken.
+package relay

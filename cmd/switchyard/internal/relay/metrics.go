@@ -1,0 +1,104 @@
+package relay
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/switchyard-dev/switchyard/api/reason"
+)
+
+const (
+	// Each trouble is logged once in warnInterval, and at most mostWarnings are.
+	warnInterval, mostWarnings = time.Minute, 100
+	scrapeLimit                = 5 * time.Second
+)
+
+// tally is what a relay has done and said.
+type tally struct {
+	rows     [left + 1]atomic.Int64 // by fate
+	failures atomic.Int64
+
+	mu     sync.Mutex
+	since  time.Time
+	warned map[[3]string]bool
+}
+
+func (t *tally) isNews(trouble ...string) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if time.Since(t.since) > warnInterval {
+		t.since, t.warned = time.Now(), map[[3]string]bool{}
+	}
+	var key [3]string
+	if copy(key[:], trouble); t.warned[key] || len(t.warned) == mostWarnings {
+		return false
+	}
+	t.warned[key] = true
+	return true
+}
+
+var troubles = map[fate]string{rejected: `a task is rejected; "switchyard outbox status" lists them`, left: "the tasks of a queue stay in the outbox for now"}
+
+// report counts and logs a round.
+func (r *Relay) report(o outcome, err error) {
+	if err != nil {
+		if r.tally.failures.Add(1); r.tally.isNews() {
+			r.Log.Error("cannot use the database; trying again", "error", err)
+		}
+	}
+	for _, row := range o.rows {
+		if r.tally.rows[row.fate].Add(1); row.fate != added && r.tally.isNews(troubles[row.fate], row.queue, reason.Of(row.why)) {
+			r.Log.Warn(troubles[row.fate], "queue", row.queue, "id", row.task.Id, "reason", reason.Of(row.why), "error", reason.From(row.why).Message())
+		}
+	}
+}
+
+func describe(name, help string, labels ...string) *prometheus.Desc {
+	return prometheus.NewDesc("switchyard_outbox_"+name, help, labels, nil)
+}
+
+var (
+	rowsDesc     = describe("relayed_rows_total", "Rows that this relay has sent, by outcome: added, rejected, or left for another try.", "outcome")
+	failuresDesc = describe("database_failures_total", "Rounds of this relay that the database has failed.")
+	heldDesc     = describe("held_queues", "Queues that this relay is retrying apart from the others.")
+	upDesc       = describe("database_up", "1 if the outbox could be read for this scrape.")
+	waitingDesc  = describe("waiting_rows", "Committed tasks that have not reached the server.")
+	oldestDesc   = describe("oldest_row_age_seconds", "Age of the oldest waiting row, or 0.")
+	rejectedDesc = describe("rejected_rows", "Rows that are kept because the server has refused them.")
+)
+
+func (r *Relay) Describe(to chan<- *prometheus.Desc) {
+	for _, d := range []*prometheus.Desc{rowsDesc, failuresDesc, heldDesc, upDesc, waitingDesc, oldestDesc, rejectedDesc} {
+		to <- d
+	}
+}
+
+// Collect asks the database, so all relays report the same rows.
+func (r *Relay) Collect(to chan<- prometheus.Metric) {
+	gauge := func(d *prometheus.Desc, v float64) { to <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, v) }
+	for f, name := range map[fate]string{added: "added", rejected: "rejected", left: "left"} {
+		to <- prometheus.MustNewConstMetric(rowsDesc, prometheus.CounterValue, float64(r.tally.rows[f].Load()), name)
+	}
+	to <- prometheus.MustNewConstMetric(failuresDesc, prometheus.CounterValue, float64(r.tally.failures.Load()))
+	r.mu.Lock()
+	held := len(r.held)
+	r.mu.Unlock()
+	gauge(heldDesc, float64(held))
+
+	ctx, cancel := context.WithTimeout(context.Background(), scrapeLimit)
+	defer cancel()
+	queues, err := r.DB.Status(ctx)
+	if err != nil {
+		gauge(upDesc, 0)
+		return
+	}
+	all := Sum(queues)
+	gauge(upDesc, 1)
+	gauge(waitingDesc, float64(all.Waiting))
+	gauge(oldestDesc, all.OldestSeconds)
+	gauge(rejectedDesc, float64(all.Rejected))
+}

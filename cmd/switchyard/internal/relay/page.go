@@ -1,0 +1,155 @@
+package relay
+
+import (
+	"cmp"
+	"errors"
+	"slices"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/protobuf/encoding/protojson"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"github.com/switchyard-dev/switchyard/api/reason"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+)
+
+// A row is a task in the outbox, and what a round has made of it.
+type row struct {
+	seq         int64
+	lane, queue string
+	age         time.Duration
+	task        *v1.TaskSpec
+	expired     bool
+	// parents are the earlier rows that it refers to, and previous is the last one of its group in the page.
+	parents  []*row
+	previous *row
+
+	fate fate
+	// why is set for a row that is rejected or left, and blocker is the lane for which a left one waits.
+	why     error
+	blocker string
+}
+
+type fate int
+
+const (
+	undecided fate = iota
+	added
+	rejected
+	left
+)
+
+func (r *row) reject(why error)                { r.fate, r.why = rejected, why }
+func (r *row) leave(blocker string, why error) { r.fate, r.blocker, r.why = left, blocker, why }
+
+// decode makes the row's task, as it would be now if the server had had it from the start.
+func (r *row) decode(id, kind string, payload, options []byte) {
+	t := new(v1.TaskSpec)
+	if options != nil {
+		if err := protojson.Unmarshal(options, t); err != nil {
+			r.reject(reason.New(codes.InvalidArgument, reason.InvalidRequest, nil, "the options cannot be read: %v", err))
+		}
+	}
+	if r.task, t.Id, t.Kind = t, id, kind; payload != nil {
+		if t.Payload = payload; !t.JsonBytes {
+			t.PayloadFormat = v1.PayloadFormat_PAYLOAD_FORMAT_JSON.Enum()
+		}
+	}
+	if t.Delay != nil {
+		t.Delay = durationpb.New(max(t.Delay.AsDuration()-r.age, 0))
+	}
+	if ttl := t.TimeToLive.AsDuration(); ttl > 0 {
+		t.TimeToLive, r.expired = durationpb.New(ttl-r.age), ttl-r.age < time.Millisecond
+	}
+}
+
+type taskName struct{ queue, id string }
+
+func (r *row) name() taskName { return taskName{r.queue, r.task.Id} }
+
+func (r *row) refs() (names []taskName) {
+	for _, ref := range append(slices.Clip(r.task.After), r.task.Batch) {
+		if ref != nil {
+			names = append(names, taskName{cmp.Or(ref.Queue, r.queue), ref.Id})
+		}
+	}
+	return names
+}
+
+// group is shared by the rows of a queue whose order matters, and empty for the others.
+func (r *row) group() string { return cmp.Or(r.task.Key, r.task.Unique.GetValue()) }
+
+// waves links the rows of a page, and divides them into requests by queue. Those of one wave can be sent at once. outside has the
+// parents that are in the outbox, but not in the page.
+func waves(page, outside []*row) (all []map[string][]*row) {
+	byName, last, wave := map[taskName]*row{}, map[[2]string]*row{}, map[*row]int{}
+	for _, r := range outside {
+		byName[r.name()] = r
+	}
+	for _, r := range page {
+		if r.fate != undecided {
+			continue
+		}
+		if g := [2]string{r.queue, r.group()}; g[1] != "" {
+			r.previous, last[g] = last[g], r
+		}
+		n := wave[r.previous]
+		for _, name := range r.refs() {
+			if parent := byName[name]; parent != nil && parent.seq < r.seq {
+				r.parents, n = append(r.parents, parent), max(n, wave[parent]+1)
+			}
+		}
+		for len(all) <= n {
+			all = append(all, map[string][]*row{})
+		}
+		byName[r.name()], wave[r], all[n][r.queue] = r, n, append(all[n][r.queue], r)
+	}
+	return all
+}
+
+var errParentWaits = errors.New("a task's parent is still in the outbox")
+
+// unblocked leaves the rows that must follow one that is left, and returns the undecided ones.
+func unblocked(rows []*row) (rest []*row) {
+	for _, r := range rows {
+		before := r.previous
+		for before != nil && before.fate == rejected {
+			before = before.previous
+		}
+		parent := slices.IndexFunc(r.parents, func(p *row) bool { return p.fate == left })
+		switch {
+		case r.fate != undecided:
+		case before != nil && before.fate == left:
+			r.leave(r.queue, before.why)
+		case parent < 0:
+			rest = append(rest, r)
+		case r.group() != "":
+			r.leave(r.queue, errParentWaits)
+		default:
+			r.leave(r.parents[parent].blocker, errParentWaits)
+		}
+	}
+	return rest
+}
+
+// judge decides the rows of a request by the server's results.
+func judge(rows []*row, results []*v1.AddTasksResponse_Result) {
+	// After most refusals, the server also refuses the later tasks of that key, whatever their own merits.
+	stopped := map[string]bool{}
+	for i, r := range rows {
+		e := results[i].GetError()
+		if e == nil {
+			r.fate = added
+			continue
+		}
+		code, key := codes.Code(e.Code), r.task.Key
+		alone := code == codes.InvalidArgument || code == codes.PermissionDenied || e.Reason == reason.FeatureNotEnabled
+		if alone || !stopped[key] && (e.Reason == reason.BatchClosed || code == codes.NotFound && len(r.refs()) > 0) {
+			r.reject(reason.FromItem(e))
+		} else {
+			r.leave(r.queue, reason.FromItem(e))
+		}
+		stopped[key] = stopped[key] || key != "" && !alone
+	}
+}

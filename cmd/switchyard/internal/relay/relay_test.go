@@ -1,0 +1,268 @@
+package relay
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"log/slog"
+	"maps"
+	"math/rand/v2"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/stretchr/testify/require"
+
+	"github.com/switchyard-dev/switchyard"
+	"github.com/switchyard-dev/switchyard/api/reason"
+	"github.com/switchyard-dev/switchyard/internal/test/await"
+	"github.com/switchyard-dev/switchyard/internal/test/pgtest"
+	"github.com/switchyard-dev/switchyard/outbox"
+	"github.com/switchyard-dev/switchyard/server"
+	"github.com/switchyard-dev/switchyard/switchyardtest"
+)
+
+func TestMain(m *testing.M) { os.Exit(pgtest.Main(m)) }
+
+type rig struct {
+	*testing.T
+	yard *switchyardtest.Server
+	url  string
+	conn *pgx.Conn
+}
+
+func newRig(t *testing.T, opts ...switchyardtest.Option) *rig {
+	url, err := pgtest.Shared(t).Database(pgtest.Schema(t))
+	require.NoError(t, err)
+	return rigAt(t, url, opts...)
+}
+
+func rigAt(t *testing.T, url string, opts ...switchyardtest.Option) *rig {
+	r := &rig{T: t, yard: switchyardtest.Start(t, opts...), url: url}
+	r.conn = r.connect()
+	r.exec(outbox.Migration())
+	return r
+}
+
+func (r *rig) connect() *pgx.Conn {
+	conn, err := pgx.Connect(r.Context(), r.url+"&default_query_exec_mode=exec")
+	require.NoError(r, err)
+	r.Cleanup(func() { conn.Close(context.Background()) })
+	return conn
+}
+
+func (r *rig) exec(statement string, args ...any) {
+	r.Helper()
+	_, err := r.conn.Exec(r.Context(), statement, args...)
+	require.NoError(r, err)
+}
+
+func (r *rig) add(queue, options string, args ...any) (id string) {
+	r.Helper()
+	require.NoError(r, r.conn.QueryRow(r.Context(), "SELECT switchyard_outbox.add($1, 'k', NULL, $2)::text", queue, "{"+fmt.Sprintf(options, args...)+"}").Scan(&id))
+	return id
+}
+
+func (r *rig) relay() *Relay {
+	db, err := Open(r.url)
+	require.NoError(r, err)
+	r.Cleanup(db.Close)
+	return &Relay{DB: db, Tasks: r.yard.Client.TaskService(), Namespace: "default", KeepMarks: time.Hour, Log: slog.New(slog.NewTextHandler(r.Output(), nil))}
+}
+
+func (r *rig) start() *Relay {
+	relay, running := r.relay(), new(sync.WaitGroup)
+	running.Go(func() { relay.Run(r.Context()) })
+	r.Cleanup(running.Wait)
+	return relay
+}
+
+func (r *rig) awaitRows(table string, want int) {
+	r.Helper()
+	await.True(r, fmt.Sprintf("%s has %d rows", table, want), func() bool {
+		var n int
+		require.NoError(r, r.conn.QueryRow(r.Context(), "SELECT count(*) FROM switchyard_outbox."+table).Scan(&n))
+		return n == want
+	})
+}
+
+func (r *rig) create(queue string, c switchyard.QueueConfig) {
+	_, err := r.yard.Client.Queues().Create(r.Context(), queue, c)
+	require.NoError(r, err)
+}
+
+func (r *rig) arrived(queue string) (ids []string) {
+	for _, task := range r.yard.Added(queue, switchyard.Task{}) {
+		ids = append(ids, task.ID)
+	}
+	return ids
+}
+
+var succeed = switchyard.HandlerFunc(func(context.Context, *switchyard.Job) error { return nil })
+
+// Rounds are taken by hand, so no full scan can make up for a row that a position has missed.
+func TestRounds_findEachCommittedRowInOrderHoweverTransactionsOverlap(t *testing.T) {
+	for seed := range uint64(3) {
+		r, rng := newRig(t), rand.New(rand.NewPCG(seed, 0))
+		relays := []*Relay{r.relay(), r.relay()}
+		round := func() {
+			relay := relays[rng.IntN(2)]
+			o, err := relay.round(t.Context(), mainLock, roundLimit, mainPage, relay.at.cursor, relay.at.snapshot, []string{})
+			require.NoError(t, err)
+			relay.at = o.next
+		}
+		conns := []*pgx.Conn{r.conn, r.connect(), r.connect(), r.connect()}
+		var open, committed [4][]string
+		for range 200 {
+			switch i, what := rng.IntN(4), rng.IntN(10); {
+			case what < 5:
+				if r.conn = conns[i]; open[i] == nil {
+					r.exec("BEGIN")
+				}
+				n := 1 + rng.IntN(40)/39*pageRows
+				rows, _ := r.conn.Query(t.Context(), `SELECT switchyard_outbox.add($1, 'k')::text FROM generate_series(1, $2::int)`, fmt.Sprint("q", i), n)
+				ids, err := pgx.CollectRows(rows, pgx.RowTo[string])
+				require.NoError(t, err)
+				open[i] = append(open[i], ids...)
+			case what < 7:
+				r.conn, committed[i], open[i] = conns[i], append(committed[i], open[i]...), nil
+				r.exec("COMMIT")
+			case what < 8:
+				r.conn, open[i] = conns[i], nil
+				r.exec("ROLLBACK")
+			default:
+				round()
+			}
+		}
+		for range 10 {
+			round()
+		}
+		for i := range conns {
+			require.True(t, slices.Equal(committed[i], r.arrived(fmt.Sprint("q", i))), "seed %d", seed)
+		}
+	}
+}
+
+func TestRelay_servesOtherQueuesWhileOneIsFullOrMissing(t *testing.T) {
+	r := newRig(t, switchyardtest.WithConfig(func(c *server.Config) { c.AutoCreateQueues = false }))
+	r.create("full", switchyard.QueueConfig{MaxLength: 2, Ordered: true})
+	r.create("free", switchyard.QueueConfig{})
+	r.exec("SELECT switchyard_outbox.add('missing', 'k') FROM generate_series(1, 2500)")
+	var ordered []string
+	for range 6 {
+		ordered = append(ordered, r.add("full", `"key": "ann"`))
+	}
+	child := r.add("free", `"after": [{"queue": "full", "id": %q}]`, ordered[5])
+	first := r.add("free", "")
+	r.start()
+	r.start()
+	r.awaitRows("tasks", 2505)
+	grandchild, second := r.add("free", `"after": [{"id": %q}]`, child), r.add("free", "")
+	r.awaitRows("tasks", 2506)
+	require.Equal(t, []string{first, second}, r.arrived("free"))
+
+	r.create("missing", switchyard.QueueConfig{})
+	var ran []string
+	await.True(t, "the full queue is worked off", func() bool {
+		for _, run := range r.yard.Drain(t, succeed, switchyardtest.InQueues("full")) {
+			ran = append(ran, run.ID)
+		}
+		return len(ran) == len(ordered)
+	})
+	r.awaitRows("tasks", 0)
+	require.Equal(t, ordered, ran)
+	require.Equal(t, []string{first, second, child, grandchild}, r.arrived("free"))
+}
+
+func TestRelay_keepsWhatTheServerRefusesAndSendsTheRestOfItsKey(t *testing.T) {
+	r := newRig(t, switchyardtest.WithConfig(func(c *server.Config) { c.Limits.BatchItems = 3 }))
+	want := map[string]string{
+		r.add("q", `"key": "a", "text": %q`, strings.Repeat("x", 5<<20)):     reason.PayloadTooLarge,
+		r.add("q", `"key": "a", "after": [{"id": %q}]`, switchyard.NewID()):  reason.TaskNotFound,
+		r.add("q", `"key": "a", "namespace": "shop"`):                        reason.InvalidNamespace,
+		r.add("q", `"key": "a", "timeToLive": "1h"`):                         reason.TaskExpired,
+		r.add(strings.Repeat("q", 300), ""):                                  reason.InvalidQueueName,
+		r.add("q", `"batch": {"queue": "no", "id": %q}`, switchyard.NewID()): reason.TaskNotFound,
+	}
+	var good []string
+	for range 10 {
+		good = append(good, r.add("q", `"key": "a"`))
+	}
+	r.exec("UPDATE switchyard_outbox.tasks SET created_at = now() - interval '2h'")
+	relay := r.start()
+	r.awaitRows("tasks", 0)
+	rejections, err := relay.DB.Rejections(t.Context(), 100)
+	require.NoError(t, err)
+	got := map[string]string{}
+	for _, row := range rejections {
+		got[row.ID] = row.Reason
+	}
+	require.Equal(t, want, got)
+	require.Equal(t, good, r.arrived("q"))
+
+	metrics := prometheus.NewPedanticRegistry()
+	metrics.MustRegister(relay)
+	families, err := metrics.Gather()
+	require.NoError(t, err)
+	require.Regexp(t, `switchyard_outbox_rejected_rows"[^{]*\{gauge:\s*\{value:\s*6\}`, fmt.Sprint(families))
+
+	n, err := relay.DB.Retry(t.Context(), Selection{Reason: reason.TaskExpired})
+	require.Equal(t, []any{int64(1), nil}, []any{n, err})
+	r.awaitRows("tasks", 0)
+	require.Len(t, r.arrived("q"), 11)
+	n, err = relay.DB.Discard(t.Context(), Selection{IDs: slices.Collect(maps.Keys(want)), Queue: "q"})
+	require.Equal(t, []any{int64(4), nil}, []any{n, err})
+}
+
+func TestRelay_countsTimesFromTheAddAndSkipsOldRowsThatTheServerKnows(t *testing.T) {
+	r := newRig(t)
+	known, delayed := r.add("q", `"timeToLive": "1m"`), r.add("q", `"delay": "3h", "timeToLive": "5h"`)
+	_, err := r.yard.Client.Add(t.Context(), "q", switchyard.Task{ID: known, Kind: "k", KeepCompleted: 24 * time.Hour})
+	require.NoError(t, err)
+	r.yard.Drain(t, succeed).RequireCompleted(t)
+	r.yard.Advance(t, time.Hour)
+	r.exec("UPDATE switchyard_outbox.tasks SET created_at = now() - interval '1h'")
+	r.exec("INSERT INTO switchyard_outbox.marks VALUES ('old', now() - interval '2h'), ('new', now())")
+	r.start()
+	r.awaitRows("tasks", 0)
+	r.awaitRows("rejected", 0)
+	r.awaitRows("marks", 1)
+	require.Empty(t, r.yard.Drain(t, succeed))
+	task := r.yard.RequireAdded(t, "q", switchyard.Task{ID: delayed})
+	require.Equal(t, []time.Duration{2 * time.Hour, 4 * time.Hour}, []time.Duration{task.Delay.Round(time.Hour), task.TTL.Round(time.Hour)})
+}
+
+func TestRelay_worksThroughPgBouncerAndACrashWhileACallerWaits(t *testing.T) {
+	db := pgtest.New(t)
+	pooler := pgtest.NewPooler(t, db)
+	r := rigAt(t, pooler.URL())
+	tx, err := r.conn.Begin(t.Context())
+	require.NoError(t, err)
+	task := switchyard.Task{Kind: "k", Payload: []byte(`{"b": "\u0000", "a": 1.10}`), JSON: true, Key: "é", Headers: map[string]string{"a_b": "'"}}
+	added, err := outbox.Add(t.Context(), r.yard.Client, tx, "q", task)
+	require.NoError(t, cmp.Or(err, tx.Commit(t.Context())))
+	awaited := make(chan error, 1)
+	go func() { _, err := r.yard.Client.Await(t.Context(), added.Ref()); awaited <- err }()
+
+	require.NoError(t, db.Kill())
+	r.start()
+	require.NoError(t, cmp.Or(db.Restart(), pooler.Restart()))
+	await.True(t, "the task has run", func() bool { return len(r.yard.Drain(t, succeed)) == 1 })
+	require.NoError(t, <-awaited)
+	require.Equal(t, task.Payload, r.yard.RequireAdded(t, "q", task).Payload)
+}
+
+func TestRelay_leavesANewerSchemaAlone(t *testing.T) {
+	r := newRig(t)
+	r.add("q", "")
+	r.exec("CREATE OR REPLACE FUNCTION switchyard_outbox.version() RETURNS integer LANGUAGE sql AS 'SELECT 2'")
+	r.exec(outbox.Migration())
+	_, err := r.relay().mainRound(t.Context())
+	require.ErrorContains(t, err, "upgrade it")
+	r.awaitRows("tasks", 1)
+}
