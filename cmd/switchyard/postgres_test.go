@@ -36,7 +36,7 @@ func TestPostgresScripts(t *testing.T) {
 			return cmp.Or(err, setUpScript(env))
 		},
 		Cmds: map[string]func(*testscript.TestScript, bool, []string){
-			"exits": cmdExits, "await": cmdAwait, "readenv": cmdReadEnv, "reserve": cmdReserve, "sql": cmdSQL, "refuses": cmdRefuses,
+			"exits": cmdExits, "await": cmdAwait, "readenv": cmdReadEnv, "reserve": cmdReserve, "sql": cmdSQL, "until": cmdUntil, "refuses": cmdRefuses,
 		},
 	})
 }

@@ -131,7 +131,7 @@ func (r *run) eventually(limit time.Duration, ok func() error) error {
 
 // perform does all of a run in a directory, which it leaves behind.
 func (o options) perform(ctx context.Context, s scenario, variant string, seed uint64, program, dir string, verbose io.Writer) *result {
-	ctx, cancel := context.WithTimeout(ctx, o.lasts+runTime)
+	ctx, cancel := context.WithTimeout(ctx, o.lasts+s.takes+runTime)
 	defer cancel()
 	// untested is for what keeps the run from beginning.
 	untested := func(err error) *result {

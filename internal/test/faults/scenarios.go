@@ -5,6 +5,7 @@ package main
 import (
 	"slices"
 	"strings"
+	"time"
 )
 
 // scenario is a kind of suffering.
@@ -12,15 +13,16 @@ type scenario struct {
 	name, what string
 	// variants are kinds of it that can be chosen by name, "flip:table"; else the seed chooses.
 	variants []string
-	alone    bool // a single node
-	spares   int  // nodes that are no members at the beginning
-	rate     int  // tasks a second, when not as usual
-	mounts   bool // needs mounts of its own
-	steered  bool // needs a program whose clock and disk can be steered
-	clocks   bool // sets clocks wrong, so times that servers tell are not believed
-	mortal   bool // some tasks have a time to live
-	results  bool // workers store checkpoints and results, and producers wait for these
-	releases bool // needs programs from git history, so it runs only if it is named, or with -releases
+	alone    bool          // a single node
+	spares   int           // nodes that are no members at the beginning
+	rate     int           // tasks a second, when not as usual
+	mounts   bool          // needs mounts of its own
+	steered  bool          // needs a program whose clock and disk can be steered
+	clocks   bool          // sets clocks wrong, so times that servers tell are not believed
+	mortal   bool          // some tasks have a time to live
+	results  bool          // workers store checkpoints and results, and producers wait for these
+	releases bool          // needs programs from git history, so it runs only if it is named, or with -releases
+	takes    time.Duration // for a fixed amount of work, on a slow machine
 	needs    engines
 	standby  standby // of its database
 	before   func(r *run) error
@@ -101,7 +103,8 @@ var scenarios = []scenario{
 	{name: "results", what: "callers wait for results, and attempts resume from checkpoints, while nodes are killed, or partitions come and go too", variants: []string{"kill", "queues", "apart"}, results: true, do: withResults},
 	{name: "awaits", what: "1,000 callers wait for tasks whose node is killed", rate: 30, do: awaits},
 	{name: "backup", what: "the queues of `ties` are backed up while buckets move between three replica sets, and restored into one node or three; both commands and their nodes are killed", variants: []string{"three", "one"}, spares: 2, rate: 30, before: newSets, do: backups},
-	{name: "steps", what: "2,000 runs with steps, sleeps, signals and children, while workers and nodes are killed, buckets move and partitions change; then once more from a backup", variants: []string{"three", "one"}, spares: 2, rate: 30, before: newSets, do: stepsUnderFaults},
+	{name: "steps", what: "2,000 runs with steps, sleeps, signals and children, while workers and nodes are killed, buckets move and partitions change; then once more from a backup", variants: []string{"three", "one"}, spares: 2, rate: 30, before: newSets, takes: 5 * time.Minute, do: stepsUnderFaults},
+	{name: "outbox", what: "100,000 transactions add tasks through PgBouncer, while relays, nodes and the application's database are killed", rate: 30, takes: 15 * time.Minute, do: outboxUnderFaults},
 	{name: "operations", what: "operations redrive, move, reprioritise and cancel thousands of tasks, while masters and owners are killed", rate: 30, do: operations},
 	{name: "reload", what: "the master is lost while partitions with many leases are loaded", do: reloads},
 	{name: "lease", what: "the owner of a partition is killed again and again, and an abandoned task must be redelivered", do: abandoned},
