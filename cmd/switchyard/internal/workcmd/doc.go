@@ -1,2 +1,2 @@
-// Package workcmd has the work command, which runs a program for each task.
+// Package workcmd has the work command, which runs a program for each task, or posts it to a URL.
 package workcmd

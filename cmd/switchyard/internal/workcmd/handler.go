@@ -2,12 +2,10 @@ package workcmd
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
-	"log/slog"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -17,7 +15,6 @@ import (
 	"github.com/switchyard-dev/switchyard"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/cli"
-	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/subprocess"
 	"github.com/switchyard-dev/switchyard/internal/base/text"
 )
 
@@ -34,18 +31,14 @@ const (
 	outcomeSnoozed   = "snoozed"
 )
 
-// commandHandler runs the command for each task and counts the outcomes.
-type commandHandler struct {
-	runner         *subprocess.Runner
-	namespace      string
+// taskHandler makes an attempt for each task and counts the outcomes.
+type taskHandler struct {
+	attempt        func(ctx context.Context, job *switchyard.Job, stdout io.Writer) error
 	start          time.Time
 	json           bool
 	snooze         time.Duration // 0 if commands cannot snooze
-	results        *results      // nil if outputs are not stored
 	onlyKinds      []string
-	timeout        time.Duration // of a request
 	manyQueues     bool
-	taskLogs       bool
 	stdout, stderr io.Writer
 	lineMu         sync.Mutex
 	// stats are the worker's: what the server has acknowledged.
@@ -66,7 +59,7 @@ type commandHandler struct {
 const maxWaiting = 100_000
 
 // note records the outcome of a command.
-func (h *commandHandler) note(job *switchyard.Job, outcome string, start time.Time) {
+func (h *taskHandler) note(job *switchyard.Job, outcome string, start time.Time) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.began.IsZero() || start.Before(h.began) {
@@ -89,13 +82,13 @@ func (h *commandHandler) note(job *switchyard.Job, outcome string, start time.Ti
 }
 
 // retrying returns how many tasks have failed here and were not completed since.
-func (h *commandHandler) retrying() int {
+func (h *taskHandler) retrying() int {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return len(h.waiting)
 }
 
-func (h *commandHandler) queueOfDead() string {
+func (h *taskHandler) queueOfDead() string {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.deadIn
@@ -103,14 +96,14 @@ func (h *commandHandler) queueOfDead() string {
 
 // busyTime is the time from the first command's start to the last one's end. It excludes idle time at either end,
 // which would distort the rate.
-func (h *commandHandler) busyTime() time.Duration {
+func (h *taskHandler) busyTime() time.Duration {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.ended.Sub(h.began)
 }
 
 // onError reports results that the server rejected, and tasks that were cancelled.
-func (h *commandHandler) onError(e switchyard.TaskError) {
+func (h *taskHandler) onError(e switchyard.TaskError) {
 	fmt.Fprintf(h.stderr, "switchyard: %s\n", cli.Printable(fmt.Sprint(e), cli.Unlimited))
 }
 
@@ -121,12 +114,14 @@ type attemptError struct {
 	brief                string
 	parts                switchyard.Failure
 	permanent, temporary bool
+	// later, if not nil, is the snooze or hold that takes the place of the failure.
+	later error
 }
 
 func (e *attemptError) Error() string { return e.text }
 func (e *attemptError) Unwrap() error { return &e.parts }
 
-func (h *commandHandler) HandleTask(ctx context.Context, job *switchyard.Job) error {
+func (h *taskHandler) HandleTask(ctx context.Context, job *switchyard.Job) error {
 	h.running.Add(1)
 	h.started.Add(1)
 	defer h.running.Add(-1)
@@ -152,6 +147,8 @@ func (h *commandHandler) HandleTask(ctx context.Context, job *switchyard.Job) er
 		h.failed.Add(1)
 		h.dead.Add(1)
 		err = switchyard.NotRetryable(err)
+	case failure.later != nil:
+		outcome, err = outcomeSnoozed, failure.later
 	case failure.temporary && h.snooze > 0:
 		outcome, err = outcomeSnoozed, switchyard.Snooze(h.snooze)
 	case job.LastAttempt():
@@ -169,44 +166,14 @@ func (h *commandHandler) HandleTask(ctx context.Context, job *switchyard.Job) er
 	return err
 }
 
-// run runs the command, and sets the job's result. Its error is an *attemptError, or that of ctx.
-func (h *commandHandler) run(ctx context.Context, job *switchyard.Job, stdout io.Writer) error {
+// run makes the attempt, and sets the job's result. Its error is an *attemptError, or that of ctx.
+func (h *taskHandler) run(ctx context.Context, job *switchyard.Job, stdout io.Writer) error {
 	// An older server delivers all kinds.
 	if h.onlyKinds != nil && !slices.Contains(h.onlyKinds, job.Kind) {
 		text := fmt.Sprintf("this worker does not take the kind %q", job.Kind)
 		return &attemptError{text: text, brief: text}
 	}
-	var result *cappedBuffer
-	if h.results != nil {
-		result = &cappedBuffer{limit: h.results.maxBytes(ctx)}
-		stdout = io.MultiWriter(result, stdout)
-	}
-	said := &reports{ctx: ctx, job: job, timeout: h.timeout, warn: func(err error) {
-		fmt.Fprintf(h.stderr, "switchyard: task %s: %s\n", job.ID, cli.Printable(err.Error(), cli.Unlimited))
-	}}
-	var keep func(string)
-	if h.taskLogs {
-		keep = func(line string) { job.Log(slog.LevelInfo, line) }
-	}
-	err := h.runner.Run(ctx, subprocess.Task{
-		ID: job.ID, Kind: job.Kind, Queue: job.Queue, Namespace: h.namespace, Key: job.Key,
-		Attempt: job.Attempt, MaxAttempts: job.MaxAttempts, Headers: job.Headers, Payload: job.Payload,
-		Env: append(cli.TraceEnvironment(ctx), history(job)...), OnReport: said.take, OnLine: keep,
-	}, stdout)
-	said.finish()
-	if f, ok := errors.AsType[*subprocess.Failure](err); ok {
-		parts := switchyard.Failure{Type: said.errorType, Message: f.Text, Details: said.errorDetails}
-		if f.TimedOut {
-			parts = switchyard.Failure{Type: switchyard.FailureTimeout, Message: f.Text}
-		}
-		return &attemptError{text: f.Text, brief: cmp.Or(f.Status, f.Text), parts: parts, permanent: f.Permanent, temporary: f.Temporary}
-	}
-	if err == nil && result != nil {
-		if refused := h.results.set(job, result); refused != nil {
-			return refused
-		}
-	}
-	return err
+	return h.attempt(ctx, job, stdout)
 }
 
 type workedView struct {
@@ -224,7 +191,7 @@ type workedView struct {
 	ErrorType       string  `json:"error_type,omitempty"`
 }
 
-func (h *commandHandler) writeLine(job *switchyard.Job, outcome string, took time.Duration, failure *attemptError, output *cappedBuffer) {
+func (h *taskHandler) writeLine(job *switchyard.Job, outcome string, took time.Duration, failure *attemptError, output *cappedBuffer) {
 	v := workedView{ID: job.ID, Kind: job.Kind, Key: job.Key, Attempt: job.Attempt, Outcome: outcome, Seconds: took.Seconds(), OutputTruncated: output.cut()}
 	if h.manyQueues {
 		v.Queue = job.Queue
@@ -258,7 +225,7 @@ func (b *cappedBuffer) Write(p []byte) (int, error) {
 func (b *cappedBuffer) Bytes() []byte { return b.kept.Bytes() }
 func (b *cappedBuffer) cut() bool     { return b.written > int64(b.limit) }
 
-func (h *commandHandler) line(queue string) string {
+func (h *taskHandler) line(queue string) string {
 	done := h.stats().Completed
 	msg := fmt.Sprintf("%s: completed %s, failed %s, running %s, %s", queue, text.Count(done), text.Count(h.failed.Load()), text.Count(h.running.Load()),
 		text.PerSecond(float64(done)/time.Since(h.start).Seconds()))
@@ -284,7 +251,7 @@ type workSummaryView struct {
 
 // summary prints what was done. left has the queue's counts at the end, if the
 // worker ended because it was empty.
-func (h *commandHandler) summary(a *cli.App, queue string, left *v1.QueueCounts) error {
+func (h *taskHandler) summary(a *cli.App, queue string, left *v1.QueueCounts) error {
 	took, done := h.busyTime(), h.stats().Completed
 	rate := 0.0
 	if took > 0 {

@@ -50,16 +50,23 @@ func (r *results) maxBytes(parent context.Context) int {
 	return r.limit
 }
 
-// set makes the output of a successful command the job's result. If it cannot be one, another attempt would not help.
-func (r *results) set(job *switchyard.Job, output *cappedBuffer) *attemptError {
-	format, data := resultFormats[r.format], output.Bytes()
-	refuse := func(errorType, why string) *attemptError {
-		text := errorType + ": " + why
-		return &attemptError{text: text, brief: text, permanent: true, parts: switchyard.Failure{Type: errorType, Message: why}}
-	}
-	switch {
-	case output.cut():
+// refuse is the error for an output that cannot be a result. Another attempt would not help.
+func refuse(errorType, why string) error {
+	text := errorType + ": " + why
+	return &attemptError{text: text, brief: text, permanent: true, parts: switchyard.Failure{Type: errorType, Message: why}}
+}
+
+// set makes the output of a successful command the job's result.
+func (r *results) set(job *switchyard.Job, output *cappedBuffer) error {
+	if output.cut() {
 		return refuse(switchyard.FailureResultTooLarge, fmt.Sprintf("the output has %d bytes, but a result can have at most %d", output.written, output.limit))
+	}
+	return setResult(job, r.format, output.Bytes())
+}
+
+func setResult(job *switchyard.Job, formatName string, data []byte) error {
+	format := resultFormats[formatName]
+	switch {
 	case len(data) == 0 && format == switchyard.FormatJSON:
 		return nil // No result reads as null.
 	case format != switchyard.FormatBytes && !utf8.Valid(data):

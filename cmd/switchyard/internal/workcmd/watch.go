@@ -34,7 +34,7 @@ type queueWatch struct {
 	timeout time.Duration
 	retries bool     // delayed tasks count as work
 	kinds   []string // if set, other tasks do not count as work
-	handler *commandHandler
+	handler *taskHandler
 	out     io.Writer
 	told    map[string]string // the last explanation printed for each queue
 }

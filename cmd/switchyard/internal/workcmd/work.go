@@ -21,6 +21,7 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/cli"
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/hints"
+	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/push"
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/subprocess"
 	"github.com/switchyard-dev/switchyard/internal/base/text"
 	"github.com/switchyard-dev/switchyard/tracing"
@@ -45,13 +46,14 @@ type workFlags struct {
 	kinds                               []string
 	onlyKinds, strictOrder              bool
 	result, version                     string
+	push                                pushFlags
 }
 
 func NewWorkCommand(a *cli.App) *cobra.Command {
 	var f workFlags
 	c := &cobra.Command{
 		Use:   "work QUEUE [flags] -- CMD ARGS...",
-		Short: "Run a program for each task in a queue",
+		Short: "Run a program for each task in a queue, or post it to a URL",
 		Long: fmt.Sprintf(`Run CMD once per task, several at a time. CMD reads the payload from standard
 input and gets these environment variables: SWITCHYARD_TASK_ID,
 SWITCHYARD_TASK_KIND, SWITCHYARD_TASK_KEY, SWITCHYARD_TASK_ATTEMPT,
@@ -87,15 +89,20 @@ finish. After a second one it stops them and releases their tasks. To stop a
 command, the worker sends SIGTERM to its process group, and SIGKILL %v later.
 
 With --exit-when-empty, the exit code is 6 if tasks became dead, and 8 if
-attempts failed whose tasks still wait for a retry.`, subprocess.DefaultDeadExitCode, subprocess.DefaultKillDelay),
+attempts failed whose tasks still wait for a retry.`, subprocess.DefaultDeadExitCode, subprocess.DefaultKillDelay) + pushHelp,
 		Example: `  switchyard work thumbnails -- ./thumbnail.sh
   switchyard work words --exit-when-empty -- sh -c 'wc -w "$(cat)"'
   switchyard work mails --concurrency 50 --task-timeout 30s -- ./send-mail
   switchyard work urgent=3,reports --result json -- ./report
+  switchyard work mails --url https://shop.example.com/tasks --secret-file secrets
   switchyard work jobs -o json -- ./job | jq -r 'select(.outcome == "dead").error'`,
 		Args: func(c *cobra.Command, args []string) error {
 			at := c.ArgsLenAtDash()
 			switch {
+			case f.push.urls != nil && len(args) == 1:
+				return nil
+			case f.push.urls != nil && len(args) > 1:
+				return cli.UsageOf(c, errors.New("with --url, the only argument is QUEUE: leave out the command, and repeat --url for each URL"))
 			case at == 0 && len(args) > 2 && args[1] == "--":
 				return nil // the queue's name begins with a dash: work -- -name -- CMD
 			case at == 0 && len(args) > 1 && args[1] != "--" && strings.HasPrefix(args[0], "-"):
@@ -107,7 +114,7 @@ attempts failed whose tasks still wait for a retry.`, subprocess.DefaultDeadExit
 			case at > 1:
 				return cli.UsageOf(c, fmt.Errorf("unexpected argument %q", args[1]))
 			case len(args) == 1:
-				return cli.UsageOf(c, errors.New("missing command after --"))
+				return cli.UsageOf(c, errors.New("missing command after --, or --url"))
 			}
 			return nil
 		},
@@ -119,6 +126,14 @@ attempts failed whose tasks still wait for a retry.`, subprocess.DefaultDeadExit
 			if err != nil {
 				return cli.UsageOf(c, err)
 			}
+			if f.push.urls != nil {
+				sender, err := f.push.sender(a, f.concurrency)
+				if err != nil {
+					return cli.UsageOf(c, err)
+				}
+				defer sender.Close()
+				return work(c.Context(), a, queues, nil, sender, f)
+			}
 			command := args[1:]
 			if c.ArgsLenAtDash() == 0 && args[1] == "--" {
 				command = args[2:]
@@ -127,15 +142,15 @@ attempts failed whose tasks still wait for a retry.`, subprocess.DefaultDeadExit
 			if _, err := exec.LookPath(command[0]); err != nil {
 				return cli.UsageOf(c, fmt.Errorf("cannot run the command: %w", err))
 			}
-			return work(c.Context(), a, queues, command, f)
+			return work(c.Context(), a, queues, command, nil, f)
 		},
 	}
 	fs := c.Flags()
-	fs.IntVarP(&f.concurrency, "concurrency", "c", runtime.GOMAXPROCS(0), "number of commands to run at a time; the default follows the CPUs, or a container's CPU limit")
+	fs.IntVarP(&f.concurrency, "concurrency", "c", runtime.GOMAXPROCS(0), "number of commands or requests to run at a time; the default follows the CPUs, or a container's CPU limit")
 	fs.BoolVar(&f.exitWhenEmpty, "exit-when-empty", false, `exit when no task is ready or leased; needs the "read" right`)
 	fs.BoolVar(&f.waitForRetries, "wait-for-retries", false, "with --exit-when-empty: also wait for delayed tasks and retries")
 	fs.DurationVar(&f.leaseTime, "lease-time", 0, "lease time; leases are extended while the command runs (default: the task's own)")
-	fs.DurationVar(&f.taskTimeout, "task-timeout", 0, "stop a command that runs longer and fail the attempt (default: never)")
+	fs.DurationVar(&f.taskTimeout, "task-timeout", 0, "stop a command or request that takes longer and fail the attempt (default: never; with --url the task's timeout, or else 5m)")
 	fs.DurationVar(&f.stopTimeout, "stop-timeout", 30*time.Second, "how long running commands can continue after Ctrl-C")
 	fs.DurationVar(&f.pollWait, "poll-wait", 20*time.Second, "how long a poll waits for a task; keep it below the timeout of a proxy")
 	fs.IntVar(&f.deadExitCode, "dead-exit-code", subprocess.DefaultDeadExitCode, "exit code that marks the task as dead without a retry; -1 for none")
@@ -148,6 +163,7 @@ attempts failed whose tasks still wait for a retry.`, subprocess.DefaultDeadExit
 	fs.BoolVar(&f.strictOrder, "strict-order", false, "with several queues: take tasks from one only if those before it have none")
 	fs.BoolVar(&f.taskLogs, "task-logs", false, `keep standard error as the log of the task, for "task logs" and the console`)
 	fs.BoolVar(&f.progress, "progress", false, "show progress even when standard error is not a terminal")
+	f.push.bind(c)
 	return c
 }
 
@@ -175,11 +191,11 @@ func (f *workFlags) check(c *cobra.Command) error {
 	case given("lease-time") && f.leaseTime <= 0, given("task-timeout") && f.taskTimeout <= 0, f.stopTimeout < 0:
 		return errors.New("--lease-time and --task-timeout must be greater than 0, --stop-timeout must not be negative")
 	}
-	return nil
+	return f.push.check(given)
 }
 
-// work runs the command for each task until it is interrupted or, with --exit-when-empty, the queue is empty.
-func work(parent context.Context, a *cli.App, queues []switchyard.WorkerQueue, command []string, f workFlags) error {
+// work gives each task to the sender or else the command, until it is interrupted or, with --exit-when-empty, the queue is empty.
+func work(parent context.Context, a *cli.App, queues []switchyard.WorkerQueue, command []string, sender *push.Sender, f workFlags) error {
 	names := cli.Map(queues, func(q switchyard.WorkerQueue) string { return q.Name })
 	queue := strings.Join(names, ",")
 	ctx, now, stop := cli.Interrupts(parent)
@@ -192,30 +208,41 @@ func work(parent context.Context, a *cli.App, queues []switchyard.WorkerQueue, c
 	ctx, finish := context.WithCancel(ctx)
 	defer finish()
 
-	defer subprocess.ReapOrphans()()
-	guard, err := subprocess.StartGuard(guardCommand)
-	if err != nil {
-		return err
-	}
-	defer guard.Close()
-
 	// All output goes through the progress line, which would otherwise end up in the middle of it.
-	h := &commandHandler{namespace: a.Namespace, start: time.Now(), json: a.JSON(), snooze: f.snooze, timeout: a.Timeout, manyQueues: len(queues) > 1, taskLogs: f.taskLogs}
-	if f.result != cli.None {
-		h.results = &results{format: f.result, client: client, timeout: a.Timeout}
+	h := &taskHandler{start: time.Now(), json: a.JSON(), snooze: f.snooze, manyQueues: len(queues) > 1}
+	var kept *results
+	if f.result != cli.None || sender != nil && !f.push.noResult {
+		kept = &results{format: f.result, client: client, timeout: a.Timeout}
 	}
 	if f.onlyKinds {
 		h.onlyKinds = f.kinds
 	}
 	p := a.NewProgress(f.progress, time.Second, 200*time.Millisecond, func() string { return h.line(queue) })
 	h.stdout, h.stderr = p.Relay(a.Stdout), p.Beside(a.Stderr)
-	h.runner = &subprocess.Runner{
-		Args: command, Env: append(os.Environ(), "SWITCHYARD_ADDRESS="+a.Address, "SWITCHYARD_PROFILE="+a.Profile),
-		Stderr: p.Relay(a.Stderr), Timeout: f.taskTimeout, DeadExitCode: f.deadExitCode, Guard: guard,
-		OnNoTempFile: func(err error) {
-			fmt.Fprintf(p.Beside(a.Stderr), "switchyard: outputs over 1 MiB are printed in parts, which may mix with other outputs: %s; set TMPDIR to a writable directory\n",
-				cli.Printable(err.Error(), cli.Unlimited))
-		},
+	kill := func() {}
+	if sender != nil {
+		posts := &pusher{sender: sender, timeout: f.taskTimeout, results: kept, json: h.json, log: h.stderr}
+		h.attempt = posts.attempt
+		if f.push.secretFile != "" {
+			go sender.FollowSecrets(ctx, f.push.secretFile, posts.say)
+		}
+	} else {
+		defer subprocess.ReapOrphans()()
+		guard, err := subprocess.StartGuard(guardCommand)
+		if err != nil {
+			return err
+		}
+		defer guard.Close()
+		runner := &subprocess.Runner{
+			Args: command, Env: append(os.Environ(), "SWITCHYARD_ADDRESS="+a.Address, "SWITCHYARD_PROFILE="+a.Profile),
+			Stderr: p.Relay(a.Stderr), Timeout: f.taskTimeout, DeadExitCode: f.deadExitCode, Guard: guard,
+			OnNoTempFile: func(err error) {
+				fmt.Fprintf(p.Beside(a.Stderr), "switchyard: outputs over 1 MiB are printed in parts, which may mix with other outputs: %s; set TMPDIR to a writable directory\n",
+					cli.Printable(err.Error(), cli.Unlimited))
+			},
+		}
+		h.attempt = (&program{runner: runner, namespace: a.Namespace, results: kept, timeout: a.Timeout, taskLogs: f.taskLogs, stderr: h.stderr}).attempt
+		kill = runner.KillNow
 	}
 	traced, flush, err := a.StartTracing("switchyard-work", p.Beside(a.Stderr))
 	if err != nil {
@@ -240,7 +267,7 @@ func work(parent context.Context, a *cli.App, queues []switchyard.WorkerQueue, c
 	h.stats = worker.Stats
 	// After a second Ctrl-C. The commands must end as well, because the worker waits for them.
 	defer context.AfterFunc(now, func() {
-		h.runner.KillNow()
+		kill()
 		worker.StopNow()
 	})()
 	p.Start()

@@ -1,0 +1,2 @@
+// Package push posts tasks to an application, signed according to Standard Webhooks, and judges its answers.
+package push
