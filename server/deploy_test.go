@@ -146,6 +146,11 @@ func TestDeploy_usesOnlyWhatANodeExports(t *testing.T) {
 		}
 		labels := []string{"instance"}
 		for _, s := range selector.FindAllStringSubmatch(r.Expr, -1) {
+			if strings.HasPrefix(s[1], "switchyard_outbox_") { // A relay's metrics are checked in cmd/switchyard.
+				require.Empty(t, s[2], "nothing checks the labels in %s", r.Expr)
+				labels = append(labels, "job")
+				continue
+			}
 			has := metrics[s[1]]
 			require.NotNil(t, has, "no metric %s, in %s", s[1], r.Expr)
 			labels = slices.AppendSeq(labels, maps.Keys(has))

@@ -10,6 +10,7 @@ description: |-
 recommends: [ca-certificates]
 contents:
   - {dst: /etc/switchyard, type: dir, file_info: {mode: 0755}}
+  - {dst: /etc/switchyard/relays, type: dir, file_info: {mode: 0700}} # its files hold passwords and keys
   - src: deploy/package/switchyard.yaml
     dst: /etc/switchyard/switchyard.yaml
     type: config|noreplace
@@ -21,6 +22,7 @@ contents:
   - {src: deploy/systemd/switchyard.service, dst: /usr/lib/systemd/system/switchyard.service, file_info: {mode: 0644}}
   - {src: deploy/systemd/switchyard-backup.service, dst: /usr/lib/systemd/system/switchyard-backup.service, file_info: {mode: 0644}}
   - {src: deploy/systemd/switchyard-backup.timer, dst: /usr/lib/systemd/system/switchyard-backup.timer, file_info: {mode: 0644}}
+  - {src: deploy/systemd/switchyard-relay@.service, dst: /usr/lib/systemd/system/switchyard-relay@.service, file_info: {mode: 0644}}
   - {dst: /usr/share/doc/switchyard, type: dir, file_info: {mode: 0755}}
   - {dst: /usr/share/doc/switchyard/docs, type: dir, file_info: {mode: 0755}}
   - {src: LICENSE, dst: /usr/share/doc/switchyard/copyright, packager: deb, file_info: {mode: 0644}}

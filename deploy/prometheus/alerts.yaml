@@ -178,7 +178,10 @@ groups:
     rules:
       # A node whose store fails exits, so this is also how such a failure shows.
       - alert: SwitchyardNodeDown
-        expr: up{job=~".*switchyard.*"} == 0
+        expr: |
+          up{job=~".*switchyard.*", job!~".*outbox-relay.*"} == 0
+            # A relay is no node, whatever its job is called.
+            unless on (job, instance) last_over_time(switchyard_outbox_database_up[1d])
         for: 2m
         labels: {severity: critical}
         annotations:
@@ -349,3 +352,46 @@ groups:
           summary: '{{ $labels.job }} has never been backed up.'
           description: Replicas do not protect against a mistake or the loss of all machines.
           runbook_url: https://github.com/switchyard-dev/switchyard/blob/main/docs/runbooks.md#no-backup
+
+  # The relays of each database are expected to be a job of their own. They all report the same rows.
+  - name: switchyard-relays
+    rules:
+      - alert: SwitchyardRelayBehind
+        expr: max by (job) (switchyard_outbox_oldest_row_age_seconds) > 60
+        for: 3m
+        labels: {severity: warning}
+        annotations:
+          summary: A committed task has waited in the outbox of {{ $labels.job }} for {{ $value | humanizeDuration }}.
+          description: '`switchyard outbox status` names its queue, and the log of a relay says why.'
+          runbook_url: https://github.com/switchyard-dev/switchyard/blob/main/docs/runbooks.md#relay-behind
+
+      # The range bridges a restart of the relay.
+      - alert: SwitchyardRelayRejectedRows
+        expr: max by (job) (last_over_time(switchyard_outbox_rejected_rows[5m])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: Committed tasks in the outbox of {{ $labels.job }} were rejected, and will not run.
+          description: '`switchyard outbox status` has the reasons. Retry or discard the rows.'
+          runbook_url: https://github.com/switchyard-dev/switchyard/blob/main/docs/runbooks.md#rejected-rows
+
+      # Such a relay reports no rows, so the rules above may be blind.
+      - alert: SwitchyardRelayCannotRead
+        expr: switchyard_outbox_database_up == 0
+        for: 3m
+        labels: {severity: critical}
+        annotations:
+          summary: Relay {{ $labels.instance }} cannot read the outbox of {{ $labels.job }}.
+          description: Its log has the error of the database.
+          runbook_url: https://github.com/switchyard-dev/switchyard/blob/main/docs/runbooks.md#relay-cannot-read
+
+      # Pods that are gone leave no target, so a job is also remembered for a day.
+      - alert: SwitchyardNoRelay
+        expr: |
+          count by (job) (up{job=~".*outbox-relay.*"} or last_over_time(switchyard_outbox_database_up[1d]))
+            unless on (job) switchyard_outbox_database_up
+        for: 3m
+        labels: {severity: critical}
+        annotations:
+          summary: No relay of {{ $labels.job }} answers.
+          description: Committed tasks stay in the outbox until one runs.
+          runbook_url: https://github.com/switchyard-dev/switchyard/blob/main/docs/runbooks.md#no-relay

@@ -275,3 +275,42 @@ tests:
         exp_samples:
           - {labels: '{alertname="SwitchyardUnhandledKind",queue="misspelt"}', value: 1}
       - {expr: *alerts, eval_time: 10m}
+
+  - name: an outbox is behind, has rejected rows or cannot be read
+    interval: 1m
+    input_series:
+      - {series: 'switchyard_outbox_oldest_row_age_seconds{job="behind",instance="r1"}', values: 30+60x6 0x9}
+      - {series: 'switchyard_outbox_oldest_row_age_seconds{job="behind",instance="r2"}', values: 35+60x6 0x9}
+      - {series: 'switchyard_outbox_oldest_row_age_seconds{job="burst"}', values: 0 0 0 30 90 150 0x9}
+      - {series: 'switchyard_outbox_rejected_rows{job="burst"}', values: 0x15}
+      - {series: 'switchyard_outbox_rejected_rows{job="rejected"}', values: 0 2 2 2 2 stale 2 0x9}
+      - {series: 'switchyard_outbox_database_up{job="password"}', values: 1 0x5 1x9}
+      - {series: 'switchyard_outbox_database_up{job="failover"}', values: 1x3 0 0 1x9}
+    promql_expr_test:
+      - expr: *jobs
+        eval_time: 5m
+        exp_samples:
+          - {labels: '{alertname="SwitchyardRelayBehind",job="behind"}', value: 1}
+          - {labels: '{alertname="SwitchyardRelayRejectedRows",job="rejected"}', value: 1}
+          - {labels: '{alertname="SwitchyardRelayCannotRead",job="password"}', value: 1}
+      - {expr: *jobs, eval_time: 8m}
+
+  - name: relays are missing, and are not taken for nodes
+    interval: 1m
+    input_series:
+      - {series: 'up{job="switchyard",instance="n1"}', values: 1x20}
+      - {series: 'up{job="switchyard-outbox-relay-never-started",instance="r1"}', values: 0x20}
+      - {series: 'up{job="switchyard-misnamed",instance="r1"}', values: 1 0x20}
+      - {series: 'switchyard_outbox_database_up{job="switchyard-misnamed",instance="r1"}', values: 1 stale}
+      - {series: 'switchyard_outbox_database_up{job="outbox-relay-no-pods",instance="r1"}', values: 1 stale}
+      - {series: 'up{job="outbox-relay-one-left",instance="r1"}', values: 0x20}
+      - {series: 'up{job="outbox-relay-one-left",instance="r2"}', values: 1x20}
+      - {series: 'switchyard_outbox_database_up{job="outbox-relay-one-left",instance="r2"}', values: 1x20}
+    promql_expr_test:
+      - {expr: *jobs, eval_time: 2m}
+      - expr: *jobs
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="SwitchyardNoRelay",job="switchyard-outbox-relay-never-started"}', value: 1}
+          - {labels: '{alertname="SwitchyardNoRelay",job="switchyard-misnamed"}', value: 1}
+          - {labels: '{alertname="SwitchyardNoRelay",job="outbox-relay-no-pods"}', value: 1}

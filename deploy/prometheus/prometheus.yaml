@@ -13,3 +13,8 @@ scrape_configs:
       - targets: ["127.0.0.1:7480"] # all nodes of the cluster
     # With access control, Prometheus needs a key with the right "operate":
     # authorization: {credentials_file: /etc/prometheus/switchyard.key}
+
+  # The relays of each database are a job of their own, with outbox-relay in its name:
+  # - job_name: outbox-relay-shop
+  #   static_configs:
+  #     - targets: ["127.0.0.1:7489"]

@@ -33,6 +33,22 @@ postgres: []
 #   mustExist: true                   # nodes never create tables
 #   createTables: true                # a Job creates those of a new replica set
 
+# Relays for the outboxes of applications' databases; see docs/transactions.md. Each entry is a Deployment.
+relays: {}
+#   shop:                               # at most 16 lowercase letters, digits and hyphens
+#     secret: {name: SECRET, key: KEY}  # has the database's URL; required
+#     apiKey: {name: SECRET, key: KEY}  # has a key with the right "add"; required
+#     namespace: default                # Switchyard's, not Kubernetes'
+#     replicas: 2
+#     extraArgs: []                     # such as [--keep-marks, 2160h]
+#     metricsFrom: []                   # the peers that the NetworkPolicy lets scrape; defaults to all
+#     resources: {requests: {cpu: 100m, memory: 128Mi}, limits: {memory: 512Mi}}
+#     podAnnotations: {}
+#     podLabels: {}
+#     extraEnv: []
+#     extraVolumes: []                  # such as the authority that the URL names in sslrootcert
+#     extraVolumeMounts: []
+
 # A Secret with the keys cluster-secret and root-key. Without one, the chart generates it and keeps it across upgrades.
 # Tools that only render the chart, such as Argo CD, need it.
 existingSecret: ""
@@ -52,7 +68,7 @@ resources:
 
 # "required" gives each member of a replica set its own machine. "preferred" is for trials on fewer machines.
 antiAffinity: required
-# A podAntiAffinity in it replaces the chart's. Jobs get only its nodeAffinity.
+# A podAntiAffinity in it replaces the chart's. Jobs and relays get only its nodeAffinity.
 affinity: {}
 # The labelSelector defaults to the members of the pod's replica set.
 topologySpreadConstraints: []
@@ -97,7 +113,7 @@ tls:
   # Encrypts the traffic of clients, and that between nodes with mutual TLS.
   enabled: false
   requireClientCertificates: false
-  # Secrets with tls.crt, tls.key and ca.crt: one for the nodes, and one for backups and Prometheus.
+  # Secrets with tls.crt, tls.key and ca.crt: one for the nodes, and one for backups, relays and Prometheus.
   # They default to NAME-tls and NAME-client-tls.
   nodeSecret: ""
   clientSecret: ""

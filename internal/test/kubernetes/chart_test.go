@@ -41,6 +41,8 @@ func TestChart_refusesBadValues(t *testing.T) {
 		"nameOverride=" + strings.Repeat("a", 40): "too long",
 		"postgres[0].schemaPrefix=a":              "url", "postgres[0].url=a,postgres[1].url=b": "several entries", "postgres[0].url=a,postgres[0].replicaSets={1}": "replicaSets",
 		"postgres[0].url=a,postgres[0].replicaSets={s2},replicaSets=2,members=2": "must be odd", "removedSets={s1}": "no replica set",
+		"relays.shop.secret.name=db,relays.shop.secret.key=uri": "apiKey", shopRelay + ",relays.shop.secret.name=": "secret",
+		shopRelay + ",relays.shop.url=a": "url", strings.ReplaceAll(shopRelay, "shop", "my_shop"): "my_shop",
 	} {
 		_, err := try("", "helm", "template", "sy", chart, "--set", values)
 		require.Error(t, err, values)
@@ -132,14 +134,14 @@ func TestAPIServer_admitsTheChartAndItsPodsAsRestricted(t *testing.T) {
 			_, err = try(podOf(t, o), create...)
 			require.NoError(t, err)
 		}
-		require.Equal(t, map[string]int{"default": 1, "all": 4, "others": 4, "postgres": 4}[name], pods)
+		require.Equal(t, map[string]int{"default": 1, "all": 6, "others": 4, "postgres": 4}[name], pods)
 	}
 
 	t.Run("budgets select their replica set, and services all nodes", func(t *testing.T) {
 		both := "pod/queue-s1-0 pod/queue-s2-0"
 		for name, want := range map[string]string{
 			"pdb/queue-s1": "pod/queue-s1-0", "pdb/queue-s2": "pod/queue-s2-0", "service/queue": both, "service/queue-admin": both, "service/queue-nodes": both,
-			"service/queue-console": both,
+			"service/queue-console": both, "pdb/queue-relay-123": "pod/queue-relay-123-0", "service/queue-relay-shop": "pod/queue-relay-shop-0",
 		} {
 			selector := run(t, "kubectl", "get", "--namespace=all-ns", name, "--output",
 				`go-template={{range $k, $v := or .spec.selector.matchLabels .spec.selector}}{{$k}}={{$v}},{{end}}`)

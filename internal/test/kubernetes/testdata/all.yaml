@@ -46,3 +46,18 @@ backup:
   extraEnv: [{name: AWS_CA_BUNDLE, value: /authority/ca.crt}]
   extraVolumes: [{name: authority, configMap: {name: authority}}]
   extraVolumeMounts: [{name: authority, mountPath: /authority}]
+relays:
+  shop: {secret: {name: db, key: uri}, apiKey: {name: relay, key: key}}
+  "123":
+    secret: {name: "123", key: "no"}
+    apiKey: {name: "123", key: "1e3"}
+    namespace: "no"
+    replicas: 0
+    extraArgs: [--keep-marks, "0"]
+    metricsFrom: [{namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: monitoring}}}]
+    resources: {limits: {memory: 1Gi}}
+    podAnnotations: {inject: "false"}
+    podLabels: {team: "no", app.kubernetes.io/component: node}
+    extraEnv: [{name: PGSSLROOTCERT, value: /authority/ca.crt}]
+    extraVolumes: [{name: authority, configMap: {name: authority}}]
+    extraVolumeMounts: [{name: authority, mountPath: /authority}]
