@@ -38,7 +38,7 @@ func (c *Config) expandPaths() error {
 
 // otherVariable matches the variables that are no settings and no mistakes: those of the command, those that "switchyard work"
 // sets, and those that Kubernetes sets for services whose names begin with "switchyard".
-var otherVariable = regexp.MustCompile(`^` + envPrefix + `((ADMIN_)?ADDRESS|API_KEY|BACKUP_.*|CA|CLIENT_(CERT|KEY)|NAMESPACE|OUTBOX_URL(_FILE)?|PROFILE|PROFILES_FILE|` +
+var otherVariable = regexp.MustCompile(`^` + envPrefix + `((ADMIN_)?ADDRESS|API_KEY|BACKUP_.*|CA|CLIENT_(CERT|KEY)|NAMESPACE|OUTBOX_URL(_FILE)?|PUSH_SECRET|PROFILE|PROFILES_FILE|` +
 	`QUEUE|TASK_.*|HEADERS|HEADER_.*|(.*_)?(SERVICE_HOST|PORT(_.*)?))$`)
 
 // Warnings returns what probably does not do what was meant, in a configuration and in the environment from which it was loaded.

@@ -71,6 +71,8 @@ func (d database) open(c *cobra.Command) (*relay.DB, error) {
 		var err error
 		if d.url, err = textfile.Read(d.file); err != nil {
 			return nil, cli.UsageOf(c, err)
+		} else if strings.TrimSpace(d.url) == "" {
+			return nil, cli.Usagef("%s is empty, but must have the URL of the outbox", d.file)
 		}
 	}
 	return open(d.url)
