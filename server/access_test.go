@@ -125,7 +125,10 @@ func TestAccess_everyMethodNeedsItsRightOverEveryProtocol(t *testing.T) {
 
 	conn, proxied := connect(t, s), connectThroughProxy(t, s.Addr(), nil)
 	for _, need := range rpcs.All {
-		method := need.Name
+		method, other := need.Name, access.Payloads
+		if need.Right == other {
+			other = access.Read
+		}
 		for name, c := range map[string]struct {
 			key  string
 			want codes.Code // OK stands for whatever comes after the check
@@ -136,7 +139,7 @@ func TestAccess_everyMethodNeedsItsRightOverEveryProtocol(t *testing.T) {
 			"another namespace":          {elsewhere, codes.PermissionDenied},
 			"the right to another queue": {otherQueue, codes.PermissionDenied},
 			"all other rights":           {without[need.Right], codes.PermissionDenied},
-			"a token without the right":  {token("payloads"), codes.PermissionDenied},
+			"a token without the right":  {token(other.String()), codes.PermissionDenied},
 			"a token with the right":     {token(need.Right.String()), codes.OK},
 			"the right":                  {with[need.Right], codes.OK},
 		} {
