@@ -6,6 +6,7 @@ Declare tasks with `App.task`, add them with `Task.add`, and run them with `swit
 import typing
 
 from ._config import Settings
+from ._outbox import first_time, first_time_async
 from ._wire import Progress, TaskInfo
 from .app import App, Resource
 from .errors import (
@@ -87,4 +88,6 @@ __all__ = [
     "Unavailable",
     "Unique",
     "current_job",
+    "first_time",
+    "first_time_async",
 ]

@@ -7,10 +7,10 @@ import math
 import threading
 import time
 from collections import deque
-from collections.abc import Sequence
+from collections.abc import Awaitable, Sequence
 from typing import TYPE_CHECKING
 
-from . import _threads, _wire
+from . import _outbox, _threads, _wire
 from .errors import ServerError, _Forgotten
 
 if TYPE_CHECKING:
@@ -23,6 +23,7 @@ _LONG_WAIT = 20
 _LONG_POLLS = 32
 _SHORT_WAIT = 0.25
 _OUTAGE = 60
+_RELAY_PATIENCE = 60
 MAX_TASKS = 1000
 
 
@@ -30,6 +31,18 @@ class Awaited(_wire.Message):
     id: str
     key: str = ""
     progress_after: str | None = None
+
+
+def _unrelayed(task: Awaited, error: ServerError) -> bool:
+    return error.reason in ("TASK_NOT_FOUND", "QUEUE_NOT_FOUND") and _outbox.is_marked(task.id)
+
+
+def _pause(error: ServerError, missing_for: float) -> float:
+    """Return when to ask again for a task that no relay has added yet, or give up."""
+    if missing_for >= _RELAY_PATIENCE:
+        error.add_note("If its transaction has committed, see `switchyard outbox status`.")
+        raise error
+    return min(0.01 + missing_for / 4, 1)
 
 
 class Awaits:
@@ -47,12 +60,17 @@ class Awaits:
         """Wait for all tasks, and return what is known of them, at the latest at `until`."""
         known = [_wire.Item()] * len(tasks)
         rest = list(range(len(tasks)))
+        missed: dict[int, float] = {}
         while rest:
+            pause = 0.0
             wait = min(max(until - time.monotonic(), 0), _LONG_WAIT)
             some, rest, ended = rest[:MAX_TASKS], rest[MAX_TASKS:], False
             for i, answer in zip(some, self._poll([tasks[i] for i in some], wait, every=True), strict=True):
                 if isinstance(answer, ServerError):
-                    if not self._passing(answer) or time.monotonic() >= until:
+                    if _unrelayed(tasks[i], answer):
+                        now = time.monotonic()
+                        pause = min(_pause(answer, now - missed.setdefault(i, now)), until - now)
+                    elif not self._passing(answer) or time.monotonic() >= until:
                         raise answer
                 elif self._over(tasks[i], answer):
                     known[i], ended = answer, True
@@ -62,9 +80,27 @@ class Awaits:
                 rest.append(i)
             if not ended and time.monotonic() >= until:
                 break
+            if pause > 0 and not ended:
+                time.sleep(pause)
         return known
 
-    def wait_async(self, task: Awaited) -> asyncio.Future[_wire.Item]:
+    def wait_async(self, task: Awaited) -> Awaitable[_wire.Item]:
+        return self._join_on_arrival(task) if _outbox.is_marked(task.id) else self._join(task)
+
+    async def _join_on_arrival(self, task: Awaited) -> _wire.Item:
+        import asyncio
+
+        missed = math.inf
+        while True:
+            try:
+                return await self._join(task)
+            except ServerError as error:
+                if not _unrelayed(task, error):
+                    raise
+                missed = min(missed, now := time.monotonic())
+                await asyncio.sleep(_pause(error, now - missed))
+
+    def _join(self, task: Awaited) -> asyncio.Future[_wire.Item]:
         waiter = _threads.future()
         with self._lock:
             self._waiting.append((task, waiter))

@@ -15,6 +15,12 @@ def is_django(target: object) -> bool:
     return isinstance(target, bool | str)
 
 
+def overrules(on_commit: object, transaction: object) -> bool:
+    """Return whether `on_commit` asks for something that an inherited `transaction` does not do."""
+    wanted, inherited = ("default" if target is True else target for target in (on_commit, transaction))
+    return wanted is not None and wanted != inherited
+
+
 def after_commit(target: Any, task: Prepared[Any]) -> None:
     if is_django(target) and "django.db" in sys.modules:
         from django.db import transaction

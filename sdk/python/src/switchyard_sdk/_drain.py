@@ -93,11 +93,11 @@ class _Run(StepHost, _task_log.LogHost):
         """Run the other tasks, since the handler waits for one of them."""
         if self.task.is_async:
             with ThreadPoolExecutor(1) as thread:
-                others = thread.submit(self.drain.run)
+                others = thread.submit(self.drain.run_with_outbox, None)
                 yield
                 others.result()
         else:
-            self.drain.run()
+            self.drain.run_with_outbox(None)
             yield
 
     def context(self) -> contextvars.Context:
@@ -139,6 +139,12 @@ class Drain:
         self._runs, self._waits = Counter[str](), Counter[str]()
         self._skipped = 0.0
         self._of_other_apps: set[str] = set()
+
+    def run_with_outbox(self, transaction: object) -> None:
+        self._yard._relay.run(transaction)
+        self.run()
+        while self._yard._relay.run(transaction):
+            self.run()
 
     def run(self) -> None:
         with contextlib.ExitStack() as stack:

@@ -244,6 +244,8 @@ class App:
     def add_many(self, tasks: Iterable[Prepared[R]]) -> list[Handle[R]]:
         """Add tasks in their order and in few requests. If any is refused, raise BatchError; the others are added."""
         tasks = _prepared(tasks)
+        if _in_transaction(tasks):
+            return [prepared.add() for prepared in tasks]
         for prepared in tasks:
             if prepared.task.on_commit not in (None, False):
                 prepared.add()
@@ -252,6 +254,8 @@ class App:
 
     async def add_many_async(self, tasks: Iterable[Prepared[R]]) -> list[Handle[R]]:
         tasks, context = _prepared(tasks), contextvars.copy_context()
+        if _in_transaction(tasks):
+            return [await prepared.add_async() for prepared in tasks]
         for prepared in tasks:
             if prepared.task.on_commit not in (None, False):
                 raise InvalidArguments("with `on_commit`, use add_many, which then does not block")
@@ -263,7 +267,10 @@ class App:
         Up to 1,000 members are the `parents` of the final task, which can read their results.
         """
         *members, then = _prepared([*members, then])
-        if any(member.task.on_commit != then.task.on_commit for member in members):
+        if _in_transaction([*members, then]):
+            if any("unique" in prepared.task.fields for prepared in (*members, then)):
+                raise InvalidArguments("in a `transaction`, the tasks of a batch cannot be `unique`")
+        elif any(member.task.on_commit != then.task.on_commit for member in members):
             raise InvalidArguments("the tasks of a batch must have the same `on_commit`")
         if len(members) <= MAX_PARENTS and "after" not in then.task.fields:
             return self.add_many([*members, then._with(after=[member.handle for member in members])])[-1]
@@ -310,6 +317,13 @@ def _prepared(tasks: Iterable[Prepared[R]]) -> list[Prepared[R]]:
         if not isinstance(task, Prepared):
             raise InvalidArguments(f"expected what task.prepare(...) returns, not {task!r}")
     return tasks
+
+
+def _in_transaction(tasks: list[Prepared[R]]) -> bool:
+    targets = {prepared.task.transaction for prepared in tasks}
+    if len(targets) > 1:
+        raise InvalidArguments("tasks that are added together must have the same `transaction`")
+    return bool(targets - {None})
 
 
 def _groups(tasks: list[Prepared[R]]) -> Iterator[list[Prepared[R]]]:

@@ -12,7 +12,7 @@ from urllib.parse import quote
 
 import msgspec
 
-from . import _threads, _values, _wire, history
+from . import _outbox, _threads, _values, _wire, history
 from ._awaits import Awaited
 from ._codec import Codec, Mismatch, dump
 from .errors import InvalidArguments, ResultUnavailable, ServerError, TaskFailed
@@ -205,6 +205,8 @@ class Handle(Generic[R]):
                 advice = f"its last error: {task.error_headline or task.last_error}"
             elif self._app.client.override:
                 advice = "in a test, call yard.drain() first"
+            elif task is None and _outbox.is_marked(self.id):
+                advice = "if its transaction has committed, see `switchyard outbox status`"
             raise TimeoutError(f"task {self.id} {state}; {advice}")
         if task.state != "completed":
             raise TaskFailed(task)

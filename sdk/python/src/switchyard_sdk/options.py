@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from typing import TYPE_CHECKING, Any, Literal, TypedDict
 
-from . import _wire
+from . import _sql, _wire
 from .errors import InvalidArguments
 from .handle import Handle
 
@@ -77,6 +77,9 @@ class Options(TypedDict, total=False):
     """Is added, with the same arguments, when the task becomes dead or expires. See `Job.failed`."""
     on_commit: Any
     """Adds the task when a transaction commits: True or an alias for Django, or a SQLAlchemy session."""
+    transaction: Any
+    """Adds the task as part of a PostgreSQL transaction, in place of `on_commit`: a connection of psycopg 3,
+    a session or connection of SQLAlchemy, or True or an alias for Django."""
 
 
 Rule = Callable[[Any], Any]
@@ -199,6 +202,7 @@ TASK_RULES: dict[str, Rule] = {
     "sticky_worker": text,
     "on_failure": lambda task: task,
     "on_commit": lambda target: target,
+    "transaction": lambda target: None if target is False else _sql.checked(target),
 }
 
 # What people who come from Celery type.

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, Generic, Literal, ParamSpec, TypeVar, Unp
 
 import msgspec
 
-from . import _commit, _direct, _origin, _parents, _wire
+from . import _commit, _direct, _origin, _outbox, _parents, _sql, _wire
 from ._codec import Mismatch, Signature
 from .errors import InvalidArguments, Unavailable
 from .handle import Handle
@@ -53,7 +53,8 @@ class Prepared(Generic[R]):
         self.task = task
         self.payload = payload
         self.headers: dict[str, str] = dict(task.fields.get("headers", ()))
-        self.handle = task.handle(task.fields.get("id") or new_id())
+        id = task.fields.get("id") or (new_id() if task.transaction is None else _outbox.marked(new_id()))
+        self.handle = task.handle(id)
         """Later tasks of the same `add_many` can name it in `after` or `member_of`."""
 
     @property
@@ -67,7 +68,10 @@ class Prepared(Generic[R]):
 
     def add(self) -> Handle[R]:
         """Add the task. Adding it again within ten minutes adds nothing, so this can follow an `Unavailable`."""
-        if self.task.on_commit not in (None, False):
+        if self.task.transaction is not None:
+            with self._middleware():
+                self._added(_wire.Item(id=_sql.scalar(self.task.transaction, _outbox.ADD, _outbox.values(self))))
+        elif self.task.on_commit not in (None, False):
             _commit.after_commit(self.task.on_commit, self)
         else:
             self._add()
@@ -75,6 +79,10 @@ class Prepared(Generic[R]):
 
     async def add_async(self) -> Handle[R]:
         task = self.task
+        if task.transaction is not None:
+            with self._middleware():
+                id = await _sql.scalar_async(task.transaction, _outbox.ADD, _outbox.values(self))
+                return self._added(_wire.Item(id=id))
         if task.on_commit not in (None, False):
             if not _commit.is_django(task.on_commit):
                 return self.add()
@@ -157,6 +165,7 @@ class Task(Generic[P, R]):
         self.queue = "default"
         self.sticky_worker = ""
         self.on_commit: Any = None
+        self.transaction: Any = None
         self.fields: dict[str, Any] = {}
         self.__doc__, self.__wrapped__ = fn.__doc__, fn
         self._apply(options)
@@ -197,7 +206,7 @@ class Task(Generic[P, R]):
             raise InvalidArguments(f"{self.kind}: {error}") from None
 
     def add(self, /, *args: P.args, **kwargs: P.kwargs) -> Handle[R]:
-        """Add the task. It is on disk when this returns."""
+        """Add the task. It is on disk when this returns, unless it has `transaction` or `on_commit`."""
         return self.prepare(*args, **kwargs).add()
 
     async def add_async(self, /, *args: P.args, **kwargs: P.kwargs) -> Handle[R]:
@@ -226,6 +235,12 @@ class Task(Generic[P, R]):
             self.sticky_worker = new.pop("sticky_worker", "")
         if "on_commit" in options:
             self.on_commit = new.pop("on_commit", None)
+        if "transaction" in options:
+            self.transaction = new.pop("transaction", None)
+        elif self.transaction is not None and _commit.overrules(options.get("on_commit"), self.transaction):
+            self.transaction = None
+        if self.sticky_worker and self.transaction is not None:
+            raise InvalidArguments("a task with `sticky_worker` cannot be added in a `transaction`")
         if "member_of" in new:
             new["batch"] = new.pop("member_of")
         self.fields = {name: value for name, value in self.fields.items() if name not in options} | new

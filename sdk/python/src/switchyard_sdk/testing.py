@@ -18,6 +18,7 @@ from . import _client, _origin, _strict, options
 from ._config import Settings
 from ._drain import Attempt as Attempt
 from ._drain import Drain
+from ._relay import Relay
 from .app import App, apps
 from .errors import SwitchyardError
 from .task import Prepared, Task, observers
@@ -44,6 +45,7 @@ class Yard:
         self._stack = contextlib.ExitStack()
         self._added: list[Prepared[Any]] = []
         self._own = App()
+        self._relay = Relay()
         self._dead: set[str] = set()
 
     def __enter__(self) -> Self:
@@ -53,8 +55,9 @@ class Yard:
             stack.callback(setattr, _client, "override", _client.override)
             _client.override = Settings(address=self.address, namespace="default", request_timeout=60)
             stack.callback(_close_apps)
-            observers.append(self._added.append)
-            stack.callback(observers.pop)
+            for observer in self._added.append, self._relay.note:
+                observers.append(observer)
+                stack.callback(observers.pop)
             self._stack = stack.pop_all()
         return self
 
@@ -88,6 +91,7 @@ class Yard:
         time_out_waits: bool = False,
         restart_after_steps: bool = False,
         task_logs: bool = False,
+        transaction: object = None,
     ) -> list[Attempt]:
         """Run handlers in this thread, one at a time, until no task is left for them.
 
@@ -98,12 +102,15 @@ class Yard:
         Sleeps between steps are delays too. A task that waits for a signal is left waiting, unless the wait has a
         timeout and you set `time_out_waits`. `restart_after_steps` starts the handler from the top between any two
         steps. `task_logs` keeps logs, as the worker's flag does.
+
+        Tasks that this process has added in a transaction are taken from the outbox, as far as `transaction` sees
+        them. Django's need no such argument.
         """
         with contextlib.suppress(RuntimeError):
             asyncio.get_running_loop()
             raise TypeError("in a coroutine, use `await yard.drain_async()`")
         drain = Drain(self, only, skip_delays, time_out_waits, restart_after_steps, task_logs)
-        drain.run()
+        drain.run_with_outbox(transaction)
         return drain.checked(allow_dead)
 
     async def drain_async(
@@ -114,10 +121,14 @@ class Yard:
         time_out_waits: bool = False,
         restart_after_steps: bool = False,
         task_logs: bool = False,
+        transaction: object = None,
     ) -> list[Attempt]:
         """Like `drain`, for a test that is a coroutine. Coroutines run on its loop, and functions in a thread."""
         drain = Drain(self, only, skip_delays, time_out_waits, restart_after_steps, task_logs)
+        await self._relay.run_async(transaction)
         await drain.run_async()
+        while await self._relay.run_async(transaction):
+            await drain.run_async()
         return drain.checked(allow_dead)
 
     def start_worker(self, target: str, *flags: str, **popen: Any) -> subprocess.Popen[bytes]:

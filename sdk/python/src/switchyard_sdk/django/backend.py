@@ -13,7 +13,7 @@ from django.core.exceptions import ImproperlyConfigured
 from django.utils import timezone
 from django.utils.module_loading import autodiscover_modules
 
-from .. import _strict
+from .. import _commit, _outbox, _strict, _wire
 from ..app import App
 from ..errors import InvalidArguments, ResultUnavailable, ServerError
 from ..handle import Handle
@@ -22,7 +22,7 @@ from ..options import Duration, Retry
 from ..outcome import AttemptOutcome
 from ..task import Pool, Prepared
 from ..task import Task as SDKTask
-from . import results
+from . import results, unrelayed
 from ._api import BaseTaskBackend, TaskResultDoesNotExist, base, signals, task_backends
 from .adapter import Adapter
 from .handler import finish, handler
@@ -40,6 +40,7 @@ class Task(base.Task):  # type: ignore[type-arg]  # That of Django 6 is not gene
     timeout: Duration | None = None
     key: str | None = None
     on_commit: bool | str | None = None
+    transaction: bool | str | None = None
     pool: Pool | None = None
     at_most_once: bool | None = None
     on_failure: base.Task[..., Any] | None = None
@@ -50,7 +51,8 @@ class Task(base.Task):  # type: ignore[type-arg]  # That of Django 6 is not gene
         return sdk_task(self).fn
 
 
-_TASK_DEFAULTS = dict.fromkeys(("retry", "timeout", "key", "on_commit", "pool", "at_most_once")) | {"max_attempts": 1}
+_TASK_DEFAULTS = dict.fromkeys(("retry", "timeout", "key", "on_commit", "transaction", "pool", "at_most_once"))
+_TASK_DEFAULTS["max_attempts"] = 1
 _DEFAULTS: dict[str, Any] = {**_TASK_DEFAULTS, "keep": 86400}
 
 _PRIORITY = "django-priority"
@@ -102,12 +104,14 @@ class Backend(BaseTaskBackend):
         queue = next((name for name in names if results.queue_label(name) == label), "")
         if not id.replace("-", "").isalnum() or not queue.strip("."):
             raise TaskResultDoesNotExist(result_id)
-        try:
-            info = self.app.handle(queue, id).info()
-        except ServerError as error:
-            if error.reason in ("TASK_NOT_FOUND", "QUEUE_NOT_FOUND", "INVALID_TASK_ID", "INVALID_QUEUE_NAME"):
-                raise TaskResultDoesNotExist(result_id) from None
-            raise
+        info = self._info(queue, id)
+        if info is None and _outbox.is_marked(id):
+            autodiscover_modules("tasks")
+            aliases = {t.transaction for t in self.app.tasks.copy().values() if isinstance(t.transaction, str)}
+            # A relay may move it between the first two looks.
+            info = unrelayed.find(aliases, queue, id) or self._info(queue, id)
+        if info is None:
+            raise TaskResultDoesNotExist(result_id)
         if info.result_state == "RESULT_STATE_WITHHELD":
             raise ResultUnavailable("reading results needs the right `payloads`")
         if (self.alias, info.kind) not in _declared:
@@ -116,6 +120,14 @@ class Backend(BaseTaskBackend):
         if task is None or info.result_state == "RESULT_STATE_EXPIRED":  # A task that is not kept has no kind.
             raise TaskResultDoesNotExist(result_id)
         return results.stored(task.using(queue_name=queue, priority=int(info.headers.get(_PRIORITY, 0))), info)
+
+    def _info(self, queue: str, id: str) -> _wire.TaskInfo | None:
+        try:
+            return self.app.handle(queue, id).info()
+        except ServerError as error:
+            if error.reason in ("TASK_NOT_FOUND", "QUEUE_NOT_FOUND", "INVALID_TASK_ID", "INVALID_QUEUE_NAME"):
+                return None
+            raise
 
     def _adapt(self, task: base.Task[..., Any]) -> SDKTask[..., Any]:
         self.validate_task(task)
@@ -157,6 +169,8 @@ class Backend(BaseTaskBackend):
 
     def _options(self, task: base.Task[..., Any]) -> dict[str, Any]:
         own = {name: getattr(task, name, None) for name in _TASK_DEFAULTS}
+        if own["transaction"] is None and _commit.overrules(own["on_commit"], self._defaults["transaction"]):
+            own["transaction"] = False
         return {name: self._defaults[name] if value is None else value for name, value in own.items()}
 
 

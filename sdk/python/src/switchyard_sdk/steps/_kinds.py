@@ -132,6 +132,8 @@ async def _send(call: Call, record: _wire.Record, children: Sequence[Prepared[An
             raise misuse(call.name, f"expected what task.prepare(...) returns, got {type(child).__name__}")
         if child.task.sticky_worker or child.task.fields.keys() & _NOT_FOR_CHILDREN:
             raise misuse(call.name, "a child cannot have `id`, `unique`, `after`, `sticky_worker` or a batch")
+        if not isinstance(child.task.transaction, str | None):  # That of Django is a default for all tasks.
+            raise misuse(call.name, "a child is added with its step, so it cannot have a `transaction`")
     if call.type != ADD:
         await call.run.take_turn(call)
     if entry := await call.run.record(call, record, children):

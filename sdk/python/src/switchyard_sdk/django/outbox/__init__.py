@@ -1,0 +1,1 @@
+"""An app with the migration that the option `transaction` needs."""

@@ -1,0 +1,1 @@
+"""Each has a frozen copy of what `switchyard outbox sql` prints for its version."""
