@@ -84,6 +84,7 @@ export class Client {
       return added;
     };
     await one.check(this.strict);
+    if (one.transaction) return (await this.#addAll([one]))[0] as TaskHandle<OutputOf<O>>;
     return this.#middleware.length ? this.around([one], send) : send();
   }
 
@@ -132,13 +133,14 @@ export class Client {
   ): Promise<TaskHandle[]> {
     return this.around(tasks, async () => {
       const { connection } = this;
+      const target = tasks.find((task) => task.transaction)?.transaction?.adds(connection, tasks, more) ?? connection;
       const added = new Map<Prepared, TaskHandle | ServerError>();
       let stop: ServerError | undefined;
       for (const part of [tasks.slice(0, barrier), tasks.slice(barrier)]) {
         for (const group of groups(part)) {
           const [{ queue, stickyWorker }] = group as [Prepared];
           const specs = group.map((task) => task.encode(more?.(task, added)));
-          const answers = stop ? [] : await connection.adds(queue, stickyWorker).addMany(specs);
+          const answers = stop ? [] : await target.adds(queue, stickyWorker).addMany(specs);
           group.forEach((task, i) => added.set(task, this.#added(connection, task, answers[i] ?? (stop as Answer))));
           const last = answers.at(-1);
           if (retryable(last)) stop = last;

@@ -8,7 +8,7 @@ import type { TaskRef } from "./options.js";
 import * as r from "./rules.js";
 import { checksNothing, read, type Schema, UNCHECKED } from "./schema.js";
 import { newId } from "./task.js";
-import type { Call } from "./transport.js";
+import { type Call, sleep } from "./transport.js";
 import * as wire from "./wire.js";
 
 export interface WaitOptions {
@@ -19,6 +19,8 @@ export interface WaitOptions {
 }
 
 const WAIT: r.Rules<WaitOptions> = { signal: r.signal, timeout: r.span };
+/** Pauses that grow by 4 ms up to this one give a task from an outbox a minute to arrive. */
+const LAST_PAUSE = 700;
 const ENDED_OTHERWISE = ["TASK_ALREADY_COMPLETED", "TASK_EXPIRED", "TASK_MOVED", "TASK_SUPERSEDED"];
 
 /** Names a task on the server. To get one in another process, pass its `id` to `client.handleOf`. */
@@ -154,7 +156,12 @@ export class TaskHandle<Result = unknown> implements TaskRef {
     const timer = late && setTimeout(() => late.abort(), Math.min(timeout ?? 0, r.MAX_TIMER));
     const signals = [signal, late?.signal].filter((signal) => !!signal);
     const { connection } = this.#client;
-    const next = async (progressAfter?: string): Promise<wire.Item> => {
+    const mayArrive = (error: unknown): boolean =>
+      !this.#completed &&
+      this.id.includes("b0c5-0b", 19) &&
+      error instanceof ServerError &&
+      ["TASK_NOT_FOUND", "QUEUE_NOT_FOUND"].includes(error.reason);
+    const next = async (progressAfter?: string, pause = 0): Promise<wire.Item> => {
       const task: Awaited = { id: this.id, key: this.key, progressAfter };
       const { queue } = this;
       const token = connection.transport.token && (await connection.transport.credential());
@@ -164,10 +171,13 @@ export class TaskHandle<Result = unknown> implements TaskRef {
       try {
         return await (hooks.callers?.waits(wait, { queue, limited: !!late, isDone }) ?? wait());
       } catch (error) {
+        if (mayArrive(error) && pause < LAST_PAUSE) return sleep(pause).then(() => next(progressAfter, pause + 4));
         if (!late?.signal.aborted || error !== late.signal.reason) throw error;
       }
       // One more look tells why, and finds a result that was there all along.
-      const item = await look();
+      const item = await look().catch((error: unknown) => {
+        throw mayArrive(error) ? new WaitTimeout(`task ${this.id} has not arrived`) : error;
+      });
       if (item.done) return item;
       const { state, error } = infoOf(item.task as wire.Task);
       const advice = connection.added

@@ -1,4 +1,5 @@
 // The options of a task. One that is left out has the setting of the queue.
+import type { Transaction } from "./outbox/transaction.js";
 import * as r from "./rules.js";
 import type { Duration } from "./rules.js";
 import type { Task } from "./task.js";
@@ -75,6 +76,8 @@ export interface AddOptions extends TaskDefaults {
   memberOf?: TaskRef;
   /** Only the worker with this name runs it. Such a task cannot be awaited, looked up or cancelled. */
   stickyWorker?: string;
+  /** Adds it as part of a PostgreSQL transaction. See `inTransaction` in "@switchyard/sdk/outbox". */
+  transaction?: Transaction;
 }
 
 export const attempts: r.Rule = (value) => {
@@ -117,6 +120,11 @@ const onFailure: r.Rule = (value) => {
   };
 };
 
+export const transaction: r.Rule<Transaction> = (value) => {
+  r.expect(typeof (value as Partial<Transaction> | null)?.adds === "function", "what inTransaction() returns", value);
+  return value as Transaction;
+};
+
 export const DEFAULTS: r.Rules<TaskDefaults> = {
   queue: r.queueName,
   timeToLive: r.positiveDuration,
@@ -145,4 +153,5 @@ export const ADD: r.Rules<AddOptions> = {
   batchSize: r.integer(-1),
   memberOf: ref,
   stickyWorker: r.text,
+  transaction,
 };

@@ -3,6 +3,7 @@ import { InvalidInput } from "./errors.js";
 import type { DurableJob, Job } from "./job.js";
 import { stringify } from "./json.js";
 import { ADD, type AddOptions, DEFAULTS, headers, type TaskDefaults, type TaskRef } from "./options.js";
+import type { Transaction } from "./outbox/transaction.js";
 import * as r from "./rules.js";
 import { declare, type Schedule, type ScheduleOptions } from "./schedules.js";
 import { check } from "./losses.js";
@@ -131,6 +132,8 @@ export class Prepared<Result = unknown> implements TaskRef {
   payload: string;
   /** @internal */
   readonly stickyWorker: string;
+  /** @internal */
+  declare readonly transaction?: Transaction;
   /** @internal The other fields of the server's TaskSpec. */
   readonly fields: r.Fields;
 
@@ -140,10 +143,19 @@ export class Prepared<Result = unknown> implements TaskRef {
     readonly input: unknown,
     options: r.Fields,
   ) {
-    const { id, queue, headers, stickyWorker = "", memberOf, ...fields } = { ...task.defaults, ...options };
+    const {
+      id,
+      queue,
+      headers,
+      stickyWorker = "",
+      memberOf,
+      transaction,
+      ...fields
+    } = { ...task.defaults, ...options };
     if (id) this.ownId = true;
+    if (transaction) this.transaction = transaction as Transaction;
     if (memberOf) fields.batch = memberOf;
-    this.id = (id as string | undefined) ?? newId();
+    this.id = (id as string | undefined) ?? this.transaction?.id() ?? newId();
     this.queue = queue as string;
     this.key = (fields.key as string | undefined) ?? "";
     this.headers = { ...(task.defaults.headers as object), ...(headers as object) };

@@ -1,11 +1,21 @@
 import { spawnSync } from "node:child_process";
 import { once } from "node:events";
-import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import {
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from "node:fs";
 import { type AddressInfo, createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { startTestServer } from "@switchyard/sdk/testing";
-import { afterAll, beforeAll, expect, test } from "vitest";
+import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
+import { skipPostgres, startPostgres } from "./postgres.js";
 import { background, REPOSITORY, run, save, SDK } from "./snippets.js";
 
 const node = process.execPath;
@@ -47,8 +57,34 @@ async function runAll(page: string, files: string[], env: NodeJS.ProcessEnv): Pr
 
 test.for(pages)("every snippet of %s compiles and runs", { timeout: 300_000 }, async (page) => {
   await using yard = await startTestServer({ takeOver: false });
-  const files = names.get(page)!.filter((name) => !name.startsWith("bullmq-"));
+  const files = names.get(page)!.filter((name) => !/^(bullmq|outbox)-/.test(name));
   await runAll(page, files, yard.env);
+});
+
+test.skipIf(skipPostgres)("the snippets for transactions run on PostgreSQL", { timeout: 300_000 }, async () => {
+  const { url, stop } = await startPostgres();
+  onTestFinished(stop);
+  const file = join(root, "address");
+  background(
+    { cwd: root },
+    "switchyard",
+    "dev",
+    "--outbox-url",
+    url,
+    "--listen",
+    "127.0.0.1:0",
+    "--address-file",
+    file,
+  );
+  await expect.poll(() => existsSync(file)).toBe(true);
+
+  const page = "docs/typescript.md";
+  const files = names.get(page)!.filter((name) => name.startsWith("outbox-") || name === "worker.ts");
+  await runAll(page, files, {
+    ...process.env,
+    DATABASE_URL: url,
+    SWITCHYARD_ADDRESS: readFileSync(file, "utf8").trim(),
+  });
 });
 
 test("the snippets for BullMQ run on Redis", { timeout: 300_000 }, async ({ skip }) => {

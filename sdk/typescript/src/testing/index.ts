@@ -3,6 +3,8 @@ import { Client } from "../client.js";
 import { Connection, overrides } from "../connection.js";
 import { InvalidInput } from "../errors.js";
 import type { TaskHandle } from "../handle.js";
+import { transaction as checked } from "../options.js";
+import type { Transaction } from "../outbox/transaction.js";
 import * as r from "../rules.js";
 import type { InputOf, OutputOf, Schema } from "../schema.js";
 import { settingsOf } from "../settings.js";
@@ -11,6 +13,7 @@ import type { Handler, Task } from "../task.js";
 import { Origin } from "../worker/context.js";
 import { Clock } from "./clock.js";
 import { type Attempt, Drain, type DrainOptions } from "./drain.js";
+import { relay } from "./relay.js";
 import { plainEnvironment, type ServerProcess, startServer } from "./server.js";
 
 export type { Attempt, DrainOptions };
@@ -87,6 +90,12 @@ class TestServer {
   async drain(handlers: readonly Handler[], options: DrainOptions = {}): Promise<Attempt[]> {
     const origin = this.client.strict ? this.#origin : new Origin();
     return new Drain(this.client, this.#clock, this.#mourned, origin, handlers, options).run();
+  }
+
+  /** Moves this process's tasks from the outbox, as the transaction sees it, to the server. Returns their number. */
+  async relay(transaction: Transaction): Promise<number> {
+    const ids = this.#added.map(({ handle }) => handle.id);
+    return relay(this.client.connection, checked(transaction), ids);
   }
 
   /** Moves the server's clock, and waits until it has done what is due. */

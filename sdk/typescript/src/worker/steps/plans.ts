@@ -106,8 +106,8 @@ export function adding<Result>(client: Client, child: Prepared): Plan<TaskHandle
 
 /** Children pass the same checks and middleware as other adds. */
 async function start(client: Client, children: Prepared[], fields: r.Fields, store: Store): ReturnType<Store> {
-  if (children.some((child) => child.ownId || child.stickyWorker)) {
-    throw new InvalidInput("a child can have no id or stickyWorker");
+  if (children.some((child) => child.ownId || child.stickyWorker || child.transaction)) {
+    throw new InvalidInput("a child can have no id or stickyWorker, and no transaction");
   }
   return client.around(await checked(children, client.strict), () => {
     const specs = children.map((child) => `{"queue":"${child.queue}","task":${child.encode({ id: undefined })}}`);

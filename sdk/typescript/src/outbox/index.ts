@@ -1,0 +1,2 @@
+// Adds tasks as part of a PostgreSQL transaction. It needs no driver of its own.
+export { firstTime, inTransaction, type PgClient, type SqlTag, type Transaction } from "./transaction.js";

@@ -1,0 +1,113 @@
+import { Client, defineTask, InvalidInput, WaitTimeout } from "@switchyard/sdk";
+import { firstTime, inTransaction, type Transaction } from "@switchyard/sdk/outbox";
+import { sql } from "drizzle-orm";
+import { drizzle } from "drizzle-orm/node-postgres";
+import pg from "pg";
+import { beforeAll, beforeEach, describe, expect, onTestFinished, vi } from "vitest";
+import { test, work } from "./helpers.js";
+import { SCHEMA, skipPostgres, startPostgres } from "./postgres.js";
+import { background, SDK } from "./snippets.js";
+
+const echo = defineTask({ kind: "echo" });
+const handlers = [echo.handle((input) => input)];
+const ODD = { z: "'\"\\ $1 \0 é😀", json: 1 };
+
+describe.skipIf(skipPostgres)("in a transaction", () => {
+  let url: string, db: pg.Client, transaction: Transaction;
+  const rows = async () => (await db.query("SELECT payload::text, options FROM switchyard_outbox.tasks")).rows;
+
+  beforeAll(async () => {
+    const server = await startPostgres();
+    url = server.url;
+    return server.stop;
+  });
+
+  beforeEach(async () => {
+    db = new pg.Client(url);
+    await db.connect();
+    await db.query(`DROP SCHEMA IF EXISTS switchyard_outbox CASCADE; ${SCHEMA}`);
+    transaction = inTransaction(db);
+    return () => db.end();
+  });
+
+  test("tasks and marks share its fate, pass the middleware and need no server", async () => {
+    const fetch = vi.fn();
+    const client = new Client({
+      namespace: "shop",
+      fetch,
+      middleware: [
+        ([task], next) => {
+          task.headers.trace_id = "7";
+          return next();
+        },
+      ],
+    });
+    for (const end of ["ROLLBACK", "COMMIT"]) {
+      await db.query("BEGIN");
+      expect((await client.add(echo, ODD, { transaction })).id.slice(19, 26)).toBe("b0c5-0b");
+      expect(await firstTime(transaction, "key")).toBe(true);
+      await db.query(end);
+    }
+    expect(await firstTime(transaction, "key")).toBe(false);
+    expect(await rows()).toEqual([
+      { payload: JSON.stringify(ODD), options: { namespace: "shop", headers: { trace_id: "7" } } },
+    ]);
+    expect(fetch).not.toHaveBeenCalled();
+  });
+
+  test("a batch with options is awaited before a relay brings it", async ({ yard, client }) => {
+    const options = { transaction, key: "k", delay: 1, retry: { initial: 1500 }, priority: 1, onFailure: echo };
+    const final = await client.addBatch([echo.prepare(1, options)], echo.prepare(ODD, { transaction }));
+    const result = client.handleOf(echo, final.id).result();
+    await expect(final.result({ timeout: 30 })).rejects.toThrow(WaitTimeout);
+    await expect(final.result({ signal: AbortSignal.timeout(30) })).rejects.toMatchObject({ name: "TimeoutError" });
+    background({ cwd: SDK, env: { ...yard.env, SWITCHYARD_OUTBOX_URL: url } }, "switchyard", "outbox", "relay");
+    work(client, { handlers });
+    expect(await result).toEqual(ODD);
+  });
+
+  test("a wait gives up on a task that does not arrive", async ({ client }) => {
+    const handle = await client.add(echo, 1, { transaction });
+    const { setTimeout } = globalThis;
+    vi.stubGlobal("setTimeout", (run: () => void, ms: number) => setTimeout(run, ms < 1000 ? 0 : ms));
+    onTestFinished(() => void vi.unstubAllGlobals());
+    await expect(handle.result()).rejects.toMatchObject({ reason: "QUEUE_NOT_FOUND" });
+  });
+
+  test("a test relays its own tasks without a commit", async ({ yard, client }) => {
+    await db.query("BEGIN; SELECT switchyard_outbox.add('default', 'echo')");
+    const handle = await client.add(echo, ODD, { transaction, delay: "1d", unique: "u" });
+    await db.query("SAVEPOINT s");
+    await client.add(echo, 2, { transaction });
+    await db.query("ROLLBACK TO s");
+    expect(await yard.relay(transaction)).toBe(1);
+    await yard.drain(handlers);
+    expect(await handle.result()).toEqual(ODD);
+  });
+
+  test("what cannot work is refused", async ({ yard, client }) => {
+    const one = (options = {}) => echo.prepare(1, { transaction, ...options });
+    expect(() => inTransaction(new pg.Pool({ connectionString: url }))).toThrow("pool.connect()");
+    expect(() => inTransaction(null as never)).toThrow(InvalidInput);
+    expect(() => one({ transaction: db })).toThrow("inTransaction()");
+    await expect(firstTime(db as never, "key")).rejects.toThrow("inTransaction()");
+    await expect(client.addMany([echo.prepare(1), one()])).rejects.toThrow("same transaction");
+    await expect(client.addMany([one(), one({ stickyWorker: "w" })])).rejects.toThrow("stickyWorker");
+    await expect(client.addBatch([one({ unique: "u" })], one())).rejects.toThrow("unique");
+    await client.add(echo, 1, { maxAttempts: 1 });
+    await expect(yard.drain([echo.handle((_, job) => job.steps.gather("child", [one()]))])).rejects.toThrow(
+      "transaction",
+    );
+    expect(await rows()).toEqual([]);
+  });
+
+  test("a missing schema gets a hint", async ({ client }) => {
+    await db.query("DROP SCHEMA switchyard_outbox CASCADE");
+    await expect(client.add(echo, 1, { transaction })).rejects.toMatchObject({
+      code: "3F000",
+      stack: expect.stringContaining("outbox sql"),
+    });
+    const wrapped = inTransaction((...query) => drizzle(db).execute(sql(...query)));
+    await expect(firstTime(wrapped, "key")).rejects.toThrow("outbox sql");
+  });
+});
