@@ -18,7 +18,8 @@ _NAME = re.compile(r"[^\x00-\x1f\x7f-\x9f\ud800-\udfff]+")
 
 def misuse(name: object, problem: object) -> NotRetryable:
     """Return the error for what another attempt would do again."""
-    return NotRetryable(f'step "{name!s:.255}": {problem}', type="InvalidStep")
+    message = f'step "{name!s:.255}": {problem}'.encode(errors="backslashreplace").decode()
+    return NotRetryable(message, type="InvalidStep")
 
 
 def misfit(name: str, problem: str) -> InvalidStep:
