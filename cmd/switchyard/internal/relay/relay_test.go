@@ -266,3 +266,17 @@ func TestRelay_leavesANewerSchemaAlone(t *testing.T) {
 	require.ErrorContains(t, err, "upgrade it")
 	r.awaitRows("tasks", 1)
 }
+
+func TestRelay_leadsTheIDOfAMergedTaskToTheOneThatStandsForIt(t *testing.T) {
+	r := newRig(t)
+	r.create("q", switchyard.QueueConfig{Partitions: 8})
+	first, merged := r.add("q", `"unique": {"value": "v"}`), r.add("q", `"unique": {"value": "v"}`)
+	dependent := r.add("q", `"after": [{"id": %q}]`, merged)
+	r.start()
+	r.awaitRows("tasks", 0)
+	runs := r.yard.Drain(t, succeed)
+	require.Len(t, runs, 2)
+	task, err := r.yard.Client.Await(t.Context(), switchyard.TaskRef{Queue: "q", ID: merged})
+	require.NoError(t, err)
+	require.Equal(t, []string{first, first, dependent}, []string{task.ID, runs[0].ID, runs[1].ID})
+}
