@@ -60,7 +60,7 @@ func fill(m protoreflect.Message) {
 		default:
 			m.Set(f, protoreflect.ValueOf(map[protoreflect.Kind]any{
 				protoreflect.StringKind: switchyard.NewID(), protoreflect.BytesKind: make([]byte, 200), protoreflect.BoolKind: true, protoreflect.EnumKind: protoreflect.EnumNumber(1),
-				protoreflect.Int32Kind: int32(2), protoreflect.Int64Kind: int64(31536000), protoreflect.FloatKind: float32(.1), protoreflect.DoubleKind: .5,
+				protoreflect.Int32Kind: int32(2), protoreflect.Int64Kind: int64(31536000), protoreflect.FloatKind: float32(.1), protoreflect.DoubleKind: 1.,
 			}[f.Kind()]))
 		}
 	}
@@ -68,13 +68,27 @@ func fill(m protoreflect.Message) {
 
 // A new field of a task fails here until a new version of the schema has it.
 func TestAdd_takesEveryFieldOfATaskInBothSpellings(t *testing.T) {
-	db, want := migrated(t), new(v1.TaskSpec)
-	fill(want.ProtoReflect())
-	want.Id, want.Kind, want.Unique.Mode = "", "", v1.Unique_MODE_DEBOUNCE
-	for _, snake := range []bool{false, true} {
-		got, err := stored(db, protojson.MarshalOptions{UseProtoNames: snake}.Format(want))
-		require.NoError(t, err)
-		require.JSONEq(t, protojson.Format(want), protojson.Format(got))
+	db := migrated(t)
+	// Some fields exclude each other.
+	for _, choose := range []func(*v1.TaskSpec){
+		func(s *v1.TaskSpec) { s.Unique, s.Delay = nil, nil },
+		func(s *v1.TaskSpec) {
+			s.Unique.Mode, s.Unique.Window, s.Unique.UntilStarted = v1.Unique_MODE_DEBOUNCE, nil, false
+		},
+		func(s *v1.TaskSpec) { s.Unique.Debounce, s.Unique.MaxDelay, s.Unique.UntilStarted = nil, nil, false },
+		func(s *v1.TaskSpec) { s.Unique.Debounce, s.Unique.MaxDelay, s.Unique.Window = nil, nil, nil },
+	} {
+		want := new(v1.TaskSpec)
+		fill(want.ProtoReflect())
+		want.Id, want.Kind, want.Retry.NoBackoff, want.OnFailure.Retry = "", "", false, &v1.RetryPolicy{NoBackoff: true}
+		if choose(want); want.Unique != nil {
+			want.Batch, want.BatchSize, want.TimeToLive = nil, 0, nil
+		}
+		for _, snake := range []bool{false, true} {
+			got, err := stored(db, protojson.MarshalOptions{UseProtoNames: snake}.Format(want))
+			require.NoError(t, err)
+			require.JSONEq(t, protojson.Format(want), protojson.Format(got))
+		}
 	}
 }
 
@@ -102,7 +116,10 @@ func TestAdd_namesWhatIsWrong(t *testing.T) {
 		`{"runAt": "2030-01-02 15:04"}`: "options.runAt must", `{"runAt": "2030-02-31T00:00:00Z"}`: "options.runAt must", `{"priority": 6}`: "options.priority must",
 		`{"maxAttempts": 1.5}`: "options.maxAttempts must", `{"fairnessWeight": "NaN"}`: "options.fairnessWeight must", `{"headers": {"a": 1}}`: "options.headers.a must",
 		`{"after": [{"id": "7"}]}`: "options.after[0].id must", `{"after": [null]}`: "options.after[0] must", `{"batch": {}}`: "options.batch.id is missing",
-		`{"retry": {"jitter": 2}}`: "options.retry.jitter must", `{"unique": {"value": "v", "mode": "debounce"}}`: "options.unique.debounce",
+		`{"retry": {"jitter": 2}}`: "options.retry.jitter must", `{"unique": {"value": "v", "mode": "debounce"}}`: "options.unique: debounce",
+		`{"retry": {"multiplier": 0.5}}`: "multiplier must", `{"retry": {"initialBackoff": "1h", "maxBackoff": "1s"}}`: "maxBackoff is", `{"namespace": 7}`: "options.namespace must",
+		`{"retry": {"noBackoff": true, "jitter": 0}}`: "noBackoff excludes", `{"unique": {"value": "v", "mode": "replace", "window": "1s"}}`: "window need",
+		`{"delay": "1h", "timeToLive": "1s"}`: "delay must", `{"headers": {"": "x"}}`: "options.headers:", `{"timeout": "0s"}`: "options.timeout must",
 		`{"maxAttempts": 1, "max_attempts": 2}`: "twice", `{"text": "", "payload": ""}`: "exclude each other", `{"payload": "!"}`: "options.payload must",
 	} {
 		_, err := stored(db, options)

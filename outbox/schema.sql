@@ -22,7 +22,7 @@ BEGIN
     created_at timestamptz NOT NULL DEFAULT clock_timestamp(),
     id         uuid NOT NULL,
     bytes      integer NOT NULL,
-    -- The queue for which the row waits: its own, or that of a parent.
+    -- The queue for which the row waits: its own, or that of a parent. QUEUE/ has the keys of a queue that wait for a parent.
     lane       text COLLATE "C" NOT NULL,
     queue      text COLLATE "C" NOT NULL,
     kind       text NOT NULL,
@@ -32,6 +32,7 @@ BEGIN
   CREATE INDEX ON switchyard_outbox.tasks (xact);
   CREATE INDEX ON switchyard_outbox.tasks (id);
   CREATE INDEX ON switchyard_outbox.tasks (lane, seq);
+  CREATE INDEX ON switchyard_outbox.tasks ((lane || coalesce(nullif(options ->> 'key', ''), options #>> '{unique,value}'))) WHERE lane <> queue;
 
   CREATE TABLE switchyard_outbox.rejected (
     seq         bigint PRIMARY KEY,
@@ -74,8 +75,12 @@ BEGIN
       WHEN 'name' THEN
         want := 'a name of letters, digits and . _ ~ - that does not start with an underscore';
         ok := ok AND t ~ '^([A-Za-z0-9.~-][A-Za-z0-9._~-]*)?$' AND t NOT IN ('.', '..') AND length(t) <= 1024;
+      WHEN 'label' THEN
+        want := 'a name without control characters';
+        ok := ok AND t COLLATE "C" ~ '^[^[:cntrl:]]+$';
       WHEN 'uuid' THEN
         want := 'a UUID';
+        ok := ok AND t::uuid <> '00000000-0000-0000-0000-000000000000';
         value := to_jsonb(t::uuid);
       WHEN 'base64' THEN
         want := 'a string in base64';
@@ -93,8 +98,9 @@ BEGIN
         ok := ok AND (t = ANY (rule[3:]) OR t = 'UNSPECIFIED');
         value := to_jsonb(rule[2] || t);
       WHEN 'duration' THEN
-        want := 'a duration with a unit up to weeks, such as "90s" or "2 hours"';
-        ok := ok AND t ~ '[A-Za-z] *$|:.*:' AND t !~ '^[^P].*M *$' AND date_trunc('month', t::interval) = '0' AND t::interval BETWEEN '0' AND '200 years';
+        want := 'a duration of at least ' || coalesce(rule[2], '1ms') || ', with a unit up to weeks, such as "90s" or "2 hours"';
+        ok := ok AND t ~ '[A-Za-z] *$|:.*:' AND t !~ '^[^P].*M *$' AND date_trunc('month', t::interval) = '0'
+          AND t::interval BETWEEN coalesce(rule[2], '1ms')::interval AND '200 years';
         value := to_jsonb(trim_scale(round(extract(epoch FROM t::interval)::numeric, 6)) || 's');
       WHEN 'time' THEN
         want := 'a time with a zone, such as "2030-01-02T15:04:05Z"';
@@ -107,21 +113,51 @@ BEGIN
     RETURN CASE WHEN ok THEN value ELSE switchyard_outbox.refuse(path, 'must be ' || want) END;
   END $$;
 
+  -- Says which of the checked fields of an object do not go together, or returns null.
+  CREATE FUNCTION switchyard_outbox.conflict(type text, o jsonb) RETURNS text LANGUAGE plpgsql AS $$
+  DECLARE
+    mode text := coalesce(nullif(o ->> 'mode', 'MODE_UNSPECIFIED'), 'MODE_KEEP_FIRST');
+  BEGIN
+    IF type = 'task' THEN
+      RETURN CASE
+        WHEN (o ->> 'delay')::interval >= (o ->> 'timeToLive')::interval THEN 'delay must be shorter than timeToLive'
+        WHEN o -> 'unique' IS NOT NULL AND (o -> 'batch' IS NOT NULL OR o -> 'batchSize' <> '0') THEN 'unique excludes batch and batchSize'
+      END;
+    ELSIF type = 'retry' THEN
+      RETURN CASE
+        WHEN o -> 'noBackoff' = 'true' AND NOT o <@ '{"noBackoff": true, "multiplier": 0}' THEN 'noBackoff excludes the other fields'
+        WHEN (o ->> 'maxBackoff')::interval < (o ->> 'initialBackoff')::interval THEN 'maxBackoff is shorter than initialBackoff'
+        WHEN o -> 'multiplier' > '0' AND o -> 'multiplier' < '1' THEN 'multiplier must be at least 1'
+      END;
+    ELSIF type = 'unique' THEN
+      RETURN CASE
+        WHEN mode = 'MODE_DEBOUNCE' AND o -> 'debounce' IS NULL THEN 'debounce is missing'
+        WHEN mode <> 'MODE_DEBOUNCE' AND coalesce(o -> 'debounce', o -> 'maxDelay') IS NOT NULL THEN 'debounce and maxDelay need the mode "debounce"'
+        WHEN (o ->> 'maxDelay')::interval < (o ->> 'debounce')::interval THEN 'maxDelay is shorter than debounce'
+        WHEN num_nonnulls(nullif(o -> 'untilStarted', 'false'), o -> 'window') > (mode = 'MODE_KEEP_FIRST')::integer
+          THEN 'untilStarted and window need the mode "keep_first", and exclude each other'
+      END;
+    ELSIF type = 'headers' THEN
+      RETURN (SELECT 'a name is empty or has a control character' FROM jsonb_object_keys(o) k WHERE k COLLATE "C" !~ '^[^[:cntrl:]]+$' LIMIT 1);
+    END IF;
+    RETURN NULL;
+  END $$;
+
   -- Returns an object of options in the form of protobuf's JSON.
   CREATE FUNCTION switchyard_outbox.checked(path text, type text, value jsonb) RETURNS jsonb LANGUAGE plpgsql AS $$
   DECLARE
     fields jsonb := '{
       "task": {"id": "uuid", "namespace": "name", "text": "text 16777216", "payload": "base64", "payloadFormat": "choice PAYLOAD_FORMAT_ TEXT JSON",
-        "jsonBytes": "boolean", "headers": "headers", "runAt": "time", "delay": "duration", "timeToLive": "duration",
+        "jsonBytes": "boolean", "headers": "headers", "runAt": "time", "delay": "duration 0s", "timeToLive": "duration",
         "maxAttempts": "whole -1 2147483647", "retry": "retry", "leaseTime": "duration", "priority": "whole 0 5", "fairnessKey": "text 64",
-        "fairnessWeight": "number 0 1e38", "key": "text 255", "unique": "unique", "after": "refs", "batchSize": "whole -1 1e18", "batch": "ref",
-        "ignoreFailedDependencies": "boolean", "timeout": "duration", "keepResult": "duration", "keepCompleted": "duration", "onFailure": "handler"},
+        "fairnessWeight": "number 0 1000000", "key": "text 255", "unique": "unique", "after": "refs", "batchSize": "whole -1 1e18", "batch": "ref",
+        "ignoreFailedDependencies": "boolean", "timeout": "duration", "keepResult": "duration 1s", "keepCompleted": "duration 0s", "onFailure": "handler"},
       "headers": {},
-      "retry": {"initialBackoff": "duration", "maxBackoff": "duration", "multiplier": "number 0 1e38", "jitter": "number 0 1", "noBackoff": "boolean"},
+      "retry": {"initialBackoff": "duration", "maxBackoff": "duration", "multiplier": "number 0 1000", "jitter": "number 0 1", "noBackoff": "boolean"},
       "unique": {"value": "text 255", "mode": "choice MODE_ KEEP_FIRST REPLACE DEBOUNCE RUN_AGAIN", "untilStarted": "boolean", "window": "duration",
         "debounce": "duration", "maxDelay": "duration"},
       "ref": {"id": "uuid", "queue": "name", "key": "text 255"},
-      "handler": {"kind": "text 65535", "queue": "name", "maxAttempts": "whole -1 2147483647", "retry": "retry", "timeout": "duration", "leaseTime": "duration"}
+      "handler": {"kind": "label", "queue": "name", "maxAttempts": "whole -1 2147483647", "retry": "retry", "timeout": "duration", "leaseTime": "duration"}
     }'::jsonb -> type;
     needed text := CASE type WHEN 'unique' THEN 'value' WHEN 'ref' THEN 'id' WHEN 'handler' THEN 'kind' END;
     result jsonb := '{}';
@@ -154,8 +190,10 @@ BEGIN
     END LOOP;
     IF needed IS NOT NULL AND coalesce(result ->> needed, '') = '' THEN
       RETURN switchyard_outbox.refuse(path || '.' || needed, 'is missing');
-    ELSIF type = 'unique' AND coalesce(result ->> 'mode' = 'MODE_DEBOUNCE', false) <> (result -> 'debounce' IS NOT NULL) THEN
-      RETURN switchyard_outbox.refuse(path || '.debounce', 'and the mode "debounce" need each other');
+    END IF;
+    name := switchyard_outbox.conflict(type, result);
+    IF name IS NOT NULL THEN
+      RETURN switchyard_outbox.refuse(path || ':', name);
     END IF;
     RETURN result;
   END $$;
@@ -176,9 +214,12 @@ BEGIN
     ELSIF bytes > 16777216 THEN
       PERFORM switchyard_outbox.refuse('payload', 'and options must have at most 16 MiB; store large data elsewhere and send a reference to it');
     END IF;
-    o := switchyard_outbox.checked_value('queue', 'name', to_jsonb(queue));
+    -- The usual names, and the options that the SDKs always give, need no further call.
+    IF queue !~ '^[a-z][a-z0-9._-]*$' OR length(queue) > 255 THEN
+      o := switchyard_outbox.checked_value('queue', 'name', to_jsonb(queue));
+    END IF;
     o := nullif(options::jsonb, 'null');
-    IF o IS NOT NULL THEN
+    IF NOT o <@ jsonb_build_object('jsonBytes', true, 'namespace', substring(o ->> 'namespace' FROM '^[a-z][a-z0-9._-]*$')) THEN
       o := switchyard_outbox.checked('options', 'task', o);
       IF num_nonnulls(payload, o -> 'text', o -> 'payload') > 1 THEN
         PERFORM switchyard_outbox.refuse('payload,', 'options.text and options.payload exclude each other');

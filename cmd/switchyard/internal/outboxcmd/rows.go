@@ -74,7 +74,7 @@ func (v *statusView) print(a *cli.App) error {
 		if q.Waiting > 0 {
 			oldest = text.Age(time.Duration(q.OldestSeconds * float64(time.Second)))
 		}
-		t.Row(cli.Printable(q.Queue, 255), fmt.Sprint(q.Waiting), oldest, fmt.Sprint(q.Rejected))
+		t.Row(cli.Printable(q.Queue, 60), fmt.Sprint(q.Waiting), oldest, fmt.Sprint(q.Rejected))
 	}
 	if err := t.Flush(); err != nil || len(v.Rejections) == 0 {
 		return err

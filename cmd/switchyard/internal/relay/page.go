@@ -88,13 +88,17 @@ func waves(page, outside []*row) (all []map[string][]*row) {
 		byName[r.name()] = r
 	}
 	for _, r := range page {
-		if r.fate != undecided {
+		if r.fate == rejected {
 			continue
 		}
 		if g := [2]string{r.queue, r.group()}; g[1] != "" {
 			r.previous, last[g] = last[g], r
 		}
 		n := wave[r.previous]
+		// A full queue that refuses one task of a request refuses the later ones that refer to others. But members are what makes room.
+		if r.task.Batch != nil {
+			n = max(n, 1)
+		}
 		for _, name := range r.refs() {
 			if parent := byName[name]; parent != nil && parent.seq < r.seq {
 				r.parents, n = append(r.parents, parent), max(n, wave[parent]+1)
@@ -110,22 +114,45 @@ func waves(page, outside []*row) (all []map[string][]*row) {
 
 var errParentWaits = errors.New("a task's parent is still in the outbox")
 
+// sideLane can be no queue's name.
+func (r *row) sideLane() string { return r.queue + "/" }
+
+// leftBefore returns the previous row of the group, if that is left.
+func (r *row) leftBefore() *row {
+	for before := r.previous; before != nil; before = before.previous {
+		if before.fate == left {
+			return before
+		} else if before.fate != rejected {
+			break
+		}
+	}
+	return nil
+}
+
+// keepGroupsTogether puts the left rows of a group into one lane, once all rows are decided.
+func keepGroupsTogether(page []*row) {
+	for _, r := range page {
+		if before := r.leftBefore(); before != nil {
+			r.blocker = before.blocker
+		} else if r.group() != "" && r.lane == r.sideLane() {
+			r.blocker = r.lane
+		}
+	}
+}
+
 // unblocked leaves the rows that must follow one that is left, and returns the undecided ones.
 func unblocked(rows []*row) (rest []*row) {
 	for _, r := range rows {
-		before := r.previous
-		for before != nil && before.fate == rejected {
-			before = before.previous
-		}
+		before := r.leftBefore()
 		parent := slices.IndexFunc(r.parents, func(p *row) bool { return p.fate == left })
 		switch {
 		case r.fate != undecided:
-		case before != nil && before.fate == left:
-			r.leave(r.queue, before.why)
+		case before != nil:
+			r.leave(before.blocker, before.why)
 		case parent < 0:
 			rest = append(rest, r)
 		case r.group() != "":
-			r.leave(r.queue, errParentWaits)
+			r.leave(r.sideLane(), errParentWaits)
 		default:
 			r.leave(r.parents[parent].blocker, errParentWaits)
 		}

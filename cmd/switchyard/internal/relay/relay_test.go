@@ -280,3 +280,36 @@ func TestRelay_leadsTheIDOfAMergedTaskToTheOneThatStandsForIt(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, []string{first, first, dependent}, []string{task.ID, runs[0].ID, runs[1].ID})
 }
+
+func TestRelay_keepsBackOnlyTheKeyOfADependentThatWaits(t *testing.T) {
+	r := newRig(t, switchyardtest.WithConfig(func(c *server.Config) { c.AutoCreateQueues = false }))
+	r.create("q", switchyard.QueueConfig{})
+	r.start()
+	r.start()
+	behind := []string{r.add("q", `"key": "a", "after": [{"queue": "missing", "id": %q}]`, r.add("missing", ""))}
+	for range pageRows + 100 {
+		behind = append(behind, r.add("q", `"key": "a"`))
+	}
+	free := []string{r.add("q", `"key": "z"`), r.add("q", "")}
+	r.awaitRows("tasks", len(behind)+1)
+	require.ElementsMatch(t, free, r.arrived("q"))
+	r.create("missing", switchyard.QueueConfig{})
+	for range 300 {
+		behind = append(behind, r.add("q", `"key": "a"`))
+	}
+	r.awaitRows("tasks", 0)
+	require.Equal(t, behind, r.arrived("q")[2:])
+}
+
+func TestRelay_fillsABatchWhileTheNextOneWaitsForRoom(t *testing.T) {
+	r := newRig(t)
+	r.create("q", switchyard.QueueConfig{MaxLength: 1})
+	r.start()
+	first := r.add("q", `"batchSize": 1`)
+	r.awaitRows("tasks", 0)
+	for _, final := range []string{first, r.add("q", `"batchSize": 1`)} {
+		r.add("q", `"batch": {"id": %q}`, final)
+	}
+	runs := 0
+	await.True(t, "both batches have run", func() bool { runs += len(r.yard.Drain(t, succeed)); return runs == 4 })
+}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -79,7 +80,7 @@ func (r *Relay) round(ctx context.Context, lock int, patience time.Duration, que
 			return err
 		}
 		outside, err := parentsOutside(ctx, tx, o.rows)
-		if err != nil {
+		if err = cmp.Or(err, followGroups(ctx, tx, o.rows)); err != nil {
 			return err
 		}
 		sending, cancel := context.WithTimeout(ctx, patience)
@@ -141,6 +142,29 @@ func parentsOutside(ctx context.Context, tx pgx.Tx, page []*row) ([]*row, error)
 		r := &row{fate: left, task: new(v1.TaskSpec)}
 		return r, stored.Scan(&r.seq, &r.blocker, &r.queue, &r.task.Id)
 	})
+}
+
+// followGroups leaves the rows whose groups have rows in a side lane.
+func followGroups(ctx context.Context, tx pgx.Tx, page []*row) error {
+	groups := map[string][]*row{}
+	for _, r := range page {
+		if name := r.sideLane() + r.group(); r.lane == r.queue && r.group() != "" && r.fate == undecided {
+			groups[name] = append(groups[name], r)
+		}
+	}
+	if len(groups) == 0 {
+		return nil
+	}
+	rows, _ := tx.Query(ctx, `SELECT name FROM unnest($1::text[]) name, LATERAL (SELECT FROM switchyard_outbox.tasks WHERE lane <> queue
+		AND lane || coalesce(nullif(options ->> 'key', ''), options #>> '{unique,value}') = name LIMIT 1) t`,
+		slices.Collect(maps.Keys(groups)))
+	names, err := pgx.CollectRows(rows, pgx.RowTo[string])
+	for _, name := range names {
+		for _, r := range groups[name] {
+			r.leave(r.sideLane(), errParentWaits)
+		}
+	}
+	return err
 }
 
 // settle stores the fate of each row.

@@ -34,6 +34,7 @@ func (r *Relay) send(ctx context.Context, page, outside []*row) {
 		}
 		_ = requests.Wait() // The errors are in the rows.
 	}
+	keepGroupsTogether(page)
 }
 
 func (r *Relay) sendToQueue(ctx context.Context, rows []*row) {

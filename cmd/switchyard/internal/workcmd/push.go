@@ -55,7 +55,11 @@ func (p *pusher) attempt(ctx context.Context, job *switchyard.Job, output io.Wri
 		if p.json && !answer.Cut {
 			_, _ = output.Write(answer.Body) // a buffer
 		}
-		return p.keep(job, answer)
+		err := p.keep(job, answer)
+		if failure, ok := errors.AsType[*attemptError](err); ok {
+			failure.permanent = false // It may be the page of a proxy.
+		}
+		return err
 	case answer.Err != nil && errors.Is(ctx.Err(), context.Canceled):
 		return ctx.Err()
 	case answer.Err != nil && limited.Err() != nil && (verdict == push.Failed || ctx.Err() != nil):
