@@ -119,6 +119,7 @@ func TestAdd_namesWhatIsWrong(t *testing.T) {
 		`{"retry": {"jitter": 2}}`: "options.retry.jitter must", `{"unique": {"value": "v", "mode": "debounce"}}`: "options.unique: debounce",
 		`{"retry": {"multiplier": 0.5}}`: "multiplier must", `{"retry": {"initialBackoff": "1h", "maxBackoff": "1s"}}`: "maxBackoff is", `{"namespace": 7}`: "options.namespace must",
 		`{"retry": {"noBackoff": true, "jitter": 0}}`: "noBackoff excludes", `{"unique": {"value": "v", "mode": "replace", "window": "1s"}}`: "window need",
+		`{"runAt": "2999-01-01T00:00:00Z", "timeToLive": "1s"}`: "runAt must", `{"runAt": "9999-12-31T23:59:59-10:00"}`: "options.runAt must",
 		`{"delay": "1h", "timeToLive": "1s"}`: "delay must", `{"headers": {"": "x"}}`: "options.headers:", `{"timeout": "0s"}`: "options.timeout must",
 		`{"maxAttempts": 1, "max_attempts": 2}`: "twice", `{"text": "", "payload": ""}`: "exclude each other", `{"payload": "!"}`: "options.payload must",
 	} {

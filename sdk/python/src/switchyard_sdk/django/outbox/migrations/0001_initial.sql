@@ -104,7 +104,8 @@ BEGIN
         value := to_jsonb(trim_scale(round(extract(epoch FROM t::interval)::numeric, 6)) || 's');
       WHEN 'time' THEN
         want := 'a time with a zone, such as "2030-01-02T15:04:05Z"';
-        ok := ok AND t ~* '^[0-9]{4}-[0-9]{2}-[0-9]{2}[T ][0-9:.]+ ?(Z|UTC|[+-][0-9:]+|[a-z]+/[a-z_/-]+)$';
+        ok := ok AND t ~* '^[0-9]{4}-[0-9]{2}-[0-9]{2}[T ][0-9:.]+ ?(Z|UTC|[+-][0-9:]+|[a-z]+/[a-z_/-]+)$'
+          AND t::timestamptz < '9999-01-01Z';
         value := to_jsonb(to_char(t::timestamptz AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'));
       END CASE;
     EXCEPTION WHEN data_exception THEN
@@ -121,6 +122,7 @@ BEGIN
     IF type = 'task' THEN
       RETURN CASE
         WHEN (o ->> 'delay')::interval >= (o ->> 'timeToLive')::interval THEN 'delay must be shorter than timeToLive'
+        WHEN (o ->> 'runAt')::timestamptz >= clock_timestamp() + (o ->> 'timeToLive')::interval THEN 'runAt must be before the end of timeToLive'
         WHEN o -> 'unique' IS NOT NULL AND (o -> 'batch' IS NOT NULL OR o -> 'batchSize' <> '0') THEN 'unique excludes batch and batchSize'
       END;
     ELSIF type = 'retry' THEN
