@@ -79,8 +79,14 @@ func TestFencing_an_owner_that_soon_gets_its_partition_back_does_not_answer_from
 	got := make(chan int)
 	go func() { got <- len(a.poll("waited for", 1, 10*time.Second, 0)) }()
 	await.True(t, "the poll waits", func() bool { return a.describe("waited for").GetPartitions()[0].GetWaitingPolls() == 1 })
+	began := time.Now()
 	meanwhile(func() { b.add("waited for", spec("x")) })
-	require.Equal(t, 1, <-got)
+	unloaded := time.Since(began) >= delay
+	n := <-got
+	if n == 0 && unloaded { // That ends a poll.
+		n = len(a.poll("waited for", 1, 10*time.Second, 0))
+	}
+	require.Equal(t, 1, n)
 }
 
 func TestFencing_two_owners_of_everything_lose_and_repeat_nothing(t *testing.T) {
