@@ -577,3 +577,20 @@ func TestListTasks_matchesJSONAsStoredAndAsDecoded(t *testing.T) {
 		}
 	})
 }
+
+func TestAwait_findsTasksWithoutTheirKeysAmongUnknownOnes(t *testing.T) {
+	inEachLayout(t, func(t *testing.T, partitions int32, tasks []*v1.TaskSpec) {
+		withEnds(t, &v1.QueueConfig{Partitions: partitions}, func(f *fixture) {
+			f.add("q", tasks[:6]...)
+			var bare []*v1.TaskSpec
+			for _, task := range tasks {
+				bare = append(bare, &v1.TaskSpec{Id: task.GetId()})
+			}
+			results, _ := f.awaitLater(&v1.AwaitTasksRequest{}, bare...)()
+			require.Len(f, results, len(tasks))
+			for i, r := range results {
+				require.Equal(f, []bool{i < 6, i >= 6}, []bool{r.GetTask().GetId() == tasks[i].GetId(), r.GetError().GetReason() == reason.TaskNotFound}, "task %d", i)
+			}
+		})
+	})
+}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -130,11 +131,15 @@ func (a *await) ask(ctx context.Context, until time.Time) error {
 	})
 }
 
-func (a *await) askPeer(ctx context.Context, peer v1.MatchingServiceServer, h *v1.PartitionHeader, items []int, until time.Time) error {
-	resp, err := peer.PartitionAwaitTasks(ctx, &v1.PartitionAwaitTasksRequest{Header: h, Request: &v1.AwaitTasksRequest{
+func (a *await) request(h *v1.PartitionHeader, items []int, until time.Time) *v1.PartitionAwaitTasksRequest {
+	return &v1.PartitionAwaitTasksRequest{Header: h, Request: &v1.AwaitTasksRequest{
 		Namespace: a.req.GetNamespace(), Queue: a.req.GetQueue(), Tasks: pick(a.req.GetTasks(), items),
 		Wait: waitUntil(until), All: a.req.GetAll(), WithProgress: a.req.GetWithProgress(),
-	}})
+	}}
+}
+
+func (a *await) askPeer(ctx context.Context, peer v1.MatchingServiceServer, h *v1.PartitionHeader, items []int, until time.Time) error {
+	resp, err := peer.PartitionAwaitTasks(ctx, a.request(h, items, until))
 	for k, r := range resp.GetResponse().GetResults() {
 		a.results[items[k]], a.at[items[k]] = r, h.GetPartition()
 	}
@@ -151,11 +156,41 @@ func (a *await) findMissing(ctx context.Context) error {
 			old = append(old, i)
 		}
 	}
+	missing = a.maybeElsewhere(ctx, missing)
 	replaced, err := a.replaced(ctx, old)
-	if missing = append(missing, replaced...); err != nil || missing == nil {
+	if missing = append(missing, replaced...); err != nil || len(missing) == 0 {
 		return err
 	}
 	return a.q.each(ctx, int32(len(missing)), func(ctx context.Context, k int32) error { return a.find(ctx, missing[k]) })
+}
+
+// maybeElsewhere leaves out the missing items that no partition knows. It takes one call to each partition, where find takes
+// that for each item. In case of doubt it returns them all.
+func (a *await) maybeElsewhere(ctx context.Context, items []int) []int {
+	if len(items) < 2 {
+		return items
+	}
+	x, err := a.q.currentExtent(ctx, a.req.GetNamespace(), a.req.GetQueue())
+	if err != nil || x.stored > x.GetRead() {
+		return items
+	}
+	known := make([]atomic.Bool, len(a.results))
+	err = a.q.each(ctx, x.GetRead(), func(ctx context.Context, n int32) error {
+		unasked := slices.DeleteFunc(slices.Clone(items), func(i int) bool { return a.at[i] == n })
+		if len(unasked) == 0 {
+			return nil
+		}
+		return a.q.callOwner(ctx, routing.Root(a.req.GetNamespace(), a.req.GetQueue()).Sibling(n), func(peer v1.MatchingServiceServer) error {
+			resp, err := peer.PartitionAwaitTasks(ctx, a.request(&v1.PartitionHeader{Partition: n}, unasked, time.Time{}))
+			for k, r := range resp.GetResponse().GetResults() {
+				if r.GetTask() != nil {
+					known[unasked[k]].Store(true)
+				}
+			}
+			return err
+		})
+	})
+	return slices.DeleteFunc(items, func(i int) bool { return err == nil && a.results[i] != nil && !known[i].Load() })
 }
 
 // replaced returns those of some items whose ids lead to newer tasks than their results. It takes one call to each partition.
