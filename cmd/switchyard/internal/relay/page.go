@@ -77,6 +77,11 @@ func (r *row) refs() (names []taskName) {
 	return names
 }
 
+// refusedAsDependent reports whether the row's queue has no room for another task that waits for others.
+func (r *row) refusedAsDependent() bool {
+	return reason.Of(r.why) == reason.QueueFull && (r.task.BatchSize != 0 || len(r.task.After) > 0)
+}
+
 // group is shared by the rows of a queue whose order matters, and empty for the others.
 func (r *row) group() string { return cmp.Or(r.task.Key, r.task.Unique.GetValue()) }
 

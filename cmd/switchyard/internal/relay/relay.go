@@ -120,6 +120,11 @@ func (r *Relay) laneRound(ctx context.Context, name string, lane *heldLane) (mor
 	before, rewinds := r.at, r.rewinds
 	r.mu.Unlock()
 	o, _ := r.round(ctx, heldLock, heldPatience, lanePage, name) // It has reported its error.
+	// Only members make room for tasks that wait for batches, and they may be on a later page.
+	if o.full && slices.ContainsFunc(o.rows, (*row).refusedAsDependent) {
+		members, _ := r.round(ctx, heldLock, heldPatience, memberPage, name)
+		o.rows = append(o.rows, members.rows...)
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.hold(o.rows); slices.ContainsFunc(o.rows, func(r *row) bool { return r.fate != left }) {

@@ -313,3 +313,22 @@ func TestRelay_fillsABatchWhileTheNextOneWaitsForRoom(t *testing.T) {
 	runs := 0
 	await.True(t, "both batches have run", func() bool { runs += len(r.yard.Drain(t, succeed)); return runs == 4 })
 }
+
+func TestRelay_findsMembersBehindMoreThanAPageOfRefusedBatches(t *testing.T) {
+	r := newRig(t)
+	r.create("q", switchyard.QueueConfig{MaxLength: 2})
+	first := r.add("q", `"batchSize": 3`)
+	r.exec(`SELECT switchyard_outbox.add('q', 'k', NULL, '{"batchSize": 1, "key": "busy"}') FROM generate_series(1, $1::int)`, pageRows+100)
+	r.add("q", `"key": "busy", "batch": {"id": %q}`, first)
+	want := []string{r.add("q", `"key": "a", "batch": {"id": %q}`, first), r.add("q", `"key": "a", "batch": {"id": %q}`, first), r.add("q", `"batch": {"id": %q}`, first), first}
+	r.start()
+	var ran []string
+	await.True(t, "the first batch has run", func() bool {
+		for _, run := range r.yard.Drain(t, succeed) {
+			ran = append(ran, run.ID)
+		}
+		return len(ran) >= len(want)
+	})
+	require.ElementsMatch(t, want, ran)
+	require.Less(t, slices.Index(ran, want[0]), slices.Index(ran, want[1]))
+}

@@ -55,6 +55,12 @@ var (
 			AND xact = ANY (ARRAY(SELECT x FROM pg_snapshot_xip($2::pg_snapshot) x WHERE pg_visible_in_snapshot(x, pg_current_snapshot())))`, pageRows),
 		`coalesce((SELECT seq FROM switchyard_outbox.tasks WHERE seq > $1 ORDER BY seq DESC LIMIT 1), $1)`)
 	lanePage = pageOf(`SELECT * FROM switchyard_outbox.tasks WHERE lane = $1`, "0")
+	// memberPage has the rows of a lane whose batches have reached the server, and which overtake no row of their group.
+	memberPage = pageOf(`SELECT t.* FROM switchyard_outbox.tasks t JOIN (
+			SELECT min(seq) AS seq FROM switchyard_outbox.tasks WHERE lane = $1
+			GROUP BY coalesce('/' || coalesce(nullif(options ->> 'key', ''), options #>> '{unique,value}'), seq::text) HAVING bool_or(options ? 'batch')
+		) heads USING (seq)
+		WHERE options ? 'batch' AND NOT EXISTS (SELECT FROM switchyard_outbox.tasks f WHERE f.id = (t.options #>> '{batch,id}')::uuid)`, "0")
 )
 
 // An outcome is what a round has done.
