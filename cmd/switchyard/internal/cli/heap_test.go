@@ -1,4 +1,4 @@
-package servercmd
+package cli
 
 import (
 	"runtime"
@@ -10,7 +10,7 @@ import (
 
 func TestCollections_comeSoonerAsTheHeapFillsWithCaches(t *testing.T) {
 	t.Setenv("GOGC", "")
-	paceCollections()
+	PaceCollections()
 	cache := make([]byte, 2*ampleGrowth)
 	await.True(t, "a lower percentage", func() bool {
 		runtime.GC()

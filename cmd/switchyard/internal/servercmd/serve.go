@@ -197,7 +197,7 @@ func serve(parent context.Context, a *cli.App, cfg server.Config, how serving) e
 		logger.Warn(warning)
 	}
 	limitHeap(cfg, logger)
-	paceCollections()
+	cli.PaceCollections()
 	ctx, now, stop := cli.Interrupts(parent)
 	defer stop()
 	ctx, shutDown := context.WithCancel(ctx)

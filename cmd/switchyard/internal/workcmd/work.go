@@ -221,6 +221,7 @@ func work(parent context.Context, a *cli.App, queues []switchyard.WorkerQueue, c
 	h.stdout, h.stderr = p.Relay(a.Stdout), p.Beside(a.Stderr)
 	kill := func() {}
 	if sender != nil {
+		cli.PaceCollections()
 		posts := &pusher{sender: sender, timeout: f.taskTimeout, results: kept, json: h.json, log: h.stderr}
 		h.attempt = posts.attempt
 		if f.push.secretFile != "" {
