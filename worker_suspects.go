@@ -11,7 +11,7 @@ import (
 )
 
 // Suspects are tasks that were with a worker when it died. They wait on their seats, and start a few at a time or alone; see
-// "Crashes" in docs/protocol.md.
+// "Crashes" in docs/reference/protocol.md.
 
 const (
 	// aloneWait bounds both how long a suspect waits to be alone, and how long the other tasks then wait for it.

@@ -77,7 +77,7 @@ func TestBands(t *testing.T) {
 // The programs in the guide must compile.
 func TestGuide_programsCompile(t *testing.T) {
 	tier.Declare(t, tier.Process)
-	guide, err := os.ReadFile("../docs/sdk.md")
+	guide, err := os.ReadFile("../docs/reference/go.md")
 	if err != nil {
 		t.Fatal(err)
 	}

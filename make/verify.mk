@@ -24,7 +24,7 @@ runtimes: $(TYPESCRIPT)/dist/cjs/index.js ## The producer's part of that suite o
 
 # Faults, in long: make chaos SEED=7 RUNS=10 SCENARIO="kill stale". SCENARIO=store is the store in one
 # process, for DURATION; the others are clusters of real processes (go run ./internal/test/faults -h). All of
-# them when it is empty. BESIDE=2 runs two clusters side by side; PAGE=docs/reliability.md puts the figures there.
+# them when it is empty. BESIDE=2 runs two clusters side by side; PAGE=docs/design/reliability.md puts the figures there.
 # DELIVER is how soon after the faults all tasks must have been delivered; a busy machine needs more.
 # ENGINE=postgres puts the clusters on PostgreSQL, and ENGINE=pgbouncer reaches that through PgBouncer.
 # PLACEMENT=ring starts the clusters on the hash ring.

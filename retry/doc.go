@@ -14,6 +14,6 @@
 // Package retry/grpcretry is the adapter for gRPC, and package httpclient for
 // net/http. Package retry/pace does the waiting for loops of your own.
 //
-// docs/client.md explains how the parts work together, and how they differ from
+// docs/libraries/balancing.md explains how the parts work together, and how they differ from
 // Twitter's Finagle, on which the design is based.
 package retry

@@ -169,7 +169,7 @@ func same(path string, got, want any) error {
 	return nil
 }
 
-// TestDocs_httpExamplesRun runs the examples of docs/http.md in one shell against
+// TestDocs_httpExamplesRun runs the examples of docs/reference/http.md in one shell against
 // a node, and compares what they print. With SWITCHYARD_UPDATE_DOCS=1 it writes
 // the outputs into the page instead.
 func TestDocs_httpExamplesRun(t *testing.T) {
@@ -182,7 +182,7 @@ func TestDocs_httpExamplesRun(t *testing.T) {
 			t.Errorf("stop: %v", err)
 		}
 	}()
-	text := page(t, "http.md")
+	text := page(t, "reference/http.md")
 	all := examples(text)
 	script := "set -euo pipefail\n"
 	for i, e := range all {
@@ -227,7 +227,7 @@ func TestDocs_httpExamplesRun(t *testing.T) {
 		}
 	}
 	if update {
-		if err := os.WriteFile("../docs/http.md", []byte(text), 0o644); err != nil {
+		if err := os.WriteFile("../docs/reference/http.md", []byte(text), 0o644); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -236,7 +236,7 @@ func TestDocs_httpExamplesRun(t *testing.T) {
 	for _, methods := range [][]string{methodNames(v1.TaskService_ServiceDesc.Methods), methodNames(v1.QueueService_ServiceDesc.Methods)} {
 		for _, m := range methods {
 			if strings.Contains(metrics, fmt.Sprintf("switchyard_frontend_requests_total{code=\"OK\",method=%q,reason=\"\"} 0\n", m)) {
-				t.Errorf("docs/http.md has no working example of %s", m)
+				t.Errorf("docs/reference/http.md has no working example of %s", m)
 			}
 		}
 	}

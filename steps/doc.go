@@ -5,5 +5,5 @@
 // unless it is a *Failed that you want to deal with: a wait is an error too, ErrSuspended. Any error but a *Failed ends the run, and
 // whatever the handler returns afterwards is ignored.
 //
-// docs/steps.md has the rules and the limits.
+// docs/guides/steps.md has the rules and the limits.
 package steps

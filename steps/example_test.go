@@ -71,7 +71,7 @@ func TestDrain_skipsSleepsAndStopsAtSignals(t *testing.T) {
 }
 
 func TestGuide_showsTheTestedHandler(t *testing.T) {
-	guide, err := os.ReadFile("../docs/steps.md")
+	guide, err := os.ReadFile("../docs/guides/steps.md")
 	require.NoError(t, err)
 	source, err := os.ReadFile("example_test.go")
 	require.NoError(t, err)

@@ -25,7 +25,7 @@ import (
 
 type record = v1.RecordStepsRequest_Record
 
-// run is one pass of a handler over its steps. docs/protocol-steps.md has the rules.
+// run is one pass of a handler over its steps. docs/reference/protocol-steps.md has the rules.
 type run struct {
 	attempt.Attempt
 	// These do not change.

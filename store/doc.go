@@ -16,5 +16,5 @@
 //	_, err = client.Call(ctx, store.Key("Can"), "bands.put", []byte("Can\x00krautrock"))
 //
 // For tables with indexes and queries, use package store/space on top of this
-// one. docs/store.md is the guide to both.
+// one. docs/libraries/store.md is the guide to both.
 package store

@@ -104,7 +104,7 @@ func TestDocs_showOnlyCommandsAndFlagsThatExist(t *testing.T) {
 }
 
 func TestDocs_listEveryCommand(t *testing.T) {
-	page, err := os.ReadFile("../../docs/cli.md")
+	page, err := os.ReadFile("../../docs/reference/cli.md")
 	require.NoError(t, err)
 	// A row of a table names a command, or a group followed by its subcommands.
 	listed := map[string]bool{}
@@ -120,7 +120,7 @@ func TestDocs_listEveryCommand(t *testing.T) {
 	}
 	eachCommand(func(c *cobra.Command, path string, alias bool) {
 		if !alias && !c.Hidden && !c.HasSubCommands() && c.Parent().Name() != "completion" {
-			assert.True(t, listed[path], "docs/cli.md does not list %q", path)
+			assert.True(t, listed[path], "docs/reference/cli.md does not list %q", path)
 		}
 	})
 }

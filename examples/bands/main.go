@@ -1,5 +1,5 @@
 // Command bands keeps a concert agency's customers, which are bands, and their accounts in the
-// sharded store. It runs a node in memory; docs/store.md shows how to use a real cluster.
+// sharded store. It runs a node in memory; docs/libraries/store.md shows how to use a real cluster.
 package main
 
 import (

@@ -37,5 +37,5 @@
 // Background jobs see a partition only as a job.Partition. Searches bypass the Engine: queues/scan.go runs package search
 // in the store. The packages of internal/diagnose observe the queues; metrics.go, survey.go and trends.go feed them.
 //
-// docs/how-a-task-survives.md follows a task through all these steps, and docs/one-owner.md follows its lease.
+// docs/design/how-a-task-survives.md follows a task through all these steps, and docs/design/one-owner.md follows its lease.
 package matching

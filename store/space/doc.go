@@ -19,5 +19,5 @@
 //
 // A mistake in a declaration is a programming error, and panics. Once they are declared, schemas,
 // spaces and functions are safe for concurrent use. Calls return the errors of this package and
-// those of package store. docs/store.md is the guide.
+// those of package store. docs/libraries/store.md is the guide.
 package space

@@ -34,7 +34,8 @@ func (e entry) content() ([]byte, error) {
 // manual returns the paths of the licence and the documentation.
 func manual() []string {
 	pages, _ := filepath.Glob("docs/*.md") // the pattern is right
-	return append([]string{"LICENSE", "README.md", "CHANGELOG.md"}, pages...)
+	nested, _ := filepath.Glob("docs/*/*.md")
+	return slices.Concat([]string{"LICENSE", "README.md", "CHANGELOG.md"}, pages, nested)
 }
 
 // archive writes a directory with the program, its completions and the manual.

@@ -125,7 +125,7 @@ type QueueConfig struct {
 	DeadLetterQueue string `protobuf:"bytes,18,opt,name=dead_letter_queue,json=deadLetterQueue,proto3" json:"dead_letter_queue,omitempty"`
 	// Maximum number of waiting tasks, apart from those that max_dependents counts. Further adds fail
 	// with QUEUE_FULL. 0: no limit. With several partitions it can be exceeded briefly; see
-	// docs/ends.md.
+	// docs/guides/dead-letters.md.
 	MaxLength int64 `protobuf:"varint,19,opt,name=max_length,json=maxLength,proto3" json:"max_length,omitempty"`
 	// At max_length, drops the oldest waiting tasks instead of refusing new ones.
 	DropOldest bool `protobuf:"varint,20,opt,name=drop_oldest,json=dropOldest,proto3" json:"drop_oldest,omitempty"`

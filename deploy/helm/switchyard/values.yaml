@@ -33,7 +33,7 @@ postgres: []
 #   mustExist: true                   # nodes never create tables
 #   createTables: true                # a Job creates those of a new replica set
 
-# Relays for the outboxes of applications' databases; see docs/transactions.md. Each entry is a Deployment.
+# Relays for the outboxes of applications' databases; see docs/guides/transactions.md. Each entry is a Deployment.
 relays: {}
 #   shop:                               # at most 16 lowercase letters, digits and hyphens
 #     secret: {name: SECRET, key: KEY}  # has the database's URL; required

@@ -184,7 +184,7 @@ func (t *Table) Refused(name Name) { t.count(name, func(s *series) { s.hasTasks 
 // ScheduleEvent is something that a schedule does when it is due.
 type ScheduleEvent uint8
 
-// The events of schedules; see docs/schedules.md.
+// The events of schedules; see docs/guides/schedules.md.
 const (
 	Fired ScheduleEvent = iota
 	Skipped

@@ -144,7 +144,7 @@ func checkRange(tx *storage.Tx, w *rows.Write) (batch uint64, err error) {
 // When the store changes its master, writes of one owner can arrive after others of
 // its were lost; and one can arrive twice.
 //
-// Both promises of a queue rest on these two checks: docs/how-a-task-survives.md and docs/one-owner.md go
+// Both promises of a queue rest on these two checks: docs/design/how-a-task-survives.md and docs/design/one-owner.md go
 // through what would go wrong without them.
 func write(tx *storage.Tx, args []byte, written func([]byte)) ([]byte, error) {
 	var w rows.Write

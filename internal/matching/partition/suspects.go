@@ -4,7 +4,7 @@ import "github.com/switchyard-dev/switchyard/internal/matching/rows"
 
 // A worker that dies takes all its leases with it, and nobody knows which task was to blame. They all become suspects, which
 // workers start only a few at a time. A suspect that is lost again, or has one attempt left, has to run alone. A suspect's attempt counts
-// only once the worker says that it begins, so no crash of another task can be its death. docs/protocol.md has the worker's part.
+// only once the worker says that it begins, so no crash of another task can be its death. docs/reference/protocol.md has the worker's part.
 
 const (
 	// aloneFrom is the suspicion from which a task runs alone.

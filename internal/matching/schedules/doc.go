@@ -2,5 +2,5 @@
 // user does. It reads no clock, and no files except for time zones.
 //
 // The root partition of a queue stores its schedules and says when they are due (partition/schedules.go).
-// docs/schedules.md describes the rules for users.
+// docs/guides/schedules.md describes the rules for users.
 package schedules

@@ -8,7 +8,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
 
-// Mode says what an add does to a task with the same value. docs/unique.md describes the modes.
+// Mode says what an add does to a task with the same value. docs/guides/unique.md describes the modes.
 type Mode uint8
 
 // The modes. All but KeepFirst give their payload to a task that has not started.

@@ -21,7 +21,7 @@ import (
 // logs a look. Where a member applies it, the member takes a snapshot, and then sums up a part of
 // the rows while it continues to apply commands. So only a difference in the rows can make the sums
 // differ, not writes in the meantime, moves, or a doubling of bucket_count. This finds what no
-// checksum can; see docs/when-a-disk-lies.md.
+// checksum can; see docs/design/when-a-disk-lies.md.
 //
 // RECEIVING buckets are left out, because a member may have their rows early; see engine.Ingester.
 //

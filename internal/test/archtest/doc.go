@@ -2,6 +2,6 @@
 // something from a higher layer, if the SDK imports server code, or if a package has no layer or no
 // package comment.
 //
-// layers.go lists the layers, and docs/architecture.md explains them. The check reads only import
+// layers.go lists the layers, and docs/design/architecture.md explains them. The check reads only import
 // clauses and ignores build tags, so it also covers code for other systems.
 package archtest

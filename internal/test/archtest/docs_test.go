@@ -18,14 +18,14 @@ func TestDependencies_areExplained(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	page, err := os.ReadFile(filepath.Join(root, "docs", "dependencies.md"))
+	page, err := os.ReadFile(filepath.Join(root, "docs", "design", "third-party.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, match := range requirement.FindAllSubmatch(mod, -1) {
 		name := strings.TrimPrefix(string(match[1]), "github.com/")
 		if !strings.Contains(string(page), name) {
-			t.Errorf("docs/dependencies.md does not say why we depend on %s", name)
+			t.Errorf("docs/design/third-party.md does not say why we depend on %s", name)
 		}
 	}
 }
@@ -44,12 +44,15 @@ func TestDependencies_areFoundInGoMod(t *testing.T) {
 // link matches a Markdown link within the repository: its file, if any, and its anchor, if any.
 var link = regexp.MustCompile(`\]\(([^)#:\s]*)(?:#([^)\s]+))?\)`)
 
+func manualPages(root string) []string {
+	top, _ := filepath.Glob(root + "/docs/*.md") // The patterns are valid.
+	nested, _ := filepath.Glob(root + "/docs/*/*.md")
+	return append(top, nested...)
+}
+
 func TestDocs_linksExist(t *testing.T) {
 	root := filepath.Join("..", "..", "..")
-	pages, err := filepath.Glob(filepath.Join(root, "docs", "*.md"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	pages := manualPages(root)
 	for _, name := range []string{"README.md", "CONTRIBUTING.md", "CHANGELOG.md", filepath.Join("bench", "README.md")} {
 		pages = append(pages, filepath.Join(root, name))
 	}
@@ -89,6 +92,8 @@ func TestDocs_linksExist(t *testing.T) {
 // notInAnchor matches what GitHub leaves out of a heading when it makes the heading's anchor.
 var notInAnchor = regexp.MustCompile(`[^\p{L}\p{N}_ -]`)
 
+var namedAnchor = regexp.MustCompile(`<a id="([^"]+)">`)
+
 // anchors returns the anchors of a page's headings. Headings with the same text are not
 // told apart: a link to the second one would have to be to its anchor with a number.
 func anchors(text string) (all []string) {
@@ -96,6 +101,9 @@ func anchors(text string) (all []string) {
 	for line := range strings.Lines(text) {
 		if strings.HasPrefix(line, "```") {
 			code = !code // a comment in a shell example is no heading
+		}
+		for _, match := range namedAnchor.FindAllStringSubmatch(line, -1) {
+			all = append(all, match[1])
 		}
 		if heading := strings.TrimLeft(line, "#"); !code && heading != line && strings.HasPrefix(heading, " ") {
 			heading = notInAnchor.ReplaceAllString(strings.ToLower(strings.TrimSpace(heading)), "")
@@ -182,17 +190,32 @@ func TestErrors_haveTheCodesOfTheDocs(t *testing.T) {
 
 func TestDocs_areAShortManualWithAnIndex(t *testing.T) {
 	const root = "../../.."
-	pages, err := filepath.Glob(root + "/docs/*.md")
-	if err != nil {
-		t.Fatal(err)
-	}
 	index, err := os.ReadFile(root + "/docs/README.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, page := range pages {
-		if name := filepath.Base(page); name != "README.md" && !strings.Contains(string(index), "]("+name+")") {
+	for _, page := range manualPages(root) {
+		text, err := os.ReadFile(page)
+		if err != nil {
+			t.Fatal(err)
+		}
+		name := strings.TrimPrefix(filepath.ToSlash(page), root+"/docs/")
+		if name != "README.md" && !strings.HasPrefix(string(text), "# Moved\n") && !strings.Contains(string(index), "]("+name+")") {
 			t.Errorf("docs/README.md does not link to %s", name)
+		}
+	}
+}
+
+// Messages, alerts and units of released programs name these places.
+func TestDocs_keepThePlacesThatReleasesLinkTo(t *testing.T) {
+	places, err := os.ReadFile("testdata/released-links.txt")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for place := range strings.FieldsSeq(string(places)) {
+		page, anchor, _ := strings.Cut(place, "#")
+		if text, err := os.ReadFile("../../../" + page); err != nil || anchor != "" && !slices.Contains(anchors(string(text)), anchor) {
+			t.Errorf("%s is gone", place)
 		}
 	}
 }

@@ -1,4 +1,4 @@
-// Package conformance holds every SDK to docs/protocol.md. Its tests run the real server, a proxy that records requests
+// Package conformance holds every SDK to docs/reference/protocol.md. Its tests run the real server, a proxy that records requests
 // and injects faults, and an adapter process for each language in languages_test.go.
 //
 //	SWITCHYARD_PYTHON=/path/to/python go test ./internal/test/conformance

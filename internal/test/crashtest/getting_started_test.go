@@ -22,7 +22,7 @@ type step struct {
 // command (with its here-document, if any), the lines after it are its output.
 func tour(t *testing.T) []step {
 	t.Helper()
-	text, err := os.ReadFile("../../../docs/getting-started.md")
+	text, err := os.ReadFile("../../../docs/start/getting-started.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -48,7 +48,7 @@ func main() {
 	flag.StringVar(&o.dir, "dir", os.TempDir(), "where runs have their directories; those of failures are kept")
 	flag.StringVar(&o.source, "source", "", "build the program from this checkout; empty: from the one that has the working directory")
 	flag.StringVar(&o.program, "program", "", "the built program, for scenarios that need no special one; empty: it is built")
-	flag.StringVar(&o.page, "page", "", "a page whose table of figures is replaced, such as docs/reliability.md")
+	flag.StringVar(&o.page, "page", "", "a page whose table of figures is replaced, such as docs/design/reliability.md")
 	flag.BoolVar(&o.keep, "keep", false, "keep the directories of all runs")
 	flag.BoolVar(&o.verbose, "v", false, "print what is done")
 	flag.IntVar(&o.schedules, "schedules", 0, "instead of scenarios, let so many schedules fire every minute for -time, with a kill every minute")

@@ -43,7 +43,7 @@ func (res *result) explain() string {
 	return b.String()
 }
 
-// table puts the figures of all runs into Markdown, as docs/reliability.md has them.
+// table puts the figures of all runs into Markdown, as docs/design/reliability.md has them.
 func table(results []*result) string {
 	var b strings.Builder
 	b.WriteString("| scenario | runs | tasks | lost | returned | leased twice | crashes | failed runs | until the first add, median (longest) | until the last task |\n")

@@ -1,1 +1,1 @@
-"""The adapter through which the conformance suite drives this SDK. docs/protocol.md describes it."""
+"""The adapter through which the conformance suite drives this SDK. docs/reference/protocol.md describes it."""

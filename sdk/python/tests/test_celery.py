@@ -403,7 +403,7 @@ def test_several_urls_with_tls_a_key_and_a_namespace(secure, closed_address):  #
 
 
 def test_the_snippet_of_the_manual_runs(yard, app, start_worker, eventually, tmp_path):
-    [name] = snippets.save("docs/celery.md", tmp_path)
+    [name] = snippets.save("docs/python/celery.md", tmp_path)
     (tmp_path / name).write_text((tmp_path / name).read_text().replace("127.0.0.1:7480", yard.address))
     subprocess.run([sys.executable, "-c", "import celery_tasks as t; t.resize.delay(2)"], cwd=tmp_path, check=True)
     assert [task.kind for task in app.queues.tasks("celery")] == ["celery_tasks.resize"]

@@ -95,10 +95,10 @@ def finished(result):
 
 @pytest.fixture
 def manage(yard, tmp_path):
-    snippets.save("docs/python-frameworks.md", tmp_path)
+    snippets.save("docs/python/python-frameworks.md", tmp_path)
     settings, tasks = tmp_path / "settings.py", tmp_path / "shop/tasks.py"
     settings.write_text(settings.read_text() + SETTINGS)
-    snippets.save("docs/python-steps.md", tmp_path / "steps")
+    snippets.save("docs/python/python-steps.md", tmp_path / "steps")
     source = tasks.read_text() + (tmp_path / "steps/shop/tasks.py").read_text() + TASKS
     tasks.write_text(source if django.VERSION >= (6,) else source.replace("django.tasks", "django_tasks"))
     started = []

@@ -15,11 +15,11 @@ def python(*arguments, **more):
     "page",
     [
         "README.md",
-        "docs/python-start.md",
-        "docs/python.md",
-        "docs/python-failures.md",
-        "docs/python-steps.md",
-        "docs/from-celery.md",
+        "docs/start/python-start.md",
+        "docs/python/python.md",
+        "docs/python/python-failures.md",
+        "docs/python/python-steps.md",
+        "docs/start/from-celery.md",
     ],
 )
 def test_every_snippet_runs(yard, tmp_path, page):
@@ -65,6 +65,6 @@ async def main() -> None:
 
 def test_a_type_checker_follows_signatures(tmp_path):
     (tmp_path / "typed.py").write_text(TYPED)
-    names = snippets.save("docs/python.md", tmp_path)
+    names = snippets.save("docs/python/python.md", tmp_path)
     cache = snippets.REPOSITORY / "sdk/python/.mypy_cache"
     assert "Success" in python("-m", "mypy", "--strict", "--cache-dir", cache, "typed.py", *names, cwd=tmp_path)

@@ -29,7 +29,7 @@ def test_the_five_minute_start_works_outside_the_checkout(tmp_path, eventually, 
     programs, file = tmp_path / "venv/bin", tmp_path / "address"
     subprocess.check_call([sys.executable, "-m", "venv", programs.parent])
     subprocess.check_call([programs / "pip", "install", "-q", "pytest", *source(tmp_path)])
-    snippets.save("docs/python-start.md", tmp_path)
+    snippets.save("docs/start/python-start.md", tmp_path)
     where = {"cwd": tmp_path, "env": {"PATH": f"{programs}{os.pathsep}{os.defpath}"}}
     with contextlib.ExitStack() as stack:
 

@@ -70,5 +70,5 @@ def test_an_engine_is_no_session(ship):
 
 
 def test_the_snippet_runs(yard, tmp_path):
-    snippets.save("docs/python-frameworks.md", tmp_path)
+    snippets.save("docs/python/python-frameworks.md", tmp_path)
     assert subprocess.call([sys.executable, "orders.py"], cwd=tmp_path, env=yard.env) == 0

@@ -210,7 +210,7 @@ def test_a_missing_schema_gets_a_hint(app, url):
 
 @pytest.mark.usefixtures("relay")
 def test_the_snippet_runs(yard, db, url, tmp_path):
-    snippets.save("docs/python-frameworks.md", tmp_path)
+    snippets.save("docs/python/python-frameworks.md", tmp_path)
     db.execute("CREATE TABLE accounts (id int, balance int)")
     yard.start_worker("credits:app", cwd=tmp_path, env={"DATABASE_URL": url})
     subprocess.run([sys.executable, "credits.py"], cwd=tmp_path, env=yard.env | {"DATABASE_URL": url}, check=True)
@@ -278,7 +278,7 @@ with Yard() as yard:
 @pytest.mark.usefixtures("url")
 @pytest.mark.parametrize("without", ["psycopg", "psycopg2"])
 def test_django_enqueues_in_its_transaction(postgres, tmp_path, without):
-    snippets.save("docs/python-frameworks.md", tmp_path)
+    snippets.save("docs/python/python-frameworks.md", tmp_path)
     databases = {
         "default": {
             "ENGINE": "django.db.backends.postgresql",

@@ -1,4 +1,4 @@
-// The adapter through which the conformance suite drives this SDK. docs/protocol.md describes it.
+// The adapter through which the conformance suite drives this SDK. docs/reference/protocol.md describes it.
 import process from "node:process";
 import { createInterface } from "node:readline";
 import { BatchError, Client, ServerError, TaskFailed } from "@switchyard/sdk";

@@ -1,4 +1,4 @@
-// The kind "script" of docs/protocol-steps.md.
+// The kind "script" of docs/reference/protocol-steps.md.
 import { appendFileSync, existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";

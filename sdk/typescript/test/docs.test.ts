@@ -19,7 +19,8 @@ import { skipPostgres, startPostgres } from "./postgres.js";
 import { background, REPOSITORY, run, save, SDK } from "./snippets.js";
 
 const node = process.execPath;
-const pages = ["README.md", ...readdirSync(join(REPOSITORY, "docs")).map((name) => `docs/${name}`)].filter(
+const manual = readdirSync(join(REPOSITORY, "docs"), { recursive: true });
+const pages = ["README.md", ...manual.map((name) => `docs/${name}`)].filter(
   (page) => page.endsWith(".md") && /^```(ts|typescript)$/m.test(readFileSync(join(REPOSITORY, page), "utf8")),
 );
 const root = mkdtempSync(join(tmpdir(), "snippets-"));
@@ -78,7 +79,7 @@ test.skipIf(skipPostgres)("the snippets for transactions run on PostgreSQL", { t
   );
   await expect.poll(() => existsSync(file)).toBe(true);
 
-  const page = "docs/typescript.md";
+  const page = "docs/typescript/typescript.md";
   const files = names.get(page)!.filter((name) => name.startsWith("outbox-") || name === "worker.ts");
   await runAll(page, files, {
     ...process.env,
@@ -96,7 +97,7 @@ test("the snippets for BullMQ run on Redis", { timeout: 300_000 }, async ({ skip
   await once(probe.close(), "close");
   background({ cwd: root }, "redis-server", "--bind", "127.0.0.1", "--port", port, "--save", "");
 
-  const page = "docs/from-bullmq.md";
+  const page = "docs/start/from-bullmq.md";
   const files = names.get(page)!.filter((name) => name.startsWith("bullmq-"));
   await runAll(page, files, { ...process.env, REDIS_PORT: port });
 });

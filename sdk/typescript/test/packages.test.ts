@@ -33,10 +33,10 @@ async function checkout(cwd: string, command: (name: string) => [string, ...stri
 
 describe.for(Object.entries(sources))("the five-minute start with the package from %s", { timeout }, ([, source]) => {
   const cwd = mkdtempSync(join(root, "app-"));
-  const names = save("docs/typescript-start.md", cwd);
+  const names = save("docs/start/typescript-start.md", cwd);
 
   beforeAll(async () => {
-    const page = readFileSync(join(REPOSITORY, "docs/typescript-start.md"), "utf8");
+    const page = readFileSync(join(REPOSITORY, "docs/start/typescript-start.md"), "utf8");
     const commands = /^```sh\n(.*?)^```$/ms.exec(page)![1].replace("git+URL", '"$0"');
     await run({ cwd }, "sh", "-ec", commands, await source());
   }, timeout);

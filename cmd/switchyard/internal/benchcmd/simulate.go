@@ -59,7 +59,7 @@ policies. The same seeds give the same results. Worlds:
 Policies:
 
 ` + policies.String() + `
-docs/client.md explains the policies and when to use them.`,
+docs/libraries/balancing.md explains the policies and when to use them.`,
 		Example: `  switchyard simulate balance
   switchyard simulate balance --world quarter --policy aperture,aperture_fixed
   switchyard simulate balance --clients 200 --servers 100 --load 0.8 --html page.html`,

@@ -16,7 +16,7 @@ import (
 	"github.com/switchyard-dev/switchyard/server"
 )
 
-// Exit codes. docs/cli.md and the help text of the root command list them.
+// Exit codes. docs/reference/cli.md and the help text of the root command list them.
 const (
 	ExitOK          = 0
 	ExitFailed      = 1

@@ -49,7 +49,7 @@
 // never continues after an error that leaves open what the disk has kept. It also never
 // takes an error of its own disk for the result of a command, because the replicas would
 // diverge. A full disk is no such error: the engine waits for space, unless a write into a preallocated segment fails.
-// docs/when-a-disk-lies.md has the whole list. The files:
+// docs/design/when-a-disk-lies.md has the whole list. The files:
 //
 //	disk_errors.go, disk_full.go, disk_stall.go   errors, no space, and writes that do not return
 //	disk_space.go                                 measures free space, and keeps a reserve

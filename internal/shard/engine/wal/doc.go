@@ -47,7 +47,7 @@
 // FailedError. A failed sync is never tried again, because the system may have dropped the data and then report success.
 // A full disk is noticed when the next segment is prepared, while the current one still has room: Options.OnLowSpace.
 //
-// docs/when-a-disk-lies.md describes which errors of a disk this detects, and which it cannot detect.
+// docs/design/when-a-disk-lies.md describes which errors of a disk this detects, and which it cannot detect.
 //
 // # Check and Repair
 //

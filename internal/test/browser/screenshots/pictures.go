@@ -20,7 +20,7 @@ import (
 // failure carries an error of the tab to takePictures, so that the cluster is stopped before the program ends.
 type failure struct{ error }
 
-// takePictures goes the way of docs/console.md, and then through the other pages.
+// takePictures goes the way of docs/reference/console.md, and then through the other pages.
 func takePictures(ctx context.Context, console, key string) (err error) {
 	chromium, stop, err := browser.Chromium(ctx)
 	if err != nil {

@@ -1,2 +1,2 @@
-// Goadapter lets the conformance suite drive the Go SDK. docs/protocol.md describes its commands and handlers.
+// Goadapter lets the conformance suite drive the Go SDK. docs/reference/protocol.md describes its commands and handlers.
 package main

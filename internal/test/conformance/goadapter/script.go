@@ -16,7 +16,7 @@ import (
 	"github.com/switchyard-dev/switchyard/steps"
 )
 
-// operation is an element of a script; see docs/protocol-steps.md.
+// operation is an element of a script; see docs/reference/protocol-steps.md.
 type operation struct {
 	Op, Name, Until, Fail string
 	Value                 any

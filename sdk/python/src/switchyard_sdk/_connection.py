@@ -1,4 +1,4 @@
-"""One HTTP/1.1 connection. docs/dependencies.md says why it is not that of a library."""
+"""One HTTP/1.1 connection. docs/design/third-party.md says why it is not that of a library."""
 
 from __future__ import annotations
 

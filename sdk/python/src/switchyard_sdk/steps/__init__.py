@@ -1,4 +1,4 @@
-"""Durable steps; see docs/protocol-steps.md.
+"""Durable steps; see docs/reference/protocol-steps.md.
 
 _calls    the methods of `Job.steps`         _journal  what is recorded, and what this run has used of it
 _kinds    what each type of step records

@@ -1,4 +1,4 @@
-"""Keeps tasks apart that may have crashed a child or a whole worker; see "Crashes" in docs/protocol.md."""
+"""Keeps tasks apart that may have crashed a child or a whole worker; see "Crashes" in docs/reference/protocol.md."""
 
 from __future__ import annotations
 

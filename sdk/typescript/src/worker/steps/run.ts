@@ -1,4 +1,4 @@
-// One run of a handler with steps, and what ends it. See docs/protocol-steps.md.
+// One run of a handler with steps, and what ends it. See docs/reference/protocol-steps.md.
 import { InvalidInput, messageOf, ServerError } from "../../errors.js";
 import { failureOf } from "../../info.js";
 import * as r from "../../rules.js";

@@ -1,4 +1,4 @@
-// Starts the tasks that may have crashed a process: a few at a time, or alone. See "Crashes" in docs/protocol.md.
+// Starts the tasks that may have crashed a process: a few at a time, or alone. See "Crashes" in docs/reference/protocol.md.
 import type { Outcome } from "../messages.js";
 import type { Host, Hosts } from "./host.js";
 import type { Keeper } from "./keeper.js";
