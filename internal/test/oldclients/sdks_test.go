@@ -3,6 +3,7 @@ package oldclients
 import (
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -43,6 +44,31 @@ func runWithServer(t *testing.T, dir string, env []string, program string, args 
 	return string(out)
 }
 
+// outdated has the tests of a release that describe a limit of its SDK, and so cannot pass with the current one. Each comes with
+// what the page on upgrading says about the change.
+var outdated = map[string]map[string]string{
+	"python": {
+		"test_what_cannot_be_delivered_raises": "Celery messages over the payload limit",
+		"test_options_cover_the_protocol":      "`QueueSettings` has more fields",
+	},
+	"typescript": {
+		"a Date where the schema takes no string is refused": "A `Date` is accepted",
+		"waits for a task which has not run fails the drain": "wait for another task inside `drain`",
+		"bundles without Node.js, in under 15 KB":            "no longer fits in 15 KB",
+	},
+}
+
+// leftOut returns the names of the tests that do not run with the SDK in a directory.
+func leftOut(t *testing.T, language, from string) (names []string) {
+	if from == filepath.Join(root, "sdk", language) {
+		for name, listed := range outdated[language] {
+			require.NoError(t, checkListed(listed))
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
 // venv has the programs of the Python environment that the Makefile sets up.
 func venv() string { return filepath.Join(root, "sdk", "python", ".venv", "bin") }
 
@@ -50,7 +76,11 @@ func TestPython_programsOfAReleasePassWithItsSDKAndTheCurrentOne(t *testing.T) {
 	forEachSDK(t, "python", func(t *testing.T, dir, from string) {
 		python, env := filepath.Join(venv(), "python"), []string{"PYTHONPATH=" + filepath.Join(from, "src"), "PYTHONPYCACHEPREFIX=" + t.TempDir(), "PYTHONDONTWRITEBYTECODE="}
 		require.Contains(t, runWithServer(t, dir, env, python, "-c", "import switchyard_sdk as s; print(s.__file__)"), from)
-		require.Contains(t, runWithServer(t, dir, env, python, "-m", "pytest", "-q", "-n", "4"), " passed")
+		args := []string{"-m", "pytest", "-q", "-n", "4"}
+		if names := leftOut(t, "python", from); names != nil {
+			args = append(args, "-k", "not ("+strings.Join(names, " or ")+")")
+		}
+		require.Contains(t, runWithServer(t, dir, env, python, args...), " passed")
 	})
 }
 
@@ -61,6 +91,10 @@ func TestTypeScript_programsOfAReleasePassWithItsSDKAndTheCurrentOne(t *testing.
 		copyFile(t, filepath.Join(from, "build.js"), filepath.Join(dir, "build.js"))
 		runWithServer(t, dir, nil, "npm", "ci", "--include=dev", "--ignore-scripts", "--no-audit", "--no-fund")
 		runWithServer(t, dir, nil, "node", "build.js")
-		require.Contains(t, runWithServer(t, dir, nil, "npx", "vitest", "run", "--exclude", "test/packages.test.ts"), " passed")
+		args := []string{"vitest", "run", "--exclude", "test/packages.test.ts"}
+		if names := leftOut(t, "typescript", from); names != nil {
+			args = append(args, "-t", "^(?!.*("+strings.Join(names, "|")+"))")
+		}
+		require.Contains(t, runWithServer(t, dir, nil, "npx", args...), " passed")
 	})
 }
