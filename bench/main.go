@@ -79,7 +79,7 @@ func command(ctx context.Context, args []string) error {
 
 func table(args []string) error {
 	f := flag.NewFlagSet("bench table FILE", flag.ContinueOnError)
-	into := f.String("into", "", "put a summary between the marks of this `page`, the plot into img beside it, and all tables beside FILE")
+	into := f.String("into", "", "put a summary between the marks of this `page`, the plot into img beside its folder, and all tables beside FILE")
 	plot := f.String("plot", "", "write the plot to this SVG `file`")
 	if err := f.Parse(args); err != nil {
 		return err

@@ -24,7 +24,7 @@ runtimes: $(TYPESCRIPT)/dist/cjs/index.js ## The producer's part of that suite o
 
 # Faults, in long: make chaos SEED=7 RUNS=10 SCENARIO="kill stale". SCENARIO=store is the store in one
 # process, for DURATION; the others are clusters of real processes (go run ./internal/test/faults -h). All of
-# them when it is empty. BESIDE=2 runs two clusters side by side; PAGE=docs/design/reliability.md puts the figures there.
+# them when it is empty. BESIDE=2 runs two clusters side by side.
 # DELIVER is how soon after the faults all tasks must have been delivered; a busy machine needs more.
 # ENGINE=postgres puts the clusters on PostgreSQL, and ENGINE=pgbouncer reaches that through PgBouncer.
 # PLACEMENT=ring starts the clusters on the hash ring.
@@ -35,7 +35,6 @@ BESIDE   ?= 1
 DELIVER  ?= 10s
 SCENARIO ?=
 ENGINE   ?= raft
-PAGE     ?=
 PLACEMENT ?= master
 
 .PHONY: chaos
@@ -44,7 +43,7 @@ ifneq ($(or $(filter store,$(SCENARIO)),$(if $(SCENARIO),,all)),)
 	$(GO) test -count=1 -timeout 0 -v -run '_long$$' ./internal/test/chaos -seed $(SEED) -duration $(DURATION)
 endif
 ifneq ($(or $(filter-out store,$(SCENARIO)),$(if $(SCENARIO),,all)),)
-	$(GO) run ./internal/test/faults -placement $(PLACEMENT) -engine $(ENGINE) -seed $(SEED) -runs $(RUNS) -beside $(BESIDE) -deliver $(DELIVER) -page "$(PAGE)" $(filter-out store,$(SCENARIO))
+	$(GO) run ./internal/test/faults -placement $(PLACEMENT) -engine $(ENGINE) -seed $(SEED) -runs $(RUNS) -beside $(BESIDE) -deliver $(DELIVER) $(filter-out store,$(SCENARIO))
 endif
 ifeq ($(SCENARIO)$(PLACEMENT)$(ENGINE),masterraft)
 	$(GO) run ./internal/test/faults -placement ring -seed $(SEED) -runs $(RUNS) -beside $(BESIDE) -deliver $(DELIVER) kill stale ties

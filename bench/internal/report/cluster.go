@@ -65,18 +65,23 @@ func ClusterCells() []Cell {
 	return cells
 }
 
-// cluster writes the replicated table and the further targets.
-func (f *File) cluster(w io.Writer) {
+// cluster writes the replicated table. The manual gets it without the targets.
+func (f *File) cluster(w io.Writer, withTargets bool) {
 	var lines [][]string
 	for _, l := range clusterLines {
 		line := []string{l.title}
 		for _, sys := range clusterColumns {
 			line = append(line, f.text(l.row, sys, l.figure))
 		}
-		lines = append(lines, append(line, l.verdict(f)...))
+		if withTargets {
+			line = append(line, l.verdict(f)...)
+		}
+		lines = append(lines, line)
 	}
-	markdown(w, []string{"", "one node", "three nodes", "NATS, three", "RabbitMQ, three", "target for three", "reached", ""}, lines)
-	f.judge(w, furtherTargets())
+	head := []string{"", "one node", "three nodes", "NATS, three", "RabbitMQ, three", "target for three", "reached", ""}
+	if markdown(w, head[:len(lines[0])], lines); withTargets {
+		f.judge(w, furtherTargets())
+	}
 }
 
 // verdict returns the last three columns.

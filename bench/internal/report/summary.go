@@ -15,10 +15,10 @@ import (
 )
 
 // plotFile is relative to the page.
-const plotFile = "img/bench-connections.svg"
+const plotFile = "../img/bench-connections.svg"
 
 // Publish fills the parts of a page that the file has results for: "results" with a summary, and "cluster" with the
-// replicated table. It writes what they link to: the plot, in img beside the page, and the full tables.
+// replicated table. It writes what they link to: the plot, in img beside the page's folder, and the full tables.
 func (f *File) Publish(page, tables string) error {
 	text, err := os.ReadFile(page)
 	if err != nil {
@@ -38,7 +38,7 @@ func (f *File) Publish(page, tables string) error {
 	if f.ClusterOnly || slices.ContainsFunc(f.Measurements, func(m Measurement) bool { return m.System == system.NATS3 }) {
 		text, err = fill(text, "cluster", func(w io.Writer) {
 			fmt.Fprintf(w, "%s RabbitMQ does not confirm completions. [All results](%s).\n", f.origin(), link)
-			f.cluster(w)
+			f.cluster(w, false)
 		})
 		if err != nil {
 			return fmt.Errorf("%s: %w", page, err)
@@ -101,7 +101,6 @@ func (f *File) summary(w io.Writer, tables string) {
 	cpu := func(sys string) string { return f.text("add-64", sys, scenario.ServerCPU, scenario.ClientCPU) }
 	fmt.Fprintf(w, "\nRabbitMQ does not confirm completions. Server / client CPU per add with 64 connections: Switchyard %s, asynq %s, floor %s.\n",
 		cpu(system.Switchyard), cpu(system.Asynq), cpu(system.Floor))
-	f.judge(w, targets())
 }
 
 // brief is text with one unit for all figures, if they have the same.

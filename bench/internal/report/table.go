@@ -74,7 +74,7 @@ func (f *File) Tables(w io.Writer) {
 		fmt.Fprintf(w, "; slowed: p50 %s, p99 %s", duration(f.SlowedDisk.P50), duration(f.SlowedDisk.P99))
 	}
 	fmt.Fprint(w, ". Medians of the rounds.\n\n## Targets\n")
-	f.cluster(w)
+	f.cluster(w, true)
 	if !f.ClusterOnly {
 		f.judge(w, targets())
 	}

@@ -114,7 +114,8 @@ func TestPublish_judgesThreeNodesAndKeepsTheSummaryOfAnotherRun(t *testing.T) {
 		t.Fatal(err)
 	}
 	got, _ := os.ReadFile(page)
-	for _, want := range []string{"| 15,000/s | 5,000/s | – | ≥2.5× NATS | 3.00× | met |", "| ≤6.0 % | **7.0 %** | **missed** |", staleSummary} {
+	expect(t, f, "| 15,000/s | 5,000/s | – | ≥2.5× NATS | 3.00× | met |", "| ≤6.0 % | **7.0 %** | **missed** |")
+	for _, want := range []string{"| 15,000/s | 5,000/s | – |\n", staleSummary} {
 		if !strings.Contains(string(got), want) {
 			t.Errorf("no %q in\n%s", want, got)
 		}
@@ -153,7 +154,7 @@ func TestPublish_writesAShortSummaryBetweenTheMarks(t *testing.T) {
 		}
 	}
 	s := read("doc.md")
-	if strings.Contains(s, "stale") || !strings.HasPrefix(s, "before\n") || !strings.HasSuffix(s, "\nafter\n") || strings.Count(s, "(all.md)") != 2 {
+	if strings.Contains(s, "stale") || strings.Contains(s, "target") || !strings.HasPrefix(s, "before\n") || !strings.HasSuffix(s, "\nafter\n") || strings.Count(s, "(all.md)") != 2 {
 		t.Errorf("wrote\n%s", s)
 	}
 	if n := len(strings.Fields(s)); n > 950 {

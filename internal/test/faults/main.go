@@ -48,7 +48,6 @@ func main() {
 	flag.StringVar(&o.dir, "dir", os.TempDir(), "where runs have their directories; those of failures are kept")
 	flag.StringVar(&o.source, "source", "", "build the program from this checkout; empty: from the one that has the working directory")
 	flag.StringVar(&o.program, "program", "", "the built program, for scenarios that need no special one; empty: it is built")
-	flag.StringVar(&o.page, "page", "", "a page whose table of figures is replaced, such as docs/design/reliability.md")
 	flag.BoolVar(&o.keep, "keep", false, "keep the directories of all runs")
 	flag.BoolVar(&o.verbose, "v", false, "print what is done")
 	flag.IntVar(&o.schedules, "schedules", 0, "instead of scenarios, let so many schedules fire every minute for -time, with a kill every minute")
@@ -105,7 +104,6 @@ type options struct {
 	soon            time.Duration // after healing every acknowledged task must have been delivered
 	dir             string
 	source, program string
-	page            string
 	keep, verbose   bool
 }
 
@@ -170,11 +168,7 @@ func (o options) run(ctx context.Context, out io.Writer, wanted []string) (right
 	err = errors.Join(group.Wait(), ctx.Err())
 	results = slices.DeleteFunc(results, func(res *result) bool { return res == nil })
 	if len(results) > 0 {
-		figures := table(results)
-		fmt.Fprintf(out, "\n%s", figures)
-		if o.page != "" && err == nil {
-			err = putTable(o.page, figures)
-		}
+		fmt.Fprintf(out, "\n%s", table(results))
 	}
 	return !slices.ContainsFunc(results, func(res *result) bool { return !res.right() }), err
 }

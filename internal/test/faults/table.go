@@ -4,7 +4,6 @@ package main
 
 import (
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"time"
@@ -43,7 +42,7 @@ func (res *result) explain() string {
 	return b.String()
 }
 
-// table puts the figures of all runs into Markdown, as docs/design/reliability.md has them.
+// table puts the figures of all runs into Markdown.
 func table(results []*result) string {
 	var b strings.Builder
 	b.WriteString("| scenario | runs | tasks | lost | returned | leased twice | crashes | failed runs | until the first add, median (longest) | until the last task |\n")
@@ -78,24 +77,4 @@ func table(results []*result) string {
 func median(of []time.Duration) string {
 	slices.Sort(of)
 	return fmt.Sprintf("%.2f s (%.2f s)", of[len(of)/2].Seconds(), of[len(of)-1].Seconds())
-}
-
-// The marks around the table in a page.
-const (
-	tableBegins = "<!-- figures of make chaos -->\n"
-	tableEnds   = "<!-- end -->\n"
-)
-
-// putTable replaces the table in a page.
-func putTable(page, table string) error {
-	b, err := os.ReadFile(page)
-	if err != nil {
-		return err
-	}
-	before, rest, begins := strings.Cut(string(b), tableBegins)
-	_, after, ends := strings.Cut(rest, tableEnds)
-	if !begins || !ends {
-		return fmt.Errorf("%s has no place for the figures, which is between %q and %q", page, tableBegins, tableEnds)
-	}
-	return os.WriteFile(page, []byte(before+tableBegins+table+tableEnds+after), 0o644)
 }
