@@ -1,7 +1,7 @@
 //go:build linux
 
 // Command faults runs clusters of real processes, injects faults, and checks the results that
-// clients saw. docs/design/reliability.md describes the tests and their results.
+// clients saw. docs/design/reliability.md describes the tests.
 //
 //	make chaos SCENARIO=stale SEED=7 RUNS=10
 //	make chaos SCENARIO=failover ENGINE=postgres
