@@ -20,15 +20,23 @@ import (
 func runExample(t *testing.T, name string, args ...string) []string {
 	t.Helper()
 	tier.Declare(t, tier.CI)
-	binary := filepath.Join(t.TempDir(), name)
-	if out, err := exec.Command("go", "build", "-o", binary, "./"+name).CombinedOutput(); err != nil {
+	return runProgram(t, "./"+name, args...)
+}
+
+// runProgram does the same for any package or file. Without arguments, the program gets a server of its own.
+func runProgram(t *testing.T, source string, args ...string) []string {
+	t.Helper()
+	binary := filepath.Join(t.TempDir(), "program")
+	if out, err := exec.Command("go", "build", "-o", binary, source).CombinedOutput(); err != nil {
 		t.Fatalf("build: %v\n%s", err, out)
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	var stderr strings.Builder
 	if args == nil {
-		args = []string{"-address", switchyardtest.Start(t).Addr}
+		address := switchyardtest.Start(t).Addr
+		t.Setenv("SWITCHYARD_ADDRESS", address)
+		args = []string{"-address", address}
 	}
 	cmd := exec.CommandContext(ctx, binary, args...)
 	cmd.Stderr = &stderr
@@ -71,6 +79,25 @@ func TestBands(t *testing.T) {
 	got, want := runExample(t, "bands", []string{}...), bandsOutput
 	if !slices.Equal(got, want) {
 		t.Errorf("got\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
+	}
+}
+
+func TestQuickStart_printsWhatItSays(t *testing.T) {
+	tier.Declare(t, tier.Process)
+	page, err := os.ReadFile("../docs/start/go-start.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	parts := regexp.MustCompile("(?s)```go\n(// main.go\n.*?)```.*go run [.]\n(.*?)\n```").FindSubmatch(page)
+	if parts == nil {
+		t.Fatal("the page lacks the program or its output")
+	}
+	file := filepath.Join(t.TempDir(), "main.go")
+	if err := os.WriteFile(file, parts[1], 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if got := strings.Join(runProgram(t, file), "\n"); got != string(parts[2]) {
+		t.Errorf("the program prints %q, and the page says %q", got, parts[2])
 	}
 }
 
