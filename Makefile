@@ -38,8 +38,12 @@ install: ## Install switchyard into GOBIN
 	$(GO) install $(STAMP) ./cmd/switchyard
 
 .PHONY: release
-release: ## Archives, packages, images, SBOMs and checksums in dist/: make release PLATFORMS=linux/amd64
+release: ## Archives, packages, images, the chart, SBOMs and checksums in dist/: make release PLATFORMS=linux/amd64
 	$(GO) run -C tools/release . -out '$(DIST)' -platforms '$(PLATFORMS)'
+
+.PHONY: release-all
+release-all: ## The same with the wheels and the npm package, all of one version; needs Python and Node.js
+	PYTHON='$(PYTHON)' $(GO) run -C tools/release . -out '$(DIST)' -platforms '$(PLATFORMS)' -sdks
 
 .PHONY: clean
 clean: ## Remove what was built

@@ -31,7 +31,13 @@ jobs:
         with:
           go-version-file: tools/go.mod
           cache: false
-      - run: make release
+      - uses: actions/setup-python@v6
+        with:
+          python-version: "3.11"
+      - uses: actions/setup-node@v5
+        with:
+          node-version: "20"
+      - run: make release-all
       - name: Push the image
         if: vars.IMAGE_REPOSITORY != ''
         env:

@@ -1,4 +1,7 @@
-"""Puts the program into the wheel. GOOS and GOARCH choose the platform; by default it is this one."""
+"""Puts the program into the wheel. GOOS and GOARCH choose the platform; by default it is this one.
+
+A release has already built the program, and gives its path in WHEEL_PROGRAM.
+"""
 
 import os
 import shutil
@@ -27,9 +30,10 @@ class Hook(BuildHookInterface):  # type: ignore[type-arg]
         if platform not in TAGS:
             raise RuntimeError(f"the server does not run on {platform}")
         self._directory = tempfile.TemporaryDirectory()
-        program = os.path.join(self._directory.name, "switchyard")
-        build = ["go", "build", "-trimpath", "-ldflags=-s -w", "-o", program, "./cmd/switchyard"]
-        subprocess.run(build, cwd=repository, env={**os.environ, "CGO_ENABLED": "0"}, check=True)
+        if not (program := os.environ.get("WHEEL_PROGRAM")):
+            program = os.path.join(self._directory.name, "switchyard")
+            build = ["go", "build", "-trimpath", "-ldflags=-s -w", "-o", program, "./cmd/switchyard"]
+            subprocess.run(build, cwd=repository, env={**os.environ, "CGO_ENABLED": "0"}, check=True)
         build_data["shared_scripts"][program] = "switchyard"
         build_data.update(pure_python=False, tag="py3-none-" + TAGS[platform])
 

@@ -35,7 +35,8 @@ func (e entry) content() ([]byte, error) {
 func manual() []string {
 	pages, _ := filepath.Glob("docs/*.md") // the pattern is right
 	nested, _ := filepath.Glob("docs/*/*.md")
-	return slices.Concat([]string{"LICENSE", "README.md", "CHANGELOG.md"}, pages, nested)
+	pictures, _ := filepath.Glob("docs/img/[^.]*")
+	return slices.Concat([]string{"LICENSE", "README.md", "CHANGELOG.md"}, pages, nested, pictures)
 }
 
 // archive writes a directory with the program, its completions and the manual.
@@ -50,7 +51,11 @@ func (r *release) archive(base string, p platform, program string, completions m
 	if p.os == "windows" {
 		return r.write(base+".zip", func(w io.Writer) error { return r.zip(w, entries) })
 	}
-	return r.write(base+".tar.gz", func(w io.Writer) error {
+	return r.tarball(base+".tar.gz", entries)
+}
+
+func (r *release) tarball(name string, entries []entry) error {
+	return r.write(name, func(w io.Writer) error {
 		z := gzip.NewWriter(w)
 		return errors.Join(r.tar(z, entries), z.Close())
 	})

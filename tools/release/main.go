@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -24,14 +25,15 @@ func main() {
 	root := flag.String("root", "../..", "the repository")
 	out := flag.String("out", "dist", "the directory for the results, relative to the repository; an earlier release in it is replaced")
 	list := flag.String("platforms", "", "`OS/ARCH` pairs, separated by commas or spaces (default: all)")
+	sdks := flag.Bool("sdks", false, "also build the wheels and the npm package, which needs pip and npm")
 	flag.Parse()
-	if err := run(*root, *out, *list); err != nil {
+	if err := run(*root, *out, *list, *sdks); err != nil {
 		fmt.Fprintln(os.Stderr, "release:", err)
 		os.Exit(1)
 	}
 }
 
-func run(root, out, list string) error {
+func run(root, out, list string, sdks bool) error {
 	platforms, err := parsePlatforms(list)
 	if err != nil {
 		return err
@@ -43,6 +45,9 @@ func run(root, out, list string) error {
 	if err != nil {
 		return err
 	}
+	if sdks && !pythonTag.MatchString(source.tag) {
+		return fmt.Errorf("a wheel cannot have the version %s; end a pre-release's tag with -alpha.N, -beta.N or -rc.N", source.tag)
+	}
 	work, err := os.MkdirTemp("", "switchyard-release-")
 	if err != nil {
 		return err
@@ -52,7 +57,7 @@ func run(root, out, list string) error {
 	if err := r.clear(); err != nil {
 		return err
 	}
-	return r.build(platforms)
+	return r.build(platforms, sdks)
 }
 
 func parsePlatforms(list string) ([]platform, error) {
@@ -79,6 +84,8 @@ type release struct {
 	checksums []string // lines of checksumFile
 }
 
+var releaseFile = regexp.MustCompile(`^switchyard(_|-(sdk-)?\d.*\.tgz$)`)
+
 // clear removes an earlier release, and nothing else, so that a pattern such as dist/*.deb names one version.
 func (r *release) clear() error {
 	if err := os.MkdirAll(r.out, 0o755); err != nil {
@@ -86,14 +93,14 @@ func (r *release) clear() error {
 	}
 	entries, err := os.ReadDir(r.out)
 	for _, e := range entries {
-		if e.Name() == checksumFile || strings.HasPrefix(e.Name(), "switchyard_") && e.Type().IsRegular() {
+		if e.Name() == checksumFile || releaseFile.MatchString(e.Name()) && e.Type().IsRegular() {
 			err = errors.Join(err, os.Remove(filepath.Join(r.out, e.Name())))
 		}
 	}
 	return err
 }
 
-func (r *release) build(platforms []platform) error {
+func (r *release) build(platforms []platform, sdks bool) error {
 	completions, err := r.completions()
 	if err != nil {
 		return err
@@ -122,6 +129,14 @@ func (r *release) build(platforms []platform) error {
 	}
 	if len(images) > 0 {
 		if err := r.ociArchive("switchyard_"+r.version(), images); err != nil {
+			return err
+		}
+	}
+	if err := r.chart(); err != nil {
+		return err
+	}
+	if sdks {
+		if err := r.sdks(platforms); err != nil {
 			return err
 		}
 	}

@@ -41,3 +41,11 @@ func TestPlatforms_areChecked(t *testing.T) {
 		t.Error("a mistyped platform was accepted")
 	}
 }
+
+func TestTags_needAPythonEquivalentForTheSDKs(t *testing.T) {
+	for tag, want := range map[string]bool{"": true, "v1.2.3": true, "v1.2.3-rc.1": true, "v1.2.3-beta2": true, "v1.2.3-1": false, "v1.2.3-next": false} {
+		if got := pythonTag.MatchString(tag); got != want {
+			t.Errorf("%q: got %t, want %t", tag, got, want)
+		}
+	}
+}

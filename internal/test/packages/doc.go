@@ -2,6 +2,7 @@
 // their units under systemd, unpacks the archive, runs `go install`, and starts the image and the compose files.
 //
 // `make packages` runs it. It needs root on a Debian-like Linux with systemd's programs, and git, rpm, skopeo, umoci,
-// ip, curl, PostgreSQL, docker-compose and actionlint. It needs no container engine, and installs nothing: every program runs in
-// namespaces of its own, on a throwaway overlay of the root file system or on the image's files.
+// ip, curl, PostgreSQL, Python, npm, helm, docker-compose and actionlint. It needs no container engine, and installs
+// nothing on the machine: every server runs in namespaces of its own, on a throwaway overlay of the root file system
+// or on the image's files.
 package packages

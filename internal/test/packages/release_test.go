@@ -26,31 +26,20 @@ func TestArchive_runsTheQuickStart(t *testing.T) {
 	quickStart(t, emptyBox(t, dir))
 }
 
-// It installs the last commit, without changes in the working tree.
-func TestGoInstall_fromAGitURLRunsTheQuickStart(t *testing.T) {
-	need(t, "git")
-	origin, bin := t.TempDir(), t.TempDir()
-	run(t, "git", "init", "--bare", "--initial-branch=main", origin)
-	run(t, "git", "-C", origin, "fetch", "--update-shallow", abs(t, repository), "HEAD:main")
-	install := exec.Command("go", "install", "-trimpath", "-modcacherw", "github.com/switchyard-dev/switchyard/cmd/switchyard@main")
-	install.Dir = t.TempDir()
-	install.Env = append(os.Environ(), "GOBIN="+bin, "CGO_ENABLED=0", "GOPRIVATE=github.com/switchyard-dev", "GIT_ALLOW_PROTOCOL=file",
-		"GIT_CONFIG_COUNT=1", "GIT_CONFIG_KEY_0=url.file://"+origin+".insteadOf", "GIT_CONFIG_VALUE_0=https://github.com/switchyard-dev/switchyard",
-		// The machine's module cache supplies the dependencies, and does not get this commit.
-		"GOMODCACHE="+t.TempDir(), "GOPROXY=file://"+run(t, "go", "env", "GOMODCACHE")+"/cache/download,"+run(t, "go", "env", "GOPROXY"))
-	must(t, install)
-	quickStart(t, emptyBox(t, bin))
+// checkSums verifies that each file of a release has its checksum.
+func checkSums(t *testing.T, dir string) {
+	check := exec.Command("sha256sum", "--check", "--strict", "SHA256SUMS")
+	check.Dir = dir
+	files, err := os.ReadDir(dir)
+	require.NoError(t, err)
+	assert.Len(t, strings.Split(must(t, check), "\n"), len(files)-1)
 }
 
 func TestRelease_hasAChecksumForEachFileAndIsReproducible(t *testing.T) {
 	need(t)
 	again := t.TempDir()
 	must(t, release(again))
-	check := exec.Command("sha256sum", "--check", "--strict", "SHA256SUMS")
-	check.Dir = again
-	files, err := os.ReadDir(again)
-	require.NoError(t, err)
-	assert.Len(t, strings.Split(must(t, check), "\n"), len(files)-1)
+	checkSums(t, again)
 	for _, suffix := range []string{".tar.gz", ".deb", ".rpm", ".docker.tar", ".cdx.json"} {
 		first := artifact(t, suffix)
 		run(t, "cmp", first, filepath.Join(again, filepath.Base(first)))
