@@ -40,8 +40,8 @@ func TestGo_fromAGitURLRunsTheQuickStarts(t *testing.T) {
 	program := regexp.MustCompile("(?s)```go\n(// main.go.*?)```").FindStringSubmatch(read(t, repository+"/docs/start/go-start.md"))
 	require.NotNil(t, program, "the quick start for Go has no program")
 	require.NoError(t, os.WriteFile(project+"/main.go", []byte(program[1]), 0o644))
-	runGo("mod", "init", "example.com/shop")
+	runGo("mod", "init", "shop")
 	runGo("get", module+"@main")
 	runGo("install", ".")
-	assert.Equal(t, "charged ann 1250 cents", b.run("timeout", "5m", "shop"))
+	assert.Equal(t, "charged ann 1250 cents", b.run("shop"))
 }
