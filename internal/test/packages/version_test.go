@@ -37,7 +37,7 @@ func TestReleaseAll_givesEverythingOneVersion(t *testing.T) {
 			require.Len(t, wheels, 2)
 			run(t, "python3", "-m", "venv", app)
 			run(t, app+"/bin/pip", "install", wheels[0], wheels[1])
-			assert.Equal(t, c.python+" "+c.python, run(t, app+"/bin/python", "-c",
+			assert.Equal(t, c.version+" "+c.version, run(t, app+"/bin/python", "-c",
 				`import switchyard_sdk.worker; from importlib.metadata import version; print(version("switchyard-sdk"), version("switchyard-sdk-server"))`))
 			assert.Equal(t, c.program, strings.Fields(run(t, app+"/bin/switchyard", "version"))[1])
 
