@@ -2,8 +2,6 @@ package steps_test
 
 import (
 	"context"
-	"os"
-	"regexp"
 	"testing"
 	"time"
 
@@ -68,12 +66,4 @@ func TestDrain_skipsSleepsAndStopsAtSignals(t *testing.T) {
 		lengths = append(lengths, len(runs))
 	}
 	require.Greater(t, lengths[1], lengths[0], "the handler is restarted")
-}
-
-func TestGuide_showsTheTestedHandler(t *testing.T) {
-	guide, err := os.ReadFile("../docs/guides/steps.md")
-	require.NoError(t, err)
-	source, err := os.ReadFile("example_test.go")
-	require.NoError(t, err)
-	require.Contains(t, string(source), string(regexp.MustCompile("(?s)```go\n(.*?)```").FindSubmatch(guide)[1]))
 }

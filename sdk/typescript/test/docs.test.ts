@@ -56,7 +56,10 @@ async function runAll(page: string, files: string[], env: NodeJS.ProcessEnv): Pr
   if (stop) expect(await stop()).toBe(0);
 }
 
-test.for(pages)("every snippet of %s compiles and runs", { timeout: 300_000 }, async (page) => {
+// The guides are only compiled here. internal/test/guides runs them, and compares their output in all languages.
+const runHere = pages.filter((page) => !page.startsWith("docs/guides/"));
+
+test.for(runHere)("every snippet of %s compiles and runs", { timeout: 300_000 }, async (page) => {
   await using yard = await startTestServer({ takeOver: false });
   const files = names.get(page)!.filter((name) => !/^(bullmq|outbox)-/.test(name));
   await runAll(page, files, yard.env);

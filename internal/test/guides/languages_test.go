@@ -1,0 +1,102 @@
+package guides
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/switchyard-dev/switchyard/internal/test/harness"
+	"github.com/switchyard-dev/switchyard/internal/test/tier"
+)
+
+// An example is the block of one guide in one language, ready to run.
+type example struct {
+	guide
+	source, dir string
+	command     []string
+}
+
+// sharedMain is the main.go that readers put beside a Go example.
+func sharedMain(t *testing.T) string { return read(t, "testing").blocks("go")[1] }
+
+// goExamples makes a package of each example, and links them into one program, because linking is what takes the time.
+func goExamples(t *testing.T) (examples []example) {
+	const (
+		pkg      = "internal/test/guides/all"
+		callMain = "package main\nfunc Main() { main() }"
+		callTest = `package main
+			import ("regexp"; "testing")
+			func Main() { testing.Main(regexp.MatchString, []testing.InternalTest{{Name: "TestSignUp", F: TestSignUp}}, nil, nil) }`
+	)
+	dir := t.TempDir()
+	program, texts := filepath.Join(dir, "all"), map[string]string{}
+	var imports, cases string
+	for i, g := range readAll(t) {
+		source := g.first(t, "go")
+		files := map[string][]string{
+			"example.go":     {source, sharedMain(t), callMain},
+			"endpoint.go":    {source, callMain},
+			"signup_test.go": {source, callTest},
+		}[fileName(source)]
+		for n, text := range files {
+			texts[filepath.Join(root(t), pkg, g.name, fmt.Sprint(n, ".go"))] = strings.Replace(text, "package main", "package example", 1)
+		}
+		imports += fmt.Sprintf("import p%d \"github.com/switchyard-dev/switchyard/%s/%s\"\n", i, pkg, g.name)
+		cases += fmt.Sprintf("case %q: p%d.Main()\n", g.name, i)
+		examples = append(examples, example{g, source, dir, []string{program, g.name}})
+	}
+	texts[filepath.Join(root(t), pkg, "main.go")] = "package main\nimport \"os\"\n" + imports + "func main() { switch os.Args[1] {\n" + cases + "} }"
+	require.NoError(t, harness.BuildVariant(t.Context(), root(t), program, texts, "./"+pkg))
+	return examples
+}
+
+func pythonExamples(t *testing.T) (examples []example) {
+	python := interpreter(t, "SWITCHYARD_PYTHON")
+	for _, g := range readAll(t) {
+		source, dir := g.first(t, "python"), t.TempDir()
+		name := fileName(source)
+		write(t, dir, name, source)
+		command := []string{python, name}
+		if strings.HasPrefix(name, "test_") {
+			command = []string{python, "-m", "pytest", name}
+		}
+		examples = append(examples, example{g, source, dir, command})
+	}
+	return examples
+}
+
+func typeScriptExamples(t *testing.T) (examples []example) {
+	node, sdk, outer := interpreter(t, "SWITCHYARD_NODE"), filepath.Join(root(t), "sdk", "typescript"), t.TempDir()
+	app := filepath.Join(outer, "app")
+	require.NoError(t, os.Symlink(filepath.Join(sdk, "node_modules"), filepath.Join(outer, "node_modules")))
+	require.NoError(t, os.MkdirAll(filepath.Join(app, "node_modules", "@switchyard"), 0o755))
+	require.NoError(t, os.Symlink(sdk, filepath.Join(app, "node_modules", "@switchyard", "sdk")))
+	write(t, app, "package.json", `{"type": "module"}`)
+	write(t, app, "tsconfig.json", `{"compilerOptions": {"target": "ES2022", "module": "NodeNext", "noCheck": true, "noResolve": true, "types": []}}`)
+	for _, g := range readAll(t) {
+		source := g.first(t, "ts")
+		write(t, app, g.name+".ts", source)
+		examples = append(examples, example{g, source, app, []string{node, g.name + ".js"}})
+	}
+	_, err := harness.Output(harness.Command(t.Context(), node, filepath.Join(sdk, "node_modules", "typescript", "bin", "tsc"), "-p", app))
+	require.NoError(t, err)
+	return examples
+}
+
+func interpreter(t *testing.T, variable string) string {
+	t.Helper()
+	program := os.Getenv(variable)
+	if program == "" {
+		tier.Missing(t, fmt.Errorf("%s is not set; make process sets it", variable))
+	}
+	return program
+}
+
+func write(t *testing.T, dir, name, text string) {
+	t.Helper()
+	require.NoError(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600))
+}
