@@ -1,4 +1,9 @@
-// The producer. It needs only fetch and Web Crypto.
+/**
+ * The producer. It needs only fetch and Web Crypto.
+ *
+ * @module @switchyard/sdk
+ */
+
 export { type AddMiddleware, Client, type ClientOptions } from "./client.js";
 export {
   BatchError,

@@ -156,10 +156,12 @@ export class Queues {
     if (Object.keys(config).length) await this.#call("PATCH", queue, "", { config });
   }
 
+  /** Returns a queue's state and the counts of its tasks. */
   async describe(queue: string): Promise<QueueInfo> {
     return queueOf(await this.#call("GET", queue));
   }
 
+  /** Lists the queues of the namespace. */
   async *list(): AsyncGenerator<QueueInfo, void, undefined> {
     const { transport } = this.#client.connection;
     for await (const entry of transport.pages<Entry>(`${transport.root}/queues`, "queues")) yield queueOf(entry);
@@ -170,10 +172,12 @@ export class Queues {
     return (await this.#call<{ explanation: never }>("GET", queue, "/explanation")).explanation;
   }
 
+  /** Stops the delivery of tasks. They can still be added. */
   async pause(queue: string): Promise<void> {
     await this.#call("POST", queue, ":pause", {});
   }
 
+  /** Resumes the delivery of tasks. */
   async resume(queue: string): Promise<void> {
     await this.#call("POST", queue, ":resume", {});
   }
@@ -202,6 +206,7 @@ export class Queues {
     await this.#call("DELETE", queue, r.render(options, { force: r.flag }).force ? "?force=true" : "");
   }
 
+  /** Lists the tasks of a queue that match the filter. */
   async *tasks(queue: string, filter: TaskFilter = {}): AsyncGenerator<TaskInfo, void, undefined> {
     const { transport } = this.#client.connection;
     const query = new URLSearchParams({ includePayloads: "true" });

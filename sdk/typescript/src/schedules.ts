@@ -100,10 +100,12 @@ export class Schedules {
     }
   }
 
+  /** Stops a schedule from adding tasks. */
   async pause(queue: string, name: string): Promise<void> {
     await this.#call("POST", queue, name, ":pause", {});
   }
 
+  /** Resumes a schedule. The runs that it missed while paused are skipped. */
   async resume(queue: string, name: string): Promise<void> {
     await this.#call("POST", queue, name, ":resume", {});
   }
@@ -121,6 +123,7 @@ export class Schedules {
     return handle;
   }
 
+  /** Deletes a schedule. The tasks that it has added stay. */
   async delete(queue: string, name: string): Promise<void> {
     await this.#call("DELETE", queue, name, "");
   }

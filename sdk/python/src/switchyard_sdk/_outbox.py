@@ -44,6 +44,7 @@ def first_time(transaction: object, key: str) -> bool:
 
 
 async def first_time_async(transaction: object, key: str) -> bool:
+    """The asynchronous form of `first_time`."""
     if isinstance(_sql.checked(transaction), str):
         from asgiref.sync import sync_to_async
 

@@ -59,6 +59,7 @@ class Resource(Generic[T]):
 
     @property
     def is_open(self) -> bool:
+        """Whether the resource has been opened in this process."""
         return bool(self._value)
 
     def __call__(self) -> T:
@@ -68,10 +69,12 @@ class Resource(Generic[T]):
         return self._value[0]
 
     def open(self, stack: contextlib.ExitStack) -> None:
+        """Opens the resource until `stack` is closed. The worker calls this."""
         self._value = [stack.enter_context(contextlib.contextmanager(self._fn)())]
         stack.callback(self._value.clear)
 
     async def open_async(self, stack: contextlib.AsyncExitStack) -> None:
+        """The asynchronous form of `open`."""
         self._value = [await stack.enter_async_context(contextlib.asynccontextmanager(self._fn)())]
         stack.callback(self._value.clear)
 
@@ -253,6 +256,7 @@ class App:
         return [prepared.handle for prepared in tasks]
 
     async def add_many_async(self, tasks: Iterable[Prepared[R]]) -> list[Handle[R]]:
+        """The asynchronous form of `add_many`."""
         tasks, context = _prepared(tasks), contextvars.copy_context()
         if _in_transaction(tasks):
             return [await prepared.add_async() for prepared in tasks]

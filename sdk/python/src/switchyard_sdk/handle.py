@@ -62,6 +62,7 @@ class Handle(Generic[R]):
         return self._value(item)
 
     async def result_async(self, timeout: float | timedelta | None = None) -> R:
+        """The asynchronous form of `result`."""
         with waiting([self]):
             return await self._result_async(timeout)
 
@@ -90,6 +91,7 @@ class Handle(Generic[R]):
             yield item.task.progress
 
     async def progress_async(self) -> AsyncIterator[_wire.Progress]:
+        """The asynchronous form of `progress`."""
         awaits, task = self._app.client.awaits(self.queue, True), self._awaited()
         while True:
             with waiting([self]):
@@ -105,6 +107,7 @@ class Handle(Generic[R]):
         return got.task
 
     async def info_async(self) -> _wire.TaskInfo:
+        """The asynchronous form of `info`."""
         return await _threads.call(self.info)
 
     def cancel(self) -> bool:
@@ -119,6 +122,7 @@ class Handle(Generic[R]):
         return True
 
     async def cancel_async(self) -> bool:
+        """The asynchronous form of `cancel`."""
         return await _threads.call(self.cancel)
 
     def reschedule(self, *, delay: float | timedelta | None = None, run_at: datetime | None = None) -> None:
@@ -138,6 +142,7 @@ class Handle(Generic[R]):
         self._post(":signal", name=name, value=_wire.Value(msgspec.Raw(data)))
 
     async def signal_async(self, name: str, value: object = None) -> None:
+        """The asynchronous form of `signal`."""
         await _threads.call(lambda: self.signal(name, value))
 
     def steps(self) -> list[history.StepInfo]:
@@ -145,6 +150,7 @@ class Handle(Generic[R]):
         return list(history.steps(self))
 
     async def steps_async(self) -> list[history.StepInfo]:
+        """The asynchronous form of `steps`."""
         return await _threads.call(self.steps)
 
     def redrive_from(self, step: str) -> int:
@@ -152,6 +158,7 @@ class Handle(Generic[R]):
         return int(self._post(":redriveFromStep", step=step).get("discarded", 0))
 
     async def redrive_from_async(self, step: str) -> int:
+        """The asynchronous form of `redrive_from`."""
         return await _threads.call(lambda: self.redrive_from(step))
 
     def log(self, cursor: int = 0, *, follow: bool = False) -> Iterator[history.LogLine]:
@@ -166,6 +173,7 @@ class Handle(Generic[R]):
             yield from lines
 
     async def log_async(self, cursor: int = 0, *, follow: bool = False) -> AsyncIterator[history.LogLine]:
+        """The asynchronous form of `log`."""
         reader = history.LogReader(self, cursor, follow)
         while not reader.done:
             with waiting([self] * follow):

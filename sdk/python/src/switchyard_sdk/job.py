@@ -81,22 +81,27 @@ class Job:
 
     @property
     def id(self) -> str:
+        """The task's ID, which is the same in every attempt."""
         return self._task.id
 
     @property
     def kind(self) -> str:
+        """The task's kind, which selects its handler."""
         return self._task.kind
 
     @property
     def key(self) -> str:
+        """The task's key, or an empty string."""
         return self._task.key
 
     @property
     def fairness_key(self) -> str:
+        """The task's fairness key, or an empty string."""
         return self._task.fairness_key
 
     @property
     def priority(self) -> int:
+        """The task's priority."""
         return self._task.priority
 
     @property
@@ -111,12 +116,14 @@ class Job:
 
     @property
     def headers(self) -> dict[str, str]:
+        """The task's headers."""
         if self._headers is None:
             self._headers = _wire.visible(self._task.headers)
         return self._headers
 
     @property
     def added_at(self) -> datetime | None:
+        """When the task was added."""
         return self._task.added_at
 
     @property
@@ -167,6 +174,7 @@ class Job:
         return reason
 
     def raise_if_cancelled(self) -> None:
+        """Raises `Cancelled` if `cancelled` is set."""
         if reason := self.cancelled:
             raise Cancelled(reason)
 
@@ -203,6 +211,7 @@ class Job:
         self._task.checkpoint = saved
 
     async def save_checkpoint_async(self, value: object) -> None:
+        """The asynchronous form of `save_checkpoint`."""
         await _threads.call(lambda: self.save_checkpoint(value))
 
 

@@ -91,6 +91,8 @@ class Counts(_wire.Message):
 
 
 class QueueInfo(msgspec.Struct, frozen=True):
+    """A queue's state and the counts of its tasks."""
+
     name: str
     paused: bool
     counts: Counts
@@ -129,9 +131,11 @@ class Queues:
             self._call("PATCH", queue, "", {"config": _config(settings)})
 
     def describe(self, queue: str) -> QueueInfo:
+        """Returns a queue's state and the counts of its tasks."""
         return _info(self._call("GET", queue))
 
     def list(self) -> Iterator[QueueInfo]:
+        """Lists the queues of the namespace."""
         return map(_info, self._pages(self._app.client.transport.root + "/queues", "queues", {}))
 
     def explain(self, queue: str) -> dict[str, Any]:
@@ -140,9 +144,11 @@ class Queues:
         return explanation
 
     def pause(self, queue: str) -> None:
+        """Stops the delivery of tasks. They can still be added."""
         self._call("POST", queue, ":pause", {})
 
     def resume(self, queue: str) -> None:
+        """Resumes the delivery of tasks."""
         self._call("POST", queue, ":resume", {})
 
     def purge(self, queue: str, *, include_dead: bool = False, keep_dead_letters: bool | None = None) -> int:
@@ -165,6 +171,7 @@ class Queues:
         return any(task["state"] != "TASK_STATE_DEAD" for task in page.get("tasks", ()))
 
     def delete(self, queue: str, *, force: bool = False) -> None:
+        """Deletes a queue. One that has tasks needs `force`, which deletes them too."""
         self._call("DELETE", queue, "?force=true" if force else "")
 
     def tasks(
@@ -190,9 +197,11 @@ class Queues:
         return self._pages(self._app.client.transport.root + "/schedules", "schedules", {"queue": queue})
 
     def pause_schedule(self, queue: str, name: str) -> None:
+        """Stops a schedule from adding tasks."""
         self._call("POST", queue, f"/schedules/{quote(name, safe='')}:pause", {})
 
     def resume_schedule(self, queue: str, name: str) -> None:
+        """Resumes a schedule. The runs that it missed while paused are skipped."""
         self._call("POST", queue, f"/schedules/{quote(name, safe='')}:resume", {})
 
     def run_schedule(self, queue: str, name: str) -> Handle[Any]:
@@ -201,6 +210,7 @@ class Queues:
         return Handle(self._app, queue, fired["taskId"], fired.get("key", ""))
 
     def delete_schedule(self, queue: str, name: str) -> None:
+        """Deletes a schedule. The tasks that it has added stay."""
         self._call("DELETE", queue, f"/schedules/{quote(name, safe='')}")
 
     def _call(self, method: str, queue: str, rest: str = "", body: object = None) -> dict[str, Any]:

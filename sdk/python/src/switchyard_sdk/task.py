@@ -78,6 +78,7 @@ class Prepared(Generic[R]):
         return self.handle
 
     async def add_async(self) -> Handle[R]:
+        """The asynchronous form of `add`."""
         task = self.task
         if task.transaction is not None:
             with self._middleware():
@@ -210,6 +211,7 @@ class Task(Generic[P, R]):
         return self.prepare(*args, **kwargs).add()
 
     async def add_async(self, /, *args: P.args, **kwargs: P.kwargs) -> Handle[R]:
+        """The asynchronous form of `add`."""
         return await self.prepare(*args, **kwargs).add_async()
 
     def handle(self, id: str | UUID) -> Handle[R]:

@@ -35,6 +35,7 @@ export function Handles<I extends Schema, O extends Schema>(
 export class TaskHandlers {
   constructor(@Inject(ModulesContainer) private readonly modules: ModulesContainer) {}
 
+  /** Returns the handlers that the application's providers and controllers declare. */
   all(): Handler[] {
     const handlers: Handler[] = [];
     const seen = new Set<unknown>();

@@ -1,4 +1,9 @@
-// The NestJS module. It needs NestJS 11 or newer.
+/**
+ * The NestJS module. It needs NestJS 10 or newer.
+ *
+ * @module @switchyard/sdk/nestjs
+ */
+
 export { Handles, TaskHandlers } from "./handlers.js";
 export { SwitchyardModule } from "./module.js";
 export { SWITCHYARD_OPTIONS, type SwitchyardAsyncOptions, type SwitchyardOptions } from "./options.js";

@@ -8,10 +8,12 @@ import { EarlyStop, Runner, WorkerHealth } from "./runner.js";
 /** Makes `Client` injectable in every module. For the worker to drain on SIGTERM, call `app.enableShutdownHooks()`. */
 @Module({})
 export class SwitchyardModule {
+  /** Configures the module, and makes `Client` injectable everywhere. */
   static forRoot(options: SwitchyardOptions = {}): DynamicModule {
     return SwitchyardModule.forRootAsync({ useFactory: () => options });
   }
 
+  /** Like `forRoot`, with options from a factory that can inject other providers. */
   static forRootAsync({ imports, inject, useFactory }: SwitchyardAsyncOptions): DynamicModule {
     r.callable(useFactory);
     return {

@@ -1,4 +1,9 @@
-// OpenTelemetry spans for adds and handlers. A handler's span is a child of its add's, whatever the producer's language.
+/**
+ * OpenTelemetry spans for adds and handlers. A handler's span is a child of its add's, whatever the producer's language.
+ *
+ * @module @switchyard/sdk/otel
+ */
+
 import * as otel from "@opentelemetry/api";
 import type { AddMiddleware } from "../client.js";
 import { messageOf, ServerError, typeOf } from "../errors.js";

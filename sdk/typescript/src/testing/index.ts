@@ -1,4 +1,9 @@
-// Tests against the real server, with any test runner.
+/**
+ * Tests against the real server, with any test runner.
+ *
+ * @module @switchyard/sdk/testing
+ */
+
 import { Client } from "../client.js";
 import { Connection, overrides } from "../connection.js";
 import { InvalidInput } from "../errors.js";
@@ -111,6 +116,7 @@ class TestServer {
     await this.advance(0);
   }
 
+  /** Stops the server. */
   async close(): Promise<void> {
     const at = overrides().indexOf(this.client.connection);
     if (at >= 0) overrides().splice(at, 1);

@@ -1,4 +1,9 @@
-// The worker. It needs Node.js.
+/**
+ * The worker. It needs Node.js.
+ *
+ * @module @switchyard/sdk/worker
+ */
+
 export { isWorkerChild } from "./child.js";
 export type { JobMiddleware } from "./execute.js";
 export type { CompletedAttempt, FailedAttempt } from "./hooks.js";

@@ -93,12 +93,14 @@ class Backend(BaseTaskBackend):
                 _declared[self.alias, task.module_path] = task
 
     def enqueue(self, task: base.Task[..., Any], args: Any, kwargs: Any) -> base.TaskResult[Any]:
+        """Adds a task to its queue, and sends Django's `task_enqueued` signal."""
         handle = self._adapt(task).add(*args, **kwargs)
         result = results.new(task, task.queue_name, handle.id, args, kwargs)
         signals.task_enqueued.send(type(self), task_result=result)
         return result
 
     def get_result(self, result_id: str) -> base.TaskResult[Any]:
+        """Returns a task's status and result, or raises `TaskResultDoesNotExist`."""
         id, _, label = str(result_id).partition(".")
         names = self.queues or ((q.name for q in self.app.queues.list()) if label.startswith("~") else [label])
         queue = next((name for name in names if results.queue_label(name) == label), "")

@@ -48,6 +48,7 @@ class Steps:
         block(_kinds.sleep(self._run, True, name, duration))
 
     async def sleep_async(self, name: str, duration: Duration) -> None:
+        """The asynchronous form of `sleep`."""
         await _kinds.sleep(self._run, False, name, duration)
 
     def sleep_until(self, name: str, time: datetime) -> None:
@@ -55,6 +56,7 @@ class Steps:
         block(_kinds.sleep(self._run, True, name, time, _kinds.time_until))
 
     async def sleep_until_async(self, name: str, time: datetime) -> None:
+        """The asynchronous form of `sleep_until`."""
         await _kinds.sleep(self._run, False, name, time, _kinds.time_until)
 
     @overload
@@ -71,6 +73,7 @@ class Steps:
     @overload
     async def receive_async(self, name: str, type: object = ..., *, timeout: Duration | None = None) -> Any: ...
     async def receive_async(self, name: str, type: object = Any, *, timeout: Duration | None = None) -> Any:
+        """The asynchronous form of `receive`."""
         signal = await _kinds.receive(self._run, False, name, {name: type}, timeout)
         return signal[1] if signal else None
 
@@ -86,6 +89,7 @@ class Steps:
     async def receive_any_async(
         self, name: str, signals: Mapping[str, object] | Iterable[str], *, timeout: Duration | None = None
     ) -> tuple[str, Any] | None:
+        """The asynchronous form of `receive_any`."""
         return await _kinds.receive(self._run, False, name, signals, timeout)
 
     @overload
@@ -137,6 +141,7 @@ class Steps:
         timeout: Duration | None = None,
         return_exceptions: bool = False,
     ) -> list[Any]:
+        """The asynchronous form of `gather`."""
         return await _kinds.gather(self._run, False, name, list(tasks), timeout, return_exceptions)
 
     def add(self, name: str, task: Prepared[T]) -> Handle[T]:
@@ -144,6 +149,7 @@ class Steps:
         return block(_kinds.add(self._run, True, name, task))
 
     async def add_async(self, name: str, task: Prepared[T]) -> Handle[T]:
+        """The asynchronous form of `add`."""
         return await _kinds.add(self._run, False, name, task)
 
     def key(self, name: str) -> str:
@@ -152,5 +158,6 @@ class Steps:
         return self._run.journal.key(self._run.job.id, name)
 
     async def key_async(self, name: str) -> str:
+        """The asynchronous form of `key`."""
         await self._run.load(False)
         return self.key(name)
