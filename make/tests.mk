@@ -2,7 +2,8 @@
 
 # The stages of the three tiers. Each is a target. STAGES="..." runs only some, and WITHOUT="..." leaves some out.
 TEST_STAGES   := check-format go-tests vet python-tests typescript-tests
-CI_STAGES     := check-modules check-proto check-vulnerabilities lint shell-lint python-lint typescript-lint race process typescript-redis modules
+CI_STAGES     := check-modules check-proto check-vulnerabilities lint shell-lint python-lint typescript-lint docs-lint docs \
+	race process typescript-redis modules
 VERIFY_STAGES := deep python-deep django6 typescript-deep runtimes attacks backups proxies browser chaos postgres model mutants \
 	schedules old-clients upgrades packages kubernetes deployment
 stages = $(filter-out $(WITHOUT),$(or $(STAGES),$(1)))

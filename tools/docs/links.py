@@ -1,5 +1,6 @@
 """Makes the links and anchors that work on GitHub work on the site, and checks them in the finished HTML."""
 
+import builtins
 import os
 import posixpath
 import re
@@ -10,6 +11,7 @@ from urllib.parse import unquote, urlsplit
 
 from docutils import nodes
 from pages import REPOSITORY
+from sphinx.addnodes import pending_xref
 from sphinx.application import Sphinx
 from sphinx.util import logging
 
@@ -42,6 +44,13 @@ def resolve(app: Sphinx, document: nodes.document) -> None:
             link["refuri"] = REPOSITORY_URL + path + anchor
         else:
             logger.warning("broken link: %s", link["refuri"], location=link)
+
+
+def unlink_builtins(app: Sphinx, document: nodes.document) -> None:
+    """Sphinx would link `type` or `list` in a signature to any attribute of that name."""
+    for link in list(document.findall(pending_xref)):
+        if hasattr(builtins, link["reftarget"]):
+            link.replace_self(nodes.Text(link[0].astext()))
 
 
 class Page(HTMLParser):
@@ -80,4 +89,5 @@ def check(app: Sphinx, failure: Exception | None) -> None:
 def setup(app: Sphinx) -> None:
     app.connect("doctree-read", name_headings, priority=100)  # Before the tables of contents are collected.
     app.connect("doctree-read", resolve)
+    app.connect("doctree-read", unlink_builtins)
     app.connect("build-finished", check)
