@@ -28,4 +28,4 @@ add_module_names = False
 toc_object_entries_show_parents = "hide"
 maximum_signature_line_length = 90
 python_use_unqualified_type_names = True
-autodoc_default_options = {"members": True, "undoc-members": True, "member-order": "groupwise"}
+autodoc_default_options = {"members": True, "undoc-members": True, "member-order": "bysource"}
