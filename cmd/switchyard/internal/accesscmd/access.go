@@ -56,7 +56,8 @@ for. The rights are:
   admin     everything, including API keys
 
 Rights other than operate and admin apply to all queues in --namespace, or only
-to those given with --queue. The first key must have the admin right.`,
+to those given with --queue. Unless the server has another way to admit an
+administrator, such as a root key, the first key must have the admin right.`,
 		Example: `  switchyard access key add me --can admin
   switchyard access key add mailer --can work,read --queue 'mail-*'
   switchyard access key add ci --can add --valid-for 720h`,

@@ -143,7 +143,7 @@ func unlessNoStore(ctx context.Context, a *cli.App, err error) error {
 	if store, unknown := a.Cluster().DescribeStore(ctx, &v1.DescribeStoreRequest{}); unknown != nil || !cli.NoStore(store) {
 		return err
 	}
-	return cli.Exitf(cli.ExitUnavailable, "the cluster has no store yet, or no node with data answers; if it is new, start all nodes and run: %s", a.ServerCommand("cluster bootstrap"))
+	return cli.Exitf(cli.ExitUnavailable, "the cluster has no store yet, or no node with data answers; if it is new, start all nodes and try again, or without cluster.bootstrap first run: %s", a.ServerCommand("cluster bootstrap"))
 }
 
 func chooseOne(ctx context.Context, ar *archive.Archive, ids []string) (*archive.Manifest, error) {
