@@ -51,7 +51,12 @@ func forgets(r *run) {
 		}
 		behind.kill()
 		r.say("%s is dead, and %s and %s go on", behind.name, old.name, knows.name)
-		recorded.Pause(r.ctx, time.Duration(1000+r.rnd.IntN(1500))*time.Millisecond)
+		// A member notes what is committed once a second, and the election must not use up that time.
+		if err := r.twoHaveAMaster(); err != nil {
+			r.fault("%v", err)
+			return
+		}
+		recorded.Pause(r.ctx, time.Duration(1500+r.rnd.IntN(1000))*time.Millisecond)
 
 		goOn := r.load.rest()
 		knows.excuse(true)
@@ -62,12 +67,7 @@ func forgets(r *run) {
 		}
 		err := r.rollBack(old, saved)
 		r.start(behind)
-		err = errors.Join(err, r.eventually(waitLimit, func() error {
-			if m := r.master("s1"); m == nil {
-				return errors.New("the two have no master")
-			}
-			return nil
-		}))
+		err = errors.Join(err, r.twoHaveAMaster())
 		r.say("%s and %s go on, and %s is back", old.name, behind.name, knows.name)
 		knows.thaw()
 		r.start(knows)
@@ -81,6 +81,15 @@ func forgets(r *run) {
 		goOn()
 		r.pause(1, 2)
 	}
+}
+
+func (r *run) twoHaveAMaster() error {
+	return r.eventually(waitLimit, func() error {
+		if r.master("s1") == nil {
+			return errors.New("the two have no master")
+		}
+		return nil
+	})
 }
 
 // alertNames waits until a red alert says that a node holds what the others have forgotten.
