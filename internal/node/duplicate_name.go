@@ -33,20 +33,24 @@ func (n *Member) watchNamesake(ctx context.Context) {
 	tick := time.NewTicker(namesakePause)
 	defer tick.Stop()
 	for {
-		other, taken := n.Members.Namesake()
-		if !taken {
-			n.raft.KeepOut(nil)
-		} else {
+		// A node that has not heard of the original yet lets a copy in, so having joined proves nothing.
+		joined := isClosed(n.Members.Joined())
+		other, met := n.Members.LastNamesake()
+		if met {
 			n.raft.KeepOut(fmt.Errorf("there is another node %q, at %s", other.Name, other.InternalAddress))
-			if n.isCopy(ctx, other) {
+			if n.isCopy(ctx, other, joined) {
 				n.Storage.HoldBack(copied(n.config, other))
 				return
 			}
 		}
+		if joined || !met {
+			n.raft.KeepOut(nil)
+		}
+		if joined {
+			return
+		}
 		select {
 		case <-n.Members.Joined():
-			n.raft.KeepOut(nil)
-			return
 		case <-tick.C:
 		case <-ctx.Done():
 			return
@@ -55,7 +59,7 @@ func (n *Member) watchNamesake(ctx context.Context) {
 }
 
 // isCopy tells whether this node and its namesake run on the same data.
-func (n *Member) isCopy(ctx context.Context, other membership.Namesake) bool {
+func (n *Member) isCopy(ctx context.Context, other membership.Namesake, joined bool) bool {
 	if other.Member == "" || other.ReplicaSet != n.config.ReplicaSet {
 		return false
 	}
@@ -64,7 +68,7 @@ func (n *Member) isCopy(ctx context.Context, other membership.Namesake) bool {
 	case codes.OK:
 		return same
 	case codes.Unavailable, codes.DeadlineExceeded:
-		return len(n.Storage.Status().Members) > 0 && other.Last.Sub(other.First) > namesakeDetections*n.config.Gossip.Detection
+		return !joined && len(n.Storage.Status().Members) > 0 && other.Last.Sub(other.First) > namesakeDetections*n.config.Gossip.Detection
 	}
 	return false
 }

@@ -303,7 +303,15 @@ type Namesake struct {
 // Namesake returns the node because of which this one is not let in. ok is false when there is none, and for good
 // once this node has joined.
 func (m *Membership) Namesake() (n Namesake, ok bool) {
-	if m.gossip == nil || isClosed(m.joined) {
+	if isClosed(m.joined) {
+		return Namesake{}, false
+	}
+	return m.LastNamesake()
+}
+
+// LastNamesake returns the last one that this node has met, even if it has joined since.
+func (m *Membership) LastNamesake() (n Namesake, ok bool) {
+	if m.gossip == nil {
 		return Namesake{}, false
 	}
 	m.gossip.mu.Lock()
