@@ -191,6 +191,9 @@ func newServer(config Config, logger *slog.Logger, test serverhook.Options, open
 	if err != nil {
 		return nil, err
 	}
+	if backups := core.Backups(); backups != nil {
+		gate.Restored = backups.Ready
+	}
 	root, _ := rootKey(config.Access.RootKeyFile) // the core has reported any error
 	s.tokens, s.audit, s.rootKeySum = gate.Tokens, gate.Audit, sha256.Sum256([]byte(root))
 	s.admits = gate.Ready

@@ -29,6 +29,8 @@ type Gate struct {
 	Rules        access.Rules
 	Audit        *audit.Log
 	AdminAddress string
+	// Restored, if set, returns an error while a restore that may bring API keys is awaited or under way.
+	Restored func() error
 }
 
 // Open reports whether the node knows that there are no credentials.
@@ -99,10 +101,13 @@ func (g Gate) Identify(ctx context.Context) (*access.Identity, error) {
 		// The key may just have been created at another node. Workers give up when their key is
 		// refused, so a node that cannot be sure must not say so.
 		if keyID := claimedKey(ctx); keyID != "" {
+			restoring := g.Restored != nil && g.Restored() != nil // before the keys are read, since it may end meanwhile
 			if !g.Keys.LookFor(ctx, keyID) {
 				return nil, errKeyUnconfirmed
 			}
-			id, err = g.recognize(ctx, from, true)
+			if id, err = g.recognize(ctx, from, true); restoring && audit.Refusal(err) {
+				return nil, errKeyNotRestored
+			}
 		}
 	}
 	if err == nil {
@@ -113,6 +118,9 @@ func (g Gate) Identify(ctx context.Context) (*access.Identity, error) {
 
 var errKeyUnconfirmed = reason.New(codes.Unavailable, reason.NotReady, nil,
 	"cannot verify the API key because the store is unavailable; retry")
+
+var errKeyNotRestored = reason.New(codes.Unavailable, reason.NotReady, nil,
+	"the API key is unknown, but the node waits for a restore, which may bring it; retry, or use the root key")
 
 // bearer returns the key or token of a call, and whether it has an authorization header at all.
 // All protocols put that into the metadata of gRPC.

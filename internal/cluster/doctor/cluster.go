@@ -88,6 +88,9 @@ func judgeBackup(r *report, f Facts) string {
 	}
 	last, unrestored := int64(-1), ""
 	for _, m := range f.answered() {
+		if m.Node.AwaitsRestore {
+			return "" // There is nothing to back up yet.
+		}
 		if at := m.Node.LastBackup; at != nil && *at > last {
 			last, unrestored = *at, m.Node.Unrestored // A node may not have heard of the newest one yet.
 		}
