@@ -165,7 +165,8 @@ class Reports:
             again = self._answered(action, reports, answers)
             self._sent()
             if again:
-                log.warning("cannot report %d tasks of queue %s yet", len(again), queue)
+                why = next(a for a in answers if isinstance(a, ServerError) and worth_resending(a))
+                log.warning("cannot report %d tasks of queue %s yet: %s", len(again), queue, why)
                 await asyncio.sleep(0.5)
                 line.waiting.extendleft(reversed(again))
         line.senders -= 1
