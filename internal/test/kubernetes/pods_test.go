@@ -89,7 +89,11 @@ func TestPods_runTheCommandsOfTheNotes(t *testing.T) {
 	c := install(t, mutualTLS...)
 	c.start(s1...)
 	c.awaitLogged("forming the cluster")
-	notes := run(t, "helm", "install", "sy", chart, "--dry-run=client")
+	// Helm 3 prints the notes only if it has a cluster, so they become a manifest.
+	copied := t.TempDir()
+	require.NoError(t, os.CopyFS(copied, os.DirFS(chart)))
+	require.NoError(t, os.WriteFile(copied+"/templates/notes.yaml", []byte(`notes: |{{ include "switchyard/templates/NOTES.txt" . | nindent 2 }}`), 0o644))
+	notes := run(t, "helm", "template", "sy", copied, "--show-only", "templates/notes.yaml")
 	commands := regexp.MustCompile(`exec (\S+) -- /switchyard (.*)`).FindAllStringSubmatch(notes, -1)
 	require.Len(t, commands, 4)
 	for _, command := range commands {
