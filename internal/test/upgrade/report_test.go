@@ -60,7 +60,7 @@ func dropLaterFields(answer any) {
 	switch v := answer.(type) {
 	case map[string]any:
 		for name, field := range v {
-			if (field == "" || field == "0") && slices.Contains([]string{"dependents", "description", "errorGroup", "errorHeadline"}, name) {
+			if (field == "" || field == "0") && slices.Contains([]string{"dependents", "description", "errorGroup", "errorHeadline", "keepCompletedBytes"}, name) {
 				delete(v, name)
 			}
 			dropLaterFields(field)
