@@ -163,3 +163,21 @@ func TestRedrive_revivesNoTaskThatHasLostAnotherParent(t *testing.T) {
 		require.Equal(f, cancelled.GetId(), f.get("q", child.GetId()).GetDeath().GetDependency().GetId())
 	})
 }
+
+func TestAfter_aDeadTaskDoesNotDieAgainWhenItLosesAnotherParent(t *testing.T) {
+	withEnds(t, &v1.QueueConfig{Partitions: 4}, func(f *fixture) {
+		dying, cancelled := spec("dying"), finalSpec(1)
+		child := after(spec(""), dying, cancelled)
+		child.OnFailure = &v1.FailureHandler{Kind: "mourn", Queue: "q"}
+		grandchild := after(spec(""), child)
+		f.add("q", dying, cancelled, child, grandchild)
+		f.bury(f.only("dying"))
+		time.Sleep(time.Second)
+		require.Len(f, f.poll("q", 10, time.Second, time.Hour), 1, "the failure handler")
+		f.redriveTasks(grandchild)
+		f.cancelTask(cancelled)
+		time.Sleep(time.Second)
+		f.requireNothingStarts()
+		require.Equal(f, v1.TaskState_TASK_STATE_HELD, f.get("q", grandchild.GetId()).GetState())
+	})
+}

@@ -264,7 +264,7 @@ func (c *Partition) addOne(it *AddItem) {
 		return
 	}
 	if it.Dependencies != nil && it.Dependencies.Registration.Failure != nil {
-		c.failDependent(b, taskRef{seq, it.ID, it.Ties}, it.Dependencies.Registration.Failure)
+		c.failDependent(b, taskRef{seq, it.ID, it.Ties}, it.Dependencies.Registration.Failure, false)
 		return
 	}
 	if it.Hold != 0 {

@@ -106,11 +106,17 @@ func (c *Partition) storeDependencies(b *Batch, t taskRef, it *AddItem) {
 	}
 }
 
-// failDependent makes a task without a state dead because of a parent.
-func (c *Partition) failDependent(b *Batch, t taskRef, death *rows.Death) {
+// failDependent makes a task without a state dead because of a parent. If it was dead already, only the cause changes, and
+// neither its failure handler nor its dependents hear of it again.
+func (c *Partition) failDependent(b *Batch, t taskRef, death *rows.Death, wasDead bool) {
 	c.countBytes(len(death.Error))
+	row := &rows.DeadRow{Loc: rows.Location{Deferred: true}, DeadAt: c.wall, LastError: death.Error, Cause: death.Cause}
+	if wasDead {
+		c.keepDead(b, t, row)
+		return
+	}
 	c.stats.count(c.now, StatDependencyFailed, 1)
-	c.die(b, t, &rows.DeadRow{Loc: rows.Location{Deferred: true}, DeadAt: c.wall, LastError: death.Error, Cause: death.Cause}, rows.ErrorParts{})
+	c.die(b, t, row, rows.ErrorParts{})
 }
 
 // noteOutcome writes one row, however many dependents there are. A background job does the rest.
@@ -195,7 +201,7 @@ func (c *Partition) applyEffect(b *Batch, e *depend.Effect) {
 		c.leaveState(b, t)
 		c.forgetFailures(b, t)
 		c.countBytes(-t.ErrorSize)
-		c.failDependent(b, refOf(t), e.Failure)
+		c.failDependent(b, refOf(t), e.Failure, t.State == rows.StoredDead)
 	case e.Revival != nil:
 		c.revive(b, t, e.Revival)
 	case t.State == rows.StoredDead:

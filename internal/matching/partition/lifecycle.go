@@ -58,7 +58,6 @@ func (c *Partition) onDied(b *Batch, t taskRef, row *rows.DeadRow) {
 	c.buryClaim(b, t)
 	// With SkipDead, this may be what unblocks the group.
 	c.wakeKey(b, t.ties)
-	c.noteOutcome(b, t, rows.OutcomeDead)
 	c.deadLetter(t.seq)
 	c.wakeAwaits(t.id, ForEnd)
 }

@@ -38,11 +38,17 @@ func (c *Partition) markUnleasedDead(t *task) {
 }
 
 func (c *Partition) putDead(b *Batch, t taskRef, row *rows.DeadRow) {
+	c.stats.count(c.now, StatDead, 1)
+	c.keepDead(b, t, row)
+	c.noteOutcome(b, t, rows.OutcomeDead)
+}
+
+// keepDead is putDead without counting the death or telling dependents.
+func (c *Partition) keepDead(b *Batch, t taskRef, row *rows.DeadRow) {
 	if !c.m.Tagged {
 		row.Cause = rows.Cause{} // Older nodes could not read the row.
 	}
 	b.PutRow(rows.SpaceDead, c.m.UID, t.seq, row)
 	c.m.Counts.Dead++
-	c.stats.count(c.now, StatDead, 1)
 	c.onDied(b, t, row)
 }
