@@ -248,6 +248,9 @@ func (w *world) follow(j *job, shown *v1.Task) bool {
 		return false
 	case j.state == onTheWay && seen != moved: // "moved" is left from an earlier stay
 		j.state, j.added, j.surplus = waiting, time.Now(), j.site.purging
+		if d := j.Unique.GetWindow(); d != nil {
+			j.window = j.added.Add(d.AsDuration())
+		}
 		j.startClock()
 		if j.sent {
 			j.site.spared++

@@ -71,7 +71,8 @@ func (w *world) standIns(j *job) []*job {
 	return w.twins(j, func(o *job) bool {
 		switch {
 		case j.Unique.Window != nil:
-			return j.added.Before(o.window) && (o.live() || !o.failed)
+			// A moved job brings its value, but no window that outlasts it.
+			return j.added.Before(o.window) && (o.live() || !o.failed && !o.sent)
 		case replaces(j.Unique) && j.hasOpenParents():
 			return false
 		}
