@@ -23,7 +23,7 @@ import (
 // The calls on the hot path are encoded and decoded by hand: each caller of Add
 // encodes its own task, a batched request only concatenates the pieces, and
 // nothing is allocated per task. Tests check the bytes against the generated code.
-// docs/design/benchmarks.md compares the costs.
+// go test -bench Wire compares the costs.
 
 // wireRequest is a request that encodes itself.
 type wireRequest interface {

@@ -106,7 +106,7 @@ func TestOwner_aBatchOfEightSpreads64PartitionsEvenlyOverEightNodes(t *testing.T
 	}
 }
 
-// TestOwner_whatMovesWhenANodeLeaves prints the figures in docs/design/benchmarks.md.
+// TestOwner_whatMovesWhenANodeLeaves prints its figures with -v.
 func TestOwner_whatMovesWhenANodeLeaves(t *testing.T) {
 	names := nodes(8)
 	const queues = 200

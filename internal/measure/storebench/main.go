@@ -1,5 +1,5 @@
 // Command storebench measures the store of a cluster: on a real disk, with syncs, and with gRPC
-// between its members. Its tables are those of docs/design/benchmarks.md.
+// between its members.
 //
 //	go run ./internal/measure/storebench MEASUREMENT [flags]
 //

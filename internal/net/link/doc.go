@@ -7,7 +7,7 @@
 // Here the caller writes its request itself, the goroutine that
 // reads a request runs its handler, and the handler's goroutine writes the answer.
 // With a [Starter], a call needs no goroutine at all.
-// docs/design/benchmarks.md has the numbers.
+// go test -bench Call compares the two.
 //
 // # The protocol
 //
