@@ -205,7 +205,7 @@ class Drain:
         return {kind: task for app in self._apps() for kind, task in app.tasks.items()}
 
     def _work(self) -> Iterator[_Run]:
-        settled, limited = False, 0.0
+        settled, looked, limited = False, False, 0.0
         while len(self._attempts) < _MAX_ATTEMPTS:
             tasks, before = self._tasks(), len(self._attempts)
             queues = self._worked_queues(tasks)
@@ -224,7 +224,9 @@ class Drain:
                 self._attempts.append(run.attempt)
                 yield run
             if len(self._attempts) > before:
-                settled, limited = False, 0
+                settled, looked, limited = False, False, 0
+            elif looked:
+                return
             elif not settled:
                 self._yard.advance(0)  # Dependents are released in the background.
                 settled = True
@@ -232,7 +234,7 @@ class Drain:
                 self._yard.advance(wait)
                 limited, self._skipped = limited + wait, self._skipped + wait
             else:
-                return
+                looked = True  # The clock also runs by itself, so a task may have woken up unseen. Poll once more.
         raise AssertionError(f"tasks are still left after {_MAX_ATTEMPTS} attempts; the last was {self._attempts[-1]}")
 
     def _worked_queues(self, tasks: dict[str, Task[..., Any]]) -> list[QueueInfo]:

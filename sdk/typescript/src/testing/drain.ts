@@ -109,16 +109,19 @@ export class Drain {
 
   /** Runs tasks until `isDone` holds or none is left, and reports whether it holds. */
   private async work(isDone?: () => Promise<unknown>): Promise<boolean> {
-    for (let settled = false, waited = 0; !(await isDone?.());) {
+    for (let settled = false, looked = false, waited = 0; !(await isDone?.());) {
       const before = this.attempts.length;
       for await (const [queue, task] of this.poll()) await this.attempt(queue, task);
-      if (this.attempts.length > before) [settled, waited] = [false, 0];
+      if (this.attempts.length > before) [settled, looked, waited] = [false, false, 0];
+      else if (looked) return false;
       else if (!settled) {
         await this.clock.advance(0); // Dependents are released in the background.
         settled = true;
       } else {
         const wait = this.options.skipDelays === false ? Infinity : await this.clock.nextWait(this.handlers, waited);
-        if (wait === Infinity) return false;
+        // The clock also runs by itself, so a task may have woken up unseen. Poll once more.
+        looked = wait === Infinity;
+        if (looked) continue;
         await this.clock.advance(wait);
         waited += wait;
       }
