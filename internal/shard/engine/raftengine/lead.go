@@ -195,6 +195,7 @@ func (e *Engine) followLeadership() {
 	defer look.Stop()
 	down := e.down
 	silent := make(map[string]bool)
+	el := &elections{settled: e.raft.CurrentTerm()}
 	for {
 		select {
 		case <-e.stop:
@@ -227,6 +228,7 @@ func (e *Engine) followLeadership() {
 		case <-often:
 			often = cadence.Next(tickEvery)
 			e.checkDisk()
+			e.paceElections(el)
 			continue
 		case <-look.C:
 			e.lookForSilent(silent)

@@ -62,7 +62,8 @@ type Options struct {
 	//
 	// LeaseTimeout is how long a master continues without hearing from a majority: at most
 	// HeartbeatTimeout, by default five sixths of it. ElectionTimeout is how long an election may
-	// take before it is repeated: at least HeartbeatTimeout, which is its default.
+	// take before it is repeated: at least HeartbeatTimeout, which is its default. It doubles while
+	// elections keep failing.
 	HeartbeatTimeout, LeaseTimeout, ElectionTimeout time.Duration
 	// StallTimeout is how long one write to the disk may take before Status warns, and before a
 	// master lets another member take its place (default 5 s, 10 ms to 10 m).

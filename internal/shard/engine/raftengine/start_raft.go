@@ -120,7 +120,7 @@ func (e *Engine) startRaft(at position) error {
 	case len(servers) > 1 && e.opts.Transport == nil:
 		return badDirectory(e.dir, "it belongs to a node of a cluster; start it with its cluster configuration")
 	}
-	return e.setElectionTimeout()
+	return e.setElectionTimeout(e.opts.ElectionTimeout)
 }
 
 // commitTimeout is how long a master may wait before it tells the replicas what is committed, when
@@ -138,13 +138,7 @@ func (e *Engine) electNow() error {
 	if err := e.raft.ReloadConfig(rc); err != nil {
 		return err
 	}
-	return e.setElectionTimeout()
-}
-
-func (e *Engine) setElectionTimeout() error {
-	rc := e.raft.ReloadableConfig()
-	rc.HeartbeatTimeout, rc.ElectionTimeout = e.opts.HeartbeatTimeout, e.opts.ElectionTimeout
-	return e.raft.ReloadConfig(rc)
+	return e.setElectionTimeout(e.opts.ElectionTimeout)
 }
 
 // readyFunction is a command of the engine's own that changes nothing. When it is done, so is

@@ -405,6 +405,9 @@ func (t *Transport) RequestPreVote(id raft.ServerID, address raft.ServerAddress,
 	return err
 }
 
+// AwaitVotesFor lets requests for votes take that long, if it is longer than Options.VoteTimeout.
+func (t *Transport) AwaitVotesFor(d time.Duration) { t.voteWait.Store(int64(d)) }
+
 func (t *Transport) vote(id raft.ServerID, address raft.ServerAddress, req *v1.RequestVoteRequest) (r *v1.RequestVoteResponse, err error) {
 	if err := t.silent(); err != nil {
 		return nil, err
@@ -412,7 +415,8 @@ func (t *Transport) vote(id raft.ServerID, address raft.ServerAddress, req *v1.R
 	if h := t.attached(); h != nil && h.HoldsBack() {
 		return nil, errHoldsBack
 	}
-	_, err = t.control(id, address, t.opts.VoteTimeout, func(ctx context.Context, c v1.RaftServiceClient) (err error) {
+	timeout := max(t.opts.VoteTimeout, time.Duration(t.voteWait.Load()))
+	_, err = t.control(id, address, timeout, func(ctx context.Context, c v1.RaftServiceClient) (err error) {
 		req.Sender = t.writer(id)
 		r, err = c.RequestVote(ctx, req)
 		return err

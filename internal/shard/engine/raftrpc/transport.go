@@ -185,6 +185,7 @@ type Transport struct {
 	out     atomic.Pointer[error] // why this member takes no part, nil when it does
 
 	beatEvery time.Duration // see PaceHeartbeats
+	voteWait  atomic.Int64  // see AwaitVotesFor
 
 	ctx    context.Context // ends with Close
 	cancel context.CancelFunc

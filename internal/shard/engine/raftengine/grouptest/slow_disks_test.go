@@ -1,0 +1,39 @@
+package grouptest
+
+import (
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftengine"
+	"github.com/switchyard-dev/switchyard/internal/shard/engine/wal"
+)
+
+// slowVotes is a disk on which storing a term or a vote can be slow. Each ends with a sync of the directory.
+type slowVotes struct {
+	wal.FS
+	delay atomic.Int64
+}
+
+func (s *slowVotes) SyncDir(dir string) error {
+	time.Sleep(time.Duration(s.delay.Load()))
+	return s.FS.SyncDir(dir)
+}
+
+func TestElection_succeedsWhenVotesTakeLongerThanItsTimeout(t *testing.T) {
+	t.Parallel()
+	disk := &slowVotes{FS: wal.OS}
+	g := newGroupOf(t, 3, func(m *member) {
+		m.options = func(o raftengine.Options) raftengine.Options {
+			o.HeartbeatTimeout, o.ElectionTimeout = 0, 0
+			return o.WithLogFS(disk)
+		}
+	})
+	g.add("a")
+	g.wantEverywhere([]string{"a"})
+
+	disk.delay.Store(int64(200 * time.Millisecond))
+	g.master().kill()
+	g.add("b")
+	g.wantEverywhere([]string{"a", "b"})
+}
