@@ -183,9 +183,9 @@ func TestStream_aCallerWhoLeavesIsIgnored(t *testing.T) {
 }
 
 func TestStream_aMessageCanBeUsedAgainOnceItIsSent(t *testing.T) {
-	var services []string
+	services := make(chan string, 3)
 	s := start(t, func(_ context.Context, service string) error {
-		if services = append(services, service); len(services) == 1 {
+		if services <- service; len(services) == 1 && service != "second" {
 			return retry.WithSignal(status.Error(codes.Unavailable, ""), retry.Nack)
 		}
 		return nil
@@ -203,7 +203,7 @@ func TestStream_aMessageCanBeUsedAgainOnceItIsSent(t *testing.T) {
 	if err := stream.RecvMsg(&healthpb.HealthCheckResponse{}); err != nil {
 		t.Fatal(err)
 	}
-	if !slices.Equal(services[:2], []string{"old", "old"}) {
-		t.Errorf("the server got %q", services)
+	if got := []string{<-services, <-services}; !slices.Equal(got, []string{"old", "old"}) {
+		t.Errorf("the server got %q", got)
 	}
 }
