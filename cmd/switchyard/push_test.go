@@ -181,7 +181,16 @@ func TestPush_renewsTheLeaseUntilACancellationEndsTheRequest(t *testing.T) {
 	await.True(t, "the request has ended", func() bool { return ended.Err() != nil })
 }
 
+// Two timers race to end each request, so this takes many.
 func TestPush_aTimeoutFailsTheAttempt(t *testing.T) {
-	r := startPush(t, servePush(t, pushApp), "--task-timeout", "200ms")
-	assert.Equal(t, switchyard.FailureTimeout, r.reaches(r.add(switchyard.Task{Kind: "hang"}), switchyard.TaskDead).Failure.Type)
+	r := startPush(t, servePush(t, pushApp), "--task-timeout", "200ms", "--concurrency", "25")
+	var ids []string
+	for range 100 {
+		ids = append(ids, r.add(switchyard.Task{Kind: "hang"}))
+	}
+	for _, id := range ids {
+		info := r.reaches(id, switchyard.TaskDead)
+		require.NotNil(t, info.Failure, info.LastError)
+		assert.Equal(t, switchyard.FailureTimeout, info.Failure.Type)
+	}
 }

@@ -50,6 +50,8 @@ func (p *pusher) attempt(ctx context.Context, job *switchyard.Job, output io.Wri
 	defer cancel()
 	answer := p.sender.Post(limited, job, limit)
 	verdict, wait := push.Judge(answer)
+	// httpclient has its own timer for the deadline, which can fire before the context's.
+	late := limited.Err() != nil || errors.Is(answer.Err, context.DeadlineExceeded)
 	switch {
 	case verdict == push.Completed:
 		if p.json && !answer.Cut {
@@ -62,7 +64,7 @@ func (p *pusher) attempt(ctx context.Context, job *switchyard.Job, output io.Wri
 		return err
 	case answer.Err != nil && errors.Is(ctx.Err(), context.Canceled):
 		return ctx.Err()
-	case answer.Err != nil && limited.Err() != nil && (verdict == push.Failed || ctx.Err() != nil):
+	case answer.Err != nil && late && (verdict == push.Failed || ctx.Err() != nil):
 		text := fmt.Sprintf("the request timed out after %v", min(timeout, cmp.Or(job.Timeout, timeout)))
 		return &attemptError{text: text, brief: text, parts: switchyard.Failure{Type: switchyard.FailureTimeout, Message: text}}
 	}
