@@ -263,7 +263,10 @@ def test_queues_are_served_by_priority_and_then_in_their_order(yard, strategy, p
     with connect(yard.address, queue_order_strategy=strategy) as connection:
         for name, priority in [*zip("ab", priorities, strict=True)] * 6:
             connection.Producer().publish(name, routing_key=name, priority=priority)
-        with connection.Consumer(list(map(kombu.Queue, "ba")), on_message=received.append, prefetch_count=1):
+        with connection.Consumer([kombu.Queue("b")], on_message=received.append, prefetch_count=1) as consumer:
+            time.sleep(0.1)  # The order must hold even if the first queue could answer before the second is named.
+            consumer.add_queue(kombu.Queue("a"))
+            consumer.consume()
             while len(received) < 12:
                 connection.drain_events()
                 received[-1].ack()

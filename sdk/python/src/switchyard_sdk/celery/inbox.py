@@ -62,6 +62,8 @@ class Inbox:
         self._ranks: set[Rank] = set()
         """At least those of `_waiting`. Usually there is one, which saves looking at each task."""
         self._pollers: dict[str, tuple[threading.Thread, Interrupt]] = {}
+        self._taking = False
+        """Polls begin with the first `take`. Kombu names its queues one by one, and a rank depends on all of them."""
         self._refusal: ServerError | None = None
         self._closed = threading.Event()
         self._renewer = Renewer(http.settings, options.lease_time)
@@ -84,6 +86,7 @@ class Inbox:
                 self._pollers[queue] = thread, stop
                 self._order.add(queue)
                 thread.start()
+                self._wake()
             if queue not in self._watched:
                 self._watched.add(queue)
                 threading.Thread(target=self._watch, args=(queue,), name="switchyard-watch", daemon=True).start()
@@ -102,6 +105,9 @@ class Inbox:
 
     def take(self) -> Held | None:
         with self._changed:
+            if self._pollers and not self._taking:
+                self._taking = True
+                self._changed.notify_all()
             if refusal := self._refusal:
                 self._refusal = None
                 raise refusal
@@ -158,7 +164,7 @@ class Inbox:
         room, bar = self._room(), self._order.bar
         if bar and self._waiting and max(self._ranks) > bar:
             room += sum(held.rank > bar for held in self._waiting.values())
-        if room <= 0 or not self._order.may_poll(queue):
+        if room <= 0 or not self._taking or not self._order.may_poll(queue):
             return 0
         return min(math.ceil(room / len(self._pollers)), _POLL_TASKS)
 
