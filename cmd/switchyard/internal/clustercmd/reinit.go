@@ -1,6 +1,7 @@
 package clustercmd
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -81,8 +82,8 @@ clients until a restore has ended.`,
 				fmt.Fprintf(a.Stdout, "  switchyard cluster members   # repeat until it lists %s\n", text.Plural(len(l.Nodes), "node"))
 				fmt.Fprintf(a.Stdout, "  switchyard cluster bootstrap --replica-sets %d --yes\n", len(l.setSizes()))
 			}
-			_, err = fmt.Fprintln(a.Stdout, "  switchyard doctor --wait 2m\n  switchyard restore LOCATION --frozen   # with --key-file if it is encrypted\n"+
-				"  switchyard restore --resume-queues     # once you have checked the tasks")
+			_, err = fmt.Fprintf(a.Stdout, "  switchyard doctor --wait 2m\n  switchyard restore %s --frozen   # with --key-file if it is encrypted\n"+
+				"  switchyard restore --resume-queues     # once you have checked the tasks\n", text.ShellWord(cmp.Or(location, "LOCATION")))
 			return err
 		},
 	}
