@@ -201,7 +201,7 @@ func (w *world) retry(j *job, at time.Time) {
 // move sends a dead job to another queue.
 func (w *world) move(j *job, to *site, sent bool) {
 	w.end(j, moved)
-	spec := &v1.TaskSpec{Id: j.Id, Key: j.Key, Payload: j.Payload, MaxAttempts: j.MaxAttempts, Retry: j.Retry}
+	spec := &v1.TaskSpec{Id: j.Id, Key: j.Key, Payload: j.Payload, MaxAttempts: j.MaxAttempts, Retry: j.Retry, FairnessKey: j.FairnessKey}
 	next := &job{TaskSpec: spec, site: to, state: onTheWay, sent: sent, met: j.met}
 	next.follows(j)
 	w.jobs = append(w.jobs, next)

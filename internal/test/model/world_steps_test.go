@@ -244,6 +244,10 @@ func (t *trial) take(s *site, req *v1.PollTasksRequest, tasks []*v1.LeasedTask) 
 		j := cmp.Or(t.where(func(j *job) bool { return j.site == s && j.Id == g.Id && j.state == waiting })...)
 		t.require(j != nil, "%s starts, but was not waiting", g.Id)
 		may, _ := t.mayStart(j, got, req.MaxTasksPerKey)
+		if !may && s.DropOldest {
+			_ = t.look() // The task ahead of it may have been dropped while the poll waited.
+			may, _ = t.mayStart(j, got, req.MaxTasksPerKey)
+		}
 		t.require(may, "%v must not start", j)
 		t.require(g.Attempt == j.attempt+1 && string(g.Payload) == string(j.Payload) && g.Sequence == j.sequence,
 			"%v should start with attempt %d, payload %s and sequence %d", j, j.attempt+1, j.Payload, j.sequence)
