@@ -65,7 +65,7 @@ func ClusterCells() []Cell {
 	return cells
 }
 
-// cluster writes the replicated table. The manual gets it without the targets.
+// cluster writes the replicated table. The manual gets it without the targets, and has its own table for one node.
 func (f *File) cluster(w io.Writer, withTargets bool) {
 	var lines [][]string
 	for _, l := range clusterLines {
@@ -75,13 +75,18 @@ func (f *File) cluster(w io.Writer, withTargets bool) {
 		}
 		if withTargets {
 			line = append(line, l.verdict(f)...)
+		} else {
+			line = slices.Delete(line, 1, 2)
 		}
 		lines = append(lines, line)
 	}
-	head := []string{"", "one node", "three nodes", "NATS, three", "RabbitMQ, three", "target for three", "reached", ""}
-	if markdown(w, head[:len(lines[0])], lines); withTargets {
-		f.judge(w, furtherTargets())
+	if !withTargets {
+		markdown(w, []string{"", "Switchyard", "NATS JetStream", "RabbitMQ"}, lines)
+		return
 	}
+	head := []string{"", "one node", "three nodes", "NATS, three", "RabbitMQ, three", "target for three", "reached", ""}
+	markdown(w, head, lines)
+	f.judge(w, furtherTargets())
 }
 
 // verdict returns the last three columns.

@@ -115,7 +115,7 @@ func TestPublish_judgesThreeNodesAndKeepsTheSummaryOfAnotherRun(t *testing.T) {
 	}
 	got, _ := os.ReadFile(page)
 	expect(t, f, "| 15,000/s | 5,000/s | – | ≥2.5× NATS | 3.00× | met |", "| ≤6.0 % | **7.0 %** | **missed** |")
-	for _, want := range []string{"| 15,000/s | 5,000/s | – |\n", staleSummary} {
+	for _, want := range []string{"| 64 adders | 15,000/s | 5,000/s | – |\n", staleSummary} {
 		if !strings.Contains(string(got), want) {
 			t.Errorf("no %q in\n%s", want, got)
 		}
