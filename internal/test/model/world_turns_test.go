@@ -145,11 +145,25 @@ func (w *world) mustYield(j *job) bool {
 	return !j.excused
 }
 
+// taker returns the job that gets the dependents of j: its heir, or else the newest one that can have them.
+func (w *world) taker(j, heir *job) (taker *job) {
+	if heir == nil || j.outlived || w.mayInherit(j, heir) {
+		return heir
+	}
+	for _, o := range w.newer(j) {
+		if w.mayInherit(j, o) && (taker == nil || o.age > taker.age) {
+			taker = o
+		}
+	}
+	return taker
+}
+
 // supersede ends a job in favour of the one with an ID, if the rules allow that.
 func (w *world) supersede(j *job, id string) bool {
 	// The heir may have ended in the same step.
-	heir := cmp.Or(w.twins(j, func(o *job) bool { return o.Id == id && (!o.gone || j.outlived) })...)
-	if heir == nil || j.blocked() && !j.redriven || !w.mayInherit(j, heir) && !j.outlived || !(heir.latest && (heir.age > j.age || j.closeCall(heir)) || j.keepsFirst() && (j.redriven || j.started && j.attempt == 0)) {
+	heir := cmp.Or(w.twins(j, func(o *job) bool { return o.Id == id && o.state != onTheWay && (!o.gone || j.outlived) })...)
+	taker := w.taker(j, heir)
+	if taker == nil || j.blocked() && !j.redriven || !(heir.latest && (heir.age > j.age || j.closeCall(heir)) || j.keepsFirst() && (j.redriven || j.started && j.attempt == 0)) {
 		return false
 	}
 	w.reached["a retry is superseded"] = w.reached["a retry is superseded"] || j.attempt > 0
@@ -161,9 +175,9 @@ func (w *world) supersede(j *job, id string) bool {
 			o.expect(j)
 		}
 		w.reached["an heir gets dependents"] = true
-		o.parents = slices.DeleteFunc(o.parents, func(p *job) bool { return p == j || p == heir.standIn() })
-		if o.parents = append(o.parents, heir.standIn()); !heir.standIn().live() {
-			w.hear(o, heir.standIn())
+		o.parents = slices.DeleteFunc(o.parents, func(p *job) bool { return p == j || p == taker.standIn() })
+		if o.parents = append(o.parents, taker.standIn()); !taker.standIn().live() {
+			w.hear(o, taker.standIn())
 		}
 	}
 	return true
