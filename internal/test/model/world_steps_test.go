@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/fieldmaskpb"
 
+	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 )
 
@@ -336,7 +337,12 @@ func (t *trial) change(kind string, j *job) {
 			t.require(err != nil, "task %s was moved away from its parents or dependents", j.Id)
 			return
 		}
-		send(t, (*node).RedriveDeadTasks, req)
+		resp, err := ask(t, (*node).RedriveDeadTasks, req)
+		t.note("%T %v -> %v", req, req, resp)
+		if reason.Of(err) == reason.Overloaded && len(t.in(to, onTheWay)) > 0 {
+			return // The destination has no room for earlier tasks, so this one stays.
+		}
+		t.require(err == nil || t.shaken(), "%T: %v", req, err)
 		t.move(j, to, true)
 	}
 }
