@@ -40,6 +40,8 @@ type site struct {
 	fullAt  time.Time // when it was last at its max_length
 	crowdAt time.Time // when it was last at its max_dependents
 	spared  int       // tasks that operators have put in since it was last empty; drop_oldest may count so many fewer
+	// movedDead says that it had a dead-letter queue before this step. Partitions hear of a change one by one.
+	movedDead bool
 }
 
 // job is a task during its stay in one queue.
@@ -265,7 +267,7 @@ func (w *world) follow(j *job, shown *v1.Task) bool {
 		w.revive(j)
 	case j.doomed && seen != leased:
 		w.end(j, dead)
-	case seen == moved && j.state == dead && j.site.DeadLetterQueue != "":
+	case seen == moved && j.state == dead && (j.site.DeadLetterQueue != "" || j.site.movedDead):
 		j.met["dead letter"] = true
 		w.move(j, w.sites[1], false)
 	default:

@@ -161,6 +161,7 @@ func (t *trial) set() {
 }
 
 func (t *trial) update(c *v1.QueueConfig, paths ...string) {
+	t.sites[0].movedDead = t.sites[0].movedDead || t.sites[0].DeadLetterQueue != ""
 	req := &v1.UpdateQueueRequest{Queue: "a", Config: c, UpdateMask: &fieldmaskpb.FieldMask{Paths: paths}}
 	t.sites[0].QueueConfig = send(t, (*node).UpdateQueue, req).GetQueue().GetConfig()
 }
@@ -338,6 +339,10 @@ func (t *trial) change(kind string, j *job) {
 			return
 		}
 		resp, err := ask(t, (*node).RedriveDeadTasks, req)
+		if reason.Of(err) == reason.InvalidRequest {
+			time.Sleep(grace) // A dead task does not show whether it has heard that its last link has ended.
+			resp, err = ask(t, (*node).RedriveDeadTasks, req)
+		}
 		t.note("%T %v -> %v", req, req, resp)
 		if reason.Of(err) == reason.Overloaded && len(t.in(to, onTheWay)) > 0 {
 			return // The destination has no room for earlier tasks, so this one stays.
