@@ -52,14 +52,14 @@ func InTime(t testing.TB, what string, timeout time.Duration, ok func(timeout ti
 // Poll calls ok, with pauses that grow up to maxPause, until it returns nil. If limit passes or ctx ends first, it returns
 // the last error. It is for programs that have no testing.TB.
 func Poll(ctx context.Context, limit, maxPause time.Duration, ok func() error) error {
-	end := time.Now().Add(limit)
+	began := time.Now()
 	for pause := maxPause / 100; ; pause = min(2*pause, maxPause) {
 		err := ok()
 		if err == nil {
 			return nil
 		}
-		if ctx.Err() != nil || time.Now().After(end) {
-			return fmt.Errorf("after %v: %w", limit, err)
+		if waited := time.Since(began); ctx.Err() != nil || waited > limit {
+			return fmt.Errorf("after %v: %w", waited.Round(time.Millisecond), err)
 		}
 		time.Sleep(pause)
 	}

@@ -11,5 +11,5 @@
 // end. Every node must now serve calls, all acknowledged tasks must be delivered soon, and the
 // members of the store must have the same rows. Finally, internal/test/history checks all answers
 // that clients received. If something is wrong, the program prints it, together with the directory
-// that has the logs and the history.
+// that has the logs and the history. A run that reaches its time limit fails as timed out.
 package main

@@ -29,8 +29,10 @@ type result struct {
 	report  history.Report
 	wrong   []string // what is wrong besides the history
 	crashes int
+	// timedOut says that the run reached its time limit. It has then failed, and has no times.
+	timedOut bool
 
-	firstAdd  time.Duration // from healing until a task was acknowledged that was added since
+	firstAdd  time.Duration // from healing until a task was acknowledged that was added since; 0 if none was
 	serving   time.Duration // until every node served
 	delivered time.Duration // until nothing was left
 	emptied   bool          // nothing was left in the end
@@ -39,7 +41,7 @@ type result struct {
 }
 
 func (res *result) right() bool {
-	return len(res.wrong) == 0 && len(res.report.Violations) == 0
+	return !res.timedOut && len(res.wrong) == 0 && len(res.report.Violations) == 0
 }
 
 // count is how many tasks broke a rule.
@@ -60,6 +62,9 @@ var (
 	second = []history.Kind{history.UnderLease}
 )
 
+// notDone are the kinds of violations that more work could have removed.
+var notDone = []history.Kind{history.Lost, history.LostSignal, history.Unfinished}
+
 // judge looks at what is left behind, and at what clients saw.
 func (r *run) judge(res *result) {
 	r.checkDead()
@@ -73,11 +78,8 @@ func (r *run) judge(res *result) {
 	for _, n := range r.nodes {
 		if text, crashed := n.crash(); crashed {
 			res.crashes++
-			r.fault("%s crashed: %s", n.name, text)
+			r.blame(n.name + " crashed: " + text)
 		}
-	}
-	if r.ctx.Err() != nil {
-		r.fault("the run was cut short: %v", context.Cause(r.ctx))
 	}
 	records := r.recorder.Records()
 	res.report = history.Check(records, r.rules())
@@ -98,7 +100,7 @@ func (r *run) judge(res *result) {
 		r.fault("only %d results and %d checkpoints were seen, which proves little", res.report.Results, res.report.Resumed)
 	}
 	r.say("%v", res.report)
-	res.wrong, res.took = r.wrong, time.Since(r.began)
+	res.wrong, res.took, res.timedOut = r.wrong, time.Since(r.began), r.ctx.Err() != nil
 	if !res.right() {
 		if err := writeHistory(filepath.Join(r.dir, "history.jsonl"), records); err != nil {
 			r.say("%v", err)
@@ -222,7 +224,10 @@ func firstAdd(records []history.Record, since int64) (took time.Duration, found 
 			earliest = min(earliest, r.End)
 		}
 	}
-	return time.Duration(earliest - since), earliest != math.MaxInt64
+	if earliest == math.MaxInt64 {
+		return 0, false
+	}
+	return time.Duration(earliest - since), true
 }
 
 // longestGap returns the longest time without an acknowledged add between two moments.

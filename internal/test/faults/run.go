@@ -10,6 +10,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 	"time"
 
@@ -45,9 +46,8 @@ type run struct {
 	exits []func() error // see atExit
 	wrong []string
 
-	// violations are those in the histories that a scenario keeps by itself.
-	violations []history.Violation
-	figures    string // see result
+	violations []history.Violation // see violated
+	figures    string              // see result
 }
 
 // Times of a run.
@@ -69,13 +69,33 @@ func (r *run) say(format string, args ...any) {
 	fmt.Fprintf(r.log, "%s %6.2f  %s\n", time.Now().UTC().Format("15:04:05.000"), time.Since(r.began).Seconds(), fmt.Sprintf(format, args...))
 }
 
-// fault notes something that must not be, whatever the history says.
+// fault notes something that must not be, whatever the history says. Past the run's time limit every call fails, which says
+// nothing about the cluster, so it is only logged. Such a run fails anyway.
 func (r *run) fault(format string, args ...any) {
 	text := fmt.Sprintf(format, args...)
+	if r.ctx.Err() != nil {
+		r.say("past the time limit: %s", text)
+		return
+	}
+	r.blame(text)
+}
+
+// blame notes a fault that the time limit cannot have caused.
+func (r *run) blame(text string) {
 	r.mu.Lock()
 	r.wrong = append(r.wrong, text)
 	r.mu.Unlock()
 	r.say("WRONG: %s", text)
+}
+
+// violated notes the violations in a history that a scenario keeps by itself. The time limit stops the workers, so past it, work
+// that is not done is not known to be lost.
+func (r *run) violated(violations []history.Violation) {
+	for _, v := range violations {
+		if r.ctx.Err() == nil || !slices.Contains(notDone, v.Kind) {
+			r.violations = append(r.violations, v)
+		}
+	}
 }
 
 // more tells whether there is time for another fault.

@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"strings"
 	"sync"
 	"time"
 
@@ -190,21 +189,21 @@ func (t *tied) restore(b taken) error {
 	}
 	next.lenient = true
 	next.drain()
-	return t.adopt(r)
+	t.adopt(r)
+	return nil
 }
 
 // adopt checks the rows of a restored cluster, and takes over what was wrong there.
-func (t *tied) adopt(r *run) error {
+func (t *tied) adopt(r *run) {
 	if len(r.nodes) > 1 {
 		if err := r.checkRows(); err != nil {
-			r.fault("the restored cluster: %v", err)
+			r.fault("%v", err)
 		}
 	}
 	t.violations = append(t.violations, r.violations...)
-	if len(r.wrong) > 0 {
-		return errors.New(strings.Join(r.wrong, "; "))
+	for _, text := range r.wrong {
+		t.blame("the restored cluster: " + text)
 	}
-	return nil
 }
 
 // startTarget starts a single node, or a cluster of three replica sets.

@@ -179,6 +179,6 @@ func (r *run) drainBacklog(recorder *history.Recorder) error {
 	})
 	report := history.Check(recorder.Records(), r.rules())
 	r.say("backlog: %v", report)
-	r.violations = append(r.violations, report.Violations...)
+	r.violated(report.Violations)
 	return err
 }

@@ -211,9 +211,9 @@ func (r *run) atRest(steps ...func() error) (has taken, err error) {
 
 // goOnFrom judges the history of the aborted load, accepts the loss with a command, and goes on with what the database has.
 func (r *run) goOnFrom(has taken, command, url string) {
-	r.violations = append(r.violations, slices.DeleteFunc(history.Check(r.recorder.Records(), r.rules()).Violations, func(v history.Violation) bool {
+	r.violated(slices.DeleteFunc(history.Check(r.recorder.Records(), r.rules()).Violations, func(v history.Violation) bool {
 		return v.Kind == history.Lost // The queue is not empty yet. What must not be lost is judged in the end.
-	})...)
+	}))
 
 	r.acceptLoss(command, url)
 	r.recorder = rewound(r.recorder, has)

@@ -154,7 +154,7 @@ func (p *pipelines) drive(runs []switchyard.TaskRef, meanwhile func()) (events [
 		return err
 	})
 	p.say("%d runs have ended, with %d events and %d violations", p.ended.Load(), len(events), len(violations))
-	p.violations = append(p.violations, violations...)
+	p.violated(violations)
 	return events, err
 }
 
@@ -217,5 +217,6 @@ func (p *pipelines) finishRestored(keeper *tied, b taken, runs []switchyard.Task
 		}
 	}
 	_, err = next.drive(runs, func() {})
-	return errors.Join(err, keeper.adopt(r))
+	keeper.adopt(r)
+	return err
 }

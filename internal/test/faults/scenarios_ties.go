@@ -401,7 +401,7 @@ func (t *tied) judge() {
 		if !t.lenient && (q == t.limited && report.AtLimit == 0 || q == t.unique && report.Merged == 0) || q == t.joined && report.Dependent == 0 {
 			t.fault("queue %s has not used its feature, so the run proves little", q.name)
 		}
-		t.violations = append(t.violations, report.Violations...)
+		t.violated(report.Violations)
 		if err := writeHistory(filepath.Join(t.dir, q.name+".jsonl"), records); err != nil {
 			t.say("%v", err)
 		}

@@ -10,13 +10,20 @@ import (
 )
 
 func (res *result) String() string {
+	if res.timedOut {
+		return fmt.Sprintf("TIMED OUT  after %.0f s; the machine is too busy, or the cluster is stuck: run.log shows how far it got", res.took.Seconds())
+	}
 	verdict := "right"
 	if !res.right() {
 		verdict = "WRONG"
 	}
-	return fmt.Sprintf("%s  tasks %d, lost %d, back %d, second %d, crashes %d; first add %.2f s, all serve %.2f s, all delivered %.2f s, longest gap %.1f s; took %.0f s%s",
+	first := "never"
+	if res.firstAdd > 0 {
+		first = fmt.Sprintf("%.2f s", res.firstAdd.Seconds())
+	}
+	return fmt.Sprintf("%s  tasks %d, lost %d, back %d, second %d, crashes %d; first add %s, all serve %.2f s, all delivered %.2f s, longest gap %.1f s; took %.0f s%s",
 		verdict, res.report.Acknowledged, res.count(lost...), res.count(back...), res.count(second...), res.crashes,
-		res.firstAdd.Seconds(), res.serving.Seconds(), res.delivered.Seconds(), res.gap.Seconds(), res.took.Seconds(), strings.TrimSuffix("; "+res.figures, "; "))
+		first, res.serving.Seconds(), res.delivered.Seconds(), res.gap.Seconds(), res.took.Seconds(), strings.TrimSuffix("; "+res.figures, "; "))
 }
 
 // complaints is all that is wrong.
@@ -59,7 +66,9 @@ func table(results []*result) string {
 			if !res.right() {
 				wrong++
 			}
-			first, last = append(first, res.firstAdd), append(last, res.delivered)
+			if !res.timedOut && res.firstAdd > 0 {
+				first, last = append(first, res.firstAdd), append(last, res.delivered)
+			}
 		}
 		fmt.Fprintf(&b, "| %s | %d | %d | %d | %d | %d | %d | %d | %s | %s |\n", name, len(of), tasks, lostTasks, backTasks, secondTasks, crashes, wrong, median(first), median(last))
 	}
@@ -75,6 +84,9 @@ func table(results []*result) string {
 
 // median writes the median and the longest.
 func median(of []time.Duration) string {
+	if len(of) == 0 {
+		return "none"
+	}
 	slices.Sort(of)
 	return fmt.Sprintf("%.2f s (%.2f s)", of[len(of)/2].Seconds(), of[len(of)-1].Seconds())
 }
