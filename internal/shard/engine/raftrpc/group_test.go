@@ -251,6 +251,19 @@ func TestServer_refusesWhatIsNotForIt(t *testing.T) {
 	}
 }
 
+func TestServer_refusesAHeartbeatAfterRaftHasShutDown(t *testing.T) {
+	n := start(t, "b", "c1", nil)
+	beat := *n.t.beat.Load()
+	n.t.SetHeartbeatHandler(func(rpc raft.RPC) {
+		n.raft.Load().Shutdown()
+		beat(rpc)
+	})
+	// The handler gets only the heartbeats of a master that the member already follows.
+	await.True(t, "a heartbeat is refused", func() bool {
+		return status.Code(heartbeat(t, n, &v1.RaftSender{ClusterId: "c1", ReplicaSet: "set-1", From: "a", To: "b"})) == codes.Unavailable
+	})
+}
+
 func TestTransport_afterCloseNothingGoes(t *testing.T) {
 	a, b := bare(t, "a", "c1", nil), bare(t, "b", "c1", nil)
 	if err := a.t.Close(); err != nil {

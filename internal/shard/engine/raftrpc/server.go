@@ -143,6 +143,9 @@ func (s *server) Heartbeat(ctx context.Context, req *v1.HeartbeatRequest) (*v1.H
 		// Beside Raft's own goroutine, which may be at the disk.
 		ch := make(chan raft.RPCResponse, 1)
 		(*beat)(raft.RPC{Command: cmd, RespChan: ch})
+		if len(ch) == 0 { // Raft answers before it returns, or never if it has shut down.
+			return nil, status.Error(codes.Unavailable, errClosed.Error())
+		}
 		a := <-ch
 		if a.Error != nil {
 			return nil, status.Error(codes.Unknown, a.Error.Error())
