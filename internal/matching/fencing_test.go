@@ -149,3 +149,23 @@ func TestStoreError_aFunctionOnAnotherNodeKeepsItsReason(t *testing.T) {
 		t.Errorf("%v has the reason %q", err, reason.Of(err))
 	}
 }
+
+func TestFencing_an_owner_that_soon_gets_its_partition_back_follows_what_was_set_meanwhile(t *testing.T) {
+	ring, fs := newCluster(t, 2, func(routing.Partition) int { return 0 }, func(o *Options) { o.OwnershipDelay = time.Hour })
+	a, b := fs[0], fs[1]
+	a.makeQueue("q", 1)
+	a.add("q", spec("x"))
+
+	// The other node hears of each change, but has no reason to take the partition.
+	ring.setOwner(func(routing.Partition) int { return 1 })
+	_, err := b.PauseQueue(b.ctx, &v1.PauseQueueRequest{Namespace: "default", Queue: "q"})
+	require.NoError(t, err)
+	ring.setOwner(func(routing.Partition) int { return 0 })
+	require.Empty(t, a.poll("q", 1, 0, 0))
+
+	ring.setOwner(func(routing.Partition) int { return 1 })
+	_, err = b.ResumeQueue(b.ctx, &v1.ResumeQueueRequest{Namespace: "default", Queue: "q"})
+	require.NoError(t, err)
+	ring.setOwner(func(routing.Partition) int { return 0 })
+	require.Len(t, a.poll("q", 1, 10*time.Second, 0), 1)
+}

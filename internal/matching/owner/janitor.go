@@ -100,7 +100,7 @@ func (t *Table) confirmAll(ctx context.Context, all []*entry) {
 		if <-e.loaded; e.err != nil {
 			return nil
 		}
-		return e.Confirm(ctx)
+		return e.Recheck(ctx)
 	})
 }
 

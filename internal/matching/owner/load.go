@@ -79,7 +79,7 @@ func (t *Table) Runner(ctx context.Context, id routing.Partition, why Purpose) (
 			return e.Runner, nil
 		}
 		if e.Uncertain() {
-			if err = e.Confirm(ctx); err == job.ErrUnloaded {
+			if err = e.Recheck(ctx); err == job.ErrUnloaded {
 				err = t.AwaitExit(ctx, e.Runner)
 			}
 			if err != nil {

@@ -118,22 +118,34 @@ func (r *Runner) Lookup(ctx context.Context, look func(*storage.View) error, do 
 // loaded. Writes and reads find that out by themselves; this is for answers that rest on memory alone. If it has, the
 // partition is unloaded, and the error is job.ErrUnloaded.
 func (r *Runner) Confirm(ctx context.Context) error {
-	doubts := r.doubts.Load()
 	err := r.View(ctx, func(*storage.View) error { return nil })
 	if reason.Of(err) == reason.PartitionMoved {
 		return job.ErrUnloaded
 	}
-	// Another node may take the partition at any time until it belongs to this one again.
-	if err == nil && r.env.Owns(r.id) {
-		r.confirmed.Store(doubts)
-	}
 	return r.env.StoreError(err)
+}
+
+// Recheck is Confirm for a partition that may be in doubt. One that is back also reads its queue's row, because
+// changes were announced to the other node meanwhile.
+func (r *Runner) Recheck(ctx context.Context) error {
+	doubts := r.doubts.Load()
+	// Until the partition belongs to this node again, whatever is read here can be outdated at once.
+	back := r.Uncertain() && r.env.Owns(r.id)
+	if err := r.Confirm(ctx); err != nil || !back {
+		return err
+	}
+	// The partition of a deleted queue must still answer the call that drops it.
+	if _, err := r.Reload(ctx); err != nil && reason.Of(err) != reason.QueueNotFound {
+		return err
+	}
+	r.confirmed.Store(doubts)
+	return nil
 }
 
 // Doubt notes that the partition belongs to another node at the moment.
 func (r *Runner) Doubt() { r.doubts.Add(1) }
 
-// Uncertain reports whether Confirm has yet to dispel a doubt.
+// Uncertain reports whether Recheck has yet to dispel a doubt.
 func (r *Runner) Uncertain() bool { return r.doubts.Load() != r.confirmed.Load() }
 
 func (r *Runner) Time() int64 {
