@@ -2,6 +2,7 @@ package budget
 
 import (
 	"log/slog"
+	"runtime"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -118,6 +119,27 @@ func TestTransfers_theOwnerThatHoldsTheMostGivesWay(t *testing.T) {
 		require.Empty(t, refusedBy(honest.Receive(mib)))
 		require.True(t, a.gone.Load())
 		require.False(t, b.gone.Load())
+	})
+}
+
+func TestTransfers_aFloodThatOutrunsEvictionsSparesOtherOwners(t *testing.T) {
+	withClients(t, func(t *testing.T, honest, _, _ *client) {
+		honest.SetOwner("honest")
+		honest.Charge(new(Hold), 100)
+		p := honest.pool
+		// Another connection takes the memory of each closed one at once.
+		replace := func() {
+			go p.Open("", func() {}).Charge(new(Hold), 4*mib)
+			for p.used[transfer].Load() < 16*mib {
+				runtime.Gosched()
+			}
+		}
+		for range 4 {
+			p.Open("", replace).Charge(new(Hold), 4*mib)
+			time.Sleep(time.Second)
+		}
+		require.False(t, honest.gone.Load())
+		require.LessOrEqual(t, p.used[transfer].Load(), p.node.share)
 	})
 }
 

@@ -150,11 +150,18 @@ func (p *Pool) makeRoom() {
 	if p.used[transfer].Load() <= p.node.share {
 		return
 	}
-	all, _ := p.stragglers()
+	// Transfers that begin from here on make their own room. If they counted, a flood would drive this loop to the end of the
+	// list, where the owners are that hold the least.
+	all, byOwner := p.stragglers()
+	var listed int64
+	for _, bytes := range byOwner {
+		listed += bytes
+	}
 	for _, s := range all {
-		if p.used[transfer].Load() <= p.node.share/8*7 {
+		if min(listed, p.used[transfer].Load()) <= p.node.share/8*7 {
 			return
 		}
+		listed -= s.bytes
 		s.account.evict(causeMemory)
 	}
 }
