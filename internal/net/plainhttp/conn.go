@@ -30,12 +30,11 @@ var longAgo = time.Unix(1, 0)
 // conn is a connection that has been taken over.
 type conn struct {
 	*port.Conn
-	server   *Server
-	ctx      context.Context // of all its requests
-	cancel   context.CancelFunc
-	in       *bufio.Reader
-	idle     atomic.Bool
-	stopping atomic.Bool
+	server *Server
+	ctx    context.Context // of all its requests
+	cancel context.CancelFunc
+	in     *bufio.Reader
+	idle   atomic.Bool
 
 	// These are reused for each request.
 	parser   parser
@@ -52,9 +51,9 @@ func newConn(s *Server, nc *port.Conn) *conn {
 	return c
 }
 
-// stop makes run return after the request in progress, if there is one.
-func (c *conn) stop() {
-	if c.stopping.Store(true); c.idle.CompareAndSwap(true, false) {
+// endIfIdle makes run return if it waits for a request.
+func (c *conn) endIfIdle() {
+	if c.idle.CompareAndSwap(true, false) {
 		_ = c.SetReadDeadline(longAgo) // It fails only if the connection is closed.
 	}
 }
@@ -95,7 +94,7 @@ func (c *conn) await() bool {
 	if c.SetReadDeadline(time.Now().Add(c.server.IdleTimeout)) != nil {
 		return false
 	}
-	if c.idle.Store(true); c.stopping.Load() {
+	if c.idle.Store(true); c.server.stopping.Load() {
 		return false
 	}
 	// Like net/http, it allows for clients that send a line break after a body.

@@ -46,7 +46,7 @@ func (w *response) Write(p []byte) (int, error) {
 	if w.last = w.header.Get("Connection") == "close"; !w.last {
 		c.body.discard()
 	}
-	w.last = w.last || c.body.left > 0 || c.stopping.Load()
+	w.last = w.last || c.body.left > 0 || c.server.stopping.Load()
 	w.writeHead(len(p))
 	head, buffers := w.out.Len(), [][]byte{w.out.Bytes(), p}
 	if head+len(p) <= bufferBytes {

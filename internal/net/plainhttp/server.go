@@ -5,6 +5,7 @@ import (
 	"net"
 	"net/http"
 	"sync"
+	"sync/atomic"
 
 	"github.com/switchyard-dev/switchyard/internal/net/port"
 )
@@ -33,7 +34,7 @@ type Server struct {
 
 	mu       sync.Mutex
 	conns    map[*conn]struct{}
-	stopping bool
+	stopping atomic.Bool   // set under mu
 	drained  chan struct{} // closed when it is stopping and has no connections
 }
 
@@ -102,17 +103,17 @@ func (s *Server) takeOver(nc *port.Conn, w http.ResponseWriter, r *http.Request,
 func (s *Server) add(c *conn) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !s.stopping {
+	if !s.stopping.Load() {
 		s.conns[c] = struct{}{}
 	}
-	return !s.stopping
+	return !s.stopping.Load()
 }
 
 func (s *Server) remove(c *conn) {
 	c.cancel()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if delete(s.conns, c); s.stopping && len(s.conns) == 0 {
+	if delete(s.conns, c); s.stopping.Load() && len(s.conns) == 0 {
 		close(s.drained)
 	}
 }
@@ -121,12 +122,12 @@ func (s *Server) remove(c *conn) {
 func (s *Server) stop() (conns []*conn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !s.stopping && len(s.conns) == 0 {
+	if !s.stopping.Load() && len(s.conns) == 0 {
 		close(s.drained)
 	}
-	s.stopping = true
+	s.stopping.Store(true)
 	for c := range s.conns {
-		c.stop()
+		c.endIfIdle()
 		conns = append(conns, c)
 	}
 	return conns
