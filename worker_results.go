@@ -99,26 +99,18 @@ func (r *results) init(w *Worker) {
 
 // connect readies the result queues of s.
 func (r *results) connect(s *source) {
-	setUp := func(q *resultQueue, op string, done *atomic.Int64, call func(context.Context, []ack) ([]error, error), repeated ...error) {
-		q.op, q.done, q.call = op, done, call
-		q.repeated = func(err error) bool {
-			for _, r := range repeated {
-				if errors.Is(err, r) {
-					return true
-				}
-			}
-			return false
-		}
+	setUp := func(q *resultQueue, op string, done *atomic.Int64, call func(context.Context, []ack) ([]error, error), repeated func(error) bool) {
+		q.op, q.done, q.call, q.repeated = op, done, call, repeated
 		q.share = coalesce.Batcher[ack]{
 			Limits:  coalesce.Limits{Tasks: maxResultBatch, Bytes: maxResultBytes, Requests: 2},
 			Send:    func(acks []ack) { r.sendInParts(q, acks) },
 			Running: &r.running,
 		}
 	}
-	setUp(&s.complete, "complete", &r.completions, s.callComplete, ErrTaskAlreadyCompleted)
-	// Once failed or released, the token is one of an older attempt.
-	setUp(&s.fail, "fail", &r.failures, s.callFail, ErrLeaseLost, ErrTaskDead, ErrTaskMoved)
-	setUp(&s.releases, "release", &r.releases, s.callRelease, ErrLeaseLost)
+	setUp(&s.complete, "complete", &r.completions, s.callComplete, func(err error) bool { return errors.Is(err, ErrTaskAlreadyCompleted) })
+	attemptOver := func(err error) bool { return reason.AttemptOver.Has(Reason(err)) }
+	setUp(&s.fail, "fail", &r.failures, s.callFail, attemptOver)
+	setUp(&s.releases, "release", &r.releases, s.callRelease, attemptOver)
 	s.releases.share.Send = s.sendReleases
 }
 

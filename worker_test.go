@@ -361,6 +361,40 @@ func TestWorker_aRepeatedFailureCountsAsSuccess(t *testing.T) {
 	}
 }
 
+func TestWorker_aRepeatedReportIsNoErrorAfterTheNextAttemptHasCompleted(t *testing.T) {
+	for call, ending := range map[string]error{"FailTasks": RetryAfter(time.Millisecond, errors.New("no")), "ReleaseTasks": Snooze(time.Millisecond)} {
+		t.Run(call, func(t *testing.T) {
+			untilCompleted, completed := context.WithCancel(t.Context())
+			defer completed()
+			var lost, ran atomic.Bool
+			client := dialFake(t, startFake(t, func(f *fakeServer) {
+				f.after = func(method string, _ any) error {
+					if method != call || lost.Swap(true) {
+						return nil
+					}
+					<-untilCompleted.Done()
+					return status.Error(codes.Unavailable, "gone")
+				}
+			}))
+			addTasks(t, client, 1)
+			w := startWorker(t, client, HandlerFunc(func(context.Context, *Job) error {
+				if ran.Swap(true) {
+					return nil
+				}
+				return ending
+			}), WorkerOptions{PollWait: 50 * time.Millisecond})
+			await.True(t, "completed", func() bool { return w.Stats().Completed == 1 })
+			completed()
+			if err := w.end(); err != nil {
+				t.Error(err)
+			}
+			if s := w.Stats(); s.Errors != 0 || s.Failed+s.Released != 1 {
+				t.Errorf("%+v", s)
+			}
+		})
+	}
+}
+
 func TestWorker_resultsThatTheServerRefusesAreReported(t *testing.T) {
 	f := startFake(t, func(f *fakeServer) {
 		f.before = failFirst(1<<40, "CompleteTasks", reason.New(codes.Internal, reason.Internal, nil, "broken"))

@@ -20,6 +20,8 @@ const (
 	LeaseOver
 	// EndsWorker: an operator wants the worker to exit.
 	EndsWorker
+	// AttemptOver: a repeated failure or release finds its attempt ended. The task may have ended too since the first try.
+	AttemptOver
 )
 
 var classes = map[Class][]string{
@@ -29,6 +31,7 @@ var classes = map[Class][]string{
 	Mendable:     {Unauthenticated, StorageFailed},
 	LeaseOver:    {LeaseLost, InvalidLeaseToken, TaskCancelled, TaskNotFound, TaskAlreadyCompleted, TaskDead, TaskExpired, TaskMoved, TaskSuperseded},
 	EndsWorker:   {WorkerCancelled},
+	AttemptOver:  {LeaseLost, TaskAlreadyCompleted, TaskDead, TaskExpired, TaskMoved, TaskSuperseded},
 }
 
 // Has reports whether a reason is in the class.

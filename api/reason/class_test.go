@@ -23,6 +23,7 @@ func TestClasses_areThoseOfTheSDKsAndTheManual(t *testing.T) {
 		Mendable:     {"MENDABLE", "An operator has to act; a worker can keep its report until then."},
 		LeaseOver:    {"LEASE_OVER", "Stop working on the task."},
 		EndsWorker:   {"ENDS_WORKER", "Stop the worker."},
+		AttemptOver:  {"ATTEMPT_OVER", "Treat a repeated failure or release as accepted."},
 	}
 	require.Len(t, described, len(classes))
 	for class, d := range described {

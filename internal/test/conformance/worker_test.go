@@ -1,6 +1,7 @@
 package conformance
 
 import (
+	"context"
 	"fmt"
 	"net/http"
 	"testing"
@@ -25,6 +26,28 @@ func TestWorker_takesALostCompletionAsDone(t *testing.T) {
 		require.Equal(s, "1", string(s.is(id, switchyard.TaskCompleted, 1).Result.Data))
 		require.Len(s, p.seen("complete"), 2)
 		require.Empty(s, p.seen("fail"))
+	})
+}
+
+func TestWorker_takesALostFailureAsDoneWhenItsTaskHasMovedOn(t *testing.T) {
+	each(t, func(s *scene) {
+		_, err := s.client.Queues().Update(s.Context(), queue, switchyard.QueueConfig{DeadLetterQueue: "letters"}, "dead_letter_queue")
+		require.NoError(s, err)
+		p := s.proxy()
+		untilMoved, moved := context.WithCancel(s.Context())
+		defer moved()
+		p.next("fail", loseResponse, func(x *exchange) {
+			<-untilMoved.Done()
+			pass(x)
+		})
+		id := s.add("fail", object{"type": "Declined", "message": "no funds"})
+		worker := s.worker(settings{address: p.address})
+		s.until(id, "has moved", func(task *switchyard.TaskInfo) bool { return task.State == switchyard.TaskMoved })
+		moved()
+		p.sees(2, "fail")
+		worker.terminate()
+		require.Zero(s, worker.exitCode())
+		require.NotContains(s, worker.Log(), reason.TaskMoved)
 	})
 }
 

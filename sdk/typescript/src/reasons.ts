@@ -56,3 +56,14 @@ export const LEASE_OVER: readonly string[] = [
 export const ENDS_WORKER: readonly string[] = [
   "WORKER_CANCELLED",
 ];
+
+// Treat a repeated failure or release as accepted.
+// prettier-ignore
+export const ATTEMPT_OVER: readonly string[] = [
+  "LEASE_LOST",
+  "TASK_ALREADY_COMPLETED",
+  "TASK_DEAD",
+  "TASK_EXPIRED",
+  "TASK_MOVED",
+  "TASK_SUPERSEDED",
+];

@@ -62,3 +62,15 @@ ENDS_WORKER = frozenset(
         "WORKER_CANCELLED",
     }
 )
+
+# Treat a repeated failure or release as accepted.
+ATTEMPT_OVER = frozenset(
+    {
+        "LEASE_LOST",
+        "TASK_ALREADY_COMPLETED",
+        "TASK_DEAD",
+        "TASK_EXPIRED",
+        "TASK_MOVED",
+        "TASK_SUPERSEDED",
+    }
+)

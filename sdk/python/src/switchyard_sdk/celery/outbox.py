@@ -11,7 +11,7 @@ from .. import _threads, _wire
 from .._http import Transport
 from ..errors import ServerError
 from ..worker.messages import Outcome
-from ..worker.reports import Report, action_of, body, worth_resending
+from ..worker.reports import Report, action_of, body, harmless, worth_resending
 
 log = logging.getLogger("switchyard.celery")
 
@@ -56,6 +56,6 @@ def _again(report: Report, error: ServerError) -> bool:
     task, outcome = report
     if worth_resending(error):
         return True
-    if outcome.verdict != "released" and error.reason not in ("TASK_ALREADY_COMPLETED", "TASK_CANCELLED"):
+    if outcome.verdict != "released" and not harmless(outcome, error):
         log.warning("the server has not accepted that %s %s is %s: %s", task.kind, task.id, outcome.verdict, error)
     return False

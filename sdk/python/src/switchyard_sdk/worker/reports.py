@@ -38,6 +38,13 @@ def worth_resending(error: ServerError) -> bool:
     return retryable(error) or error.reason in _reasons.MENDABLE
 
 
+def harmless(outcome: Outcome, error: ServerError) -> bool:
+    """A failure or release only ends an attempt. When it is repeated, the task may have ended in any way since."""
+    if error.reason in ("TASK_ALREADY_COMPLETED", "TASK_CANCELLED"):
+        return True
+    return outcome.verdict != "completed" and error.reason in _reasons.ATTEMPT_OVER
+
+
 def body(reports: Sequence[Report]) -> bytes:
     """Return the request for reports that have one action, and for a release one delay."""
     first, tokens = reports[0][1], [task.lease_token for task, _ in reports]
@@ -200,8 +207,6 @@ class Reports:
             return True
         if error.reason == "TASK_ALREADY_COMPLETED":  # The answer to an earlier try was lost.
             self.counts["complete"] += outcome.verdict == "completed"
-        elif error.reason != "TASK_CANCELLED" and (
-            outcome.verdict == "completed" or error.reason not in ("LEASE_LOST", "TASK_DEAD")
-        ):
+        elif not harmless(outcome, error):
             log.warning("the server has not accepted that %s %s is %s: %s", task.kind, task.id, outcome.verdict, error)
         return False

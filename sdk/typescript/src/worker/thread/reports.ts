@@ -1,7 +1,7 @@
 // Sends outcomes to the server. Those that arrive while a request is under way share the next one, or a poll.
 import { setImmediate as turn } from "node:timers/promises";
 import { ServerError } from "../../errors.js";
-import { MENDABLE } from "../../reasons.js";
+import { ATTEMPT_OVER, MENDABLE } from "../../reasons.js";
 import { type Answer, answerOf, fitting, retryable, sleep, type Transport } from "../../transport.js";
 import type * as wire from "../../wire.js";
 import type { Outcome, Plan, Stored as Entry } from "../messages.js";
@@ -117,9 +117,9 @@ export class Reports {
     const { reason, message } = error;
     if (MENDABLE.includes(reason) || retryable(error)) return true;
     const completed = outcome.verdict === "completed";
-    if (reason === "TASK_ALREADY_COMPLETED") {
-      if (completed) this.stored("complete", entry); // The answer to an earlier try was lost.
-    } else if (!completed && (reason === "LEASE_LOST" || reason === "TASK_DEAD")) {
+    if (completed && reason === "TASK_ALREADY_COMPLETED") {
+      this.stored("complete", entry); // The answer to an earlier try was lost.
+    } else if (!completed && ATTEMPT_OVER.includes(reason)) {
       if (outcome.error) this.stored("fail", entry); // The server has failed the attempt already.
     } else if (reason !== "TASK_CANCELLED") {
       log("warn", `the server has not accepted that ${task.kind} ${task.id} is ${outcome.verdict}: ${message}`);
