@@ -71,7 +71,12 @@ func ask[Req, Resp any](t *trial, fn rpc[Req, Resp], req Req) (Resp, error) {
 	defer cancel()
 	for {
 		kills := t.c.fuse.kills.Load()
-		resp, err := fn(t.c.node(len(t.log)), ctx, proto.Clone(any(req).(proto.Message)).(Req))
+		n := t.c.node(len(t.log))
+		if n.store.killed.Load() { // by a write in the background, since the last request
+			synctest.Wait()
+			continue
+		}
+		resp, err := fn(n, ctx, proto.Clone(any(req).(proto.Message)).(Req))
 		if kills == t.c.fuse.kills.Load() {
 			return resp, err
 		}
