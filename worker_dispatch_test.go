@@ -125,11 +125,13 @@ func TestDispatch_prefetchFollowsThePace(t *testing.T) {
 func TestDispatch_aFastHandlerThatGetsOneTaskAtATimeAsksForMore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newDispatch(WorkerOptions{Concurrency: 1, Polls: 1})
-		go func() {
+		var handler sync.WaitGroup
+		handler.Go(func() {
 			for done := false; d.next(done, func(*Job) {}) != nil; done = true {
 				time.Sleep(time.Microsecond)
 			}
-		}()
+		})
+		defer handler.Wait()
 		defer d.stop()
 		var asked int
 		for range 100 {

@@ -97,10 +97,9 @@ func TestTransport_timeouts(t *testing.T) {
 }
 
 func TestTransport_aCallerWhoLeavesIsIgnored(t *testing.T) {
-	s := start(t, hang)
-	client, tr, rec := newClient(t, Config{Endpoints: urls(s)})
 	ctx, cancel := context.WithCancel(t.Context())
-	time.AfterFunc(30*time.Millisecond, cancel)
+	s := start(t, func(w http.ResponseWriter, r *http.Request) { cancel(); hang(w, r) })
+	client, tr, rec := newClient(t, Config{Endpoints: urls(s)})
 	r, _ := http.NewRequestWithContext(ctx, "GET", "http://catalog/", nil)
 	if _, _, err := send(client, r); !errors.Is(err, context.Canceled) || !slices.Equal(rec.logical, []retry.Class{retry.Ignored}) {
 		t.Errorf("%v, %v", err, rec.logical)

@@ -69,7 +69,16 @@ func TestMetrics_of_a_partition_go_to_zero_when_it_leaves_the_node(t *testing.T)
 func (f *fixture) monitor(limit int, chosen func() bool) *prometheus.Registry {
 	f.Helper()
 	reg := prometheus.NewRegistry()
-	m := depth.New(depth.Options{Router: f.Router, Chosen: chosen, Load: f.LoadPartitions, Reclaim: f.ReclaimPartitions, Queues: limit, Pause: time.Millisecond})
+	// A write that takes longer than a pause is found only by the periodic recount, so in tests that comes sooner too.
+	_, benchmark := f.TB.(*testing.B)
+	var m *depth.Monitor
+	measurements := 0
+	counted := func(depth.Counts) {
+		if measurements++; measurements%100 == 0 && !benchmark {
+			m.Recount()
+		}
+	}
+	m = depth.New(depth.Options{Router: f.Router, Chosen: chosen, Load: f.LoadPartitions, Reclaim: f.ReclaimPartitions, Counted: counted, Queues: limit, Pause: time.Millisecond})
 	require.NoError(f, reg.Register(m))
 	ctx, stop := context.WithCancel(context.Background())
 	var run sync.WaitGroup

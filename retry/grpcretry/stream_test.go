@@ -7,7 +7,6 @@ import (
 	"slices"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -172,11 +171,10 @@ func TestStream_noEndpoints(t *testing.T) {
 }
 
 func TestStream_aCallerWhoLeavesIsIgnored(t *testing.T) {
-	s := start(t, hang)
+	ctx, cancel := context.WithCancel(t.Context())
+	s := start(t, func(ctx context.Context, service string) error { cancel(); return hang(ctx, service) })
 	client, rec := newClient(t, Method{Idempotent: true}, nil)
 	conn := dial(t, client, s)
-	ctx, cancel := context.WithCancel(t.Context())
-	time.AfterFunc(30*time.Millisecond, cancel)
 	if _, err := watch(ctx, conn, ""); status.Code(err) != codes.Canceled || !slices.Equal(rec.logical, []retry.Class{retry.Ignored}) {
 		t.Errorf("got %v, %v", err, rec.logical)
 	}

@@ -318,11 +318,10 @@ func TestUnary_timeoutsPerAttemptAndInAll(t *testing.T) {
 }
 
 func TestUnary_aCallerWhoLeavesIsIgnored(t *testing.T) {
-	s := start(t, hang)
+	ctx, cancel := context.WithCancel(t.Context())
+	s := start(t, func(ctx context.Context, service string) error { cancel(); return hang(ctx, service) })
 	client, rec := newClient(t, Method{Idempotent: true}, nil)
 	conn := dial(t, client, s)
-	ctx, cancel := context.WithCancel(t.Context())
-	time.AfterFunc(30*time.Millisecond, cancel)
 	if err := grpctest.Check(ctx, conn, ""); status.Code(err) != codes.Canceled {
 		t.Errorf("got %v", err)
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard"
 	"github.com/switchyard-dev/switchyard/api/reason"
+	"github.com/switchyard-dev/switchyard/internal/test/await"
 )
 
 // drain has a worker with one slot complete a backlog, of tasks that are too slow to be fetched ahead.
@@ -30,9 +31,12 @@ func (s *scene) drain(p *proxy, tasks int) {
 func TestWorker_completesAndPollsInOneCall(t *testing.T) {
 	each(t, func(s *scene) {
 		const tasks = 20
-		p := s.proxy()
-		s.drain(p, tasks)
-		require.Less(s, len(p.seen("poll"))+len(p.seen("complete")), tasks*3/2)
+		// After a slow poll a worker sends its completions alone, so a busy machine can spoil a round.
+		await.True(s, "most completions go with a poll", func() bool {
+			p := s.proxy()
+			s.drain(p, tasks)
+			return len(p.seen("poll"))+len(p.seen("complete")) < tasks*3/2
+		})
 	})
 }
 
@@ -53,8 +57,10 @@ func TestWorker_sendsAgainWhatAPollHasNotCompleted(t *testing.T) {
 						pass(x)
 					}
 				}, "complete")
-				s.drain(p, 3)
-				require.True(s, slices.ContainsFunc(p.seen("complete"), func(r request) bool { return r.rides }))
+				await.True(s, "a completion goes with a poll", func() bool {
+					s.drain(p, 3)
+					return slices.ContainsFunc(p.seen("complete"), func(r request) bool { return r.rides })
+				})
 			})
 		})
 	}

@@ -273,12 +273,13 @@ func (f *fixture) closes() {
 	// A command that comes before the close has begun is in flight, too. One after it is refused at once.
 	for refused := false; !refused && f.ctx.Err() == nil; {
 		done := f.propose("add", "late")
+		time.Sleep(5 * time.Millisecond)
 		select {
 		case a := <-done:
 			if refused = true; !errors.Is(a.err, shard.StoreClosed) {
 				f.Errorf("a command after the close: %v", a.err)
 			}
-		case <-time.After(5 * time.Millisecond):
+		default:
 			flying = append(flying, done)
 		}
 	}
