@@ -38,6 +38,15 @@ def test_an_add_without_a_server_says_what_to_do():
     assert raised.value.task_id == prepared.handle.id
 
 
+def test_an_add_without_a_tls_server_does_not_suggest_a_development_server():
+    with socket.socket() as closed:
+        closed.bind(("127.0.0.1", 0))
+        task = App(address=f"https://127.0.0.1:{closed.getsockname()[1]}", request_timeout=0.1).task(lambda: 0)
+        with pytest.raises(Unavailable, match="uses TLS") as raised, pytest.warns(match="fixture `yard`"):
+            task.prepare().add()
+    assert "switchyard dev" not in str(raised.value)
+
+
 @pytest.fixture
 def secure(tmp_path, eventually):
     """The settings for a server that wants TLS, a client certificate and a key."""

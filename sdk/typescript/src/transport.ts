@@ -227,7 +227,9 @@ export class Transport {
       if (error instanceof SwitchyardError) throw error;
       const cause = (error as Error | undefined)?.cause ?? error;
       const why = messageOf(cause) || (cause as { code?: string }).code;
-      const advice = "start one with `switchyard dev`, or check SWITCHYARD_ADDRESS and whether it needs https://";
+      const advice = url.startsWith("https:")
+        ? "check SWITCHYARD_ADDRESS, and that the server runs and uses TLS"
+        : "start one with `switchyard dev`, or check SWITCHYARD_ADDRESS and whether it needs https://";
       throw unavailable(`no answer from a Switchyard server at ${url} (${why}); ${advice}`);
     }
     let answer: { reason?: unknown; message?: string } | null = null;

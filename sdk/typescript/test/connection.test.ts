@@ -40,6 +40,14 @@ describe("settings", () => {
     expect(error).toBeInstanceOf(Unavailable);
     expect(error).toMatchObject({ taskId: expect.any(String), message: expect.stringContaining("switchyard dev") });
   });
+
+  test("without a TLS server, an add does not suggest a development server", async ({ yard }) => {
+    await yard.close();
+    const address = yard.address.replace(/^(http:\/\/)?/, "https://");
+    const error = await new Client({ address, requestTimeout: 50 }).add(task).catch((error) => error);
+    expect(error.message).toContain("uses TLS");
+    expect(error.message).not.toContain("switchyard dev");
+  });
 });
 
 describe("keys and tokens", () => {

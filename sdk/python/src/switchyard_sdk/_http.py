@@ -304,6 +304,8 @@ class Transport:
                 "TLS", f"{address} wants another client certificate ({error}); set client_cert and client_key"
             )
         advice = "start one with `switchyard dev`, or check SWITCHYARD_ADDRESS and whether it needs https://"
+        if address.tls:
+            advice = "check SWITCHYARD_ADDRESS, and that the server runs and uses TLS"
         return Unavailable(f"no answer from a Switchyard server at {address} ({error}); {advice}")
 
 
