@@ -143,6 +143,7 @@ func TestRedrive_revivesWhatDiedOfTheTask_withItsTimes(t *testing.T) {
 		for _, payload := range []string{"member", "final", "next"} {
 			f.complete("q", f.only(payload))
 		}
+		time.Sleep(time.Second) // The member's dependents in other partitions hear of it in any order.
 		require.Equal(f, v1.TaskState_TASK_STATE_DEAD, f.state(late))
 		require.Equal(f, v1.TaskState_TASK_STATE_DELAYED, f.state(delayed))
 	})
