@@ -230,22 +230,30 @@ func (r *run) learn(now time.Time) (again bool, err error) {
 			continue
 		}
 		for begin := time.Now(); ; time.Sleep(time.Second) {
-			got, err := r.state(t)
+			resp, err := call(r, r.node().GetTask, &v1.GetTaskRequest{Queue: r.name, Id: t.spec.GetId()})
 			if err != nil {
 				return false, err
 			}
+			got := resp.GetTask().GetState()
 			// A waiting poll may have got the task in the meantime, and the state is then that of another lease.
 			polls := len(r.polls)
 			if err := r.collect(); err != nil || len(r.polls) < polls {
 				return true, err
 			}
 			if late && got != v1.TaskState_TASK_STATE_LEASED {
-				r.q.runOut(t, time.Now())
+				if r.q.runOut(t, time.Now()); t.state != dead {
+					return true, nil
+				}
+			}
+			if t.state == dead && got == v1.TaskState_TASK_STATE_DEAD {
+				// The model looks at tasks in another order than they die in, and a redrive with a limit goes by the latter.
+				if t.deadAt = resp.GetTask().GetDeadAt().AsTime(); t.deadAt.Before(t.added) || t.deadAt.After(time.Now()) {
+					return false, fmt.Errorf("task %s has died at %v, outside of its life", t.spec.GetId(), t.deadAt)
+				}
 				return true, nil
 			}
-			if !late && got == v1.TaskState_TASK_STATE_DEAD {
-				t.deadAt = time.Now()
-				return true, nil
+			if late && t.state == dead {
+				return false, fmt.Errorf("task %s is %v after its last lease", t.spec.GetId(), got)
 			}
 			if time.Since(begin) > waitLimit+t.lease {
 				return false, fmt.Errorf("task %s stays %v", t.spec.GetId(), got)
