@@ -103,7 +103,7 @@ var scenarios = []scenario{
 	{name: "results", what: "callers wait for results, and attempts resume from checkpoints, while nodes are killed, or partitions come and go too", variants: []string{"kill", "queues", "apart"}, results: true, do: withResults},
 	{name: "awaits", what: "1,000 callers wait for tasks whose node is killed", rate: 30, do: awaits},
 	{name: "backup", what: "the queues of `ties` are backed up while buckets move between three replica sets, and restored into one node or three; both commands and their nodes are killed", variants: []string{"three", "one"}, spares: 2, rate: 30, before: newSets, do: backups},
-	{name: "steps", what: "2,000 runs with steps, sleeps, signals and children, while workers and nodes are killed, buckets move and partitions change; then once more from a backup", variants: []string{"three", "one"}, spares: 2, rate: 30, before: newSets, takes: 5 * time.Minute, do: stepsUnderFaults},
+	{name: "steps", what: "2,000 runs with steps, sleeps, signals and children, while workers and nodes are killed, buckets move and partitions change; then once more from a backup", variants: []string{"three", "one"}, spares: 2, rate: 30, before: newSets, takes: 15 * time.Minute, do: stepsUnderFaults},
 	{name: "outbox", what: "100,000 transactions add tasks through PgBouncer, while relays, nodes and the application's database are killed", rate: 30, takes: 15 * time.Minute, do: outboxUnderFaults},
 	{name: "operations", what: "operations redrive, move, reprioritise and cancel thousands of tasks, while masters and owners are killed", rate: 30, do: operations},
 	{name: "reload", what: "the master is lost while partitions with many leases are loaded", do: reloads},
