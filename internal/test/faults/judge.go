@@ -141,14 +141,23 @@ const leastTasks = 100
 
 // checkDead lists the dead tasks, which are the only ones left, and compares them with the counts.
 func (r *run) checkDead() {
-	asker := r.client(r.nodes[0])
-	listed, err := asker.RecordDead(r.ctx)
+	// Buckets may still be moving, so a call can time out. Only errors are retried; the first answer must be right.
+	var listed int
+	err := r.eventually(waitLimit, func() (err error) {
+		listed, err = r.client(r.nodes[0]).RecordDead(r.ctx)
+		return err
+	})
 	if err != nil {
 		r.fault("listing dead tasks: %v", err)
 		return
 	}
 	for _, n := range r.nodes {
-		if counts, err := r.client(n).Counts(r.ctx); err != nil || int(counts.GetDead()) != listed {
+		var counts *v1.QueueCounts
+		err := r.eventually(waitLimit, func() (err error) {
+			counts, err = r.client(n).Counts(r.ctx)
+			return err
+		})
+		if err != nil || int(counts.GetDead()) != listed {
 			r.fault("%s counts %v, %d dead tasks are listed, error %v", n.name, counts, listed, err)
 		}
 	}
