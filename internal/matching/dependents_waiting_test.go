@@ -165,6 +165,70 @@ func TestRedrive_revivesNoTaskThatHasLostAnotherParent(t *testing.T) {
 	})
 }
 
+func TestRedrive_rightAfterTheRemovalOfItsParents_runsTheTaskWithoutThem(t *testing.T) {
+	removals := map[string]func(f *fixture, ids []string){
+		"cancelled": func(f *fixture, ids []string) {
+			for _, id := range ids {
+				f.cancelTask(&v1.TaskSpec{Id: id})
+			}
+		},
+		"removed by an operation": func(f *fixture, ids []string) {
+			for op := f.startUpdate(&taskUpdate{Action: doCancel, Ids: ids}); f.operation(op).GetEndedAt() == nil; {
+				time.Sleep(time.Microsecond)
+			}
+		},
+	}
+	redrives := map[string]func(f *fixture, id string) error{
+		"by its id": func(f *fixture, id string) error {
+			_, err := f.redrive(&v1.RedriveDeadTasksRequest{Ids: []string{id}})
+			return err
+		},
+		"with all others": func(f *fixture, _ string) error {
+			_, err := f.redrive(&v1.RedriveDeadTasksRequest{All: true})
+			return err
+		},
+		"by an operation": func(f *fixture, _ string) error {
+			_, err := f.tryUpdate(&taskUpdate{Action: doRedrive})
+			return err
+		},
+	}
+	for how, remove := range removals {
+		for which, redrive := range redrives {
+			t.Run(how+", "+which, func(t *testing.T) {
+				withEnds(t, &v1.QueueConfig{Partitions: 4}, func(f *fixture) {
+					for range 5 {
+						dying, member := spec("dying"), spec("")
+						child := after(finalSpec(1), dying)
+						child.Payload, member.Delay = []byte("child"), durationpb.New(time.Hour)
+						f.add("q", dying, child, memberOf(child, member))
+						f.bury(f.only("dying"))
+						time.Sleep(time.Second)
+						remove(f, []string{dying.GetId(), member.GetId()})
+						require.NoError(f, redrive(f, child.GetId()))
+						time.Sleep(time.Second)
+						f.complete("q", f.only("child"))
+					}
+				})
+			})
+		}
+	}
+}
+
+func TestRedrive_rightBeforeTheRemovalOfAParent_letsTheTaskDieOfIt(t *testing.T) {
+	withEnds(t, &v1.QueueConfig{Partitions: 4}, func(f *fixture) {
+		parent := spec("parent")
+		child := after(spec(""), parent)
+		f.add("q", parent, child)
+		f.bury(f.only("parent"))
+		time.Sleep(time.Second)
+		_, err := f.redrive(&v1.RedriveDeadTasksRequest{Ids: []string{child.GetId()}})
+		require.NoError(f, err)
+		f.cancelTask(parent)
+		f.requireNothingStarts()
+		require.Equal(f, v1.TaskState_TASK_STATE_DEAD, f.state(child))
+	})
+}
+
 func TestAfter_aDeadTaskDoesNotDieAgainWhenItLosesAnotherParent(t *testing.T) {
 	withEnds(t, &v1.QueueConfig{Partitions: 4}, func(f *fixture) {
 		dying, cancelled := spec("dying"), finalSpec(1)

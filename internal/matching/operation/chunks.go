@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/switchyard-dev/switchyard/api/reason"
+	"github.com/switchyard-dev/switchyard/internal/matching/dependents"
 	"github.com/switchyard-dev/switchyard/internal/matching/job"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
 	"github.com/switchyard-dev/switchyard/internal/matching/queues"
@@ -28,6 +29,8 @@ type chunk struct {
 	deadAt []int64  // of the tasks that were asked for by ID
 	// revived were asked for by ID, and have already come back with a parent.
 	revived []routing.TaskID
+	// sources have to be awaited before the tasks are redriven.
+	sources map[routing.Partition]bool
 }
 
 // selected finds a page of a selection. Without a Before, it selects the tasks that have been added so far.
@@ -54,6 +57,7 @@ type change struct {
 	id  routing.Partition
 	// request returns the request for some tasks, and where the partition counts those that it has changed.
 	request func(tasks []rows.StoredTask, look uint64) (partition.AnyRequest, *int)
+	catchUp *dependents.CatchUp // for a redrive
 	changed int64
 	// before keeps the call from taking tasks that are added while it runs. It is set by the first lookup.
 	before uint64
@@ -63,13 +67,24 @@ type change struct {
 func (c *change) once(ctx context.Context, find findTasks) (found chunk, err error) {
 	changed := new(int)
 	err = c.svc.With(ctx, c.id, func(p job.Partition) (err error) {
-		found, err = job.Lookup(ctx, p, func(v *storage.View) (chunk, error) { return find.in(v, p) }, func(found chunk, look uint64) (r partition.AnyRequest) {
-			if len(found.tasks) > 0 {
-				r, changed = c.request(found.tasks, look)
+		read := func(v *storage.View) (found chunk, err error) {
+			if found, err = find.in(v, p); err == nil {
+				found.sources, err = c.catchUp.Sources(v, p.UID(), found.tasks)
 			}
-			return r
-		})
-		return err
+			return found, err
+		}
+		for {
+			found, err = job.Lookup(ctx, p, read, func(found chunk, look uint64) (r partition.AnyRequest) {
+				if len(found.tasks) > 0 && len(found.sources) == 0 {
+					r, changed = c.request(found.tasks, look)
+				}
+				return r
+			})
+			if err != nil || len(found.sources) == 0 {
+				return err
+			}
+			c.catchUp.Await(ctx, found.sources)
+		}
 	})
 	if c.before = cmp.Or(c.before, found.before); err == nil {
 		c.changed += int64(*changed)

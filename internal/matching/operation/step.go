@@ -99,10 +99,12 @@ func (svc *Service) step(ctx context.Context, p job.Partition, req *v1.StepOpera
 		}
 		plan.Filter.SilentLeases = d.SilentLeases
 	}
+	catchUp := svc.dependents.CatchUp(ctx, p.ID())
 	type lookup struct {
 		bulk.Page
-		stored *rows.OperationPart   // nil before the first step
-		others []*rows.OperationPart // read only then
+		stored  *rows.OperationPart        // nil before the first step
+		others  []*rows.OperationPart      // read only then
+		sources map[routing.Partition]bool // to await before a redrive
 	}
 	look := func(v *storage.View) (l lookup, err error) {
 		l.Part.Number = req.GetNumber()
@@ -121,14 +123,21 @@ func (svc *Service) step(ctx context.Context, p job.Partition, req *v1.StepOpera
 		l.Part.Done = l.Part.Done || stopping
 		plan.Clock, plan.Paused = p.Clock(svc.Now()), p.Settings().Paused
 		l.Page, err = plan.Read(v, p.UID(), l.Part, int(req.GetLimit()))
+		if err == nil && plan.Action == bulk.Redrive {
+			l.sources, err = catchUp.Sources(v, p.UID(), rows.Stored(l.Tasks))
+		}
 		return l, err
 	}
 	for stale := true; stale && err == nil; {
+		var sources map[routing.Partition]bool
 		err = svc.WithPage(ctx, func() error {
 			var u *partition.UpdateTasks
 			var refusal error
 			var counted int64 // before this page; a dry run has counted its tasks already
 			_, err := job.Lookup(ctx, p, look, func(l lookup, look uint64) partition.AnyRequest {
+				if sources = l.sources; len(sources) > 0 {
+					return nil
+				}
 				u = &partition.UpdateTasks{Look: look, Plan: &plan, Page: l.Page, Queue: to}
 				if counted = l.Part.Changed; l.stored == nil {
 					u.Forget, refusal = svc.beginPart(ctx, p.ID().Sibling(0), l.Part.Number, l.others)
@@ -141,12 +150,15 @@ func (svc *Service) step(ctx context.Context, p job.Partition, req *v1.StepOpera
 				}
 				return u
 			})
-			if err = cmp.Or(err, refusal); err == nil {
+			if err = cmp.Or(err, refusal); err == nil && len(sources) == 0 {
 				part, stale = u.Part, u.Stale
 				svc.metrics.changed.WithLabelValues(actionLabel(op.GetRequest().GetAction())).Add(float64(part.Changed - counted))
 			}
 			return err
 		})
+		if len(sources) > 0 {
+			catchUp.Await(ctx, sources)
+		}
 	}
 	return part, err
 }

@@ -328,9 +328,6 @@ func (t *trial) change(kind string, j *job) {
 		}
 		send(t, (*node).RescheduleTask, &v1.RescheduleTaskRequest{Queue: queue, Id: j.Id, Key: key, Delay: delay})
 	case "redrive":
-		if j.lost {
-			time.Sleep(grace) // If the redrive overtakes the news that a parent is gone, the task dies of it again.
-		}
 		send(t, (*node).RedriveDeadTasks, &v1.RedriveDeadTasksRequest{Queue: queue, Ids: []string{j.Id}})
 		t.redrive(j)
 	case "move":
