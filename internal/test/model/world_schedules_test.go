@@ -85,6 +85,11 @@ func (t *trial) lookAtSchedule() error {
 	t.require(fired == 0 || s.LastFireAt.AsTime().Equal(f.at), "the schedule should fire for %v: %v", f.at, s)
 	t.fire, t.schedule = nil, s
 	overlaps := t.lastFired != nil && t.lastFired.live()
+	if overlaps && fired == 1 && f.overlap == v1.ScheduleSpec_OVERLAP_SKIP && t.overLimit(t.lastFired) {
+		// The fire is right only if the queue has dropped the last task since the last look, so the server has to show that.
+		t.cancel(t.lastFired)
+		overlaps = false
+	}
 	t.require((skipped == 1) == (overlaps && f.overlap == v1.ScheduleSpec_OVERLAP_SKIP), "the schedule ignores its overlap policy: %v", s)
 	if overlaps && f.overlap == v1.ScheduleSpec_OVERLAP_REPLACE {
 		// In another partition, the new task can arrive before the old one is cancelled.
