@@ -16,6 +16,7 @@ import (
 	"syscall"
 	"time"
 
+	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
@@ -399,8 +400,14 @@ func diskErrorNames() (names []string) {
 
 // failures lets a few acts fail on one member's disk, also while it starts, when it reads most.
 func failures(r *run) {
-	defer r.counters()()
 	kind := diskErrors[r.variant]
+	if kind.place == inRows && kind.act == reading {
+		if err := r.fillCounters(); err != nil {
+			r.fault("the test's own: %v", err)
+			return
+		}
+	}
+	defer r.counters()()
 	r.oneByOne(func(victim *node) error {
 		if r.chance(0.5) {
 			victim.kill()
@@ -416,19 +423,43 @@ func failures(r *run) {
 	})
 }
 
+const counterKeys, counterBytes = 600, 4 << 10
+
+// count gives a counter a random value.
+func (r *run) count(rnd *rand.Rand, counter int) error {
+	return r.swap(fmt.Appendf(nil, "counter-%d", counter), bytes.Repeat([]byte{byte(rnd.IntN(256))}, counterBytes))
+}
+
+// fillCounters writes every counter, outside the time for faults. A slow machine has time for only one fault, and
+// without this its commands would still find all their rows in memory.
+func (r *run) fillCounters() error {
+	const writers = 8
+	began := time.Now()
+	var all errgroup.Group
+	for first := range writers {
+		rnd := r.fork()
+		all.Go(func() (err error) {
+			for i := first; i < counterKeys && err == nil; i += writers {
+				err = r.eventually(waitLimit, func() error { return r.count(rnd, i) })
+			}
+			return err
+		})
+	}
+	err := all.Wait()
+	r.end = r.end.Add(time.Since(began))
+	return err
+}
+
 // counters changes rows by functions that read them first, more of them than fit into memory, so that
 // applying them reads the disk.
 func (r *run) counters() (wait func()) {
-	const keys, size = 600, 4 << 10
 	var all sync.WaitGroup
 	for range 3 {
 		rnd := r.fork()
 		all.Go(func() {
 			for r.more() {
-				key := fmt.Appendf(nil, "counter-%d", rnd.IntN(keys))
-				value := bytes.Repeat([]byte{byte(rnd.IntN(256))}, size)
 				// What comes of it does not matter, as long as all members have the same.
-				if err := r.swap(key, value); err != nil {
+				if err := r.count(rnd, rnd.IntN(counterKeys)); err != nil {
 					recorded.Pause(r.ctx, 20*time.Millisecond)
 				}
 			}
