@@ -45,7 +45,7 @@ func (e *Engine) handOver(ctx context.Context, m *mastership, id string) error {
 		return &shard.Error{Code: shard.OutOfSync, Reason: "timed out waiting for in-flight commands to replicate", Err: wait.Err()}
 	}
 	for range handOverTries {
-		if err = e.await(ctx, e.raft.LeadershipTransferToServer(target.ID, target.Address)); err == nil {
+		if err = e.transfer(ctx, m.term, *target); err == nil {
 			return e.awaitSuccessor(ctx, m)
 		}
 		// A member that has just fallen behind, for instance, can take over at the next attempt. Raft
@@ -60,6 +60,31 @@ func (e *Engine) handOver(ctx context.Context, m *mastership, id string) error {
 		return e.awaitSuccessor(ctx, m)
 	}
 	return &shard.Error{Code: shard.UnreachableReplica, Reason: "the other member did not take over", Err: err}
+}
+
+// transfer has Raft hand its leadership to a member, once that member has the whole log.
+//
+// Raft would wait for that itself, but cannot call the wait off. A second attempt then blocks until entries
+// reach the member again, and Raft refuses all commands meanwhile. If the term ends first, it refuses them in
+// every later term too.
+func (e *Engine) transfer(ctx context.Context, term uint64, to raft.Server) error {
+	timeout := time.NewTimer(e.opts.ElectionTimeout)
+	defer timeout.Stop()
+	for {
+		changed := e.opts.Transport.Changed()
+		if match, _ := e.opts.Transport.Progress(string(to.ID), term); match >= e.raft.LastIndex() {
+			return e.await(ctx, e.raft.LeadershipTransferToServer(to.ID, to.Address))
+		}
+		select {
+		case <-changed:
+		case <-timeout.C:
+			return errors.New("it has not caught up with the log")
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-e.stop:
+			return errClosed()
+		}
+	}
 }
 
 // awaitAccepting waits until Raft takes commands again after a transfer that failed, or until this member

@@ -2,6 +2,7 @@ package grouptest
 
 import (
 	"context"
+	"errors"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -9,8 +10,10 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/raftengine"
+	"github.com/switchyard-dev/switchyard/internal/test/await"
 )
 
 // TestHandOver_commandsAreAnsweredAfterOneThatFailed: the successor stops answering between its last sign
@@ -50,4 +53,62 @@ func TestHandOver_commandsAreAnsweredAfterOneThatFailed(t *testing.T) {
 			t.Fatalf("only %d of %d commands were answered", i, commands)
 		}
 	}
+}
+
+// heldStream calls hold before it sends.
+type heldStream struct {
+	grpc.ClientStream
+	hold func()
+}
+
+func (s heldStream) SendMsg(m any) error {
+	s.hold()
+	return s.ClientStream.SendMsg(m)
+}
+
+// TestHandOver_toAMemberThatStaysBehindFailsAndCommandsGoOn: the member answers heartbeats, but entries do not
+// reach it.
+func TestHandOver_toAMemberThatStaysBehindFailsAndCommandsGoOn(t *testing.T) {
+	t.Parallel()
+	var behind atomic.Pointer[member]
+	held, release := context.WithCancel(t.Context())
+	defer release()
+	g := newGroupOf(t, 3, func(m *member) {
+		m.dial = []grpc.DialOption{grpc.WithStreamInterceptor(func(ctx context.Context, desc *grpc.StreamDesc, cc *grpc.ClientConn, method string, next grpc.Streamer, opts ...grpc.CallOption) (grpc.ClientStream, error) {
+			c, err := next(ctx, desc, cc, method, opts...)
+			if err != nil || !strings.HasSuffix(method, "/AppendEntries") {
+				return c, err
+			}
+			return heldStream{c, func() {
+				if b := behind.Load(); b != nil && strings.HasSuffix(cc.Target(), b.address) {
+					<-held.Done()
+				}
+			}}, nil
+		})}
+	})
+	target := g.replica()
+	behind.Store(target)
+	want := rows("a", 100)
+	for _, name := range want {
+		g.add(name)
+	}
+	over := make(chan error, 1)
+	master := g.master()
+	go func() { over <- master.engine.HandOver(held, target.id) }()
+	select {
+	case err := <-over:
+		// On a busy machine the third member may have been elected meanwhile, which is no error.
+		if err != nil && !passes(err) && !errors.Is(err, shard.UnreachableReplica) {
+			t.Fatal(err)
+		}
+	case <-testContext(t).Done():
+		t.Fatal("the hand-over does not end")
+	}
+	g.add("b")
+
+	release()
+	g.wantEverywhere(append(want, "b"))
+	await.True(t, "the member takes over", func() bool {
+		return g.master().engine.HandOver(testContext(t), target.id) == nil && g.master() == target
+	})
 }
