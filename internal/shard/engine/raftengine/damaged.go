@@ -64,8 +64,8 @@ const (
 	startAsks = 5
 	// holdBack is for how many heartbeat timeouts a member without rows leaves elections to the others.
 	holdBack = 10
-	// passOnTries is for how many heartbeat timeouts such a member tries to hand over before it uses its rows
-	// all the same.
+	// passOnTries is for how many heartbeat timeouts in all such a member tries to hand over before it uses its
+	// rows all the same.
 	passOnTries = 50
 	// maxReason bounds what meta.json says about damage.
 	maxReason = 500
@@ -374,23 +374,31 @@ func (e *Engine) HoldsBack() bool {
 // passOn hands over what a member without rows was elected for: Raft brings the others up to date, and
 // those that have no rows either refuse. When nobody takes over, all that is left may be damaged. Then
 // this member goes on with the rows that it has, for as long as they can be read.
+//
+// The attempts of all its terms add up. On a busy machine or a poor network, no single term may last long enough.
 func (e *Engine) passOn() {
-	deadline := time.Now().Add(passOnTries * e.opts.HeartbeatTimeout)
-	for e.raft.State() == raft.Leader && e.failure() == nil {
+	term, since := e.raft.CurrentTerm(), time.Now()
+	tried := func() time.Duration {
+		before := since
+		since = time.Now()
+		return time.Duration(e.passingOn.Add(int64(since.Sub(before))))
+	}
+	defer tried()
+	for e.Leads(term) && e.failure() == nil {
 		for _, s := range e.servers() {
 			if s.Suffrage != raft.Voter || string(s.ID) == e.Identity() {
 				continue
 			}
-			// Raft gives up by itself after twice the election timeout, unless it is stopped meanwhile.
-			ctx, cancel := context.WithTimeout(context.Background(), 3*e.opts.ElectionTimeout)
-			err := e.await(ctx, e.raft.LeadershipTransferToServer(s.ID, s.Address))
+			// A transfer ends by itself within three election timeouts, unless Raft is stopped meanwhile.
+			ctx, cancel := context.WithTimeout(context.Background(), 4*e.opts.ElectionTimeout)
+			err := e.transfer(ctx, term, s)
 			cancel()
 			if err == nil {
 				return
 			}
 		}
 		// The decision to use damaged rows is stored before the restart, which would otherwise try the same again.
-		if time.Now().After(deadline) && !e.ail.hopeless {
+		if tried() > e.opts.passOnFor && e.Leads(term) && !e.ail.hopeless {
 			if err := e.updateMeta(func(m *meta) { m.Trying = true }); err != nil {
 				e.fail(err)
 				return
@@ -420,6 +428,8 @@ func (e *Engine) damageWarning() string {
 		return fmt.Sprintf("this member's data is damaged. The member stays out of service and leaves its data in place until a majority of intact members can rebuild it; %s (%s)", e.wayOut(), e.ail.reason)
 	case e.ail.part == partLog:
 		return fmt.Sprintf("this member's rows are damaged. It keeps its log and its vote, and will be rebuilt once the others have a majority without it (%s)", e.ail.reason)
+	case m.Damage != "" && !m.Trying:
+		return fmt.Sprintf("this member's rows are damaged. It is stopping, so that the others can rebuild it after its restart (%s)", m.Damage)
 	case m.Damage != "":
 		return fmt.Sprintf("this member's rows are damaged, and no other member has a better copy, so it serves what is readable; if this persists, restore a backup, or see: switchyard recover --help (%s)", m.Damage)
 	case kept != "" && !e.bootstrapped():
@@ -433,6 +443,10 @@ func (f *fsm) pass(logs []*raft.Log) []any {
 	for _, l := range logs {
 		if l.Index > f.at.index {
 			f.at.index, f.at.term = l.Index, l.Term
+		}
+		// Only a master with rows logs commands, so one has taken over.
+		if l.Type == raft.LogCommand {
+			f.e.passingOn.Store(0)
 		}
 	}
 	f.appliedTerm.Store(f.at.term)

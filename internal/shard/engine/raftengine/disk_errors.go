@@ -28,3 +28,10 @@ func (o Options) WithCloseGrace(d time.Duration) Options {
 	o.closeGrace = d
 	return o
 }
+
+// WithPassOnFor returns the options with another time for which a member without rows tries to
+// hand over: for tests in which nobody can take over.
+func (o Options) WithPassOnFor(d time.Duration) Options {
+	o.passOnFor = d
+	return o
+}

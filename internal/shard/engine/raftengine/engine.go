@@ -103,6 +103,8 @@ type Engine struct {
 	// ail says how much of its data this member uses, and began when it was opened.
 	ail   *ailment
 	began time.Time
+	// passingOn is for how many nanoseconds this member has tried to hand over since the last master with rows; see passOn.
+	passingOn atomic.Int64
 	// badTable describes a table of the rows or the log that was found to be damaged before anything needed it.
 	badTable atomic.Pointer[string]
 	// linked tells tendSideFiles that the rows have linked a side file, and badSide that one is damaged.

@@ -108,6 +108,7 @@ type Options struct {
 	segmentBytes int64
 	closeGrace   time.Duration
 	unshareAfter time.Duration
+	passOnFor    time.Duration
 }
 
 // DefaultBucketCount is the default of Options.BucketCount.
@@ -203,6 +204,9 @@ func (o *Options) setDefaults() error {
 	}
 	if o.closeGrace == 0 {
 		o.closeGrace = closeGrace
+	}
+	if o.passOnFor == 0 {
+		o.passOnFor = passOnTries * o.HeartbeatTimeout
 	}
 	if o.Now == nil {
 		o.Now = time.Now

@@ -6,8 +6,10 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
@@ -81,6 +83,23 @@ func (g *group) wantRebuilt(was []string, damaged func(*member) bool) {
 			return victim.engine.Identity() != was[i] && victim.votes()
 		})
 	}
+}
+
+// endEachTermAfter cuts the network whenever there has been a leader for d, until a member stops.
+func (g *group) endEachTermAfter(d time.Duration) {
+	g.t.Helper()
+	var elected time.Time
+	await.True(g.t, "a member stops", func() bool {
+		led := slices.ContainsFunc(g.members, func(m *member) bool { return m.engine.Status().Master != "" })
+		if !led {
+			elected = time.Now()
+		}
+		stopped := slices.ContainsFunc(g.members, func(m *member) bool { return len(m.fatal) > 0 })
+		for _, m := range g.members {
+			m.cut.Store(led && !stopped && time.Since(elected) > d)
+		}
+		return stopped
+	})
 }
 
 // addresses is what the members hear of each other by gossip.

@@ -128,43 +128,53 @@ func TestDamage_ofTheRowsOfTwoMembers(t *testing.T) {
 func TestDamage_ofTheRowsOfAllMembers(t *testing.T) {
 	tier.Declare(t, tier.Slow)
 	t.Parallel()
-	g := newGroupOf(t, 3, func(m *member) {
-		m.options = func(o raftengine.Options) raftengine.Options {
-			o.HeartbeatTimeout, o.ElectionTimeout = 200*time.Millisecond, 200*time.Millisecond
-			return o
-		}
-	})
-	want := rows("a", 50)
-	g.addMany(want)
-	g.wantEverywhere(want)
-	was := g.identities()
-	for _, m := range g.members {
-		if err := m.engine.Discard(errors.New("a table cannot be read")); err != nil {
-			t.Fatal(err)
-		}
-	}
-	for _, m := range g.members {
-		<-m.fatal
-		m.kill()
-	}
-	for _, m := range g.members {
-		m.start()
-	}
-	var master *member
-	await.True(t, "there is a master", func() bool {
-		for _, m := range g.members {
-			m.revive()
-			if m.engine.Status().State == engine.Master {
-				master = m
+	const passOnFor = time.Second
+	for name, interrupted := range map[string]bool{"the leader stays": false, "no leader stays for long": true} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			g := newGroupOf(t, 3, func(m *member) {
+				m.options = func(o raftengine.Options) raftengine.Options {
+					o.HeartbeatTimeout, o.ElectionTimeout = 200*time.Millisecond, 200*time.Millisecond
+					return o.WithPassOnFor(passOnFor)
+				}
+			})
+			want := rows("a", 50)
+			g.addMany(want)
+			g.wantEverywhere(want)
+			was := g.identities()
+			for _, m := range g.members {
+				if err := m.engine.Discard(errors.New("a table cannot be read")); err != nil {
+					t.Fatal(err)
+				}
 			}
-		}
-		return master != nil
-	})
-	if got := master.names(); !slices.Equal(got, want) {
-		t.Errorf("the master has %d rows, not %d", len(got), len(want))
-	}
-	if got := g.identities(); !slices.Equal(got, was) {
-		t.Errorf("the members are %q, not %q", got, was)
+			for _, m := range g.members {
+				<-m.fatal
+				m.kill()
+			}
+			for _, m := range g.members {
+				m.cut.Store(interrupted) // no term begins before all have started
+				m.start()
+			}
+			if interrupted {
+				g.endEachTermAfter(passOnFor / 2)
+			}
+			var master *member
+			await.True(t, "there is a master", func() bool {
+				for _, m := range g.members {
+					m.revive()
+					if m.engine.Status().State == engine.Master {
+						master = m
+					}
+				}
+				return master != nil
+			})
+			if got := master.names(); !slices.Equal(got, want) {
+				t.Errorf("the master has %d rows, not %d", len(got), len(want))
+			}
+			if got := g.identities(); !slices.Equal(got, was) {
+				t.Errorf("the members are %q, not %q", got, was)
+			}
+		})
 	}
 }
 
