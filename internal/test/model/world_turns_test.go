@@ -136,10 +136,11 @@ func (w *world) mayInherit(j, heir *job) bool {
 
 // mustYield reports whether a job has to end as superseded.
 func (w *world) mustYield(j *job) bool {
-	if newer := w.newer(j); j.state != waiting || j.blocked() || len(newer) == 0 {
+	if j.state != waiting || j.blocked() || len(w.newer(j)) == 0 {
 		return false
-	} else if !slices.ContainsFunc(newer, func(heir *job) bool { return w.mayInherit(j, heir) }) ||
-		len(w.dependents(j)) > 0 && len(w.twins(j, (*job).blocked)) > 0 {
+	}
+	watched := len(w.dependents(j)) > 0 || time.Now().Before(j.watchedUntil)
+	if watched && (j.site.Ordered && j.Key != "" || len(w.twins(j, (*job).blocked)) > 0) {
 		j.excused = true
 	}
 	return !j.excused
