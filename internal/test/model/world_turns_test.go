@@ -131,7 +131,15 @@ func (w *world) newer(j *job) []*job {
 
 // mayInherit reports whether the dependents of j can be passed to an heir without the risk of a cycle.
 func (w *world) mayInherit(j, heir *job) bool {
-	return len(w.dependents(j)) == 0 || !heir.blocked() && !(j.site.Ordered && j.Key != "")
+	return len(w.dependents(j)) == 0 || !w.awaitsParents(heir) && !(j.site.Ordered && j.Key != "")
+}
+
+// awaitsParents reports whether a job waits for parents: its own, or those of an older one with its value that has not
+// come back from the dead.
+func (w *world) awaitsParents(j *job) bool {
+	return j.blocked() || len(w.twins(j, func(o *job) bool {
+		return o.blocked() && !o.redriven && slices.Index(w.jobs, o) < slices.Index(w.jobs, j)
+	})) > 0
 }
 
 // mustYield reports whether a job has to end as superseded.
