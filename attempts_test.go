@@ -7,7 +7,6 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -17,11 +16,12 @@ import (
 	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/test/bubble"
 	"github.com/switchyard-dev/switchyard/retry"
 )
 
 func TestClient_aBudgetSlowsCallsButTheyRideOutAFailover(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		attemptsWith := func(budget *retry.Budget) (n int) {
 			c := &Client{opts: defaultDialOptions(), ctx: t.Context()}
 			WithBackoff(retry.Backoff{Initial: time.Millisecond})(&c.opts)
@@ -72,7 +72,7 @@ func TestClient_reportsEachCallOnceWithItsRetries(t *testing.T) {
 }
 
 func TestAttempts_aGoodPollResetsTheBackoff(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		c := &Client{opts: dialOptions{backoff: retry.Doubling(1, 100)}}
 		tries := c.attempts("poll")
 		for _, pause := range []time.Duration{0, 1, 2, 4, 0, 1} {

@@ -29,6 +29,7 @@ import (
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
+	"github.com/switchyard-dev/switchyard/internal/test/bubble"
 	"github.com/switchyard-dev/switchyard/retry"
 )
 
@@ -247,7 +248,7 @@ func (c mutedConn) Write(p []byte) (int, error) {
 }
 
 func TestDial_retriesElsewhereWhenAnAddressGoesSilent(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		l, server := bufconn.Listen(1<<16), grpc.NewServer(grpc.UnknownServiceHandler(unknownMethod))
 		go func() { _ = server.Serve(l) }()
 		defer server.Stop()

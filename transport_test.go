@@ -5,7 +5,6 @@ import (
 	"context"
 	"io"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -16,6 +15,7 @@ import (
 	"github.com/switchyard-dev/switchyard/api/reason"
 	"github.com/switchyard-dev/switchyard/internal/client/errclass"
 	"github.com/switchyard-dev/switchyard/internal/client/transport"
+	"github.com/switchyard-dev/switchyard/internal/test/bubble"
 )
 
 func TestLink_isUsedForTCPAddresses(t *testing.T) {
@@ -95,7 +95,7 @@ func TestTokenSource_waitsForANewTokenWhenTheServerFindsTheOldOneExpired(t *test
 		"and a source that keeps the same token": {59 * time.Minute, nil, plain, false},
 		"a new token that is not valid":          {time.Minute, nil, plain, true},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			calls, expires := 0, time.Now().Add(time.Hour)
 			cache := transport.NewTokenCache(func(context.Context) (string, time.Time, error) {
 				if calls++; calls > 1 {

@@ -5,6 +5,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/switchyard-dev/switchyard/internal/test/bubble"
 )
 
 func newDispatch(o WorkerOptions) *dispatch {
@@ -86,7 +88,7 @@ func TestDispatch_prefetchFollowsThePace(t *testing.T) {
 		"ever more distant": {time.Microsecond, time.Second, 200, 320},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				d := newDispatch(WorkerOptions{Concurrency: 10, Polls: 2})
 				var wg sync.WaitGroup
 				for range 2 {
@@ -123,7 +125,7 @@ func TestDispatch_prefetchFollowsThePace(t *testing.T) {
 }
 
 func TestDispatch_aFastHandlerThatGetsOneTaskAtATimeAsksForMore(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		d := newDispatch(WorkerOptions{Concurrency: 1, Polls: 1})
 		var handler sync.WaitGroup
 		handler.Go(func() {
@@ -147,7 +149,7 @@ func TestDispatch_aFastHandlerThatGetsOneTaskAtATimeAsksForMore(t *testing.T) {
 }
 
 func TestDispatch_doesNotStartWhatHasNoTimeLeft(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		d := newDispatch(WorkerOptions{Concurrency: 1, Polls: 1, Prefetch: 10})
 		n := d.reserve().tasks
 		jobs := batchOf(3)
@@ -175,7 +177,7 @@ func TestDispatch_doesNotStartWhatHasNoTimeLeft(t *testing.T) {
 }
 
 func TestDispatch_overdueTasksGoFirstInFirstOut(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		d := newDispatch(WorkerOptions{Concurrency: 4, Polls: 1, Prefetch: 10})
 		first, second := batchOf(2), batchOf(1)
 		d.deliver(nil, d.reserve().tasks, first, time.Now())
@@ -206,7 +208,7 @@ func TestDispatch_aTaskWithALongLeaseIsOverdueAfterOneHeartbeat(t *testing.T) {
 }
 
 func TestDispatch_overdueTasksMakeRoom(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		d := newDispatch(WorkerOptions{Concurrency: 1, Polls: 1, Prefetch: 10})
 		d.deliver(nil, d.reserve().tasks, batchOf(11), time.Now())
 		asked := make(chan int, 1)
@@ -231,7 +233,7 @@ func TestDispatch_overdueTasksMakeRoom(t *testing.T) {
 }
 
 func TestDispatch_stopEndsWaits(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		d := newDispatch(WorkerOptions{Concurrency: 2, Polls: 2, Prefetch: -1})
 		n := d.reserve().tasks + d.reserve().tasks
 		results := make(chan int, 3)

@@ -6,11 +6,12 @@ import (
 	"fmt"
 	"runtime"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/switchyard-dev/switchyard/internal/test/bubble"
 )
 
 func TestWorker_aGroupRunsInOrderUntilATaskDoesNotSucceed(t *testing.T) {
@@ -25,7 +26,7 @@ func TestWorker_aGroupRunsInOrderUntilATaskDoesNotSucceed(t *testing.T) {
 		"stop":    {func(stop func()) error { stop(); time.Sleep(time.Millisecond); return nil }, "[completed/1 completed/1 ready/0]"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				const lease = 100 * time.Millisecond
 				client := dialFakeInMemory(t)
 				ids := addTasks(t, client, 3, func(task *Task) { task.Key = "ann" })
@@ -56,7 +57,7 @@ func TestWorker_aGroupRunsInOrderUntilATaskDoesNotSucceed(t *testing.T) {
 }
 
 func TestWorker_eachSnoozeHasItsOwnDelay(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		client, start := dialFakeInMemory(t), time.Now()
 		addTasks(t, client, 10)
 		w := startWorker(t, client, HandlerFunc(func(_ context.Context, job *Job) error {

@@ -3,7 +3,6 @@ package switchyard
 import (
 	"context"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -16,6 +15,7 @@ import (
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
+	"github.com/switchyard-dev/switchyard/internal/test/bubble"
 )
 
 func TestWorker_pollsAgainWhenItsKeyLapsesDuringAPoll(t *testing.T) {
@@ -70,7 +70,7 @@ func TestWorker_frozenDuringAPollStartsNoTaskWhoseLeaseIsOver(t *testing.T) {
 		"the shortest lease":           {shortestLease, func(beat func()) { time.Sleep(shortestLease) }, false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				client := &Client{opts: defaultDialOptions()}
 				w := NewWorker(client, "q", NewMux(), WorkerOptions{Concurrency: 1, Polls: 1, Logger: quiet()})
 				w.noteLease(test.lease) // by an earlier poll

@@ -13,7 +13,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -22,6 +21,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
+	"github.com/switchyard-dev/switchyard/internal/test/bubble"
 )
 
 func quiet() *slog.Logger { return slog.New(slog.NewTextHandler(io.Discard, nil)) }
@@ -228,7 +228,7 @@ func TestWorker_longJobsKeepTheirLease(t *testing.T) {
 		"the task's lease time":   {},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				client := dialFakeInMemory(t)
 				addTasks(t, client, 1, func(task *Task) { task.LeaseTime = 900 * time.Millisecond })
 				var runs atomic.Int64
@@ -465,7 +465,7 @@ func TestWorker_keepsNothingFromOthersWhenItIsSlow(t *testing.T) {
 }
 
 func TestWorker_handsBackWhatWaitsTooLong(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		client := dialFakeInMemory(t)
 		addTasks(t, client, 5, func(task *Task) { task.LeaseTime = 900 * time.Millisecond })
 		proceed := make(chan struct{})

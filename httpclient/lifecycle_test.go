@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc/test/bufconn"
 
 	"github.com/switchyard-dev/switchyard/balance"
+	"github.com/switchyard-dev/switchyard/internal/test/bubble"
 	"github.com/switchyard-dev/switchyard/retry"
 )
 
@@ -48,7 +49,7 @@ func TestTransport_aRequestWithAConnectionMayHaveBeenSent(t *testing.T) {
 
 func TestTransport_keepsNetHTTPFromReplaying(t *testing.T) {
 	for _, noRetry := range []bool{false, true} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			var paid atomic.Int64
 			config, _ := inMemory(t, false, func(_ http.ResponseWriter, r *http.Request) {
 				if r.URL.Path == "/pay" {
@@ -77,7 +78,7 @@ func TestTransport_keepsNetHTTPFromReplaying(t *testing.T) {
 }
 
 func TestHedge_aFailedBackupLeavesNothingBehind(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		var n atomic.Int64
 		config, _ := inMemory(t, false, func(w http.ResponseWriter, _ *http.Request) {
 			switch n.Add(1) {
@@ -101,7 +102,7 @@ func TestHedge_aFailedBackupLeavesNothingBehind(t *testing.T) {
 
 func TestTransport_totalIncludesTheWaitForEndpoints(t *testing.T) {
 	for _, arrival := range []time.Duration{time.Second, time.Minute} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			config, _ := inMemory(t, false, hang)
 			config.WaitForEndpoints, config.Policy.Total = time.Hour, 2*time.Second
 			c, tr, _ := newClient(t, config)
@@ -116,7 +117,7 @@ func TestTransport_totalIncludesTheWaitForEndpoints(t *testing.T) {
 }
 
 func TestConnectLimit_waitingIsNotTheEndpointsFault(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		config, _ := inMemory(t, false, hang)
 		config.Balance, config.Policy.PerAttempt = &balance.Config{ConnectLimit: balance.NewConnectLimit(1)}, time.Second
 		c, tr, _ := newClient(t, config)
@@ -132,7 +133,7 @@ func TestConnectLimit_waitingIsNotTheEndpointsFault(t *testing.T) {
 
 func TestTransport_aBrokenBodyIsAFailure(t *testing.T) {
 	for timeout, want := range map[time.Duration]error{0: io.ErrUnexpectedEOF, time.Second: errReadTimeout} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			config, _ := inMemory(t, false, func(w http.ResponseWriter, _ *http.Request) {
 				w.(http.Flusher).Flush()
 				time.Sleep(time.Minute)
@@ -150,7 +151,7 @@ func TestTransport_aBrokenBodyIsAFailure(t *testing.T) {
 
 func TestTransport_closesHTTP2ConnectionsOfRemovedEndpoints(t *testing.T) {
 	for _, wrapped := range []bool{false, true} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			config, open := inMemory(t, true, func(http.ResponseWriter, *http.Request) { time.Sleep(time.Minute) })
 			if wrapped {
 				config.Base = struct{ *http.Transport }{config.Base.(*http.Transport)}
@@ -170,7 +171,7 @@ func TestTransport_aCallersDeadlineCountsOnlyIfTheBodyStalls(t *testing.T) {
 		server, caller time.Duration
 		failures       uint64
 	}{"slow reader": {time.Minute, 2 * time.Second, 0}, "long body": {70 * time.Millisecond, 0, 0}, "stall": {time.Minute, 0, 1}} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			config, _ := inMemory(t, false, func(w http.ResponseWriter, _ *http.Request) {
 				for range 20 {
 					_, _ = io.WriteString(w, "x")
@@ -206,7 +207,7 @@ func TestRetryAfter_ofOneServerDoesNotHoldForOthers(t *testing.T) {
 }
 
 func TestPing_sparesAFullPool(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		config, _ := inMemory(t, false, func(http.ResponseWriter, *http.Request) { time.Sleep(time.Minute) })
 		config.Base.(*http.Transport).MaxConnsPerHost = 1
 		c, tr, _ := newClient(t, config)

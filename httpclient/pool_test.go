@@ -15,6 +15,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/balance"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
+	"github.com/switchyard-dev/switchyard/internal/test/bubble"
 	"github.com/switchyard-dev/switchyard/retry"
 )
 
@@ -62,7 +63,7 @@ func TestProbation_outlastsAnEmptyUpdateButNotAFailure(t *testing.T) {
 }
 
 func TestConnectLimit_holdsDialsBackAndForgetsRequestsThatEnd(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		var dials atomic.Int64
 		fail := make(chan struct{})
 		defer close(fail)
@@ -111,7 +112,7 @@ func (f *freezable) RoundTrip(r *http.Request) (*http.Response, error) {
 }
 
 func TestPing_keepsRequestsFromASilentServer(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		var base freezable
 		base.frozen.Store(true)
 		c, tr, _ := newClient(t, Config{Endpoints: []Endpoint{{URL: "a"}, {URL: "b"}}, Base: &base, Ping: &Ping{}})

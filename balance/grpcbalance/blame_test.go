@@ -12,6 +12,7 @@ import (
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 
 	"github.com/switchyard-dev/switchyard/balance"
+	"github.com/switchyard-dev/switchyard/internal/test/bubble"
 	"github.com/switchyard-dev/switchyard/internal/test/grpctest"
 )
 
@@ -40,7 +41,7 @@ func TestCallersMistakes_doNotCountAgainstTheServer(t *testing.T) {
 }
 
 func TestPing_sparesAFullConnection(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		conn := dialOneStream(t, `{"ping": {}}`, &message{})
 		_, err := conn.NewStream(t.Context(), &grpc.StreamDesc{ClientStreams: true}, "/a/B")
 		require.NoError(t, err)
@@ -51,7 +52,7 @@ func TestPing_sparesAFullConnection(t *testing.T) {
 
 func TestDeadline_countsOnlyIfTheServerHasNotAnswered(t *testing.T) {
 	for messages := range 2 {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			l := serveInMemory(t, grpc.UnknownServiceHandler(func(_ any, s grpc.ServerStream) error {
 				for range messages {
 					_ = s.SendMsg(&message{})

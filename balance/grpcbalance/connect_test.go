@@ -16,6 +16,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/balance"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
+	"github.com/switchyard-dev/switchyard/internal/test/bubble"
 	"github.com/switchyard-dev/switchyard/internal/test/grpctest"
 	"github.com/switchyard-dev/switchyard/retry"
 )
@@ -93,7 +94,7 @@ func TestPick_allocatesNothing(t *testing.T) {
 func TestConnectLimit_admitsOneForEachThatEndsOrIsSlow(t *testing.T) {
 	defer func(l *balance.ConnectLimit) { eagerConnects = l }(eagerConnects)
 	for policy, options := range map[string]string{leastLoaded: `{"maxConnects": 2}`, "switchyard_aperture": `{"min": 8}`} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			eagerConnects = balance.NewConnectLimit(2) // Its channel must belong to the bubble.
 			var dials atomic.Int64
 			proceed, l := make(chan struct{}), serveInMemory(t)
@@ -146,7 +147,7 @@ func (c lossyConn) Write(p []byte) (int, error) {
 }
 
 func TestPing_replacesASilentConnection(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		var cut atomic.Bool
 		l := serveInMemory(t)
 		conn := grpctest.Dial(t, grpctest.Resolver("a"), config(leastLoaded, `{"ping": {}}`),

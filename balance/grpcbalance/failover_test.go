@@ -14,13 +14,14 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/status"
 
+	"github.com/switchyard-dev/switchyard/internal/test/bubble"
 	"github.com/switchyard-dev/switchyard/internal/test/grpctest"
 	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
 func TestFailover_endsCallsOnASilentServerButNotOnALoneOrBusyOne(t *testing.T) {
 	for name, want := range map[string]codes.Code{"silent": codes.Unavailable, "lone": codes.DeadlineExceeded, "busy": codes.DeadlineExceeded} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			var cut atomic.Bool
 			healthy := serveInMemory(t)
 			suspect := serveInMemory(t, grpc.UnknownServiceHandler(func(_ any, s grpc.ServerStream) error {

@@ -7,7 +7,6 @@ import (
 	"os"
 	"strconv"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"google.golang.org/grpc/balancer"
@@ -18,16 +17,17 @@ import (
 	"github.com/go-kratos/kratos/v2/selector"
 	core "github.com/switchyard-dev/switchyard/balance"
 	simulate "github.com/switchyard-dev/switchyard/internal/measure/simulate/balance"
+	"github.com/switchyard-dev/switchyard/internal/test/bubble"
 )
 
 // The peers read the wall clock. Inside of a synctest bubble that is a clock which
 // sleeping moves; before each use it is moved to the simulation's time.
-type bubble struct {
+type bubbleClock struct {
 	start time.Time
 	now   func() time.Duration
 }
 
-func (b *bubble) sync() {
+func (b *bubbleClock) sync() {
 	if wait := b.now() - time.Since(b.start); wait > 0 {
 		time.Sleep(wait)
 	}
@@ -47,7 +47,7 @@ func errorOf(o core.Outcome) error {
 
 // grpcChooser is a client that uses one of grpc-go's policies.
 type grpcChooser struct {
-	bubble
+	bubbleClock
 	tb             testing.TB
 	policy, config string
 	balancers      *[]balancer.Balancer // to be closed
@@ -95,7 +95,7 @@ func (c *grpcChooser) Connected(id int, up bool) {
 
 // kratosChooser is a client that uses kratos' selector.
 type kratosChooser struct {
-	bubble
+	bubbleClock
 	s       selector.Selector
 	servers []int
 	down    map[int]bool
@@ -148,20 +148,20 @@ func TestTail(t *testing.T) {
 		t.Skip("set BALANCE_TAIL=3")
 	}
 	var policies []simulate.Policy
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		start := time.Now()
 		var balancers []balancer.Balancer
 		offset := time.Duration(0)
-		newBubble := func(env simulate.Env) bubble {
-			return bubble{start: start.Add(offset), now: env.Now}
+		newBubble := func(env simulate.Env) bubbleClock {
+			return bubbleClock{start: start.Add(offset), now: env.Now}
 		}
 		for _, p := range grpcPolicies {
 			policies = append(policies, simulate.Policy{Name: p.name, New: func(env simulate.Env) simulate.Chooser {
-				return &grpcChooser{bubble: newBubble(env), tb: t, policy: p.policy, config: p.config, balancers: &balancers, subs: map[int]*subConn{}, down: map[int]bool{}}
+				return &grpcChooser{bubbleClock: newBubble(env), tb: t, policy: p.policy, config: p.config, balancers: &balancers, subs: map[int]*subConn{}, down: map[int]bool{}}
 			}})
 		}
 		policies = append(policies, simulate.Policy{Name: "kratos_p2c", New: func(env simulate.Env) simulate.Chooser {
-			return &kratosChooser{bubble: newBubble(env), down: map[int]bool{}}
+			return &kratosChooser{bubbleClock: newBubble(env), down: map[int]bool{}}
 		}})
 		for _, p := range simulate.Policies() {
 			if p.Name == "stack" || p.Name == "p2c_least_loaded" || p.Name == "p2c_peak_ewma" {

@@ -5,7 +5,6 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -14,6 +13,7 @@ import (
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/console/show"
+	"github.com/switchyard-dev/switchyard/internal/test/bubble"
 )
 
 func TestOutage_namesTheNodesThatMakeAMajority(t *testing.T) {
@@ -42,7 +42,7 @@ func TestOutage_saysHowMuchOfTheStoreIsOutOfReach(t *testing.T) {
 }
 
 func TestDead_takesNoRefusalForAnOutage(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		full := reason.New(codes.ResourceExhausted, reason.Overloaded, nil, "no memory")
 		var running atomic.Int32
 		calls := make([]groupCall, 12)

@@ -4,12 +4,12 @@ import (
 	"context"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/frontend"
+	"github.com/switchyard-dev/switchyard/internal/test/bubble"
 )
 
 // callBackend answers calls as its functions say and keeps what it was asked.
@@ -44,7 +44,7 @@ func (b *callBackend) AnswerCalls(_ context.Context, req *v1.AnswerCallsRequest)
 }
 
 func TestCall_isCheckedAndEndsBeforeTheCallersDeadline(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		b := &callBackend{}
 		f := newFrontend(t, b, nil)
 		for _, c := range []struct {

@@ -15,6 +15,7 @@ import (
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/frontend"
+	"github.com/switchyard-dev/switchyard/internal/test/bubble"
 )
 
 func addOne(f *frontend.Frontend, ctx context.Context) error {
@@ -23,7 +24,7 @@ func addOne(f *frontend.Frontend, ctx context.Context) error {
 }
 
 func TestPoll_endsBeforeTheCallersDeadline(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		b := &recorder{}
 		f := newFrontend(t, b, nil)
 		for _, c := range []struct{ deadline, want time.Duration }{
@@ -72,7 +73,7 @@ func TestCalls_expiredDeadlineReachesNothing(t *testing.T) {
 }
 
 func TestCalls_getADeadlineWhenTheyHaveNone(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		b := &recorder{add: func(ctx context.Context, _ *v1.AddTasksRequest) (*v1.AddTasksResponse, error) {
 			<-ctx.Done()
 			return nil, ctx.Err()
@@ -88,7 +89,7 @@ func TestCalls_getADeadlineWhenTheyHaveNone(t *testing.T) {
 }
 
 func TestPoll_vanishedClientEndsItAtOnceAndGetsNothing(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		for _, late := range []bool{false, true} {
 			b := &recorder{}
 			b.poll = func(ctx context.Context, _ *v1.PollTasksRequest) (*v1.PollTasksResponse, error) {
@@ -119,7 +120,7 @@ func TestPoll_vanishedClientEndsItAtOnceAndGetsNothing(t *testing.T) {
 }
 
 func TestDrain_endsPollsAndLeavesTheRest(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		b := &recorder{poll: func(ctx context.Context, _ *v1.PollTasksRequest) (*v1.PollTasksResponse, error) {
 			<-ctx.Done()
 			return nil, ctx.Err()
@@ -186,7 +187,7 @@ func TestOverload_isRefusedAndPasses(t *testing.T) {
 }
 
 func TestOverload_pollsHaveTheirOwnLimit(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		b := &recorder{poll: func(ctx context.Context, _ *v1.PollTasksRequest) (*v1.PollTasksResponse, error) {
 			<-ctx.Done()
 			return nil, ctx.Err()

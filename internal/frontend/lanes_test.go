@@ -13,6 +13,7 @@ import (
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/frontend"
+	"github.com/switchyard-dev/switchyard/internal/test/bubble"
 )
 
 // turnstile is a backend with lanes, whose requests wait until the test ends them.
@@ -80,7 +81,7 @@ const ahead = 7
 func withLanes(t *testing.T, limits func(*api.Limits), test func(*testing.T, *turnstile, beginAdd)) {
 	for name, start := range map[string]bool{"AddTasks": false, "StartAdd": true} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				b := &turnstile{requests: make(chan *heldAdd, 100)}
 				f := newFrontend(t, b, limits)
 				add := func(ctx context.Context, queue string, task *v1.TaskSpec) *pendingAdd {

@@ -7,7 +7,6 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
-	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
 	"google.golang.org/grpc/peer"
@@ -17,10 +16,11 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/access"
 	"github.com/switchyard-dev/switchyard/internal/access/keys"
 	rpcs "github.com/switchyard-dev/switchyard/internal/frontend/method"
+	"github.com/switchyard-dev/switchyard/internal/test/bubble"
 )
 
 func TestAccess_nodeWithoutTheStoreAdmitsOnlyWhatCannotWait(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		file := filepath.Join(t.TempDir(), "keys")
 		loopback := netip.MustParseAddrPort("127.0.0.1:1")
 		from := &Origin{Listener: &Listener{Admin: true, Anonymous: true}, local: loopback, remote: loopback}

@@ -7,7 +7,6 @@ import (
 	"runtime"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -19,6 +18,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/router"
+	"github.com/switchyard-dev/switchyard/internal/test/bubble"
 	"github.com/switchyard-dev/switchyard/internal/test/fires"
 	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
@@ -26,12 +26,10 @@ import (
 // inBubble runs a test in virtual time. The timers and channels in the engine's pools must not enter or leave the
 // bubble, and two collections empty a sync.Pool.
 func inBubble(t *testing.T, test func(*testing.T)) {
-	// The race detector keeps one state for all timers of a bubble, and crashes when two threads fire them at once.
-	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	emptyPools := func() { runtime.GC(); runtime.GC() }
 	emptyPools()
 	defer emptyPools()
-	synctest.Test(t, test)
+	bubble.Test(t, test)
 }
 
 // timelessFixture is newFixture without its deadline, which virtual time would soon pass.

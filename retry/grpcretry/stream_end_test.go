@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/emptypb"
 
+	"github.com/switchyard-dev/switchyard/internal/test/bubble"
 	"github.com/switchyard-dev/switchyard/retry"
 )
 
@@ -23,7 +24,7 @@ func readAll(_ any, s grpc.ServerStream) error {
 }
 
 func TestStream_sendingFailsAfterAFinalError(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		s, rec := openTo(t.Context(), t, Method{}, func(any, grpc.ServerStream) error { return status.Error(codes.PermissionDenied, "no") })
 		synctest.Wait()
 		require.ErrorIs(t, s.SendMsg(new(emptypb.Empty)), io.EOF)
@@ -33,7 +34,7 @@ func TestStream_sendingFailsAfterAFinalError(t *testing.T) {
 }
 
 func TestStream_isCountedIfCancelledUnread(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		_, rec := openTo(ctx, t, Method{}, readAll)
 		cancel()
@@ -43,7 +44,7 @@ func TestStream_isCountedIfCancelledUnread(t *testing.T) {
 }
 
 func TestStream_failsIfEmptyMessagesExceedReplayBytesDuringAPause(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		began := time.Now()
 		m := Method{Idempotent: true, ReplayBytes: minReplaySize, Policy: &retry.Policy{Retry: retry.Every(retry.Constant(time.Second))}}
 		s, _ := openTo(t.Context(), t, m, func(_ any, s grpc.ServerStream) error {

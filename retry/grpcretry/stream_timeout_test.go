@@ -6,7 +6,6 @@ import (
 	"net"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -17,6 +16,7 @@ import (
 	"google.golang.org/grpc/test/bufconn"
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
+	"github.com/switchyard-dev/switchyard/internal/test/bubble"
 	"github.com/switchyard-dev/switchyard/retry"
 	"github.com/switchyard-dev/switchyard/retry/pace"
 )
@@ -70,7 +70,7 @@ func TestStream_timeouts(t *testing.T) {
 		"the caller is slower": {Method{Policy: perAttempt, MessageTimeout: time.Second}, [][]time.Duration{{4, 4}}, 5, 2, 15, false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				began, messages := time.Now(), -1
 				s := openInMemory(t, c.method, c.gaps)
 				var err error
@@ -91,7 +91,7 @@ func TestStream_timeouts(t *testing.T) {
 }
 
 func TestStream_sendingToAServerThatDoesNotReadTimesOut(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		began := time.Now()
 		s := openInMemory(t, Method{MessageTimeout: time.Second}, [][]time.Duration{{9}})
 		for s.SendMsg(wrapperspb.Bytes(make([]byte, 1<<16))) == nil {

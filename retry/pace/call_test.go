@@ -4,9 +4,9 @@ import (
 	"context"
 	"io"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/switchyard-dev/switchyard/internal/test/bubble"
 	"github.com/switchyard-dev/switchyard/retry"
 )
 
@@ -23,7 +23,7 @@ func (o *tally) retrier() *retry.Retrier {
 }
 
 func TestCall_emptyBudgetSlowsButNeverFails(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		var seen tally
 		call := Call{Retrier: seen.retrier()}
 		for i := range 2000 {
@@ -42,7 +42,7 @@ func TestCall_emptyBudgetSlowsButNeverFails(t *testing.T) {
 }
 
 func TestCall_usesAllOfAShortDeadline(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 		defer cancel()
 		var seen tally

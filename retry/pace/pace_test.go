@@ -4,12 +4,13 @@ import (
 	"context"
 	"slices"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/switchyard-dev/switchyard/internal/test/bubble"
 )
 
 func TestPause_growsUntilItsLongestAndBeginsAnew(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		p := Doubling(time.Second, 5*time.Second)
 		var took []time.Duration
 		for i := range 6 {
@@ -29,7 +30,7 @@ func TestPause_growsUntilItsLongestAndBeginsAnew(t *testing.T) {
 }
 
 func TestSleep_endsWithTheContext(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		start := time.Now()

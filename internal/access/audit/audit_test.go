@@ -4,7 +4,6 @@ import (
 	"log/slog"
 	"net/netip"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -13,10 +12,11 @@ import (
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/access"
+	"github.com/switchyard-dev/switchyard/internal/test/bubble"
 )
 
 func TestLog_floodOfRefusalsIsBoundedAndHidesNoChange(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		l, err := New("", slog.New(slog.DiscardHandler))
 		require.NoError(t, err)
 		l.Record(access.Everybody, netip.IPv6Loopback(), "CallFunction", &v1.CallFunctionRequest{Function: "f", Args: []byte("secret")}, nil)

@@ -21,6 +21,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/switchyard-dev/switchyard/api/reason"
+	"github.com/switchyard-dev/switchyard/internal/test/bubble"
 )
 
 const issuerURL = "https://issuer.example"
@@ -69,7 +70,7 @@ func follow(t *testing.T) (*issuer, func(token string) string) {
 }
 
 func TestVerifier_refusesForgedAndExpiredTokens(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		_, refusal := follow(t)
 		good := claimsFor(issuerURL, "us", time.Minute)
 		for name, token := range map[string]string{
@@ -94,7 +95,7 @@ func TestVerifier_refusesForgedAndExpiredTokens(t *testing.T) {
 }
 
 func TestVerifier_followsRotationAndOutlastsTheIssuer(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		i, refusal := follow(t)
 		good := claimsFor(issuerURL, "us", time.Hour)
 		require.Empty(t, refusal(sign("a", good)))
@@ -119,7 +120,7 @@ func TestVerifier_followsRotationAndOutlastsTheIssuer(t *testing.T) {
 }
 
 func TestVerifier_findsANewKeyUnderAReusedID(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		i, refusal := follow(t)
 		good := claimsFor(issuerURL, "us", time.Hour)
 		require.Empty(t, refusal(sign("a", good)))
@@ -132,7 +133,7 @@ func TestVerifier_findsANewKeyUnderAReusedID(t *testing.T) {
 }
 
 func TestVerifier_limitsTheCallsThatWaitForKeys(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		v, token, begin := New(Options{}), sign("a", "{}"), time.Now()
 		for range maxWaiting {
 			go v.Identify(t.Context(), token)
@@ -157,7 +158,7 @@ func FuzzPortJWT(f *testing.F) {
 }
 
 func TestVerifier_acceptsEachAudienceAndMarksExpiredTokens(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		i := &issuer{}
 		i.key.Store("a")
 		v := New(Options{Issuer: issuerURL, Audiences: []string{"us", "console"}, Client: &http.Client{Transport: i}})

@@ -5,14 +5,15 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/switchyard-dev/switchyard/internal/test/bubble"
 )
 
 func TestLogger_aFloodIsCountedAndHidesNoOtherLine(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		var out strings.Builder
 		logger := New(slog.New(slog.NewTextHandler(&out, nil)))
 		for range 2 {

@@ -21,6 +21,7 @@ import (
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/net/link"
+	"github.com/switchyard-dev/switchyard/internal/test/bubble"
 	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
@@ -72,7 +73,7 @@ func listing(names ...string) (s resolver.State) {
 }
 
 func withFleet(t *testing.T, test func(*testing.T, *fleet)) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		f, codec := &fleet{t: t, dns: manual.NewBuilderWithScheme("dns"), nodes: map[string]*node{}}, encoding.GetCodecV2("proto")
 		for _, name := range []string{"a", "b", "c"} {
 			n := &node{name: name, listener: bufconn.Listen(1 << 16), server: link.NewServer(link.ServerOptions{Codec: codec, MaxMessage: 1 << 10})}

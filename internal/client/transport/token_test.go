@@ -5,16 +5,16 @@ import (
 	"io"
 	"strconv"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/switchyard-dev/switchyard/api/reason"
+	"github.com/switchyard-dev/switchyard/internal/test/bubble"
 )
 
 func TestTokenSource_renewsEarlyAndOutlastsFailures(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		var failure error
 		calls := 0
 		cache := NewTokenCache(func(context.Context) (string, time.Time, error) {

@@ -2,14 +2,15 @@ package session
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/switchyard-dev/switchyard/internal/test/bubble"
 )
 
 func TestSession_endsAfterItsLifetime(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		var s Store
 		id := s.Begin("ann", "", "key")
 		time.Sleep(Lifetime - time.Second)

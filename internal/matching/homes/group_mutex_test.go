@@ -7,10 +7,12 @@ import (
 	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/switchyard-dev/switchyard/internal/test/bubble"
 )
 
 func TestGroupMutex_letsKindsTakeTurns(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		var lock GroupMutex[StrayWork]
 		var inside [2]atomic.Int32
 		leave := make(chan struct{})

@@ -31,6 +31,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/shard/router"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
+	"github.com/switchyard-dev/switchyard/internal/test/bubble"
 	"github.com/switchyard-dev/switchyard/internal/test/ports"
 )
 
@@ -132,7 +133,7 @@ func TestOwner_is_not_known_without_matching_nodes(t *testing.T) {
 }
 
 func TestConnection_to_a_departed_node_is_closed_later_unless_it_comes_back(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		now := time.Now().Unix()
 		until := func(stop int64) func(*membership.Node) { return func(n *membership.Node) { n.Stop = now + stop } }
 		// 2 goes for good, 3 comes back after 20 s under another name.
@@ -163,7 +164,7 @@ func TestConnection_to_a_departed_node_is_closed_later_unless_it_comes_back(t *t
 }
 
 func TestEngine_is_told_while_the_batch_size_changes_and_after(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		start := time.Now().Add(time.Minute)
 		p := newPeers(t, Options{BatchSize: routing.Gradual[int]{Old: 0, New: 8, Start: start, End: start.Add(time.Minute)}}, node("1"), node("2"))
 		e := &counter{}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"log/slog"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -14,6 +13,7 @@ import (
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+	"github.com/switchyard-dev/switchyard/internal/test/bubble"
 )
 
 // staleAtThird is an owner without tasks, whose queue is routed by backlog. It finds a poll stale in its third turn.
@@ -40,7 +40,7 @@ func (s *staleAtThird) PartitionPollTasks(_ context.Context, r *v1.PartitionPoll
 }
 
 func TestPoll_keepsItsAgeFromTurnToTurnAndEndsWhenItIsStale(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		owner := &staleAtThird{t: t, sent: time.Now()}
 		q, err := New(Options{Peers: owner, Logger: slog.New(slog.DiscardHandler)})
 		require.NoError(t, err)
@@ -90,7 +90,7 @@ func TestPoll_oneWhosePartitionMovesDoesNotWaitAnew(t *testing.T) {
 	} {
 		for _, calls := range []bool{false, true} {
 			t.Run(name, func(t *testing.T) {
-				synctest.Test(t, func(t *testing.T) {
+				bubble.Test(t, func(t *testing.T) {
 					w := &wanderer{err: err}
 					q, err := New(Options{Peers: w, Logger: slog.New(slog.DiscardHandler)})
 					require.NoError(t, err)

@@ -4,13 +4,13 @@ import (
 	"context"
 	"log/slog"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+	"github.com/switchyard-dev/switchyard/internal/test/bubble"
 )
 
 // busy is an owner whose partitions need a second for each redrive, and have one dead task.
@@ -35,7 +35,7 @@ func TestRedrive_partitionsWorkAtTheSameTime(t *testing.T) {
 		"with limit": func(r *redrive, ctx context.Context) error { return r.longest(ctx, 4) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				q, err := New(Options{Peers: busy{}, Logger: slog.New(slog.DiscardHandler)})
 				require.NoError(t, err)
 				r := &redrive{q: q, id: routing.Root("n", "q"), partitions: 4}

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/switchyard-dev/switchyard/api/reason"
+	"github.com/switchyard-dev/switchyard/internal/test/bubble"
 )
 
 const mib = 1 << 20
@@ -23,7 +24,7 @@ type client struct {
 
 // withClients runs test in virtual time. The node has 16 MiB of each kind, and each client 8 MiB.
 func withClients(t *testing.T, test func(t *testing.T, a, b, c *client)) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		p := NewPool(Options{NodeBytes: 64 * mib, ConnectionBytes: 32 * mib, Timeout: time.Minute, RefusalsPerSecond: 100,
 			Logger: slog.New(slog.DiscardHandler), Registerer: prometheus.NewRegistry()})
 		go p.Watch(t.Context())

@@ -9,10 +9,12 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/switchyard-dev/switchyard/internal/test/bubble"
 )
 
 func TestSend_framesThatWaitAreCopiedOnceAndKeepTheirOrder(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		const frames, size = 64, 250_000
 		near, far := net.Pipe()
 		defer near.Close()
@@ -58,7 +60,7 @@ func TestChatter_onlyFloodsAreExcess(t *testing.T) {
 }
 
 func TestServer_aClientThatDoesNotReadDelaysNoGoaway(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		s := NewServer(ServerOptions{})
 		var clients []*conn
 		for range 20 {

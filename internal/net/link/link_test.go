@@ -23,6 +23,7 @@ import (
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
 	"github.com/switchyard-dev/switchyard/internal/test/await"
+	"github.com/switchyard-dev/switchyard/internal/test/bubble"
 	"github.com/switchyard-dev/switchyard/internal/test/ports"
 )
 
@@ -341,7 +342,7 @@ func TestFrame_ofAnUnknownKindIsIgnored(t *testing.T) {
 }
 
 func TestSilentServer_isGivenUp(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		here, there := net.Pipe()
 		go func() { // answers the preface and then reads without a word
 			_, _ = io.ReadFull(there, make([]byte, len(greeting)))
@@ -358,7 +359,7 @@ func TestSilentServer_isGivenUp(t *testing.T) {
 }
 
 func TestIdleConnection_isKeptAliveByPings(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		here, there := net.Pipe()
 		s := NewServer(ServerOptions{Codec: codec, MaxMessage: 1 << 20})
 		s.RegisterService((&service{}).desc(), nil)
@@ -429,7 +430,7 @@ func TestClient_greetsWithAsManyBytesAsHTTP2(t *testing.T) {
 }
 
 func TestClient_waitsOnlyOnceForAPeerThatStaysSilent(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		var speaks atomic.Bool
 		c := NewClient(ClientOptions{Codec: codec, MaxMessage: 1 << 10, Dial: func(context.Context) (net.Conn, error) {
 			ours, theirs := net.Pipe()

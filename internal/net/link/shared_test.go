@@ -14,6 +14,8 @@ import (
 	"github.com/stretchr/testify/require"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+
+	"github.com/switchyard-dev/switchyard/internal/test/bubble"
 )
 
 // valve is a connection that counts its writes, and holds them while it has a token.
@@ -31,7 +33,7 @@ func (v *valve) Write(p []byte) (int, error) {
 }
 
 func TestShared_callersKeepTheirDeadlinesAndLargeRequestsWhileThePeerDoesNotRead(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		_, l, _ := startHolding(t)
 		v := &valve{shut: make(chan struct{}, 1)}
 		f := &fixture{Client: NewClient(ClientOptions{Codec: codec, MaxMessage: 1 << 20, Shared: true, Dial: func(ctx context.Context) (_ net.Conn, err error) {

@@ -13,6 +13,8 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/wrapperspb"
+
+	"github.com/switchyard-dev/switchyard/internal/test/bubble"
 )
 
 // holder starts the calls of one method, and leaves their answers to the test.
@@ -57,7 +59,7 @@ func startHolding(t *testing.T) (*Server, pipes, holder) {
 }
 
 func TestStarter_aStopWaitsForItsCallsAndOthersGoToTheirHandlers(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		s, l, held := startHolding(t)
 		c := NewClient(ClientOptions{Codec: codec, MaxMessage: 1 << 20, Dial: l.dial})
 		defer c.Close()
@@ -73,7 +75,7 @@ func TestStarter_aStopWaitsForItsCallsAndOthersGoToTheirHandlers(t *testing.T) {
 }
 
 func TestReply_doesNotWaitForAClientThatIsNotReading(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		_, l, held := startHolding(t)
 		nc, _ := l.dial(t.Context())
 		c := newConn(nc, 1<<20, false)
@@ -95,7 +97,7 @@ func TestReply_doesNotWaitForAClientThatIsNotReading(t *testing.T) {
 }
 
 func TestDeadline_endsEachCallAtItsOwnTime(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		_, l, held := startHolding(t)
 		c := NewClient(ClientOptions{Codec: codec, MaxMessage: 1 << 20, Dial: l.dial})
 		defer c.Close()

@@ -5,11 +5,11 @@ import (
 	"io"
 	"net"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/switchyard-dev/switchyard/internal/test/bubble"
 	"github.com/switchyard-dev/switchyard/internal/test/hostile"
 )
 
@@ -60,7 +60,7 @@ func sending(t *testing.T, data []byte) net.Conn {
 }
 
 func TestPort_longHandshakesAreCutOff(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		p := &Port{opts: Options{TLS: &tls.Config{}, HelloTimeout: time.Second}}
 		_, err := p.protocolOf(&Conn{raw: sending(t, hostile.Handshake(48))})
 		require.ErrorIs(t, err, errLongHandshake)
@@ -71,7 +71,7 @@ func TestPort_callsOfUnauthenticatedArePaced(t *testing.T) {
 	data := hostile.Streams(3*unauthenticatedCalls, "/a/b", nil, false)
 	for stranger, want := range map[bool]time.Duration{true: 2 * unauthenticatedPeriod, false: 0} {
 		for _, size := range []int{1, 7, len(data)} {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				c := &Conn{Conn: sending(t, data), life: t.Context(), frames: newFrames()}
 				c.unauthenticated.Store(stranger)
 				began, got := time.Now(), make([]byte, len(data))
@@ -88,7 +88,7 @@ func TestPort_callsOfUnauthenticatedArePaced(t *testing.T) {
 
 func TestPort_framesOfUnauthenticatedArePaced(t *testing.T) {
 	for stranger, want := range map[bool]time.Duration{true: 2 * unauthenticatedPeriod, false: 0} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			c, began := &Conn{life: t.Context()}, time.Now()
 			c.unauthenticated.Store(stranger)
 			for range 3 * unauthenticatedCalls {

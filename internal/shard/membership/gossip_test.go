@@ -7,12 +7,12 @@ import (
 	"net/netip"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/switchyard-dev/switchyard/internal/test/bubble"
 	"github.com/switchyard-dev/switchyard/internal/test/ports"
 	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
@@ -276,7 +276,7 @@ func TestNode_that_drains_stops_acting_everywhere_at_its_second(t *testing.T) {
 }
 
 func TestStart_refuses_what_can_not_be(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) { // Start waits long for a name to appear.
+	bubble.Test(t, func(t *testing.T) { // Start waits long for a name to appear.
 		_, err := start(t, "a", nil, func(o *Options) {
 			o.Listen = "nowhere:0"
 			o.lookup = func(context.Context, string) ([]netip.Addr, error) { return nil, errors.New("no such host") }

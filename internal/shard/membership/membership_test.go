@@ -4,10 +4,11 @@ import (
 	"context"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/switchyard-dev/switchyard/internal/test/bubble"
 )
 
 func TestStatic_list_is_seen_at_once_and_must_fit(t *testing.T) {
@@ -56,7 +57,7 @@ func TestSubscription_hears_only_of_its_role(t *testing.T) {
 }
 
 func TestNode_acts_between_its_start_and_its_stop(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		now := time.Now().Unix()
 		m, err := Static(Node{Name: "a", Roles: Matching}, []Node{{Name: "b", Roles: Matching, Start: now + 100, Stop: now + 200}})
 		require.NoError(t, err)

@@ -6,11 +6,11 @@ import (
 	"net/netip"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/switchyard-dev/switchyard/internal/test/bubble"
 	"github.com/switchyard-dev/switchyard/internal/test/ports"
 )
 
@@ -47,7 +47,7 @@ func answers(all ...string) func(context.Context, string) ([]netip.Addr, error) 
 }
 
 func TestResolve_outwaitsAStaleAnswerAndAcceptsALastingOne(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		for want, dns := range map[string][]string{"127.0.0.1": {"", elsewhere, elsewhere + " 127.0.0.1"}, elsewhere: {elsewhere}} {
 			ip, _, err := resolver{answers(dns...), slog.New(slog.DiscardHandler)}.own(t.Context(), "pod:7482")
 			require.NoError(t, err)
@@ -57,7 +57,7 @@ func TestResolve_outwaitsAStaleAnswerAndAcceptsALastingOne(t *testing.T) {
 }
 
 func TestWatchName_noticesAnAnswerThatWasStaleForLonger(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		g := &gossip{self: elsewhere + ":7482", rejoin: time.Second, names: resolver{lookup: answers(elsewhere, "", elsewhere+" 127.0.0.2", "127.0.0.1")}}
 		m := &Membership{gossip: g}
 		require.NoError(t, m.Misplaced())

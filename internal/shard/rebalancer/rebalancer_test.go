@@ -5,17 +5,17 @@ import (
 	"errors"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
 	"github.com/switchyard-dev/switchyard/internal/shard"
+	"github.com/switchyard-dev/switchyard/internal/test/bubble"
 )
 
 func TestRebalancer_fillsANewReplicaSet(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		f := cluster(set("a", 1, 3000, 0), set("b", 1, 0, 0))
 		reg := prometheus.NewRegistry()
 		r := run(t, f, Options{Registerer: reg})
@@ -45,7 +45,7 @@ switchyard_rebalancer_buckets_to_move 0
 }
 
 func TestRebalancer_reportsProgress(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		f := cluster(set("a", 1, 3000, 0), set("b", 1, 0, 0))
 		f.moveTime = time.Second // of 50, two at a time
 		r := run(t, f, Options{})
@@ -59,7 +59,7 @@ func TestRebalancer_reportsProgress(t *testing.T) {
 }
 
 func TestRebalancer_newLimitsApplyToThePlanInProgress(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		f := cluster(set("a", 1, 3000, 0), set("b", 1, 0, 0))
 		f.moveTime = time.Second
 		r := run(t, f, Options{})
@@ -73,7 +73,7 @@ func TestRebalancer_newLimitsApplyToThePlanInProgress(t *testing.T) {
 }
 
 func TestRebalancer_wakesAtOnceOnChange(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		f := cluster(set("a", 1, 100, 0), set("b", 1, 100, 0))
 		r := run(t, f, Options{Idle: time.Hour})
 		time.Sleep(time.Second)
@@ -97,7 +97,7 @@ func TestRebalancer_wakesAtOnceOnChange(t *testing.T) {
 }
 
 func TestRebalancer_looksNowAndThenWhenIdle(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		f := cluster(set("a", 1, 100, 0), set("b", 1, 100, 0))
 		run(t, f, Options{})
 		time.Sleep(65 * time.Second)
@@ -108,7 +108,7 @@ func TestRebalancer_looksNowAndThenWhenIdle(t *testing.T) {
 }
 
 func TestRebalancer_onlyOneWorks(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		f := cluster(set("a", 1, 0, 0), set("b", 1, 100, 0))
 		r := run(t, f, Options{ReplicaSet: "b"})
 		time.Sleep(time.Minute)
@@ -118,7 +118,7 @@ func TestRebalancer_onlyOneWorks(t *testing.T) {
 			t.Errorf("status %+v, %d looks", s, looks)
 		}
 	})
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		f := cluster(set("a", 1, 0, 0), set("b", 1, 100, 0))
 		f.master = false
 		r := run(t, f, Options{Idle: time.Hour})
@@ -134,7 +134,7 @@ func TestRebalancer_onlyOneWorks(t *testing.T) {
 }
 
 func TestRebalancer_waitsUntilEveryReplicaSetAnswers(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		f := cluster(set("a", 1, 100, 0), set("b", 1, 0, 0), set("c", 1, 0, 0))
 		f.sets["c"].Err = errors.New("no route")
 		r := run(t, f, Options{})
@@ -153,7 +153,7 @@ func TestRebalancer_waitsUntilEveryReplicaSetAnswers(t *testing.T) {
 }
 
 func TestRebalancer_waitsForASetThatWasNotAsked(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		f := cluster(set("a", 1, 100, 0), set("b", 1, 0, 0))
 		f.known = append(f.known, "z")
 		r := run(t, f, Options{})
@@ -166,7 +166,7 @@ func TestRebalancer_waitsForASetThatWasNotAsked(t *testing.T) {
 }
 
 func TestRebalancer_waitsWhenBucketsAreMissing(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		f := cluster(set("a", 1, 100, 0), set("b", 1, 0, 0))
 		r := run(t, f, Options{})
 		r.stop()
@@ -191,7 +191,7 @@ func TestRebalancer_waitsWhenBucketsAreMissing(t *testing.T) {
 }
 
 func TestRebalancer_waitsForMovesThatAreNotItsOwn(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		f := cluster(set("a", 1, 100, 0), set("b", 1, 0, 0))
 		f.sets["b"].Counts[shard.Receiving] = 7
 		r := run(t, f, Options{})
@@ -207,7 +207,7 @@ func TestRebalancer_waitsForMovesThatAreNotItsOwn(t *testing.T) {
 }
 
 func TestRebalancer_offAndOn(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		f := cluster(set("a", 1, 1000, 0), set("b", 1, 0, 0))
 		f.moveTime = time.Second
 		r := run(t, f, Options{})
@@ -231,7 +231,7 @@ func TestRebalancer_offAndOn(t *testing.T) {
 }
 
 func TestRebalancer_aChangeStopsThePlanUnderWay(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		f := cluster(set("a", 1, 1000, 0), set("b", 1, 0, 0))
 		f.moveTime = time.Second
 		r := run(t, f, Options{})
@@ -246,7 +246,7 @@ func TestRebalancer_aChangeStopsThePlanUnderWay(t *testing.T) {
 }
 
 func TestRebalancer_allWeightsZeroIsRefused(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		f := cluster(set("a", 0, 100, 0), set("b", 0, 0, 0))
 		r := run(t, f, Options{})
 		time.Sleep(time.Minute)
@@ -258,7 +258,7 @@ func TestRebalancer_allWeightsZeroIsRefused(t *testing.T) {
 }
 
 func TestRebalancer_backsOffFromADestinationThatFails(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		f := cluster(set("a", 1, 300, 0), set("b", 1, 0, 0), set("c", 1, 0, 0))
 		f.fail = func(_, destination string, _ int) error {
 			if destination == "c" {
@@ -285,7 +285,7 @@ func TestRebalancer_backsOffFromADestinationThatFails(t *testing.T) {
 }
 
 func TestRebalancer_ordinaryRefusalsAreNotAlarming(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		f := cluster(set("a", 1, 200, 0), set("b", 1, 0, 0))
 		refusals := 3
 		f.fail = func(string, string, int) error {
@@ -305,7 +305,7 @@ func TestRebalancer_ordinaryRefusalsAreNotAlarming(t *testing.T) {
 }
 
 func TestRebalancer_withinTheThresholdNothingMoves(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		f := cluster(set("a", 1, 1509, 0), set("b", 1, 1491, 0))
 		r := run(t, f, Options{})
 		time.Sleep(time.Minute)
@@ -321,7 +321,7 @@ func TestRebalancer_withinTheThresholdNothingMoves(t *testing.T) {
 }
 
 func TestRebalancer_stopsInTheMiddleOfAMove(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		f := cluster(set("a", 1, 1000, 0), set("b", 1, 0, 0))
 		f.moveTime = time.Hour
 		r := run(t, f, Options{})
@@ -349,7 +349,7 @@ func TestNew_refusesOptions(t *testing.T) {
 }
 
 func TestRebalancer_restsWhileTheSourceServesCalls(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		f := cluster(set("a", 1, 1000, 0), set("b", 1, 0, 0))
 		f.served = 100_000
 		r := run(t, f, Options{Limits: Limits{BusyShare: 0.1}})

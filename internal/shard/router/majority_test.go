@@ -5,7 +5,6 @@ import (
 	"errors"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"google.golang.org/grpc"
@@ -15,6 +14,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
+	"github.com/switchyard-dev/switchyard/internal/test/bubble"
 )
 
 func TestCall_saysThatTheMajorityIsLostAndDoesNotWait(t *testing.T) {
@@ -105,7 +105,7 @@ func (m stillMember) StorageInfo(ctx context.Context, _ *v1.StorageInfoRequest, 
 }
 
 func TestMajority_frozenMembersAreMissedBeforeTheirStreamsEnd(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		info := &v1.StorageInfoResponse{Master: "1"}
 		var members []*member
 		for id, conn := range map[string]stillMember{"1": {}, "2": {}, "3": {info: info}} {

@@ -3,14 +3,14 @@ package router
 import (
 	"errors"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/test/bubble"
 )
 
 func TestMasterless_beginsWhenTheMasterFallsSilent(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		s := newSet("a", new(notifier), nil)
 		defer s.close()
 		one, two := &member{Member: Member{ID: "a1"}}, &member{Member: Member{ID: "a2"}}
@@ -36,7 +36,7 @@ func TestMasterless_beginsWhenTheMasterFallsSilent(t *testing.T) {
 
 // A copy of a replica set that somebody starts beside it has terms of its own.
 func TestMaster_ofAnOlderTermIsBelievedWhenTheNewerOneIsGoneForLong(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		s := newSet("a", new(notifier), nil)
 		defer s.close()
 		copied, real := &member{Member: Member{ID: "a1"}}, &member{Member: Member{ID: "a2"}}
@@ -60,7 +60,7 @@ func TestMaster_ofAnOlderTermIsBelievedWhenTheNewerOneIsGoneForLong(t *testing.T
 }
 
 func TestMaster_ofAnEarlierGenerationIsNeverFollowedAgain(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		s := newSet("a", new(notifier), nil)
 		defer s.close()
 		former, current := &member{Member: Member{ID: "a1"}}, &member{Member: Member{ID: "a2"}}
@@ -78,7 +78,7 @@ func TestMaster_ofAnEarlierGenerationIsNeverFollowedAgain(t *testing.T) {
 }
 
 func TestMaster_ofARecoveredGroupIsFollowedOnlyWhenTheFormerOneIsGone(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		s := newSet("a", new(notifier), nil)
 		defer s.close()
 		former, recovered := &member{Member: Member{ID: "a1"}}, &member{Member: Member{ID: "a2"}}

@@ -9,13 +9,14 @@ import (
 	"time"
 
 	"github.com/switchyard-dev/switchyard/internal/shard"
+	"github.com/switchyard-dev/switchyard/internal/test/bubble"
 )
 
 // quick is a small write that takes no time.
 func quick(context.Context) error { return nil }
 
 func TestPacer_allWhoCopyShareARate(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		var p pacer
 		began := time.Now()
 		var group sync.WaitGroup
@@ -42,7 +43,7 @@ func TestPacer_slowsDownWhileSyncsCostMoreThanUsual(t *testing.T) {
 }
 
 func slowsDown(t *testing.T, usual, disturbed time.Duration) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		var p pacer
 		var mu sync.Mutex
 		takes := usual
@@ -77,7 +78,7 @@ func slowsDown(t *testing.T, usual, disturbed time.Duration) {
 }
 
 func TestPacer_seesAWriteThatDoesNotEnd(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		var p pacer
 		end := p.begin(func(ctx context.Context) error { <-ctx.Done(); return ctx.Err() })
 		defer end()
@@ -124,7 +125,7 @@ func lineUp(t *testing.T, as *reorderBuffer, seqs ...uint64) (let []uint64, errs
 }
 
 func TestArrivals_chunksGoInByTheirNumbers(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		var as reorderBuffer
 		let, errs := lineUp(t, &as, 2, 3, 1, 0)
 		if len(errs) != 0 || len(let) != 4 {
@@ -148,7 +149,7 @@ func TestArrivals_chunksGoInByTheirNumbers(t *testing.T) {
 }
 
 func TestArrivals_aChunkDoesNotWaitForEver(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		var as reorderBuffer
 		let, errs := lineUp(t, &as, 0, 2)
 		if len(let) != 1 || len(errs) != 1 || !errors.Is(errs[0], shard.Overloaded) || !passing(errs[0]) {

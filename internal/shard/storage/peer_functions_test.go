@@ -14,6 +14,7 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/shard"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
+	"github.com/switchyard-dev/switchyard/internal/test/bubble"
 )
 
 // trio is the engine of master n1, and its link to n2 and n3.
@@ -47,7 +48,7 @@ func (p trioPeer) StorageInfo(context.Context, *v1.StorageInfoRequest, ...grpc.C
 }
 
 func TestWrite_refusesFunctionsThatOtherMembersLack(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		r, g, ctx := NewRegistry(), new(trio), t.Context()
 		r.MarkInternal()
 		r.Register("pay", func(*Tx, []byte) ([]byte, error) { return nil, nil })

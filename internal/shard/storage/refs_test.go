@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/switchyard-dev/switchyard/internal/shard"
+	"github.com/switchyard-dev/switchyard/internal/test/bubble"
 )
 
 func mustTake(t *testing.T, r *refs, id string, b shard.BucketID) {
@@ -20,7 +21,7 @@ func mustTake(t *testing.T, r *refs, id string, b shard.BucketID) {
 }
 
 func TestRefs_holdBackOnlyTheirBucketAndItsUpperHalf(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		var r refs
 		mustTake(t, &r, "x", 3)
 		free, failed, end := r.beginMove(t.Context(), []shard.BucketID{3, 4, 13})
@@ -32,7 +33,7 @@ func TestRefs_holdBackOnlyTheirBucketAndItsUpperHalf(t *testing.T) {
 }
 
 func TestRefs_takeTurnsWithMoves(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		var r refs
 		turns := make(chan string, 4)
 		for _, name := range []string{"ref 1", "move 1", "ref 2", "move 2"} {
@@ -59,7 +60,7 @@ func TestRefs_takeTurnsWithMoves(t *testing.T) {
 }
 
 func TestRefs_endWithTheirTimeAndTheirTerm(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		var r refs
 		for _, id := range []string{"extended", "abandoned", "former"} {
 			mustTake(t, &r, id, 3)
@@ -88,7 +89,7 @@ func TestRef_refusesWhatItCannotPromise(t *testing.T) {
 }
 
 func TestRefs_thatLastAreLeftAloneByTheRebalancer(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		var s Storage
 		mustTake(t, &s.refs, "old", 3)
 		time.Sleep(moveWait)

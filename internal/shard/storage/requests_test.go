@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/switchyard-dev/switchyard/internal/shard"
+	"github.com/switchyard-dev/switchyard/internal/test/bubble"
 )
 
 // openCounting returns a storage of one bucket, and a request whose result is how often its function has run.
@@ -26,7 +27,7 @@ func openCounting(t *testing.T) (*Storage, *scriptEngine, func(count, hash uint3
 }
 
 func TestRequestID_isKeptForItsTimeAndThenDeleted(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		_, e, request := openCounting(t)
 		empty := len(e.rows)
 		for minute := 1; minute <= 100; minute++ {
@@ -44,7 +45,7 @@ func TestRequestID_isKeptForItsTimeAndThenDeleted(t *testing.T) {
 }
 
 func TestRequestID_aFullBucketRefusesNewOnesAndForgetsNone(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		s, _, request := openCounting(t)
 		s.writes["fill"] = writeFunc{call: func(tx *Tx, _ []byte) ([]byte, error) {
 			return nil, chargePeriod(tx, periodOf(tx.time), maxPeriodBytes-30)
@@ -86,7 +87,7 @@ func TestRequestID_holdsInBothViewsOfABucketThatIsNotSplitYet(t *testing.T) {
 }
 
 func TestRequestID_isDeletedFromAnIdleBucket(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		_, e, request := openCounting(t)
 		empty := len(e.rows)
 		for range 2 {

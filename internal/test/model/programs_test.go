@@ -8,8 +8,9 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/switchyard-dev/switchyard/internal/test/bubble"
 )
 
 var (
@@ -42,7 +43,7 @@ func testPrograms(t *testing.T, open opener) {
 func inBubble(t *testing.T, test func(*testing.T)) {
 	runtime.GC()
 	runtime.GC()
-	synctest.Test(t, test)
+	bubble.Test(t, test)
 }
 
 // perCluster is how many programs run on one cluster.

@@ -6,7 +6,6 @@ import (
 	"net"
 	"runtime"
 	"testing"
-	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
 	"google.golang.org/grpc"
@@ -16,6 +15,7 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/frontend"
 	"github.com/switchyard-dev/switchyard/internal/matching"
+	"github.com/switchyard-dev/switchyard/internal/test/bubble"
 	"github.com/switchyard-dev/switchyard/internal/test/localsets"
 )
 
@@ -24,7 +24,7 @@ import (
 func inVirtualTime(t *testing.T, test func(*testing.T, *switchyard.Client)) {
 	emptyPools()
 	defer emptyPools()
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		f, server, listener := newFrontend(t), grpc.NewServer(), bufconn.Listen(1<<20)
 		v1.RegisterTaskServiceServer(server, f)
 		v1.RegisterQueueServiceServer(server, f)

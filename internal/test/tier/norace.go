@@ -2,4 +2,5 @@
 
 package tier
 
-const raceDetector = false
+// RaceDetector says whether the program is built with -race.
+const RaceDetector = false

@@ -2,4 +2,5 @@
 
 package tier
 
-const raceDetector = true
+// RaceDetector says whether the program is built with -race.
+const RaceDetector = true

@@ -29,7 +29,7 @@ func Declare(t testing.TB, kind Kind) {
 	t.Helper()
 	switch tier := current(); tier {
 	case "", "test", "ci", "verify":
-		if testing.Short() || !kind.runsIn(tier, raceDetector) {
+		if testing.Short() || !kind.runsIn(tier, RaceDetector) {
 			t.Attr(Attribute, string(kind))
 			t.Skipf("this run leaves out tier.%s", kind)
 		}

@@ -15,6 +15,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/switchyard-dev/switchyard/internal/base/input"
+	"github.com/switchyard-dev/switchyard/internal/test/bubble"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -77,7 +78,7 @@ func numbers(n int) []string {
 }
 
 func TestRun_sendsEverythingInFullBatches(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		r := &recorder{takes: 10 * time.Millisecond}
 		a := &Adder{Send: r.send, BatchItems: 100, InFlight: 4}
 		require.NoError(t, a.Run(t.Context(), Strings(numbers(2000))))
@@ -109,7 +110,7 @@ func TestRun_limitsABatchByBytes(t *testing.T) {
 
 // A line of a slow stream must not wait until a batch is full.
 func TestRun_sendsWhatASlowSourceHas(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		r := &recorder{}
 		a := &Adder{Send: r.send}
 		in, out := io.Pipe()
@@ -176,7 +177,7 @@ func TestRun_sendsWhatCameBeforeABrokenSource(t *testing.T) {
 }
 
 func TestRun_endsWithItsContextAfterTheBatchesInFlight(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		r := &recorder{takes: time.Second}
 		a := &Adder{Send: r.send, BatchItems: 10, InFlight: 2}

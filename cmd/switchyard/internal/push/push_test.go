@@ -14,7 +14,6 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -22,6 +21,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard"
 	"github.com/switchyard-dev/switchyard/httpclient"
+	"github.com/switchyard-dev/switchyard/internal/test/bubble"
 	"github.com/switchyard-dev/switchyard/internal/test/ports"
 	"github.com/switchyard-dev/switchyard/internal/test/tier"
 )
@@ -144,7 +144,7 @@ func TestNew_refusesBadURLsWithoutQuotingThem(t *testing.T) {
 
 func TestFollowSecrets_takesOnlyValidFiles(t *testing.T) {
 	s, file := sender(t, "http://"+ports.Address(t)), filepath.Join(t.TempDir(), "secrets")
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		said := make(chan string)
 		go s.FollowSecrets(t.Context(), file, func(line string) { said <- line })
 		for _, bad := range []string{"", "hunter2", "whsec_hunter22", strings.Repeat(secret("d")+",", 9)} {

@@ -15,13 +15,13 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/switchyard-dev/switchyard/internal/shard/record"
+	"github.com/switchyard-dev/switchyard/internal/test/bubble"
 )
 
 // memory is a location that follows the clock of synctest, and can fail.
@@ -289,7 +289,7 @@ func TestRead_needsTheKeyOfTheBackupAndNoOther(t *testing.T) {
 }
 
 func TestArchive_listsOnlyWholeBackupsWhereverACreateOrAPruneStops(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		for steps, stopped := 0, true; stopped; steps++ {
 			a, files := inMemory(nil)
 			tb := newTable(1, 200)
@@ -321,7 +321,7 @@ func TestArchive_listsOnlyWholeBackupsWhereverACreateOrAPruneStops(t *testing.T)
 }
 
 func TestPrune_waitsForABackupHoweverLongItTakes(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		a, files := inMemory(nil)
 		tb := newTable(1, 500)
 		var pruned atomic.Bool
@@ -345,7 +345,7 @@ func TestPrune_waitsForABackupHoweverLongItTakes(t *testing.T) {
 }
 
 func TestCreate_failsIfItsLockHasLapsed(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		a, files := inMemory(nil)
 		_, err := a.Create(t.Context(), false, func(ctx context.Context, add func([]byte) error) (Source, Counts, error) {
 			_ = files.change(func() { files.fail = func() error { return errors.New("offline") } })

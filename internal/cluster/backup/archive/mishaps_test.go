@@ -8,13 +8,13 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/switchyard-dev/switchyard/internal/shard/record"
+	"github.com/switchyard-dev/switchyard/internal/test/bubble"
 )
 
 func TestSalvage_givesExactlyTheRowsOutsideItsGaps(t *testing.T) {
@@ -56,7 +56,7 @@ func TestSalvage_givesExactlyTheRowsOutsideItsGaps(t *testing.T) {
 }
 
 func TestHold_sparesABackupForAsLongAsItIsRead(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		a, files := inMemory(nil)
 		first := newTable(1, 50).backUp(t, a)
 		release, err := a.Hold(t.Context(), first)
@@ -78,7 +78,7 @@ func TestHold_sparesABackupForAsLongAsItIsRead(t *testing.T) {
 }
 
 func TestLock_expiresEvenIfItIsFromTheFuture(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		for _, purpose := range []string{creating, pruning, reading} {
 			a, files := inMemory(nil)
 			tb := newTable(1, 5)
@@ -117,7 +117,7 @@ func TestCreate_reclaimsTheSpaceOfBackupsThatFailedOrWereKilled(t *testing.T) {
 }
 
 func TestCreate_outlastsAnOutageOfMinutesButNotOfHours(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		for _, outage := range []time.Duration{time.Second, 4 * time.Minute, time.Hour} {
 			a, files := inMemory(nil)
 			a.Location = patient{files, func(string) {}}

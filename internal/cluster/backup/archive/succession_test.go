@@ -3,11 +3,12 @@ package archive
 import (
 	"context"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/switchyard-dev/switchyard/internal/test/bubble"
 )
 
 func day(n int) time.Time { return time.Unix(1e9, 0).UTC().AddDate(0, 0, n) }
@@ -130,7 +131,7 @@ func TestStores_followARestoreThatGoesBackPastOthers(t *testing.T) {
 }
 
 func TestPrune_goesOnPastADamagedManifestButNotANewerFormat(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		a, files := inMemory(nil)
 		odd := newTable(0, 20).backUp(t, a)
 		require.NoError(t, files.Put(t.Context(), manifestPath(odd.ID), nil))

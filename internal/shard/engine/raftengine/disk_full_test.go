@@ -9,7 +9,6 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -19,6 +18,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
 	"github.com/switchyard-dev/switchyard/internal/shard/engine/wal"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
+	"github.com/switchyard-dev/switchyard/internal/test/bubble"
 )
 
 // disk is a file system that says how full it is. The reserve counts.
@@ -178,7 +178,7 @@ func TestRoom_aMajorityWithRoomGoesOn(t *testing.T) {
 }
 
 func TestRoom_whatIsTooFreshToBeToldIsToldLater(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		var log strings.Builder
 		e := &Engine{room: &room{}, opts: Options{Logger: slog.New(slog.NewTextHandler(&log, nil))}}
 		says := func(now roomLevel, text string) {

@@ -2,13 +2,13 @@ package raftengine
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/require"
 
 	"github.com/switchyard-dev/switchyard/internal/shard/engine"
+	"github.com/switchyard-dev/switchyard/internal/test/bubble"
 )
 
 func TestQueue_aRoundWaitsForTheCallersOfTheLastOne(t *testing.T) {
@@ -20,7 +20,7 @@ func TestQueue_aRoundWaitsForTheCallersOfTheLastOne(t *testing.T) {
 		"enough are waiting":     {first: 2, meanwhile: roundCommands, sent: roundCommands},
 		"the commands are large": {first: 2, size: roundBytes, meanwhile: 2, sent: 2},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			sent := make(chan *raft.Log, window)
 			q, clock := newQueue(window, 1<<30, func(p *proposal) raft.ApplyFuture {
 				sent <- &raft.Log{Extensions: p.head, Data: p.args}

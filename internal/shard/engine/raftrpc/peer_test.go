@@ -6,12 +6,13 @@ import (
 	"net"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
+
+	"github.com/switchyard-dev/switchyard/internal/test/bubble"
 )
 
 // pingHeader begins an HTTP/2 ping that is not an answer: 8 bytes, type 6, no flags, stream 0.
@@ -52,7 +53,7 @@ func TestPeer_answersCauseNoPings(t *testing.T) {
 }
 
 func TestPeer_getsOneHeartbeatInEachPeriod(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		tr, err := New(Options{ID: "a", ReplicaSet: "set-1", Address: "a"})
 		require.NoError(t, err)
 		defer tr.Close()

@@ -17,6 +17,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/switchyard-dev/switchyard/internal/test/await"
+	"github.com/switchyard-dev/switchyard/internal/test/bubble"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -138,7 +139,7 @@ func TestLog_tellsOfLowSpaceBeforeItFails(t *testing.T) {
 }
 
 func TestLog_goesOnWhenSpaceComesBack(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		fs := newPowerFS(1)
 		fs.set(func(p *powerFS) { p.space = 2 * MinSegmentBytes })
 		var lows atomic.Int32
@@ -197,7 +198,7 @@ func TestSpares_theRoomThatWasWaitedForMayBeInASpare(t *testing.T) {
 }
 
 func TestSpares_aFileIsFilledWithPausesUntilItIsNeeded(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		const size = 16 * gentleChunk
 		s := newSpares(newPowerFS(1), "/wal", size, size, 0, func(error) {})
 		go s.run()
@@ -264,7 +265,7 @@ func TestLog_takesLessOfADiskWithLittleRoom(t *testing.T) {
 }
 
 func TestLog_intervalSyncsInTimeAndInBounds(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		fs := newPowerFS(1)
 		var syncs atomic.Int32
 		l, _ := openAt(t, fs, func(o *Options) {

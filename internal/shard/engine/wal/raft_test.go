@@ -5,7 +5,6 @@ import (
 	"io"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -13,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/switchyard-dev/switchyard/internal/test/await"
+	"github.com/switchyard-dev/switchyard/internal/test/bubble"
 )
 
 // journal is a state machine that remembers commands in order.
@@ -107,7 +107,7 @@ func TestRaft_commandsSurvivePowerCuts(t *testing.T) {
 
 func TestRaft_aFollowerDropsWhatWasNeverCommitted(t *testing.T) {
 	// In virtual time, a leader loses its office only when the test cuts it off.
-	synctest.Test(t, followerDropsWhatWasNeverCommitted)
+	bubble.Test(t, followerDropsWhatWasNeverCommitted)
 }
 
 func followerDropsWhatWasNeverCommitted(t *testing.T) {
