@@ -40,6 +40,14 @@ func (m *machine) entrance() string {
 	return m.Addr()
 }
 
+// Restart restarts the server, and waits until nodes can reach it.
+func (m *machine) Restart() error {
+	if err := m.Server.Restart(); err != nil || m.pooler == nil {
+		return err
+	}
+	return m.pooler.Await()
+}
+
 // fail ends all that runs on the machine.
 func (m *machine) fail() error {
 	if err := m.Kill(); err != nil || m.pooler == nil {

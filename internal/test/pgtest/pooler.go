@@ -65,6 +65,9 @@ func (p *Pooler) Restart() error {
 	return p.serve(p.URL(), "pgbouncer", "pgbouncer.ini")
 }
 
+// Await waits until the server answers through the pooler, which refuses clients for a while after a failed login.
+func (p *Pooler) Await() error { return p.await(p.URL(), "select true") }
+
 // Close ends the pooler and removes its directory.
 func (p *Pooler) Close() {
 	_ = p.Kill()
