@@ -10,6 +10,7 @@ import os
 import resource
 import signal
 import sys
+import threading
 import time
 from pathlib import Path
 
@@ -47,6 +48,8 @@ def bad(how: str) -> None:
         os.kill(os.getpid(), signal.SIGKILL)
     elif how == "segfault":
         resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
+        for _ in range(100):  # Their stacks must not crowd out this one.
+            threading.Thread(target=time.sleep, args=[1000]).start()
         ctypes.string_at(0)
     elif how == "hang":
         current_job().progress(0)

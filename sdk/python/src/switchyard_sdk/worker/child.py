@@ -273,7 +273,8 @@ def main() -> None:
     _leave_signals_to_supervisor()
     os.set_inheritable(launch.socket, False)
     os.set_inheritable(launch.board, False)
-    faulthandler.enable(launch.board)
+    # With all threads, the one that has crashed could be left out, or be cut from the stored error.
+    faulthandler.enable(launch.board, all_threads=False)
     faulthandler.register(STACK_SIGNAL)
     sys.path[:] = launch.path
     try:

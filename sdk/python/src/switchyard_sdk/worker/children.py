@@ -99,8 +99,8 @@ class Children:
         except OSError as error:
             how = f"could not be started: {error}"
         self.all.remove(process)
-        if process.fatal_stacks and len(process.running()) != 1:  # Otherwise the task's error has them.
-            log.warning("process %d has crashed: %s", process.pid, process.fatal_stacks)
+        if process.fatal_stack and len(process.running()) != 1:  # Otherwise the task's error has it.
+            log.warning("process %d has crashed: %s", process.pid, process.fatal_stack)
         self._ended(process, how)
         if process.retiring or self.closing:
             return

@@ -159,7 +159,7 @@ SAVED, FIRST_ATTEMPT = 1, 2
 class Board:
     """Some bytes for each task in a child. Unlike messages, they work while a handler holds the GIL, or has crashed.
 
-    After them, the file has the stacks of a fatal signal.
+    After them, the file has the stack of a fatal signal.
     """
 
     SIZE: Final = 5 * SLOTS + 1

@@ -47,7 +47,7 @@ class Process:
         self.used = 0, math.inf
         """How many tasks it had been given when it was last seen in use, and when that was."""
         self.memory = 0
-        self.fatal_stacks = ""
+        self.fatal_stack = ""
         self._free: list[int] = []
         self._writer: asyncio.StreamWriter | None = None
         self.exiting = False
@@ -85,7 +85,7 @@ class Process:
                 self.exiting = True
                 with contextlib.suppress(OSError):
                     ours.shutdown(socket.SHUT_RD)  # A process that it has forked may hold the other end.
-            self.fatal_stacks = os.pread(self._file.fileno(), 16 << 10, messages.Board.SIZE).decode(errors="replace")
+            self.fatal_stack = os.pread(self._file.fileno(), 16 << 10, messages.Board.SIZE).decode(errors="replace")
             return code
         finally:
             self._file.close()

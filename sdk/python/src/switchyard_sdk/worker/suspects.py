@@ -69,7 +69,7 @@ class Suspects:
             elif len(running) == 1 or keeper.kinds[lease.task.kind].at_most_once:
                 doubt = f"; any of its {len(running)} tasks may be the cause" if len(running) > 1 else ""
                 problem = f"the process of the handler {how}{doubt}"
-                outcome = Outcome(0, "failed", error=_wire.ErrorParts("WorkerCrashed", problem, process.fatal_stacks))
+                outcome = Outcome(0, "failed", error=_wire.ErrorParts("WorkerCrashed", problem, process.fatal_stack))
                 log_outcome(lease.lane.queue, lease.task, outcome)
                 keeper.settle(lease, outcome)
             elif self._children.closing or process.board.saved[lease.slot]:  # Only a new lease has what it saved.
