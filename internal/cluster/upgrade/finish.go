@@ -22,6 +22,8 @@ import (
 const (
 	// askTime bounds the wait for the answer of another node.
 	askTime = 3 * time.Second
+	// electionTime is how long a finish waits for masters, and for nodes that have just started or stopped.
+	electionTime = 3 * time.Second
 	// settleTime is how long it may take until all running nodes have a new level.
 	settleTime = 5 * time.Second
 	// finishTime bounds a finish that no master carries out.
@@ -60,6 +62,15 @@ func (s *Service) survey(ctx context.Context) (v survey) {
 	}
 	v.nodes, v.unsure = all.List(), append(v.unsure, masterless(sets)...)
 	return v
+}
+
+// whenSure repeats a survey until it is sure, for at most electionTime. An election often follows the last restart.
+func whenSure(ctx context.Context, take func(context.Context) survey) survey {
+	for began := time.Now(); ; {
+		if v := take(ctx); len(v.unsure) == 0 || time.Since(began) >= electionTime || !pace.Sleep(ctx, lookEvery) {
+			return v
+		}
+	}
 }
 
 // masterless names the replica sets that cannot store a level. It goes by the store's own list of them: this node may never
@@ -126,7 +137,7 @@ func (s *Service) FinishUpgrade(ctx context.Context, req *v1.FinishUpgradeReques
 	s.look()
 	from := s.o.Gate.Level()
 	if from < to {
-		v := s.survey(ctx)
+		v := whenSure(ctx, s.survey)
 		for _, name := range req.GetWithout() {
 			if i := slices.IndexFunc(v.nodes, func(n Record) bool { return n.Name == name }); i < 0 {
 				return nil, reason.New(codes.InvalidArgument, reason.InvalidRequest, nil, "only nodes that are down can be left out, and no node is named %.100q", name)

@@ -1,13 +1,16 @@
 package upgrade
 
 import (
+	"context"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/base/feature"
 	"github.com/switchyard-dev/switchyard/internal/shard/router"
+	"github.com/switchyard-dev/switchyard/internal/test/bubble"
 )
 
 func TestMasterless_goesByTheSetsThatTheStoreKnows(t *testing.T) {
@@ -35,6 +38,32 @@ func TestMasterless_goesByTheSetsThatTheStoreKnows(t *testing.T) {
 		} else if assert.Len(t, got, 1, name) {
 			assert.Contains(t, got[0], c.want, name)
 		}
+	}
+}
+
+func TestFinish_waitsOutAnElectionButNotAnOutage(t *testing.T) {
+	for name, c := range map[string]struct {
+		masterless, deadline, waits time.Duration
+		refused                     bool
+	}{
+		"there is a master":   {0, finishTime, 0, false},
+		"an election":         {time.Second, finishTime, time.Second, false},
+		"an outage":           {time.Hour, finishTime, electionTime, true},
+		"the caller gives up": {time.Hour, time.Second, time.Second, true},
+	} {
+		bubble.Test(t, func(t *testing.T) {
+			ctx, cancel := context.WithTimeout(t.Context(), c.deadline)
+			defer cancel()
+			began := time.Now()
+			v := whenSure(ctx, func(context.Context) survey {
+				if time.Since(began) < c.masterless {
+					return survey{unsure: []string{"no master"}}
+				}
+				return survey{}
+			})
+			assert.Equal(t, c.refused, len(v.obstacles(feature.Newest, nil)) > 0, name)
+			assert.Equal(t, c.waits, time.Since(began), name)
+		})
 	}
 }
 
