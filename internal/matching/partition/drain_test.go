@@ -50,7 +50,7 @@ func TestEvenDraining_a_backlog_over_eight_partitions_keeps_the_same_age_in_all(
 		addedOver  = 400 * time.Second
 	)
 	total := 200_000
-	if raceDetector {
+	if tier.RaceDetector {
 		total = 50_000
 	}
 	q := partitiontest.New(partitiontest.Options{

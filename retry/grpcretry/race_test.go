@@ -1,5 +1,0 @@
-//go:build race
-
-package grpcretry
-
-const raceDetector = true
