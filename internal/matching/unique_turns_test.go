@@ -122,6 +122,25 @@ func TestReplace_takesTheStartTimeAndTheMoreUrgentPriority(t *testing.T) {
 	})
 }
 
+func TestUnique_aRetryTakesItsTurnAfterNewerContentIsCancelled(t *testing.T) {
+	inEachMode(t, func(f *fixture, version func(string) *v1.TaskSpec) {
+		f.add("q", version("old"))
+		old := f.only("old")
+		beside := uniqueSpec("beside", v1.Unique_MODE_KEEP_FIRST)
+		beside.Unique.UntilStarted = true
+		f.add("q", beside)
+		attempt := f.only("beside")
+		newest := version("newest")
+		f.add("q", newest)
+		f.cancelTask(newest)
+
+		f.fail("q", &v1.FailTasksRequest_Failure{LeaseToken: attempt.GetLeaseToken(), RetryDelay: durationpb.New(time.Second)})
+		f.requireNothingStarts()
+		f.complete("q", old)
+		f.only("beside")
+	})
+}
+
 func TestUnique_newerContentWaitsForTheParentsOfAllItsAdds(t *testing.T) {
 	inEachMode(t, func(f *fixture, version func(string) *v1.TaskSpec) {
 		var parents []*v1.LeasedTask

@@ -213,7 +213,13 @@ func (w *world) hasTurn(j *job, got []*job) (may, certain bool) {
 		}
 		// The oldest one goes first, unless a redrive has brought it back behind another.
 		behind := slices.Index(w.jobs, o) > slices.Index(w.jobs, j) && o.state == waiting && (o.blocked() || o.latest && !o.started && o.age > j.age)
-		certain = certain && (behind || !j.exclusive() && len(w.newer(j)) == 0)
+		certain = certain && (behind || !j.exclusive() && !w.wasOutdated(j))
 	}
 	return true, certain
+}
+
+// wasOutdated reports whether j has had newer content behind it. Once it has started, it takes turns from then on, even if
+// that content is cancelled.
+func (w *world) wasOutdated(j *job) bool {
+	return len(w.newer(j)) > 0 || j.started && len(w.twins(j, func(o *job) bool { return o.latest && o.age > j.age })) > 0
 }
