@@ -123,6 +123,11 @@ func (q *queue) maxAttempts(t *task) int32 {
 	return 25
 }
 
+// spent reports whether a task is due, but has no attempt left because the limit was lowered.
+func (q *queue) spent(t *task, now time.Time) bool {
+	return t.state == waiting && !now.Before(t.due) && t.attempt >= q.maxAttempts(t)
+}
+
 // advance does what time alone does.
 func (q *queue) advance(now time.Time) {
 	for _, t := range q.tasks {
@@ -134,7 +139,7 @@ func (q *queue) advance(now time.Time) {
 		case !t.started && !t.expires.IsZero() && !now.Before(t.expires):
 			t.state = expired
 			t.met["expired"] = true
-		case !now.Before(t.due) && t.attempt >= q.maxAttempts(t):
+		case q.spent(t, now):
 			t.state, t.deadAt = dead, time.Time{}
 			t.met["attempts lowered"] = true
 		}

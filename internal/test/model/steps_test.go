@@ -348,7 +348,9 @@ func (r *run) ended(kind string, items []*v1.ItemError, of func(int) (t *task, c
 	for i := range refused {
 		t, _ := of(i)
 		t.met["old token"] = true
-		if want := t.refusal(); items[i].GetReason() != want {
+		// A task that this very call has released may be dead before the old lease is looked up.
+		died := r.q.spent(t, time.Now()) && items[i].GetReason() == reason.TaskDead
+		if want := t.refusal(); items[i].GetReason() != want && !died {
 			return fmt.Errorf("an old lease of task %s, which is %v, is answered with %v, expected %s", t.spec.GetId(), t.shown(time.Now()), items[i], want)
 		}
 	}
