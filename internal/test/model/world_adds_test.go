@@ -191,14 +191,15 @@ func (t *trial) added(j, final *job, result *v1.AddTasksResponse_Result) {
 		return
 	}
 	full, fullAt := t.full(j.site), j.site.fullAt
-	if j.hasOpenParents() || j.BatchSize != 0 {
+	dependent := j.hasOpenParents() || j.BatchSize != 0
+	if dependent {
 		full, fullAt = t.crowded(j.site, j.Batch != nil), j.site.crowdAt
 		t.reached["dependents have a limit of their own"] = t.reached["dependents have a limit of their own"] || full != t.full(j.site)
 	}
 	takesPlace := replaces(j.Unique) && len(t.twins(j, func(o *job) bool { return o.state == waiting })) > 0
 	heldGroups := j.Batch != nil && j.site.Ordered
 	// Several partitions learn of each other's lengths with a delay.
-	if result.GetError().GetReason() == reason.QueueFull && (full || j.site.Partitions > 1 && time.Since(fullAt) < margin) {
+	if result.GetError().GetReason() == reason.QueueFull && (full || j.site.Partitions > 1 && (time.Since(fullAt) < margin || t.seemsFull(j, dependent))) {
 		if final != nil && t.shaken() {
 			final.reserved = true
 		}

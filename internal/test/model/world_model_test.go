@@ -46,6 +46,7 @@ type site struct {
 
 // job is a task during its stay in one queue.
 type job struct {
+	counted
 	*v1.TaskSpec
 	site     *site
 	state    state

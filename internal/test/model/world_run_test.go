@@ -146,6 +146,7 @@ func (t *trial) noteLimits() {
 	for _, j := range t.where(t.overLimit) {
 		j.surplus = true
 	}
+	t.noteCounted()
 	if s := t.sites[0]; t.full(s) {
 		s.fullAt = time.Now()
 	}

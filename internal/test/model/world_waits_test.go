@@ -40,13 +40,44 @@ func (w *world) length(s *site) int {
 	return len(w.where(func(j *job) bool { return j.site == s && j.state == waiting && !j.blocked() && !j.aside }))
 }
 
-// crowded reports whether a queue refuses dependents. Members get twice the room.
-func (w *world) crowded(s *site, member bool) bool {
+// dependentsLimit returns the max_dependents of a queue. Members get twice the room.
+func (s *site) dependentsLimit(member bool) int {
 	limit := int(cmp.Or(s.MaxDependents, s.MaxLength))
 	if member {
 		limit *= 2
 	}
+	return limit
+}
+
+// crowded reports whether a queue refuses dependents.
+func (w *world) crowded(s *site, member bool) bool {
+	limit := s.dependentsLimit(member)
 	return limit > 0 && len(w.in(s, waiting))-w.length(s) >= limit
+}
+
+// counted has the times at which a job last counted towards max_length and max_dependents.
+type counted struct{ queuedAt, asideAt time.Time }
+
+func (w *world) noteCounted() {
+	for _, j := range w.where(func(j *job) bool { return j.state == waiting }) {
+		if j.blocked() || j.aside {
+			j.asideAt = time.Now()
+		} else {
+			j.queuedAt = time.Now()
+		}
+	}
+}
+
+// seemsFull reports whether a partition may take its queue for too full for j. It adds its own count to older ones of the
+// others, and so may count both a job that has just left and one that has come since.
+func (w *world) seemsFull(j *job, dependent bool) bool {
+	limit, at := int(j.site.MaxLength), func(o *job) time.Time { return o.queuedAt }
+	if dependent {
+		limit, at = j.site.dependentsLimit(j.Batch != nil), func(o *job) time.Time { return o.asideAt }
+	} else if j.site.DropOldest {
+		return false
+	}
+	return limit > 0 && len(w.where(func(o *job) bool { return o.site == j.site && time.Since(at(o)) < time.Second })) >= limit
 }
 
 // startClock starts the queue's time to live, if it applies to a job.
