@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Records a commit as a release: lists it, adds what it offers to the baselines, and lets its program write a data
-# directory, a backup and a PostgreSQL dump. It can be run again after a failure.
+# directory, a backup, a PostgreSQL dump and an outbox. It can be run again after a failure.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 

@@ -29,6 +29,9 @@ const (
 	backupFile     = ".backup.tar.gz"
 	dumpFile       = ".postgres.sql.gz"
 	dumpReportFile = ".postgres.json"
+
+	outboxFile       = ".outbox.sql.gz"
+	outboxReportFile = ".outbox.json"
 )
 
 func TestStore(t *testing.T) {

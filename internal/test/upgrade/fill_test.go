@@ -18,6 +18,8 @@ const (
 	second = "1c08e9f6"
 	// third brought results, backups and PostgreSQL.
 	third = "e1517758"
+	// fourth brought steps, failure handlers, holds and the outbox.
+	fourth = "229672a9"
 )
 
 // fill lets a release use every feature that it stores, twice: before a clean stop, which leaves rows, and before
@@ -29,6 +31,9 @@ func fill(t *testing.T, commit string, database *pgtest.Server) (archive []byte,
 	f.start()
 	if f.since(third) {
 		f.restored()
+	}
+	if f.since(fourth) {
+		f.restoredQueue()
 	}
 	if f.since(second) {
 		f.node.Key = f.run("access bootstrap")
@@ -96,6 +101,13 @@ func (f *filler) namespace(name string) {
 		f.attempts(name)
 		f.successors(name)
 		f.declared(name)
+	}
+	if f.since(fourth) {
+		f.runs(name)
+		f.children(name)
+		f.failureHandlers(name)
+		f.holds(name)
+		f.suspects(name)
 	}
 	f.question("QueueService/ListQueues", fmt.Sprintf(`{"namespace":%q}`, name))
 	f.run(fmt.Sprintf("shard call kv.put %s Zoë", name))

@@ -14,7 +14,7 @@ import (
 
 // The features that the third release brought.
 
-// restored begins the store with the backup of another, whose queue stays paused.
+// restored begins the store with the backup of another, whose queue stays paused or frozen.
 func (f *filler) restored() {
 	origin := &filler{node: newNode(f.t, f.Program)}
 	origin.buckets = f.buckets
@@ -25,7 +25,11 @@ func (f *filler) restored() {
 	origin.run("backup create " + location)
 	origin.stop()
 
-	f.run("restore --paused " + location)
+	if f.since(fourth) {
+		f.run("restore --frozen " + location)
+	} else {
+		f.run("restore --paused " + location)
+	}
 	f.question("QueueService/DescribeQueue", q.request(""))
 	f.step("BackupService/ResumeRestored", `{}`, `{"queues":[{"namespace":"restored"}]}`)
 }

@@ -13,6 +13,8 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protopath"
+	"google.golang.org/protobuf/reflect/protorange"
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
 
@@ -129,6 +131,17 @@ func (n *node) call(method, request string) proto.Message {
 	n.t.Helper()
 	answer, err := n.invoke(n.Key, method, request)
 	require.NoError(n.t, err, "%s %.300s", method, request)
-	require.NotRegexp(n.t, `"error":\s*\{`, protojson.Format(answer), "%s %.300s", method, request)
+	require.NoError(n.t, itemError(answer), "%s %.300s", method, request)
 	return answer
+}
+
+// itemError returns the first error of an item in an answer.
+func itemError(answer proto.Message) error {
+	return protorange.Range(answer.ProtoReflect(), func(path protopath.Values) error {
+		m, ok := path.Index(-1).Value.Interface().(protoreflect.Message)
+		if ok && m.Descriptor().Name() == "ItemError" {
+			return fmt.Errorf("%v: %v", path.Path, m.Interface())
+		}
+		return nil
+	})
 }

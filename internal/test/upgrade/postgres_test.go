@@ -30,16 +30,21 @@ func TestDumps_ofEveryReleaseOpenWholeAndDrain(t *testing.T) {
 
 // openDump starts today's program on a new database with the dump of a release.
 func openDump(t *testing.T, program, commit string) upgraded {
-	zipped, err := gzip.NewReader(bytes.NewReader(fixture(t, commit, dumpFile)))
-	require.NoError(t, err)
-	dump, err := io.ReadAll(zipped)
-	require.NoError(t, err)
 	u := newUpgraded(t, program, commit, storedReport(t, commit, dumpReportFile))
 	u.database = pgtest.New(t)
-	require.NoError(t, u.database.Load(dump))
+	load(t, u.database, fixture(t, commit, dumpFile))
 	u.check()
 	u.start()
 	return u
+}
+
+// load is the opposite of dump.
+func load(t *testing.T, database *pgtest.Server, compressed []byte) {
+	zipped, err := gzip.NewReader(bytes.NewReader(compressed))
+	require.NoError(t, err)
+	text, err := io.ReadAll(zipped)
+	require.NoError(t, err)
+	require.NoError(t, database.Load(text))
 }
 
 // dump returns the compressed dump of a database.
