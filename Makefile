@@ -23,7 +23,8 @@ help:
 
 .PHONY: demo
 demo: ## Tasks with results, a retry, and a server killed without loss
-	@scripts/demo.sh
+	@GO='$(GO)' scripts/build-with-progress.sh $(BIN)/switchyard $(STAMP)
+	@scripts/demo.sh $(BIN)/switchyard
 
 .PHONY: cluster
 cluster: ## A cluster on this machine until Ctrl-C: make cluster SETS=1 MEMBERS=3

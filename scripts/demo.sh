@@ -3,13 +3,12 @@
 # gets every result, one of them after a retry. It runs each command exactly as
 # it shows it, checks the outcome, and leaves nothing behind.
 #
-# Usage: demo.sh [PROGRAM]    without PROGRAM, it runs `make build` first
+# Usage: demo.sh [PROGRAM]    without PROGRAM, it builds one first
 set -eu
 
 program=${1:-}
 if [ -z "$program" ]; then
-	make -s --no-print-directory -C "$(dirname "$0")/.." build
-	program=$(dirname "$0")/../bin/switchyard
+	exec make -s --no-print-directory -C "$(dirname "$0")/.." demo
 fi
 case $program in /*) ;; *) program=$PWD/$program ;; esac
 
