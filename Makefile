@@ -50,7 +50,7 @@ release-all: ## The same with the wheels and the npm package, all of one version
 clean: ## Remove what was built
 	rm -rf $(BIN) dist
 
-include make/tests.mk make/sdks.mk make/docs.mk make/verify.mk make/measure.mk
+include make/tests.mk make/sdks.mk make/docs.mk make/verify.mk make/shop.mk make/measure.mk
 
 ##@ Maintain
 

@@ -31,6 +31,7 @@ python-lint: $(VENV)/installed
 	@$(VENV)/bin/ruff check -q --config sdk/python/pyproject.toml $$(git ls-files '*.py')
 	@$(VENV)/bin/ruff format -q --check --config sdk/python/pyproject.toml $$(git ls-files '*.py')
 	@$(IN_SDK) mypy
+	@cd examples/shop/django && $(VENV)/bin/mypy --strict --cache-dir $(abspath sdk/python/.mypy_cache) shop manage.py gunicorn.conf.py
 
 python-tests: test-server $(VENV)/installed
 	@$(IN_SDK) pytest -q -n 4 --durations 5

@@ -3,7 +3,7 @@
 # The stages of the three tiers. Each is a target. STAGES="..." runs only some, and WITHOUT="..." leaves some out.
 TEST_STAGES   := check-format go-tests vet python-tests typescript-tests
 CI_STAGES     := check-modules check-proto check-vulnerabilities lint shell-lint python-lint typescript-lint docs-lint docs \
-	race process typescript-redis modules
+	race process shop-audit typescript-redis modules
 VERIFY_STAGES := deep python-deep django6 typescript-deep runtimes attacks backups proxies browser chaos postgres model mutants \
 	schedules old-clients upgrades packages kubernetes deployment
 stages = $(filter-out $(WITHOUT),$(or $(STAGES),$(1)))
@@ -79,7 +79,7 @@ sequential: runner
 	@$(call go-test,test,-only Sequential)
 
 .PHONY: process
-process: runner sdks ## Real processes: kill -9, a torn log, a full disk, the examples, and conformance
+process: runner sdks shop-programs ## Real processes: kill -9, a torn log, a full disk, the examples, and conformance
 	@$(WITH_SDKS) $(call go-test,ci,-only Process) -count=1
 
 # bench/balance has only measurements. The tests of the browser's module need Chromium, and make browser runs them.
@@ -121,4 +121,4 @@ lint: ## staticcheck with the settings of staticcheck.conf
 
 .PHONY: shell-lint
 shell-lint:
-	@shellcheck --severity warning scripts/*.sh .ci/*
+	@shellcheck --severity warning scripts/*.sh .ci/* examples/shop/start.sh

@@ -17,7 +17,7 @@ need 'Node.js 20.19 or newer' node -e 'const [a, b] = process.versions.node.spli
 need 'npm, which comes with Node.js' command -v npm
 
 if [ "$1" = ci ]; then
-	# Debian keeps PostgreSQL and PgBouncer off the path.
+	# Debian keeps PostgreSQL, PgBouncer and nginx off the path.
 	PATH="$PATH:/usr/sbin$(printf ':%s' /usr/lib/postgresql/*/bin)"
 	need 'a C compiler, for the race detector' command -v "${CC:-cc}"
 	need git command -v git
@@ -27,6 +27,7 @@ if [ "$1" = ci ]; then
 	need redis-server command -v redis-server
 	need 'PostgreSQL, with initdb and psql' hash initdb psql
 	need PgBouncer command -v pgbouncer
+	need nginx command -v nginx
 fi
 
 [ -z "$missing" ] && exit

@@ -174,8 +174,10 @@ func (c *cluster) boot(ctx context.Context, members int) error {
 func (c *cluster) close() {
 	for _, n := range c.nodes {
 		n.kill()
-		n.conn.Close()
-		n.admin.Close()
+		if n.conn != nil { // The shop's nodes have none.
+			n.conn.Close()
+			n.admin.Close()
+		}
 	}
 	c.wires.close()
 	for _, d := range c.databases {

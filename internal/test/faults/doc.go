@@ -12,4 +12,9 @@
 // members of the store must have the same rows. Finally, internal/test/history checks all answers
 // that clients received. If something is wrong, the program prints it, together with the directory
 // that has the logs and the history. A run that reaches its time limit fails as timed out.
+//
+// With -shop, the load is the application in examples/shop instead, on a secure cluster with default
+// settings, and internal/test/shop/audit judges what its customers got. The files shop*.go do that.
+//
+//	make shop SHOP=django FAULTS=pauses SEED=7
 package main

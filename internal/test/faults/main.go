@@ -35,6 +35,10 @@ func main() {
 				fmt.Fprintf(os.Stderr, "  %-10s   %s\n", "", strings.Join(s.variants, ", "))
 			}
 		}
+		fmt.Fprintln(os.Stderr, "faults -shop LANGUAGES [flags] [none|week|cluster|FAULT[,FAULT…]…]")
+		for _, f := range shopFaults {
+			fmt.Fprintf(os.Stderr, "  %-12s %s\n", f.name, f.what)
+		}
 		flag.PrintDefaults()
 	}
 	var o options
@@ -53,12 +57,33 @@ func main() {
 	flag.IntVar(&o.schedules, "schedules", 0, "instead of scenarios, let so many schedules fire every minute for -time, with a kill every minute")
 	mutants := flag.Bool("mutants", false, "put known faults back, one at a time, and tell whether they are caught; with an argument only those whose names begin so")
 	fromHistory := flag.Bool("releases", false, "if no scenario is named, run each variant of those that build releases from git history, and not the others")
+	flag.StringVar(&o.shop.languages, "shop", "", "instead of scenarios, run and audit examples/shop in these `languages`: django,typescript,go or all")
+	flag.StringVar(&o.shop.release, "release", "", "with -shop: take the nodes, the relay and push from this released `commit`")
+	flag.BoolVar(&o.shop.json, "json", false, "with -shop: print a line of JSON for each run")
 	flag.Parse()
+
 	wanted := flag.Args()
-	if len(wanted) == 0 && !*mutants && o.schedules == 0 {
-		wanted = unnamed(*fromHistory, o.engine)
+	do := o.run
+	mounts := false
+	switch {
+	case *mutants:
+		do = o.catch
+		mounts = true
+	case o.schedules > 0:
+		do = o.fire
+	case o.shop.languages != "":
+		if len(wanted) == 0 {
+			wanted = []string{"week"}
+		}
+		do = o.runShops
+		mounts = o.shopNeedsMounts(wanted)
+	default:
+		if len(wanted) == 0 {
+			wanted = unnamed(*fromHistory, o.engine)
+		}
+		mounts = needMounts(wanted)
 	}
-	if *mutants || o.schedules == 0 && needMounts(wanted) {
+	if mounts {
 		code, done, err := withMounts()
 		if err != nil {
 			fmt.Fprintln(os.Stderr, err)
@@ -70,12 +95,6 @@ func main() {
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
-	do := o.run
-	if *mutants {
-		do = o.catch
-	} else if o.schedules > 0 {
-		do = o.fire
-	}
 	right, err := do(ctx, os.Stdout, wanted)
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
@@ -105,6 +124,7 @@ type options struct {
 	dir             string
 	source, program string
 	keep, verbose   bool
+	shop            shopOptions
 }
 
 // builder makes the programs that the runs need, in a directory that clean removes.

@@ -326,8 +326,9 @@ func losses(r *run) {
 // small is the node with a small disk.
 func (r *run) small() *node { return r.nodes[r.seed%uint64(len(r.nodes))] }
 
-func smallDisk(r *run) error {
-	n := r.small()
+func smallDisk(r *run) error { return r.mountSmallDisk(r.small()) }
+
+func (r *run) mountSmallDisk(n *node) error {
 	if err := os.MkdirAll(n.data, 0o700); err != nil {
 		return err
 	}

@@ -32,9 +32,9 @@ const (
 	shopQueue                    = "orders"
 )
 
-// shop is an application that adds tasks in its transactions. Its database is the history: a task has committed if it is in the
+// outboxLoad is an application that adds tasks in its transactions. Its database is the history: a task has committed if it is in the
 // table orders, and its handler writes to effects.
-type shop struct {
+type outboxLoad struct {
 	*run
 	addresses      string
 	db             *pgtest.Server
@@ -45,12 +45,12 @@ type shop struct {
 }
 
 func outboxUnderFaults(r *run) {
-	if err := (&shop{run: r}).trade(); err != nil {
+	if err := (&outboxLoad{run: r}).trade(); err != nil {
 		r.fault("%v", err)
 	}
 }
 
-func (s *shop) trade() (err error) {
+func (s *outboxLoad) trade() (err error) {
 	s.putQueue(shopQueue, &v1.QueueConfig{Ordered: true, LeaseTime: durationpb.New(leaseTime), MaxAttempts: api.UnlimitedAttempts,
 		Retry: &v1.RetryPolicy{InitialBackoff: durationpb.New(20 * time.Millisecond), MaxBackoff: durationpb.New(time.Second)}})
 	if s.db, err = pgtest.Start(""); err != nil {
@@ -102,14 +102,14 @@ func (s *shop) trade() (err error) {
 	return s.audit(client)
 }
 
-func (s *shop) startRelay(i int) error {
+func (s *outboxLoad) startRelay(i int) error {
 	relay, err := harness.Spawn(harness.Command(s.ctx, s.program, "outbox", "relay", "--address", s.addresses, "--outbox-url", s.pooler.URL()), filepath.Join(s.dir, "relays.log"))
 	s.relays[i] = cmp.Or(relay, s.relays[i])
 	return err
 }
 
 // sell makes one transaction after the other, with keys that no other clerk uses.
-func (s *shop) sell(ctx context.Context, clerk int, rnd *rand.Rand) {
+func (s *outboxLoad) sell(ctx context.Context, clerk int, rnd *rand.Rand) {
 	for done, number := 0, 0; done < shopTransactions/shopClerks && ctx.Err() == nil; {
 		key, script := fmt.Sprint(clerk, "-", rnd.IntN(50)), "BEGIN;"
 		for more := true; more; more = rnd.IntN(10) == 0 {
@@ -132,7 +132,7 @@ func (s *shop) sell(ctx context.Context, clerk int, rnd *rand.Rand) {
 	}
 }
 
-func (s *shop) HandleTask(ctx context.Context, job *switchyard.Job) error {
+func (s *outboxLoad) HandleTask(ctx context.Context, job *switchyard.Job) error {
 	s.handled.Add(1)
 	_, err := s.pool.Exec(ctx, "INSERT INTO effects SELECT $1::text::uuid WHERE switchyard_outbox.first_time($1)", job.ID)
 	if err == nil && rand.IntN(50) == 0 {
@@ -142,7 +142,7 @@ func (s *shop) HandleTask(ctx context.Context, job *switchyard.Job) error {
 }
 
 // disturb kills a relay, and a node or the database. It is paced by progress.
-func (s *shop) disturb(round int) error {
+func (s *outboxLoad) disturb(round int) error {
 	goal := min(s.ended.Load()+shopTransactions/15, shopTransactions)
 	s.say("%d transactions and %d attempts so far", s.ended.Load(), s.handled.Load())
 	s.relays[round%2].Kill()
@@ -165,7 +165,7 @@ func (s *shop) disturb(round int) error {
 	}))
 }
 
-func (s *shop) audit(client *switchyard.Client) error {
+func (s *outboxLoad) audit(client *switchyard.Client) error {
 	none := func(what, rows string) error {
 		var n int
 		if err := s.pool.QueryRow(s.ctx, "SELECT count(*) FROM ("+rows+") r").Scan(&n); err != nil || n == 0 {

@@ -149,7 +149,17 @@ func (w *wires) pass(x way) {
 }
 
 // front relays connections from an address to a node's port.
-func (w *wires) front(node, at, port string) error {
+func (w *wires) front(node, at, port string) error { return w.listen(node, at, port, w.caller) }
+
+// clients is the name of the far end of the wires that frontClients makes.
+const clients = "clients"
+
+// frontClients is front for callers that are no nodes.
+func (w *wires) frontClients(node, at, port string) error {
+	return w.listen(node, at, port, func(net.Conn) (string, error) { return clients, nil })
+}
+
+func (w *wires) listen(node, at, port string, caller func(net.Conn) (string, error)) error {
 	l, err := net.Listen("tcp", at)
 	if err != nil {
 		return err
@@ -163,7 +173,7 @@ func (w *wires) front(node, at, port string) error {
 			if err != nil {
 				return // closed
 			}
-			w.done.Go(func() { w.relay(c, node, port) })
+			w.done.Go(func() { w.relay(c, node, port, caller) })
 		}
 	})
 	return nil
@@ -210,12 +220,12 @@ func (w *wires) frontGossip(node, at, port string) error {
 	return nil
 }
 
-func (w *wires) relay(left net.Conn, to, port string) {
+func (w *wires) relay(left net.Conn, to, port string, caller func(net.Conn) (string, error)) {
 	if !w.keep(left) {
 		return
 	}
 	defer w.drop(left)
-	from, err := w.caller(left)
+	from, err := caller(left)
 	if err != nil {
 		return // it has ended already
 	}

@@ -1,0 +1,71 @@
+// The shop in Go. Its argument is "web" or "worker"; ../README.md describes the rest.
+package main
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"log"
+	"os"
+	"os/signal"
+	"syscall"
+
+	"github.com/jackc/pgx/v5/pgxpool"
+
+	"github.com/switchyard-dev/switchyard"
+)
+
+type shop struct {
+	client *switchyard.Client
+	db     *pgxpool.Pool
+}
+
+func main() {
+	if len(os.Args) != 2 {
+		log.Fatal("usage: shop web|worker")
+	}
+	if err := run(os.Args[1]); err != nil {
+		log.Fatal(err)
+	}
+}
+
+func run(role string) error {
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+
+	client, err := dial()
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	db, err := pgxpool.New(ctx, os.Getenv("DATABASE_URL"))
+	if err != nil {
+		return err
+	}
+	defer db.Close()
+
+	s := &shop{client: client, db: db}
+	switch role {
+	case "web":
+		return s.serve(ctx, "127.0.0.1:"+os.Getenv("PORT"))
+	case "worker":
+		return s.work(ctx)
+	}
+	return fmt.Errorf("unknown role %q; use web or worker", role)
+}
+
+func dial() (*switchyard.Client, error) {
+	ca, err := os.ReadFile(os.Getenv("SWITCHYARD_CA"))
+	if err != nil {
+		return nil, fmt.Errorf("SWITCHYARD_CA: %w", err)
+	}
+	roots := x509.NewCertPool()
+	if !roots.AppendCertsFromPEM(ca) {
+		return nil, errors.New("SWITCHYARD_CA has no certificate")
+	}
+	return switchyard.Dial(os.Getenv("SWITCHYARD_ADDRESS"),
+		switchyard.WithTLS(&tls.Config{RootCAs: roots}),
+		switchyard.WithAPIKey(os.Getenv("SWITCHYARD_API_KEY")))
+}

@@ -1,0 +1,67 @@
+package audit
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+)
+
+// A Harm is a way in which the shop can let a customer down.
+type Harm string
+
+// The harms, as the words for several of them.
+const (
+	EmailNotStarted    Harm = "accepted emails never started"
+	EventMissing       Harm = "accepted events never applied"
+	EventOutOfOrder    Harm = "events applied out of order or twice"
+	NotChargedOnce     Harm = "orders not charged exactly once"
+	NotChargedFirst    Harm = "orders shipped or refunded before their charge"
+	ShippedAndRefunded Harm = "orders both shipped and refunded"
+	Unsettled          Harm = "orders neither shipped nor refunded"
+	SettledTwice       Harm = "orders shipped twice or refunded twice"
+	WrongOutcome       Harm = "orders that ended against the customer's decision"
+	NotInvoicedOnce    Harm = "orders not invoiced exactly once by push"
+	NoResult           Harm = "customers without a result"
+	WrongResult        Harm = "customers with a wrong result"
+	WrongDetail        Harm = "effects with another customer or other items"
+	Unrequested        Harm = "effects that nobody asked for"
+)
+
+// A Report is the outcome of an audit.
+type Report struct {
+	// Harms has the subjects that each harm has befallen. The audit is passed if it is empty.
+	Harms map[Harm][]string
+	// Emails, Events and Orders count the accepted requests.
+	Emails, Events, Orders int
+	// Repeats counts the calls beyond the first for an effect, which come from repeated runs. RepeatedEmails are those of them
+	// that no idempotency key has made harmless.
+	Repeats, RepeatedEmails int
+	// ExcusedEmails were never started, in a run that kills workers.
+	ExcusedEmails int
+	FailedAdds    int
+	// LongestStall is the longest time without any effect while the shop was open.
+	LongestStall time.Duration
+	// LongestWait is the longest time from an accepted request to its first effect.
+	LongestWait time.Duration
+}
+
+func (r Report) String() string {
+	text := fmt.Sprintf("emails %d, events %d, orders %d; repeated runs %d (emails %d), failed adds %d, longest stall %.1f s, longest wait %.1f s",
+		r.Emails, r.Events, r.Orders, r.Repeats, r.RepeatedEmails, r.FailedAdds, r.LongestStall.Seconds(), r.LongestWait.Seconds())
+	if r.ExcusedEmails > 0 {
+		text += fmt.Sprintf("; emails not started while workers may be killed %d", r.ExcusedEmails)
+	}
+	return text
+}
+
+// Findings has a line for each harm, with some examples.
+func (r Report) Findings() (lines []string) {
+	for _, harm := range slices.Sorted(maps.Keys(r.Harms)) {
+		subjects := r.Harms[harm]
+		examples := strings.Join(subjects[:min(len(subjects), 3)], ", ")
+		lines = append(lines, fmt.Sprintf("%s: %d, such as %s", harm, len(subjects), examples))
+	}
+	return lines
+}

@@ -1,0 +1,181 @@
+package shop
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/switchyard-dev/switchyard/internal/test/pgtest"
+	"github.com/switchyard-dev/switchyard/internal/test/ports"
+)
+
+// A Cluster is what the shop needs to know about Switchyard.
+type Cluster struct {
+	// Program runs the relay and push.
+	Program   string
+	Addresses []string
+	CA        string
+	// Operate runs the program with the root key, and returns its output.
+	Operate func(args ...string) (string, error)
+}
+
+// A Shop is the running application, set up as examples/shop/start.sh does it.
+type Shop struct {
+	// URL leads to nginx.
+	URL      string
+	Database *pgtest.Server
+	// Web serves customers, and Endpoint the tasks that Push sends. Both are behind nginx.
+	Web, Endpoint, Worker, Relay, Push *Part
+
+	code     Code
+	cluster  Cluster
+	dir      string
+	parts    []*Part // in the order in which they start
+	releases []func()
+}
+
+// Start starts a shop whose logs are in dir. The caller must close it.
+func Start(ctx context.Context, code Code, cluster Cluster, dir string) (*Shop, error) {
+	s := &Shop{code: code, cluster: cluster, dir: dir}
+	if err := s.start(ctx); err != nil {
+		s.Close()
+		return nil, err
+	}
+	return s, nil
+}
+
+func (s *Shop) start(ctx context.Context) error {
+	if err := s.createDatabase(); err != nil {
+		return err
+	}
+	if _, err := s.cluster.Operate("queue", "create", "accounts", "--ordered"); err != nil {
+		return err
+	}
+	s.Web = s.addPart("web", s.code.web...)
+	s.Endpoint = s.addPart("endpoint", s.code.web...)
+	if err := s.addNginx(); err != nil {
+		return err
+	}
+	s.Worker = s.addPart("worker", s.code.worker...)
+	s.Relay = s.addPart("relay", s.cluster.Program, "outbox", "relay")
+	s.Push = s.addPart("push", s.cluster.Program, "work", "invoices", "--url", s.URL+"/tasks/invoice", "--concurrency", "8")
+	if err := s.giveCredentials(); err != nil {
+		return err
+	}
+	for _, p := range s.parts {
+		if err := p.Start(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *Shop) createDatabase() error {
+	schema, err := s.code.shared("schema.sql")
+	if err != nil {
+		return err
+	}
+	outbox, err := s.cluster.Operate("outbox", "sql")
+	if err != nil {
+		return err
+	}
+	s.Database, err = pgtest.Start("")
+	if err != nil {
+		return err
+	}
+	s.releases = append(s.releases, s.Database.Close)
+	return pgtest.Exec(s.Database.URL(), outbox, schema)
+}
+
+func (s *Shop) addPart(name string, line ...string) *Part {
+	p := &Part{Name: name, line: line, dir: s.code.dir, log: filepath.Join(s.dir, name+".log")}
+	s.parts = append(s.parts, p)
+	return p
+}
+
+// addNginx also chooses the ports of the parts behind it.
+func (s *Shop) addNginx() error {
+	program, err := Nginx()
+	if err != nil {
+		return err
+	}
+	config, err := s.code.shared("nginx.conf")
+	if err != nil {
+		return err
+	}
+	// As one process, it ends with this one even if that is killed.
+	nginx := s.addPart("nginx", program, "-p", s.dir, "-c", "nginx.conf", "-e", "stderr", "-g", "master_process off;")
+	for name, p := range map[string]*Part{"@PORT@": nginx, "@WEB_PORT@": s.Web, "@PUSH_PORT@": s.Endpoint} {
+		addr, release, err := ports.Reserve()
+		if err != nil {
+			return err
+		}
+		s.releases = append(s.releases, release)
+		_, port, _ := strings.Cut(addr, ":")
+		p.addr = addr
+		p.env = append(p.env, "PORT="+port)
+		config = strings.ReplaceAll(config, name, port)
+	}
+	s.URL = "http://" + nginx.addr
+	return os.WriteFile(filepath.Join(s.dir, "nginx.conf"), []byte(config), 0o600)
+}
+
+// Nginx finds that program, which Debian keeps off an ordinary user's PATH.
+func Nginx() (string, error) {
+	for _, place := range []string{"nginx", "/usr/sbin/nginx"} {
+		if program, err := exec.LookPath(place); err == nil {
+			return program, nil
+		}
+	}
+	return "", errors.New("nginx is not installed")
+}
+
+// giveCredentials gives each part a key with only the rights that the manual asks for.
+func (s *Shop) giveCredentials() error {
+	secret := "whsec_" + base64.StdEncoding.EncodeToString([]byte(rand.Text()))
+	for p, rights := range map[*Part]string{
+		s.Web:      "add,read,payloads",
+		s.Endpoint: "add,read,payloads",
+		s.Worker:   "work,add,read,payloads",
+		s.Relay:    "add",
+		s.Push:     "work",
+	} {
+		key, err := s.cluster.Operate("access", "key", "add", "shop-"+p.Name, "--can", rights)
+		if err != nil {
+			return fmt.Errorf("creating a key: %w", err)
+		}
+		p.env = append(p.env,
+			"SWITCHYARD_ADDRESS="+strings.Join(s.cluster.Addresses, ","),
+			"SWITCHYARD_CA="+s.cluster.CA,
+			"SWITCHYARD_API_KEY="+key,
+			"SWITCHYARD_PUSH_SECRET="+secret,
+			"SWITCHYARD_OUTBOX_URL="+s.Database.URL(),
+			"DATABASE_URL="+s.Database.URL())
+	}
+	return nil
+}
+
+// Check returns an error if a part does not run.
+func (s *Shop) Check() (err error) {
+	for _, p := range s.parts {
+		err = errors.Join(err, p.check())
+	}
+	return err
+}
+
+// Close kills all parts, and deletes the database.
+func (s *Shop) Close() {
+	for _, p := range slices.Backward(s.parts) {
+		p.process.Kill()
+	}
+	for _, release := range s.releases {
+		release()
+	}
+}

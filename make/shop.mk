@@ -1,0 +1,31 @@
+##@ The shop
+
+SHOP_TYPESCRIPT := examples/shop/typescript
+
+$(SHOP_TYPESCRIPT)/node_modules/.package-lock.json: $(SHOP_TYPESCRIPT)/package-lock.json | $(TYPESCRIPT)/dist/cjs/index.js
+	@cd $(SHOP_TYPESCRIPT) && npm ci --loglevel=error --include=dev --ignore-scripts --no-audit --no-fund
+
+# The build checks the types.
+$(SHOP_TYPESCRIPT)/dist/web.js: $(SHOP_TYPESCRIPT)/node_modules/.package-lock.json $(TYPESCRIPT)/dist/cjs/index.js $(wildcard $(SHOP_TYPESCRIPT)/src/*)
+	@cd $(SHOP_TYPESCRIPT) && npm run --silent build
+
+.PHONY: shop-programs
+shop-programs: $(VENV)/installed $(SHOP_TYPESCRIPT)/dist/web.js
+
+# examples/shop/README.md explains the variables. SEED, RUNS, BESIDE and ENGINE are those of make chaos.
+SHOP   ?= all
+FAULTS ?= week
+EACH   ?= 15s
+run-shop = $(GO) run ./internal/test/faults -shop
+
+shop: export GOGC ?= 400
+shop: export CGO_ENABLED ?= 0
+
+.PHONY: shop
+shop: shop-programs ## Audit examples/shop after a week of faults, or after some: make shop SHOP=django FAULTS=pauses SEED=7
+	@echo 'Building the harness.' >&2
+	@$(run-shop) '$(SHOP)' -seed $(SEED) -runs $(RUNS) -beside $(BESIDE) -engine $(ENGINE) -time $(EACH) -release '$(RELEASE)' $(FLAGS) $(FAULTS)
+
+.PHONY: shop-audit
+shop-audit: shop-programs test-server ## A stage of make ci: the shop without faults, in all languages
+	@$(run-shop) all -program $(abspath $(BIN))/test/switchyard -time 5s none
