@@ -18,7 +18,7 @@ $(TYPESCRIPT)/dist/cjs/index.js: $(TYPESCRIPT)/node_modules/.package-lock.json $
 
 $(VENV)/installed: sdk/python/pyproject.toml sdk/python/requirements-dev.txt
 	@$(PYTHON) -m venv --clear $(VENV)
-	@$(VENV)/bin/pip install -q --disable-pip-version-check -r sdk/python/requirements-dev.txt -e sdk/python
+	@$(VENV)/bin/pip install -q --no-compile --disable-pip-version-check -r sdk/python/requirements-dev.txt -e sdk/python
 	@touch $@
 
 .PHONY: sdks

@@ -1,9 +1,9 @@
 ##@ Test
 
 # The stages of the three tiers. Each is a target. STAGES="..." runs only some, and WITHOUT="..." leaves some out.
-TEST_STAGES   := check-format go-tests vet python-tests typescript-tests
-CI_STAGES     := check-modules check-proto check-vulnerabilities lint shell-lint python-lint typescript-lint docs-lint docs \
-	race process shop-audit typescript-redis modules
+TEST_STAGES   := check-format go-tests python-tests typescript-tests
+CI_STAGES     := check-modules check-proto check-vulnerabilities vet lint shell-lint python-lint typescript-lint docs-lint docs \
+	long-tests simulations race process shop-audit typescript-redis modules
 VERIFY_STAGES := deep python-deep django6 typescript-deep runtimes attacks backups proxies browser chaos postgres model mutants \
 	schedules old-clients upgrades packages kubernetes deployment
 stages = $(filter-out $(WITHOUT),$(or $(STAGES),$(1)))
@@ -19,6 +19,14 @@ JOBS ?= $(shell echo $$(($$(getconf _NPROCESSORS_ONLN) + 2)))
 
 # The package that takes longest starts first, so that it does not end up running alone.
 PACKAGES ?= ./server ./...
+
+# make test leaves these to the stage long-tests, and so does not even build them: simulators, models, suites of injected faults,
+# and the harnesses of later stages with their own tests.
+MODULE        := github.com/switchyard-dev/switchyard
+LONG_PACKAGES := $(addprefix $(MODULE)/,examples internal/measure/% internal/shard/engine/raftengine/grouptest retry/grpcretry \
+	$(addprefix internal/test/,chaos conformance crashtest deploy faults harness history hotpath kubernetes model \
+		oldclients packages pgtest proxies runner shop shop/%))
+listed-packages = $(or $(shell $(GO) list -e $(PACKAGES)),$(error there are no packages in $(PACKAGES)))
 
 # $(call go-test,TIER,FLAGS OF THE RUNNER). The programs that tests build link faster without tables for a debugger.
 go-test = TEST_TIER=$(1) GOFLAGS="-ldflags=-w $$($(GO) env GOFLAGS)" $(RUNNER) -events $(BIN)/logs/$@.json $(2) -- -p $(JOBS) -parallel $(JOBS)
@@ -37,13 +45,15 @@ test-server:
 quick: vet runner ## A first answer while you work: vet, and the short Go tests of what has changed
 	@$(call go-test,test) -short $(PACKAGES)
 
+# The SDKs' tests mostly wait, so they run beside those in Go. All of them share the server, which is therefore built first.
 .PHONY: test
 test: ## The server, a cluster and the three SDKs; needs Go, Python and Node.js
 	@scripts/prerequisites.sh test
-	@scripts/stages.sh test $(call stages,$(TEST_STAGES))
+	@GO='$(GO)' scripts/build-with-progress.sh $(BIN)/test/switchyard -buildvcs=false -ldflags=-w
+	@BACKGROUND='python-tests typescript-tests' scripts/stages.sh test $(call stages,$(TEST_STAGES))
 
 .PHONY: ci
-ci: ## What CI adds: linters, the race detector, processes, conformance, PostgreSQL, the other modules
+ci: ## What CI adds: linters, simulations, the race detector, processes, the shop, PostgreSQL, the other modules
 	@scripts/prerequisites.sh ci
 	@scripts/stages.sh ci $(call stages,$(CI_STAGES))
 
@@ -64,7 +74,15 @@ verify-stages:
 
 .PHONY: go-tests
 go-tests: runner ## The Go tests of make test, with the baselines and the data of each release
-	@$(call go-test,test) -count=1 $(PACKAGES)
+	@$(call go-test,test) -count=1 $(or $(filter-out $(LONG_PACKAGES),$(listed-packages)),$(PACKAGES))
+
+.PHONY: long-tests
+long-tests: runner ## The packages that go-tests leaves out: simulators, models, injected faults, harnesses
+	@$(call go-test,test) -count=1 $(or $(filter $(LONG_PACKAGES),$(listed-packages)),$(PACKAGES))
+
+.PHONY: simulations
+simulations: runner ## The simulations and searches in all other packages
+	@$(call go-test,ci,-only Simulation) -count=1
 
 # By default the race detector waits a second before a program exits, and maps new pages for every allocation above 64 KiB.
 # It needs cgo, but the programs that tests build do not.

@@ -30,7 +30,7 @@ var (
 // then watched until it starts. After that the scene is played again, once without the first reason that was named and
 // once without all of them.
 func TestExplain_againstTheTruth(t *testing.T) {
-	tier.Declare(t, tier.Slow)
+	tier.Declare(t, tier.CI)
 	// Where polls go is left to chance, so a few scenes differ from run to run. The short form leaves room for that.
 	scenes, percent := 20, 70
 	if tier.Long() {

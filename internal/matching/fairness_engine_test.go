@@ -66,7 +66,7 @@ func TestFairness_holds_over_a_backlog_in_the_store_and_a_restart(t *testing.T) 
 }
 
 func TestRateLimit_of_a_queue_over_its_partitions(t *testing.T) {
-	tier.Declare(t, tier.Slow)
+	tier.Declare(t, tier.CI)
 	for _, partitions := range []int{1, 4} {
 		t.Run(fmt.Sprint(partitions), func(t *testing.T) {
 			f := newFixture(t, newStore(t, ""), nil)
@@ -196,7 +196,7 @@ func TestListQueues_counts_due_tasks_of_a_queue_that_is_not_loaded_as_ready(t *t
 
 // All partitions change their nodes again and again, the root with them.
 func TestRateLimit_of_a_queue_holds_while_its_partitions_move_between_nodes(t *testing.T) {
-	tier.Declare(t, tier.Slow)
+	tier.Declare(t, tier.CI)
 	place := func(by int32) func(routing.Partition) int {
 		return func(id routing.Partition) int { return int(id.Number+by) % 3 }
 	}

@@ -75,7 +75,7 @@ func (c *callers) work(ctx context.Context) {
 // An autoscaler without any damping follows the number every 10 s. Two tasks are added each second, so three workers are
 // right before the outage, and five or six for what piles up in four minutes.
 func TestWorkersWanted_doNotRiseInAnOutageNorOvershootAfterIt(t *testing.T) {
-	tier.Declare(t, tier.Slow)
+	tier.Declare(t, tier.CI)
 	outages := map[string]outage{
 		"fails at once":           {timeout: time.Second, lease: time.Minute},
 		"times out":               {timeout: 25 * time.Second, lease: time.Minute},

@@ -45,7 +45,7 @@ func (f *fixture) hasPartitions(queue string, n int32, managed bool) bool {
 // A queue that goes from 1 to 32 partitions and back, on two nodes, while tasks are
 // added and processed, loses none and repeats none.
 func TestScaling_from_1_to_32_partitions_and_back_loses_nothing(t *testing.T) {
-	tier.Declare(t, tier.Slow)
+	tier.Declare(t, tier.CI)
 	_, fs := newCluster(t, 2, func(id routing.Partition) int { return int(id.Number) % 2 }, quickScaling)
 	f := fs[0]
 	f.makeQueue("q", 1)
@@ -138,7 +138,7 @@ func TestScaling_from_1_to_32_partitions_and_back_loses_nothing(t *testing.T) {
 }
 
 func TestScaling_follows_the_rate_of_adds(t *testing.T) {
-	tier.Declare(t, tier.Slow)
+	tier.Declare(t, tier.CI)
 	f := newFixture(t, newStore(t, ""), quickScaling)
 	f.makeQueue("q", 1)
 	second := durationpb.New(time.Second)

@@ -120,7 +120,7 @@ func (b backlogOnTwo) slower(tb testing.TB, limit int) float64 {
 }
 
 func TestWeighted_polls_work_off_a_backlog_on_two_of_32_partitions_far_faster(t *testing.T) {
-	tier.Declare(t, tier.Slow)
+	tier.Declare(t, tier.CI)
 	// At leisure it takes 1.1 times the ideal. A busy machine needs longer tasks for the routing to matter.
 	await.InTime(t, "weighted polls take less than half the time", 50*time.Millisecond, func(work time.Duration) error {
 		b := backlogOnTwo{tasks: 1280, work: work}

@@ -57,7 +57,7 @@ func TestStart_isALowerBoundWhileOneWorkerGoesOnAndMostLeasesAreOverdue(t *testi
 }
 
 func TestStart_followsTheArithmeticAtAnySize(t *testing.T) {
-	tier.Declare(t, tier.Sequential)
+	tier.Declare(t, tier.Simulation)
 	ready := func() *Task { return &Task{Ready: true, Ahead: 1} }
 	for _, n := range []float64{3000, 5e6, 1e9} {
 		for name, c := range map[string]struct {

@@ -16,7 +16,7 @@ import (
 )
 
 func TestRateLimit_of_a_key_holds_over_all_partitions_whatever_fails(t *testing.T) {
-	tier.Declare(t, tier.Sequential)
+	tier.Declare(t, tier.Simulation)
 	holdsWhateverFails(t, func(rate float64) partition.Fairness { return partition.Fairness{KeyLimit: &rate} })
 }
 

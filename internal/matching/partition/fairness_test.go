@@ -102,7 +102,7 @@ func TestPriority_of_a_retry_is_that_of_its_task(t *testing.T) {
 
 // The window decides what is in memory, not what goes next.
 func TestOrder_does_not_depend_on_what_is_in_memory(t *testing.T) {
-	tier.Declare(t, tier.Sequential)
+	tier.Declare(t, tier.Simulation)
 	for seed := range uint64(20) {
 		var orders [2][]uint32
 		for i, limits := range []partition.Limits{{}, {WindowTasks: 7, BatchBytes: 900}} {

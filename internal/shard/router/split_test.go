@@ -232,7 +232,7 @@ func (l *load) check() {
 // TestSplit_bothCountsThroughout doubles bucket_count while routers of both counts read and
 // write the same keys, and members are killed, handed over and restarted with the new count.
 func TestSplit_bothCountsThroughout(t *testing.T) {
-	tier.Declare(t, tier.Slow)
+	tier.Declare(t, tier.CI)
 	for members, sets := range map[int][]string{1: {"a", "b"}, 3: {"a"}} {
 		t.Run(fmt.Sprintf("sets of %d", members), func(t *testing.T) {
 			ctx, cancel := context.WithTimeout(context.Background(), 4*time.Minute)

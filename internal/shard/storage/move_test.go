@@ -204,7 +204,7 @@ func TestSendBuckets_badInputChangesNothing(t *testing.T) {
 }
 
 func TestSendBuckets_whateverMessageIsLostOneOwnerHasEverything(t *testing.T) {
-	tier.Declare(t, tier.Slow)
+	tier.Declare(t, tier.CI)
 	kinds := []v1.TransferKind{v1.TransferKind_TRANSFER_KIND_PREPARE, v1.TransferKind_TRANSFER_KIND_CHUNK, v1.TransferKind_TRANSFER_KIND_COMMIT}
 	c := newCluster(t, 20, false, "a", "b")
 	b := shard.BucketID(0)

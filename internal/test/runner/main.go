@@ -64,5 +64,5 @@ func run(dir, only, events string, args []string, out io.Writer) error {
 	if err != nil {
 		return fmt.Errorf("go test: %w", err)
 	}
-	return checkFound(os.DirFS(dir), tier.Process, r.leftOut)
+	return errors.Join(checkFound(os.DirFS(dir), tier.Process, r.leftOut), checkFound(os.DirFS(dir), tier.Simulation, r.leftOut))
 }

@@ -13,6 +13,8 @@ const (
 	Slow Kind = "Slow"
 	// Sequential computes much on one goroutine, or counts allocations. It runs in make test, and never with the race detector.
 	Sequential Kind = "Sequential"
+	// Simulation is like Sequential, but tries many seeds or orders of events, and so runs in make ci.
+	Simulation Kind = "Simulation"
 	// CI needs a program such as PostgreSQL, or too much time for make test. It runs in make ci, with the race detector.
 	CI Kind = "CI"
 	// Process judges built programs from outside, where the race detector does not look. It runs in make ci, without it.
@@ -44,7 +46,7 @@ func (k Kind) runsIn(tier string, race bool) bool {
 		return !race
 	case CI:
 		return tier != "test"
-	case Process:
+	case Simulation, Process:
 		return tier != "test" && !race
 	case Verify:
 		return tier == "verify"

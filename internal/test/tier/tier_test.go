@@ -7,6 +7,7 @@ func TestKinds_runInTheirStages(t *testing.T) {
 	for kind, want := range map[Kind]stages{
 		Slow:       {test: true, race: true, process: true, deep: true},
 		Sequential: {test: true, process: true, deep: true},
+		Simulation: {process: true, deep: true},
 		CI:         {race: true, process: true, deep: true},
 		Process:    {process: true, deep: true},
 		Verify:     {deep: true},
