@@ -157,7 +157,7 @@ func refuse(w http.ResponseWriter, err error) {
 	switch {
 	case errors.Is(err, pgx.ErrNoRows):
 		respond(w, http.StatusNotFound, problem{"there is no such order"})
-	case switchyard.Reason(err) == "SIGNAL_EXISTS":
+	case switchyard.Reason(err) == "SIGNAL_EXISTS", switchyard.Reason(err) == "TASK_ALREADY_COMPLETED":
 		respond(w, http.StatusConflict, problem{"the order has been decided"})
 	default:
 		log.Print(err)

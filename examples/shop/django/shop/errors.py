@@ -20,7 +20,7 @@ class ErrorMiddleware(MiddlewareMixin):
                 return JsonResponse({"error": "a field is missing or invalid"}, status=400)
             case Order.DoesNotExist():
                 return JsonResponse({"error": "there is no such order"}, status=404)
-            case ServerError(reason="SIGNAL_EXISTS"):
+            case ServerError(reason="SIGNAL_EXISTS" | "TASK_ALREADY_COMPLETED"):
                 return JsonResponse({"error": "the order has been decided"}, status=409)
         logger.error("%s failed: %r", request.path, error)
         return JsonResponse({"error": "try again"}, status=503)

@@ -72,7 +72,7 @@ app.use((error: unknown, request: Request, response: Response, next: NextFunctio
     response.status(400).json({ error: "a field is missing or invalid" });
   } else if (error instanceof UnknownOrder) {
     response.status(404).json({ error: "there is no such order" });
-  } else if (error instanceof ServerError && error.reason === "SIGNAL_EXISTS") {
+  } else if (error instanceof ServerError && ["SIGNAL_EXISTS", "TASK_ALREADY_COMPLETED"].includes(error.reason)) {
     response.status(409).json({ error: "the order has been decided" });
   } else {
     console.error("%s failed: %s", request.path, String(error));
