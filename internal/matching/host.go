@@ -30,6 +30,8 @@ func (h *host) Job(j partition.Job) (next job.Round, ended func()) {
 		next = func(ctx context.Context, from *uint64) (bool, error) { return e.MoveDead(ctx, r, from) }
 	case partition.FollowUp:
 		next = e.dependentService.Follow(r)
+	case partition.VerifyWatches:
+		next = e.VerifyWatches(r)
 	case partition.ForgetKept:
 		next = forget.Job(e.dependentService, r)
 	case partition.DoChores:

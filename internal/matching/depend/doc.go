@@ -16,6 +16,9 @@
 // note can arrive before its dependent has been added. The partition's owner leaves such notes with their sender while
 // the add is under way. An add cannot outlive its owner, so any other note without a dependent can be dropped.
 //
+// A watch can therefore be stale: its add was refused or merged and the Unwatch is on its way, or a crash has prevented that.
+// Before watches keep a task from being superseded, its partition asks whether their dependents exist; see Inquiry and Verify.
+//
 // # Cycles
 //
 // A task can only name tasks that exist, so every cycle would include a member and its final task. Each dependent has a

@@ -56,6 +56,8 @@ type Effect struct {
 	Inherited int
 	// Reconsider says that the task is held for its unique value, and has nothing more to pass on.
 	Reconsider bool
+	// Verified ends a Verification of the task, and Confirmed says that it has found a dependent.
+	Verified, Confirmed bool
 }
 
 // Revival has the times with which a task was added, in unix nanoseconds.

@@ -110,7 +110,7 @@ func (svc *Service) endRegistration(ctx context.Context, p job.Partition, made [
 			undo.Notes = append(undo.Notes, l.Registration.Undo()...)
 		}
 	}
-	// If this fails, a watch lasts until its task ends, and a place in a batch stays reserved for the same id.
+	// If this fails, a watch lasts until its task ends or is verified, and a place in a batch stays reserved for the same id.
 	if len(undo.Notes) > 0 && p.Request(undo) == nil {
 		svc.awaitLeaves(ctx, p, undo)
 	}

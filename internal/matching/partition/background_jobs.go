@@ -31,6 +31,7 @@ const (
 	RunOperation                 // has the partitions carry out an operation of this root
 	ForgetKept                   // removes results and completed tasks whose time is over
 	DoChores                     // ends waits, and tidies up after tasks with journals
+	VerifyWatches                // finds out whether outdated tasks really have dependents
 )
 
 // NoNews is the value of CheckIn.From when no row has been added.

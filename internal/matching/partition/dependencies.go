@@ -11,11 +11,18 @@ import (
 type watches struct {
 	bySeq map[uint64]int
 	total int
+	// unverified has the tasks that wait for the job VerifyWatches. confirmed has those for which it has found a dependent, and
+	// that have lost no watch since.
+	unverified map[uint64]taskRef
+	confirmed  map[uint64]bool
 }
 
 func (w *watches) add(seq uint64, n int) {
 	if w.bySeq == nil {
 		w.bySeq = map[uint64]int{}
+	}
+	if n < 0 {
+		delete(w.confirmed, seq)
 	}
 	w.total += n
 	if w.bySeq[seq] += n; w.bySeq[seq] <= 0 {
@@ -188,6 +195,9 @@ func (c *Partition) applyPlan(l *ApplyPlan) {
 // applyEffect changes the state of an effect's task.
 func (c *Partition) applyEffect(b *Batch, e *depend.Effect) {
 	t := &e.Task
+	if e.Verified {
+		c.endVerification(b, e)
+	}
 	if e.Reconsider {
 		c.reconsider(b, refOf(t))
 	}

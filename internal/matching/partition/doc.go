@@ -34,6 +34,7 @@
 //	Move, Reschedule, Trim    the same: to another queue, to another time, or out of a queue that is over its bounds
 //	UpdateTasks               the same, for a page of an operation; PutOperation starts, stops or ends one in a root
 //	ApplyPlan                 the same, for what package depend has decided; DescribeWatches asks for room first
+//	ListUnverified            which outdated tasks are held until their dependents are known to exist
 //	ApplyEdits                the same, for what package journal has decided; ReviewChores begins a round of its job
 //	PostNotes                 puts notes to parents and final tasks into the outbox
 //	CheckIn                   begins a round of a background job, or ends the job

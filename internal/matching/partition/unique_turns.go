@@ -37,7 +37,7 @@ func (c *Partition) takeTurns(b *Batch, ref taskRef, lapsed bool) {
 			Seq: seq, Latest: t.Ties.Has(rows.TieLatest), First: t.Ties.Has(rows.TieFirst),
 			Running: t.State == rows.StoredLeased, Started: t.Started(), Returned: t.Attempt == 0 && (t.Started() || t.Ties.Origin != 0 || t.Held.Reasons&rows.HeldRevived != 0),
 			Held:    t.Held.Reasons&rows.HeldByValue != 0,
-			Blocked: t.Blocked(), Watched: c.watches.bySeq[seq] > 0, Stepped: t.Ties.Has(rows.TieSteps),
+			Blocked: t.Blocked(), Watched: c.watches.bySeq[seq] > 0, Confirmed: c.watches.confirmed[seq], Stepped: t.Ties.Has(rows.TieSteps),
 		})
 	}
 	ranks := unique.Rank(all)
@@ -53,6 +53,8 @@ func (c *Partition) takeTurns(b *Batch, ref taskRef, lapsed bool) {
 		case unique.HandOver:
 			c.holdForValue(b, t)
 			c.putOutcome(b, &rows.OutcomeRow{Seq: t.Seq, ID: t.ID, Outcome: rows.OutcomeOutdated, Heir: ids[step.Heir]})
+		case unique.Verify:
+			c.holdToVerify(b, t)
 		case unique.Hold:
 			c.holdForValue(b, t)
 		case unique.Release:

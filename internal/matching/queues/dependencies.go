@@ -208,6 +208,15 @@ func (q *Queues) Tell(ctx context.Context, namespace string, notes []depend.Note
 	})
 }
 
+// ApplyNotesAt applies notes for the tasks of one partition. If that does not exist, each verdict is depend.Unknown.
+func (q *Queues) ApplyNotesAt(ctx context.Context, at routing.Partition, notes []depend.Note) ([]depend.Reply, error) {
+	replies := make([]depend.Reply, len(notes))
+	err := q.eachNamed(ctx, at.Namespace, notes, func(root routing.Partition, _ extent, indices []int) error {
+		return q.sendNotes(ctx, root, notes, indices, replies, func(*depend.Note) int32 { return at.Number })
+	})
+	return replies, err
+}
+
 // eachNamed calls fn for each queue that exists, with the indices of its notes.
 func (q *Queues) eachNamed(ctx context.Context, namespace string, notes []depend.Note, fn func(routing.Partition, extent, []int) error) error {
 	byQueue := map[string][]int{}

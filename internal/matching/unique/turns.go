@@ -14,13 +14,14 @@ type Task struct {
 	// Latest says that it supersedes older content, and First that it is a duplicate of any other live task.
 	Latest, First bool
 
-	Running  bool
-	Started  bool // a worker has had it, or it was redriven
-	Returned bool // it was redriven, revived or moved here, and has had no attempt since
-	Held     bool // for its value
-	Blocked  bool // it waits for parents
-	Watched  bool // it has dependents
-	Stepped  bool // it has steps or signals
+	Running   bool
+	Started   bool // a worker has had it, or it was redriven
+	Returned  bool // it was redriven, revived or moved here, and has had no attempt since
+	Held      bool // for its value
+	Blocked   bool // it waits for parents
+	Watched   bool // it may have dependents
+	Confirmed bool // one of them is known to exist
+	Stepped   bool // it has steps or signals
 }
 
 // Age returns a number that is higher for newer content. Tasks that were moved from another queue have lost their sequence
@@ -83,6 +84,13 @@ func (v *Value) heir(t *Task) (heir *Task) {
 	return heir
 }
 
+// needsVerification reports whether a task without an heir would have one if its watches turned out to be stale.
+func (v *Value) needsVerification(t *Task) bool {
+	unwatched := *t
+	unwatched.Watched = false
+	return t.Watched && !t.Confirmed && v.heir(&unwatched) != nil
+}
+
 // binds reports whether newer tasks have to wait for the parents of t. One that has been dead may have inherited a newer one
 // as its parent.
 func (t *Task) binds() bool { return t.Blocked && !t.Returned }
@@ -115,6 +123,7 @@ const (
 	Outdate   Action = iota + 1 // it is running, and must be looked at again before another attempt
 	Supersede                   // it ends
 	HandOver                    // it is held, and passes its dependents to the heir
+	Verify                      // it is held until it is Confirmed or no longer Watched
 	Hold
 	Release
 )
@@ -129,16 +138,21 @@ type Step struct {
 // feature.Superseding, tasks only run one after the other.
 func (v Value) Steps(supersede bool) (steps []Step) {
 	left := Value{Stopping: v.Stopping, Grouped: v.Grouped}
-	handing := map[uint64]bool{}
+	decided := map[uint64]bool{}
 	for i := range v.Tasks {
 		t := &v.Tasks[i]
 		switch heir := v.heir(t); {
 		case !supersede:
 		case t.Running && v.outdated(t):
 			steps = append(steps, Step{Outdate, t.Seq, 0})
-		case t.Running || heir == nil:
+		case t.Running:
+		case heir == nil && v.needsVerification(t):
+			steps = append(steps, Step{Verify, t.Seq, 0})
+			decided[t.Seq] = true
+		case heir == nil:
 		case t.Watched:
-			steps, handing[t.Seq] = append(steps, Step{HandOver, t.Seq, heir.Seq}), true
+			steps = append(steps, Step{HandOver, t.Seq, heir.Seq})
+			decided[t.Seq] = true
 		default:
 			steps = append(steps, Step{Supersede, t.Seq, heir.Seq})
 			continue
@@ -147,7 +161,7 @@ func (v Value) Steps(supersede bool) (steps []Step) {
 	}
 	for i := range left.Tasks {
 		switch t := &left.Tasks[i]; {
-		case handing[t.Seq]:
+		case decided[t.Seq]:
 		case t.Blocked && !t.Held && left.outdated(t) && supersede:
 			// It has to be looked at again when its parents have ended.
 			steps = append(steps, Step{Hold, t.Seq, 0})

@@ -171,9 +171,6 @@ func (t *trial) added(j, final *job, result *v1.AddTasksResponse_Result) {
 	if result.Error == nil {
 		t.adds = append(t.adds, pastAdd{j.site, proto.CloneOf(j.TaskSpec), result})
 	}
-	if result.Error != nil || result.Merged {
-		t.unwatch(j.parents)
-	}
 	standIns := t.standIns(j)
 	apart := func(o *job) bool {
 		return replaces(j.Unique) && (o.blocked() || j.FairnessKey != "" && o.FairnessKey != j.FairnessKey)
@@ -212,19 +209,6 @@ func (t *trial) added(j, final *job, result *v1.AddTasksResponse_Result) {
 		t.require(o.sequence < j.sequence, "the sequence of %v is not above that of %v", j, o)
 	}
 	t.admit(j, final)
-}
-
-// unwatch notes that an add takes back its watches. That takes a moment, and a kill may prevent it.
-func (t *trial) unwatch(parents []*job) {
-	until := time.Now().Add(margin)
-	if t.shaken() {
-		until = until.AddDate(1, 0, 0)
-	}
-	for _, p := range parents {
-		if until.After(p.watchedUntil) {
-			p.watchedUntil = until
-		}
-	}
 }
 
 // admit puts a job that was added into the world.

@@ -63,8 +63,6 @@ type job struct {
 	parents           []*job // those that it still waits for, including the members of its batch
 	members           int64  // that have joined its batch
 	reserved          bool   // a kill may have left a place in it to a member that was refused
-	// watchedUntil is until when it may have the watch of a dependent that was refused or merged.
-	watchedUntil time.Time
 
 	turns
 	waits

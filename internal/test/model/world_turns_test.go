@@ -147,8 +147,8 @@ func (w *world) mustYield(j *job) bool {
 	if j.state != waiting || j.blocked() || len(w.newer(j)) == 0 {
 		return false
 	}
-	watched := len(w.dependents(j)) > 0 || time.Now().Before(j.watchedUntil)
-	if watched && (j.site.Ordered && j.Key != "" || len(w.twins(j, (*job).blocked)) > 0) {
+	grouped := j.site.Ordered && j.Key != ""
+	if len(w.dependents(j)) > 0 && (grouped || len(w.twins(j, (*job).blocked)) > 0) {
 		j.excused = true
 	}
 	return !j.excused
