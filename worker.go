@@ -21,7 +21,8 @@ import (
 // WorkerOptions are the settings of a Worker. Zero values select the defaults.
 type WorkerOptions struct {
 	// Concurrency is the number of handlers that can run at the same time. The
-	// default is 10 per CPU that the process can use (GOMAXPROCS).
+	// default is 10 per CPU that the process can use (GOMAXPROCS). Handlers that
+	// hang or wait for subtasks can exceed it, unless EnforceConcurrency is set.
 	Concurrency int
 	// LeaseTime is 100 ms to 12 h. The worker extends its leases automatically.
 	// The lease time therefore does not limit handlers. It determines how long
@@ -49,7 +50,8 @@ type WorkerOptions struct {
 	StopTimeout time.Duration
 	// CancelTimeout is how long Run waits for handlers whose context was
 	// cancelled. After that, it returns without them. A handler that exceeds its
-	// task's timeout by as much no longer counts towards Concurrency. The default is 5 s.
+	// task's timeout by as much no longer counts towards Concurrency, unless
+	// EnforceConcurrency is set. The default is 5 s.
 	CancelTimeout time.Duration
 	// FlushTimeout is how long Run waits at the end until the server has
 	// acknowledged the last results. The default is 5 s.
@@ -105,6 +107,12 @@ type WorkerOptions struct {
 	// TaskLogs keeps what handlers write through Job.Log, Job.Logger and LogHandler
 	// with their tasks. See Client.FollowLog.
 	TaskLogs bool
+	// EnforceConcurrency makes Concurrency a hard limit: a handler keeps its slot
+	// until it returns, even if it ignores its context or awaits a task of the
+	// worker's own queues. Once all handlers have done so for CancelTimeout, the
+	// worker releases the tasks that it cannot start, logs an error, and fails
+	// Alive until one of them continues.
+	EnforceConcurrency bool
 }
 
 // TaskError is an error that concerns a task of a worker.
@@ -225,6 +233,7 @@ type Worker struct {
 	results  results
 	batches  batches
 	suspects suspects
+	limit    *hardLimit // nil without EnforceConcurrency
 	// ended and stuck are for Alive.
 	ended, stuck atomic.Bool
 	// jobsCtx is the parent of the handlers' contexts.
@@ -266,6 +275,9 @@ func newWorker(client *Client, queues string, handler Handler, opts WorkerOption
 		batches:  batches{filling: map[*batchHandler]*taskBatch{}},
 		fatal:    make(chan error, 1),
 		shorter:  make(chan struct{}, 1),
+	}
+	if opts.EnforceConcurrency {
+		w.limit = newHardLimit(w)
 	}
 	w.jobs.init(opts)
 	w.results.init(w)

@@ -83,7 +83,7 @@ func (h *batchHandler) HandleTask(ctx context.Context, job *Job) error {
 			for i, item := range gathered {
 				items[i] = item.(*BatchItem)
 			}
-			h.runTogether(w.jobsCtx, items)
+			h.runTogether(w, items)
 		})
 		return item.err
 	}
@@ -105,6 +105,7 @@ func (h *batchHandler) HandleTask(ctx context.Context, job *Job) error {
 		why = ctx.Err()
 	case <-timer.C:
 	case <-w.stopping:
+	case <-w.limit.allStuck():
 	}
 	if w.batches.leave(w, b, item) {
 		return why
@@ -220,13 +221,13 @@ func (bs *batches) run(w *Worker, b *taskBatch) {
 	bs.mu.Unlock()
 	defer close(b.done)
 	if len(b.items) > 0 {
-		b.handler.runTogether(w.jobsCtx, b.items)
+		b.handler.runTogether(w, b.items)
 	}
 }
 
 // runTogether is run with a context that ends when those of all items have.
-func (h *batchHandler) runTogether(parent context.Context, items []*BatchItem) {
-	ctx, cancel := context.WithCancelCause(parent)
+func (h *batchHandler) runTogether(w *Worker, items []*BatchItem) {
+	ctx, cancel := context.WithCancelCause(w.jobsCtx)
 	defer cancel(nil)
 	var ended atomic.Int64
 	for _, item := range items {
@@ -235,6 +236,11 @@ func (h *batchHandler) runTogether(parent context.Context, items []*BatchItem) {
 				cancel(context.Cause(item.ctx))
 			}
 		})()
+	}
+	if w.limit != nil {
+		call := &handlerCall{items: items}
+		ctx = w.limit.begin(ctx, call)
+		defer w.limit.end(call)
 	}
 	h.run(ctx, items)
 }

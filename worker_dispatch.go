@@ -36,6 +36,8 @@ type dispatch struct {
 	riders       riders
 	// halted says that nothing is fetched or started, because a suspect runs alone. It changes under mu.
 	halted atomic.Bool
+	// pollsPaused says that nothing is fetched, because all slots are stuck.
+	pollsPaused bool
 	// shyUntil is set while nothing is prefetched, because that has cost tasks too much of their timeouts.
 	shyUntil time.Time
 	// turns is nil unless the worker has several queues.
@@ -149,6 +151,14 @@ func (d *dispatch) wakePoller() {
 		d.asked += l.Asked
 		l.Orders <- l.Asked
 	}
+}
+
+// pausePolls stops or resumes fetching tasks.
+func (d *dispatch) pausePolls(paused bool) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.pollsPaused = paused
+	d.wakePoller()
 }
 
 // want changes the number of tasks that are fetched to fill batches.
@@ -289,7 +299,7 @@ func (d *dispatch) space() int {
 	room := free + d.ahead()
 	// With no handler to wait for it, fetch when half of the store is empty: few
 	// polls with many tasks.
-	if room <= 0 || d.halted.Load() || free <= 0 && room < (d.ahead()+1)/2 {
+	if room <= 0 || d.pollsPaused || d.halted.Load() || free <= 0 && room < (d.ahead()+1)/2 {
 		return 0
 	}
 	return room

@@ -32,6 +32,37 @@ func linkGroups(jobs []Job) []Job {
 type groupSeat struct {
 	seat
 	ctx context.Context
+	// A job is either claimed by serveGroup or released by releaseGroupTails. Both change under mu.
+	claimed, released bool
+}
+
+// claim reports whether the job is still the group's to run or settle.
+func (s *groupSeat) claim() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.claimed = !s.released
+	return s.claimed
+}
+
+// releaseGroupTails releases, in each running group, the first waiting job for which late returns true and all behind it.
+func (w *Worker) releaseGroupTails(wg *sync.WaitGroup, late func(*Job) bool) {
+	w.seats.mu.Lock()
+	defer w.seats.mu.Unlock()
+	for s := range w.seats.all {
+		group := s.group.Load()
+		if group == nil {
+			continue
+		}
+		var inTail bool
+		for _, g := range (*group)[1:] {
+			g.mu.Lock()
+			if job := g.job; !g.claimed && !g.released && (inTail || late(job)) {
+				g.released, inTail = true, true
+				wg.Go(func() { w.settle(&g.seat, job, ErrRelease) })
+			}
+			g.mu.Unlock()
+		}
+	}
 }
 
 // leased reports whether the worker can still count on the lease.
@@ -60,7 +91,7 @@ func (w *Worker) serveGroup(s *seat, head *Job) {
 	handlers.Go(func() {
 		var timeout time.Duration // of the jobs that wait for their completion
 		for i, g := range group {
-			if w.jobs.stopped() || !g.leased() || g.job.alone {
+			if w.jobs.stopped() || !g.claim() || !g.leased() || g.job.alone {
 				return
 			}
 			if i > 0 && g.job.losesTime(time.Now()) || timeout > 0 && (g.job.Timeout == 0 || g.job.Timeout > timeout) {
@@ -84,7 +115,9 @@ func (w *Worker) serveGroup(s *seat, head *Job) {
 		if i > 0 || err == nil {
 			err = ErrRelease
 		}
-		w.settle(&g.seat, g.job, err)
+		if g.claim() {
+			w.settle(&g.seat, g.job, err)
+		}
 	}
 }
 

@@ -134,6 +134,11 @@ func (w *Worker) handle(ctx context.Context, job *Job) (err error) {
 			err = r.end(err)
 		}
 	}()
+	if w.limit != nil {
+		call := &handlerCall{seat: job.seat}
+		ctx = w.limit.begin(ctx, call)
+		defer w.limit.end(call)
+	}
 	err = w.handler.HandleTask(ctx, job)
 	var panicked *PanicError
 	if err != nil && errors.As(err, &panicked) { // by the Recover middleware

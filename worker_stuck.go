@@ -11,7 +11,7 @@ import (
 )
 
 // A goroutine cannot be killed. So a handler that ignores its timeout gives up its slot instead, and so do handlers that fill the
-// worker while they wait for tasks that it would have to run.
+// worker while they wait for tasks that it would have to run. For EnforceConcurrency, see worker_limit.go.
 
 const (
 	// lateReport is how long after its timeout a handler can still give its own error. The server waits for a second.
@@ -27,16 +27,33 @@ type seatKey struct{}
 
 // noteAwait counts a wait of the handler that ctx belongs to, if its worker may have to run one of the tasks.
 func noteAwait(ctx context.Context, tasks []TaskRef) (done func()) {
+	seatDone := noteSeatAwait(ctx, tasks)
+	call := handlerCallOf(ctx)
+	if call == nil {
+		return seatDone
+	}
+	callDone := call.noteAwait(tasks)
+	return func() {
+		callDone()
+		seatDone()
+	}
+}
+
+// servesAny reports whether one of the tasks is in a queue of the worker.
+func (w *Worker) servesAny(tasks []TaskRef) bool {
+	return slices.ContainsFunc(w.sources, func(from *source) bool {
+		return slices.ContainsFunc(tasks, func(t TaskRef) bool { return t.Queue == from.queue })
+	})
+}
+
+func noteSeatAwait(ctx context.Context, tasks []TaskRef) (done func()) {
 	s, ok := ctx.Value(seatKey{}).(*seat)
 	if !ok {
 		return func() {}
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	served := func(from *source) bool {
-		return slices.ContainsFunc(tasks, func(t TaskRef) bool { return t.Queue == from.queue })
-	}
-	if s.job == nil || !slices.ContainsFunc(s.job.source.worker.sources, served) {
+	if s.job == nil || !s.job.source.worker.servesAny(tasks) {
 		return func() {}
 	}
 	if s.awaits++; s.awaits == 1 {
@@ -80,7 +97,12 @@ func (w *Worker) unstick(wg *sync.WaitGroup, now time.Time) {
 			wg.Go(s.resume)
 		}
 	})
-	if w.stuck.Store(parked >= maxStuck); stuck == 0 || parked >= maxStuck {
+	if w.limit != nil {
+		w.limit.check(wg, now)
+		return
+	}
+	w.stuck.Store(parked >= maxStuck)
+	if stuck == 0 || parked >= maxStuck {
 		return
 	}
 	w.seats.each(func(s *seat) {
@@ -92,12 +114,14 @@ func (w *Worker) unstick(wg *sync.WaitGroup, now time.Time) {
 }
 
 // Alive returns an error if the worker has stopped, or is so full of stuck handlers
-// that only a restart helps. It is for a liveness probe, so it does not depend on
+// that it can start no task. It is for a liveness probe, so it does not depend on
 // the server.
 func (w *Worker) Alive() error {
 	switch {
 	case w.ended.Load():
 		return ErrWorkerStopped
+	case w.stuck.Load() && w.limit != nil:
+		return w.limit.stuckError()
 	case w.stuck.Load():
 		return fmt.Errorf("switchyard: %d handlers hang or wait for subtasks", maxStuck)
 	}
