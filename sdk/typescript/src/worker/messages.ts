@@ -91,6 +91,7 @@ export interface Plan {
   queues: [name: string, weight: number][];
   strictOrder: boolean;
   concurrency: number;
+  enforceConcurrency: boolean;
   prefetch: number;
   stopTimeout: number;
   killAfter: number;

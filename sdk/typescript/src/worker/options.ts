@@ -18,6 +18,11 @@ export interface WorkerOptions extends Hooks {
   handlers: readonly Handler[];
   /** How many handlers run at once in each process; 10 by default. */
   concurrency?: number;
+  /**
+   * Makes `concurrency` a hard limit: a handler keeps its slot even if it ignores its signal or waits for a subtask.
+   * Once all have done so for `killAfter`, the worker logs an error and is not `alive`, until one of them continues.
+   */
+  enforceConcurrency?: boolean;
   /** At most so many tasks wait for fast handlers, in each process: up to 2,000, which is the default. */
   prefetch?: number;
   /** Names, or names with weights. By default, the queues of the handlers' definitions. */
@@ -80,6 +85,7 @@ const queues: r.Rule = (value) => {
 const RULES: r.Rules<WorkerOptions> = {
   handlers: handlerList,
   concurrency: r.integer(1, MAX_CONCURRENCY, `a whole number from 1 to ${MAX_CONCURRENCY}`),
+  enforceConcurrency: r.flag,
   prefetch: r.integer(0, MAX_PREFETCH, `a whole number from 0 to ${MAX_PREFETCH}`),
   queues,
   strictOrder: r.flag,
@@ -124,6 +130,7 @@ const line =
 
 const DEFAULTS = {
   concurrency: 10,
+  enforceConcurrency: false,
   prefetch: MAX_PREFETCH,
   strictOrder: false,
   schedules: [] as Schedule[],

@@ -174,6 +174,7 @@ export class Worker {
     const { transport } = this.#client.connection;
     return {
       ...{ queues, strictOrder, concurrency, prefetch, stopTimeout, killAfter, version, stickyWorker },
+      enforceConcurrency: this.#config.enforceConcurrency,
       hears: { complete: !!this.#config.onCompleted, fail: !!(this.#config.onFailed ?? this.#config.sentry) },
       settings: transport.settings,
       token: transport.token && (await transport.credential()),

@@ -9,15 +9,18 @@ export class Health {
   private problem = "";
   private takingAt: number | undefined;
 
-  check(hosts: readonly Host[], now: number): void {
+  check(hosts: readonly Host[], now: number, stuck: boolean): void {
     if (this.takingAt === undefined || hosts.some((host) => host.taking)) this.takingAt = now;
     let problem = "";
-    if (hosts.some((host) => host.parked.size >= MAX_PARKED))
+    if (stuck)
+      problem = "all handlers hang or wait for subtasks, and enforceConcurrency allows no more until one returns";
+    else if (hosts.some((host) => host.parked.size >= MAX_PARKED))
       problem = `${MAX_PARKED} handlers hang or wait for subtasks`;
     else if (now > this.takingAt + CHILDLESS) problem = "no child process starts";
     if (problem === this.problem) return;
     this.problem = problem;
     post({ type: "health", problem });
     if (problem) log("error", `the worker needs a restart: ${problem}`);
+    else log("info", "the worker has recovered");
   }
 }

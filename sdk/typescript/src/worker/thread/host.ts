@@ -33,7 +33,7 @@ export abstract class Host {
   abstract readonly taking: boolean;
   /** By slot. A lease stays here until the desk has reported on it, even if the server was told earlier. */
   readonly leases = new Map<number, Lease>();
-  /** Those whose handlers hang or wait for subtasks, and leave their room to others. */
+  /** Those whose handlers hang or wait for subtasks. Without a hard limit, they leave their room to others. */
   readonly parked = new Set<Lease>();
   /** The number of suspects that are about to come. */
   reserved = 0;
@@ -44,7 +44,12 @@ export abstract class Host {
   constructor(protected readonly events: Events) {}
 
   get load(): number {
-    return this.leases.size + this.reserved - this.parked.size;
+    return this.occupied - this.parked.size;
+  }
+
+  /** The load under a hard limit, where parked handlers count. */
+  get occupied(): number {
+    return this.leases.size + this.reserved;
   }
 
   abstract send(order: Order): void;
@@ -113,6 +118,7 @@ export class MainThread extends Host implements Hosts {
     events: Events,
     private readonly board: Board,
     private readonly port: MessagePort,
+    private readonly enforceConcurrency: boolean,
   ) {
     super(events);
     port.on("message", (report: Report) => this.receive(report));
@@ -132,7 +138,8 @@ export class MainThread extends Host implements Hosts {
 
   kill(lease: Lease): void {
     const advice = 'only isolation: "process" can end it';
-    log("warn", `${String(lease)} ignores job.signal, so another task gets its slot; ${advice}`);
+    const effect = this.enforceConcurrency ? "and keeps its slot" : "so another task gets its slot";
+    log("warn", `${String(lease)} ignores job.signal, ${effect}; ${advice}`);
     this.send({ type: "park", slot: lease.slot });
     // A release would start the next task of the key while this one runs.
     if (!lease.task.key || lease.stop === "timeout") this.events.ended(lease, { verdict: "stopped" });

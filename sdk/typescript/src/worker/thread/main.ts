@@ -40,7 +40,9 @@ async function supervise(plan: Plan): Promise<Problem | undefined> {
   if (!info) return undefined;
   post({ type: "ready" });
   return new Supervisor(plan, transport, info, stop, (events) =>
-    isolation ? new Children(events, isolation, killAfter) : new MainThread(events, board, port),
+    isolation
+      ? new Children(events, isolation, killAfter)
+      : new MainThread(events, board, port, plan.enforceConcurrency),
   ).run();
 }
 

@@ -14,6 +14,7 @@ import { Holds } from "./holds.js";
 import type { Events, Host, Hosts } from "./host.js";
 import { Keeper, TICK } from "./keeper.js";
 import { HEARTBEAT, Lease } from "./leases.js";
+import { HardLimit } from "./limit.js";
 import { log } from "./log.js";
 import { Reports } from "./reports.js";
 import { Suspects } from "./suspects.js";
@@ -52,6 +53,7 @@ export class Supervisor implements Events {
   private readonly keeper: Keeper;
   private readonly hosts: Hosts;
   private readonly suspects: Suspects;
+  private readonly limit: HardLimit | undefined;
   private readonly holds: Holds;
   private readonly health = new Health();
   private readonly warnedAt = new Map<string, number>();
@@ -76,7 +78,16 @@ export class Supervisor implements Events {
     this.keeper = new Keeper(transport, this.reports, plan.killAfter, limits.batchItems);
     this.hosts = hosts(this);
     this.holds = new Holds(transport, this.keeper);
-    this.suspects = new Suspects(this.hosts, this.keeper, this.reports, plan.concurrency, limits.resultBytes);
+    const slots = plan.concurrency * (plan.isolation?.processes ?? 1);
+    this.limit = plan.enforceConcurrency ? new HardLimit(this.hosts, slots, plan.killAfter) : undefined;
+    this.suspects = new Suspects(
+      this.hosts,
+      this.keeper,
+      this.reports,
+      plan.concurrency,
+      limits.resultBytes,
+      this.limit,
+    );
   }
 
   /** Works until it is stopped, and returns what has gone wrong. */
@@ -87,7 +98,7 @@ export class Supervisor implements Events {
     log("info", `working on ${where}; handlers at once: ${size}; kinds: ${[...this.kinds.keys()].join(", ")}`);
     const ticker = setInterval(() => {
       this.keeper.sweep(now());
-      this.health.check(this.hosts.all, now());
+      this.health.check(this.hosts.all, now(), !!this.limit?.stuck);
       this.pump();
     }, TICK);
     this.pump();
@@ -158,14 +169,16 @@ export class Supervisor implements Events {
     this.demand.finished(this.finished, time);
     this.finished = 0;
     const taking = this.hosts.all.filter((host) => host.taking);
+    this.limit?.update(time);
     if (this.stop.wanted) return;
+    if (this.limit?.stuck) return this.keeper.recallAll();
     this.suspects.admit(time);
     if (this.suspects.halted || !taking.length) return;
-    let room = this.distribute(taking, time);
+    let room = this.limit ? this.fillSlots(this.limit, taking, time) : this.distribute(taking, time);
     if (this.holds.pending.size) return;
     // The tasks of a process that runs a suspect, or is being replaced, still count.
     const others = this.hosts.all.filter((host) => !host.taking);
-    for (const host of others) room -= host.load;
+    if (!this.limit) room -= others.reduce((load, host) => load + host.load, 0);
     // Those that wait behind a suspect must not keep its subtasks out.
     if (!others.some((host) => host.parked.size)) room -= this.suspects.waiting.size;
     if (this.reports.unsent < MAX_UNSENT) for (const poll of this.demand.plan(room, time)) void this.poll(poll);
@@ -183,6 +196,20 @@ export class Supervisor implements Events {
       host.give(lane.waiting.splice(0, count), this.server.limits.resultBytes);
     }
     return hosts.reduce((room, host) => room + Math.max(limit - host.load, 0), 0);
+  }
+
+  /** Like `distribute`, under a hard limit. A desk starts what it is given, so prefetched tasks wait in their lanes. */
+  private fillSlots(limit: HardLimit, hosts: Host[], time: number): number {
+    const { concurrency, prefetch } = this.plan;
+    for (let lane; (lane = this.demand.nextWaiting());) {
+      const host = hosts.reduce((best, other) => (other.occupied < best.occupied ? other : best));
+      const count = Math.min(limit.free, concurrency - host.occupied, Math.ceil(lane.waiting.length / hosts.length));
+      if (count <= 0) break;
+      host.give(lane.waiting.splice(0, count), this.server.limits.resultBytes);
+    }
+    const room = hosts.reduce((sum, host) => sum + concurrency - host.occupied, 0);
+    const ahead = this.suspects.waiting.size ? 0 : Math.min(this.demand.prefetch(time), prefetch * hosts.length);
+    return Math.min(room, limit.free) + ahead;
   }
 
   private async poll(poll: Poll): Promise<void> {

@@ -3,6 +3,7 @@ import type { Outcome } from "../messages.js";
 import type { Host, Hosts } from "./host.js";
 import type { Keeper } from "./keeper.js";
 import type { Lease } from "./leases.js";
+import type { HardLimit } from "./limit.js";
 import { log, post } from "./log.js";
 import { Ramp } from "./ramp.js";
 import type { Reports } from "./reports.js";
@@ -26,6 +27,7 @@ export class Suspects {
     private readonly reports: Reports,
     private readonly concurrency: number,
     private readonly resultBytes: number,
+    private readonly limit: HardLimit | undefined,
   ) {}
 
   /** No other task may be fetched or started. */
@@ -54,6 +56,7 @@ export class Suspects {
     this.review(now);
     let spares = true;
     for (const lease of this.waiting) {
+      if (this.limit && this.limit.free <= 0) return;
       if (lease.task.alone && !this.turn) this.giveTurn(lease, now);
       if ((lease.task.alone || this.halted) && this.turn?.lease !== lease) continue;
       if (lease.isolated && !spares) continue;
@@ -88,7 +91,9 @@ export class Suspects {
   }
 
   private sharedHost(lease: Lease, now: number): Host | undefined {
-    const host = this.hosts.all.find((host) => host.taking && host.load < this.concurrency);
+    const host = this.hosts.all.find(
+      (host) => host.taking && (this.limit ? host.occupied : host.load) < this.concurrency,
+    );
     if (!host) return undefined;
     if (this.turn?.lease === lease)
       return now >= this.turn.ends || !(host.load + this.reports.unsent) ? host : undefined;
