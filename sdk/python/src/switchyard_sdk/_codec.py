@@ -11,7 +11,7 @@ from typing import Any, NotRequired
 
 import msgspec
 
-from . import _annotations, _strict, _values
+from . import _annotations, _changes, _strict, _values
 
 # Outside strict mode, so many values of a codec are searched for something to warn of.
 _SEARCHED = 100
@@ -68,6 +68,9 @@ class Codec:
             raise Mismatch(loss)
         if change := _values.change(sent, received, "$", self._texts):
             self._object_to(change, "annotate its exact type")
+        elif change := _changes.find(sent, received, self._dump, self._texts):
+            subject = self.kind if self._check == "types" else f"the result of {self.kind}"
+            _strict.warn(f"{subject}: {change}; check the annotation")
 
     def _object_to(self, change: str, remedy: str) -> None:
         summary = change.partition(" - at ")[0]  # Paths can hold data, and would make each warning new.

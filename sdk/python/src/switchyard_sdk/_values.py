@@ -18,6 +18,10 @@ import msgspec
 # Each includes those before it. A time in a result without an annotation is no reason to fail work that is done.
 Check = Literal["numbers", "bytes", "types", "values"]
 
+# freezegun replaces `datetime` and `date` in every module with subclasses, but leaves these methods alone.
+_combine = datetime.combine
+_from_ordinal = date.fromordinal
+
 BASES: dict[type, Callable[[Any], object]] = {
     str: str.__str__,
     int: int.__int__,
@@ -25,8 +29,8 @@ BASES: dict[type, Callable[[Any], object]] = {
     bytes: lambda value: bytes(memoryview(value)),
     Decimal: Decimal,
     UUID: lambda value: UUID(int=value.int),
-    datetime: lambda value: datetime.combine(value, datetime.timetz(value)),
-    date: lambda value: date(value.year, value.month, value.day),
+    datetime: lambda value: _combine(value, datetime.timetz(value)),
+    date: lambda value: _from_ordinal(date.toordinal(value)),
     time: lambda value: datetime.combine(date.min, value).timetz(),
     timedelta: timedelta.__pos__,
 }
@@ -44,7 +48,7 @@ def as_base(value: Any) -> Any:
 def _instants(value: Any) -> Any:
     """A time in an hour that is repeated or skipped equals none of another zone, so instants are compared."""
     if isinstance(value, set | frozenset):
-        return set(map(_instants, value))
+        return frozenset(map(_instants, value))
     if isinstance(value, datetime) and value.utcoffset() is not None:
         return datetime, value - datetime.min.replace(tzinfo=UTC)
     return value
@@ -100,15 +104,20 @@ def members(value: Any) -> dict[str, Any] | None:
     return None
 
 
+def changes_type(sent: Any, got: Any, texts: bool) -> bool:
+    """Report whether two unequal values differ by more than a conversion that an annotation asks for."""
+    like: Any = {dict: Mapping, list: list | tuple, str: str, int: int | float | str, float: int | float | str}
+    rounded = isinstance(sent, int) and isinstance(got, float) and abs(sent) > 2**53
+    reread = texts and isinstance(sent, str) and not isinstance(got, str)
+    return rounded or reread or not isinstance(sent, like.get(type(got), object))
+
+
 def change(sent: Any, got: Any, path: str, texts: bool) -> str | None:
     """Say where a value without a `loss` arrives as another type, because its annotation does not lead back to it."""
     sent = as_base(sent)
     if _instants(sent) == _instants(got):
         return None
-    like: Any = {dict: Mapping, list: list | tuple, str: str, int: int | float | str, float: int | float | str}
-    rounded = isinstance(sent, int) and isinstance(got, float) and abs(sent) > 2**53
-    reread = texts and isinstance(sent, str) and not isinstance(got, str)
-    if rounded or reread or not isinstance(sent, like.get(type(got), object)):
+    if changes_type(sent, got, texts):
         return f"`{type(sent).__name__}` arrives as `{type(got).__name__}` - at `{path}`"
     if isinstance(sent, Mapping) and isinstance(got, Mapping) and all(type(key) is str for key in got):
         for key in sent:

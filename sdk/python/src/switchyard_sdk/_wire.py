@@ -9,13 +9,24 @@ from typing import Any
 import msgspec
 from msgspec import Raw
 
+from ._values import as_base
+
 NOTHING = Raw()
 
 FAILURE_HEADER = "switchyard-failure"
 # These two are notes from a producer to a worker of this package. Applications do not see them.
 APP_HEADER, KINDS_HEADER = "switchyard-app", "switchyard-parent-kinds"
 
-encode = msgspec.json.Encoder().encode
+
+def _base_value(value: object) -> object:
+    """Options, names and progress come from the application, and msgspec writes no subclass of `str` and the like."""
+    base = as_base(value)
+    if base is value:
+        raise TypeError(f"the type {type(value).__qualname__} cannot be written as JSON")
+    return base
+
+
+encode = msgspec.json.Encoder(enc_hook=_base_value).encode
 
 
 def visible(headers: dict[str, str]) -> dict[str, str]:

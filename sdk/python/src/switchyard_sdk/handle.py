@@ -12,7 +12,7 @@ from urllib.parse import quote
 
 import msgspec
 
-from . import _outbox, _threads, _values, _wire, history
+from . import _changes, _outbox, _threads, _values, _wire, history
 from ._awaits import Awaited
 from ._codec import Codec, Mismatch, dump
 from .errors import InvalidArguments, ResultUnavailable, ServerError, TaskFailed
@@ -139,6 +139,7 @@ class Handle(Generic[R]):
                 raise ValueError(loss)
         except (TypeError, ValueError, OverflowError, RecursionError, msgspec.MsgspecError) as error:
             raise InvalidArguments(f'signal "{name}": {error}') from None
+        _changes.warn_of_lost_numbers("a signal", value, data)
         self._post(":signal", name=name, value=_wire.Value(msgspec.Raw(data)))
 
     async def signal_async(self, name: str, value: object = None) -> None:

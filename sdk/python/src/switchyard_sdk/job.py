@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any, Protocol, TypeVar, overload
 
 import msgspec
 
-from . import _parents, _threads, _wire
+from . import _changes, _parents, _threads, _wire
 from ._codec import Codec, dump
 from .errors import Cancelled, CancelReason, InvalidArguments, ServerError
 from .failed import FailedTask, failed_task
@@ -206,7 +206,9 @@ class Job:
 
     def save_checkpoint(self, value: object) -> None:
         """Store a JSON value for later attempts. It is on disk when this returns."""
-        saved = _wire.Value(msgspec.Raw(dump(value)))
+        data = dump(value)
+        _changes.warn_of_lost_numbers(f"the checkpoint of {self.kind}", value, data)
+        saved = _wire.Value(msgspec.Raw(data))
         self._host.save_checkpoint(self, saved)
         self._task.checkpoint = saved
 
