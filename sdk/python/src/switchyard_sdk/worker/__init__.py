@@ -13,7 +13,7 @@ the handlers. So no handler can starve its lease, and one that ignores its time 
     children    starts, recycles and kills children
     process     the supervisor's end of a child      messages  what the processes tell each other
     suspects    keeps apart what may have crashed    logs      where they log to
-    subtasks    frees the slots of waiting handlers
+    subtasks    frees the slots of waiting handlers  limit     counts slots under a hard limit
     notices     brings outcomes and logs to a child  renewer   keeps the leases of a Celery worker
     health      answers liveness probes              tails     sends the logs of tasks
 """

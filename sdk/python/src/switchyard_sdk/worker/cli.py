@@ -68,6 +68,11 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     )
     flag("concurrency", "coroutines that run at once in each process; see also --threads", type=int, metavar="N")
     flag("threads", "functions that run at once in each process", type=int, metavar="N")
+    flag(
+        "enforce-concurrency",
+        "make --concurrency, --threads and --processes hard limits, even while handlers wait for subtasks",
+        action="store_true",
+    )
     flag("max-tasks", "replace a process after so many tasks", type=int, metavar="N")
     flag("max-memory", "replace a process once it has used this much", type=size, metavar="SIZE")
     flag(

@@ -13,6 +13,7 @@ import msgspec
 from .. import _reasons, _threads, _wire
 from .._http import Interrupt, Transport, retryable
 from ..errors import CancelReason, ServerError
+from ..task import Pool
 from . import leases
 from .execute import log_outcome
 from .leases import Lease, Timing
@@ -94,6 +95,11 @@ class Keeper:
     def give_back_waiting(self) -> None:
         for lease in self.held.values():
             self.timing(lease).start_by = 0
+
+    def give_back_unassigned(self, pool: Pool) -> None:
+        for lease in self.held.values():
+            if lease.lane.pool == pool and not lease.process:
+                self.timing(lease).start_by = 0
 
     def progress(self, reports: Mapping[str, _wire.Progress]) -> None:
         for token, progress in reports.items():

@@ -32,6 +32,7 @@ class WorkerOptions(msgspec.Struct, frozen=True, kw_only=True):
     health_address: str = ""
     task_logs: bool = False
     task_log_level: str = "info"
+    enforce_concurrency: bool = False
 
     def __post_init__(self) -> None:
         year = 365 * 86400

@@ -20,6 +20,7 @@ from .children import Children
 from .demand import MAX_PREFETCH, Demand, Poll, lanes_of
 from .keeper import TICK, Keeper
 from .leases import Lease
+from .limit import HardLimit
 from .messages import Outcome
 from .notices import MAX_PENDING, Notices
 from .options import WorkerOptions
@@ -59,7 +60,9 @@ class Supervisor:
         self._queues: list[str] = []
         self._demands: dict[Pool, Demand] = {}
         self._slots: dict[Pool, int] = {"async": options.concurrency, "thread": options.threads, "process": 1}
-        self._subtasks = Subtasks(self._children, {pool: n * options.processes for pool, n in self._slots.items()})
+        capacity = {pool: n * options.processes for pool, n in self._slots.items()}
+        self._subtasks = Subtasks(self._children, capacity)
+        self._limit = HardLimit(self._children, capacity, options.kill_after) if options.enforce_concurrency else None
         self._tasks: set[asyncio.Task[None]] = set()
         self._ticker: asyncio.TimerHandle | None = None
 
@@ -72,8 +75,9 @@ class Supervisor:
         """Return why the worker needs a restart, if it does. An outage of the server is no reason."""
         if self.stopping.is_set():
             return ""
-        if self._subtasks.exhausted:
-            return f"the pool {min(self._subtasks.exhausted)!r} is full of handlers that wait for subtasks"
+        stuck = self._limit.stuck if self._limit else self._subtasks.exhausted
+        if stuck:
+            return f"the pool {min(stuck)!r} is full of handlers that wait for subtasks"
         return "the children keep failing to start" if self._children.failing else ""
 
     async def run(self) -> bool:
@@ -108,13 +112,15 @@ class Supervisor:
         self._reports = Reports(transport, items, self._spawn, self._pump, self._answered)
         self._keeper = Keeper(transport, self._reports, self._spawn, self._children.kill, hello, options, items)
         self._polls = Polls(transport, self._reports, options, info.features, self._fail)
-        self._suspects = Suspects(self._children, self._keeper, self._spawn, self._pump)
+        self._suspects = Suspects(self._children, self._keeper, self._spawn, self._pump, self._limit)
 
         queues = options.queues or dict.fromkeys(hello.queues, 1.0)
         self._queues = list(queues)
         for pool in get_args(Pool):
             if lanes := lanes_of(pool, hello.kinds, queues):
                 self._demands[pool] = Demand(lanes, options.strict_order, info.limits.poll_tasks)
+        if not self._demands:
+            raise SwitchyardError("the backend has no tasks, and no queue of its own; add one to its QUEUES")
         # Coroutines and threads share their children.
         sorts: list[list[Pool]] = [
             [p for p in self._demands if p != "process"],
@@ -129,6 +135,10 @@ class Supervisor:
         sizes = ", ".join(f"{pool} {self._slots[pool] * options.processes}" for pool in self._demands)
         where = f"{', '.join(queues)} in namespace {hello.settings.namespace} at {hello.settings.address}"
         log.info("working on %s; handlers at once: %s; kinds: %s", where, sizes, kinds)
+        if self._limit and "thread" in self._demands and options.concurrency < options.threads:
+            log.warning(
+                "--concurrency limits only coroutines; --threads lets %d functions run at once", options.threads
+            )
         self._tick()
         await self._declare_schedules(hello)
 
@@ -182,7 +192,12 @@ class Supervisor:
         self._notices.sweep(now)
         self._children.dismiss_idle(now, self._has_hooks_to_call)
         for pool in self._demands:
-            self._subtasks.unblock(pool, self._suspects.waiting[pool])
+            if self._limit:
+                self._limit.update(pool, now)
+                if pool in self._limit.stuck:
+                    self._keeper.give_back_unassigned(pool)
+            else:
+                self._subtasks.unblock(pool, self._suspects.waiting[pool])
         self._pump()
 
     def _has_hooks_to_call(self, process: Process) -> bool:
@@ -262,6 +277,9 @@ class Supervisor:
         while children and (lane := demand.next_waiting()):
             process = min(children, key=lambda p: p.held[pool])
             count = min(limit - process.held[pool], -(-len(lane.waiting) // len(children)), most - process.given)
+            if self._limit:  # A child starts what it is given, so prefetched tasks wait in their lanes.
+                free = self._limit.free(pool) - self._suspects.reserved(pool)
+                count = min(count, free, self._slots[pool] - process.held[pool])
             if count <= 0:
                 break
             process.give([lane.waiting.popleft() for _ in range(count)])

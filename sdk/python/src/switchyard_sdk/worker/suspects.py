@@ -15,6 +15,7 @@ from .children import Children
 from .execute import log_outcome
 from .keeper import Keeper
 from .leases import Lease
+from .limit import HardLimit
 from .messages import WAITING, Outcome
 from .process import Process
 from .ramp import Ramp
@@ -30,12 +31,15 @@ _ALONE_SECONDS = 30
 
 
 class Suspects:
-    def __init__(self, children: Children, keeper: Keeper, spawn: Spawn, changed: Callable[[], None]) -> None:
+    def __init__(
+        self, children: Children, keeper: Keeper, spawn: Spawn, changed: Callable[[], None], limit: HardLimit | None
+    ) -> None:
         self.known: dict[str, None] = {}
         """The IDs of tasks that get a child of their own when they come back, the oldest first."""
         self.waiting: Counter[Pool] = Counter()
         """As of the last `admit`."""
         self._children, self._keeper, self._spawn, self._changed = children, keeper, spawn, changed
+        self._limit = limit
         self._line: list[Lease] = []
         self._beginning: dict[Lease, Process | None] = {}
         self._ramp = Ramp()
@@ -102,8 +106,14 @@ class Suspects:
         self._line = [lease for lease in self._line if not lease.reported and not self._admit(lease, now, full)]
         self.waiting = Counter(lease.lane.pool for lease in (*self._line, *self._beginning))
 
+    def reserved(self, pool: Pool) -> int:
+        """Return how many suspects have a slot, and start once the server has answered."""
+        return sum(lease.lane.pool == pool for lease in self._beginning)
+
     def _admit(self, lease: Lease, now: float, full: set[Pool]) -> bool:
         task, pool, child = lease.task, lease.lane.pool, None
+        if self._limit and self._limit.free(pool) <= self.reserved(pool):
+            return False
         if task.alone or not task.suspect or task.id in self.known:
             if pool in full or (task.alone and self._another_is_alone(now)):
                 return False
