@@ -121,6 +121,8 @@ class App:
         self.token = token
         self.tasks: dict[str, Task[..., Any]] = {}
         """The tasks that a worker of this app runs, by kind."""
+        self._adopted: dict[str, list[str]] = {}
+        """The kinds that belong to another backend of Django, with the queues in which they are left to its workers."""
         self._remotes: dict[str, Task[..., Any]] = {}
         self.schedules: list[schedules.Schedule] = []
         self.resources: list[Resource[Any]] = []

@@ -22,7 +22,7 @@ from ..options import Duration, Retry
 from ..outcome import AttemptOutcome
 from ..task import Pool, Prepared
 from ..task import Task as SDKTask
-from . import results, unrelayed
+from . import other_backends, results, unrelayed
 from ._api import BaseTaskBackend, TaskResultDoesNotExist, base, signals, task_backends
 from .adapter import Adapter
 from .handler import finish, handler
@@ -88,9 +88,8 @@ class Backend(BaseTaskBackend):
         super().validate_task(task)
         with _lock:
             if (self.alias, task.module_path) not in _declared:
-                declare = self.app.task(kind=task.module_path, queue=task.queue_name, **self._options(task))
-                declare(handler(Backend, task))
-                _declared[self.alias, task.module_path] = task
+                self._check_moved_queue(task)
+                self._declare(task)
 
     def enqueue(self, task: base.Task[..., Any], args: Any, kwargs: Any) -> base.TaskResult[Any]:
         """Adds a task to its queue, and sends Django's `task_enqueued` signal."""
@@ -118,10 +117,56 @@ class Backend(BaseTaskBackend):
             raise ResultUnavailable("reading results needs the right `payloads`")
         if (self.alias, info.kind) not in _declared:
             autodiscover_modules("tasks")
-        task = _declared.get((self.alias, info.kind))
+        declared = _declared.get((self.alias, info.kind))
+        task = declared or next(iter(self._foreign_tasks().get(info.kind, ())), None)
         if task is None or info.result_state == "RESULT_STATE_EXPIRED":  # A task that is not kept has no kind.
             raise TaskResultDoesNotExist(result_id)
-        return results.stored(task.using(queue_name=queue, priority=int(info.headers.get(_PRIORITY, 0))), info)
+        priority = int(info.headers.get(_PRIORITY, 0))
+        return results.stored(
+            other_backends.replaced(task, backend=self.alias, queue_name=queue, priority=priority), info
+        )
+
+    def _declare(self, task: base.Task[..., Any]) -> None:
+        declare = self.app.task(kind=task.module_path, queue=task.queue_name, **self._options(task))
+        declare(handler(Backend, task))
+        _declared[self.alias, task.module_path] = task
+
+    def _foreign_tasks(self) -> dict[str, list[base.Task[..., Any]]]:
+        """Return the declarations of each kind that only other backends have."""
+        found: dict[str, list[base.Task[..., Any]]] = {}
+        for task in (*_declared.copy().values(), *other_backends.imported_tasks()):
+            if task.module_path not in self.app.tasks:
+                found.setdefault(task.module_path, []).append(task)
+        return found
+
+    def _adopt_foreign_tasks(self) -> None:
+        """Let a worker run what `using(backend=...)` sends to its queues, without taking other workers' tasks."""
+        queues = self._worked_queues()
+        for kind, tasks in sorted(self._foreign_tasks().items()):
+            queue = min(queues, default=tasks[0].queue_name)  # Its own queue would be polled too.
+            try:
+                self._declare(other_backends.replaced(tasks[0], backend=self.alias, queue_name=queue))
+            except InvalidArguments:
+                continue  # Its options conflict with this backend's, so `using` refuses it too.
+            self.app._adopted[kind] = sorted({name for task in tasks for name in self._queues_of(task.backend)})
+
+    def _queues_of(self, alias: str) -> set[str]:
+        """Return the queues of this backend's server and namespace that the workers of another backend poll."""
+        other = task_backends[alias]
+        if not isinstance(other, Backend):
+            return set()
+        ours, theirs = self.app.settings.completed(), other.app.settings.completed()
+        shared = (ours.address, ours.namespace) == (theirs.address, theirs.namespace)
+        return other._worked_queues() if shared else set()
+
+    def _check_moved_queue(self, task: base.Task[..., Any]) -> None:
+        """Workers do not learn of a queue that is only named in a producer's call of `using`."""
+        moved = any((alias, task.module_path) in _declared for alias in _apps)
+        if moved and task.queue_name not in self._worked_queues():
+            _strict.warn(
+                f"{task.module_path} goes to the queue {task.queue_name!r}, which the workers of "
+                f"TASKS[{self.alias!r}] may not poll; add it to QUEUES"
+            )
 
     def _info(self, queue: str, id: str) -> _wire.TaskInfo | None:
         try:
@@ -157,7 +202,7 @@ class Backend(BaseTaskBackend):
         task = prepared.task
         failure = task.fields.get("on_failure", {})
         for kind, queue in (task.kind, task.queue), (failure.get("kind"), failure.get("queue")):
-            declared = self.app.tasks.get(kind)
+            declared = None if kind in self.app._adopted else self.app.tasks.get(kind)
             if declared and queue not in (declared.queue, *self.queues) and queue not in self._worked_queues():
                 problem = f"{kind} goes to the queue {queue!r}, which workers do not poll by default; add it to QUEUES"
                 if self.app.strict:

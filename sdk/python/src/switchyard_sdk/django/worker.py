@@ -29,6 +29,7 @@ def load() -> App:
     elif app.schedules and not app.name:
         _strict.advise('without OPTIONS["name"], a schedule goes on firing after it is removed from the code')
     app._more_queues = sorted(backend._worked_queues())
+    backend._adopt_foreign_tasks()
     connections.install(app)
     return app
 

@@ -70,7 +70,14 @@ class Child(StepHost, LogHost):
     def run(self) -> None:
         app = self.app
         kinds = [
-            messages.Kind(t.kind, t.queue, t.pool, _wire.seconds(t.fields.get("timeout")), t.at_most_once)
+            messages.Kind(
+                t.kind,
+                t.queue,
+                t.pool,
+                _wire.seconds(t.fields.get("timeout")),
+                t.at_most_once,
+                app._adopted.get(t.kind, []),
+            )
             for t in app.tasks.values()
             if t.pool and t.signature.codecs  # Annotations that cannot work fail now.
         ]

@@ -50,14 +50,24 @@ class Poll:
 
 
 def lanes_of(pool: Pool, kinds: Iterable[Kind], queues: Mapping[str, float]) -> list[Lane]:
-    """Every queue is polled for every kind, since a producer can send a task to any queue."""
+    """Every queue is polled for every kind that does not skip it, since a producer can send a task to any queue."""
+    own = [kind for kind in kinds if kind.pool == pool]
+    return [
+        Lane(pool, queue, group, weight)
+        for queue, weight in queues.items()
+        for group in _groups(kind.name for kind in own if queue not in kind.skipped_queues)
+    ]
+
+
+def _groups(names: Iterable[str]) -> list[list[str]]:
+    """Split kinds into lists that fit into a poll."""
     groups: list[list[str]] = []
-    for name in sorted(kind.name for kind in kinds if kind.pool == pool):
+    for name in sorted(names):
         size = sum(len(other.encode()) + 1 for other in [*groups[-1], name]) if groups else math.inf
         if size > _MAX_KIND_BYTES or len(groups[-1]) == _MAX_KINDS:
             groups.append([])
         groups[-1].append(name)
-    return [Lane(pool, queue, group, weight) for queue, weight in queues.items() for group in groups]
+    return groups
 
 
 class Demand:

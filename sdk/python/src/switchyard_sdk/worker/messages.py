@@ -35,6 +35,7 @@ class Kind(msgspec.Struct, frozen=True):
     pool: Pool
     timeout: float | None
     at_most_once: bool = False
+    skipped_queues: list[str] = []
 
 
 class Launch(msgspec.Struct):
