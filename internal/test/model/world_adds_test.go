@@ -187,16 +187,16 @@ func (t *trial) added(j, final *job, result *v1.AddTasksResponse_Result) {
 		}
 		return
 	}
-	full, fullAt := t.full(j.site), j.site.fullAt
+	full := t.full(j.site)
 	dependent := j.hasOpenParents() || j.BatchSize != 0
 	if dependent {
-		full, fullAt = t.crowded(j.site, j.Batch != nil), j.site.crowdAt
+		full = t.crowded(j.site, j.Batch != nil)
 		t.reached["dependents have a limit of their own"] = t.reached["dependents have a limit of their own"] || full != t.full(j.site)
 	}
 	takesPlace := replaces(j.Unique) && len(t.twins(j, func(o *job) bool { return o.state == waiting })) > 0
 	heldGroups := j.Batch != nil && j.site.Ordered
 	// Several partitions learn of each other's lengths with a delay.
-	if result.GetError().GetReason() == reason.QueueFull && (full || j.site.Partitions > 1 && (time.Since(fullAt) < margin || t.seemsFull(j, dependent))) {
+	if result.GetError().GetReason() == reason.QueueFull && (full || (j.site.Partitions > 1 && t.seemsFull(j, dependent))) {
 		if final != nil && t.shaken() {
 			final.reserved = true
 		}

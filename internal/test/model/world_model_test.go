@@ -36,10 +36,8 @@ type site struct {
 	*v1.QueueConfig
 	name    string
 	paused  bool
-	purging bool      // a task that arrives now may be purged too
-	fullAt  time.Time // when it was last at its max_length
-	crowdAt time.Time // when it was last at its max_dependents
-	spared  int       // tasks that operators have put in since it was last empty; drop_oldest may count so many fewer
+	purging bool // a task that arrives now may be purged too
+	spared  int  // tasks that operators have put in since it was last empty; drop_oldest may count so many fewer
 	// movedDead says that it had a dead-letter queue before this step. Partitions hear of a change one by one.
 	movedDead bool
 }

@@ -147,12 +147,6 @@ func (t *trial) noteLimits() {
 		j.surplus = true
 	}
 	t.noteCounted()
-	if s := t.sites[0]; t.full(s) {
-		s.fullAt = time.Now()
-	}
-	if s := t.sites[0]; t.crowded(s, false) {
-		s.crowdAt = time.Now()
-	}
 }
 
 // matches reports whether the server shows a job as the model has it.

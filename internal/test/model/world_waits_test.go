@@ -68,6 +68,9 @@ func (w *world) noteCounted() {
 	}
 }
 
+// countsAge is how old the counts of other partitions may be, as "Queue length" in docs/guides/dead-letters.md states.
+const countsAge = 100 * time.Millisecond
+
 // seemsFull reports whether a partition may take its queue for too full for j. It adds its own count to older ones of the
 // others, and so may count both a job that has just left and one that has come since.
 func (w *world) seemsFull(j *job, dependent bool) bool {
@@ -77,7 +80,7 @@ func (w *world) seemsFull(j *job, dependent bool) bool {
 	} else if j.site.DropOldest {
 		return false
 	}
-	return limit > 0 && len(w.where(func(o *job) bool { return o.site == j.site && time.Since(at(o)) < time.Second })) >= limit
+	return limit > 0 && len(w.where(func(o *job) bool { return o.site == j.site && time.Since(at(o)) <= countsAge })) >= limit
 }
 
 // startClock starts the queue's time to live, if it applies to a job.
