@@ -10,6 +10,7 @@ import (
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/matching/depend"
+	"github.com/switchyard-dev/switchyard/internal/matching/keyhome"
 	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
@@ -197,5 +198,25 @@ func TestUnique_inAGroupAReleasedTaskIsSupersededUnlessItHasDependents(t *testin
 		release(r)
 		r.requireRunsAfter(dependent, r.only("old"))
 		r.only("between")
+	})
+}
+
+func TestUnique_aDependentOfASupersededTaskRunsAfterItsPartitionIsGone(t *testing.T) {
+	withEnds(t, &v1.QueueConfig{Partitions: 4}, func(f *fixture) {
+		old, newer := uniqueSpec("old", v1.Unique_MODE_RUN_AGAIN), uniqueSpec("new", v1.Unique_MODE_RUN_AGAIN)
+		for old.Key == "" || keyhome.Home(old.Key, 4) == 0 {
+			old.Key += "k"
+		}
+		newer.Key = old.Key
+		f.add("q", old)
+		f.retryAtOnce(f.only("old"))
+		f.add("q", newer)
+		f.complete("q", f.only("new"))
+		f.setPartitionCount("q", 1)
+		time.Sleep(5 * time.Minute)
+		require.EqualValues(f, 1, queues.CountsOf(f.queueRow("q")).GetRead())
+
+		f.add("q", after(spec("dependent"), old))
+		f.only("dependent")
 	})
 }

@@ -117,7 +117,7 @@ func (q *Queues) ApplyNotes(ctx context.Context, namespace string, notes []depen
 			return err
 		}
 		for _, i := range slices.DeleteFunc(open, func(i int) bool { return replies[i].Verdict != depend.Unknown }) {
-			if f, ok, err := q.leftBehind(ctx, namespace, root.Queue, notes[i].To.ID, x.GetRead()); err != nil {
+			if f, ok, err := q.endedAddressee(ctx, namespace, &notes[i], x.GetRead()); err != nil {
 				return err
 			} else if ok {
 				replies[i] = depend.Ended(notes[i].Verb, notes[i].To, f.Ended)
@@ -125,6 +125,20 @@ func (q *Queues) ApplyNotes(ctx context.Context, namespace string, notes []depen
 		}
 		return nil
 	})
+}
+
+// endedAddressee is leftBehind for the task that a note is for. As in a partition that is in use, a new dependent of a superseded
+// task gets the outcome of its heir, which has ended in the same partition.
+func (q *Queues) endedAddressee(ctx context.Context, namespace string, n *depend.Note, from int32) (rows.Found, bool, error) {
+	id := n.To.ID
+	for range rows.MaxHeirs + 1 {
+		f, ok, err := q.leftBehind(ctx, namespace, n.To.Queue, id, from)
+		if err != nil || n.Verb != depend.Watch || f.Ended != rows.EndingSuperseded {
+			return f, ok, err
+		}
+		id = f.Heir
+	}
+	return rows.Found{}, false, nil
 }
 
 func repliedOutcome(r *depend.Reply) outcome {
