@@ -41,6 +41,9 @@ type tied struct {
 	fires                                     []history.Fire
 	onFailure                                 *v1.FailureHandler
 
+	// versions is an ordered queue of unique tasks, and followers has their dependents. Both are nil without withVersions.
+	versions, followers *tiedQueue
+
 	adding, working    atomic.Bool
 	producers, workers sync.WaitGroup
 
@@ -75,8 +78,15 @@ func newTied(r *run) *tied {
 	return t
 }
 
+// withVersions adds the queues in which tasks are superseded while others wait for them.
+func (t *tied) withVersions() *tied {
+	t.versions = t.create("versions", &v1.QueueConfig{Ordered: true, SkipDead: true})
+	t.followers = t.create("followers", &v1.QueueConfig{})
+	return t
+}
+
 func ties(r *run) {
-	t := newTied(r).withHandlers()
+	t := newTied(r).withHandlers().withVersions()
 	t.startClients()
 
 	for i, partitions := range []int32{4, 16, 2} {
@@ -163,6 +173,26 @@ func (t *tied) killOne() {
 	recorded.Pause(t.ctx, time.Duration(t.rnd.IntN(1500))*time.Millisecond)
 	t.start(n)
 	t.flow()
+	if err := t.eventually(waitLimit, t.recordSuperseded); err != nil {
+		t.fault("looking for superseded tasks: %v", err)
+	}
+}
+
+// tracksSuperseded reports whether the history of a queue gets a record of each superseded task.
+func (t *tied) tracksSuperseded(q *tiedQueue) bool {
+	return t.versions != nil && (q == t.versions || q == t.unique)
+}
+
+func (t *tied) recordSuperseded() error {
+	for _, q := range t.queues {
+		if !t.tracksSuperseded(q) {
+			continue
+		}
+		if err := t.asker(q).RecordSuperseded(t.ctx); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // flow waits until every queue has delivered some more tasks.
@@ -208,6 +238,10 @@ func (t *tied) startClients() {
 		filler := connect(t.limited, "filler")
 		t.produce(t.limited, 3, func() { t.add(filler, t.handled(t.keyed(filler.rnd, 3))...) })
 		t.produce(t.limited, 4, func() { t.fanOut(limited, joined) })
+		if t.versions != nil {
+			versions, followers := connect(t.versions, "producer"), connect(t.followers, "producer")
+			t.produce(t.versions, 0, func() { t.addVersions(versions, followers) })
+		}
 	}
 }
 
@@ -267,6 +301,27 @@ func (t *tied) uniqueTask(rnd *rand.Rand) *v1.TaskSpec {
 	return task
 }
 
+// addVersions adds tasks with one unique value to a group, and a dependent of one of them. That comes before or after the
+// next version, which may have superseded its parent by then.
+func (t *tied) addVersions(versions, followers *client) {
+	const n = 4
+	rnd := versions.rnd
+	key, followerAt := t.someName(rnd, 4), rnd.IntN(n)
+	var added []*v1.TaskRef
+	for i := range n {
+		task := t.load.newTask(rnd)
+		task.Key = key
+		task.Unique = &v1.Unique{Value: "again", Mode: v1.Unique_MODE_RUN_AGAIN}
+		t.add(versions, task)
+		added = append(added, &v1.TaskRef{Queue: t.versions.name, Id: task.Id, Key: key})
+		if i == followerAt {
+			follower := t.load.newTask(rnd)
+			follower.After = []*v1.TaskRef{added[rnd.IntN(len(added))]}
+			t.add(followers, follower)
+		}
+	}
+}
+
 // fanOut adds some tasks to one queue, and to another a task that waits for them, by name or as a batch.
 func (t *tied) fanOut(limited, joined *client) {
 	rnd := limited.rnd
@@ -315,6 +370,9 @@ func (t *tied) work(q *tiedQueue, c *client) {
 		if q == t.limited && c.rnd.IntN(5) == 0 {
 			work = recorded.Work{Dead: tasks} // for enough dead letters
 		}
+		if q == t.versions && t.adding.Load() && c.rnd.IntN(3) == 0 {
+			work = recorded.Work{Release: tasks} // for enough superseded tasks
+		}
 		c.complete(t.ctx, append(work.Complete, work.Extend...)...)
 		c.fail(t.ctx, work.Fail, false)
 		c.fail(t.ctx, work.Dead, true)
@@ -356,6 +414,9 @@ func (t *tied) cancelDeadDependents() error {
 
 // arrived returns an error while a task is missing.
 func (t *tied) arrived() error {
+	if err := t.recordSuperseded(); err != nil {
+		return err
+	}
 	for _, q := range t.queues {
 		// The dead tasks of limited must not stay there.
 		if q != t.limited {
@@ -375,7 +436,10 @@ func (t *tied) check(q *tiedQueue) (history.Report, []history.Record) {
 	rules, records := t.rules(), q.recorder.Records()
 	rules.Concurrency, rules.KeyConcurrency = int(q.config.GetConcurrency()), int(q.config.GetKeyConcurrency())
 	rules.Ordered, rules.SkipDead = q.config.Ordered, q.config.SkipDead
+	rules.AllSuperseded = t.tracksSuperseded(q)
 	switch q {
+	case t.followers:
+		rules.Others, rules.OthersOrdered = t.versions.recorder.Records(), true
 	case t.limited:
 		records, _ = history.DeadLetters(records, t.letters.recorder.Records())
 	case t.letters:
@@ -397,8 +461,10 @@ func (t *tied) judge() {
 			t.fault("listing the dead tasks of %s: %v", q.name, err)
 		}
 		report, records := t.check(q)
-		t.say("%s: %d times at a limit, %d merged, %d deliveries of dependents; %v", q.name, report.AtLimit, report.Merged, report.Dependent, report)
-		if !t.lenient && (q == t.limited && report.AtLimit == 0 || q == t.unique && report.Merged == 0) || q == t.joined && report.Dependent == 0 {
+		t.say("%s: %d times at a limit, %d merged, %d superseded, %d deliveries of dependents; %v",
+			q.name, report.AtLimit, report.Merged, report.Superseded, report.Dependent, report)
+		unused := (q == t.limited && report.AtLimit == 0) || (q == t.unique && report.Merged == 0) || (q == t.versions && report.Superseded == 0)
+		if (unused && !t.lenient) || (q == t.joined && report.Dependent == 0) {
 			t.fault("queue %s has not used its feature, so the run proves little", q.name)
 		}
 		t.violated(report.Violations)

@@ -29,6 +29,8 @@ type task struct {
 	orphans     []*Record // under a token that was not delivered
 	// outdated is the earliest moment at which it can have been superseded, or 0.
 	outdated int64
+	// superseded is the first record that shows it superseded, or nil.
+	superseded *Record
 	// replacers are the adds of other tasks that may have given it their start time.
 	replacers []*Record
 }
@@ -56,6 +58,7 @@ func Check(records []Record, options Options) Report {
 	c.noteHeirs(tasks)
 	c.checkKeys(tasks)
 	c.checkUnique(tasks)
+	c.checkSuperseded(tasks)
 	c.checkDependencies(tasks)
 	for _, t := range tasks {
 		// A deleted queue has forgotten the id, so the same task may have been added twice.
@@ -105,6 +108,10 @@ func (c *checker) group(records []Record) []*task {
 			t.cancels = append(t.cancels, r)
 		case Left:
 			t.left = append(t.left, r)
+		case Superseded:
+			if t.superseded == nil || r.End < t.superseded.End {
+				t.superseded = r
+			}
 		case Await:
 			t.awaits = append(t.awaits, r)
 		case Checkpoint:
@@ -253,6 +260,7 @@ func (c *checker) checkFate(t *task) {
 	// A task is lost only if nothing can explain its absence. A request without an answer may have taken effect.
 	switch {
 	case acknowledged == nil || firstComplete != math.MaxInt64 || cancelled || len(t.left) > 0 || c.mayBeRemoved(t) || t.outdated != 0:
+	case t.superseded != nil: // See checkSuperseded.
 	case c.mayHaveExpired(t):
 		c.report.Expired++
 	default:

@@ -9,6 +9,8 @@ func (c *checker) checkDependencies(tasks []*task) {
 	all := append(others.group(c.Others), tasks...)
 	byID := groupBy(all, func(s *Record) string { return s.Task })
 	members := groupBy(all, func(s *Record) string { return s.Batch })
+	byValue := groupBy(all, uniqueName)
+	own := groupBy(tasks, func(s *Record) string { return s.Task })
 	for _, t := range tasks {
 		spec := t.spec()
 		if len(spec.After) == 0 && spec.BatchSize == 0 {
@@ -19,7 +21,11 @@ func (c *checker) checkDependencies(tasks []*task) {
 		reached := func(n int, awaited []*task) int64 {
 			ends := []int64{0}
 			for _, o := range awaited {
-				end, failed := o.mayComplete(), min(c.mayFail(o), others.mayFail(o))
+				end, failed := never, never
+				for _, s := range o.successors(byValue[uniqueName(o.spec())]) {
+					end = min(end, s.mayComplete())
+					failed = min(failed, c.mayFail(s), others.mayFail(s))
+				}
 				if spec.IgnoresFailures {
 					end = min(end, failed)
 				} else if failed != never {
@@ -36,6 +42,14 @@ func (c *checker) checkDependencies(tasks []*task) {
 		ready := reached(max(spec.BatchSize, 0), members[t.id])
 		for _, id := range spec.After {
 			ready = max(ready, reached(1, byID[id]))
+			ordered := c.OthersOrdered
+			if own[id] != nil {
+				ordered = c.Ordered
+			}
+			if ordered && byID[id] != nil {
+				parent := byID[id][0]
+				c.checkParentRan(t, parent, byValue[uniqueName(parent.spec())])
+			}
 		}
 		for _, l := range t.leases {
 			c.report.Dependent++

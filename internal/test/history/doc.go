@@ -19,7 +19,8 @@
 //     outdated lease, or "already completed" without a completion;
 //   - more leases than a key or the queue may have, or a task that overtook an earlier one of its group;
 //   - two tasks with one unique value, or an add that was merged with a task that no longer counted;
-//   - a task that did not wait for its dependencies;
+//   - a task that was superseded by no newer one, or in an ordered group while it had a dependent;
+//   - a task that did not wait for its dependencies, or for the tasks that superseded them;
 //   - a result that was seen although its task was not durably completed with it, or that was missed afterwards;
 //   - a delivery without the last acknowledged checkpoint;
 //   - a fire of a schedule, or a dead letter, that did not become exactly one task.

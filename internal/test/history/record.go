@@ -37,6 +37,8 @@ const (
 	Checkpoint Op = "checkpoint"
 	// Left is a task that was seen in the queue at the end, dead ones included.
 	Left Op = "left"
+	// Superseded is a task that was seen in that state. Into is its superseded_by.
+	Superseded Op = "superseded"
 	// Purge, Redrive and Drop are about a whole queue and name no task. Purge
 	// removes the tasks that nobody has leased, those that are dead only when it
 	// has Dead. Redrive makes dead tasks ready again. Drop deletes the queue with
@@ -101,7 +103,7 @@ type Record struct {
 	// Fire is for the Deliver of a task that a schedule has added.
 	Fire Fire `json:"fire,omitzero"`
 
-	// The other fields are for Add. Window is in nanoseconds; Into, After and Batch are ids of tasks.
+	// The other fields are for Add, and Into for Superseded too. Window is in nanoseconds; Into, After and Batch are ids of tasks.
 	Key             string   `json:"key,omitempty"`
 	Unique          string   `json:"unique,omitempty"`
 	Mode            Mode     `json:"mode,omitempty"`
@@ -125,7 +127,7 @@ var (
 func (r *Record) validate() error {
 	switch r.Op {
 	case Add, Complete, Fail, Extend, Release, Cancel, Purge, Redrive, Drop, Checkpoint:
-	case Deliver, Left, Await:
+	case Deliver, Left, Await, Superseded:
 		if r.Outcome != OK {
 			return fmt.Errorf("%s can only be ok: it is known by its answer", r.Op)
 		}

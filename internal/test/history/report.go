@@ -41,6 +41,8 @@ const (
 	Duplicate Kind = "not unique"
 	// BadMerge: merged with a task that could not stand for it.
 	BadMerge Kind = "wrongly merged"
+	// BadSupersede: superseded although it had to run or did, or by a task that could not replace it.
+	BadSupersede Kind = "wrongly superseded"
 	// FiredTwice: a second task for one fire of a schedule.
 	FiredTwice Kind = "fired twice"
 	// BeforeDependency: delivered before the tasks that it waits for had ended.
@@ -84,6 +86,11 @@ type Options struct {
 	Fires []Fire
 	// Others is the history of other queues, for whose tasks those of this queue wait.
 	Others []Record
+	// OthersOrdered says that those queues are ordered.
+	OthersOrdered bool
+	// AllSuperseded says that each superseded task has a Superseded record. Otherwise any newer task with its value excuses one
+	// that is gone. Superseded parents always need their records.
+	AllSuperseded bool
 }
 
 // Report is the verdict with numbers that tell whether the history was worth
@@ -101,6 +108,8 @@ type Report struct {
 	// AtLimit counts the deliveries that reached a concurrency limit, Dependent those of tasks with dependencies, and
 	// Merged the merged adds.
 	AtLimit, Dependent, Merged int
+	// Superseded counts the tasks that were seen in that state.
+	Superseded int
 	// Results counts the awaits that got one, and Resumed the deliveries with a checkpoint.
 	Results, Resumed int
 }

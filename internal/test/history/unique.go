@@ -56,10 +56,8 @@ func (c *checker) noteHeirs(tasks []*task) {
 						t.replacers = append(t.replacers, a)
 					}
 				}
-				s := add.spec()
-				// An add without an answer may have become a task too, and a merged one has not.
-				if add != t && s.Replaces && s.Outcome != Merged && add.existed() > t.spec().Start {
-					t.outdated = min(cmp.Or(t.outdated, never), max(s.Start, 1))
+				if add.maySupersede(t) && (t.superseded != nil || !c.AllSuperseded) {
+					t.outdated = min(cmp.Or(t.outdated, never), max(add.spec().Start, 1))
 				}
 			}
 		}
