@@ -15,6 +15,9 @@ func (c *Partition) InMemory() (ready, delays, pauses int) {
 	return c.ready.len(), c.delays.live, c.pauses.live
 }
 
+// OwnTime is what the partition's clock shows when the monotonic one shows now.
+func (c *Partition) OwnTime(now int64) int64 { return c.time() + now - c.now }
+
 // FreshOf is how many tasks of a fairness key of the default priority are in memory.
 func (c *Partition) FreshOf(key string) int {
 	return c.ready.lanes[rows.DefaultPriority].keys[key].fresh

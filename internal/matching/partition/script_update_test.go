@@ -115,6 +115,9 @@ func (s *sim) operate() {
 		for i := range u.Tasks {
 			task := s.tasks[u.Tasks[i].ID]
 			task.mayBeGone = task.mayBeGone || o.Action == bulk.Cancel
+			if o.Action == bulk.Redrive {
+				task.redrives++
+			}
 		}
 		return u
 	}, func() {

@@ -34,7 +34,8 @@ type sim struct {
 	held  []partitiontest.Task // leases that were given out, also old ones
 	trace []string
 
-	operations map[*partitiontest.Runner]*simOperation
+	operations   map[*partitiontest.Runner]*simOperation
+	*simFeatures // nil if all tasks are plain
 }
 
 // simTask is what the simulation's people know of a task.
@@ -50,6 +51,10 @@ type simTask struct {
 	over      int64 // when either was acknowledged
 	mayBeGone bool  // a completion or cancellation went unanswered, or it may have expired
 	leases    map[uint64]int64
+
+	simSteps
+	simSuspect
+	simHandler
 }
 
 func (s *sim) logf(format string, args ...any) {
@@ -172,6 +177,9 @@ func (s *sim) rest() {
 // checkStore compares, at rest, the rows with the counts, with what is in memory, and with what people were told.
 func (s *sim) checkStore() {
 	s.t.Helper()
+	if s.simFeatures != nil {
+		s.checkFeatures()
+	}
 	for _, r := range s.All() {
 		m, err := s.Store.Meta(r.ID)
 		if err != nil {
@@ -179,8 +187,8 @@ func (s *sim) checkStore() {
 		}
 		n := func(space shard.Space) int64 { return s.Store.Count(space, r.UID) }
 		bodies := n(rows.SpaceBacklog) + n(rows.SpaceDeferred)
-		want := rows.Counts{Scheduled: n(rows.SpaceTimers), Leased: n(rows.SpaceLeases), Dead: n(rows.SpaceDead)}
-		want.Fresh = bodies - want.Scheduled - want.Leased - want.Dead
+		want := rows.Counts{Scheduled: n(rows.SpaceTimers), Leased: n(rows.SpaceLeases), Dead: n(rows.SpaceDead), Held: n(rows.SpaceHeld)}
+		want.Fresh = bodies - want.Scheduled - want.Leased - want.Dead - want.Held
 		if m.Counts != want {
 			s.fatalf("partition %d: counts are %+v, the rows say %+v", r.ID.Number, m.Counts, want)
 		}
@@ -245,7 +253,7 @@ func (s *sim) drain() {
 	worker := s.All()[len(s.All())-1]
 	working := func() (any bool) {
 		for _, r := range s.All() {
-			any = any || r.Observe().Working
+			any = any || r.Observe().Working || r.Observe().Counts.Held > 0
 		}
 		return any
 	}
@@ -289,6 +297,13 @@ func (s *sim) drain() {
 				want = attemptsOfDead(r)
 			case rows.SpaceClock, rows.SpaceOperations:
 				continue
+			case rows.SpaceJournals:
+				s.checkLeftJournals(r)
+				continue
+			case rows.SpaceOutbox, rows.SpaceAlarms:
+				if s.simFeatures != nil {
+					continue // See failureMessages.
+				}
 			case rows.SpacePasses:
 				if r.KeysRemembered() > 0 {
 					continue
@@ -306,15 +321,25 @@ func (s *sim) drain() {
 
 func runSim(t *testing.T, seed uint64, rough bool, o partitiontest.Options) {
 	t.Helper()
+	o.Seed = seed
+	o.Level = []feature.Level{feature.Newest, feature.Base}[seed/2%2]
+	newSim(t, seed, rough).run(o)
+}
+
+func newSim(t *testing.T, seed uint64, rough bool) *sim {
 	s := &sim{t: t, rng: rand.New(rand.NewPCG(seed, 2)), rough: rough, tasks: map[routing.TaskID]*simTask{}}
 	s.picky = seed%3 == 2
 	s.operations = map[*partitiontest.Runner]*simOperation{}
-	o.Seed, o.Begin, o.Level = seed, s.begin, []feature.Level{feature.Newest, feature.Base}[seed/2%2]
+	return s
+}
+
+func (s *sim) run(o partitiontest.Options) {
+	o.Begin = s.begin
 	o.SameProcess = func() bool { return s.rng.IntN(2) == 0 }
 	o.Settings = partition.Settings{LeaseTime: 10 * time.Second, MaxAttempts: 3,
 		Retry: rows.RetryPolicy{Initial: time.Second, Max: 20 * time.Second, Multiplier: 2, Jitter: 0.25}}
 	s.Queue = partitiontest.New(o)
-	for range 1500 {
+	for event := range 1500 {
 		switch n := s.rng.IntN(100); {
 		case n < 20:
 			s.add()
@@ -332,11 +357,14 @@ func runSim(t *testing.T, seed uint64, rough bool, o partitiontest.Options) {
 			s.Pass(time.Duration(s.rng.IntN(12)) * time.Minute)
 		case n == 98 && s.rng.IntN(3) == 0:
 			s.reconfigure()
-		case n == 99 && rough && s.rng.IntN(4) == 0:
+		case n == 99 && s.rough && s.rng.IntN(4) == 0:
 			s.crash()
 		}
 		s.Pass(time.Duration(s.rng.IntN(2)) * time.Millisecond)
 		s.reload()
+		if s.simFeatures != nil && event%50 == 0 {
+			s.checkFeatures()
+		}
 	}
 	s.rest()
 	s.checkStore()

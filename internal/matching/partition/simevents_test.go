@@ -36,6 +36,10 @@ func (s *sim) add() {
 			if st.kind = simKinds[0]; s.picky {
 				st.kind = simKinds[s.rng.IntN(len(simKinds))]
 			}
+			if s.simFeatures != nil {
+				st.hasSteps = s.rng.IntN(3) == 0
+				st.hasHandler = s.rng.IntN(2) == 0
+			}
 			s.tasks[st.id] = st
 			s.order = append(s.order, st)
 		}
@@ -53,6 +57,12 @@ func (s *sim) add() {
 		case 2:
 			b.MaxAttempts = 2
 			b.Retry = &rows.RetryPolicy{Initial: time.Millisecond, Jitter: -1}
+		}
+		if st.hasHandler {
+			b.SetHandler([]byte("handler"))
+		}
+		if st.hasSteps && s.rng.IntN(4) == 0 {
+			s.Clock.After(s.latency(), func() { s.signal(st) })
 		}
 		a.Items = append(a.Items, partition.AddItem{ID: b.ID, AddedAt: b.AddedAt, RunAt: b.RunAt, Body: b.Append(nil)})
 		mine = append(mine, st)
@@ -135,6 +145,9 @@ func (s *sim) deliver(at *partitiontest.Runner, t partitiontest.Task) {
 	}
 	st.leases[t.Nonce] = t.Deadline
 	s.held = append(s.held, t)
+	if s.simFeatures != nil {
+		s.work(st, t)
+	}
 }
 
 // settle ends a lease that was given out, in some way, even if it is old, or has been ended before.
@@ -158,6 +171,10 @@ func (s *sim) settle() {
 		}
 	}
 	e.Items[0].NotRetryable = s.rng.IntN(10) == 0
+	e.Items[0].Begin = t.Suspect && e.Kind == partition.SettleExtend
+	if e.Items[0].Begin || e.Kind == partition.SettleFail {
+		st.notBegun = 0
+	}
 	if e.Kind == partition.SettleComplete {
 		st.mayBeGone = true
 	}
@@ -208,6 +225,7 @@ func (s *sim) lookAndChange() {
 			dead := r.Select(rows.Sources{Dead: true}, 5)
 			redrive := &partition.Redrive{Look: look}
 			for _, d := range dead {
+				s.tasks[d.ID].redrives++
 				redrive.Tasks = append(redrive.Tasks, d.StoredTask)
 			}
 			return redrive

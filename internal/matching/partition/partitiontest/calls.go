@@ -20,6 +20,8 @@ type Task struct {
 	Deadline   int64 // by the clock that does not jump
 	LastError  string
 	Body       rows.Body
+
+	Suspect, Alone bool
 }
 
 // Tasks are what a poll was given, here or by another partition.
@@ -33,7 +35,7 @@ func (r *Runner) Poll(n int, wait time.Duration, then func([]Task)) *partition.P
 
 // PollKinds is Poll for a worker that takes only some kinds, or all for nil.
 func (r *Runner) PollKinds(kinds []string, n int, wait time.Duration, then func([]Task)) *partition.Poll {
-	p := &partition.Poll{Max: n, Identity: "worker", NoWait: wait == 0, Kinds: kinds, OnlyKinds: kinds != nil}
+	p := &partition.Poll{Max: n, Identity: "worker", NoWait: wait == 0, Kinds: kinds, OnlyKinds: kinds != nil, Isolates: r.Queue.Isolates}
 	p.Until = r.Now() + int64(wait)
 	r.CallPoll(p, then)
 	return p
@@ -50,6 +52,7 @@ func (r *Runner) CallPoll(p *partition.Poll, then func([]Task)) {
 			t := Task{Partition: r.ID.Number, Seq: g.Seq, Nonce: g.Nonce, Attempt: g.Attempt, Deadline: g.Deadline, LastError: g.LastError}
 			check(t.Body.Decode(g.Body))
 			t.ID = t.Body.ID
+			t.Suspect, t.Alone = g.Suspect, g.Alone
 			callOf(p).tasks = append(callOf(p).tasks, t)
 		}
 		if then != nil {

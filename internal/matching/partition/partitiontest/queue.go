@@ -29,6 +29,10 @@ type Options struct {
 	Begin func(*Work)
 	// SameProcess says whether a partition and its neighbour are in one process, each time they speak. Default: never.
 	SameProcess func() bool
+	// Isolates says that the workers keep suspects apart. Forwarded polls do not.
+	Isolates bool
+	// StartJob is called with each background job that a partition begins. Default: jobs do not run.
+	StartJob func(*Runner, partition.Job)
 }
 
 // Queue is one queue in virtual time.

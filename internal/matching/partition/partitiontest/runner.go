@@ -173,6 +173,11 @@ func (r *Runner) Turn() {
 	for _, request := range w.Forwards {
 		r.forward(request)
 	}
+	if start := r.Queue.StartJob; start != nil {
+		for _, j := range w.Jobs {
+			r.Queue.Clock.After(0, r.ifAlive(func() { start(r, j) }))
+		}
+	}
 	for _, req := range w.Answers {
 		r.answer(req, req.Err)
 	}

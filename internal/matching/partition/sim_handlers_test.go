@@ -1,0 +1,60 @@
+package partition_test
+
+import (
+	"math"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/switchyard-dev/switchyard/internal/matching/partition/partitiontest"
+	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+)
+
+// simHandler is what bounds the number of messages to a task's failure handler.
+type simHandler struct {
+	hasHandler bool
+	deaths     int   // that were seen
+	deadAt     int64 // of the last of them
+	redrives   int   // that were asked for
+}
+
+// failureMessages counts the messages to failure handlers by task. The simulation never empties an outbox.
+func (s *sim) failureMessages(r *partitiontest.Runner) map[routing.TaskID]int {
+	all, err := rows.Messages(s.Store, r.UID, rows.TaskLane(r.ID.Queue), 0, math.MaxInt, math.MaxInt)
+	require.NoError(s.t, err)
+	counts := map[routing.TaskID]int{}
+	for _, m := range all {
+		_, body, err := m.Failure()
+		if err != nil || body.Handler() == nil {
+			s.fatalf("message %d lacks the body of a task with a handler: %v", m.Number, err)
+		}
+		counts[body.ID]++
+	}
+	return counts
+}
+
+// checkHandler checks that each death and each expiry has left one message, and nothing else has.
+func (s *sim) checkHandler(st *simTask, f *rows.Found, messages int) {
+	if !st.hasHandler {
+		return
+	}
+	least, most := st.deaths, st.redrives
+	switch {
+	case f.Ended == rows.EndingExpired:
+		s.reached["a task with a handler expires"] = true
+		least, most = 1, 1
+	case f.Gone && f.Ended != rows.EndingNone:
+		most++ // It may have been dead when it was removed.
+	case f.State == rows.StoredDead:
+		s.reached["a task with a handler dies"] = true
+		if f.At != st.deadAt {
+			st.deadAt = f.At
+			st.deaths++
+		}
+		least = st.deaths
+		most++
+	}
+	if messages < least || messages > most {
+		s.fatalf("the handler of task %v has %d messages, not %d to %d", st.id, messages, least, most)
+	}
+}
