@@ -4,13 +4,16 @@ import (
 	"context"
 	"fmt"
 	"runtime"
+	"sync"
 	"testing"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sync/errgroup"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/diagnose/depth"
 	"github.com/switchyard-dev/switchyard/internal/matching/fence"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
@@ -42,7 +45,7 @@ func BenchmarkDepth(b *testing.B) {
 				return float64(m.HeapAlloc) / (1 << 20)
 			}
 			before := heap()
-			shown := f.monitor(1, always) // asking for the metrics must cost nothing here
+			shown := f.monitor()
 			counted := func() float64 { return values(b, shown)["tasks_counted_timestamp_seconds"] }
 			count := func() {
 				for old := counted(); counted() == old; {
@@ -89,4 +92,21 @@ func (f *fixture) storeQueue(name string, partitions, tasks int) error {
 		}
 	}
 	return nil
+}
+
+// monitor measures the queues of a fixture all the time. It shows only one by name, so that asking for the metrics costs nothing.
+func (f *fixture) monitor() *prometheus.Registry {
+	m := depth.New(depth.Options{
+		Router: f.Router, Chosen: func() bool { return true }, Load: f.LoadPartitions, Reclaim: f.ReclaimPartitions, Queues: 1, Pause: time.Millisecond,
+	})
+	reg := prometheus.NewRegistry()
+	require.NoError(f, reg.Register(m))
+	ctx, stop := context.WithCancel(context.Background())
+	var run sync.WaitGroup
+	run.Go(func() { m.Run(ctx) })
+	f.Cleanup(func() {
+		stop()
+		run.Wait()
+	})
+	return reg
 }

@@ -1,10 +1,8 @@
 package matching
 
 import (
-	"context"
 	"fmt"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -14,7 +12,6 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/internal/diagnose/depth"
 	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/test/await"
@@ -65,105 +62,71 @@ func TestMetrics_of_a_partition_go_to_zero_when_it_leaves_the_node(t *testing.T)
 	})
 }
 
-// monitor measures the queues of a fixture all the time.
-func (f *fixture) monitor(limit int, chosen func() bool) *prometheus.Registry {
-	f.Helper()
-	reg := prometheus.NewRegistry()
-	// A write that takes longer than a pause is found only by the periodic recount, so in tests that comes sooner too.
-	_, benchmark := f.TB.(*testing.B)
-	var m *depth.Monitor
-	measurements := 0
-	counted := func(depth.Counts) {
-		if measurements++; measurements%100 == 0 && !benchmark {
-			m.Recount()
-		}
-	}
-	m = depth.New(depth.Options{Router: f.Router, Chosen: chosen, Load: f.LoadPartitions, Reclaim: f.ReclaimPartitions, Counted: counted, Queues: limit, Pause: time.Millisecond})
-	require.NoError(f, reg.Register(m))
-	ctx, stop := context.WithCancel(context.Background())
-	var run sync.WaitGroup
-	run.Go(func() { m.Run(ctx) })
-	f.Cleanup(func() { stop(); run.Wait() })
-	return reg
-}
-
-func always() bool { return true }
-
 func TestMetrics_count_tasks_whatever_is_loaded(t *testing.T) {
-	f := newFixture(t, newStore(t, ""), nil)
-	reg := f.monitor(10, always)
-	f.makeQueue("q", 4)
-	for n := range int32(4) {
-		f.addTo("q", n, spec("a"), spec("b"))
-	}
-	later := spec("later")
-	later.RunAt = queues.Timestamp(time.Now().Add(time.Hour).UnixNano())
-	f.addTo("q", 2, later)
-	require.Len(t, f.poll("q", 1, 0, 0), 1)
-	counts := func() bool {
-		m := values(t, reg)
-		return m["tasks q ready"] == 7 && m["tasks q leased"] == 1 && m["tasks q delayed"] == 1 && m["tasks q dead"] == 0 && m["backlog_age_seconds q"] > 0
-	}
-	await.True(t, "the tasks are counted", counts)
-	f.unloadAll("q", 4)
-	age, at := values(t, reg)["backlog_age_seconds q"], values(t, reg)["tasks_counted_timestamp_seconds"]
-	await.True(t, "they are counted again", func() bool { return values(t, reg)["tasks_counted_timestamp_seconds"] > at })
-	require.True(t, counts(), "%v", values(t, reg))
-	require.Greater(t, values(t, reg)["backlog_age_seconds q"], age)
+	withGauges(t, Options{}, func(t *testing.T, f *gaugeRig) {
+		f.makeQueue("q", 4)
+		for n := range int32(4) {
+			f.addTo("q", n, spec("a"), spec("b"))
+		}
+		later := spec("later")
+		later.RunAt = queues.Timestamp(time.Now().Add(time.Hour).UnixNano())
+		f.addTo("q", 2, later)
+		require.Len(t, f.poll("q", 1, time.Second, time.Hour), 1)
+		want := map[string]float64{"tasks q ready": 7, "tasks q leased": 1, "tasks q delayed": 1}
+		loaded := f.gauges()
+		require.Subset(t, loaded, want)
+		require.Zero(t, loaded["tasks q dead"])
+		require.Positive(t, loaded["backlog_age_seconds q"])
 
-	require.Zero(t, values(t, reg)["queue_paused q"])
-	_, err := f.PauseQueue(f.ctx, &v1.PauseQueueRequest{Namespace: "default", Queue: "q"})
-	require.NoError(t, err)
-	await.True(t, "it shows as paused", func() bool { return values(t, reg)["queue_paused q"] == 1 })
-	require.True(t, counts(), "%v", values(t, reg))
+		f.unloadAll("q", 4)
+		unloaded := f.gauges()
+		require.Subset(t, unloaded, want)
+		require.Greater(t, unloaded["tasks_counted_timestamp_seconds"], loaded["tasks_counted_timestamp_seconds"])
+		require.Greater(t, unloaded["backlog_age_seconds q"], loaded["backlog_age_seconds q"])
+		require.Zero(t, unloaded["queue_paused q"])
+
+		_, err := f.PauseQueue(f.ctx, &v1.PauseQueueRequest{Namespace: "default", Queue: "q"})
+		require.NoError(t, err)
+		want["queue_paused q"] = 1
+		require.Subset(t, f.gauges(), want)
+	})
 }
 
 func TestMetrics_of_a_deleted_queue_go(t *testing.T) {
-	own := prometheus.NewRegistry()
-	f := newFixture(t, newStore(t, ""), func(o *Options) { o.Registerer = own })
-	reg := f.monitor(10, always)
-	f.add("q", spec("a"))
-	f.add("other", spec("a"))
-	const counted, events = "tasks %s ready", "tasks_total added %s"
-	shown := func(reg *prometheus.Registry, name, queue string) bool {
-		_, ok := values(t, reg)[fmt.Sprintf(name, queue)]
-		return ok
-	}
-	await.True(t, "both are counted", func() bool { return shown(reg, counted, "q") && shown(reg, counted, "other") })
-	require.True(t, shown(own, events, "q"))
-	_, err := f.DeleteQueue(f.ctx, &v1.DeleteQueueRequest{Namespace: "default", Queue: "q", Force: true})
-	require.NoError(t, err)
-	await.True(t, "its tasks do not count any more", func() bool { return !shown(reg, counted, "q") })
-	require.False(t, shown(own, events, "q"), "%v", values(t, own))
-	require.True(t, shown(reg, counted, "other") && shown(own, events, "other"))
+	withGauges(t, Options{}, func(t *testing.T, f *gaugeRig) {
+		f.add("q", spec("a"))
+		f.add("other", spec("a"))
+		before := f.gauges()
+		_, err := f.DeleteQueue(f.ctx, &v1.DeleteQueueRequest{Namespace: "default", Queue: "q", Force: true})
+		require.NoError(t, err)
+		after := f.gauges()
+		for _, series := range []string{"tasks %s ready", "tasks_total added %s"} {
+			require.Contains(t, before, fmt.Sprintf(series, "q"))
+			require.NotContains(t, after, fmt.Sprintf(series, "q"))
+			require.Contains(t, after, fmt.Sprintf(series, "other"))
+		}
+	})
 }
 
 func TestMetrics_beyond_the_limit_are_summed_up(t *testing.T) {
-	own := prometheus.NewRegistry()
-	f := newFixture(t, newStore(t, ""), func(o *Options) { o.Registerer, o.MetricQueues = own, 2 })
-	reg := f.monitor(2, always)
-	for i := range 5 {
-		f.add(fmt.Sprint("q", i), specs(i+1)...)
-	}
-	want := map[string]float64{"tasks q4 ready": 5, "tasks q3 ready": 4, "tasks _other ready": 6, "queues_summed": 3}
-	await.True(t, "all are counted", func() bool {
-		m := values(t, reg)
-		for name, n := range want {
-			if m[name] != n {
-				return false
-			}
+	withGauges(t, Options{MetricQueues: 2, MetricBacklogs: 2}, func(t *testing.T, f *gaugeRig) {
+		for i := range 5 {
+			f.add(fmt.Sprint("q", i), specs(i+1)...)
 		}
-		return true
+		time.Sleep(time.Second)
+		require.Subset(t, values(t, f.registry), map[string]float64{"tasks_total added q0": 1, "tasks_total added q1": 2, "tasks_total added _other": 12})
+		shown := f.gauges()
+		require.Subset(t, shown, map[string]float64{"tasks q4 ready": 5, "tasks q3 ready": 4, "tasks _other ready": 6, "queues_summed": 3})
+		require.NotContains(t, shown, "tasks q0 ready")
+
+		// A busy queue takes the place of another.
+		for range 5 {
+			f.add("q4", specs(10)...)
+			shown = f.gauges()
+		}
+		require.Positive(t, shown["tasks_total added q4"])
+		require.NotContains(t, shown, "tasks_total added q0")
 	})
-	require.NotContains(t, values(t, reg), "tasks q0 ready")
-	m := values(t, own)
-	require.Equal(t, []float64{1, 2, 12}, []float64{m["tasks_total added q0"], m["tasks_total added q1"], m["tasks_total added _other"]}, "%v", m)
-	await.True(t, "a busy queue takes the place of another", func() bool {
-		f.add("q4", specs(10)...)
-		f.Activity.Rank()
-		return values(t, own)["tasks_total added q4"] > 0
-	})
-	require.NotContains(t, values(t, own), "tasks_total added q0")
 }
 
 func specs(n int) (tasks []*v1.TaskSpec) {

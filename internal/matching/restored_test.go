@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/proto"
 
@@ -112,14 +113,19 @@ func TestRestore_a_queue_reclaims_the_partitions_that_its_row_has_forgotten(t *t
 			require.NoError(t, f.Stop(f.ctx))
 			f.restoreRow("q", backup)
 
-			f = newFixture(t, store, uncounted)
+			var counting atomic.Bool
+			reg := prometheus.NewRegistry()
+			f = newFixture(t, store, func(o *Options) {
+				o.Registerer = reg
+				o.Owns = func(id routing.Partition) bool { return id != counted || counting.Load() }
+			})
 			if backup == nil {
 				f.ReclaimPartitions(f.ctx, []routing.Partition{routing.Root("default", "q").Sibling(4)})
 				_, err := f.GetRow(f.ctx, "default", "q")
 				require.Equal(t, reason.QueueNotFound, reason.Of(err), "the queue may have been deleted")
 				f.makeQueue("q", 2)
 			}
-			reg := f.monitor(10, always)
+			counting.Store(true)
 			await.True(t, "the tasks are counted", func() bool { _, ok := values(t, reg)["tasks_counted_timestamp_seconds"]; return ok })
 			require.EqualValues(t, 5, queues.KnownPartitions(f.queueRow("q")))
 			require.Zero(t, f.addAgain("q", tasks))

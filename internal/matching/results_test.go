@@ -16,7 +16,6 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
-	"github.com/switchyard-dev/switchyard/internal/test/await"
 )
 
 func (f *fixture) completeWith(l *v1.LeasedTask, result string) {
@@ -181,37 +180,35 @@ func TestKeepCompleted_keepsWholeTasksWithinTheirAgeAndSize(t *testing.T) {
 }
 
 func TestKept_isCountedWhateverIsLoaded(t *testing.T) {
-	f := newFixture(t, newStore(t, ""), nil)
-	reg := f.monitor(10, always)
-	f.makeQueue("q", 2)
-	kept := func() *v1.KeptCounts {
-		d, err := f.DescribeQueue(f.ctx, &v1.DescribeQueueRequest{Namespace: "default", Queue: "q"})
-		require.NoError(t, err)
-		return d.GetKept()
-	}
-	f.add("q", spec("nothing stays"))
-	f.complete("q", f.next())
-	require.Nil(t, kept())
-	f.add("q", spec("only its result stays"))
-	f.completeWith(f.next(), "result")
-	require.EqualExportedValues(t, &v1.KeptCounts{Tasks: 1}, kept())
-
-	for n := range int32(2) {
-		whole := spec(strings.Repeat("x", 1000))
-		whole.KeepCompleted = durationpb.New(time.Hour)
-		f.addTo("q", n, whole)
+	withGauges(t, Options{}, func(t *testing.T, f *gaugeRig) {
+		f.makeQueue("q", 2)
+		kept := func() *v1.KeptCounts {
+			d, err := f.DescribeQueue(f.ctx, &v1.DescribeQueueRequest{Namespace: "default", Queue: "q"})
+			require.NoError(t, err)
+			return d.GetKept()
+		}
+		f.add("q", spec("nothing stays"))
 		f.complete("q", f.next())
-	}
-	want := kept()
-	require.EqualValues(t, 3, want.GetTasks())
-	require.InDelta(t, 2100, want.GetCompletedBytes(), 100)
-	f.unloadAll("q", 2)
-	require.EqualExportedValues(t, want, kept())
-	await.True(t, "the metrics agree", func() bool {
-		m := values(t, reg)
-		return m["kept_tasks q"] == 3 && m["kept_completed_bytes q"] == float64(want.GetCompletedBytes())
+		require.Nil(t, kept())
+		f.add("q", spec("only its result stays"))
+		f.completeWith(f.next(), "result")
+		require.EqualExportedValues(t, &v1.KeptCounts{Tasks: 1}, kept())
+
+		for n := range int32(2) {
+			whole := spec(strings.Repeat("x", 1000))
+			whole.KeepCompleted = durationpb.New(time.Hour)
+			f.addTo("q", n, whole)
+			f.complete("q", f.next())
+		}
+		want := kept()
+		require.EqualValues(t, 3, want.GetTasks())
+		require.InDelta(t, 2100, want.GetCompletedBytes(), 100)
+		f.unloadAll("q", 2)
+		require.EqualExportedValues(t, want, kept())
+		shown := f.gauges()
+		require.Subset(t, shown, map[string]float64{"kept_tasks q": 3, "kept_completed_bytes q": float64(want.GetCompletedBytes())})
+		require.NotContains(t, shown, "backlog_age_seconds q")
 	})
-	require.NotContains(t, values(t, reg), "backlog_age_seconds q")
 }
 
 // awaitLater starts a wait, and returns a function that waits for its answer and for the time that it took.
