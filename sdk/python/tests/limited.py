@@ -3,6 +3,7 @@
 import fcntl
 import os
 import time
+from pathlib import Path
 
 from switchyard_sdk import App, Retry, current_job
 
@@ -36,5 +37,7 @@ def exclusive(crash: bool) -> int:
         fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
         if crash and current_job().attempt == 1:
             os._exit(3)
-        time.sleep(0.3)
+        if crash:
+            Path("started").touch()
+            time.sleep(1.5)
     return current_job().attempt

@@ -34,7 +34,10 @@ def test_a_waiting_handler_keeps_its_slot_and_fails_the_probe_until_it_returns(y
     eventually(lambda: probe(log) == 200)
 
 
-def test_suspects_and_replaced_processes_count_towards_the_limit(yard, tmp_path):
-    handles = [limited.exclusive.using(queue=queue).add(queue == "a") for queue in "abcd"]
-    yard.start_worker("limited:app", *ONE_SLOT, "--max-tasks", "1", "-Q", "a,b,c,d", cwd=tmp_path)
-    assert limited.app.results(handles) == [2, 1, 1, 1]
+def test_a_suspect_in_a_child_of_its_own_counts_towards_the_limit(yard, tmp_path, eventually):
+    suspect = limited.exclusive.add(crash=True)
+    yard.start_worker("limited:app", *ONE_SLOT, "-Q", "default,idle", cwd=tmp_path)
+    eventually((tmp_path / "started").exists)
+    # The poll of the idle queue is still open, and brings this task to a full worker.
+    other = limited.exclusive.using(queue="idle").add(crash=False)
+    assert limited.app.results([suspect, other]) == [2, 1]

@@ -1,4 +1,4 @@
-import { mkdtempSync, rmSync } from "node:fs";
+import { existsSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { defineTask } from "@switchyard/sdk";
@@ -51,9 +51,12 @@ test("a suspect in a child of its own counts towards the limit", async ({ client
   const directory = mkdtempSync(join(tmpdir(), "limit-"));
   onTestFinished(() => rmSync(directory, { recursive: true }));
   const lock = join(directory, "lock");
-  const queues = ["a", "b", "c", "d"];
-  const handles = await Promise.all(queues.map((queue) => client.add(task, { lock, crash: queue < "c" }, { queue })));
+  const queues = ["default", "idle"];
+  const suspect = await client.add(task, { lock, crash: true });
   const entry = file("programs/exclusive.js");
   work(client, { ...oneSlot, queues, handlers: [task.handle(() => {})], isolation: "process", entry });
-  expect(await Promise.all(handles.map((handle) => handle.result()))).toEqual([2, 2, 1, 1]);
+  await expect.poll(() => existsSync(`${lock}.used`)).toBe(true);
+  // The poll of the idle queue is still open, and brings this task to a full worker.
+  const next = await client.add(task, { lock }, { queue: "idle" });
+  expect([await suspect.result(), await next.result()]).toEqual([2, 1]);
 });
