@@ -13,6 +13,9 @@ interface Waiter {
 
 /** The adds to one queue, or to the sticky queue of one worker. */
 export class Adds {
+  readonly #transport: Transport;
+  readonly #shared: boolean;
+  readonly #idle: () => void;
   readonly #path: string;
   readonly #end: string;
   readonly #waiting: Waiter[] = [];
@@ -20,21 +23,18 @@ export class Adds {
   #starting = false;
 
   /** Without `shared`, only adds of the same turn of the event loop share a request. */
-  constructor(
-    private readonly transport: Transport,
-    queue: string,
-    stickyWorker: string,
-    private readonly shared: boolean,
-    private readonly idle: () => void,
-  ) {
+  constructor(transport: Transport, queue: string, stickyWorker: string, shared: boolean, idle: () => void) {
+    this.#transport = transport;
+    this.#shared = shared;
+    this.#idle = idle;
     this.#path = transport.path(queue, "/tasks:add");
     this.#end = stickyWorker ? `],"stickyWorker":${JSON.stringify(stickyWorker)}}` : "]}";
   }
 
   add(spec: string): Promise<Answer> {
     return new Promise((resolve, reject) => {
-      this.#waiting.push({ spec, deadline: this.transport.deadline(), resolve, reject });
-      if (this.#starting || (this.shared && this.#senders >= MAX_REQUESTS)) return;
+      this.#waiting.push({ spec, deadline: this.#transport.deadline(), resolve, reject });
+      if (this.#starting || (this.#shared && this.#senders >= MAX_REQUESTS)) return;
       this.#starting = true;
       this.#senders++;
       void Promise.resolve().then(() => this.#drain()); // Fake timers can replace queueMicrotask.
@@ -49,13 +49,13 @@ export class Adds {
       const some = specs.slice(answers.length, answers.length + fitting(specs, (spec) => spec.length, answers.length));
       answers.push(...(retryable(last) ? some.map(() => last) : await this.#send(some)));
     }
-    if (!this.#senders) this.idle();
+    if (!this.#senders) this.#idle();
     return answers;
   }
 
   async #drain(): Promise<void> {
     this.#starting = false;
-    const waiting = this.shared ? this.#waiting : this.#waiting.splice(0);
+    const waiting = this.#shared ? this.#waiting : this.#waiting.splice(0);
     while (waiting.length) {
       const taken = waiting.splice(
         0,
@@ -70,7 +70,7 @@ export class Adds {
         for (const { reject } of taken) reject(error);
       }
     }
-    if (!--this.#senders) this.idle();
+    if (!--this.#senders) this.#idle();
   }
 
   /** In an outage, those who have waited long enough fail without a try of their own. */
@@ -82,6 +82,6 @@ export class Adds {
 
   #send(specs: string[]): Promise<Answer[]> {
     const spec = specs.length === 1 ? specs[0] : undefined;
-    return this.transport.batch(this.#path, specs, (some) => `{"tasks":[${some.join()}${this.#end}`, { spec });
+    return this.#transport.batch(this.#path, specs, (some) => `{"tasks":[${some.join()}${this.#end}`, { spec });
   }
 }

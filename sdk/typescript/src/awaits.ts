@@ -40,18 +40,20 @@ function listen(signal: AbortSignal, abort: () => void, on: boolean): void {
 
 /** The waits for the tasks of one queue. They end when a task is done, or with `progress` has some. */
 export class Awaits {
+  readonly #transport: Transport;
+  readonly #progress: boolean;
+  readonly #shared: boolean;
+  readonly #idle: () => void;
   readonly #path: string;
   readonly #waiting: Waiter[] = [];
   #polls = 0;
   #starting = false;
 
-  constructor(
-    private readonly transport: Transport,
-    queue: string,
-    private readonly progress: boolean,
-    private readonly shared: boolean,
-    private readonly idle: () => void,
-  ) {
+  constructor(transport: Transport, queue: string, progress: boolean, shared: boolean, idle: () => void) {
+    this.#transport = transport;
+    this.#progress = progress;
+    this.#shared = shared;
+    this.#idle = idle;
     this.#path = transport.path(queue, "/tasks:await");
   }
 
@@ -81,16 +83,16 @@ export class Awaits {
 
   /** Returns what is known of a task now. */
   async look(task: Awaited): Promise<wire.Item> {
-    const [answer] = await this.transport.batch(this.#path, [task], (tasks) => ({ tasks, wait: "0s" }), {
+    const [answer] = await this.#transport.batch(this.#path, [task], (tasks) => ({ tasks, wait: "0s" }), {
       deadline: now() + 1000,
     });
-    if (!this.#polls) this.idle();
+    if (!this.#polls) this.#idle();
     if (answer instanceof ServerError) throw answer;
     return answer as wire.Item;
   }
 
   #start(): void {
-    if (this.#starting || (this.shared && this.#polls >= LONG_POLLS && this.#waiting.length < MAX_ITEMS)) return;
+    if (this.#starting || (this.#shared && this.#polls >= LONG_POLLS && this.#waiting.length < MAX_ITEMS)) return;
     this.#starting = true;
     this.#polls++;
     void Promise.resolve().then(() => {
@@ -103,12 +105,12 @@ export class Awaits {
     // Without `shared`, a poll has only the waits of the turn that started it.
     for (let mine: Waiter[] = [], first = true; ; first = false) {
       mine = mine.filter((waiter) => waiter.settle);
-      if (first || this.shared) mine.push(...this.#waiting.splice(0, MAX_ITEMS - mine.length));
+      if (first || this.#shared) mine.push(...this.#waiting.splice(0, MAX_ITEMS - mine.length));
       if (this.#waiting.length) this.#start();
       if (!mine.length) break;
       await this.#poll(mine.filter((waiter) => waiter.settle));
     }
-    if (!--this.#polls) this.idle();
+    if (!--this.#polls) this.#idle();
   }
 
   async #poll(waiters: Waiter[]): Promise<void> {
@@ -117,13 +119,13 @@ export class Awaits {
     // A poll that nobody waits for would keep the process alive.
     const controller = new AbortController();
     for (const waiter of waiters) waiter.leave = () => void (--left || controller.abort());
-    const wait = this.shared && this.#polls >= LONG_POLLS ? SHORT_WAIT : LONG_WAIT;
+    const wait = this.#shared && this.#polls >= LONG_POLLS ? SHORT_WAIT : LONG_WAIT;
     let answers: Answer[];
     try {
-      answers = await this.transport.batch(
+      answers = await this.#transport.batch(
         this.#path,
         waiters.map(({ task }) => task),
-        (tasks) => ({ tasks, wait: seconds(wait), withProgress: this.progress }),
+        (tasks) => ({ tasks, wait: seconds(wait), withProgress: this.#progress }),
         { wait, deadline: now() + wait + 2000, signal: controller.signal },
       );
     } catch (error) {
@@ -137,8 +139,8 @@ export class Awaits {
   }
 
   #over(task: Awaited, answer: Answer): boolean {
-    if (answer instanceof ServerError) return !retryable(answer) || now() > this.transport.reachedAt + OUTAGE;
-    const updatedAt = this.progress ? answer.task?.progress?.updatedAt : undefined;
+    if (answer instanceof ServerError) return !retryable(answer) || now() > this.#transport.reachedAt + OUTAGE;
+    const updatedAt = this.#progress ? answer.task?.progress?.updatedAt : undefined;
     return !!answer.done || (!!updatedAt && updatedAt !== task.progressAfter);
   }
 }

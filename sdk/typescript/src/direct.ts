@@ -16,12 +16,14 @@ interface Line {
  */
 export class Direct {
   usable = true;
+  readonly #module: typeof net;
+  readonly #origin: URL;
   #idle: Line[] = [];
 
-  constructor(
-    private readonly module: typeof net,
-    private readonly origin: URL,
-  ) {}
+  constructor(module: typeof net, origin: URL) {
+    this.#module = module;
+    this.#origin = origin;
+  }
 
   send(path: string, { method, headers, body = "", limit }: Request): Promise<Response> {
     return new Promise((resolve, reject) => {
@@ -35,15 +37,15 @@ export class Direct {
         if ("status" in answer) resolve(answer);
         else reject(answer);
       };
-      let head = `${method} ${path} HTTP/1.1\r\nhost: ${this.origin.host}\r\ncontent-length: ${Buffer.byteLength(body)}\r\n`;
+      let head = `${method} ${path} HTTP/1.1\r\nhost: ${this.#origin.host}\r\ncontent-length: ${Buffer.byteLength(body)}\r\n`;
       for (const name in headers) head += `${name}: ${headers[name]}\r\n`;
       line.socket.write(`${head}\r\n${body}`);
     });
   }
 
   #connect(): Line {
-    const { hostname, port } = this.origin;
-    const socket = this.module.connect({
+    const { hostname, port } = this.#origin;
+    const socket = this.#module.connect({
       host: hostname.replace(/[[\]]/g, ""),
       port: Number(port || 80),
       noDelay: true,

@@ -148,3 +148,7 @@ export class WaitTimeout extends SwitchyardError {
     brand(this, "WaitTimeout");
   }
 }
+
+/** Whether the server has refused a call for one of these reasons. */
+export const hasReason = (error: unknown, ...reasons: string[]): boolean =>
+  error instanceof ServerError && reasons.includes(error.reason);

@@ -1,7 +1,7 @@
 import type { Awaited } from "./awaits.js";
 import type { Client } from "./client.js";
 import { hooks } from "./connection.js";
-import { messageOf, ResultUnavailable, ServerError, TaskFailed, WaitTimeout } from "./errors.js";
+import { hasReason, messageOf, ResultUnavailable, TaskFailed, WaitTimeout } from "./errors.js";
 import { infoOf, type Progress, progressOf, type TaskInfo } from "./info.js";
 import { stringify } from "./json.js";
 import type { TaskRef } from "./options.js";
@@ -59,7 +59,7 @@ export class TaskHandle<Result = unknown> implements TaskRef {
       .next()
       .finally(wait.end)
       .catch((error: unknown) => {
-        if (!this.#completed || (error as Partial<ServerError> | null)?.reason !== "TASK_NOT_FOUND") throw error;
+        if (!this.#completed || !hasReason(error, "TASK_NOT_FOUND")) throw error;
         return { task: this.#completed };
       });
     const info = infoOf(task as wire.Task);
@@ -109,9 +109,8 @@ export class TaskHandle<Result = unknown> implements TaskRef {
     try {
       await this.call(":cancel", {});
     } catch (error) {
-      if (!(error instanceof ServerError)) throw error;
-      if (ENDED_OTHERWISE.includes(error.reason)) return false;
-      if (error.reason !== "TASK_CANCELLED") throw error;
+      if (hasReason(error, ...ENDED_OTHERWISE)) return false;
+      if (!hasReason(error, "TASK_CANCELLED")) throw error;
     }
     return true;
   }
@@ -157,10 +156,7 @@ export class TaskHandle<Result = unknown> implements TaskRef {
     const signals = [signal, late?.signal].filter((signal) => !!signal);
     const { connection } = this.#client;
     const mayArrive = (error: unknown): boolean =>
-      !this.#completed &&
-      this.id.includes("b0c5-0b", 19) &&
-      error instanceof ServerError &&
-      ["TASK_NOT_FOUND", "QUEUE_NOT_FOUND"].includes(error.reason);
+      !this.#completed && this.id.includes("b0c5-0b", 19) && hasReason(error, "TASK_NOT_FOUND", "QUEUE_NOT_FOUND");
     const next = async (progressAfter?: string, pause = 0): Promise<wire.Item> => {
       const task: Awaited = { id: this.id, key: this.key, progressAfter };
       const { queue } = this;

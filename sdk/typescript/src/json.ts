@@ -3,8 +3,10 @@ import { InvalidInput } from "./errors.js";
 
 export type Path = readonly PropertyKey[];
 
-const MAX_DEPTH = 200;
-const HALF_PAIR = /\p{Cs}/u;
+export const MAX_DEPTH = 200;
+export const HALF_PAIR = /\p{Cs}/u;
+
+export const typeName = (value: unknown): string => Object.prototype.toString.call(value).slice(8, -1);
 
 export function pathText(path: Path): string {
   return path.map((key, i) => (typeof key === "number" ? `[${key}]` : (i ? "." : "") + String(key))).join("");
@@ -31,7 +33,7 @@ function loss(value: unknown, path: PropertyKey[], parents: object[]): string | 
 
   parents.push(value);
   const fields = value as Record<string, unknown>;
-  const type = Object.prototype.toString.call(value).slice(8, -1);
+  const type = typeName(value);
   let problem: string | undefined;
   if (type === "Date" && isNaN(Number(value))) problem = "the Date is invalid";
   else if (typeof fields.toJSON === "function") problem = loss((fields.toJSON as () => unknown)(), path, parents);

@@ -87,9 +87,13 @@ const BAD_CERTIFICATE = /CERT|^UNABLE_TO_VERIFY|^ERR_SSL_TLSV1_ALERT_UNKNOWN_CA$
 
 /**
  * Node's own fetch takes twice as much CPU, and has no settings for certificates.
- * With `halfClose`, a signal closes only the sending side. That ends a poll, and an answer on its way still arrives.
+ * `cancel` can end a request in its own way when the signal aborts, or call `end`.
  */
-export function nodeSender(settings: Settings, load: Load, halfClose = false): Send {
+export function nodeSender(
+  settings: Settings,
+  load: Load,
+  cancel?: (request: http.ClientRequest, end: () => void) => void,
+): Send {
   const pem = (name: "ca" | "clientCert" | "clientKey"): string | undefined =>
     !settings[name] || settings[name].includes("-----")
       ? settings[name] || undefined
@@ -124,7 +128,7 @@ export function nodeSender(settings: Settings, load: Load, halfClose = false): S
         });
       });
       const end = (): void => void request.destroy(new Error("it has not answered in time"));
-      const abort = (): void => (halfClose && request.writableFinished ? void request.socket?.end() : end());
+      const abort = (): void => (cancel ? cancel(request, end) : end());
       const timer = setTimeout(end, limit);
       if (unref) {
         timer.unref();

@@ -1,5 +1,5 @@
 import type { Client } from "./client.js";
-import { ServerError } from "./errors.js";
+import { hasReason } from "./errors.js";
 import { infoOf, STATES, type TaskInfo, type TaskState } from "./info.js";
 import { attempts, retry, type Retry } from "./options.js";
 import * as r from "./rules.js";
@@ -145,7 +145,7 @@ export class Queues {
     try {
       await transport.request("POST", `${transport.root}/queues`, { queue, config: configOf(settings) });
     } catch (error) {
-      if (!(error instanceof ServerError) || error.reason !== "QUEUE_ALREADY_EXISTS") throw error;
+      if (!hasReason(error, "QUEUE_ALREADY_EXISTS")) throw error;
       await this.update(queue, settings);
     }
   }
@@ -221,8 +221,8 @@ export class Queues {
         : await this.#client
             .handleOf({ queue }, task.id, { key: task.key })
             .info()
-            .catch((error: ServerError) => {
-              if (error.reason !== "TASK_NOT_FOUND") throw error;
+            .catch((error: unknown) => {
+              if (!hasReason(error, "TASK_NOT_FOUND")) throw error;
               return info;
             });
     }

@@ -18,6 +18,8 @@ export function partitionOf(id: string, partitions: number): number {
 export class Routes {
   /** The node at each address, if it is known. */
   readonly nodes: (string | undefined)[] = [];
+  readonly #count: number;
+  readonly #seed: number;
   readonly #shunnedUntil: number[] = [];
   /** The last hint for each queue. */
   readonly #owners = new Map<string, string[]>();
@@ -25,17 +27,16 @@ export class Routes {
   #askAt = -Infinity;
   #gap = FIRST_GAP;
 
-  constructor(
-    private readonly count: number,
-    private readonly seed: number,
-  ) {
+  constructor(count: number, seed: number) {
+    this.#count = count;
+    this.#seed = seed;
     this.#current = seed % count;
   }
 
   /** `spec` is the JSON of a task that is added alone. */
   choose(queue: string, spec: string | undefined, now: number): number {
     const owners = this.#owners.get(queue) ?? [];
-    let first = this.seed;
+    let first = this.#seed;
     if (spec && owners.length > 1) {
       const { id, key, unique } = JSON.parse(spec) as { id: string; key?: string; unique?: object };
       if (!key && !unique) first = partitionOf(id, owners.length);
@@ -52,7 +53,7 @@ export class Routes {
   leave(at: number, now: number): void {
     this.nodes[at] = "";
     this.#shunnedUntil[at] = now + SHUN;
-    if (at === this.#current) this.#current = (at + 1) % this.count;
+    if (at === this.#current) this.#current = (at + 1) % this.#count;
   }
 
   /** Notes the hint that an address has sent, and reports whether to ask all addresses who they are. */

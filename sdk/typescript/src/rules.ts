@@ -1,5 +1,6 @@
 // Checks options, and writes them as the server takes them.
 import { InvalidInput, messageOf } from "./errors.js";
+import { HALF_PAIR, typeName } from "./json.js";
 
 type Span = `${number}${"ms" | "s" | "m" | "h" | "d"}`;
 
@@ -19,7 +20,7 @@ export function expect(ok: boolean, wanted: string, value: unknown): asserts ok 
   if (ok) return;
   const plain = ["number", "boolean", "bigint", "undefined"].includes(typeof value) ? String(value) : undefined;
   const shown = typeof value === "string" ? JSON.stringify(value.slice(0, 60)) : plain;
-  throw new InvalidInput(`expected ${wanted}, got ${shown ?? Object.prototype.toString.call(value).slice(8, -1)}`);
+  throw new InvalidInput(`expected ${wanted}, got ${shown ?? typeName(value)}`);
 }
 
 export function milliseconds(value: unknown): number {
@@ -57,7 +58,7 @@ export const delay: Rule<string> = (value) => seconds(Math.max(milliseconds(valu
 
 export const text: Rule<string> = (value) => {
   expect(typeof value === "string", "a string", value);
-  expect(!/\p{Cs}/u.test(value), "a string without half of a surrogate pair", value);
+  expect(!HALF_PAIR.test(value), "a string without half of a surrogate pair", value);
   return value;
 };
 
@@ -77,7 +78,7 @@ export const callable: Rule = (value) => {
 };
 
 export const object: Rule<Fields> = (value) => {
-  expect(Object.prototype.toString.call(value) === "[object Object]", "an object", value);
+  expect(typeName(value) === "Object", "an object", value);
   return value as Fields;
 };
 

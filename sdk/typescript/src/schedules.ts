@@ -1,5 +1,5 @@
 import type { Client } from "./client.js";
-import { InvalidInput, ServerError } from "./errors.js";
+import { hasReason, InvalidInput } from "./errors.js";
 import type { TaskHandle } from "./handle.js";
 import { DEFAULTS, type TaskDefaults } from "./options.js";
 import * as r from "./rules.js";
@@ -115,7 +115,7 @@ export class Schedules {
     const fired = await this.#call<{ taskId: string; key?: string }>("POST", queue, name, ":run", { taskId: newId() });
     const handle = this.#client.handleOf({ queue }, fired.taskId, { key: fired.key });
     // The fire is stored, so no error of a lookup may fail this call.
-    const missing = (error: unknown): boolean => error instanceof ServerError && error.reason === "TASK_NOT_FOUND";
+    const missing = (error: unknown): boolean => hasReason(error, "TASK_NOT_FOUND");
     const deadline = this.#client.connection.transport.deadline();
     for (let tries = 0; now() < deadline && (await handle.info().then(() => false, missing)); tries++) {
       await sleep(backoff(tries));

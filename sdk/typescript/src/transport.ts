@@ -1,5 +1,5 @@
 // Requests to the server: failover and retries.
-import { messageOf, ServerError, ServerTooOld, SwitchyardError, Unavailable } from "./errors.js";
+import { hasReason, messageOf, ServerError, ServerTooOld, SwitchyardError, Unavailable } from "./errors.js";
 import { FEATURES, featuresOf } from "./features.js";
 import { type Load, readFile, type Response, type Send } from "./platform.js";
 import { INTERRUPTED, OTHER_ADDRESS, REFUSED } from "./reasons.js";
@@ -63,15 +63,19 @@ export class Transport {
   /** When a server last answered. */
   reachedAt = -Infinity;
   readonly root: string;
+  readonly #send: Send;
+  readonly #load: Load;
   readonly #routes: Routes;
   #keyFile = { key: "", readAt: -Infinity };
 
   constructor(
     readonly settings: Settings,
-    private readonly send: Send,
-    private readonly load: Load,
+    send: Send,
+    load: Load,
     readonly token?: () => string | Promise<string>,
   ) {
+    this.#send = send;
+    this.#load = load;
     this.root = `/v1/namespaces/${settings.namespace}`;
     this.#routes = new Routes(settings.urls.length, Math.floor(Math.random() * 1e9));
   }
@@ -154,7 +158,7 @@ export class Transport {
   async serverInfo(deadline?: number, needed: string[] = []): Promise<wire.ServerInfo> {
     const info = await this.request<Partial<wire.ServerInfo>>("GET", "/v1/server", undefined, { deadline }).catch(
       (error: unknown): Partial<wire.ServerInfo> => {
-        if (error instanceof ServerError && error.reason === "UNKNOWN_METHOD") return {};
+        if (hasReason(error, "UNKNOWN_METHOD")) return {};
         throw error;
       },
     );
@@ -183,7 +187,7 @@ export class Transport {
     const { apiKey, apiKeyFile } = this.settings;
     try {
       if (!this.token && apiKeyFile && now() > this.#keyFile.readAt + 1000) {
-        this.#keyFile = { key: readFile(this.load, "apiKeyFile", apiKeyFile), readAt: now() };
+        this.#keyFile = { key: readFile(this.#load, "apiKeyFile", apiKeyFile), readAt: now() };
       }
       const key: unknown = this.token ? await this.#askForToken(this.token) : apiKeyFile ? this.#keyFile.key : apiKey;
       if (typeof key === "string" && /^[ -~]*$/.test(key)) return key;
@@ -222,7 +226,7 @@ export class Transport {
     if (key) headers.authorization = `Bearer ${key}`;
     let response: Response;
     try {
-      response = await this.send(url + path, { ...request, headers });
+      response = await this.#send(url + path, { ...request, headers });
     } catch (error) {
       if (error instanceof SwitchyardError) throw error;
       const cause = (error as Error | undefined)?.cause ?? error;

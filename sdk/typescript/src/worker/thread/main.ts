@@ -1,4 +1,5 @@
 // The worker's thread. The build bundles this file into a string.
+import type { ClientRequest } from "node:http";
 import { parentPort, workerData } from "node:worker_threads";
 import { ServerError, SwitchyardError } from "../../errors.js";
 import { type Load, nodeSender } from "../../platform.js";
@@ -19,6 +20,12 @@ declare const require: Load;
 const { plan, board: memory, port } = workerData as ThreadData;
 const board = new Board(memory);
 
+/** Closes only the sending side. That ends a poll, and an answer on its way still arrives. */
+function halfClose(request: ClientRequest, end: () => void): void {
+  if (request.writableFinished) request.socket?.end();
+  else end();
+}
+
 async function supervise(plan: Plan): Promise<Problem | undefined> {
   const stop = new Stop();
   let { token } = plan;
@@ -31,7 +38,7 @@ async function supervise(plan: Plan): Promise<Problem | undefined> {
   });
   const { settings, isolation, killAfter } = plan;
   const currentToken = token === undefined ? undefined : (): string => token as string;
-  const transport = new Transport(settings, nodeSender(settings, require, true), require, currentToken);
+  const transport = new Transport(settings, nodeSender(settings, require, halfClose), require, currentToken);
 
   const stopped = new Promise<undefined>((resolve) =>
     stop.controller.signal.addEventListener("abort", () => resolve(undefined)),
