@@ -47,8 +47,8 @@ func (s *sim) checkHandler(st *simTask, f *rows.Found, messages int) {
 		most++ // It may have been dead when it was removed.
 	case f.State == rows.StoredDead:
 		s.reached["a task with a handler dies"] = true
-		if f.At != st.deadAt {
-			st.deadAt = f.At
+		if f.DeadAt != st.deadAt {
+			st.deadAt = f.DeadAt
 			st.deaths++
 		}
 		least = st.deaths
