@@ -1,10 +1,9 @@
 // Finds what a schema accepts, but its reader does not get as it was sent.
 import { InvalidInput } from "./errors.js";
-import { type Path, pathText } from "./json.js";
+import { MAX_DEPTH, type Path, pathText } from "./json.js";
 import { at, checksNothing, DATE, put, read, type Schema, UNCHECKED } from "./schema.js";
-import { advise } from "./warnings.js";
+import { advise, warn } from "./warnings.js";
 
-const MAX_DEPTH = 200;
 const MAX_REMEMBERED = 1000;
 /** The fields of a schema that need no further probe. */
 const probed = new WeakMap<Schema, Set<string>>();
@@ -37,7 +36,22 @@ function find(
 }
 
 const isDropped = (_: unknown, output: unknown): boolean => output === undefined;
-const isFlattened = (value: unknown, output: unknown): boolean => value instanceof Date && output === value.toJSON();
+/** An object such as a Date or a URL, which JSON replaces with what its `toJSON` returns. */
+const hasToJSON = (value: unknown): value is { toJSON(): unknown } =>
+  isObject(value) && typeof value.toJSON === "function";
+const isFlattenedDate = (value: unknown, output: unknown): boolean =>
+  value instanceof Date && output === value.toJSON();
+const isFlattenedObject = (value: unknown, output: unknown): boolean =>
+  typeof output === "string" && hasToJSON(value) && !(value instanceof Date) && output === value.toJSON();
+
+/** This is cheaper than comparing a value with what its reader gets. */
+function mayFlatten(value: unknown, depth = 0): boolean {
+  if (!isObject(value) || depth > MAX_DEPTH) return false;
+  return (
+    hasToJSON(value) ||
+    (Array.isArray(value) ? value : Object.values(value)).some((part) => mayFlatten(part, depth + 1))
+  );
+}
 
 /**
  * Returns the fields of `value` that the schema does not know; without `strict`, each only once.
@@ -78,15 +92,20 @@ export async function check(
   subject: string,
   strict: boolean,
 ): Promise<string> {
-  const dated = DATE.test(json);
-  if (checksNothing(schema) && !(dated && schema === UNCHECKED)) return json;
+  if (checksNothing(schema) && !(schema === UNCHECKED && mayFlatten(original))) return json;
   const value: unknown = JSON.parse(json);
   const output = await read(schema, value, subject, { value: original });
-  const [date] = dated ? find(original, output, isFlattened) : [];
+  const [date] = DATE.test(json) ? find(original, output, isFlattenedDate) : [];
   if (date) {
     const issues = [{ path: fieldName(date), message: "a Date arrives as a string, unless the schema takes a Date" }];
     if (strict) throw new InvalidInput(subject, issues);
     advise(new InvalidInput("a value changes", issues).message);
+  }
+  const [other] = mayFlatten(original) ? find(original, output, isFlattenedObject) : [];
+  if (other) {
+    // Programs rely on strict mode accepting this.
+    const issues = [{ path: fieldName(other), message: "an object arrives as what its toJSON returns" }];
+    warn(new InvalidInput("a value changes", issues).message);
   }
   const unknown = await unknownFields(schema, value, output, strict);
   if (!unknown[0]) return json;
