@@ -13,11 +13,13 @@ const (
 	// ExtensibleRows is the level of release e1517758, and the first that is recorded and announced. Its rows can have tagged
 	// extensions.
 	ExtensibleRows Level = 3
-	// Fourth is the only level that no release has, and so the only one that may gain features.
+	// Fourth is the level of release 229672a9.
 	Fourth Level = 4
+	// Fifth is the only level that no release has, and so the only one that may gain features.
+	Fifth Level = 5
 
 	// Newest is the highest level that this program supports.
-	Newest = Fourth
+	Newest = Fifth
 )
 
 // Release names the release whose highest level this is, for the two that do not announce their version. Otherwise it
