@@ -96,6 +96,7 @@ func (r *run) judge(res *result) {
 	if res.report.Acknowledged < leastTasks {
 		r.fault("only %d tasks were acknowledged, which proves little", res.report.Acknowledged)
 	}
+	r.must(checkHTTP(records))
 	if r.load.results.Load() && (res.report.Results < leastTasks || res.report.Resumed == 0) {
 		r.fault("only %d results and %d checkpoints were seen, which proves little", res.report.Results, res.report.Resumed)
 	}

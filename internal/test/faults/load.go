@@ -6,10 +6,12 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"net/http"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/sync/semaphore"
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
@@ -34,6 +36,8 @@ type client struct {
 	rnd   *rand.Rand
 	nodes []*recorded.Client
 	at    int
+
+	overHTTP bool
 }
 
 func newClient(rnd *rand.Rand, recorder *history.Recorder, nodes []*node, queue, name string, limit time.Duration) *client {
@@ -102,9 +106,14 @@ type load struct {
 	rate     int // tasks a second that are added
 	seed     uint64
 	mortal   bool // some tasks have a time to live
+	noJSON   bool // see scenario
+	// transport has the connections of the clients that use HTTP.
+	transport *http.Transport
 
 	// results: see scenario. It may be set while the load runs.
 	results atomic.Bool
+	// callers limits those who wait for results. Otherwise a backlog brings more of them, which on a busy machine adds to the backlog.
+	callers *semaphore.Weighted
 	// hurried: workers complete all that they get, as fast as they can.
 	hurried atomic.Bool
 	// calls is held by who calls the cluster, so that rest can wait for the answers.
@@ -125,7 +134,9 @@ const (
 )
 
 func startLoad(ctx context.Context, recorder *history.Recorder, nodes []*node, rate int, seed uint64, s scenario) *load {
-	l := &load{recorder: recorder, nodes: nodes, rate: rate, seed: seed, mortal: s.mortal}
+	l := &load{recorder: recorder, nodes: nodes, rate: rate, seed: seed, mortal: s.mortal, noJSON: s.noJSON}
+	l.transport = &http.Transport{MaxIdleConnsPerHost: 64, DisableCompression: true}
+	l.callers = semaphore.NewWeighted(int64(2 * rate))
 	l.results.Store(s.results)
 	ctx, l.stopCalls = context.WithCancel(ctx)
 	l.adding, l.stopAdding = context.WithCancel(ctx)
@@ -141,9 +152,13 @@ func startLoad(ctx context.Context, recorder *history.Recorder, nodes []*node, r
 	return l
 }
 
+// client makes a client with its own stream of random numbers. Every second one uses HTTP.
 func (l *load) client(name string, stream uint64, limit time.Duration) *client {
 	c := newClient(rand.New(rand.NewPCG(l.seed, stream)), l.recorder, l.nodes, mainQueue, name, limit)
 	c.sendResults(l.results.Load())
+	if stream%2 == 1 {
+		l.useHTTP(c)
+	}
 	return c
 }
 
@@ -177,13 +192,19 @@ func (l *load) produce(ctx context.Context, c *client) {
 		tasks := make([]*v1.TaskSpec, 1+c.rnd.IntN(perAdd))
 		for i := range tasks {
 			tasks[i] = l.newTask(c.rnd)
+			if c.overHTTP && !l.noJSON {
+				recorded.MakeJSON(tasks[i])
+			}
 		}
 		l.calls.RLock()
 		l.unanswered.Add(int64(len(c.add(ctx, tasks...))))
 		l.calls.RUnlock()
-		if l.results.Load() {
+		if l.results.Load() && l.callers.TryAcquire(1) {
 			caller := l.client("caller", c.rnd.Uint64(), callTime)
-			l.workers.Go(func() { l.await(caller, tasks) })
+			l.workers.Go(func() {
+				defer l.callers.Release(1)
+				l.await(caller, tasks)
+			})
 		}
 		share := float64(len(tasks)*producers) / float64(l.rate) * (0.5 + c.rnd.Float64())
 		recorded.Pause(l.adding, time.Duration(share*float64(time.Second)))
@@ -285,6 +306,7 @@ func (l *load) end() {
 	l.endProducers()
 	l.stopWorking()
 	l.workers.Wait()
+	l.transport.CloseIdleConnections()
 }
 
 // abort is end without waiting for answers.

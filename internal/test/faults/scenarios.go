@@ -22,6 +22,7 @@ type scenario struct {
 	mortal   bool          // some tasks have a time to live
 	results  bool          // workers store checkpoints and results, and producers wait for these
 	releases bool          // needs programs from git history, so it runs only if it is named, or with -releases
+	noJSON   bool          // begins with a release whose payloads can only be bytes
 	takes    time.Duration // for a fixed amount of work, on a slow machine
 	needs    engines
 	standby  standby // of its database
@@ -123,8 +124,8 @@ var scenarios = []scenario{
 	{name: "dba", what: "an operator promotes standbys, copies and restores the database, changes URLs and passwords, sets limits and restarts nodes; each loss is red until it is accepted, and each stop names its cause", needs: postgresEngine, rate: 100, before: urlFiles, do: databaseWork},
 	{name: "journey", what: "a cluster moves from Raft to one database, spreads to three, has all nodes replaced, and moves back", needs: bothEngines, spares: 3, before: usualSizes, do: journeys},
 	{name: "upgrade", what: "nodes go from the newest release to this version one at a time, back, and forward again, with kills in between; then the upgrade is finished and the placement is switched", needs: raftEngine, releases: true, rate: 30, before: newestRelease, do: rollingUpgrade},
-	{name: "migrate", what: "all nodes of the first release are stopped or killed, and this version takes their directories", needs: raftEngine, variants: []string{"stop", "kill", "interrupted", "lagging", "beside"}, releases: true, before: firstRelease, do: migration},
-	{name: "migrate-dev", what: "the same with `switchyard dev`", needs: raftEngine, variants: []string{"stop", "kill", "interrupted"}, alone: true, releases: true, before: firstRelease, do: migration},
+	{name: "migrate", what: "all nodes of the first release are stopped or killed, and this version takes their directories", needs: raftEngine, variants: []string{"stop", "kill", "interrupted", "lagging", "beside"}, releases: true, noJSON: true, before: firstRelease, do: migration},
+	{name: "migrate-dev", what: "the same with `switchyard dev`", needs: raftEngine, variants: []string{"stop", "kill", "interrupted"}, alone: true, releases: true, noJSON: true, before: firstRelease, do: migration},
 }
 
 // unnamed returns what runs if no scenario is named: those of the engine that need releases, or all its others. Of those
