@@ -7,28 +7,42 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
-	"time"
 
-	"github.com/switchyard-dev/switchyard/api/reason"
 	"github.com/switchyard-dev/switchyard/internal/base/feature"
 	"github.com/switchyard-dev/switchyard/internal/matching/placement"
-	"github.com/switchyard-dev/switchyard/internal/test/history"
 	"github.com/switchyard-dev/switchyard/internal/test/releases"
 )
 
-func newestRelease(r *run) error {
+// The variants of the rolling upgrade.
+const (
+	fromNewest = "newest"
+	// fromRing begins with lastRingRelease. So it skips a level, always has features to try too early, and switches the placement.
+	fromRing = "ring"
+)
+
+// lastRingRelease is the last release whose only placement is the ring.
+const lastRingRelease = "e1517758"
+
+func releaseOfVariant(r *run) error {
+	if r.variant == fromRing {
+		return r.startAs(lastRingRelease)
+	}
 	commits := releases.Commits()
 	return r.startAs(commits[len(commits)-1])
 }
 
-// rolling is a run in which the nodes change between the newest release and this version.
+// rolling is a run in which the nodes change between a release and this version.
 type rolling struct {
 	*tied
 	old string // the release's program
+	// level is what the cluster must be at: that of the release, until the upgrade is finished.
+	level feature.Level
+	// unchecked are the exercises that have only begun, the oldest first.
+	unchecked []*exerciseBatch
 }
 
 func rollingUpgrade(r *run) {
-	u := rolling{newTied(r), r.nodes[0].program}
+	u := &rolling{tied: newTied(r), old: r.nodes[0].program}
 	if err := u.startSDK(); err != nil {
 		r.fault("%v", err)
 		return
@@ -40,41 +54,115 @@ func rollingUpgrade(r *run) {
 }
 
 // roll ends at the first step that fails, because the later ones would only repeat that.
-func (u rolling) roll() error {
+func (u *rolling) roll() error {
 	u.flow()
+	status, err := u.statusIs(u.pick(), "it is at the release's level", func(s upgradeStatus) bool { return s.Level == s.Newest })
+	if err != nil {
+		return err
+	}
+	u.level = feature.Level(status.Level)
+	if err := u.exercise("release"); err != nil {
+		return err
+	}
 	for round, program := range []string{u.program, u.old, u.program} {
-		u.schedule(fmt.Sprint("round-", round))
-		nodes := u.choose(len(u.nodes))
-		for i, n := range nodes {
-			if round == 2 && i == len(nodes)-1 {
-				if err := u.cannotFinish(nodes[0], n); err != nil {
-					return err
-				}
-			}
-			if err := u.change(n, program); err != nil {
-				return err
-			}
+		if err := u.changeAll(fmt.Sprint("round-", round), program, round == 2); err != nil {
+			return err
 		}
 	}
+
 	u.schedule("finished")
-	if raised, err := u.finish(); err != nil || !raised {
+	raised, err := u.finish()
+	if err != nil {
 		return err
 	}
-	if err := errors.Join(u.placedBy(placement.ByRing), u.switchPlacement(placement.ByMaster)); err != nil {
+	if err := u.exercise("finished"); err != nil {
 		return err
+	}
+	if u.variant == fromRing {
+		if err := errors.Join(u.placedBy(placement.ByRing), u.switchPlacement(placement.ByMaster)); err != nil {
+			return err
+		}
 	}
 	u.flow()
 	u.killOne()
-	if err := errors.Join(u.whole(), u.placedBy(placement.ByMaster)); err != nil {
+	if err := errors.Join(u.up(u.nodes...), u.whole(), u.placedBy(placement.ByMaster)); err != nil {
 		return err
 	}
 	u.schedule("switched")
 	u.flow()
-	return u.oldStaysOut(u.pick())
+	if raised {
+		if err := u.oldStaysOut(u.pick()); err != nil {
+			return err
+		}
+	}
+	return u.checkAllBut(0)
+}
+
+// changeAll restarts the nodes with a program, one at a time. It exercises the features once while the versions are mixed, and again
+// at the end.
+func (u *rolling) changeAll(round, program string, tryToFinish bool) error {
+	u.schedule(round)
+	nodes := u.choose(len(u.nodes))
+	last := len(nodes) - 1
+	mixed := u.rnd.IntN(last)
+	for i, n := range nodes {
+		if tryToFinish && i == last {
+			if err := u.cannotFinish(nodes[0], n); err != nil {
+				return err
+			}
+		}
+		if err := u.change(n, program); err != nil {
+			return err
+		}
+		if i == mixed {
+			if err := u.exercise(round + "-mixed"); err != nil {
+				return err
+			}
+		}
+	}
+	return u.exercise(round)
+}
+
+// exercise begins the exercises that the level allows, and tries the others too early. It first checks those of the stage before the
+// last, so what a cluster of one version has stored is checked by a cluster of the other.
+func (u *rolling) exercise(stage string) error {
+	var upgraded []*node
+	for _, n := range u.nodes {
+		_, err := u.statusIs(n, fmt.Sprint("the level is ", u.level), func(s upgradeStatus) bool { return s.Level == int(u.level) })
+		if err != nil {
+			return err
+		}
+		if n.program == u.program {
+			upgraded = append(upgraded, n)
+		}
+	}
+	if err := u.checkAllBut(1); err != nil {
+		return err
+	}
+	batch, err := u.beginExercises(stage, u.level)
+	if err != nil {
+		return err
+	}
+	u.unchecked = append(u.unchecked, batch)
+	if len(upgraded) == 0 {
+		return nil
+	}
+	return u.tryTooEarly(stage, u.level, upgraded)
+}
+
+// checkAllBut checks the exercises that have begun, except those of the newest stages.
+func (u *rolling) checkAllBut(stages int) error {
+	for len(u.unchecked) > stages {
+		if err := u.unchecked[0].check(); err != nil {
+			return err
+		}
+		u.unchecked = u.unchecked[1:]
+	}
+	return nil
 }
 
 // change restarts a node with a program, sometimes kills any node afterwards, and waits until tasks flow.
-func (u rolling) change(n *node, program string) error {
+func (u *rolling) change(n *node, program string) error {
 	if n.running() {
 		u.down(n, u.chance(0.3))
 	}
@@ -83,58 +171,12 @@ func (u rolling) change(n *node, program string) error {
 	if err := errors.Join(u.up(n), u.whole()); err != nil {
 		return err
 	}
-	if program == u.program {
-		if err := u.tryResults(n); err != nil {
-			return err
-		}
-	}
 	if u.chance(0.4) {
 		u.killOne()
 	} else {
 		u.flow()
 	}
 	return errors.Join(u.up(u.nodes...), u.whole())
-}
-
-// tryResults asks a node of this version for its level. If that has results, the load uses them from now on, and otherwise
-// the node must refuse them.
-func (u rolling) tryResults(n *node) error {
-	s, err := u.statusIs(n, "it has a level", func(s upgradeStatus) bool { return s.Level > 0 })
-	if err != nil {
-		return err
-	}
-	if results, _ := feature.Named(feature.Results); s.Level < int(results.Level) {
-		return u.eventually(waitLimit, func() error { return u.refusesResults(n) })
-	}
-	u.load.results.Store(true)
-	return u.eventually(waitLimit, func() error {
-		if seen := history.Check(u.recorder.Records(), u.rules()); seen.Results < leastTasks || seen.Resumed == 0 {
-			return fmt.Errorf("only %d results and %d checkpoints are seen", seen.Results, seen.Resumed)
-		}
-		return nil
-	})
-}
-
-// refusesResults tries results on a task of the load, and then abandons it. The history tells whether the task has come back.
-func (u rolling) refusesResults(n *node) error {
-	c := u.client(n)
-	c.Results = true
-	tasks, err := c.Poll(u.ctx, 1, time.Second, leaseTime)
-	if len(tasks) == 0 {
-		return errors.Join(fmt.Errorf("%s hands out no task", n.name), err)
-	}
-	_, checkpoint := c.Checkpoint(u.ctx, tasks)
-	_, result := c.Complete(u.ctx, tasks)
-	_, await := c.Await(u.ctx, []string{tasks[0].Id}, 0)
-	for what, answer := range map[string]error{"a checkpoint": checkpoint, "a result": result, "an await": await} {
-		if answer == nil {
-			u.fault("%s accepts %s before the upgrade is finished", n.name, what)
-		} else if reason.Of(answer) != reason.FeatureNotEnabled {
-			return fmt.Errorf("%s answers %s with: %w", n.name, what, answer)
-		}
-	}
-	u.say("%s answers a result with: %v", n.name, result)
-	return nil
 }
 
 // upgradeStatus is what `cluster upgrade status` prints.
@@ -146,12 +188,12 @@ type upgradeStatus struct {
 }
 
 // command runs `cluster upgrade` against a node.
-func (u rolling) command(n *node, name string) ([]byte, error) {
+func (u *rolling) command(n *node, name string) ([]byte, error) {
 	return u.switchyard(u.ctx, n, "cluster", "upgrade", name)
 }
 
 // statusIs waits until a node's status meets a condition.
-func (u rolling) statusIs(n *node, what string, ok func(upgradeStatus) bool) (s upgradeStatus, err error) {
+func (u *rolling) statusIs(n *node, what string, ok func(upgradeStatus) bool) (s upgradeStatus, err error) {
 	err = u.eventually(waitLimit, func() error {
 		out, err := u.command(n, "status")
 		if err == nil {
@@ -166,7 +208,7 @@ func (u rolling) statusIs(n *node, what string, ok func(upgradeStatus) bool) (s 
 }
 
 // cannotFinish asks an upgraded node to finish while another is old, and again when that one is down. The old one stays down.
-func (u rolling) cannotFinish(upgraded, old *node) error {
+func (u *rolling) cannotFinish(upgraded, old *node) error {
 	before, err := u.statusIs(upgraded, "it has a level", func(s upgradeStatus) bool { return s.Level > 0 })
 	if err != nil || !before.Pending { // else this version has no level that the release lacks
 		return err
@@ -180,8 +222,10 @@ func (u rolling) cannotFinish(upgraded, old *node) error {
 		_, err := u.statusIs(upgraded, "it cannot finish", func(s upgradeStatus) bool { return s.Level == before.Level && !s.CanFinish })
 		return err
 	}
-	if _, err := u.switchyard(u.ctx, upgraded, "cluster", "placement", placement.ByMaster); err == nil && before.Level < int(feature.Fourth) {
-		return fmt.Errorf("the placement was switched while %s is old", old.name)
+	if u.variant == fromRing {
+		if _, err := u.switchyard(u.ctx, upgraded, "cluster", "placement", placement.ByMaster); err == nil {
+			return fmt.Errorf("the placement was switched while %s is old", old.name)
+		}
 	}
 	if err := refused("old"); err != nil {
 		return err
@@ -193,7 +237,7 @@ func (u rolling) cannotFinish(upgraded, old *node) error {
 }
 
 // finish raises the level, if this version has one that the release lacks.
-func (u rolling) finish() (raised bool, err error) {
+func (u *rolling) finish() (raised bool, err error) {
 	asked := u.pick()
 	before, err := u.statusIs(asked, "it can finish", func(s upgradeStatus) bool { return s.CanFinish || !s.Pending })
 	if err != nil {
@@ -210,12 +254,13 @@ func (u rolling) finish() (raised bool, err error) {
 		}
 	}
 	u.say("the upgrade is finished")
+	u.level = feature.Level(before.Newest)
 	u.flow()
-	return before.Pending, u.tryResults(asked)
+	return before.Pending, nil
 }
 
 // oldStaysOut tries the release's program in the place of a node: on its directory, and as a new node.
-func (u rolling) oldStaysOut(n *node) error {
+func (u *rolling) oldStaysOut(n *node) error {
 	u.down(n, u.chance(0.5))
 	n.use(u.old)
 	const who = "the old program on a finished directory"

@@ -1,0 +1,74 @@
+//go:build linux
+
+package main
+
+import "github.com/switchyard-dev/switchyard/internal/base/feature"
+
+// An exercise uses a feature during the rolling upgrade. Each entry of feature.All needs at least one.
+type exercise struct {
+	// begin stores something with the feature. It returns a check of the outcome, which runs after the nodes have changed their
+	// version. Below the feature's level, one of its calls must fail with FEATURE_NOT_ENABLED.
+	begin func(*exerciser) (check func())
+	// tooEarly runs instead of begin below the feature's level, if the server does not refuse begin there.
+	tooEarly func(*exerciser)
+	// omitted says which part of the feature a running cluster cannot use, and why. If that is all of it, begin is nil.
+	omitted string
+}
+
+// exercises has them by the name of their feature.
+var exercises = map[string][]exercise{
+	"calls":         {{begin: (*exerciser).calls}},
+	"fairness":      {{begin: (*exerciser).fairness}},
+	"priorities":    {{begin: (*exerciser).priorities}},
+	"sticky_queues": {{begin: (*exerciser).stickyQueues}},
+
+	"dead_letter_queues": {{begin: (*exerciser).deadLetters}},
+	"dependencies":       {{begin: (*exerciser).dependencies}},
+	"error_groups":       {{begin: (*exerciser).errorGroups}},
+	"explain":            {{begin: (*exerciser).explain}},
+	"keys":               {{begin: (*exerciser).keys}},
+	"list_tasks":         {{begin: (*exerciser).listTasks}},
+	"operations":         {{begin: (*exerciser).operations}},
+	"quotas":             {{begin: (*exerciser).quotas}},
+	"schedules":          {{begin: (*exerciser).schedules}},
+	"unique_tasks":       {{begin: (*exerciser).uniqueTasks}},
+
+	"extensible_rows":         {{begin: (*exerciser).timeouts}}, // A task's timeout is stored as an extension of its row.
+	feature.DeathCauses:       {{begin: (*exerciser).deathCauses}},
+	feature.Superseding:       {{begin: (*exerciser).superseding}},
+	feature.CronSpellings:     {{begin: (*exerciser).cronSpellings}},
+	feature.NarrowErrorGroups: {{begin: (*exerciser).narrowErrorGroups}},
+	"skip_reasons":            {{begin: (*exerciser).skipReasons}},
+	"keep_dead_letters":       {{begin: (*exerciser).keepDeadLetters}},
+	feature.Results:           {{begin: (*exerciser).results}},
+	feature.KeepCompleted:     {{begin: (*exerciser).keepCompleted}},
+	feature.Progress:          {{begin: (*exerciser).checkpoints}},
+	feature.WatchLeases:       {{begin: (*exerciser).watchLeases}},
+	feature.Timeouts:          {{begin: (*exerciser).timeouts}},
+	feature.ErrorParts:        {{begin: (*exerciser).errorParts}},
+	feature.OnlyKinds:         {{begin: (*exerciser).onlyKinds}},
+	feature.ScheduleOwners:    {{begin: (*exerciser).scheduleOwners}},
+	feature.JSONBytes:         {{begin: (*exerciser).jsonBytes}},
+	feature.Restores: {{
+		begin:   (*exerciser).backupRecord,
+		omitted: "a full restore needs an empty store; internal/test/upgrade restores the backup of each release",
+	}},
+
+	feature.CompleteAndPoll: {{begin: (*exerciser).completeAndPoll}},
+	feature.FailureHandlers: {{begin: (*exerciser).failureHandlers}},
+	feature.Suspects:        {{begin: (*exerciser).suspects, tooEarly: (*exerciser).nobodyIsSuspected}},
+	feature.Holds:           {{begin: (*exerciser).queueHold}, {begin: (*exerciser).fairnessKeyHold}},
+	feature.RateBurst:       {{begin: (*exerciser).rateBurst}},
+	feature.RestoreOptions: {{
+		begin:    (*exerciser).restoreQueue,
+		tooEarly: (*exerciser).restoreQueueIsRefused,
+		omitted:  "--frozen needs an empty store, and --salvage a damaged backup",
+	}},
+	feature.Steps: {
+		{begin: (*exerciser).steps},
+		{begin: (*exerciser).sleeps},
+		{begin: (*exerciser).signals},
+		{begin: (*exerciser).children},
+		{begin: (*exerciser).logs},
+	},
+}
