@@ -4,6 +4,7 @@ package main
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -72,4 +73,42 @@ func (b *builder) build(steered bool, name string, edits ...edit) (program strin
 	}
 	b.built[name] = program
 	return program, nil
+}
+
+// buildTests returns the test program of a package, with some edits.
+func (b *builder) buildTests(ctx context.Context, pkg, name string, edits ...edit) (program string, err error) {
+	files := map[string]string{}
+	for _, e := range edits {
+		if err := e.apply(files); err != nil {
+			return "", err
+		}
+	}
+	program = filepath.Join(b.dir, name+".test")
+	overlay := program + ".json"
+	if err := writeOverlay(overlay, files); err != nil {
+		return "", err
+	}
+	cmd := harness.Command(ctx, "go", "test", "-c", "-vet=off", "-ldflags=-w", "-overlay", overlay, "-o", program, "./"+pkg)
+	cmd.Dir = b.source
+	// Without PWD, go resolves symbolic links, and the paths of the overlay match nothing.
+	cmd.Env = append(cmd.Env, "PWD="+b.source)
+	_, err = harness.Output(cmd)
+	return program, err
+}
+
+// writeOverlay writes the file for go's flag -overlay, and the texts beside it.
+func writeOverlay(overlay string, texts map[string]string) error {
+	replace := map[string]string{}
+	for file, text := range texts {
+		edited := fmt.Sprint(overlay, ".", len(replace))
+		if err := os.WriteFile(edited, []byte(text), 0o600); err != nil {
+			return err
+		}
+		replace[file] = edited
+	}
+	list, err := json.Marshal(map[string]any{"Replace": replace})
+	if err != nil {
+		return err
+	}
+	return os.WriteFile(overlay, list, 0o600)
 }

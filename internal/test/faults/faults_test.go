@@ -5,6 +5,9 @@ package main
 import (
 	"go/parser"
 	"go/token"
+	"os"
+	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -44,6 +47,9 @@ func TestMutants_apply(t *testing.T) {
 		t.Errorf("only %d mutants found", len(mutants))
 	}
 	for _, m := range mutants {
+		if m.test != "" && !hasTest(t, filepath.Join(root, m.testPackage), m.test) {
+			t.Errorf("mutant %s: %s has no %s", m.name, m.testPackage, m.test)
+		}
 		files := map[string]string{}
 		for _, e := range m.edits {
 			if err := e.apply(files); err != nil {
@@ -56,4 +62,15 @@ func TestMutants_apply(t *testing.T) {
 			}
 		}
 	}
+}
+
+func hasTest(t *testing.T, dir, name string) bool {
+	files, err := filepath.Glob(filepath.Join(dir, "*_test.go"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return slices.ContainsFunc(files, func(file string) bool {
+		text, err := os.ReadFile(file)
+		return err == nil && strings.Contains(string(text), "func "+name+"(")
+	})
 }
