@@ -31,12 +31,20 @@ func (s *scene) drain(p *proxy, tasks int) {
 func TestWorker_completesAndPollsInOneCall(t *testing.T) {
 	each(t, func(s *scene) {
 		const tasks = 20
-		// After a slow poll a worker sends its completions alone, so a busy machine can spoil a round.
-		await.True(s, "most completions go with a poll", func() bool {
-			p := s.proxy()
-			s.drain(p, tasks)
-			return len(p.seen("poll"))+len(p.seen("complete")) < tasks*3/2
-		})
+		p := s.proxy()
+		s.drain(p, tasks)
+		if s.language.name == "go" {
+			// After a slow poll it sends completions alone, so its share depends on the machine. The SDK's own
+			// TestWorker_completesAndPollsInOneCallWhilePollsAreQuick counts them in virtual time.
+			return
+		}
+		completions := p.seen("complete")
+		require.Len(s, completions, tasks)
+		for i, r := range completions {
+			require.True(s, r.rides, "completion %d went without a poll", i)
+		}
+		// Each pool of handlers also has a first poll, and one that waits at the empty queue.
+		require.Less(s, len(p.seen("poll")), tasks/2, "polls without a completion")
 	})
 }
 
