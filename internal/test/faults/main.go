@@ -44,7 +44,7 @@ func main() {
 	var o options
 	flag.Uint64Var(&o.seed, "seed", 1, "seed of the first run; each further run has the next one")
 	flag.StringVar(&o.engine, "engine", onRaft, "where the replica sets are: raft, postgres, or pgbouncer for PostgreSQL behind PgBouncer")
-	flag.StringVar(&o.placement, "placement", placement.ByMaster, "who owns the partitions: master or ring; releases always use the ring, and need no flag")
+	flag.StringVar(&o.placement, "placement", placement.ByMaster, "who owns the partitions: master or ring; scenarios with releases ignore it")
 	flag.IntVar(&o.runs, "runs", 1, "runs of each scenario")
 	flag.IntVar(&o.beside, "beside", 1, "how many clusters run side by side")
 	flag.DurationVar(&o.lasts, "time", 12*time.Second, "how long there are faults in a run")
