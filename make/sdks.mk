@@ -24,8 +24,8 @@ $(VENV)/installed: sdk/python/pyproject.toml sdk/python/requirements-dev.txt
 .PHONY: sdks
 sdks: $(VENV)/installed $(TYPESCRIPT)/dist/cjs/index.js
 
-.PHONY: python python-lint python-tests
-python: python-lint python-tests ## The Python SDK: ruff, mypy and pytest
+.PHONY: python python-lint python-tests python-long
+python: python-lint python-tests python-long ## The Python SDK: ruff, mypy and pytest
 
 python-lint: $(VENV)/installed
 	@$(VENV)/bin/ruff check -q --config sdk/python/pyproject.toml $$(git ls-files '*.py')
@@ -33,22 +33,32 @@ python-lint: $(VENV)/installed
 	@$(IN_SDK) mypy
 	@cd examples/shop/django && $(VENV)/bin/mypy --strict --cache-dir $(abspath sdk/python/.mypy_cache) shop manage.py gunicorn.conf.py
 
-python-tests: test-server $(VENV)/installed
-	@$(IN_SDK) pytest -q -n 4 --durations 5
+# make ci runs these instead of make test: Celery, the manual's examples, and workers that crash or hang.
+PYTHON_LONG := $(addprefix tests/,test_celery.py test_celery_control.py test_docs.py test_failures.py)
 
-.PHONY: typescript typescript-lint typescript-tests typescript-redis
-typescript: typescript-lint typescript-tests ## The TypeScript SDK: tsc, ESLint, Prettier and its tests
+python-tests: test-server $(VENV)/installed
+	@$(IN_SDK) pytest -q -n 4 --durations 5 $(addprefix --ignore=,$(PYTHON_LONG))
+
+python-long: test-server $(VENV)/installed
+	@$(IN_SDK) pytest -q -n 4 --durations 5 $(PYTHON_LONG)
+
+.PHONY: typescript typescript-lint typescript-tests typescript-long typescript-redis
+typescript: typescript-lint typescript-tests typescript-long ## The TypeScript SDK: tsc, ESLint, Prettier and its tests
 
 typescript-lint: $(TYPESCRIPT)/dist/cjs/index.js
 	@$(TYPESCRIPT)/node_modules/.bin/eslint --config $(TYPESCRIPT)/eslint.config.js $(NODE_FILES)
 	@$(TYPESCRIPT)/node_modules/.bin/prettier --log-level warn --config $(TYPESCRIPT)/package.json --check $(NODE_FILES)
 
+# Likewise: the manual's examples, which need Redis, the tests of types, and workers that crash or hang.
+TYPESCRIPT_LONG := $(addprefix test/,docs.test.ts types.test.ts failures.test.ts)
+
 typescript-tests: test-server $(TYPESCRIPT)/dist/cjs/index.js
-	@$(IN_TYPESCRIPT) TEST_TIER=test vitest run --reporter dot --exclude test/packages.test.ts
+	@$(IN_TYPESCRIPT) TEST_TIER=test vitest run --reporter dot $(addprefix --exclude=,test/packages.test.ts $(TYPESCRIPT_LONG))
 	@$(IN_TYPESCRIPT) node --test --test-reporter dot test/node/*.test.js
 
-typescript-redis: $(TYPESCRIPT)/dist/cjs/index.js
-	@$(IN_TYPESCRIPT) TEST_TIER=ci vitest run --reporter dot test/docs.test.ts -t 'on Redis'
+typescript-long: test-server $(TYPESCRIPT)/dist/cjs/index.js
+	@$(IN_TYPESCRIPT) TEST_TIER=ci vitest run --reporter dot $(TYPESCRIPT_LONG)
+typescript-redis: typescript-long
 
 .PHONY: conformance
 conformance: runner sdks ## The conformance suite of all SDKs

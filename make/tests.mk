@@ -3,7 +3,7 @@
 # The stages of the three tiers. Each is a target. STAGES="..." runs only some, and WITHOUT="..." leaves some out.
 TEST_STAGES   := check-format go-tests python-tests typescript-tests
 CI_STAGES     := check-modules check-proto check-vulnerabilities vet lint shell-lint python-lint typescript-lint docs-lint docs \
-	long-tests simulations race process shop-audit typescript-redis modules
+	long-tests simulations race process shop-audit python-long typescript-long modules
 VERIFY_STAGES := deep python-deep django6 typescript-deep runtimes attacks backups proxies browser chaos postgres model mutants \
 	schedules old-clients upgrades packages kubernetes deployment
 stages = $(filter-out $(WITHOUT),$(or $(STAGES),$(1)))
@@ -20,16 +20,21 @@ JOBS ?= $(shell echo $$(($$(getconf _NPROCESSORS_ONLN) + 2)))
 # The package that takes longest starts first, so that it does not end up running alone.
 PACKAGES ?= ./server ./...
 
-# make test leaves these to the stage long-tests, and so does not even build them: simulators, models, suites of injected faults,
-# and the harnesses of later stages with their own tests.
-MODULE        := github.com/switchyard-dev/switchyard
-LONG_PACKAGES := $(addprefix $(MODULE)/,examples internal/measure/% internal/shard/engine/raftengine/grouptest retry/grpcretry \
-	$(addprefix internal/test/,chaos conformance crashtest deploy faults harness history hotpath kubernetes model \
-		oldclients packages pgtest proxies runner shop shop/%))
+# make test leaves these to the stage long-tests, and so does not even build their tests.
+# Simulators and models:
+LONG_PACKAGES := internal/measure/% internal/test/model internal/test/history
+# The layers below the store, whose suites inject faults:
+LONG_PACKAGES += $(addprefix internal/shard/,engine/% membership rebalancer/% router storage/%) retry/grpcretry
+# The examples, and packages all of whose tests need PostgreSQL:
+LONG_PACKAGES += examples examples/% internal/test/guides outbox cmd/switchyard/internal/relay
+# The harnesses of later stages:
+LONG_PACKAGES += $(addprefix internal/test/,chaos conformance crashtest deploy faults harness hotpath kubernetes oldclients packages \
+	pgtest proxies runner shop shop/%)
+long-packages   = $(addprefix github.com/switchyard-dev/switchyard/,$(LONG_PACKAGES))
 listed-packages = $(or $(shell $(GO) list -e $(PACKAGES)),$(error there are no packages in $(PACKAGES)))
 
-# $(call go-test,TIER,FLAGS OF THE RUNNER). The programs that tests build link faster without tables for a debugger.
-go-test = TEST_TIER=$(1) GOFLAGS="-ldflags=-w $$($(GO) env GOFLAGS)" $(RUNNER) -events $(BIN)/logs/$@.json $(2) -- -p $(JOBS) -parallel $(JOBS)
+# $(call go-test,TIER,FLAGS OF THE RUNNER). The programs that tests build link faster without symbols.
+go-test = TEST_TIER=$(1) GOFLAGS="-ldflags=-s $$($(GO) env GOFLAGS)" $(RUNNER) -events $(BIN)/logs/$@.json $(2) -- -p $(JOBS) -parallel $(JOBS)
 RUNNER := $(BIN)/test/runner
 
 .PHONY: runner
@@ -74,11 +79,11 @@ verify-stages:
 
 .PHONY: go-tests
 go-tests: runner ## The Go tests of make test, with the baselines and the data of each release
-	@$(call go-test,test) -count=1 $(or $(filter-out $(LONG_PACKAGES),$(listed-packages)),$(PACKAGES))
+	@$(call go-test,test) -count=1 $(or $(filter-out $(long-packages),$(listed-packages)),$(PACKAGES))
 
 .PHONY: long-tests
 long-tests: runner ## The packages that go-tests leaves out: simulators, models, injected faults, harnesses
-	@$(call go-test,test) -count=1 $(or $(filter $(LONG_PACKAGES),$(listed-packages)),$(PACKAGES))
+	@$(call go-test,test) -count=1 $(or $(filter $(long-packages),$(listed-packages)),$(PACKAGES))
 
 .PHONY: simulations
 simulations: runner ## The simulations and searches in all other packages

@@ -30,7 +30,7 @@ func (c *testCluster) allReady() {
 }
 
 func TestBootstrap_waitsForAllNodesAndNeverRecreatesALostSet(t *testing.T) {
-	tier.Declare(t, tier.Slow)
+	tier.Declare(t, tier.CI)
 	t.Parallel()
 	c := newTestCluster(t).with(shaped(2, 1))
 	a := c.add("a", "s1", allRoles...)
@@ -48,7 +48,7 @@ func TestBootstrap_waitsForAllNodesAndNeverRecreatesALostSet(t *testing.T) {
 }
 
 func TestBootstrap_continuesAfterAnInterruptionAndTakesMoreMembers(t *testing.T) {
-	tier.Declare(t, tier.Slow)
+	tier.Declare(t, tier.CI)
 	t.Parallel()
 	c := newTestCluster(t)
 	a := c.add("a", "s1", allRoles...)

@@ -21,7 +21,7 @@ import (
 )
 
 func TestConsole_followsAClusterThatGrowsAndLosesMembers(t *testing.T) {
-	tier.Declare(t, tier.Slow)
+	tier.Declare(t, tier.CI)
 	c := newTestCluster(t).with(func(config *Config) { config.Console.Listen = "127.0.0.1:0" })
 	all := []string{"frontend", "matching", "storage"}
 	a1, _, a3 := c.add("a1", "s1", all...), c.add("a2", "s1", all...), c.add("a3", "s1", all...)

@@ -17,7 +17,7 @@ import (
 )
 
 func TestConsole_saysWhichQueuesAreOutOfReach(t *testing.T) {
-	tier.Declare(t, tier.Slow)
+	tier.Declare(t, tier.CI)
 	c := newTestCluster(t).with(func(c *Config) { c.Console.Shared, c.Matching.Partitions = true, 1 })
 	c.add("n1", "s1", allRoles...)
 	c.add("n2", "s2", allRoles...)

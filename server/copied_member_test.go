@@ -13,7 +13,7 @@ import (
 )
 
 func TestCluster_aCopyStopsEvenIfANodeThatDoesNotKnowTheOriginalLetsItIn(t *testing.T) {
-	tier.Declare(t, tier.Slow)
+	tier.Declare(t, tier.CI)
 	c, apart := newTestCluster(t), newTestCluster(t)
 	c.bootstrap(c.add("n1", "s1", allRoles...))
 	config, dir := c.again("n1"), filepath.Join(t.TempDir(), "copy")

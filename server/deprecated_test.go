@@ -44,7 +44,7 @@ func requireFieldsIn(t *testing.T, former, successor protoreflect.MessageDescrip
 }
 
 func TestDoubling_splitsTheBuckets(t *testing.T) {
-	tier.Declare(t, tier.Slow)
+	tier.Declare(t, tier.CI)
 	c := newTestCluster(t)
 	c.add("n1", "s1", allRoles...)
 	c.bootstrap(c.nodes["n1"])

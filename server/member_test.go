@@ -312,7 +312,7 @@ func (c *testCluster) end(name string) {
 }
 
 func TestCluster_aMemberThatMissedTwoSplitsComesBack(t *testing.T) {
-	tier.Declare(t, tier.Slow)
+	tier.Declare(t, tier.CI)
 	c := newTestCluster(t)
 	for _, name := range []string{"n1", "n2", "n3"} {
 		c.add(name, "s1", allRoles...)
@@ -373,7 +373,7 @@ func TestCluster_aMemberThatMissedTwoSplitsComesBack(t *testing.T) {
 }
 
 func TestCluster_aNodeWithoutMajorityIsNotReadyAndRunsOn(t *testing.T) {
-	tier.Declare(t, tier.Slow)
+	tier.Declare(t, tier.CI)
 	c := newTestCluster(t)
 	for _, name := range []string{"n1", "n2", "n3"} {
 		c.add(name, "s1", allRoles...)

@@ -53,7 +53,7 @@ func TestMetrics_afterARestartWithoutWorkersTellWhatWaits(t *testing.T) {
 }
 
 func TestMetrics_ofAllTasksAreAtOneNodeOfACluster(t *testing.T) {
-	tier.Declare(t, tier.Slow)
+	tier.Declare(t, tier.CI)
 	c := newTestCluster(t)
 	for _, name := range []string{"n1", "n2", "n3"} {
 		c.add(name, "s1", allRoles...)

@@ -90,7 +90,7 @@ func TestPlacement_partitionsFollowAHandOver(t *testing.T) {
 }
 
 func TestPlacement_aSwitchOutlivesRestartsAndReachesNewReplicaSets(t *testing.T) {
-	tier.Declare(t, tier.Slow)
+	tier.Declare(t, tier.CI)
 	c := newTestCluster(t).with(func(c *Config) { c.Matching.Placement = "ring" })
 	_, matcher := c.masterAndMatcher()
 	c.ownedBy("master", "matcher")

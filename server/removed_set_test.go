@@ -10,7 +10,7 @@ import (
 )
 
 func TestCluster_aRemovedReplicaSetKeepsItsBucketsAndDoesNotServeThem(t *testing.T) {
-	tier.Declare(t, tier.Slow)
+	tier.Declare(t, tier.CI)
 	c := newTestCluster(t)
 	n1 := c.add("n1", "s1", allRoles...)
 	n2 := c.add("n2", "s2", allRoles...)

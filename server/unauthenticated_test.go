@@ -102,7 +102,7 @@ func TestCluster_aNewKeyWorksOnEveryNodeAtOnce(t *testing.T) {
 }
 
 func TestCluster_aNodeWithAnUnusableCertificateStaysInactive(t *testing.T) {
-	tier.Declare(t, tier.Slow)
+	tier.Declare(t, tier.CI)
 	ours := TLSConfig(grpctest.NewCertificates(t))
 	foreign := TLSConfig(grpctest.NewCertificates(t))
 	c := newTestCluster(t)

@@ -18,7 +18,7 @@ import (
 )
 
 func TestCluster_aRemovedReplicaSetStaysRemoved(t *testing.T) {
-	tier.Declare(t, tier.Slow)
+	tier.Declare(t, tier.CI)
 	c := newTestCluster(t)
 	n1 := c.add("n1", "s1", allRoles...)
 	n2 := c.add("n2", "s2", allRoles...)
@@ -91,7 +91,7 @@ func TestCluster_aRemovedReplicaSetStaysRemoved(t *testing.T) {
 }
 
 func TestCluster_aNodeThatLostItsDiskIsReadyWhenItHasItsVoteAgain(t *testing.T) {
-	tier.Declare(t, tier.Slow)
+	tier.Declare(t, tier.CI)
 	c := newTestCluster(t)
 	for _, name := range []string{"n1", "n2", "n3"} {
 		c.add(name, "s1", allRoles...)
@@ -134,7 +134,7 @@ func TestCluster_aNodeThatLostItsDiskIsReadyWhenItHasItsVoteAgain(t *testing.T) 
 }
 
 func TestCluster_aNodeSaysThatItWasRemovedOrWaits(t *testing.T) {
-	tier.Declare(t, tier.Slow)
+	tier.Declare(t, tier.CI)
 	c := newTestCluster(t)
 	for _, name := range []string{"n1", "n2", "n3"} {
 		c.add(name, "s1", allRoles...)
@@ -186,7 +186,7 @@ func TestCluster_aNodeSaysThatItWasRemovedOrWaits(t *testing.T) {
 
 // TestCluster_damagedDataIsNoReasonToBootstrap: what is damaged may be the last copy.
 func TestCluster_damagedDataIsNoReasonToBootstrap(t *testing.T) {
-	tier.Declare(t, tier.Slow)
+	tier.Declare(t, tier.CI)
 	c := newTestCluster(t)
 	for _, name := range []string{"n1", "n2", "n3"} {
 		c.add(name, "s1", allRoles...)

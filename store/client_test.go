@@ -202,7 +202,7 @@ func TestClient_followsAReplicaSetThatIsAdded(t *testing.T) {
 }
 
 func TestClient_followsABucketCountThatIsDoubled(t *testing.T) {
-	tier.Declare(t, tier.Slow)
+	tier.Declare(t, tier.CI)
 	c := newCluster(t)
 	c.add("one")
 	c.bootstrap(1)
@@ -241,7 +241,7 @@ func TestClient_followsABucketCountThatIsDoubled(t *testing.T) {
 
 // The client has a certificate that nodes accept, and is told of nodes by one that ends.
 func TestClient_needsItsAddressesOnlyToBegin(t *testing.T) {
-	tier.Declare(t, tier.Slow)
+	tier.Declare(t, tier.CI)
 	files := grpctest.NewCertificates(t)
 	secure := func(config *server.Config) {
 		config.Cluster.TLS, config.Cluster.Secret = server.TLSConfig(files), "sixteen bytes or more"

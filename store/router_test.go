@@ -168,7 +168,7 @@ func TestClient_mapCallsRunOncePerReplicaSetWithArgumentsPerBucket(t *testing.T)
 }
 
 func TestClient_refsEventsAndRequestIDsAcrossAMove(t *testing.T) {
-	tier.Declare(t, tier.Slow)
+	tier.Declare(t, tier.CI)
 	c, client := twoSets(t)
 	ctx, key := testContext(t), store.Key("once 0")
 	b, _ := client.Bucket(key)
@@ -209,7 +209,7 @@ func TestClient_refsEventsAndRequestIDsAcrossAMove(t *testing.T) {
 }
 
 func TestClient_modesZonesLagSyncAndFailoverInASetOfThree(t *testing.T) {
-	tier.Declare(t, tier.Slow)
+	tier.Declare(t, tier.CI)
 	c := newCluster(t)
 	for _, name := range []string{"a", "b", "c"} {
 		c.add(name, func(config *server.Config) { config.Cluster.ReplicaSet, config.Node.Zone = "s", name })

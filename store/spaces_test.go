@@ -80,7 +80,7 @@ func TestSpaces_membersWithOldAndNewProgramsWriteTheSameRows(t *testing.T) {
 }
 
 func TestSpaces_aHalfBuiltIndexSurvivesARestartADoublingAndMoves(t *testing.T) {
-	tier.Declare(t, tier.Slow)
+	tier.Declare(t, tier.CI)
 	const halls, perHall = 8, 50
 	old, indexed := release[seat](1), release[seat](2, space.Unique("guest", "Guest", "Hall"))
 	c := newCluster(t)

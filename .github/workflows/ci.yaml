@@ -20,7 +20,7 @@ jobs:
           - make: ci STAGES=race
           - make: ci STAGES=process
           - make: ci WITHOUT="race process"
-          - make: python-tests typescript-tests conformance
+          - make: python-tests python-long typescript-tests typescript-long conformance
             python: 3.x
             node: latest
     runs-on: ubuntu-latest

@@ -22,7 +22,7 @@ import (
 
 // TestShardScripts runs the commands on a cluster's store against replica sets in this process.
 func TestShardScripts(t *testing.T) {
-	tier.Declare(t, tier.Slow)
+	tier.Declare(t, tier.CI)
 	testscript.Run(t, testscript.Params{
 		Dir:                 filepath.Join("testdata", "shard"),
 		RequireExplicitExec: true,

@@ -140,7 +140,7 @@ func partsThatDiffer(t *testing.T, m *localsets.Member) float64 {
 
 // TestCompare_aDifferenceIsAnAlertUntilTheMemberIsFilledAnew lets the master, and a replica, have a row more.
 func TestCompare_aDifferenceIsAnAlertUntilTheMemberIsFilledAnew(t *testing.T) {
-	tier.Declare(t, tier.Slow)
+	tier.Declare(t, tier.CI)
 	for n, whose := range []engine.State{engine.Master, engine.Replica} {
 		t.Run(whose.String(), func(t *testing.T) {
 			ctx := testContext(t)
@@ -196,7 +196,7 @@ func TestCompare_aDifferenceIsAnAlertUntilTheMemberIsFilledAnew(t *testing.T) {
 // TestCompare_aCopyIsNoWitness: the master has a wrong row, and fills a member that has lost its disk. The two
 // are a majority, and the third member is the last one that is right.
 func TestCompare_aCopyIsNoWitness(t *testing.T) {
-	tier.Declare(t, tier.Slow)
+	tier.Declare(t, tier.CI)
 	ctx := testContext(t)
 	c, r, _ := differing(t, 3, 1, true)
 	if _, err := r.CallIdempotent(ctx, testBucket, "skew", nil); err != nil {

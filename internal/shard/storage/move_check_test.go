@@ -41,7 +41,7 @@ func wantUndone(t *testing.T, c *cluster, b shard.BucketID, failed map[shard.Buc
 }
 
 func TestSendBuckets_aRowThatWasLeftOutUndoesTheMove(t *testing.T) {
-	tier.Declare(t, tier.Slow)
+	tier.Declare(t, tier.CI)
 	for name, size := range sizes {
 		t.Run(name, func(t *testing.T) {
 			c := newCluster(t, 4, false, "a", "b")

@@ -290,7 +290,7 @@ func TestSendBuckets_aDeadDestinationCostsNoWrites(t *testing.T) {
 }
 
 func TestStorage_aMoveCutShortByARestartEnds(t *testing.T) {
-	tier.Declare(t, tier.Slow)
+	tier.Declare(t, tier.CI)
 	for _, dies := range []string{"a", "b"} {
 		for _, at := range []v1.TransferKind{v1.TransferKind_TRANSFER_KIND_CHUNK, v1.TransferKind_TRANSFER_KIND_COMMIT} {
 			t.Run(fmt.Sprintf("%s dies at %v", dies, at), func(t *testing.T) {

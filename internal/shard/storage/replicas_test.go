@@ -51,7 +51,7 @@ func rowsOf(t *testing.T, ctx context.Context, m *localsets.Member, b shard.Buck
 // TestApply_readErrorOnOneMemberNeverMakesReplicasDiffer lets one of three members fail to read a table while
 // a command needs it: it stops, and has what the others have when it is back.
 func TestApply_readErrorOnOneMemberNeverMakesReplicasDiffer(t *testing.T) {
-	tier.Declare(t, tier.Slow)
+	tier.Declare(t, tier.CI)
 	for _, whose := range []engine.State{engine.Replica, engine.Master} {
 		for _, fault := range []struct {
 			name string

@@ -94,7 +94,7 @@ func TestSendBuckets_catchesUpWithoutReadingReplacedRows(t *testing.T) {
 }
 
 func TestSendBuckets_aRoundNoticesThatTheReplacedRowIsLost(t *testing.T) {
-	tier.Declare(t, tier.Slow)
+	tier.Declare(t, tier.CI)
 	const b = 2
 	c := newCluster(t, 4, false, "a", "b")
 	c.fill(b, 10, 10)
