@@ -96,6 +96,9 @@ func load(root, module string) (map[string]*goPackage, error) {
 			if name == root {
 				return nil
 			}
+			if name == filepath.Join(root, sdkDir) {
+				return filepath.SkipDir
+			}
 			base := d.Name()
 			if base == "testdata" || base == "vendor" || base == "node_modules" || strings.HasPrefix(base, ".") || strings.HasPrefix(base, "_") {
 				return filepath.SkipDir

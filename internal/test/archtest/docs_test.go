@@ -157,7 +157,7 @@ func TestErrors_haveTheCodesOfTheDocs(t *testing.T) {
 	}
 	seen := 0
 	err = filepath.WalkDir(root, func(path string, d os.DirEntry, err error) error {
-		if path == filepath.Join(root, "bin") { // has the sources of releases
+		if path == filepath.Join(root, "bin") || path == filepath.Join(root, sdkDir) { // bin has the sources of releases
 			return filepath.SkipDir
 		}
 		if err != nil || d.IsDir() || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {

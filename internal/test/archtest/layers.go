@@ -3,6 +3,9 @@ package archtest
 // Module is the import path that the rules speak about.
 const Module = "github.com/switchyard-dev/switchyard"
 
+// sdkDir has no Go, and no walk may enter it: make test installs packages there while these tests run.
+const sdkDir = "sdk"
+
 // Switchyard is what the repository must look like.
 var Switchyard = Rules{
 	Module: Module,

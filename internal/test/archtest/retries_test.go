@@ -82,7 +82,7 @@ func TestPauses_comeFromPackageRetry(t *testing.T) {
 		switch {
 		case err != nil:
 			return err
-		case d.IsDir() && (exempt || d.Name() == "testdata"):
+		case path == sdkDir, d.IsDir() && (exempt || d.Name() == "testdata"):
 			return fs.SkipDir
 		case exempt, !strings.HasSuffix(path, ".go"), strings.HasSuffix(path, "_test.go"), strings.Contains(path, ".pb."):
 			return nil

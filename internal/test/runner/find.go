@@ -56,6 +56,9 @@ func eachTestFunction(module fs.FS, visit func(dir string, fn *ast.FuncDecl)) er
 		if err != nil || name == "." {
 			return err
 		}
+		if name == "sdk" { // It has no Go, and make test builds there meanwhile.
+			return fs.SkipDir
+		}
 		if d.IsDir() {
 			_, err := fs.Stat(module, path.Join(name, "go.mod"))
 			if base := d.Name(); err == nil || base == "testdata" || base == "node_modules" || strings.HasPrefix(base, ".") {
