@@ -30,19 +30,21 @@ const (
 	slowSyncs   = "slow-syncs"
 	lostAnswers = "lost-answers"
 	fullVolume  = "full-volume"
+	deploys     = "deploys"
+	badRelease  = "bad-release"
 	workerKills = "worker-kills"
 )
 
 var shopFaults = []shopFault{
 	{name: "pauses", what: "a node, usually the master, stands still for 0.3 to 3 s", inject: (*shopRun).pauseNode, repeats: true, ofCluster: true},
-	{name: slowSyncs, what: "writes to the log take 0.1 to 2 s on one node, or up to 0.6 s on all", inject: (*shopRun).slowLog, repeats: true, ofCluster: true, needs: raftEngine},
+	{name: slowSyncs, what: "writes to the log take 0.1 to 2 s on one node, and then up to 0.6 s on all", inject: (*shopRun).slowLog, repeats: true, ofCluster: true, needs: raftEngine},
 	{name: lostAnswers, what: "the connections of clients break while answers are under way", inject: (*shopRun).loseAnswers, repeats: true, ofCluster: true},
 	{name: "kills", what: "`kill -9` of a node, usually the master", inject: (*shopRun).killNode, repeats: true, ofCluster: true},
 	{name: fullVolume, what: "the master's volume fills up, and is freed again; needs root", inject: (*shopRun).fillVolume, ofCluster: true, needs: raftEngine},
 	{name: "replace", what: "a member is lost for good, and a new node takes its place", inject: (*shopRun).replaceMember, ofCluster: true},
 	{name: "resize", what: "a second replica set and more partitions are added, and removed again", inject: (*shopRun).resize, ofCluster: true},
-	{name: "deploys", what: "all programs of the shop restart, and nginx answers 502 to pushed tasks for 8 to 14 s", inject: (*shopRun).deploy, repeats: true},
-	{name: "bad-release", what: "shipping fails until orders have died; after the fix, the operator does what `explain` recommends", inject: (*shopRun).badRelease},
+	{name: deploys, what: "all programs of the shop restart, and nginx answers 502 to pushed tasks for 8 to 14 s", inject: (*shopRun).deploy, repeats: true},
+	{name: badRelease, what: "shipping fails until orders have died; after the fix, the operator does what `explain` recommends", inject: (*shopRun).badRelease},
 	{name: workerKills, what: "`kill -9` of the worker, the relay and push", inject: (*shopRun).killWorkers},
 }
 

@@ -38,12 +38,12 @@ func (r *shopRun) slowLog() error {
 	if err != nil {
 		return err
 	}
-	slow := []*node{n}
-	delay := r.between(0.1, 2)
-	if r.chance(0.3) {
-		slow = r.serving
-		delay = r.between(0.1, 0.6)
-	}
+	r.slowLogsOf([]*node{n}, r.between(0.1, 2))
+	r.slowLogsOf(r.serving, r.between(0.1, 0.6))
+	return nil
+}
+
+func (r *shopRun) slowLogsOf(slow []*node, delay time.Duration) {
 	for _, n := range slow {
 		r.say("each write to the log of %s takes %v", n.name, delay)
 		n.slowDisk(inLog, delay)
@@ -53,7 +53,6 @@ func (r *shopRun) slowLog() error {
 		n.slowDisk(inLog, 0)
 	}
 	r.sleep(r.between(0.5, 2))
-	return nil
 }
 
 // loseAnswers lets requests through, holds their answers back, and then breaks the connections.

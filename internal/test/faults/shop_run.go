@@ -132,7 +132,14 @@ func (r *shopRun) perform(each time.Duration) (report audit.Report, err error) {
 	if err != nil {
 		return report, err
 	}
-	return r.audit(ledger), errors.Join(r.shop.Check(), r.save("ledger.json", ledger), r.save("told.json", r.customers.Told()))
+	report = r.audit(ledger)
+	if report.Unreached > 0 && !r.plan.has(deploys) {
+		r.blame("the web application was down without a deploy")
+	}
+	if report.FailedAdds > 0 && len(r.plan.faults) == 0 {
+		r.blame("adds failed without a fault")
+	}
+	return report, errors.Join(r.shop.Check(), r.save("ledger.json", ledger), r.save("told.json", r.customers.Told()))
 }
 
 // working returns nil once the shop has accepted enough requests, and has had every sort of effect.
@@ -175,7 +182,7 @@ func (r *shopRun) injectAll(each time.Duration) error {
 
 // settle waits until nothing more will happen. The server's counts only delay the audit, and have no say in its verdict.
 func (r *shopRun) settle() error {
-	// Counts miss a task that is on its way from the outbox or between partitions, so they must stay at zero for some rounds.
+	// Counts miss a task that is on its way between partitions, so they must stay at zero for some rounds.
 	// Before anything is declared missing, they must do so for longer.
 	const roundsIfPassed, roundsIfFailed = 3, 20
 	quietRounds := 0
@@ -204,7 +211,7 @@ func (r *shopRun) idle() bool {
 	var queues []struct {
 		Counts *struct{ Ready, Leased, Retrying, Delayed int }
 	}
-	if r.query(&queues, "queue", "list") != nil {
+	if !r.shop.OutboxIsEmpty() || r.query(&queues, "queue", "list") != nil {
 		return false
 	}
 	for _, q := range queues {
@@ -216,7 +223,10 @@ func (r *shopRun) idle() bool {
 }
 
 func (r *shopRun) audit(ledger []audit.Entry) audit.Report {
-	return audit.Check(r.customers.Told(), ledger, audit.Options{WorkersKilled: r.plan.has(workerKills), Faultless: len(r.plan.faults) == 0})
+	return audit.Check(r.customers.Told(), ledger, audit.Options{
+		WorkersKilled: r.plan.has(workerKills),
+		OrdersMayFail: r.plan.has(workerKills) || r.plan.has(badRelease),
+	})
 }
 
 func (r *shopRun) save(name string, value any) error {

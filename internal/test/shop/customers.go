@@ -189,7 +189,8 @@ func (c *Customers) post(r *audit.Request, path string, body object) {
 	switch c.call(http.MethodPost, path, body, nil) {
 	case http.StatusAccepted:
 		r.Accepted = time.Now()
-	case http.StatusBadGateway: // The web application is being deployed, so no add has failed.
+	case http.StatusBadGateway:
+		r.Unreached++
 	default:
 		r.Failures++
 	}

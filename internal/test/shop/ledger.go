@@ -13,6 +13,13 @@ func (s *Shop) Ledger() (entries []audit.Entry, err error) {
 	return entries, err
 }
 
+// OutboxIsEmpty reports whether the relay is known to have nothing left to send.
+func (s *Shop) OutboxIsEmpty() bool {
+	var waiting bool
+	err := pgtest.Query(s.Database.URL(), "SELECT EXISTS (SELECT FROM switchyard_outbox.tasks)", &waiting)
+	return err == nil && !waiting
+}
+
 // Break applies a bad migration, after which every attempt at an effect fails. So the shop's code needs no switch for tests.
 func (s *Shop) Break(effect string) error {
 	return pgtest.Exec(s.Database.URL(), fmt.Sprintf("ALTER TABLE ledger ADD CONSTRAINT no_%[1]s CHECK (effect <> '%[1]s') NOT VALID", effect))

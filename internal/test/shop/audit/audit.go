@@ -13,8 +13,9 @@ import (
 type Options struct {
 	// WorkersKilled excuses emails that never started: a worker may die between receiving a task and starting it.
 	WorkersKilled bool
-	// Faultless means that no order has a reason to fail, or to be refunded against its customer's wish.
-	Faultless bool
+	// OrdersMayFail is for runs in which the shop's own code fails or crashes. Otherwise no order has a reason to die, or to be
+	// refunded against its customer's wish.
+	OrdersMayFail bool
 }
 
 // Check audits a ledger, whose entries are in the order in which they were written.
@@ -70,6 +71,7 @@ func (a *auditor) harmIf(harmed bool, harm Harm, subject string) {
 // count adds a request and its effects to the figures.
 func (a *auditor) count(accepted *int, r Request, effects []Entry) {
 	a.report.FailedAdds += r.Failures
+	a.report.Unreached += r.Unreached
 	if !r.accepted() {
 		return
 	}
@@ -85,7 +87,7 @@ func (a *auditor) checkEmail(e Email) {
 	switch {
 	case len(sent) > 0:
 		a.report.Repeats += len(sent) - 1
-		a.report.RepeatedEmails += len(sent) - 1
+		a.harmIf(len(sent) > 1, EmailSentTwice, e.To)
 	case e.accepted() && a.WorkersKilled:
 		a.report.ExcusedEmails++
 	default:
@@ -133,21 +135,36 @@ func (a *auditor) checkOrder(o Order) {
 		a.harmIf(len(charges) > 0 && e.At.Before(charges[0].At), NotChargedFirst, o.ID)
 	}
 	shippable := o.Approved && !slices.Contains(o.Items, Unpackable)
-	a.harmIf(shipped && !shippable, WrongOutcome, o.ID)
-	a.harmIf(refunded && shippable && a.Faultless, WrongOutcome, o.ID)
+	a.harmIf(shipped && !shippable, WronglyShipped, o.ID)
+	if o.Result.State == Failed || (refunded && shippable) {
+		a.report.FailedOrders++
+		a.harmIf(!a.OrdersMayFail, OrderFailed, o.ID)
+	}
 
 	labels := o.labels()
 	for _, e := range slices.Concat(charges, refunds, invoices) {
 		a.harmIf(!hasDetail(e, o.Customer), WrongDetail, e.Effect+" "+o.ID)
 	}
-	for _, e := range parcels {
-		ordered := slices.ContainsFunc(labels, func(label string) bool { return hasDetail(e, label) })
-		a.harmIf(!ordered, WrongDetail, "pack "+o.ID)
-	}
 	for _, e := range shipments {
 		a.harmIf(!hasDetail(e, labels), WrongDetail, "ship "+o.ID)
 	}
+	a.checkParcels(o, parcels, shipped)
 	a.checkResult(o, shipped, refunded)
+}
+
+// checkParcels allows one parcel for each item, and requires it before a shipment.
+func (a *auditor) checkParcels(o Order, parcels []Entry, shipped bool) {
+	unpacked := o.labels()
+	surplus := false
+	for _, e := range parcels {
+		i := slices.IndexFunc(unpacked, func(label string) bool { return hasDetail(e, label) })
+		if i < 0 {
+			surplus = true
+			continue
+		}
+		unpacked = slices.Delete(unpacked, i, i+1)
+	}
+	a.harmIf(surplus || (shipped && len(unpacked) > 0), WrongParcels, o.ID)
 }
 
 func (a *auditor) checkResult(o Order, shipped, refunded bool) {
@@ -162,7 +179,7 @@ func (a *auditor) checkResult(o Order, shipped, refunded bool) {
 	case Refunded:
 		right = own && refunded
 	case Failed:
-		right = !a.Faultless
+		return // checkOrder has judged that.
 	}
 	a.harmIf(!right, WrongResult, o.ID)
 }

@@ -72,7 +72,7 @@ func TestCheck_findsEachHarmAndNoOther(t *testing.T) {
 		change func(*day)
 		want   []Harm
 	}{
-		"a good day":          {func(d *day) { d.Faultless = true }, nil},
+		"a good day":          {func(*day) {}, nil},
 		"an unsent email":     {func(d *day) { d.erase("email", "ann@example.com") }, []Harm{EmailNotStarted}},
 		"a refused email":     {func(d *day) { d.Emails = append(d.Emails, Email{To: "bob@example.com"}) }, nil},
 		"a refused order":     {func(d *day) { d.Orders = append(d.Orders, Order{ID: "o3"}) }, nil},
@@ -84,22 +84,25 @@ func TestCheck_findsEachHarmAndNoOther(t *testing.T) {
 		"no charge":           {func(d *day) { d.erase("charge", "o1") }, []Harm{NotChargedOnce}},
 		"two charges":         {func(d *day) { d.write("charge", "o1", `"ann"`) }, []Harm{NotChargedOnce}},
 		"a late charge":       {func(d *day) { d.rewrite("charge", "o1", `"ann"`) }, []Harm{NotChargedFirst}},
-		"a refunded shipment": {func(d *day) { d.write("refund", "o1", `"ann"`) }, []Harm{ShippedAndRefunded}},
+		"a refunded shipment": {func(d *day) { d.write("refund", "o1", `"ann"`) }, []Harm{ShippedAndRefunded, OrderFailed}},
 		"no shipment":         {func(d *day) { d.erase("ship", "o1") }, []Harm{Unsettled, WrongResult}},
 		"two refunds":         {func(d *day) { d.write("refund", "o2", `"bob"`) }, []Harm{SettledTwice}},
-		"a declined shipment": {func(d *day) { d.Orders[0].Approved = false }, []Harm{WrongOutcome}},
+		"a declined shipment": {func(d *day) { d.Orders[0].Approved = false }, []Harm{WronglyShipped}},
 		"no invoice":          {func(d *day) { d.erase("invoice", "o2") }, []Harm{NotInvoicedOnce}},
 		"another's refund":    {func(d *day) { d.rewrite("refund", "o2", `"ann"`) }, []Harm{WrongDetail}},
-		"another's parcel":    {func(d *day) { d.rewrite("pack", "o1", `"tea for bob"`) }, []Harm{WrongDetail}},
+		"another's parcel":    {func(d *day) { d.rewrite("pack", "o1", `"tea for bob"`) }, []Harm{WrongParcels}},
+		"a doubled parcel":    {func(d *day) { d.write("pack", "o1", `"tea for ann"`) }, []Harm{WrongParcels}},
+		"a missing parcel":    {func(d *day) { d.erase("pack", "o1") }, []Harm{WrongParcels}},
+		"a needless refund":   {func(d *day) { d.Orders[1].Approved = true }, []Harm{OrderFailed}},
 		"swapped parcels":     {func(d *day) { d.rewrite("ship", "o1", `["jam for ann", "tea for ann"]`) }, []Harm{WrongDetail}},
 		"swapped labels":      {func(d *day) { slices.Reverse(d.Orders[0].Result.Labels) }, []Harm{WrongResult}},
 		"another's result":    {func(d *day) { d.Orders[1].Result.Customer = "ann" }, []Harm{WrongResult}},
 		"no result":           {func(d *day) { d.Orders[0].Result = Result{} }, []Harm{NoResult}},
-		"a handled failure":   {(*day).failFirstOrder, nil},
-		"a failure without a fault": {func(d *day) {
-			d.Faultless = true
+		"a needless failure":  {(*day).failFirstOrder, []Harm{OrderFailed}},
+		"a failure in a bad release": {func(d *day) {
+			d.OrdersMayFail = true
 			d.failFirstOrder()
-		}, []Harm{WrongOutcome, WrongResult}},
+		}, nil},
 		"killed workers excuse only emails": {func(d *day) {
 			d.WorkersKilled = true
 			d.erase("email", "ann@example.com")
@@ -121,15 +124,15 @@ func TestCheck_countsRepeatsFailedAddsAndStalls(t *testing.T) {
 	d.ledger[3].Calls = 3
 	d.write("email", "ann@example.com", `null`)
 	d.Events[0].Failures = 2
-	d.Emails = append(d.Emails, Email{Request{Failures: 1}, "bob@example.com"})
+	d.Emails = append(d.Emails, Email{Request{Failures: 1, Unreached: 4}, "bob@example.com"})
 	for i := 4; i < len(d.ledger); i++ {
 		d.ledger[i].At = d.ledger[i].At.Add(20 * time.Second)
 	}
 	d.ledger[len(d.ledger)-1].At = at(500) // The shop has closed, so this is no stall.
 
 	assert.Equal(t, Report{
-		Harms: map[Harm][]string{}, Emails: 1, Events: 2, Orders: 2,
-		Repeats: 3, RepeatedEmails: 1, FailedAdds: 3, LongestStall: 21 * time.Second, LongestWait: 25 * time.Second,
+		Harms: map[Harm][]string{EmailSentTwice: {"ann@example.com"}}, Emails: 1, Events: 2, Orders: 2,
+		Repeats: 3, Unreached: 4, FailedAdds: 3, LongestStall: 21 * time.Second, LongestWait: 25 * time.Second,
 	}, Check(d.Told, d.ledger, d.Options))
 }
 

@@ -30,6 +30,8 @@ type Request struct {
 	Accepted time.Time
 	// Failures is how often the shop has answered that it could not add the task.
 	Failures int
+	// Unreached is how often nginx has answered in its place.
+	Unreached int
 }
 
 func (r Request) accepted() bool { return !r.Accepted.IsZero() }

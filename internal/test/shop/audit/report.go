@@ -14,6 +14,7 @@ type Harm string
 // The harms, as the words for several of them.
 const (
 	EmailNotStarted    Harm = "accepted emails never started"
+	EmailSentTwice     Harm = "emails sent twice"
 	EventMissing       Harm = "accepted events never applied"
 	EventOutOfOrder    Harm = "events applied out of order or twice"
 	NotChargedOnce     Harm = "orders not charged exactly once"
@@ -21,7 +22,9 @@ const (
 	ShippedAndRefunded Harm = "orders both shipped and refunded"
 	Unsettled          Harm = "orders neither shipped nor refunded"
 	SettledTwice       Harm = "orders shipped twice or refunded twice"
-	WrongOutcome       Harm = "orders that ended against the customer's decision"
+	WronglyShipped     Harm = "orders shipped although declined or unpackable"
+	OrderFailed        Harm = "orders that died or were refunded through no fault of the shop"
+	WrongParcels       Harm = "orders with missing, doubled or foreign parcels"
 	NotInvoicedOnce    Harm = "orders not invoiced exactly once by push"
 	NoResult           Harm = "customers without a result"
 	WrongResult        Harm = "customers with a wrong result"
@@ -35,12 +38,14 @@ type Report struct {
 	Harms map[Harm][]string
 	// Emails, Events and Orders count the accepted requests.
 	Emails, Events, Orders int
-	// Repeats counts the calls beyond the first for an effect, which come from repeated runs. RepeatedEmails are those of them
-	// that no idempotency key has made harmless.
-	Repeats, RepeatedEmails int
+	// Repeats counts the calls beyond the first for an effect, which come from repeated runs.
+	Repeats int
+	// FailedOrders have died, or were refunded against their customer's wish.
+	FailedOrders int
 	// ExcusedEmails were never started, in a run that kills workers.
 	ExcusedEmails int
-	FailedAdds    int
+	// FailedAdds and Unreached are the sums over all requests.
+	FailedAdds, Unreached int
 	// LongestStall is the longest time without any effect while the shop was open.
 	LongestStall time.Duration
 	// LongestWait is the longest time from an accepted request to its first effect.
@@ -48,8 +53,14 @@ type Report struct {
 }
 
 func (r Report) String() string {
-	text := fmt.Sprintf("emails %d, events %d, orders %d; repeated runs %d (emails %d), failed adds %d, longest stall %.1f s, longest wait %.1f s",
-		r.Emails, r.Events, r.Orders, r.Repeats, r.RepeatedEmails, r.FailedAdds, r.LongestStall.Seconds(), r.LongestWait.Seconds())
+	text := fmt.Sprintf("emails %d, events %d, orders %d; repeated runs %d, failed adds %d, longest stall %.1f s, longest wait %.1f s",
+		r.Emails, r.Events, r.Orders, r.Repeats, r.FailedAdds, r.LongestStall.Seconds(), r.LongestWait.Seconds())
+	if r.Unreached > 0 {
+		text += fmt.Sprintf("; requests while the shop was down %d", r.Unreached)
+	}
+	if r.FailedOrders > 0 {
+		text += fmt.Sprintf("; failed orders %d", r.FailedOrders)
+	}
 	if r.ExcusedEmails > 0 {
 		text += fmt.Sprintf("; emails not started while workers may be killed %d", r.ExcusedEmails)
 	}
