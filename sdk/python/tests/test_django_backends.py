@@ -9,6 +9,10 @@ manage = test_django.manage
 SETTINGS = """
 TASKS["bulk"] = {**TASKS["default"], "QUEUES": ["bulk", "default"]}
 TASKS["unlisted"] = {**TASKS["default"], "QUEUES": []}
+import os
+# The same server, in another spelling.
+TWICE = ",".join([os.environ["SWITCHYARD_ADDRESS"]] * 2)
+TASKS["bulk"]["OPTIONS"] = {**TASKS["default"].get("OPTIONS", {}), "address": TWICE}
 import django
 PACKAGE = "django.tasks" if django.VERSION >= (6,) else "django_tasks"
 TASKS["inline"] = {"BACKEND": PACKAGE + ".backends.immediate.ImmediateBackend"}
@@ -54,11 +58,13 @@ def test_a_worker_runs_what_is_sent_to_its_backend_and_leaves_the_rest(manage):
     run(manage, reader)
 
 
-def test_a_queue_that_the_other_backend_does_not_list_warns(manage):
+def test_a_queue_in_which_the_other_backend_may_not_run_it_warns(manage):
     program = """
         import unittest
         with unittest.TestCase().assertLogs("switchyard") as logs:
             where.using(backend="unlisted", queue_name="rare").enqueue()
+            where.using(backend="bulk").enqueue()
         assert "add it to QUEUES" in logs.output[0]
+        assert "different queues or namespaces" in "".join(logs.output)
     """
     run(manage, program)

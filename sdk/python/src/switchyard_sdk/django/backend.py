@@ -151,22 +151,30 @@ class Backend(BaseTaskBackend):
             self.app._adopted[kind] = sorted({name for task in tasks for name in self._queues_of(task.backend)})
 
     def _queues_of(self, alias: str) -> set[str]:
-        """Return the queues of this backend's server and namespace that the workers of another backend poll."""
+        """Return the queues of this backend that the workers of another backend may poll too.
+
+        Different addresses can lead to one cluster, so only a different namespace rules that out.
+        """
         other = task_backends[alias]
         if not isinstance(other, Backend):
             return set()
-        ours, theirs = self.app.settings.completed(), other.app.settings.completed()
-        shared = (ours.address, ours.namespace) == (theirs.address, theirs.namespace)
+        shared = self.app.settings.completed().namespace == other.app.settings.completed().namespace
         return other._worked_queues() if shared else set()
 
     def _check_moved_queue(self, task: base.Task[..., Any]) -> None:
-        """Workers do not learn of a queue that is only named in a producer's call of `using`."""
-        moved = any((alias, task.module_path) in _declared for alias in _apps)
-        if moved and task.queue_name not in self._worked_queues():
-            _strict.warn(
-                f"{task.module_path} goes to the queue {task.queue_name!r}, which the workers of "
-                f"TASKS[{self.alias!r}] may not poll; add it to QUEUES"
-            )
+        """Workers do not learn of a queue or a backend that is only named in a producer's call of `using`."""
+        subject = f"{task.module_path} goes to the queue {task.queue_name!r}"
+        for alias, app in _apps.copy().items():
+            if (alias, task.module_path) not in _declared:
+                continue
+            elsewhere = app.settings.completed().address != self.app.settings.completed().address
+            if task.queue_name not in self._worked_queues():
+                _strict.warn(f"{subject}, which the workers of TASKS[{self.alias!r}] may not poll; add it to QUEUES")
+            elif elsewhere and task.queue_name in self._queues_of(alias):
+                _strict.warn(
+                    f"{subject}, where the workers of TASKS[{self.alias!r}] leave it to those of TASKS[{alias!r}] "
+                    "unless `using` is called on import; give the backends different queues or namespaces"
+                )
 
     def _info(self, queue: str, id: str) -> _wire.TaskInfo | None:
         try:
