@@ -50,10 +50,12 @@ func TestShop_startsWithOneCommandAndAnswersAlikeInEachLanguage(t *testing.T) {
 			})
 			assert.JSONEq(t, `{"state": "shipped", "order": "17", "customer": "ann", "labels": ["tea for ann", "jam for ann"]}`, result)
 
+			expect(http.StatusConflict, "POST", "/orders", strings.Replace(order, "ann", "bob", 1))
 			expect(http.StatusConflict, "POST", "/orders/17/approval", `{"approved": false}`)
 			expect(http.StatusBadRequest, "POST", "/orders/17/approval", `{}`)
 			expect(http.StatusBadRequest, "POST", "/orders", `{"id": "18", "customer": "ann", "items": []}`)
 			expect(http.StatusBadRequest, "POST", "/events", `{"id": "1", "account": "ann", "number": 1}`)
+			expect(http.StatusBadRequest, "POST", "/events", `{"id": "00000000-0000-0000-0000-000000000000", "account": "ann", "number": 1}`)
 			expect(http.StatusBadRequest, "POST", "/emails", `{"to": `)
 			expect(http.StatusNotFound, "GET", "/orders/18", "")
 			expect(http.StatusUnauthorized, "POST", "/tasks/invoice", `{"id": "1", "json": `+order+`}`)

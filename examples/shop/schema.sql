@@ -1,9 +1,11 @@
 -- The shop's own tables. The outbox comes from `switchyard outbox sql`.
 
 CREATE TABLE orders (
-  id      text PRIMARY KEY,
+  id       text PRIMARY KEY,
+  customer text NOT NULL,
+  items    jsonb NOT NULL,
   -- The task that fulfils the order. It is set in the transaction that inserts the row.
-  task_id uuid
+  task_id  uuid
 );
 
 -- The ledger stands for the outside world: the mail server, the payment provider, the warehouse and the courier.

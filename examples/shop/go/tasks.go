@@ -19,7 +19,7 @@ func (s *shop) work(ctx context.Context) error {
 	switchyard.Handle(mux, "apply_event", s.applyEvent)
 	switchyard.HandleResult(mux, "fulfil", s.fulfil)
 	switchyard.HandleResult(mux, "pack", s.pack)
-	switchyard.Handle(mux, "cancel_order", s.cancelOrder)
+	switchyard.Handle(mux, "refund_failed", s.refundFailed)
 	queues := []switchyard.WorkerQueue{{Name: "emails"}, {Name: "accounts"}, {Name: "orders"}}
 	return switchyard.NewMultiWorker(s.client, queues, mux, switchyard.WorkerOptions{}).Run(ctx)
 }
@@ -90,8 +90,8 @@ func (s *shop) refundStep(ctx context.Context, o order) (outcome, error) {
 	return outcome{State: "refunded", Order: o.ID, Customer: o.Customer}, err
 }
 
-// cancelOrder is the failure handler of fulfil, which may have died at any step.
-func (s *shop) cancelOrder(ctx context.Context, _ *switchyard.Job, o order) error {
+// refundFailed is the failure handler of fulfil, which may have died at any step.
+func (s *shop) refundFailed(ctx context.Context, _ *switchyard.Job, o order) error {
 	effects, err := s.effectsOn(ctx, o.ID)
 	if err != nil {
 		return err

@@ -7,6 +7,7 @@ import (
 	"io"
 	"log"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -73,16 +74,16 @@ func (s *shop) placeOrder(r *http.Request, o order) error {
 		return err
 	}
 	fulfil.MaxAttempts = attempts
-	fulfil.OnFailure = &switchyard.FailureHandler{Kind: "cancel_order", MaxAttempts: attempts}
+	fulfil.OnFailure = &switchyard.FailureHandler{Kind: "refund_failed", MaxAttempts: attempts}
 
 	ctx := r.Context()
 	return pgx.BeginFunc(ctx, s.db, func(tx pgx.Tx) error {
-		inserted, err := tx.Exec(ctx, "INSERT INTO orders (id) VALUES ($1) ON CONFLICT DO NOTHING", o.ID)
+		inserted, err := tx.Exec(ctx, "INSERT INTO orders VALUES ($1, $2, $3) ON CONFLICT DO NOTHING", o.ID, o.Customer, o.Items)
 		if err != nil {
 			return err
 		}
 		if inserted.RowsAffected() == 0 {
-			return nil // The request was repeated.
+			return checkRepeated(ctx, tx, o)
 		}
 		if _, err := outbox.Add(ctx, s.client, tx, "invoices", invoice); err != nil {
 			return err
@@ -94,6 +95,18 @@ func (s *shop) placeOrder(r *http.Request, o order) error {
 		_, err = tx.Exec(ctx, "UPDATE orders SET task_id = $2 WHERE id = $1", o.ID, added.ID)
 		return err
 	})
+}
+
+var errIDTaken = errors.New("another order has this ID")
+
+// checkRepeated returns an error unless the stored order with that ID is the same.
+func checkRepeated(ctx context.Context, tx pgx.Tx, o order) error {
+	var same bool
+	err := tx.QueryRow(ctx, "SELECT customer = $2 AND items = $3 FROM orders WHERE id = $1", o.ID, o.Customer, o.Items).Scan(&same)
+	if err == nil && !same {
+		return errIDTaken
+	}
+	return err
 }
 
 func (s *shop) approve(r *http.Request, a approval) error {
@@ -157,7 +170,9 @@ func refuse(w http.ResponseWriter, err error) {
 	switch {
 	case errors.Is(err, pgx.ErrNoRows):
 		respond(w, http.StatusNotFound, problem{"there is no such order"})
-	case switchyard.Reason(err) == "SIGNAL_EXISTS", switchyard.Reason(err) == "TASK_ALREADY_COMPLETED":
+	case errors.Is(err, errIDTaken):
+		respond(w, http.StatusConflict, problem{err.Error()})
+	case slices.Contains([]string{"SIGNAL_EXISTS", "TASK_ALREADY_COMPLETED", "TASK_CANCELLED"}, switchyard.Reason(err)):
 		respond(w, http.StatusConflict, problem{"the order has been decided"})
 	default:
 		log.Print(err)

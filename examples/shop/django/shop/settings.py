@@ -14,6 +14,7 @@ DATABASES = {
         "NAME": database.pop("dbname"),
         "OPTIONS": database,
         "CONN_MAX_AGE": 600,
+        "CONN_HEALTH_CHECKS": True,  # Otherwise each connection that the database has dropped fails a task.
     }
 }
 

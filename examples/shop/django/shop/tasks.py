@@ -35,14 +35,14 @@ def refund(order: str, customer: str) -> dict[str, object]:
 
 
 @task(queue_name="orders", max_attempts=3)
-def cancel_order(order: str, customer: str, items: list[str]) -> None:
+def refund_failed(order: str, customer: str, items: list[str]) -> None:
     """The failure handler of fulfil, which may have died at any step."""
     effects = effects_on(order)
     if "charge" in effects and "ship" not in effects:
         refund(order, customer)
 
 
-@task(queue_name="orders", max_attempts=3, on_failure=cancel_order, transaction=True)
+@task(queue_name="orders", max_attempts=3, on_failure=refund_failed, transaction=True)
 def fulfil(order: str, customer: str, items: list[str]) -> dict[str, object]:
     steps = current_job().steps
     steps.run("charge", record, "charge", order, customer, steps.key("charge"))

@@ -28,7 +28,9 @@ def add_event(request: HttpRequest) -> HttpResponse:
 def place_order(request: HttpRequest) -> HttpResponse:
     new = schemas.NewOrder.model_validate_json(request.body)
     with transaction.atomic():  # The order commits together with its two tasks.
-        order, created = Order.objects.get_or_create(id=new.id)
+        order, created = Order.objects.get_or_create(id=new.id, defaults={"customer": new.customer, "items": new.items})
+        if (order.customer, order.items) != (new.customer, new.items):
+            return JsonResponse({"error": "another order has this ID"}, status=409)
         if created:
             tasks.invoice.add(new.id, new.customer)
             fulfilment = tasks.fulfil.enqueue(new.id, new.customer, new.items)

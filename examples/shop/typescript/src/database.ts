@@ -1,7 +1,9 @@
 import pg from "pg";
 
 export const pool = new pg.Pool({ connectionString: process.env.DATABASE_URL, allowExitOnIdle: true });
-pool.on("error", console.error); // The pool replaces an idle connection that breaks.
+// Without these listeners, a broken connection would end the process. The pool replaces it.
+pool.on("error", console.error);
+pool.on("connect", (db) => db.on("error", console.error));
 
 /** Runs a function in a transaction, which commits unless it throws. */
 export async function atomically(run: (db: pg.PoolClient) => Promise<void>): Promise<void> {

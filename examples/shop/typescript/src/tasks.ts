@@ -3,8 +3,9 @@ import { defineTask } from "@switchyard/sdk";
 import { z } from "zod";
 
 const name = z.string().regex(/^\w[\w@.+-]{0,99}$/);
+const uuid = z.guid().refine((id) => id !== "00000000-0000-0000-0000-000000000000");
 export const Email = z.object({ to: name });
-export const Event = z.object({ id: z.guid(), account: name, number: z.int32().positive() });
+export const Event = z.object({ id: uuid, account: name, number: z.int32().positive() });
 export const Order = z.object({ id: name, customer: name, items: z.array(name).min(1).max(100) });
 export const Outcome = z.object({
   state: z.enum(["shipped", "refunded"]),
@@ -28,13 +29,13 @@ export const pack = defineTask({
   output: z.string(),
 });
 
-export const cancelOrder = defineTask({ kind: "cancel_order", queue: "orders", maxAttempts: 3, input: Order });
+export const refundFailed = defineTask({ kind: "refund_failed", queue: "orders", maxAttempts: 3, input: Order });
 
 export const fulfil = defineTask({
   kind: "fulfil",
   queue: "orders",
   maxAttempts: 3,
-  onFailure: cancelOrder,
+  onFailure: refundFailed,
   input: Order,
   output: Outcome,
 });

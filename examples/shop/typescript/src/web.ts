@@ -29,8 +29,13 @@ app.post("/orders", async (request, response) => {
   const order = Order.parse(request.body);
   // The order commits together with its two tasks.
   await atomically(async (db) => {
-    const inserted = await db.query("INSERT INTO orders (id) VALUES ($1) ON CONFLICT DO NOTHING", [order.id]);
-    if (inserted.rowCount === 0) return; // The request was repeated.
+    const row = [order.id, order.customer, JSON.stringify(order.items)];
+    const inserted = await db.query("INSERT INTO orders VALUES ($1, $2, $3) ON CONFLICT DO NOTHING", row);
+    if (inserted.rowCount === 0) {
+      const same = await db.query("SELECT FROM orders WHERE id = $1 AND customer = $2 AND items = $3", row);
+      if (same.rowCount === 0) throw new IdTaken();
+      return; // The request was repeated.
+    }
     const transaction = inTransaction(db);
     await client.add(invoice, order, { transaction });
     const task = await client.add(fulfil, order, { transaction });
@@ -58,6 +63,7 @@ app.get("/orders/:id", async (request, response) => {
 });
 
 class UnknownOrder extends Error {}
+class IdTaken extends Error {}
 
 async function taskOf(order: string): Promise<TaskHandle<Outcome>> {
   const { rows } = await pool.query<{ task_id: string }>("SELECT task_id FROM orders WHERE id = $1", [order]);
@@ -66,13 +72,16 @@ async function taskOf(order: string): Promise<TaskHandle<Outcome>> {
 }
 
 app.use((error: unknown, request: Request, response: Response, next: NextFunction) => {
+  const reason = error instanceof ServerError ? error.reason : "";
   if (response.headersSent) {
     next(error);
   } else if (error instanceof z.ZodError || error instanceof SyntaxError) {
     response.status(400).json({ error: "a field is missing or invalid" });
   } else if (error instanceof UnknownOrder) {
     response.status(404).json({ error: "there is no such order" });
-  } else if (error instanceof ServerError && ["SIGNAL_EXISTS", "TASK_ALREADY_COMPLETED"].includes(error.reason)) {
+  } else if (error instanceof IdTaken) {
+    response.status(409).json({ error: "another order has this ID" });
+  } else if (["SIGNAL_EXISTS", "TASK_ALREADY_COMPLETED", "TASK_CANCELLED"].includes(reason)) {
     response.status(409).json({ error: "the order has been decided" });
   } else {
     console.error("%s failed: %s", request.path, String(error));

@@ -3,7 +3,7 @@ import { StepFailed } from "@switchyard/sdk/steps";
 import { Worker } from "@switchyard/sdk/worker";
 import { z } from "zod";
 import { effectsOn, record } from "./ledger.js";
-import { applyEvent, cancelOrder, fulfil, type Order, type Outcome, pack, sendEmail } from "./tasks.js";
+import { applyEvent, fulfil, type Order, type Outcome, pack, refundFailed, sendEmail } from "./tasks.js";
 
 async function refund({ id, customer }: Order): Promise<Outcome> {
   // The key comes from the order, because two different tasks can ask for the refund.
@@ -44,7 +44,7 @@ const handlers = [
   }),
 
   // The failure handler of fulfil, which may have died at any step.
-  cancelOrder.handle(async (order) => {
+  refundFailed.handle(async (order) => {
     const effects = await effectsOn(order.id);
     if (effects.includes("charge") && !effects.includes("ship")) await refund(order);
   }),
