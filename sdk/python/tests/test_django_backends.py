@@ -63,6 +63,7 @@ def test_a_queue_in_which_the_other_backend_may_not_run_it_warns(manage):
         import unittest
         with unittest.TestCase().assertLogs("switchyard") as logs:
             where.using(backend="unlisted", queue_name="rare").enqueue()
+            where.using(backend="bulk", queue_name="bulk").enqueue()
             where.using(backend="bulk").enqueue()
         assert "add it to QUEUES" in logs.output[0]
         assert "different queues or namespaces" in "".join(logs.output)

@@ -60,6 +60,8 @@ _PRIORITY = "django-priority"
 # Django makes a backend for each thread, and they share these.
 _lock = threading.RLock()
 _apps: dict[str, App] = {}
+# For each kind, the alias of the backend on which it was declared first.
+_origins: dict[str, str] = {}
 _declared: dict[tuple[str, str], base.Task[..., Any]] = {}
 
 
@@ -87,8 +89,10 @@ class Backend(BaseTaskBackend):
         """Django calls this for each task that is declared. A worker runs only those, whatever a payload names."""
         super().validate_task(task)
         with _lock:
+            origin = _origins.setdefault(task.module_path, self.alias)
+            if origin != self.alias:
+                self._check_moved_queue(task, origin)
             if (self.alias, task.module_path) not in _declared:
-                self._check_moved_queue(task)
                 self._declare(task)
 
     def enqueue(self, task: base.Task[..., Any], args: Any, kwargs: Any) -> base.TaskResult[Any]:
@@ -161,20 +165,17 @@ class Backend(BaseTaskBackend):
         shared = self.app.settings.completed().namespace == other.app.settings.completed().namespace
         return other._worked_queues() if shared else set()
 
-    def _check_moved_queue(self, task: base.Task[..., Any]) -> None:
+    def _check_moved_queue(self, task: base.Task[..., Any], origin: str) -> None:
         """Workers do not learn of a queue or a backend that is only named in a producer's call of `using`."""
         subject = f"{task.module_path} goes to the queue {task.queue_name!r}"
-        for alias, app in _apps.copy().items():
-            if (alias, task.module_path) not in _declared:
-                continue
-            elsewhere = app.settings.completed().address != self.app.settings.completed().address
-            if task.queue_name not in self._worked_queues():
-                _strict.warn(f"{subject}, which the workers of TASKS[{self.alias!r}] may not poll; add it to QUEUES")
-            elif elsewhere and task.queue_name in self._queues_of(alias):
-                _strict.warn(
-                    f"{subject}, where the workers of TASKS[{self.alias!r}] leave it to those of TASKS[{alias!r}] "
-                    "unless `using` is called on import; give the backends different queues or namespaces"
-                )
+        elsewhere = _apps[origin].settings.completed().address != self.app.settings.completed().address
+        if task.queue_name not in self._worked_queues():
+            _strict.warn(f"{subject}, which the workers of TASKS[{self.alias!r}] may not poll; add it to QUEUES")
+        elif elsewhere and origin in task_backends.settings and task.queue_name in self._queues_of(origin):
+            _strict.warn(
+                f"{subject}, where the workers of TASKS[{self.alias!r}] leave it to those of TASKS[{origin!r}] "
+                "unless `using` is called on import; give the backends different queues or namespaces"
+            )
 
     def _info(self, queue: str, id: str) -> _wire.TaskInfo | None:
         try:
