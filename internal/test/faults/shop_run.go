@@ -31,6 +31,7 @@ type shopRun struct {
 	// serving are the members of the first replica set.
 	serving []*node
 	rootKey string
+	broken  []audit.Period // see audit.Options
 }
 
 const (
@@ -167,11 +168,15 @@ func (r *shopRun) injectAll(each time.Duration) error {
 	for i, f := range r.plan.faults {
 		r.progress(fmt.Sprintf("%s (%d of %d)", f.name, i+1, len(r.plan.faults)))
 		r.rnd = rand.New(rand.NewPCG(r.seed, f.stream()))
-		r.end = time.Now().Add(each)
+		began := time.Now()
+		r.end = began.Add(each)
 		for again := true; again; again = f.repeats && r.more() {
 			if err := f.inject(r); err != nil {
 				return fmt.Errorf("%s: %w", f.name, err)
 			}
+		}
+		if f.name == badRelease || f.name == workerKills {
+			r.broken = append(r.broken, audit.Period{From: began, To: time.Now()})
 		}
 		if err := r.awaitHealthy(); err != nil {
 			return fmt.Errorf("after %s: %w", f.name, err)
@@ -225,7 +230,7 @@ func (r *shopRun) idle() bool {
 func (r *shopRun) audit(ledger []audit.Entry) audit.Report {
 	return audit.Check(r.customers.Told(), ledger, audit.Options{
 		WorkersKilled: r.plan.has(workerKills),
-		OrdersMayFail: r.plan.has(workerKills) || r.plan.has(badRelease),
+		Broken:        r.broken,
 	})
 }
 

@@ -13,9 +13,16 @@ import (
 type Options struct {
 	// WorkersKilled excuses emails that never started: a worker may die between receiving a task and starting it.
 	WorkersKilled bool
-	// OrdersMayFail is for runs in which the shop's own code fails or crashes. Otherwise no order has a reason to die, or to be
-	// refunded against its customer's wish.
-	OrdersMayFail bool
+	// Broken has the times in which the shop's own code failed or crashed. Only an order that was open then has a reason to die, or
+	// to be refunded against its customer's wish.
+	Broken []Period
+}
+
+// A Period includes both its ends.
+type Period struct{ From, To time.Time }
+
+func (p Period) overlaps(other Period) bool {
+	return !p.From.After(other.To) && !other.From.After(p.To)
 }
 
 // Check audits a ledger, whose entries are in the order in which they were written.
@@ -138,7 +145,13 @@ func (a *auditor) checkOrder(o Order) {
 	a.harmIf(shipped && !shippable, WronglyShipped, o.ID)
 	if o.Result.State == Failed || (refunded && shippable) {
 		a.report.FailedOrders++
-		a.harmIf(!a.OrdersMayFail, OrderFailed, o.ID)
+		open := Period{From: o.Accepted, To: o.Accepted}
+		for _, e := range slices.Concat(charges, shipments, refunds) {
+			if e.At.After(open.To) {
+				open.To = e.At
+			}
+		}
+		a.harmIf(!slices.ContainsFunc(a.Broken, open.overlaps), OrderFailed, o.ID)
 	}
 
 	labels := o.labels()
@@ -152,7 +165,7 @@ func (a *auditor) checkOrder(o Order) {
 	a.checkResult(o, shipped, refunded)
 }
 
-// checkParcels allows one parcel for each item, and requires it before a shipment.
+// checkParcels allows one parcel for each item, and requires it if the order was shipped.
 func (a *auditor) checkParcels(o Order, parcels []Entry, shipped bool) {
 	unpacked := o.labels()
 	surplus := false

@@ -100,9 +100,13 @@ func TestCheck_findsEachHarmAndNoOther(t *testing.T) {
 		"no result":           {func(d *day) { d.Orders[0].Result = Result{} }, []Harm{NoResult}},
 		"a needless failure":  {(*day).failFirstOrder, []Harm{OrderFailed}},
 		"a failure in a bad release": {func(d *day) {
-			d.OrdersMayFail = true
+			d.Broken = []Period{{at(5), at(6)}}
 			d.failFirstOrder()
 		}, nil},
+		"a failure between two bad releases": {func(d *day) {
+			d.Broken = []Period{{at(-9), at(-1)}, {at(20), at(30)}}
+			d.failFirstOrder()
+		}, []Harm{OrderFailed}},
 		"killed workers excuse only emails": {func(d *day) {
 			d.WorkersKilled = true
 			d.erase("email", "ann@example.com")
