@@ -18,7 +18,7 @@ const firstWithSDKs = "e1517758"
 // forEachSDK runs the tests of a release's SDK against the current server twice: with that SDK, as a deployed program,
 // and with the current one, as a program whose dependency was updated. dir is a copy of the release's directory, and from
 // is the directory whose sources are to be used.
-func forEachSDK(t *testing.T, language string, test func(t *testing.T, dir, from string)) {
+func forEachSDK(t *testing.T, language string, test func(t *testing.T, commit, dir, from string)) {
 	skipUnlessEnabled(t)
 	for _, commit := range releases.Since(firstWithSDKs) {
 		source, err := releases.Source(t.Context(), commit)
@@ -27,7 +27,7 @@ func forEachSDK(t *testing.T, language string, test func(t *testing.T, dir, from
 			t.Run(commit+"/"+name, func(t *testing.T) {
 				copied := t.TempDir()
 				require.NoError(t, os.CopyFS(copied, os.DirFS(source)))
-				test(t, filepath.Join(copied, "sdk", language), filepath.Join(tree, "sdk", language))
+				test(t, commit, filepath.Join(copied, "sdk", language), filepath.Join(tree, "sdk", language))
 			})
 		}
 	}
@@ -47,11 +47,11 @@ func runWithServer(t *testing.T, dir string, env []string, program string, args 
 // outdated has the tests of a release that describe a limit of its SDK, and so cannot pass with the current one. Each comes with
 // what the page on upgrading says about the change.
 var outdated = map[string]map[string]string{
-	"python": {
+	"e1517758/python": {
 		"test_what_cannot_be_delivered_raises": "Celery messages over the payload limit",
 		"test_options_cover_the_protocol":      "`QueueSettings` has more fields",
 	},
-	"typescript": {
+	"e1517758/typescript": {
 		"a Date where the schema takes no string is refused": "A `Date` is accepted",
 		"waits for a task which has not run fails the drain": "wait for another task inside `drain`",
 		"bundles without Node.js, in under 15 KB":            "no longer fits in 15 KB",
@@ -59,9 +59,9 @@ var outdated = map[string]map[string]string{
 }
 
 // leftOut returns the names of the tests that do not run with the SDK in a directory.
-func leftOut(t *testing.T, language, from string) (names []string) {
+func leftOut(t *testing.T, commit, language, from string) (names []string) {
 	if from == filepath.Join(root, "sdk", language) {
-		for name, listed := range outdated[language] {
+		for name, listed := range outdated[commit+"/"+language] {
 			require.NoError(t, checkListed(listed))
 			names = append(names, name)
 		}
@@ -73,11 +73,11 @@ func leftOut(t *testing.T, language, from string) (names []string) {
 func venv() string { return filepath.Join(root, "sdk", "python", ".venv", "bin") }
 
 func TestPython_programsOfAReleasePassWithItsSDKAndTheCurrentOne(t *testing.T) {
-	forEachSDK(t, "python", func(t *testing.T, dir, from string) {
+	forEachSDK(t, "python", func(t *testing.T, commit, dir, from string) {
 		python, env := filepath.Join(venv(), "python"), []string{"PYTHONPATH=" + filepath.Join(from, "src"), "PYTHONPYCACHEPREFIX=" + t.TempDir(), "PYTHONDONTWRITEBYTECODE="}
 		require.Contains(t, runWithServer(t, dir, env, python, "-c", "import switchyard_sdk as s; print(s.__file__)"), from)
 		args := []string{"-m", "pytest", "-q", "-n", "4"}
-		if names := leftOut(t, "python", from); names != nil {
+		if names := leftOut(t, commit, "python", from); names != nil {
 			args = append(args, "-k", "not ("+strings.Join(names, " or ")+")")
 		}
 		require.Contains(t, runWithServer(t, dir, env, python, args...), " passed")
@@ -85,14 +85,14 @@ func TestPython_programsOfAReleasePassWithItsSDKAndTheCurrentOne(t *testing.T) {
 }
 
 func TestTypeScript_programsOfAReleasePassWithItsSDKAndTheCurrentOne(t *testing.T) {
-	forEachSDK(t, "typescript", func(t *testing.T, dir, from string) {
+	forEachSDK(t, "typescript", func(t *testing.T, commit, dir, from string) {
 		require.NoError(t, os.RemoveAll(filepath.Join(dir, "src")))
 		require.NoError(t, os.CopyFS(filepath.Join(dir, "src"), os.DirFS(filepath.Join(from, "src"))))
 		copyFile(t, filepath.Join(from, "build.js"), filepath.Join(dir, "build.js"))
 		runWithServer(t, dir, nil, "npm", "ci", "--include=dev", "--ignore-scripts", "--no-audit", "--no-fund")
 		runWithServer(t, dir, nil, "node", "build.js")
 		args := []string{"vitest", "run", "--exclude", "test/packages.test.ts"}
-		if names := leftOut(t, "typescript", from); names != nil {
+		if names := leftOut(t, commit, "typescript", from); names != nil {
 			args = append(args, "-t", "^(?!.*("+strings.Join(names, "|")+"))")
 		}
 		require.Contains(t, runWithServer(t, dir, nil, "npx", args...), " passed")
