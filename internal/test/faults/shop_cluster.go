@@ -115,6 +115,13 @@ func (r *shopRun) configureNodes() error {
 			return err
 		}
 	}
+	if r.engine == onPostgres {
+		for _, n := range []*node{r.serving[0], r.secondSet()[0]} { // Each replica set has its own tables.
+			if err := command(r.program, "postgres", "migrate", "--config", r.clusterFile(n.name, "switchyard.yaml")); err != nil {
+				return err
+			}
+		}
+	}
 	key, err := os.ReadFile(r.clusterFile("root.key"))
 	r.rootKey = strings.TrimSpace(string(key))
 	return err
