@@ -77,11 +77,9 @@ verify-stages:
 
 ##@ Stages of make test and make ci
 
-# Half of a first run is compiling and linking, so those tools collect garbage only when they have grown large.
 .PHONY: go-tests
 go-tests: runner ## The Go tests of make test, with the baselines and the data of each release
-	@GOGC=off GOMEMLIMIT=1GiB $(call go-test,test) -count=1 -exec "env GOGC=$$GOGC GOMEMLIMIT=$${GOMEMLIMIT:-off}" \
-		$(or $(filter-out $(long-packages),$(listed-packages)),$(PACKAGES))
+	@$(call go-test,test) -count=1 $(or $(filter-out $(long-packages),$(listed-packages)),$(PACKAGES))
 
 .PHONY: long-tests
 long-tests: runner ## The packages that go-tests leaves out: simulators, models, injected faults, harnesses
