@@ -9,6 +9,9 @@ $(SHOP_TYPESCRIPT)/node_modules/.package-lock.json: $(SHOP_TYPESCRIPT)/package-l
 $(SHOP_TYPESCRIPT)/dist/web.js: $(SHOP_TYPESCRIPT)/node_modules/.package-lock.json $(TYPESCRIPT)/dist/cjs/index.js $(wildcard $(SHOP_TYPESCRIPT)/src/*)
 	@cd $(SHOP_TYPESCRIPT) && npm run --silent build
 
+# ESLint resolves the types of the shop's dependencies.
+typescript-lint: $(SHOP_TYPESCRIPT)/node_modules/.package-lock.json
+
 .PHONY: shop-programs
 shop-programs: $(VENV)/installed $(SHOP_TYPESCRIPT)/dist/web.js
 
