@@ -256,3 +256,14 @@ const CountedOutgoing = 1000
 
 // MaxHeartbeatSeconds is the longest interval between extensions that a poll can promise.
 const MaxHeartbeatSeconds = 3600
+
+// The limits of poll IDs.
+const (
+	// MinPollIDBytes and MaxPollIDBytes bound the length of an ID.
+	MinPollIDBytes = 16
+	MaxPollIDBytes = 64
+	// MaxAbandonedPolls is how many polls one request can abandon.
+	MaxAbandonedPolls = 1000
+	// MaxAbandonSeconds is the longest time for that which a poll can promise.
+	MaxAbandonSeconds = 3600
+)

@@ -11,6 +11,7 @@ http:
     - {selector: switchyard.v1.TaskService.ExtendLeases, post: "/v1/namespaces/{namespace}/queues/{queue}/tasks:extend", body: "*"}
     - {selector: switchyard.v1.TaskService.ReleaseTasks, post: "/v1/namespaces/{namespace}/queues/{queue}/tasks:release", body: "*"}
     - {selector: switchyard.v1.TaskService.ReportProgress, post: "/v1/namespaces/{namespace}/queues/{queue}/tasks:progress", body: "*"}
+    - {selector: switchyard.v1.TaskService.AbandonPolls, post: "/v1/namespaces/{namespace}/queues/{queue}/polls:abandon", body: "*"}
     - {selector: switchyard.v1.TaskService.WatchLeases, post: "/v1/namespaces/{namespace}/queues/{queue}/tasks:watch", body: "*"}
     - {selector: switchyard.v1.TaskService.AwaitTasks, post: "/v1/namespaces/{namespace}/queues/{queue}/tasks:await", body: "*"}
     - {selector: switchyard.v1.TaskService.AddAndAwait, post: "/v1/namespaces/{namespace}/queues/{queue}/tasks:addAndAwait", body: "*"}

@@ -10,6 +10,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/job"
 	"github.com/switchyard-dev/switchyard/internal/matching/owner"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
+	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/internal/matching/runner"
@@ -31,6 +32,9 @@ type pollCaller struct {
 	runner.Signal
 	elsewhere *v1.PollTasksResponse // the tasks that it was given by another partition; nil for none
 	forwarded *forwardedCall        // nil as long as it has not been at the parent
+	id        string                // that the worker has given it, if any
+	// mayHaveLost says that it has an ID, and that another partition may have given it tasks that did not arrive here.
+	mayHaveLost bool
 }
 
 func newPoll(p partition.Poll) *pollCaller {
@@ -49,10 +53,12 @@ type forwardedCall struct {
 
 // returned completes the event for a poll that was at another partition.
 func returned(b partition.PollReturned, resp *v1.PartitionPollTasksResponse) partition.Event {
+	caller := callerOf(b.P)
 	if b.Tasks = len(resp.GetResponse().GetTasks()); b.Tasks > 0 {
-		callerOf(b.P).elsewhere = resp.GetResponse()
+		caller.elsewhere = resp.GetResponse()
 	}
-	b.Stale = resp.GetStale()
+	caller.mayHaveLost = caller.id != "" && (resp.GetResponse().GetAbandon() || queues.MayHaveLeased(b.Err))
+	b.Stale = resp.GetStale() || caller.mayHaveLost
 	return b
 }
 
@@ -83,7 +89,7 @@ func (e *Engine) pollAt(ctx context.Context, r *runner.Runner, to routing.Partit
 		Request: &v1.PollTasksRequest{
 			Namespace: to.Namespace, Queue: to.Queue, Identity: p.Identity, MaxTasks: int32(p.Max), MaxTasksPerKey: p.MaxPerKey,
 			Wait: durationpb.New(wait), LeaseTime: leaseTimeProto(p.LeaseTime), HeartbeatSeconds: p.Heartbeat, WorkerVersion: p.Version,
-			Kinds: kinds, OnlyKinds: p.OnlyKinds, Isolates: p.Isolates,
+			Kinds: kinds, OnlyKinds: p.OnlyKinds, Isolates: p.Isolates, PollId: callerOf(p).id, AbandonSeconds: int32(p.Ref.AbandonSeconds),
 		},
 	})
 	return resp, local, err

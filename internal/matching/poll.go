@@ -34,6 +34,8 @@ func (e *Engine) PartitionPollTasks(ctx context.Context, preq *v1.PartitionPollT
 	p.Origin, p.Source = originOf(h.GetForward()), h.GetSource()
 	p.MaxPerKey, p.Kinds, p.Heartbeat = req.GetMaxTasksPerKey(), req.GetKinds(), req.GetHeartbeatSeconds()
 	p.Version, p.OnlyKinds, p.Isolates = req.GetWorkerVersion(), req.GetOnlyKinds(), req.GetIsolates()
+	call.id = req.GetPollId()
+	p.Ref = e.pollRef(req)
 	p.Waited = time.Duration(max(preq.GetWaited(), 0))
 	wait := req.GetWait().AsDuration() // within the caller's deadline; see frontend
 	p.NoWait = wait <= 0
@@ -84,17 +86,23 @@ func (e *Engine) PartitionPollTasks(ctx context.Context, preq *v1.PartitionPollT
 		r.Withdraw(p, partition.CancelPoll{Poll: p})
 	}
 	countPoll(r, p, call.elsewhere, ctx.Err())
+	if call.mayHaveLost {
+		return e.askToAbandon(&riders), nil
+	}
+	if p.Err != nil && len(p.Granted) > 0 {
+		return e.undelivered(req, &riders, p.Err)
+	}
 	if p.Err != nil {
 		return nil, p.Err
 	}
 	resp := call.elsewhere
 	if resp == nil {
 		if resp, err = e.pollResponse(r, p); err != nil {
-			return nil, err
+			return e.undelivered(req, &riders, err)
 		}
 		if err := cmp.Or(e.addCheckpoints(ctx, r, p, resp.Tasks), e.AddJournals(ctx, r, p, resp.Tasks)); err != nil {
 			e.UndoPoll(id.Namespace, id.Queue, resp.Tasks, nil)
-			return nil, err
+			return e.undelivered(req, &riders, err)
 		}
 	}
 	stale, head := p.Stale, p.Head
@@ -110,6 +118,9 @@ func (e *Engine) PartitionPollTasks(ctx context.Context, preq *v1.PartitionPollT
 			// The partition that sent the poll waits for this answer, and may be the one whose
 			// end a release has to wait for.
 			e.Background(giveBack)
+		}
+		if len(tasks) > 0 && req.GetPollId() != "" {
+			return e.askToAbandon(&riders), nil // Giving them back may fail.
 		}
 		return nil, err
 	}

@@ -926,6 +926,111 @@ func (x *PartitionReleaseTasksResponse) GetResponse() *ReleaseTasksResponse {
 	return nil
 }
 
+type PartitionAbandonPollsRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Header        *PartitionHeader       `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
+	Request       *AbandonPollsRequest   `protobuf:"bytes,2,opt,name=request,proto3" json:"request,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PartitionAbandonPollsRequest) Reset() {
+	*x = PartitionAbandonPollsRequest{}
+	mi := &file_switchyard_v1_matching_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PartitionAbandonPollsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PartitionAbandonPollsRequest) ProtoMessage() {}
+
+func (x *PartitionAbandonPollsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_matching_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PartitionAbandonPollsRequest.ProtoReflect.Descriptor instead.
+func (*PartitionAbandonPollsRequest) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *PartitionAbandonPollsRequest) GetHeader() *PartitionHeader {
+	if x != nil {
+		return x.Header
+	}
+	return nil
+}
+
+func (x *PartitionAbandonPollsRequest) GetRequest() *AbandonPollsRequest {
+	if x != nil {
+		return x.Request
+	}
+	return nil
+}
+
+type PartitionAbandonPollsResponse struct {
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Response *AbandonPollsResponse  `protobuf:"bytes,1,opt,name=response,proto3" json:"response,omitempty"`
+	// The caller may not know of all partitions yet.
+	Counts        *PartitionCounts `protobuf:"bytes,2,opt,name=counts,proto3" json:"counts,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PartitionAbandonPollsResponse) Reset() {
+	*x = PartitionAbandonPollsResponse{}
+	mi := &file_switchyard_v1_matching_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PartitionAbandonPollsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PartitionAbandonPollsResponse) ProtoMessage() {}
+
+func (x *PartitionAbandonPollsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_matching_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PartitionAbandonPollsResponse.ProtoReflect.Descriptor instead.
+func (*PartitionAbandonPollsResponse) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *PartitionAbandonPollsResponse) GetResponse() *AbandonPollsResponse {
+	if x != nil {
+		return x.Response
+	}
+	return nil
+}
+
+func (x *PartitionAbandonPollsResponse) GetCounts() *PartitionCounts {
+	if x != nil {
+		return x.Counts
+	}
+	return nil
+}
+
 type PartitionGetTaskRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Header        *PartitionHeader       `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
@@ -936,7 +1041,7 @@ type PartitionGetTaskRequest struct {
 
 func (x *PartitionGetTaskRequest) Reset() {
 	*x = PartitionGetTaskRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[14]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -948,7 +1053,7 @@ func (x *PartitionGetTaskRequest) String() string {
 func (*PartitionGetTaskRequest) ProtoMessage() {}
 
 func (x *PartitionGetTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[14]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -961,7 +1066,7 @@ func (x *PartitionGetTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionGetTaskRequest.ProtoReflect.Descriptor instead.
 func (*PartitionGetTaskRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{14}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *PartitionGetTaskRequest) GetHeader() *PartitionHeader {
@@ -987,7 +1092,7 @@ type PartitionGetTaskResponse struct {
 
 func (x *PartitionGetTaskResponse) Reset() {
 	*x = PartitionGetTaskResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[15]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -999,7 +1104,7 @@ func (x *PartitionGetTaskResponse) String() string {
 func (*PartitionGetTaskResponse) ProtoMessage() {}
 
 func (x *PartitionGetTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[15]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1012,7 +1117,7 @@ func (x *PartitionGetTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionGetTaskResponse.ProtoReflect.Descriptor instead.
 func (*PartitionGetTaskResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{15}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *PartitionGetTaskResponse) GetResponse() *GetTaskResponse {
@@ -1032,7 +1137,7 @@ type PartitionReportProgressRequest struct {
 
 func (x *PartitionReportProgressRequest) Reset() {
 	*x = PartitionReportProgressRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[16]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1044,7 +1149,7 @@ func (x *PartitionReportProgressRequest) String() string {
 func (*PartitionReportProgressRequest) ProtoMessage() {}
 
 func (x *PartitionReportProgressRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[16]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1057,7 +1162,7 @@ func (x *PartitionReportProgressRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionReportProgressRequest.ProtoReflect.Descriptor instead.
 func (*PartitionReportProgressRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{16}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *PartitionReportProgressRequest) GetHeader() *PartitionHeader {
@@ -1083,7 +1188,7 @@ type PartitionReportProgressResponse struct {
 
 func (x *PartitionReportProgressResponse) Reset() {
 	*x = PartitionReportProgressResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[17]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1095,7 +1200,7 @@ func (x *PartitionReportProgressResponse) String() string {
 func (*PartitionReportProgressResponse) ProtoMessage() {}
 
 func (x *PartitionReportProgressResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[17]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1108,7 +1213,7 @@ func (x *PartitionReportProgressResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionReportProgressResponse.ProtoReflect.Descriptor instead.
 func (*PartitionReportProgressResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{17}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *PartitionReportProgressResponse) GetResponse() *ReportProgressResponse {
@@ -1128,7 +1233,7 @@ type PartitionRecordStepsRequest struct {
 
 func (x *PartitionRecordStepsRequest) Reset() {
 	*x = PartitionRecordStepsRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[18]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1140,7 +1245,7 @@ func (x *PartitionRecordStepsRequest) String() string {
 func (*PartitionRecordStepsRequest) ProtoMessage() {}
 
 func (x *PartitionRecordStepsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[18]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1153,7 +1258,7 @@ func (x *PartitionRecordStepsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionRecordStepsRequest.ProtoReflect.Descriptor instead.
 func (*PartitionRecordStepsRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{18}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *PartitionRecordStepsRequest) GetHeader() *PartitionHeader {
@@ -1179,7 +1284,7 @@ type PartitionRecordStepsResponse struct {
 
 func (x *PartitionRecordStepsResponse) Reset() {
 	*x = PartitionRecordStepsResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[19]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1191,7 +1296,7 @@ func (x *PartitionRecordStepsResponse) String() string {
 func (*PartitionRecordStepsResponse) ProtoMessage() {}
 
 func (x *PartitionRecordStepsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[19]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1204,7 +1309,7 @@ func (x *PartitionRecordStepsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionRecordStepsResponse.ProtoReflect.Descriptor instead.
 func (*PartitionRecordStepsResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{19}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *PartitionRecordStepsResponse) GetResponse() *RecordStepsResponse {
@@ -1224,7 +1329,7 @@ type PartitionReadJournalRequest struct {
 
 func (x *PartitionReadJournalRequest) Reset() {
 	*x = PartitionReadJournalRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[20]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1236,7 +1341,7 @@ func (x *PartitionReadJournalRequest) String() string {
 func (*PartitionReadJournalRequest) ProtoMessage() {}
 
 func (x *PartitionReadJournalRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[20]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1249,7 +1354,7 @@ func (x *PartitionReadJournalRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionReadJournalRequest.ProtoReflect.Descriptor instead.
 func (*PartitionReadJournalRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{20}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *PartitionReadJournalRequest) GetHeader() *PartitionHeader {
@@ -1275,7 +1380,7 @@ type PartitionReadJournalResponse struct {
 
 func (x *PartitionReadJournalResponse) Reset() {
 	*x = PartitionReadJournalResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[21]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1287,7 +1392,7 @@ func (x *PartitionReadJournalResponse) String() string {
 func (*PartitionReadJournalResponse) ProtoMessage() {}
 
 func (x *PartitionReadJournalResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[21]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1300,7 +1405,7 @@ func (x *PartitionReadJournalResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionReadJournalResponse.ProtoReflect.Descriptor instead.
 func (*PartitionReadJournalResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{21}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *PartitionReadJournalResponse) GetResponse() *ReadJournalResponse {
@@ -1320,7 +1425,7 @@ type PartitionListStepsRequest struct {
 
 func (x *PartitionListStepsRequest) Reset() {
 	*x = PartitionListStepsRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[22]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1332,7 +1437,7 @@ func (x *PartitionListStepsRequest) String() string {
 func (*PartitionListStepsRequest) ProtoMessage() {}
 
 func (x *PartitionListStepsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[22]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1345,7 +1450,7 @@ func (x *PartitionListStepsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionListStepsRequest.ProtoReflect.Descriptor instead.
 func (*PartitionListStepsRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{22}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *PartitionListStepsRequest) GetHeader() *PartitionHeader {
@@ -1373,7 +1478,7 @@ type PartitionListStepsResponse struct {
 
 func (x *PartitionListStepsResponse) Reset() {
 	*x = PartitionListStepsResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[23]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1385,7 +1490,7 @@ func (x *PartitionListStepsResponse) String() string {
 func (*PartitionListStepsResponse) ProtoMessage() {}
 
 func (x *PartitionListStepsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[23]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1398,7 +1503,7 @@ func (x *PartitionListStepsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionListStepsResponse.ProtoReflect.Descriptor instead.
 func (*PartitionListStepsResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{23}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *PartitionListStepsResponse) GetResponse() *ListStepsResponse {
@@ -1425,7 +1530,7 @@ type PartitionSignalTaskRequest struct {
 
 func (x *PartitionSignalTaskRequest) Reset() {
 	*x = PartitionSignalTaskRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[24]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1437,7 +1542,7 @@ func (x *PartitionSignalTaskRequest) String() string {
 func (*PartitionSignalTaskRequest) ProtoMessage() {}
 
 func (x *PartitionSignalTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[24]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1450,7 +1555,7 @@ func (x *PartitionSignalTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionSignalTaskRequest.ProtoReflect.Descriptor instead.
 func (*PartitionSignalTaskRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{24}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *PartitionSignalTaskRequest) GetHeader() *PartitionHeader {
@@ -1478,7 +1583,7 @@ type PartitionSignalTaskResponse struct {
 
 func (x *PartitionSignalTaskResponse) Reset() {
 	*x = PartitionSignalTaskResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[25]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1490,7 +1595,7 @@ func (x *PartitionSignalTaskResponse) String() string {
 func (*PartitionSignalTaskResponse) ProtoMessage() {}
 
 func (x *PartitionSignalTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[25]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1503,7 +1608,7 @@ func (x *PartitionSignalTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionSignalTaskResponse.ProtoReflect.Descriptor instead.
 func (*PartitionSignalTaskResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{25}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *PartitionSignalTaskResponse) GetResponse() *SignalTaskResponse {
@@ -1530,7 +1635,7 @@ type PartitionRedriveFromStepRequest struct {
 
 func (x *PartitionRedriveFromStepRequest) Reset() {
 	*x = PartitionRedriveFromStepRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[26]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1542,7 +1647,7 @@ func (x *PartitionRedriveFromStepRequest) String() string {
 func (*PartitionRedriveFromStepRequest) ProtoMessage() {}
 
 func (x *PartitionRedriveFromStepRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[26]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1555,7 +1660,7 @@ func (x *PartitionRedriveFromStepRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionRedriveFromStepRequest.ProtoReflect.Descriptor instead.
 func (*PartitionRedriveFromStepRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{26}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *PartitionRedriveFromStepRequest) GetHeader() *PartitionHeader {
@@ -1581,7 +1686,7 @@ type PartitionRedriveFromStepResponse struct {
 
 func (x *PartitionRedriveFromStepResponse) Reset() {
 	*x = PartitionRedriveFromStepResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[27]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1593,7 +1698,7 @@ func (x *PartitionRedriveFromStepResponse) String() string {
 func (*PartitionRedriveFromStepResponse) ProtoMessage() {}
 
 func (x *PartitionRedriveFromStepResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[27]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1606,7 +1711,7 @@ func (x *PartitionRedriveFromStepResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionRedriveFromStepResponse.ProtoReflect.Descriptor instead.
 func (*PartitionRedriveFromStepResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{27}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *PartitionRedriveFromStepResponse) GetResponse() *RedriveFromStepResponse {
@@ -1626,7 +1731,7 @@ type PartitionAppendLogsRequest struct {
 
 func (x *PartitionAppendLogsRequest) Reset() {
 	*x = PartitionAppendLogsRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[28]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1638,7 +1743,7 @@ func (x *PartitionAppendLogsRequest) String() string {
 func (*PartitionAppendLogsRequest) ProtoMessage() {}
 
 func (x *PartitionAppendLogsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[28]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1651,7 +1756,7 @@ func (x *PartitionAppendLogsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionAppendLogsRequest.ProtoReflect.Descriptor instead.
 func (*PartitionAppendLogsRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{28}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *PartitionAppendLogsRequest) GetHeader() *PartitionHeader {
@@ -1677,7 +1782,7 @@ type PartitionAppendLogsResponse struct {
 
 func (x *PartitionAppendLogsResponse) Reset() {
 	*x = PartitionAppendLogsResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[29]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1689,7 +1794,7 @@ func (x *PartitionAppendLogsResponse) String() string {
 func (*PartitionAppendLogsResponse) ProtoMessage() {}
 
 func (x *PartitionAppendLogsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[29]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1702,7 +1807,7 @@ func (x *PartitionAppendLogsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionAppendLogsResponse.ProtoReflect.Descriptor instead.
 func (*PartitionAppendLogsResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{29}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *PartitionAppendLogsResponse) GetResponse() *AppendLogsResponse {
@@ -1722,7 +1827,7 @@ type PartitionReadLogRequest struct {
 
 func (x *PartitionReadLogRequest) Reset() {
 	*x = PartitionReadLogRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[30]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1734,7 +1839,7 @@ func (x *PartitionReadLogRequest) String() string {
 func (*PartitionReadLogRequest) ProtoMessage() {}
 
 func (x *PartitionReadLogRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[30]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1747,7 +1852,7 @@ func (x *PartitionReadLogRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionReadLogRequest.ProtoReflect.Descriptor instead.
 func (*PartitionReadLogRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{30}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *PartitionReadLogRequest) GetHeader() *PartitionHeader {
@@ -1775,7 +1880,7 @@ type PartitionReadLogResponse struct {
 
 func (x *PartitionReadLogResponse) Reset() {
 	*x = PartitionReadLogResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[31]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1787,7 +1892,7 @@ func (x *PartitionReadLogResponse) String() string {
 func (*PartitionReadLogResponse) ProtoMessage() {}
 
 func (x *PartitionReadLogResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[31]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1800,7 +1905,7 @@ func (x *PartitionReadLogResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionReadLogResponse.ProtoReflect.Descriptor instead.
 func (*PartitionReadLogResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{31}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *PartitionReadLogResponse) GetResponse() *ReadLogResponse {
@@ -1827,7 +1932,7 @@ type PartitionWatchLeasesRequest struct {
 
 func (x *PartitionWatchLeasesRequest) Reset() {
 	*x = PartitionWatchLeasesRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[32]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1839,7 +1944,7 @@ func (x *PartitionWatchLeasesRequest) String() string {
 func (*PartitionWatchLeasesRequest) ProtoMessage() {}
 
 func (x *PartitionWatchLeasesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[32]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1852,7 +1957,7 @@ func (x *PartitionWatchLeasesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionWatchLeasesRequest.ProtoReflect.Descriptor instead.
 func (*PartitionWatchLeasesRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{32}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *PartitionWatchLeasesRequest) GetHeader() *PartitionHeader {
@@ -1878,7 +1983,7 @@ type PartitionWatchLeasesResponse struct {
 
 func (x *PartitionWatchLeasesResponse) Reset() {
 	*x = PartitionWatchLeasesResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[33]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1890,7 +1995,7 @@ func (x *PartitionWatchLeasesResponse) String() string {
 func (*PartitionWatchLeasesResponse) ProtoMessage() {}
 
 func (x *PartitionWatchLeasesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[33]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1903,7 +2008,7 @@ func (x *PartitionWatchLeasesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionWatchLeasesResponse.ProtoReflect.Descriptor instead.
 func (*PartitionWatchLeasesResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{33}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *PartitionWatchLeasesResponse) GetResponse() *WatchLeasesResponse {
@@ -1923,7 +2028,7 @@ type PartitionAwaitTasksRequest struct {
 
 func (x *PartitionAwaitTasksRequest) Reset() {
 	*x = PartitionAwaitTasksRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[34]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1935,7 +2040,7 @@ func (x *PartitionAwaitTasksRequest) String() string {
 func (*PartitionAwaitTasksRequest) ProtoMessage() {}
 
 func (x *PartitionAwaitTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[34]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1948,7 +2053,7 @@ func (x *PartitionAwaitTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionAwaitTasksRequest.ProtoReflect.Descriptor instead.
 func (*PartitionAwaitTasksRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{34}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *PartitionAwaitTasksRequest) GetHeader() *PartitionHeader {
@@ -1974,7 +2079,7 @@ type PartitionAwaitTasksResponse struct {
 
 func (x *PartitionAwaitTasksResponse) Reset() {
 	*x = PartitionAwaitTasksResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[35]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1986,7 +2091,7 @@ func (x *PartitionAwaitTasksResponse) String() string {
 func (*PartitionAwaitTasksResponse) ProtoMessage() {}
 
 func (x *PartitionAwaitTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[35]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1999,7 +2104,7 @@ func (x *PartitionAwaitTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionAwaitTasksResponse.ProtoReflect.Descriptor instead.
 func (*PartitionAwaitTasksResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{35}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *PartitionAwaitTasksResponse) GetResponse() *AwaitTasksResponse {
@@ -2022,7 +2127,7 @@ type LinkTasksRequest struct {
 
 func (x *LinkTasksRequest) Reset() {
 	*x = LinkTasksRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[36]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2034,7 +2139,7 @@ func (x *LinkTasksRequest) String() string {
 func (*LinkTasksRequest) ProtoMessage() {}
 
 func (x *LinkTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[36]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2047,7 +2152,7 @@ func (x *LinkTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LinkTasksRequest.ProtoReflect.Descriptor instead.
 func (*LinkTasksRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{36}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *LinkTasksRequest) GetNamespace() string {
@@ -2088,7 +2193,7 @@ type LinkTasksResponse struct {
 
 func (x *LinkTasksResponse) Reset() {
 	*x = LinkTasksResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[37]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2100,7 +2205,7 @@ func (x *LinkTasksResponse) String() string {
 func (*LinkTasksResponse) ProtoMessage() {}
 
 func (x *LinkTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[37]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2113,7 +2218,7 @@ func (x *LinkTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LinkTasksResponse.ProtoReflect.Descriptor instead.
 func (*LinkTasksResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{37}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *LinkTasksResponse) GetReplies() [][]byte {
@@ -2139,7 +2244,7 @@ type TrimPartitionRequest struct {
 
 func (x *TrimPartitionRequest) Reset() {
 	*x = TrimPartitionRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[38]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2151,7 +2256,7 @@ func (x *TrimPartitionRequest) String() string {
 func (*TrimPartitionRequest) ProtoMessage() {}
 
 func (x *TrimPartitionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[38]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2164,7 +2269,7 @@ func (x *TrimPartitionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrimPartitionRequest.ProtoReflect.Descriptor instead.
 func (*TrimPartitionRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{38}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *TrimPartitionRequest) GetNamespace() string {
@@ -2217,7 +2322,7 @@ type TrimPartitionResponse struct {
 
 func (x *TrimPartitionResponse) Reset() {
 	*x = TrimPartitionResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[39]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2229,7 +2334,7 @@ func (x *TrimPartitionResponse) String() string {
 func (*TrimPartitionResponse) ProtoMessage() {}
 
 func (x *TrimPartitionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[39]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2242,7 +2347,7 @@ func (x *TrimPartitionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrimPartitionResponse.ProtoReflect.Descriptor instead.
 func (*TrimPartitionResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{39}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{41}
 }
 
 type PartitionRescheduleTaskRequest struct {
@@ -2255,7 +2360,7 @@ type PartitionRescheduleTaskRequest struct {
 
 func (x *PartitionRescheduleTaskRequest) Reset() {
 	*x = PartitionRescheduleTaskRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[40]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2267,7 +2372,7 @@ func (x *PartitionRescheduleTaskRequest) String() string {
 func (*PartitionRescheduleTaskRequest) ProtoMessage() {}
 
 func (x *PartitionRescheduleTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[40]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2280,7 +2385,7 @@ func (x *PartitionRescheduleTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionRescheduleTaskRequest.ProtoReflect.Descriptor instead.
 func (*PartitionRescheduleTaskRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{40}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *PartitionRescheduleTaskRequest) GetHeader() *PartitionHeader {
@@ -2306,7 +2411,7 @@ type PartitionRescheduleTaskResponse struct {
 
 func (x *PartitionRescheduleTaskResponse) Reset() {
 	*x = PartitionRescheduleTaskResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[41]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2318,7 +2423,7 @@ func (x *PartitionRescheduleTaskResponse) String() string {
 func (*PartitionRescheduleTaskResponse) ProtoMessage() {}
 
 func (x *PartitionRescheduleTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[41]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2331,7 +2436,7 @@ func (x *PartitionRescheduleTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionRescheduleTaskResponse.ProtoReflect.Descriptor instead.
 func (*PartitionRescheduleTaskResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{41}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *PartitionRescheduleTaskResponse) GetResponse() *RescheduleTaskResponse {
@@ -2351,7 +2456,7 @@ type PartitionCancelTaskRequest struct {
 
 func (x *PartitionCancelTaskRequest) Reset() {
 	*x = PartitionCancelTaskRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[42]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2363,7 +2468,7 @@ func (x *PartitionCancelTaskRequest) String() string {
 func (*PartitionCancelTaskRequest) ProtoMessage() {}
 
 func (x *PartitionCancelTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[42]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2376,7 +2481,7 @@ func (x *PartitionCancelTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionCancelTaskRequest.ProtoReflect.Descriptor instead.
 func (*PartitionCancelTaskRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{42}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *PartitionCancelTaskRequest) GetHeader() *PartitionHeader {
@@ -2402,7 +2507,7 @@ type PartitionCancelTaskResponse struct {
 
 func (x *PartitionCancelTaskResponse) Reset() {
 	*x = PartitionCancelTaskResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[43]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2414,7 +2519,7 @@ func (x *PartitionCancelTaskResponse) String() string {
 func (*PartitionCancelTaskResponse) ProtoMessage() {}
 
 func (x *PartitionCancelTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[43]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2427,7 +2532,7 @@ func (x *PartitionCancelTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionCancelTaskResponse.ProtoReflect.Descriptor instead.
 func (*PartitionCancelTaskResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{43}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *PartitionCancelTaskResponse) GetResponse() *CancelTaskResponse {
@@ -2461,7 +2566,7 @@ type OfferTasksRequest struct {
 
 func (x *OfferTasksRequest) Reset() {
 	*x = OfferTasksRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[44]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2473,7 +2578,7 @@ func (x *OfferTasksRequest) String() string {
 func (*OfferTasksRequest) ProtoMessage() {}
 
 func (x *OfferTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[44]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2486,7 +2591,7 @@ func (x *OfferTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferTasksRequest.ProtoReflect.Descriptor instead.
 func (*OfferTasksRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{44}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *OfferTasksRequest) GetNamespace() string {
@@ -2562,7 +2667,7 @@ type OfferTasksResponse struct {
 
 func (x *OfferTasksResponse) Reset() {
 	*x = OfferTasksResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[45]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2574,7 +2679,7 @@ func (x *OfferTasksResponse) String() string {
 func (*OfferTasksResponse) ProtoMessage() {}
 
 func (x *OfferTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[45]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2587,7 +2692,7 @@ func (x *OfferTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferTasksResponse.ProtoReflect.Descriptor instead.
 func (*OfferTasksResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{45}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *OfferTasksResponse) GetTaken() bool {
@@ -2611,7 +2716,7 @@ type AllowanceReport struct {
 
 func (x *AllowanceReport) Reset() {
 	*x = AllowanceReport{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[46]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2623,7 +2728,7 @@ func (x *AllowanceReport) String() string {
 func (*AllowanceReport) ProtoMessage() {}
 
 func (x *AllowanceReport) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[46]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2636,7 +2741,7 @@ func (x *AllowanceReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllowanceReport.ProtoReflect.Descriptor instead.
 func (*AllowanceReport) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{46}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *AllowanceReport) GetUid() uint64 {
@@ -2681,7 +2786,7 @@ type TakeAllowanceRequest struct {
 
 func (x *TakeAllowanceRequest) Reset() {
 	*x = TakeAllowanceRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[47]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2693,7 +2798,7 @@ func (x *TakeAllowanceRequest) String() string {
 func (*TakeAllowanceRequest) ProtoMessage() {}
 
 func (x *TakeAllowanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[47]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2706,7 +2811,7 @@ func (x *TakeAllowanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeAllowanceRequest.ProtoReflect.Descriptor instead.
 func (*TakeAllowanceRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{47}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *TakeAllowanceRequest) GetNamespace() string {
@@ -2781,7 +2886,7 @@ type TakeAllowanceResponse struct {
 
 func (x *TakeAllowanceResponse) Reset() {
 	*x = TakeAllowanceResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[48]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2793,7 +2898,7 @@ func (x *TakeAllowanceResponse) String() string {
 func (*TakeAllowanceResponse) ProtoMessage() {}
 
 func (x *TakeAllowanceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[48]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2806,7 +2911,7 @@ func (x *TakeAllowanceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeAllowanceResponse.ProtoReflect.Descriptor instead.
 func (*TakeAllowanceResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{48}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *TakeAllowanceResponse) GetGranted() uint64 {
@@ -2850,7 +2955,7 @@ type ReturnAllowanceRequest struct {
 
 func (x *ReturnAllowanceRequest) Reset() {
 	*x = ReturnAllowanceRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[49]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2862,7 +2967,7 @@ func (x *ReturnAllowanceRequest) String() string {
 func (*ReturnAllowanceRequest) ProtoMessage() {}
 
 func (x *ReturnAllowanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[49]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2875,7 +2980,7 @@ func (x *ReturnAllowanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReturnAllowanceRequest.ProtoReflect.Descriptor instead.
 func (*ReturnAllowanceRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{49}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *ReturnAllowanceRequest) GetNamespace() string {
@@ -2915,7 +3020,7 @@ type ReturnAllowanceResponse struct {
 
 func (x *ReturnAllowanceResponse) Reset() {
 	*x = ReturnAllowanceResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[50]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2927,7 +3032,7 @@ func (x *ReturnAllowanceResponse) String() string {
 func (*ReturnAllowanceResponse) ProtoMessage() {}
 
 func (x *ReturnAllowanceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[50]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2940,7 +3045,7 @@ func (x *ReturnAllowanceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReturnAllowanceResponse.ProtoReflect.Descriptor instead.
 func (*ReturnAllowanceResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{50}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *ReturnAllowanceResponse) GetReport() *AllowanceReport {
@@ -2968,7 +3073,7 @@ type LendTokensRequest struct {
 
 func (x *LendTokensRequest) Reset() {
 	*x = LendTokensRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[51]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2980,7 +3085,7 @@ func (x *LendTokensRequest) String() string {
 func (*LendTokensRequest) ProtoMessage() {}
 
 func (x *LendTokensRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[51]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2993,7 +3098,7 @@ func (x *LendTokensRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LendTokensRequest.ProtoReflect.Descriptor instead.
 func (*LendTokensRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{51}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *LendTokensRequest) GetNamespace() string {
@@ -3057,7 +3162,7 @@ type LendTokensResponse struct {
 
 func (x *LendTokensResponse) Reset() {
 	*x = LendTokensResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[52]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3069,7 +3174,7 @@ func (x *LendTokensResponse) String() string {
 func (*LendTokensResponse) ProtoMessage() {}
 
 func (x *LendTokensResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[52]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3082,7 +3187,7 @@ func (x *LendTokensResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LendTokensResponse.ProtoReflect.Descriptor instead.
 func (*LendTokensResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{52}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *LendTokensResponse) GetLoans() []*LendTokensResponse_Loan {
@@ -3121,7 +3226,7 @@ type ChangeScheduleRequest struct {
 
 func (x *ChangeScheduleRequest) Reset() {
 	*x = ChangeScheduleRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[53]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3133,7 +3238,7 @@ func (x *ChangeScheduleRequest) String() string {
 func (*ChangeScheduleRequest) ProtoMessage() {}
 
 func (x *ChangeScheduleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[53]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3146,7 +3251,7 @@ func (x *ChangeScheduleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeScheduleRequest.ProtoReflect.Descriptor instead.
 func (*ChangeScheduleRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{53}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *ChangeScheduleRequest) GetNamespace() string {
@@ -3291,7 +3396,7 @@ type ChangeScheduleResponse struct {
 
 func (x *ChangeScheduleResponse) Reset() {
 	*x = ChangeScheduleResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[54]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3303,7 +3408,7 @@ func (x *ChangeScheduleResponse) String() string {
 func (*ChangeScheduleResponse) ProtoMessage() {}
 
 func (x *ChangeScheduleResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[54]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3316,7 +3421,7 @@ func (x *ChangeScheduleResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeScheduleResponse.ProtoReflect.Descriptor instead.
 func (*ChangeScheduleResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{54}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *ChangeScheduleResponse) GetSchedule() *Schedule {
@@ -3352,7 +3457,7 @@ type DeliverMessagesRequest struct {
 
 func (x *DeliverMessagesRequest) Reset() {
 	*x = DeliverMessagesRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[55]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3364,7 +3469,7 @@ func (x *DeliverMessagesRequest) String() string {
 func (*DeliverMessagesRequest) ProtoMessage() {}
 
 func (x *DeliverMessagesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[55]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3377,7 +3482,7 @@ func (x *DeliverMessagesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeliverMessagesRequest.ProtoReflect.Descriptor instead.
 func (*DeliverMessagesRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{55}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *DeliverMessagesRequest) GetNamespace() string {
@@ -3450,7 +3555,7 @@ type DeliverMessagesResponse struct {
 
 func (x *DeliverMessagesResponse) Reset() {
 	*x = DeliverMessagesResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[56]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3462,7 +3567,7 @@ func (x *DeliverMessagesResponse) String() string {
 func (*DeliverMessagesResponse) ProtoMessage() {}
 
 func (x *DeliverMessagesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[56]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3475,7 +3580,7 @@ func (x *DeliverMessagesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeliverMessagesResponse.ProtoReflect.Descriptor instead.
 func (*DeliverMessagesResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{56}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *DeliverMessagesResponse) GetTicket() uint64 {
@@ -3513,7 +3618,7 @@ type ShareSlotsRequest struct {
 
 func (x *ShareSlotsRequest) Reset() {
 	*x = ShareSlotsRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[57]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3525,7 +3630,7 @@ func (x *ShareSlotsRequest) String() string {
 func (*ShareSlotsRequest) ProtoMessage() {}
 
 func (x *ShareSlotsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[57]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3538,7 +3643,7 @@ func (x *ShareSlotsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShareSlotsRequest.ProtoReflect.Descriptor instead.
 func (*ShareSlotsRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{57}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *ShareSlotsRequest) GetNamespace() string {
@@ -3577,7 +3682,7 @@ type ShareSlotsResponse struct {
 
 func (x *ShareSlotsResponse) Reset() {
 	*x = ShareSlotsResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[58]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3589,7 +3694,7 @@ func (x *ShareSlotsResponse) String() string {
 func (*ShareSlotsResponse) ProtoMessage() {}
 
 func (x *ShareSlotsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[58]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3602,7 +3707,7 @@ func (x *ShareSlotsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShareSlotsResponse.ProtoReflect.Descriptor instead.
 func (*ShareSlotsResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{58}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{60}
 }
 
 type CollectSlotsRequest struct {
@@ -3618,7 +3723,7 @@ type CollectSlotsRequest struct {
 
 func (x *CollectSlotsRequest) Reset() {
 	*x = CollectSlotsRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[59]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3630,7 +3735,7 @@ func (x *CollectSlotsRequest) String() string {
 func (*CollectSlotsRequest) ProtoMessage() {}
 
 func (x *CollectSlotsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[59]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3643,7 +3748,7 @@ func (x *CollectSlotsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CollectSlotsRequest.ProtoReflect.Descriptor instead.
 func (*CollectSlotsRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{59}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *CollectSlotsRequest) GetNamespace() string {
@@ -3691,7 +3796,7 @@ type CollectSlotsResponse struct {
 
 func (x *CollectSlotsResponse) Reset() {
 	*x = CollectSlotsResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[60]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3703,7 +3808,7 @@ func (x *CollectSlotsResponse) String() string {
 func (*CollectSlotsResponse) ProtoMessage() {}
 
 func (x *CollectSlotsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[60]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3716,7 +3821,7 @@ func (x *CollectSlotsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CollectSlotsResponse.ProtoReflect.Descriptor instead.
 func (*CollectSlotsResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{60}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *CollectSlotsResponse) GetTicket() uint64 {
@@ -3772,7 +3877,7 @@ type GrantSlotsRequest struct {
 
 func (x *GrantSlotsRequest) Reset() {
 	*x = GrantSlotsRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[61]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3784,7 +3889,7 @@ func (x *GrantSlotsRequest) String() string {
 func (*GrantSlotsRequest) ProtoMessage() {}
 
 func (x *GrantSlotsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[61]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3797,7 +3902,7 @@ func (x *GrantSlotsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GrantSlotsRequest.ProtoReflect.Descriptor instead.
 func (*GrantSlotsRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{61}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *GrantSlotsRequest) GetNamespace() string {
@@ -3859,7 +3964,7 @@ type GrantSlotsResponse struct {
 
 func (x *GrantSlotsResponse) Reset() {
 	*x = GrantSlotsResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[62]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3871,7 +3976,7 @@ func (x *GrantSlotsResponse) String() string {
 func (*GrantSlotsResponse) ProtoMessage() {}
 
 func (x *GrantSlotsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[62]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3884,7 +3989,7 @@ func (x *GrantSlotsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GrantSlotsResponse.ProtoReflect.Descriptor instead.
 func (*GrantSlotsResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{62}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *GrantSlotsResponse) GetAccepted() bool {
@@ -3907,7 +4012,7 @@ type CancelPollRequest struct {
 
 func (x *CancelPollRequest) Reset() {
 	*x = CancelPollRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[63]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3919,7 +4024,7 @@ func (x *CancelPollRequest) String() string {
 func (*CancelPollRequest) ProtoMessage() {}
 
 func (x *CancelPollRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[63]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3932,7 +4037,7 @@ func (x *CancelPollRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelPollRequest.ProtoReflect.Descriptor instead.
 func (*CancelPollRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{63}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *CancelPollRequest) GetNamespace() string {
@@ -3972,7 +4077,7 @@ type CancelPollResponse struct {
 
 func (x *CancelPollResponse) Reset() {
 	*x = CancelPollResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[64]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3984,7 +4089,7 @@ func (x *CancelPollResponse) String() string {
 func (*CancelPollResponse) ProtoMessage() {}
 
 func (x *CancelPollResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[64]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3997,7 +4102,7 @@ func (x *CancelPollResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelPollResponse.ProtoReflect.Descriptor instead.
 func (*CancelPollResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{64}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *CancelPollResponse) GetFound() bool {
@@ -4022,7 +4127,7 @@ type CancelWorkerPollsRequest struct {
 
 func (x *CancelWorkerPollsRequest) Reset() {
 	*x = CancelWorkerPollsRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[65]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4034,7 +4139,7 @@ func (x *CancelWorkerPollsRequest) String() string {
 func (*CancelWorkerPollsRequest) ProtoMessage() {}
 
 func (x *CancelWorkerPollsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[65]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4047,7 +4152,7 @@ func (x *CancelWorkerPollsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelWorkerPollsRequest.ProtoReflect.Descriptor instead.
 func (*CancelWorkerPollsRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{65}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *CancelWorkerPollsRequest) GetNamespace() string {
@@ -4095,7 +4200,7 @@ type CancelWorkerPollsResponse struct {
 
 func (x *CancelWorkerPollsResponse) Reset() {
 	*x = CancelWorkerPollsResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[66]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4107,7 +4212,7 @@ func (x *CancelWorkerPollsResponse) String() string {
 func (*CancelWorkerPollsResponse) ProtoMessage() {}
 
 func (x *CancelWorkerPollsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[66]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4120,7 +4225,7 @@ func (x *CancelWorkerPollsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelWorkerPollsResponse.ProtoReflect.Descriptor instead.
 func (*CancelWorkerPollsResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{66}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *CancelWorkerPollsResponse) GetCancelled() int32 {
@@ -4141,7 +4246,7 @@ type ForceLoadPartitionRequest struct {
 
 func (x *ForceLoadPartitionRequest) Reset() {
 	*x = ForceLoadPartitionRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[67]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4153,7 +4258,7 @@ func (x *ForceLoadPartitionRequest) String() string {
 func (*ForceLoadPartitionRequest) ProtoMessage() {}
 
 func (x *ForceLoadPartitionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[67]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4166,7 +4271,7 @@ func (x *ForceLoadPartitionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForceLoadPartitionRequest.ProtoReflect.Descriptor instead.
 func (*ForceLoadPartitionRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{67}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *ForceLoadPartitionRequest) GetNamespace() string {
@@ -4202,7 +4307,7 @@ type ForceLoadPartitionResponse struct {
 
 func (x *ForceLoadPartitionResponse) Reset() {
 	*x = ForceLoadPartitionResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[68]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4214,7 +4319,7 @@ func (x *ForceLoadPartitionResponse) String() string {
 func (*ForceLoadPartitionResponse) ProtoMessage() {}
 
 func (x *ForceLoadPartitionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[68]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4227,7 +4332,7 @@ func (x *ForceLoadPartitionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForceLoadPartitionResponse.ProtoReflect.Descriptor instead.
 func (*ForceLoadPartitionResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{68}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *ForceLoadPartitionResponse) GetWasLoaded() bool {
@@ -4256,7 +4361,7 @@ type ForceUnloadPartitionRequest struct {
 
 func (x *ForceUnloadPartitionRequest) Reset() {
 	*x = ForceUnloadPartitionRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[69]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4268,7 +4373,7 @@ func (x *ForceUnloadPartitionRequest) String() string {
 func (*ForceUnloadPartitionRequest) ProtoMessage() {}
 
 func (x *ForceUnloadPartitionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[69]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4281,7 +4386,7 @@ func (x *ForceUnloadPartitionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForceUnloadPartitionRequest.ProtoReflect.Descriptor instead.
 func (*ForceUnloadPartitionRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{69}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *ForceUnloadPartitionRequest) GetNamespace() string {
@@ -4321,7 +4426,7 @@ type ForceUnloadPartitionResponse struct {
 
 func (x *ForceUnloadPartitionResponse) Reset() {
 	*x = ForceUnloadPartitionResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[70]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4333,7 +4438,7 @@ func (x *ForceUnloadPartitionResponse) String() string {
 func (*ForceUnloadPartitionResponse) ProtoMessage() {}
 
 func (x *ForceUnloadPartitionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[70]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4346,7 +4451,7 @@ func (x *ForceUnloadPartitionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForceUnloadPartitionResponse.ProtoReflect.Descriptor instead.
 func (*ForceUnloadPartitionResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{70}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *ForceUnloadPartitionResponse) GetWasLoaded() bool {
@@ -4367,7 +4472,7 @@ type ConfigurePartitionRequest struct {
 
 func (x *ConfigurePartitionRequest) Reset() {
 	*x = ConfigurePartitionRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[71]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4379,7 +4484,7 @@ func (x *ConfigurePartitionRequest) String() string {
 func (*ConfigurePartitionRequest) ProtoMessage() {}
 
 func (x *ConfigurePartitionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[71]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4392,7 +4497,7 @@ func (x *ConfigurePartitionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigurePartitionRequest.ProtoReflect.Descriptor instead.
 func (*ConfigurePartitionRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{71}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *ConfigurePartitionRequest) GetNamespace() string {
@@ -4424,7 +4529,7 @@ type ConfigurePartitionResponse struct {
 
 func (x *ConfigurePartitionResponse) Reset() {
 	*x = ConfigurePartitionResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[72]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4436,7 +4541,7 @@ func (x *ConfigurePartitionResponse) String() string {
 func (*ConfigurePartitionResponse) ProtoMessage() {}
 
 func (x *ConfigurePartitionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[72]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4449,7 +4554,7 @@ func (x *ConfigurePartitionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigurePartitionResponse.ProtoReflect.Descriptor instead.
 func (*ConfigurePartitionResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{72}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{74}
 }
 
 type ConfirmPlacementRequest struct {
@@ -4465,7 +4570,7 @@ type ConfirmPlacementRequest struct {
 
 func (x *ConfirmPlacementRequest) Reset() {
 	*x = ConfirmPlacementRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[73]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4477,7 +4582,7 @@ func (x *ConfirmPlacementRequest) String() string {
 func (*ConfirmPlacementRequest) ProtoMessage() {}
 
 func (x *ConfirmPlacementRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[73]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4490,7 +4595,7 @@ func (x *ConfirmPlacementRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmPlacementRequest.ProtoReflect.Descriptor instead.
 func (*ConfirmPlacementRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{73}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *ConfirmPlacementRequest) GetNamespace() string {
@@ -4531,7 +4636,7 @@ type ConfirmPlacementResponse struct {
 
 func (x *ConfirmPlacementResponse) Reset() {
 	*x = ConfirmPlacementResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[74]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4543,7 +4648,7 @@ func (x *ConfirmPlacementResponse) String() string {
 func (*ConfirmPlacementResponse) ProtoMessage() {}
 
 func (x *ConfirmPlacementResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[74]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4556,7 +4661,7 @@ func (x *ConfirmPlacementResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmPlacementResponse.ProtoReflect.Descriptor instead.
 func (*ConfirmPlacementResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{74}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *ConfirmPlacementResponse) GetHighestId() []byte {
@@ -4583,7 +4688,7 @@ type FindKeysRequest struct {
 
 func (x *FindKeysRequest) Reset() {
 	*x = FindKeysRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[75]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4595,7 +4700,7 @@ func (x *FindKeysRequest) String() string {
 func (*FindKeysRequest) ProtoMessage() {}
 
 func (x *FindKeysRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[75]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4608,7 +4713,7 @@ func (x *FindKeysRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindKeysRequest.ProtoReflect.Descriptor instead.
 func (*FindKeysRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{75}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *FindKeysRequest) GetNamespace() string {
@@ -4668,7 +4773,7 @@ type FindKeysResponse struct {
 
 func (x *FindKeysResponse) Reset() {
 	*x = FindKeysResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[76]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4680,7 +4785,7 @@ func (x *FindKeysResponse) String() string {
 func (*FindKeysResponse) ProtoMessage() {}
 
 func (x *FindKeysResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[76]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4693,7 +4798,7 @@ func (x *FindKeysResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindKeysResponse.ProtoReflect.Descriptor instead.
 func (*FindKeysResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{76}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *FindKeysResponse) GetHeld() []string {
@@ -4736,7 +4841,7 @@ type PublishCountsRequest struct {
 
 func (x *PublishCountsRequest) Reset() {
 	*x = PublishCountsRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[77]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4748,7 +4853,7 @@ func (x *PublishCountsRequest) String() string {
 func (*PublishCountsRequest) ProtoMessage() {}
 
 func (x *PublishCountsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[77]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4761,7 +4866,7 @@ func (x *PublishCountsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PublishCountsRequest.ProtoReflect.Descriptor instead.
 func (*PublishCountsRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{77}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *PublishCountsRequest) GetNamespace() string {
@@ -4808,7 +4913,7 @@ type PublishCountsResponse struct {
 
 func (x *PublishCountsResponse) Reset() {
 	*x = PublishCountsResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[78]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4820,7 +4925,7 @@ func (x *PublishCountsResponse) String() string {
 func (*PublishCountsResponse) ProtoMessage() {}
 
 func (x *PublishCountsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[78]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4833,7 +4938,7 @@ func (x *PublishCountsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PublishCountsResponse.ProtoReflect.Descriptor instead.
 func (*PublishCountsResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{78}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *PublishCountsResponse) GetWasLoaded() bool {
@@ -4881,7 +4986,7 @@ type DropPartitionRequest struct {
 
 func (x *DropPartitionRequest) Reset() {
 	*x = DropPartitionRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[79]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4893,7 +4998,7 @@ func (x *DropPartitionRequest) String() string {
 func (*DropPartitionRequest) ProtoMessage() {}
 
 func (x *DropPartitionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[79]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4906,7 +5011,7 @@ func (x *DropPartitionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropPartitionRequest.ProtoReflect.Descriptor instead.
 func (*DropPartitionRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{79}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *DropPartitionRequest) GetNamespace() string {
@@ -4961,7 +5066,7 @@ type DropPartitionResponse struct {
 
 func (x *DropPartitionResponse) Reset() {
 	*x = DropPartitionResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[80]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4973,7 +5078,7 @@ func (x *DropPartitionResponse) String() string {
 func (*DropPartitionResponse) ProtoMessage() {}
 
 func (x *DropPartitionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[80]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4986,7 +5091,7 @@ func (x *DropPartitionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropPartitionResponse.ProtoReflect.Descriptor instead.
 func (*DropPartitionResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{80}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *DropPartitionResponse) GetTasks() int64 {
@@ -5016,7 +5121,7 @@ type DescribePartitionRequest struct {
 
 func (x *DescribePartitionRequest) Reset() {
 	*x = DescribePartitionRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[81]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5028,7 +5133,7 @@ func (x *DescribePartitionRequest) String() string {
 func (*DescribePartitionRequest) ProtoMessage() {}
 
 func (x *DescribePartitionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[81]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5041,7 +5146,7 @@ func (x *DescribePartitionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribePartitionRequest.ProtoReflect.Descriptor instead.
 func (*DescribePartitionRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{81}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *DescribePartitionRequest) GetNamespace() string {
@@ -5133,7 +5238,7 @@ type DescribePartitionResponse struct {
 
 func (x *DescribePartitionResponse) Reset() {
 	*x = DescribePartitionResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[82]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5145,7 +5250,7 @@ func (x *DescribePartitionResponse) String() string {
 func (*DescribePartitionResponse) ProtoMessage() {}
 
 func (x *DescribePartitionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[82]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5158,7 +5263,7 @@ func (x *DescribePartitionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribePartitionResponse.ProtoReflect.Descriptor instead.
 func (*DescribePartitionResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{82}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *DescribePartitionResponse) GetLoaded() bool {
@@ -5310,7 +5415,7 @@ type QueueActivity struct {
 
 func (x *QueueActivity) Reset() {
 	*x = QueueActivity{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[83]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5322,7 +5427,7 @@ func (x *QueueActivity) String() string {
 func (*QueueActivity) ProtoMessage() {}
 
 func (x *QueueActivity) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[83]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5335,7 +5440,7 @@ func (x *QueueActivity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueActivity.ProtoReflect.Descriptor instead.
 func (*QueueActivity) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{83}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *QueueActivity) GetNamespace() string {
@@ -5498,7 +5603,7 @@ type KindActivity struct {
 
 func (x *KindActivity) Reset() {
 	*x = KindActivity{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[84]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5510,7 +5615,7 @@ func (x *KindActivity) String() string {
 func (*KindActivity) ProtoMessage() {}
 
 func (x *KindActivity) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[84]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5523,7 +5628,7 @@ func (x *KindActivity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KindActivity.ProtoReflect.Descriptor instead.
 func (*KindActivity) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{84}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *KindActivity) GetTaken() []uint64 {
@@ -5556,7 +5661,7 @@ type SilentActivity struct {
 
 func (x *SilentActivity) Reset() {
 	*x = SilentActivity{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[85]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5568,7 +5673,7 @@ func (x *SilentActivity) String() string {
 func (*SilentActivity) ProtoMessage() {}
 
 func (x *SilentActivity) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[85]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5581,7 +5686,7 @@ func (x *SilentActivity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SilentActivity.ProtoReflect.Descriptor instead.
 func (*SilentActivity) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{85}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *SilentActivity) GetTasks() int64 {
@@ -5628,7 +5733,7 @@ type ReportActivityRequest struct {
 
 func (x *ReportActivityRequest) Reset() {
 	*x = ReportActivityRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[86]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5640,7 +5745,7 @@ func (x *ReportActivityRequest) String() string {
 func (*ReportActivityRequest) ProtoMessage() {}
 
 func (x *ReportActivityRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[86]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5653,7 +5758,7 @@ func (x *ReportActivityRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportActivityRequest.ProtoReflect.Descriptor instead.
 func (*ReportActivityRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{86}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *ReportActivityRequest) GetQueues() []*QueueActivity {
@@ -5671,7 +5776,7 @@ type ReportActivityResponse struct {
 
 func (x *ReportActivityResponse) Reset() {
 	*x = ReportActivityResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[87]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5683,7 +5788,7 @@ func (x *ReportActivityResponse) String() string {
 func (*ReportActivityResponse) ProtoMessage() {}
 
 func (x *ReportActivityResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[87]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5696,7 +5801,7 @@ func (x *ReportActivityResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportActivityResponse.ProtoReflect.Descriptor instead.
 func (*ReportActivityResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{87}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{89}
 }
 
 type RankQueuesRequest struct {
@@ -5713,7 +5818,7 @@ type RankQueuesRequest struct {
 
 func (x *RankQueuesRequest) Reset() {
 	*x = RankQueuesRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[88]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5725,7 +5830,7 @@ func (x *RankQueuesRequest) String() string {
 func (*RankQueuesRequest) ProtoMessage() {}
 
 func (x *RankQueuesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[88]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5738,7 +5843,7 @@ func (x *RankQueuesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RankQueuesRequest.ProtoReflect.Descriptor instead.
 func (*RankQueuesRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{88}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *RankQueuesRequest) GetNamespace() string {
@@ -5786,7 +5891,7 @@ type RankQueuesResponse struct {
 
 func (x *RankQueuesResponse) Reset() {
 	*x = RankQueuesResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[89]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5798,7 +5903,7 @@ func (x *RankQueuesResponse) String() string {
 func (*RankQueuesResponse) ProtoMessage() {}
 
 func (x *RankQueuesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[89]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5811,7 +5916,7 @@ func (x *RankQueuesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RankQueuesResponse.ProtoReflect.Descriptor instead.
 func (*RankQueuesResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{89}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *RankQueuesResponse) GetQueues() []string {
@@ -5846,7 +5951,7 @@ type ReadTrendsRequest struct {
 
 func (x *ReadTrendsRequest) Reset() {
 	*x = ReadTrendsRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[90]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5858,7 +5963,7 @@ func (x *ReadTrendsRequest) String() string {
 func (*ReadTrendsRequest) ProtoMessage() {}
 
 func (x *ReadTrendsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[90]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5871,7 +5976,7 @@ func (x *ReadTrendsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadTrendsRequest.ProtoReflect.Descriptor instead.
 func (*ReadTrendsRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{90}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *ReadTrendsRequest) GetMinutes() int32 {
@@ -5934,7 +6039,7 @@ type ReadTrendsResponse struct {
 
 func (x *ReadTrendsResponse) Reset() {
 	*x = ReadTrendsResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[91]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5946,7 +6051,7 @@ func (x *ReadTrendsResponse) String() string {
 func (*ReadTrendsResponse) ProtoMessage() {}
 
 func (x *ReadTrendsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[91]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5959,7 +6064,7 @@ func (x *ReadTrendsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadTrendsResponse.ProtoReflect.Descriptor instead.
 func (*ReadTrendsResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{91}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *ReadTrendsResponse) GetFirstMinute() int32 {
@@ -6020,7 +6125,7 @@ type QueueTrend struct {
 
 func (x *QueueTrend) Reset() {
 	*x = QueueTrend{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[92]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6032,7 +6137,7 @@ func (x *QueueTrend) String() string {
 func (*QueueTrend) ProtoMessage() {}
 
 func (x *QueueTrend) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[92]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6045,7 +6150,7 @@ func (x *QueueTrend) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueTrend.ProtoReflect.Descriptor instead.
 func (*QueueTrend) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{92}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *QueueTrend) GetNamespace() string {
@@ -6100,7 +6205,7 @@ type SurveyPartitionRequest struct {
 
 func (x *SurveyPartitionRequest) Reset() {
 	*x = SurveyPartitionRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[93]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6112,7 +6217,7 @@ func (x *SurveyPartitionRequest) String() string {
 func (*SurveyPartitionRequest) ProtoMessage() {}
 
 func (x *SurveyPartitionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[93]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6125,7 +6230,7 @@ func (x *SurveyPartitionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SurveyPartitionRequest.ProtoReflect.Descriptor instead.
 func (*SurveyPartitionRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{93}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *SurveyPartitionRequest) GetNamespace() string {
@@ -6180,7 +6285,7 @@ type SurveyPartitionResponse struct {
 
 func (x *SurveyPartitionResponse) Reset() {
 	*x = SurveyPartitionResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[94]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6192,7 +6297,7 @@ func (x *SurveyPartitionResponse) String() string {
 func (*SurveyPartitionResponse) ProtoMessage() {}
 
 func (x *SurveyPartitionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[94]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6205,7 +6310,7 @@ func (x *SurveyPartitionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SurveyPartitionResponse.ProtoReflect.Descriptor instead.
 func (*SurveyPartitionResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{94}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *SurveyPartitionResponse) GetSurvey() []byte {
@@ -6228,7 +6333,7 @@ type PurgePartitionRequest struct {
 
 func (x *PurgePartitionRequest) Reset() {
 	*x = PurgePartitionRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[95]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6240,7 +6345,7 @@ func (x *PurgePartitionRequest) String() string {
 func (*PurgePartitionRequest) ProtoMessage() {}
 
 func (x *PurgePartitionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[95]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6253,7 +6358,7 @@ func (x *PurgePartitionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgePartitionRequest.ProtoReflect.Descriptor instead.
 func (*PurgePartitionRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{95}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *PurgePartitionRequest) GetNamespace() string {
@@ -6300,7 +6405,7 @@ type PurgePartitionResponse struct {
 
 func (x *PurgePartitionResponse) Reset() {
 	*x = PurgePartitionResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[96]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6312,7 +6417,7 @@ func (x *PurgePartitionResponse) String() string {
 func (*PurgePartitionResponse) ProtoMessage() {}
 
 func (x *PurgePartitionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[96]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6325,7 +6430,7 @@ func (x *PurgePartitionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgePartitionResponse.ProtoReflect.Descriptor instead.
 func (*PurgePartitionResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{96}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *PurgePartitionResponse) GetPurged() int64 {
@@ -6346,7 +6451,7 @@ type ListPartitionDeadTasksRequest struct {
 
 func (x *ListPartitionDeadTasksRequest) Reset() {
 	*x = ListPartitionDeadTasksRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[97]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6358,7 +6463,7 @@ func (x *ListPartitionDeadTasksRequest) String() string {
 func (*ListPartitionDeadTasksRequest) ProtoMessage() {}
 
 func (x *ListPartitionDeadTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[97]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6371,7 +6476,7 @@ func (x *ListPartitionDeadTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListPartitionDeadTasksRequest.ProtoReflect.Descriptor instead.
 func (*ListPartitionDeadTasksRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{97}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *ListPartitionDeadTasksRequest) GetPartition() int32 {
@@ -6397,7 +6502,7 @@ type ListPartitionDeadTasksResponse struct {
 
 func (x *ListPartitionDeadTasksResponse) Reset() {
 	*x = ListPartitionDeadTasksResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[98]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6409,7 +6514,7 @@ func (x *ListPartitionDeadTasksResponse) String() string {
 func (*ListPartitionDeadTasksResponse) ProtoMessage() {}
 
 func (x *ListPartitionDeadTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[98]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6422,7 +6527,7 @@ func (x *ListPartitionDeadTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListPartitionDeadTasksResponse.ProtoReflect.Descriptor instead.
 func (*ListPartitionDeadTasksResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{98}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *ListPartitionDeadTasksResponse) GetResponse() *ListDeadTasksResponse {
@@ -6445,7 +6550,7 @@ type RedrivePartitionRequest struct {
 
 func (x *RedrivePartitionRequest) Reset() {
 	*x = RedrivePartitionRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[99]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6457,7 +6562,7 @@ func (x *RedrivePartitionRequest) String() string {
 func (*RedrivePartitionRequest) ProtoMessage() {}
 
 func (x *RedrivePartitionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[99]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6470,7 +6575,7 @@ func (x *RedrivePartitionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RedrivePartitionRequest.ProtoReflect.Descriptor instead.
 func (*RedrivePartitionRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{99}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *RedrivePartitionRequest) GetPartition() int32 {
@@ -6511,7 +6616,7 @@ type RedrivePartitionResponse struct {
 
 func (x *RedrivePartitionResponse) Reset() {
 	*x = RedrivePartitionResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[100]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6523,7 +6628,7 @@ func (x *RedrivePartitionResponse) String() string {
 func (*RedrivePartitionResponse) ProtoMessage() {}
 
 func (x *RedrivePartitionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[100]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6536,7 +6641,7 @@ func (x *RedrivePartitionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RedrivePartitionResponse.ProtoReflect.Descriptor instead.
 func (*RedrivePartitionResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{100}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *RedrivePartitionResponse) GetRedriven() int64 {
@@ -6577,7 +6682,7 @@ type PartitionCallRequest struct {
 
 func (x *PartitionCallRequest) Reset() {
 	*x = PartitionCallRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[101]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6589,7 +6694,7 @@ func (x *PartitionCallRequest) String() string {
 func (*PartitionCallRequest) ProtoMessage() {}
 
 func (x *PartitionCallRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[101]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6602,7 +6707,7 @@ func (x *PartitionCallRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionCallRequest.ProtoReflect.Descriptor instead.
 func (*PartitionCallRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{101}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *PartitionCallRequest) GetHeader() *PartitionHeader {
@@ -6629,7 +6734,7 @@ type PartitionCallResponse struct {
 
 func (x *PartitionCallResponse) Reset() {
 	*x = PartitionCallResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[102]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6641,7 +6746,7 @@ func (x *PartitionCallResponse) String() string {
 func (*PartitionCallResponse) ProtoMessage() {}
 
 func (x *PartitionCallResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[102]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6654,7 +6759,7 @@ func (x *PartitionCallResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionCallResponse.ProtoReflect.Descriptor instead.
 func (*PartitionCallResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{102}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *PartitionCallResponse) GetResponse() *CallResponse {
@@ -6682,7 +6787,7 @@ type PartitionPollCallsRequest struct {
 
 func (x *PartitionPollCallsRequest) Reset() {
 	*x = PartitionPollCallsRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[103]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6694,7 +6799,7 @@ func (x *PartitionPollCallsRequest) String() string {
 func (*PartitionPollCallsRequest) ProtoMessage() {}
 
 func (x *PartitionPollCallsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[103]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6707,7 +6812,7 @@ func (x *PartitionPollCallsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionPollCallsRequest.ProtoReflect.Descriptor instead.
 func (*PartitionPollCallsRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{103}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *PartitionPollCallsRequest) GetHeader() *PartitionHeader {
@@ -6741,7 +6846,7 @@ type PartitionPollCallsResponse struct {
 
 func (x *PartitionPollCallsResponse) Reset() {
 	*x = PartitionPollCallsResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[104]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6753,7 +6858,7 @@ func (x *PartitionPollCallsResponse) String() string {
 func (*PartitionPollCallsResponse) ProtoMessage() {}
 
 func (x *PartitionPollCallsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[104]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6766,7 +6871,7 @@ func (x *PartitionPollCallsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionPollCallsResponse.ProtoReflect.Descriptor instead.
 func (*PartitionPollCallsResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{104}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *PartitionPollCallsResponse) GetResponse() *PollCallsResponse {
@@ -6793,7 +6898,7 @@ type PartitionAnswerCallsRequest struct {
 
 func (x *PartitionAnswerCallsRequest) Reset() {
 	*x = PartitionAnswerCallsRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[105]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6805,7 +6910,7 @@ func (x *PartitionAnswerCallsRequest) String() string {
 func (*PartitionAnswerCallsRequest) ProtoMessage() {}
 
 func (x *PartitionAnswerCallsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[105]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6818,7 +6923,7 @@ func (x *PartitionAnswerCallsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionAnswerCallsRequest.ProtoReflect.Descriptor instead.
 func (*PartitionAnswerCallsRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{105}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *PartitionAnswerCallsRequest) GetHeader() *PartitionHeader {
@@ -6844,7 +6949,7 @@ type PartitionAnswerCallsResponse struct {
 
 func (x *PartitionAnswerCallsResponse) Reset() {
 	*x = PartitionAnswerCallsResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[106]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6856,7 +6961,7 @@ func (x *PartitionAnswerCallsResponse) String() string {
 func (*PartitionAnswerCallsResponse) ProtoMessage() {}
 
 func (x *PartitionAnswerCallsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[106]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6869,7 +6974,7 @@ func (x *PartitionAnswerCallsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionAnswerCallsResponse.ProtoReflect.Descriptor instead.
 func (*PartitionAnswerCallsResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{106}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *PartitionAnswerCallsResponse) GetResponse() *AnswerCallsResponse {
@@ -6928,7 +7033,7 @@ type StoredQueue struct {
 
 func (x *StoredQueue) Reset() {
 	*x = StoredQueue{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[107]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6940,7 +7045,7 @@ func (x *StoredQueue) String() string {
 func (*StoredQueue) ProtoMessage() {}
 
 func (x *StoredQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[107]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6953,7 +7058,7 @@ func (x *StoredQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoredQueue.ProtoReflect.Descriptor instead.
 func (*StoredQueue) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{107}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *StoredQueue) GetNamespace() string {
@@ -7137,7 +7242,7 @@ type StoredErrorMark struct {
 
 func (x *StoredErrorMark) Reset() {
 	*x = StoredErrorMark{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[108]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7149,7 +7254,7 @@ func (x *StoredErrorMark) String() string {
 func (*StoredErrorMark) ProtoMessage() {}
 
 func (x *StoredErrorMark) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[108]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7162,7 +7267,7 @@ func (x *StoredErrorMark) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoredErrorMark.ProtoReflect.Descriptor instead.
 func (*StoredErrorMark) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{108}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *StoredErrorMark) GetGroup() string {
@@ -7200,7 +7305,7 @@ type StoredPlacement struct {
 
 func (x *StoredPlacement) Reset() {
 	*x = StoredPlacement{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[109]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7212,7 +7317,7 @@ func (x *StoredPlacement) String() string {
 func (*StoredPlacement) ProtoMessage() {}
 
 func (x *StoredPlacement) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[109]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7225,7 +7330,7 @@ func (x *StoredPlacement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoredPlacement.ProtoReflect.Descriptor instead.
 func (*StoredPlacement) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{109}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *StoredPlacement) GetVersion() int64 {
@@ -7267,7 +7372,7 @@ type StoredKeyPlacement struct {
 
 func (x *StoredKeyPlacement) Reset() {
 	*x = StoredKeyPlacement{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[110]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7279,7 +7384,7 @@ func (x *StoredKeyPlacement) String() string {
 func (*StoredKeyPlacement) ProtoMessage() {}
 
 func (x *StoredKeyPlacement) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[110]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7292,7 +7397,7 @@ func (x *StoredKeyPlacement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoredKeyPlacement.ProtoReflect.Descriptor instead.
 func (*StoredKeyPlacement) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{110}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *StoredKeyPlacement) GetVersion() int64 {
@@ -7344,7 +7449,7 @@ type PastPartitions struct {
 
 func (x *PastPartitions) Reset() {
 	*x = PastPartitions{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[111]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7356,7 +7461,7 @@ func (x *PastPartitions) String() string {
 func (*PastPartitions) ProtoMessage() {}
 
 func (x *PastPartitions) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[111]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7369,7 +7474,7 @@ func (x *PastPartitions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PastPartitions.ProtoReflect.Descriptor instead.
 func (*PastPartitions) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{111}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *PastPartitions) GetWritePartitions() int32 {
@@ -7406,7 +7511,7 @@ type RepairPartitionRequest struct {
 
 func (x *RepairPartitionRequest) Reset() {
 	*x = RepairPartitionRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[112]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7418,7 +7523,7 @@ func (x *RepairPartitionRequest) String() string {
 func (*RepairPartitionRequest) ProtoMessage() {}
 
 func (x *RepairPartitionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[112]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7431,7 +7536,7 @@ func (x *RepairPartitionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RepairPartitionRequest.ProtoReflect.Descriptor instead.
 func (*RepairPartitionRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{112}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *RepairPartitionRequest) GetNamespace() string {
@@ -7478,7 +7583,7 @@ type RepairPartitionResponse struct {
 
 func (x *RepairPartitionResponse) Reset() {
 	*x = RepairPartitionResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[113]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7490,7 +7595,7 @@ func (x *RepairPartitionResponse) String() string {
 func (*RepairPartitionResponse) ProtoMessage() {}
 
 func (x *RepairPartitionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[113]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7503,7 +7608,7 @@ func (x *RepairPartitionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RepairPartitionResponse.ProtoReflect.Descriptor instead.
 func (*RepairPartitionResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{113}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *RepairPartitionResponse) GetReport() *RepairReport {
@@ -7530,7 +7635,7 @@ type StoredOperation struct {
 
 func (x *StoredOperation) Reset() {
 	*x = StoredOperation{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[114]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7542,7 +7647,7 @@ func (x *StoredOperation) String() string {
 func (*StoredOperation) ProtoMessage() {}
 
 func (x *StoredOperation) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[114]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7555,7 +7660,7 @@ func (x *StoredOperation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoredOperation.ProtoReflect.Descriptor instead.
 func (*StoredOperation) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{114}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *StoredOperation) GetOperation() *Operation {
@@ -7607,7 +7712,7 @@ type OperationPart struct {
 
 func (x *OperationPart) Reset() {
 	*x = OperationPart{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[115]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7619,7 +7724,7 @@ func (x *OperationPart) String() string {
 func (*OperationPart) ProtoMessage() {}
 
 func (x *OperationPart) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[115]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7632,7 +7737,7 @@ func (x *OperationPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OperationPart.ProtoReflect.Descriptor instead.
 func (*OperationPart) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{115}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *OperationPart) GetPartition() int32 {
@@ -7713,7 +7818,7 @@ type ChangeOperationRequest struct {
 
 func (x *ChangeOperationRequest) Reset() {
 	*x = ChangeOperationRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[116]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7725,7 +7830,7 @@ func (x *ChangeOperationRequest) String() string {
 func (*ChangeOperationRequest) ProtoMessage() {}
 
 func (x *ChangeOperationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[116]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7738,7 +7843,7 @@ func (x *ChangeOperationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeOperationRequest.ProtoReflect.Descriptor instead.
 func (*ChangeOperationRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{116}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *ChangeOperationRequest) GetChange() isChangeOperationRequest_Change {
@@ -7798,7 +7903,7 @@ type ChangeOperationResponse struct {
 
 func (x *ChangeOperationResponse) Reset() {
 	*x = ChangeOperationResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[117]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7810,7 +7915,7 @@ func (x *ChangeOperationResponse) String() string {
 func (*ChangeOperationResponse) ProtoMessage() {}
 
 func (x *ChangeOperationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[117]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7823,7 +7928,7 @@ func (x *ChangeOperationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeOperationResponse.ProtoReflect.Descriptor instead.
 func (*ChangeOperationResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{117}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *ChangeOperationResponse) GetOperation() *Operation {
@@ -7849,7 +7954,7 @@ type StepOperationRequest struct {
 
 func (x *StepOperationRequest) Reset() {
 	*x = StepOperationRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[118]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7861,7 +7966,7 @@ func (x *StepOperationRequest) String() string {
 func (*StepOperationRequest) ProtoMessage() {}
 
 func (x *StepOperationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[118]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7874,7 +7979,7 @@ func (x *StepOperationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepOperationRequest.ProtoReflect.Descriptor instead.
 func (*StepOperationRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{118}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *StepOperationRequest) GetOperation() *Operation {
@@ -7921,7 +8026,7 @@ type StepOperationResponse struct {
 
 func (x *StepOperationResponse) Reset() {
 	*x = StepOperationResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[119]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7933,7 +8038,7 @@ func (x *StepOperationResponse) String() string {
 func (*StepOperationResponse) ProtoMessage() {}
 
 func (x *StepOperationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[119]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7946,7 +8051,7 @@ func (x *StepOperationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepOperationResponse.ProtoReflect.Descriptor instead.
 func (*StepOperationResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{119}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *StepOperationResponse) GetPart() *OperationPart {
@@ -7969,7 +8074,7 @@ type LendTokensRequest_Want struct {
 
 func (x *LendTokensRequest_Want) Reset() {
 	*x = LendTokensRequest_Want{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[120]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7981,7 +8086,7 @@ func (x *LendTokensRequest_Want) String() string {
 func (*LendTokensRequest_Want) ProtoMessage() {}
 
 func (x *LendTokensRequest_Want) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[120]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7994,7 +8099,7 @@ func (x *LendTokensRequest_Want) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LendTokensRequest_Want.ProtoReflect.Descriptor instead.
 func (*LendTokensRequest_Want) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{51, 0}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{53, 0}
 }
 
 func (x *LendTokensRequest_Want) GetKey() []byte {
@@ -8030,7 +8135,7 @@ type LendTokensRequest_Repayment struct {
 
 func (x *LendTokensRequest_Repayment) Reset() {
 	*x = LendTokensRequest_Repayment{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[121]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8042,7 +8147,7 @@ func (x *LendTokensRequest_Repayment) String() string {
 func (*LendTokensRequest_Repayment) ProtoMessage() {}
 
 func (x *LendTokensRequest_Repayment) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[121]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8055,7 +8160,7 @@ func (x *LendTokensRequest_Repayment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LendTokensRequest_Repayment.ProtoReflect.Descriptor instead.
 func (*LendTokensRequest_Repayment) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{51, 1}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{53, 1}
 }
 
 func (x *LendTokensRequest_Repayment) GetKey() []byte {
@@ -8091,7 +8196,7 @@ type LendTokensResponse_Loan struct {
 
 func (x *LendTokensResponse_Loan) Reset() {
 	*x = LendTokensResponse_Loan{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[122]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8103,7 +8208,7 @@ func (x *LendTokensResponse_Loan) String() string {
 func (*LendTokensResponse_Loan) ProtoMessage() {}
 
 func (x *LendTokensResponse_Loan) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[122]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8116,7 +8221,7 @@ func (x *LendTokensResponse_Loan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LendTokensResponse_Loan.ProtoReflect.Descriptor instead.
 func (*LendTokensResponse_Loan) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{52, 0}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{54, 0}
 }
 
 func (x *LendTokensResponse_Loan) GetTokens() int32 {
@@ -8145,7 +8250,7 @@ type DeliverMessagesRequest_Message struct {
 
 func (x *DeliverMessagesRequest_Message) Reset() {
 	*x = DeliverMessagesRequest_Message{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[123]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8157,7 +8262,7 @@ func (x *DeliverMessagesRequest_Message) String() string {
 func (*DeliverMessagesRequest_Message) ProtoMessage() {}
 
 func (x *DeliverMessagesRequest_Message) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[123]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8170,7 +8275,7 @@ func (x *DeliverMessagesRequest_Message) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeliverMessagesRequest_Message.ProtoReflect.Descriptor instead.
 func (*DeliverMessagesRequest_Message) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{55, 0}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{57, 0}
 }
 
 func (x *DeliverMessagesRequest_Message) GetNumber() uint64 {
@@ -8201,7 +8306,7 @@ type DeliverMessagesResponse_Refusal struct {
 
 func (x *DeliverMessagesResponse_Refusal) Reset() {
 	*x = DeliverMessagesResponse_Refusal{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[124]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8213,7 +8318,7 @@ func (x *DeliverMessagesResponse_Refusal) String() string {
 func (*DeliverMessagesResponse_Refusal) ProtoMessage() {}
 
 func (x *DeliverMessagesResponse_Refusal) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[124]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8226,7 +8331,7 @@ func (x *DeliverMessagesResponse_Refusal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeliverMessagesResponse_Refusal.ProtoReflect.Descriptor instead.
 func (*DeliverMessagesResponse_Refusal) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{56, 0}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{58, 0}
 }
 
 func (x *DeliverMessagesResponse_Refusal) GetNumber() uint64 {
@@ -8317,7 +8422,13 @@ const file_switchyard_v1_matching_proto_rawDesc = "" +
 	"\x06header\x18\x01 \x01(\v2\x1e.switchyard.v1.PartitionHeaderR\x06header\x12<\n" +
 	"\arequest\x18\x02 \x01(\v2\".switchyard.v1.ReleaseTasksRequestR\arequest\"`\n" +
 	"\x1dPartitionReleaseTasksResponse\x12?\n" +
-	"\bresponse\x18\x01 \x01(\v2#.switchyard.v1.ReleaseTasksResponseR\bresponse\"\x8a\x01\n" +
+	"\bresponse\x18\x01 \x01(\v2#.switchyard.v1.ReleaseTasksResponseR\bresponse\"\x94\x01\n" +
+	"\x1cPartitionAbandonPollsRequest\x126\n" +
+	"\x06header\x18\x01 \x01(\v2\x1e.switchyard.v1.PartitionHeaderR\x06header\x12<\n" +
+	"\arequest\x18\x02 \x01(\v2\".switchyard.v1.AbandonPollsRequestR\arequest\"\x98\x01\n" +
+	"\x1dPartitionAbandonPollsResponse\x12?\n" +
+	"\bresponse\x18\x01 \x01(\v2#.switchyard.v1.AbandonPollsResponseR\bresponse\x126\n" +
+	"\x06counts\x18\x02 \x01(\v2\x1e.switchyard.v1.PartitionCountsR\x06counts\"\x8a\x01\n" +
 	"\x17PartitionGetTaskRequest\x126\n" +
 	"\x06header\x18\x01 \x01(\v2\x1e.switchyard.v1.PartitionHeaderR\x06header\x127\n" +
 	"\arequest\x18\x02 \x01(\v2\x1d.switchyard.v1.GetTaskRequestR\arequest\"V\n" +
@@ -8850,7 +8961,7 @@ const file_switchyard_v1_matching_proto_rawDesc = "" +
 	"\aForward\x12\x17\n" +
 	"\x13FORWARD_UNSPECIFIED\x10\x00\x12\x15\n" +
 	"\x11FORWARD_TO_PARENT\x10\x01\x12\x14\n" +
-	"\x10FORWARD_TO_CHILD\x10\x022\xfd)\n" +
+	"\x10FORWARD_TO_CHILD\x10\x022\xf1*\n" +
 	"\x0fMatchingService\x12f\n" +
 	"\x11PartitionAddTasks\x12'.switchyard.v1.PartitionAddTasksRequest\x1a(.switchyard.v1.PartitionAddTasksResponse\x12i\n" +
 	"\x12PartitionPollTasks\x12(.switchyard.v1.PartitionPollTasksRequest\x1a).switchyard.v1.PartitionPollTasksResponse\x12u\n" +
@@ -8863,7 +8974,8 @@ const file_switchyard_v1_matching_proto_rawDesc = "" +
 	"\x13PartitionCancelTask\x12).switchyard.v1.PartitionCancelTaskRequest\x1a*.switchyard.v1.PartitionCancelTaskResponse\x12x\n" +
 	"\x17PartitionReportProgress\x12-.switchyard.v1.PartitionReportProgressRequest\x1a..switchyard.v1.PartitionReportProgressResponse\x12o\n" +
 	"\x14PartitionWatchLeases\x12*.switchyard.v1.PartitionWatchLeasesRequest\x1a+.switchyard.v1.PartitionWatchLeasesResponse\x12l\n" +
-	"\x13PartitionAwaitTasks\x12).switchyard.v1.PartitionAwaitTasksRequest\x1a*.switchyard.v1.PartitionAwaitTasksResponse\x12o\n" +
+	"\x13PartitionAwaitTasks\x12).switchyard.v1.PartitionAwaitTasksRequest\x1a*.switchyard.v1.PartitionAwaitTasksResponse\x12r\n" +
+	"\x15PartitionAbandonPolls\x12+.switchyard.v1.PartitionAbandonPollsRequest\x1a,.switchyard.v1.PartitionAbandonPollsResponse\x12o\n" +
 	"\x14PartitionRecordSteps\x12*.switchyard.v1.PartitionRecordStepsRequest\x1a+.switchyard.v1.PartitionRecordStepsResponse\x12o\n" +
 	"\x14PartitionReadJournal\x12*.switchyard.v1.PartitionReadJournalRequest\x1a+.switchyard.v1.PartitionReadJournalResponse\x12i\n" +
 	"\x12PartitionListSteps\x12(.switchyard.v1.PartitionListStepsRequest\x1a).switchyard.v1.PartitionListStepsResponse\x12l\n" +
@@ -8926,7 +9038,7 @@ func file_switchyard_v1_matching_proto_rawDescGZIP() []byte {
 }
 
 var file_switchyard_v1_matching_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_switchyard_v1_matching_proto_msgTypes = make([]protoimpl.MessageInfo, 126)
+var file_switchyard_v1_matching_proto_msgTypes = make([]protoimpl.MessageInfo, 128)
 var file_switchyard_v1_matching_proto_goTypes = []any{
 	(Forward)(0),                             // 0: switchyard.v1.Forward
 	(*PartitionCounts)(nil),                  // 1: switchyard.v1.PartitionCounts
@@ -8943,424 +9055,434 @@ var file_switchyard_v1_matching_proto_goTypes = []any{
 	(*PartitionExtendLeasesResponse)(nil),    // 12: switchyard.v1.PartitionExtendLeasesResponse
 	(*PartitionReleaseTasksRequest)(nil),     // 13: switchyard.v1.PartitionReleaseTasksRequest
 	(*PartitionReleaseTasksResponse)(nil),    // 14: switchyard.v1.PartitionReleaseTasksResponse
-	(*PartitionGetTaskRequest)(nil),          // 15: switchyard.v1.PartitionGetTaskRequest
-	(*PartitionGetTaskResponse)(nil),         // 16: switchyard.v1.PartitionGetTaskResponse
-	(*PartitionReportProgressRequest)(nil),   // 17: switchyard.v1.PartitionReportProgressRequest
-	(*PartitionReportProgressResponse)(nil),  // 18: switchyard.v1.PartitionReportProgressResponse
-	(*PartitionRecordStepsRequest)(nil),      // 19: switchyard.v1.PartitionRecordStepsRequest
-	(*PartitionRecordStepsResponse)(nil),     // 20: switchyard.v1.PartitionRecordStepsResponse
-	(*PartitionReadJournalRequest)(nil),      // 21: switchyard.v1.PartitionReadJournalRequest
-	(*PartitionReadJournalResponse)(nil),     // 22: switchyard.v1.PartitionReadJournalResponse
-	(*PartitionListStepsRequest)(nil),        // 23: switchyard.v1.PartitionListStepsRequest
-	(*PartitionListStepsResponse)(nil),       // 24: switchyard.v1.PartitionListStepsResponse
-	(*PartitionSignalTaskRequest)(nil),       // 25: switchyard.v1.PartitionSignalTaskRequest
-	(*PartitionSignalTaskResponse)(nil),      // 26: switchyard.v1.PartitionSignalTaskResponse
-	(*PartitionRedriveFromStepRequest)(nil),  // 27: switchyard.v1.PartitionRedriveFromStepRequest
-	(*PartitionRedriveFromStepResponse)(nil), // 28: switchyard.v1.PartitionRedriveFromStepResponse
-	(*PartitionAppendLogsRequest)(nil),       // 29: switchyard.v1.PartitionAppendLogsRequest
-	(*PartitionAppendLogsResponse)(nil),      // 30: switchyard.v1.PartitionAppendLogsResponse
-	(*PartitionReadLogRequest)(nil),          // 31: switchyard.v1.PartitionReadLogRequest
-	(*PartitionReadLogResponse)(nil),         // 32: switchyard.v1.PartitionReadLogResponse
-	(*PartitionWatchLeasesRequest)(nil),      // 33: switchyard.v1.PartitionWatchLeasesRequest
-	(*PartitionWatchLeasesResponse)(nil),     // 34: switchyard.v1.PartitionWatchLeasesResponse
-	(*PartitionAwaitTasksRequest)(nil),       // 35: switchyard.v1.PartitionAwaitTasksRequest
-	(*PartitionAwaitTasksResponse)(nil),      // 36: switchyard.v1.PartitionAwaitTasksResponse
-	(*LinkTasksRequest)(nil),                 // 37: switchyard.v1.LinkTasksRequest
-	(*LinkTasksResponse)(nil),                // 38: switchyard.v1.LinkTasksResponse
-	(*TrimPartitionRequest)(nil),             // 39: switchyard.v1.TrimPartitionRequest
-	(*TrimPartitionResponse)(nil),            // 40: switchyard.v1.TrimPartitionResponse
-	(*PartitionRescheduleTaskRequest)(nil),   // 41: switchyard.v1.PartitionRescheduleTaskRequest
-	(*PartitionRescheduleTaskResponse)(nil),  // 42: switchyard.v1.PartitionRescheduleTaskResponse
-	(*PartitionCancelTaskRequest)(nil),       // 43: switchyard.v1.PartitionCancelTaskRequest
-	(*PartitionCancelTaskResponse)(nil),      // 44: switchyard.v1.PartitionCancelTaskResponse
-	(*OfferTasksRequest)(nil),                // 45: switchyard.v1.OfferTasksRequest
-	(*OfferTasksResponse)(nil),               // 46: switchyard.v1.OfferTasksResponse
-	(*AllowanceReport)(nil),                  // 47: switchyard.v1.AllowanceReport
-	(*TakeAllowanceRequest)(nil),             // 48: switchyard.v1.TakeAllowanceRequest
-	(*TakeAllowanceResponse)(nil),            // 49: switchyard.v1.TakeAllowanceResponse
-	(*ReturnAllowanceRequest)(nil),           // 50: switchyard.v1.ReturnAllowanceRequest
-	(*ReturnAllowanceResponse)(nil),          // 51: switchyard.v1.ReturnAllowanceResponse
-	(*LendTokensRequest)(nil),                // 52: switchyard.v1.LendTokensRequest
-	(*LendTokensResponse)(nil),               // 53: switchyard.v1.LendTokensResponse
-	(*ChangeScheduleRequest)(nil),            // 54: switchyard.v1.ChangeScheduleRequest
-	(*ChangeScheduleResponse)(nil),           // 55: switchyard.v1.ChangeScheduleResponse
-	(*DeliverMessagesRequest)(nil),           // 56: switchyard.v1.DeliverMessagesRequest
-	(*DeliverMessagesResponse)(nil),          // 57: switchyard.v1.DeliverMessagesResponse
-	(*ShareSlotsRequest)(nil),                // 58: switchyard.v1.ShareSlotsRequest
-	(*ShareSlotsResponse)(nil),               // 59: switchyard.v1.ShareSlotsResponse
-	(*CollectSlotsRequest)(nil),              // 60: switchyard.v1.CollectSlotsRequest
-	(*CollectSlotsResponse)(nil),             // 61: switchyard.v1.CollectSlotsResponse
-	(*GrantSlotsRequest)(nil),                // 62: switchyard.v1.GrantSlotsRequest
-	(*GrantSlotsResponse)(nil),               // 63: switchyard.v1.GrantSlotsResponse
-	(*CancelPollRequest)(nil),                // 64: switchyard.v1.CancelPollRequest
-	(*CancelPollResponse)(nil),               // 65: switchyard.v1.CancelPollResponse
-	(*CancelWorkerPollsRequest)(nil),         // 66: switchyard.v1.CancelWorkerPollsRequest
-	(*CancelWorkerPollsResponse)(nil),        // 67: switchyard.v1.CancelWorkerPollsResponse
-	(*ForceLoadPartitionRequest)(nil),        // 68: switchyard.v1.ForceLoadPartitionRequest
-	(*ForceLoadPartitionResponse)(nil),       // 69: switchyard.v1.ForceLoadPartitionResponse
-	(*ForceUnloadPartitionRequest)(nil),      // 70: switchyard.v1.ForceUnloadPartitionRequest
-	(*ForceUnloadPartitionResponse)(nil),     // 71: switchyard.v1.ForceUnloadPartitionResponse
-	(*ConfigurePartitionRequest)(nil),        // 72: switchyard.v1.ConfigurePartitionRequest
-	(*ConfigurePartitionResponse)(nil),       // 73: switchyard.v1.ConfigurePartitionResponse
-	(*ConfirmPlacementRequest)(nil),          // 74: switchyard.v1.ConfirmPlacementRequest
-	(*ConfirmPlacementResponse)(nil),         // 75: switchyard.v1.ConfirmPlacementResponse
-	(*FindKeysRequest)(nil),                  // 76: switchyard.v1.FindKeysRequest
-	(*FindKeysResponse)(nil),                 // 77: switchyard.v1.FindKeysResponse
-	(*PublishCountsRequest)(nil),             // 78: switchyard.v1.PublishCountsRequest
-	(*PublishCountsResponse)(nil),            // 79: switchyard.v1.PublishCountsResponse
-	(*DropPartitionRequest)(nil),             // 80: switchyard.v1.DropPartitionRequest
-	(*DropPartitionResponse)(nil),            // 81: switchyard.v1.DropPartitionResponse
-	(*DescribePartitionRequest)(nil),         // 82: switchyard.v1.DescribePartitionRequest
-	(*DescribePartitionResponse)(nil),        // 83: switchyard.v1.DescribePartitionResponse
-	(*QueueActivity)(nil),                    // 84: switchyard.v1.QueueActivity
-	(*KindActivity)(nil),                     // 85: switchyard.v1.KindActivity
-	(*SilentActivity)(nil),                   // 86: switchyard.v1.SilentActivity
-	(*ReportActivityRequest)(nil),            // 87: switchyard.v1.ReportActivityRequest
-	(*ReportActivityResponse)(nil),           // 88: switchyard.v1.ReportActivityResponse
-	(*RankQueuesRequest)(nil),                // 89: switchyard.v1.RankQueuesRequest
-	(*RankQueuesResponse)(nil),               // 90: switchyard.v1.RankQueuesResponse
-	(*ReadTrendsRequest)(nil),                // 91: switchyard.v1.ReadTrendsRequest
-	(*ReadTrendsResponse)(nil),               // 92: switchyard.v1.ReadTrendsResponse
-	(*QueueTrend)(nil),                       // 93: switchyard.v1.QueueTrend
-	(*SurveyPartitionRequest)(nil),           // 94: switchyard.v1.SurveyPartitionRequest
-	(*SurveyPartitionResponse)(nil),          // 95: switchyard.v1.SurveyPartitionResponse
-	(*PurgePartitionRequest)(nil),            // 96: switchyard.v1.PurgePartitionRequest
-	(*PurgePartitionResponse)(nil),           // 97: switchyard.v1.PurgePartitionResponse
-	(*ListPartitionDeadTasksRequest)(nil),    // 98: switchyard.v1.ListPartitionDeadTasksRequest
-	(*ListPartitionDeadTasksResponse)(nil),   // 99: switchyard.v1.ListPartitionDeadTasksResponse
-	(*RedrivePartitionRequest)(nil),          // 100: switchyard.v1.RedrivePartitionRequest
-	(*RedrivePartitionResponse)(nil),         // 101: switchyard.v1.RedrivePartitionResponse
-	(*PartitionCallRequest)(nil),             // 102: switchyard.v1.PartitionCallRequest
-	(*PartitionCallResponse)(nil),            // 103: switchyard.v1.PartitionCallResponse
-	(*PartitionPollCallsRequest)(nil),        // 104: switchyard.v1.PartitionPollCallsRequest
-	(*PartitionPollCallsResponse)(nil),       // 105: switchyard.v1.PartitionPollCallsResponse
-	(*PartitionAnswerCallsRequest)(nil),      // 106: switchyard.v1.PartitionAnswerCallsRequest
-	(*PartitionAnswerCallsResponse)(nil),     // 107: switchyard.v1.PartitionAnswerCallsResponse
-	(*StoredQueue)(nil),                      // 108: switchyard.v1.StoredQueue
-	(*StoredErrorMark)(nil),                  // 109: switchyard.v1.StoredErrorMark
-	(*StoredPlacement)(nil),                  // 110: switchyard.v1.StoredPlacement
-	(*StoredKeyPlacement)(nil),               // 111: switchyard.v1.StoredKeyPlacement
-	(*PastPartitions)(nil),                   // 112: switchyard.v1.PastPartitions
-	(*RepairPartitionRequest)(nil),           // 113: switchyard.v1.RepairPartitionRequest
-	(*RepairPartitionResponse)(nil),          // 114: switchyard.v1.RepairPartitionResponse
-	(*StoredOperation)(nil),                  // 115: switchyard.v1.StoredOperation
-	(*OperationPart)(nil),                    // 116: switchyard.v1.OperationPart
-	(*ChangeOperationRequest)(nil),           // 117: switchyard.v1.ChangeOperationRequest
-	(*ChangeOperationResponse)(nil),          // 118: switchyard.v1.ChangeOperationResponse
-	(*StepOperationRequest)(nil),             // 119: switchyard.v1.StepOperationRequest
-	(*StepOperationResponse)(nil),            // 120: switchyard.v1.StepOperationResponse
-	(*LendTokensRequest_Want)(nil),           // 121: switchyard.v1.LendTokensRequest.Want
-	(*LendTokensRequest_Repayment)(nil),      // 122: switchyard.v1.LendTokensRequest.Repayment
-	(*LendTokensResponse_Loan)(nil),          // 123: switchyard.v1.LendTokensResponse.Loan
-	(*DeliverMessagesRequest_Message)(nil),   // 124: switchyard.v1.DeliverMessagesRequest.Message
-	(*DeliverMessagesResponse_Refusal)(nil),  // 125: switchyard.v1.DeliverMessagesResponse.Refusal
-	nil,                                      // 126: switchyard.v1.KindActivity.WaitingEntry
-	(*AddTasksRequest)(nil),                  // 127: switchyard.v1.AddTasksRequest
-	(*AddTasksResponse)(nil),                 // 128: switchyard.v1.AddTasksResponse
-	(*PollTasksRequest)(nil),                 // 129: switchyard.v1.PollTasksRequest
-	(*CompleteTasksRequest)(nil),             // 130: switchyard.v1.CompleteTasksRequest
-	(*PollTasksResponse)(nil),                // 131: switchyard.v1.PollTasksResponse
-	(*CompleteTasksResponse)(nil),            // 132: switchyard.v1.CompleteTasksResponse
-	(*FailTasksRequest)(nil),                 // 133: switchyard.v1.FailTasksRequest
-	(*FailTasksResponse)(nil),                // 134: switchyard.v1.FailTasksResponse
-	(*ExtendLeasesRequest)(nil),              // 135: switchyard.v1.ExtendLeasesRequest
-	(*ExtendLeasesResponse)(nil),             // 136: switchyard.v1.ExtendLeasesResponse
-	(*ReleaseTasksRequest)(nil),              // 137: switchyard.v1.ReleaseTasksRequest
-	(*ReleaseTasksResponse)(nil),             // 138: switchyard.v1.ReleaseTasksResponse
-	(*GetTaskRequest)(nil),                   // 139: switchyard.v1.GetTaskRequest
-	(*GetTaskResponse)(nil),                  // 140: switchyard.v1.GetTaskResponse
-	(*ReportProgressRequest)(nil),            // 141: switchyard.v1.ReportProgressRequest
-	(*ReportProgressResponse)(nil),           // 142: switchyard.v1.ReportProgressResponse
-	(*RecordStepsRequest)(nil),               // 143: switchyard.v1.RecordStepsRequest
-	(*RecordStepsResponse)(nil),              // 144: switchyard.v1.RecordStepsResponse
-	(*ReadJournalRequest)(nil),               // 145: switchyard.v1.ReadJournalRequest
-	(*ReadJournalResponse)(nil),              // 146: switchyard.v1.ReadJournalResponse
-	(*ListStepsRequest)(nil),                 // 147: switchyard.v1.ListStepsRequest
-	(*ListStepsResponse)(nil),                // 148: switchyard.v1.ListStepsResponse
-	(*Task)(nil),                             // 149: switchyard.v1.Task
-	(*SignalTaskRequest)(nil),                // 150: switchyard.v1.SignalTaskRequest
-	(*SignalTaskResponse)(nil),               // 151: switchyard.v1.SignalTaskResponse
-	(*RedriveFromStepRequest)(nil),           // 152: switchyard.v1.RedriveFromStepRequest
-	(*RedriveFromStepResponse)(nil),          // 153: switchyard.v1.RedriveFromStepResponse
-	(*AppendLogsRequest)(nil),                // 154: switchyard.v1.AppendLogsRequest
-	(*AppendLogsResponse)(nil),               // 155: switchyard.v1.AppendLogsResponse
-	(*ReadLogRequest)(nil),                   // 156: switchyard.v1.ReadLogRequest
-	(*ReadLogResponse)(nil),                  // 157: switchyard.v1.ReadLogResponse
-	(*WatchLeasesRequest)(nil),               // 158: switchyard.v1.WatchLeasesRequest
-	(*WatchLeasesResponse)(nil),              // 159: switchyard.v1.WatchLeasesResponse
-	(*AwaitTasksRequest)(nil),                // 160: switchyard.v1.AwaitTasksRequest
-	(*AwaitTasksResponse)(nil),               // 161: switchyard.v1.AwaitTasksResponse
-	(*RescheduleTaskRequest)(nil),            // 162: switchyard.v1.RescheduleTaskRequest
-	(*RescheduleTaskResponse)(nil),           // 163: switchyard.v1.RescheduleTaskResponse
-	(*CancelTaskRequest)(nil),                // 164: switchyard.v1.CancelTaskRequest
-	(*CancelTaskResponse)(nil),               // 165: switchyard.v1.CancelTaskResponse
-	(*durationpb.Duration)(nil),              // 166: google.protobuf.Duration
-	(*ScheduleSpec)(nil),                     // 167: switchyard.v1.ScheduleSpec
-	(*Schedule)(nil),                         // 168: switchyard.v1.Schedule
-	(*PartitionDescription)(nil),             // 169: switchyard.v1.PartitionDescription
-	(*QueueStats)(nil),                       // 170: switchyard.v1.QueueStats
-	(*Poller)(nil),                           // 171: switchyard.v1.Poller
-	(*QueueScalingStatus)(nil),               // 172: switchyard.v1.QueueScalingStatus
-	(*ListDeadTasksRequest)(nil),             // 173: switchyard.v1.ListDeadTasksRequest
-	(*ListDeadTasksResponse)(nil),            // 174: switchyard.v1.ListDeadTasksResponse
-	(*RedriveDeadTasksRequest)(nil),          // 175: switchyard.v1.RedriveDeadTasksRequest
-	(*CallRequest)(nil),                      // 176: switchyard.v1.CallRequest
-	(*CallResponse)(nil),                     // 177: switchyard.v1.CallResponse
-	(*PollCallsRequest)(nil),                 // 178: switchyard.v1.PollCallsRequest
-	(*PollCallsResponse)(nil),                // 179: switchyard.v1.PollCallsResponse
-	(*AnswerCallsRequest)(nil),               // 180: switchyard.v1.AnswerCallsRequest
-	(*AnswerCallsResponse)(nil),              // 181: switchyard.v1.AnswerCallsResponse
-	(*QueueConfig)(nil),                      // 182: switchyard.v1.QueueConfig
-	(*timestamppb.Timestamp)(nil),            // 183: google.protobuf.Timestamp
-	(*SettingsChange)(nil),                   // 184: switchyard.v1.SettingsChange
-	(*QueueHold)(nil),                        // 185: switchyard.v1.QueueHold
-	(*RepairReport)(nil),                     // 186: switchyard.v1.RepairReport
-	(*Operation)(nil),                        // 187: switchyard.v1.Operation
-	(*UpdateTasksRequest)(nil),               // 188: switchyard.v1.UpdateTasksRequest
-	(*StopOperationRequest)(nil),             // 189: switchyard.v1.StopOperationRequest
-	(*ItemError)(nil),                        // 190: switchyard.v1.ItemError
+	(*PartitionAbandonPollsRequest)(nil),     // 15: switchyard.v1.PartitionAbandonPollsRequest
+	(*PartitionAbandonPollsResponse)(nil),    // 16: switchyard.v1.PartitionAbandonPollsResponse
+	(*PartitionGetTaskRequest)(nil),          // 17: switchyard.v1.PartitionGetTaskRequest
+	(*PartitionGetTaskResponse)(nil),         // 18: switchyard.v1.PartitionGetTaskResponse
+	(*PartitionReportProgressRequest)(nil),   // 19: switchyard.v1.PartitionReportProgressRequest
+	(*PartitionReportProgressResponse)(nil),  // 20: switchyard.v1.PartitionReportProgressResponse
+	(*PartitionRecordStepsRequest)(nil),      // 21: switchyard.v1.PartitionRecordStepsRequest
+	(*PartitionRecordStepsResponse)(nil),     // 22: switchyard.v1.PartitionRecordStepsResponse
+	(*PartitionReadJournalRequest)(nil),      // 23: switchyard.v1.PartitionReadJournalRequest
+	(*PartitionReadJournalResponse)(nil),     // 24: switchyard.v1.PartitionReadJournalResponse
+	(*PartitionListStepsRequest)(nil),        // 25: switchyard.v1.PartitionListStepsRequest
+	(*PartitionListStepsResponse)(nil),       // 26: switchyard.v1.PartitionListStepsResponse
+	(*PartitionSignalTaskRequest)(nil),       // 27: switchyard.v1.PartitionSignalTaskRequest
+	(*PartitionSignalTaskResponse)(nil),      // 28: switchyard.v1.PartitionSignalTaskResponse
+	(*PartitionRedriveFromStepRequest)(nil),  // 29: switchyard.v1.PartitionRedriveFromStepRequest
+	(*PartitionRedriveFromStepResponse)(nil), // 30: switchyard.v1.PartitionRedriveFromStepResponse
+	(*PartitionAppendLogsRequest)(nil),       // 31: switchyard.v1.PartitionAppendLogsRequest
+	(*PartitionAppendLogsResponse)(nil),      // 32: switchyard.v1.PartitionAppendLogsResponse
+	(*PartitionReadLogRequest)(nil),          // 33: switchyard.v1.PartitionReadLogRequest
+	(*PartitionReadLogResponse)(nil),         // 34: switchyard.v1.PartitionReadLogResponse
+	(*PartitionWatchLeasesRequest)(nil),      // 35: switchyard.v1.PartitionWatchLeasesRequest
+	(*PartitionWatchLeasesResponse)(nil),     // 36: switchyard.v1.PartitionWatchLeasesResponse
+	(*PartitionAwaitTasksRequest)(nil),       // 37: switchyard.v1.PartitionAwaitTasksRequest
+	(*PartitionAwaitTasksResponse)(nil),      // 38: switchyard.v1.PartitionAwaitTasksResponse
+	(*LinkTasksRequest)(nil),                 // 39: switchyard.v1.LinkTasksRequest
+	(*LinkTasksResponse)(nil),                // 40: switchyard.v1.LinkTasksResponse
+	(*TrimPartitionRequest)(nil),             // 41: switchyard.v1.TrimPartitionRequest
+	(*TrimPartitionResponse)(nil),            // 42: switchyard.v1.TrimPartitionResponse
+	(*PartitionRescheduleTaskRequest)(nil),   // 43: switchyard.v1.PartitionRescheduleTaskRequest
+	(*PartitionRescheduleTaskResponse)(nil),  // 44: switchyard.v1.PartitionRescheduleTaskResponse
+	(*PartitionCancelTaskRequest)(nil),       // 45: switchyard.v1.PartitionCancelTaskRequest
+	(*PartitionCancelTaskResponse)(nil),      // 46: switchyard.v1.PartitionCancelTaskResponse
+	(*OfferTasksRequest)(nil),                // 47: switchyard.v1.OfferTasksRequest
+	(*OfferTasksResponse)(nil),               // 48: switchyard.v1.OfferTasksResponse
+	(*AllowanceReport)(nil),                  // 49: switchyard.v1.AllowanceReport
+	(*TakeAllowanceRequest)(nil),             // 50: switchyard.v1.TakeAllowanceRequest
+	(*TakeAllowanceResponse)(nil),            // 51: switchyard.v1.TakeAllowanceResponse
+	(*ReturnAllowanceRequest)(nil),           // 52: switchyard.v1.ReturnAllowanceRequest
+	(*ReturnAllowanceResponse)(nil),          // 53: switchyard.v1.ReturnAllowanceResponse
+	(*LendTokensRequest)(nil),                // 54: switchyard.v1.LendTokensRequest
+	(*LendTokensResponse)(nil),               // 55: switchyard.v1.LendTokensResponse
+	(*ChangeScheduleRequest)(nil),            // 56: switchyard.v1.ChangeScheduleRequest
+	(*ChangeScheduleResponse)(nil),           // 57: switchyard.v1.ChangeScheduleResponse
+	(*DeliverMessagesRequest)(nil),           // 58: switchyard.v1.DeliverMessagesRequest
+	(*DeliverMessagesResponse)(nil),          // 59: switchyard.v1.DeliverMessagesResponse
+	(*ShareSlotsRequest)(nil),                // 60: switchyard.v1.ShareSlotsRequest
+	(*ShareSlotsResponse)(nil),               // 61: switchyard.v1.ShareSlotsResponse
+	(*CollectSlotsRequest)(nil),              // 62: switchyard.v1.CollectSlotsRequest
+	(*CollectSlotsResponse)(nil),             // 63: switchyard.v1.CollectSlotsResponse
+	(*GrantSlotsRequest)(nil),                // 64: switchyard.v1.GrantSlotsRequest
+	(*GrantSlotsResponse)(nil),               // 65: switchyard.v1.GrantSlotsResponse
+	(*CancelPollRequest)(nil),                // 66: switchyard.v1.CancelPollRequest
+	(*CancelPollResponse)(nil),               // 67: switchyard.v1.CancelPollResponse
+	(*CancelWorkerPollsRequest)(nil),         // 68: switchyard.v1.CancelWorkerPollsRequest
+	(*CancelWorkerPollsResponse)(nil),        // 69: switchyard.v1.CancelWorkerPollsResponse
+	(*ForceLoadPartitionRequest)(nil),        // 70: switchyard.v1.ForceLoadPartitionRequest
+	(*ForceLoadPartitionResponse)(nil),       // 71: switchyard.v1.ForceLoadPartitionResponse
+	(*ForceUnloadPartitionRequest)(nil),      // 72: switchyard.v1.ForceUnloadPartitionRequest
+	(*ForceUnloadPartitionResponse)(nil),     // 73: switchyard.v1.ForceUnloadPartitionResponse
+	(*ConfigurePartitionRequest)(nil),        // 74: switchyard.v1.ConfigurePartitionRequest
+	(*ConfigurePartitionResponse)(nil),       // 75: switchyard.v1.ConfigurePartitionResponse
+	(*ConfirmPlacementRequest)(nil),          // 76: switchyard.v1.ConfirmPlacementRequest
+	(*ConfirmPlacementResponse)(nil),         // 77: switchyard.v1.ConfirmPlacementResponse
+	(*FindKeysRequest)(nil),                  // 78: switchyard.v1.FindKeysRequest
+	(*FindKeysResponse)(nil),                 // 79: switchyard.v1.FindKeysResponse
+	(*PublishCountsRequest)(nil),             // 80: switchyard.v1.PublishCountsRequest
+	(*PublishCountsResponse)(nil),            // 81: switchyard.v1.PublishCountsResponse
+	(*DropPartitionRequest)(nil),             // 82: switchyard.v1.DropPartitionRequest
+	(*DropPartitionResponse)(nil),            // 83: switchyard.v1.DropPartitionResponse
+	(*DescribePartitionRequest)(nil),         // 84: switchyard.v1.DescribePartitionRequest
+	(*DescribePartitionResponse)(nil),        // 85: switchyard.v1.DescribePartitionResponse
+	(*QueueActivity)(nil),                    // 86: switchyard.v1.QueueActivity
+	(*KindActivity)(nil),                     // 87: switchyard.v1.KindActivity
+	(*SilentActivity)(nil),                   // 88: switchyard.v1.SilentActivity
+	(*ReportActivityRequest)(nil),            // 89: switchyard.v1.ReportActivityRequest
+	(*ReportActivityResponse)(nil),           // 90: switchyard.v1.ReportActivityResponse
+	(*RankQueuesRequest)(nil),                // 91: switchyard.v1.RankQueuesRequest
+	(*RankQueuesResponse)(nil),               // 92: switchyard.v1.RankQueuesResponse
+	(*ReadTrendsRequest)(nil),                // 93: switchyard.v1.ReadTrendsRequest
+	(*ReadTrendsResponse)(nil),               // 94: switchyard.v1.ReadTrendsResponse
+	(*QueueTrend)(nil),                       // 95: switchyard.v1.QueueTrend
+	(*SurveyPartitionRequest)(nil),           // 96: switchyard.v1.SurveyPartitionRequest
+	(*SurveyPartitionResponse)(nil),          // 97: switchyard.v1.SurveyPartitionResponse
+	(*PurgePartitionRequest)(nil),            // 98: switchyard.v1.PurgePartitionRequest
+	(*PurgePartitionResponse)(nil),           // 99: switchyard.v1.PurgePartitionResponse
+	(*ListPartitionDeadTasksRequest)(nil),    // 100: switchyard.v1.ListPartitionDeadTasksRequest
+	(*ListPartitionDeadTasksResponse)(nil),   // 101: switchyard.v1.ListPartitionDeadTasksResponse
+	(*RedrivePartitionRequest)(nil),          // 102: switchyard.v1.RedrivePartitionRequest
+	(*RedrivePartitionResponse)(nil),         // 103: switchyard.v1.RedrivePartitionResponse
+	(*PartitionCallRequest)(nil),             // 104: switchyard.v1.PartitionCallRequest
+	(*PartitionCallResponse)(nil),            // 105: switchyard.v1.PartitionCallResponse
+	(*PartitionPollCallsRequest)(nil),        // 106: switchyard.v1.PartitionPollCallsRequest
+	(*PartitionPollCallsResponse)(nil),       // 107: switchyard.v1.PartitionPollCallsResponse
+	(*PartitionAnswerCallsRequest)(nil),      // 108: switchyard.v1.PartitionAnswerCallsRequest
+	(*PartitionAnswerCallsResponse)(nil),     // 109: switchyard.v1.PartitionAnswerCallsResponse
+	(*StoredQueue)(nil),                      // 110: switchyard.v1.StoredQueue
+	(*StoredErrorMark)(nil),                  // 111: switchyard.v1.StoredErrorMark
+	(*StoredPlacement)(nil),                  // 112: switchyard.v1.StoredPlacement
+	(*StoredKeyPlacement)(nil),               // 113: switchyard.v1.StoredKeyPlacement
+	(*PastPartitions)(nil),                   // 114: switchyard.v1.PastPartitions
+	(*RepairPartitionRequest)(nil),           // 115: switchyard.v1.RepairPartitionRequest
+	(*RepairPartitionResponse)(nil),          // 116: switchyard.v1.RepairPartitionResponse
+	(*StoredOperation)(nil),                  // 117: switchyard.v1.StoredOperation
+	(*OperationPart)(nil),                    // 118: switchyard.v1.OperationPart
+	(*ChangeOperationRequest)(nil),           // 119: switchyard.v1.ChangeOperationRequest
+	(*ChangeOperationResponse)(nil),          // 120: switchyard.v1.ChangeOperationResponse
+	(*StepOperationRequest)(nil),             // 121: switchyard.v1.StepOperationRequest
+	(*StepOperationResponse)(nil),            // 122: switchyard.v1.StepOperationResponse
+	(*LendTokensRequest_Want)(nil),           // 123: switchyard.v1.LendTokensRequest.Want
+	(*LendTokensRequest_Repayment)(nil),      // 124: switchyard.v1.LendTokensRequest.Repayment
+	(*LendTokensResponse_Loan)(nil),          // 125: switchyard.v1.LendTokensResponse.Loan
+	(*DeliverMessagesRequest_Message)(nil),   // 126: switchyard.v1.DeliverMessagesRequest.Message
+	(*DeliverMessagesResponse_Refusal)(nil),  // 127: switchyard.v1.DeliverMessagesResponse.Refusal
+	nil,                                      // 128: switchyard.v1.KindActivity.WaitingEntry
+	(*AddTasksRequest)(nil),                  // 129: switchyard.v1.AddTasksRequest
+	(*AddTasksResponse)(nil),                 // 130: switchyard.v1.AddTasksResponse
+	(*PollTasksRequest)(nil),                 // 131: switchyard.v1.PollTasksRequest
+	(*CompleteTasksRequest)(nil),             // 132: switchyard.v1.CompleteTasksRequest
+	(*PollTasksResponse)(nil),                // 133: switchyard.v1.PollTasksResponse
+	(*CompleteTasksResponse)(nil),            // 134: switchyard.v1.CompleteTasksResponse
+	(*FailTasksRequest)(nil),                 // 135: switchyard.v1.FailTasksRequest
+	(*FailTasksResponse)(nil),                // 136: switchyard.v1.FailTasksResponse
+	(*ExtendLeasesRequest)(nil),              // 137: switchyard.v1.ExtendLeasesRequest
+	(*ExtendLeasesResponse)(nil),             // 138: switchyard.v1.ExtendLeasesResponse
+	(*ReleaseTasksRequest)(nil),              // 139: switchyard.v1.ReleaseTasksRequest
+	(*ReleaseTasksResponse)(nil),             // 140: switchyard.v1.ReleaseTasksResponse
+	(*AbandonPollsRequest)(nil),              // 141: switchyard.v1.AbandonPollsRequest
+	(*AbandonPollsResponse)(nil),             // 142: switchyard.v1.AbandonPollsResponse
+	(*GetTaskRequest)(nil),                   // 143: switchyard.v1.GetTaskRequest
+	(*GetTaskResponse)(nil),                  // 144: switchyard.v1.GetTaskResponse
+	(*ReportProgressRequest)(nil),            // 145: switchyard.v1.ReportProgressRequest
+	(*ReportProgressResponse)(nil),           // 146: switchyard.v1.ReportProgressResponse
+	(*RecordStepsRequest)(nil),               // 147: switchyard.v1.RecordStepsRequest
+	(*RecordStepsResponse)(nil),              // 148: switchyard.v1.RecordStepsResponse
+	(*ReadJournalRequest)(nil),               // 149: switchyard.v1.ReadJournalRequest
+	(*ReadJournalResponse)(nil),              // 150: switchyard.v1.ReadJournalResponse
+	(*ListStepsRequest)(nil),                 // 151: switchyard.v1.ListStepsRequest
+	(*ListStepsResponse)(nil),                // 152: switchyard.v1.ListStepsResponse
+	(*Task)(nil),                             // 153: switchyard.v1.Task
+	(*SignalTaskRequest)(nil),                // 154: switchyard.v1.SignalTaskRequest
+	(*SignalTaskResponse)(nil),               // 155: switchyard.v1.SignalTaskResponse
+	(*RedriveFromStepRequest)(nil),           // 156: switchyard.v1.RedriveFromStepRequest
+	(*RedriveFromStepResponse)(nil),          // 157: switchyard.v1.RedriveFromStepResponse
+	(*AppendLogsRequest)(nil),                // 158: switchyard.v1.AppendLogsRequest
+	(*AppendLogsResponse)(nil),               // 159: switchyard.v1.AppendLogsResponse
+	(*ReadLogRequest)(nil),                   // 160: switchyard.v1.ReadLogRequest
+	(*ReadLogResponse)(nil),                  // 161: switchyard.v1.ReadLogResponse
+	(*WatchLeasesRequest)(nil),               // 162: switchyard.v1.WatchLeasesRequest
+	(*WatchLeasesResponse)(nil),              // 163: switchyard.v1.WatchLeasesResponse
+	(*AwaitTasksRequest)(nil),                // 164: switchyard.v1.AwaitTasksRequest
+	(*AwaitTasksResponse)(nil),               // 165: switchyard.v1.AwaitTasksResponse
+	(*RescheduleTaskRequest)(nil),            // 166: switchyard.v1.RescheduleTaskRequest
+	(*RescheduleTaskResponse)(nil),           // 167: switchyard.v1.RescheduleTaskResponse
+	(*CancelTaskRequest)(nil),                // 168: switchyard.v1.CancelTaskRequest
+	(*CancelTaskResponse)(nil),               // 169: switchyard.v1.CancelTaskResponse
+	(*durationpb.Duration)(nil),              // 170: google.protobuf.Duration
+	(*ScheduleSpec)(nil),                     // 171: switchyard.v1.ScheduleSpec
+	(*Schedule)(nil),                         // 172: switchyard.v1.Schedule
+	(*PartitionDescription)(nil),             // 173: switchyard.v1.PartitionDescription
+	(*QueueStats)(nil),                       // 174: switchyard.v1.QueueStats
+	(*Poller)(nil),                           // 175: switchyard.v1.Poller
+	(*QueueScalingStatus)(nil),               // 176: switchyard.v1.QueueScalingStatus
+	(*ListDeadTasksRequest)(nil),             // 177: switchyard.v1.ListDeadTasksRequest
+	(*ListDeadTasksResponse)(nil),            // 178: switchyard.v1.ListDeadTasksResponse
+	(*RedriveDeadTasksRequest)(nil),          // 179: switchyard.v1.RedriveDeadTasksRequest
+	(*CallRequest)(nil),                      // 180: switchyard.v1.CallRequest
+	(*CallResponse)(nil),                     // 181: switchyard.v1.CallResponse
+	(*PollCallsRequest)(nil),                 // 182: switchyard.v1.PollCallsRequest
+	(*PollCallsResponse)(nil),                // 183: switchyard.v1.PollCallsResponse
+	(*AnswerCallsRequest)(nil),               // 184: switchyard.v1.AnswerCallsRequest
+	(*AnswerCallsResponse)(nil),              // 185: switchyard.v1.AnswerCallsResponse
+	(*QueueConfig)(nil),                      // 186: switchyard.v1.QueueConfig
+	(*timestamppb.Timestamp)(nil),            // 187: google.protobuf.Timestamp
+	(*SettingsChange)(nil),                   // 188: switchyard.v1.SettingsChange
+	(*QueueHold)(nil),                        // 189: switchyard.v1.QueueHold
+	(*RepairReport)(nil),                     // 190: switchyard.v1.RepairReport
+	(*Operation)(nil),                        // 191: switchyard.v1.Operation
+	(*UpdateTasksRequest)(nil),               // 192: switchyard.v1.UpdateTasksRequest
+	(*StopOperationRequest)(nil),             // 193: switchyard.v1.StopOperationRequest
+	(*ItemError)(nil),                        // 194: switchyard.v1.ItemError
 }
 var file_switchyard_v1_matching_proto_depIdxs = []int32{
 	1,   // 0: switchyard.v1.PartitionHeader.counts:type_name -> switchyard.v1.PartitionCounts
 	0,   // 1: switchyard.v1.PartitionHeader.forward:type_name -> switchyard.v1.Forward
 	2,   // 2: switchyard.v1.PartitionAddTasksRequest.header:type_name -> switchyard.v1.PartitionHeader
-	127, // 3: switchyard.v1.PartitionAddTasksRequest.request:type_name -> switchyard.v1.AddTasksRequest
-	128, // 4: switchyard.v1.PartitionAddTasksResponse.response:type_name -> switchyard.v1.AddTasksResponse
+	129, // 3: switchyard.v1.PartitionAddTasksRequest.request:type_name -> switchyard.v1.AddTasksRequest
+	130, // 4: switchyard.v1.PartitionAddTasksResponse.response:type_name -> switchyard.v1.AddTasksResponse
 	1,   // 5: switchyard.v1.PartitionAddTasksResponse.counts:type_name -> switchyard.v1.PartitionCounts
 	2,   // 6: switchyard.v1.PartitionPollTasksRequest.header:type_name -> switchyard.v1.PartitionHeader
-	129, // 7: switchyard.v1.PartitionPollTasksRequest.request:type_name -> switchyard.v1.PollTasksRequest
-	130, // 8: switchyard.v1.PartitionPollTasksRequest.complete:type_name -> switchyard.v1.CompleteTasksRequest
-	131, // 9: switchyard.v1.PartitionPollTasksResponse.response:type_name -> switchyard.v1.PollTasksResponse
+	131, // 7: switchyard.v1.PartitionPollTasksRequest.request:type_name -> switchyard.v1.PollTasksRequest
+	132, // 8: switchyard.v1.PartitionPollTasksRequest.complete:type_name -> switchyard.v1.CompleteTasksRequest
+	133, // 9: switchyard.v1.PartitionPollTasksResponse.response:type_name -> switchyard.v1.PollTasksResponse
 	1,   // 10: switchyard.v1.PartitionPollTasksResponse.counts:type_name -> switchyard.v1.PartitionCounts
 	2,   // 11: switchyard.v1.PartitionCompleteTasksRequest.header:type_name -> switchyard.v1.PartitionHeader
-	130, // 12: switchyard.v1.PartitionCompleteTasksRequest.request:type_name -> switchyard.v1.CompleteTasksRequest
-	132, // 13: switchyard.v1.PartitionCompleteTasksResponse.response:type_name -> switchyard.v1.CompleteTasksResponse
+	132, // 12: switchyard.v1.PartitionCompleteTasksRequest.request:type_name -> switchyard.v1.CompleteTasksRequest
+	134, // 13: switchyard.v1.PartitionCompleteTasksResponse.response:type_name -> switchyard.v1.CompleteTasksResponse
 	2,   // 14: switchyard.v1.PartitionFailTasksRequest.header:type_name -> switchyard.v1.PartitionHeader
-	133, // 15: switchyard.v1.PartitionFailTasksRequest.request:type_name -> switchyard.v1.FailTasksRequest
-	134, // 16: switchyard.v1.PartitionFailTasksResponse.response:type_name -> switchyard.v1.FailTasksResponse
+	135, // 15: switchyard.v1.PartitionFailTasksRequest.request:type_name -> switchyard.v1.FailTasksRequest
+	136, // 16: switchyard.v1.PartitionFailTasksResponse.response:type_name -> switchyard.v1.FailTasksResponse
 	2,   // 17: switchyard.v1.PartitionExtendLeasesRequest.header:type_name -> switchyard.v1.PartitionHeader
-	135, // 18: switchyard.v1.PartitionExtendLeasesRequest.request:type_name -> switchyard.v1.ExtendLeasesRequest
-	136, // 19: switchyard.v1.PartitionExtendLeasesResponse.response:type_name -> switchyard.v1.ExtendLeasesResponse
+	137, // 18: switchyard.v1.PartitionExtendLeasesRequest.request:type_name -> switchyard.v1.ExtendLeasesRequest
+	138, // 19: switchyard.v1.PartitionExtendLeasesResponse.response:type_name -> switchyard.v1.ExtendLeasesResponse
 	2,   // 20: switchyard.v1.PartitionReleaseTasksRequest.header:type_name -> switchyard.v1.PartitionHeader
-	137, // 21: switchyard.v1.PartitionReleaseTasksRequest.request:type_name -> switchyard.v1.ReleaseTasksRequest
-	138, // 22: switchyard.v1.PartitionReleaseTasksResponse.response:type_name -> switchyard.v1.ReleaseTasksResponse
-	2,   // 23: switchyard.v1.PartitionGetTaskRequest.header:type_name -> switchyard.v1.PartitionHeader
-	139, // 24: switchyard.v1.PartitionGetTaskRequest.request:type_name -> switchyard.v1.GetTaskRequest
-	140, // 25: switchyard.v1.PartitionGetTaskResponse.response:type_name -> switchyard.v1.GetTaskResponse
-	2,   // 26: switchyard.v1.PartitionReportProgressRequest.header:type_name -> switchyard.v1.PartitionHeader
-	141, // 27: switchyard.v1.PartitionReportProgressRequest.request:type_name -> switchyard.v1.ReportProgressRequest
-	142, // 28: switchyard.v1.PartitionReportProgressResponse.response:type_name -> switchyard.v1.ReportProgressResponse
-	2,   // 29: switchyard.v1.PartitionRecordStepsRequest.header:type_name -> switchyard.v1.PartitionHeader
-	143, // 30: switchyard.v1.PartitionRecordStepsRequest.request:type_name -> switchyard.v1.RecordStepsRequest
-	144, // 31: switchyard.v1.PartitionRecordStepsResponse.response:type_name -> switchyard.v1.RecordStepsResponse
-	2,   // 32: switchyard.v1.PartitionReadJournalRequest.header:type_name -> switchyard.v1.PartitionHeader
-	145, // 33: switchyard.v1.PartitionReadJournalRequest.request:type_name -> switchyard.v1.ReadJournalRequest
-	146, // 34: switchyard.v1.PartitionReadJournalResponse.response:type_name -> switchyard.v1.ReadJournalResponse
-	2,   // 35: switchyard.v1.PartitionListStepsRequest.header:type_name -> switchyard.v1.PartitionHeader
-	147, // 36: switchyard.v1.PartitionListStepsRequest.request:type_name -> switchyard.v1.ListStepsRequest
-	148, // 37: switchyard.v1.PartitionListStepsResponse.response:type_name -> switchyard.v1.ListStepsResponse
-	149, // 38: switchyard.v1.PartitionListStepsResponse.ended:type_name -> switchyard.v1.Task
-	2,   // 39: switchyard.v1.PartitionSignalTaskRequest.header:type_name -> switchyard.v1.PartitionHeader
-	150, // 40: switchyard.v1.PartitionSignalTaskRequest.request:type_name -> switchyard.v1.SignalTaskRequest
-	151, // 41: switchyard.v1.PartitionSignalTaskResponse.response:type_name -> switchyard.v1.SignalTaskResponse
-	149, // 42: switchyard.v1.PartitionSignalTaskResponse.ended:type_name -> switchyard.v1.Task
-	2,   // 43: switchyard.v1.PartitionRedriveFromStepRequest.header:type_name -> switchyard.v1.PartitionHeader
-	152, // 44: switchyard.v1.PartitionRedriveFromStepRequest.request:type_name -> switchyard.v1.RedriveFromStepRequest
-	153, // 45: switchyard.v1.PartitionRedriveFromStepResponse.response:type_name -> switchyard.v1.RedriveFromStepResponse
-	2,   // 46: switchyard.v1.PartitionAppendLogsRequest.header:type_name -> switchyard.v1.PartitionHeader
-	154, // 47: switchyard.v1.PartitionAppendLogsRequest.request:type_name -> switchyard.v1.AppendLogsRequest
-	155, // 48: switchyard.v1.PartitionAppendLogsResponse.response:type_name -> switchyard.v1.AppendLogsResponse
-	2,   // 49: switchyard.v1.PartitionReadLogRequest.header:type_name -> switchyard.v1.PartitionHeader
-	156, // 50: switchyard.v1.PartitionReadLogRequest.request:type_name -> switchyard.v1.ReadLogRequest
-	157, // 51: switchyard.v1.PartitionReadLogResponse.response:type_name -> switchyard.v1.ReadLogResponse
-	149, // 52: switchyard.v1.PartitionReadLogResponse.ended:type_name -> switchyard.v1.Task
-	2,   // 53: switchyard.v1.PartitionWatchLeasesRequest.header:type_name -> switchyard.v1.PartitionHeader
-	158, // 54: switchyard.v1.PartitionWatchLeasesRequest.request:type_name -> switchyard.v1.WatchLeasesRequest
-	159, // 55: switchyard.v1.PartitionWatchLeasesResponse.response:type_name -> switchyard.v1.WatchLeasesResponse
-	2,   // 56: switchyard.v1.PartitionAwaitTasksRequest.header:type_name -> switchyard.v1.PartitionHeader
-	160, // 57: switchyard.v1.PartitionAwaitTasksRequest.request:type_name -> switchyard.v1.AwaitTasksRequest
-	161, // 58: switchyard.v1.PartitionAwaitTasksResponse.response:type_name -> switchyard.v1.AwaitTasksResponse
-	2,   // 59: switchyard.v1.PartitionRescheduleTaskRequest.header:type_name -> switchyard.v1.PartitionHeader
-	162, // 60: switchyard.v1.PartitionRescheduleTaskRequest.request:type_name -> switchyard.v1.RescheduleTaskRequest
-	163, // 61: switchyard.v1.PartitionRescheduleTaskResponse.response:type_name -> switchyard.v1.RescheduleTaskResponse
-	2,   // 62: switchyard.v1.PartitionCancelTaskRequest.header:type_name -> switchyard.v1.PartitionHeader
-	164, // 63: switchyard.v1.PartitionCancelTaskRequest.request:type_name -> switchyard.v1.CancelTaskRequest
-	165, // 64: switchyard.v1.PartitionCancelTaskResponse.response:type_name -> switchyard.v1.CancelTaskResponse
-	166, // 65: switchyard.v1.OfferTasksRequest.age:type_name -> google.protobuf.Duration
-	166, // 66: switchyard.v1.OfferTasksRequest.hold:type_name -> google.protobuf.Duration
-	47,  // 67: switchyard.v1.TakeAllowanceRequest.report:type_name -> switchyard.v1.AllowanceReport
-	166, // 68: switchyard.v1.TakeAllowanceResponse.wait:type_name -> google.protobuf.Duration
-	47,  // 69: switchyard.v1.ReturnAllowanceResponse.report:type_name -> switchyard.v1.AllowanceReport
-	122, // 70: switchyard.v1.LendTokensRequest.repayments:type_name -> switchyard.v1.LendTokensRequest.Repayment
-	121, // 71: switchyard.v1.LendTokensRequest.wants:type_name -> switchyard.v1.LendTokensRequest.Want
-	123, // 72: switchyard.v1.LendTokensResponse.loans:type_name -> switchyard.v1.LendTokensResponse.Loan
-	167, // 73: switchyard.v1.ChangeScheduleRequest.put:type_name -> switchyard.v1.ScheduleSpec
-	166, // 74: switchyard.v1.ChangeScheduleRequest.omit:type_name -> google.protobuf.Duration
-	168, // 75: switchyard.v1.ChangeScheduleResponse.schedule:type_name -> switchyard.v1.Schedule
-	124, // 76: switchyard.v1.DeliverMessagesRequest.messages:type_name -> switchyard.v1.DeliverMessagesRequest.Message
-	125, // 77: switchyard.v1.DeliverMessagesResponse.refusals:type_name -> switchyard.v1.DeliverMessagesResponse.Refusal
-	1,   // 78: switchyard.v1.PublishCountsRequest.counts:type_name -> switchyard.v1.PartitionCounts
-	169, // 79: switchyard.v1.DescribePartitionResponse.partition:type_name -> switchyard.v1.PartitionDescription
-	170, // 80: switchyard.v1.DescribePartitionResponse.stats:type_name -> switchyard.v1.QueueStats
-	171, // 81: switchyard.v1.DescribePartitionResponse.pollers:type_name -> switchyard.v1.Poller
-	1,   // 82: switchyard.v1.DescribePartitionResponse.counts:type_name -> switchyard.v1.PartitionCounts
-	172, // 83: switchyard.v1.DescribePartitionResponse.scaling:type_name -> switchyard.v1.QueueScalingStatus
-	84,  // 84: switchyard.v1.DescribePartitionResponse.activity:type_name -> switchyard.v1.QueueActivity
-	86,  // 85: switchyard.v1.QueueActivity.silent:type_name -> switchyard.v1.SilentActivity
-	85,  // 86: switchyard.v1.QueueActivity.kinds:type_name -> switchyard.v1.KindActivity
-	126, // 87: switchyard.v1.KindActivity.waiting:type_name -> switchyard.v1.KindActivity.WaitingEntry
-	84,  // 88: switchyard.v1.ReportActivityRequest.queues:type_name -> switchyard.v1.QueueActivity
-	166, // 89: switchyard.v1.RankQueuesRequest.late_after:type_name -> google.protobuf.Duration
-	93,  // 90: switchyard.v1.ReadTrendsResponse.queues:type_name -> switchyard.v1.QueueTrend
-	173, // 91: switchyard.v1.ListPartitionDeadTasksRequest.request:type_name -> switchyard.v1.ListDeadTasksRequest
-	174, // 92: switchyard.v1.ListPartitionDeadTasksResponse.response:type_name -> switchyard.v1.ListDeadTasksResponse
-	175, // 93: switchyard.v1.RedrivePartitionRequest.request:type_name -> switchyard.v1.RedriveDeadTasksRequest
-	2,   // 94: switchyard.v1.PartitionCallRequest.header:type_name -> switchyard.v1.PartitionHeader
-	176, // 95: switchyard.v1.PartitionCallRequest.request:type_name -> switchyard.v1.CallRequest
-	177, // 96: switchyard.v1.PartitionCallResponse.response:type_name -> switchyard.v1.CallResponse
-	1,   // 97: switchyard.v1.PartitionCallResponse.counts:type_name -> switchyard.v1.PartitionCounts
-	2,   // 98: switchyard.v1.PartitionPollCallsRequest.header:type_name -> switchyard.v1.PartitionHeader
-	178, // 99: switchyard.v1.PartitionPollCallsRequest.request:type_name -> switchyard.v1.PollCallsRequest
-	179, // 100: switchyard.v1.PartitionPollCallsResponse.response:type_name -> switchyard.v1.PollCallsResponse
-	1,   // 101: switchyard.v1.PartitionPollCallsResponse.counts:type_name -> switchyard.v1.PartitionCounts
-	2,   // 102: switchyard.v1.PartitionAnswerCallsRequest.header:type_name -> switchyard.v1.PartitionHeader
-	180, // 103: switchyard.v1.PartitionAnswerCallsRequest.request:type_name -> switchyard.v1.AnswerCallsRequest
-	181, // 104: switchyard.v1.PartitionAnswerCallsResponse.response:type_name -> switchyard.v1.AnswerCallsResponse
-	182, // 105: switchyard.v1.StoredQueue.config:type_name -> switchyard.v1.QueueConfig
-	183, // 106: switchyard.v1.StoredQueue.created_at:type_name -> google.protobuf.Timestamp
-	183, // 107: switchyard.v1.StoredQueue.updated_at:type_name -> google.protobuf.Timestamp
-	112, // 108: switchyard.v1.StoredQueue.past_partitions:type_name -> switchyard.v1.PastPartitions
-	110, // 109: switchyard.v1.StoredQueue.placement:type_name -> switchyard.v1.StoredPlacement
-	111, // 110: switchyard.v1.StoredQueue.key_placement:type_name -> switchyard.v1.StoredKeyPlacement
-	109, // 111: switchyard.v1.StoredQueue.error_marks:type_name -> switchyard.v1.StoredErrorMark
-	183, // 112: switchyard.v1.StoredQueue.paused_at:type_name -> google.protobuf.Timestamp
-	184, // 113: switchyard.v1.StoredQueue.last_change:type_name -> switchyard.v1.SettingsChange
-	185, // 114: switchyard.v1.StoredQueue.holds:type_name -> switchyard.v1.QueueHold
-	183, // 115: switchyard.v1.StoredKeyPlacement.settled:type_name -> google.protobuf.Timestamp
-	183, // 116: switchyard.v1.PastPartitions.until:type_name -> google.protobuf.Timestamp
-	186, // 117: switchyard.v1.RepairPartitionResponse.report:type_name -> switchyard.v1.RepairReport
-	187, // 118: switchyard.v1.StoredOperation.operation:type_name -> switchyard.v1.Operation
-	116, // 119: switchyard.v1.StoredOperation.parts:type_name -> switchyard.v1.OperationPart
-	188, // 120: switchyard.v1.ChangeOperationRequest.start:type_name -> switchyard.v1.UpdateTasksRequest
-	189, // 121: switchyard.v1.ChangeOperationRequest.stop:type_name -> switchyard.v1.StopOperationRequest
-	187, // 122: switchyard.v1.ChangeOperationResponse.operation:type_name -> switchyard.v1.Operation
-	187, // 123: switchyard.v1.StepOperationRequest.operation:type_name -> switchyard.v1.Operation
-	116, // 124: switchyard.v1.StepOperationRequest.part:type_name -> switchyard.v1.OperationPart
-	166, // 125: switchyard.v1.StepOperationRequest.time_to_live:type_name -> google.protobuf.Duration
-	116, // 126: switchyard.v1.StepOperationResponse.part:type_name -> switchyard.v1.OperationPart
-	166, // 127: switchyard.v1.LendTokensResponse.Loan.wait:type_name -> google.protobuf.Duration
-	190, // 128: switchyard.v1.DeliverMessagesResponse.Refusal.error:type_name -> switchyard.v1.ItemError
-	3,   // 129: switchyard.v1.MatchingService.PartitionAddTasks:input_type -> switchyard.v1.PartitionAddTasksRequest
-	5,   // 130: switchyard.v1.MatchingService.PartitionPollTasks:input_type -> switchyard.v1.PartitionPollTasksRequest
-	7,   // 131: switchyard.v1.MatchingService.PartitionCompleteTasks:input_type -> switchyard.v1.PartitionCompleteTasksRequest
-	9,   // 132: switchyard.v1.MatchingService.PartitionFailTasks:input_type -> switchyard.v1.PartitionFailTasksRequest
-	11,  // 133: switchyard.v1.MatchingService.PartitionExtendLeases:input_type -> switchyard.v1.PartitionExtendLeasesRequest
-	13,  // 134: switchyard.v1.MatchingService.PartitionReleaseTasks:input_type -> switchyard.v1.PartitionReleaseTasksRequest
-	15,  // 135: switchyard.v1.MatchingService.PartitionGetTask:input_type -> switchyard.v1.PartitionGetTaskRequest
-	41,  // 136: switchyard.v1.MatchingService.PartitionRescheduleTask:input_type -> switchyard.v1.PartitionRescheduleTaskRequest
-	43,  // 137: switchyard.v1.MatchingService.PartitionCancelTask:input_type -> switchyard.v1.PartitionCancelTaskRequest
-	17,  // 138: switchyard.v1.MatchingService.PartitionReportProgress:input_type -> switchyard.v1.PartitionReportProgressRequest
-	33,  // 139: switchyard.v1.MatchingService.PartitionWatchLeases:input_type -> switchyard.v1.PartitionWatchLeasesRequest
-	35,  // 140: switchyard.v1.MatchingService.PartitionAwaitTasks:input_type -> switchyard.v1.PartitionAwaitTasksRequest
-	19,  // 141: switchyard.v1.MatchingService.PartitionRecordSteps:input_type -> switchyard.v1.PartitionRecordStepsRequest
-	21,  // 142: switchyard.v1.MatchingService.PartitionReadJournal:input_type -> switchyard.v1.PartitionReadJournalRequest
-	23,  // 143: switchyard.v1.MatchingService.PartitionListSteps:input_type -> switchyard.v1.PartitionListStepsRequest
-	25,  // 144: switchyard.v1.MatchingService.PartitionSignalTask:input_type -> switchyard.v1.PartitionSignalTaskRequest
-	27,  // 145: switchyard.v1.MatchingService.PartitionRedriveFromStep:input_type -> switchyard.v1.PartitionRedriveFromStepRequest
-	29,  // 146: switchyard.v1.MatchingService.PartitionAppendLogs:input_type -> switchyard.v1.PartitionAppendLogsRequest
-	31,  // 147: switchyard.v1.MatchingService.PartitionReadLog:input_type -> switchyard.v1.PartitionReadLogRequest
-	37,  // 148: switchyard.v1.MatchingService.LinkTasks:input_type -> switchyard.v1.LinkTasksRequest
-	45,  // 149: switchyard.v1.MatchingService.OfferTasks:input_type -> switchyard.v1.OfferTasksRequest
-	48,  // 150: switchyard.v1.MatchingService.TakeAllowance:input_type -> switchyard.v1.TakeAllowanceRequest
-	50,  // 151: switchyard.v1.MatchingService.ReturnAllowance:input_type -> switchyard.v1.ReturnAllowanceRequest
-	52,  // 152: switchyard.v1.MatchingService.LendTokens:input_type -> switchyard.v1.LendTokensRequest
-	58,  // 153: switchyard.v1.MatchingService.ShareSlots:input_type -> switchyard.v1.ShareSlotsRequest
-	60,  // 154: switchyard.v1.MatchingService.CollectSlots:input_type -> switchyard.v1.CollectSlotsRequest
-	62,  // 155: switchyard.v1.MatchingService.GrantSlots:input_type -> switchyard.v1.GrantSlotsRequest
-	87,  // 156: switchyard.v1.MatchingService.ReportActivity:input_type -> switchyard.v1.ReportActivityRequest
-	89,  // 157: switchyard.v1.MatchingService.RankQueues:input_type -> switchyard.v1.RankQueuesRequest
-	91,  // 158: switchyard.v1.MatchingService.ReadTrends:input_type -> switchyard.v1.ReadTrendsRequest
-	54,  // 159: switchyard.v1.MatchingService.ChangeSchedule:input_type -> switchyard.v1.ChangeScheduleRequest
-	117, // 160: switchyard.v1.MatchingService.ChangeOperation:input_type -> switchyard.v1.ChangeOperationRequest
-	119, // 161: switchyard.v1.MatchingService.StepOperation:input_type -> switchyard.v1.StepOperationRequest
-	56,  // 162: switchyard.v1.MatchingService.DeliverMessages:input_type -> switchyard.v1.DeliverMessagesRequest
-	64,  // 163: switchyard.v1.MatchingService.CancelPoll:input_type -> switchyard.v1.CancelPollRequest
-	66,  // 164: switchyard.v1.MatchingService.CancelWorkerPolls:input_type -> switchyard.v1.CancelWorkerPollsRequest
-	68,  // 165: switchyard.v1.MatchingService.ForceLoadPartition:input_type -> switchyard.v1.ForceLoadPartitionRequest
-	70,  // 166: switchyard.v1.MatchingService.ForceUnloadPartition:input_type -> switchyard.v1.ForceUnloadPartitionRequest
-	72,  // 167: switchyard.v1.MatchingService.ConfigurePartition:input_type -> switchyard.v1.ConfigurePartitionRequest
-	74,  // 168: switchyard.v1.MatchingService.ConfirmPlacement:input_type -> switchyard.v1.ConfirmPlacementRequest
-	76,  // 169: switchyard.v1.MatchingService.FindKeys:input_type -> switchyard.v1.FindKeysRequest
-	78,  // 170: switchyard.v1.MatchingService.PublishCounts:input_type -> switchyard.v1.PublishCountsRequest
-	80,  // 171: switchyard.v1.MatchingService.DropPartition:input_type -> switchyard.v1.DropPartitionRequest
-	113, // 172: switchyard.v1.MatchingService.RepairPartition:input_type -> switchyard.v1.RepairPartitionRequest
-	82,  // 173: switchyard.v1.MatchingService.DescribePartition:input_type -> switchyard.v1.DescribePartitionRequest
-	94,  // 174: switchyard.v1.MatchingService.SurveyPartition:input_type -> switchyard.v1.SurveyPartitionRequest
-	96,  // 175: switchyard.v1.MatchingService.PurgePartition:input_type -> switchyard.v1.PurgePartitionRequest
-	39,  // 176: switchyard.v1.MatchingService.TrimPartition:input_type -> switchyard.v1.TrimPartitionRequest
-	98,  // 177: switchyard.v1.MatchingService.ListPartitionDeadTasks:input_type -> switchyard.v1.ListPartitionDeadTasksRequest
-	100, // 178: switchyard.v1.MatchingService.RedrivePartition:input_type -> switchyard.v1.RedrivePartitionRequest
-	102, // 179: switchyard.v1.MatchingService.PartitionCall:input_type -> switchyard.v1.PartitionCallRequest
-	104, // 180: switchyard.v1.MatchingService.PartitionPollCalls:input_type -> switchyard.v1.PartitionPollCallsRequest
-	106, // 181: switchyard.v1.MatchingService.PartitionAnswerCalls:input_type -> switchyard.v1.PartitionAnswerCallsRequest
-	4,   // 182: switchyard.v1.MatchingService.PartitionAddTasks:output_type -> switchyard.v1.PartitionAddTasksResponse
-	6,   // 183: switchyard.v1.MatchingService.PartitionPollTasks:output_type -> switchyard.v1.PartitionPollTasksResponse
-	8,   // 184: switchyard.v1.MatchingService.PartitionCompleteTasks:output_type -> switchyard.v1.PartitionCompleteTasksResponse
-	10,  // 185: switchyard.v1.MatchingService.PartitionFailTasks:output_type -> switchyard.v1.PartitionFailTasksResponse
-	12,  // 186: switchyard.v1.MatchingService.PartitionExtendLeases:output_type -> switchyard.v1.PartitionExtendLeasesResponse
-	14,  // 187: switchyard.v1.MatchingService.PartitionReleaseTasks:output_type -> switchyard.v1.PartitionReleaseTasksResponse
-	16,  // 188: switchyard.v1.MatchingService.PartitionGetTask:output_type -> switchyard.v1.PartitionGetTaskResponse
-	42,  // 189: switchyard.v1.MatchingService.PartitionRescheduleTask:output_type -> switchyard.v1.PartitionRescheduleTaskResponse
-	44,  // 190: switchyard.v1.MatchingService.PartitionCancelTask:output_type -> switchyard.v1.PartitionCancelTaskResponse
-	18,  // 191: switchyard.v1.MatchingService.PartitionReportProgress:output_type -> switchyard.v1.PartitionReportProgressResponse
-	34,  // 192: switchyard.v1.MatchingService.PartitionWatchLeases:output_type -> switchyard.v1.PartitionWatchLeasesResponse
-	36,  // 193: switchyard.v1.MatchingService.PartitionAwaitTasks:output_type -> switchyard.v1.PartitionAwaitTasksResponse
-	20,  // 194: switchyard.v1.MatchingService.PartitionRecordSteps:output_type -> switchyard.v1.PartitionRecordStepsResponse
-	22,  // 195: switchyard.v1.MatchingService.PartitionReadJournal:output_type -> switchyard.v1.PartitionReadJournalResponse
-	24,  // 196: switchyard.v1.MatchingService.PartitionListSteps:output_type -> switchyard.v1.PartitionListStepsResponse
-	26,  // 197: switchyard.v1.MatchingService.PartitionSignalTask:output_type -> switchyard.v1.PartitionSignalTaskResponse
-	28,  // 198: switchyard.v1.MatchingService.PartitionRedriveFromStep:output_type -> switchyard.v1.PartitionRedriveFromStepResponse
-	30,  // 199: switchyard.v1.MatchingService.PartitionAppendLogs:output_type -> switchyard.v1.PartitionAppendLogsResponse
-	32,  // 200: switchyard.v1.MatchingService.PartitionReadLog:output_type -> switchyard.v1.PartitionReadLogResponse
-	38,  // 201: switchyard.v1.MatchingService.LinkTasks:output_type -> switchyard.v1.LinkTasksResponse
-	46,  // 202: switchyard.v1.MatchingService.OfferTasks:output_type -> switchyard.v1.OfferTasksResponse
-	49,  // 203: switchyard.v1.MatchingService.TakeAllowance:output_type -> switchyard.v1.TakeAllowanceResponse
-	51,  // 204: switchyard.v1.MatchingService.ReturnAllowance:output_type -> switchyard.v1.ReturnAllowanceResponse
-	53,  // 205: switchyard.v1.MatchingService.LendTokens:output_type -> switchyard.v1.LendTokensResponse
-	59,  // 206: switchyard.v1.MatchingService.ShareSlots:output_type -> switchyard.v1.ShareSlotsResponse
-	61,  // 207: switchyard.v1.MatchingService.CollectSlots:output_type -> switchyard.v1.CollectSlotsResponse
-	63,  // 208: switchyard.v1.MatchingService.GrantSlots:output_type -> switchyard.v1.GrantSlotsResponse
-	88,  // 209: switchyard.v1.MatchingService.ReportActivity:output_type -> switchyard.v1.ReportActivityResponse
-	90,  // 210: switchyard.v1.MatchingService.RankQueues:output_type -> switchyard.v1.RankQueuesResponse
-	92,  // 211: switchyard.v1.MatchingService.ReadTrends:output_type -> switchyard.v1.ReadTrendsResponse
-	55,  // 212: switchyard.v1.MatchingService.ChangeSchedule:output_type -> switchyard.v1.ChangeScheduleResponse
-	118, // 213: switchyard.v1.MatchingService.ChangeOperation:output_type -> switchyard.v1.ChangeOperationResponse
-	120, // 214: switchyard.v1.MatchingService.StepOperation:output_type -> switchyard.v1.StepOperationResponse
-	57,  // 215: switchyard.v1.MatchingService.DeliverMessages:output_type -> switchyard.v1.DeliverMessagesResponse
-	65,  // 216: switchyard.v1.MatchingService.CancelPoll:output_type -> switchyard.v1.CancelPollResponse
-	67,  // 217: switchyard.v1.MatchingService.CancelWorkerPolls:output_type -> switchyard.v1.CancelWorkerPollsResponse
-	69,  // 218: switchyard.v1.MatchingService.ForceLoadPartition:output_type -> switchyard.v1.ForceLoadPartitionResponse
-	71,  // 219: switchyard.v1.MatchingService.ForceUnloadPartition:output_type -> switchyard.v1.ForceUnloadPartitionResponse
-	73,  // 220: switchyard.v1.MatchingService.ConfigurePartition:output_type -> switchyard.v1.ConfigurePartitionResponse
-	75,  // 221: switchyard.v1.MatchingService.ConfirmPlacement:output_type -> switchyard.v1.ConfirmPlacementResponse
-	77,  // 222: switchyard.v1.MatchingService.FindKeys:output_type -> switchyard.v1.FindKeysResponse
-	79,  // 223: switchyard.v1.MatchingService.PublishCounts:output_type -> switchyard.v1.PublishCountsResponse
-	81,  // 224: switchyard.v1.MatchingService.DropPartition:output_type -> switchyard.v1.DropPartitionResponse
-	114, // 225: switchyard.v1.MatchingService.RepairPartition:output_type -> switchyard.v1.RepairPartitionResponse
-	83,  // 226: switchyard.v1.MatchingService.DescribePartition:output_type -> switchyard.v1.DescribePartitionResponse
-	95,  // 227: switchyard.v1.MatchingService.SurveyPartition:output_type -> switchyard.v1.SurveyPartitionResponse
-	97,  // 228: switchyard.v1.MatchingService.PurgePartition:output_type -> switchyard.v1.PurgePartitionResponse
-	40,  // 229: switchyard.v1.MatchingService.TrimPartition:output_type -> switchyard.v1.TrimPartitionResponse
-	99,  // 230: switchyard.v1.MatchingService.ListPartitionDeadTasks:output_type -> switchyard.v1.ListPartitionDeadTasksResponse
-	101, // 231: switchyard.v1.MatchingService.RedrivePartition:output_type -> switchyard.v1.RedrivePartitionResponse
-	103, // 232: switchyard.v1.MatchingService.PartitionCall:output_type -> switchyard.v1.PartitionCallResponse
-	105, // 233: switchyard.v1.MatchingService.PartitionPollCalls:output_type -> switchyard.v1.PartitionPollCallsResponse
-	107, // 234: switchyard.v1.MatchingService.PartitionAnswerCalls:output_type -> switchyard.v1.PartitionAnswerCallsResponse
-	182, // [182:235] is the sub-list for method output_type
-	129, // [129:182] is the sub-list for method input_type
-	129, // [129:129] is the sub-list for extension type_name
-	129, // [129:129] is the sub-list for extension extendee
-	0,   // [0:129] is the sub-list for field type_name
+	139, // 21: switchyard.v1.PartitionReleaseTasksRequest.request:type_name -> switchyard.v1.ReleaseTasksRequest
+	140, // 22: switchyard.v1.PartitionReleaseTasksResponse.response:type_name -> switchyard.v1.ReleaseTasksResponse
+	2,   // 23: switchyard.v1.PartitionAbandonPollsRequest.header:type_name -> switchyard.v1.PartitionHeader
+	141, // 24: switchyard.v1.PartitionAbandonPollsRequest.request:type_name -> switchyard.v1.AbandonPollsRequest
+	142, // 25: switchyard.v1.PartitionAbandonPollsResponse.response:type_name -> switchyard.v1.AbandonPollsResponse
+	1,   // 26: switchyard.v1.PartitionAbandonPollsResponse.counts:type_name -> switchyard.v1.PartitionCounts
+	2,   // 27: switchyard.v1.PartitionGetTaskRequest.header:type_name -> switchyard.v1.PartitionHeader
+	143, // 28: switchyard.v1.PartitionGetTaskRequest.request:type_name -> switchyard.v1.GetTaskRequest
+	144, // 29: switchyard.v1.PartitionGetTaskResponse.response:type_name -> switchyard.v1.GetTaskResponse
+	2,   // 30: switchyard.v1.PartitionReportProgressRequest.header:type_name -> switchyard.v1.PartitionHeader
+	145, // 31: switchyard.v1.PartitionReportProgressRequest.request:type_name -> switchyard.v1.ReportProgressRequest
+	146, // 32: switchyard.v1.PartitionReportProgressResponse.response:type_name -> switchyard.v1.ReportProgressResponse
+	2,   // 33: switchyard.v1.PartitionRecordStepsRequest.header:type_name -> switchyard.v1.PartitionHeader
+	147, // 34: switchyard.v1.PartitionRecordStepsRequest.request:type_name -> switchyard.v1.RecordStepsRequest
+	148, // 35: switchyard.v1.PartitionRecordStepsResponse.response:type_name -> switchyard.v1.RecordStepsResponse
+	2,   // 36: switchyard.v1.PartitionReadJournalRequest.header:type_name -> switchyard.v1.PartitionHeader
+	149, // 37: switchyard.v1.PartitionReadJournalRequest.request:type_name -> switchyard.v1.ReadJournalRequest
+	150, // 38: switchyard.v1.PartitionReadJournalResponse.response:type_name -> switchyard.v1.ReadJournalResponse
+	2,   // 39: switchyard.v1.PartitionListStepsRequest.header:type_name -> switchyard.v1.PartitionHeader
+	151, // 40: switchyard.v1.PartitionListStepsRequest.request:type_name -> switchyard.v1.ListStepsRequest
+	152, // 41: switchyard.v1.PartitionListStepsResponse.response:type_name -> switchyard.v1.ListStepsResponse
+	153, // 42: switchyard.v1.PartitionListStepsResponse.ended:type_name -> switchyard.v1.Task
+	2,   // 43: switchyard.v1.PartitionSignalTaskRequest.header:type_name -> switchyard.v1.PartitionHeader
+	154, // 44: switchyard.v1.PartitionSignalTaskRequest.request:type_name -> switchyard.v1.SignalTaskRequest
+	155, // 45: switchyard.v1.PartitionSignalTaskResponse.response:type_name -> switchyard.v1.SignalTaskResponse
+	153, // 46: switchyard.v1.PartitionSignalTaskResponse.ended:type_name -> switchyard.v1.Task
+	2,   // 47: switchyard.v1.PartitionRedriveFromStepRequest.header:type_name -> switchyard.v1.PartitionHeader
+	156, // 48: switchyard.v1.PartitionRedriveFromStepRequest.request:type_name -> switchyard.v1.RedriveFromStepRequest
+	157, // 49: switchyard.v1.PartitionRedriveFromStepResponse.response:type_name -> switchyard.v1.RedriveFromStepResponse
+	2,   // 50: switchyard.v1.PartitionAppendLogsRequest.header:type_name -> switchyard.v1.PartitionHeader
+	158, // 51: switchyard.v1.PartitionAppendLogsRequest.request:type_name -> switchyard.v1.AppendLogsRequest
+	159, // 52: switchyard.v1.PartitionAppendLogsResponse.response:type_name -> switchyard.v1.AppendLogsResponse
+	2,   // 53: switchyard.v1.PartitionReadLogRequest.header:type_name -> switchyard.v1.PartitionHeader
+	160, // 54: switchyard.v1.PartitionReadLogRequest.request:type_name -> switchyard.v1.ReadLogRequest
+	161, // 55: switchyard.v1.PartitionReadLogResponse.response:type_name -> switchyard.v1.ReadLogResponse
+	153, // 56: switchyard.v1.PartitionReadLogResponse.ended:type_name -> switchyard.v1.Task
+	2,   // 57: switchyard.v1.PartitionWatchLeasesRequest.header:type_name -> switchyard.v1.PartitionHeader
+	162, // 58: switchyard.v1.PartitionWatchLeasesRequest.request:type_name -> switchyard.v1.WatchLeasesRequest
+	163, // 59: switchyard.v1.PartitionWatchLeasesResponse.response:type_name -> switchyard.v1.WatchLeasesResponse
+	2,   // 60: switchyard.v1.PartitionAwaitTasksRequest.header:type_name -> switchyard.v1.PartitionHeader
+	164, // 61: switchyard.v1.PartitionAwaitTasksRequest.request:type_name -> switchyard.v1.AwaitTasksRequest
+	165, // 62: switchyard.v1.PartitionAwaitTasksResponse.response:type_name -> switchyard.v1.AwaitTasksResponse
+	2,   // 63: switchyard.v1.PartitionRescheduleTaskRequest.header:type_name -> switchyard.v1.PartitionHeader
+	166, // 64: switchyard.v1.PartitionRescheduleTaskRequest.request:type_name -> switchyard.v1.RescheduleTaskRequest
+	167, // 65: switchyard.v1.PartitionRescheduleTaskResponse.response:type_name -> switchyard.v1.RescheduleTaskResponse
+	2,   // 66: switchyard.v1.PartitionCancelTaskRequest.header:type_name -> switchyard.v1.PartitionHeader
+	168, // 67: switchyard.v1.PartitionCancelTaskRequest.request:type_name -> switchyard.v1.CancelTaskRequest
+	169, // 68: switchyard.v1.PartitionCancelTaskResponse.response:type_name -> switchyard.v1.CancelTaskResponse
+	170, // 69: switchyard.v1.OfferTasksRequest.age:type_name -> google.protobuf.Duration
+	170, // 70: switchyard.v1.OfferTasksRequest.hold:type_name -> google.protobuf.Duration
+	49,  // 71: switchyard.v1.TakeAllowanceRequest.report:type_name -> switchyard.v1.AllowanceReport
+	170, // 72: switchyard.v1.TakeAllowanceResponse.wait:type_name -> google.protobuf.Duration
+	49,  // 73: switchyard.v1.ReturnAllowanceResponse.report:type_name -> switchyard.v1.AllowanceReport
+	124, // 74: switchyard.v1.LendTokensRequest.repayments:type_name -> switchyard.v1.LendTokensRequest.Repayment
+	123, // 75: switchyard.v1.LendTokensRequest.wants:type_name -> switchyard.v1.LendTokensRequest.Want
+	125, // 76: switchyard.v1.LendTokensResponse.loans:type_name -> switchyard.v1.LendTokensResponse.Loan
+	171, // 77: switchyard.v1.ChangeScheduleRequest.put:type_name -> switchyard.v1.ScheduleSpec
+	170, // 78: switchyard.v1.ChangeScheduleRequest.omit:type_name -> google.protobuf.Duration
+	172, // 79: switchyard.v1.ChangeScheduleResponse.schedule:type_name -> switchyard.v1.Schedule
+	126, // 80: switchyard.v1.DeliverMessagesRequest.messages:type_name -> switchyard.v1.DeliverMessagesRequest.Message
+	127, // 81: switchyard.v1.DeliverMessagesResponse.refusals:type_name -> switchyard.v1.DeliverMessagesResponse.Refusal
+	1,   // 82: switchyard.v1.PublishCountsRequest.counts:type_name -> switchyard.v1.PartitionCounts
+	173, // 83: switchyard.v1.DescribePartitionResponse.partition:type_name -> switchyard.v1.PartitionDescription
+	174, // 84: switchyard.v1.DescribePartitionResponse.stats:type_name -> switchyard.v1.QueueStats
+	175, // 85: switchyard.v1.DescribePartitionResponse.pollers:type_name -> switchyard.v1.Poller
+	1,   // 86: switchyard.v1.DescribePartitionResponse.counts:type_name -> switchyard.v1.PartitionCounts
+	176, // 87: switchyard.v1.DescribePartitionResponse.scaling:type_name -> switchyard.v1.QueueScalingStatus
+	86,  // 88: switchyard.v1.DescribePartitionResponse.activity:type_name -> switchyard.v1.QueueActivity
+	88,  // 89: switchyard.v1.QueueActivity.silent:type_name -> switchyard.v1.SilentActivity
+	87,  // 90: switchyard.v1.QueueActivity.kinds:type_name -> switchyard.v1.KindActivity
+	128, // 91: switchyard.v1.KindActivity.waiting:type_name -> switchyard.v1.KindActivity.WaitingEntry
+	86,  // 92: switchyard.v1.ReportActivityRequest.queues:type_name -> switchyard.v1.QueueActivity
+	170, // 93: switchyard.v1.RankQueuesRequest.late_after:type_name -> google.protobuf.Duration
+	95,  // 94: switchyard.v1.ReadTrendsResponse.queues:type_name -> switchyard.v1.QueueTrend
+	177, // 95: switchyard.v1.ListPartitionDeadTasksRequest.request:type_name -> switchyard.v1.ListDeadTasksRequest
+	178, // 96: switchyard.v1.ListPartitionDeadTasksResponse.response:type_name -> switchyard.v1.ListDeadTasksResponse
+	179, // 97: switchyard.v1.RedrivePartitionRequest.request:type_name -> switchyard.v1.RedriveDeadTasksRequest
+	2,   // 98: switchyard.v1.PartitionCallRequest.header:type_name -> switchyard.v1.PartitionHeader
+	180, // 99: switchyard.v1.PartitionCallRequest.request:type_name -> switchyard.v1.CallRequest
+	181, // 100: switchyard.v1.PartitionCallResponse.response:type_name -> switchyard.v1.CallResponse
+	1,   // 101: switchyard.v1.PartitionCallResponse.counts:type_name -> switchyard.v1.PartitionCounts
+	2,   // 102: switchyard.v1.PartitionPollCallsRequest.header:type_name -> switchyard.v1.PartitionHeader
+	182, // 103: switchyard.v1.PartitionPollCallsRequest.request:type_name -> switchyard.v1.PollCallsRequest
+	183, // 104: switchyard.v1.PartitionPollCallsResponse.response:type_name -> switchyard.v1.PollCallsResponse
+	1,   // 105: switchyard.v1.PartitionPollCallsResponse.counts:type_name -> switchyard.v1.PartitionCounts
+	2,   // 106: switchyard.v1.PartitionAnswerCallsRequest.header:type_name -> switchyard.v1.PartitionHeader
+	184, // 107: switchyard.v1.PartitionAnswerCallsRequest.request:type_name -> switchyard.v1.AnswerCallsRequest
+	185, // 108: switchyard.v1.PartitionAnswerCallsResponse.response:type_name -> switchyard.v1.AnswerCallsResponse
+	186, // 109: switchyard.v1.StoredQueue.config:type_name -> switchyard.v1.QueueConfig
+	187, // 110: switchyard.v1.StoredQueue.created_at:type_name -> google.protobuf.Timestamp
+	187, // 111: switchyard.v1.StoredQueue.updated_at:type_name -> google.protobuf.Timestamp
+	114, // 112: switchyard.v1.StoredQueue.past_partitions:type_name -> switchyard.v1.PastPartitions
+	112, // 113: switchyard.v1.StoredQueue.placement:type_name -> switchyard.v1.StoredPlacement
+	113, // 114: switchyard.v1.StoredQueue.key_placement:type_name -> switchyard.v1.StoredKeyPlacement
+	111, // 115: switchyard.v1.StoredQueue.error_marks:type_name -> switchyard.v1.StoredErrorMark
+	187, // 116: switchyard.v1.StoredQueue.paused_at:type_name -> google.protobuf.Timestamp
+	188, // 117: switchyard.v1.StoredQueue.last_change:type_name -> switchyard.v1.SettingsChange
+	189, // 118: switchyard.v1.StoredQueue.holds:type_name -> switchyard.v1.QueueHold
+	187, // 119: switchyard.v1.StoredKeyPlacement.settled:type_name -> google.protobuf.Timestamp
+	187, // 120: switchyard.v1.PastPartitions.until:type_name -> google.protobuf.Timestamp
+	190, // 121: switchyard.v1.RepairPartitionResponse.report:type_name -> switchyard.v1.RepairReport
+	191, // 122: switchyard.v1.StoredOperation.operation:type_name -> switchyard.v1.Operation
+	118, // 123: switchyard.v1.StoredOperation.parts:type_name -> switchyard.v1.OperationPart
+	192, // 124: switchyard.v1.ChangeOperationRequest.start:type_name -> switchyard.v1.UpdateTasksRequest
+	193, // 125: switchyard.v1.ChangeOperationRequest.stop:type_name -> switchyard.v1.StopOperationRequest
+	191, // 126: switchyard.v1.ChangeOperationResponse.operation:type_name -> switchyard.v1.Operation
+	191, // 127: switchyard.v1.StepOperationRequest.operation:type_name -> switchyard.v1.Operation
+	118, // 128: switchyard.v1.StepOperationRequest.part:type_name -> switchyard.v1.OperationPart
+	170, // 129: switchyard.v1.StepOperationRequest.time_to_live:type_name -> google.protobuf.Duration
+	118, // 130: switchyard.v1.StepOperationResponse.part:type_name -> switchyard.v1.OperationPart
+	170, // 131: switchyard.v1.LendTokensResponse.Loan.wait:type_name -> google.protobuf.Duration
+	194, // 132: switchyard.v1.DeliverMessagesResponse.Refusal.error:type_name -> switchyard.v1.ItemError
+	3,   // 133: switchyard.v1.MatchingService.PartitionAddTasks:input_type -> switchyard.v1.PartitionAddTasksRequest
+	5,   // 134: switchyard.v1.MatchingService.PartitionPollTasks:input_type -> switchyard.v1.PartitionPollTasksRequest
+	7,   // 135: switchyard.v1.MatchingService.PartitionCompleteTasks:input_type -> switchyard.v1.PartitionCompleteTasksRequest
+	9,   // 136: switchyard.v1.MatchingService.PartitionFailTasks:input_type -> switchyard.v1.PartitionFailTasksRequest
+	11,  // 137: switchyard.v1.MatchingService.PartitionExtendLeases:input_type -> switchyard.v1.PartitionExtendLeasesRequest
+	13,  // 138: switchyard.v1.MatchingService.PartitionReleaseTasks:input_type -> switchyard.v1.PartitionReleaseTasksRequest
+	17,  // 139: switchyard.v1.MatchingService.PartitionGetTask:input_type -> switchyard.v1.PartitionGetTaskRequest
+	43,  // 140: switchyard.v1.MatchingService.PartitionRescheduleTask:input_type -> switchyard.v1.PartitionRescheduleTaskRequest
+	45,  // 141: switchyard.v1.MatchingService.PartitionCancelTask:input_type -> switchyard.v1.PartitionCancelTaskRequest
+	19,  // 142: switchyard.v1.MatchingService.PartitionReportProgress:input_type -> switchyard.v1.PartitionReportProgressRequest
+	35,  // 143: switchyard.v1.MatchingService.PartitionWatchLeases:input_type -> switchyard.v1.PartitionWatchLeasesRequest
+	37,  // 144: switchyard.v1.MatchingService.PartitionAwaitTasks:input_type -> switchyard.v1.PartitionAwaitTasksRequest
+	15,  // 145: switchyard.v1.MatchingService.PartitionAbandonPolls:input_type -> switchyard.v1.PartitionAbandonPollsRequest
+	21,  // 146: switchyard.v1.MatchingService.PartitionRecordSteps:input_type -> switchyard.v1.PartitionRecordStepsRequest
+	23,  // 147: switchyard.v1.MatchingService.PartitionReadJournal:input_type -> switchyard.v1.PartitionReadJournalRequest
+	25,  // 148: switchyard.v1.MatchingService.PartitionListSteps:input_type -> switchyard.v1.PartitionListStepsRequest
+	27,  // 149: switchyard.v1.MatchingService.PartitionSignalTask:input_type -> switchyard.v1.PartitionSignalTaskRequest
+	29,  // 150: switchyard.v1.MatchingService.PartitionRedriveFromStep:input_type -> switchyard.v1.PartitionRedriveFromStepRequest
+	31,  // 151: switchyard.v1.MatchingService.PartitionAppendLogs:input_type -> switchyard.v1.PartitionAppendLogsRequest
+	33,  // 152: switchyard.v1.MatchingService.PartitionReadLog:input_type -> switchyard.v1.PartitionReadLogRequest
+	39,  // 153: switchyard.v1.MatchingService.LinkTasks:input_type -> switchyard.v1.LinkTasksRequest
+	47,  // 154: switchyard.v1.MatchingService.OfferTasks:input_type -> switchyard.v1.OfferTasksRequest
+	50,  // 155: switchyard.v1.MatchingService.TakeAllowance:input_type -> switchyard.v1.TakeAllowanceRequest
+	52,  // 156: switchyard.v1.MatchingService.ReturnAllowance:input_type -> switchyard.v1.ReturnAllowanceRequest
+	54,  // 157: switchyard.v1.MatchingService.LendTokens:input_type -> switchyard.v1.LendTokensRequest
+	60,  // 158: switchyard.v1.MatchingService.ShareSlots:input_type -> switchyard.v1.ShareSlotsRequest
+	62,  // 159: switchyard.v1.MatchingService.CollectSlots:input_type -> switchyard.v1.CollectSlotsRequest
+	64,  // 160: switchyard.v1.MatchingService.GrantSlots:input_type -> switchyard.v1.GrantSlotsRequest
+	89,  // 161: switchyard.v1.MatchingService.ReportActivity:input_type -> switchyard.v1.ReportActivityRequest
+	91,  // 162: switchyard.v1.MatchingService.RankQueues:input_type -> switchyard.v1.RankQueuesRequest
+	93,  // 163: switchyard.v1.MatchingService.ReadTrends:input_type -> switchyard.v1.ReadTrendsRequest
+	56,  // 164: switchyard.v1.MatchingService.ChangeSchedule:input_type -> switchyard.v1.ChangeScheduleRequest
+	119, // 165: switchyard.v1.MatchingService.ChangeOperation:input_type -> switchyard.v1.ChangeOperationRequest
+	121, // 166: switchyard.v1.MatchingService.StepOperation:input_type -> switchyard.v1.StepOperationRequest
+	58,  // 167: switchyard.v1.MatchingService.DeliverMessages:input_type -> switchyard.v1.DeliverMessagesRequest
+	66,  // 168: switchyard.v1.MatchingService.CancelPoll:input_type -> switchyard.v1.CancelPollRequest
+	68,  // 169: switchyard.v1.MatchingService.CancelWorkerPolls:input_type -> switchyard.v1.CancelWorkerPollsRequest
+	70,  // 170: switchyard.v1.MatchingService.ForceLoadPartition:input_type -> switchyard.v1.ForceLoadPartitionRequest
+	72,  // 171: switchyard.v1.MatchingService.ForceUnloadPartition:input_type -> switchyard.v1.ForceUnloadPartitionRequest
+	74,  // 172: switchyard.v1.MatchingService.ConfigurePartition:input_type -> switchyard.v1.ConfigurePartitionRequest
+	76,  // 173: switchyard.v1.MatchingService.ConfirmPlacement:input_type -> switchyard.v1.ConfirmPlacementRequest
+	78,  // 174: switchyard.v1.MatchingService.FindKeys:input_type -> switchyard.v1.FindKeysRequest
+	80,  // 175: switchyard.v1.MatchingService.PublishCounts:input_type -> switchyard.v1.PublishCountsRequest
+	82,  // 176: switchyard.v1.MatchingService.DropPartition:input_type -> switchyard.v1.DropPartitionRequest
+	115, // 177: switchyard.v1.MatchingService.RepairPartition:input_type -> switchyard.v1.RepairPartitionRequest
+	84,  // 178: switchyard.v1.MatchingService.DescribePartition:input_type -> switchyard.v1.DescribePartitionRequest
+	96,  // 179: switchyard.v1.MatchingService.SurveyPartition:input_type -> switchyard.v1.SurveyPartitionRequest
+	98,  // 180: switchyard.v1.MatchingService.PurgePartition:input_type -> switchyard.v1.PurgePartitionRequest
+	41,  // 181: switchyard.v1.MatchingService.TrimPartition:input_type -> switchyard.v1.TrimPartitionRequest
+	100, // 182: switchyard.v1.MatchingService.ListPartitionDeadTasks:input_type -> switchyard.v1.ListPartitionDeadTasksRequest
+	102, // 183: switchyard.v1.MatchingService.RedrivePartition:input_type -> switchyard.v1.RedrivePartitionRequest
+	104, // 184: switchyard.v1.MatchingService.PartitionCall:input_type -> switchyard.v1.PartitionCallRequest
+	106, // 185: switchyard.v1.MatchingService.PartitionPollCalls:input_type -> switchyard.v1.PartitionPollCallsRequest
+	108, // 186: switchyard.v1.MatchingService.PartitionAnswerCalls:input_type -> switchyard.v1.PartitionAnswerCallsRequest
+	4,   // 187: switchyard.v1.MatchingService.PartitionAddTasks:output_type -> switchyard.v1.PartitionAddTasksResponse
+	6,   // 188: switchyard.v1.MatchingService.PartitionPollTasks:output_type -> switchyard.v1.PartitionPollTasksResponse
+	8,   // 189: switchyard.v1.MatchingService.PartitionCompleteTasks:output_type -> switchyard.v1.PartitionCompleteTasksResponse
+	10,  // 190: switchyard.v1.MatchingService.PartitionFailTasks:output_type -> switchyard.v1.PartitionFailTasksResponse
+	12,  // 191: switchyard.v1.MatchingService.PartitionExtendLeases:output_type -> switchyard.v1.PartitionExtendLeasesResponse
+	14,  // 192: switchyard.v1.MatchingService.PartitionReleaseTasks:output_type -> switchyard.v1.PartitionReleaseTasksResponse
+	18,  // 193: switchyard.v1.MatchingService.PartitionGetTask:output_type -> switchyard.v1.PartitionGetTaskResponse
+	44,  // 194: switchyard.v1.MatchingService.PartitionRescheduleTask:output_type -> switchyard.v1.PartitionRescheduleTaskResponse
+	46,  // 195: switchyard.v1.MatchingService.PartitionCancelTask:output_type -> switchyard.v1.PartitionCancelTaskResponse
+	20,  // 196: switchyard.v1.MatchingService.PartitionReportProgress:output_type -> switchyard.v1.PartitionReportProgressResponse
+	36,  // 197: switchyard.v1.MatchingService.PartitionWatchLeases:output_type -> switchyard.v1.PartitionWatchLeasesResponse
+	38,  // 198: switchyard.v1.MatchingService.PartitionAwaitTasks:output_type -> switchyard.v1.PartitionAwaitTasksResponse
+	16,  // 199: switchyard.v1.MatchingService.PartitionAbandonPolls:output_type -> switchyard.v1.PartitionAbandonPollsResponse
+	22,  // 200: switchyard.v1.MatchingService.PartitionRecordSteps:output_type -> switchyard.v1.PartitionRecordStepsResponse
+	24,  // 201: switchyard.v1.MatchingService.PartitionReadJournal:output_type -> switchyard.v1.PartitionReadJournalResponse
+	26,  // 202: switchyard.v1.MatchingService.PartitionListSteps:output_type -> switchyard.v1.PartitionListStepsResponse
+	28,  // 203: switchyard.v1.MatchingService.PartitionSignalTask:output_type -> switchyard.v1.PartitionSignalTaskResponse
+	30,  // 204: switchyard.v1.MatchingService.PartitionRedriveFromStep:output_type -> switchyard.v1.PartitionRedriveFromStepResponse
+	32,  // 205: switchyard.v1.MatchingService.PartitionAppendLogs:output_type -> switchyard.v1.PartitionAppendLogsResponse
+	34,  // 206: switchyard.v1.MatchingService.PartitionReadLog:output_type -> switchyard.v1.PartitionReadLogResponse
+	40,  // 207: switchyard.v1.MatchingService.LinkTasks:output_type -> switchyard.v1.LinkTasksResponse
+	48,  // 208: switchyard.v1.MatchingService.OfferTasks:output_type -> switchyard.v1.OfferTasksResponse
+	51,  // 209: switchyard.v1.MatchingService.TakeAllowance:output_type -> switchyard.v1.TakeAllowanceResponse
+	53,  // 210: switchyard.v1.MatchingService.ReturnAllowance:output_type -> switchyard.v1.ReturnAllowanceResponse
+	55,  // 211: switchyard.v1.MatchingService.LendTokens:output_type -> switchyard.v1.LendTokensResponse
+	61,  // 212: switchyard.v1.MatchingService.ShareSlots:output_type -> switchyard.v1.ShareSlotsResponse
+	63,  // 213: switchyard.v1.MatchingService.CollectSlots:output_type -> switchyard.v1.CollectSlotsResponse
+	65,  // 214: switchyard.v1.MatchingService.GrantSlots:output_type -> switchyard.v1.GrantSlotsResponse
+	90,  // 215: switchyard.v1.MatchingService.ReportActivity:output_type -> switchyard.v1.ReportActivityResponse
+	92,  // 216: switchyard.v1.MatchingService.RankQueues:output_type -> switchyard.v1.RankQueuesResponse
+	94,  // 217: switchyard.v1.MatchingService.ReadTrends:output_type -> switchyard.v1.ReadTrendsResponse
+	57,  // 218: switchyard.v1.MatchingService.ChangeSchedule:output_type -> switchyard.v1.ChangeScheduleResponse
+	120, // 219: switchyard.v1.MatchingService.ChangeOperation:output_type -> switchyard.v1.ChangeOperationResponse
+	122, // 220: switchyard.v1.MatchingService.StepOperation:output_type -> switchyard.v1.StepOperationResponse
+	59,  // 221: switchyard.v1.MatchingService.DeliverMessages:output_type -> switchyard.v1.DeliverMessagesResponse
+	67,  // 222: switchyard.v1.MatchingService.CancelPoll:output_type -> switchyard.v1.CancelPollResponse
+	69,  // 223: switchyard.v1.MatchingService.CancelWorkerPolls:output_type -> switchyard.v1.CancelWorkerPollsResponse
+	71,  // 224: switchyard.v1.MatchingService.ForceLoadPartition:output_type -> switchyard.v1.ForceLoadPartitionResponse
+	73,  // 225: switchyard.v1.MatchingService.ForceUnloadPartition:output_type -> switchyard.v1.ForceUnloadPartitionResponse
+	75,  // 226: switchyard.v1.MatchingService.ConfigurePartition:output_type -> switchyard.v1.ConfigurePartitionResponse
+	77,  // 227: switchyard.v1.MatchingService.ConfirmPlacement:output_type -> switchyard.v1.ConfirmPlacementResponse
+	79,  // 228: switchyard.v1.MatchingService.FindKeys:output_type -> switchyard.v1.FindKeysResponse
+	81,  // 229: switchyard.v1.MatchingService.PublishCounts:output_type -> switchyard.v1.PublishCountsResponse
+	83,  // 230: switchyard.v1.MatchingService.DropPartition:output_type -> switchyard.v1.DropPartitionResponse
+	116, // 231: switchyard.v1.MatchingService.RepairPartition:output_type -> switchyard.v1.RepairPartitionResponse
+	85,  // 232: switchyard.v1.MatchingService.DescribePartition:output_type -> switchyard.v1.DescribePartitionResponse
+	97,  // 233: switchyard.v1.MatchingService.SurveyPartition:output_type -> switchyard.v1.SurveyPartitionResponse
+	99,  // 234: switchyard.v1.MatchingService.PurgePartition:output_type -> switchyard.v1.PurgePartitionResponse
+	42,  // 235: switchyard.v1.MatchingService.TrimPartition:output_type -> switchyard.v1.TrimPartitionResponse
+	101, // 236: switchyard.v1.MatchingService.ListPartitionDeadTasks:output_type -> switchyard.v1.ListPartitionDeadTasksResponse
+	103, // 237: switchyard.v1.MatchingService.RedrivePartition:output_type -> switchyard.v1.RedrivePartitionResponse
+	105, // 238: switchyard.v1.MatchingService.PartitionCall:output_type -> switchyard.v1.PartitionCallResponse
+	107, // 239: switchyard.v1.MatchingService.PartitionPollCalls:output_type -> switchyard.v1.PartitionPollCallsResponse
+	109, // 240: switchyard.v1.MatchingService.PartitionAnswerCalls:output_type -> switchyard.v1.PartitionAnswerCallsResponse
+	187, // [187:241] is the sub-list for method output_type
+	133, // [133:187] is the sub-list for method input_type
+	133, // [133:133] is the sub-list for extension type_name
+	133, // [133:133] is the sub-list for extension extendee
+	0,   // [0:133] is the sub-list for field type_name
 }
 
 func init() { file_switchyard_v1_matching_proto_init() }
@@ -9375,7 +9497,7 @@ func file_switchyard_v1_matching_proto_init() {
 	file_switchyard_v1_schedule_proto_init()
 	file_switchyard_v1_step_proto_init()
 	file_switchyard_v1_task_proto_init()
-	file_switchyard_v1_matching_proto_msgTypes[53].OneofWrappers = []any{
+	file_switchyard_v1_matching_proto_msgTypes[55].OneofWrappers = []any{
 		(*ChangeScheduleRequest_Put)(nil),
 		(*ChangeScheduleRequest_Paused)(nil),
 		(*ChangeScheduleRequest_Run)(nil),
@@ -9383,19 +9505,19 @@ func file_switchyard_v1_matching_proto_init() {
 		(*ChangeScheduleRequest_Keep)(nil),
 		(*ChangeScheduleRequest_Omit)(nil),
 	}
-	file_switchyard_v1_matching_proto_msgTypes[83].OneofWrappers = []any{}
-	file_switchyard_v1_matching_proto_msgTypes[116].OneofWrappers = []any{
+	file_switchyard_v1_matching_proto_msgTypes[85].OneofWrappers = []any{}
+	file_switchyard_v1_matching_proto_msgTypes[118].OneofWrappers = []any{
 		(*ChangeOperationRequest_Start)(nil),
 		(*ChangeOperationRequest_Stop)(nil),
 	}
-	file_switchyard_v1_matching_proto_msgTypes[124].OneofWrappers = []any{}
+	file_switchyard_v1_matching_proto_msgTypes[126].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_switchyard_v1_matching_proto_rawDesc), len(file_switchyard_v1_matching_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   126,
+			NumMessages:   128,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -31,6 +31,7 @@ const (
 	MatchingService_PartitionReportProgress_FullMethodName  = "/switchyard.v1.MatchingService/PartitionReportProgress"
 	MatchingService_PartitionWatchLeases_FullMethodName     = "/switchyard.v1.MatchingService/PartitionWatchLeases"
 	MatchingService_PartitionAwaitTasks_FullMethodName      = "/switchyard.v1.MatchingService/PartitionAwaitTasks"
+	MatchingService_PartitionAbandonPolls_FullMethodName    = "/switchyard.v1.MatchingService/PartitionAbandonPolls"
 	MatchingService_PartitionRecordSteps_FullMethodName     = "/switchyard.v1.MatchingService/PartitionRecordSteps"
 	MatchingService_PartitionReadJournal_FullMethodName     = "/switchyard.v1.MatchingService/PartitionReadJournal"
 	MatchingService_PartitionListSteps_FullMethodName       = "/switchyard.v1.MatchingService/PartitionListSteps"
@@ -99,6 +100,8 @@ type MatchingServiceClient interface {
 	PartitionReportProgress(ctx context.Context, in *PartitionReportProgressRequest, opts ...grpc.CallOption) (*PartitionReportProgressResponse, error)
 	PartitionWatchLeases(ctx context.Context, in *PartitionWatchLeasesRequest, opts ...grpc.CallOption) (*PartitionWatchLeasesResponse, error)
 	PartitionAwaitTasks(ctx context.Context, in *PartitionAwaitTasksRequest, opts ...grpc.CallOption) (*PartitionAwaitTasksResponse, error)
+	// This is called from feature level 5 on.
+	PartitionAbandonPolls(ctx context.Context, in *PartitionAbandonPollsRequest, opts ...grpc.CallOption) (*PartitionAbandonPollsResponse, error)
 	// The calls of StepService, aimed at one partition. They are called from feature level 4 on.
 	PartitionRecordSteps(ctx context.Context, in *PartitionRecordStepsRequest, opts ...grpc.CallOption) (*PartitionRecordStepsResponse, error)
 	PartitionReadJournal(ctx context.Context, in *PartitionReadJournalRequest, opts ...grpc.CallOption) (*PartitionReadJournalResponse, error)
@@ -300,6 +303,16 @@ func (c *matchingServiceClient) PartitionAwaitTasks(ctx context.Context, in *Par
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(PartitionAwaitTasksResponse)
 	err := c.cc.Invoke(ctx, MatchingService_PartitionAwaitTasks_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *matchingServiceClient) PartitionAbandonPolls(ctx context.Context, in *PartitionAbandonPollsRequest, opts ...grpc.CallOption) (*PartitionAbandonPollsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(PartitionAbandonPollsResponse)
+	err := c.cc.Invoke(ctx, MatchingService_PartitionAbandonPolls_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -741,6 +754,8 @@ type MatchingServiceServer interface {
 	PartitionReportProgress(context.Context, *PartitionReportProgressRequest) (*PartitionReportProgressResponse, error)
 	PartitionWatchLeases(context.Context, *PartitionWatchLeasesRequest) (*PartitionWatchLeasesResponse, error)
 	PartitionAwaitTasks(context.Context, *PartitionAwaitTasksRequest) (*PartitionAwaitTasksResponse, error)
+	// This is called from feature level 5 on.
+	PartitionAbandonPolls(context.Context, *PartitionAbandonPollsRequest) (*PartitionAbandonPollsResponse, error)
 	// The calls of StepService, aimed at one partition. They are called from feature level 4 on.
 	PartitionRecordSteps(context.Context, *PartitionRecordStepsRequest) (*PartitionRecordStepsResponse, error)
 	PartitionReadJournal(context.Context, *PartitionReadJournalRequest) (*PartitionReadJournalResponse, error)
@@ -863,6 +878,9 @@ func (UnimplementedMatchingServiceServer) PartitionWatchLeases(context.Context, 
 }
 func (UnimplementedMatchingServiceServer) PartitionAwaitTasks(context.Context, *PartitionAwaitTasksRequest) (*PartitionAwaitTasksResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method PartitionAwaitTasks not implemented")
+}
+func (UnimplementedMatchingServiceServer) PartitionAbandonPolls(context.Context, *PartitionAbandonPollsRequest) (*PartitionAbandonPollsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method PartitionAbandonPolls not implemented")
 }
 func (UnimplementedMatchingServiceServer) PartitionRecordSteps(context.Context, *PartitionRecordStepsRequest) (*PartitionRecordStepsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method PartitionRecordSteps not implemented")
@@ -1220,6 +1238,24 @@ func _MatchingService_PartitionAwaitTasks_Handler(srv interface{}, ctx context.C
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(MatchingServiceServer).PartitionAwaitTasks(ctx, req.(*PartitionAwaitTasksRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _MatchingService_PartitionAbandonPolls_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(PartitionAbandonPollsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(MatchingServiceServer).PartitionAbandonPolls(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: MatchingService_PartitionAbandonPolls_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(MatchingServiceServer).PartitionAbandonPolls(ctx, req.(*PartitionAbandonPollsRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -2016,6 +2052,10 @@ var MatchingService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "PartitionAwaitTasks",
 			Handler:    _MatchingService_PartitionAwaitTasks_Handler,
+		},
+		{
+			MethodName: "PartitionAbandonPolls",
+			Handler:    _MatchingService_PartitionAbandonPolls_Handler,
 		},
 		{
 			MethodName: "PartitionRecordSteps",

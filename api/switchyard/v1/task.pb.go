@@ -583,7 +583,7 @@ func (x Attempt_Outcome) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Attempt_Outcome.Descriptor instead.
 func (Attempt_Outcome) EnumDescriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{39, 0}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{41, 0}
 }
 
 // RetryPolicy determines how long a failed task waits for its next attempt. Before attempt n+1, the
@@ -1800,9 +1800,16 @@ type PollTasksRequest struct {
 	// feature "complete_and_poll".
 	Complete *CompleteTasksRequest `protobuf:"bytes,14,opt,name=complete,proto3,oneof" json:"complete,omitempty"`
 	// The worker honours suspect and alone in LeasedTask. Without the feature "suspects", this has no effect.
-	Isolates      bool `protobuf:"varint,15,opt,name=isolates,proto3" json:"isolates,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Isolates bool `protobuf:"varint,15,opt,name=isolates,proto3" json:"isolates,omitempty"`
+	// Names the poll for AbandonPolls: 16 to 64 bytes that no other poll of any worker has, such as a UUID.
+	// Send it once; a retry needs a new one. Without the feature "poll_ids", this has no effect.
+	PollId string `protobuf:"bytes,16,opt,name=poll_id,json=pollId,proto3" json:"poll_id,omitempty"`
+	// A promise to abandon the poll within so many seconds if its answer does not arrive; at most 3600. For that
+	// long, a lease that the worker has not extended or watched does not expire if it is its task's last attempt, or
+	// if its partition has had a change of owner. It needs poll_id. 0 promises nothing.
+	AbandonSeconds int32 `protobuf:"varint,17,opt,name=abandon_seconds,json=abandonSeconds,proto3" json:"abandon_seconds,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *PollTasksRequest) Reset() {
@@ -1938,6 +1945,20 @@ func (x *PollTasksRequest) GetIsolates() bool {
 		return x.Isolates
 	}
 	return false
+}
+
+func (x *PollTasksRequest) GetPollId() string {
+	if x != nil {
+		return x.PollId
+	}
+	return ""
+}
+
+func (x *PollTasksRequest) GetAbandonSeconds() int32 {
+	if x != nil {
+		return x.AbandonSeconds
+	}
+	return 0
 }
 
 // LeasedTask is a task that a worker holds until lease_deadline.
@@ -2568,8 +2589,11 @@ type PollTasksResponse struct {
 	// regardless of the worker's clock.
 	ServerTime *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=server_time,json=serverTime,proto3" json:"server_time,omitempty"`
 	// The answer to complete. A server that leaves it out has completed nothing.
-	Completed     *CompleteTasksResponse `protobuf:"bytes,3,opt,name=completed,proto3,oneof" json:"completed,omitempty"`
-	Hint          *NodeHint              `protobuf:"bytes,4,opt,name=hint,proto3,oneof" json:"hint,omitempty"`
+	Completed *CompleteTasksResponse `protobuf:"bytes,3,opt,name=completed,proto3,oneof" json:"completed,omitempty"`
+	Hint      *NodeHint              `protobuf:"bytes,4,opt,name=hint,proto3,oneof" json:"hint,omitempty"`
+	// For a poll with an ID: tasks may have been leased to it and lost between nodes. The answer has no tasks,
+	// and the worker must abandon the poll as if it had failed.
+	Abandon       *bool `protobuf:"varint,5,opt,name=abandon,proto3,oneof" json:"abandon,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2632,6 +2656,128 @@ func (x *PollTasksResponse) GetHint() *NodeHint {
 	return nil
 }
 
+func (x *PollTasksResponse) GetAbandon() bool {
+	if x != nil && x.Abandon != nil {
+		return *x.Abandon
+	}
+	return false
+}
+
+type AbandonPollsRequest struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Namespace string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Queue     string                 `protobuf:"bytes,2,opt,name=queue,proto3" json:"queue,omitempty"`
+	// At most 1000. One that the server has never seen is no error.
+	PollIds []string `protobuf:"bytes,3,rep,name=poll_ids,json=pollIds,proto3" json:"poll_ids,omitempty"`
+	// As in the polls.
+	StickyWorker  string `protobuf:"bytes,4,opt,name=sticky_worker,json=stickyWorker,proto3" json:"sticky_worker,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AbandonPollsRequest) Reset() {
+	*x = AbandonPollsRequest{}
+	mi := &file_switchyard_v1_task_proto_msgTypes[20]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AbandonPollsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AbandonPollsRequest) ProtoMessage() {}
+
+func (x *AbandonPollsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_task_proto_msgTypes[20]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AbandonPollsRequest.ProtoReflect.Descriptor instead.
+func (*AbandonPollsRequest) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{20}
+}
+
+func (x *AbandonPollsRequest) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *AbandonPollsRequest) GetQueue() string {
+	if x != nil {
+		return x.Queue
+	}
+	return ""
+}
+
+func (x *AbandonPollsRequest) GetPollIds() []string {
+	if x != nil {
+		return x.PollIds
+	}
+	return nil
+}
+
+func (x *AbandonPollsRequest) GetStickyWorker() string {
+	if x != nil {
+		return x.StickyWorker
+	}
+	return ""
+}
+
+type AbandonPollsResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// How many tasks went back. A lease that was extended or watched has reached a worker, and stays.
+	Released      int32 `protobuf:"varint,1,opt,name=released,proto3" json:"released,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AbandonPollsResponse) Reset() {
+	*x = AbandonPollsResponse{}
+	mi := &file_switchyard_v1_task_proto_msgTypes[21]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AbandonPollsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AbandonPollsResponse) ProtoMessage() {}
+
+func (x *AbandonPollsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_task_proto_msgTypes[21]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AbandonPollsResponse.ProtoReflect.Descriptor instead.
+func (*AbandonPollsResponse) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{21}
+}
+
+func (x *AbandonPollsResponse) GetReleased() int32 {
+	if x != nil {
+		return x.Released
+	}
+	return 0
+}
+
 // ItemResult is the result of an item. It has an error if the item failed.
 type ItemResult struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2642,7 +2788,7 @@ type ItemResult struct {
 
 func (x *ItemResult) Reset() {
 	*x = ItemResult{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[20]
+	mi := &file_switchyard_v1_task_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2654,7 +2800,7 @@ func (x *ItemResult) String() string {
 func (*ItemResult) ProtoMessage() {}
 
 func (x *ItemResult) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[20]
+	mi := &file_switchyard_v1_task_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2667,7 +2813,7 @@ func (x *ItemResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ItemResult.ProtoReflect.Descriptor instead.
 func (*ItemResult) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{20}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ItemResult) GetError() *ItemError {
@@ -2694,7 +2840,7 @@ type CompleteTasksRequest struct {
 
 func (x *CompleteTasksRequest) Reset() {
 	*x = CompleteTasksRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[21]
+	mi := &file_switchyard_v1_task_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2706,7 +2852,7 @@ func (x *CompleteTasksRequest) String() string {
 func (*CompleteTasksRequest) ProtoMessage() {}
 
 func (x *CompleteTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[21]
+	mi := &file_switchyard_v1_task_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2719,7 +2865,7 @@ func (x *CompleteTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CompleteTasksRequest.ProtoReflect.Descriptor instead.
 func (*CompleteTasksRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{21}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *CompleteTasksRequest) GetNamespace() string {
@@ -2766,7 +2912,7 @@ type CompleteTasksResponse struct {
 
 func (x *CompleteTasksResponse) Reset() {
 	*x = CompleteTasksResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[22]
+	mi := &file_switchyard_v1_task_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2778,7 +2924,7 @@ func (x *CompleteTasksResponse) String() string {
 func (*CompleteTasksResponse) ProtoMessage() {}
 
 func (x *CompleteTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[22]
+	mi := &file_switchyard_v1_task_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2791,7 +2937,7 @@ func (x *CompleteTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CompleteTasksResponse.ProtoReflect.Descriptor instead.
 func (*CompleteTasksResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{22}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *CompleteTasksResponse) GetResults() []*ItemResult {
@@ -2812,7 +2958,7 @@ type FailTasksRequest struct {
 
 func (x *FailTasksRequest) Reset() {
 	*x = FailTasksRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[23]
+	mi := &file_switchyard_v1_task_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2824,7 +2970,7 @@ func (x *FailTasksRequest) String() string {
 func (*FailTasksRequest) ProtoMessage() {}
 
 func (x *FailTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[23]
+	mi := &file_switchyard_v1_task_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2837,7 +2983,7 @@ func (x *FailTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailTasksRequest.ProtoReflect.Descriptor instead.
 func (*FailTasksRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{23}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *FailTasksRequest) GetNamespace() string {
@@ -2870,7 +3016,7 @@ type FailTasksResponse struct {
 
 func (x *FailTasksResponse) Reset() {
 	*x = FailTasksResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[24]
+	mi := &file_switchyard_v1_task_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2882,7 +3028,7 @@ func (x *FailTasksResponse) String() string {
 func (*FailTasksResponse) ProtoMessage() {}
 
 func (x *FailTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[24]
+	mi := &file_switchyard_v1_task_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2895,7 +3041,7 @@ func (x *FailTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailTasksResponse.ProtoReflect.Descriptor instead.
 func (*FailTasksResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{24}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *FailTasksResponse) GetResults() []*FailTasksResponse_Result {
@@ -2916,7 +3062,7 @@ type ExtendLeasesRequest struct {
 
 func (x *ExtendLeasesRequest) Reset() {
 	*x = ExtendLeasesRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[25]
+	mi := &file_switchyard_v1_task_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2928,7 +3074,7 @@ func (x *ExtendLeasesRequest) String() string {
 func (*ExtendLeasesRequest) ProtoMessage() {}
 
 func (x *ExtendLeasesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[25]
+	mi := &file_switchyard_v1_task_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2941,7 +3087,7 @@ func (x *ExtendLeasesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExtendLeasesRequest.ProtoReflect.Descriptor instead.
 func (*ExtendLeasesRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{25}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ExtendLeasesRequest) GetNamespace() string {
@@ -2974,7 +3120,7 @@ type ExtendLeasesResponse struct {
 
 func (x *ExtendLeasesResponse) Reset() {
 	*x = ExtendLeasesResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[26]
+	mi := &file_switchyard_v1_task_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2986,7 +3132,7 @@ func (x *ExtendLeasesResponse) String() string {
 func (*ExtendLeasesResponse) ProtoMessage() {}
 
 func (x *ExtendLeasesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[26]
+	mi := &file_switchyard_v1_task_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2999,7 +3145,7 @@ func (x *ExtendLeasesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExtendLeasesResponse.ProtoReflect.Descriptor instead.
 func (*ExtendLeasesResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{26}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ExtendLeasesResponse) GetResults() []*ExtendLeasesResponse_Result {
@@ -3022,7 +3168,7 @@ type ReleaseTasksRequest struct {
 
 func (x *ReleaseTasksRequest) Reset() {
 	*x = ReleaseTasksRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[27]
+	mi := &file_switchyard_v1_task_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3034,7 +3180,7 @@ func (x *ReleaseTasksRequest) String() string {
 func (*ReleaseTasksRequest) ProtoMessage() {}
 
 func (x *ReleaseTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[27]
+	mi := &file_switchyard_v1_task_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3047,7 +3193,7 @@ func (x *ReleaseTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseTasksRequest.ProtoReflect.Descriptor instead.
 func (*ReleaseTasksRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{27}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ReleaseTasksRequest) GetNamespace() string {
@@ -3087,7 +3233,7 @@ type ReleaseTasksResponse struct {
 
 func (x *ReleaseTasksResponse) Reset() {
 	*x = ReleaseTasksResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[28]
+	mi := &file_switchyard_v1_task_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3099,7 +3245,7 @@ func (x *ReleaseTasksResponse) String() string {
 func (*ReleaseTasksResponse) ProtoMessage() {}
 
 func (x *ReleaseTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[28]
+	mi := &file_switchyard_v1_task_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3112,7 +3258,7 @@ func (x *ReleaseTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseTasksResponse.ProtoReflect.Descriptor instead.
 func (*ReleaseTasksResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{28}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ReleaseTasksResponse) GetResults() []*ItemResult {
@@ -3133,7 +3279,7 @@ type ReportProgressRequest struct {
 
 func (x *ReportProgressRequest) Reset() {
 	*x = ReportProgressRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[29]
+	mi := &file_switchyard_v1_task_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3145,7 +3291,7 @@ func (x *ReportProgressRequest) String() string {
 func (*ReportProgressRequest) ProtoMessage() {}
 
 func (x *ReportProgressRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[29]
+	mi := &file_switchyard_v1_task_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3158,7 +3304,7 @@ func (x *ReportProgressRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportProgressRequest.ProtoReflect.Descriptor instead.
 func (*ReportProgressRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{29}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ReportProgressRequest) GetNamespace() string {
@@ -3191,7 +3337,7 @@ type ReportProgressResponse struct {
 
 func (x *ReportProgressResponse) Reset() {
 	*x = ReportProgressResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[30]
+	mi := &file_switchyard_v1_task_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3203,7 +3349,7 @@ func (x *ReportProgressResponse) String() string {
 func (*ReportProgressResponse) ProtoMessage() {}
 
 func (x *ReportProgressResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[30]
+	mi := &file_switchyard_v1_task_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3216,7 +3362,7 @@ func (x *ReportProgressResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportProgressResponse.ProtoReflect.Descriptor instead.
 func (*ReportProgressResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{30}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ReportProgressResponse) GetResults() []*ItemResult {
@@ -3239,7 +3385,7 @@ type WatchLeasesRequest struct {
 
 func (x *WatchLeasesRequest) Reset() {
 	*x = WatchLeasesRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[31]
+	mi := &file_switchyard_v1_task_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3251,7 +3397,7 @@ func (x *WatchLeasesRequest) String() string {
 func (*WatchLeasesRequest) ProtoMessage() {}
 
 func (x *WatchLeasesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[31]
+	mi := &file_switchyard_v1_task_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3264,7 +3410,7 @@ func (x *WatchLeasesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchLeasesRequest.ProtoReflect.Descriptor instead.
 func (*WatchLeasesRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{31}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *WatchLeasesRequest) GetNamespace() string {
@@ -3305,7 +3451,7 @@ type WatchLeasesResponse struct {
 
 func (x *WatchLeasesResponse) Reset() {
 	*x = WatchLeasesResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[32]
+	mi := &file_switchyard_v1_task_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3317,7 +3463,7 @@ func (x *WatchLeasesResponse) String() string {
 func (*WatchLeasesResponse) ProtoMessage() {}
 
 func (x *WatchLeasesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[32]
+	mi := &file_switchyard_v1_task_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3330,7 +3476,7 @@ func (x *WatchLeasesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchLeasesResponse.ProtoReflect.Descriptor instead.
 func (*WatchLeasesResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{32}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *WatchLeasesResponse) GetResults() []*ItemResult {
@@ -3357,7 +3503,7 @@ type AwaitTasksRequest struct {
 
 func (x *AwaitTasksRequest) Reset() {
 	*x = AwaitTasksRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[33]
+	mi := &file_switchyard_v1_task_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3369,7 +3515,7 @@ func (x *AwaitTasksRequest) String() string {
 func (*AwaitTasksRequest) ProtoMessage() {}
 
 func (x *AwaitTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[33]
+	mi := &file_switchyard_v1_task_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3382,7 +3528,7 @@ func (x *AwaitTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitTasksRequest.ProtoReflect.Descriptor instead.
 func (*AwaitTasksRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{33}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *AwaitTasksRequest) GetNamespace() string {
@@ -3436,7 +3582,7 @@ type AwaitTasksResponse struct {
 
 func (x *AwaitTasksResponse) Reset() {
 	*x = AwaitTasksResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[34]
+	mi := &file_switchyard_v1_task_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3448,7 +3594,7 @@ func (x *AwaitTasksResponse) String() string {
 func (*AwaitTasksResponse) ProtoMessage() {}
 
 func (x *AwaitTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[34]
+	mi := &file_switchyard_v1_task_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3461,7 +3607,7 @@ func (x *AwaitTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitTasksResponse.ProtoReflect.Descriptor instead.
 func (*AwaitTasksResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{34}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *AwaitTasksResponse) GetResults() []*AwaitTasksResponse_Result {
@@ -3484,7 +3630,7 @@ type AddAndAwaitRequest struct {
 
 func (x *AddAndAwaitRequest) Reset() {
 	*x = AddAndAwaitRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[35]
+	mi := &file_switchyard_v1_task_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3496,7 +3642,7 @@ func (x *AddAndAwaitRequest) String() string {
 func (*AddAndAwaitRequest) ProtoMessage() {}
 
 func (x *AddAndAwaitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[35]
+	mi := &file_switchyard_v1_task_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3509,7 +3655,7 @@ func (x *AddAndAwaitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddAndAwaitRequest.ProtoReflect.Descriptor instead.
 func (*AddAndAwaitRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{35}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *AddAndAwaitRequest) GetNamespace() string {
@@ -3555,7 +3701,7 @@ type AddAndAwaitResponse struct {
 
 func (x *AddAndAwaitResponse) Reset() {
 	*x = AddAndAwaitResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[36]
+	mi := &file_switchyard_v1_task_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3567,7 +3713,7 @@ func (x *AddAndAwaitResponse) String() string {
 func (*AddAndAwaitResponse) ProtoMessage() {}
 
 func (x *AddAndAwaitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[36]
+	mi := &file_switchyard_v1_task_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3580,7 +3726,7 @@ func (x *AddAndAwaitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddAndAwaitResponse.ProtoReflect.Descriptor instead.
 func (*AddAndAwaitResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{36}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *AddAndAwaitResponse) GetTask() *Task {
@@ -3633,7 +3779,7 @@ type RerunTaskRequest struct {
 
 func (x *RerunTaskRequest) Reset() {
 	*x = RerunTaskRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[37]
+	mi := &file_switchyard_v1_task_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3645,7 +3791,7 @@ func (x *RerunTaskRequest) String() string {
 func (*RerunTaskRequest) ProtoMessage() {}
 
 func (x *RerunTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[37]
+	mi := &file_switchyard_v1_task_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3658,7 +3804,7 @@ func (x *RerunTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RerunTaskRequest.ProtoReflect.Descriptor instead.
 func (*RerunTaskRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{37}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *RerunTaskRequest) GetNamespace() string {
@@ -3706,7 +3852,7 @@ type RerunTaskResponse struct {
 
 func (x *RerunTaskResponse) Reset() {
 	*x = RerunTaskResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[38]
+	mi := &file_switchyard_v1_task_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3718,7 +3864,7 @@ func (x *RerunTaskResponse) String() string {
 func (*RerunTaskResponse) ProtoMessage() {}
 
 func (x *RerunTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[38]
+	mi := &file_switchyard_v1_task_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3731,7 +3877,7 @@ func (x *RerunTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RerunTaskResponse.ProtoReflect.Descriptor instead.
 func (*RerunTaskResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{38}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *RerunTaskResponse) GetId() string {
@@ -3763,7 +3909,7 @@ type Attempt struct {
 
 func (x *Attempt) Reset() {
 	*x = Attempt{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[39]
+	mi := &file_switchyard_v1_task_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3775,7 +3921,7 @@ func (x *Attempt) String() string {
 func (*Attempt) ProtoMessage() {}
 
 func (x *Attempt) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[39]
+	mi := &file_switchyard_v1_task_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3788,7 +3934,7 @@ func (x *Attempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attempt.ProtoReflect.Descriptor instead.
 func (*Attempt) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{39}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Attempt) GetNumber() int32 {
@@ -3951,7 +4097,7 @@ type Task struct {
 
 func (x *Task) Reset() {
 	*x = Task{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[40]
+	mi := &file_switchyard_v1_task_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3963,7 +4109,7 @@ func (x *Task) String() string {
 func (*Task) ProtoMessage() {}
 
 func (x *Task) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[40]
+	mi := &file_switchyard_v1_task_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3976,7 +4122,7 @@ func (x *Task) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Task.ProtoReflect.Descriptor instead.
 func (*Task) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{40}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Task) GetId() string {
@@ -4375,7 +4521,7 @@ type Death struct {
 
 func (x *Death) Reset() {
 	*x = Death{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[41]
+	mi := &file_switchyard_v1_task_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4387,7 +4533,7 @@ func (x *Death) String() string {
 func (*Death) ProtoMessage() {}
 
 func (x *Death) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[41]
+	mi := &file_switchyard_v1_task_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4400,7 +4546,7 @@ func (x *Death) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Death.ProtoReflect.Descriptor instead.
 func (*Death) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{41}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Death) GetQueue() string {
@@ -4453,7 +4599,7 @@ type GetTaskRequest struct {
 
 func (x *GetTaskRequest) Reset() {
 	*x = GetTaskRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[42]
+	mi := &file_switchyard_v1_task_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4465,7 +4611,7 @@ func (x *GetTaskRequest) String() string {
 func (*GetTaskRequest) ProtoMessage() {}
 
 func (x *GetTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[42]
+	mi := &file_switchyard_v1_task_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4478,7 +4624,7 @@ func (x *GetTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetTaskRequest.ProtoReflect.Descriptor instead.
 func (*GetTaskRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{42}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *GetTaskRequest) GetNamespace() string {
@@ -4526,7 +4672,7 @@ type GetTaskResponse struct {
 
 func (x *GetTaskResponse) Reset() {
 	*x = GetTaskResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[43]
+	mi := &file_switchyard_v1_task_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4538,7 +4684,7 @@ func (x *GetTaskResponse) String() string {
 func (*GetTaskResponse) ProtoMessage() {}
 
 func (x *GetTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[43]
+	mi := &file_switchyard_v1_task_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4551,7 +4697,7 @@ func (x *GetTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetTaskResponse.ProtoReflect.Descriptor instead.
 func (*GetTaskResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{43}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *GetTaskResponse) GetTask() *Task {
@@ -4585,7 +4731,7 @@ type Relatives struct {
 
 func (x *Relatives) Reset() {
 	*x = Relatives{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[44]
+	mi := &file_switchyard_v1_task_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4597,7 +4743,7 @@ func (x *Relatives) String() string {
 func (*Relatives) ProtoMessage() {}
 
 func (x *Relatives) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[44]
+	mi := &file_switchyard_v1_task_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4610,7 +4756,7 @@ func (x *Relatives) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Relatives.ProtoReflect.Descriptor instead.
 func (*Relatives) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{44}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Relatives) GetParents() []*TaskRef {
@@ -4684,7 +4830,7 @@ type TaskFilter struct {
 
 func (x *TaskFilter) Reset() {
 	*x = TaskFilter{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[45]
+	mi := &file_switchyard_v1_task_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4696,7 +4842,7 @@ func (x *TaskFilter) String() string {
 func (*TaskFilter) ProtoMessage() {}
 
 func (x *TaskFilter) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[45]
+	mi := &file_switchyard_v1_task_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4709,7 +4855,7 @@ func (x *TaskFilter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskFilter.ProtoReflect.Descriptor instead.
 func (*TaskFilter) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{45}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *TaskFilter) GetStates() []TaskState {
@@ -4841,7 +4987,7 @@ type ListTasksRequest struct {
 
 func (x *ListTasksRequest) Reset() {
 	*x = ListTasksRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[46]
+	mi := &file_switchyard_v1_task_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4853,7 +4999,7 @@ func (x *ListTasksRequest) String() string {
 func (*ListTasksRequest) ProtoMessage() {}
 
 func (x *ListTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[46]
+	mi := &file_switchyard_v1_task_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4866,7 +5012,7 @@ func (x *ListTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTasksRequest.ProtoReflect.Descriptor instead.
 func (*ListTasksRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{46}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *ListTasksRequest) GetNamespace() string {
@@ -4943,7 +5089,7 @@ type ListTasksResponse struct {
 
 func (x *ListTasksResponse) Reset() {
 	*x = ListTasksResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[47]
+	mi := &file_switchyard_v1_task_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4955,7 +5101,7 @@ func (x *ListTasksResponse) String() string {
 func (*ListTasksResponse) ProtoMessage() {}
 
 func (x *ListTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[47]
+	mi := &file_switchyard_v1_task_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4968,7 +5114,7 @@ func (x *ListTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTasksResponse.ProtoReflect.Descriptor instead.
 func (*ListTasksResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{47}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *ListTasksResponse) GetTasks() []*Task {
@@ -5021,7 +5167,7 @@ type ExplainTaskRequest struct {
 
 func (x *ExplainTaskRequest) Reset() {
 	*x = ExplainTaskRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[48]
+	mi := &file_switchyard_v1_task_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5033,7 +5179,7 @@ func (x *ExplainTaskRequest) String() string {
 func (*ExplainTaskRequest) ProtoMessage() {}
 
 func (x *ExplainTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[48]
+	mi := &file_switchyard_v1_task_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5046,7 +5192,7 @@ func (x *ExplainTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainTaskRequest.ProtoReflect.Descriptor instead.
 func (*ExplainTaskRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{48}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *ExplainTaskRequest) GetNamespace() string {
@@ -5105,7 +5251,7 @@ type ExplainTaskResponse struct {
 
 func (x *ExplainTaskResponse) Reset() {
 	*x = ExplainTaskResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[49]
+	mi := &file_switchyard_v1_task_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5117,7 +5263,7 @@ func (x *ExplainTaskResponse) String() string {
 func (*ExplainTaskResponse) ProtoMessage() {}
 
 func (x *ExplainTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[49]
+	mi := &file_switchyard_v1_task_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5130,7 +5276,7 @@ func (x *ExplainTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainTaskResponse.ProtoReflect.Descriptor instead.
 func (*ExplainTaskResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{49}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *ExplainTaskResponse) GetState() TaskState {
@@ -5198,7 +5344,7 @@ type RescheduleTaskRequest struct {
 
 func (x *RescheduleTaskRequest) Reset() {
 	*x = RescheduleTaskRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[50]
+	mi := &file_switchyard_v1_task_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5210,7 +5356,7 @@ func (x *RescheduleTaskRequest) String() string {
 func (*RescheduleTaskRequest) ProtoMessage() {}
 
 func (x *RescheduleTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[50]
+	mi := &file_switchyard_v1_task_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5223,7 +5369,7 @@ func (x *RescheduleTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RescheduleTaskRequest.ProtoReflect.Descriptor instead.
 func (*RescheduleTaskRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{50}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *RescheduleTaskRequest) GetNamespace() string {
@@ -5278,7 +5424,7 @@ type RescheduleTaskResponse struct {
 
 func (x *RescheduleTaskResponse) Reset() {
 	*x = RescheduleTaskResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[51]
+	mi := &file_switchyard_v1_task_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5290,7 +5436,7 @@ func (x *RescheduleTaskResponse) String() string {
 func (*RescheduleTaskResponse) ProtoMessage() {}
 
 func (x *RescheduleTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[51]
+	mi := &file_switchyard_v1_task_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5303,7 +5449,7 @@ func (x *RescheduleTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RescheduleTaskResponse.ProtoReflect.Descriptor instead.
 func (*RescheduleTaskResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{51}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *RescheduleTaskResponse) GetState() TaskState {
@@ -5326,7 +5472,7 @@ type CancelTaskRequest struct {
 
 func (x *CancelTaskRequest) Reset() {
 	*x = CancelTaskRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[52]
+	mi := &file_switchyard_v1_task_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5338,7 +5484,7 @@ func (x *CancelTaskRequest) String() string {
 func (*CancelTaskRequest) ProtoMessage() {}
 
 func (x *CancelTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[52]
+	mi := &file_switchyard_v1_task_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5351,7 +5497,7 @@ func (x *CancelTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelTaskRequest.ProtoReflect.Descriptor instead.
 func (*CancelTaskRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{52}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *CancelTaskRequest) GetNamespace() string {
@@ -5392,7 +5538,7 @@ type CancelTaskResponse struct {
 
 func (x *CancelTaskResponse) Reset() {
 	*x = CancelTaskResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[53]
+	mi := &file_switchyard_v1_task_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5404,7 +5550,7 @@ func (x *CancelTaskResponse) String() string {
 func (*CancelTaskResponse) ProtoMessage() {}
 
 func (x *CancelTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[53]
+	mi := &file_switchyard_v1_task_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5417,7 +5563,7 @@ func (x *CancelTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelTaskResponse.ProtoReflect.Descriptor instead.
 func (*CancelTaskResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{53}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *CancelTaskResponse) GetState() TaskState {
@@ -5442,7 +5588,7 @@ type CloseBatchRequest struct {
 
 func (x *CloseBatchRequest) Reset() {
 	*x = CloseBatchRequest{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[54]
+	mi := &file_switchyard_v1_task_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5454,7 +5600,7 @@ func (x *CloseBatchRequest) String() string {
 func (*CloseBatchRequest) ProtoMessage() {}
 
 func (x *CloseBatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[54]
+	mi := &file_switchyard_v1_task_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5467,7 +5613,7 @@ func (x *CloseBatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloseBatchRequest.ProtoReflect.Descriptor instead.
 func (*CloseBatchRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{54}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *CloseBatchRequest) GetNamespace() string {
@@ -5513,7 +5659,7 @@ type CloseBatchResponse struct {
 
 func (x *CloseBatchResponse) Reset() {
 	*x = CloseBatchResponse{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[55]
+	mi := &file_switchyard_v1_task_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5525,7 +5671,7 @@ func (x *CloseBatchResponse) String() string {
 func (*CloseBatchResponse) ProtoMessage() {}
 
 func (x *CloseBatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[55]
+	mi := &file_switchyard_v1_task_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5538,7 +5684,7 @@ func (x *CloseBatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloseBatchResponse.ProtoReflect.Descriptor instead.
 func (*CloseBatchResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{55}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{57}
 }
 
 type AddTasksResponse_Result struct {
@@ -5561,7 +5707,7 @@ type AddTasksResponse_Result struct {
 
 func (x *AddTasksResponse_Result) Reset() {
 	*x = AddTasksResponse_Result{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[57]
+	mi := &file_switchyard_v1_task_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5573,7 +5719,7 @@ func (x *AddTasksResponse_Result) String() string {
 func (*AddTasksResponse_Result) ProtoMessage() {}
 
 func (x *AddTasksResponse_Result) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[57]
+	mi := &file_switchyard_v1_task_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5649,7 +5795,7 @@ type FailTasksRequest_Failure struct {
 
 func (x *FailTasksRequest_Failure) Reset() {
 	*x = FailTasksRequest_Failure{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[59]
+	mi := &file_switchyard_v1_task_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5661,7 +5807,7 @@ func (x *FailTasksRequest_Failure) String() string {
 func (*FailTasksRequest_Failure) ProtoMessage() {}
 
 func (x *FailTasksRequest_Failure) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[59]
+	mi := &file_switchyard_v1_task_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5674,7 +5820,7 @@ func (x *FailTasksRequest_Failure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailTasksRequest_Failure.ProtoReflect.Descriptor instead.
 func (*FailTasksRequest_Failure) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{23, 0}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{25, 0}
 }
 
 func (x *FailTasksRequest_Failure) GetLeaseToken() []byte {
@@ -5725,7 +5871,7 @@ type FailTasksResponse_Result struct {
 
 func (x *FailTasksResponse_Result) Reset() {
 	*x = FailTasksResponse_Result{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[60]
+	mi := &file_switchyard_v1_task_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5737,7 +5883,7 @@ func (x *FailTasksResponse_Result) String() string {
 func (*FailTasksResponse_Result) ProtoMessage() {}
 
 func (x *FailTasksResponse_Result) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[60]
+	mi := &file_switchyard_v1_task_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5750,7 +5896,7 @@ func (x *FailTasksResponse_Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailTasksResponse_Result.ProtoReflect.Descriptor instead.
 func (*FailTasksResponse_Result) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{24, 0}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{26, 0}
 }
 
 func (x *FailTasksResponse_Result) GetState() TaskState {
@@ -5787,7 +5933,7 @@ type ExtendLeasesRequest_Extension struct {
 
 func (x *ExtendLeasesRequest_Extension) Reset() {
 	*x = ExtendLeasesRequest_Extension{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[61]
+	mi := &file_switchyard_v1_task_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5799,7 +5945,7 @@ func (x *ExtendLeasesRequest_Extension) String() string {
 func (*ExtendLeasesRequest_Extension) ProtoMessage() {}
 
 func (x *ExtendLeasesRequest_Extension) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[61]
+	mi := &file_switchyard_v1_task_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5812,7 +5958,7 @@ func (x *ExtendLeasesRequest_Extension) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExtendLeasesRequest_Extension.ProtoReflect.Descriptor instead.
 func (*ExtendLeasesRequest_Extension) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{25, 0}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{27, 0}
 }
 
 func (x *ExtendLeasesRequest_Extension) GetLeaseToken() []byte {
@@ -5846,7 +5992,7 @@ type ExtendLeasesResponse_Result struct {
 
 func (x *ExtendLeasesResponse_Result) Reset() {
 	*x = ExtendLeasesResponse_Result{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[62]
+	mi := &file_switchyard_v1_task_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5858,7 +6004,7 @@ func (x *ExtendLeasesResponse_Result) String() string {
 func (*ExtendLeasesResponse_Result) ProtoMessage() {}
 
 func (x *ExtendLeasesResponse_Result) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[62]
+	mi := &file_switchyard_v1_task_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5871,7 +6017,7 @@ func (x *ExtendLeasesResponse_Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExtendLeasesResponse_Result.ProtoReflect.Descriptor instead.
 func (*ExtendLeasesResponse_Result) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{26, 0}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{28, 0}
 }
 
 func (x *ExtendLeasesResponse_Result) GetLeaseDeadline() *timestamppb.Timestamp {
@@ -5902,7 +6048,7 @@ type ReportProgressRequest_Report struct {
 
 func (x *ReportProgressRequest_Report) Reset() {
 	*x = ReportProgressRequest_Report{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[63]
+	mi := &file_switchyard_v1_task_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5914,7 +6060,7 @@ func (x *ReportProgressRequest_Report) String() string {
 func (*ReportProgressRequest_Report) ProtoMessage() {}
 
 func (x *ReportProgressRequest_Report) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[63]
+	mi := &file_switchyard_v1_task_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5927,7 +6073,7 @@ func (x *ReportProgressRequest_Report) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportProgressRequest_Report.ProtoReflect.Descriptor instead.
 func (*ReportProgressRequest_Report) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{29, 0}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{31, 0}
 }
 
 func (x *ReportProgressRequest_Report) GetLeaseToken() []byte {
@@ -5964,7 +6110,7 @@ type AwaitTasksRequest_Item struct {
 
 func (x *AwaitTasksRequest_Item) Reset() {
 	*x = AwaitTasksRequest_Item{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[64]
+	mi := &file_switchyard_v1_task_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5976,7 +6122,7 @@ func (x *AwaitTasksRequest_Item) String() string {
 func (*AwaitTasksRequest_Item) ProtoMessage() {}
 
 func (x *AwaitTasksRequest_Item) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[64]
+	mi := &file_switchyard_v1_task_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5989,7 +6135,7 @@ func (x *AwaitTasksRequest_Item) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitTasksRequest_Item.ProtoReflect.Descriptor instead.
 func (*AwaitTasksRequest_Item) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{33, 0}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{35, 0}
 }
 
 func (x *AwaitTasksRequest_Item) GetId() string {
@@ -6029,7 +6175,7 @@ type AwaitTasksResponse_Result struct {
 
 func (x *AwaitTasksResponse_Result) Reset() {
 	*x = AwaitTasksResponse_Result{}
-	mi := &file_switchyard_v1_task_proto_msgTypes[65]
+	mi := &file_switchyard_v1_task_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6041,7 +6187,7 @@ func (x *AwaitTasksResponse_Result) String() string {
 func (*AwaitTasksResponse_Result) ProtoMessage() {}
 
 func (x *AwaitTasksResponse_Result) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_task_proto_msgTypes[65]
+	mi := &file_switchyard_v1_task_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6054,7 +6200,7 @@ func (x *AwaitTasksResponse_Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitTasksResponse_Result.ProtoReflect.Descriptor instead.
 func (*AwaitTasksResponse_Result) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{34, 0}
+	return file_switchyard_v1_task_proto_rawDescGZIP(), []int{36, 0}
 }
 
 func (x *AwaitTasksResponse_Result) GetTask() *Task {
@@ -6215,7 +6361,7 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\b_warningB\a\n" +
 	"\x05_hint\"\"\n" +
 	"\bNodeHint\x12\x16\n" +
-	"\x06owners\x18\x01 \x03(\tR\x06owners\"\xda\x04\n" +
+	"\x06owners\x18\x01 \x03(\tR\x06owners\"\x9c\x05\n" +
 	"\x10PollTasksRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x1a\n" +
@@ -6234,7 +6380,9 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"only_kinds\x18\f \x01(\bR\tonlyKinds\x12%\n" +
 	"\x0eworker_version\x18\r \x01(\tR\rworkerVersion\x12D\n" +
 	"\bcomplete\x18\x0e \x01(\v2#.switchyard.v1.CompleteTasksRequestH\x00R\bcomplete\x88\x01\x01\x12\x1a\n" +
-	"\bisolates\x18\x0f \x01(\bR\bisolatesB\v\n" +
+	"\bisolates\x18\x0f \x01(\bR\bisolates\x12\x17\n" +
+	"\apoll_id\x18\x10 \x01(\tR\x06pollId\x12'\n" +
+	"\x0fabandon_seconds\x18\x11 \x01(\x05R\x0eabandonSecondsB\v\n" +
 	"\t_complete\"\xad\b\n" +
 	"\n" +
 	"LeasedTask\x12\x0e\n" +
@@ -6311,16 +6459,26 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\x03Run\x12\x14\n" +
 	"\x05steps\x18\x01 \x01(\x05R\x05steps\x12\x1b\n" +
 	"\tlog_lines\x18\x02 \x01(\x03R\blogLines\x12-\n" +
-	"\awaiting\x18\x03 \x01(\v2\x13.switchyard.v1.StepR\awaiting\"\x93\x02\n" +
+	"\awaiting\x18\x03 \x01(\v2\x13.switchyard.v1.StepR\awaiting\"\xbe\x02\n" +
 	"\x11PollTasksResponse\x12/\n" +
 	"\x05tasks\x18\x01 \x03(\v2\x19.switchyard.v1.LeasedTaskR\x05tasks\x12;\n" +
 	"\vserver_time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
 	"serverTime\x12G\n" +
 	"\tcompleted\x18\x03 \x01(\v2$.switchyard.v1.CompleteTasksResponseH\x00R\tcompleted\x88\x01\x01\x120\n" +
-	"\x04hint\x18\x04 \x01(\v2\x17.switchyard.v1.NodeHintH\x01R\x04hint\x88\x01\x01B\f\n" +
+	"\x04hint\x18\x04 \x01(\v2\x17.switchyard.v1.NodeHintH\x01R\x04hint\x88\x01\x01\x12\x1d\n" +
+	"\aabandon\x18\x05 \x01(\bH\x02R\aabandon\x88\x01\x01B\f\n" +
 	"\n" +
 	"_completedB\a\n" +
-	"\x05_hint\"<\n" +
+	"\x05_hintB\n" +
+	"\n" +
+	"\b_abandon\"\x89\x01\n" +
+	"\x13AbandonPollsRequest\x12\x1c\n" +
+	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
+	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x19\n" +
+	"\bpoll_ids\x18\x03 \x03(\tR\apollIds\x12#\n" +
+	"\rsticky_worker\x18\x04 \x01(\tR\fstickyWorker\"2\n" +
+	"\x14AbandonPollsResponse\x12\x1a\n" +
+	"\breleased\x18\x01 \x01(\x05R\breleased\"<\n" +
 	"\n" +
 	"ItemResult\x12.\n" +
 	"\x05error\x18\x01 \x01(\v2\x18.switchyard.v1.ItemErrorR\x05error\"\xc4\x01\n" +
@@ -6683,14 +6841,15 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"DeathCause\x12\x1b\n" +
 	"\x17DEATH_CAUSE_UNSPECIFIED\x10\x00\x12\x16\n" +
 	"\x12DEATH_CAUSE_FAILED\x10\x01\x12!\n" +
-	"\x1dDEATH_CAUSE_DEPENDENCY_FAILED\x10\x022\xab\v\n" +
+	"\x1dDEATH_CAUSE_DEPENDENCY_FAILED\x10\x022\x84\f\n" +
 	"\vTaskService\x12K\n" +
 	"\bAddTasks\x12\x1e.switchyard.v1.AddTasksRequest\x1a\x1f.switchyard.v1.AddTasksResponse\x12N\n" +
 	"\tPollTasks\x12\x1f.switchyard.v1.PollTasksRequest\x1a .switchyard.v1.PollTasksResponse\x12Z\n" +
 	"\rCompleteTasks\x12#.switchyard.v1.CompleteTasksRequest\x1a$.switchyard.v1.CompleteTasksResponse\x12N\n" +
 	"\tFailTasks\x12\x1f.switchyard.v1.FailTasksRequest\x1a .switchyard.v1.FailTasksResponse\x12W\n" +
 	"\fExtendLeases\x12\".switchyard.v1.ExtendLeasesRequest\x1a#.switchyard.v1.ExtendLeasesResponse\x12W\n" +
-	"\fReleaseTasks\x12\".switchyard.v1.ReleaseTasksRequest\x1a#.switchyard.v1.ReleaseTasksResponse\x12]\n" +
+	"\fReleaseTasks\x12\".switchyard.v1.ReleaseTasksRequest\x1a#.switchyard.v1.ReleaseTasksResponse\x12W\n" +
+	"\fAbandonPolls\x12\".switchyard.v1.AbandonPollsRequest\x1a#.switchyard.v1.AbandonPollsResponse\x12]\n" +
 	"\x0eReportProgress\x12$.switchyard.v1.ReportProgressRequest\x1a%.switchyard.v1.ReportProgressResponse\x12T\n" +
 	"\vWatchLeases\x12!.switchyard.v1.WatchLeasesRequest\x1a\".switchyard.v1.WatchLeasesResponse\x12Q\n" +
 	"\n" +
@@ -6719,7 +6878,7 @@ func file_switchyard_v1_task_proto_rawDescGZIP() []byte {
 }
 
 var file_switchyard_v1_task_proto_enumTypes = make([]protoimpl.EnumInfo, 9)
-var file_switchyard_v1_task_proto_msgTypes = make([]protoimpl.MessageInfo, 68)
+var file_switchyard_v1_task_proto_msgTypes = make([]protoimpl.MessageInfo, 70)
 var file_switchyard_v1_task_proto_goTypes = []any{
 	(PayloadFormat)(0),                    // 0: switchyard.v1.PayloadFormat
 	(StepType)(0),                         // 1: switchyard.v1.StepType
@@ -6750,101 +6909,103 @@ var file_switchyard_v1_task_proto_goTypes = []any{
 	(*StepDetails)(nil),                   // 26: switchyard.v1.StepDetails
 	(*Run)(nil),                           // 27: switchyard.v1.Run
 	(*PollTasksResponse)(nil),             // 28: switchyard.v1.PollTasksResponse
-	(*ItemResult)(nil),                    // 29: switchyard.v1.ItemResult
-	(*CompleteTasksRequest)(nil),          // 30: switchyard.v1.CompleteTasksRequest
-	(*CompleteTasksResponse)(nil),         // 31: switchyard.v1.CompleteTasksResponse
-	(*FailTasksRequest)(nil),              // 32: switchyard.v1.FailTasksRequest
-	(*FailTasksResponse)(nil),             // 33: switchyard.v1.FailTasksResponse
-	(*ExtendLeasesRequest)(nil),           // 34: switchyard.v1.ExtendLeasesRequest
-	(*ExtendLeasesResponse)(nil),          // 35: switchyard.v1.ExtendLeasesResponse
-	(*ReleaseTasksRequest)(nil),           // 36: switchyard.v1.ReleaseTasksRequest
-	(*ReleaseTasksResponse)(nil),          // 37: switchyard.v1.ReleaseTasksResponse
-	(*ReportProgressRequest)(nil),         // 38: switchyard.v1.ReportProgressRequest
-	(*ReportProgressResponse)(nil),        // 39: switchyard.v1.ReportProgressResponse
-	(*WatchLeasesRequest)(nil),            // 40: switchyard.v1.WatchLeasesRequest
-	(*WatchLeasesResponse)(nil),           // 41: switchyard.v1.WatchLeasesResponse
-	(*AwaitTasksRequest)(nil),             // 42: switchyard.v1.AwaitTasksRequest
-	(*AwaitTasksResponse)(nil),            // 43: switchyard.v1.AwaitTasksResponse
-	(*AddAndAwaitRequest)(nil),            // 44: switchyard.v1.AddAndAwaitRequest
-	(*AddAndAwaitResponse)(nil),           // 45: switchyard.v1.AddAndAwaitResponse
-	(*RerunTaskRequest)(nil),              // 46: switchyard.v1.RerunTaskRequest
-	(*RerunTaskResponse)(nil),             // 47: switchyard.v1.RerunTaskResponse
-	(*Attempt)(nil),                       // 48: switchyard.v1.Attempt
-	(*Task)(nil),                          // 49: switchyard.v1.Task
-	(*Death)(nil),                         // 50: switchyard.v1.Death
-	(*GetTaskRequest)(nil),                // 51: switchyard.v1.GetTaskRequest
-	(*GetTaskResponse)(nil),               // 52: switchyard.v1.GetTaskResponse
-	(*Relatives)(nil),                     // 53: switchyard.v1.Relatives
-	(*TaskFilter)(nil),                    // 54: switchyard.v1.TaskFilter
-	(*ListTasksRequest)(nil),              // 55: switchyard.v1.ListTasksRequest
-	(*ListTasksResponse)(nil),             // 56: switchyard.v1.ListTasksResponse
-	(*ExplainTaskRequest)(nil),            // 57: switchyard.v1.ExplainTaskRequest
-	(*ExplainTaskResponse)(nil),           // 58: switchyard.v1.ExplainTaskResponse
-	(*RescheduleTaskRequest)(nil),         // 59: switchyard.v1.RescheduleTaskRequest
-	(*RescheduleTaskResponse)(nil),        // 60: switchyard.v1.RescheduleTaskResponse
-	(*CancelTaskRequest)(nil),             // 61: switchyard.v1.CancelTaskRequest
-	(*CancelTaskResponse)(nil),            // 62: switchyard.v1.CancelTaskResponse
-	(*CloseBatchRequest)(nil),             // 63: switchyard.v1.CloseBatchRequest
-	(*CloseBatchResponse)(nil),            // 64: switchyard.v1.CloseBatchResponse
-	nil,                                   // 65: switchyard.v1.TaskSpec.HeadersEntry
-	(*AddTasksResponse_Result)(nil),       // 66: switchyard.v1.AddTasksResponse.Result
-	nil,                                   // 67: switchyard.v1.LeasedTask.HeadersEntry
-	(*FailTasksRequest_Failure)(nil),      // 68: switchyard.v1.FailTasksRequest.Failure
-	(*FailTasksResponse_Result)(nil),      // 69: switchyard.v1.FailTasksResponse.Result
-	(*ExtendLeasesRequest_Extension)(nil), // 70: switchyard.v1.ExtendLeasesRequest.Extension
-	(*ExtendLeasesResponse_Result)(nil),   // 71: switchyard.v1.ExtendLeasesResponse.Result
-	(*ReportProgressRequest_Report)(nil),  // 72: switchyard.v1.ReportProgressRequest.Report
-	(*AwaitTasksRequest_Item)(nil),        // 73: switchyard.v1.AwaitTasksRequest.Item
-	(*AwaitTasksResponse_Result)(nil),     // 74: switchyard.v1.AwaitTasksResponse.Result
-	nil,                                   // 75: switchyard.v1.Task.HeadersEntry
-	nil,                                   // 76: switchyard.v1.TaskFilter.HeadersEntry
-	(*durationpb.Duration)(nil),           // 77: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil),         // 78: google.protobuf.Timestamp
-	(*WhatIf)(nil),                        // 79: switchyard.v1.WhatIf
-	(*WaitReason)(nil),                    // 80: switchyard.v1.WaitReason
-	(*Estimate)(nil),                      // 81: switchyard.v1.Estimate
-	(*ForecastBasis)(nil),                 // 82: switchyard.v1.ForecastBasis
+	(*AbandonPollsRequest)(nil),           // 29: switchyard.v1.AbandonPollsRequest
+	(*AbandonPollsResponse)(nil),          // 30: switchyard.v1.AbandonPollsResponse
+	(*ItemResult)(nil),                    // 31: switchyard.v1.ItemResult
+	(*CompleteTasksRequest)(nil),          // 32: switchyard.v1.CompleteTasksRequest
+	(*CompleteTasksResponse)(nil),         // 33: switchyard.v1.CompleteTasksResponse
+	(*FailTasksRequest)(nil),              // 34: switchyard.v1.FailTasksRequest
+	(*FailTasksResponse)(nil),             // 35: switchyard.v1.FailTasksResponse
+	(*ExtendLeasesRequest)(nil),           // 36: switchyard.v1.ExtendLeasesRequest
+	(*ExtendLeasesResponse)(nil),          // 37: switchyard.v1.ExtendLeasesResponse
+	(*ReleaseTasksRequest)(nil),           // 38: switchyard.v1.ReleaseTasksRequest
+	(*ReleaseTasksResponse)(nil),          // 39: switchyard.v1.ReleaseTasksResponse
+	(*ReportProgressRequest)(nil),         // 40: switchyard.v1.ReportProgressRequest
+	(*ReportProgressResponse)(nil),        // 41: switchyard.v1.ReportProgressResponse
+	(*WatchLeasesRequest)(nil),            // 42: switchyard.v1.WatchLeasesRequest
+	(*WatchLeasesResponse)(nil),           // 43: switchyard.v1.WatchLeasesResponse
+	(*AwaitTasksRequest)(nil),             // 44: switchyard.v1.AwaitTasksRequest
+	(*AwaitTasksResponse)(nil),            // 45: switchyard.v1.AwaitTasksResponse
+	(*AddAndAwaitRequest)(nil),            // 46: switchyard.v1.AddAndAwaitRequest
+	(*AddAndAwaitResponse)(nil),           // 47: switchyard.v1.AddAndAwaitResponse
+	(*RerunTaskRequest)(nil),              // 48: switchyard.v1.RerunTaskRequest
+	(*RerunTaskResponse)(nil),             // 49: switchyard.v1.RerunTaskResponse
+	(*Attempt)(nil),                       // 50: switchyard.v1.Attempt
+	(*Task)(nil),                          // 51: switchyard.v1.Task
+	(*Death)(nil),                         // 52: switchyard.v1.Death
+	(*GetTaskRequest)(nil),                // 53: switchyard.v1.GetTaskRequest
+	(*GetTaskResponse)(nil),               // 54: switchyard.v1.GetTaskResponse
+	(*Relatives)(nil),                     // 55: switchyard.v1.Relatives
+	(*TaskFilter)(nil),                    // 56: switchyard.v1.TaskFilter
+	(*ListTasksRequest)(nil),              // 57: switchyard.v1.ListTasksRequest
+	(*ListTasksResponse)(nil),             // 58: switchyard.v1.ListTasksResponse
+	(*ExplainTaskRequest)(nil),            // 59: switchyard.v1.ExplainTaskRequest
+	(*ExplainTaskResponse)(nil),           // 60: switchyard.v1.ExplainTaskResponse
+	(*RescheduleTaskRequest)(nil),         // 61: switchyard.v1.RescheduleTaskRequest
+	(*RescheduleTaskResponse)(nil),        // 62: switchyard.v1.RescheduleTaskResponse
+	(*CancelTaskRequest)(nil),             // 63: switchyard.v1.CancelTaskRequest
+	(*CancelTaskResponse)(nil),            // 64: switchyard.v1.CancelTaskResponse
+	(*CloseBatchRequest)(nil),             // 65: switchyard.v1.CloseBatchRequest
+	(*CloseBatchResponse)(nil),            // 66: switchyard.v1.CloseBatchResponse
+	nil,                                   // 67: switchyard.v1.TaskSpec.HeadersEntry
+	(*AddTasksResponse_Result)(nil),       // 68: switchyard.v1.AddTasksResponse.Result
+	nil,                                   // 69: switchyard.v1.LeasedTask.HeadersEntry
+	(*FailTasksRequest_Failure)(nil),      // 70: switchyard.v1.FailTasksRequest.Failure
+	(*FailTasksResponse_Result)(nil),      // 71: switchyard.v1.FailTasksResponse.Result
+	(*ExtendLeasesRequest_Extension)(nil), // 72: switchyard.v1.ExtendLeasesRequest.Extension
+	(*ExtendLeasesResponse_Result)(nil),   // 73: switchyard.v1.ExtendLeasesResponse.Result
+	(*ReportProgressRequest_Report)(nil),  // 74: switchyard.v1.ReportProgressRequest.Report
+	(*AwaitTasksRequest_Item)(nil),        // 75: switchyard.v1.AwaitTasksRequest.Item
+	(*AwaitTasksResponse_Result)(nil),     // 76: switchyard.v1.AwaitTasksResponse.Result
+	nil,                                   // 77: switchyard.v1.Task.HeadersEntry
+	nil,                                   // 78: switchyard.v1.TaskFilter.HeadersEntry
+	(*durationpb.Duration)(nil),           // 79: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil),         // 80: google.protobuf.Timestamp
+	(*WhatIf)(nil),                        // 81: switchyard.v1.WhatIf
+	(*WaitReason)(nil),                    // 82: switchyard.v1.WaitReason
+	(*Estimate)(nil),                      // 83: switchyard.v1.Estimate
+	(*ForecastBasis)(nil),                 // 84: switchyard.v1.ForecastBasis
 }
 var file_switchyard_v1_task_proto_depIdxs = []int32{
-	77,  // 0: switchyard.v1.RetryPolicy.initial_backoff:type_name -> google.protobuf.Duration
-	77,  // 1: switchyard.v1.RetryPolicy.max_backoff:type_name -> google.protobuf.Duration
+	79,  // 0: switchyard.v1.RetryPolicy.initial_backoff:type_name -> google.protobuf.Duration
+	79,  // 1: switchyard.v1.RetryPolicy.max_backoff:type_name -> google.protobuf.Duration
 	0,   // 2: switchyard.v1.Value.payload_format:type_name -> switchyard.v1.PayloadFormat
-	78,  // 3: switchyard.v1.Progress.updated_at:type_name -> google.protobuf.Timestamp
+	80,  // 3: switchyard.v1.Progress.updated_at:type_name -> google.protobuf.Timestamp
 	10,  // 4: switchyard.v1.TaskError.details:type_name -> switchyard.v1.Value
-	65,  // 5: switchyard.v1.TaskSpec.headers:type_name -> switchyard.v1.TaskSpec.HeadersEntry
-	78,  // 6: switchyard.v1.TaskSpec.run_at:type_name -> google.protobuf.Timestamp
-	77,  // 7: switchyard.v1.TaskSpec.time_to_live:type_name -> google.protobuf.Duration
+	67,  // 5: switchyard.v1.TaskSpec.headers:type_name -> switchyard.v1.TaskSpec.HeadersEntry
+	80,  // 6: switchyard.v1.TaskSpec.run_at:type_name -> google.protobuf.Timestamp
+	79,  // 7: switchyard.v1.TaskSpec.time_to_live:type_name -> google.protobuf.Duration
 	9,   // 8: switchyard.v1.TaskSpec.retry:type_name -> switchyard.v1.RetryPolicy
-	77,  // 9: switchyard.v1.TaskSpec.lease_time:type_name -> google.protobuf.Duration
+	79,  // 9: switchyard.v1.TaskSpec.lease_time:type_name -> google.protobuf.Duration
 	0,   // 10: switchyard.v1.TaskSpec.payload_format:type_name -> switchyard.v1.PayloadFormat
-	77,  // 11: switchyard.v1.TaskSpec.delay:type_name -> google.protobuf.Duration
+	79,  // 11: switchyard.v1.TaskSpec.delay:type_name -> google.protobuf.Duration
 	17,  // 12: switchyard.v1.TaskSpec.unique:type_name -> switchyard.v1.Unique
 	16,  // 13: switchyard.v1.TaskSpec.after:type_name -> switchyard.v1.TaskRef
 	16,  // 14: switchyard.v1.TaskSpec.batch:type_name -> switchyard.v1.TaskRef
-	77,  // 15: switchyard.v1.TaskSpec.timeout:type_name -> google.protobuf.Duration
-	77,  // 16: switchyard.v1.TaskSpec.keep_result:type_name -> google.protobuf.Duration
-	77,  // 17: switchyard.v1.TaskSpec.keep_completed:type_name -> google.protobuf.Duration
+	79,  // 15: switchyard.v1.TaskSpec.timeout:type_name -> google.protobuf.Duration
+	79,  // 16: switchyard.v1.TaskSpec.keep_result:type_name -> google.protobuf.Duration
+	79,  // 17: switchyard.v1.TaskSpec.keep_completed:type_name -> google.protobuf.Duration
 	14,  // 18: switchyard.v1.TaskSpec.on_failure:type_name -> switchyard.v1.FailureHandler
 	9,   // 19: switchyard.v1.FailureHandler.retry:type_name -> switchyard.v1.RetryPolicy
-	77,  // 20: switchyard.v1.FailureHandler.timeout:type_name -> google.protobuf.Duration
-	77,  // 21: switchyard.v1.FailureHandler.lease_time:type_name -> google.protobuf.Duration
+	79,  // 20: switchyard.v1.FailureHandler.timeout:type_name -> google.protobuf.Duration
+	79,  // 21: switchyard.v1.FailureHandler.lease_time:type_name -> google.protobuf.Duration
 	16,  // 22: switchyard.v1.FailedTask.dependency:type_name -> switchyard.v1.TaskRef
 	7,   // 23: switchyard.v1.Unique.mode:type_name -> switchyard.v1.Unique.Mode
-	77,  // 24: switchyard.v1.Unique.window:type_name -> google.protobuf.Duration
-	77,  // 25: switchyard.v1.Unique.debounce:type_name -> google.protobuf.Duration
-	77,  // 26: switchyard.v1.Unique.max_delay:type_name -> google.protobuf.Duration
-	77,  // 27: switchyard.v1.ItemError.retry_after:type_name -> google.protobuf.Duration
+	79,  // 24: switchyard.v1.Unique.window:type_name -> google.protobuf.Duration
+	79,  // 25: switchyard.v1.Unique.debounce:type_name -> google.protobuf.Duration
+	79,  // 26: switchyard.v1.Unique.max_delay:type_name -> google.protobuf.Duration
+	79,  // 27: switchyard.v1.ItemError.retry_after:type_name -> google.protobuf.Duration
 	13,  // 28: switchyard.v1.AddTasksRequest.tasks:type_name -> switchyard.v1.TaskSpec
-	66,  // 29: switchyard.v1.AddTasksResponse.results:type_name -> switchyard.v1.AddTasksResponse.Result
+	68,  // 29: switchyard.v1.AddTasksResponse.results:type_name -> switchyard.v1.AddTasksResponse.Result
 	21,  // 30: switchyard.v1.AddTasksResponse.hint:type_name -> switchyard.v1.NodeHint
-	77,  // 31: switchyard.v1.PollTasksRequest.wait:type_name -> google.protobuf.Duration
-	77,  // 32: switchyard.v1.PollTasksRequest.lease_time:type_name -> google.protobuf.Duration
-	30,  // 33: switchyard.v1.PollTasksRequest.complete:type_name -> switchyard.v1.CompleteTasksRequest
-	67,  // 34: switchyard.v1.LeasedTask.headers:type_name -> switchyard.v1.LeasedTask.HeadersEntry
-	78,  // 35: switchyard.v1.LeasedTask.added_at:type_name -> google.protobuf.Timestamp
-	78,  // 36: switchyard.v1.LeasedTask.lease_deadline:type_name -> google.protobuf.Timestamp
+	79,  // 31: switchyard.v1.PollTasksRequest.wait:type_name -> google.protobuf.Duration
+	79,  // 32: switchyard.v1.PollTasksRequest.lease_time:type_name -> google.protobuf.Duration
+	32,  // 33: switchyard.v1.PollTasksRequest.complete:type_name -> switchyard.v1.CompleteTasksRequest
+	69,  // 34: switchyard.v1.LeasedTask.headers:type_name -> switchyard.v1.LeasedTask.HeadersEntry
+	80,  // 35: switchyard.v1.LeasedTask.added_at:type_name -> google.protobuf.Timestamp
+	80,  // 36: switchyard.v1.LeasedTask.lease_deadline:type_name -> google.protobuf.Timestamp
 	0,   // 37: switchyard.v1.LeasedTask.payload_format:type_name -> switchyard.v1.PayloadFormat
-	77,  // 38: switchyard.v1.LeasedTask.timeout:type_name -> google.protobuf.Duration
+	79,  // 38: switchyard.v1.LeasedTask.timeout:type_name -> google.protobuf.Duration
 	10,  // 39: switchyard.v1.LeasedTask.checkpoint:type_name -> switchyard.v1.Value
 	16,  // 40: switchyard.v1.LeasedTask.after:type_name -> switchyard.v1.TaskRef
 	24,  // 41: switchyard.v1.LeasedTask.journal:type_name -> switchyard.v1.Journal
@@ -6855,139 +7016,141 @@ var file_switchyard_v1_task_proto_depIdxs = []int32{
 	12,  // 46: switchyard.v1.Step.error:type_name -> switchyard.v1.TaskError
 	16,  // 47: switchyard.v1.Step.task:type_name -> switchyard.v1.TaskRef
 	26,  // 48: switchyard.v1.Step.details:type_name -> switchyard.v1.StepDetails
-	78,  // 49: switchyard.v1.StepDetails.started_at:type_name -> google.protobuf.Timestamp
-	78,  // 50: switchyard.v1.StepDetails.ended_at:type_name -> google.protobuf.Timestamp
-	78,  // 51: switchyard.v1.StepDetails.deadline:type_name -> google.protobuf.Timestamp
+	80,  // 49: switchyard.v1.StepDetails.started_at:type_name -> google.protobuf.Timestamp
+	80,  // 50: switchyard.v1.StepDetails.ended_at:type_name -> google.protobuf.Timestamp
+	80,  // 51: switchyard.v1.StepDetails.deadline:type_name -> google.protobuf.Timestamp
 	25,  // 52: switchyard.v1.Run.waiting:type_name -> switchyard.v1.Step
 	23,  // 53: switchyard.v1.PollTasksResponse.tasks:type_name -> switchyard.v1.LeasedTask
-	78,  // 54: switchyard.v1.PollTasksResponse.server_time:type_name -> google.protobuf.Timestamp
-	31,  // 55: switchyard.v1.PollTasksResponse.completed:type_name -> switchyard.v1.CompleteTasksResponse
+	80,  // 54: switchyard.v1.PollTasksResponse.server_time:type_name -> google.protobuf.Timestamp
+	33,  // 55: switchyard.v1.PollTasksResponse.completed:type_name -> switchyard.v1.CompleteTasksResponse
 	21,  // 56: switchyard.v1.PollTasksResponse.hint:type_name -> switchyard.v1.NodeHint
 	18,  // 57: switchyard.v1.ItemResult.error:type_name -> switchyard.v1.ItemError
 	10,  // 58: switchyard.v1.CompleteTasksRequest.results:type_name -> switchyard.v1.Value
-	29,  // 59: switchyard.v1.CompleteTasksResponse.results:type_name -> switchyard.v1.ItemResult
-	68,  // 60: switchyard.v1.FailTasksRequest.failures:type_name -> switchyard.v1.FailTasksRequest.Failure
-	69,  // 61: switchyard.v1.FailTasksResponse.results:type_name -> switchyard.v1.FailTasksResponse.Result
-	70,  // 62: switchyard.v1.ExtendLeasesRequest.extensions:type_name -> switchyard.v1.ExtendLeasesRequest.Extension
-	71,  // 63: switchyard.v1.ExtendLeasesResponse.results:type_name -> switchyard.v1.ExtendLeasesResponse.Result
-	77,  // 64: switchyard.v1.ReleaseTasksRequest.delay:type_name -> google.protobuf.Duration
-	29,  // 65: switchyard.v1.ReleaseTasksResponse.results:type_name -> switchyard.v1.ItemResult
-	72,  // 66: switchyard.v1.ReportProgressRequest.reports:type_name -> switchyard.v1.ReportProgressRequest.Report
-	29,  // 67: switchyard.v1.ReportProgressResponse.results:type_name -> switchyard.v1.ItemResult
-	77,  // 68: switchyard.v1.WatchLeasesRequest.wait:type_name -> google.protobuf.Duration
-	29,  // 69: switchyard.v1.WatchLeasesResponse.results:type_name -> switchyard.v1.ItemResult
-	73,  // 70: switchyard.v1.AwaitTasksRequest.tasks:type_name -> switchyard.v1.AwaitTasksRequest.Item
-	77,  // 71: switchyard.v1.AwaitTasksRequest.wait:type_name -> google.protobuf.Duration
-	74,  // 72: switchyard.v1.AwaitTasksResponse.results:type_name -> switchyard.v1.AwaitTasksResponse.Result
+	31,  // 59: switchyard.v1.CompleteTasksResponse.results:type_name -> switchyard.v1.ItemResult
+	70,  // 60: switchyard.v1.FailTasksRequest.failures:type_name -> switchyard.v1.FailTasksRequest.Failure
+	71,  // 61: switchyard.v1.FailTasksResponse.results:type_name -> switchyard.v1.FailTasksResponse.Result
+	72,  // 62: switchyard.v1.ExtendLeasesRequest.extensions:type_name -> switchyard.v1.ExtendLeasesRequest.Extension
+	73,  // 63: switchyard.v1.ExtendLeasesResponse.results:type_name -> switchyard.v1.ExtendLeasesResponse.Result
+	79,  // 64: switchyard.v1.ReleaseTasksRequest.delay:type_name -> google.protobuf.Duration
+	31,  // 65: switchyard.v1.ReleaseTasksResponse.results:type_name -> switchyard.v1.ItemResult
+	74,  // 66: switchyard.v1.ReportProgressRequest.reports:type_name -> switchyard.v1.ReportProgressRequest.Report
+	31,  // 67: switchyard.v1.ReportProgressResponse.results:type_name -> switchyard.v1.ItemResult
+	79,  // 68: switchyard.v1.WatchLeasesRequest.wait:type_name -> google.protobuf.Duration
+	31,  // 69: switchyard.v1.WatchLeasesResponse.results:type_name -> switchyard.v1.ItemResult
+	75,  // 70: switchyard.v1.AwaitTasksRequest.tasks:type_name -> switchyard.v1.AwaitTasksRequest.Item
+	79,  // 71: switchyard.v1.AwaitTasksRequest.wait:type_name -> google.protobuf.Duration
+	76,  // 72: switchyard.v1.AwaitTasksResponse.results:type_name -> switchyard.v1.AwaitTasksResponse.Result
 	13,  // 73: switchyard.v1.AddAndAwaitRequest.task:type_name -> switchyard.v1.TaskSpec
-	77,  // 74: switchyard.v1.AddAndAwaitRequest.wait:type_name -> google.protobuf.Duration
-	49,  // 75: switchyard.v1.AddAndAwaitResponse.task:type_name -> switchyard.v1.Task
-	78,  // 76: switchyard.v1.Attempt.started_at:type_name -> google.protobuf.Timestamp
-	78,  // 77: switchyard.v1.Attempt.ended_at:type_name -> google.protobuf.Timestamp
+	79,  // 74: switchyard.v1.AddAndAwaitRequest.wait:type_name -> google.protobuf.Duration
+	51,  // 75: switchyard.v1.AddAndAwaitResponse.task:type_name -> switchyard.v1.Task
+	80,  // 76: switchyard.v1.Attempt.started_at:type_name -> google.protobuf.Timestamp
+	80,  // 77: switchyard.v1.Attempt.ended_at:type_name -> google.protobuf.Timestamp
 	8,   // 78: switchyard.v1.Attempt.outcome:type_name -> switchyard.v1.Attempt.Outcome
-	75,  // 79: switchyard.v1.Task.headers:type_name -> switchyard.v1.Task.HeadersEntry
+	77,  // 79: switchyard.v1.Task.headers:type_name -> switchyard.v1.Task.HeadersEntry
 	4,   // 80: switchyard.v1.Task.state:type_name -> switchyard.v1.TaskState
-	78,  // 81: switchyard.v1.Task.added_at:type_name -> google.protobuf.Timestamp
-	78,  // 82: switchyard.v1.Task.run_at:type_name -> google.protobuf.Timestamp
-	78,  // 83: switchyard.v1.Task.lease_deadline:type_name -> google.protobuf.Timestamp
-	78,  // 84: switchyard.v1.Task.dead_at:type_name -> google.protobuf.Timestamp
-	78,  // 85: switchyard.v1.Task.expires_at:type_name -> google.protobuf.Timestamp
+	80,  // 81: switchyard.v1.Task.added_at:type_name -> google.protobuf.Timestamp
+	80,  // 82: switchyard.v1.Task.run_at:type_name -> google.protobuf.Timestamp
+	80,  // 83: switchyard.v1.Task.lease_deadline:type_name -> google.protobuf.Timestamp
+	80,  // 84: switchyard.v1.Task.dead_at:type_name -> google.protobuf.Timestamp
+	80,  // 85: switchyard.v1.Task.expires_at:type_name -> google.protobuf.Timestamp
 	0,   // 86: switchyard.v1.Task.payload_format:type_name -> switchyard.v1.PayloadFormat
 	5,   // 87: switchyard.v1.Task.held_by:type_name -> switchyard.v1.HoldReason
-	48,  // 88: switchyard.v1.Task.attempts:type_name -> switchyard.v1.Attempt
-	77,  // 89: switchyard.v1.Task.lease_time:type_name -> google.protobuf.Duration
+	50,  // 88: switchyard.v1.Task.attempts:type_name -> switchyard.v1.Attempt
+	79,  // 89: switchyard.v1.Task.lease_time:type_name -> google.protobuf.Duration
 	9,   // 90: switchyard.v1.Task.retry:type_name -> switchyard.v1.RetryPolicy
-	78,  // 91: switchyard.v1.Task.leased_at:type_name -> google.protobuf.Timestamp
-	78,  // 92: switchyard.v1.Task.lease_renewed_at:type_name -> google.protobuf.Timestamp
-	50,  // 93: switchyard.v1.Task.death:type_name -> switchyard.v1.Death
+	80,  // 91: switchyard.v1.Task.leased_at:type_name -> google.protobuf.Timestamp
+	80,  // 92: switchyard.v1.Task.lease_renewed_at:type_name -> google.protobuf.Timestamp
+	52,  // 93: switchyard.v1.Task.death:type_name -> switchyard.v1.Death
 	10,  // 94: switchyard.v1.Task.result:type_name -> switchyard.v1.Value
 	3,   // 95: switchyard.v1.Task.result_state:type_name -> switchyard.v1.ResultState
-	78,  // 96: switchyard.v1.Task.completed_at:type_name -> google.protobuf.Timestamp
-	78,  // 97: switchyard.v1.Task.result_kept_until:type_name -> google.protobuf.Timestamp
-	78,  // 98: switchyard.v1.Task.kept_until:type_name -> google.protobuf.Timestamp
+	80,  // 96: switchyard.v1.Task.completed_at:type_name -> google.protobuf.Timestamp
+	80,  // 97: switchyard.v1.Task.result_kept_until:type_name -> google.protobuf.Timestamp
+	80,  // 98: switchyard.v1.Task.kept_until:type_name -> google.protobuf.Timestamp
 	11,  // 99: switchyard.v1.Task.progress:type_name -> switchyard.v1.Progress
 	10,  // 100: switchyard.v1.Task.checkpoint:type_name -> switchyard.v1.Value
 	12,  // 101: switchyard.v1.Task.error_parts:type_name -> switchyard.v1.TaskError
-	77,  // 102: switchyard.v1.Task.timeout:type_name -> google.protobuf.Duration
-	77,  // 103: switchyard.v1.Task.keep_result:type_name -> google.protobuf.Duration
-	77,  // 104: switchyard.v1.Task.keep_completed:type_name -> google.protobuf.Duration
+	79,  // 102: switchyard.v1.Task.timeout:type_name -> google.protobuf.Duration
+	79,  // 103: switchyard.v1.Task.keep_result:type_name -> google.protobuf.Duration
+	79,  // 104: switchyard.v1.Task.keep_completed:type_name -> google.protobuf.Duration
 	14,  // 105: switchyard.v1.Task.on_failure:type_name -> switchyard.v1.FailureHandler
 	27,  // 106: switchyard.v1.Task.run:type_name -> switchyard.v1.Run
 	16,  // 107: switchyard.v1.Task.caller:type_name -> switchyard.v1.TaskRef
 	6,   // 108: switchyard.v1.Death.cause:type_name -> switchyard.v1.DeathCause
 	16,  // 109: switchyard.v1.Death.dependency:type_name -> switchyard.v1.TaskRef
-	49,  // 110: switchyard.v1.GetTaskResponse.task:type_name -> switchyard.v1.Task
-	53,  // 111: switchyard.v1.GetTaskResponse.relatives:type_name -> switchyard.v1.Relatives
+	51,  // 110: switchyard.v1.GetTaskResponse.task:type_name -> switchyard.v1.Task
+	55,  // 111: switchyard.v1.GetTaskResponse.relatives:type_name -> switchyard.v1.Relatives
 	16,  // 112: switchyard.v1.Relatives.parents:type_name -> switchyard.v1.TaskRef
 	16,  // 113: switchyard.v1.Relatives.members:type_name -> switchyard.v1.TaskRef
 	16,  // 114: switchyard.v1.Relatives.dependents:type_name -> switchyard.v1.TaskRef
 	4,   // 115: switchyard.v1.TaskFilter.states:type_name -> switchyard.v1.TaskState
-	76,  // 116: switchyard.v1.TaskFilter.headers:type_name -> switchyard.v1.TaskFilter.HeadersEntry
-	78,  // 117: switchyard.v1.TaskFilter.added_after:type_name -> google.protobuf.Timestamp
-	78,  // 118: switchyard.v1.TaskFilter.added_before:type_name -> google.protobuf.Timestamp
-	77,  // 119: switchyard.v1.TaskFilter.silent_for:type_name -> google.protobuf.Duration
-	54,  // 120: switchyard.v1.ListTasksRequest.filter:type_name -> switchyard.v1.TaskFilter
-	49,  // 121: switchyard.v1.ListTasksResponse.tasks:type_name -> switchyard.v1.Task
-	79,  // 122: switchyard.v1.ExplainTaskRequest.what_if:type_name -> switchyard.v1.WhatIf
+	78,  // 116: switchyard.v1.TaskFilter.headers:type_name -> switchyard.v1.TaskFilter.HeadersEntry
+	80,  // 117: switchyard.v1.TaskFilter.added_after:type_name -> google.protobuf.Timestamp
+	80,  // 118: switchyard.v1.TaskFilter.added_before:type_name -> google.protobuf.Timestamp
+	79,  // 119: switchyard.v1.TaskFilter.silent_for:type_name -> google.protobuf.Duration
+	56,  // 120: switchyard.v1.ListTasksRequest.filter:type_name -> switchyard.v1.TaskFilter
+	51,  // 121: switchyard.v1.ListTasksResponse.tasks:type_name -> switchyard.v1.Task
+	81,  // 122: switchyard.v1.ExplainTaskRequest.what_if:type_name -> switchyard.v1.WhatIf
 	4,   // 123: switchyard.v1.ExplainTaskResponse.state:type_name -> switchyard.v1.TaskState
-	80,  // 124: switchyard.v1.ExplainTaskResponse.reasons:type_name -> switchyard.v1.WaitReason
-	81,  // 125: switchyard.v1.ExplainTaskResponse.start:type_name -> switchyard.v1.Estimate
-	81,  // 126: switchyard.v1.ExplainTaskResponse.what_if_start:type_name -> switchyard.v1.Estimate
-	82,  // 127: switchyard.v1.ExplainTaskResponse.basis:type_name -> switchyard.v1.ForecastBasis
-	78,  // 128: switchyard.v1.RescheduleTaskRequest.run_at:type_name -> google.protobuf.Timestamp
-	77,  // 129: switchyard.v1.RescheduleTaskRequest.delay:type_name -> google.protobuf.Duration
+	82,  // 124: switchyard.v1.ExplainTaskResponse.reasons:type_name -> switchyard.v1.WaitReason
+	83,  // 125: switchyard.v1.ExplainTaskResponse.start:type_name -> switchyard.v1.Estimate
+	83,  // 126: switchyard.v1.ExplainTaskResponse.what_if_start:type_name -> switchyard.v1.Estimate
+	84,  // 127: switchyard.v1.ExplainTaskResponse.basis:type_name -> switchyard.v1.ForecastBasis
+	80,  // 128: switchyard.v1.RescheduleTaskRequest.run_at:type_name -> google.protobuf.Timestamp
+	79,  // 129: switchyard.v1.RescheduleTaskRequest.delay:type_name -> google.protobuf.Duration
 	4,   // 130: switchyard.v1.RescheduleTaskResponse.state:type_name -> switchyard.v1.TaskState
 	4,   // 131: switchyard.v1.CancelTaskResponse.state:type_name -> switchyard.v1.TaskState
 	18,  // 132: switchyard.v1.AddTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
-	77,  // 133: switchyard.v1.FailTasksRequest.Failure.retry_delay:type_name -> google.protobuf.Duration
+	79,  // 133: switchyard.v1.FailTasksRequest.Failure.retry_delay:type_name -> google.protobuf.Duration
 	12,  // 134: switchyard.v1.FailTasksRequest.Failure.error_parts:type_name -> switchyard.v1.TaskError
 	4,   // 135: switchyard.v1.FailTasksResponse.Result.state:type_name -> switchyard.v1.TaskState
-	78,  // 136: switchyard.v1.FailTasksResponse.Result.retry_at:type_name -> google.protobuf.Timestamp
+	80,  // 136: switchyard.v1.FailTasksResponse.Result.retry_at:type_name -> google.protobuf.Timestamp
 	18,  // 137: switchyard.v1.FailTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
-	77,  // 138: switchyard.v1.ExtendLeasesRequest.Extension.lease_time:type_name -> google.protobuf.Duration
-	78,  // 139: switchyard.v1.ExtendLeasesResponse.Result.lease_deadline:type_name -> google.protobuf.Timestamp
+	79,  // 138: switchyard.v1.ExtendLeasesRequest.Extension.lease_time:type_name -> google.protobuf.Duration
+	80,  // 139: switchyard.v1.ExtendLeasesResponse.Result.lease_deadline:type_name -> google.protobuf.Timestamp
 	18,  // 140: switchyard.v1.ExtendLeasesResponse.Result.error:type_name -> switchyard.v1.ItemError
 	11,  // 141: switchyard.v1.ReportProgressRequest.Report.progress:type_name -> switchyard.v1.Progress
 	10,  // 142: switchyard.v1.ReportProgressRequest.Report.checkpoint:type_name -> switchyard.v1.Value
-	78,  // 143: switchyard.v1.AwaitTasksRequest.Item.progress_after:type_name -> google.protobuf.Timestamp
-	49,  // 144: switchyard.v1.AwaitTasksResponse.Result.task:type_name -> switchyard.v1.Task
+	80,  // 143: switchyard.v1.AwaitTasksRequest.Item.progress_after:type_name -> google.protobuf.Timestamp
+	51,  // 144: switchyard.v1.AwaitTasksResponse.Result.task:type_name -> switchyard.v1.Task
 	18,  // 145: switchyard.v1.AwaitTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
 	19,  // 146: switchyard.v1.TaskService.AddTasks:input_type -> switchyard.v1.AddTasksRequest
 	22,  // 147: switchyard.v1.TaskService.PollTasks:input_type -> switchyard.v1.PollTasksRequest
-	30,  // 148: switchyard.v1.TaskService.CompleteTasks:input_type -> switchyard.v1.CompleteTasksRequest
-	32,  // 149: switchyard.v1.TaskService.FailTasks:input_type -> switchyard.v1.FailTasksRequest
-	34,  // 150: switchyard.v1.TaskService.ExtendLeases:input_type -> switchyard.v1.ExtendLeasesRequest
-	36,  // 151: switchyard.v1.TaskService.ReleaseTasks:input_type -> switchyard.v1.ReleaseTasksRequest
-	38,  // 152: switchyard.v1.TaskService.ReportProgress:input_type -> switchyard.v1.ReportProgressRequest
-	40,  // 153: switchyard.v1.TaskService.WatchLeases:input_type -> switchyard.v1.WatchLeasesRequest
-	42,  // 154: switchyard.v1.TaskService.AwaitTasks:input_type -> switchyard.v1.AwaitTasksRequest
-	44,  // 155: switchyard.v1.TaskService.AddAndAwait:input_type -> switchyard.v1.AddAndAwaitRequest
-	46,  // 156: switchyard.v1.TaskService.RerunTask:input_type -> switchyard.v1.RerunTaskRequest
-	51,  // 157: switchyard.v1.TaskService.GetTask:input_type -> switchyard.v1.GetTaskRequest
-	55,  // 158: switchyard.v1.TaskService.ListTasks:input_type -> switchyard.v1.ListTasksRequest
-	57,  // 159: switchyard.v1.TaskService.ExplainTask:input_type -> switchyard.v1.ExplainTaskRequest
-	59,  // 160: switchyard.v1.TaskService.RescheduleTask:input_type -> switchyard.v1.RescheduleTaskRequest
-	61,  // 161: switchyard.v1.TaskService.CancelTask:input_type -> switchyard.v1.CancelTaskRequest
-	63,  // 162: switchyard.v1.TaskService.CloseBatch:input_type -> switchyard.v1.CloseBatchRequest
-	20,  // 163: switchyard.v1.TaskService.AddTasks:output_type -> switchyard.v1.AddTasksResponse
-	28,  // 164: switchyard.v1.TaskService.PollTasks:output_type -> switchyard.v1.PollTasksResponse
-	31,  // 165: switchyard.v1.TaskService.CompleteTasks:output_type -> switchyard.v1.CompleteTasksResponse
-	33,  // 166: switchyard.v1.TaskService.FailTasks:output_type -> switchyard.v1.FailTasksResponse
-	35,  // 167: switchyard.v1.TaskService.ExtendLeases:output_type -> switchyard.v1.ExtendLeasesResponse
-	37,  // 168: switchyard.v1.TaskService.ReleaseTasks:output_type -> switchyard.v1.ReleaseTasksResponse
-	39,  // 169: switchyard.v1.TaskService.ReportProgress:output_type -> switchyard.v1.ReportProgressResponse
-	41,  // 170: switchyard.v1.TaskService.WatchLeases:output_type -> switchyard.v1.WatchLeasesResponse
-	43,  // 171: switchyard.v1.TaskService.AwaitTasks:output_type -> switchyard.v1.AwaitTasksResponse
-	45,  // 172: switchyard.v1.TaskService.AddAndAwait:output_type -> switchyard.v1.AddAndAwaitResponse
-	47,  // 173: switchyard.v1.TaskService.RerunTask:output_type -> switchyard.v1.RerunTaskResponse
-	52,  // 174: switchyard.v1.TaskService.GetTask:output_type -> switchyard.v1.GetTaskResponse
-	56,  // 175: switchyard.v1.TaskService.ListTasks:output_type -> switchyard.v1.ListTasksResponse
-	58,  // 176: switchyard.v1.TaskService.ExplainTask:output_type -> switchyard.v1.ExplainTaskResponse
-	60,  // 177: switchyard.v1.TaskService.RescheduleTask:output_type -> switchyard.v1.RescheduleTaskResponse
-	62,  // 178: switchyard.v1.TaskService.CancelTask:output_type -> switchyard.v1.CancelTaskResponse
-	64,  // 179: switchyard.v1.TaskService.CloseBatch:output_type -> switchyard.v1.CloseBatchResponse
-	163, // [163:180] is the sub-list for method output_type
-	146, // [146:163] is the sub-list for method input_type
+	32,  // 148: switchyard.v1.TaskService.CompleteTasks:input_type -> switchyard.v1.CompleteTasksRequest
+	34,  // 149: switchyard.v1.TaskService.FailTasks:input_type -> switchyard.v1.FailTasksRequest
+	36,  // 150: switchyard.v1.TaskService.ExtendLeases:input_type -> switchyard.v1.ExtendLeasesRequest
+	38,  // 151: switchyard.v1.TaskService.ReleaseTasks:input_type -> switchyard.v1.ReleaseTasksRequest
+	29,  // 152: switchyard.v1.TaskService.AbandonPolls:input_type -> switchyard.v1.AbandonPollsRequest
+	40,  // 153: switchyard.v1.TaskService.ReportProgress:input_type -> switchyard.v1.ReportProgressRequest
+	42,  // 154: switchyard.v1.TaskService.WatchLeases:input_type -> switchyard.v1.WatchLeasesRequest
+	44,  // 155: switchyard.v1.TaskService.AwaitTasks:input_type -> switchyard.v1.AwaitTasksRequest
+	46,  // 156: switchyard.v1.TaskService.AddAndAwait:input_type -> switchyard.v1.AddAndAwaitRequest
+	48,  // 157: switchyard.v1.TaskService.RerunTask:input_type -> switchyard.v1.RerunTaskRequest
+	53,  // 158: switchyard.v1.TaskService.GetTask:input_type -> switchyard.v1.GetTaskRequest
+	57,  // 159: switchyard.v1.TaskService.ListTasks:input_type -> switchyard.v1.ListTasksRequest
+	59,  // 160: switchyard.v1.TaskService.ExplainTask:input_type -> switchyard.v1.ExplainTaskRequest
+	61,  // 161: switchyard.v1.TaskService.RescheduleTask:input_type -> switchyard.v1.RescheduleTaskRequest
+	63,  // 162: switchyard.v1.TaskService.CancelTask:input_type -> switchyard.v1.CancelTaskRequest
+	65,  // 163: switchyard.v1.TaskService.CloseBatch:input_type -> switchyard.v1.CloseBatchRequest
+	20,  // 164: switchyard.v1.TaskService.AddTasks:output_type -> switchyard.v1.AddTasksResponse
+	28,  // 165: switchyard.v1.TaskService.PollTasks:output_type -> switchyard.v1.PollTasksResponse
+	33,  // 166: switchyard.v1.TaskService.CompleteTasks:output_type -> switchyard.v1.CompleteTasksResponse
+	35,  // 167: switchyard.v1.TaskService.FailTasks:output_type -> switchyard.v1.FailTasksResponse
+	37,  // 168: switchyard.v1.TaskService.ExtendLeases:output_type -> switchyard.v1.ExtendLeasesResponse
+	39,  // 169: switchyard.v1.TaskService.ReleaseTasks:output_type -> switchyard.v1.ReleaseTasksResponse
+	30,  // 170: switchyard.v1.TaskService.AbandonPolls:output_type -> switchyard.v1.AbandonPollsResponse
+	41,  // 171: switchyard.v1.TaskService.ReportProgress:output_type -> switchyard.v1.ReportProgressResponse
+	43,  // 172: switchyard.v1.TaskService.WatchLeases:output_type -> switchyard.v1.WatchLeasesResponse
+	45,  // 173: switchyard.v1.TaskService.AwaitTasks:output_type -> switchyard.v1.AwaitTasksResponse
+	47,  // 174: switchyard.v1.TaskService.AddAndAwait:output_type -> switchyard.v1.AddAndAwaitResponse
+	49,  // 175: switchyard.v1.TaskService.RerunTask:output_type -> switchyard.v1.RerunTaskResponse
+	54,  // 176: switchyard.v1.TaskService.GetTask:output_type -> switchyard.v1.GetTaskResponse
+	58,  // 177: switchyard.v1.TaskService.ListTasks:output_type -> switchyard.v1.ListTasksResponse
+	60,  // 178: switchyard.v1.TaskService.ExplainTask:output_type -> switchyard.v1.ExplainTaskResponse
+	62,  // 179: switchyard.v1.TaskService.RescheduleTask:output_type -> switchyard.v1.RescheduleTaskResponse
+	64,  // 180: switchyard.v1.TaskService.CancelTask:output_type -> switchyard.v1.CancelTaskResponse
+	66,  // 181: switchyard.v1.TaskService.CloseBatch:output_type -> switchyard.v1.CloseBatchResponse
+	164, // [164:182] is the sub-list for method output_type
+	146, // [146:164] is the sub-list for method input_type
 	146, // [146:146] is the sub-list for extension type_name
 	146, // [146:146] is the sub-list for extension extendee
 	0,   // [0:146] is the sub-list for field type_name
@@ -7007,18 +7170,18 @@ func file_switchyard_v1_task_proto_init() {
 	file_switchyard_v1_task_proto_msgTypes[13].OneofWrappers = []any{}
 	file_switchyard_v1_task_proto_msgTypes[14].OneofWrappers = []any{}
 	file_switchyard_v1_task_proto_msgTypes[19].OneofWrappers = []any{}
-	file_switchyard_v1_task_proto_msgTypes[36].OneofWrappers = []any{}
-	file_switchyard_v1_task_proto_msgTypes[40].OneofWrappers = []any{}
-	file_switchyard_v1_task_proto_msgTypes[43].OneofWrappers = []any{}
+	file_switchyard_v1_task_proto_msgTypes[38].OneofWrappers = []any{}
+	file_switchyard_v1_task_proto_msgTypes[42].OneofWrappers = []any{}
 	file_switchyard_v1_task_proto_msgTypes[45].OneofWrappers = []any{}
-	file_switchyard_v1_task_proto_msgTypes[57].OneofWrappers = []any{}
+	file_switchyard_v1_task_proto_msgTypes[47].OneofWrappers = []any{}
+	file_switchyard_v1_task_proto_msgTypes[59].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_switchyard_v1_task_proto_rawDesc), len(file_switchyard_v1_task_proto_rawDesc)),
 			NumEnums:      9,
-			NumMessages:   68,
+			NumMessages:   70,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

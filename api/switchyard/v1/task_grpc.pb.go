@@ -25,6 +25,7 @@ const (
 	TaskService_FailTasks_FullMethodName      = "/switchyard.v1.TaskService/FailTasks"
 	TaskService_ExtendLeases_FullMethodName   = "/switchyard.v1.TaskService/ExtendLeases"
 	TaskService_ReleaseTasks_FullMethodName   = "/switchyard.v1.TaskService/ReleaseTasks"
+	TaskService_AbandonPolls_FullMethodName   = "/switchyard.v1.TaskService/AbandonPolls"
 	TaskService_ReportProgress_FullMethodName = "/switchyard.v1.TaskService/ReportProgress"
 	TaskService_WatchLeases_FullMethodName    = "/switchyard.v1.TaskService/WatchLeases"
 	TaskService_AwaitTasks_FullMethodName     = "/switchyard.v1.TaskService/AwaitTasks"
@@ -67,6 +68,9 @@ type TaskServiceClient interface {
 	// position, and the attempt does not count. A task whose worker has begun a wait is suspended instead; see
 	// RecordSteps.
 	ReleaseTasks(ctx context.Context, in *ReleaseTasksRequest, opts ...grpc.CallOption) (*ReleaseTasksResponse, error)
+	// AbandonPolls ends polls whose answers the worker has not seen and will not use. Their tasks go back to
+	// their places, and the attempts do not count. Repeat the call until it succeeds. Needs the feature "poll_ids".
+	AbandonPolls(ctx context.Context, in *AbandonPollsRequest, opts ...grpc.CallOption) (*AbandonPollsResponse, error)
 	// ReportProgress says how far leased tasks have come, and stores their checkpoints. It extends no
 	// lease. Needs the feature "progress".
 	ReportProgress(ctx context.Context, in *ReportProgressRequest, opts ...grpc.CallOption) (*ReportProgressResponse, error)
@@ -166,6 +170,16 @@ func (c *taskServiceClient) ReleaseTasks(ctx context.Context, in *ReleaseTasksRe
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(ReleaseTasksResponse)
 	err := c.cc.Invoke(ctx, TaskService_ReleaseTasks_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *taskServiceClient) AbandonPolls(ctx context.Context, in *AbandonPollsRequest, opts ...grpc.CallOption) (*AbandonPollsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(AbandonPollsResponse)
+	err := c.cc.Invoke(ctx, TaskService_AbandonPolls_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -311,6 +325,9 @@ type TaskServiceServer interface {
 	// position, and the attempt does not count. A task whose worker has begun a wait is suspended instead; see
 	// RecordSteps.
 	ReleaseTasks(context.Context, *ReleaseTasksRequest) (*ReleaseTasksResponse, error)
+	// AbandonPolls ends polls whose answers the worker has not seen and will not use. Their tasks go back to
+	// their places, and the attempts do not count. Repeat the call until it succeeds. Needs the feature "poll_ids".
+	AbandonPolls(context.Context, *AbandonPollsRequest) (*AbandonPollsResponse, error)
 	// ReportProgress says how far leased tasks have come, and stores their checkpoints. It extends no
 	// lease. Needs the feature "progress".
 	ReportProgress(context.Context, *ReportProgressRequest) (*ReportProgressResponse, error)
@@ -373,6 +390,9 @@ func (UnimplementedTaskServiceServer) ExtendLeases(context.Context, *ExtendLease
 }
 func (UnimplementedTaskServiceServer) ReleaseTasks(context.Context, *ReleaseTasksRequest) (*ReleaseTasksResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ReleaseTasks not implemented")
+}
+func (UnimplementedTaskServiceServer) AbandonPolls(context.Context, *AbandonPollsRequest) (*AbandonPollsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method AbandonPolls not implemented")
 }
 func (UnimplementedTaskServiceServer) ReportProgress(context.Context, *ReportProgressRequest) (*ReportProgressResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ReportProgress not implemented")
@@ -532,6 +552,24 @@ func _TaskService_ReleaseTasks_Handler(srv interface{}, ctx context.Context, dec
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(TaskServiceServer).ReleaseTasks(ctx, req.(*ReleaseTasksRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _TaskService_AbandonPolls_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(AbandonPollsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(TaskServiceServer).AbandonPolls(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: TaskService_AbandonPolls_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(TaskServiceServer).AbandonPolls(ctx, req.(*AbandonPollsRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -764,6 +802,10 @@ var TaskService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ReleaseTasks",
 			Handler:    _TaskService_ReleaseTasks_Handler,
+		},
+		{
+			MethodName: "AbandonPolls",
+			Handler:    _TaskService_AbandonPolls_Handler,
 		},
 		{
 			MethodName: "ReportProgress",

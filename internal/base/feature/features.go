@@ -25,6 +25,9 @@ const RestoreOptions = "restore_options"
 // CompleteAndPoll is the feature that lets a poll carry completions.
 const CompleteAndPoll = "complete_and_poll"
 
+// PollIDs is the feature that lets a worker abandon a poll whose answer it has not seen.
+const PollIDs = "poll_ids"
+
 // The features of a task's way back to its producer, and of its worker's deploys.
 const (
 	// Results stores what handlers return, and lets callers wait for it.
@@ -109,6 +112,8 @@ var All = []Feature{
 	{Holds, Fourth},
 	{RateBurst, Fourth},
 	{Steps, Fourth},
+
+	{PollIDs, Fifth},
 }
 
 // Named returns the feature of a name, if this program has it.

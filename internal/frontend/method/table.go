@@ -13,6 +13,7 @@ var All = []*Method{
 	{Name: v1.TaskService_FailTasks_FullMethodName, Right: access.Work, Traits: Batch, Redact: None},
 	{Name: v1.TaskService_ExtendLeases_FullMethodName, Right: access.Work, Traits: Batch, Redact: None},
 	{Name: v1.TaskService_ReleaseTasks_FullMethodName, Right: access.Work, Traits: Batch, Redact: None},
+	{Name: v1.TaskService_AbandonPolls_FullMethodName, Right: access.Work, Redact: None},
 	{Name: v1.TaskService_ReportProgress_FullMethodName, Right: access.Work, Traits: Batch, Redact: None},
 	{Name: v1.TaskService_WatchLeases_FullMethodName, Right: access.Work, Traits: Batch | Waits, Redact: None},
 	// The frontend also accepts Add or Work for AwaitTasks.

@@ -105,6 +105,10 @@ func ReadPoll(namespace, queue string, body []byte) (*v1.PollTasksRequest, bool)
 			req.WorkerVersion = r.once(&seen, 13).string()
 		case "isolates":
 			req.Isolates = r.once(&seen, 15).bool()
+		case "pollId", "poll_id":
+			req.PollId = r.once(&seen, 16).string()
+		case "abandonSeconds", "abandon_seconds":
+			req.AbandonSeconds = r.once(&seen, 17).int32()
 		case "complete":
 			req.Complete = &v1.CompleteTasksRequest{}
 			r.once(&seen, 14).completions(req.Complete)

@@ -2,6 +2,7 @@ package taskjson
 
 import (
 	"bytes"
+	"strconv"
 
 	"google.golang.org/protobuf/proto"
 
@@ -83,6 +84,9 @@ func (w *writer) polled(m *v1.PollTasksResponse) {
 		w.raw("}")
 	}
 	w.hint(m.GetHint())
+	if m != nil && m.Abandon != nil {
+		w.raw(`,"abandon":` + strconv.FormatBool(*m.Abandon))
+	}
 }
 
 func (w *writer) task(t *v1.LeasedTask) {

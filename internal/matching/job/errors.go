@@ -26,6 +26,10 @@ var (
 	ErrRootNotLoaded = reason.New(codes.Unavailable, reason.NotReady, nil, "the root partition of the queue is not loaded, because no workers are polling it")
 )
 
+// ErrPollAbandoned refuses a poll that arrives after its worker has given it up.
+var ErrPollAbandoned = reason.New(codes.InvalidArgument, reason.InvalidRequest, map[string]string{"field": "poll_id"},
+	"a poll with this ID was abandoned; each poll needs a new ID")
+
 // TooManyPolls refuses a poll at a partition that has limit polls waiting.
 func TooManyPolls(id routing.Partition, limit int) error {
 	return reason.New(codes.ResourceExhausted, reason.Overloaded, map[string]string{"queue": id.Queue},

@@ -27,7 +27,20 @@ type versionTag struct {
 
 // leaseExtensions returns the extensions with which the leases of a poll begin.
 func (c *Partition) leaseExtensions(p *Poll) rows.Extensions {
-	if p.Version == "" || !c.m.Tagged {
+	if !c.m.Tagged {
+		return ""
+	}
+	if p.extensions == "" {
+		p.extensions = c.versionExtensions(p)
+		if p.Ref.ID != 0 {
+			p.extensions = p.extensions.WithPoll(p.Ref)
+		}
+	}
+	return p.extensions
+}
+
+func (c *Partition) versionExtensions(p *Poll) rows.Extensions {
+	if p.Version == "" {
 		return ""
 	}
 	if c.version.version != p.Version {

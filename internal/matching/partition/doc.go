@@ -45,6 +45,7 @@
 //	Drop                      closes the partition for good, unless it has tasks
 //	Offer                     a child has tasks and no poll: true if a poll was sent to it
 //	CancelWorker              ends the waiting polls of a worker
+//	AbandonPolls              ends polls whose answers were lost, and puts their tasks back
 //	EditSchedule              creates, changes or deletes a schedule
 //	TakeAllowance             a root grants another partition a part of the queue's limit
 //	LendTokens                a root lends another partition tokens of fairness keys
@@ -120,6 +121,7 @@
 //
 //	step.go, events.go, tick.go      the entry points, and what happens as time passes
 //	add.go, poll.go, settle.go       the requests of producers and workers; match.go joins them
+//	abandoned_polls.go               leases that have not reached their worker
 //	remove.go, reschedule.go         requests about tasks that a lookup has found; also move.go
 //	update_tasks.go, priority.go     operations, which change many tasks
 //	kept.go, await.go                results and completed tasks that are kept, and callers who wait for them

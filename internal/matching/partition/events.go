@@ -67,6 +67,8 @@ var (
 	ErrTooManyKeys = errors.New("matching: too many keys")
 	// ErrTooManyPolls is the answer to a Poll when Limits.WaitingPolls polls are waiting.
 	ErrTooManyPolls = errors.New("matching: too many waiting polls")
+	// ErrPollAbandoned is the answer to a Poll whose ID has been abandoned.
+	ErrPollAbandoned = errors.New("matching: the poll was abandoned")
 )
 
 // Events that are not requests: they have no answer.

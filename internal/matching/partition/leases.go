@@ -31,9 +31,12 @@ func internKind(body []byte) unique.Handle[string] {
 	return unique.Make(unsafe.String(unsafe.SliceData(kind), len(kind)))
 }
 
+// inherited reports whether a previous owner has granted the lease.
+func (l *heldLease) inherited() bool { return l.kind == unique.Handle[string]{} }
+
 // taskKind returns the kind of the leased task, or "" if a previous owner has granted the lease.
 func (l *heldLease) taskKind() string {
-	if l.kind == (unique.Handle[string]{}) {
+	if l.inherited() {
 		return ""
 	}
 	return l.kind.Value()

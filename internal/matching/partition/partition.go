@@ -36,7 +36,8 @@ type Partition struct {
 	version  versionTag
 	stopping stopping
 	// expiredAt is when a lease of each worker last expired, on the monotonic clock; see stale_polls.go.
-	expiredAt map[string]int64
+	expiredAt      map[string]int64
+	abandonedPolls abandonedPolls
 	// limit is nil until the queue has a limit for the first time. limitStored is what the store had then.
 	limit       *queueLimit
 	limitStored rows.Allowances

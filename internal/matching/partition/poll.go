@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
 
 // Poll leases tasks. It is answered when the leases are durable, or without tasks.
@@ -16,6 +17,8 @@ type Poll struct {
 	Kinds     []string      // that the worker handles, if it says so
 	OnlyKinds bool          // the poll gets no other tasks; see kinds.go
 	Isolates  bool          // the worker keeps suspects apart; see suspects.go
+	// Ref is stored with its leases if it has an ID; see abandoned_polls.go.
+	Ref rows.PollRef
 	// Heartbeat is every how many seconds the worker promises to extend each lease, or 0. See silence.go.
 	Heartbeat int32
 	// Waited is how long the poll has waited before it came here. The partition updates it when it sends the poll on.
@@ -36,9 +39,10 @@ type Poll struct {
 	sync       bool  // it was waiting at the end of an earlier turn, so what it gets counts as a sync match
 	sent       int64 // when the worker sent it, on the monotonic clock
 	prev, next *Poll
-	filter     *kindFilter // nil until it has refused a task
-	patience   uint32      // see readsAheadFor
-	hash       uint64      // see kindsHash
+	filter     *kindFilter     // nil until it has refused a task
+	patience   uint32          // see readsAheadFor
+	hash       uint64          // see kindsHash
+	extensions rows.Extensions // see leaseExtensions
 	pollRoute
 }
 
@@ -126,6 +130,10 @@ func (c *Partition) poll(p *Poll) {
 		c.answerNow(p, nil)
 		return
 	}
+	if c.abandonedPolls.has(p.Ref.ID) {
+		c.answerNow(p, ErrPollAbandoned)
+		return
+	}
 	if c.pollers.n >= c.limits.WaitingPolls {
 		c.answerNow(p, ErrTooManyPolls)
 		return
@@ -137,6 +145,17 @@ func (c *Partition) poll(p *Poll) {
 	}
 	if p.NoWait && p.waiting {
 		c.noWaits = append(c.noWaits, p)
+	}
+}
+
+// eachPoll calls f for the polls that wait here or were sent on from here. f may end its poll.
+func (c *Partition) eachPoll(f func(*Poll)) {
+	for _, p := range [...]*Poll{c.pollers.first, c.fwd.away.first} {
+		for p != nil {
+			next := p.next
+			f(p)
+			p = next
+		}
 	}
 }
 

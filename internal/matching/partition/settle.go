@@ -114,8 +114,10 @@ func (c *Partition) settle(e *Settle) {
 		case SettleRelease:
 			back = append(back, c.release(l, it.RetryDelay))
 		case SettleExtend:
+			l.Confirm()
 			c.extend(l, it)
 		case SettleReport:
+			l.Confirm()
 			c.report(l, it)
 		}
 	}
@@ -280,6 +282,12 @@ func (c *Partition) expireLeases() {
 		if !l.Begun() {
 			c.endStalePolls(l.Identity, d-c.ahead)
 			c.release(l, 0) // It has not run.
+			continue
+		}
+		if until := c.abandonedBy(l); until > c.time() {
+			c.endStalePolls(l.Identity, d-c.ahead)
+			l.ends = until
+			c.leases.moved(l)
 			continue
 		}
 		c.suspect(l)

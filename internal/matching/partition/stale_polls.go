@@ -21,15 +21,11 @@ func (c *Partition) endStalePolls(identity string, expired int64) {
 	if _, known := c.expiredAt[identity]; known || len(c.expiredAt) < c.limits.Pollers {
 		c.expiredAt[identity] = expired
 	}
-	for _, p := range [...]*Poll{c.pollers.first, c.fwd.away.first} {
-		for p != nil {
-			next := p.next // ending p takes it out of the list
-			if p.Identity == identity {
-				c.endIfStale(p, expired)
-			}
-			p = next
+	c.eachPoll(func(p *Poll) {
+		if p.Identity == identity {
+			c.endIfStale(p, expired)
 		}
-	}
+	})
 }
 
 func (c *Partition) endIfStale(p *Poll, expired int64) {

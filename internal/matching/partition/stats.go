@@ -39,6 +39,7 @@ const (
 	StatSignal                       // signals that were stored
 	StatSuspended                    // releases of tasks that wait at a step
 	StatResumed                      // suspended tasks that went on
+	StatUndelivered                  // tasks that went back because their poll was abandoned
 	NumStats                         // the number of stats
 )
 

@@ -94,6 +94,7 @@ func (c *Partition) sweep() {
 		c.history.pruneKinds()
 		c.sweepFilters()
 		c.forgetExpired()
+		c.abandonedPolls.forgetOld(c.now)
 	}
 }
 

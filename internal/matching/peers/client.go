@@ -81,13 +81,21 @@ var (
 		"DescribePartition", "FindKeys", "ForceLoadPartition", "ForceUnloadPartition", "GrantSlots", "ListPartitionDeadTasks",
 		"PartitionAnswerCalls", "PartitionCall", "PartitionGetTask", "PublishCounts", "RankQueues", "ReadTrends",
 		"ReportActivity", "ReturnAllowance", "ShareSlots", "SurveyPartition", "TakeAllowance",
-		"PartitionListSteps", "PartitionReadJournal", "PartitionReadLog",
+		"PartitionListSteps", "PartitionReadJournal", "PartitionReadLog", "PartitionAbandonPolls",
 	}
 )
+
+// hasPollID reports whether a request is a poll that must not be repeated once it was sent; see queues.MayHaveLeased.
+func hasPollID(req any) bool {
+	poll, ok := req.(*v1.PartitionPollTasksRequest)
+	return ok && poll.GetRequest().GetPollId() != ""
+}
 
 // invoke makes a call in the way that its name asks for.
 func invoke[Req, Resp any](ctx context.Context, name string, fn func(context.Context, Req, ...grpc.CallOption) (Resp, error), req Req) (Resp, error) {
 	switch {
+	case hasPollID(req):
+		return change(ctx, PollTimeout, fn, req)
 	case slices.Contains(polls, name):
 		return call(ctx, PollTimeout, fn, req)
 	case slices.Contains(repeatable, name):

@@ -56,6 +56,10 @@ func (c *Client) PartitionAwaitTasks(ctx context.Context, req *v1.PartitionAwait
 	return invoke(ctx, "PartitionAwaitTasks", c.client.PartitionAwaitTasks, req)
 }
 
+func (c *Client) PartitionAbandonPolls(ctx context.Context, req *v1.PartitionAbandonPollsRequest) (*v1.PartitionAbandonPollsResponse, error) {
+	return invoke(ctx, "PartitionAbandonPolls", c.client.PartitionAbandonPolls, req)
+}
+
 func (c *Client) PartitionRecordSteps(ctx context.Context, req *v1.PartitionRecordStepsRequest) (*v1.PartitionRecordStepsResponse, error) {
 	return invoke(ctx, "PartitionRecordSteps", c.client.PartitionRecordSteps, req)
 }

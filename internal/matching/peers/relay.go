@@ -84,6 +84,10 @@ func (r Relay) PartitionReleaseTasks(ctx context.Context, req *v1.PartitionRelea
 	return relay(ctx, r, addressed(req.GetRequest(), req.GetHeader()), req, service.PartitionReleaseTasks)
 }
 
+func (r Relay) PartitionAbandonPolls(ctx context.Context, req *v1.PartitionAbandonPollsRequest) (*v1.PartitionAbandonPollsResponse, error) {
+	return relay(ctx, r, addressed(req.GetRequest(), req.GetHeader()), req, service.PartitionAbandonPolls)
+}
+
 func (r Relay) PartitionGetTask(ctx context.Context, req *v1.PartitionGetTaskRequest) (*v1.PartitionGetTaskResponse, error) {
 	return relay(ctx, r, addressed(req.GetRequest(), req.GetHeader()), req, service.PartitionGetTask)
 }

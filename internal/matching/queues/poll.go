@@ -24,7 +24,7 @@ func (q *Queues) PollTasks(ctx context.Context, req *v1.PollTasksRequest) (*v1.P
 func (q *Queues) pollTasks(ctx context.Context, req *v1.PollTasksRequest, turns *pollTurns) (*v1.PollTasksResponse, error) {
 	until := time.Now().Add(req.GetWait().AsDuration())
 	resp, err := q.poll(ctx, req, turns, until)
-	if err == nil && len(resp.GetTasks()) == 0 && q.deletedBefore(ctx, req, until) {
+	if err == nil && len(resp.GetTasks()) == 0 && !resp.GetAbandon() && q.deletedBefore(ctx, req, until) {
 		q.forgetCounts(req.GetNamespace(), req.GetQueue())
 		return nil, queueNotFound(req.GetQueue())
 	}
@@ -61,8 +61,9 @@ func (q *Queues) poll(ctx context.Context, req *v1.PollTasksRequest, turns *poll
 	// It takes partitions some time to find out that another one has a poll or a task. A wait that may be shorter than
 	// that ends with a look at all of them, unless it is short only for the sake of completions.
 	last := withWait(req, 0)
-	if found, _, err := q.pollTurn(ctx, last, &pollTurns{waited: wait}, 0, false); err == nil {
-		return found, nil
+	resp, _, err = q.pollTurn(ctx, last, &pollTurns{waited: wait}, 0, false)
+	if err != nil {
+		return q.emptyInsteadOf(req, err), nil
 	}
 	return resp, nil
 }
@@ -73,7 +74,7 @@ func withWait(req *v1.PollTasksRequest, wait time.Duration) *v1.PollTasksRequest
 		Namespace: req.GetNamespace(), Queue: req.GetQueue(), StickyWorker: req.GetStickyWorker(), QueueMustExist: req.GetQueueMustExist(),
 		Identity: req.GetIdentity(), WorkerVersion: req.GetWorkerVersion(), Kinds: req.GetKinds(), OnlyKinds: req.GetOnlyKinds(),
 		MaxTasks: req.GetMaxTasks(), MaxTasksPerKey: req.GetMaxTasksPerKey(), LeaseTime: req.GetLeaseTime(), HeartbeatSeconds: req.GetHeartbeatSeconds(),
-		Isolates: req.GetIsolates(), Wait: durationpb.New(wait),
+		Isolates: req.GetIsolates(), PollId: req.GetPollId(), AbandonSeconds: req.GetAbandonSeconds(), Wait: durationpb.New(wait),
 	}
 }
 
@@ -87,7 +88,7 @@ func (q *Queues) pollInTurns(ctx context.Context, req *v1.PollTasksRequest, turn
 		if err != nil && !first && ctx.Err() == nil {
 			switch reason.Of(err) {
 			case reason.NotReady, reason.ShuttingDown, reason.WorkerCancelled, reason.PartitionMoved: // it has waited in vain, no more
-				return &v1.PollTasksResponse{ServerTime: Timestamp(q.now())}, nil
+				return q.emptyInsteadOf(req, err), nil
 			}
 		}
 		if err != nil || !again || turns.stale {
@@ -126,7 +127,7 @@ func (q *Queues) pollTurn(ctx context.Context, req *v1.PollTasksRequest, turns *
 		}
 		// A poll that does not wait finds nothing only when there is nothing.
 		n := k.counts.GetRead()
-		for i := int32(1); i < n && len(resp.GetTasks()) == 0 && err == nil; i++ {
+		for i := int32(1); i < n && len(resp.GetTasks()) == 0 && !resp.GetAbandon() && err == nil; i++ {
 			resp, err = q.pollFrom(ctx, e, k, id.Sibling((at+i)%n), req, turns)
 			turns.head = routing.Head{} // The chosen partition had nothing.
 		}
@@ -154,7 +155,11 @@ func (q *Queues) pollFrom(ctx context.Context, e *queueEntry, k *known, id routi
 			turns.completions.landed(ctx, r)
 		}
 		if err != nil {
-			return err
+			// Of the errors that callOwner repeats, this one may hide leases.
+			if req.GetPollId() == "" || reason.Of(err) != reason.OutcomeUnknown {
+				return err
+			}
+			r = AskToAbandon(q.now())
 		}
 		resp, turns.stale = r.GetResponse(), r.GetStale()
 		turns.head = routing.Head{Waited: time.Duration(r.GetTaskWaited()), Priority: r.GetTaskPriority()}

@@ -33,7 +33,7 @@ func (q *Queues) completeAndPoll(ctx context.Context, req *v1.PollTasksRequest) 
 	if err != nil {
 		// The error would say that nothing was done. If it lasts, the next poll gets it.
 		c.landed(ctx, nil)
-		resp = &v1.PollTasksResponse{}
+		resp = q.emptyInsteadOf(req, err)
 	}
 	c.apart.Wait()
 	resp.Completed = &v1.CompleteTasksResponse{Results: c.results}

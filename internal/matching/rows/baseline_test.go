@@ -70,6 +70,7 @@ var versionsOfBase = map[string]any{
 	"lease 4":              sample(plainLease, tiedLease),
 	"lease 5":              sample(plainLease, extended),
 	"lease 6":              sample(plainLease, heartbeat),
+	"lease with a poll":    sample(plainLease, func(l *Lease) { l.Extensions = l.Extensions.WithPoll(PollRef{PollIDOf("poll"), 45}) }),
 	"lease 6, 5 and 4":     sample(plainLease, retried, tiedLease, extended, heartbeat),
 	"meta 3":               sample(plainMeta),
 	"meta 4":               sample(plainMeta, sized),

@@ -172,6 +172,7 @@ const (
 	tagIsolation                // in a lease
 	tagWait                     // in a lease
 	tagJournal                  // in the row of a kept task
+	tagPoll                     // in a lease
 )
 
 // Get returns the value of a tag, and whether there is one. The value must not be changed: it is not a copy, because

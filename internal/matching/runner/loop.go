@@ -191,6 +191,8 @@ func (r *Runner) explain(err error) error {
 		return job.ErrUnloaded
 	case partition.ErrTooManyPolls:
 		return job.TooManyPolls(r.id, r.env.Limits.WaitingPolls)
+	case partition.ErrPollAbandoned:
+		return job.ErrPollAbandoned
 	case partition.ErrTooManyKeys:
 		return reason.New(codes.ResourceExhausted, reason.Overloaded, map[string]string{"queue": r.id.Queue},
 			"a partition of queue %q has tasks of %d keys, which is its limit; let workers catch up, remove dead tasks, or raise matching.keys", r.id.Queue, r.env.Limits.Keys)

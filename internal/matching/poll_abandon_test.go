@@ -1,0 +1,197 @@
+package matching
+
+import (
+	"context"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"github.com/switchyard-dev/switchyard/api/reason"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+)
+
+// namedPoll promises to be abandoned within a minute, and asks for leases of a second.
+func namedPoll(id string, tasks int, wait time.Duration) *v1.PollTasksRequest {
+	req := pollRequest("q", tasks, wait)
+	req.PollId = id
+	req.AbandonSeconds = 60
+	req.WorkerVersion = "v1"
+	req.MaxTasksPerKey = int32(tasks)
+	req.LeaseTime = durationpb.New(time.Second)
+	return req
+}
+
+func (f *fixture) pollWithID(id string, tasks int) []*v1.LeasedTask {
+	f.Helper()
+	resp, err := f.PollTasks(f.ctx, namedPoll(id, tasks, time.Minute))
+	require.NoError(f, err)
+	require.Len(f, resp.Tasks, tasks)
+	return resp.Tasks
+}
+
+func (f *fixture) abandon(ids ...string) (released int) {
+	f.Helper()
+	resp, err := f.AbandonPolls(f.ctx, &v1.AbandonPollsRequest{Namespace: "default", Queue: "q", PollIds: ids})
+	require.NoError(f, err)
+	return int(resp.Released)
+}
+
+func TestAbandon_returnsOnlyThatPollsTasksUnspentAlsoUnderANewOwner(t *testing.T) {
+	withEnds(t, &v1.QueueConfig{Partitions: 4, MaxAttempts: 1, Timeout: durationpb.New(time.Hour)}, func(f *fixture) {
+		f.add("q", spec("a"), spec("b"))
+		lost := f.pollWithID("lost", 1)[0]
+		seen := f.pollWithID("seen", 1)[0]
+		f.unloadAll("q", 4)
+		require.Equal(t, 1, f.abandon("lost", "never sent"))
+
+		again := f.pollWithID("next", 1)[0]
+		require.Equal(t, lost.Id, again.Id)
+		require.EqualValues(t, 1, again.Attempt)
+		require.Zero(t, f.abandon("lost"))
+		require.Equal(t, []string{reason.LeaseLost}, f.complete("q", lost))
+		require.Equal(t, []string{"", ""}, f.complete("q", seen, again))
+	})
+}
+
+func TestAbandon_keepsTheOrderOfAGroup(t *testing.T) {
+	withEnds(t, &v1.QueueConfig{Ordered: true, MaxAttempts: 1}, func(f *fixture) {
+		for _, payload := range []string{"a", "b", "c", "d"} {
+			task := spec(payload)
+			task.Key = "account"
+			f.add("q", task)
+		}
+		f.pollWithID("lost", 3)
+		require.Equal(t, 3, f.abandon("lost"))
+		for _, payload := range []string{"a", "b", "c", "d"} {
+			task := f.next()
+			require.Equal(t, payload, string(task.Payload))
+			f.complete("q", task)
+		}
+	})
+}
+
+func TestAbandon_leavesATaskThatHasReachedItsWorker(t *testing.T) {
+	withEnds(t, &v1.QueueConfig{Partitions: 1}, func(f *fixture) {
+		f.add("q", spec("extended"), spec("watched"), spec("neither"))
+		tasks := f.pollWithID("poll", 3)
+		f.beginSuspect(tasks[0])
+		_, err := f.WatchLeases(f.ctx, &v1.WatchLeasesRequest{Namespace: "default", Queue: "q", LeaseTokens: [][]byte{tasks[1].LeaseToken}})
+		require.NoError(t, err)
+		require.Equal(t, 1, f.abandon("poll"))
+		require.Equal(t, []string{"", "", reason.LeaseLost}, f.complete("q", tasks...))
+	})
+}
+
+func TestAbandon_endsAWaitingPollAndRefusesOneThatComesLater(t *testing.T) {
+	withEnds(t, &v1.QueueConfig{Partitions: 4}, func(f *fixture) {
+		answered := make(chan *v1.PollTasksResponse, 1)
+		go func() {
+			resp, _ := f.PollTasks(f.ctx, namedPoll("waiting", 1, time.Hour))
+			answered <- resp
+		}()
+		time.Sleep(time.Second)
+		f.abandon("waiting", "delayed")
+		id := f.add("q", spec("x"))[0].Id
+		require.Empty(t, (<-answered).GetTasks())
+		_, err := f.PollTasks(f.ctx, namedPoll("delayed", 1, 0))
+		require.Equal(t, reason.InvalidRequest, reason.Of(err))
+		require.Equal(t, v1.TaskState_TASK_STATE_READY, f.get("q", id).State)
+	})
+}
+
+func TestLease_outlastsThePromiseOfItsPollOnlyWhereThatSavesATask(t *testing.T) {
+	for name, c := range map[string]struct {
+		attempts                   int32
+		timeout                    time.Duration
+		newOwner, extended, leased bool
+	}{
+		"the last attempt":            {attempts: 1, leased: true},
+		"the last one with a timeout": {attempts: 1, timeout: time.Second, leased: true},
+		"a new owner":                 {attempts: 2, newOwner: true, leased: true},
+		"attempts to spare":           {attempts: 2},
+		"a task that has arrived":     {attempts: 1, newOwner: true, extended: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withEnds(t, &v1.QueueConfig{Partitions: 1, MaxAttempts: c.attempts, Timeout: durationpb.New(c.timeout)}, func(f *fixture) {
+				f.add("q", spec("x"))
+				task := f.pollWithID("poll", 1)[0]
+				if c.extended {
+					f.beginSuspect(task)
+				}
+				if c.newOwner {
+					f.unloadAll("q", 1)
+					f.get("q", task.Id)
+				}
+				time.Sleep(55 * time.Second)
+				require.Equal(t, c.leased, f.get("q", task.Id).State == v1.TaskState_TASK_STATE_LEASED)
+				time.Sleep(10 * time.Second)
+				require.NotEqual(t, v1.TaskState_TASK_STATE_LEASED, f.get("q", task.Id).State)
+			})
+		})
+	}
+}
+
+func TestAbandon_isNotAnsweredByAFormerOwner(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		store := newStore(t, "")
+		former := timelessFixture(t, Options{Router: store})
+		former.makeQueue("q", 1)
+		former.add("q", spec("x"))
+		timelessFixture(t, Options{Router: store}).pollWithID("lost", 1)
+		require.Equal(t, 1, former.abandon("lost"))
+	})
+}
+
+// lossyPeer is the owner of all partitions. It loses the first answer with tasks that travels in one direction.
+type lossyPeer struct {
+	v1.MatchingServiceServer
+	direction v1.Forward
+	lost      atomic.Bool
+}
+
+func (p *lossyPeer) Owner(routing.Partition) (v1.MatchingServiceServer, bool, error) {
+	return p, false, nil
+}
+
+func (p *lossyPeer) PartitionPollTasks(ctx context.Context, req *v1.PartitionPollTasksRequest) (*v1.PartitionPollTasksResponse, error) {
+	resp, err := p.MatchingServiceServer.PartitionPollTasks(ctx, req)
+	if len(resp.GetResponse().GetTasks()) > 0 && req.Header.Forward == p.direction && !p.lost.Swap(true) {
+		return nil, reason.New(codes.Unavailable, reason.OutcomeUnknown, nil, "the connection was lost")
+	}
+	return resp, err
+}
+
+func TestPoll_asksToBeAbandonedWhenTasksAreLostBetweenNodes(t *testing.T) {
+	for direction, at := range map[v1.Forward]struct{ tasks, poll int32 }{
+		v1.Forward_FORWARD_UNSPECIFIED: {},
+		v1.Forward_FORWARD_TO_PARENT:   {tasks: 0, poll: 1},
+		v1.Forward_FORWARD_TO_CHILD:    {tasks: 1, poll: 0},
+	} {
+		t.Run(direction.String(), func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
+				peer := &lossyPeer{direction: direction}
+				f := timelessFixture(t, Options{Router: newStore(t, ""), Peers: peer})
+				peer.MatchingServiceServer = f.Engine
+				f.makeQueue("q", 2)
+				f.addTo("q", at.tasks, spec("lost"), spec("must not hide that"))
+
+				req := namedPoll("poll", 1, time.Minute)
+				var resp *v1.PollTasksResponse
+				if direction == v1.Forward_FORWARD_UNSPECIFIED {
+					resp, _ = f.PollTasks(f.ctx, req)
+				} else {
+					answer, _ := f.PartitionPollTasks(f.ctx, &v1.PartitionPollTasksRequest{Header: &v1.PartitionHeader{Partition: at.poll}, Request: req})
+					resp = answer.GetResponse()
+				}
+				require.True(t, resp.GetAbandon())
+				require.Empty(t, resp.Tasks)
+				require.Equal(t, 1, f.abandon("poll"))
+			})
+		})
+	}
+}
