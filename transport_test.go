@@ -72,7 +72,10 @@ func TestAPIKeySource_failuresAreRetried(t *testing.T) {
 	for _, failure := range []error{io.EOF, ErrTaskNotFound} {
 		fail := failFirst(2, "", failure)
 		client := dialFake(t, startFake(t), WithAPIKeySource(func(context.Context) (string, error) { return "key\n", fail("", nil) }))
-		_, err := NewWorker(client, "q", NewMux(), WorkerOptions{}).sources[0].fetch(t.Context(), 1, time.Second, nil)
+		w := NewWorker(client, "q", NewMux(), WorkerOptions{})
+		stop := w.results.start(t.Context())
+		_, err := w.sources[0].fetch(t.Context(), 1, time.Second, nil)
+		stop()
 		require.ErrorContains(t, err, "cannot get an API key")
 		require.False(t, final(err))
 		_, err = client.Add(t.Context(), "q", Task{Kind: "k"})

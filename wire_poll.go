@@ -25,6 +25,8 @@ type pollResponse struct {
 	// completed is the answer to so many riders, if there is one.
 	riders    int
 	completed *itemsResponse
+	// abandon says that tasks may have been lost between nodes.
+	abandon bool
 }
 
 // Poll responses up to this size are kept as one piece.
@@ -37,7 +39,7 @@ func (r *pollResponse) decodeWire(data []byte) error {
 	}
 	n := 0
 	var serverTime time.Time
-	err := eachField(data, func(field protowire.Number, _ uint64, bytes []byte) (err error) {
+	err := eachField(data, func(field protowire.Number, value uint64, bytes []byte) (err error) {
 		switch field {
 		case 1:
 			n++
@@ -49,6 +51,8 @@ func (r *pollResponse) decodeWire(data []byte) error {
 			}
 		case 4:
 			r.route.Learn(bytes)
+		case 5:
+			r.abandon = value != 0
 		}
 		return err
 	})

@@ -346,7 +346,9 @@ func (w *Worker) Run(ctx context.Context) error {
 		w.results.release(job)
 	}
 	left := w.awaitHandlers()
+	deadline := time.Now().Add(w.opts.FlushTimeout)
 	lost := w.results.flush(w.opts.FlushTimeout)
+	w.flushLostPolls(deadline)
 	return errors.Join(fatal, left, lost)
 }
 

@@ -114,9 +114,10 @@ func (w *Worker) dueExtensions(now time.Time) map[*source][]extension {
 	w.seats.each(func(s *seat) {
 		switch {
 		case s.lost != nil && !cancelled(s.lost):
-		case s.lost == nil && !now.Before(s.job.deadline) && !s.job.leasedToTimeout():
-			// Not known to the server's word, but to be reckoned with. The result
-			// is still offered to the server in the end.
+		case s.lost == nil && !s.unrenewed && !now.Before(s.job.deadline) && !s.job.leasedToTimeout():
+			// Another worker may have the task by now. But the lease may also have outlasted an outage, so
+			// extensions go on, and the outcome is still reported.
+			s.unrenewed = true
 			s.cancel(ErrLeaseLost)
 		case !s.extending && !now.Before(s.extendAt):
 			s.extending = true
@@ -201,8 +202,10 @@ type seat struct {
 	extendAt  time.Time
 	extending bool
 	// lost is what the server said when the lease was gone.
-	lost     error
-	progress seatProgress
+	lost error
+	// unrenewed says that the handler was cancelled because no extension succeeded in time.
+	unrenewed bool
+	progress  seatProgress
 	// group is set instead of job while the seat runs a group.
 	group atomic.Pointer[[]*groupSeat]
 	// inGroup marks the seat of a group's member.
@@ -233,6 +236,17 @@ func (s *seat) vacate() (lost error) {
 	s.mu.Unlock()
 	cancel(context.Canceled)
 	return lost
+}
+
+// endedByOutage reports whether a handler has failed after it was cancelled for want of an extension. Libraries and commands
+// report a cancellation in many ways, so that holds for any error but a permanent one.
+func (s *seat) endedByOutage(err error) bool {
+	if failureReport(err).NotRetryable {
+		return false
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.unrenewed
 }
 
 // lose cancels the job because of what the server said, and reports whether that is news. Called with mu held.

@@ -104,8 +104,8 @@ func final(err error) bool {
 }
 
 // lastAnswer has a poll that the worker's stop ends wait for its answer: it may bring tasks
-// that were leased a moment before. They are handed back, instead of waiting for their leases to
-// run out. Over gRPC, which drops such answers, they do wait.
+// that were leased a moment before. They are handed back, also to a server that is too old to abandon
+// polls. gRPC drops such answers.
 var lastAnswer = []grpc.CallOption{link.AwaitAnswer{Limit: time.Second}}
 
 // queueSeen is set once a worker has found its queue. If the queue is missing after that, somebody
@@ -206,6 +206,8 @@ func (s *source) fetch(ctx context.Context, n int, wait time.Duration, riders []
 		QueueMustExist:   s.seen.Load(),
 		Isolates:         true,
 		HeartbeatSeconds: int32(longestSilence / time.Second),
+		PollId:           newPollID(),
+		AbandonSeconds:   int32(min((wait+polling.Grace+abandonMargin)/time.Second, api.MaxAbandonSeconds)),
 	}
 	response := pollResponse{now: time.Now, route: s.route, riders: len(riders)}
 	start := time.Now()
@@ -214,6 +216,9 @@ func (s *source) fetch(ctx context.Context, n int, wait time.Duration, riders []
 	if err != nil && needsFeature && w.client.refusedFeature(err) {
 		request.OnlyKinds, request.WorkerVersion, request.Complete = false, "", nil
 		err = w.client.invoke(ctx, s.route, v1.TaskService_PollTasks_FullMethodName, request, &response, lastAnswer...)
+	}
+	if err != nil || response.abandon {
+		s.abandon(request.PollId)
 	}
 	s.ridersBack(riders, response.completed)
 	s.seen.polled(err)

@@ -74,6 +74,7 @@ type source struct {
 	// Each queue has its own requests, so that one whose node is down does not hold up the others.
 	complete, fail, releases resultQueue
 	watch                    leaseWatch
+	lostPolls                lostPolls
 }
 
 func (w *Worker) addSource(queue string, handler Handler) {

@@ -58,6 +58,7 @@ func (s *seat) begin(job *Job) context.Context {
 	job.origin, job.seat = job, s
 	s.extendAt = job.deadline.Add(untilExtension(job.lease) - job.lease)
 	s.extending, s.lost, s.begun, s.resume = false, nil, !job.suspect, nil
+	s.unrenewed = false
 	return ctx
 }
 
@@ -156,7 +157,7 @@ func (w *Worker) settle(s *seat, job *Job, err error) {
 		w.results.completed(job)
 	case lost != nil:
 		// Somebody else has the task, or it is gone.
-	case errors.Is(err, ErrRelease), w.interrupted(err):
+	case errors.Is(err, ErrRelease), w.interrupted(err), s.endedByOutage(err):
 		if hold, ok := errors.AsType[holdError](err); ok {
 			w.hold(job, hold)
 		}

@@ -54,7 +54,7 @@ type exchange struct {
 var calls = map[string]string{
 	"AddTasks": "add", "AddAndAwait": "addAndAwait", "AwaitTasks": "await", "PollTasks": "poll", "CompleteTasks": "complete",
 	"FailTasks": "fail", "ReleaseTasks": "release", "ExtendLeases": "extend", "WatchLeases": "watch",
-	"ReportProgress": "progress", "GetServerInfo": "server", "RecordSteps": "record", "AppendLogs": "log",
+	"ReportProgress": "progress", "GetServerInfo": "server", "RecordSteps": "record", "AppendLogs": "log", "AbandonPolls": "abandon",
 }
 
 type connKey struct{}
@@ -99,7 +99,7 @@ func (p *proxy) serve(w http.ResponseWriter, r *http.Request, transport *http.Tr
 		}
 	}
 	x.forward = func(w http.ResponseWriter) {
-		out := r.Clone(r.Context())
+		out := r.Clone(x.r.Context())
 		out.RequestURI, out.URL.Scheme, out.URL.Host = "", "http", p.s.server.Addr
 		out.Body, out.ContentLength = io.NopCloser(bytes.NewReader(x.body)), int64(len(x.body))
 		if len(x.body) == 0 {

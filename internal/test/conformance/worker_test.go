@@ -58,8 +58,7 @@ func TestWorker_outlastsTheErrorsOfAProxy(t *testing.T) {
 			p.next(call, page(http.StatusBadGateway), reset, page(http.StatusNotFound))
 		}
 		s.worker(settings{address: p.address})
-		// A reset can take the answer to another poll with it, and then the lease has to expire.
-		id := s.add("echo", object{"value": 1}, switchyard.Task{LeaseTime: 5 * time.Second, MaxAttempts: switchyard.UnlimitedAttempts})
+		id := s.add("echo", object{"value": 1}, fragile)
 		require.Equal(s, switchyard.TaskCompleted, s.ended(id).State)
 		require.Greater(s, len(p.seen("complete")), 3)
 	})

@@ -106,6 +106,7 @@ export interface Polled {
   tasks: Leased[];
   serverTime: string;
   completed?: { results?: Item[] };
+  abandon?: boolean;
 }
 
 /** The answer to an add or a poll. */

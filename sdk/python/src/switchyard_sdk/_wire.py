@@ -252,6 +252,7 @@ class Polled(Message):
     tasks: list[Leased] = []
     server_time: datetime | None = None
     completed: Items | None = None
+    abandon: bool = False
 
 
 decode_polled = msgspec.json.Decoder(Polled).decode

@@ -17,6 +17,7 @@ from .. import _wire
 from .._http import Interrupt, Transport, backoff, retryable
 from ..errors import ServerError
 from ..worker.messages import Outcome
+from ..worker.poll_sender import FLUSH_SECONDS, PollSender
 from ..worker.renewer import Renewer
 from . import config, hooks, messages
 from .order import Order, Rank
@@ -53,6 +54,7 @@ class Inbox:
         self.pid = os.getpid()
         self.outbox = Outbox(http)
         self._http, self._lease_time, self._prefetch, self._wake = http, options.lease_time, prefetch, wake
+        self._polls = PollSender(http)
         self._order = Order(options)
         self._watched: set[str] = set()
         self._changed = threading.Condition()
@@ -97,6 +99,7 @@ class Inbox:
                 return
             thread, stop = self._pollers.pop(queue)
             stop.fire()
+            self._polls.abandon_open(stop)
             self._order.remove(queue)
             self._notify()
             for token in [token for token, held in self._waiting.items() if held.queue == queue]:
@@ -124,7 +127,7 @@ class Inbox:
     def get(self, queue: str) -> Held | None:
         """Fetch one task without waiting."""
         self.outbox.flush()
-        while tasks := self._fetch(queue, {"wait": "0s"}):
+        while tasks := self._polls.send_until_answered(queue, self._request(), 0).tasks:
             if held := self._hold(queue, tasks[0]):
                 return held
         return None
@@ -149,6 +152,7 @@ class Inbox:
         self._closed.set()
         with self._changed:
             self._renewer.close()
+        self._polls.flush(time.monotonic() + FLUSH_SECONDS)
         self.outbox.flush()
 
     def _notify(self) -> None:
@@ -177,9 +181,9 @@ class Inbox:
                     return
                 count = self._wanted(queue)
                 wait = _POLL_WAIT if self._order.ask(queue, time.monotonic()) and polled else 0
-            request = {"maxTasks": count, "wait": _wire.duration(wait), "queueMustExist": polled}
+            request = self._request() | {"maxTasks": count, "queueMustExist": polled}
             try:
-                tasks = self._fetch(queue, request, stop)
+                tasks = self._polls.send(queue, request, wait, stop).tasks
             except ServerError as error:
                 with self._changed:
                     # Only the first poll can show a wrong setup. Later, the worker keeps its tasks and tries again.
@@ -208,15 +212,12 @@ class Inbox:
                     self._order.answer(queue, tasks[-1].priority if len(tasks) == count else None, time.monotonic())
                 self._notify()
 
-    def _fetch(self, queue: str, request: dict[str, object], stop: Interrupt | None = None) -> list[_wire.Leased]:
-        request |= {
+    def _request(self) -> dict[str, object]:
+        return {
             "identity": f"{socket.gethostname()}:{self.pid}",
             "leaseTime": _wire.duration(self._lease_time),
             "heartbeatSeconds": math.ceil(self._lease_time / 2),
         }
-        path, wait = self._http.path(queue, "/tasks:poll"), _POLL_WAIT if stop else 0
-        data = self._http.request("POST", path, _wire.encode(request), wait=wait, interrupt=stop)
-        return self._http.parse(data, _wire.decode_polled).tasks
 
     def _hold(self, queue: str, task: _wire.Leased) -> Held | None:
         if (message := messages.from_task(task)) is None:

@@ -88,7 +88,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         metavar="TIME",
     )
     flag("stop-timeout", "how long running handlers get after SIGTERM", type=seconds, metavar="TIME")
-    flag("poll-wait", "how long a poll waits; keep it below the timeout of a proxy", type=seconds, metavar="TIME")
+    flag("poll-wait", "the longest wait of a poll; keep it below the timeout of a proxy", type=seconds, metavar="TIME")
     flag("worker-version", "the version of your code, which is shown with attempts and errors", metavar="TEXT")
     flag("sticky-worker", "poll the sticky queues of this name instead of the shared ones", metavar="NAME")
     flag("health-address", "answer a liveness probe over HTTP here, such as :8081", metavar="HOST:PORT")

@@ -17,6 +17,7 @@ from ..errors import ServerError
 from .demand import Lane, Poll
 from .leases import HEARTBEAT
 from .options import WorkerOptions
+from .poll_sender import PollSender
 from .reports import Reports, Riders
 
 log = logging.getLogger("switchyard.worker")
@@ -38,7 +39,8 @@ class Polls:
         fail: Callable[[str], None],
     ) -> None:
         self.interrupt = Interrupt()
-        self._transport, self._reports, self._options, self._fail = transport, reports, options, fail
+        self.sender = PollSender(transport, features, options.sticky_worker)
+        self._reports, self._options, self._fail = reports, options, fail
         self._identity = f"{socket.gethostname()[:100]}:{os.getpid()}"
         self._isolates = "suspects" in features
         self._warned_at: dict[str, float] = {}
@@ -50,7 +52,7 @@ class Polls:
         return self._reports.board(lane.queue) if rides else None
 
     async def send(self, poll: Poll, kinds: list[str], riders: Riders | None) -> _wire.Polled:
-        lane, options, transport = poll.lane, self._options, self._transport
+        lane, options = poll.lane, self._options
         # The first poll, and one after a failure, only has to show whether polling works.
         wait = options.poll_wait if poll.long and lane.polled and not lane.failures else 0
         if kinds is not lane.kinds:
@@ -58,7 +60,6 @@ class Polls:
         request = {
             "identity": self._identity,
             "maxTasks": poll.count,
-            "wait": _wire.duration(wait),
             "kinds": kinds,
             "onlyKinds": True,
             "heartbeatSeconds": HEARTBEAT,
@@ -71,11 +72,9 @@ class Polls:
         interrupt = self.interrupt
         if riders:
             wait, interrupt = min(wait, _RIDE_WAIT), Interrupt()  # A shutdown lets it end by itself.
-            request |= {"wait": _wire.duration(wait), "complete": Raw(riders.body)}
-        path, body = transport.path(lane.queue, "/tasks:poll"), _wire.encode(request)
+            request["complete"] = Raw(riders.body)
         try:
-            data = await _threads.call(lambda: transport.request("POST", path, body, wait=wait, interrupt=interrupt))
-            polled = transport.parse(data, _wire.decode_polled)
+            polled = await _threads.call(lambda: self.sender.send(lane.queue, request, wait, interrupt))
         except ServerError as error:
             if riders:
                 self._reports.arrived(riders, None)
@@ -89,6 +88,8 @@ class Polls:
         if lane.failures and self._warned_at.pop(lane.queue, 0):
             log.info("polling queue %s again", lane.queue)
         lane.polled, lane.failures = True, 0
+        if polled.abandon:
+            lane.paused_until = time.monotonic() + backoff(1)
         return polled
 
     def _poll_failed(self, poll: Poll, error: ServerError) -> None:

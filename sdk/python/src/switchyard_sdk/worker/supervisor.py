@@ -15,7 +15,7 @@ from .. import _threads, _wire, schedules
 from .._http import Transport, retryable
 from ..errors import ServerError, SwitchyardError
 from ..task import Pool
-from . import hooks, messages
+from . import hooks, messages, poll_sender
 from .children import Children
 from .demand import MAX_PREFETCH, Demand, Poll, lanes_of
 from .keeper import TICK, Keeper
@@ -174,12 +174,15 @@ class Supervisor:
             process.board.stopping[0] = True
         log.info("stopping; waiting up to %g s; tasks held: %d", options.stop_timeout, len(keeper.held))
         self._polls.interrupt.fire()
+        self._polls.sender.abandon_open()
+        abandon_by = time.monotonic() + poll_sender.FLUSH_SECONDS
         keeper.give_back_waiting()
         await _until(lambda: not keeper.held or self._hurry, options.stop_timeout)
         for lease in keeper.held.values():
             keeper.stop(lease, "shutdown")
         await _until(lambda: not keeper.held, options.kill_after + 0.5)
         await _until(lambda: not reports.unsent and not any(d.polls for d in self._demands.values()), _FLUSH_SECONDS)
+        await _threads.call(partial(self._polls.sender.flush, abandon_by))
         if left := reports.unsent + len(keeper.held):
             self._fail(f"{left} tasks were not reported, and will run again when their leases expire")
         log.info(

@@ -3,7 +3,6 @@ import { setMaxListeners } from "node:events";
 import { hostname } from "node:os";
 import { ServerError, ServerTooOld } from "../../errors.js";
 import { ENDS_WORKER } from "../../reasons.js";
-import { seconds } from "../../rules.js";
 import { backoff, now, retryable, sleep, type Transport } from "../../transport.js";
 import type * as wire from "../../wire.js";
 import { LogSender } from "../log-sender.js";
@@ -16,6 +15,7 @@ import { Keeper, TICK } from "./keeper.js";
 import { HEARTBEAT, Lease } from "./leases.js";
 import { HardLimit } from "./limit.js";
 import { log } from "./log.js";
+import { PollSender } from "./poll-sender.js";
 import { Reports } from "./reports.js";
 import { Suspects } from "./suspects.js";
 
@@ -25,6 +25,8 @@ const RIDE_WAIT = 50;
 const RIDE_PAUSE = 60_000;
 const MAX_UNSENT = 10_000;
 const FLUSH_LIMIT = 2500;
+/** How long a worker that stops tries to abandon its polls. It covers a change of master. */
+const ABANDON_LIMIT = 6000;
 const WARN_EVERY = 60_000;
 
 export function problemOf(error: ServerError, context = ""): Problem {
@@ -49,6 +51,7 @@ export class Supervisor implements Events {
   private readonly identity = `${hostname().slice(0, 100)}:${process.pid}`;
   private readonly kinds: Map<string, Kind>;
   private readonly demand: Demand;
+  private readonly polls: PollSender;
   private readonly reports: Reports;
   private readonly keeper: Keeper;
   private readonly hosts: Hosts;
@@ -74,6 +77,7 @@ export class Supervisor implements Events {
     this.ridesFrom = features.includes("complete_and_poll") ? 0 : Infinity;
     this.kinds = new Map(plan.kinds.map((kind) => [kind.name, kind]));
     this.demand = new Demand(lanesOf([...this.kinds.keys()], plan.queues), plan.strictOrder, limits.pollTasks);
+    this.polls = new PollSender(transport, features, plan.stickyWorker);
     this.reports = new Reports(transport, limits.batchItems, plan.hears, () => this.changed());
     this.keeper = new Keeper(transport, this.reports, plan.killAfter, limits.batchItems);
     this.hosts = hosts(this);
@@ -152,11 +156,16 @@ export class Supervisor implements Events {
     const { keeper, reports, demand, plan } = this;
     for (const host of this.hosts.all) if (host.leases.size) host.send({ type: "stopping" });
     log("info", `stopping; waiting up to ${plan.stopTimeout / 1000} s; tasks held: ${keeper.held.size}`);
+    this.polls.abandonOpen();
+    const abandonBy = now() + ABANDON_LIMIT;
     keeper.recallAll();
     await until(() => !(keeper.held.size + reports.unsent) || this.stop.now, plan.stopTimeout);
     for (const lease of keeper.held) keeper.stop(lease, "shutdown");
     await until(() => !keeper.held.size, plan.killAfter + 500);
     await until(() => !reports.unsent && !this.holds.pending.size && !demand.polls.size, FLUSH_LIMIT);
+    await until(() => this.polls.flushed, abandonBy - now());
+    if (!this.polls.flushed)
+      log("warn", "cannot abandon the last polls; if they were given tasks, these lose an attempt");
     const left = reports.unsent + keeper.held.size;
     if (left) this.fail(`tasks that were not reported, and will run again when their leases expire: ${left}`);
     log("info", `stopped; tasks completed: ${reports.counts.complete}, attempts failed: ${reports.counts.fail}`);
@@ -221,7 +230,6 @@ export class Supervisor implements Events {
     const request = {
       identity: this.identity,
       maxTasks: poll.count,
-      wait: seconds(wait),
       kinds: lane.kinds,
       onlyKinds: true,
       isolates: this.server.features.includes("suspects") || undefined,
@@ -230,12 +238,10 @@ export class Supervisor implements Events {
       stickyWorker: this.plan.stickyWorker,
       queueMustExist: lane.polled, // A poll must not bring back a queue that was deleted.
     };
-    const path = this.transport.path(lane.queue, "/tasks:poll");
-    const body = riders ? `${JSON.stringify(request).slice(0, -1)},"complete":${riders.body}}` : request;
     const signal = riders ? undefined : this.stop.controller.signal; // With riders, it soon ends by itself.
     let polled: wire.Polled;
     try {
-      polled = await this.transport.request("POST", path, body, { wait, once: true, signal });
+      polled = await this.polls.send(lane.queue, request, { wait, complete: riders?.body, signal });
     } catch (error) {
       this.demand.answered(poll, 0);
       if (riders) this.reports.arrived(riders);
@@ -250,6 +256,7 @@ export class Supervisor implements Events {
     if (this.warnedAt.delete(lane.queue)) log("info", `polling queue ${lane.queue} again`);
     lane.polled = true;
     lane.failures = 0;
+    if (polled.abandon) lane.pausedUntil = now() + backoff(1);
     this.demand.answered(poll, polled.tasks.length);
     const time = now();
     for (const task of polled.tasks) {

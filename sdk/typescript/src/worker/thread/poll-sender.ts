@@ -1,0 +1,124 @@
+// Sends polls with IDs, and abandons those that fail, so that their tasks go back without losing an attempt.
+import { randomUUID } from "node:crypto";
+import { seconds } from "../../rules.js";
+import { backoff, now, retryable, sleep, type Transport } from "../../transport.js";
+import type * as wire from "../../wire.js";
+
+const FEATURE = "poll_ids";
+const FEATURE_CHECK = 10_000;
+const MAX_IDS = 1000;
+const TRY_LIMIT = 5000;
+const MAX_PROMISE = 3_600_000;
+/** Only its timeout ends a poll at a node that has fallen silent. So polls are short while their queue has had tasks. */
+const BUSY_WAIT = 2000;
+const BUSY_FOR = 60_000;
+
+export interface PollCall {
+  wait: number;
+  /** The JSON of the completions that go with it. */
+  complete?: string;
+  signal?: AbortSignal;
+}
+
+export class PollSender {
+  private supported: boolean;
+  private checkedAt = now();
+  private readonly busyUntil = new Map<string, number>();
+  /** The queue of each poll that is under way. */
+  private readonly open = new Map<string, string>();
+  /** The IDs to abandon, by queue. `sendLost` runs for each entry. */
+  private readonly lost = new Map<string, string[]>();
+
+  constructor(
+    private readonly transport: Transport,
+    features: string[],
+    private readonly stickyWorker: string | undefined,
+  ) {
+    this.supported = features.includes(FEATURE);
+  }
+
+  /** The server has taken all abandoned polls. */
+  get flushed(): boolean {
+    return !this.lost.size;
+  }
+
+  /** Polls once. */
+  async send(queue: string, request: object, call: PollCall): Promise<wire.Polled> {
+    if (now() < (this.busyUntil.get(queue) ?? 0)) call = { ...call, wait: Math.min(call.wait, BUSY_WAIT) };
+    if (!this.hasFeature()) return this.post(queue, request, call);
+    const pollId = randomUUID();
+    const promise = Math.min(call.wait + this.transport.settings.requestTimeout + 2 * TRY_LIMIT, MAX_PROMISE);
+    this.open.set(pollId, queue);
+    let lost = true;
+    try {
+      const polled = await this.post(queue, { ...request, pollId, abandonSeconds: Math.ceil(promise / 1000) }, call);
+      lost = !!polled.abandon;
+      return polled;
+    } finally {
+      if (this.open.delete(pollId) && lost) this.abandon(queue, pollId);
+    }
+  }
+
+  /** Abandons the polls that are under way. No task that they still bring may start. */
+  abandonOpen(): void {
+    for (const [pollId, queue] of this.open) this.abandon(queue, pollId);
+    this.open.clear();
+  }
+
+  private async post(queue: string, request: object, { wait, complete, signal }: PollCall): Promise<wire.Polled> {
+    const path = this.transport.path(queue, "/tasks:poll");
+    const rest = complete ? `,"complete":${complete}` : "";
+    const body = `${JSON.stringify(request).slice(0, -1)},"wait":"${seconds(wait)}"${rest}}`;
+    const polled = await this.transport.request<wire.Polled>("POST", path, body, { wait, once: true, signal });
+    if (polled.tasks.length) this.busyUntil.set(queue, now() + BUSY_FOR);
+    return polled;
+  }
+
+  /** An older server refuses the fields. It may be upgraded while the worker runs. */
+  private hasFeature(): boolean {
+    if (!this.supported && now() > this.checkedAt + FEATURE_CHECK) {
+      this.checkedAt = now();
+      this.transport.serverInfo(now() + TRY_LIMIT).then(
+        ({ features }) => (this.supported = features.includes(FEATURE)),
+        () => undefined,
+      );
+    }
+    return this.supported;
+  }
+
+  private abandon(queue: string, pollId: string): void {
+    const ids = this.lost.get(queue) ?? [];
+    // Polls lose tasks when an outage begins or ends, and get none while it lasts.
+    if (ids.length >= MAX_IDS) ids.splice(MAX_IDS / 2, 1);
+    ids.push(pollId);
+    this.lost.set(queue, ids);
+    if (ids.length === 1) void this.sendLost(queue);
+  }
+
+  private async sendLost(queue: string): Promise<void> {
+    for (let failures = 0; this.lost.has(queue);) {
+      // Each try has the newest ones too: while one partition is down, the others still release their tasks.
+      const sent = new Set(this.lost.get(queue));
+      if (!(await this.tryToAbandon(queue, [...sent]))) {
+        failures++;
+        await sleep(backoff(failures));
+        continue;
+      }
+      const left = this.lost.get(queue)?.filter((pollId) => !sent.has(pollId));
+      if (left?.length) this.lost.set(queue, left);
+      else this.lost.delete(queue);
+    }
+  }
+
+  /** Reports whether the server has taken them, or refused them for good. */
+  private async tryToAbandon(queue: string, pollIds: string[]): Promise<boolean> {
+    const path = this.transport.path(queue, "/polls:abandon");
+    const body = { pollIds, stickyWorker: this.stickyWorker };
+    try {
+      await this.transport.request("POST", path, body, { deadline: now() + TRY_LIMIT, once: true });
+      return true;
+    } catch (error) {
+      return !retryable(error);
+    }
+  }
+}
