@@ -71,4 +71,6 @@ var exercises = map[string][]exercise{
 		{begin: (*exerciser).children},
 		{begin: (*exerciser).logs},
 	},
+
+	feature.PollIDs: {{begin: (*exerciser).abandonPoll, tooEarly: (*exerciser).abandonIsRefused}},
 }

@@ -146,6 +146,28 @@ func (x *exerciser) watchLeases() (check func()) {
 	}
 }
 
+func (x *exerciser) abandonPoll() (check func()) {
+	x.create("")
+	id := x.add(`"kind":"work","maxAttempts":1`)
+	pollID := "the poll for " + id
+	x.eventually("leasing "+id, func() error {
+		x.call("TaskService/PollTasks", `"wait":"1s","pollId":%q,"leaseTime":%s`, pollID, anHour)
+		task := x.call("TaskService/GetTask", `"id":%q`, id).(*v1.GetTaskResponse).GetTask()
+		if task.GetState() != v1.TaskState_TASK_STATE_LEASED {
+			return fmt.Errorf("it is %v", task.GetState())
+		}
+		return nil
+	})
+	return func() {
+		x.call("TaskService/AbandonPolls", `"pollIds":[%q]`, pollID)
+		x.expect(x.take(id), `"attempt":1`)
+	}
+}
+
+func (x *exerciser) abandonIsRefused() {
+	x.refused(reason.FeatureNotEnabled, "TaskService/AbandonPolls", `"pollIds":["a poll that was never sent"]`)
+}
+
 func (x *exerciser) completeAndPoll() (check func()) {
 	completeWithPoll := func(task *v1.LeasedTask) {
 		next := x.add(`"kind":"next"`)

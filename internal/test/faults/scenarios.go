@@ -100,6 +100,7 @@ var scenarios = []scenario{
 	{name: "queues", what: "a queue grows from 1 to 16 partitions and back, changes its settings, is paused and resumed, tasks expire and are redriven, while nodes are killed", mortal: true, do: changes},
 	{name: "remove", what: "tasks are purged, cancelled and redriven, some expire, and the queue is deleted and recreated, while nodes are killed", mortal: true, do: removals},
 	{name: "ties", what: "concurrency limits, ordered groups, unique values, schedules, dependencies and dead letters, through 4, 16 and 2 partitions, while nodes are killed", rate: 30, do: ties},
+	{name: "attempts", what: "100,000 tasks with one attempt each run exactly once, while 50 masters are killed, frozen or stopped", rate: 30, takes: 15 * time.Minute, do: singleAttempts},
 	{name: "sdk", what: "nodes are killed while the Go SDK follows hints over its own transport, and completes with its polls", rate: 30, do: sdkKills},
 	{name: "results", what: "callers wait for results, and attempts resume from checkpoints, while nodes are killed, or partitions come and go too", variants: []string{"kill", "queues", "apart"}, results: true, do: withResults},
 	{name: "awaits", what: "1,000 callers wait for tasks whose node is killed", rate: 30, do: awaits},
