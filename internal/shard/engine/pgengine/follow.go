@@ -73,6 +73,7 @@ func (f *follower) step() error {
 	if err := f.auditStore(ctx); err != nil {
 		return err
 	}
+	f.probeMaster(ctx)
 	evidence := e.evidence()
 	l, err := e.db.Look(ctx, evidence.positions()...)
 	if err != nil {
@@ -109,6 +110,25 @@ func (f *follower) step() error {
 	}
 	f.noteWork(f.keepUp(l, now))
 	return nil
+}
+
+// probeMaster tries the port of a master whose next entry is overdue.
+func (f *follower) probeMaster(ctx context.Context) {
+	o := &f.e.opts
+	if o.Refuses == nil || f.since.IsZero() || time.Since(f.since) < o.beat()+o.poll() {
+		return
+	}
+	k := f.e.knows()
+	i := slices.IndexFunc(k.members, named(k.master))
+	if i < 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, o.poll())
+	defer cancel()
+	f.refused = o.Refuses(ctx, k.members[i].Address)
+	if f.refused {
+		signal(f.e.tell) // The other nodes must be asked before this one takes over.
+	}
 }
 
 // noteWork records the outcome of what follows a look. The journal can be read, so an error neither ends a term nor delays the next.

@@ -32,6 +32,9 @@ type Options struct {
 	// Reach returns how many nodes of the cluster this one is in contact with, or a negative number if it must not lead. The
 	// database would let a master go on that nobody can call, so one hands over to a member that reaches more.
 	Reach func() int
+	// Refuses reports whether the port of a member refuses connections. Such a master is replaced without waiting for Silence.
+	// It may be nil.
+	Refuses func(ctx context.Context, address string) bool
 	// Marks are those of the replica set that this node knows. The engine adds its own.
 	Marks *Marks
 	// Exchange tells all nodes of the cluster the Marks, and adds theirs. Nodes at the former addresses are only asked. It is

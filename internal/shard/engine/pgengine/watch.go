@@ -70,6 +70,8 @@ type watch struct {
 	// head has been the last entry since then, in all looks. since is zero after one that has failed.
 	head  pgdb.Position
 	since time.Time
+	// refused says that the port of the master has refused a connection since then.
+	refused bool
 	// own is the writer of this member's last attempt to lead.
 	own int64
 	// Until humbleUntil, a member that has failed as the master lets the others go first.
@@ -87,6 +89,7 @@ func (w *watch) see(l pgdb.Look, v evidence, leading bool, now time.Time) verdic
 	}
 	if h.Position != w.head || w.since.IsZero() || l.Lineage == "" {
 		w.head, w.since = h.Position, now
+		w.refused = false
 	}
 	if doubt := w.doubt(l, v); doubt.step != stay {
 		return doubt
@@ -155,7 +158,7 @@ func (w *watch) vacant(h pgdb.Entry, v evidence, now time.Time) bool {
 	case h.Successor == nil && h.Writer == w.own, h.Successor != nil && *h.Successor == "":
 		return true
 	}
-	return w.silent(now) && v.askedAfter(w.since)
+	return (w.refused || w.silent(now)) && v.askedAfter(w.since)
 }
 
 // silent reports whether the master has to be taken for gone.

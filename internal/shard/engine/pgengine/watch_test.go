@@ -123,3 +123,15 @@ func TestMarks_keepTheLatestOfEachBranchInWhateverOrderTheyCome(t *testing.T) {
 		}
 	}
 }
+
+func TestWatch_replacesAMasterWhosePortRefusesUnlessItWritesOn(t *testing.T) {
+	w := watch{name: "me", silence: time.Hour, own: 1}
+	see := func(seq int64) step {
+		head := pgdb.Entry{Position: pgdb.Position{Seq: seq, Term: 1, Writer: 2}}
+		return w.see(pgdb.Look{Lineage: "g", Head: head}, evidence{alone: true}, false, epoch).step
+	}
+	assert.Equal(t, stay, see(5))
+	w.refused = true
+	assert.Equal(t, takeOver, see(5))
+	assert.Equal(t, stay, see(6))
+}
