@@ -76,6 +76,9 @@ func (s *Server) facts(gate gateway.Gate, registry prometheus.Gatherer) doctor.N
 	if !c.has(RoleStorage) {
 		return n
 	}
+	if m, ok := s.core.(*node.Member); ok && m.Storage != nil {
+		n.Elected = m.Storage.Status().Elected
+	}
 	n.MemoryBudget += uint64(c.Storage.BlockCacheBytes + c.Storage.MemtableBytes + c.Storage.InFlightBytes)
 	switch {
 	case c.Memory:

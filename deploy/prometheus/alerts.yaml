@@ -200,6 +200,49 @@ groups:
           description: The label reason of the requests says why; docs/errors.md explains each one.
           runbook_url: https://github.com/switchyard-dev/switchyard/blob/main/docs/runbooks.md#requests-fail
 
+      # A rolling restart of three members stays below this. The term of a new member jumps, so its changes are counted.
+      - alert: SwitchyardFrequentElections
+        expr: max by (job) (changes(switchyard_store_term[30m])) >= 5
+        labels: {severity: warning}
+        annotations:
+          summary: A replica set of {{ $labels.job }} has held at least {{ $value }} elections in 30 minutes.
+          description: '`switchyard doctor` names it. Look for pauses, a lack of CPU and slow disks.'
+          runbook_url: https://github.com/switchyard-dev/switchyard/blob/main/docs/runbooks.md#frequent-elections
+
+      # Raise the time if rebuilding a member usually takes longer.
+      - alert: SwitchyardMemberWithoutVote
+        expr: switchyard_store_voteless > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.instance }} has no vote in its replica set.'
+          description: The set survives fewer failures. `switchyard shard info` says what the member waits for.
+          runbook_url: https://github.com/switchyard-dev/switchyard/blob/main/docs/runbooks.md#member-without-a-vote
+
+      - alert: SwitchyardSlowSyncs
+        expr: rate(switchyard_store_log_sync_seconds_sum[5m]) / rate(switchyard_store_log_sync_seconds_count[5m]) > 0.1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: A sync on {{ $labels.instance }} takes {{ $value | humanizeDuration }}.
+          description: Writes may wait that long. Check the volume's I/O limits, or the database.
+          runbook_url: https://github.com/switchyard-dev/switchyard/blob/main/docs/runbooks.md#slow-syncs
+
+      # Either the disk is near the limit at which adds are refused, or its last hour leads to no space within four more.
+      - alert: SwitchyardDiskFilling
+        expr: |
+          (
+            switchyard_store_disk_low > 0
+              or predict_linear(switchyard_store_disk_left_bytes[1h], 4 * 3600) < 0 and switchyard_store_disk_left_bytes offset 1h
+          )
+            unless switchyard_store_disk_full > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: The disk of {{ $labels.instance }} is filling up.
+          description: Complete or purge tasks, or enlarge the disk, before adds are refused.
+          runbook_url: https://github.com/switchyard-dev/switchyard/blob/main/docs/runbooks.md#disk-filling
+
       - alert: SwitchyardDiskFull
         expr: switchyard_store_disk_full > 0
         labels: {severity: critical}

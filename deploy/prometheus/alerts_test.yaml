@@ -314,3 +314,41 @@ tests:
           - {labels: '{alertname="SwitchyardNoRelay",job="switchyard-outbox-relay-never-started"}', value: 1}
           - {labels: '{alertname="SwitchyardNoRelay",job="switchyard-misnamed"}', value: 1}
           - {labels: '{alertname="SwitchyardNoRelay",job="outbox-relay-no-pods"}', value: 1}
+
+  - name: masters change often, syncs are slow, or a member stays without a vote
+    interval: 1m
+    input_series:
+      - {series: 'switchyard_store_term{job="flapping"}', values: 2+1x6 8x60}
+      - {series: 'switchyard_store_term{job="restarted"}', values: 2 3 4 5x60}
+      - {series: 'switchyard_store_term{job="joined"}', values: 0 90x60}
+      - {series: 'switchyard_store_voteless{job="joined"}', values: 0x10 1x10 0x40}
+      - {series: 'switchyard_store_voteless{job="stuck"}', values: 1x25 0x40}
+      - {series: 'switchyard_store_log_sync_seconds_sum{job="slow"}', values: 0+60x25 1500x40}
+      - {series: 'switchyard_store_log_sync_seconds_count{job="slow"}', values: 0+100x25 2500x40}
+      - {series: 'switchyard_store_log_sync_seconds_sum{job="busy"}', values: 0+60x60}
+      - {series: 'switchyard_store_log_sync_seconds_count{job="busy"}', values: 0+30000x60}
+    promql_expr_test:
+      - expr: *jobs
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="SwitchyardFrequentElections",job="flapping"}', value: 1}
+          - {labels: '{alertname="SwitchyardMemberWithoutVote",job="stuck"}', value: 1}
+          - {labels: '{alertname="SwitchyardSlowSyncs",job="slow"}', value: 1}
+      - {expr: *jobs, eval_time: 50m}
+
+  - name: a disk is reported before it refuses adds
+    interval: 1m
+    input_series:
+      - {series: 'switchyard_store_disk_low{job="low"}', values: 0x60 1x10}
+      - {series: 'switchyard_store_disk_low{job="full"}', values: 0x60 1x10}
+      - {series: 'switchyard_store_disk_full{job="full"}', values: 0x60 1x10}
+      - {series: 'switchyard_store_disk_left_bytes{job="shrinking"}', values: 2000-10x70}
+      - {series: 'switchyard_store_disk_left_bytes{job="ample"}', values: 20000-10x70}
+    promql_expr_test:
+      - {expr: *jobs, eval_time: 10m}
+      - expr: *jobs
+        eval_time: 70m
+        exp_samples:
+          - {labels: '{alertname="SwitchyardDiskFilling",job="low"}', value: 1}
+          - {labels: '{alertname="SwitchyardDiskFilling",job="shrinking"}', value: 1}
+          - {labels: '{alertname="SwitchyardDiskFull",job="full"}', value: 1}

@@ -25,6 +25,8 @@ type Node struct {
 	Durability string `json:"durability,omitempty"`
 	// Disk is nil for a node that stores nothing on one.
 	Disk *Disk `json:"disk,omitempty"`
+	// Elected has the last few times at which it became the master of a replica set in a cluster.
+	Elected []time.Time `json:"elected,omitempty"`
 	// Files counts file descriptors, and Memory resident bytes.
 	Files  Usage `json:"files"`
 	Memory Usage `json:"memory"`
@@ -90,6 +92,7 @@ type Facts struct {
 // Member is a node as the cluster sees it.
 type Member struct {
 	Name, Version string
+	ReplicaSet    string
 	MaxLevel      uint32
 	// Gone says that the cluster has lost it.
 	Gone bool

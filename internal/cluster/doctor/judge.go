@@ -37,7 +37,7 @@ var checks = []struct {
 	name  string
 	judge func(*report, Facts) (fine string)
 }{
-	{"nodes", judgeNodes}, {"store", judgeStore}, {"sync", judgeSync}, {"disk", judgeDisk}, {"clock", judgeClocks},
+	{"nodes", judgeNodes}, {"store", judgeStore}, {"elections", judgeElections}, {"sync", judgeSync}, {"disk", judgeDisk}, {"clock", judgeClocks},
 	{"files", judgeFiles}, {"memory", judgeMemory}, {"security", judgeSecurity}, {"certificates", judgeCertificates},
 	{"versions", judgeVersions}, {"backup", judgeBackup},
 }

@@ -15,7 +15,8 @@ func healthy() Facts {
 	f := Facts{Now: now, Level: 3}
 	for _, name := range []string{"n1", "n2"} {
 		f.Members = append(f.Members, Member{Name: name, Version: "v1", MaxLevel: 3, SyncTime: time.Millisecond, Asked: now, Answered: now, Node: &Node{
-			Time: now, Durability: "fsync", Exposed: true, Disk: &Disk{Bytes: 100 << 30, FreeBytes: 50 << 30},
+			Elected: []time.Time{now},
+			Time:    now, Durability: "fsync", Exposed: true, Disk: &Disk{Bytes: 100 << 30, FreeBytes: 50 << 30},
 			Files: Usage{100, 1 << 20}, Memory: Usage{1 << 30, 4 << 30}, MemoryBudget: 2 << 30,
 			Certificates: []Certificate{{Setting: "tls", Name: name, RenewAt: now.Add(time.Hour), Expires: now.Add(48 * time.Hour)}},
 		}})
@@ -50,6 +51,7 @@ func TestJudge_findsEachProblemAndNoOther(t *testing.T) {
 		{Error, "store", "", "timeout", func(f *Facts, _ *Member, _ *Node) { f.StoreError = "timeout" }},
 		{Error, "store", "", "replica set s1: 100% gone", func(f *Facts, _ *Member, _ *Node) { f.Alerts = []Alert{{ReplicaSet: "s1", Text: "100% gone"}} }},
 		{Warning, "store", "n2", "lags", func(f *Facts, _ *Member, _ *Node) { f.Alerts = []Alert{{Mild: true, Member: "n2", Text: "lags"}} }},
+		{Warning, "elections", "", "at least 5 times", func(_ *Facts, _ *Member, n *Node) { n.Elected = slices.Repeat(n.Elected, 4) }},
 		{Warning, "sync", "n2", "takes 80ms", func(_ *Facts, m *Member, _ *Node) { m.SyncTime = 80 * time.Millisecond }},
 		{Error, "sync", "n2", "waiting for the disk for 9s", func(_ *Facts, _ *Member, n *Node) { n.Disk.WaitingSeconds, n.Disk.Stalls = 9, 1 }},
 		{Warning, "sync", "n2", "stalled 2 times", func(_ *Facts, _ *Member, n *Node) { n.Disk.Stalls = 2 }},
@@ -94,6 +96,11 @@ func TestJudge_raisesNoFalseAlarms(t *testing.T) {
 	for name, change := range map[string]func(*Member){
 		"a slow answer":         func(m *Member) { m.Node.Time, m.Answered = now.Add(9*time.Second), now.Add(10*time.Second) },
 		"a tenth of a big disk": func(m *Member) { m.Node.Disk = &Disk{Bytes: 10 << 40, FreeBytes: 1 << 40} },
+		"old elections":         func(m *Member) { m.Node.Elected = slices.Repeat([]time.Time{now.Add(-time.Hour)}, 8) },
+		"elections of two sets": func(m *Member) {
+			m.ReplicaSet = m.Name
+			m.Node.Elected = slices.Repeat(m.Node.Elected, 4)
+		},
 		"unknown figures":       func(m *Member) { m.SyncTime, m.Node.Disk, m.Node.Files, m.Node.Memory = 0, &Disk{}, Usage{}, Usage{} },
 		"a node that is behind": func(m *Member) { m.Node.LastBackup = cmp.Or(m.Node.LastBackup, new(int64(0))) },
 		"loopback":              func(m *Member) { m.Node.Exposed, m.Node.Anonymous, m.Node.Plaintext = false, true, true },

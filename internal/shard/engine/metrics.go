@@ -10,6 +10,7 @@ func (s Status) Collect(ch chan<- prometheus.Metric) {
 	flag := map[bool]float64{true: 1}
 	gauge("master", "1 when this member is the master of its group.", flag[s.State == Master])
 	gauge("failed", "1 if the store has failed and rejects all calls.", flag[s.Err != nil])
+	gauge("voteless", "1 while this member has no vote, because it is catching up or belongs to no group.", flag[s.Voteless])
 	gauge("term", "Current term of this member.", float64(s.Term))
 	gauge("members", "Members of the group.", float64(len(s.Members)))
 	gauge("applied_index", "Index of the last applied command.", float64(s.Applied))

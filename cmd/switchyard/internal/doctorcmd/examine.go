@@ -92,6 +92,7 @@ func (e *examination) askNodes(ctx context.Context, a *cli.App, entry cli.Endpoi
 	for i, n := range nodes {
 		m, at := &e.facts.Members[i], &e.endpoints[i]
 		*m = doctor.Member{Name: n.GetName(), Version: n.GetVersion(), MaxLevel: n.GetMaxLevel(), Gone: n.GetState() == "gone", SyncTime: n.GetSyncTime().AsDuration()}
+		m.ReplicaSet = n.GetReplicaSet()
 		asking.Go(func() error {
 			var err error
 			switch {

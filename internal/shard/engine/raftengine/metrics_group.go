@@ -15,6 +15,7 @@ var (
 	descDiskStalled = desc("disk_waiting_seconds", "How long the current write has been waiting for the disk.")
 	descLeft        = desc("disk_left_bytes", "Free disk space minus unflushed rows; 0 if the system does not report it.")
 	descNoRoom      = desc("disk_full", "1 while new tasks are rejected because disks are nearly full.")
+	descLowRoom     = desc("disk_low", "1 while this member's disk is filling up or full. It begins before new tasks are rejected.")
 	descSent        = desc("snapshots_sent_total", "Snapshots sent to other members.")
 	descReceived    = desc("snapshots_received_total", "Snapshots received from the master.")
 	descForgotten   = prometheus.NewDesc("switchyard_store_member_holds_forgotten", "1 for a member that has stopped because it holds committed log entries that the others lack.", []string{"member"}, nil)
@@ -39,6 +40,11 @@ func (e *Engine) collectGroup(ch chan<- prometheus.Metric, st engine.Status) {
 		noRoom = 1
 	}
 	gauge(descNoRoom, noRoom)
+	low := 0.0
+	if e.room.now() != roomAmple {
+		low = 1
+	}
+	gauge(descLowRoom, low)
 	gauge(descLeft, float64(e.room.left.Load()))
 	// The rest concerns other members. Without a transport there are none, and metrics that are always 0
 	// would only suggest that there could be.

@@ -1,0 +1,32 @@
+package doctor
+
+import (
+	"maps"
+	"slices"
+	"time"
+)
+
+// These are the limits of the alert SwitchyardFrequentElections. A rolling restart of three members stays below them.
+const (
+	manyElections  = 5
+	electionPeriod = 30 * time.Minute
+)
+
+func judgeElections(r *report, f Facts) string {
+	const advice = "look for pauses, a lack of CPU and slow disks, or raise cluster.detection; see docs/runbooks.md#frequent-elections"
+	bySet := map[string]int{}
+	for _, m := range f.answered() {
+		for _, at := range m.Node.Elected {
+			if m.Node.Time.Sub(at) <= electionPeriod {
+				bySet[m.ReplicaSet]++
+			}
+		}
+	}
+	for _, set := range slices.Sorted(maps.Keys(bySet)) {
+		if n := bySet[set]; n >= manyElections {
+			r.add(Warning, "", advice, "replica set %s has elected a master at least %d times in %.0f minutes", set, n, electionPeriod.Minutes())
+		}
+	}
+	known := slices.ContainsFunc(f.answered(), func(m Member) bool { return len(m.Node.Elected) > 0 })
+	return when(known, "masters rarely change")
+}
