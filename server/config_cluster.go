@@ -68,7 +68,7 @@ type ClusterConfig struct {
 	// With 0, changes take effect immediately.
 	AlignChanges time.Duration `yaml:"align_changes"`
 	// Detection is the approximate time until a node that has vanished is
-	// considered dead.
+	// considered dead, and until a silent master is replaced.
 	Detection time.Duration `yaml:"detection"`
 }
 

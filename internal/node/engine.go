@@ -27,6 +27,8 @@ func (p Prepared) openEngine(ctx context.Context, m engine.Machine, n *Member, r
 		o.Machine, o.Logger, o.Waiting = m, p.logger, p.waiting
 		if n != nil {
 			o.Address, o.Reach = n.Address(), n.reach
+			o.Silence = p.options.silence()
+			o.Refuses = refuses
 			o.Marks, o.Exchange, o.Joined = n.witness.marks(o.ReplicaSet), n.witness.exchange, n.witness.joined
 		}
 		e, err = pgengine.Open(ctx, o)
@@ -36,6 +38,7 @@ func (p Prepared) openEngine(ctx context.Context, m engine.Machine, n *Member, r
 		o.Machine, o.ClusterID, o.MinFreeBytes, o.Logger = m, p.options.ClusterID, p.options.MinFreeBytes, p.logger
 		if n != nil {
 			o.Transport = n.raft
+			o.HeartbeatTimeout = p.options.heartbeatTimeout()
 		}
 		ctx, cancel := bounded(ctx)
 		defer cancel()

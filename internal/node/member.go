@@ -163,7 +163,7 @@ func openMember(ctx context.Context, p Prepared, reg prometheus.Registerer) (_ C
 	if n.Router, err = router.New(router.Options{
 		Topology: t, Local: n.server, ClusterID: c.ClusterID, BucketCount: c.Engine.BucketCount,
 		Zone: c.Zone, Dial: security.dial, Secure: security.secure, Logger: logger,
-		Retries: retries, Balancers: balancers,
+		Retries: retries, Balancers: balancers, Silence: c.silence(),
 	}); err != nil {
 		return nil, err
 	}
@@ -243,6 +243,7 @@ func (n *Member) openStorage(ctx context.Context, p Prepared, link storage.Link,
 	c := n.config
 	tr, err := raftrpc.New(raftrpc.Options{
 		ID: c.Name, ReplicaSet: c.ReplicaSet, Address: n.Address(), DialOptions: security.dial, Logger: n.logger,
+		HeartbeatTimeout: max(c.heartbeatTimeout(), minHeartbeatCall),
 		Resolve: func(id string) string {
 			if t := n.topology.Load(); t != nil {
 				return t.address(id)

@@ -80,7 +80,7 @@ func (e *Engine) confirm() error {
 	from := t.Stamp()
 	timeout := time.NewTimer(2*e.opts.HeartbeatTimeout + 2*e.opts.ElectionTimeout)
 	defer timeout.Stop()
-	ask := time.NewTicker(max(e.opts.HeartbeatTimeout/4, time.Millisecond))
+	ask := time.NewTicker(min(e.opts.HeartbeatTimeout/4, tickEvery))
 	defer ask.Stop()
 	// At first only as many voters are asked as a majority needs, the most recently heard first.
 	// That halves the messages of a read. If one of them has just died, the round takes widenAfter

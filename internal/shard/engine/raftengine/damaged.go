@@ -59,12 +59,12 @@ type ailment struct {
 const (
 	// askAgain is the pause between two questions whether this member can be spared.
 	askAgain = 500 * time.Millisecond
-	// startAsks is for how many heartbeat timeouts a start asks before it goes on with damaged data. The
+	// startAsks is for how many elections a start asks before it goes on with damaged data. The
 	// others may have to elect a master first.
 	startAsks = 5
-	// holdBack is for how many heartbeat timeouts a member without rows leaves elections to the others.
+	// holdBack is for how many elections a member without rows leaves elections to the others.
 	holdBack = 10
-	// passOnTries is for how many heartbeat timeouts in all such a member tries to hand over before it uses its
+	// passOnTries is for how many elections in all such a member tries to hand over before it uses its
 	// rows all the same.
 	passOnTries = 50
 	// maxReason bounds what meta.json says about damage.
@@ -287,7 +287,7 @@ func (e *Engine) canBeSpared() bool {
 
 // askAtStart is ask while the others may have to elect a master first.
 func (e *Engine) askAtStart(ctx context.Context) error {
-	return e.ask(ctx, startAsks*e.opts.HeartbeatTimeout)
+	return e.ask(ctx, e.opts.timeForElections(startAsks))
 }
 
 // ask gives the others some time to say that they can spare this member, and returns errSpared then.
@@ -368,7 +368,7 @@ func (e *Engine) HoldsBack() bool {
 	if heard.Before(e.began) {
 		heard = e.began
 	}
-	return time.Since(heard) < holdBack*e.opts.HeartbeatTimeout
+	return time.Since(heard) < e.opts.timeForElections(holdBack)
 }
 
 // passOn hands over what a member without rows was elected for: Raft brings the others up to date, and

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"sync/atomic"
 	"time"
+
+	"github.com/hashicorp/raft"
 )
 
 // A disk that stalls returns no error, so nothing fails. On a master, commands wait for
@@ -50,11 +52,16 @@ const fullAnswer = 4 * fullPause
 // stalled returns the write that has been waiting for the disk for the longest time.
 func (e *Engine) stalled() stall {
 	s := stall{lasts: max(e.log.timer.running(), e.log.syncTimer.running()), what: "the log"}
-	if rows := e.fsm.timer.running(); rows > s.lasts {
+	rows := e.fsm.timer.running()
+	refused := e.room.lack.running()
+	s.full = refused > 0 && refused < min(max(s.lasts, rows), max(fullAnswer, e.opts.StallTimeout))
+	// Rows that wait for a flush which is making progress wait because of load. On a full disk the progress is in vain.
+	if idle := e.tablesWritten.running(); idle > 0 && !s.full {
+		rows = min(rows, idle)
+	}
+	if rows > s.lasts {
 		s.lasts, s.what = rows, "the rows"
 	}
-	refused := e.room.lack.running()
-	s.full = refused > 0 && refused < min(s.lasts, max(fullAnswer, e.opts.StallTimeout))
 	return s
 }
 
@@ -71,14 +78,51 @@ func (e *Engine) stallWarning() string {
 	}
 }
 
-func (e *Engine) DiskStalled() bool { return e.lead.stalls.Load() }
+// DiskStalled implements raftrpc.Host. It ends with the write and not at the next tick, because a candidate asks for votes
+// right after it has stored its own.
+func (e *Engine) DiskStalled() bool {
+	return e.lead.stalls.Load() && e.stalled().lasts > e.opts.StallTimeout
+}
+
+// sharedStallFactor is how many times Options.StallTimeout a master waits for a sync that no replica has finished either.
+// There is a limit, because its own disk may be why they have not.
+const sharedStallFactor = 6
+
+// stallIsShared reports whether this member is a master whose replicas would do no better.
+func (e *Engine) stallIsShared(s stall) bool {
+	m := e.lead.master.Load()
+	if m == nil || e.log.syncTimer.running() <= e.opts.StallTimeout || s.lasts > sharedStallFactor*e.opts.StallTimeout {
+		return false
+	}
+	first := e.log.syncing.Load().first
+	for _, voter := range e.otherVoters() {
+		if match, _ := e.opts.Transport.Progress(string(voter.ID), m.term); match >= first {
+			return false
+		}
+	}
+	return true
+}
+
+// callElection asks a replica to take over from this stalled master. Silence alone would never depose one whose writes
+// each end before the replicas miss it.
+func (e *Engine) callElection() {
+	successor, ok := e.replacement(e.raft.CurrentTerm(), e.raft.CommitIndex())
+	if !ok {
+		return
+	}
+	e.background.Go(func() {
+		if err := e.opts.Transport.TimeoutNow(successor.ID, successor.Address, nil, new(raft.TimeoutNowResponse)); err != nil {
+			e.opts.Logger.Debug("cannot ask a replica to take over", "error", err)
+		}
+	})
+}
 
 // checkDisk gives up mastership when the disk stalls, and resumes it if the disk responds before
 // another member was elected. It runs on the goroutine of followLeadership.
 func (e *Engine) checkDisk() {
 	s := e.stalled()
 	switch waits := s.lasts > e.opts.StallTimeout; {
-	case waits == e.lead.stalls.Load():
+	case waits == e.lead.stalls.Load(), waits && e.stallIsShared(s):
 		return
 	case waits:
 		e.lead.stalls.Store(true)
@@ -98,13 +142,14 @@ func (e *Engine) checkDisk() {
 		// The fsm answers those that are applied, and stepDown the others once Raft has lost its
 		// leadership.
 		e.queue.demote(e.notMaster)
+		e.callElection()
 	default:
 		e.lead.stalls.Store(false)
 		e.opts.Logger.Info("the disk is accepting writes again")
 		// Raft may still be the leader if no other member was elected. It reports no new election
 		// then, so the mastership is prepared here. A new attempt, because the result of an earlier
 		// one may still arrive.
-		if e.lead.leads && e.lead.master.Load() == nil {
+		if e.lead.leads && e.raft.State() == raft.Leader && e.lead.master.Load() == nil {
 			e.lead.attempt++
 			e.prepare()
 		}

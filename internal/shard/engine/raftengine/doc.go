@@ -77,6 +77,13 @@
 // Callers that wait at a barrier together share one question to the others (rounds.go).
 // A member that has just started serves no reads until it has caught up (caught_up.go).
 //
+// # Who is the master
+//
+//	master_loss.go, heartbeats.go        when a replica gives up on its master
+//	campaign.go                          pre-votes, and how split votes are avoided
+//	election_timeout.go, vote_store.go   how long an election may take
+//	slow_master.go, hand_over.go         a master that gives way
+//
 // # Who is a member
 //
 // Raft knows members by identities, name#random, which are created with the data directory.

@@ -1,6 +1,17 @@
 package raftengine
 
-import "time"
+import (
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+const (
+	// syncsPerVoteWrite is what one write of a term or a vote takes: a sync of the file, and one of its directory.
+	syncsPerVoteWrite = 2
+	// syncsPerElection covers three such writes of the candidate, three of a voter, and one to spare.
+	syncsPerElection = 7 * syncsPerVoteWrite
+)
 
 // maxDoublings bounds the election timeout, and so the wait for the next election once a fault has passed.
 const maxDoublings = 4
@@ -26,19 +37,52 @@ func (el *elections) observe(term uint64, hasMaster bool) bool {
 	return el.doublings != before
 }
 
-// paceElections applies what el decides.
-func (e *Engine) paceElections(el *elections) {
-	_, master := e.raft.LeaderWithID()
-	if !el.observe(e.raft.CurrentTerm(), master != "") {
+// timeout returns how long an election may take on a disk whose last sync took that long.
+func (el *elections) timeout(base, sync time.Duration) time.Duration {
+	doublings := el.doublings
+	for doublings < maxDoublings && base<<doublings < syncsPerElection*sync {
+		doublings++
+	}
+	return base << doublings
+}
+
+// paceElections applies what e.elections decides.
+func (e *Engine) paceElections() {
+	r := e.raftUp.Load()
+	if r == nil || e.opts.Transport == nil {
 		return
 	}
-	timeout := e.opts.ElectionTimeout << el.doublings
-	if el.doublings > 1 {
+	e.electionsMu.Lock()
+	defer e.electionsMu.Unlock()
+	_, master := r.LeaderWithID()
+	changed := e.elections.observe(r.CurrentTerm(), master != "")
+	timeout := e.elections.timeout(e.opts.ElectionTimeout, time.Duration(e.metrics.lastSync.Load()))
+	if changed && e.elections.doublings > 1 {
 		e.opts.Logger.Warn("elections keep failing, so they get more time; check for a slow disk or a lack of CPU", "timeout", timeout)
 	}
-	if err := e.setElectionTimeout(timeout); err != nil {
+	if timeout == r.ReloadableConfig().ElectionTimeout {
+		return
+	}
+	set := e.setElectionTimeout
+	if r.State() == raft.Candidate {
+		set = e.restartTimers
+	}
+	if err := set(timeout); err != nil {
 		e.opts.Logger.Error("cannot change the election timeout", "error", err)
 	}
+}
+
+// restartTimers makes a follower check for its master at once, and a candidate use a new timeout for the current election. Raft
+// has no call for that, but does both when its heartbeat timeout is shortened. So that is made longer and then shorter again.
+func (e *Engine) restartTimers(electionTimeout time.Duration) error {
+	rc := e.raft.ReloadableConfig()
+	rc.HeartbeatTimeout = e.opts.HeartbeatTimeout + time.Millisecond
+	// Raft refuses an election timeout below the heartbeat timeout.
+	rc.ElectionTimeout = electionTimeout + time.Millisecond
+	if err := e.raft.ReloadConfig(rc); err != nil {
+		return err
+	}
+	return e.setElectionTimeout(electionTimeout)
 }
 
 func (e *Engine) setElectionTimeout(timeout time.Duration) error {

@@ -2,6 +2,7 @@ package raftengine
 
 import (
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 )
@@ -27,4 +28,11 @@ func TestElections_backOffUntilThereIsAMaster(t *testing.T) {
 		require.Equal(t, changes, el.observe(step.term, step.hasMaster), step.why)
 		require.Equal(t, step.doublings, el.doublings, step.why)
 	}
+}
+
+func TestElections_leaveTimeForSlowSyncsFromTheStart(t *testing.T) {
+	var el elections
+	require.Equal(t, time.Second, el.timeout(time.Second, 10*time.Millisecond))
+	require.Equal(t, 8*time.Second, el.timeout(time.Second, 500*time.Millisecond))
+	require.Equal(t, time.Second<<maxDoublings, el.timeout(time.Second, time.Hour))
 }

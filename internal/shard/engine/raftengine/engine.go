@@ -89,6 +89,12 @@ type Engine struct {
 	stop       chan struct{}
 	background sync.WaitGroup
 	lead       leading
+	voting     voting
+	// electionsMu guards elections and the changes of Raft's timeouts.
+	electionsMu sync.Mutex
+	elections   elections
+	// tablesWritten runs since Pebble last wrote to a file.
+	tablesWritten timer
 	// barrier confirms that this member is the master, and renewal renews readLease.
 	roundsMu         sync.Mutex
 	barrier, renewal roundQueue

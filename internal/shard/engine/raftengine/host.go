@@ -110,21 +110,34 @@ func (e *Engine) WouldVote(candidate string, term, lastIndex, lastTerm uint64) (
 	current = r.CurrentTerm()
 	// A member that has a master does not help to replace it. So one that was cut off for a while
 	// cannot disturb the others when it returns.
-	if _, master := r.LeaderWithID(); master != "" && string(master) != candidate || term < current {
+	if _, master := r.LeaderWithID(); master != "" && string(master) != candidate && !e.MasterLost() {
 		return current, false
 	}
+	if term < current || e.voting.busy() {
+		return current, false
+	}
+	own := lastEntry(r)
+	yes = lastTerm > own.term || lastTerm == own.term && lastIndex >= own.index
+	if yes && candidate < e.Identity() {
+		e.voting.yielded.Add(1)
+	}
+	return current, yes
+}
+
+// lastEntry returns the end of Raft's log.
+func lastEntry(r *raft.Raft) position {
 	// Raft offers the terms of its last entries only as text.
 	stats := r.Stats()
 	number := func(name string) uint64 {
 		n, _ := strconv.ParseUint(stats[name], 10, 64) // Raft wrote it
 		return n
 	}
-	ownIndex, ownTerm := number("last_log_index"), number("last_log_term")
+	last := position{index: number("last_log_index"), term: number("last_log_term")}
 	// Right after an installed snapshot the log is empty, and the snapshot is the end of the log.
-	if at := number("last_snapshot_index"); at > ownIndex {
-		ownIndex, ownTerm = at, number("last_snapshot_term")
+	if at := number("last_snapshot_index"); at > last.index {
+		return position{index: at, term: number("last_snapshot_term")}
 	}
-	return current, lastTerm > ownTerm || lastTerm == ownTerm && lastIndex >= ownIndex
+	return last
 }
 
 // Installing implements raftrpc.Host. While a snapshot from another member is being installed, this

@@ -37,6 +37,10 @@ type leading struct {
 
 	// stalls is set while the disk does not respond; see checkDisk.
 	stalls atomic.Bool
+	// lostAfter is the contact after which the master was found to be lost, or nil; see watchMaster.
+	lostAfter atomic.Pointer[contact]
+	// heartbeats has the IDs of the members to which one is under way; see sendHeartbeats.
+	heartbeats sync.Map
 
 	attempt  int  // tells the results of two calls of prepare apart
 	leads    bool // Raft considers this member the leader
@@ -136,6 +140,9 @@ func (e *Engine) leadership() engine.Leadership {
 	if m := e.lead.master.Load(); m != nil {
 		return engine.Leadership{Here: true, Master: e.id(), Term: m.term}
 	}
+	if e.MasterLost() {
+		return engine.Leadership{Term: term}
+	}
 	return engine.Leadership{Master: e.knownMaster(), Term: term}
 }
 
@@ -174,7 +181,7 @@ func (e *Engine) bootstrapped() bool {
 	return len(e.raft.GetConfiguration().Configuration().Servers) > 0
 }
 
-// tickEvery is how often a member checks whether its disk responds, and watchEvery how often a
+// tickEvery is how often a member checks its disk and its master, and watchEvery how often a
 // master checks for members that have gone silent.
 const (
 	tickEvery  = 100 * time.Millisecond
@@ -195,7 +202,7 @@ func (e *Engine) followLeadership() {
 	defer look.Stop()
 	down := e.down
 	silent := make(map[string]bool)
-	el := &elections{settled: e.raft.CurrentTerm()}
+	var slow slowMaster
 	for {
 		select {
 		case <-e.stop:
@@ -227,8 +234,11 @@ func (e *Engine) followLeadership() {
 		case <-e.lead.wake:
 		case <-often:
 			often = cadence.Next(tickEvery)
+			e.sendHeartbeats()
+			e.checkDeposed()
 			e.checkDisk()
-			e.paceElections(el)
+			e.checkSyncs(&slow)
+			e.paceElections()
 			continue
 		case <-look.C:
 			e.lookForSilent(silent)
@@ -288,6 +298,19 @@ func (e *Engine) endMastership() {
 		close(m.lost)
 		e.metrics.deposed.Add(1)
 	}
+}
+
+// checkDeposed ends a mastership that Raft has lost. Raft reports that only after it has stored the new term and its vote, and
+// callers should not wait for a slow disk to learn it.
+func (e *Engine) checkDeposed() {
+	m := e.lead.master.Load()
+	if m == nil || e.opts.Transport == nil || e.raft.State() != raft.Follower || e.closing.Load() {
+		return
+	}
+	e.opts.Logger.Info("this member is no longer the master", "term", m.term)
+	e.endMastership()
+	e.queue.demote(e.notMaster)
+	e.publish()
 }
 
 // stepDown answers everything in flight after Raft has lost its leadership.

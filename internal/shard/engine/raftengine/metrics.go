@@ -26,6 +26,9 @@ type metrics struct {
 	barriers     atomic.Int64
 	diskStalls   atomic.Int64
 
+	// lastSync is the duration of the latest sync of the log or of a vote.
+	lastSync atomic.Int64
+
 	// These two are for Status.
 	syncAverage atomic.Int64
 	elections   atomic.Pointer[[]time.Time]
@@ -68,6 +71,7 @@ func (m *metrics) append(n int, d time.Duration) {
 // sync records a sync of the log. The average follows the last 16 or so.
 func (m *metrics) sync(d time.Duration) {
 	m.syncTime.observe(d.Seconds())
+	m.lastSync.Store(int64(d))
 	average := cmp.Or(m.syncAverage.Load(), int64(d))
 	m.syncAverage.Store(average + (int64(d)-average)/16)
 }

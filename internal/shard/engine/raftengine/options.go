@@ -57,13 +57,13 @@ type Options struct {
 	// replica set, which is created with a new directory.
 	Transport *raftrpc.Transport
 	// HeartbeatTimeout is how long a member waits for a sign of its master before it stands for
-	// election. Each wait is randomly up to twice as long. Heartbeats come about ten times as
-	// often. Default 300 ms.
+	// election. It does not wait for a master whose port refuses calls. Members may differ in it.
+	// Default DefaultHeartbeatTimeout.
 	//
 	// LeaseTimeout is how long a master continues without hearing from a majority: at most
-	// HeartbeatTimeout, by default five sixths of it. ElectionTimeout is how long an election may
+	// HeartbeatTimeout, which is its default. ElectionTimeout is how long an election may
 	// take before it is repeated: at least HeartbeatTimeout, which is its default. It doubles while
-	// elections keep failing.
+	// elections keep failing, and on a slow disk.
 	HeartbeatTimeout, LeaseTimeout, ElectionTimeout time.Duration
 	// StallTimeout is how long one write to the disk may take before Status warns, and before a
 	// master lets another member take its place (default 5 s, 10 ms to 10 m).
@@ -206,12 +206,21 @@ func (o *Options) setDefaults() error {
 		o.closeGrace = closeGrace
 	}
 	if o.passOnFor == 0 {
-		o.passOnFor = passOnTries * o.HeartbeatTimeout
+		o.passOnFor = o.timeForElections(passOnTries)
 	}
 	if o.Now == nil {
 		o.Now = time.Now
 	}
 	return nil
+}
+
+// DefaultHeartbeatTimeout is the shortest timeout that the heartbeats of every master satisfy, whatever its own.
+const DefaultHeartbeatTimeout = 3 * tickEvery
+
+// timeForElections returns the time to miss a master and to hold n elections. Only the first waits for a long heartbeat timeout.
+func (o *Options) timeForElections(n time.Duration) time.Duration {
+	const election = 500 * time.Millisecond
+	return o.HeartbeatTimeout + (n-1)*min(o.HeartbeatTimeout, election)
 }
 
 // soloHeartbeat is the heartbeat timeout without a transport. There is no master to miss, so a
@@ -221,13 +230,13 @@ const soloHeartbeat = 2 * time.Second
 func (o *Options) setTimeouts() error {
 	// A shorter timeout replaces a lost master sooner, but also one that is merely busy for a moment.
 	if o.HeartbeatTimeout == 0 {
-		o.HeartbeatTimeout = 300 * time.Millisecond
+		o.HeartbeatTimeout = DefaultHeartbeatTimeout
 		if o.Transport == nil {
 			o.HeartbeatTimeout = soloHeartbeat
 		}
 	}
 	if o.LeaseTimeout == 0 {
-		o.LeaseTimeout = o.HeartbeatTimeout * 5 / 6
+		o.LeaseTimeout = o.HeartbeatTimeout
 	}
 	if o.ElectionTimeout == 0 {
 		o.ElectionTimeout = o.HeartbeatTimeout
@@ -243,8 +252,7 @@ func (o *Options) setTimeouts() error {
 	if o.HeartbeatTimeout < 10*time.Millisecond || o.HeartbeatTimeout > time.Minute {
 		return &shard.Error{Code: shard.InvalidConfig, Reason: fmt.Sprintf("heartbeat timeout %v is not between 10ms and 1m", o.HeartbeatTimeout)}
 	}
-	// The lease must not outlast the heartbeat timeout. Otherwise the others could elect a new
-	// master while this one still takes itself for the master.
+	// Raft demands this. No read relies on the lease; see confirm.
 	if o.LeaseTimeout < 5*time.Millisecond || o.LeaseTimeout > o.HeartbeatTimeout {
 		return &shard.Error{Code: shard.InvalidConfig, Reason: fmt.Sprintf("lease timeout %v is not between 5ms and the heartbeat timeout of %v", o.LeaseTimeout, o.HeartbeatTimeout)}
 	}

@@ -119,7 +119,7 @@ func (e *Engine) leaveIfSpared(ctx context.Context, cause error) {
 	if e.opts.Transport == nil || !e.hasOthers() || !pace.Sleep(ctx, reportTime) {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, passOnTries*e.opts.HeartbeatTimeout)
+	ctx, cancel := context.WithTimeout(ctx, e.opts.timeForElections(passOnTries))
 	defer cancel()
 	// Only another master can spare this member.
 	if e.lead.master.Load() != nil {

@@ -46,7 +46,7 @@ func (e *Engine) startRaft(at position) error {
 	}
 	var transport raft.Transport
 	if e.opts.Transport != nil {
-		transport = e.opts.Transport
+		transport = preVoteRetrier{e.opts.Transport, e}
 		e.opts.Transport.Attach(e)
 	}
 	if e.opts.Transport == nil || e.ail.part == partNothing {
@@ -71,20 +71,22 @@ func (e *Engine) startRaft(at position) error {
 	conf.SnapshotThreshold = 1 << 62
 	conf.TrailingLogs = trailing
 	conf.HeartbeatTimeout = e.opts.HeartbeatTimeout
-	conf.ElectionTimeout = e.opts.ElectionTimeout + time.Second
+	conf.ElectionTimeout = e.opts.ElectionTimeout
 	conf.LeaderLeaseTimeout = e.opts.LeaseTimeout
 	conf.CommitTimeout = commitTimeout
 	if t := e.opts.Transport; t != nil {
 		// A fifth is the longest of Raft's own random pauses. The limit is there because its shutdown waits for a heartbeat.
-		t.PaceHeartbeats(min(e.opts.HeartbeatTimeout/5, 100*time.Millisecond))
+		t.PaceHeartbeats(min(e.opts.HeartbeatTimeout/5, tickEvery))
+		t.AwaitVotesFor(2 * e.opts.ElectionTimeout)
 	}
 
-	r, err := raft.NewRaft(conf, e.fsm, &stubLog{timedLog: e.log}, fatalStable{e.stable, e}, e.snaps, transport)
+	r, err := raft.NewRaft(conf, e.fsm, &stubLog{timedLog: e.log}, fatalStable{voteStore{e.stable, e}, e}, e.snaps, transport)
 	e.snaps.setLive(nil)
 	if err != nil {
 		return err
 	}
 	e.raft = r
+	e.elections.settled = r.CurrentTerm()
 	e.raftUp.Store(r)
 	e.lead.observe(r)
 	if e.opts.Transport != nil {
@@ -93,6 +95,7 @@ func (e *Engine) startRaft(at position) error {
 		e.queue.demote(e.notMaster)
 		e.background.Add(1)
 		go e.reconcileMembers()
+		e.background.Go(e.watchMaster)
 		if e.damageNow() != "" {
 			e.background.Add(1)
 			go e.askToBeSpared()
@@ -120,7 +123,8 @@ func (e *Engine) startRaft(at position) error {
 	case len(servers) > 1 && e.opts.Transport == nil:
 		return badDirectory(e.dir, "it belongs to a node of a cluster; start it with its cluster configuration")
 	}
-	return e.setElectionTimeout(e.opts.ElectionTimeout)
+	e.paceElections()
+	return nil
 }
 
 // commitTimeout is how long a master may wait before it tells the replicas what is committed, when
@@ -128,17 +132,11 @@ func (e *Engine) startRaft(at position) error {
 const commitTimeout = 25 * time.Millisecond
 
 // electNow makes the only member of a replica set stand for election immediately, instead of after
-// a heartbeat timeout. Raft has no call for that, but a follower whose heartbeat timeout is
-// shortened checks for its master at once. So the timeout is made longer and then shorter again.
+// a heartbeat timeout.
 func (e *Engine) electNow() error {
-	rc := e.raft.ReloadableConfig()
-	rc.HeartbeatTimeout = e.opts.HeartbeatTimeout + time.Millisecond
-	// Raft refuses an election timeout below the heartbeat timeout.
-	rc.ElectionTimeout = e.opts.ElectionTimeout + time.Second
-	if err := e.raft.ReloadConfig(rc); err != nil {
-		return err
-	}
-	return e.setElectionTimeout(e.opts.ElectionTimeout)
+	e.electionsMu.Lock()
+	defer e.electionsMu.Unlock()
+	return e.restartTimers(e.opts.ElectionTimeout)
 }
 
 // readyFunction is a command of the engine's own that changes nothing. When it is done, so is

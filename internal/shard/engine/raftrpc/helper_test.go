@@ -173,6 +173,8 @@ func (n *node) DiskStalled() bool { return n.stalled.Load() }
 
 func (n *node) DiskFull() bool { return false }
 
+func (n *node) MasterLost() bool { return false }
+
 func (n *node) Keepalive(term uint64) bool {
 	r := n.raft.Load()
 	if r == nil || r.State() != raft.Follower || r.CurrentTerm() != term {

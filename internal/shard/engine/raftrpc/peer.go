@@ -137,6 +137,11 @@ func (p *peer) heard(err error) {
 
 // control calls do with the lane for short messages.
 func (t *Transport) control(id raft.ServerID, address raft.ServerAddress, timeout time.Duration, do func(context.Context, v1.RaftServiceClient) error) (*peer, error) {
+	return t.controlWithin(t.ctx, id, address, timeout, do)
+}
+
+// controlWithin is control for a call that also ends with ctx.
+func (t *Transport) controlWithin(ctx context.Context, id raft.ServerID, address raft.ServerAddress, timeout time.Duration, do func(context.Context, v1.RaftServiceClient) error) (*peer, error) {
 	p, err := t.peer(id, address)
 	if err != nil {
 		return nil, err
@@ -145,7 +150,7 @@ func (t *Transport) control(id raft.ServerID, address raft.ServerAddress, timeou
 	if err != nil {
 		return p, err
 	}
-	ctx, cancel := context.WithTimeout(t.ctx, timeout)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	return p, do(ctx, c)
 }
@@ -386,7 +391,7 @@ func (t *Transport) appended(ctx context.Context, id raft.ServerID, req *raft.Ap
 }
 
 func (t *Transport) RequestVote(id raft.ServerID, address raft.ServerAddress, req *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
-	r, err := t.vote(id, address, &v1.RequestVoteRequest{
+	r, err := t.vote(t.ctx, id, address, &v1.RequestVoteRequest{
 		Term: req.Term, LastIndex: req.LastLogIndex, LastTerm: req.LastLogTerm, HandOver: req.LeadershipTransfer,
 	})
 	if err == nil {
@@ -395,20 +400,15 @@ func (t *Transport) RequestVote(id raft.ServerID, address raft.ServerAddress, re
 	return err
 }
 
-func (t *Transport) RequestPreVote(id raft.ServerID, address raft.ServerAddress, req *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
-	r, err := t.vote(id, address, &v1.RequestVoteRequest{
-		Term: req.Term, LastIndex: req.LastLogIndex, LastTerm: req.LastLogTerm, PreVote: true,
-	})
-	if err == nil {
-		*resp = raft.RequestPreVoteResponse{RPCHeader: header(string(id)), Term: r.GetTerm(), Granted: r.GetGranted()}
-	}
+func (t *Transport) RequestPreVote(id raft.ServerID, address raft.ServerAddress, req *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) (err error) {
+	*resp, err = t.PreVote(t.ctx, raft.Server{ID: id, Address: address}, req)
 	return err
 }
 
 // AwaitVotesFor lets requests for votes take that long, if it is longer than Options.VoteTimeout.
 func (t *Transport) AwaitVotesFor(d time.Duration) { t.voteWait.Store(int64(d)) }
 
-func (t *Transport) vote(id raft.ServerID, address raft.ServerAddress, req *v1.RequestVoteRequest) (r *v1.RequestVoteResponse, err error) {
+func (t *Transport) vote(ctx context.Context, id raft.ServerID, address raft.ServerAddress, req *v1.RequestVoteRequest) (r *v1.RequestVoteResponse, err error) {
 	if err := t.silent(); err != nil {
 		return nil, err
 	}
@@ -416,7 +416,7 @@ func (t *Transport) vote(id raft.ServerID, address raft.ServerAddress, req *v1.R
 		return nil, errHoldsBack
 	}
 	timeout := max(t.opts.VoteTimeout, time.Duration(t.voteWait.Load()))
-	_, err = t.control(id, address, timeout, func(ctx context.Context, c v1.RaftServiceClient) (err error) {
+	_, err = t.controlWithin(ctx, id, address, timeout, func(ctx context.Context, c v1.RaftServiceClient) (err error) {
 		req.Sender = t.writer(id)
 		r, err = c.RequestVote(ctx, req)
 		return err

@@ -226,7 +226,9 @@ func (s *server) RequestVote(ctx context.Context, req *v1.RequestVoteRequest) (*
 	nameless.ID = nil
 	a, err := s.ask(ctx, &raft.RequestVoteRequest{
 		RPCHeader: nameless, Term: req.GetTerm(),
-		LastLogIndex: req.GetLastIndex(), LastLogTerm: req.GetLastTerm(), LeadershipTransfer: req.GetHandOver(),
+		LastLogIndex: req.GetLastIndex(), LastLogTerm: req.GetLastTerm(),
+		// Without this, Raft refuses its vote for as long as it knows a master.
+		LeadershipTransfer: req.GetHandOver() || h.MasterLost(),
 	}, nil)
 	if err != nil {
 		return nil, err

@@ -166,8 +166,10 @@ type Host interface {
 	// Keepalive tells whether a heartbeat of that term changes nothing: this member
 	// follows that term's master already.
 	Keepalive(term uint64) bool
+	// MasterLost tells whether this member has given up on its master, even if Raft has not yet.
+	MasterLost() bool
 	// WouldVote tells whether this member would vote for a candidate at that term whose log ends
-	// with that entry, and its own term. Nothing changes by it.
+	// with that entry, and its own term. Nothing is stored.
 	WouldVote(candidate string, term, lastIndex, lastTerm uint64) (current uint64, yes bool)
 	// Installing waits for the right to install a snapshot from another member; done
 	// gives it back.

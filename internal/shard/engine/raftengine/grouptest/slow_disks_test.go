@@ -32,7 +32,8 @@ func TestElection_succeedsWhenVotesTakeLongerThanItsTimeout(t *testing.T) {
 	g.add("a")
 	g.wantEverywhere([]string{"a"})
 
-	disk.delay.Store(int64(200 * time.Millisecond))
+	// Candidate and voter write at the same time, so one write alone must outlast the timeout.
+	disk.delay.Store(int64(700 * time.Millisecond))
 	g.master().kill()
 	g.add("b")
 	g.wantEverywhere([]string{"a", "b"})

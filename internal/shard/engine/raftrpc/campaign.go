@@ -1,0 +1,35 @@
+package raftrpc
+
+import (
+	"context"
+
+	"github.com/hashicorp/raft"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+)
+
+// Refuses reports whether a call to a member fails for lack of a connection, as it does when its process has ended, also
+// behind a proxy. A member that is paused or busy does not refuse: the call then lasts until ctx ends.
+func (t *Transport) Refuses(ctx context.Context, member raft.Server) bool {
+	_, err := t.controlWithin(ctx, member.ID, member.Address, t.opts.VoteTimeout, func(ctx context.Context, c v1.RaftServiceClient) error {
+		_, err := c.Identify(ctx, t.claimRequest(nameOf(member.ID)))
+		return err
+	})
+	return status.Code(err) == codes.Unavailable
+}
+
+// PreVote asks a member whether it would vote for this one.
+func (t *Transport) PreVote(ctx context.Context, voter raft.Server, req *raft.RequestPreVoteRequest) (raft.RequestPreVoteResponse, error) {
+	r, err := t.vote(ctx, voter.ID, voter.Address, &v1.RequestVoteRequest{
+		Term: req.Term, LastIndex: req.LastLogIndex, LastTerm: req.LastLogTerm, PreVote: true,
+	})
+	return raft.RequestPreVoteResponse{RPCHeader: header(string(voter.ID)), Term: r.GetTerm(), Granted: r.GetGranted()}, err
+}
+
+// Campaign makes this member stand for election at once. That deposes any master, so it must have won a pre-vote.
+func (t *Transport) Campaign(ctx context.Context) error {
+	_, err := t.hand(ctx, &raft.TimeoutNowRequest{RPCHeader: header(t.attached().Identity())}, nil)
+	return err
+}
