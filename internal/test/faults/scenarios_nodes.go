@@ -14,6 +14,7 @@ import (
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/matching/placement"
+	"github.com/switchyard-dev/switchyard/internal/shard/membership"
 	"github.com/switchyard-dev/switchyard/internal/test/history"
 	"github.com/switchyard-dev/switchyard/internal/test/pgtest"
 	"github.com/switchyard-dev/switchyard/internal/test/recorded"
@@ -90,6 +91,9 @@ func (r *run) impatient() (wait func()) {
 	}
 }
 
+// detection is the seconds after which a silent master is replaced. A shorter pause or cut causes no election.
+const detection = float64(membership.DefaultDetection) / float64(time.Second)
+
 func repeats(r *run) {
 	defer r.impatient()()
 	for r.more() {
@@ -98,7 +102,7 @@ func repeats(r *run) {
 		if r.chance(0.5) {
 			r.say("%s, the master, stands still", m.name)
 			m.freeze()
-			r.pause(0.7, 2.5)
+			r.pause(detection+0.2, detection+2)
 			m.thaw()
 		} else {
 			r.say("kill %s, the master", m.name)
@@ -115,7 +119,7 @@ func pauses(r *run) {
 		a, b, c := nodes[0], nodes[1], nodes[2]
 		r.say("%s stands still, then %s is killed, then %s stands still instead", a.name, b.name, c.name)
 		a.freeze()
-		r.pause(0.7, 3)
+		r.pause(detection+0.2, detection+2.5)
 		b.kill()
 		if r.chance(0.5) {
 			r.pause(0, 0.7)
@@ -158,7 +162,7 @@ func stale(r *run) {
 		rest := without(in, old)
 		gone, dead := rest[0], rest[1]
 		old.freeze()
-		recorded.Pause(r.ctx, time.Second)
+		r.pause(detection+0.5, detection+0.6)
 		if !done(removeMember(old)) || !done(addMember(out[0])) || !done(addMember(out[1])) || !done(removeMember(gone)) {
 			old.thaw()
 			continue
@@ -227,23 +231,23 @@ func (r *run) disturb(rnd *rand.Rand) {
 	case 2:
 		r.say("%s stands still", n.name)
 		n.freeze()
-		wait(0.5, 3)
+		wait(detection-0.3, detection+2.5)
 		n.thaw()
 	case 3:
 		r.say("%s does not reach %s", n.name, other.name)
 		heal := r.wires.cut(way{n.name, other.name})
-		wait(1, 4)
+		wait(detection+0.5, detection+3.5)
 		heal()
 	case 4:
 		r.say("%s and %s do not reach each other", n.name, other.name)
 		heal := r.wires.cut(both(n, []*node{other}, true, false)...)
-		wait(1, 4)
+		wait(detection+0.5, detection+3.5)
 		heal()
 	case 5:
 		gossip := rnd.IntN(2) == 0
 		r.say("%s reaches nobody and is reached by nobody, gossip too: %v", n.name, gossip)
 		heal := r.wires.cut(both(n, others, true, gossip)...)
-		wait(1, 4)
+		wait(detection+0.5, detection+3.5)
 		heal()
 	case 6:
 		by := time.Duration(5+rnd.IntN(100)) * time.Millisecond

@@ -63,13 +63,13 @@ func power(r *run) {
 		} else {
 			behind.freeze()
 			r.say("%s stands still", behind.name)
-			r.pause(1, 2)
+			r.pause(detection+0.5, detection+1.5)
 			r.powerCut(cut)
 			away.freeze()
 			behind.thaw()
 			r.start(cut)
 			r.say("%s and %s go on without %s", behind.name, cut.name, away.name)
-			r.pause(2, 3.5)
+			r.pause(detection+1.5, detection+3)
 			away.thaw()
 		}
 		if err := r.whole(); err != nil {

@@ -65,6 +65,7 @@ func (r *run) amid(do func(), sets ...string) {
 // hit kills masters of replica sets, lets them stand still, or cuts them off, for a moment.
 func (r *run) hit(rnd *rand.Rand, sets []string) {
 	var heals []func()
+	silent := false
 	for _, set := range sets {
 		n := r.master(set)
 		if n == nil {
@@ -75,14 +76,19 @@ func (r *run) hit(rnd *rand.Rand, sets []string) {
 			r.say("  %s, master of %s, stands still", n.name, set)
 			n.freeze()
 			heals = append(heals, n.thaw)
+			silent = true
 		case 1:
 			r.say("  %s, master of %s, is cut off", n.name, set)
 			heals = append(heals, r.wires.cut(both(n, r.others(n), true, true)...))
+			silent = true
 		default:
 			r.say("  %s, master of %s, is killed", n.name, set)
 			n.kill()
 			heals = append(heals, func() { r.start(n) })
 		}
+	}
+	if silent {
+		r.pauseBy(rnd, detection-0.4, detection)
 	}
 	for _, heal := range heals {
 		recorded.Pause(r.ctx, time.Duration(100+rnd.IntN(1200))*time.Millisecond)
