@@ -17,7 +17,8 @@ import (
 const (
 	// An endpoint whose calls have heard nothing is looked at every watchEvery. It is pinged after one such period, gets no new calls
 	// after two, and loses its connection after silentPeriods if another one answers. That ends its calls, which are then retried.
-	watchEvery    = time.Second
+	// That is within 3.5 s, by when a silent master has been replaced.
+	watchEvery    = 700 * time.Millisecond
 	silentPeriods = 4
 	// shunFor is how long hints at a node are ignored after a call has failed there.
 	shunFor = time.Second

@@ -144,7 +144,7 @@ func TestNodes_leaveAHintedNodeThatFails(t *testing.T) {
 				_, _ = f.call()
 				f.hint("b") // The others have not noticed yet.
 				require.Equal(t, "ac", f.reached())
-				require.LessOrEqual(t, time.Since(began), 5*time.Second)
+				require.LessOrEqual(t, time.Since(began), 3500*time.Millisecond)
 			})
 		})
 	}
