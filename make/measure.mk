@@ -37,6 +37,10 @@ bench-rebalance: ## How long an added replica set takes to fill, and what traffi
 bench-backup: build ## What a backup of 5 million tasks costs producers, the size of the next one, and restores
 	$(GO) run ./internal/measure/backupbench -program $(abspath $(BIN)/switchyard)
 
+.PHONY: bench-master
+bench-master: build ## No election in ten minutes each of an import, pauses and busy cores; the time of a failover
+	$(GO) run ./internal/measure/masterbench -program $(abspath $(BIN)/switchyard)
+
 .PHONY: bench-results
 bench-results: build ## Measure awaits and kept results; about 25 minutes
 	$(GO) run ./internal/measure/resultbench -program $(abspath $(BIN)/switchyard)
