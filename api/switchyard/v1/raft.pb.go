@@ -1266,6 +1266,103 @@ func (x *InstallSnapshotResponse) GetSuccess() bool {
 	return false
 }
 
+type ListKeptTablesRequest struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Sender *RaftSender            `protobuf:"bytes,1,opt,name=sender,proto3" json:"sender,omitempty"`
+	// Tables with the same origin and name have the same content.
+	Origin        string `protobuf:"bytes,2,opt,name=origin,proto3" json:"origin,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListKeptTablesRequest) Reset() {
+	*x = ListKeptTablesRequest{}
+	mi := &file_switchyard_v1_raft_proto_msgTypes[19]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListKeptTablesRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListKeptTablesRequest) ProtoMessage() {}
+
+func (x *ListKeptTablesRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_raft_proto_msgTypes[19]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListKeptTablesRequest.ProtoReflect.Descriptor instead.
+func (*ListKeptTablesRequest) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_raft_proto_rawDescGZIP(), []int{19}
+}
+
+func (x *ListKeptTablesRequest) GetSender() *RaftSender {
+	if x != nil {
+		return x.Sender
+	}
+	return nil
+}
+
+func (x *ListKeptTablesRequest) GetOrigin() string {
+	if x != nil {
+		return x.Origin
+	}
+	return ""
+}
+
+type ListKeptTablesResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Names         []string               `protobuf:"bytes,1,rep,name=names,proto3" json:"names,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListKeptTablesResponse) Reset() {
+	*x = ListKeptTablesResponse{}
+	mi := &file_switchyard_v1_raft_proto_msgTypes[20]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListKeptTablesResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListKeptTablesResponse) ProtoMessage() {}
+
+func (x *ListKeptTablesResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_raft_proto_msgTypes[20]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListKeptTablesResponse.ProtoReflect.Descriptor instead.
+func (*ListKeptTablesResponse) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_raft_proto_rawDescGZIP(), []int{20}
+}
+
+func (x *ListKeptTablesResponse) GetNames() []string {
+	if x != nil {
+		return x.Names
+	}
+	return nil
+}
+
 var File_switchyard_v1_raft_proto protoreflect.FileDescriptor
 
 const file_switchyard_v1_raft_proto_rawDesc = "" +
@@ -1366,7 +1463,12 @@ const file_switchyard_v1_raft_proto_rawDesc = "" +
 	"\x05chunk\x18\t \x01(\fR\x05chunk\"G\n" +
 	"\x17InstallSnapshotResponse\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x18\n" +
-	"\asuccess\x18\x02 \x01(\bR\asuccess2\xc9\x05\n" +
+	"\asuccess\x18\x02 \x01(\bR\asuccess\"b\n" +
+	"\x15ListKeptTablesRequest\x121\n" +
+	"\x06sender\x18\x01 \x01(\v2\x19.switchyard.v1.RaftSenderR\x06sender\x12\x16\n" +
+	"\x06origin\x18\x02 \x01(\tR\x06origin\".\n" +
+	"\x16ListKeptTablesResponse\x12\x14\n" +
+	"\x05names\x18\x01 \x03(\tR\x05names2\xa8\x06\n" +
 	"\vRaftService\x12^\n" +
 	"\rAppendEntries\x12#.switchyard.v1.AppendEntriesRequest\x1a$.switchyard.v1.AppendEntriesResponse(\x010\x01\x12N\n" +
 	"\tHeartbeat\x12\x1f.switchyard.v1.HeartbeatRequest\x1a .switchyard.v1.HeartbeatResponse\x12N\n" +
@@ -1376,7 +1478,8 @@ const file_switchyard_v1_raft_proto_rawDesc = "" +
 	"TimeoutNow\x12 .switchyard.v1.TimeoutNowRequest\x1a!.switchyard.v1.TimeoutNowResponse\x12K\n" +
 	"\bIdentify\x12\x1e.switchyard.v1.IdentifyRequest\x1a\x1f.switchyard.v1.IdentifyResponse\x12`\n" +
 	"\x0fReportForgotten\x12%.switchyard.v1.ReportForgottenRequest\x1a&.switchyard.v1.ReportForgottenResponse\x12b\n" +
-	"\x0fInstallSnapshot\x12%.switchyard.v1.InstallSnapshotRequest\x1a&.switchyard.v1.InstallSnapshotResponse(\x01BEZCgithub.com/switchyard-dev/switchyard/api/switchyard/v1;switchyardv1b\x06proto3"
+	"\x0fInstallSnapshot\x12%.switchyard.v1.InstallSnapshotRequest\x1a&.switchyard.v1.InstallSnapshotResponse(\x01\x12]\n" +
+	"\x0eListKeptTables\x12$.switchyard.v1.ListKeptTablesRequest\x1a%.switchyard.v1.ListKeptTablesResponseBEZCgithub.com/switchyard-dev/switchyard/api/switchyard/v1;switchyardv1b\x06proto3"
 
 var (
 	file_switchyard_v1_raft_proto_rawDescOnce sync.Once
@@ -1390,7 +1493,7 @@ func file_switchyard_v1_raft_proto_rawDescGZIP() []byte {
 	return file_switchyard_v1_raft_proto_rawDescData
 }
 
-var file_switchyard_v1_raft_proto_msgTypes = make([]protoimpl.MessageInfo, 19)
+var file_switchyard_v1_raft_proto_msgTypes = make([]protoimpl.MessageInfo, 21)
 var file_switchyard_v1_raft_proto_goTypes = []any{
 	(*RaftSender)(nil),              // 0: switchyard.v1.RaftSender
 	(*RaftStretch)(nil),             // 1: switchyard.v1.RaftStretch
@@ -1411,6 +1514,8 @@ var file_switchyard_v1_raft_proto_goTypes = []any{
 	(*TimeoutNowResponse)(nil),      // 16: switchyard.v1.TimeoutNowResponse
 	(*InstallSnapshotRequest)(nil),  // 17: switchyard.v1.InstallSnapshotRequest
 	(*InstallSnapshotResponse)(nil), // 18: switchyard.v1.InstallSnapshotResponse
+	(*ListKeptTablesRequest)(nil),   // 19: switchyard.v1.ListKeptTablesRequest
+	(*ListKeptTablesResponse)(nil),  // 20: switchyard.v1.ListKeptTablesResponse
 }
 var file_switchyard_v1_raft_proto_depIdxs = []int32{
 	1,  // 0: switchyard.v1.RaftSender.stretches:type_name -> switchyard.v1.RaftStretch
@@ -1423,27 +1528,30 @@ var file_switchyard_v1_raft_proto_depIdxs = []int32{
 	0,  // 7: switchyard.v1.RequestVoteRequest.sender:type_name -> switchyard.v1.RaftSender
 	0,  // 8: switchyard.v1.TimeoutNowRequest.sender:type_name -> switchyard.v1.RaftSender
 	0,  // 9: switchyard.v1.InstallSnapshotRequest.sender:type_name -> switchyard.v1.RaftSender
-	7,  // 10: switchyard.v1.RaftService.AppendEntries:input_type -> switchyard.v1.AppendEntriesRequest
-	9,  // 11: switchyard.v1.RaftService.Heartbeat:input_type -> switchyard.v1.HeartbeatRequest
-	11, // 12: switchyard.v1.RaftService.ReadIndex:input_type -> switchyard.v1.ReadIndexRequest
-	13, // 13: switchyard.v1.RaftService.RequestVote:input_type -> switchyard.v1.RequestVoteRequest
-	15, // 14: switchyard.v1.RaftService.TimeoutNow:input_type -> switchyard.v1.TimeoutNowRequest
-	2,  // 15: switchyard.v1.RaftService.Identify:input_type -> switchyard.v1.IdentifyRequest
-	4,  // 16: switchyard.v1.RaftService.ReportForgotten:input_type -> switchyard.v1.ReportForgottenRequest
-	17, // 17: switchyard.v1.RaftService.InstallSnapshot:input_type -> switchyard.v1.InstallSnapshotRequest
-	8,  // 18: switchyard.v1.RaftService.AppendEntries:output_type -> switchyard.v1.AppendEntriesResponse
-	10, // 19: switchyard.v1.RaftService.Heartbeat:output_type -> switchyard.v1.HeartbeatResponse
-	12, // 20: switchyard.v1.RaftService.ReadIndex:output_type -> switchyard.v1.ReadIndexResponse
-	14, // 21: switchyard.v1.RaftService.RequestVote:output_type -> switchyard.v1.RequestVoteResponse
-	16, // 22: switchyard.v1.RaftService.TimeoutNow:output_type -> switchyard.v1.TimeoutNowResponse
-	3,  // 23: switchyard.v1.RaftService.Identify:output_type -> switchyard.v1.IdentifyResponse
-	5,  // 24: switchyard.v1.RaftService.ReportForgotten:output_type -> switchyard.v1.ReportForgottenResponse
-	18, // 25: switchyard.v1.RaftService.InstallSnapshot:output_type -> switchyard.v1.InstallSnapshotResponse
-	18, // [18:26] is the sub-list for method output_type
-	10, // [10:18] is the sub-list for method input_type
-	10, // [10:10] is the sub-list for extension type_name
-	10, // [10:10] is the sub-list for extension extendee
-	0,  // [0:10] is the sub-list for field type_name
+	0,  // 10: switchyard.v1.ListKeptTablesRequest.sender:type_name -> switchyard.v1.RaftSender
+	7,  // 11: switchyard.v1.RaftService.AppendEntries:input_type -> switchyard.v1.AppendEntriesRequest
+	9,  // 12: switchyard.v1.RaftService.Heartbeat:input_type -> switchyard.v1.HeartbeatRequest
+	11, // 13: switchyard.v1.RaftService.ReadIndex:input_type -> switchyard.v1.ReadIndexRequest
+	13, // 14: switchyard.v1.RaftService.RequestVote:input_type -> switchyard.v1.RequestVoteRequest
+	15, // 15: switchyard.v1.RaftService.TimeoutNow:input_type -> switchyard.v1.TimeoutNowRequest
+	2,  // 16: switchyard.v1.RaftService.Identify:input_type -> switchyard.v1.IdentifyRequest
+	4,  // 17: switchyard.v1.RaftService.ReportForgotten:input_type -> switchyard.v1.ReportForgottenRequest
+	17, // 18: switchyard.v1.RaftService.InstallSnapshot:input_type -> switchyard.v1.InstallSnapshotRequest
+	19, // 19: switchyard.v1.RaftService.ListKeptTables:input_type -> switchyard.v1.ListKeptTablesRequest
+	8,  // 20: switchyard.v1.RaftService.AppendEntries:output_type -> switchyard.v1.AppendEntriesResponse
+	10, // 21: switchyard.v1.RaftService.Heartbeat:output_type -> switchyard.v1.HeartbeatResponse
+	12, // 22: switchyard.v1.RaftService.ReadIndex:output_type -> switchyard.v1.ReadIndexResponse
+	14, // 23: switchyard.v1.RaftService.RequestVote:output_type -> switchyard.v1.RequestVoteResponse
+	16, // 24: switchyard.v1.RaftService.TimeoutNow:output_type -> switchyard.v1.TimeoutNowResponse
+	3,  // 25: switchyard.v1.RaftService.Identify:output_type -> switchyard.v1.IdentifyResponse
+	5,  // 26: switchyard.v1.RaftService.ReportForgotten:output_type -> switchyard.v1.ReportForgottenResponse
+	18, // 27: switchyard.v1.RaftService.InstallSnapshot:output_type -> switchyard.v1.InstallSnapshotResponse
+	20, // 28: switchyard.v1.RaftService.ListKeptTables:output_type -> switchyard.v1.ListKeptTablesResponse
+	20, // [20:29] is the sub-list for method output_type
+	11, // [11:20] is the sub-list for method input_type
+	11, // [11:11] is the sub-list for extension type_name
+	11, // [11:11] is the sub-list for extension extendee
+	0,  // [0:11] is the sub-list for field type_name
 }
 
 func init() { file_switchyard_v1_raft_proto_init() }
@@ -1457,7 +1565,7 @@ func file_switchyard_v1_raft_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_switchyard_v1_raft_proto_rawDesc), len(file_switchyard_v1_raft_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   19,
+			NumMessages:   21,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -27,6 +27,7 @@ const (
 	RaftService_Identify_FullMethodName        = "/switchyard.v1.RaftService/Identify"
 	RaftService_ReportForgotten_FullMethodName = "/switchyard.v1.RaftService/ReportForgotten"
 	RaftService_InstallSnapshot_FullMethodName = "/switchyard.v1.RaftService/InstallSnapshot"
+	RaftService_ListKeptTables_FullMethodName  = "/switchyard.v1.RaftService/ListKeptTables"
 )
 
 // RaftServiceClient is the client API for RaftService service.
@@ -58,6 +59,8 @@ type RaftServiceClient interface {
 	ReportForgotten(ctx context.Context, in *ReportForgottenRequest, opts ...grpc.CallOption) (*ReportForgottenResponse, error)
 	// InstallSnapshot carries all rows to a member that the log cannot help.
 	InstallSnapshot(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[InstallSnapshotRequest, InstallSnapshotResponse], error)
+	// ListKeptTables asks which tables a member has kept of an interrupted snapshot.
+	ListKeptTables(ctx context.Context, in *ListKeptTablesRequest, opts ...grpc.CallOption) (*ListKeptTablesResponse, error)
 }
 
 type raftServiceClient struct {
@@ -154,6 +157,16 @@ func (c *raftServiceClient) InstallSnapshot(ctx context.Context, opts ...grpc.Ca
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type RaftService_InstallSnapshotClient = grpc.ClientStreamingClient[InstallSnapshotRequest, InstallSnapshotResponse]
 
+func (c *raftServiceClient) ListKeptTables(ctx context.Context, in *ListKeptTablesRequest, opts ...grpc.CallOption) (*ListKeptTablesResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ListKeptTablesResponse)
+	err := c.cc.Invoke(ctx, RaftService_ListKeptTables_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // RaftServiceServer is the server API for RaftService service.
 // All implementations must embed UnimplementedRaftServiceServer
 // for forward compatibility.
@@ -183,6 +196,8 @@ type RaftServiceServer interface {
 	ReportForgotten(context.Context, *ReportForgottenRequest) (*ReportForgottenResponse, error)
 	// InstallSnapshot carries all rows to a member that the log cannot help.
 	InstallSnapshot(grpc.ClientStreamingServer[InstallSnapshotRequest, InstallSnapshotResponse]) error
+	// ListKeptTables asks which tables a member has kept of an interrupted snapshot.
+	ListKeptTables(context.Context, *ListKeptTablesRequest) (*ListKeptTablesResponse, error)
 	mustEmbedUnimplementedRaftServiceServer()
 }
 
@@ -216,6 +231,9 @@ func (UnimplementedRaftServiceServer) ReportForgotten(context.Context, *ReportFo
 }
 func (UnimplementedRaftServiceServer) InstallSnapshot(grpc.ClientStreamingServer[InstallSnapshotRequest, InstallSnapshotResponse]) error {
 	return status.Error(codes.Unimplemented, "method InstallSnapshot not implemented")
+}
+func (UnimplementedRaftServiceServer) ListKeptTables(context.Context, *ListKeptTablesRequest) (*ListKeptTablesResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ListKeptTables not implemented")
 }
 func (UnimplementedRaftServiceServer) mustEmbedUnimplementedRaftServiceServer() {}
 func (UnimplementedRaftServiceServer) testEmbeddedByValue()                     {}
@@ -360,6 +378,24 @@ func _RaftService_InstallSnapshot_Handler(srv interface{}, stream grpc.ServerStr
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type RaftService_InstallSnapshotServer = grpc.ClientStreamingServer[InstallSnapshotRequest, InstallSnapshotResponse]
 
+func _RaftService_ListKeptTables_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ListKeptTablesRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(RaftServiceServer).ListKeptTables(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: RaftService_ListKeptTables_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(RaftServiceServer).ListKeptTables(ctx, req.(*ListKeptTablesRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // RaftService_ServiceDesc is the grpc.ServiceDesc for RaftService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -390,6 +426,10 @@ var RaftService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ReportForgotten",
 			Handler:    _RaftService_ReportForgotten_Handler,
+		},
+		{
+			MethodName: "ListKeptTables",
+			Handler:    _RaftService_ListKeptTables_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{

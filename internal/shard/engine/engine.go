@@ -146,6 +146,8 @@ type Member struct {
 	// Silent is negative before the first answer.
 	Acknowledged uint64
 	Silent       time.Duration
+	// Rebuild is zero unless this is the master, and it is rebuilding the member.
+	Rebuild Rebuild
 }
 
 // Leadership is who the master of a group is, as one member knows it.
