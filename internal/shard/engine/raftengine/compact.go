@@ -2,6 +2,7 @@ package raftengine
 
 import (
 	"errors"
+	"time"
 
 	"github.com/hashicorp/raft"
 )
@@ -34,7 +35,14 @@ func (e *Engine) wakeSnapshots() {
 func (e *Engine) takeSnapshots() {
 	defer e.background.Done()
 	for {
+		var release <-chan time.Time
+		if e.log.held.Load() {
+			release = time.After(releaseEvery)
+		}
 		select {
+		case <-release:
+			e.releaseLog()
+			continue
 		case <-e.stop:
 			return
 		case <-e.snapDue:

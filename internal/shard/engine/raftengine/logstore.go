@@ -4,8 +4,8 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"math"
 	"runtime"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -31,6 +31,8 @@ type timedLog struct {
 	// outdated is the last entry of a log that Raft is about to drop as a whole, because a snapshot has
 	// taken its place.
 	outdated atomic.Uint64
+	// held means that the last truncation has left entries only for members that are being rebuilt.
+	held atomic.Bool
 	// timer runs while Raft waits for the disk.
 	timer timer
 	// syncing is the latest sync that Raft did not wait for, and syncTimer runs during it.
@@ -203,28 +205,25 @@ func (t *timedLog) spare(from, to uint64) uint64 {
 	if need := t.e.neededBy(); need < keep {
 		keep = min(keep, max(need, t.marks.back(to, lagFactor*trailing)))
 	}
+	held := t.e.rebuildsNeed(from)
+	t.held.Store(held < keep)
+	keep = min(keep, held)
 	if keep <= from {
 		return from - 1
 	}
 	return min(to, keep-1)
 }
 
-// neededBy returns the first entry that another member still lacks, counting only members that
-// answer and follow the log, or are being sent a snapshot.
+// neededBy returns the first entry that another member needs, counting only members that answer and follow the log,
+// or are being sent a snapshot. That is the last one that it has: Raft reads its term to send the next.
 func (e *Engine) neededBy() uint64 {
-	need := uint64(math.MaxUint64)
-	// After a snapshot the receiver continues with the entry right behind it. Were that gone by
-	// then, it would need another snapshot, and under constant writes never catch up.
-	if at, ok := e.snaps.oldestOpen(); ok {
-		need = at + 1
-	}
-	m := e.lead.master.Load()
-	if m == nil {
+	need := slices.Min(append(e.snaps.openIndexes(), noEntry))
+	if e.lead.master.Load() == nil {
 		return need
 	}
 	for _, member := range e.memberList() {
 		if member.Acknowledged > 0 && member.Silent >= 0 && member.Silent < lagContact {
-			need = min(need, member.Acknowledged+1)
+			need = min(need, member.Acknowledged)
 		}
 	}
 	return need

@@ -266,6 +266,9 @@ func (e *Engine) observe(c *reconciler) []observed {
 			}
 			catching[s.ID] = r
 			out[i].CaughtUp = match > 0 && r.reached(match, last, now)
+		} else if _, ok := e.opts.Transport.Rebuild(string(s.ID)); ok && match >= e.snaps.newestIndex() {
+			// From here on, the log that is kept for any member is enough.
+			e.opts.Transport.EndRebuild(string(s.ID))
 		}
 	}
 	asking.Wait()

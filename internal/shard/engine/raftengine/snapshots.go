@@ -1,6 +1,7 @@
 package raftengine
 
 import (
+	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -43,9 +44,15 @@ type snapshotStore struct {
 	withheld bool
 	// damaged is called with the name of a damaged table that has kept a snapshot from being sent.
 	damaged func(name string, err error)
+	// kept is what has arrived of a snapshot from another member.
+	kept *keptTables
 
 	mu     sync.Mutex
 	newest *raft.SnapshotMeta
+	// source are the rows of which newest is a checkpoint, or nil if it was received or found at the start. An open
+	// store never uses the name of a table twice, so its checkpoints share an origin. Any other snapshot has its own.
+	source *rows
+	origin string
 	// installing means that the next snapshot comes from another member. Raft calls Create for both
 	// kinds, without saying which it is.
 	installing bool
@@ -74,7 +81,8 @@ type snapshotFile struct {
 
 // openSnapshots finds the newest snapshot and removes what a crash has left of others.
 func openSnapshots(fsys vfs.FS, dir string) (*snapshotStore, error) {
-	s := &snapshotStore{fs: fsys, dir: dir, open: make(map[string]int), doomed: make(map[string]bool)}
+	s := &snapshotStore{fs: fsys, dir: dir, open: make(map[string]int), doomed: make(map[string]bool), origin: rand.Text()}
+	s.kept = &keptTables{fs: fsys, dir: fsys.PathJoin(dir, keptDir)}
 	if err := fsys.MkdirAll(dir, 0o700); err != nil {
 		return nil, err
 	}
@@ -192,18 +200,24 @@ func (s *snapshotStore) setInstalling(yes bool) {
 	s.mu.Unlock()
 }
 
-// oldestOpen returns the log index of the oldest snapshot that is being sent.
-func (s *snapshotStore) oldestOpen() (index uint64, ok bool) {
+func (s *snapshotStore) isInstalling() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.installing
+}
+
+// openIndexes returns the log indexes of the snapshots that are being sent.
+func (s *snapshotStore) openIndexes() (indexes []uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for id := range s.open {
 		// The id contains the index at which the snapshot was requested; see Create.
 		var at, term uint64
-		if _, err := fmt.Sscanf(id, "%d-%d", &at, &term); err == nil && (!ok || at < index) {
-			index, ok = at, true
+		if _, err := fmt.Sscanf(id, "%d-%d", &at, &term); err == nil {
+			indexes = append(indexes, at)
 		}
 	}
-	return index, ok
+	return indexes
 }
 
 // Create implements raft.SnapshotStore: it begins a snapshot.
@@ -227,7 +241,7 @@ func (s *snapshotStore) Create(_ raft.SnapshotVersion, index, term uint64, membe
 		if err := s.fs.MkdirAll(dir, 0o700); err != nil {
 			return nil, err
 		}
-		sink.in = &receiver{fs: s.fs, dir: dir, check: s.check}
+		sink.in = &receiver{fs: s.fs, dir: dir, check: s.check, kept: s.kept}
 	}
 	return sink, nil
 }
@@ -245,11 +259,12 @@ func (s *snapshotStore) check(h *streamHeader) error {
 
 // sink is a snapshot that is not complete yet.
 type sink struct {
-	s    *snapshotStore
-	meta *raft.SnapshotMeta
-	tmp  string
-	in   *receiver // of a snapshot from another member
-	done bool
+	s      *snapshotStore
+	meta   *raft.SnapshotMeta
+	tmp    string
+	in     *receiver // of a snapshot from another member
+	source *rows     // of a checkpoint
+	done   bool
 }
 
 func (k *sink) ID() string { return k.meta.ID }
@@ -281,6 +296,9 @@ func (k *sink) Close() (err error) {
 			return err
 		}
 	}
+	if err := s.kept.drop(); err != nil {
+		return err
+	}
 	if err := s.writeMeta(k.tmp, k.meta); err != nil {
 		return err
 	}
@@ -303,6 +321,10 @@ func (k *sink) Close() (err error) {
 			return err
 		}
 	}
+	if k.source == nil || k.source != s.source {
+		s.origin = rand.Text()
+	}
+	s.source = nil // until the snapshot is in place
 	if err := s.fs.Rename(k.tmp, final); err != nil {
 		return err
 	}
@@ -311,6 +333,7 @@ func (k *sink) Close() (err error) {
 		return err
 	}
 	s.newest, s.sends = k.meta, 0
+	s.source = k.source
 	if old == nil || old.ID == k.meta.ID {
 		return nil
 	}
@@ -375,6 +398,10 @@ func (k *sink) Cancel() error {
 	var err error
 	if k.in != nil {
 		err = k.in.abandon()
+		// The fault is not with the connection. It may be a full disk, which the tables would keep full.
+		if k.in.err != nil {
+			err = errors.Join(err, k.s.kept.drop())
+		}
 	}
 	return errors.Join(err, k.s.fs.RemoveAll(k.tmp))
 }
@@ -406,6 +433,7 @@ func (c *checkpoint) Persist(s raft.SnapshotSink) error {
 	if err := rows.db.Checkpoint(k.s.fs.PathJoin(k.tmp, snapshotRows)); err != nil {
 		return err
 	}
+	k.source = rows
 	c.e.metrics.snapshot(time.Since(start))
 	return nil
 }

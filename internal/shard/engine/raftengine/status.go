@@ -29,6 +29,9 @@ func (e *Engine) Status() engine.Status {
 	case len(s.Members) == 0:
 		s.State, s.Voteless = engine.Starting, true
 		s.Warning, s.WarningCode = engine.WarningNoGroup, shard.LowRedundancy
+		if e.snaps.isInstalling() {
+			s.Warning = engine.WarningCatchingUp // the members come with the copy
+		}
 	default:
 		s.Warning, s.WarningCode = e.outside()
 		s.Voteless = s.Warning != ""
@@ -110,6 +113,8 @@ func (e *Engine) memberList() []engine.Member {
 			if !contact.IsZero() {
 				member.Silent = max(time.Since(contact), 0)
 			}
+			rebuild, _ := e.opts.Transport.Rebuild(string(s.ID))
+			member.Rebuild = rebuild.Rebuild
 		}
 		// While a member that lost its data is being replaced, Raft has two servers of that name.
 		// The later one counts.

@@ -39,6 +39,9 @@ type streamHeader struct {
 	ClusterID   string       `json:"cluster_id"`
 	BucketCount uint32       `json:"bucket_count"`
 	Files       []streamFile `json:"files"`
+	// Origin is set if the receiver may keep tables for the next attempt, and Omitted are those that it has kept.
+	Origin  string       `json:"origin,omitempty"`
+	Omitted []streamFile `json:"omitted,omitempty"`
 }
 
 type streamFile struct {
@@ -52,11 +55,12 @@ func (h *streamHeader) check() error {
 	if h.Version != streamVersion {
 		return fmt.Errorf("the incoming snapshot has format version %d; this version of Switchyard supports %d", h.Version, streamVersion)
 	}
-	if len(h.Files) > maxFiles {
-		return fmt.Errorf("a snapshot has %d files, the limit is %d", len(h.Files), maxFiles)
+	files := slices.Concat(h.Files, h.Omitted)
+	if len(files) > maxFiles {
+		return fmt.Errorf("a snapshot has %d files, the limit is %d", len(files), maxFiles)
 	}
-	seen := make(map[string]bool, len(h.Files))
-	for _, f := range h.Files {
+	seen := make(map[string]bool, len(files))
+	for _, f := range files {
 		// The name comes from another node and becomes part of a path, so it must not be able to leave
 		// the directory of the snapshot.
 		if f.Size < 0 || len(f.Name) == 0 || len(f.Name) > 255 || f.Name[0] == '.' || strings.ContainsFunc(f.Name, func(r rune) bool {
@@ -88,40 +92,71 @@ func (s *snapshotStore) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, erro
 	}
 	slices.Sort(names)
 	h := streamHeader{Version: streamVersion, ClusterID: s.clusterID(), BucketCount: s.bucketCount}
-	size := int64(0)
 	for _, name := range names {
 		info, err := s.fs.Stat(s.fs.PathJoin(dir, name))
 		if err != nil {
 			return nil, nil, err
 		}
 		h.Files = append(h.Files, streamFile{name, info.Size()})
-		size += info.Size() + crcSize
 	}
 	if err := h.check(); err != nil {
 		return nil, nil, err
 	}
+	r := &snapshotReader{s: s, meta: *s.newest, dir: dir, origin: s.origin}
+	m := *s.newest
+	if m.Size, err = r.start(h); err != nil {
+		return nil, nil, err
+	}
+	// From here until Close the files stay, even if a newer snapshot replaces this one.
+	s.open[id]++
+	return &m, r, nil
+}
+
+// start makes the stream that of a header, and returns its size. The receiver compares what it got with that, so it
+// includes the header and the checksums.
+func (r *snapshotReader) start(h streamHeader) (size int64, err error) {
 	text, err := json.Marshal(h)
 	if err != nil {
-		return nil, nil, err
+		return 0, err
 	}
 	head := binary.BigEndian.AppendUint32([]byte(streamMagic), uint32(len(text)))
 	head = append(head, text...)
-	head = binary.BigEndian.AppendUint32(head, crc32.Checksum(text, castagnoli))
-	// The receiver compares what it got with this size, so it must include the header and the
-	// checksums.
-	m := *s.newest
-	m.Size = int64(len(head)) + size
-	// From here until Close the files stay, even if a newer snapshot replaces this one.
-	s.open[id]++
-	return &m, &snapshotReader{s: s, meta: m, dir: dir, files: h.Files, rest: head}, nil
+	r.rest = binary.BigEndian.AppendUint32(head, crc32.Checksum(text, castagnoli))
+	r.header = h
+	r.files = h.Files
+	for _, f := range h.Files {
+		size += f.Size + crcSize
+	}
+	return size + int64(len(r.rest)), nil
+}
+
+// Origin implements raftrpc.Resumable.
+func (r *snapshotReader) Origin() string { return r.origin }
+
+// Omit implements raftrpc.Resumable.
+func (r *snapshotReader) Omit(tables []string) (size int64, err error) {
+	tables = slices.Sorted(slices.Values(tables))
+	h := r.header
+	h.Origin = r.origin
+	h.Files = nil
+	for _, f := range r.files {
+		if _, kept := slices.BinarySearch(tables, f.Name); kept {
+			h.Omitted = append(h.Omitted, f)
+		} else {
+			h.Files = append(h.Files, f)
+		}
+	}
+	return r.start(h)
 }
 
 // snapshotReader reads a snapshot as a stream.
 type snapshotReader struct {
-	s     *snapshotStore
-	meta  raft.SnapshotMeta
-	dir   string
-	files []streamFile
+	s      *snapshotStore
+	meta   raft.SnapshotMeta
+	dir    string
+	origin string
+	header streamHeader
+	files  []streamFile
 	// rest is what the next Read returns first. Then come the last left bytes of the open file f,
 	// its checksum, and then the remaining files.
 	rest   []byte
@@ -221,6 +256,7 @@ type receiver struct {
 	fs    vfs.FS
 	dir   string
 	check func(*streamHeader) error
+	kept  *keptTables
 
 	buf    []byte // of the header, or of a checksum
 	header *streamHeader
@@ -285,6 +321,7 @@ func (v *receiver) take(b []byte) (used int, err error) {
 	if err := verifyIfTable(v.fs, v.dir, name); err != nil {
 		return used, fmt.Errorf("the received snapshot cannot be used: %w", err)
 	}
+	v.kept.add(v.dir, v.header.Files[v.next])
 	v.next++
 	return used, v.begin()
 }
@@ -324,6 +361,9 @@ func (v *receiver) takeHeader(b []byte) (int, error) {
 	}
 	// Before the first file is created: the data of another cluster must not even reach this disk.
 	if err := errors.Join(h.check(), v.check(h)); err != nil {
+		return 0, err
+	}
+	if err := v.kept.resume(h, v.dir); err != nil {
 		return 0, err
 	}
 	v.header, v.buf = h, v.buf[:0]

@@ -13,6 +13,8 @@ type progress struct {
 	mu    sync.Mutex
 	stamp uint64
 	of    map[raft.ServerID]*peerProgress
+	// rebuilds outlast a term, because a copy does.
+	rebuilds map[raft.ServerID]*Rebuild
 	// changed is closed and replaced when somebody confirmed or acknowledged something.
 	changed chan struct{}
 	waiting bool
@@ -28,6 +30,7 @@ type peerProgress struct {
 
 func (p *progress) init() {
 	p.of = make(map[raft.ServerID]*peerProgress)
+	p.rebuilds = make(map[raft.ServerID]*Rebuild)
 	p.changed = make(chan struct{})
 }
 
@@ -60,6 +63,9 @@ func (p *progress) answer(id raft.ServerID, term, stamp, match uint64, ok bool) 
 	pp.contact = time.Now()
 	if !ok || term < pp.term {
 		return
+	}
+	if r := p.rebuilds[id]; r != nil && match > pp.match {
+		r.acknowledge(match, pp.contact)
 	}
 	pp.match = max(pp.match, match)
 	pp.confirmed = max(pp.confirmed, stamp)

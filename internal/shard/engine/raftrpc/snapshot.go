@@ -30,14 +30,20 @@ func (t *Transport) InstallSnapshot(id raft.ServerID, address raft.ServerAddress
 	defer cancel()
 	guard := time.AfterFunc(t.opts.AppendTimeout, cancel)
 	defer guard.Stop()
+	size, err := t.omitKept(ctx, c, id, data, req.Size)
+	if err != nil {
+		return err
+	}
 	stream, err := c.InstallSnapshot(ctx)
 	if err != nil {
 		return err
 	}
+	rebuild := t.progress.beginCopy(id, req, size)
+	defer func() { t.progress.endCopy(rebuild, resp.Success) }()
 	msg := &v1.InstallSnapshotRequest{
 		Sender: t.writer(id), Term: req.Term, LastIndex: req.LastLogIndex, LastTerm: req.LastLogTerm,
 		Configuration: req.Configuration, ConfigurationIndex: req.ConfigurationIndex,
-		Size: uint64(req.Size), Version: uint32(req.SnapshotVersion),
+		Size: uint64(size), Version: uint32(req.SnapshotVersion),
 	}
 	for {
 		err := stream.Send(msg)
@@ -48,6 +54,7 @@ func (t *Transport) InstallSnapshot(id raft.ServerID, address raft.ServerAddress
 			return err
 		}
 		guard.Reset(t.opts.AppendTimeout)
+		t.progress.copied(rebuild, len(msg.Chunk))
 		// A sent message may still be in use by an interceptor, so each has a buffer of its own.
 		chunk := make([]byte, chunkBytes)
 		n, err := io.ReadFull(data, chunk)
