@@ -1447,7 +1447,9 @@ type ReplicaStatus struct {
 	// Number of commands by which it lags behind the master.
 	Lag uint64 `protobuf:"varint,8,opt,name=lag,proto3" json:"lag,omitempty"`
 	// Whether it has a vote, according to the master. Not set if this is unknown.
-	Voter         *bool `protobuf:"varint,9,opt,name=voter,proto3,oneof" json:"voter,omitempty"`
+	Voter *bool `protobuf:"varint,9,opt,name=voter,proto3,oneof" json:"voter,omitempty"`
+	// Set while the master rebuilds it.
+	Rebuild       *MemberRebuild `protobuf:"bytes,10,opt,name=rebuild,proto3" json:"rebuild,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1543,6 +1545,13 @@ func (x *ReplicaStatus) GetVoter() bool {
 		return *x.Voter
 	}
 	return false
+}
+
+func (x *ReplicaStatus) GetRebuild() *MemberRebuild {
+	if x != nil {
+		return x.Rebuild
+	}
+	return nil
 }
 
 type DescribeStoreResponse struct {
@@ -5083,7 +5092,7 @@ const file_switchyard_v1_cluster_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\rR\x05value:\x028\x01B\t\n" +
 	"\a_targetB\n" +
 	"\n" +
-	"\b_perfect\"\xe4\x01\n" +
+	"\b_perfect\"\x9c\x02\n" +
 	"\rReplicaStatus\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12\x12\n" +
@@ -5093,7 +5102,9 @@ const file_switchyard_v1_cluster_proto_rawDesc = "" +
 	"\awarning\x18\x06 \x01(\tR\awarning\x12\x18\n" +
 	"\aapplied\x18\a \x01(\x04R\aapplied\x12\x10\n" +
 	"\x03lag\x18\b \x01(\x04R\x03lag\x12\x19\n" +
-	"\x05voter\x18\t \x01(\bH\x00R\x05voter\x88\x01\x01B\b\n" +
+	"\x05voter\x18\t \x01(\bH\x00R\x05voter\x88\x01\x01\x126\n" +
+	"\arebuild\x18\n" +
+	" \x01(\v2\x1c.switchyard.v1.MemberRebuildR\arebuildB\b\n" +
 	"\x06_voter\"\xde\x02\n" +
 	"\x15DescribeStoreResponse\x12\x14\n" +
 	"\x05level\x18\x01 \x01(\tR\x05level\x121\n" +
@@ -5488,8 +5499,9 @@ var file_switchyard_v1_cluster_proto_goTypes = []any{
 	(*durationpb.Duration)(nil),                // 79: google.protobuf.Duration
 	(*StorageMember)(nil),                      // 80: switchyard.v1.StorageMember
 	(*BucketMove)(nil),                         // 81: switchyard.v1.BucketMove
-	(BucketChange)(0),                          // 82: switchyard.v1.BucketChange
-	(*RepairReport)(nil),                       // 83: switchyard.v1.RepairReport
+	(*MemberRebuild)(nil),                      // 82: switchyard.v1.MemberRebuild
+	(BucketChange)(0),                          // 83: switchyard.v1.BucketChange
+	(*RepairReport)(nil),                       // 84: switchyard.v1.RepairReport
 }
 var file_switchyard_v1_cluster_proto_depIdxs = []int32{
 	78, // 0: switchyard.v1.ClusterNode.start:type_name -> google.protobuf.Timestamp
@@ -5511,97 +5523,98 @@ var file_switchyard_v1_cluster_proto_depIdxs = []int32{
 	73, // 16: switchyard.v1.ReplicaSetStatus.buckets:type_name -> switchyard.v1.ReplicaSetStatus.BucketsEntry
 	20, // 17: switchyard.v1.ReplicaSetStatus.members:type_name -> switchyard.v1.ReplicaStatus
 	81, // 18: switchyard.v1.ReplicaSetStatus.moves:type_name -> switchyard.v1.BucketMove
-	18, // 19: switchyard.v1.DescribeStoreResponse.alerts:type_name -> switchyard.v1.StoreAlert
-	19, // 20: switchyard.v1.DescribeStoreResponse.replica_sets:type_name -> switchyard.v1.ReplicaSetStatus
-	10, // 21: switchyard.v1.DescribeBucketsRequest.buckets:type_name -> switchyard.v1.BucketSpan
-	23, // 22: switchyard.v1.DescribeBucketsResponse.places:type_name -> switchyard.v1.BucketPlace
-	74, // 23: switchyard.v1.ShardingKey.parts:type_name -> switchyard.v1.ShardingKey.Part
-	0,  // 24: switchyard.v1.ShardingKey.hash:type_name -> switchyard.v1.KeyHash
-	25, // 25: switchyard.v1.LocateKeyRequest.key:type_name -> switchyard.v1.ShardingKey
-	10, // 26: switchyard.v1.MoveBucketsRequest.buckets:type_name -> switchyard.v1.BucketSpan
-	29, // 27: switchyard.v1.MoveBucketsResponse.failed:type_name -> switchyard.v1.BucketFailure
-	81, // 28: switchyard.v1.MoveBucketsResponse.moves:type_name -> switchyard.v1.BucketMove
-	10, // 29: switchyard.v1.CancelMovesRequest.buckets:type_name -> switchyard.v1.BucketSpan
-	10, // 30: switchyard.v1.UpdateBucketsRequest.buckets:type_name -> switchyard.v1.BucketSpan
-	82, // 31: switchyard.v1.UpdateBucketsRequest.change:type_name -> switchyard.v1.BucketChange
-	79, // 32: switchyard.v1.DescribeRebalancingResponse.eta:type_name -> google.protobuf.Duration
-	79, // 33: switchyard.v1.DescribeRebalancingResponse.took:type_name -> google.protobuf.Duration
-	1,  // 34: switchyard.v1.CallFunctionRequest.mode:type_name -> switchyard.v1.CallMode
-	25, // 35: switchyard.v1.CallFunctionRequest.key:type_name -> switchyard.v1.ShardingKey
-	1,  // 36: switchyard.v1.MapFunctionRequest.mode:type_name -> switchyard.v1.CallMode
-	10, // 37: switchyard.v1.MapFunctionRequest.buckets:type_name -> switchyard.v1.BucketSpan
-	75, // 38: switchyard.v1.MapFunctionResponse.results:type_name -> switchyard.v1.MapFunctionResponse.Result
-	29, // 39: switchyard.v1.MapFunctionResponse.failed:type_name -> switchyard.v1.BucketFailure
-	10, // 40: switchyard.v1.CheckStoreRequest.buckets:type_name -> switchyard.v1.BucketSpan
-	10, // 41: switchyard.v1.StoreFinding.buckets:type_name -> switchyard.v1.BucketSpan
-	52, // 42: switchyard.v1.CheckStoreResponse.findings:type_name -> switchyard.v1.StoreFinding
-	54, // 43: switchyard.v1.CheckStoreResponse.summary:type_name -> switchyard.v1.CheckStoreSummary
-	79, // 44: switchyard.v1.CheckStoreSummary.took:type_name -> google.protobuf.Duration
-	76, // 45: switchyard.v1.DescribeBucketSplitResponse.members:type_name -> switchyard.v1.DescribeBucketSplitResponse.Member
-	77, // 46: switchyard.v1.DescribeDoublingResponse.members:type_name -> switchyard.v1.DescribeDoublingResponse.Member
-	83, // 47: switchyard.v1.RepairQueueResponse.report:type_name -> switchyard.v1.RepairReport
-	71, // 48: switchyard.v1.ReloadConfigResponse.changes:type_name -> switchyard.v1.SettingChange
-	2,  // 49: switchyard.v1.ClusterService.DescribeCluster:input_type -> switchyard.v1.DescribeClusterRequest
-	11, // 50: switchyard.v1.ClusterService.BootstrapCluster:input_type -> switchyard.v1.BootstrapClusterRequest
-	13, // 51: switchyard.v1.ClusterService.AddReplicaSet:input_type -> switchyard.v1.AddReplicaSetRequest
-	15, // 52: switchyard.v1.ClusterService.RemoveReplicaSet:input_type -> switchyard.v1.RemoveReplicaSetRequest
-	17, // 53: switchyard.v1.ClusterService.DescribeStore:input_type -> switchyard.v1.DescribeStoreRequest
-	22, // 54: switchyard.v1.ClusterService.DescribeBuckets:input_type -> switchyard.v1.DescribeBucketsRequest
-	26, // 55: switchyard.v1.ClusterService.LocateKey:input_type -> switchyard.v1.LocateKeyRequest
-	28, // 56: switchyard.v1.ClusterService.MoveBuckets:input_type -> switchyard.v1.MoveBucketsRequest
-	31, // 57: switchyard.v1.ClusterService.CancelMoves:input_type -> switchyard.v1.CancelMovesRequest
-	33, // 58: switchyard.v1.ClusterService.UpdateBuckets:input_type -> switchyard.v1.UpdateBucketsRequest
-	35, // 59: switchyard.v1.ClusterService.UpdateReplicaSet:input_type -> switchyard.v1.UpdateReplicaSetRequest
-	37, // 60: switchyard.v1.ClusterService.AddReplica:input_type -> switchyard.v1.AddReplicaRequest
-	39, // 61: switchyard.v1.ClusterService.RemoveReplica:input_type -> switchyard.v1.RemoveReplicaRequest
-	41, // 62: switchyard.v1.ClusterService.ChangeMaster:input_type -> switchyard.v1.ChangeMasterRequest
-	69, // 63: switchyard.v1.ClusterService.ReloadConfig:input_type -> switchyard.v1.ReloadConfigRequest
-	43, // 64: switchyard.v1.ClusterService.SetRebalancing:input_type -> switchyard.v1.SetRebalancingRequest
-	45, // 65: switchyard.v1.ClusterService.DescribeRebalancing:input_type -> switchyard.v1.DescribeRebalancingRequest
-	7,  // 66: switchyard.v1.ClusterService.SetPlacement:input_type -> switchyard.v1.SetPlacementRequest
-	55, // 67: switchyard.v1.ClusterService.StartBucketSplit:input_type -> switchyard.v1.StartBucketSplitRequest
-	57, // 68: switchyard.v1.ClusterService.DescribeBucketSplit:input_type -> switchyard.v1.DescribeBucketSplitRequest
-	59, // 69: switchyard.v1.ClusterService.FinishBucketSplit:input_type -> switchyard.v1.FinishBucketSplitRequest
-	61, // 70: switchyard.v1.ClusterService.StartDoubling:input_type -> switchyard.v1.StartDoublingRequest
-	63, // 71: switchyard.v1.ClusterService.DescribeDoubling:input_type -> switchyard.v1.DescribeDoublingRequest
-	65, // 72: switchyard.v1.ClusterService.FinishDoubling:input_type -> switchyard.v1.FinishDoublingRequest
-	47, // 73: switchyard.v1.ClusterService.CallFunction:input_type -> switchyard.v1.CallFunctionRequest
-	49, // 74: switchyard.v1.ClusterService.MapFunction:input_type -> switchyard.v1.MapFunctionRequest
-	51, // 75: switchyard.v1.ClusterService.CheckStore:input_type -> switchyard.v1.CheckStoreRequest
-	67, // 76: switchyard.v1.ClusterService.RepairQueue:input_type -> switchyard.v1.RepairQueueRequest
-	5,  // 77: switchyard.v1.ClusterService.DescribeCluster:output_type -> switchyard.v1.DescribeClusterResponse
-	12, // 78: switchyard.v1.ClusterService.BootstrapCluster:output_type -> switchyard.v1.BootstrapClusterResponse
-	14, // 79: switchyard.v1.ClusterService.AddReplicaSet:output_type -> switchyard.v1.AddReplicaSetResponse
-	16, // 80: switchyard.v1.ClusterService.RemoveReplicaSet:output_type -> switchyard.v1.RemoveReplicaSetResponse
-	21, // 81: switchyard.v1.ClusterService.DescribeStore:output_type -> switchyard.v1.DescribeStoreResponse
-	24, // 82: switchyard.v1.ClusterService.DescribeBuckets:output_type -> switchyard.v1.DescribeBucketsResponse
-	27, // 83: switchyard.v1.ClusterService.LocateKey:output_type -> switchyard.v1.LocateKeyResponse
-	30, // 84: switchyard.v1.ClusterService.MoveBuckets:output_type -> switchyard.v1.MoveBucketsResponse
-	32, // 85: switchyard.v1.ClusterService.CancelMoves:output_type -> switchyard.v1.CancelMovesResponse
-	34, // 86: switchyard.v1.ClusterService.UpdateBuckets:output_type -> switchyard.v1.UpdateBucketsResponse
-	36, // 87: switchyard.v1.ClusterService.UpdateReplicaSet:output_type -> switchyard.v1.UpdateReplicaSetResponse
-	38, // 88: switchyard.v1.ClusterService.AddReplica:output_type -> switchyard.v1.AddReplicaResponse
-	40, // 89: switchyard.v1.ClusterService.RemoveReplica:output_type -> switchyard.v1.RemoveReplicaResponse
-	42, // 90: switchyard.v1.ClusterService.ChangeMaster:output_type -> switchyard.v1.ChangeMasterResponse
-	70, // 91: switchyard.v1.ClusterService.ReloadConfig:output_type -> switchyard.v1.ReloadConfigResponse
-	44, // 92: switchyard.v1.ClusterService.SetRebalancing:output_type -> switchyard.v1.SetRebalancingResponse
-	46, // 93: switchyard.v1.ClusterService.DescribeRebalancing:output_type -> switchyard.v1.DescribeRebalancingResponse
-	8,  // 94: switchyard.v1.ClusterService.SetPlacement:output_type -> switchyard.v1.SetPlacementResponse
-	56, // 95: switchyard.v1.ClusterService.StartBucketSplit:output_type -> switchyard.v1.StartBucketSplitResponse
-	58, // 96: switchyard.v1.ClusterService.DescribeBucketSplit:output_type -> switchyard.v1.DescribeBucketSplitResponse
-	60, // 97: switchyard.v1.ClusterService.FinishBucketSplit:output_type -> switchyard.v1.FinishBucketSplitResponse
-	62, // 98: switchyard.v1.ClusterService.StartDoubling:output_type -> switchyard.v1.StartDoublingResponse
-	64, // 99: switchyard.v1.ClusterService.DescribeDoubling:output_type -> switchyard.v1.DescribeDoublingResponse
-	66, // 100: switchyard.v1.ClusterService.FinishDoubling:output_type -> switchyard.v1.FinishDoublingResponse
-	48, // 101: switchyard.v1.ClusterService.CallFunction:output_type -> switchyard.v1.CallFunctionResponse
-	50, // 102: switchyard.v1.ClusterService.MapFunction:output_type -> switchyard.v1.MapFunctionResponse
-	53, // 103: switchyard.v1.ClusterService.CheckStore:output_type -> switchyard.v1.CheckStoreResponse
-	68, // 104: switchyard.v1.ClusterService.RepairQueue:output_type -> switchyard.v1.RepairQueueResponse
-	77, // [77:105] is the sub-list for method output_type
-	49, // [49:77] is the sub-list for method input_type
-	49, // [49:49] is the sub-list for extension type_name
-	49, // [49:49] is the sub-list for extension extendee
-	0,  // [0:49] is the sub-list for field type_name
+	82, // 19: switchyard.v1.ReplicaStatus.rebuild:type_name -> switchyard.v1.MemberRebuild
+	18, // 20: switchyard.v1.DescribeStoreResponse.alerts:type_name -> switchyard.v1.StoreAlert
+	19, // 21: switchyard.v1.DescribeStoreResponse.replica_sets:type_name -> switchyard.v1.ReplicaSetStatus
+	10, // 22: switchyard.v1.DescribeBucketsRequest.buckets:type_name -> switchyard.v1.BucketSpan
+	23, // 23: switchyard.v1.DescribeBucketsResponse.places:type_name -> switchyard.v1.BucketPlace
+	74, // 24: switchyard.v1.ShardingKey.parts:type_name -> switchyard.v1.ShardingKey.Part
+	0,  // 25: switchyard.v1.ShardingKey.hash:type_name -> switchyard.v1.KeyHash
+	25, // 26: switchyard.v1.LocateKeyRequest.key:type_name -> switchyard.v1.ShardingKey
+	10, // 27: switchyard.v1.MoveBucketsRequest.buckets:type_name -> switchyard.v1.BucketSpan
+	29, // 28: switchyard.v1.MoveBucketsResponse.failed:type_name -> switchyard.v1.BucketFailure
+	81, // 29: switchyard.v1.MoveBucketsResponse.moves:type_name -> switchyard.v1.BucketMove
+	10, // 30: switchyard.v1.CancelMovesRequest.buckets:type_name -> switchyard.v1.BucketSpan
+	10, // 31: switchyard.v1.UpdateBucketsRequest.buckets:type_name -> switchyard.v1.BucketSpan
+	83, // 32: switchyard.v1.UpdateBucketsRequest.change:type_name -> switchyard.v1.BucketChange
+	79, // 33: switchyard.v1.DescribeRebalancingResponse.eta:type_name -> google.protobuf.Duration
+	79, // 34: switchyard.v1.DescribeRebalancingResponse.took:type_name -> google.protobuf.Duration
+	1,  // 35: switchyard.v1.CallFunctionRequest.mode:type_name -> switchyard.v1.CallMode
+	25, // 36: switchyard.v1.CallFunctionRequest.key:type_name -> switchyard.v1.ShardingKey
+	1,  // 37: switchyard.v1.MapFunctionRequest.mode:type_name -> switchyard.v1.CallMode
+	10, // 38: switchyard.v1.MapFunctionRequest.buckets:type_name -> switchyard.v1.BucketSpan
+	75, // 39: switchyard.v1.MapFunctionResponse.results:type_name -> switchyard.v1.MapFunctionResponse.Result
+	29, // 40: switchyard.v1.MapFunctionResponse.failed:type_name -> switchyard.v1.BucketFailure
+	10, // 41: switchyard.v1.CheckStoreRequest.buckets:type_name -> switchyard.v1.BucketSpan
+	10, // 42: switchyard.v1.StoreFinding.buckets:type_name -> switchyard.v1.BucketSpan
+	52, // 43: switchyard.v1.CheckStoreResponse.findings:type_name -> switchyard.v1.StoreFinding
+	54, // 44: switchyard.v1.CheckStoreResponse.summary:type_name -> switchyard.v1.CheckStoreSummary
+	79, // 45: switchyard.v1.CheckStoreSummary.took:type_name -> google.protobuf.Duration
+	76, // 46: switchyard.v1.DescribeBucketSplitResponse.members:type_name -> switchyard.v1.DescribeBucketSplitResponse.Member
+	77, // 47: switchyard.v1.DescribeDoublingResponse.members:type_name -> switchyard.v1.DescribeDoublingResponse.Member
+	84, // 48: switchyard.v1.RepairQueueResponse.report:type_name -> switchyard.v1.RepairReport
+	71, // 49: switchyard.v1.ReloadConfigResponse.changes:type_name -> switchyard.v1.SettingChange
+	2,  // 50: switchyard.v1.ClusterService.DescribeCluster:input_type -> switchyard.v1.DescribeClusterRequest
+	11, // 51: switchyard.v1.ClusterService.BootstrapCluster:input_type -> switchyard.v1.BootstrapClusterRequest
+	13, // 52: switchyard.v1.ClusterService.AddReplicaSet:input_type -> switchyard.v1.AddReplicaSetRequest
+	15, // 53: switchyard.v1.ClusterService.RemoveReplicaSet:input_type -> switchyard.v1.RemoveReplicaSetRequest
+	17, // 54: switchyard.v1.ClusterService.DescribeStore:input_type -> switchyard.v1.DescribeStoreRequest
+	22, // 55: switchyard.v1.ClusterService.DescribeBuckets:input_type -> switchyard.v1.DescribeBucketsRequest
+	26, // 56: switchyard.v1.ClusterService.LocateKey:input_type -> switchyard.v1.LocateKeyRequest
+	28, // 57: switchyard.v1.ClusterService.MoveBuckets:input_type -> switchyard.v1.MoveBucketsRequest
+	31, // 58: switchyard.v1.ClusterService.CancelMoves:input_type -> switchyard.v1.CancelMovesRequest
+	33, // 59: switchyard.v1.ClusterService.UpdateBuckets:input_type -> switchyard.v1.UpdateBucketsRequest
+	35, // 60: switchyard.v1.ClusterService.UpdateReplicaSet:input_type -> switchyard.v1.UpdateReplicaSetRequest
+	37, // 61: switchyard.v1.ClusterService.AddReplica:input_type -> switchyard.v1.AddReplicaRequest
+	39, // 62: switchyard.v1.ClusterService.RemoveReplica:input_type -> switchyard.v1.RemoveReplicaRequest
+	41, // 63: switchyard.v1.ClusterService.ChangeMaster:input_type -> switchyard.v1.ChangeMasterRequest
+	69, // 64: switchyard.v1.ClusterService.ReloadConfig:input_type -> switchyard.v1.ReloadConfigRequest
+	43, // 65: switchyard.v1.ClusterService.SetRebalancing:input_type -> switchyard.v1.SetRebalancingRequest
+	45, // 66: switchyard.v1.ClusterService.DescribeRebalancing:input_type -> switchyard.v1.DescribeRebalancingRequest
+	7,  // 67: switchyard.v1.ClusterService.SetPlacement:input_type -> switchyard.v1.SetPlacementRequest
+	55, // 68: switchyard.v1.ClusterService.StartBucketSplit:input_type -> switchyard.v1.StartBucketSplitRequest
+	57, // 69: switchyard.v1.ClusterService.DescribeBucketSplit:input_type -> switchyard.v1.DescribeBucketSplitRequest
+	59, // 70: switchyard.v1.ClusterService.FinishBucketSplit:input_type -> switchyard.v1.FinishBucketSplitRequest
+	61, // 71: switchyard.v1.ClusterService.StartDoubling:input_type -> switchyard.v1.StartDoublingRequest
+	63, // 72: switchyard.v1.ClusterService.DescribeDoubling:input_type -> switchyard.v1.DescribeDoublingRequest
+	65, // 73: switchyard.v1.ClusterService.FinishDoubling:input_type -> switchyard.v1.FinishDoublingRequest
+	47, // 74: switchyard.v1.ClusterService.CallFunction:input_type -> switchyard.v1.CallFunctionRequest
+	49, // 75: switchyard.v1.ClusterService.MapFunction:input_type -> switchyard.v1.MapFunctionRequest
+	51, // 76: switchyard.v1.ClusterService.CheckStore:input_type -> switchyard.v1.CheckStoreRequest
+	67, // 77: switchyard.v1.ClusterService.RepairQueue:input_type -> switchyard.v1.RepairQueueRequest
+	5,  // 78: switchyard.v1.ClusterService.DescribeCluster:output_type -> switchyard.v1.DescribeClusterResponse
+	12, // 79: switchyard.v1.ClusterService.BootstrapCluster:output_type -> switchyard.v1.BootstrapClusterResponse
+	14, // 80: switchyard.v1.ClusterService.AddReplicaSet:output_type -> switchyard.v1.AddReplicaSetResponse
+	16, // 81: switchyard.v1.ClusterService.RemoveReplicaSet:output_type -> switchyard.v1.RemoveReplicaSetResponse
+	21, // 82: switchyard.v1.ClusterService.DescribeStore:output_type -> switchyard.v1.DescribeStoreResponse
+	24, // 83: switchyard.v1.ClusterService.DescribeBuckets:output_type -> switchyard.v1.DescribeBucketsResponse
+	27, // 84: switchyard.v1.ClusterService.LocateKey:output_type -> switchyard.v1.LocateKeyResponse
+	30, // 85: switchyard.v1.ClusterService.MoveBuckets:output_type -> switchyard.v1.MoveBucketsResponse
+	32, // 86: switchyard.v1.ClusterService.CancelMoves:output_type -> switchyard.v1.CancelMovesResponse
+	34, // 87: switchyard.v1.ClusterService.UpdateBuckets:output_type -> switchyard.v1.UpdateBucketsResponse
+	36, // 88: switchyard.v1.ClusterService.UpdateReplicaSet:output_type -> switchyard.v1.UpdateReplicaSetResponse
+	38, // 89: switchyard.v1.ClusterService.AddReplica:output_type -> switchyard.v1.AddReplicaResponse
+	40, // 90: switchyard.v1.ClusterService.RemoveReplica:output_type -> switchyard.v1.RemoveReplicaResponse
+	42, // 91: switchyard.v1.ClusterService.ChangeMaster:output_type -> switchyard.v1.ChangeMasterResponse
+	70, // 92: switchyard.v1.ClusterService.ReloadConfig:output_type -> switchyard.v1.ReloadConfigResponse
+	44, // 93: switchyard.v1.ClusterService.SetRebalancing:output_type -> switchyard.v1.SetRebalancingResponse
+	46, // 94: switchyard.v1.ClusterService.DescribeRebalancing:output_type -> switchyard.v1.DescribeRebalancingResponse
+	8,  // 95: switchyard.v1.ClusterService.SetPlacement:output_type -> switchyard.v1.SetPlacementResponse
+	56, // 96: switchyard.v1.ClusterService.StartBucketSplit:output_type -> switchyard.v1.StartBucketSplitResponse
+	58, // 97: switchyard.v1.ClusterService.DescribeBucketSplit:output_type -> switchyard.v1.DescribeBucketSplitResponse
+	60, // 98: switchyard.v1.ClusterService.FinishBucketSplit:output_type -> switchyard.v1.FinishBucketSplitResponse
+	62, // 99: switchyard.v1.ClusterService.StartDoubling:output_type -> switchyard.v1.StartDoublingResponse
+	64, // 100: switchyard.v1.ClusterService.DescribeDoubling:output_type -> switchyard.v1.DescribeDoublingResponse
+	66, // 101: switchyard.v1.ClusterService.FinishDoubling:output_type -> switchyard.v1.FinishDoublingResponse
+	48, // 102: switchyard.v1.ClusterService.CallFunction:output_type -> switchyard.v1.CallFunctionResponse
+	50, // 103: switchyard.v1.ClusterService.MapFunction:output_type -> switchyard.v1.MapFunctionResponse
+	53, // 104: switchyard.v1.ClusterService.CheckStore:output_type -> switchyard.v1.CheckStoreResponse
+	68, // 105: switchyard.v1.ClusterService.RepairQueue:output_type -> switchyard.v1.RepairQueueResponse
+	78, // [78:106] is the sub-list for method output_type
+	50, // [50:78] is the sub-list for method input_type
+	50, // [50:50] is the sub-list for extension type_name
+	50, // [50:50] is the sub-list for extension extendee
+	0,  // [0:50] is the sub-list for field type_name
 }
 
 func init() { file_switchyard_v1_cluster_proto_init() }

@@ -1031,8 +1031,10 @@ type StorageMember struct {
 	Identity string `protobuf:"bytes,6,opt,name=identity,proto3" json:"identity,omitempty"`
 	// It has stopped because it holds committed log entries that its master lacked.
 	HoldsForgotten bool `protobuf:"varint,7,opt,name=holds_forgotten,json=holdsForgotten,proto3" json:"holds_forgotten,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// On the master, while it rebuilds the member.
+	Rebuild       *MemberRebuild `protobuf:"bytes,8,opt,name=rebuild,proto3" json:"rebuild,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *StorageMember) Reset() {
@@ -1114,6 +1116,85 @@ func (x *StorageMember) GetHoldsForgotten() bool {
 	return false
 }
 
+func (x *StorageMember) GetRebuild() *MemberRebuild {
+	if x != nil {
+		return x.Rebuild
+	}
+	return nil
+}
+
+// MemberRebuild is the progress of a member that gets a copy of the rows, and then the log since that copy.
+type MemberRebuild struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// "copying", "interrupted", "installing" or "catching_up".
+	Phase string `protobuf:"bytes,1,opt,name=phase,proto3" json:"phase,omitempty"`
+	// Of the latest copy. Tables that the member has kept count as copied.
+	CopiedBytes int64 `protobuf:"varint,2,opt,name=copied_bytes,json=copiedBytes,proto3" json:"copied_bytes,omitempty"`
+	TotalBytes  int64 `protobuf:"varint,3,opt,name=total_bytes,json=totalBytes,proto3" json:"total_bytes,omitempty"`
+	// How many copies this master has started. One that is resumed counts once.
+	Copies        uint32 `protobuf:"varint,4,opt,name=copies,proto3" json:"copies,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MemberRebuild) Reset() {
+	*x = MemberRebuild{}
+	mi := &file_switchyard_v1_storage_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MemberRebuild) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MemberRebuild) ProtoMessage() {}
+
+func (x *MemberRebuild) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_storage_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MemberRebuild.ProtoReflect.Descriptor instead.
+func (*MemberRebuild) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *MemberRebuild) GetPhase() string {
+	if x != nil {
+		return x.Phase
+	}
+	return ""
+}
+
+func (x *MemberRebuild) GetCopiedBytes() int64 {
+	if x != nil {
+		return x.CopiedBytes
+	}
+	return 0
+}
+
+func (x *MemberRebuild) GetTotalBytes() int64 {
+	if x != nil {
+		return x.TotalBytes
+	}
+	return 0
+}
+
+func (x *MemberRebuild) GetCopies() uint32 {
+	if x != nil {
+		return x.Copies
+	}
+	return 0
+}
+
 // BucketMove is a move that this member looks after.
 type BucketMove struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
@@ -1132,7 +1213,7 @@ type BucketMove struct {
 
 func (x *BucketMove) Reset() {
 	*x = BucketMove{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[12]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1144,7 +1225,7 @@ func (x *BucketMove) String() string {
 func (*BucketMove) ProtoMessage() {}
 
 func (x *BucketMove) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[12]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1157,7 +1238,7 @@ func (x *BucketMove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BucketMove.ProtoReflect.Descriptor instead.
 func (*BucketMove) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{12}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *BucketMove) GetBucket() uint32 {
@@ -1282,7 +1363,7 @@ type StorageInfoResponse struct {
 
 func (x *StorageInfoResponse) Reset() {
 	*x = StorageInfoResponse{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[13]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1294,7 +1375,7 @@ func (x *StorageInfoResponse) String() string {
 func (*StorageInfoResponse) ProtoMessage() {}
 
 func (x *StorageInfoResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[13]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1307,7 +1388,7 @@ func (x *StorageInfoResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StorageInfoResponse.ProtoReflect.Descriptor instead.
 func (*StorageInfoResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{13}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *StorageInfoResponse) GetReplicaSet() string {
@@ -1580,7 +1661,7 @@ type AppliedMark struct {
 
 func (x *AppliedMark) Reset() {
 	*x = AppliedMark{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[14]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1592,7 +1673,7 @@ func (x *AppliedMark) String() string {
 func (*AppliedMark) ProtoMessage() {}
 
 func (x *AppliedMark) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[14]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1605,7 +1686,7 @@ func (x *AppliedMark) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AppliedMark.ProtoReflect.Descriptor instead.
 func (*AppliedMark) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{14}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *AppliedMark) GetApplied() uint64 {
@@ -1635,7 +1716,7 @@ type StorageAlert struct {
 
 func (x *StorageAlert) Reset() {
 	*x = StorageAlert{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[15]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1647,7 +1728,7 @@ func (x *StorageAlert) String() string {
 func (*StorageAlert) ProtoMessage() {}
 
 func (x *StorageAlert) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[15]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1660,7 +1741,7 @@ func (x *StorageAlert) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StorageAlert.ProtoReflect.Descriptor instead.
 func (*StorageAlert) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{15}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *StorageAlert) GetLevel() uint32 {
@@ -1699,7 +1780,7 @@ type RefRequest struct {
 
 func (x *RefRequest) Reset() {
 	*x = RefRequest{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[16]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1711,7 +1792,7 @@ func (x *RefRequest) String() string {
 func (*RefRequest) ProtoMessage() {}
 
 func (x *RefRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[16]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1724,7 +1805,7 @@ func (x *RefRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RefRequest.ProtoReflect.Descriptor instead.
 func (*RefRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{16}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *RefRequest) GetId() string {
@@ -1763,7 +1844,7 @@ type RefResponse struct {
 
 func (x *RefResponse) Reset() {
 	*x = RefResponse{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[17]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1775,7 +1856,7 @@ func (x *RefResponse) String() string {
 func (*RefResponse) ProtoMessage() {}
 
 func (x *RefResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[17]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1788,7 +1869,7 @@ func (x *RefResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RefResponse.ProtoReflect.Descriptor instead.
 func (*RefResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{17}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{18}
 }
 
 type UnrefRequest struct {
@@ -1800,7 +1881,7 @@ type UnrefRequest struct {
 
 func (x *UnrefRequest) Reset() {
 	*x = UnrefRequest{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[18]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1812,7 +1893,7 @@ func (x *UnrefRequest) String() string {
 func (*UnrefRequest) ProtoMessage() {}
 
 func (x *UnrefRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[18]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1825,7 +1906,7 @@ func (x *UnrefRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnrefRequest.ProtoReflect.Descriptor instead.
 func (*UnrefRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{18}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *UnrefRequest) GetId() string {
@@ -1843,7 +1924,7 @@ type UnrefResponse struct {
 
 func (x *UnrefResponse) Reset() {
 	*x = UnrefResponse{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[19]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1855,7 +1936,7 @@ func (x *UnrefResponse) String() string {
 func (*UnrefResponse) ProtoMessage() {}
 
 func (x *UnrefResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[19]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1868,7 +1949,7 @@ func (x *UnrefResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnrefResponse.ProtoReflect.Descriptor instead.
 func (*UnrefResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{19}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{20}
 }
 
 type MapCallRequest struct {
@@ -1890,7 +1971,7 @@ type MapCallRequest struct {
 
 func (x *MapCallRequest) Reset() {
 	*x = MapCallRequest{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[20]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1902,7 +1983,7 @@ func (x *MapCallRequest) String() string {
 func (*MapCallRequest) ProtoMessage() {}
 
 func (x *MapCallRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[20]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1915,7 +1996,7 @@ func (x *MapCallRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MapCallRequest.ProtoReflect.Descriptor instead.
 func (*MapCallRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{20}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *MapCallRequest) GetFunction() string {
@@ -1970,7 +2051,7 @@ type MapCallResponse struct {
 
 func (x *MapCallResponse) Reset() {
 	*x = MapCallResponse{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[21]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1982,7 +2063,7 @@ func (x *MapCallResponse) String() string {
 func (*MapCallResponse) ProtoMessage() {}
 
 func (x *MapCallResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[21]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1995,7 +2076,7 @@ func (x *MapCallResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MapCallResponse.ProtoReflect.Descriptor instead.
 func (*MapCallResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{21}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *MapCallResponse) GetResults() []*StorageResult {
@@ -2015,7 +2096,7 @@ type SendBucketsRequest struct {
 
 func (x *SendBucketsRequest) Reset() {
 	*x = SendBucketsRequest{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[22]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2027,7 +2108,7 @@ func (x *SendBucketsRequest) String() string {
 func (*SendBucketsRequest) ProtoMessage() {}
 
 func (x *SendBucketsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[22]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2040,7 +2121,7 @@ func (x *SendBucketsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SendBucketsRequest.ProtoReflect.Descriptor instead.
 func (*SendBucketsRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{22}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *SendBucketsRequest) GetBuckets() []uint32 {
@@ -2069,7 +2150,7 @@ type SendBucketsResponse struct {
 
 func (x *SendBucketsResponse) Reset() {
 	*x = SendBucketsResponse{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[23]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2081,7 +2162,7 @@ func (x *SendBucketsResponse) String() string {
 func (*SendBucketsResponse) ProtoMessage() {}
 
 func (x *SendBucketsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[23]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2094,7 +2175,7 @@ func (x *SendBucketsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SendBucketsResponse.ProtoReflect.Descriptor instead.
 func (*SendBucketsResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{23}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *SendBucketsResponse) GetFailed() []*StorageResult {
@@ -2120,7 +2201,7 @@ type CancelSendsRequest struct {
 
 func (x *CancelSendsRequest) Reset() {
 	*x = CancelSendsRequest{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[24]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2132,7 +2213,7 @@ func (x *CancelSendsRequest) String() string {
 func (*CancelSendsRequest) ProtoMessage() {}
 
 func (x *CancelSendsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[24]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2145,7 +2226,7 @@ func (x *CancelSendsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelSendsRequest.ProtoReflect.Descriptor instead.
 func (*CancelSendsRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{24}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *CancelSendsRequest) GetBuckets() []uint32 {
@@ -2163,7 +2244,7 @@ type CancelSendsResponse struct {
 
 func (x *CancelSendsResponse) Reset() {
 	*x = CancelSendsResponse{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[25]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2175,7 +2256,7 @@ func (x *CancelSendsResponse) String() string {
 func (*CancelSendsResponse) ProtoMessage() {}
 
 func (x *CancelSendsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[25]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2188,7 +2269,7 @@ func (x *CancelSendsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelSendsResponse.ProtoReflect.Descriptor instead.
 func (*CancelSendsResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{25}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{26}
 }
 
 type ChangeBucketsRequest struct {
@@ -2201,7 +2282,7 @@ type ChangeBucketsRequest struct {
 
 func (x *ChangeBucketsRequest) Reset() {
 	*x = ChangeBucketsRequest{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[26]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2213,7 +2294,7 @@ func (x *ChangeBucketsRequest) String() string {
 func (*ChangeBucketsRequest) ProtoMessage() {}
 
 func (x *ChangeBucketsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[26]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2226,7 +2307,7 @@ func (x *ChangeBucketsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeBucketsRequest.ProtoReflect.Descriptor instead.
 func (*ChangeBucketsRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{26}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ChangeBucketsRequest) GetBuckets() []uint32 {
@@ -2251,7 +2332,7 @@ type ChangeBucketsResponse struct {
 
 func (x *ChangeBucketsResponse) Reset() {
 	*x = ChangeBucketsResponse{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[27]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2263,7 +2344,7 @@ func (x *ChangeBucketsResponse) String() string {
 func (*ChangeBucketsResponse) ProtoMessage() {}
 
 func (x *ChangeBucketsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[27]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2276,7 +2357,7 @@ func (x *ChangeBucketsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeBucketsResponse.ProtoReflect.Descriptor instead.
 func (*ChangeBucketsResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{27}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{28}
 }
 
 type ListBucketsRequest struct {
@@ -2291,7 +2372,7 @@ type ListBucketsRequest struct {
 
 func (x *ListBucketsRequest) Reset() {
 	*x = ListBucketsRequest{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[28]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2303,7 +2384,7 @@ func (x *ListBucketsRequest) String() string {
 func (*ListBucketsRequest) ProtoMessage() {}
 
 func (x *ListBucketsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[28]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2316,7 +2397,7 @@ func (x *ListBucketsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListBucketsRequest.ProtoReflect.Descriptor instead.
 func (*ListBucketsRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{28}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ListBucketsRequest) GetStates() []uint32 {
@@ -2342,7 +2423,7 @@ type ListBucketsResponse struct {
 
 func (x *ListBucketsResponse) Reset() {
 	*x = ListBucketsResponse{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[29]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2354,7 +2435,7 @@ func (x *ListBucketsResponse) String() string {
 func (*ListBucketsResponse) ProtoMessage() {}
 
 func (x *ListBucketsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[29]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2367,7 +2448,7 @@ func (x *ListBucketsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListBucketsResponse.ProtoReflect.Descriptor instead.
 func (*ListBucketsResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{29}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ListBucketsResponse) GetBuckets() []*ListBucketsResponse_Bucket {
@@ -2387,7 +2468,7 @@ type CheckBucketsRequest struct {
 
 func (x *CheckBucketsRequest) Reset() {
 	*x = CheckBucketsRequest{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[30]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2399,7 +2480,7 @@ func (x *CheckBucketsRequest) String() string {
 func (*CheckBucketsRequest) ProtoMessage() {}
 
 func (x *CheckBucketsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[30]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2412,7 +2493,7 @@ func (x *CheckBucketsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckBucketsRequest.ProtoReflect.Descriptor instead.
 func (*CheckBucketsRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{30}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *CheckBucketsRequest) GetBuckets() []uint32 {
@@ -2433,7 +2514,7 @@ type CheckBucketsResponse struct {
 
 func (x *CheckBucketsResponse) Reset() {
 	*x = CheckBucketsResponse{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[31]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2445,7 +2526,7 @@ func (x *CheckBucketsResponse) String() string {
 func (*CheckBucketsResponse) ProtoMessage() {}
 
 func (x *CheckBucketsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[31]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2458,7 +2539,7 @@ func (x *CheckBucketsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckBucketsResponse.ProtoReflect.Descriptor instead.
 func (*CheckBucketsResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{31}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *CheckBucketsResponse) GetBuckets() []*CheckBucketsResponse_Bucket {
@@ -2487,7 +2568,7 @@ type CompareRowsRequest struct {
 
 func (x *CompareRowsRequest) Reset() {
 	*x = CompareRowsRequest{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[32]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2499,7 +2580,7 @@ func (x *CompareRowsRequest) String() string {
 func (*CompareRowsRequest) ProtoMessage() {}
 
 func (x *CompareRowsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[32]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2512,7 +2593,7 @@ func (x *CompareRowsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CompareRowsRequest.ProtoReflect.Descriptor instead.
 func (*CompareRowsRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{32}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *CompareRowsRequest) GetFrom() []byte {
@@ -2547,7 +2628,7 @@ type CompareRowsResponse struct {
 
 func (x *CompareRowsResponse) Reset() {
 	*x = CompareRowsResponse{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[33]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2559,7 +2640,7 @@ func (x *CompareRowsResponse) String() string {
 func (*CompareRowsResponse) ProtoMessage() {}
 
 func (x *CompareRowsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[33]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2572,7 +2653,7 @@ func (x *CompareRowsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CompareRowsResponse.ProtoReflect.Descriptor instead.
 func (*CompareRowsResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{33}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *CompareRowsResponse) GetNext() []byte {
@@ -2630,7 +2711,7 @@ type RowDifference struct {
 
 func (x *RowDifference) Reset() {
 	*x = RowDifference{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[34]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2642,7 +2723,7 @@ func (x *RowDifference) String() string {
 func (*RowDifference) ProtoMessage() {}
 
 func (x *RowDifference) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[34]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2655,7 +2736,7 @@ func (x *RowDifference) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RowDifference.ProtoReflect.Descriptor instead.
 func (*RowDifference) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{34}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *RowDifference) GetBucket() uint32 {
@@ -2689,7 +2770,7 @@ type SumRowsRequest struct {
 
 func (x *SumRowsRequest) Reset() {
 	*x = SumRowsRequest{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[35]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2701,7 +2782,7 @@ func (x *SumRowsRequest) String() string {
 func (*SumRowsRequest) ProtoMessage() {}
 
 func (x *SumRowsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[35]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2714,7 +2795,7 @@ func (x *SumRowsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SumRowsRequest.ProtoReflect.Descriptor instead.
 func (*SumRowsRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{35}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *SumRowsRequest) GetLook() uint64 {
@@ -2737,7 +2818,7 @@ type SumRowsResponse struct {
 
 func (x *SumRowsResponse) Reset() {
 	*x = SumRowsResponse{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[36]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2749,7 +2830,7 @@ func (x *SumRowsResponse) String() string {
 func (*SumRowsResponse) ProtoMessage() {}
 
 func (x *SumRowsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[36]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2762,7 +2843,7 @@ func (x *SumRowsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SumRowsResponse.ProtoReflect.Descriptor instead.
 func (*SumRowsResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{36}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *SumRowsResponse) GetParts() []*SumRowsResponse_Part {
@@ -2795,7 +2876,7 @@ type DiscardRowsRequest struct {
 
 func (x *DiscardRowsRequest) Reset() {
 	*x = DiscardRowsRequest{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[37]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2807,7 +2888,7 @@ func (x *DiscardRowsRequest) String() string {
 func (*DiscardRowsRequest) ProtoMessage() {}
 
 func (x *DiscardRowsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[37]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2820,7 +2901,7 @@ func (x *DiscardRowsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiscardRowsRequest.ProtoReflect.Descriptor instead.
 func (*DiscardRowsRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{37}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *DiscardRowsRequest) GetReason() string {
@@ -2838,7 +2919,7 @@ type DiscardRowsResponse struct {
 
 func (x *DiscardRowsResponse) Reset() {
 	*x = DiscardRowsResponse{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[38]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2850,7 +2931,7 @@ func (x *DiscardRowsResponse) String() string {
 func (*DiscardRowsResponse) ProtoMessage() {}
 
 func (x *DiscardRowsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[38]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2863,7 +2944,7 @@ func (x *DiscardRowsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiscardRowsResponse.ProtoReflect.Descriptor instead.
 func (*DiscardRowsResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{38}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{39}
 }
 
 type VerifyFilesRequest struct {
@@ -2876,7 +2957,7 @@ type VerifyFilesRequest struct {
 
 func (x *VerifyFilesRequest) Reset() {
 	*x = VerifyFilesRequest{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[39]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2888,7 +2969,7 @@ func (x *VerifyFilesRequest) String() string {
 func (*VerifyFilesRequest) ProtoMessage() {}
 
 func (x *VerifyFilesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[39]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2901,7 +2982,7 @@ func (x *VerifyFilesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyFilesRequest.ProtoReflect.Descriptor instead.
 func (*VerifyFilesRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{39}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *VerifyFilesRequest) GetFrom() uint64 {
@@ -2925,7 +3006,7 @@ type VerifyFilesResponse struct {
 
 func (x *VerifyFilesResponse) Reset() {
 	*x = VerifyFilesResponse{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[40]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2937,7 +3018,7 @@ func (x *VerifyFilesResponse) String() string {
 func (*VerifyFilesResponse) ProtoMessage() {}
 
 func (x *VerifyFilesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[40]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2950,7 +3031,7 @@ func (x *VerifyFilesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyFilesResponse.ProtoReflect.Descriptor instead.
 func (*VerifyFilesResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{40}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *VerifyFilesResponse) GetNext() uint64 {
@@ -3000,7 +3081,7 @@ type BootstrapStorageRequest struct {
 
 func (x *BootstrapStorageRequest) Reset() {
 	*x = BootstrapStorageRequest{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[41]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3012,7 +3093,7 @@ func (x *BootstrapStorageRequest) String() string {
 func (*BootstrapStorageRequest) ProtoMessage() {}
 
 func (x *BootstrapStorageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[41]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3025,7 +3106,7 @@ func (x *BootstrapStorageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BootstrapStorageRequest.ProtoReflect.Descriptor instead.
 func (*BootstrapStorageRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{41}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *BootstrapStorageRequest) GetClusterId() string {
@@ -3113,7 +3194,7 @@ type BootstrapStorageResponse struct {
 
 func (x *BootstrapStorageResponse) Reset() {
 	*x = BootstrapStorageResponse{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[42]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3125,7 +3206,7 @@ func (x *BootstrapStorageResponse) String() string {
 func (*BootstrapStorageResponse) ProtoMessage() {}
 
 func (x *BootstrapStorageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[42]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3138,7 +3219,7 @@ func (x *BootstrapStorageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BootstrapStorageResponse.ProtoReflect.Descriptor instead.
 func (*BootstrapStorageResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{42}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{43}
 }
 
 type SetWeightRequest struct {
@@ -3150,7 +3231,7 @@ type SetWeightRequest struct {
 
 func (x *SetWeightRequest) Reset() {
 	*x = SetWeightRequest{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[43]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3162,7 +3243,7 @@ func (x *SetWeightRequest) String() string {
 func (*SetWeightRequest) ProtoMessage() {}
 
 func (x *SetWeightRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[43]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3175,7 +3256,7 @@ func (x *SetWeightRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetWeightRequest.ProtoReflect.Descriptor instead.
 func (*SetWeightRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{43}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *SetWeightRequest) GetWeight() float64 {
@@ -3193,7 +3274,7 @@ type SetWeightResponse struct {
 
 func (x *SetWeightResponse) Reset() {
 	*x = SetWeightResponse{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[44]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3205,7 +3286,7 @@ func (x *SetWeightResponse) String() string {
 func (*SetWeightResponse) ProtoMessage() {}
 
 func (x *SetWeightResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[44]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3218,7 +3299,7 @@ func (x *SetWeightResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetWeightResponse.ProtoReflect.Descriptor instead.
 func (*SetWeightResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{44}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{45}
 }
 
 type SetLockRequest struct {
@@ -3230,7 +3311,7 @@ type SetLockRequest struct {
 
 func (x *SetLockRequest) Reset() {
 	*x = SetLockRequest{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[45]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3242,7 +3323,7 @@ func (x *SetLockRequest) String() string {
 func (*SetLockRequest) ProtoMessage() {}
 
 func (x *SetLockRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[45]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3255,7 +3336,7 @@ func (x *SetLockRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetLockRequest.ProtoReflect.Descriptor instead.
 func (*SetLockRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{45}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *SetLockRequest) GetLocked() bool {
@@ -3273,7 +3354,7 @@ type SetLockResponse struct {
 
 func (x *SetLockResponse) Reset() {
 	*x = SetLockResponse{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[46]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3285,7 +3366,7 @@ func (x *SetLockResponse) String() string {
 func (*SetLockResponse) ProtoMessage() {}
 
 func (x *SetLockResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[46]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3298,7 +3379,7 @@ func (x *SetLockResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetLockResponse.ProtoReflect.Descriptor instead.
 func (*SetLockResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{46}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{47}
 }
 
 type ForgetReplicaSetRequest struct {
@@ -3315,7 +3396,7 @@ type ForgetReplicaSetRequest struct {
 
 func (x *ForgetReplicaSetRequest) Reset() {
 	*x = ForgetReplicaSetRequest{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[47]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3327,7 +3408,7 @@ func (x *ForgetReplicaSetRequest) String() string {
 func (*ForgetReplicaSetRequest) ProtoMessage() {}
 
 func (x *ForgetReplicaSetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[47]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3340,7 +3421,7 @@ func (x *ForgetReplicaSetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetReplicaSetRequest.ProtoReflect.Descriptor instead.
 func (*ForgetReplicaSetRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{47}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *ForgetReplicaSetRequest) GetReplicaSet() string {
@@ -3372,7 +3453,7 @@ type ForgetReplicaSetResponse struct {
 
 func (x *ForgetReplicaSetResponse) Reset() {
 	*x = ForgetReplicaSetResponse{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[48]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3384,7 +3465,7 @@ func (x *ForgetReplicaSetResponse) String() string {
 func (*ForgetReplicaSetResponse) ProtoMessage() {}
 
 func (x *ForgetReplicaSetResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[48]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3397,7 +3478,7 @@ func (x *ForgetReplicaSetResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetReplicaSetResponse.ProtoReflect.Descriptor instead.
 func (*ForgetReplicaSetResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{48}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{49}
 }
 
 type AddMemberRequest struct {
@@ -3409,7 +3490,7 @@ type AddMemberRequest struct {
 
 func (x *AddMemberRequest) Reset() {
 	*x = AddMemberRequest{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[49]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3421,7 +3502,7 @@ func (x *AddMemberRequest) String() string {
 func (*AddMemberRequest) ProtoMessage() {}
 
 func (x *AddMemberRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[49]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3434,7 +3515,7 @@ func (x *AddMemberRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddMemberRequest.ProtoReflect.Descriptor instead.
 func (*AddMemberRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{49}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *AddMemberRequest) GetMember() *StorageMember {
@@ -3452,7 +3533,7 @@ type AddMemberResponse struct {
 
 func (x *AddMemberResponse) Reset() {
 	*x = AddMemberResponse{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[50]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3464,7 +3545,7 @@ func (x *AddMemberResponse) String() string {
 func (*AddMemberResponse) ProtoMessage() {}
 
 func (x *AddMemberResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[50]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3477,7 +3558,7 @@ func (x *AddMemberResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddMemberResponse.ProtoReflect.Descriptor instead.
 func (*AddMemberResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{50}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{51}
 }
 
 type RemoveMemberRequest struct {
@@ -3489,7 +3570,7 @@ type RemoveMemberRequest struct {
 
 func (x *RemoveMemberRequest) Reset() {
 	*x = RemoveMemberRequest{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[51]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3501,7 +3582,7 @@ func (x *RemoveMemberRequest) String() string {
 func (*RemoveMemberRequest) ProtoMessage() {}
 
 func (x *RemoveMemberRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[51]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3514,7 +3595,7 @@ func (x *RemoveMemberRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveMemberRequest.ProtoReflect.Descriptor instead.
 func (*RemoveMemberRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{51}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *RemoveMemberRequest) GetId() string {
@@ -3532,7 +3613,7 @@ type RemoveMemberResponse struct {
 
 func (x *RemoveMemberResponse) Reset() {
 	*x = RemoveMemberResponse{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[52]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3544,7 +3625,7 @@ func (x *RemoveMemberResponse) String() string {
 func (*RemoveMemberResponse) ProtoMessage() {}
 
 func (x *RemoveMemberResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[52]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3557,7 +3638,7 @@ func (x *RemoveMemberResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveMemberResponse.ProtoReflect.Descriptor instead.
 func (*RemoveMemberResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{52}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{53}
 }
 
 type HandOverRequest struct {
@@ -3570,7 +3651,7 @@ type HandOverRequest struct {
 
 func (x *HandOverRequest) Reset() {
 	*x = HandOverRequest{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[53]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3582,7 +3663,7 @@ func (x *HandOverRequest) String() string {
 func (*HandOverRequest) ProtoMessage() {}
 
 func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[53]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3595,7 +3676,7 @@ func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOverRequest.ProtoReflect.Descriptor instead.
 func (*HandOverRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{53}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *HandOverRequest) GetId() string {
@@ -3613,7 +3694,7 @@ type HandOverResponse struct {
 
 func (x *HandOverResponse) Reset() {
 	*x = HandOverResponse{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[54]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3625,7 +3706,7 @@ func (x *HandOverResponse) String() string {
 func (*HandOverResponse) ProtoMessage() {}
 
 func (x *HandOverResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[54]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3638,7 +3719,7 @@ func (x *HandOverResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOverResponse.ProtoReflect.Descriptor instead.
 func (*HandOverResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{54}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{55}
 }
 
 type RebalancerStatusRequest struct {
@@ -3649,7 +3730,7 @@ type RebalancerStatusRequest struct {
 
 func (x *RebalancerStatusRequest) Reset() {
 	*x = RebalancerStatusRequest{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[55]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3661,7 +3742,7 @@ func (x *RebalancerStatusRequest) String() string {
 func (*RebalancerStatusRequest) ProtoMessage() {}
 
 func (x *RebalancerStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[55]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3674,7 +3755,7 @@ func (x *RebalancerStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebalancerStatusRequest.ProtoReflect.Descriptor instead.
 func (*RebalancerStatusRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{55}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{56}
 }
 
 type RebalancerStatusResponse struct {
@@ -3703,7 +3784,7 @@ type RebalancerStatusResponse struct {
 
 func (x *RebalancerStatusResponse) Reset() {
 	*x = RebalancerStatusResponse{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[56]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3715,7 +3796,7 @@ func (x *RebalancerStatusResponse) String() string {
 func (*RebalancerStatusResponse) ProtoMessage() {}
 
 func (x *RebalancerStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[56]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3728,7 +3809,7 @@ func (x *RebalancerStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebalancerStatusResponse.ProtoReflect.Descriptor instead.
 func (*RebalancerStatusResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{56}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *RebalancerStatusResponse) GetOn() bool {
@@ -3827,7 +3908,7 @@ type SetRebalancerRequest struct {
 
 func (x *SetRebalancerRequest) Reset() {
 	*x = SetRebalancerRequest{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[57]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3839,7 +3920,7 @@ func (x *SetRebalancerRequest) String() string {
 func (*SetRebalancerRequest) ProtoMessage() {}
 
 func (x *SetRebalancerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[57]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3852,7 +3933,7 @@ func (x *SetRebalancerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRebalancerRequest.ProtoReflect.Descriptor instead.
 func (*SetRebalancerRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{57}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *SetRebalancerRequest) GetOn() bool {
@@ -3877,7 +3958,7 @@ type SetRebalancerResponse struct {
 
 func (x *SetRebalancerResponse) Reset() {
 	*x = SetRebalancerResponse{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[58]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3889,7 +3970,7 @@ func (x *SetRebalancerResponse) String() string {
 func (*SetRebalancerResponse) ProtoMessage() {}
 
 func (x *SetRebalancerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[58]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3902,7 +3983,7 @@ func (x *SetRebalancerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRebalancerResponse.ProtoReflect.Descriptor instead.
 func (*SetRebalancerResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{58}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{59}
 }
 
 // PlacementRule says whether partitions are owned by the masters of their buckets or placed by the ring.
@@ -3923,7 +4004,7 @@ type PlacementRule struct {
 
 func (x *PlacementRule) Reset() {
 	*x = PlacementRule{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[59]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3935,7 +4016,7 @@ func (x *PlacementRule) String() string {
 func (*PlacementRule) ProtoMessage() {}
 
 func (x *PlacementRule) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[59]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3948,7 +4029,7 @@ func (x *PlacementRule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlacementRule.ProtoReflect.Descriptor instead.
 func (*PlacementRule) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{59}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *PlacementRule) GetVersion() uint64 {
@@ -3995,7 +4076,7 @@ type RecordPlacementRequest struct {
 
 func (x *RecordPlacementRequest) Reset() {
 	*x = RecordPlacementRequest{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[60]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4007,7 +4088,7 @@ func (x *RecordPlacementRequest) String() string {
 func (*RecordPlacementRequest) ProtoMessage() {}
 
 func (x *RecordPlacementRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[60]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4020,7 +4101,7 @@ func (x *RecordPlacementRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordPlacementRequest.ProtoReflect.Descriptor instead.
 func (*RecordPlacementRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{60}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *RecordPlacementRequest) GetRule() *PlacementRule {
@@ -4038,7 +4119,7 @@ type RecordPlacementResponse struct {
 
 func (x *RecordPlacementResponse) Reset() {
 	*x = RecordPlacementResponse{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[61]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4050,7 +4131,7 @@ func (x *RecordPlacementResponse) String() string {
 func (*RecordPlacementResponse) ProtoMessage() {}
 
 func (x *RecordPlacementResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[61]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4063,7 +4144,7 @@ func (x *RecordPlacementResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordPlacementResponse.ProtoReflect.Descriptor instead.
 func (*RecordPlacementResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{61}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{62}
 }
 
 type StartSplitRequest struct {
@@ -4077,7 +4158,7 @@ type StartSplitRequest struct {
 
 func (x *StartSplitRequest) Reset() {
 	*x = StartSplitRequest{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[62]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4089,7 +4170,7 @@ func (x *StartSplitRequest) String() string {
 func (*StartSplitRequest) ProtoMessage() {}
 
 func (x *StartSplitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[62]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4102,7 +4183,7 @@ func (x *StartSplitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartSplitRequest.ProtoReflect.Descriptor instead.
 func (*StartSplitRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{62}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *StartSplitRequest) GetBucketCount() uint32 {
@@ -4127,7 +4208,7 @@ type StartSplitResponse struct {
 
 func (x *StartSplitResponse) Reset() {
 	*x = StartSplitResponse{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[63]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4139,7 +4220,7 @@ func (x *StartSplitResponse) String() string {
 func (*StartSplitResponse) ProtoMessage() {}
 
 func (x *StartSplitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[63]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4152,7 +4233,7 @@ func (x *StartSplitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartSplitResponse.ProtoReflect.Descriptor instead.
 func (*StartSplitResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{63}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{64}
 }
 
 type SplitStatusRequest struct {
@@ -4163,7 +4244,7 @@ type SplitStatusRequest struct {
 
 func (x *SplitStatusRequest) Reset() {
 	*x = SplitStatusRequest{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[64]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4175,7 +4256,7 @@ func (x *SplitStatusRequest) String() string {
 func (*SplitStatusRequest) ProtoMessage() {}
 
 func (x *SplitStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[64]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4188,7 +4269,7 @@ func (x *SplitStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SplitStatusRequest.ProtoReflect.Descriptor instead.
 func (*SplitStatusRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{64}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{65}
 }
 
 type SplitStatusResponse struct {
@@ -4218,7 +4299,7 @@ type SplitStatusResponse struct {
 
 func (x *SplitStatusResponse) Reset() {
 	*x = SplitStatusResponse{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[65]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4230,7 +4311,7 @@ func (x *SplitStatusResponse) String() string {
 func (*SplitStatusResponse) ProtoMessage() {}
 
 func (x *SplitStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[65]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4243,7 +4324,7 @@ func (x *SplitStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SplitStatusResponse.ProtoReflect.Descriptor instead.
 func (*SplitStatusResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{65}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *SplitStatusResponse) GetPhase() string {
@@ -4335,7 +4416,7 @@ type FinishSplitRequest struct {
 
 func (x *FinishSplitRequest) Reset() {
 	*x = FinishSplitRequest{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[66]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4347,7 +4428,7 @@ func (x *FinishSplitRequest) String() string {
 func (*FinishSplitRequest) ProtoMessage() {}
 
 func (x *FinishSplitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[66]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4360,7 +4441,7 @@ func (x *FinishSplitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishSplitRequest.ProtoReflect.Descriptor instead.
 func (*FinishSplitRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{66}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *FinishSplitRequest) GetBucketCount() uint32 {
@@ -4385,7 +4466,7 @@ type FinishSplitResponse struct {
 
 func (x *FinishSplitResponse) Reset() {
 	*x = FinishSplitResponse{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[67]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4397,7 +4478,7 @@ func (x *FinishSplitResponse) String() string {
 func (*FinishSplitResponse) ProtoMessage() {}
 
 func (x *FinishSplitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[67]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4410,7 +4491,7 @@ func (x *FinishSplitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishSplitResponse.ProtoReflect.Descriptor instead.
 func (*FinishSplitResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{67}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{68}
 }
 
 type BeginCutRequest struct {
@@ -4424,7 +4505,7 @@ type BeginCutRequest struct {
 
 func (x *BeginCutRequest) Reset() {
 	*x = BeginCutRequest{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[68]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4436,7 +4517,7 @@ func (x *BeginCutRequest) String() string {
 func (*BeginCutRequest) ProtoMessage() {}
 
 func (x *BeginCutRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[68]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4449,7 +4530,7 @@ func (x *BeginCutRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeginCutRequest.ProtoReflect.Descriptor instead.
 func (*BeginCutRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{68}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *BeginCutRequest) GetId() uint64 {
@@ -4479,7 +4560,7 @@ type BeginCutResponse struct {
 
 func (x *BeginCutResponse) Reset() {
 	*x = BeginCutResponse{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[69]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4491,7 +4572,7 @@ func (x *BeginCutResponse) String() string {
 func (*BeginCutResponse) ProtoMessage() {}
 
 func (x *BeginCutResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[69]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4504,7 +4585,7 @@ func (x *BeginCutResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeginCutResponse.ProtoReflect.Descriptor instead.
 func (*BeginCutResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{69}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *BeginCutResponse) GetMember() string {
@@ -4544,7 +4625,7 @@ type ConfirmCutRequest struct {
 
 func (x *ConfirmCutRequest) Reset() {
 	*x = ConfirmCutRequest{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[70]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4556,7 +4637,7 @@ func (x *ConfirmCutRequest) String() string {
 func (*ConfirmCutRequest) ProtoMessage() {}
 
 func (x *ConfirmCutRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[70]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4569,7 +4650,7 @@ func (x *ConfirmCutRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmCutRequest.ProtoReflect.Descriptor instead.
 func (*ConfirmCutRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{70}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *ConfirmCutRequest) GetId() uint64 {
@@ -4587,7 +4668,7 @@ type ConfirmCutResponse struct {
 
 func (x *ConfirmCutResponse) Reset() {
 	*x = ConfirmCutResponse{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[71]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4599,7 +4680,7 @@ func (x *ConfirmCutResponse) String() string {
 func (*ConfirmCutResponse) ProtoMessage() {}
 
 func (x *ConfirmCutResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[71]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4612,7 +4693,7 @@ func (x *ConfirmCutResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmCutResponse.ProtoReflect.Descriptor instead.
 func (*ConfirmCutResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{71}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{72}
 }
 
 type ReadCutRequest struct {
@@ -4627,7 +4708,7 @@ type ReadCutRequest struct {
 
 func (x *ReadCutRequest) Reset() {
 	*x = ReadCutRequest{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[72]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4639,7 +4720,7 @@ func (x *ReadCutRequest) String() string {
 func (*ReadCutRequest) ProtoMessage() {}
 
 func (x *ReadCutRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[72]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4652,7 +4733,7 @@ func (x *ReadCutRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadCutRequest.ProtoReflect.Descriptor instead.
 func (*ReadCutRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{72}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *ReadCutRequest) GetId() uint64 {
@@ -4688,7 +4769,7 @@ type ReadCutResponse struct {
 
 func (x *ReadCutResponse) Reset() {
 	*x = ReadCutResponse{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[73]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4700,7 +4781,7 @@ func (x *ReadCutResponse) String() string {
 func (*ReadCutResponse) ProtoMessage() {}
 
 func (x *ReadCutResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[73]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4713,7 +4794,7 @@ func (x *ReadCutResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadCutResponse.ProtoReflect.Descriptor instead.
 func (*ReadCutResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{73}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *ReadCutResponse) GetRows() []byte {
@@ -4739,7 +4820,7 @@ type EndCutRequest struct {
 
 func (x *EndCutRequest) Reset() {
 	*x = EndCutRequest{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[74]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4751,7 +4832,7 @@ func (x *EndCutRequest) String() string {
 func (*EndCutRequest) ProtoMessage() {}
 
 func (x *EndCutRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[74]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4764,7 +4845,7 @@ func (x *EndCutRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndCutRequest.ProtoReflect.Descriptor instead.
 func (*EndCutRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{74}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *EndCutRequest) GetId() uint64 {
@@ -4782,7 +4863,7 @@ type EndCutResponse struct {
 
 func (x *EndCutResponse) Reset() {
 	*x = EndCutResponse{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[75]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4794,7 +4875,7 @@ func (x *EndCutResponse) String() string {
 func (*EndCutResponse) ProtoMessage() {}
 
 func (x *EndCutResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[75]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4807,7 +4888,7 @@ func (x *EndCutResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndCutResponse.ProtoReflect.Descriptor instead.
 func (*EndCutResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{75}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{76}
 }
 
 type SetRestoreRequest struct {
@@ -4821,7 +4902,7 @@ type SetRestoreRequest struct {
 
 func (x *SetRestoreRequest) Reset() {
 	*x = SetRestoreRequest{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[76]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4833,7 +4914,7 @@ func (x *SetRestoreRequest) String() string {
 func (*SetRestoreRequest) ProtoMessage() {}
 
 func (x *SetRestoreRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[76]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4846,7 +4927,7 @@ func (x *SetRestoreRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRestoreRequest.ProtoReflect.Descriptor instead.
 func (*SetRestoreRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{76}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *SetRestoreRequest) GetAttempt() uint64 {
@@ -4871,7 +4952,7 @@ type SetRestoreResponse struct {
 
 func (x *SetRestoreResponse) Reset() {
 	*x = SetRestoreResponse{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[77]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4883,7 +4964,7 @@ func (x *SetRestoreResponse) String() string {
 func (*SetRestoreResponse) ProtoMessage() {}
 
 func (x *SetRestoreResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[77]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4896,7 +4977,7 @@ func (x *SetRestoreResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRestoreResponse.ProtoReflect.Descriptor instead.
 func (*SetRestoreResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{77}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{78}
 }
 
 type ViewRequest_Open struct {
@@ -4910,7 +4991,7 @@ type ViewRequest_Open struct {
 
 func (x *ViewRequest_Open) Reset() {
 	*x = ViewRequest_Open{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[78]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4922,7 +5003,7 @@ func (x *ViewRequest_Open) String() string {
 func (*ViewRequest_Open) ProtoMessage() {}
 
 func (x *ViewRequest_Open) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[78]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4966,7 +5047,7 @@ type ViewRequest_Scan struct {
 
 func (x *ViewRequest_Scan) Reset() {
 	*x = ViewRequest_Scan{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[79]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4978,7 +5059,7 @@ func (x *ViewRequest_Scan) String() string {
 func (*ViewRequest_Scan) ProtoMessage() {}
 
 func (x *ViewRequest_Scan) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[79]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5039,7 +5120,7 @@ type ViewResponse_Value struct {
 
 func (x *ViewResponse_Value) Reset() {
 	*x = ViewResponse_Value{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[80]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5051,7 +5132,7 @@ func (x *ViewResponse_Value) String() string {
 func (*ViewResponse_Value) ProtoMessage() {}
 
 func (x *ViewResponse_Value) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[80]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5091,7 +5172,7 @@ type ViewResponse_Row struct {
 
 func (x *ViewResponse_Row) Reset() {
 	*x = ViewResponse_Row{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[81]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5103,7 +5184,7 @@ func (x *ViewResponse_Row) String() string {
 func (*ViewResponse_Row) ProtoMessage() {}
 
 func (x *ViewResponse_Row) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[81]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5147,7 +5228,7 @@ type ListBucketsResponse_Bucket struct {
 
 func (x *ListBucketsResponse_Bucket) Reset() {
 	*x = ListBucketsResponse_Bucket{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[85]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5159,7 +5240,7 @@ func (x *ListBucketsResponse_Bucket) String() string {
 func (*ListBucketsResponse_Bucket) ProtoMessage() {}
 
 func (x *ListBucketsResponse_Bucket) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[85]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5172,7 +5253,7 @@ func (x *ListBucketsResponse_Bucket) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListBucketsResponse_Bucket.ProtoReflect.Descriptor instead.
 func (*ListBucketsResponse_Bucket) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{29, 0}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{30, 0}
 }
 
 func (x *ListBucketsResponse_Bucket) GetBucket() uint32 {
@@ -5225,7 +5306,7 @@ type CheckBucketsResponse_Bucket struct {
 
 func (x *CheckBucketsResponse_Bucket) Reset() {
 	*x = CheckBucketsResponse_Bucket{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[86]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5237,7 +5318,7 @@ func (x *CheckBucketsResponse_Bucket) String() string {
 func (*CheckBucketsResponse_Bucket) ProtoMessage() {}
 
 func (x *CheckBucketsResponse_Bucket) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[86]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5250,7 +5331,7 @@ func (x *CheckBucketsResponse_Bucket) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckBucketsResponse_Bucket.ProtoReflect.Descriptor instead.
 func (*CheckBucketsResponse_Bucket) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{31, 0}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{32, 0}
 }
 
 func (x *CheckBucketsResponse_Bucket) GetBucket() uint32 {
@@ -5314,7 +5395,7 @@ type SumRowsResponse_Part struct {
 
 func (x *SumRowsResponse_Part) Reset() {
 	*x = SumRowsResponse_Part{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[87]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5326,7 +5407,7 @@ func (x *SumRowsResponse_Part) String() string {
 func (*SumRowsResponse_Part) ProtoMessage() {}
 
 func (x *SumRowsResponse_Part) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[87]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5339,7 +5420,7 @@ func (x *SumRowsResponse_Part) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SumRowsResponse_Part.ProtoReflect.Descriptor instead.
 func (*SumRowsResponse_Part) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{36, 0}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{37, 0}
 }
 
 func (x *SumRowsResponse_Part) GetBucket() uint32 {
@@ -5384,7 +5465,7 @@ type BeginCutResponse_Bucket struct {
 
 func (x *BeginCutResponse_Bucket) Reset() {
 	*x = BeginCutResponse_Bucket{}
-	mi := &file_switchyard_v1_storage_proto_msgTypes[89]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5396,7 +5477,7 @@ func (x *BeginCutResponse_Bucket) String() string {
 func (*BeginCutResponse_Bucket) ProtoMessage() {}
 
 func (x *BeginCutResponse_Bucket) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_storage_proto_msgTypes[89]
+	mi := &file_switchyard_v1_storage_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5409,7 +5490,7 @@ func (x *BeginCutResponse_Bucket) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeginCutResponse_Bucket.ProtoReflect.Descriptor instead.
 func (*BeginCutResponse_Bucket) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{69, 0}
+	return file_switchyard_v1_storage_proto_rawDescGZIP(), []int{70, 0}
 }
 
 func (x *BeginCutResponse_Bucket) GetId() uint32 {
@@ -5519,7 +5600,7 @@ const file_switchyard_v1_storage_proto_rawDesc = "" +
 	"generation\x12\x16\n" +
 	"\x06shared\x18\r \x01(\bR\x06shared\x12:\n" +
 	"\tplacement\x18\x0e \x01(\v2\x1c.switchyard.v1.PlacementRuleR\tplacement\"\x14\n" +
-	"\x12StorageInfoRequest\"\xeb\x01\n" +
+	"\x12StorageInfoRequest\"\xa3\x02\n" +
 	"\rStorageMember\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12\x14\n" +
@@ -5527,7 +5608,14 @@ const file_switchyard_v1_storage_proto_rawDesc = "" +
 	"\facknowledged\x18\x04 \x01(\x04R\facknowledged\x121\n" +
 	"\x06silent\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\x06silent\x12\x1a\n" +
 	"\bidentity\x18\x06 \x01(\tR\bidentity\x12'\n" +
-	"\x0fholds_forgotten\x18\a \x01(\bR\x0eholdsForgotten\"\xe5\x01\n" +
+	"\x0fholds_forgotten\x18\a \x01(\bR\x0eholdsForgotten\x126\n" +
+	"\arebuild\x18\b \x01(\v2\x1c.switchyard.v1.MemberRebuildR\arebuild\"\x81\x01\n" +
+	"\rMemberRebuild\x12\x14\n" +
+	"\x05phase\x18\x01 \x01(\tR\x05phase\x12!\n" +
+	"\fcopied_bytes\x18\x02 \x01(\x03R\vcopiedBytes\x12\x1f\n" +
+	"\vtotal_bytes\x18\x03 \x01(\x03R\n" +
+	"totalBytes\x12\x16\n" +
+	"\x06copies\x18\x04 \x01(\rR\x06copies\"\xe5\x01\n" +
 	"\n" +
 	"BucketMove\x12\x16\n" +
 	"\x06bucket\x18\x01 \x01(\rR\x06bucket\x12 \n" +
@@ -5889,7 +5977,7 @@ func file_switchyard_v1_storage_proto_rawDescGZIP() []byte {
 }
 
 var file_switchyard_v1_storage_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_switchyard_v1_storage_proto_msgTypes = make([]protoimpl.MessageInfo, 90)
+var file_switchyard_v1_storage_proto_msgTypes = make([]protoimpl.MessageInfo, 91)
 var file_switchyard_v1_storage_proto_goTypes = []any{
 	(StorageCallKind)(0),                // 0: switchyard.v1.StorageCallKind
 	(BucketChange)(0),                   // 1: switchyard.v1.BucketChange
@@ -5906,86 +5994,87 @@ var file_switchyard_v1_storage_proto_goTypes = []any{
 	(*DiscoverResponse)(nil),            // 12: switchyard.v1.DiscoverResponse
 	(*StorageInfoRequest)(nil),          // 13: switchyard.v1.StorageInfoRequest
 	(*StorageMember)(nil),               // 14: switchyard.v1.StorageMember
-	(*BucketMove)(nil),                  // 15: switchyard.v1.BucketMove
-	(*StorageInfoResponse)(nil),         // 16: switchyard.v1.StorageInfoResponse
-	(*AppliedMark)(nil),                 // 17: switchyard.v1.AppliedMark
-	(*StorageAlert)(nil),                // 18: switchyard.v1.StorageAlert
-	(*RefRequest)(nil),                  // 19: switchyard.v1.RefRequest
-	(*RefResponse)(nil),                 // 20: switchyard.v1.RefResponse
-	(*UnrefRequest)(nil),                // 21: switchyard.v1.UnrefRequest
-	(*UnrefResponse)(nil),               // 22: switchyard.v1.UnrefResponse
-	(*MapCallRequest)(nil),              // 23: switchyard.v1.MapCallRequest
-	(*MapCallResponse)(nil),             // 24: switchyard.v1.MapCallResponse
-	(*SendBucketsRequest)(nil),          // 25: switchyard.v1.SendBucketsRequest
-	(*SendBucketsResponse)(nil),         // 26: switchyard.v1.SendBucketsResponse
-	(*CancelSendsRequest)(nil),          // 27: switchyard.v1.CancelSendsRequest
-	(*CancelSendsResponse)(nil),         // 28: switchyard.v1.CancelSendsResponse
-	(*ChangeBucketsRequest)(nil),        // 29: switchyard.v1.ChangeBucketsRequest
-	(*ChangeBucketsResponse)(nil),       // 30: switchyard.v1.ChangeBucketsResponse
-	(*ListBucketsRequest)(nil),          // 31: switchyard.v1.ListBucketsRequest
-	(*ListBucketsResponse)(nil),         // 32: switchyard.v1.ListBucketsResponse
-	(*CheckBucketsRequest)(nil),         // 33: switchyard.v1.CheckBucketsRequest
-	(*CheckBucketsResponse)(nil),        // 34: switchyard.v1.CheckBucketsResponse
-	(*CompareRowsRequest)(nil),          // 35: switchyard.v1.CompareRowsRequest
-	(*CompareRowsResponse)(nil),         // 36: switchyard.v1.CompareRowsResponse
-	(*RowDifference)(nil),               // 37: switchyard.v1.RowDifference
-	(*SumRowsRequest)(nil),              // 38: switchyard.v1.SumRowsRequest
-	(*SumRowsResponse)(nil),             // 39: switchyard.v1.SumRowsResponse
-	(*DiscardRowsRequest)(nil),          // 40: switchyard.v1.DiscardRowsRequest
-	(*DiscardRowsResponse)(nil),         // 41: switchyard.v1.DiscardRowsResponse
-	(*VerifyFilesRequest)(nil),          // 42: switchyard.v1.VerifyFilesRequest
-	(*VerifyFilesResponse)(nil),         // 43: switchyard.v1.VerifyFilesResponse
-	(*BootstrapStorageRequest)(nil),     // 44: switchyard.v1.BootstrapStorageRequest
-	(*BootstrapStorageResponse)(nil),    // 45: switchyard.v1.BootstrapStorageResponse
-	(*SetWeightRequest)(nil),            // 46: switchyard.v1.SetWeightRequest
-	(*SetWeightResponse)(nil),           // 47: switchyard.v1.SetWeightResponse
-	(*SetLockRequest)(nil),              // 48: switchyard.v1.SetLockRequest
-	(*SetLockResponse)(nil),             // 49: switchyard.v1.SetLockResponse
-	(*ForgetReplicaSetRequest)(nil),     // 50: switchyard.v1.ForgetReplicaSetRequest
-	(*ForgetReplicaSetResponse)(nil),    // 51: switchyard.v1.ForgetReplicaSetResponse
-	(*AddMemberRequest)(nil),            // 52: switchyard.v1.AddMemberRequest
-	(*AddMemberResponse)(nil),           // 53: switchyard.v1.AddMemberResponse
-	(*RemoveMemberRequest)(nil),         // 54: switchyard.v1.RemoveMemberRequest
-	(*RemoveMemberResponse)(nil),        // 55: switchyard.v1.RemoveMemberResponse
-	(*HandOverRequest)(nil),             // 56: switchyard.v1.HandOverRequest
-	(*HandOverResponse)(nil),            // 57: switchyard.v1.HandOverResponse
-	(*RebalancerStatusRequest)(nil),     // 58: switchyard.v1.RebalancerStatusRequest
-	(*RebalancerStatusResponse)(nil),    // 59: switchyard.v1.RebalancerStatusResponse
-	(*SetRebalancerRequest)(nil),        // 60: switchyard.v1.SetRebalancerRequest
-	(*SetRebalancerResponse)(nil),       // 61: switchyard.v1.SetRebalancerResponse
-	(*PlacementRule)(nil),               // 62: switchyard.v1.PlacementRule
-	(*RecordPlacementRequest)(nil),      // 63: switchyard.v1.RecordPlacementRequest
-	(*RecordPlacementResponse)(nil),     // 64: switchyard.v1.RecordPlacementResponse
-	(*StartSplitRequest)(nil),           // 65: switchyard.v1.StartSplitRequest
-	(*StartSplitResponse)(nil),          // 66: switchyard.v1.StartSplitResponse
-	(*SplitStatusRequest)(nil),          // 67: switchyard.v1.SplitStatusRequest
-	(*SplitStatusResponse)(nil),         // 68: switchyard.v1.SplitStatusResponse
-	(*FinishSplitRequest)(nil),          // 69: switchyard.v1.FinishSplitRequest
-	(*FinishSplitResponse)(nil),         // 70: switchyard.v1.FinishSplitResponse
-	(*BeginCutRequest)(nil),             // 71: switchyard.v1.BeginCutRequest
-	(*BeginCutResponse)(nil),            // 72: switchyard.v1.BeginCutResponse
-	(*ConfirmCutRequest)(nil),           // 73: switchyard.v1.ConfirmCutRequest
-	(*ConfirmCutResponse)(nil),          // 74: switchyard.v1.ConfirmCutResponse
-	(*ReadCutRequest)(nil),              // 75: switchyard.v1.ReadCutRequest
-	(*ReadCutResponse)(nil),             // 76: switchyard.v1.ReadCutResponse
-	(*EndCutRequest)(nil),               // 77: switchyard.v1.EndCutRequest
-	(*EndCutResponse)(nil),              // 78: switchyard.v1.EndCutResponse
-	(*SetRestoreRequest)(nil),           // 79: switchyard.v1.SetRestoreRequest
-	(*SetRestoreResponse)(nil),          // 80: switchyard.v1.SetRestoreResponse
-	(*ViewRequest_Open)(nil),            // 81: switchyard.v1.ViewRequest.Open
-	(*ViewRequest_Scan)(nil),            // 82: switchyard.v1.ViewRequest.Scan
-	(*ViewResponse_Value)(nil),          // 83: switchyard.v1.ViewResponse.Value
-	(*ViewResponse_Row)(nil),            // 84: switchyard.v1.ViewResponse.Row
-	nil,                                 // 85: switchyard.v1.StorageInfoResponse.BucketsEntry
-	nil,                                 // 86: switchyard.v1.StorageInfoResponse.GenerationsEntry
-	nil,                                 // 87: switchyard.v1.MapCallRequest.BucketArgsEntry
-	(*ListBucketsResponse_Bucket)(nil),  // 88: switchyard.v1.ListBucketsResponse.Bucket
-	(*CheckBucketsResponse_Bucket)(nil), // 89: switchyard.v1.CheckBucketsResponse.Bucket
-	(*SumRowsResponse_Part)(nil),        // 90: switchyard.v1.SumRowsResponse.Part
-	nil,                                 // 91: switchyard.v1.BootstrapStorageRequest.GenerationsEntry
-	(*BeginCutResponse_Bucket)(nil),     // 92: switchyard.v1.BeginCutResponse.Bucket
-	(*durationpb.Duration)(nil),         // 93: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil),       // 94: google.protobuf.Timestamp
+	(*MemberRebuild)(nil),               // 15: switchyard.v1.MemberRebuild
+	(*BucketMove)(nil),                  // 16: switchyard.v1.BucketMove
+	(*StorageInfoResponse)(nil),         // 17: switchyard.v1.StorageInfoResponse
+	(*AppliedMark)(nil),                 // 18: switchyard.v1.AppliedMark
+	(*StorageAlert)(nil),                // 19: switchyard.v1.StorageAlert
+	(*RefRequest)(nil),                  // 20: switchyard.v1.RefRequest
+	(*RefResponse)(nil),                 // 21: switchyard.v1.RefResponse
+	(*UnrefRequest)(nil),                // 22: switchyard.v1.UnrefRequest
+	(*UnrefResponse)(nil),               // 23: switchyard.v1.UnrefResponse
+	(*MapCallRequest)(nil),              // 24: switchyard.v1.MapCallRequest
+	(*MapCallResponse)(nil),             // 25: switchyard.v1.MapCallResponse
+	(*SendBucketsRequest)(nil),          // 26: switchyard.v1.SendBucketsRequest
+	(*SendBucketsResponse)(nil),         // 27: switchyard.v1.SendBucketsResponse
+	(*CancelSendsRequest)(nil),          // 28: switchyard.v1.CancelSendsRequest
+	(*CancelSendsResponse)(nil),         // 29: switchyard.v1.CancelSendsResponse
+	(*ChangeBucketsRequest)(nil),        // 30: switchyard.v1.ChangeBucketsRequest
+	(*ChangeBucketsResponse)(nil),       // 31: switchyard.v1.ChangeBucketsResponse
+	(*ListBucketsRequest)(nil),          // 32: switchyard.v1.ListBucketsRequest
+	(*ListBucketsResponse)(nil),         // 33: switchyard.v1.ListBucketsResponse
+	(*CheckBucketsRequest)(nil),         // 34: switchyard.v1.CheckBucketsRequest
+	(*CheckBucketsResponse)(nil),        // 35: switchyard.v1.CheckBucketsResponse
+	(*CompareRowsRequest)(nil),          // 36: switchyard.v1.CompareRowsRequest
+	(*CompareRowsResponse)(nil),         // 37: switchyard.v1.CompareRowsResponse
+	(*RowDifference)(nil),               // 38: switchyard.v1.RowDifference
+	(*SumRowsRequest)(nil),              // 39: switchyard.v1.SumRowsRequest
+	(*SumRowsResponse)(nil),             // 40: switchyard.v1.SumRowsResponse
+	(*DiscardRowsRequest)(nil),          // 41: switchyard.v1.DiscardRowsRequest
+	(*DiscardRowsResponse)(nil),         // 42: switchyard.v1.DiscardRowsResponse
+	(*VerifyFilesRequest)(nil),          // 43: switchyard.v1.VerifyFilesRequest
+	(*VerifyFilesResponse)(nil),         // 44: switchyard.v1.VerifyFilesResponse
+	(*BootstrapStorageRequest)(nil),     // 45: switchyard.v1.BootstrapStorageRequest
+	(*BootstrapStorageResponse)(nil),    // 46: switchyard.v1.BootstrapStorageResponse
+	(*SetWeightRequest)(nil),            // 47: switchyard.v1.SetWeightRequest
+	(*SetWeightResponse)(nil),           // 48: switchyard.v1.SetWeightResponse
+	(*SetLockRequest)(nil),              // 49: switchyard.v1.SetLockRequest
+	(*SetLockResponse)(nil),             // 50: switchyard.v1.SetLockResponse
+	(*ForgetReplicaSetRequest)(nil),     // 51: switchyard.v1.ForgetReplicaSetRequest
+	(*ForgetReplicaSetResponse)(nil),    // 52: switchyard.v1.ForgetReplicaSetResponse
+	(*AddMemberRequest)(nil),            // 53: switchyard.v1.AddMemberRequest
+	(*AddMemberResponse)(nil),           // 54: switchyard.v1.AddMemberResponse
+	(*RemoveMemberRequest)(nil),         // 55: switchyard.v1.RemoveMemberRequest
+	(*RemoveMemberResponse)(nil),        // 56: switchyard.v1.RemoveMemberResponse
+	(*HandOverRequest)(nil),             // 57: switchyard.v1.HandOverRequest
+	(*HandOverResponse)(nil),            // 58: switchyard.v1.HandOverResponse
+	(*RebalancerStatusRequest)(nil),     // 59: switchyard.v1.RebalancerStatusRequest
+	(*RebalancerStatusResponse)(nil),    // 60: switchyard.v1.RebalancerStatusResponse
+	(*SetRebalancerRequest)(nil),        // 61: switchyard.v1.SetRebalancerRequest
+	(*SetRebalancerResponse)(nil),       // 62: switchyard.v1.SetRebalancerResponse
+	(*PlacementRule)(nil),               // 63: switchyard.v1.PlacementRule
+	(*RecordPlacementRequest)(nil),      // 64: switchyard.v1.RecordPlacementRequest
+	(*RecordPlacementResponse)(nil),     // 65: switchyard.v1.RecordPlacementResponse
+	(*StartSplitRequest)(nil),           // 66: switchyard.v1.StartSplitRequest
+	(*StartSplitResponse)(nil),          // 67: switchyard.v1.StartSplitResponse
+	(*SplitStatusRequest)(nil),          // 68: switchyard.v1.SplitStatusRequest
+	(*SplitStatusResponse)(nil),         // 69: switchyard.v1.SplitStatusResponse
+	(*FinishSplitRequest)(nil),          // 70: switchyard.v1.FinishSplitRequest
+	(*FinishSplitResponse)(nil),         // 71: switchyard.v1.FinishSplitResponse
+	(*BeginCutRequest)(nil),             // 72: switchyard.v1.BeginCutRequest
+	(*BeginCutResponse)(nil),            // 73: switchyard.v1.BeginCutResponse
+	(*ConfirmCutRequest)(nil),           // 74: switchyard.v1.ConfirmCutRequest
+	(*ConfirmCutResponse)(nil),          // 75: switchyard.v1.ConfirmCutResponse
+	(*ReadCutRequest)(nil),              // 76: switchyard.v1.ReadCutRequest
+	(*ReadCutResponse)(nil),             // 77: switchyard.v1.ReadCutResponse
+	(*EndCutRequest)(nil),               // 78: switchyard.v1.EndCutRequest
+	(*EndCutResponse)(nil),              // 79: switchyard.v1.EndCutResponse
+	(*SetRestoreRequest)(nil),           // 80: switchyard.v1.SetRestoreRequest
+	(*SetRestoreResponse)(nil),          // 81: switchyard.v1.SetRestoreResponse
+	(*ViewRequest_Open)(nil),            // 82: switchyard.v1.ViewRequest.Open
+	(*ViewRequest_Scan)(nil),            // 83: switchyard.v1.ViewRequest.Scan
+	(*ViewResponse_Value)(nil),          // 84: switchyard.v1.ViewResponse.Value
+	(*ViewResponse_Row)(nil),            // 85: switchyard.v1.ViewResponse.Row
+	nil,                                 // 86: switchyard.v1.StorageInfoResponse.BucketsEntry
+	nil,                                 // 87: switchyard.v1.StorageInfoResponse.GenerationsEntry
+	nil,                                 // 88: switchyard.v1.MapCallRequest.BucketArgsEntry
+	(*ListBucketsResponse_Bucket)(nil),  // 89: switchyard.v1.ListBucketsResponse.Bucket
+	(*CheckBucketsResponse_Bucket)(nil), // 90: switchyard.v1.CheckBucketsResponse.Bucket
+	(*SumRowsResponse_Part)(nil),        // 91: switchyard.v1.SumRowsResponse.Part
+	nil,                                 // 92: switchyard.v1.BootstrapStorageRequest.GenerationsEntry
+	(*BeginCutResponse_Bucket)(nil),     // 93: switchyard.v1.BeginCutResponse.Bucket
+	(*durationpb.Duration)(nil),         // 94: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil),       // 95: google.protobuf.Timestamp
 }
 var file_switchyard_v1_storage_proto_depIdxs = []int32{
 	3,  // 0: switchyard.v1.StorageError.cause:type_name -> switchyard.v1.StorageError
@@ -5993,122 +6082,123 @@ var file_switchyard_v1_storage_proto_depIdxs = []int32{
 	3,  // 2: switchyard.v1.StorageResult.error:type_name -> switchyard.v1.StorageError
 	4,  // 3: switchyard.v1.CallsRequest.calls:type_name -> switchyard.v1.StorageCall
 	5,  // 4: switchyard.v1.CallsResponse.results:type_name -> switchyard.v1.StorageResult
-	81, // 5: switchyard.v1.ViewRequest.open:type_name -> switchyard.v1.ViewRequest.Open
-	82, // 6: switchyard.v1.ViewRequest.scan:type_name -> switchyard.v1.ViewRequest.Scan
+	82, // 5: switchyard.v1.ViewRequest.open:type_name -> switchyard.v1.ViewRequest.Open
+	83, // 6: switchyard.v1.ViewRequest.scan:type_name -> switchyard.v1.ViewRequest.Scan
 	3,  // 7: switchyard.v1.ViewResponse.error:type_name -> switchyard.v1.StorageError
-	83, // 8: switchyard.v1.ViewResponse.values:type_name -> switchyard.v1.ViewResponse.Value
-	84, // 9: switchyard.v1.ViewResponse.rows:type_name -> switchyard.v1.ViewResponse.Row
+	84, // 8: switchyard.v1.ViewResponse.values:type_name -> switchyard.v1.ViewResponse.Value
+	85, // 9: switchyard.v1.ViewResponse.rows:type_name -> switchyard.v1.ViewResponse.Row
 	11, // 10: switchyard.v1.DiscoverResponse.ranges:type_name -> switchyard.v1.BucketRange
-	62, // 11: switchyard.v1.DiscoverResponse.placement:type_name -> switchyard.v1.PlacementRule
-	93, // 12: switchyard.v1.StorageMember.silent:type_name -> google.protobuf.Duration
-	93, // 13: switchyard.v1.BucketMove.age:type_name -> google.protobuf.Duration
-	14, // 14: switchyard.v1.StorageInfoResponse.members:type_name -> switchyard.v1.StorageMember
-	85, // 15: switchyard.v1.StorageInfoResponse.buckets:type_name -> switchyard.v1.StorageInfoResponse.BucketsEntry
-	15, // 16: switchyard.v1.StorageInfoResponse.moves:type_name -> switchyard.v1.BucketMove
-	18, // 17: switchyard.v1.StorageInfoResponse.alerts:type_name -> switchyard.v1.StorageAlert
-	86, // 18: switchyard.v1.StorageInfoResponse.generations:type_name -> switchyard.v1.StorageInfoResponse.GenerationsEntry
-	17, // 19: switchyard.v1.StorageInfoResponse.history:type_name -> switchyard.v1.AppliedMark
-	93, // 20: switchyard.v1.StorageInfoResponse.uptime:type_name -> google.protobuf.Duration
-	93, // 21: switchyard.v1.StorageInfoResponse.sync_time:type_name -> google.protobuf.Duration
-	93, // 22: switchyard.v1.StorageInfoResponse.elected:type_name -> google.protobuf.Duration
-	93, // 23: switchyard.v1.AppliedMark.age:type_name -> google.protobuf.Duration
-	93, // 24: switchyard.v1.RefRequest.timeout:type_name -> google.protobuf.Duration
-	0,  // 25: switchyard.v1.MapCallRequest.kind:type_name -> switchyard.v1.StorageCallKind
-	11, // 26: switchyard.v1.MapCallRequest.buckets:type_name -> switchyard.v1.BucketRange
-	87, // 27: switchyard.v1.MapCallRequest.bucket_args:type_name -> switchyard.v1.MapCallRequest.BucketArgsEntry
-	5,  // 28: switchyard.v1.MapCallResponse.results:type_name -> switchyard.v1.StorageResult
-	5,  // 29: switchyard.v1.SendBucketsResponse.failed:type_name -> switchyard.v1.StorageResult
-	1,  // 30: switchyard.v1.ChangeBucketsRequest.change:type_name -> switchyard.v1.BucketChange
-	88, // 31: switchyard.v1.ListBucketsResponse.buckets:type_name -> switchyard.v1.ListBucketsResponse.Bucket
-	89, // 32: switchyard.v1.CheckBucketsResponse.buckets:type_name -> switchyard.v1.CheckBucketsResponse.Bucket
-	37, // 33: switchyard.v1.CompareRowsResponse.differences:type_name -> switchyard.v1.RowDifference
-	90, // 34: switchyard.v1.SumRowsResponse.parts:type_name -> switchyard.v1.SumRowsResponse.Part
-	11, // 35: switchyard.v1.BootstrapStorageRequest.buckets:type_name -> switchyard.v1.BucketRange
-	14, // 36: switchyard.v1.BootstrapStorageRequest.members:type_name -> switchyard.v1.StorageMember
-	91, // 37: switchyard.v1.BootstrapStorageRequest.generations:type_name -> switchyard.v1.BootstrapStorageRequest.GenerationsEntry
-	62, // 38: switchyard.v1.BootstrapStorageRequest.placement:type_name -> switchyard.v1.PlacementRule
-	14, // 39: switchyard.v1.AddMemberRequest.member:type_name -> switchyard.v1.StorageMember
-	93, // 40: switchyard.v1.RebalancerStatusResponse.eta:type_name -> google.protobuf.Duration
-	93, // 41: switchyard.v1.RebalancerStatusResponse.took:type_name -> google.protobuf.Duration
-	94, // 42: switchyard.v1.PlacementRule.start:type_name -> google.protobuf.Timestamp
-	94, // 43: switchyard.v1.PlacementRule.end:type_name -> google.protobuf.Timestamp
-	62, // 44: switchyard.v1.RecordPlacementRequest.rule:type_name -> switchyard.v1.PlacementRule
-	2,  // 45: switchyard.v1.StartSplitRequest.step:type_name -> switchyard.v1.SplitStep
-	92, // 46: switchyard.v1.BeginCutResponse.buckets:type_name -> switchyard.v1.BeginCutResponse.Bucket
-	0,  // 47: switchyard.v1.ViewRequest.Open.kind:type_name -> switchyard.v1.StorageCallKind
-	6,  // 48: switchyard.v1.StorageService.Calls:input_type -> switchyard.v1.CallsRequest
-	8,  // 49: switchyard.v1.StorageService.View:input_type -> switchyard.v1.ViewRequest
-	10, // 50: switchyard.v1.StorageService.Discover:input_type -> switchyard.v1.DiscoverRequest
-	13, // 51: switchyard.v1.StorageService.StorageInfo:input_type -> switchyard.v1.StorageInfoRequest
-	19, // 52: switchyard.v1.StorageService.Ref:input_type -> switchyard.v1.RefRequest
-	21, // 53: switchyard.v1.StorageService.Unref:input_type -> switchyard.v1.UnrefRequest
-	23, // 54: switchyard.v1.StorageService.MapCall:input_type -> switchyard.v1.MapCallRequest
-	25, // 55: switchyard.v1.StorageService.SendBuckets:input_type -> switchyard.v1.SendBucketsRequest
-	27, // 56: switchyard.v1.StorageService.CancelSends:input_type -> switchyard.v1.CancelSendsRequest
-	29, // 57: switchyard.v1.StorageService.ChangeBuckets:input_type -> switchyard.v1.ChangeBucketsRequest
-	31, // 58: switchyard.v1.StorageService.ListBuckets:input_type -> switchyard.v1.ListBucketsRequest
-	33, // 59: switchyard.v1.StorageService.CheckBuckets:input_type -> switchyard.v1.CheckBucketsRequest
-	35, // 60: switchyard.v1.StorageService.CompareRows:input_type -> switchyard.v1.CompareRowsRequest
-	38, // 61: switchyard.v1.StorageService.SumRows:input_type -> switchyard.v1.SumRowsRequest
-	40, // 62: switchyard.v1.StorageService.DiscardRows:input_type -> switchyard.v1.DiscardRowsRequest
-	42, // 63: switchyard.v1.StorageService.VerifyFiles:input_type -> switchyard.v1.VerifyFilesRequest
-	44, // 64: switchyard.v1.StorageService.BootstrapStorage:input_type -> switchyard.v1.BootstrapStorageRequest
-	46, // 65: switchyard.v1.StorageService.SetWeight:input_type -> switchyard.v1.SetWeightRequest
-	48, // 66: switchyard.v1.StorageService.SetLock:input_type -> switchyard.v1.SetLockRequest
-	50, // 67: switchyard.v1.StorageService.ForgetReplicaSet:input_type -> switchyard.v1.ForgetReplicaSetRequest
-	52, // 68: switchyard.v1.StorageService.AddMember:input_type -> switchyard.v1.AddMemberRequest
-	54, // 69: switchyard.v1.StorageService.RemoveMember:input_type -> switchyard.v1.RemoveMemberRequest
-	56, // 70: switchyard.v1.StorageService.HandOver:input_type -> switchyard.v1.HandOverRequest
-	58, // 71: switchyard.v1.StorageService.RebalancerStatus:input_type -> switchyard.v1.RebalancerStatusRequest
-	60, // 72: switchyard.v1.StorageService.SetRebalancer:input_type -> switchyard.v1.SetRebalancerRequest
-	63, // 73: switchyard.v1.StorageService.RecordPlacement:input_type -> switchyard.v1.RecordPlacementRequest
-	65, // 74: switchyard.v1.StorageService.StartSplit:input_type -> switchyard.v1.StartSplitRequest
-	67, // 75: switchyard.v1.StorageService.SplitStatus:input_type -> switchyard.v1.SplitStatusRequest
-	69, // 76: switchyard.v1.StorageService.FinishSplit:input_type -> switchyard.v1.FinishSplitRequest
-	71, // 77: switchyard.v1.StorageService.BeginCut:input_type -> switchyard.v1.BeginCutRequest
-	73, // 78: switchyard.v1.StorageService.ConfirmCut:input_type -> switchyard.v1.ConfirmCutRequest
-	75, // 79: switchyard.v1.StorageService.ReadCut:input_type -> switchyard.v1.ReadCutRequest
-	77, // 80: switchyard.v1.StorageService.EndCut:input_type -> switchyard.v1.EndCutRequest
-	79, // 81: switchyard.v1.StorageService.SetRestore:input_type -> switchyard.v1.SetRestoreRequest
-	7,  // 82: switchyard.v1.StorageService.Calls:output_type -> switchyard.v1.CallsResponse
-	9,  // 83: switchyard.v1.StorageService.View:output_type -> switchyard.v1.ViewResponse
-	12, // 84: switchyard.v1.StorageService.Discover:output_type -> switchyard.v1.DiscoverResponse
-	16, // 85: switchyard.v1.StorageService.StorageInfo:output_type -> switchyard.v1.StorageInfoResponse
-	20, // 86: switchyard.v1.StorageService.Ref:output_type -> switchyard.v1.RefResponse
-	22, // 87: switchyard.v1.StorageService.Unref:output_type -> switchyard.v1.UnrefResponse
-	24, // 88: switchyard.v1.StorageService.MapCall:output_type -> switchyard.v1.MapCallResponse
-	26, // 89: switchyard.v1.StorageService.SendBuckets:output_type -> switchyard.v1.SendBucketsResponse
-	28, // 90: switchyard.v1.StorageService.CancelSends:output_type -> switchyard.v1.CancelSendsResponse
-	30, // 91: switchyard.v1.StorageService.ChangeBuckets:output_type -> switchyard.v1.ChangeBucketsResponse
-	32, // 92: switchyard.v1.StorageService.ListBuckets:output_type -> switchyard.v1.ListBucketsResponse
-	34, // 93: switchyard.v1.StorageService.CheckBuckets:output_type -> switchyard.v1.CheckBucketsResponse
-	36, // 94: switchyard.v1.StorageService.CompareRows:output_type -> switchyard.v1.CompareRowsResponse
-	39, // 95: switchyard.v1.StorageService.SumRows:output_type -> switchyard.v1.SumRowsResponse
-	41, // 96: switchyard.v1.StorageService.DiscardRows:output_type -> switchyard.v1.DiscardRowsResponse
-	43, // 97: switchyard.v1.StorageService.VerifyFiles:output_type -> switchyard.v1.VerifyFilesResponse
-	45, // 98: switchyard.v1.StorageService.BootstrapStorage:output_type -> switchyard.v1.BootstrapStorageResponse
-	47, // 99: switchyard.v1.StorageService.SetWeight:output_type -> switchyard.v1.SetWeightResponse
-	49, // 100: switchyard.v1.StorageService.SetLock:output_type -> switchyard.v1.SetLockResponse
-	51, // 101: switchyard.v1.StorageService.ForgetReplicaSet:output_type -> switchyard.v1.ForgetReplicaSetResponse
-	53, // 102: switchyard.v1.StorageService.AddMember:output_type -> switchyard.v1.AddMemberResponse
-	55, // 103: switchyard.v1.StorageService.RemoveMember:output_type -> switchyard.v1.RemoveMemberResponse
-	57, // 104: switchyard.v1.StorageService.HandOver:output_type -> switchyard.v1.HandOverResponse
-	59, // 105: switchyard.v1.StorageService.RebalancerStatus:output_type -> switchyard.v1.RebalancerStatusResponse
-	61, // 106: switchyard.v1.StorageService.SetRebalancer:output_type -> switchyard.v1.SetRebalancerResponse
-	64, // 107: switchyard.v1.StorageService.RecordPlacement:output_type -> switchyard.v1.RecordPlacementResponse
-	66, // 108: switchyard.v1.StorageService.StartSplit:output_type -> switchyard.v1.StartSplitResponse
-	68, // 109: switchyard.v1.StorageService.SplitStatus:output_type -> switchyard.v1.SplitStatusResponse
-	70, // 110: switchyard.v1.StorageService.FinishSplit:output_type -> switchyard.v1.FinishSplitResponse
-	72, // 111: switchyard.v1.StorageService.BeginCut:output_type -> switchyard.v1.BeginCutResponse
-	74, // 112: switchyard.v1.StorageService.ConfirmCut:output_type -> switchyard.v1.ConfirmCutResponse
-	76, // 113: switchyard.v1.StorageService.ReadCut:output_type -> switchyard.v1.ReadCutResponse
-	78, // 114: switchyard.v1.StorageService.EndCut:output_type -> switchyard.v1.EndCutResponse
-	80, // 115: switchyard.v1.StorageService.SetRestore:output_type -> switchyard.v1.SetRestoreResponse
-	82, // [82:116] is the sub-list for method output_type
-	48, // [48:82] is the sub-list for method input_type
-	48, // [48:48] is the sub-list for extension type_name
-	48, // [48:48] is the sub-list for extension extendee
-	0,  // [0:48] is the sub-list for field type_name
+	63, // 11: switchyard.v1.DiscoverResponse.placement:type_name -> switchyard.v1.PlacementRule
+	94, // 12: switchyard.v1.StorageMember.silent:type_name -> google.protobuf.Duration
+	15, // 13: switchyard.v1.StorageMember.rebuild:type_name -> switchyard.v1.MemberRebuild
+	94, // 14: switchyard.v1.BucketMove.age:type_name -> google.protobuf.Duration
+	14, // 15: switchyard.v1.StorageInfoResponse.members:type_name -> switchyard.v1.StorageMember
+	86, // 16: switchyard.v1.StorageInfoResponse.buckets:type_name -> switchyard.v1.StorageInfoResponse.BucketsEntry
+	16, // 17: switchyard.v1.StorageInfoResponse.moves:type_name -> switchyard.v1.BucketMove
+	19, // 18: switchyard.v1.StorageInfoResponse.alerts:type_name -> switchyard.v1.StorageAlert
+	87, // 19: switchyard.v1.StorageInfoResponse.generations:type_name -> switchyard.v1.StorageInfoResponse.GenerationsEntry
+	18, // 20: switchyard.v1.StorageInfoResponse.history:type_name -> switchyard.v1.AppliedMark
+	94, // 21: switchyard.v1.StorageInfoResponse.uptime:type_name -> google.protobuf.Duration
+	94, // 22: switchyard.v1.StorageInfoResponse.sync_time:type_name -> google.protobuf.Duration
+	94, // 23: switchyard.v1.StorageInfoResponse.elected:type_name -> google.protobuf.Duration
+	94, // 24: switchyard.v1.AppliedMark.age:type_name -> google.protobuf.Duration
+	94, // 25: switchyard.v1.RefRequest.timeout:type_name -> google.protobuf.Duration
+	0,  // 26: switchyard.v1.MapCallRequest.kind:type_name -> switchyard.v1.StorageCallKind
+	11, // 27: switchyard.v1.MapCallRequest.buckets:type_name -> switchyard.v1.BucketRange
+	88, // 28: switchyard.v1.MapCallRequest.bucket_args:type_name -> switchyard.v1.MapCallRequest.BucketArgsEntry
+	5,  // 29: switchyard.v1.MapCallResponse.results:type_name -> switchyard.v1.StorageResult
+	5,  // 30: switchyard.v1.SendBucketsResponse.failed:type_name -> switchyard.v1.StorageResult
+	1,  // 31: switchyard.v1.ChangeBucketsRequest.change:type_name -> switchyard.v1.BucketChange
+	89, // 32: switchyard.v1.ListBucketsResponse.buckets:type_name -> switchyard.v1.ListBucketsResponse.Bucket
+	90, // 33: switchyard.v1.CheckBucketsResponse.buckets:type_name -> switchyard.v1.CheckBucketsResponse.Bucket
+	38, // 34: switchyard.v1.CompareRowsResponse.differences:type_name -> switchyard.v1.RowDifference
+	91, // 35: switchyard.v1.SumRowsResponse.parts:type_name -> switchyard.v1.SumRowsResponse.Part
+	11, // 36: switchyard.v1.BootstrapStorageRequest.buckets:type_name -> switchyard.v1.BucketRange
+	14, // 37: switchyard.v1.BootstrapStorageRequest.members:type_name -> switchyard.v1.StorageMember
+	92, // 38: switchyard.v1.BootstrapStorageRequest.generations:type_name -> switchyard.v1.BootstrapStorageRequest.GenerationsEntry
+	63, // 39: switchyard.v1.BootstrapStorageRequest.placement:type_name -> switchyard.v1.PlacementRule
+	14, // 40: switchyard.v1.AddMemberRequest.member:type_name -> switchyard.v1.StorageMember
+	94, // 41: switchyard.v1.RebalancerStatusResponse.eta:type_name -> google.protobuf.Duration
+	94, // 42: switchyard.v1.RebalancerStatusResponse.took:type_name -> google.protobuf.Duration
+	95, // 43: switchyard.v1.PlacementRule.start:type_name -> google.protobuf.Timestamp
+	95, // 44: switchyard.v1.PlacementRule.end:type_name -> google.protobuf.Timestamp
+	63, // 45: switchyard.v1.RecordPlacementRequest.rule:type_name -> switchyard.v1.PlacementRule
+	2,  // 46: switchyard.v1.StartSplitRequest.step:type_name -> switchyard.v1.SplitStep
+	93, // 47: switchyard.v1.BeginCutResponse.buckets:type_name -> switchyard.v1.BeginCutResponse.Bucket
+	0,  // 48: switchyard.v1.ViewRequest.Open.kind:type_name -> switchyard.v1.StorageCallKind
+	6,  // 49: switchyard.v1.StorageService.Calls:input_type -> switchyard.v1.CallsRequest
+	8,  // 50: switchyard.v1.StorageService.View:input_type -> switchyard.v1.ViewRequest
+	10, // 51: switchyard.v1.StorageService.Discover:input_type -> switchyard.v1.DiscoverRequest
+	13, // 52: switchyard.v1.StorageService.StorageInfo:input_type -> switchyard.v1.StorageInfoRequest
+	20, // 53: switchyard.v1.StorageService.Ref:input_type -> switchyard.v1.RefRequest
+	22, // 54: switchyard.v1.StorageService.Unref:input_type -> switchyard.v1.UnrefRequest
+	24, // 55: switchyard.v1.StorageService.MapCall:input_type -> switchyard.v1.MapCallRequest
+	26, // 56: switchyard.v1.StorageService.SendBuckets:input_type -> switchyard.v1.SendBucketsRequest
+	28, // 57: switchyard.v1.StorageService.CancelSends:input_type -> switchyard.v1.CancelSendsRequest
+	30, // 58: switchyard.v1.StorageService.ChangeBuckets:input_type -> switchyard.v1.ChangeBucketsRequest
+	32, // 59: switchyard.v1.StorageService.ListBuckets:input_type -> switchyard.v1.ListBucketsRequest
+	34, // 60: switchyard.v1.StorageService.CheckBuckets:input_type -> switchyard.v1.CheckBucketsRequest
+	36, // 61: switchyard.v1.StorageService.CompareRows:input_type -> switchyard.v1.CompareRowsRequest
+	39, // 62: switchyard.v1.StorageService.SumRows:input_type -> switchyard.v1.SumRowsRequest
+	41, // 63: switchyard.v1.StorageService.DiscardRows:input_type -> switchyard.v1.DiscardRowsRequest
+	43, // 64: switchyard.v1.StorageService.VerifyFiles:input_type -> switchyard.v1.VerifyFilesRequest
+	45, // 65: switchyard.v1.StorageService.BootstrapStorage:input_type -> switchyard.v1.BootstrapStorageRequest
+	47, // 66: switchyard.v1.StorageService.SetWeight:input_type -> switchyard.v1.SetWeightRequest
+	49, // 67: switchyard.v1.StorageService.SetLock:input_type -> switchyard.v1.SetLockRequest
+	51, // 68: switchyard.v1.StorageService.ForgetReplicaSet:input_type -> switchyard.v1.ForgetReplicaSetRequest
+	53, // 69: switchyard.v1.StorageService.AddMember:input_type -> switchyard.v1.AddMemberRequest
+	55, // 70: switchyard.v1.StorageService.RemoveMember:input_type -> switchyard.v1.RemoveMemberRequest
+	57, // 71: switchyard.v1.StorageService.HandOver:input_type -> switchyard.v1.HandOverRequest
+	59, // 72: switchyard.v1.StorageService.RebalancerStatus:input_type -> switchyard.v1.RebalancerStatusRequest
+	61, // 73: switchyard.v1.StorageService.SetRebalancer:input_type -> switchyard.v1.SetRebalancerRequest
+	64, // 74: switchyard.v1.StorageService.RecordPlacement:input_type -> switchyard.v1.RecordPlacementRequest
+	66, // 75: switchyard.v1.StorageService.StartSplit:input_type -> switchyard.v1.StartSplitRequest
+	68, // 76: switchyard.v1.StorageService.SplitStatus:input_type -> switchyard.v1.SplitStatusRequest
+	70, // 77: switchyard.v1.StorageService.FinishSplit:input_type -> switchyard.v1.FinishSplitRequest
+	72, // 78: switchyard.v1.StorageService.BeginCut:input_type -> switchyard.v1.BeginCutRequest
+	74, // 79: switchyard.v1.StorageService.ConfirmCut:input_type -> switchyard.v1.ConfirmCutRequest
+	76, // 80: switchyard.v1.StorageService.ReadCut:input_type -> switchyard.v1.ReadCutRequest
+	78, // 81: switchyard.v1.StorageService.EndCut:input_type -> switchyard.v1.EndCutRequest
+	80, // 82: switchyard.v1.StorageService.SetRestore:input_type -> switchyard.v1.SetRestoreRequest
+	7,  // 83: switchyard.v1.StorageService.Calls:output_type -> switchyard.v1.CallsResponse
+	9,  // 84: switchyard.v1.StorageService.View:output_type -> switchyard.v1.ViewResponse
+	12, // 85: switchyard.v1.StorageService.Discover:output_type -> switchyard.v1.DiscoverResponse
+	17, // 86: switchyard.v1.StorageService.StorageInfo:output_type -> switchyard.v1.StorageInfoResponse
+	21, // 87: switchyard.v1.StorageService.Ref:output_type -> switchyard.v1.RefResponse
+	23, // 88: switchyard.v1.StorageService.Unref:output_type -> switchyard.v1.UnrefResponse
+	25, // 89: switchyard.v1.StorageService.MapCall:output_type -> switchyard.v1.MapCallResponse
+	27, // 90: switchyard.v1.StorageService.SendBuckets:output_type -> switchyard.v1.SendBucketsResponse
+	29, // 91: switchyard.v1.StorageService.CancelSends:output_type -> switchyard.v1.CancelSendsResponse
+	31, // 92: switchyard.v1.StorageService.ChangeBuckets:output_type -> switchyard.v1.ChangeBucketsResponse
+	33, // 93: switchyard.v1.StorageService.ListBuckets:output_type -> switchyard.v1.ListBucketsResponse
+	35, // 94: switchyard.v1.StorageService.CheckBuckets:output_type -> switchyard.v1.CheckBucketsResponse
+	37, // 95: switchyard.v1.StorageService.CompareRows:output_type -> switchyard.v1.CompareRowsResponse
+	40, // 96: switchyard.v1.StorageService.SumRows:output_type -> switchyard.v1.SumRowsResponse
+	42, // 97: switchyard.v1.StorageService.DiscardRows:output_type -> switchyard.v1.DiscardRowsResponse
+	44, // 98: switchyard.v1.StorageService.VerifyFiles:output_type -> switchyard.v1.VerifyFilesResponse
+	46, // 99: switchyard.v1.StorageService.BootstrapStorage:output_type -> switchyard.v1.BootstrapStorageResponse
+	48, // 100: switchyard.v1.StorageService.SetWeight:output_type -> switchyard.v1.SetWeightResponse
+	50, // 101: switchyard.v1.StorageService.SetLock:output_type -> switchyard.v1.SetLockResponse
+	52, // 102: switchyard.v1.StorageService.ForgetReplicaSet:output_type -> switchyard.v1.ForgetReplicaSetResponse
+	54, // 103: switchyard.v1.StorageService.AddMember:output_type -> switchyard.v1.AddMemberResponse
+	56, // 104: switchyard.v1.StorageService.RemoveMember:output_type -> switchyard.v1.RemoveMemberResponse
+	58, // 105: switchyard.v1.StorageService.HandOver:output_type -> switchyard.v1.HandOverResponse
+	60, // 106: switchyard.v1.StorageService.RebalancerStatus:output_type -> switchyard.v1.RebalancerStatusResponse
+	62, // 107: switchyard.v1.StorageService.SetRebalancer:output_type -> switchyard.v1.SetRebalancerResponse
+	65, // 108: switchyard.v1.StorageService.RecordPlacement:output_type -> switchyard.v1.RecordPlacementResponse
+	67, // 109: switchyard.v1.StorageService.StartSplit:output_type -> switchyard.v1.StartSplitResponse
+	69, // 110: switchyard.v1.StorageService.SplitStatus:output_type -> switchyard.v1.SplitStatusResponse
+	71, // 111: switchyard.v1.StorageService.FinishSplit:output_type -> switchyard.v1.FinishSplitResponse
+	73, // 112: switchyard.v1.StorageService.BeginCut:output_type -> switchyard.v1.BeginCutResponse
+	75, // 113: switchyard.v1.StorageService.ConfirmCut:output_type -> switchyard.v1.ConfirmCutResponse
+	77, // 114: switchyard.v1.StorageService.ReadCut:output_type -> switchyard.v1.ReadCutResponse
+	79, // 115: switchyard.v1.StorageService.EndCut:output_type -> switchyard.v1.EndCutResponse
+	81, // 116: switchyard.v1.StorageService.SetRestore:output_type -> switchyard.v1.SetRestoreResponse
+	83, // [83:117] is the sub-list for method output_type
+	49, // [49:83] is the sub-list for method input_type
+	49, // [49:49] is the sub-list for extension type_name
+	49, // [49:49] is the sub-list for extension extendee
+	0,  // [0:49] is the sub-list for field type_name
 }
 
 func init() { file_switchyard_v1_storage_proto_init() }
@@ -6122,7 +6212,7 @@ func file_switchyard_v1_storage_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_switchyard_v1_storage_proto_rawDesc), len(file_switchyard_v1_storage_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   90,
+			NumMessages:   91,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -139,6 +139,7 @@ func replicaSetStatus(f *router.ReplicaSetInfo) *v1.ReplicaSetStatus {
 		for _, g := range groupOf(f) {
 			if g.GetId() == m.ID {
 				r.Voter = new(g.GetVoter())
+				r.Rebuild = g.GetRebuild()
 			}
 		}
 		set.Members = append(set.Members, r)

@@ -19,6 +19,9 @@ func (s *Storage) Members() []*v1.StorageMember {
 	out := make([]*v1.StorageMember, len(members))
 	for i, m := range members {
 		out[i] = &v1.StorageMember{Id: m.ID, Identity: m.Identity, Address: m.Address, Voter: m.Voter, Acknowledged: m.Acknowledged, HoldsForgotten: m.HoldsForgotten}
+		if r := m.Rebuild; r.Phase != "" {
+			out[i].Rebuild = &v1.MemberRebuild{Phase: string(r.Phase), CopiedBytes: r.CopiedBytes, TotalBytes: r.TotalBytes, Copies: r.Copies}
+		}
 		// A negative value means that the member has not answered yet, and the field is left out.
 		if m.Silent >= 0 {
 			out[i].Silent = durationpb.New(m.Silent)

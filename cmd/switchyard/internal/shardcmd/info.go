@@ -30,6 +30,8 @@ type replicaView struct {
 	Lag     uint64 `json:"lag"`
 	Error   string `json:"error,omitempty"`
 	Warning string `json:"warning,omitempty"`
+
+	Rebuild *rebuildView `json:"rebuild,omitempty"`
 }
 
 type moveView struct {
@@ -71,7 +73,7 @@ func viewSet(s *v1.ReplicaSetStatus) setView {
 		}
 	}
 	for _, m := range s.GetMembers() {
-		v.Members = append(v.Members, replicaView{m.GetId(), m.GetAddress(), m.GetZone(), m.GetState(), m.Voter, m.GetApplied(), m.GetLag(), m.GetError(), m.GetWarning()})
+		v.Members = append(v.Members, replicaView{m.GetId(), m.GetAddress(), m.GetZone(), m.GetState(), m.Voter, m.GetApplied(), m.GetLag(), m.GetError(), m.GetWarning(), viewRebuild(m.GetRebuild())})
 	}
 	return v
 }
@@ -146,6 +148,9 @@ func printStore(a *cli.App, resp *v1.DescribeStoreResponse) error {
 		t.Row(setRow(viewSet(s))...)
 	}
 	if err := t.Flush(); err != nil {
+		return err
+	}
+	if err := printRebuilds(a, resp.GetReplicaSets()); err != nil {
 		return err
 	}
 	for i, x := range resp.GetAlerts() {
