@@ -276,8 +276,7 @@ func (s *Service) AddReplicaSet(ctx context.Context, req *v1.AddReplicaSetReques
 		if err != nil {
 			return nil, err
 		}
-		others := without(known, req.GetName())
-		names, err := s.usedNames(ctx, others)
+		others, names, err := s.usedNames(ctx, s.lookAt(ctx, known), without(known, req.GetName()))
 		if err != nil {
 			return nil, err
 		}

@@ -47,6 +47,16 @@ func (p *places) owners(b shard.BucketID) (out []place) {
 	return out
 }
 
+// ownedWithout reports whether every bucket has an owner other than a replica set.
+func (p *places) ownedWithout(set string) bool {
+	for _, at := range p.at[1:] {
+		if !slices.ContainsFunc(at, func(o place) bool { return o.set != set && o.state.CanRead() }) {
+			return false
+		}
+	}
+	return true
+}
+
 // claims returns the owners of a bucket, and the SENT copies that keep a fenced replica set waiting.
 func (p *places) claims(b shard.BucketID) []place {
 	owners := p.owners(b)
@@ -77,11 +87,14 @@ func (p *places) owner(b shard.BucketID) (place, error) {
 }
 
 // look asks all masters which buckets they have.
-func (s *Service) look(ctx context.Context) *places {
+func (s *Service) look(ctx context.Context) *places { return s.lookAt(ctx, s.router.RouteAll()) }
+
+// lookAt asks the masters of some replica sets which buckets they have.
+func (s *Service) lookAt(ctx context.Context, sets []string) *places {
 	p := &places{at: make([][]place, s.router.BucketCount()+1), errs: map[string]error{}}
 	var mu sync.Mutex
 	var wg sync.WaitGroup
-	for _, set := range s.router.RouteAll() {
+	for _, set := range sets {
 		wg.Go(func() {
 			listed, err := s.listBuckets(ctx, set)
 			mu.Lock()

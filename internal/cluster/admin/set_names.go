@@ -55,22 +55,38 @@ func without(names []string, unwanted ...string) []string {
 	return slices.DeleteFunc(slices.Clone(names), func(name string) bool { return slices.Contains(unwanted, name) })
 }
 
-// usedNames asks the masters of replica sets which names they know. All must answer, because an interrupted change may
-// have reached only one of them.
-func (s *Service) usedNames(ctx context.Context, sets []string) (setNames, error) {
+// usedNames asks the masters of replica sets which names they know, and returns the sets that have answered. Either all
+// must answer, or those that do must own every bucket. A silent set then has nothing to lose by a change, and learns of
+// it when it returns.
+func (s *Service) usedNames(ctx context.Context, p *places, sets []string) (answering []string, _ setNames, _ error) {
 	var said []*v1.StorageInfoResponse
 	for _, set := range sets {
-		info, err := s.masterInfo(ctx, set)
-		if err == nil && engine.State(info.GetEngineState()) != engine.Master {
-			// An empty or starting member does not know the removals.
-			err = &shard.Error{Code: shard.MissingMaster, ReplicaSet: set}
+		info, err := s.namesReport(ctx, p, set)
+		switch {
+		case err == nil:
+			answering = append(answering, set)
+			said = append(said, info)
+		case !p.ownedWithout(set):
+			return nil, setNames{}, fmt.Errorf("replica set %s must answer first, because the others do not own every bucket: %w", set, err)
 		}
-		if err != nil {
-			return setNames{}, fmt.Errorf("every other replica set must answer first, because this name may have been used before: %w", err)
-		}
-		said = append(said, info)
 	}
-	return mergeNames(said), nil
+	return answering, mergeNames(said), nil
+}
+
+// namesReport returns the report of a replica set's master. It does not wait again for one that was silent.
+func (s *Service) namesReport(ctx context.Context, p *places, set string) (*v1.StorageInfoResponse, error) {
+	if !slices.Contains(s.router.RouteAll(), set) {
+		return nil, &shard.Error{Code: shard.UnreachableReplicaSet, ReplicaSet: set, Reason: "none of its nodes is running"}
+	}
+	if err := p.errs[set]; err != nil {
+		return nil, err
+	}
+	info, err := s.masterInfo(ctx, set)
+	if err == nil && engine.State(info.GetEngineState()) != engine.Master {
+		// An empty or starting member does not know the removals.
+		return nil, &shard.Error{Code: shard.MissingMaster, ReplicaSet: set}
+	}
+	return info, err
 }
 
 // tellSets has replica sets record that another one is removed, or about to be added again.

@@ -88,12 +88,12 @@ func (s *Service) RemoveReplicaSet(ctx context.Context, req *v1.RemoveReplicaSet
 		if !slices.Contains(known, name) {
 			return nil, noSet(name, known)
 		}
-		others := without(known, name)
-		if err := s.checkDrained(ctx, name, others); err != nil {
+		p := s.lookAt(ctx, known)
+		others, names, err := s.usedNames(ctx, p, without(known, name))
+		if err != nil {
 			return nil, err
 		}
-		names, err := s.usedNames(ctx, others)
-		if err != nil {
+		if err := s.checkDrained(ctx, name, p); err != nil {
 			return nil, err
 		}
 		if err := s.tellSets(ctx, others, &v1.ForgetReplicaSetRequest{ReplicaSet: name, Generation: names.generations[name]}); err != nil {
@@ -121,18 +121,9 @@ func RemovedSet(f membership.Entry) (set string, ok bool) {
 	return strings.CutPrefix(f.Key, removedEntry)
 }
 
-// checkDrained makes sure that a replica set owns no bucket: the others must answer and own all, and the
+// checkDrained makes sure that a replica set owns no bucket: the others must own all, and the
 // nodes of the set must be stopped, because masters would remember it again.
-func (s *Service) checkDrained(ctx context.Context, name string, others []string) error {
-	p := s.look(ctx)
-	for _, set := range others {
-		if err := p.errs[set]; err != nil {
-			return fmt.Errorf("every other replica set must answer before one can be removed: %w", err)
-		}
-		if !slices.Contains(s.router.RouteAll(), set) {
-			return &shard.Error{Code: shard.UnreachableReplicaSet, ReplicaSet: set, Reason: "every other replica set must answer before one can be removed, and no node of this one is running"}
-		}
-	}
+func (s *Service) checkDrained(ctx context.Context, name string, p *places) error {
 	var there, left, nowhere []shard.BucketID
 	for b := shard.BucketID(1); uint32(b) <= s.router.BucketCount(); b++ {
 		elsewhere := false

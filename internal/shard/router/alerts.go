@@ -385,8 +385,22 @@ func (i *inspector) hidden() bool {
 	})
 }
 
+// downgradeDrained replaces the alerts about replica sets that do not answer, if the others own every bucket.
+func (i *inspector) downgradeDrained() {
+	if b := i.info.Buckets; b.Unreachable+b.Unknown > 0 {
+		return
+	}
+	for n := range i.info.Alerts {
+		if a := &i.info.Alerts[n]; a.Code == shard.UnreachableReplicaSet && i.masterless[a.ReplicaSet] {
+			a.Level = Yellow
+			a.Text = "none of its members answers, and it owns no buckets; start its nodes, or run: switchyard cluster remove-set " + a.ReplicaSet
+		}
+	}
+}
+
 // judge adds the alerts about buckets, and determines the overall level.
 func (i *inspector) judge() Info {
+	i.downgradeDrained()
 	b := &i.info.Buckets
 	// The order matters. A replica set without a master also makes buckets look missing, and advice to bootstrap or
 	// repair would be dangerous while their data may still exist.

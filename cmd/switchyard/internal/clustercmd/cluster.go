@@ -267,7 +267,7 @@ func newClusterRemoveSetCommand(a *cli.App) *cobra.Command {
 		Use:   "remove-set NAME",
 		Short: "Remove a replica set that owns no buckets",
 		Long: `Remove a replica set from the store. It must own no buckets, its nodes must be
-stopped, and every other replica set must answer:
+stopped, and the replica sets that answer must own every bucket:
 
   switchyard shard weight NAME 0      move its buckets away
   switchyard shard info               wait until it has no buckets

@@ -72,6 +72,7 @@ func New(o Options) (*Node, error) {
 func (n *Node) Run(ctx context.Context) error {
 	var wg sync.WaitGroup
 	wg.Go(func() { n.store.runRemember(ctx) })
+	wg.Go(func() { n.store.runLearn(ctx) })
 	err := n.rebalancer.Run(ctx)
 	wg.Wait()
 	return err
