@@ -58,7 +58,8 @@ func (c *Client) add(ctx context.Context, queue string, task *Task) (AddResult, 
 	defer func() { tries.end(err) }()
 	var past errclass.PastTries
 	for try := 1; ; try++ {
-		err = a.add(ctx, call)
+		call, err = a.add(ctx, call)
+		past.Unsure = past.Unsure || call.repeated
 		if errors.Is(err, errAbandoned) { // the call still belongs to its request
 			err = ctx.Err()
 			return AddResult{}, addError(ctx, queue, past.Explain(err))
@@ -67,7 +68,7 @@ func (c *Client) add(ctx context.Context, queue string, task *Task) (AddResult, 
 			err = call.outcomes[0].err
 		}
 		if err == nil {
-			result := call.outcomes[0].result(queue, task, id, try)
+			result := call.outcomes[0].result(queue, task, id, try > 1 || call.repeated)
 			a.logWarning(&result)
 			call.recycle()
 			return result, nil
@@ -80,12 +81,12 @@ func (c *Client) add(ctx context.Context, queue string, task *Task) (AddResult, 
 	}
 }
 
-// result returns what the outcome of a try, counted from 1, means for a task that was sent with id.
-func (o *addOutcome) result(queue string, task *Task, id string, try int) AddResult {
+// result returns what the outcome of a try means for a task that was sent with id.
+func (o *addOutcome) result(queue string, task *Task, id string, repeated bool) AddResult {
 	return AddResult{
 		ID: cmp.Or(o.id, id),
 		// Only an earlier try can have added an ID that the client generated.
-		AlreadyAdded: o.alreadyAdded && (try == 1 || task.ID != ""),
+		AlreadyAdded: o.alreadyAdded && (!repeated || task.ID != ""),
 		Merged:       o.merged,
 		Sequence:     o.sequence,
 		Warning:      o.warning,
@@ -120,6 +121,12 @@ type addCall struct {
 	err  error
 	done chan struct{}
 	pool *sync.Pool
+	// timer runs while it waits for others.
+	timer *time.Timer
+	// shared means that its request has other calls too.
+	shared atomic.Bool
+	// repeated means that it was sent twice in one try, and apart that its next try should share no request.
+	repeated, apart bool
 }
 
 // newAddCall takes a call from the client's pool. A pool for all clients would carry channels into and out of the
@@ -139,6 +146,8 @@ func (call *addCall) reset(tasks int) {
 	clear(call.outcomes)
 	call.err = nil
 	call.deadline = time.Time{}
+	call.repeated = false
+	call.apart = false
 }
 
 // recycle must not be called for a call that a request still has.
@@ -163,6 +172,8 @@ type adder struct {
 	route  *transport.Route
 	share  coalesce.Batcher[*addCall]
 	warned atomic.Bool
+	// apartBytes is the weight of the calls in progress outside of share.
+	apartBytes atomic.Int64
 }
 
 // Adders without work are dropped when there are more than this.
@@ -211,10 +222,11 @@ func (c *Client) adder(queue string) (*adder, error) {
 }
 
 // add makes one try of a call. The error is of the whole request; the outcomes
-// have those of the tasks.
-func (a *adder) add(ctx context.Context, call *addCall) error {
+// have those of the tasks. The caller goes on with the returned call, which is a
+// copy if a request still has the original.
+func (a *adder) add(ctx context.Context, call *addCall) (*addCall, error) {
 	if err := ctx.Err(); err != nil {
-		return err
+		return call, err
 	}
 	if call.deadline.IsZero() {
 		deadline, ok := ctx.Deadline()
@@ -223,25 +235,19 @@ func (a *adder) add(ctx context.Context, call *addCall) error {
 		}
 		call.deadline = deadline
 	}
+	if call.apart {
+		if release, ok := a.reserveApart(call); ok {
+			defer release()
+			return call, a.sendOwn(ctx, call)
+		}
+	}
+	call.shared.Store(false)
 	tasks := len(call.outcomes)
 	if a.share.Submit(call, tasks, a.weight(call), true) {
 		defer a.share.Landed(tasks)
-		return a.sendOwn(ctx, call)
+		return call, a.sendOwn(ctx, call)
 	}
-	select {
-	case <-call.done:
-		return call.err
-	case <-ctx.Done():
-	}
-	if a.share.Withdraw(func(other *addCall) bool { return other == call }) {
-		return ctx.Err()
-	}
-	select {
-	case <-call.done: // in the same moment
-		return call.err
-	default:
-		return errAbandoned
-	}
+	return a.awaitShared(ctx, call)
 }
 
 // weight returns how many bytes of a shared request a call takes up. Dependencies weigh
@@ -264,7 +270,8 @@ func (a *adder) sendOwn(ctx context.Context, call *addCall) error {
 // there. The request goes on until the last of them stops waiting.
 func (a *adder) send(calls []*addCall) {
 	latest := calls[0].deadline
-	for _, call := range calls[1:] {
+	for _, call := range calls {
+		call.shared.Store(len(calls) > 1)
 		if call.deadline.After(latest) {
 			latest = call.deadline
 		}
@@ -294,5 +301,6 @@ func (call *addCall) again(ctx context.Context, tries *attempts, err error) bool
 	}
 	clear(call.outcomes)
 	call.err = nil
+	call.apart = !errclass.RefusedForNow(err)
 	return true
 }

@@ -204,7 +204,8 @@ func (m *manyAdds) send(ctx context.Context, call *addCall, items []int) error {
 	defer func() { tries.end(err) }()
 	var past errclass.PastTries
 	for try := 1; ; try++ {
-		err = m.adder.add(ctx, call)
+		call, err = m.adder.add(ctx, call)
+		past.Unsure = past.Unsure || call.repeated
 		if errors.Is(err, errAbandoned) {
 			err = ctx.Err()
 			return past.Explain(err)
@@ -224,7 +225,7 @@ func (m *manyAdds) send(ctx context.Context, call *addCall, items []int) error {
 		for i, item := range items {
 			outcome := &call.outcomes[i]
 			result := &m.results[item]
-			*result = outcome.result(m.queue, &m.tasks[item], result.ID, try)
+			*result = outcome.result(m.queue, &m.tasks[item], result.ID, try > 1 || call.repeated)
 			m.adder.logWarning(result)
 			if errclass.OverQuota(outcome.err) {
 				result.Err = past.Explain(outcome.err)

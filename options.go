@@ -35,7 +35,8 @@ type AddBatching struct {
 	// larger task is sent in a request of its own.
 	MaxBytes int
 	// MaxRequests is the maximum number of requests in flight for a queue. The
-	// default is 2.
+	// default is 2. Adds that have failed, or that others have held up for half
+	// a second, are sent apart and do not count.
 	MaxRequests int
 }
 

@@ -161,7 +161,7 @@ func TestAddResponse_handsResultsToTheirCalls(t *testing.T) {
 	if o := calls[1].outcomes[1]; Reason(o.err) != reason.InvalidKind {
 		t.Errorf("third: %+v", o)
 	}
-	if r := calls[3].outcomes[0].result("q", &Task{}, "sent", 1); r.ID != "4" || !r.Merged || r.Sequence != 7 {
+	if r := calls[3].outcomes[0].result("q", &Task{}, "sent", false); r.ID != "4" || !r.Merged || r.Sequence != 7 {
 		t.Errorf("fourth: %+v", r)
 	}
 	for _, calls := range [][]*addCall{{newAddCall(3)}, {newAddCall(5)}, {newAddCall(2), newAddCall(3)}, {}} {

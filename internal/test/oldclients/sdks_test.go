@@ -56,6 +56,9 @@ var outdated = map[string]map[string]string{
 		"waits for a task which has not run fails the drain": "wait for another task inside `drain`",
 		"bundles without Node.js, in under 15 KB":            "no longer fits in 15 KB",
 	},
+	"229672a9/typescript": {
+		"bundles without Node.js, in under 17 KB": "nor in 17 KB",
+	},
 }
 
 // leftOut returns the names of the tests that do not run with the SDK in a directory.

@@ -1,15 +1,10 @@
 // Concurrent adds share requests.
-import { type Answer, fitting, retryable, type Transport } from "./transport.js";
+import { Shared, type Waiter } from "./shared.js";
+import { type Answer, type Call, fitting, retryable, type Transport } from "./transport.js";
 
 const MAX_REQUESTS = 2;
-
-interface Waiter {
-  spec: string;
-  /** Its time counts from the call, however long it waits behind others. */
-  deadline: number;
-  resolve: (answer: Answer) => void;
-  reject: (error: unknown) => void;
-}
+/** A request that takes longer is slow: it may be waiting for a partition that others do not need. */
+const PATIENCE = 500;
 
 /** The adds to one queue, or to the sticky queue of one worker. */
 export class Adds {
@@ -19,6 +14,8 @@ export class Adds {
   readonly #path: string;
   readonly #end: string;
   readonly #waiting: Waiter[] = [];
+  readonly #requests = new Set<Shared>();
+  readonly #patience: number;
   #senders = 0;
   #starting = false;
 
@@ -29,15 +26,14 @@ export class Adds {
     this.#idle = idle;
     this.#path = transport.path(queue, "/tasks:add");
     this.#end = stickyWorker ? `],"stickyWorker":${JSON.stringify(stickyWorker)}}` : "]}";
+    // A sticky queue has one partition.
+    this.#patience = stickyWorker ? 0 : Math.min(PATIENCE, transport.settings.requestTimeout / 4);
   }
 
   add(spec: string): Promise<Answer> {
     return new Promise((resolve, reject) => {
       this.#waiting.push({ spec, deadline: this.#transport.deadline(), resolve, reject });
-      if (this.#starting || (this.#shared && this.#senders >= MAX_REQUESTS)) return;
-      this.#starting = true;
-      this.#senders++;
-      void Promise.resolve().then(() => this.#drain()); // Fake timers can replace queueMicrotask.
+      this.#start();
     });
   }
 
@@ -53,22 +49,29 @@ export class Adds {
     return answers;
   }
 
+  #hasRoom(): boolean {
+    let load = 0;
+    for (const request of this.#requests) load += request.load;
+    return !this.#shared || load < MAX_REQUESTS;
+  }
+
+  readonly #start = (): void => {
+    if (this.#starting || !this.#waiting.length || !this.#hasRoom()) return;
+    this.#starting = true;
+    this.#senders++;
+    void Promise.resolve().then(() => this.#drain()); // Fake timers can replace queueMicrotask.
+  };
+
   async #drain(): Promise<void> {
     this.#starting = false;
     const waiting = this.#shared ? this.#waiting : this.#waiting.splice(0);
-    while (waiting.length) {
-      const taken = waiting.splice(
-        0,
-        fitting(waiting, ({ spec }) => spec.length),
-      );
-      try {
-        const answers = await this.#send(taken.map(({ spec }) => spec));
-        taken.forEach(({ resolve }, i) => resolve(answers[i] as Answer));
-        const error = answers.at(-1);
-        if (retryable(error)) this.#expire(waiting, error);
-      } catch (error) {
-        for (const { reject } of taken) reject(error);
-      }
+    while (waiting.length && this.#hasRoom()) {
+      const count = fitting(waiting, ({ spec }) => spec.length);
+      const request = new Shared(waiting.splice(0, count), this.#send, this.#start);
+      this.#requests.add(request);
+      const last = await request.run(this.#patience);
+      this.#requests.delete(request);
+      if (retryable(last)) this.#expire(waiting, last);
     }
     if (!--this.#senders) this.#idle();
   }
@@ -80,8 +83,11 @@ export class Adds {
     for (const { resolve } of waiting.splice(0, count)) resolve(error);
   }
 
-  #send(specs: string[]): Promise<Answer[]> {
+  readonly #send = (specs: string[], call?: Call): Promise<Answer[]> => {
     const spec = specs.length === 1 ? specs[0] : undefined;
-    return this.#transport.batch(this.#path, specs, (some) => `{"tasks":[${some.join()}${this.#end}`, { spec });
-  }
+    return this.#transport.batch(this.#path, specs, (some) => `{"tasks":[${some.join()}${this.#end}`, {
+      ...call,
+      spec,
+    });
+  };
 }

@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
-import copy
 import threading
+import time
 from collections import deque
 from collections.abc import Iterator, Sequence
+from functools import partial
 from typing import TYPE_CHECKING
 
 from . import _threads, _wire
+from ._shared import Caller, Outcome, Shared
 from .errors import ServerError
 
 if TYPE_CHECKING:
@@ -19,39 +21,65 @@ if TYPE_CHECKING:
 _MAX_REQUESTS = 2
 _MAX_TASKS = 1000
 _MAX_BYTES = 2 << 20
+_PATIENCE_SECONDS = 0.5
+"""A request that takes longer is slow: it may be waiting for a partition that others do not need."""
 
 Answer = _wire.Item | ServerError
+
+
+class _Request:
+    """A request in progress, with its retries."""
+
+    shared: Shared | None = None
+    """Set if its tasks can be sent apart."""
+    fullness = 1.0
+
+    def __init__(self, specs: list[bytes]) -> None:
+        self.specs = specs
+        self.started = time.monotonic()
+
+    def weigh(self) -> None:
+        specs = self.shared.unanswered() if self.shared else self.specs
+        self.fullness = min(max(len(specs) / _MAX_TASKS, sum(map(len, specs)) / _MAX_BYTES), 1)
 
 
 class Adds:
     """The adds to one queue, or to the sticky queue of one worker."""
 
     _action, _start = "/tasks:add", b'{"tasks":['
+    _hedges = True
 
     def __init__(self, transport: Transport, queue: str, sticky_worker: str) -> None:
         self._transport = transport
         self._path = transport.path(queue, self._action)
         self._end = b'],"stickyWorker":%b}' % _wire.encode(sticky_worker) if sticky_worker else b"]}"
         self._lock = threading.Lock()
-        self._waiting: deque[tuple[bytes, _threads.Waiter[_wire.Item]]] = deque()
+        self._waiting: deque[Caller] = deque()
         self._senders = 0
+        """The threads that send, except those whose request is slow."""
+        self._requests: set[_Request] = set()
+        self._slow: set[_Request] = set()
+        self._watching = False
+        self._patience = min(_PATIENCE_SECONDS, transport.settings.request_timeout / 4)
+        self._sticky = bool(sticky_worker)
 
     def add(self, spec: bytes) -> _wire.Item:
+        request = None
         with self._lock:
-            alone = self._senders == 0
-            self._senders += alone
-        if not alone:
+            if self._senders == 0 and self._has_room():
+                self._senders = 1
+                request = _Request([spec])
+                self._requests.add(request)
+        if not request:
             waiter: _threads.Blocked[_wire.Item] = _threads.Blocked()
             self._enqueue(spec, waiter)
             return waiter.wait()
         try:
-            [answer] = self._send([spec])
+            [answer] = self._send(request.specs)
         finally:
             with self._lock:
-                more = bool(self._waiting)
-                self._senders -= not more
-            if more:
-                _threads.start(self._drain)
+                self._end_request(request)
+                self._start_sender()
         if isinstance(answer, ServerError):
             raise answer
         return answer
@@ -78,38 +106,100 @@ class Adds:
     def _enqueue(self, spec: bytes, waiter: _threads.Waiter[_wire.Item]) -> None:
         with self._lock:
             self._waiting.append((spec, waiter))
-            if self._senders >= _MAX_REQUESTS:
-                return
+            self._start_sender()
+            if not self._watching:
+                _threads.start(self._watch)
+                self._watching = True
+
+    def _has_room(self) -> bool:
+        """A slow request counts by how full it is, so a slow server does not get ever more. Needs the lock."""
+        if not self._slow:
+            return self._senders < _MAX_REQUESTS
+        return self._senders + sum(request.fullness for request in self._slow) < _MAX_REQUESTS
+
+    def _start_sender(self) -> None:
+        """Needs the lock."""
+        if self._waiting and self._has_room():
+            _threads.start(self._drain)
             self._senders += 1
-        _threads.start(self._drain)
+
+    def _end_request(self, request: _Request) -> None:
+        """Needs the lock."""
+        self._senders -= request in self._requests
+        self._requests.discard(request)
+        self._slow.discard(request)
+
+    def _watch(self) -> None:
+        """Take slow requests out of the way, for as long as callers wait for each other."""
+        while True:
+            time.sleep(self._patience / 5)
+            with self._lock:
+                for request in [r for r in self._requests if time.monotonic() - r.started >= self._patience]:
+                    self._end_request(request)
+                    self._slow.add(request)
+                    if request.shared:
+                        _threads.start(partial(request.shared.hedge, self._patience))
+                for request in self._slow:
+                    request.weigh()
+                self._start_sender()
+                if not self._waiting and not any(request.shared for request in self._requests):
+                    self._watching = False
+                    return
 
     def _drain(self) -> None:
         while True:
             with self._lock:
-                count = _fitting(spec for spec, _ in self._waiting)
-                if not count:
+                taken = [self._waiting.popleft() for _ in range(_fitting(spec for spec, _ in self._waiting))]
+                if not taken:
                     self._senders -= 1
                     return
-                taken = [self._waiting.popleft() for _ in range(count)]
-            answers: Sequence[_wire.Item | Exception]
-            try:
-                answers = self._send([spec for spec, _ in taken])
-            except Exception as error:  # A token source can raise anything.
-                answers = [error] * count
-            # Each caller gets an exception of its own, to which it adds its task's ID.
-            _threads.resolve(
-                (waiter, copy.copy(answer) if isinstance(answer, ServerError) else answer)
-                for (_, waiter), answer in zip(taken, answers, strict=True)
-            )
+                shared = Shared(taken, self._send_once)
+                request = _Request([spec for spec, _ in taken])
+                if self._hedges and not self._sticky and len(taken) > 1:  # A sticky queue has one partition.
+                    request.shared = shared
+                self._requests.add(request)
+            shared.finish(self._outcomes(request))
+            with self._lock:
+                self._end_request(request)
+                if not self._has_room():
+                    return
+                self._senders += 1
+
+    def _outcomes(self, request: _Request) -> Sequence[Outcome]:
+        try:
+            answers = self._send(request.specs)
+            # This error is not retried, and may be that of one partition.
+            if request.shared and isinstance(answers[0], ServerError) and answers[0].reason == "STORAGE_FAILED":
+                request.shared.send_apart(self._transport.settings.request_timeout)
+        except Exception as error:  # A token source can raise anything.
+            return [error] * len(request.specs)
+        return answers
 
     def _send(self, specs: Sequence[bytes]) -> list[Answer]:
-        return self._transport.batch(self._path, specs, lambda specs: self._start + b",".join(specs) + self._end)
+        return self._transport.batch(self._path, specs, self._body)
+
+    def _send_once(self, spec: bytes, timeout: float) -> Outcome:
+        from ._http import Interrupt, _decode_items, item_error
+
+        try:
+            deadline = time.monotonic() + timeout
+            data = self._transport.request(
+                "POST", self._path, self._body([spec]), deadline=deadline, interrupt=Interrupt()
+            )
+            [item] = _decode_items(data).results
+        except Exception as error:
+            return error
+        return item if item.error is None else item_error(item.error)
+
+    def _body(self, specs: Sequence[bytes]) -> bytes:
+        return self._start + b",".join(specs) + self._end
 
 
 class Records(Adds):
     """The steps of the tasks of one queue."""
 
     _action, _start = "/tasks:record", b'{"records":['
+    _hedges = False
 
 
 def _fitting(specs: Iterator[bytes]) -> int:

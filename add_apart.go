@@ -1,0 +1,128 @@
+package switchyard
+
+import (
+	"context"
+	"time"
+
+	"github.com/switchyard-dev/switchyard/api/reason"
+	"github.com/switchyard-dev/switchyard/internal/client/errclass"
+)
+
+// A request is answered when all its partitions have answered, and fails if one of them does. So a call that is held up
+// by others, or has failed with them, is sent apart. Its IDs make that safe.
+
+const (
+	// maxPatience and minPatience bound how long a call waits for others.
+	maxPatience = 500 * time.Millisecond
+	minPatience = 50 * time.Millisecond
+	// sharedGrace is how much later than the repetition a shared request may be answered, and still count. Only its
+	// answer tells whether a task was new.
+	sharedGrace = 50 * time.Millisecond
+)
+
+// awaitShared waits for a call that was submitted. Its results are those of add.
+func (a *adder) awaitShared(ctx context.Context, call *addCall) (*addCall, error) {
+	patience := min(max(time.Until(call.deadline)/4, minPatience), maxPatience)
+	if call.timer == nil {
+		call.timer = time.NewTimer(patience)
+	} else {
+		call.timer.Reset(patience)
+	}
+	defer call.timer.Stop()
+	for {
+		select {
+		case <-call.done:
+			return call, a.sharedOutcome(ctx, call)
+		case <-ctx.Done():
+			return call, a.abandon(ctx, call)
+		case <-call.timer.C:
+		}
+		if answered, err := a.overtake(ctx, call); answered != nil {
+			return answered, err
+		}
+		patience *= 2
+		call.timer.Reset(patience)
+	}
+}
+
+// sharedOutcome returns the error of a call whose request is over. It repeats one that may have failed because of others.
+func (a *adder) sharedOutcome(ctx context.Context, call *addCall) error {
+	if call.err == nil || !call.shared.Load() {
+		return call.err
+	}
+	switch reason.Of(call.err) {
+	case reason.OutcomeUnknown, reason.PartitionFailed, reason.StorageFailed:
+		call.repeated = true
+		return a.sendOwn(ctx, call)
+	}
+	return call.err
+}
+
+// abandon returns the error of a call whose caller has stopped waiting.
+func (a *adder) abandon(ctx context.Context, call *addCall) error {
+	if a.withdraw(call) {
+		return ctx.Err()
+	}
+	select {
+	case <-call.done: // in the same moment
+		return call.err
+	default:
+		return errAbandoned
+	}
+}
+
+func (a *adder) withdraw(call *addCall) bool {
+	return a.share.Withdraw(func(other *addCall) bool { return other == call })
+}
+
+// overtake sends a call apart that has waited too long. It returns nil if the call has to wait on.
+func (a *adder) overtake(ctx context.Context, call *addCall) (*addCall, error) {
+	release, ok := a.reserveApart(call)
+	if !ok {
+		return nil, nil
+	}
+	defer release()
+	switch {
+	case a.withdraw(call):
+		return call, a.sendOwn(ctx, call)
+	case call.shared.Load():
+		return a.hedge(ctx, call)
+	}
+	return nil, nil
+}
+
+// hedge sends a copy of a call that is in a shared request. It returns the one whose answer counts, or nil for neither.
+func (a *adder) hedge(ctx context.Context, call *addCall) (*addCall, error) {
+	twin := a.client.newAddCall(len(call.outcomes))
+	twin.encoded = append(twin.encoded, call.encoded...)
+	twin.dependencies = call.dependencies
+	twin.deadline = call.deadline
+	twin.repeated = true
+	err := a.sendOwn(ctx, twin)
+	if errclass.OverQuota(err) || reason.Of(err) == reason.Overloaded {
+		return nil, nil
+	}
+	select {
+	case <-call.done:
+		if call.err == nil {
+			call.repeated = true
+			return call, nil
+		}
+	case <-time.After(sharedGrace):
+	case <-ctx.Done():
+	}
+	return twin, err
+}
+
+// reserveApart makes room for a call outside the shared requests. Such calls carry about as much as those can, so that
+// a server that is merely slow gets no more than twice the load.
+func (a *adder) reserveApart(call *addCall) (release func(), ok bool) {
+	limits := a.share.Limits
+	weight := int64(max(a.weight(call), len(call.outcomes)*(limits.Bytes/limits.Tasks)))
+	before := a.apartBytes.Add(weight) - weight
+	if before/int64(limits.Bytes) >= int64(limits.Requests) {
+		a.apartBytes.Add(-weight)
+		return nil, false
+	}
+	return func() { a.apartBytes.Add(-weight) }, true
+}

@@ -1,0 +1,87 @@
+"""A request that several callers share.
+
+It is answered when all its partitions have answered, and fails if one of them does. So while it is slow or being
+retried, its tasks are also sent apart, and a caller whose task gets through waits no longer. IDs make that safe.
+"""
+
+from __future__ import annotations
+
+import copy
+import threading
+from collections import deque
+from collections.abc import Callable, Iterable, Sequence
+from functools import partial
+from typing import TypeAlias
+
+from . import _threads, _wire
+from .errors import ServerError
+
+_MAX_APART = 16
+_GRACE_SECONDS = 0.05
+_BUSY = ("OVERLOADED", "QUOTA_EXCEEDED")
+
+Caller: TypeAlias = "tuple[bytes, _threads.Waiter[_wire.Item]]"
+Outcome = _wire.Item | Exception
+
+
+class Shared:
+    def __init__(self, callers: Sequence[Caller], send_once: Callable[[bytes, float], Outcome]) -> None:
+        self._unanswered = dict(enumerate(callers))
+        self._send_once = send_once
+        self._over = threading.Event()
+        self._sending_apart = threading.Lock()
+
+    def unanswered(self) -> list[bytes]:
+        return [spec for spec, _ in self._unanswered.copy().values()]
+
+    def hedge(self, pause: float) -> None:
+        """Send the tasks apart, at growing intervals, until the request is over."""
+        while True:
+            pause *= 2
+            self.send_apart(pause)
+            if self._over.wait(pause):
+                return
+
+    def send_apart(self, timeout: float) -> None:
+        """Try each unanswered task once."""
+        with self._sending_apart:
+            tasks = deque(self._unanswered.copy().items())
+            ended = threading.Semaphore(0)
+            threads = min(len(tasks), _MAX_APART)
+            for _ in range(threads):
+                _threads.start(partial(self._send_each, tasks, timeout, ended))
+            for _ in range(threads):
+                ended.acquire()
+
+    def finish(self, outcomes: Sequence[Outcome]) -> None:
+        """Give the outcomes of the request to those who still wait."""
+        self._answer((i, outcome) for i, outcome in enumerate(outcomes) if not isinstance(outcome, Exception))
+        self._over.set()
+        if self._unanswered:
+            with self._sending_apart:  # A task that is on its way may yet be added.
+                self._answer(enumerate(outcomes))
+
+    def _send_each(self, tasks: deque[tuple[int, Caller]], timeout: float, ended: threading.Semaphore) -> None:
+        grace = _GRACE_SECONDS
+        while not self._over.is_set():
+            try:
+                i, (spec, _) = tasks.popleft()
+            except IndexError:
+                break
+            outcome = self._send_once(spec, timeout)
+            if not isinstance(outcome, Exception):
+                # A server that is merely slow answers the request now too, and only that tells whether a task was new.
+                self._over.wait(grace)
+                grace = 0
+                self._answer([(i, outcome)])
+            elif isinstance(outcome, ServerError) and outcome.reason in _BUSY:
+                tasks.clear()
+        ended.release()
+
+    def _answer(self, outcomes: Iterable[tuple[int, Outcome]]) -> None:
+        # Each caller gets an exception of its own, to which it adds its task's ID.
+        _threads.resolve(
+            (caller[1], copy.copy(outcome) if isinstance(outcome, ServerError) else outcome)
+            for i, outcome in outcomes
+            if (caller := self._unanswered.pop(i, None))
+        )
