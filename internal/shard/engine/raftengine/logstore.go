@@ -192,8 +192,12 @@ const (
 // other members may need soon: entries are much cheaper to send than a snapshot.
 func (t *timedLog) spare(from, to uint64) uint64 {
 	last, err := t.logStore.LastIndex()
-	if err != nil || to >= last || !t.several.Load() {
+	if err != nil || to >= last {
 		return to // entries that conflict with the master's, or that a snapshot has replaced: all must go
+	}
+	if !t.several.Load() {
+		// The entry of the snapshot stays for a member that is added later: Raft reads its term to send the next.
+		return to - 1
 	}
 	keep := to + 1 - min(to, minTrailing)
 	trailing := t.e.economical(t.e.opts.TrailingBytes)
@@ -206,6 +210,8 @@ func (t *timedLog) spare(from, to uint64) uint64 {
 		keep = min(keep, max(need, t.marks.back(to, lagFactor*trailing)))
 	}
 	held := t.e.rebuildsNeed(from)
+	// After a broken stream, Raft goes back to the last answer that it has seen, which the transport may be ahead of.
+	held -= min(held, minTrailing)
 	t.held.Store(held < keep)
 	keep = min(keep, held)
 	if keep <= from {
