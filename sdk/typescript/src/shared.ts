@@ -6,6 +6,8 @@ import { type Answer, type Call, MAX_ITEMS, MAX_REQUEST, now, sleep } from "./tr
 
 const MAX_APART = 16;
 const GRACE = 50;
+/** A pause passes in steps, so that a blocked event loop is not taken for a slow request. */
+const STEPS = 10;
 
 export interface Waiter {
   spec: string;
@@ -56,15 +58,16 @@ export class Shared {
     }
   }
 
-  #hedgeAfter(pause: number): void {
+  #hedgeAfter(pause: number, step = 1): void {
     if (this.#over) return;
     this.#timer = setTimeout(() => {
+      if (step < STEPS) return this.#hedgeAfter(pause, step + 1);
       this.#weigh();
       this.#apart = this.#sendApart(2 * pause).then(() => {
         this.#weigh();
         this.#hedgeAfter(2 * pause);
       });
-    }, pause);
+    }, pause / STEPS);
   }
 
   #weigh(): void {

@@ -13,6 +13,12 @@ afterEach(() => void vi.unstubAllEnvs().unstubAllGlobals());
 const task = defineTask({ kind: "task" });
 const echo = task.handle((input) => input);
 
+/** Keeps a slow machine from making a shared request slow, whose adds would then be sent apart too. */
+function stopTimers() {
+  vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout"] });
+  onTestFinished(() => void vi.useRealTimers());
+}
+
 describe("settings", () => {
   test("they come from the environment on first use, unless an option is given", async ({ yard }) => {
     const clients = [new Client(), new Client({ namespace: "default" })] as const;
@@ -96,6 +102,7 @@ describe("keys and tokens", () => {
   });
 
   test("concurrent adds go out with the token of their own caller", async ({ yard }) => {
+    stopTimers();
     const tenant = new AsyncLocalStorage<string>();
     const sent: string[] = [];
     const client = new Client({
@@ -130,6 +137,7 @@ describe("shared requests", () => {
   }
 
   test("concurrent adds share one", async ({ yard }) => {
+    stopTimers();
     const { client, sizes } = counting(yard.address);
     await Promise.all(Array.from({ length: 50 }, () => client.add(task)));
     expect(sizes).toEqual([50]);
