@@ -28,7 +28,7 @@ func (e *Engine) ResumesSnapshots() bool { return e.meta.Load().level() >= featu
 func (e *Engine) KeptTables(origin string) []string { return e.snaps.kept.names(origin) }
 
 // keptTables has links to the verified tables of a snapshot that is being received. They outlast an interruption.
-// Successive snapshots of a member share most tables, so they also help if the next attempt brings a newer one.
+// Successive snapshots of a member share tables, so some also help if the next attempt brings a newer one.
 type keptTables struct {
 	fs  vfs.FS
 	dir string

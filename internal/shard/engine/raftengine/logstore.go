@@ -31,7 +31,7 @@ type timedLog struct {
 	// outdated is the last entry of a log that Raft is about to drop as a whole, because a snapshot has
 	// taken its place.
 	outdated atomic.Uint64
-	// held means that the last truncation has left entries only for members that are being rebuilt.
+	// held means that the last truncation has left entries for members that are being rebuilt.
 	held atomic.Bool
 	// timer runs while Raft waits for the disk.
 	timer timer
@@ -210,9 +210,9 @@ func (t *timedLog) spare(from, to uint64) uint64 {
 		keep = min(keep, max(need, t.marks.back(to, lagFactor*trailing)))
 	}
 	held := t.e.rebuildsNeed(from)
+	t.held.Store(held != noEntry)
 	// After a broken stream, Raft goes back to the last answer that it has seen, which the transport may be ahead of.
 	held -= min(held, minTrailing)
-	t.held.Store(held < keep)
 	keep = min(keep, held)
 	if keep <= from {
 		return from - 1

@@ -54,8 +54,10 @@ func (e *Engine) rebuildsNeed(first uint64) uint64 {
 	if e.opts.Transport == nil || e.raftUp.Load() == nil {
 		return noEntry
 	}
+	hasRoom := !e.opts.Memory && e.room.now() == roomAmple
+	e.snaps.expirePin(time.Now(), hasRoom)
 	// Snapshots are read first: by the time one is closed, the transport has noted its outcome.
-	r := retention{first: first, hasRoom: !e.opts.Memory && e.room.now() == roomAmple, sending: e.snaps.openIndexes()}
+	r := retention{first: first, hasRoom: hasRoom, sending: e.snaps.openIndexes()}
 	for _, s := range e.servers() {
 		if rebuild, ok := e.opts.Transport.Rebuild(string(s.ID)); ok {
 			r.rebuilds = append(r.rebuilds, rebuild)

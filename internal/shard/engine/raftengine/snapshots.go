@@ -60,6 +60,9 @@ type snapshotStore struct {
 	// their last reader.
 	open   map[string]int
 	doomed map[string]bool
+	pinned pinnedSnapshot
+	// pinFrom is the lowest index of a snapshot that may be pinned.
+	pinFrom uint64
 	// sends counts how often the newest snapshot was sent, successfully or not. From maxSends on,
 	// renew is called after each time. It must not block.
 	sends int
@@ -170,6 +173,8 @@ func (s *snapshotStore) List() ([]*raft.SnapshotMeta, error) {
 	switch {
 	case s.live != nil:
 		return []*raft.SnapshotMeta{s.live}, nil
+	case s.pinned.active():
+		return []*raft.SnapshotMeta{new(s.pinned.meta)}, nil
 	case s.newest != nil:
 		return []*raft.SnapshotMeta{s.newest}, nil
 	}
@@ -304,6 +309,11 @@ func (k *sink) Close() (err error) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if k.in != nil {
+		// Raft is about to drop the log.
+		s.pinFrom = k.meta.Index
+		s.unpin()
+	}
 	old := s.newest
 	// The log may have been truncated up to the later one already.
 	if old != nil && old.Index > k.meta.Index {

@@ -77,12 +77,20 @@ func (h *streamHeader) check() error {
 	return nil
 }
 
-// Open implements raft.SnapshotStore. It returns the newest snapshot as a stream. Its files are not
+// Open implements raft.SnapshotStore. It returns a snapshot of List as a stream. Its files are not
 // opened before the first Read.
 func (s *snapshotStore) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.newest == nil || s.newest.ID != id {
+	r := &snapshotReader{s: s}
+	switch {
+	case s.newest != nil && s.newest.ID == id:
+		r.meta = *s.newest
+		r.origin = s.origin
+	case s.pinned.active() && s.pinned.meta.ID == id:
+		r.meta = s.pinned.meta
+		r.origin = s.pinned.origin
+	default:
 		return nil, nil, fmt.Errorf("snapshot %s no longer exists", id)
 	}
 	dir := s.fs.PathJoin(s.dir, id, snapshotRows)
@@ -102,8 +110,8 @@ func (s *snapshotStore) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, erro
 	if err := h.check(); err != nil {
 		return nil, nil, err
 	}
-	r := &snapshotReader{s: s, meta: *s.newest, dir: dir, origin: s.origin}
-	m := *s.newest
+	r.dir = dir
+	m := r.meta
 	if m.Size, err = r.start(h); err != nil {
 		return nil, nil, err
 	}
@@ -240,15 +248,21 @@ func (r *snapshotReader) Close() error {
 			s.renew()
 		}
 	}
-	// A snapshot that was replaced while it was being sent is deleted by its last reader.
-	if s.open[id]--; s.open[id] == 0 {
-		delete(s.open, id)
-		if s.doomed[id] {
-			delete(s.doomed, id)
-			err = errors.Join(err, s.remove(id))
-		}
+	return errors.Join(err, s.release(id))
+}
+
+// release ends one use of a snapshot. The last one deletes it if it has been replaced. It needs the lock.
+func (s *snapshotStore) release(id string) error {
+	s.open[id]--
+	if s.open[id] > 0 {
+		return nil
 	}
-	return err
+	delete(s.open, id)
+	if !s.doomed[id] {
+		return nil
+	}
+	delete(s.doomed, id)
+	return s.remove(id)
 }
 
 // receiver writes the files of a stream into a directory.

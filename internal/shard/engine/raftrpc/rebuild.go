@@ -79,3 +79,11 @@ func (t *Transport) EndRebuild(id string) {
 	defer t.progress.mu.Unlock()
 	delete(t.progress.rebuilds, raft.ServerID(id))
 }
+
+// copying reports whether a copy to a member is advancing. Its connection is alive then, even if heartbeats time out:
+// those of a new term wait for Raft's main goroutine, which is receiving the copy.
+func (t *Transport) copying(id raft.ServerID) bool {
+	r, _ := t.Rebuild(string(id))
+	sending := r.Phase == engine.RebuildCopying || r.Phase == engine.RebuildInstalling
+	return sending && time.Since(r.Advanced) < t.opts.AppendTimeout
+}

@@ -22,6 +22,10 @@ const (
 )
 
 func (t *Transport) InstallSnapshot(id raft.ServerID, address raft.ServerAddress, req *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
+	// Raft may try once more after its term has ended.
+	if h := t.attached(); h != nil && !h.Leads(req.Term) {
+		return errDeposed
+	}
 	c, err := t.data(id, address)
 	if err != nil {
 		return err
@@ -39,7 +43,12 @@ func (t *Transport) InstallSnapshot(id raft.ServerID, address raft.ServerAddress
 		return err
 	}
 	rebuild := t.progress.beginCopy(id, req, size)
-	defer func() { t.progress.endCopy(rebuild, resp.Success) }()
+	defer func() {
+		t.progress.endCopy(rebuild, resp.Success)
+		if snapshot, ok := data.(Resumable); ok {
+			snapshot.Sent(resp.Success)
+		}
+	}()
 	msg := &v1.InstallSnapshotRequest{
 		Sender: t.writer(id), Term: req.Term, LastIndex: req.LastLogIndex, LastTerm: req.LastLogTerm,
 		Configuration: req.Configuration, ConfigurationIndex: req.ConfigurationIndex,
@@ -95,7 +104,12 @@ func (s *server) InstallSnapshot(stream v1.RaftService_InstallSnapshotServer) er
 	if err := checkConfiguration(first.GetConfiguration()); err != nil {
 		return reason.New(codes.InvalidArgument, reason.InvalidRequest, nil, "cannot decode the snapshot's member list: %v", err)
 	}
-	if applied, term := h.Applied(); first.GetLastIndex() <= applied {
+	applied, term := h.Applied()
+	if first.GetTerm() < term {
+		// Raft would read the whole snapshot before it refuses it, and serve nobody meanwhile.
+		return stream.SendAndClose(&v1.InstallSnapshotResponse{Term: term})
+	}
+	if first.GetLastIndex() <= applied {
 		// The master lost track of what is here, such as when the answer to the snapshot got lost.
 		return stream.SendAndClose(&v1.InstallSnapshotResponse{Term: term, Success: true})
 	}

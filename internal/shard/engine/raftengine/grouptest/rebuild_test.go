@@ -218,11 +218,19 @@ func TestRebuild_resumesAnInterruptedCopy(t *testing.T) {
 		return names
 	}
 	interrupted := false
+	var total int64
 	r.run(func(int) {
 		p := r.progress()
 		require.LessOrEqual(t, p.Copies, uint32(1))
+		if interrupted && p.Phase == engine.RebuildCopying {
+			require.InDelta(t, total, p.TotalBytes, 1<<10, "the copy goes on with the same snapshot")
+		}
 		if !interrupted && p.CopiedBytes > p.TotalBytes*3/4 {
 			await.True(t, "a table has arrived", func() bool { return len(kept()) > 0 })
+			before := r.master.engine.Status().Applied
+			r.write(2 << 20)
+			await.True(t, "there is a newer snapshot", func() bool { return r.master.engine.Status().SnapshotAt > before })
+			total = p.TotalBytes
 			interrupted = true
 			r.interrupt.Store(true)
 		}
