@@ -130,7 +130,9 @@ func (w *Worker) completeGroup(group []*groupSeat) {
 		if lost := g.vacate(); cancelled(lost) {
 			w.results.stopped(job)
 		} else if lost == nil || w.opts.AcceptExpired {
-			acks = append(acks, completion(job))
+			a := completion(job)
+			a.ordered = true
+			acks = append(acks, a)
 		}
 	}
 	if r := &w.results; len(acks) > 0 && r.admit(&acks[0].job.source.complete, true, acks...) {

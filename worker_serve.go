@@ -87,6 +87,9 @@ func (w *Worker) handleInTime(ctx context.Context, job *Job) error {
 	defer cancel()
 	err := w.handle(ctx, job)
 	if context.Cause(ctx) == ErrAttemptTimedOut {
+		if r := job.seat.recorder.Load(); r != nil && r.disk.excuses(job.Timeout, time.Now()) {
+			return releaseIfInterrupted(err)
+		}
 		return timedOut(job, err)
 	}
 	return err

@@ -71,6 +71,9 @@ func (s *seat) overdue(now time.Time) time.Duration {
 	if s.job.Timeout == 0 || !s.begun || s.inGroup {
 		return 0
 	}
+	if r := s.recorder.Load(); r != nil && r.disk.excuses(s.job.Timeout, now) {
+		return 0
+	}
 	return now.Sub(s.job.received) - s.job.Timeout
 }
 

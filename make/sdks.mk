@@ -34,7 +34,7 @@ python-lint: $(VENV)/installed
 	@cd examples/shop/django && $(VENV)/bin/mypy --strict --cache-dir $(abspath sdk/python/.mypy_cache) shop manage.py gunicorn.conf.py
 
 # make ci runs these instead of make test: Celery, the manual's examples, and workers that crash or hang.
-PYTHON_LONG := $(addprefix tests/,test_celery.py test_celery_control.py test_docs.py test_failures.py)
+PYTHON_LONG := $(addprefix tests/,test_celery.py test_celery_control.py test_docs.py test_failures.py test_full_disk.py)
 
 python-tests: test-server $(VENV)/installed
 	@$(IN_SDK) pytest -q -n 4 --durations 5 $(addprefix --ignore=,$(PYTHON_LONG))
@@ -50,7 +50,7 @@ typescript-lint: $(TYPESCRIPT)/dist/cjs/index.js
 	@$(TYPESCRIPT)/node_modules/.bin/prettier --log-level warn --config $(TYPESCRIPT)/package.json --check $(NODE_FILES)
 
 # Likewise: the manual's examples, which need Redis, the tests of types, and workers that crash or hang.
-TYPESCRIPT_LONG := $(addprefix test/,docs.test.ts types.test.ts failures.test.ts)
+TYPESCRIPT_LONG := $(addprefix test/,docs.test.ts types.test.ts failures.test.ts full-disk.test.ts)
 
 typescript-tests: test-server $(TYPESCRIPT)/dist/cjs/index.js
 	@$(IN_TYPESCRIPT) TEST_TIER=test vitest run --reporter dot $(addprefix --exclude=,test/packages.test.ts $(TYPESCRIPT_LONG))

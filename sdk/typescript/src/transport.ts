@@ -48,6 +48,8 @@ export interface Call {
   deadline?: number;
   signal?: AbortSignal;
   once?: boolean;
+  /** Which items of a batch are sent again; by default all that are retryable. */
+  repeats?: (answer: Answer | undefined) => boolean;
   /** The features that its path belongs to. */
   needs?: string[];
   /** The JSON of a task that is added alone. */
@@ -143,8 +145,9 @@ export class Transport {
       }
     };
     const answers = await send(items);
-    for (let failures = 0; !call.once && answers.some(retryable); failures++) {
-      const again = [...answers.keys()].filter((i) => retryable(answers[i]));
+    const repeats = call.repeats ?? retryable;
+    for (let failures = 0; !call.once && answers.some(repeats); failures++) {
+      const again = [...answers.keys()].filter((i) => repeats(answers[i]));
       const pause = Math.max(...again.map((i) => (answers[i] as ServerError).retryAfter ?? backoff(failures)));
       if (now() + pause >= deadline) break;
       await sleep(pause);

@@ -71,7 +71,11 @@ func (e *Engine) snapshot() error {
 	// What is applied from now on may or may not be part of the snapshot. It counts towards the
 	// next one.
 	before := e.logged.Load()
+	written := e.room.written.Load()
 	err := e.raft.Snapshot().Error()
+	if err == nil {
+		e.room.flushed.Store(written)
+	}
 	// Subtracted even after an error. Otherwise the next command would request another snapshot
 	// from a disk that has just failed to store one.
 	e.logged.Add(-before)

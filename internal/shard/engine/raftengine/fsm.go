@@ -56,7 +56,7 @@ var _ raft.BatchingFSM = (*fsm)(nil)
 
 func newFSM(e *Engine, db *pebble.DB, at position, stretches []raftrpc.Stretch) *fsm {
 	f := &fsm{e: e, db: db, at: at}
-	f.tx = tx{pebblerows.NewTx(db, f.commit), f}
+	f.tx = tx{Tx: pebblerows.NewTx(db, f.commit), f: f}
 	f.applied.Store(at.index)
 	f.appliedTerm.Store(at.term)
 	f.stretches.Store(&stretches)

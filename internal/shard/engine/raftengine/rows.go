@@ -31,7 +31,9 @@ type rows struct {
 func (e *Engine) openRows(dir string) (*rows, error) {
 	r := &rows{dir: dir, gone: make(chan struct{})}
 	var err error
-	r.db, err = pebblerows.Open(dir, e.pebbleOptions(compactionFS{e.fs, e.room}, r))
+	o := e.pebbleOptions(compactionFS{e.fs, e.room}, r)
+	e.room.fitTables(o)
+	r.db, err = pebblerows.Open(dir, o)
 	if err != nil {
 		return nil, &shard.Error{Code: shard.StoreFailed, Reason: "the rows in " + dir + " cannot be opened", Err: rowsDamage(e.fs, dir, err)}
 	}

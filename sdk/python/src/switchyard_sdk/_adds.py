@@ -201,6 +201,11 @@ class Records(Adds):
     _action, _start = "/tasks:record", b'{"records":['
     _hedges = False
 
+    def _send(self, specs: Sequence[bytes]) -> list[Answer]:
+        from ._http import retryable_soon
+
+        return self._transport.batch(self._path, specs, self._body, repeats=retryable_soon)
+
 
 def _fitting(specs: Iterator[bytes]) -> int:
     """Return how many of the first tasks go into one request."""

@@ -47,6 +47,11 @@ def retryable(error: ServerError) -> bool:
     return error.reason in RETRYABLE or (error.reason == "QUOTA_EXCEEDED" and error.retry_after is not None)
 
 
+def retryable_soon(error: ServerError) -> bool:
+    """A disk stays full for long, and what waits for it must not hold up the rest of its batch."""
+    return retryable(error) and error.reason != "DISK_FULL"
+
+
 def backoff(failures: int) -> float:
     return min(0.02 * 2.0 ** min(failures, 10), 2) * random.uniform(0.5, 1)
 
@@ -163,12 +168,13 @@ class Transport:
         *,
         wait: float = 0,
         deadline: float | None = None,
+        repeats: Callable[[ServerError], bool] = retryable,
     ) -> list[_wire.Item | ServerError]:
         """Send items until each has an answer that a retry would not change. No item fails because of another."""
         deadline = deadline or self.deadline(wait)
         answers = self._batch(path, items, body, wait, deadline)
         failures = 0
-        while again := [(i, a) for i, a in enumerate(answers) if isinstance(a, ServerError) and retryable(a)]:
+        while again := [(i, a) for i, a in enumerate(answers) if isinstance(a, ServerError) and repeats(a)]:
             pause = max(error.retry_after or backoff(failures) for _, error in again)
             if time.monotonic() + pause >= deadline:
                 break

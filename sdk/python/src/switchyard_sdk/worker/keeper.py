@@ -28,6 +28,8 @@ TICK = 0.1
 # A watch cannot take in more leases. So new ones wait a little for each other, and all are regrouped now and then.
 _WATCH_GAP = 0.25
 _WATCH_WAIT = 5
+# After a full disk has refused a step or checkpoint, the timeout starts anew when the next try should be over.
+_NEXT_TRY = 1
 
 Held = tuple[Lease, Timing]
 
@@ -158,6 +160,9 @@ class Keeper:
 
     def _step(self, lease: Lease, t: Timing, now: float) -> None:
         process = lease.process
+        if process and process.board.disk_full[lease.slot]:
+            process.board.disk_full[lease.slot] = False
+            lease.received = now + _NEXT_TRY
         step = leases.next_step(
             lease, t, process.board.state[lease.slot] if process else WAITING, now, self._options.kill_after
         )

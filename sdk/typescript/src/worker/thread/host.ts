@@ -1,7 +1,9 @@
 // The supervisor's side of a desk.
 import type { MessagePort } from "node:worker_threads";
+import { now } from "../../transport.js";
 import type * as wire from "../../wire.js";
 import type { Board } from "../board.js";
+import { timeoutRestart } from "../disk-full.js";
 import type { Order, Outcome, Report } from "../messages.js";
 import type { Lease } from "./leases.js";
 import { log } from "./log.js";
@@ -88,6 +90,7 @@ export abstract class Host {
       else if ("checkpoint" in report) lease.task.checkpoint = report.checkpoint;
       else if ("line" in report) this.events.logged(lease, report.line);
       else if ("attempt" in report) lease.task.attempt = report.attempt;
+      else if ("diskFull" in report) lease.began = timeoutRestart(now());
       else if ("aborted" in report) lease.aborted = true;
       else {
         this.parked[report.parked ? "add" : "delete"](lease);
