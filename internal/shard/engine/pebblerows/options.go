@@ -29,7 +29,7 @@ func Options(cacheBytes int64, memTableBytes uint64) *pebble.Options {
 		L0CompactionThreshold: 4,
 		// This limit must not be reached on a disk without space for compactions. It would stop
 		// deletions too, which are the only way to make room.
-		L0StopWritesThreshold: 1000,
+		L0StopWritesThreshold: 1 << 20,
 		LBaseMaxBytes:         64 << 20,
 		CompactionConcurrencyRange: func() (int, int) {
 			return 1, 2

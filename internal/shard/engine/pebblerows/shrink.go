@@ -30,8 +30,16 @@ type Shrinker struct {
 // must change with every write.
 func (s *Shrinker) Shrink(ctx context.Context, db *pebble.DB, position uint64, worth int64) error {
 	defer func() { s.flushes = db.Metrics().Flush.Count }()
+	if db.Metrics().Flush.Count != s.flushes {
+		return nil
+	}
+	return s.ShrinkNow(ctx, db, position, worth)
+}
+
+// ShrinkNow is Shrink for a store that cannot wait for its writes to stop.
+func (s *Shrinker) ShrinkNow(ctx context.Context, db *pebble.DB, position uint64, worth int64) error {
 	// A snapshot may keep the rows alive.
-	if m := db.Metrics(); m.Flush.Count != s.flushes || position == s.clean || m.Total().TablesSize < worth || m.Snapshots.Count > 0 {
+	if m := db.Metrics(); position == s.clean || m.Total().TablesSize < worth || m.Snapshots.Count > 0 {
 		return nil
 	}
 	levels, err := db.SSTables()

@@ -39,11 +39,21 @@ const (
 	scarceShare   = 8
 	fullSnapshots = 3 * time.Second
 	idleSnapshots = time.Minute
+	// leftShare is the part of the free space that may be written between two looks at it, and on a disk
+	// that fills up between two snapshots. It is leastShare bytes at least.
+	leftShare  = 16
+	leastShare = 512 << 10
+	// freeingTime is for how long after a deletion compactions count as freeing space.
+	freeingTime = 10 * time.Minute
 	// reserveAgain is how long to wait before the reserve is created again: whatever needed it is
 	// still being written.
 	reserveAgain = time.Minute
 	// compactionStep is how much a compaction writes between two checks of the free space.
 	compactionStep = 1 << 20
+	// compactAgain is the pause before a large compaction after one has run out of space.
+	compactAgain = 10 * time.Second
+	// leastToFit is the least space that the sizes of tables are adapted to.
+	leastToFit = 20 << 20
 	// tellAgain is the least pause between two messages about a disk that alternates between full
 	// and not full.
 	tellAgain = 10 * time.Second
@@ -135,6 +145,11 @@ func (e *Engine) pushOut() {
 	if e.wal == nil || e.lead.master.Load() == nil || e.wal.Status().Bytes < pushOutAbove {
 		return
 	}
+	written := e.room.written.Load()
+	if e.room.pushedOut > 0 && written-e.room.pushedOut < leastShare {
+		return
+	}
+	e.room.pushedOut = max(written, 1)
 	n := trailing
 	if e.log.several.Load() {
 		n = minTrailing
@@ -158,12 +173,13 @@ func (e *Engine) watchRoom() {
 	for {
 		select {
 		case <-next.C:
+		case <-e.room.lookNow:
 		case <-e.stop:
 			return
 		}
 		// What is still in memory will need space too. Without counting it, a member would accept tasks whose
 		// rows no longer fit when they are flushed.
-		now := e.room.look(uint64(max(e.logged.Load(), 0)), e.inMemory)
+		now := e.room.look(uint64(max(e.logged.Load(), e.room.unflushed(), 0)), e.inMemory)
 		e.tellRoom(now)
 		e.decideRoom()
 		// The log prepares segments in advance, which is a luxury on a disk like this.
@@ -172,9 +188,11 @@ func (e *Engine) watchRoom() {
 				e.opts.Logger.Warn("cannot remove unused log files", "error", err)
 			}
 		}
-		if now == roomNone {
+		// The logs of full replicas depend on the master's pushOut too.
+		if now == roomNone || e.NoRoom() {
 			e.makeRoom()
 		} else {
+			e.room.freeing.Store(false)
 			e.reclaim(&reclaimer)
 		}
 		// A busy member can fill the last space within seconds.
@@ -194,14 +212,22 @@ func (e *Engine) makeRoom() {
 		return
 	}
 	size := e.tableBytes()
-	// A snapshot frees space only if rows were deleted since the last one, or if compactions have
-	// replaced tables that the last one keeps. Both can be missed, so there is one now and then in
-	// any case.
-	if since < idleSnapshots && !e.deleted.Load() && size >= r.size {
+	applied := e.fsm.applied.Load()
+	deleted := e.deleted.Swap(false)
+	if deleted {
+		r.deletedAt = time.Now()
+	}
+	r.freeing.Store(time.Since(r.deletedAt) < freeingTime)
+	// A snapshot frees space if rows were deleted since the last one, if compactions have replaced
+	// tables that the last one keeps, or if the log has grown. These can be missed, so there is one now
+	// and then in any case.
+	logGrew := applied > r.applied+trailing || r.unflushed() > leastShare
+	if since < idleSnapshots && !deleted && size == r.size && !logGrew {
 		return
 	}
-	r.snapshot, r.size = time.Now(), size
-	e.deleted.Store(false)
+	r.snapshot = time.Now()
+	r.size = size
+	r.applied = applied
 	// First, because the snapshot lets the log be truncated only up to where it stands.
 	e.pushOut()
 	e.renewSnapshot()
@@ -275,10 +301,13 @@ func mayDelete(kept string) string {
 // economical returns n, or a fraction of it while there is little space.
 func (e *Engine) economical(n int64) int64 {
 	if e.room.now() != roomAmple {
-		return max(n/scarceShare, 1)
+		return min(max(n/scarceShare, 1), shareOf(e.room.left.Load()))
 	}
 	return n
 }
+
+// shareOf returns the leftShare of some free space.
+func shareOf(left uint64) int64 { return int64(max(left/leftShare, leastShare)) }
 
 // logFull is called when there is no space for what the log must write. It reports whether to try
 // again.

@@ -10,6 +10,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/switchyard-dev/switchyard/internal/shard"
@@ -81,6 +82,19 @@ type room struct {
 	left  atomic.Uint64 // at the last look
 	// lack runs since something was last refused for lack of space.
 	lack timer
+	// written counts the bytes of all rows, and flushed those that the last snapshot had.
+	written, flushed atomic.Int64
+	// lookNow gets a value when written reaches lookAt, because fast writes can fill a disk between two regular looks.
+	lookAt  atomic.Int64
+	lookNow chan struct{}
+	// owed is the space that rows in memory needed at the last look.
+	owed atomic.Uint64
+	// compacted is what compactions have written since they last looked at the free space.
+	compacted atomic.Int64
+	// abandoned is when a compaction last ran out of space, or nil.
+	abandoned atomic.Pointer[time.Time]
+	// freeing says that rows were deleted lately on a full disk, so that compactions can free space.
+	freeing atomic.Bool
 
 	mu   sync.Mutex
 	held uint64 // by the reserve
@@ -95,10 +109,13 @@ type room struct {
 	toldAt     time.Time
 	snapshot   time.Time // the last request for a snapshot
 	size       uint64    // the size of the tables at that time
+	applied    uint64    // the position in the log at that time
+	deletedAt  time.Time // when deletions were last noticed on a full disk
+	pushedOut  int64     // written at the last pushOut
 }
 
 func newRoom(fsys vfs.FS, dir string, stop <-chan struct{}) *room {
-	r := &room{fs: fsys, dir: dir, stop: stop}
+	r := &room{fs: fsys, dir: dir, stop: stop, lookNow: make(chan struct{}, 1)}
 	if info, err := fsys.Stat(fsys.PathJoin(dir, reserveName)); err == nil {
 		r.held = uint64(info.Size())
 	}
@@ -109,6 +126,21 @@ func newRoom(fsys vfs.FS, dir string, stop <-chan struct{}) *room {
 func (e *Engine) SetMinFreeBytes(n uint64) { e.room.watermark.Store(n) }
 
 func (r *room) now() roomLevel { return roomLevel(r.level.Load()) }
+
+// wrote counts the bytes of new rows.
+func (r *room) wrote(n int64) {
+	if r.written.Add(n) < r.lookAt.Load() {
+		return
+	}
+	r.lookAt.Store(math.MaxInt64)
+	select {
+	case r.lookNow <- struct{}{}:
+	default:
+	}
+}
+
+// unflushed returns how many bytes of rows may be in memory only.
+func (r *room) unflushed() int64 { return r.written.Load() - r.flushed.Load() }
 
 // FullDiskError says that data cannot be opened because its disk is full. It is a syscall.ENOSPC.
 type FullDiskError struct {
@@ -177,10 +209,14 @@ func (r *room) look(atMost uint64, owed func() uint64) roomLevel {
 	r.mu.Lock()
 	left := disk.AvailBytes + r.held
 	r.mu.Unlock()
+	var needed uint64
 	if left < 2*limits.scarce+atMost {
-		left -= min(left, atMost, owed())
+		needed = min(left, atMost, owed())
 	}
+	left -= needed
+	r.owed.Store(needed)
 	r.left.Store(left)
+	r.lookAt.Store(r.written.Load() + shareOf(left))
 	now := limits.level(r.now(), left)
 	r.level.Store(int32(now))
 	// Only with space to spare: creating the reserve must not be what fills the disk.
@@ -262,7 +298,7 @@ func (f compactionFS) Create(name string, category vfs.DiskWriteCategory) (vfs.F
 	if category != compactionCategory {
 		return f.FS.Create(name, category)
 	}
-	if !f.room.mayCompact() {
+	if !f.room.mayBeginTable() {
 		f.room.lack.begin() // rows may have to wait for it
 		// Pebble retries a failed compaction immediately, and would spin without this pause.
 		f.room.pause()
@@ -279,15 +315,16 @@ var errNoCompaction = fmt.Errorf("compaction postponed: %w", syscall.ENOSPC)
 
 type compactionFile struct {
 	vfs.File
-	room    *room
-	written int // since the last look at the room
+	room *room
 }
 
 func (f *compactionFile) Write(b []byte) (int, error) {
 	// Space can run out while a large compaction is under way. Giving it up frees what it has
 	// written so far.
-	if f.written += len(b); f.written > compactionStep {
-		if f.written = 0; !f.room.mayCompact() {
+	if f.room.compacted.Add(int64(len(b))) > compactionStep {
+		f.room.compacted.Store(0)
+		if !f.room.mayContinueTable() {
+			f.room.pause() // as in Create
 			return 0, errNoCompaction
 		}
 	}
@@ -295,10 +332,53 @@ func (f *compactionFile) Write(b []byte) (int, error) {
 }
 
 // mayCompact reports whether there is more space than is kept for the log and for tables of new
-// rows.
+// rows. After deletions, compactions are what frees space, so they get the reserve too.
 func (r *room) mayCompact() bool {
 	disk, err := r.fs.GetDiskUsage(r.dir)
-	return err != nil || disk.AvailBytes > limitsOf(disk.TotalBytes, r.watermark.Load()).compact
+	if err != nil {
+		return true
+	}
+	limits := limitsOf(disk.TotalBytes, r.watermark.Load())
+	// The last snapshot keeps the old tables of a compaction, and the next one needs a flush.
+	free := disk.AvailBytes - min(disk.AvailBytes, r.owed.Load())
+	// A restart in the middle of a compaction must find enough space too.
+	least := limits.start + 2*compactionStep
+	if !r.freeing.Load() {
+		return free > max(limits.compact, least)
+	}
+	return free > max(limits.compact/2, least) || r.giveUp()
+}
+
+// mayContinueTable reports whether a compaction may write another compactionStep. Pebble repeats one that
+// does not fit, which must not occupy the free space all the time.
+func (r *room) mayContinueTable() bool {
+	if at := r.abandoned.Load(); at != nil && time.Since(*at) < compactAgain {
+		return false
+	}
+	if r.mayCompact() {
+		return true
+	}
+	r.abandoned.Store(new(time.Now()))
+	return false
+}
+
+// mayBeginTable reports whether a compaction may create a table. One whose rows were deleted needs hardly any space.
+func (r *room) mayBeginTable() bool { return r.freeing.Load() || r.mayCompact() }
+
+// fitTables keeps tables and levels so small that a compaction fits into the space below the watermark.
+// Pebble repeats one that does not, and never gets to those that would free space.
+func (r *room) fitTables(o *pebble.Options) {
+	disk, err := r.fs.GetDiskUsage(r.dir)
+	if err != nil {
+		return
+	}
+	space := int64(max(limitsOf(disk.TotalBytes, 0).refuse, leastToFit))
+	o.MemTableSize = min(o.MemTableSize, uint64(space/4))
+	o.LBaseMaxBytes = min(o.LBaseMaxBytes, space/8)
+	usual := o.TargetFileSizes[0]
+	for level := range o.TargetFileSizes {
+		o.TargetFileSizes[level] = min(usual<<level, space/16)
+	}
 }
 
 // segment returns the largest size for a new log segment.

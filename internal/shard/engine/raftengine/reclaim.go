@@ -62,14 +62,19 @@ func (e *Engine) reclaim(r *reclaimer) {
 func (e *Engine) shrinkRows(ctx context.Context) {
 	var s pebblerows.Shrinker
 	for pace.Sleep(ctx, reclaimEvery/3) {
-		if !e.room.mayCompact() {
+		if !e.room.mayBeginTable() {
 			continue
 		}
 		applied := e.Status().Applied
 		if rows := e.enter(); rows != nil {
 			// A snapshot from the master has to wait for this.
 			pass, cancel := context.WithTimeout(ctx, reclaimEvery/10)
-			_ = s.Shrink(pass, rows.db, applied, worthReclaiming) // Pebble reports failures, and the next pass goes on.
+			// Pebble reports failures, and the next pass goes on.
+			if e.DiskFull() {
+				_ = s.ShrinkNow(pass, rows.db, applied, 0)
+			} else {
+				_ = s.Shrink(pass, rows.db, applied, worthReclaiming)
+			}
 			cancel()
 			rows.views.Leave()
 		}
