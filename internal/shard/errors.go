@@ -116,7 +116,7 @@ const (
 	NoMajority Code = 110
 	// WritesBlocked: an operator has made the bucket READONLY. Nothing was done.
 	WritesBlocked Code = 111
-	// DiskFull: a disk is nearly full. Only alerts have this code.
+	// DiskFull: a disk is nearly full. A write with this code would have added data, and has had no effect.
 	DiskFull Code = 112
 	// RequestIDUsed: a different call with the same request id has taken effect. This one has not.
 	RequestIDUsed Code = 113

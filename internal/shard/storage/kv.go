@@ -34,9 +34,9 @@ const MaxKVScan = 10000
 // of the writes stay as they are: others need another name.
 
 func registerKV(r *Registry) {
-	r.writes[KVPut] = writeFunc{call: kvPut}
+	r.writes[KVPut] = writeFunc{call: kvPut, data: true}
 	r.writes[KVDelete] = writeFunc{call: kvDelete}
-	r.writes[KVCAS] = writeFunc{call: kvCAS}
+	r.writes[KVCAS] = writeFunc{call: kvCAS, data: true}
 	r.reads[KVGet] = kvGet
 	r.reads[KVScan] = kvScan
 }

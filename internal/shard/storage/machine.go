@@ -107,6 +107,10 @@ func (s *Storage) callWrite(etx engine.Tx, cmd *engine.Command) (result []byte, 
 			result, err = nil, panicked(cmd.Bucket, cmd.Function, p)
 		}
 	}()
+	if fn.data {
+		s.dataCalls.Lock()
+		defer s.dataCalls.Unlock()
+	}
 	tx := &s.tx
 	if err := s.enter(tx, etx, cmd); err != nil {
 		return nil, err

@@ -155,6 +155,9 @@ func (s *Storage) WriteSet(ctx context.Context, m *Map, report Report) error {
 	if err := s.checkPeers(0, m.Function, nil); err != nil {
 		return err
 	}
+	if err := s.checkSetGrowth(m); err != nil {
+		return report(0, nil, err)
+	}
 	out, err := wait(ctx, func(done func([]byte, error)) {
 		s.submit(engine.Command{Function: fnSetCall, View: view, Args: m.encode()}, done)
 	})
@@ -210,6 +213,8 @@ func (s *Storage) applySetCall(etx engine.Tx, cmd *engine.Command) ([]byte, erro
 		// The master had the function. Merely failing the call here would leave this member with other rows.
 		return nil, unknownCommand(&engine.Command{Function: m.Function}, errNoFunction)
 	}
+	s.dataCalls.Lock()
+	defer s.dataCalls.Unlock()
 	var resp v1.MapCallResponse
 	var txs []*Tx
 	// The buckets are chosen at the command's place in the log. A choice made when it was proposed could include one

@@ -25,6 +25,10 @@ func (s *Storage) Receive(ctx context.Context, req *v1.TransferRequest) (*v1.Tra
 	if err := s.Fenced(); err != nil && req.GetKind() != v1.TransferKind_TRANSFER_KIND_ASK {
 		return nil, err
 	}
+	bringsRows := req.GetKind() == v1.TransferKind_TRANSFER_KIND_PREPARE || req.GetKind() == v1.TransferKind_TRANSFER_KIND_CHUNK
+	if bringsRows && s.masterIsFull() {
+		return nil, s.errDiskFull(0)
+	}
 	// All but one kind change the state of buckets, and do so through the log. So a new master knows what
 	// this one has confirmed.
 	var out []stepOutcome

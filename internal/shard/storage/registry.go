@@ -38,6 +38,8 @@ type writeFunc struct {
 	known func(args []byte) error
 	// user is set if it is, or may call, a function of a user.
 	user bool
+	// data is set if it writes the rows of users; see disk_full.go.
+	data bool
 	// migration is set if it may write to a READONLY bucket.
 	migration bool
 	// restore is set if it may write while the replica set is closed for a restore.
@@ -68,11 +70,16 @@ func NewRegistry() *Registry {
 	return r
 }
 
-// Register adds a write function. Names have 1 to 255 bytes and must be unique over
+// Register adds a write function for the rows of users, which may not add to full disks. Names have 1 to 255 bytes and must be unique over
 // writes and reads; names that start with "_" are the storage's own. It panics on a bad
 // name and after a storage was opened with the registry, because both are faults of the
 // program.
-func (r *Registry) Register(name string, fn WriteFunc) { r.RegisterVersioned(name, fn, nil) }
+func (r *Registry) Register(name string, fn WriteFunc) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.claim(name, fn == nil)
+	r.writes[name] = writeFunc{call: fn, user: r.internal != nil, data: true}
+}
 
 // RegisterVersioned adds a write function whose arguments say their version; see Register. known returns an
 // error for arguments in a version that fn does not know, and only for those: a call with them is refused before
@@ -82,7 +89,7 @@ func (r *Registry) RegisterVersioned(name string, fn WriteFunc, known func(args 
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.claim(name, fn == nil)
-	r.writes[name] = writeFunc{call: fn, known: known, user: r.internal != nil}
+	r.writes[name] = writeFunc{call: fn, known: known, user: r.internal != nil, data: r.internal != nil}
 }
 
 // ErrNotMigrated is what a write function returns, before it has written anything, if it finds rows of an earlier release.

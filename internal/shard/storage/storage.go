@@ -95,6 +95,9 @@ type Storage struct {
 	// stop ends the background work. stopped is closed when the recovery tasks have ended.
 	stop    context.CancelFunc
 	stopped chan struct{}
+
+	// dataCalls keeps a dry run from overlapping with another call of a write function of users.
+	dataCalls sync.Mutex
 }
 
 // setDefaults replaces zero values with defaults, and refuses invalid ones.
@@ -289,6 +292,11 @@ func (s *Storage) checkCall(bucket shard.BucketID, fn string, args []byte) error
 	// Only the functions of users are tracked across members, so the calls of queues skip this check.
 	if f.user {
 		if err := s.checkPeers(bucket, fn, args); err != nil {
+			return err
+		}
+	}
+	if f.data {
+		if err := s.checkGrowth(bucket, fn, f.call, args); err != nil {
 			return err
 		}
 	}
