@@ -88,6 +88,12 @@ func (e *Engine) changeTask(ctx context.Context, h *v1.PartitionHeader, req job.
 				return f, nil
 			}, func(f rows.Found, look uint64) (next partition.AnyRequest) {
 				next, task, refusal = change(f, look)
+				if _, removes := next.(*partition.Remove); !removes {
+					refusal = cmp.Or(refusal, e.CheckRoom(at))
+				}
+				if refusal != nil {
+					return nil
+				}
 				return next
 			})
 			if err = cmp.Or(err, refusal); err != nil {

@@ -96,7 +96,8 @@ func (c *pollCompletions) wait(ctx context.Context) bool {
 			continue
 		}
 		for n, i := range p.items {
-			c.done[i] = !p.settle.Items[n].Lost && !p.settle.Items[n].Invalid
+			it := &p.settle.Items[n]
+			c.done[i] = !it.Lost && !it.Invalid && !it.Waits
 		}
 		reuseCompletion(p.settle)
 	}

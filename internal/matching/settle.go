@@ -60,9 +60,12 @@ func (e *Engine) end(ctx context.Context, h *v1.PartitionHeader, namespace, queu
 		}
 		for i := range c.Items {
 			it := &c.Items[i]
-			if it.Invalid {
+			switch {
+			case it.Invalid:
 				fail(i, queues.ErrInvalidToken)
-			} else if it.Lost {
+			case it.Waits:
+				fail(i, job.ErrMustWait)
+			case it.Lost:
 				why, err := e.whyLost(ctx, r, parsed[i])
 				if err != nil {
 					return err
@@ -84,6 +87,7 @@ func (e *Engine) completeLate(ctx context.Context, r *runner.Runner, c *partitio
 			open = append(open, i)
 		}
 	}
+	full := e.Router.NoRoom(e.BucketOf(r.ID()))
 	for len(open) > 0 {
 		remove := &partition.Remove{}
 		found, err := job.Lookup(ctx, r, func(v *storage.View) (found []int, _ error) {
@@ -93,6 +97,10 @@ func (e *Engine) completeLate(ctx context.Context, r *runner.Runner, c *partitio
 				if t, until, ok, err := rows.FindLate(v, routing.Token{UID: r.UID(), Seq: it.Seq, Nonce: it.Nonce, ID: it.ID}); err != nil {
 					return nil, err
 				} else if ok && e.timeOf(r) < until {
+					it.Waits = full && it.Value != nil && it.Value.Size() > partition.SmallWrite
+					if it.Waits {
+						continue
+					}
 					found, remove.Tasks = append(found, i), append(remove.Tasks, t.StoredTask)
 					// The history has this attempt already, as one whose lease has expired.
 					remove.Complete = append(remove.Complete, partition.Completion{Result: it.Value, Options: t.Body.Extensions.Options(), Attempt: rows.Attempt{Number: t.Attempt}})

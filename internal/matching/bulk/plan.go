@@ -21,6 +21,9 @@ const (
 	Release
 )
 
+// Rewrites reports whether the action stores waiting or dead tasks anew in their partition, which takes disk space.
+func (a Action) Rewrites() bool { return a == Redrive || a == RunNow || a == Delay || a == SetPriority }
+
 // Plan is one partition's view of an operation, for one step. Times are in unix nanoseconds.
 type Plan struct {
 	Action   Action

@@ -98,6 +98,9 @@ func (svc *Service) RedrivePartition(ctx context.Context, preq *v1.RedrivePartit
 		moved, err := svc.moveTasks(ctx, id, found.tasks, to)
 		return &v1.RedrivePartitionResponse{Redriven: moved, NotFound: found.absent}, failedAfter(moved, err)
 	}
+	if err := svc.CheckRoom(id); err != nil {
+		return nil, err
+	}
 	c := &change{svc: svc, id: id, catchUp: svc.dependents.CatchUp(ctx, id), request: func(tasks []rows.StoredTask, look uint64) (partition.AnyRequest, *int) {
 		r := &partition.Redrive{Look: look, Tasks: tasks}
 		return r, &r.Redriven

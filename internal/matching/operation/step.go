@@ -75,6 +75,11 @@ func (svc *Service) StepOperation(ctx context.Context, req *v1.StepOperationRequ
 func (svc *Service) step(ctx context.Context, p job.Partition, req *v1.StepOperationRequest, plan bulk.Plan) (part rows.OperationPart, err error) {
 	op := req.GetOperation()
 	to, stopping := op.GetRequest().GetToQueue(), op.GetState() != v1.Operation_STATE_RUNNING
+	if plan.Action.Rewrites() && !plan.DryRun && !stopping {
+		if err := svc.CheckRoom(p.ID()); err != nil {
+			return part, err
+		}
+	}
 	// Users cannot see tasks in the outbox, so there is one page at most. It also means that "done" is "arrived".
 	if plan.Action == bulk.Move && !plan.DryRun && !stopping {
 		if err := outbox.AwaitArrival(ctx, p, to, arrivalTime); err != nil {

@@ -15,6 +15,7 @@ func (c *Partition) noteAttempt(b *Batch, l *heldLease, text string, parts rows.
 		a.Extensions = a.Extensions.WithWorkerVersion(l.Extensions.WorkerVersion())
 		a.SetParts(parts)
 	}
+	c.disk.grow(rowOverhead + len(a.Worker) + len(a.Error) + len(a.Extensions))
 	b.PutAttempt(c.m.UID, l.seq, &a)
 }
 

@@ -76,6 +76,9 @@ func (c stepper) apply(b *Batch, e *rows.JournalEdit) {
 }
 
 func (c stepper) changeLease(b *Batch, l *heldLease, e *rows.JournalEdit) {
+	if len(e.Changes) > 0 && !e.Logged {
+		c.endWait(b, l)
+	}
 	was := l.Lease
 	if e.Flags != 0 {
 		b.ReplaceBody(l.Loc, c.m.UID, l.seq, e.Body)

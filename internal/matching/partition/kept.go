@@ -42,11 +42,13 @@ func (c *Partition) keep(b *Batch, t *rows.StoredTask, done *Completion) {
 		k.NoteJournal(t.Ties)
 		b.KeepBody(t.Loc, c.m.UID, t.Seq)
 		b.moved += t.Size
+		c.disk.grow(t.Size)
 	} else {
 		b.DeleteBody(t.Loc, c.m.UID, t.Seq)
 		b.DeleteAttempts(c.m.UID, t.Seq, t.EndedAttempts())
 	}
 	c.countBytes(-t.Size - t.ErrorSize)
+	c.disk.grow(rowOverhead)
 	c.changeKept(b, nil, k)
 	c.stepper().report(b, refOf(t), rows.OutcomeCompleted, done.Result, rows.ErrorParts{})
 	c.onEnded(b, refOf(t), rows.EndingNone)

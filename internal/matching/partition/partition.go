@@ -81,6 +81,7 @@ type Partition struct {
 	checkpoints map[uint64]int32
 	suspects    suspects
 	holds       holds
+	disk        *diskState // nil unless the disks are full, or were lately
 	// keptSince has the earliest time that each lane of the kept tasks has got since the last ReviewKept, or 0.
 	keptSince [rows.KeptLanes]int64
 	// choresSince is the earliest time of a chore that was added since the last ReviewChores, or 0.

@@ -28,7 +28,9 @@ func (c *Partition) report(l *heldLease, it *settleItem) {
 	if it.Refused = !has && len(c.checkpoints) >= MaxCheckpoints; it.Refused {
 		return
 	}
-	c.open().SetCheckpoint(c.m.UID, l.seq, it.Value)
+	b := c.open()
+	b.SetCheckpoint(c.m.UID, l.seq, it.Value)
+	c.endWait(b, l)
 	if c.checkpoints == nil {
 		c.checkpoints = map[uint64]int32{}
 	}

@@ -56,11 +56,14 @@ func (c *Partition) setConcurrency(limit *int32) {
 }
 
 // mayLease reports whether there is room for another lease.
-func (c *Partition) mayLease() bool { return c.running() < c.limits.Leases && !c.outOfSlots() }
+func (c *Partition) mayLease() bool {
+	return c.running() < c.limits.Leases && !c.outOfSlots() && c.disk.mayLease()
+}
 
 func (c *Partition) outOfSlots() bool { return c.slots != nil && c.slots.Free(c.running()) == 0 }
 
 func (c *Partition) useSlot() {
+	c.disk.leased()
 	if c.slots != nil {
 		c.slots.Use()
 	}

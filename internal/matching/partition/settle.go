@@ -18,6 +18,7 @@ const (
 	SettleRelease                    // the tasks go back to their places, and the attempts do not count
 	SettleExtend                     // the leases get new deadlines
 	SettleReport                     // the leases stay as they are; the items may have progress and checkpoints
+	SettleAdmit                      // the leases stay as they are; the items ask whether steps fit on a full disk
 )
 
 // Settle ends leases, or extends them.
@@ -55,12 +56,14 @@ type settleItem struct {
 	Begin        bool          // for SettleExtend: a suspect starts now
 	Value        *rows.Value   // the result for SettleComplete, or the checkpoint for SettleReport
 	Progress     *Progress     // for SettleReport
+	Bytes        int64         // for SettleAdmit
 
 	// Results.
 
 	// Lost says that the lease is not the current one of the task. The caller finds out why from the store.
 	Lost    bool
 	Refused bool // there is no room for the checkpoint
+	Waits   bool // the disks are full, and the item has had no effect
 	Dead    bool // the task is dead after this failure
 	// Held says that newer content was waiting, so the task may have been superseded instead of retried.
 	Held bool
@@ -75,8 +78,10 @@ const maxErrorText = 4096
 func (c *Partition) settle(e *Settle) {
 	var completed, failed int
 	var back []*upcomingTask
+	waitingGroups := map[string]bool{}
 	for i := range e.Items {
 		it := &e.Items[i]
+		it.Waits = false
 		// The other items of the call are still applied, each with its own result.
 		if it.Invalid {
 			continue
@@ -85,13 +90,17 @@ func (c *Partition) settle(e *Settle) {
 		// not end the lease of another one.
 		l := c.leases.bySeq[it.Seq]
 		if it.Lost = l == nil || l.Nonce != it.Nonce; it.Lost {
-			if e.Kind != SettleReport {
+			if e.Kind != SettleReport && e.Kind != SettleAdmit {
 				c.history.lateAt = c.now
 				c.settleStopping(e.Kind, it)
 			}
 			continue
 		}
 		if it.Invalid = it.HasID && it.ID != l.ID; it.Invalid {
+			continue
+		}
+		if c.disk.isFull() && c.mustWait(e.Kind, l, it, waitingGroups) {
+			it.Waits = true
 			continue
 		}
 		switch e.Kind {
@@ -119,6 +128,7 @@ func (c *Partition) settle(e *Settle) {
 		case SettleReport:
 			l.Confirm()
 			c.report(l, it)
+		case SettleAdmit:
 		}
 	}
 	if completed > 0 {
@@ -133,6 +143,7 @@ func (c *Partition) settle(e *Settle) {
 func (c *Partition) endLease(b *Batch, l *heldLease) {
 	c.touch(l.seq)
 	c.leases.remove(l)
+	c.disk.forget(l)
 	b.DeleteRow(rows.SpaceLeases, c.m.UID, l.seq)
 	c.m.Counts.Leased--
 	// The body of a first lease is still in the backlog. A read that covers its position may return it until b is
@@ -149,6 +160,7 @@ func (c *Partition) moveBody(b *Batch, l *heldLease) {
 	if !l.Loc.Deferred {
 		b.ParkBody(l.Loc, c.m.UID, l.seq)
 		b.moved += int(l.Size)
+		c.disk.grow(int(l.Size)) // The old copy stays until a compaction.
 		l.Loc = rows.Location{Deferred: true}
 	}
 }
@@ -168,6 +180,9 @@ func (c *Partition) complete(l *heldLease, result *rows.Value) {
 
 // failAttempt ends a lease with a failure. It returns nil if the task is dead or held.
 func (c *Partition) failAttempt(l *heldLease, it *settleItem) *upcomingTask {
+	if c.disk.isFull() {
+		it.shortenError()
+	}
 	text := api.CutError(it.ErrorText, maxErrorText)
 	b := c.open()
 	c.endLease(b, l)
@@ -192,6 +207,9 @@ func (c *Partition) failAttempt(l *heldLease, it *settleItem) *upcomingTask {
 func (c *Partition) markDead(b *Batch, l *heldLease, text string, parts rows.ErrorParts) {
 	c.moveBody(b, l)
 	c.countBytes(len(text) - len(l.LastError))
+	if l.Ties.Has(rows.TieHandled) {
+		c.disk.grow(int(l.Size)) // The failure handler gets a copy.
+	}
 	c.die(b, l.ref(), &rows.DeadRow{Attempt: l.Attempt, Loc: l.Loc, DeadAt: c.wall, LastError: text, Cause: rows.Cause{Kind: rows.CauseFailed}}, parts)
 }
 
@@ -279,6 +297,15 @@ func (c *Partition) expireLeases() {
 			return
 		}
 		l := c.leases.heap[0]
+		if c.keepsLeases() {
+			c.prolong(l)
+			continue
+		}
+		if c.gaveUpWaiting(l) {
+			c.endStalePolls(l.Identity, d-c.ahead)
+			c.release(l, 0)
+			continue
+		}
 		if !l.Begun() {
 			c.endStalePolls(l.Identity, d-c.ahead)
 			c.release(l, 0) // It has not run.

@@ -27,6 +27,7 @@ type timedFeature struct {
 // timedFeatures tick in this order.
 var timedFeatures = [...]timedFeature{
 	{ageing((*Partition).noteNow), (*Partition).noteWake},
+	{(*Partition).countGrowth, (*Partition).diskWake},
 	{(*Partition).endHolds, (*Partition).holdWake},
 	{(*Partition).resumeAskers, nil},
 	{ageing((*Partition).fireSchedules), (*Partition).scheduleWake},

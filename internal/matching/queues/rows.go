@@ -163,7 +163,7 @@ func (q *Queues) RowChanged() { q.changes.Add(1) }
 // ErrNoRoom refuses what would fill the disks of the store.
 func ErrNoRoom(queue string) error {
 	return reason.New(codes.ResourceExhausted, reason.DiskFull, map[string]string{"queue": queue},
-		"the disks of the store are nearly full, so it accepts no new tasks; process or purge tasks, or free space on the disks")
+		"the disks of the store are nearly full, so it accepts no new tasks or other data; process or purge tasks, or free space on the disks")
 }
 
 // checkNewName refuses a name that HTTP cannot reach. The frontend lets it pass, because queues of an earlier release may

@@ -140,6 +140,7 @@ func (r *Runner) turn(c *partition.Partition, t *turn) {
 	r.Host.BeginTurn(now, c.Leases())
 	c.UseLevel(r.env.Level.Level())
 	c.Advance(now, r.env.Now())
+	c.SetDiskFull(r.env.Router.NoRoom(r.bucket))
 	for _, events := range [...][]partition.Event{t.results, t.calls} {
 		for i, ev := range events {
 			c.Step(ev)

@@ -35,6 +35,9 @@ func (svc *Service) editTask(ctx context.Context, h *v1.PartitionHeader, req job
 				if seq = f.Seq; err != nil || seq != held {
 					return err
 				}
+				if err := svc.CheckRoom(at); err != nil && !f.Gone {
+					return err
+				}
 				r := journal.Open(pl.Site, f)
 				refusal := decide(r, f)
 				return cmp.Or(pl.add(r), refusal)

@@ -127,9 +127,14 @@ func (svc *Service) PartitionRecordSteps(ctx context.Context, preq *v1.Partition
 		return nil, err
 	}
 	records := req.GetRecords()
-	refused := make([]error, len(records))
+	refused, err := svc.admit(ctx, at, records)
+	if err != nil {
+		return nil, err
+	}
 	for i, record := range records {
-		refused[i] = svc.engine.CheckChildren(ctx, at.Namespace, record.GetChildren())
+		if refused[i] == nil {
+			refused[i] = svc.engine.CheckChildren(ctx, at.Namespace, record.GetChildren())
+		}
 	}
 	results := make([]*v1.RecordStepsResponse_Result, len(records))
 	errs, err := editLeased(ctx, svc, at, records, func(r *journal.Run, i int) (err error) {
@@ -155,8 +160,8 @@ func (svc *Service) PartitionAppendLogs(ctx context.Context, preq *v1.PartitionA
 	if err != nil {
 		return nil, err
 	}
-	if svc.Router.NoRoom(svc.BucketOf(at)) {
-		return nil, queues.ErrNoRoom(at.Queue)
+	if err := svc.CheckRoom(at); err != nil {
+		return nil, err
 	}
 	var last *journal.Run
 	errs, err := editLeased(ctx, svc, at, req.GetBatches(), func(r *journal.Run, i int) error {

@@ -26,6 +26,8 @@ type Runner struct {
 	// Failed says that the partition has failed, and Ended that all its work is over, too. It stays as it is until
 	// somebody loads it again.
 	Failed, Ended bool
+	// DiskFull is what the partition is told of its disks.
+	DiskFull bool
 
 	life   int // counts loads, so that what was meant for an earlier one is recognised
 	waits  map[*partition.Request]*call
@@ -102,6 +104,7 @@ func (r *Runner) Waiting() int { return len(r.waits) }
 // the next turn.
 func (r *Runner) Step(ev partition.Event) {
 	r.Advance(r.Now(), r.Wall())
+	r.SetDiskFull(r.DiskFull)
 	if req, ok := ev.(partition.AnyRequest); ok && r.waits[req.Base()] == nil {
 		r.expect(req, nil)
 	}
@@ -158,6 +161,7 @@ func (r *Runner) Turn() {
 		panic(fmt.Sprintf("partitiontest: partition %d never sleeps", r.ID.Number))
 	}
 	r.Advance(r.Now(), r.Wall())
+	r.SetDiskFull(r.DiskFull)
 	var w partition.Work
 	r.Ready(&w)
 	if w.Failure != nil && !r.Failed {
