@@ -8,6 +8,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/client/errclass"
 )
 
 // Job is one attempt to process a task. It belongs to the handler until the
@@ -210,7 +211,7 @@ func (s *source) storeCheckpoint(ctx context.Context, job *Job, checkpoint Value
 	}
 	request := &v1.ReportProgressRequest{Namespace: c.opts.namespace, Queue: s.queue,
 		Reports: []*v1.ReportProgressRequest_Report{{LeaseToken: job.token, Checkpoint: checkpoint.proto()}}}
-	return c.do(ctx, "store a checkpoint of task", job.ID, func(ctx context.Context, _ bool) error {
+	send := func(ctx context.Context) error {
 		if size := len(checkpoint.Data); size > c.requestRoom(c.peekFacts()) {
 			return reason.New(reason.Code(reason.CheckpointTooLarge), reason.CheckpointTooLarge, nil, "the checkpoint has %d bytes, more than fit into a request", size)
 		}
@@ -222,6 +223,16 @@ func (s *source) storeCheckpoint(ctx context.Context, job *Job, checkpoint Value
 			return errResultCount
 		}
 		return reason.FromItem(response.Results[0].GetError())
+	}
+	return c.do(ctx, "store a checkpoint of task", job.ID, func(try context.Context, _ bool) error {
+		err := send(try)
+		if !errclass.FullDisk(err) {
+			return err
+		}
+		if r := job.recorder(); r != nil {
+			return r.awaitSpace(ctx, err, send)
+		}
+		return err
 	})
 }
 

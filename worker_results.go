@@ -42,6 +42,10 @@ type ack struct {
 	stopped bool
 	// tried marks a completion that a poll may have delivered.
 	tried bool
+	// ordered marks a completion that later ones of its group must not overtake.
+	ordered bool
+	// waited marks a completion that a full disk has refused. The server keeps its lease, so it is never too old.
+	waited bool
 }
 
 // completion moves the result out of the job, which may be in memory for as long as any other of its poll.
@@ -52,6 +56,9 @@ func completion(job *Job) ack {
 	}
 	return a
 }
+
+// current reports whether the server may still accept the ack.
+func (a *ack) current(now time.Time) bool { return a.waited || now.Before(a.job.deadline) }
 
 // size is at least what the ack takes in a request.
 func (a *ack) size() int {
@@ -301,6 +308,9 @@ func (r *results) send(q *resultQueue, acks []ack) {
 			left = r.young(q, left, err)
 		}
 		r.acknowledged(open, left)
+		if err == nil && len(left) > 0 {
+			left = r.postpone(q, left)
+		}
 		if len(left) == 0 {
 			tries.end(err)
 		} else if !tries.again(r.ctx, err) {
@@ -332,7 +342,12 @@ func (r *results) sort(q *resultQueue, acks []ack, errs []error, try int) (again
 		switch {
 		case err == nil, (try > 1 || acks[i].tried) && q.repeated(err):
 			continue
-		case errclass.Transient(err) && (try == 1 || time.Now().Before(acks[i].job.deadline)), try == 1 && r.worker.client.refusedFeature(err):
+		case errclass.FullDisk(err):
+			r.worker.warnOfFullDisk(err)
+			a := acks[i]
+			a.waited = true
+			again = append(again, a)
+		case errclass.Transient(err) && (try == 1 || acks[i].current(time.Now())), try == 1 && r.worker.client.refusedFeature(err):
 			again = append(again, acks[i])
 		default:
 			r.lost(q, acks[i], err)
@@ -346,7 +361,7 @@ func (r *results) sort(q *resultQueue, acks []ack, errs []error, try int) (again
 func (r *results) young(q *resultQueue, acks []ack, err error) (young []ack) {
 	now := time.Now()
 	for _, a := range acks {
-		if now.Before(a.job.deadline) {
+		if a.current(now) {
 			young = append(young, a)
 		} else {
 			r.lost(q, a, err)

@@ -15,6 +15,7 @@ import (
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/client/attempt"
+	"github.com/switchyard-dev/switchyard/internal/client/errclass"
 	"github.com/switchyard-dev/switchyard/internal/client/tasklog"
 	"github.com/switchyard-dev/switchyard/internal/net/link"
 )
@@ -43,9 +44,10 @@ func (j *jobContext) Value(key any) any {
 // recorder has the steps and the log of an attempt. It is an attempt.Attempt.
 type recorder struct {
 	*source
-	job *Job
-	ctx context.Context // of the handler
-	log tasklog.Buffer
+	job  *Job
+	ctx  context.Context // of the handler
+	log  tasklog.Buffer
+	disk diskWait
 	// replaying says that the handler has yet to pass the steps of its journal, and restarted that its attempts count anew.
 	replaying, restarted atomic.Bool
 
@@ -99,8 +101,12 @@ func (r *recorder) Run(first func() attempt.Run) attempt.Run {
 }
 
 func (r *recorder) TaskID() string { return r.job.ID }
-func (r *recorder) Stopping() bool { return r.worker.jobs.stopped() }
 func (r *recorder) CaughtUp()      { r.replaying.Store(false) }
+
+// Stopping is also true after a wait for disk space has used up some of the timeout. The next step gets a new one with a new lease.
+func (r *recorder) Stopping() bool {
+	return r.worker.jobs.stopped() || r.job.Timeout > 0 && r.disk.happened()
+}
 
 func (r *recorder) Over() bool {
 	return r.ctx.Err() != nil || r.job.Timeout > 0 && time.Since(r.job.received) >= r.job.Timeout
@@ -123,7 +129,7 @@ func (r *recorder) call(ctx context.Context, method string, request, response pr
 		if try.Release(); err == nil {
 			err = itemError()
 		}
-		if err == nil || !results.again(err) {
+		if err == nil || !results.again(err) || errclass.FullDisk(err) {
 			return err
 		}
 		if !tries.again(ctx, err) {
@@ -168,7 +174,14 @@ func (r *recorder) Record(record *v1.RecordStepsRequest_Record) (*v1.Step, error
 	}
 	record.LeaseToken = r.job.token
 	request, response := &v1.RecordStepsRequest{Namespace: c.opts.namespace, Queue: r.queue, Records: []*v1.RecordStepsRequest_Record{record}}, &v1.RecordStepsResponse{}
-	if err := r.call(r.ctx, v1.StepService_RecordSteps_FullMethodName, request, response, func() error { return onlyItem(response.Results) }); err != nil {
+	send := func(ctx context.Context) error {
+		return r.call(ctx, v1.StepService_RecordSteps_FullMethodName, request, response, func() error { return onlyItem(response.Results) })
+	}
+	err := send(r.ctx)
+	if errclass.FullDisk(err) {
+		err = r.awaitSpace(r.ctx, err, send)
+	}
+	if err != nil {
 		return nil, err
 	}
 	if response.Results[0].GetAttempt() == 1 {

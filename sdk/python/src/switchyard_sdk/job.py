@@ -218,11 +218,14 @@ class Job:
 
 
 def send_checkpoint(job: Job, value: _wire.Value) -> None:
+    from ._http import retryable_soon
+
     transport = job._app.client.transport
     [answer] = transport.batch(
         transport.path(job.queue, "/tasks:progress"),
         [{"leaseToken": job._task.lease_token, "checkpoint": value}],
         lambda reports: _wire.encode({"reports": reports}),
+        repeats=retryable_soon,
     )
     if isinstance(answer, ServerError):
         if answer.reason in ("TASK_CANCELLED", "LEASE_LOST"):

@@ -113,6 +113,10 @@ export class Desk implements Surroundings {
     this.report({ slot, checkpoint });
   }
 
+  diskFull(slot: number): void {
+    this.report({ slot, diskFull: true });
+  }
+
   renumbered(slot: number, attempt: number): void {
     if (this.doomed?.slot === slot) this.doomed = undefined;
     this.report({ slot, attempt });

@@ -7,10 +7,12 @@ import { expect } from "../rules.js";
 import { checksNothing, type OutputOf, type Schema } from "../schema.js";
 import type { Steps } from "../steps/types.js";
 import type { Handler, Task } from "../task.js";
+import { type Answer, sleep } from "../transport.js";
 import { type AbortCode, NotRetryable, TaskAborted } from "../verdicts.js";
 import { advise } from "../warnings.js";
 import * as wire from "../wire.js";
 import { asNobody } from "./context.js";
+import { diskFull, FULL_DISK_PAUSE, retryableSoon } from "./disk-full.js";
 import { logOf } from "./log.js";
 import { stepsOf } from "./steps/calls.js";
 import { Run } from "./steps/run.js";
@@ -30,6 +32,7 @@ export interface Surroundings {
   log(slot: number, line: wire.LogLine): void;
   renumbered?(slot: number, attempt: number): void;
   saved?(slot: number, checkpoint: wire.Value): void;
+  diskFull?(slot: number): void;
   stopCode(slot: number): AbortCode | undefined;
   progress(slot: number, progress: wire.Progress): void;
 }
@@ -123,7 +126,14 @@ export class RunningJob implements DurableJob {
     const { transport } = this.client.connection;
     const report = { leaseToken: this.#task.leaseToken, checkpoint };
     const path = transport.path(this.queue, "/tasks:progress");
-    const [answer] = await transport.batch(path, [report], (reports) => ({ reports }));
+    const send = (): Promise<Answer[]> =>
+      transport.batch(path, [report], (reports) => ({ reports }), { repeats: retryableSoon });
+    let [answer] = await send();
+    while (diskFull(answer) && !this.#surroundings.test) {
+      await this.pauseForSpace();
+      this.throwIfAborted();
+      [answer] = await send();
+    }
     if (answer instanceof ServerError) {
       if (answer.reason !== "TASK_CANCELLED" && answer.reason !== "LEASE_LOST") throw answer;
       this.lose(answer.reason);
@@ -131,6 +141,12 @@ export class RunningJob implements DurableJob {
     this.#task.checkpoint = checkpoint;
     if (!this.#ended) this.#surroundings.saved?.(this.#slot, checkpoint);
   };
+
+  /** Follows a write that a full disk has refused. The pause does not count towards the timeout. */
+  async pauseForSpace(): Promise<void> {
+    if (!this.#ended) this.#surroundings.diskFull?.(this.#slot);
+    await sleep(FULL_DISK_PAUSE);
+  }
 
   get checkpoint(): unknown {
     return wire.decode(this.#task.checkpoint);

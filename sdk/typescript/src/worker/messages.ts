@@ -57,6 +57,7 @@ export type Report =
       | { attempt: number }
       | { parked: boolean }
       | { aborted: true }
+      | { diskFull: true }
       | { checkpoint: wire.Value }
     ));
 

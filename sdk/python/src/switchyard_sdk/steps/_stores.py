@@ -16,6 +16,8 @@ if TYPE_CHECKING:
     from ..job import Job
     from ..task import Prepared
 
+FULL_DISK_PAUSE = 0.5
+
 
 class StepHost(abc.ABC):
     """A host whose jobs have leases."""
@@ -29,6 +31,9 @@ class StepHost(abc.ABC):
     @abc.abstractmethod
     def recording(self, job: Job) -> None:
         """Learn that the job's journal is about to change, or that its attempt has."""
+
+    def disk_full(self, job: Job) -> None:  # noqa: B027
+        """Learn that a step has to wait for space on the server's disks."""
 
 
 class Store(Protocol):
@@ -62,7 +67,11 @@ class Server:
                 break
             except ServerError as error:
                 self._raise_if_final(record.name, error)
-            time.sleep(0.2) if blocking else await _threads.call(partial(time.sleep, 0.2))  # noqa: ASYNC251
+                pause = 0.2
+                if error.reason == "DISK_FULL":
+                    self._host.disk_full(job)
+                    pause = FULL_DISK_PAUSE
+            time.sleep(pause) if blocking else await _threads.call(partial(time.sleep, pause))  # noqa: ASYNC251
         if 0 < answer.attempt < job._task.attempt:  # It never rises, but answers can overtake each other.
             job._task.attempt = answer.attempt
             self._host.recording(job)

@@ -24,10 +24,10 @@ import msgspec
 from .. import _wire
 from .._task_log import Capture, LogHost
 from ..app import App
-from ..errors import CancelReason, InvalidArguments
+from ..errors import CancelReason, InvalidArguments, ServerError
 from ..handle import Handle
 from ..job import Job, send_checkpoint
-from ..steps._stores import StepHost
+from ..steps._stores import FULL_DISK_PAUSE, StepHost
 from . import context, logs, messages
 from .listener import Listener
 from .messages import ENDED, ORDERS, RUNNING, Board, Outcome
@@ -142,7 +142,17 @@ class Child(StepHost, LogHost):
 
     def save_checkpoint(self, job: Job, value: _wire.Value) -> None:
         self.board.saved[job._slot] |= messages.SAVED
-        send_checkpoint(job, value)
+        while True:
+            try:
+                return send_checkpoint(job, value)
+            except ServerError as error:
+                if error.reason != "DISK_FULL":
+                    raise
+            self.disk_full(job)
+            job.sleep(FULL_DISK_PAUSE)
+
+    def disk_full(self, job: Job) -> None:
+        self.board.disk_full[job._slot] = True
 
     def stopping(self) -> bool:
         return bool(self.board.stopping[0])

@@ -163,7 +163,7 @@ class Board:
     After them, the file has the stack of a fatal signal.
     """
 
-    SIZE: Final = 5 * SLOTS + 1
+    SIZE: Final = 6 * SLOTS + 1
 
     def __init__(self, fd: int) -> None:
         memory = memoryview(mmap.mmap(fd, self.SIZE))
@@ -176,5 +176,7 @@ class Board:
         """SAVED if the handler has saved a checkpoint or a step, and FIRST_ATTEMPT if its attempts count anew."""
         self.heard = memory[4 * SLOTS : 5 * SLOTS]
         """The child has got round to a Cancel."""
-        self.stopping = memory[5 * SLOTS :]
+        self.disk_full = memory[5 * SLOTS : 6 * SLOTS]
+        """A step or checkpoint has just been refused for lack of space. The supervisor clears it."""
+        self.stopping = memory[6 * SLOTS :]
         """One byte, which the supervisor sets when the worker begins to stop."""

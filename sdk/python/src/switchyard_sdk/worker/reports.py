@@ -12,7 +12,7 @@ from functools import partial
 from typing import Any, NamedTuple
 
 from .. import _reasons, _threads, _wire
-from .._http import Transport, item_error, retryable
+from .._http import Transport, item_error, retryable, retryable_soon
 from ..errors import ServerError
 from .messages import Outcome
 from .tails import Tails
@@ -22,6 +22,7 @@ log = logging.getLogger("switchyard.worker")
 _MAX_REQUESTS = 2
 _MAX_BYTES = 2 << 20
 _MAX_RIDING_BYTES = 4096
+_FULL_DISK_PAUSE = 1
 _NO_RESULT = _wire.Value()
 
 Report = tuple[_wire.Leased, Outcome]
@@ -164,21 +165,29 @@ class Reports:
 
     async def _send(self, key: _Key, line: _Line) -> None:
         queue, action, *_ = key
+        path = self._transport.path(queue, "/tasks:" + action)
         while line.waiting:
             reports = self._take(line.waiting)
-            answers = await _threads.call(
-                partial(self._transport.batch, self._transport.path(queue, "/tasks:" + action), reports, body)
-            )
+            answers = await _threads.call(partial(self._transport.batch, path, reports, body, repeats=retryable_soon))
             again = self._answered(action, reports, answers)
             self._sent()
             if again:
                 why = next(a for a in answers if isinstance(a, ServerError) and worth_resending(a))
                 log.warning("cannot report %d tasks of queue %s yet: %s", len(again), queue, why)
+                if why.reason == "DISK_FULL":
+                    self._spawn(self._postpone(key, again))
+                    continue
                 await asyncio.sleep(0.5)
                 line.waiting.extendleft(reversed(again))
         line.senders -= 1
         if not line.senders:
             del self._lines[key]
+
+    async def _postpone(self, key: _Key, reports: list[Report]) -> None:
+        """The server keeps the leases of results that wait for space. Other reports go first, and may free some."""
+        await asyncio.sleep(_FULL_DISK_PAUSE)
+        for report in reports:
+            self._enqueue(key, report)
 
     def _answered(self, action: str, reports: list[Report], answers: list[_wire.Item | ServerError]) -> list[Report]:
         """Return the reports to send again."""

@@ -5,6 +5,7 @@ import { LEASE_OVER, MENDABLE } from "../../reasons.js";
 import { STEPS } from "../../steps/call.js";
 import { backoff, own, retryable, type Transport } from "../../transport.js";
 import type * as wire from "../../wire.js";
+import { diskFull } from "../disk-full.js";
 import type { RunningJob } from "../job.js";
 import { Shuttle } from "../shuttle.js";
 
@@ -74,7 +75,8 @@ export class Recorder {
         if (LEASE_OVER.includes(reason)) this.job.lose(reason);
         // The first try may have met a connection that the server had closed.
         if (!(MENDABLE.includes(reason) || retryable(error)) || (failures && !this.patient)) throw error;
-        await sleep(retryAfter ?? (failures && backoff(failures)));
+        if (diskFull(error)) await this.job.pauseForSpace();
+        else await sleep(retryAfter ?? (failures && backoff(failures)));
         this.job.throwIfAborted();
       }
     }

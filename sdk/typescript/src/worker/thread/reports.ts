@@ -4,6 +4,7 @@ import { ServerError } from "../../errors.js";
 import { ATTEMPT_OVER, MENDABLE } from "../../reasons.js";
 import { type Answer, answerOf, fitting, retryable, sleep, type Transport } from "../../transport.js";
 import type * as wire from "../../wire.js";
+import { diskFull, FULL_DISK_PAUSE, retryableSoon } from "../disk-full.js";
 import type { Outcome, Plan, Stored as Entry } from "../messages.js";
 import { actionOf, completionBody, reportBody } from "../requests.js";
 import { log, post } from "./log.js";
@@ -83,15 +84,24 @@ export class Reports {
     await turn();
     while (waiting.length) {
       const entries = waiting.splice(0, fitting(waiting, sizeOf, 0, this.maxItems));
-      const again = this.answered(action, entries, await this.transport.batch(path, entries, reportBody));
+      const answers = await this.transport.batch(path, entries, reportBody, { repeats: retryableSoon });
+      const again = this.answered(action, entries, answers);
       this.sent();
-      if (again.length) {
+      if (answers.some(diskFull)) void this.postpone(line, again);
+      else if (again.length) {
         log("warn", `cannot report ${again.length} tasks of queue ${queue} yet`);
         await sleep(500);
         waiting.unshift(...again);
       }
     }
     if (!--line.senders) this.lines.delete(line.name);
+  }
+
+  /** Other reports go first, and may free space. */
+  private async postpone({ name, queue, action }: Line, entries: Entry[]): Promise<void> {
+    log("warn", `${entries.length} results of queue ${queue} wait for space on the server's disks`);
+    await sleep(2 * FULL_DISK_PAUSE);
+    for (const entry of entries) this.enqueue(name, queue, action, entry);
   }
 
   /** Returns the entries to send again. */
