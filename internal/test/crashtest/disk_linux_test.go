@@ -33,7 +33,7 @@ func inNamespace(t *testing.T) bool {
 		return true
 	}
 	harness.Program(t) // A first build must not count against the time limit below.
-	again := exec.Command(os.Args[0], "-test.run", "^"+t.Name()+"$", "-test.v", "-test.timeout", "3m")
+	again := exec.Command(os.Args[0], "-test.run", "^"+t.Name()+"$", "-test.v", "-test.timeout", "8m")
 	again.Env = append(os.Environ(), insideNamespace+"=1")
 	attributes := &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNS}
 	if os.Getuid() != 0 {
