@@ -28,6 +28,9 @@ const CompleteAndPoll = "complete_and_poll"
 // PollIDs is the feature that lets a worker abandon a poll whose answer it has not seen.
 const PollIDs = "poll_ids"
 
+// ResumedSnapshots is the feature that lets an interrupted rebuild keep the tables that it has received.
+const ResumedSnapshots = "resumed_snapshots"
+
 // The features of a task's way back to its producer, and of its worker's deploys.
 const (
 	// Results stores what handlers return, and lets callers wait for it.
@@ -114,6 +117,7 @@ var All = []Feature{
 	{Steps, Fourth},
 
 	{PollIDs, Fifth},
+	{ResumedSnapshots, Fifth},
 }
 
 // Named returns the feature of a name, if this program has it.

@@ -72,5 +72,6 @@ var exercises = map[string][]exercise{
 		{begin: (*exerciser).logs},
 	},
 
-	feature.PollIDs: {{begin: (*exerciser).abandonPoll, tooEarly: (*exerciser).abandonIsRefused}},
+	feature.PollIDs:          {{begin: (*exerciser).abandonPoll, tooEarly: (*exerciser).abandonIsRefused}},
+	feature.ResumedSnapshots: {{omitted: "no call asks for it; the tests of the Raft engine interrupt copies"}},
 }

@@ -22,7 +22,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/test/recorded"
 )
 
-// sdkLeaseTime is also how long a worker of the SDK repeats a result, so it has to outlast a failover.
+// sdkLeaseTime has to outlast a failover, or workers would cancel their handlers.
 const sdkLeaseTime = 10 * time.Second
 
 // startSDK is startClients with the SDK and its default retries. A call that fails in spite of them is a fault.

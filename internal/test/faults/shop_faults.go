@@ -36,7 +36,7 @@ const (
 )
 
 var shopFaults = []shopFault{
-	{name: "pauses", what: "a node, usually the master, stands still for 0.3 to 3 s", inject: (*shopRun).pauseNode, repeats: true, ofCluster: true},
+	{name: "pauses", what: "a node, usually the master, stands still for 0.3 to 4 s", inject: (*shopRun).pauseNode, repeats: true, ofCluster: true},
 	{name: slowSyncs, what: "writes to the log take 0.1 to 2 s on one node, and then up to 0.6 s on all", inject: (*shopRun).slowLog, repeats: true, ofCluster: true, needs: raftEngine},
 	{name: lostAnswers, what: "the connections of clients break while answers are under way", inject: (*shopRun).loseAnswers, repeats: true, ofCluster: true},
 	{name: "kills", what: "`kill -9` of a node, usually the master", inject: (*shopRun).killNode, repeats: true, ofCluster: true},

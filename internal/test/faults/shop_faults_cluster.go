@@ -24,7 +24,7 @@ func (r *shopRun) pauseNode() error {
 	if err != nil {
 		return err
 	}
-	d := r.between(0.3, 3)
+	d := r.between(0.3, 4)
 	r.say("%s stands still for %v", n.name, d)
 	n.freeze()
 	r.sleep(d)
