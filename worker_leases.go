@@ -100,17 +100,24 @@ func (w *Worker) keep(ctx context.Context, wg *sync.WaitGroup) {
 		for _, job := range w.jobs.overdue(now) {
 			w.late(job)
 		}
-		for from, due := range w.dueExtensions(now) {
+		for to, due := range w.dueExtensions(now) {
 			for batch := range slices.Chunk(due, maxResultBatch) {
-				wg.Go(func() { w.extend(ctx, from.queue, batch) })
+				wg.Go(func() { w.extend(ctx, to.source.queue, batch) })
 			}
 		}
 		timer.Reset(every)
 	}
 }
 
-func (w *Worker) dueExtensions(now time.Time) map[*source][]extension {
-	due := map[*source][]extension{}
+// extensionGroup has the leases that share a request.
+type extensionGroup struct {
+	source *source
+	// partition is set after a failure, which may be that of another partition.
+	partition partitionKey
+}
+
+func (w *Worker) dueExtensions(now time.Time) map[extensionGroup][]extension {
+	due := map[extensionGroup][]extension{}
 	w.seats.each(func(s *seat) {
 		switch {
 		case s.lost != nil && !cancelled(s.lost):
@@ -121,7 +128,11 @@ func (w *Worker) dueExtensions(now time.Time) map[*source][]extension {
 			s.cancel(ErrLeaseLost)
 		case !s.extending && !now.Before(s.extendAt):
 			s.extending = true
-			due[s.job.source] = append(due[s.job.source], extension{s, s.job, s.job.lease})
+			to := extensionGroup{source: s.job.source}
+			if s.extensionFailed {
+				to.partition = partitionOf(s.job.token)
+			}
+			due[to] = append(due[to], extension{s, s.job, s.job.lease})
 		}
 	})
 	return due
@@ -169,6 +180,7 @@ func (w *Worker) extended(e extension, err error, lost bool, start time.Time) {
 		return // it ended meanwhile
 	}
 	s.extending = false
+	s.extensionFailed = err != nil
 	lost = lost && s.lose(err)
 	switch {
 	case s.lost != nil:
@@ -199,8 +211,9 @@ type seat struct {
 	recorder atomic.Pointer[recorder]
 	// extendAt is when the lease is to be extended; extending: that is on its
 	// way.
-	extendAt  time.Time
-	extending bool
+	extendAt        time.Time
+	extending       bool
+	extensionFailed bool
 	// lost is what the server said when the lease was gone.
 	lost error
 	// unrenewed says that the handler was cancelled because no extension succeeded in time.

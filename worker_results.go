@@ -10,8 +10,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
@@ -20,7 +18,6 @@ import (
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/client/coalesce"
 	"github.com/switchyard-dev/switchyard/internal/client/errclass"
-	"github.com/switchyard-dev/switchyard/internal/net/link"
 )
 
 // The most results in one request, and their size.
@@ -44,7 +41,7 @@ type ack struct {
 	tried bool
 	// ordered marks a completion that later ones of its group must not overtake.
 	ordered bool
-	// waited marks a completion that a full disk has refused. The server keeps its lease, so it is never too old.
+	// waited marks a completion that a full disk has refused.
 	waited bool
 }
 
@@ -56,9 +53,6 @@ func completion(job *Job) ack {
 	}
 	return a
 }
-
-// current reports whether the server may still accept the ack.
-func (a *ack) current(now time.Time) bool { return a.waited || now.Before(a.job.deadline) }
 
 // size is at least what the ack takes in a request.
 func (a *ack) size() int {
@@ -279,62 +273,6 @@ func (r *results) sendInParts(q *resultQueue, acks []ack) {
 	}
 }
 
-// send carries a batch to the server, again and again until each item is
-// accepted, refused, or too old to matter.
-func (r *results) send(q *resultQueue, acks []ack) {
-	// acks stays as it is, since it belongs to the batcher; left is what is open.
-	left := acks
-	tries := r.worker.client.attempts(q.op)
-	for try := 1; len(left) > 0; try++ {
-		start := time.Now()
-		ctx := link.WithDeadline(r.ctx, start.Add(r.worker.client.opts.timeout))
-		errs, err := q.call(ctx, left)
-		took := time.Since(start)
-		ctx.Release()
-
-		open := left
-		switch {
-		case err == nil:
-			r.worker.jobs.observe(took)
-			left = r.sort(q, left, errs, try)
-		case try == 1 && r.worker.client.refusedFeature(err): // The next try does without it.
-		case !r.again(err):
-			for _, a := range left {
-				r.lost(q, a, err)
-			}
-			left = nil
-		case try > 1:
-			// When the lease is over the server has given the task to another.
-			left = r.young(q, left, err)
-		}
-		r.acknowledged(open, left)
-		if err == nil && len(left) > 0 {
-			left = r.postpone(q, left)
-		}
-		if len(left) == 0 {
-			tries.end(err)
-		} else if !tries.again(r.ctx, err) {
-			for _, a := range left {
-				r.lost(q, a, ErrWorkerStopped)
-			}
-			r.acknowledged(left, nil)
-			return
-		}
-	}
-}
-
-// again says whether a request that failed as a whole is to be sent again.
-func (r *results) again(err error) bool {
-	return r.ctx.Err() == nil && r.worker.client.ctx.Err() == nil &&
-		(errclass.Transient(err) || status.Code(err) == codes.DeadlineExceeded || fromProxy(err))
-}
-
-// fromProxy reports whether something in front of the server has turned a request away.
-func fromProxy(err error) bool {
-	code := status.Code(err)
-	return reason.Of(err) == "" && (code == codes.Unauthenticated || code == codes.PermissionDenied)
-}
-
 // sort takes the results of single items and returns those to send again.
 func (r *results) sort(q *resultQueue, acks []ack, errs []error, try int) (again []ack) {
 	done := len(acks)
@@ -347,7 +285,7 @@ func (r *results) sort(q *resultQueue, acks []ack, errs []error, try int) (again
 			a := acks[i]
 			a.waited = true
 			again = append(again, a)
-		case errclass.Transient(err) && (try == 1 || acks[i].current(time.Now())), try == 1 && r.worker.client.refusedFeature(err):
+		case errclass.Transient(err), try == 1 && r.worker.client.refusedFeature(err):
 			again = append(again, acks[i])
 		default:
 			r.lost(q, acks[i], err)
@@ -356,18 +294,6 @@ func (r *results) sort(q *resultQueue, acks []ack, errs []error, try int) (again
 	}
 	q.done.Add(int64(done))
 	return again
-}
-
-func (r *results) young(q *resultQueue, acks []ack, err error) (young []ack) {
-	now := time.Now()
-	for _, a := range acks {
-		if a.current(now) {
-			young = append(young, a)
-		} else {
-			r.lost(q, a, err)
-		}
-	}
-	return young
 }
 
 // lost counts a result that the server will not take.

@@ -59,6 +59,7 @@ func (s *seat) begin(job *Job) context.Context {
 	s.extendAt = job.deadline.Add(untilExtension(job.lease) - job.lease)
 	s.extending, s.lost, s.begun, s.resume = false, nil, !job.suspect, nil
 	s.unrenewed = false
+	s.extensionFailed = false
 	return ctx
 }
 

@@ -205,23 +205,19 @@ func TestWorker_singleResultsAreRepeatedToo(t *testing.T) {
 	}
 }
 
-func TestWorker_resultsOlderThanTheLeaseAreGivenUp(t *testing.T) {
+func TestWorker_repeatsAResultBeyondItsLease(t *testing.T) {
 	f := startFake(t, func(f *fakeServer) {
-		f.before = failFirst(1<<40, "CompleteTasks", status.Error(codes.Unavailable, "gone"))
+		f.before = failFirst(4, "CompleteTasks", status.Error(codes.Unavailable, "gone"))
 	})
 	client := dialFake(t, f)
 	addTasks(t, client, 1)
-	reported := make(chan TaskError, 100)
-	startWorker(t, client, HandlerFunc(func(context.Context, *Job) error { return nil }),
-		WorkerOptions{LeaseTime: 200 * time.Millisecond, FlushTimeout: 10 * time.Millisecond, OnError: func(e TaskError) { reported <- e }})
-	select {
-	case e := <-reported:
-		if e.Op != "complete" || status.Code(e.Err) != codes.Unavailable {
-			t.Errorf("reported %v", e)
-		}
-	case <-time.After(await.Limit):
-		t.Fatal("tried forever")
-	}
+	w := NewWorker(client, "q", NewMux(), WorkerOptions{Logger: quiet(), LeaseTime: time.Hour})
+	defer w.results.start(t.Context())()
+	jobs, err := w.sources[0].fetch(t.Context(), 1, time.Second, nil)
+	require.NoError(t, err)
+	jobs[0].deadline = time.Now().Add(-time.Minute)
+	w.results.completed(&jobs[0])
+	await.True(t, "it is completed", func() bool { return w.Stats().Completed == 1 })
 }
 
 func TestWorker_isAliveUntilItHasStopped(t *testing.T) {

@@ -257,6 +257,10 @@ const CountedOutgoing = 1000
 // MaxHeartbeatSeconds is the longest interval between extensions that a poll can promise.
 const MaxHeartbeatSeconds = 3600
 
+// TokenPartitionBytes is how many of their first bytes the lease tokens of one partition have in common. Workers can use them to retry
+// the parts of a request separately. Tokens are opaque otherwise.
+const TokenPartitionBytes = 6
+
 // The limits of poll IDs.
 const (
 	// MinPollIDBytes and MaxPollIDBytes bound the length of an ID.

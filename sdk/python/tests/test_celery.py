@@ -506,3 +506,22 @@ def test_the_integration_tests_of_kombu_pass(yard, closed_address, tmp_path):
     skips = [f"--deselect=test_kombu.py::{name}" for name in KOMBU_DOES_NOT_APPLY]
     env = yard.env | {"CLOSED_ADDRESS": closed_address}
     subprocess.run([sys.executable, "-m", "pytest", "-q", "--tb=short", *skips], cwd=tmp_path, env=env, check=True)
+
+
+def test_a_message_whose_poll_loses_its_answer_comes_at_once(yard, monkeypatch):
+    exchange, lost = _http.Transport._exchange, []
+
+    def lossy(*args):
+        answer = exchange(*args)
+        if b"leaseToken" in answer and not lost:
+            lost.append(answer)
+            raise Unavailable("the connection broke")
+        return answer
+
+    monkeypatch.setattr(_http.Transport, "_exchange", lossy)
+    with connect(yard.address, lease_time=3600) as connection, connection.SimpleQueue("lossy") as queue:
+        queue.put("hello")
+        message = queue.get(timeout=120)
+        message.ack()
+    assert lost
+    assert message.payload == "hello"

@@ -5,51 +5,59 @@ from __future__ import annotations
 import logging
 import threading
 import time
-from collections import defaultdict
+from functools import partial
 
 from .. import _threads, _wire
 from .._http import Transport
 from ..errors import ServerError
 from ..worker.messages import Outcome
-from ..worker.reports import Report, action_of, body, harmless, worth_resending
+from ..worker.reports import Report, action_of, body, deadline, harmless, partition_of, worth_resending
 
 log = logging.getLogger("switchyard.celery")
+
+_Key = tuple[str, str, str]
+"""The queue, the action, and the partition of acknowledgements that are being repeated."""
 
 
 class Outbox:
     def __init__(self, http: Transport) -> None:
         self._http = http
         self._changed = threading.Condition()
-        self._waiting: defaultdict[tuple[str, str], list[Report]] = defaultdict(list)
-        self._sending = False
+        self._waiting: dict[_Key, list[Report]] = {}
+        """Each entry has a thread."""
 
     def add(self, queue: str, task: _wire.Leased, outcome: Outcome) -> None:
-        with self._changed:
-            self._waiting[queue, action_of(outcome)].append((task, outcome))
-            if not self._sending:
-                self._sending = True
-                _threads.start(self._drain)
+        self._enqueue((queue, action_of(outcome), ""), (task, outcome))
 
     def flush(self) -> None:
         with self._changed:
-            if not self._changed.wait_for(lambda: not self._sending, self._http.settings.request_timeout):
+            if not self._changed.wait_for(lambda: not self._waiting, self._http.settings.request_timeout):
                 log.warning("acknowledgements have not reached the server, so their tasks may run again")
 
-    def _drain(self) -> None:
-        while True:
-            with self._changed:
-                if not self._waiting:
-                    self._sending = False
-                    self._changed.notify_all()
-                    return
-                queue, action = key = next(iter(self._waiting))
-                reports = self._waiting.pop(key)
-            answers = self._http.batch(self._http.path(queue, "/tasks:" + action), reports, body)
-            again = [r for r, a in zip(reports, answers, strict=True) if isinstance(a, ServerError) and _again(r, a)]
-            if again:
+    def _enqueue(self, key: _Key, report: Report) -> None:
+        with self._changed:
+            if key not in self._waiting:
+                _threads.start(partial(self._drain, key))
+            self._waiting.setdefault(key, []).append(report)
+
+    def _drain(self, key: _Key) -> None:
+        queue, action, partition = key
+        path = self._http.path(queue, "/tasks:" + action)
+        while reports := self._take(key):
+            if partition:
                 time.sleep(0.5)
-                with self._changed:
-                    self._waiting[key] += again
+            answers = self._http.batch(path, reports, body, deadline=deadline(self._http, partition))
+            for report, answer in zip(reports, answers, strict=True):
+                if isinstance(answer, ServerError) and _again(report, answer):
+                    self._enqueue((queue, action, partition_of(report[0])), report)
+
+    def _take(self, key: _Key) -> list[Report]:
+        with self._changed:
+            if reports := self._waiting.pop(key):
+                self._waiting[key] = []
+            else:
+                self._changed.notify_all()
+            return reports
 
 
 def _again(report: Report, error: ServerError) -> bool:

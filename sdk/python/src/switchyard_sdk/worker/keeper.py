@@ -20,7 +20,7 @@ from .leases import Lease, Timing
 from .messages import WAITING, Hello, Outcome
 from .options import WorkerOptions
 from .process import Process
-from .reports import Reports, Spawn
+from .reports import Reports, Spawn, partition_of
 
 log = logging.getLogger("switchyard.worker")
 
@@ -183,10 +183,18 @@ class Keeper:
             self._kill(process, lease)
 
     async def _renew(self, queue: str, held: list[Held]) -> None:
+        parts: defaultdict[str, list[Held]] = defaultdict(list)
+        for lease, t in held:
+            parts[partition_of(lease.task) if t.renewal_failed else ""].append((lease, t))
+        for part in parts.values():
+            self._spawn(self._renew_together(queue, part))
+
+    async def _renew_together(self, queue: str, held: list[Held]) -> None:
         sent, interval = time.monotonic(), min(t.interval for _, t in held)
         extensions = [{"leaseToken": lease.task.lease_token} for lease, _ in held]
         answers = await self._send(queue, "extend", "extensions", extensions, sent + min(interval, 5))
         for (lease, t), answer in zip(held, answers, strict=True):
+            t.renewal_failed = isinstance(answer, ServerError)
             if not isinstance(answer, ServerError):
                 t.expires = max(t.expires, sent + t.lease_time)
             elif not self._ended(lease, t, answer):

@@ -36,6 +36,7 @@ class Timing:
     renew_at: float
     timeout: float
     start_by: float
+    renewal_failed: bool = False
     watched: bool = False
     progress: _wire.Progress | None = None
     progress_sent: bool = False

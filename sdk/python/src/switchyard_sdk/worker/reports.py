@@ -23,6 +23,7 @@ _MAX_REQUESTS = 2
 _MAX_BYTES = 2 << 20
 _MAX_RIDING_BYTES = 4096
 _FULL_DISK_PAUSE = 1
+_SHARED_SECONDS = 5
 _NO_RESULT = _wire.Value()
 
 Report = tuple[_wire.Leased, Outcome]
@@ -32,6 +33,16 @@ Spawn = Callable[[Coroutine[Any, Any, None]], None]
 
 def action_of(outcome: Outcome) -> str:
     return {"completed": "complete", "released": "release"}.get(outcome.verdict, "fail")
+
+
+def partition_of(task: _wire.Leased) -> str:
+    """A request fails as a whole if one of its partitions is down, so it is repeated by partition."""
+    return task.lease_token[:8]
+
+
+def deadline(transport: Transport, partition: str) -> float:
+    """A request for several partitions must not hold up later ones for long."""
+    return transport.deadline() if partition else min(transport.deadline(), time.monotonic() + _SHARED_SECONDS)
 
 
 def worth_resending(error: ServerError) -> bool:
@@ -83,8 +94,8 @@ class Riders(NamedTuple):
     body: bytes
 
 
-_Key = tuple[str, str, float | None, bool]
-"""The queue, the action, the delay of a release, and whether a poll has failed to deliver the reports."""
+_Key = tuple[str, str, float | None, str]
+"""The queue, the action, the delay of a release, and the partition of reports that are being repeated."""
 
 
 @dataclass
@@ -108,9 +119,9 @@ class Reports:
     def add(self, queue: str, task: _wire.Leased, outcome: Outcome) -> None:
         """The report is sent in the next turn of the event loop, unless a poll takes it along before."""
         if outcome.verdict == "completed":
-            key: _Key = queue, "complete", None, False
+            key: _Key = queue, "complete", None, ""
         else:
-            key = queue, action_of(outcome), outcome.delay if outcome.verdict == "released" else None, False
+            key = queue, action_of(outcome), outcome.delay if outcome.verdict == "released" else None, ""
         self.unsent += 1
         if outcome.hold:
             self._spawn(self._hold(key, task, outcome))
@@ -121,7 +132,7 @@ class Reports:
 
     def board(self, queue: str) -> Riders | None:
         """Take the waiting completions of a queue, if all fit into a poll. The caller must call `arrived`."""
-        line = self._lines.get((queue, "complete", None, False))
+        line = self._lines.get((queue, "complete", None, ""))
         if not line or not 0 < len(line.waiting) <= self._max_items:
             return None
         size = 0
@@ -143,7 +154,7 @@ class Reports:
                 "complete", again, [item_error(r.error) if r.error else r for r in completed.results]
             )
         for report in again:
-            self._enqueue((riders.queue, "complete", None, True), report)
+            self._enqueue((riders.queue, "complete", None, partition_of(report[0])), report)
 
     async def _hold(self, key: _Key, task: _wire.Leased, outcome: Outcome) -> None:
         try:
@@ -164,30 +175,29 @@ class Reports:
             self._spawn(self._send(key, line))
 
     async def _send(self, key: _Key, line: _Line) -> None:
-        queue, action, *_ = key
+        queue, action, _, partition = key
         path = self._transport.path(queue, "/tasks:" + action)
         while line.waiting:
             reports = self._take(line.waiting)
-            answers = await _threads.call(partial(self._transport.batch, path, reports, body, repeats=retryable_soon))
+            until = deadline(self._transport, partition)
+            answers = await _threads.call(
+                partial(self._transport.batch, path, reports, body, deadline=until, repeats=retryable_soon)
+            )
             again = self._answered(action, reports, answers)
             self._sent()
             if again:
                 why = next(a for a in answers if isinstance(a, ServerError) and worth_resending(a))
                 log.warning("cannot report %d tasks of queue %s yet: %s", len(again), queue, why)
-                if why.reason == "DISK_FULL":
-                    self._spawn(self._postpone(key, again))
-                    continue
-                await asyncio.sleep(0.5)
-                line.waiting.extendleft(reversed(again))
+                self._spawn(self._postpone(key, again, _FULL_DISK_PAUSE if why.reason == "DISK_FULL" else 0.5))
         line.senders -= 1
         if not line.senders:
             del self._lines[key]
 
-    async def _postpone(self, key: _Key, reports: list[Report]) -> None:
-        """The server keeps the leases of results that wait for space. Other reports go first, and may free some."""
-        await asyncio.sleep(_FULL_DISK_PAUSE)
+    async def _postpone(self, key: _Key, reports: list[Report], pause: float) -> None:
+        """Other reports go first. They may be for a partition that works, or free space on a full disk."""
+        await asyncio.sleep(pause)
         for report in reports:
-            self._enqueue(key, report)
+            self._enqueue((*key[:3], partition_of(report[0])), report)
 
     def _answered(self, action: str, reports: list[Report], answers: list[_wire.Item | ServerError]) -> list[Report]:
         """Return the reports to send again."""

@@ -182,6 +182,7 @@ class Supervisor:
             keeper.stop(lease, "shutdown")
         await _until(lambda: not keeper.held, options.kill_after + 0.5)
         await _until(lambda: not reports.unsent and not any(d.polls for d in self._demands.values()), _FLUSH_SECONDS)
+        await _until(lambda: not reports.unsent or self._hurry, poll_sender.FLUSH_SECONDS - _FLUSH_SECONDS)
         await _threads.call(partial(self._polls.sender.flush, abandon_by))
         if left := reports.unsent + len(keeper.held):
             self._fail(f"{left} tasks were not reported, and will run again when their leases expire")

@@ -8,7 +8,7 @@ import type * as wire from "../../wire.js";
 import type { Outcome } from "../messages.js";
 import { isBlocked, type Lease, nextStep, settled, type Timing, timingOf } from "./leases.js";
 import { log, logFailure } from "./log.js";
-import type { Reports } from "./reports.js";
+import { partitionOf, type Reports } from "./reports.js";
 
 export const TICK = 100;
 // A watch cannot take in more leases. So new ones wait a little for each other, and all are regrouped now and then.
@@ -123,15 +123,16 @@ export class Keeper {
     this.settle(lease, { verdict: "released" });
   }
 
-  /** Groups leases by queue, and by what fits into a request. */
+  /** Groups leases by queue, after a failure by partition, and by what fits into a request. */
   private requests(leases: Lease[]): Lease[][] {
     const all: Lease[][] = [];
     const open = new Map<string, Lease[]>();
     for (const lease of leases) {
-      let group = open.get(lease.lane.queue);
+      const key = `${lease.lane.queue} ${timing(lease).renewalFailed ? partitionOf(lease.task) : ""}`;
+      let group = open.get(key);
       if (!group || group.length >= this.maxItems) {
         all.push((group = []));
-        open.set(lease.lane.queue, group);
+        open.set(key, group);
       }
       group.push(lease);
     }
@@ -146,6 +147,7 @@ export class Keeper {
     }));
     leases.forEach((lease, i) => {
       const [t, answer] = [timing(lease), answers[i]];
+      t.renewalFailed = answer instanceof ServerError;
       if (!(answer instanceof ServerError)) t.expires = Math.max(t.expires, sent + t.leaseTime);
       else if (!this.ended(lease, answer)) t.renewAt = Math.min(t.renewAt, sent + 500);
     });

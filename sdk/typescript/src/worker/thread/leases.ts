@@ -21,6 +21,7 @@ export interface Timing {
   interval: number;
   renewAt: number;
   timeout: number;
+  renewalFailed?: boolean;
   watched?: boolean;
   progress?: wire.Progress;
   progressSent?: boolean;

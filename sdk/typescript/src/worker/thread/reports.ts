@@ -2,7 +2,7 @@
 import { setImmediate as turn } from "node:timers/promises";
 import { ServerError } from "../../errors.js";
 import { ATTEMPT_OVER, MENDABLE } from "../../reasons.js";
-import { type Answer, answerOf, fitting, retryable, sleep, type Transport } from "../../transport.js";
+import { type Answer, answerOf, fitting, now, retryable, sleep, type Transport } from "../../transport.js";
 import type * as wire from "../../wire.js";
 import { diskFull, FULL_DISK_PAUSE, retryableSoon } from "../disk-full.js";
 import type { Outcome, Plan, Stored as Entry } from "../messages.js";
@@ -11,6 +11,11 @@ import { log, post } from "./log.js";
 
 const MAX_REQUESTS = 2;
 const MAX_RIDING_BYTES = 4096;
+/** A request for several partitions must not hold up later ones for long. */
+const SHARED_LIMIT = 5000;
+
+/** A request fails as a whole if one of its partitions is down, so it is repeated by partition. */
+export const partitionOf = (task: wire.Leased): string => task.leaseToken.slice(0, 8);
 
 /** Completions that go with a poll. */
 export interface Riders {
@@ -23,6 +28,8 @@ interface Line {
   name: string;
   queue: string;
   action: ReturnType<typeof actionOf>;
+  /** Set for reports that are being repeated. */
+  partition: string;
   waiting: Entry[];
   senders: number;
 }
@@ -45,12 +52,10 @@ export class Reports {
 
   /** The report is sent in the next turn of the event loop, unless a poll takes it along before. It waits for `logged`. */
   add(queue: string, task: wire.Leased, outcome: Outcome, logged?: Promise<void>): void {
-    const action = actionOf(outcome);
-    const name = action === "complete" ? queue : `${queue}/${action === "fail" ? action : (outcome.delay ?? 0)}`;
     this.unsent++;
     const entry = { queue, task, outcome };
-    if (logged) void logged.then(() => this.enqueue(name, queue, action, entry));
-    else this.enqueue(name, queue, action, entry);
+    if (logged) void logged.then(() => this.enqueue(entry));
+    else this.enqueue(entry);
   }
 
   /** Takes the waiting completions of a queue, if all fit into a poll. The caller must call `arrived`. */
@@ -65,15 +70,19 @@ export class Reports {
   }
 
   /** Takes what a poll has answered. Whatever that leaves open is sent again, without a poll. */
-  arrived({ queue, entries }: Riders, results: wire.Item[] = []): void {
+  arrived({ entries }: Riders, results: wire.Item[] = []): void {
     const again =
       results.length === entries.length ? this.answered("complete", entries, results.map(answerOf)) : entries;
-    for (const entry of again) this.enqueue(`${queue}/again`, queue, "complete", entry);
+    for (const entry of again) this.enqueue(entry, partitionOf(entry.task));
   }
 
-  private enqueue(name: string, queue: string, action: Line["action"], entry: Entry): void {
+  private enqueue(entry: Entry, partition = ""): void {
+    const { queue, outcome } = entry;
+    const action = actionOf(outcome);
+    let name = action === "complete" ? queue : `${queue}/${action === "fail" ? action : (outcome.delay ?? 0)}`;
+    if (partition) name += ` ${partition}`;
     let line = this.lines.get(name);
-    if (!line) this.lines.set(name, (line = { name, queue, action, waiting: [], senders: 0 }));
+    if (!line) this.lines.set(name, (line = { name, queue, action, partition, waiting: [], senders: 0 }));
     if (line.waiting.push(entry) === 1 && line.senders < MAX_REQUESTS) void this.send(line);
   }
 
@@ -84,24 +93,21 @@ export class Reports {
     await turn();
     while (waiting.length) {
       const entries = waiting.splice(0, fitting(waiting, sizeOf, 0, this.maxItems));
-      const answers = await this.transport.batch(path, entries, reportBody, { repeats: retryableSoon });
+      const deadline = Math.min(this.transport.deadline(), line.partition ? Infinity : now() + SHARED_LIMIT);
+      const answers = await this.transport.batch(path, entries, reportBody, { deadline, repeats: retryableSoon });
       const again = this.answered(action, entries, answers);
       this.sent();
-      if (answers.some(diskFull)) void this.postpone(line, again);
-      else if (again.length) {
-        log("warn", `cannot report ${again.length} tasks of queue ${queue} yet`);
-        await sleep(500);
-        waiting.unshift(...again);
-      }
+      if (again.length) void this.postpone(queue, again, answers.some(diskFull));
     }
     if (!--line.senders) this.lines.delete(line.name);
   }
 
-  /** Other reports go first, and may free space. */
-  private async postpone({ name, queue, action }: Line, entries: Entry[]): Promise<void> {
-    log("warn", `${entries.length} results of queue ${queue} wait for space on the server's disks`);
-    await sleep(2 * FULL_DISK_PAUSE);
-    for (const entry of entries) this.enqueue(name, queue, action, entry);
+  /** Other reports go first. They may be for a partition that works, or free space on a full disk. */
+  private async postpone(queue: string, entries: Entry[], full: boolean): Promise<void> {
+    if (full) log("warn", `${entries.length} results of queue ${queue} wait for space on the server's disks`);
+    else log("warn", `cannot report ${entries.length} tasks of queue ${queue} yet`);
+    await sleep(full ? 2 * FULL_DISK_PAUSE : 500);
+    for (const entry of entries) this.enqueue(entry, partitionOf(entry.task));
   }
 
   /** Returns the entries to send again. */
