@@ -152,3 +152,5 @@ func openScript(t *testing.T, count uint32) (*Storage, *scriptEngine) {
 	t.Cleanup(func() { _ = s.Close(context.Background()) })
 	return s, e
 }
+
+func (*scriptEngine) NoRoom() bool { return false }

@@ -9,7 +9,7 @@ import (
 
 // snapshotIfDue asks for a snapshot if enough has been logged since the last one.
 func (e *Engine) snapshotIfDue() {
-	if e.logged.Load() >= e.economical(e.opts.SnapshotBytes) {
+	if e.logged.Load() >= e.snapshotBytes() {
 		e.wakeSnapshots()
 	}
 }
@@ -47,7 +47,7 @@ func (e *Engine) takeSnapshots() {
 			return
 		case <-e.snapDue:
 		}
-		if anew := e.snapAnew.Swap(false); !anew && e.logged.Load() < e.economical(e.opts.SnapshotBytes) {
+		if anew := e.snapAnew.Swap(false); !anew && e.logged.Load() < e.snapshotBytes() {
 			continue // this request came while the last snapshot was being taken
 		}
 		// A failed snapshot loses nothing, because the log is truncated only after a successful one.

@@ -3,6 +3,7 @@ package raftengine
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -45,9 +46,11 @@ const (
 	leastShare = 512 << 10
 	// freeingTime is for how long after a deletion compactions count as freeing space.
 	freeingTime = 10 * time.Minute
+	// freeingAfter is for how long writes must have been refused before that. Truncating the log may be enough.
+	freeingAfter = 10 * time.Second
 	// reserveAgain is how long to wait before the reserve is created again: whatever needed it is
 	// still being written.
-	reserveAgain = time.Minute
+	reserveAgain = 5 * time.Second
 	// compactionStep is how much a compaction writes between two checks of the free space.
 	compactionStep = 1 << 20
 	// compactAgain is the pause before a large compaction after one has run out of space.
@@ -122,6 +125,10 @@ func (e *Engine) decideRoom() {
 		}
 	}
 	refuse, successor := judgeDisks(e.DiskFull(), others)
+	// Equal disks fill together. Going on without the first would take its last space, to gain only moments.
+	if e.room.now() == roomScarce && slices.ContainsFunc(others, func(o otherDisk) bool { return o.full && o.answers }) {
+		refuse = true
+	}
 	// Stored before the hand-over, which may take seconds.
 	e.noRoom.Store(refuse)
 	// An attempt that failed holds up proposals for a while, so it is not repeated with every look
@@ -161,12 +168,21 @@ func (e *Engine) pushOut() {
 	}
 }
 
+// limitLog keeps the latest entries from taking the space that a snapshot needs to truncate them.
+func (e *Engine) limitLog() {
+	left := int64(e.room.left.Load())
+	if left > 0 && e.wal != nil && e.room.written.Load()-e.room.pushedOut > left/4 && e.wal.Status().Bytes > left/4 {
+		e.pushOut()
+	}
+}
+
 // watchRoom watches the free space until the engine stops.
 func (e *Engine) watchRoom() {
 	defer e.background.Done()
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	e.background.Go(func() { e.shrinkRows(ctx) })
+	e.room.acceptedAt = time.Now()
 	reclaimer := reclaimer{at: time.Now()}
 	next := time.NewTimer(0)
 	defer next.Stop()
@@ -193,7 +209,9 @@ func (e *Engine) watchRoom() {
 			e.makeRoom()
 		} else {
 			e.room.freeing.Store(false)
+			e.room.acceptedAt = time.Now()
 			e.reclaim(&reclaimer)
+			e.limitLog()
 		}
 		// A busy member can fill the last space within seconds.
 		if now == roomAmple {
@@ -217,7 +235,7 @@ func (e *Engine) makeRoom() {
 	if deleted {
 		r.deletedAt = time.Now()
 	}
-	r.freeing.Store(time.Since(r.deletedAt) < freeingTime)
+	r.freeing.Store(time.Since(r.deletedAt) < freeingTime && time.Since(r.acceptedAt) > freeingAfter)
 	// A snapshot frees space if rows were deleted since the last one, if compactions have replaced
 	// tables that the last one keeps, or if the log has grown. These can be missed, so there is one now
 	// and then in any case.
@@ -301,9 +319,20 @@ func mayDelete(kept string) string {
 // economical returns n, or a fraction of it while there is little space.
 func (e *Engine) economical(n int64) int64 {
 	if e.room.now() != roomAmple {
-		return min(max(n/scarceShare, 1), shareOf(e.room.left.Load()))
+		return max(n/scarceShare, 1)
+	}
+	if left := e.room.left.Load(); left > 0 { // Otherwise it is not known.
+		return min(n, int64(left/scarceShare))
 	}
 	return n
+}
+
+// snapshotBytes returns how much is logged between two snapshots.
+func (e *Engine) snapshotBytes() int64 {
+	if e.room.now() == roomAmple {
+		return e.economical(e.opts.SnapshotBytes)
+	}
+	return min(e.economical(e.opts.SnapshotBytes), shareOf(e.room.left.Load()))
 }
 
 // shareOf returns the leftShare of some free space.

@@ -110,6 +110,7 @@ type room struct {
 	snapshot   time.Time // the last request for a snapshot
 	size       uint64    // the size of the tables at that time
 	applied    uint64    // the position in the log at that time
+	acceptedAt time.Time // when new data was last accepted
 	deletedAt  time.Time // when deletions were last noticed on a full disk
 	pushedOut  int64     // written at the last pushOut
 }
