@@ -90,3 +90,5 @@ func TestWrite_refusesFunctionsThatOtherMembersLack(t *testing.T) {
 		}
 	})
 }
+
+func (*trio) NoRoom() bool { return false }
