@@ -108,6 +108,12 @@ func (s *Service) get(ctx context.Context, name string) (n *v1.Namespace, row []
 
 // replace stores n, or deletes the namespace if n is nil. It returns false if the row is no longer old.
 func (s *Service) replace(ctx context.Context, name string, old []byte, n *v1.Namespace) (ok bool, err error) {
+	if len(old) == 0 && s.router.NoRoom(s.bucket()) {
+		if _, _, err := s.get(ctx, name); reason.Of(err) == reason.NamespaceNotFound {
+			return false, reason.New(codes.ResourceExhausted, reason.DiskFull, nil,
+				"the disks of the store are nearly full, so it accepts no new namespace; purge tasks, or free space on the disks")
+		}
+	}
 	args := append(binary.BigEndian.AppendUint32([]byte{version}, uint32(len(name))), name...)
 	args = append(binary.BigEndian.AppendUint32(args, uint32(len(old))), old...)
 	if n != nil {

@@ -150,6 +150,9 @@ func (q *Queues) CreateQueue(ctx context.Context, req *v1.CreateQueueRequest) (*
 	if err := q.checkDeadLetterQueue(ctx, req.GetNamespace(), req.GetQueue(), req.GetConfig().GetDeadLetterQueue()); err != nil {
 		return nil, err
 	}
+	if err := q.checkRoomForQueue(ctx, req.GetNamespace(), req.GetQueue()); err != nil {
+		return nil, err
+	}
 	row, err := q.CreateRow(ctx, req.GetNamespace(), req.GetQueue(), req.GetConfig())
 	if err != nil {
 		return nil, err
@@ -167,6 +170,9 @@ func (q *Queues) UpdateQueue(ctx context.Context, req *v1.UpdateQueueRequest) (*
 		}
 		config, err := updated(row.Config, req)
 		if err != nil {
+			return err
+		}
+		if err := q.checkRoomForSettings(row, config); err != nil {
 			return err
 		}
 		// A call that changes nothing, such as a repeated one, must not hide the change before it.
