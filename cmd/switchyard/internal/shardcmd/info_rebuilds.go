@@ -45,6 +45,9 @@ func rebuildRows(sets []*v1.ReplicaSetStatus) (rows [][]string) {
 				continue
 			}
 			copied := cli.BytesText(uint64(r.GetCopiedBytes())) + " of " + cli.BytesText(uint64(r.GetTotalBytes()))
+			if r.GetCopies() == 0 {
+				copied = "-"
+			}
 			behind := "-"
 			if m.GetError() == "" {
 				behind = text.Count(int64(m.GetLag()))

@@ -97,6 +97,10 @@ func (e *Engine) outside() (string, shard.Code) {
 			return "", 0
 		}
 	}
+	// The master calls only members. The entry that has added this one is then still to come.
+	if e.knownMaster() != "" && time.Since(e.raft.LastContact()) < e.opts.HeartbeatTimeout {
+		return engine.WarningCatchingUp, shard.LowRedundancy
+	}
 	return "this member is no longer part of its group", shard.StoreFailed
 }
 
@@ -113,8 +117,11 @@ func (e *Engine) memberList() []engine.Member {
 			if !contact.IsZero() {
 				member.Silent = max(time.Since(contact), 0)
 			}
-			rebuild, _ := e.opts.Transport.Rebuild(string(s.ID))
+			rebuild, copied := e.opts.Transport.Rebuild(string(s.ID))
 			member.Rebuild = rebuild.Rebuild
+			if !copied && !member.Voter && raftrpc.WantsVote(s) { // The log alone may do.
+				member.Rebuild.Phase = engine.RebuildCatchingUp
+			}
 		}
 		// While a member that lost its data is being replaced, Raft has two servers of that name.
 		// The later one counts.
