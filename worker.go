@@ -1,6 +1,7 @@
 package switchyard
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,6 +17,7 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	"github.com/switchyard-dev/switchyard/internal/client/polling"
+	"github.com/switchyard-dev/switchyard/retry/pace"
 )
 
 // WorkerOptions are the settings of a Worker. Zero values select the defaults.
@@ -33,7 +35,7 @@ type WorkerOptions struct {
 	// The default is 2.
 	Polls int
 	// PollWait is how long a poll waits for a task: 20 s by default, 60 s at
-	// most. Polls wait less while a proxy keeps cutting them off.
+	// most. Polls wait less while the queue is busy, or a proxy keeps cutting them off.
 	PollWait time.Duration
 	// Prefetch is the maximum number of tasks that wait in the worker for a
 	// handler. By default, the worker fetches as many as its handlers could
@@ -54,7 +56,8 @@ type WorkerOptions struct {
 	// EnforceConcurrency is set. The default is 5 s.
 	CancelTimeout time.Duration
 	// FlushTimeout is how long Run waits at the end until the server has
-	// acknowledged the last results. The default is 5 s.
+	// acknowledged the last results. By default it waits for what is left of
+	// StopTimeout, and at least for 5 s.
 	FlushTimeout time.Duration
 	// Middleware wraps the handler. The first one is the outermost.
 	Middleware []Middleware
@@ -142,7 +145,6 @@ func (o WorkerOptions) withDefaults(c *Client) WorkerOptions {
 	setDefault(&o.MaxUnacknowledged, 10_000)
 	setDefault(&o.StopTimeout, 30*time.Second)
 	setDefault(&o.CancelTimeout, 5*time.Second)
-	setDefault(&o.FlushTimeout, 5*time.Second)
 	setDefault(&o.Identity, c.opts.identity)
 	setDefault(&o.Version, programVersion())
 	if o.Logger == nil {
@@ -338,6 +340,7 @@ func (w *Worker) Run(ctx context.Context) error {
 	case fatal = <-w.fatal:
 	}
 
+	stoppedAt := time.Now()
 	w.jobs.stop()
 	close(w.stopping)
 	stopPolls()
@@ -346,10 +349,30 @@ func (w *Worker) Run(ctx context.Context) error {
 		w.results.release(job)
 	}
 	left := w.awaitHandlers()
-	deadline := time.Now().Add(w.opts.FlushTimeout)
-	lost := w.results.flush(w.opts.FlushTimeout)
-	w.flushLostPolls(deadline)
-	return errors.Join(fatal, left, lost)
+	return errors.Join(fatal, left, w.flush(stoppedAt))
+}
+
+// minFlushTimeout applies without WorkerOptions.FlushTimeout.
+const minFlushTimeout = 5 * time.Second
+
+// flush waits for the last results and the lost polls of a worker whose stop began at stoppedAt.
+func (w *Worker) flush(stoppedAt time.Time) error {
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	go func() {
+		defer cancel()
+		if !pace.Sleep(ctx, cmp.Or(w.opts.FlushTimeout, minFlushTimeout)) || w.opts.FlushTimeout > 0 {
+			return
+		}
+		select {
+		case <-ctx.Done():
+		case <-w.now:
+		case <-time.After(w.opts.StopTimeout - time.Since(stoppedAt)):
+		}
+	}()
+	err := w.results.flush(ctx)
+	w.flushLostPolls(ctx)
+	return err
 }
 
 // StopNow makes Run stop without the stop timeout, so the contexts of running

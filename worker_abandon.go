@@ -17,10 +17,11 @@ import (
 // A poll that fails may have leased tasks. The worker abandons it by its ID, so that they go back without losing an attempt.
 
 const (
-	// abandonTimeout bounds one try.
-	abandonTimeout = 5 * time.Second
+	// abandonAtStop is how long a worker that stops waits for that. It covers a change of master. Most polls have leased nothing, so
+	// a server that is gone must not hold up every stop for long.
+	abandonAtStop = 10 * time.Second
 	// abandonMargin is the time that a poll promises for abandoning it, after it has timed out.
-	abandonMargin = 3 * abandonTimeout
+	abandonMargin = 15 * time.Second
 )
 
 // newPollID returns 96 random bits. The generator of package rand is seeded by the operating system.
@@ -81,10 +82,10 @@ func (l *lostPolls) remove(ids []string) bool {
 func (s *source) sendLostPolls() []string {
 	w := s.worker
 	tries := w.client.attempts("abandon polls")
-	for {
+	for try := 1; ; try++ {
 		// Each try has the newest ones too: while one partition is down, the others still release their tasks.
 		ids := s.lostPolls.list()
-		ctx, cancel := context.WithTimeout(w.results.ctx, abandonTimeout)
+		ctx, cancel := context.WithTimeout(w.results.ctx, min(w.client.tryTimeout(try), abandonAtStop))
 		_, err := w.client.tasks.AbandonPolls(ctx, &v1.AbandonPollsRequest{
 			Namespace: w.client.opts.namespace, Queue: s.queue, StickyWorker: w.opts.Sticky, PollIds: ids,
 		})
@@ -99,17 +100,17 @@ func (s *source) sendLostPolls() []string {
 	}
 }
 
-// flushLostPolls waits until all lost polls are abandoned, or until a deadline. No poll must be running.
-func (w *Worker) flushLostPolls(deadline time.Time) {
-	timer := time.NewTimer(time.Until(deadline))
-	defer timer.Stop()
+// flushLostPolls waits until all lost polls are abandoned, or ctx ends. No poll must be running.
+func (w *Worker) flushLostPolls(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, abandonAtStop)
+	defer cancel()
 	for _, s := range w.sources {
 		if len(s.lostPolls.list()) == 0 {
 			continue
 		}
 		select {
 		case <-s.lostPolls.sent:
-		case <-timer.C:
+		case <-ctx.Done():
 			w.log.write(slog.LevelWarn, "abandon", "cannot abandon the last polls; if they were given tasks, these lose an attempt")
 			return
 		}

@@ -46,6 +46,9 @@ func (s *source) poll(ctx context.Context, l *polling.Lane) {
 		jobs, err := s.fetch(ctx, o.tasks, wait, o.riders)
 		end := time.Now()
 		waits.Polled(start, end, err)
+		if len(jobs) > 0 {
+			waits.Served(end)
+		}
 		w.jobs.riders.welcome.Store(l == nil && len(jobs) > 0 && end.Sub(start) < rideWait && w.client.takesRiders())
 		if !w.jobs.deliver(l, o.tasks, jobs, end) {
 			for i := range jobs {

@@ -235,15 +235,15 @@ func (r *results) unacknowledged() int {
 	return r.open
 }
 
-// flush waits until nothing is on its way, for so long at most.
-func (r *results) flush(limit time.Duration) error {
-	timer := time.AfterFunc(limit, func() {
+// flush waits until nothing is on its way, or ctx ends.
+func (r *results) flush(ctx context.Context) error {
+	stop := context.AfterFunc(ctx, func() {
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		r.closed = true
 		r.changed.Broadcast()
 	})
-	defer timer.Stop()
+	defer stop()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for r.open > 0 && !r.closed {
@@ -252,7 +252,7 @@ func (r *results) flush(limit time.Duration) error {
 		r.waiters--
 	}
 	if r.open > 0 {
-		return fmt.Errorf("switchyard: %d results did not reach the server within %v; their tasks will be delivered again", r.open, limit)
+		return fmt.Errorf("switchyard: %d results did not reach the server in time; their tasks lose an attempt when their leases expire", r.open)
 	}
 	return nil
 }

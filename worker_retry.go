@@ -16,7 +16,12 @@ import (
 // fails as a whole if one of its partitions is down. So it is retried by partition, out of the way of later results.
 
 // firstTryTimeout is how long a request may hold up later ones.
-const firstTryTimeout = 5 * time.Second
+const firstTryTimeout = 3 * time.Second
+
+// tryTimeout is short at first, because a load balancer may send the next try to a node that answers. It grows in case all are slow.
+func (c *Client) tryTimeout(try int) time.Duration {
+	return min(time.Duration(try)*firstTryTimeout, c.opts.timeout)
+}
 
 // partitionKey is the same for all lease tokens of a partition.
 type partitionKey [api.TokenPartitionBytes]byte
@@ -71,12 +76,8 @@ func (r *results) retry(q *resultQueue, left []ack, tries attempts, err error) {
 
 // try makes one request, and returns what has to be sent again.
 func (r *results) try(q *resultQueue, acks []ack, try int) (left []ack, err error) {
-	timeout := r.worker.client.opts.timeout
-	if try == 1 {
-		timeout = min(timeout, firstTryTimeout)
-	}
 	start := time.Now()
-	ctx := link.WithDeadline(r.ctx, start.Add(timeout))
+	ctx := link.WithDeadline(r.ctx, start.Add(r.worker.client.tryTimeout(try)))
 	errs, err := q.call(ctx, acks)
 	took := time.Since(start)
 	ctx.Release()

@@ -64,3 +64,19 @@ func TestWorker_keepsItsOtherLeasesWhileOnePartitionIsDown(t *testing.T) {
 		await.True(s, "a task has outlasted its first lease", func() bool { return len(s.find(switchyard.TaskCompleted, "sleep")) > 0 })
 	})
 }
+
+func TestSIGTERM_reportsAFinishedTaskAlthoughItsFirstTriesHang(t *testing.T) {
+	each(t, func(s *scene) {
+		p := s.proxy()
+		payload, open := s.gate()
+		id := s.add("wait", payload, fragile)
+		worker := s.worker(settings{address: p.address})
+		s.running(id)
+		p.next("complete", hang, hang)
+		worker.terminate()
+		p.sees(1, "abandon")
+		open()
+		require.Zero(s, worker.exitCode())
+		s.is(id, switchyard.TaskCompleted, 1)
+	})
+}

@@ -152,7 +152,7 @@ class Inbox:
         self._closed.set()
         with self._changed:
             self._renewer.close()
-        self._polls.flush(time.monotonic() + FLUSH_SECONDS)
+        self._polls.flush(FLUSH_SECONDS)
         self.outbox.flush()
 
     def _notify(self) -> None:

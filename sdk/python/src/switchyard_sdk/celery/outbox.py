@@ -11,7 +11,7 @@ from .. import _threads, _wire
 from .._http import Transport
 from ..errors import ServerError
 from ..worker.messages import Outcome
-from ..worker.reports import Report, action_of, body, deadline, harmless, partition_of, worth_resending
+from ..worker.reports import Report, action_of, body, harmless, partition_of, try_timeout, worth_resending
 
 log = logging.getLogger("switchyard.celery")
 
@@ -43,10 +43,13 @@ class Outbox:
     def _drain(self, key: _Key) -> None:
         queue, action, partition = key
         path = self._http.path(queue, "/tasks:" + action)
+        failures = 0
         while reports := self._take(key):
             if partition:
+                failures += 1
                 time.sleep(0.5)
-            answers = self._http.batch(path, reports, body, deadline=deadline(self._http, partition))
+            deadline = time.monotonic() + try_timeout(self._http, failures)
+            answers = self._http.batch(path, reports, body, deadline=deadline)
             for report, answer in zip(reports, answers, strict=True):
                 if isinstance(answer, ServerError) and _again(report, answer):
                     self._enqueue((queue, action, partition_of(report[0])), report)

@@ -15,16 +15,18 @@ from functools import partial
 from .. import _threads, _wire
 from .._http import Interrupt, Transport, backoff, retryable
 from ..errors import ServerError
+from .reports import try_timeout
 
 log = logging.getLogger("switchyard.worker")
 
-FLUSH_SECONDS = 6
+FLUSH_SECONDS = 10
 """How long a worker that stops tries to abandon its polls. It covers a change of master."""
 
 _FEATURE = "poll_ids"
 _FEATURE_CHECK_SECONDS = 10
 _MAX_IDS = 1000
-_TRY_SECONDS = 5
+_ABANDON_SECONDS = 15
+_GRACE_SECONDS = 10
 _MAX_PROMISE = 3600
 # Only its timeout ends a poll at a node that has fallen silent. So polls are short while their queue has had tasks.
 _BUSY_WAIT = 2
@@ -39,6 +41,9 @@ class PollSender:
         self._sticky_worker = sticky_worker
         self._supported = None if features is None else _FEATURE in features
         self._checked_at = time.monotonic()
+        timeout = transport.settings.request_timeout
+        self._grace = min(timeout, max(timeout / 3, _GRACE_SECONDS))
+        """How long after its wait a poll is given up."""
         self._prefix = os.urandom(8).hex()
         self._numbers = itertools.count()
         self._busy_until: dict[str, float] = {}
@@ -55,7 +60,7 @@ class PollSender:
         if not self._has_feature():
             return self._post(queue, request, wait, interrupt)
         poll_id = f"{self._prefix}{next(self._numbers):x}"
-        promise = min(wait + self._transport.settings.request_timeout + 2 * _TRY_SECONDS, _MAX_PROMISE)
+        promise = min(wait + self._grace + _ABANDON_SECONDS, _MAX_PROMISE)
         request = {**request, "pollId": poll_id, "abandonSeconds": math.ceil(promise)}
         self._open[poll_id] = queue, interrupt
         lost = True
@@ -93,17 +98,24 @@ class PollSender:
                     del self._open[poll_id]
                     self._abandon(queue, poll_id)
 
-    def flush(self, deadline: float) -> None:
-        """Wait until the server has taken all abandoned polls."""
+    @property
+    def flushed(self) -> bool:
+        """The server has taken all abandoned polls."""
+        return not self._lost
+
+    def flush(self, timeout: float) -> None:
+        """Wait for that, or give them up."""
         with self._changed:
-            if not self._changed.wait_for(lambda: not self._lost, deadline - time.monotonic()):
+            if not self._changed.wait_for(lambda: self.flushed, timeout):
                 log.warning("cannot abandon the last polls; if they were given tasks, these lose an attempt")
                 self._lost.clear()
 
     def _post(self, queue: str, request: Mapping[str, object], wait: float, interrupt: Interrupt) -> _wire.Polled:
         transport = self._transport
         body = _wire.encode({**request, "wait": _wire.duration(wait)})
-        data = transport.request("POST", transport.path(queue, "/tasks:poll"), body, wait=wait, interrupt=interrupt)
+        path = transport.path(queue, "/tasks:poll")
+        deadline = time.monotonic() + wait + self._grace
+        data = transport.request("POST", path, body, wait=wait, deadline=deadline, interrupt=interrupt)
         polled = transport.parse(data, _wire.decode_polled)
         if polled.tasks:
             self._busy_until[queue] = time.monotonic() + _BUSY_SECONDS
@@ -119,7 +131,7 @@ class PollSender:
         return bool(self._supported)
 
     def _check_feature(self) -> None:
-        self._supported = _FEATURE in self._transport.server_info(time.monotonic() + _TRY_SECONDS).features
+        self._supported = _FEATURE in self._transport.server_info(time.monotonic() + self._grace).features
 
     def _check_feature_quietly(self) -> None:
         with contextlib.suppress(ServerError):
@@ -135,14 +147,14 @@ class PollSender:
             try:
                 _threads.start(partial(self._send_lost, queue, ids))
             except RuntimeError:  # An interpreter that is exiting starts no thread.
-                self._try_to_abandon(queue, self._lost.pop(queue))
+                self._try_to_abandon(queue, self._lost.pop(queue), 0)
 
     def _send_lost(self, queue: str, ids: list[str]) -> None:
         failures = 0
         while self._lost.get(queue) is ids:
             # Each try has the newest ones too: while one partition is down, the others still release their tasks.
             sent = ids.copy()
-            if not self._try_to_abandon(queue, sent):
+            if not self._try_to_abandon(queue, sent, failures):
                 failures += 1
                 time.sleep(backoff(failures))
                 continue
@@ -152,12 +164,13 @@ class PollSender:
                     del self._lost[queue]
                     self._changed.notify_all()
 
-    def _try_to_abandon(self, queue: str, ids: list[str]) -> bool:
+    def _try_to_abandon(self, queue: str, ids: list[str], failures: int) -> bool:
         """Report whether the server has taken them, or refused them for good."""
         path = self._transport.path(queue, "/polls:abandon")
         body = _wire.encode({"pollIds": ids, "stickyWorker": self._sticky_worker})
+        timeout = min(try_timeout(self._transport, failures), FLUSH_SECONDS)
         try:
-            self._transport.request("POST", path, body, deadline=time.monotonic() + _TRY_SECONDS, interrupt=Interrupt())
+            self._transport.request("POST", path, body, deadline=time.monotonic() + timeout, interrupt=Interrupt())
         except ServerError as error:
             log.debug("cannot abandon polls of queue %s: %s", queue, error)
             return not retryable(error)

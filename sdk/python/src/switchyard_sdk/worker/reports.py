@@ -23,7 +23,7 @@ _MAX_REQUESTS = 2
 _MAX_BYTES = 2 << 20
 _MAX_RIDING_BYTES = 4096
 _FULL_DISK_PAUSE = 1
-_SHARED_SECONDS = 5
+_FIRST_TRY_SECONDS = 3
 _NO_RESULT = _wire.Value()
 
 Report = tuple[_wire.Leased, Outcome]
@@ -40,9 +40,9 @@ def partition_of(task: _wire.Leased) -> str:
     return task.lease_token[:8]
 
 
-def deadline(transport: Transport, partition: str) -> float:
-    """A request for several partitions must not hold up later ones for long."""
-    return transport.deadline() if partition else min(transport.deadline(), time.monotonic() + _SHARED_SECONDS)
+def try_timeout(transport: Transport, failures: int) -> float:
+    """A load balancer may send the next try to a node that answers, so it is short at first. All may be slow, too."""
+    return min((failures + 1) * _FIRST_TRY_SECONDS, transport.settings.request_timeout)
 
 
 def worth_resending(error: ServerError) -> bool:
@@ -114,6 +114,8 @@ class Reports:
         self._transport, self._max_items, self._spawn, self._sent = transport, max_items, spawn, sent
         self.tails = Tails(transport, max_items, spawn)
         self._on_answers = answered
+        self._failures: Counter[str] = Counter()
+        """Of the reports that are being repeated, by lease token."""
         self._lines: dict[_Key, _Line] = {}
 
     def add(self, queue: str, task: _wire.Leased, outcome: Outcome) -> None:
@@ -175,15 +177,16 @@ class Reports:
             self._spawn(self._send(key, line))
 
     async def _send(self, key: _Key, line: _Line) -> None:
-        queue, action, _, partition = key
+        queue, action, *_ = key
         path = self._transport.path(queue, "/tasks:" + action)
         while line.waiting:
             reports = self._take(line.waiting)
-            until = deadline(self._transport, partition)
+            until = time.monotonic() + try_timeout(self._transport, self._failures[reports[0][0].lease_token])
             answers = await _threads.call(
                 partial(self._transport.batch, path, reports, body, deadline=until, repeats=retryable_soon)
             )
             again = self._answered(action, reports, answers)
+            self._count_failures(reports, again)
             self._sent()
             if again:
                 why = next(a for a in answers if isinstance(a, ServerError) and worth_resending(a))
@@ -192,6 +195,12 @@ class Reports:
         line.senders -= 1
         if not line.senders:
             del self._lines[key]
+
+    def _count_failures(self, sent: list[Report], again: list[Report]) -> None:
+        if self._failures or again:
+            before = {task.lease_token: self._failures.pop(task.lease_token, 0) for task, _ in sent}
+            for task, _ in again:
+                self._failures[task.lease_token] = before[task.lease_token] + 1
 
     async def _postpone(self, key: _Key, reports: list[Report], pause: float) -> None:
         """Other reports go first. They may be for a partition that works, or free space on a full disk."""

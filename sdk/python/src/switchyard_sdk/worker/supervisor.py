@@ -175,20 +175,25 @@ class Supervisor:
         log.info("stopping; waiting up to %g s; tasks held: %d", options.stop_timeout, len(keeper.held))
         self._polls.interrupt.fire()
         self._polls.sender.abandon_open()
-        abandon_by = time.monotonic() + poll_sender.FLUSH_SECONDS
+        stop_by = time.monotonic() + options.stop_timeout
         keeper.give_back_waiting()
-        await _until(lambda: not keeper.held or self._hurry, options.stop_timeout)
+        await _until(lambda: not (keeper.held or reports.unsent) or self._hurry, options.stop_timeout)
         for lease in keeper.held.values():
             keeper.stop(lease, "shutdown")
         await _until(lambda: not keeper.held, options.kill_after + 0.5)
-        await _until(lambda: not reports.unsent and not any(d.polls for d in self._demands.values()), _FLUSH_SECONDS)
-        await _until(lambda: not reports.unsent or self._hurry, poll_sender.FLUSH_SECONDS - _FLUSH_SECONDS)
-        await _threads.call(partial(self._polls.sender.flush, abandon_by))
+        await _until(self._flushed, _FLUSH_SECONDS)
+        patience = min(stop_by - time.monotonic(), poll_sender.FLUSH_SECONDS - _FLUSH_SECONDS)
+        await _until(lambda: self._polls.sender.flushed or self._hurry, patience)
+        self._polls.sender.flush(0)
         if left := reports.unsent + len(keeper.held):
-            self._fail(f"{left} tasks were not reported, and will run again when their leases expire")
+            self._fail(f"{left} tasks were not reported, and lose an attempt when their leases expire")
         log.info(
             "stopped; tasks completed: %d, attempts failed: %d", reports.counts["complete"], reports.counts["fail"]
         )
+
+    def _flushed(self) -> bool:
+        polling = any(demand.polls for demand in self._demands.values())
+        return not polling and not self._reports.unsent and self._polls.sender.flushed
 
     def _tick(self) -> None:
         self._ticker = asyncio.get_running_loop().call_later(TICK, self._tick)

@@ -3,11 +3,13 @@ import { randomUUID } from "node:crypto";
 import { seconds } from "../../rules.js";
 import { backoff, now, retryable, sleep, type Transport } from "../../transport.js";
 import type * as wire from "../../wire.js";
+import { tryTimeout } from "./reports.js";
 
 const FEATURE = "poll_ids";
 const FEATURE_CHECK = 10_000;
 const MAX_IDS = 1000;
-const TRY_LIMIT = 5000;
+const GRACE = 10_000;
+const ABANDON_TIME = 15_000;
 const MAX_PROMISE = 3_600_000;
 /** Only its timeout ends a poll at a node that has fallen silent. So polls are short while their queue has had tasks. */
 const BUSY_WAIT = 2000;
@@ -22,6 +24,8 @@ export interface PollCall {
 
 export class PollSender {
   private supported: boolean;
+  /** How long after its wait a poll is given up. */
+  private readonly grace: number;
   private checkedAt = now();
   private readonly busyUntil = new Map<string, number>();
   /** The queue of each poll that is under way. */
@@ -35,6 +39,8 @@ export class PollSender {
     private readonly stickyWorker: string | undefined,
   ) {
     this.supported = features.includes(FEATURE);
+    const { requestTimeout } = transport.settings;
+    this.grace = Math.min(requestTimeout, Math.max(requestTimeout / 3, GRACE));
   }
 
   /** The server has taken all abandoned polls. */
@@ -47,7 +53,7 @@ export class PollSender {
     if (now() < (this.busyUntil.get(queue) ?? 0)) call = { ...call, wait: Math.min(call.wait, BUSY_WAIT) };
     if (!this.hasFeature()) return this.post(queue, request, call);
     const pollId = randomUUID();
-    const promise = Math.min(call.wait + this.transport.settings.requestTimeout + 2 * TRY_LIMIT, MAX_PROMISE);
+    const promise = Math.min(call.wait + this.grace + ABANDON_TIME, MAX_PROMISE);
     this.open.set(pollId, queue);
     let lost = true;
     try {
@@ -69,7 +75,13 @@ export class PollSender {
     const path = this.transport.path(queue, "/tasks:poll");
     const rest = complete ? `,"complete":${complete}` : "";
     const body = `${JSON.stringify(request).slice(0, -1)},"wait":"${seconds(wait)}"${rest}}`;
-    const polled = await this.transport.request<wire.Polled>("POST", path, body, { wait, once: true, signal });
+    const deadline = now() + wait + this.grace;
+    const polled = await this.transport.request<wire.Polled>("POST", path, body, {
+      wait,
+      deadline,
+      once: true,
+      signal,
+    });
     if (polled.tasks.length) this.busyUntil.set(queue, now() + BUSY_FOR);
     return polled;
   }
@@ -78,7 +90,7 @@ export class PollSender {
   private hasFeature(): boolean {
     if (!this.supported && now() > this.checkedAt + FEATURE_CHECK) {
       this.checkedAt = now();
-      this.transport.serverInfo(now() + TRY_LIMIT).then(
+      this.transport.serverInfo(now() + this.grace).then(
         ({ features }) => (this.supported = features.includes(FEATURE)),
         () => undefined,
       );
@@ -99,7 +111,7 @@ export class PollSender {
     for (let failures = 0; this.lost.has(queue);) {
       // Each try has the newest ones too: while one partition is down, the others still release their tasks.
       const sent = new Set(this.lost.get(queue));
-      if (!(await this.tryToAbandon(queue, [...sent]))) {
+      if (!(await this.tryToAbandon(queue, [...sent], failures))) {
         failures++;
         await sleep(backoff(failures));
         continue;
@@ -111,11 +123,12 @@ export class PollSender {
   }
 
   /** Reports whether the server has taken them, or refused them for good. */
-  private async tryToAbandon(queue: string, pollIds: string[]): Promise<boolean> {
+  private async tryToAbandon(queue: string, pollIds: string[], failures: number): Promise<boolean> {
     const path = this.transport.path(queue, "/polls:abandon");
     const body = { pollIds, stickyWorker: this.stickyWorker };
+    const deadline = now() + Math.min(tryTimeout(this.transport, failures), GRACE);
     try {
-      await this.transport.request("POST", path, body, { deadline: now() + TRY_LIMIT, once: true });
+      await this.transport.request("POST", path, body, { deadline, once: true });
       return true;
     } catch (error) {
       return !retryable(error);

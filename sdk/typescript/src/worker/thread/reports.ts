@@ -11,8 +11,11 @@ import { log, post } from "./log.js";
 
 const MAX_REQUESTS = 2;
 const MAX_RIDING_BYTES = 4096;
-/** A request for several partitions must not hold up later ones for long. */
-const SHARED_LIMIT = 5000;
+const FIRST_TRY = 3000;
+
+/** A load balancer may send the next try to a node that answers, so it is short at first. All may be slow, too. */
+export const tryTimeout = (transport: Transport, failures: number): number =>
+  Math.min((failures + 1) * FIRST_TRY, transport.settings.requestTimeout);
 
 /** A request fails as a whole if one of its partitions is down, so it is repeated by partition. */
 export const partitionOf = (task: wire.Leased): string => task.leaseToken.slice(0, 8);
@@ -28,8 +31,6 @@ interface Line {
   name: string;
   queue: string;
   action: ReturnType<typeof actionOf>;
-  /** Set for reports that are being repeated. */
-  partition: string;
   waiting: Entry[];
   senders: number;
 }
@@ -42,6 +43,7 @@ export class Reports {
   /** The outcomes that the server has accepted. */
   readonly counts = { complete: 0, fail: 0, release: 0 };
   private readonly lines = new Map<string, Line>();
+  private readonly failures = new WeakMap<Entry, number>();
 
   constructor(
     private readonly transport: Transport,
@@ -82,7 +84,7 @@ export class Reports {
     let name = action === "complete" ? queue : `${queue}/${action === "fail" ? action : (outcome.delay ?? 0)}`;
     if (partition) name += ` ${partition}`;
     let line = this.lines.get(name);
-    if (!line) this.lines.set(name, (line = { name, queue, action, partition, waiting: [], senders: 0 }));
+    if (!line) this.lines.set(name, (line = { name, queue, action, waiting: [], senders: 0 }));
     if (line.waiting.push(entry) === 1 && line.senders < MAX_REQUESTS) void this.send(line);
   }
 
@@ -93,7 +95,7 @@ export class Reports {
     await turn();
     while (waiting.length) {
       const entries = waiting.splice(0, fitting(waiting, sizeOf, 0, this.maxItems));
-      const deadline = Math.min(this.transport.deadline(), line.partition ? Infinity : now() + SHARED_LIMIT);
+      const deadline = now() + tryTimeout(this.transport, this.failures.get(entries[0] as Entry) ?? 0);
       const answers = await this.transport.batch(path, entries, reportBody, { deadline, repeats: retryableSoon });
       const again = this.answered(action, entries, answers);
       this.sent();
@@ -106,6 +108,7 @@ export class Reports {
   private async postpone(queue: string, entries: Entry[], full: boolean): Promise<void> {
     if (full) log("warn", `${entries.length} results of queue ${queue} wait for space on the server's disks`);
     else log("warn", `cannot report ${entries.length} tasks of queue ${queue} yet`);
+    for (const entry of entries) this.failures.set(entry, (this.failures.get(entry) ?? 0) + 1);
     await sleep(full ? 2 * FULL_DISK_PAUSE : 500);
     for (const entry of entries) this.enqueue(entry, partitionOf(entry.task));
   }

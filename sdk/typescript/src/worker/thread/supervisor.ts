@@ -26,7 +26,7 @@ const RIDE_PAUSE = 60_000;
 const MAX_UNSENT = 10_000;
 const FLUSH_LIMIT = 2500;
 /** How long a worker that stops tries to abandon its polls. It covers a change of master. */
-const ABANDON_LIMIT = 6000;
+const ABANDON_LIMIT = 10_000;
 const WARN_EVERY = 60_000;
 
 export function problemOf(error: ServerError, context = ""): Problem {
@@ -157,17 +157,20 @@ export class Supervisor implements Events {
     for (const host of this.hosts.all) if (host.leases.size) host.send({ type: "stopping" });
     log("info", `stopping; waiting up to ${plan.stopTimeout / 1000} s; tasks held: ${keeper.held.size}`);
     this.polls.abandonOpen();
-    const abandonBy = now() + ABANDON_LIMIT;
+    const stopBy = now() + plan.stopTimeout;
     keeper.recallAll();
     await until(() => !(keeper.held.size + reports.unsent) || this.stop.now, plan.stopTimeout);
     for (const lease of keeper.held) keeper.stop(lease, "shutdown");
     await until(() => !keeper.held.size, plan.killAfter + 500);
-    await until(() => !reports.unsent && !this.holds.pending.size && !demand.polls.size, FLUSH_LIMIT);
-    await until(() => this.polls.flushed, abandonBy - now());
+    await until(
+      () => !reports.unsent && !this.holds.pending.size && !demand.polls.size && this.polls.flushed,
+      FLUSH_LIMIT,
+    );
+    await until(() => this.polls.flushed || this.stop.now, Math.min(stopBy - now(), ABANDON_LIMIT - FLUSH_LIMIT));
     if (!this.polls.flushed)
       log("warn", "cannot abandon the last polls; if they were given tasks, these lose an attempt");
     const left = reports.unsent + keeper.held.size;
-    if (left) this.fail(`tasks that were not reported, and will run again when their leases expire: ${left}`);
+    if (left) this.fail(`tasks that were not reported, and lose an attempt when their leases expire: ${left}`);
     log("info", `stopped; tasks completed: ${reports.counts.complete}, attempts failed: ${reports.counts.fail}`);
   }
 
