@@ -133,6 +133,17 @@ func TestFullDisk_refusesAddsAndNothingElse(t *testing.T) {
 	if _, err := other.Counts(t.Context()); reason.Of(err) != reason.QueueNotFound {
 		t.Errorf("the new queue: %v", err)
 	}
+	conn := dial(t, n.Addr)
+	for name, want := range map[string]string{"other": reason.DiskFull, "full": reason.QueueAlreadyExists} {
+		_, err := switchyardv1.NewQueueServiceClient(conn).CreateQueue(t.Context(), &switchyardv1.CreateQueueRequest{Queue: name})
+		if reason.Of(err) != want {
+			t.Errorf("the answer to creating the queue %s is %v", name, err)
+		}
+	}
+	shop := &switchyardv1.CreateNamespaceRequest{Namespace: "shop"}
+	if _, err := switchyardv1.NewNamespaceServiceClient(conn).CreateNamespace(t.Context(), shop); reason.Of(err) != reason.DiskFull {
+		t.Errorf("the answer to creating a namespace is %v", err)
+	}
 
 	// A disk without a free byte does not keep it from starting, nor workers from working.
 	n.Kill()
