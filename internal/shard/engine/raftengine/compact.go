@@ -72,6 +72,7 @@ func (e *Engine) snapshot() error {
 	// next one.
 	before := e.logged.Load()
 	written := e.room.written.Load()
+	replaced := e.room.replaced.Load()
 	err := e.raft.Snapshot().Error()
 	if err == nil {
 		e.room.flushed.Store(written)
@@ -79,6 +80,7 @@ func (e *Engine) snapshot() error {
 	// Subtracted even after an error. Otherwise the next command would request another snapshot
 	// from a disk that has just failed to store one.
 	e.logged.Add(-before)
+	e.room.replaced.Add(-replaced)
 	if err != nil && !errors.Is(err, raft.ErrNothingNewToSnapshot) {
 		return err
 	}

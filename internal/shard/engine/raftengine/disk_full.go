@@ -126,7 +126,7 @@ func (e *Engine) decideRoom() {
 	}
 	refuse, successor := judgeDisks(e.DiskFull(), others)
 	// Equal disks fill together. Going on without the first would take its last space, to gain only moments.
-	if e.room.now() == roomScarce && slices.ContainsFunc(others, func(o otherDisk) bool { return o.full && o.answers }) {
+	if (e.room.low.Load() || e.room.now() == roomScarce) && slices.ContainsFunc(others, func(o otherDisk) bool { return o.full && o.answers }) {
 		refuse = true
 	}
 	// Stored before the hand-over, which may take seconds.
@@ -193,10 +193,12 @@ func (e *Engine) watchRoom() {
 		case <-e.stop:
 			return
 		}
+		e.room.level0.Store(e.level0Bytes())
 		// What is still in memory will need space too. Without counting it, a member would accept tasks whose
 		// rows no longer fit when they are flushed.
 		now := e.room.look(uint64(max(e.logged.Load(), e.room.unflushed(), 0)), e.inMemory)
 		e.tellRoom(now)
+		e.releaseTables()
 		e.decideRoom()
 		// The log prepares segments in advance, which is a luxury on a disk like this.
 		if now != roomAmple && e.wal != nil {

@@ -80,6 +80,9 @@ type room struct {
 
 	level atomic.Int32
 	left  atomic.Uint64 // at the last look
+	// low says that the disk is scarce or nearly so. Members with the same rows differ by that much, because each
+	// compacts in its own time.
+	low atomic.Bool
 	// lack runs since something was last refused for lack of space.
 	lack timer
 	// written counts the bytes of all rows, and flushed those that the last snapshot had.
@@ -91,8 +94,16 @@ type room struct {
 	owed atomic.Uint64
 	// compacted is what compactions have written since they last looked at the free space.
 	compacted atomic.Int64
+	// replaced counts the bytes of tables that compactions have replaced since the last snapshot.
+	replaced atomic.Int64
+	// waiting counts the compactions that wait for the next one.
+	waiting atomic.Int32
+	// level0 is the latest result of Engine.level0Bytes.
+	level0 atomic.Uint64
 	// abandoned is when a compaction last ran out of space, or nil.
 	abandoned atomic.Pointer[time.Time]
+	// warnedBehind is when a refusal of what the master sent was last logged, or nil.
+	warnedBehind atomic.Pointer[time.Time]
 	// freeing says that rows were deleted lately on a full disk, so that compactions can free space.
 	freeing atomic.Bool
 
@@ -218,7 +229,8 @@ func (r *room) look(atMost uint64, owed func() uint64) roomLevel {
 	r.owed.Store(needed)
 	r.left.Store(left)
 	r.lookAt.Store(r.written.Load() + shareOf(left))
-	now := limits.level(r.now(), left)
+	now := limits.level(r.now(), left-min(left, limits.aboveWatermark(r.level0.Load()+needed)))
+	r.low.Store(left < limits.scarce+min(1<<30, disk.TotalBytes/5))
 	r.level.Store(int32(now))
 	// Only with space to spare: creating the reserve must not be what fills the disk.
 	if now != roomNone && disk.AvailBytes > limits.refuse {
@@ -353,10 +365,10 @@ func (r *room) mayCompact() bool {
 // mayContinueTable reports whether a compaction may write another compactionStep. Pebble repeats one that
 // does not fit, which must not occupy the free space all the time.
 func (r *room) mayContinueTable() bool {
-	if at := r.abandoned.Load(); at != nil && time.Since(*at) < compactAgain {
+	if at := r.abandoned.Load(); at != nil && time.Since(*at) < compactAgain && r.now() == roomNone {
 		return false
 	}
-	if r.mayCompact() {
+	if r.awaitCompaction() {
 		return true
 	}
 	r.abandoned.Store(new(time.Now()))
@@ -364,7 +376,7 @@ func (r *room) mayContinueTable() bool {
 }
 
 // mayBeginTable reports whether a compaction may create a table. One whose rows were deleted needs hardly any space.
-func (r *room) mayBeginTable() bool { return r.freeing.Load() || r.mayCompact() }
+func (r *room) mayBeginTable() bool { return r.freeing.Load() || r.awaitCompaction() }
 
 // fitTables keeps tables and levels so small that a compaction fits into the space below the watermark.
 // Pebble repeats one that does not, and never gets to those that would free space.

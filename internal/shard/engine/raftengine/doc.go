@@ -53,6 +53,8 @@
 //
 //	disk_errors.go, disk_full.go, disk_stall.go   errors, no space, and writes that do not return
 //	disk_space.go                                 measures free space, and keeps a reserve
+//	disk_compactions.go                           keeps space for compactions
+//	disk_replica.go                               refuses what a replica has no space for
 //	damaged.go, quarantine.go, rebuild.go         damaged files, and how the other members replace them
 //	committed.go, do_not_start.go                 a master that lacks committed entries
 //	recover.go                                    a store that is left with one copy

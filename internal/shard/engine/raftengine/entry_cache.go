@@ -175,3 +175,18 @@ func (m *marks) back(to uint64, limit int64) uint64 {
 	}
 	return 0
 }
+
+// between estimates the bytes of the entries after from, up to the entry to.
+func (m *marks) between(from, to uint64) int64 {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	var bytes int64
+	end := m.total
+	for i := len(m.list) - 1; i >= 0 && m.list[i].index > from; i-- {
+		if m.list[i].index <= to {
+			bytes += end - m.list[i].bytes
+		}
+		end = m.list[i].bytes
+	}
+	return bytes
+}

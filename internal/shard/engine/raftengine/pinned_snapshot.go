@@ -20,13 +20,13 @@ type pinnedSnapshot struct {
 func (p *pinnedSnapshot) active() bool { return !p.until.IsZero() }
 
 // Sent implements raftrpc.Resumable.
-func (r *snapshotReader) Sent(installed bool) {
+func (r *snapshotReader) Sent(final bool) {
 	s := r.s
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	same := s.pinned.meta.ID == r.meta.ID
 	switch {
-	case installed || r.refused != nil:
+	case final || r.refused != nil:
 		if same {
 			s.unpin()
 		}

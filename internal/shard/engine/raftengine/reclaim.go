@@ -70,7 +70,7 @@ func (e *Engine) shrinkRows(ctx context.Context) {
 			// A snapshot from the master has to wait for this.
 			pass, cancel := context.WithTimeout(ctx, reclaimEvery/10)
 			// Pebble reports failures, and the next pass goes on.
-			if e.DiskFull() {
+			if e.room.now() != roomAmple {
 				_ = s.ShrinkNow(pass, rows.db, applied, 0)
 			} else {
 				_ = s.Shrink(pass, rows.db, applied, worthReclaiming)

@@ -33,6 +33,7 @@ func (e *Engine) openRows(dir string) (*rows, error) {
 	var err error
 	o := e.pebbleOptions(compactionFS{e.fs, e.room}, r)
 	e.room.fitTables(o)
+	o.AddEventListener(pebble.EventListener{CompactionEnd: e.room.compactionEnded})
 	r.db, err = pebblerows.Open(dir, o)
 	if err != nil {
 		return nil, &shard.Error{Code: shard.StoreFailed, Reason: "the rows in " + dir + " cannot be opened", Err: rowsDamage(e.fs, dir, err)}

@@ -193,6 +193,10 @@ func (n *node) WouldVote(string, uint64, uint64, uint64) (uint64, bool) {
 	return r.CurrentTerm(), master == ""
 }
 
+func (n *node) AdmitEntries(context.Context, uint64) error { return nil }
+
+func (n *node) AdmitSnapshot(uint64) error { return nil }
+
 func (n *node) Installing(context.Context) (func(), error) {
 	n.installed.Add(1)
 	return func() {}, nil

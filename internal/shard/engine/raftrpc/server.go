@@ -298,6 +298,9 @@ func (s *server) receiveEntries(ctx context.Context, stream v1.RaftService_Appen
 		if req != nil {
 			h.HearCommitted(req.LeaderCommitIndex, req.Term)
 			trim(h, req)
+			if err := h.AdmitEntries(ctx, dataBytes(req.Entries)); err != nil {
+				return refuseForSpace(err)
+			}
 			ch, err := s.t.hand(ctx, req, nil)
 			if err != nil {
 				return status.Error(codes.Unavailable, err.Error())
@@ -314,6 +317,18 @@ func (s *server) receiveEntries(ctx context.Context, stream v1.RaftService_Appen
 			return err
 		}
 	}
+}
+
+func dataBytes(entries []*raft.Log) (bytes uint64) {
+	for _, l := range entries {
+		bytes += uint64(len(l.Data))
+	}
+	return bytes
+}
+
+// refuseForSpace makes a master try again after a pause.
+func refuseForSpace(err error) error {
+	return reason.New(codes.ResourceExhausted, reason.DiskFull, nil, "%v", err)
 }
 
 // trim leaves out of a request what is so old that Raft cannot look it up here any more, and

@@ -21,7 +21,7 @@ const (
 	installTimeout = 10 * time.Minute
 )
 
-func (t *Transport) InstallSnapshot(id raft.ServerID, address raft.ServerAddress, req *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
+func (t *Transport) InstallSnapshot(id raft.ServerID, address raft.ServerAddress, req *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) (err error) {
 	// Raft may try once more after its term has ended.
 	if h := t.attached(); h != nil && !h.Leads(req.Term) {
 		return errDeposed
@@ -46,7 +46,8 @@ func (t *Transport) InstallSnapshot(id raft.ServerID, address raft.ServerAddress
 	defer func() {
 		t.progress.endCopy(rebuild, resp.Success)
 		if snapshot, ok := data.(Resumable); ok {
-			snapshot.Sent(resp.Success)
+			// A later snapshot may be small enough.
+			snapshot.Sent(resp.Success || reason.Of(err) == reason.DiskFull)
 		}
 	}()
 	msg := &v1.InstallSnapshotRequest{
@@ -118,6 +119,9 @@ func (s *server) InstallSnapshot(stream v1.RaftService_InstallSnapshotServer) er
 		return reason.New(codes.Unavailable, reason.NotReady, nil, "cannot accept a snapshot now: %v", err)
 	}
 	defer done()
+	if err := h.AdmitSnapshot(first.GetSize()); err != nil {
+		return refuseForSpace(err)
+	}
 	from := first.GetSender().GetFrom()
 	cmd := &raft.InstallSnapshotRequest{
 		RPCHeader: header(from), SnapshotVersion: raft.SnapshotVersion(first.GetVersion()), Term: first.GetTerm(), Leader: []byte(from),

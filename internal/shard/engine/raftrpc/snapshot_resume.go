@@ -23,8 +23,8 @@ type Resumable interface {
 	Origin() string
 	// Omit leaves tables out, and returns the new size of the stream. It must come before the first read.
 	Omit(tables []string) (size int64, err error)
-	// Sent takes the outcome of an attempt to send it.
-	Sent(installed bool)
+	// Sent takes the outcome of an attempt to send it. final says that there is nothing to resume.
+	Sent(final bool)
 }
 
 // omitKept leaves out of a snapshot of a size what a member has kept, and returns the size of the rest.

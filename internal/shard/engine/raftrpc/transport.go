@@ -163,6 +163,10 @@ type Host interface {
 	// DiskFull tells whether this member's disk is so full that only what makes room should be
 	// written. It is quick.
 	DiskFull() bool
+	// AdmitEntries fails if the disk has no space for entries with so many bytes of data. It may wait briefly.
+	AdmitEntries(ctx context.Context, bytes uint64) error
+	// AdmitSnapshot fails if the disk has no space for so many bytes of a snapshot. It is called after Installing.
+	AdmitSnapshot(bytes uint64) error
 	// Keepalive tells whether a heartbeat of that term changes nothing: this member
 	// follows that term's master already.
 	Keepalive(term uint64) bool
