@@ -16,6 +16,8 @@ func (c *Partition) noteAttempt(b *Batch, l *heldLease, text string, parts rows.
 		a.SetParts(parts)
 	}
 	c.disk.grow(rowOverhead + len(a.Worker) + len(a.Error) + len(a.Extensions))
+	// The previous error counts as removed, but it stays until a compaction, and so does its copy in the lease.
+	c.disk.grow(2 * len(l.LastError))
 	b.PutAttempt(c.m.UID, l.seq, &a)
 }
 
