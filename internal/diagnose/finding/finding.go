@@ -74,6 +74,7 @@ const (
 	TasksWillExpire   Cause = "tasks_will_expire"
 	FullRejecting     Cause = "full_rejecting"
 	FullDropping      Cause = "full_dropping"
+	DiskFull          Cause = "disk_full"
 	MovingOut         Cause = "moving_out"
 	MovingIn          Cause = "moving_in"
 	Redriving         Cause = "redriving"

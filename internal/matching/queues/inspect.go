@@ -21,6 +21,9 @@ func (q *Queues) Inspector() Inspector { return Inspector{q} }
 // Now returns the wall clock in unix nanoseconds.
 func (q Inspector) Now() int64 { return q.now() }
 
+// DiskFull reports whether the disks of a partition's replica set are full.
+func (q Inspector) DiskFull(id routing.Partition) bool { return q.router.NoRoom(q.BucketOf(id)) }
+
 // Each calls fn for 0 to n-1, a limited number at a time, and stops at the first error.
 func (q Inspector) Each(ctx context.Context, n int32, fn func(ctx context.Context, i int32) error) error {
 	return q.each(ctx, n, fn)
