@@ -14,6 +14,7 @@ import (
 // Queues is the explainer's view of the queues. queues.Inspector implements it and documents the methods.
 type Queues interface {
 	Now() int64
+	DiskFull(routing.Partition) bool
 	GetRow(ctx context.Context, namespace, queue string) (*v1.StoredQueue, error)
 	QueueNames(ctx context.Context, namespace, prefix string, limit int, keep func(name string) bool) ([]string, error)
 	RunningOperations(ctx context.Context, namespace, queue string) ([]*v1.Operation, error)

@@ -37,7 +37,7 @@ func (x *Explainer) ExplainQueue(ctx context.Context, req *v1.ExplainQueueReques
 	if state.DeadLetters && state.Ready > 0 && state.Workers == 0 {
 		state.Origins = x.origins(ctx, row)
 	}
-	e := lag.Explain(state, minutesOf(row, trends, 0), lag.Options{LateAfter: req.GetLateAfter().AsDuration(), DrainTime: req.GetDrainTime().AsDuration()})
+	e := x.judge(row, &state, minutesOf(row, trends, 0), lag.Options{LateAfter: req.GetLateAfter().AsDuration(), DrainTime: req.GetDrainTime().AsDuration()})
 	resp := &v1.ExplainQueueResponse{Explanation: explanationProto(row, &state, &e)}
 	// Autoscalers ask every few seconds, so the backlog is simulated only for those who want a forecast.
 	if req.GetWhatIf() != nil {
@@ -89,7 +89,7 @@ func (x *Explainer) ListQueueHistories(ctx context.Context, req *v1.ListQueueHis
 		rank := lag.Rank{Name: names[i], Unreached: true}
 		if err == nil {
 			x.addDetails(ctx, row, &state)
-			e := lag.Explain(state, minutes, lag.Options{LateAfter: req.GetLateAfter().AsDuration()})
+			e := x.judge(row, &state, minutes, lag.Options{LateAfter: req.GetLateAfter().AsDuration()})
 			entry.Explanation = explanationProto(row, &state, &e)
 			rank = lag.Rank{Name: names[i], Behind: e.Behind, Cause: e.Cause, Harm: lag.Harm(&state, &e), Dead: state.Dead, Age: state.Age, Rate: e.AddRate + e.CompleteRate}
 		} else if ctx.Err() != nil {
