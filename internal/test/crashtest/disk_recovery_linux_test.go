@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -31,15 +32,18 @@ type volumes struct {
 	nodes  harness.Cluster
 	disks  []string
 	client *switchyard.Client
+	// refusals is how many awaitRefusal has seen.
+	refusals int
 }
 
-func startOnVolumes(t *testing.T, members int) *volumes {
-	nodes, err := harness.NewCluster(harness.Program(t), t.TempDir(), harness.Layout{Members: members})
+// startOnVolumes starts a member for each size.
+func startOnVolumes(t *testing.T, megabytes ...int) *volumes {
+	nodes, err := harness.NewCluster(harness.Program(t), t.TempDir(), harness.Layout{Members: len(megabytes)})
 	require.NoError(t, err)
 	v := &volumes{t: t, nodes: nodes}
 	var addresses []string
-	for _, n := range nodes {
-		disk := smallDisk(t, 200)
+	for i, n := range nodes {
+		disk := smallDisk(t, megabytes[i])
 		n.Set("DATA_DIR=" + filepath.Join(disk, "data"))
 		v.disks = append(v.disks, disk)
 		addresses = append(addresses, n.Addr)
@@ -75,6 +79,7 @@ func (v *volumes) staysFull() bool {
 		if !v.full() {
 			return false
 		}
+		time.Sleep(100 * time.Millisecond)
 	}
 	return true
 }
@@ -159,7 +164,7 @@ func TestFullDisk_recoversWithTheDocumentedCommands(t *testing.T) {
 					tier.Declare(t, tier.Verify)
 				}
 				if inNamespace(t) {
-					startOnVolumes(t, members).fillAndRecover(f)
+					startOnVolumes(t, slices.Repeat([]int{200}, members)...).fillAndRecover(f)
 				}
 			})
 		}
@@ -201,7 +206,7 @@ func TestFullDisk_runsNothingAgainThatHadToWait(t *testing.T) {
 		return
 	}
 	const timeout = 3 * time.Second
-	v := startOnVolumes(t, 1)
+	v := startOnVolumes(t, 200)
 	kinds := []string{"result", "result", "result", "step", "checkpoint", "plain"}
 	var ids []string
 	for _, kind := range kinds {
@@ -238,6 +243,8 @@ func TestFullDisk_runsNothingAgainThatHadToWait(t *testing.T) {
 		return strings.Contains(out, `"state": "`+state)
 	}
 	await.True(t, "the task without a result", func() bool { return hasState(ids[5], "completed") })
+	explanation, _ := v.nodes[0].Run(t.Context(), "explain", "q", "-o", "json") // It fails for a queue in trouble.
+	require.Contains(t, explanation, `"disk_full"`)
 	time.Sleep(2 * timeout)
 	for _, id := range ids[:5] {
 		require.True(t, hasState(id, "leased"))
