@@ -199,6 +199,25 @@ func (v *volumes) fillAndRecover(f filler) {
 	})
 }
 
+func TestFullDisk_purgesSmallTasksWhoseTombstonesDoNotFitAtOnce(t *testing.T) {
+	processTest(t)
+	tier.Declare(t, tier.Verify)
+	if !inNamespace(t) {
+		return
+	}
+	v := startOnVolumes(t, 100)
+	for !v.staysFull() {
+		var err error
+		for err == nil {
+			err = v.add("q", 500, 300)
+		}
+	}
+	out, err := v.nodes[0].Run(t.Context(), strings.Fields(purgeQueue+" --timeout 10m")...)
+	require.NoError(t, err, out)
+	v.restart()
+	await.NoError(t, "the space to come back", func() error { return v.add("other", 1, 1) })
+}
+
 func TestFullDisk_runsNothingAgainThatHadToWait(t *testing.T) {
 	processTest(t)
 	t.Parallel()

@@ -60,7 +60,7 @@ const (
 	// tellAgain is the least pause between two messages about a disk that alternates between full
 	// and not full.
 	tellAgain = 10 * time.Second
-	// pushOutAbove is the size of the log from which it is worth emptying.
+	// pushOutAbove is the size of the log from which it is worth emptying, unless less space is left.
 	pushOutAbove = 8 << 20
 	// handOverAgain is the pause between two attempts to hand mastership over.
 	handOverAgain = 10 * time.Second
@@ -149,7 +149,7 @@ func (e *Engine) decideRoom() {
 // large they can take up most of a small disk. With enough small entries after them they can be
 // truncated.
 func (e *Engine) pushOut() {
-	if e.wal == nil || e.lead.master.Load() == nil || e.wal.Status().Bytes < pushOutAbove {
+	if e.wal == nil || e.lead.master.Load() == nil || e.wal.Status().Bytes < min(pushOutAbove, int64(e.room.left.Load()/4)) {
 		return
 	}
 	written := e.room.written.Load()
@@ -200,6 +200,7 @@ func (e *Engine) watchRoom() {
 		e.tellRoom(now)
 		e.releaseTables()
 		e.decideRoom()
+		e.setWriteRate()
 		// The log prepares segments in advance, which is a luxury on a disk like this.
 		if now != roomAmple && e.wal != nil {
 			if err := e.wal.Shrink(); err != nil && e.failure() == nil {

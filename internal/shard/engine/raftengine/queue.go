@@ -64,6 +64,7 @@ type queue struct {
 	// replicating says that they go to replicas too; see gather.go.
 	replicating atomic.Bool
 	gather      gather
+	throttle    throttle
 	// idle is closed when nothing is in flight any more; Close waits for it.
 	idle chan struct{}
 }
@@ -132,6 +133,9 @@ func (q *queue) pump() {
 	// Proposals beyond the window stay here, where they can still be failed with the certainty that nothing was done.
 	for q.sent < q.count && q.sent-q.gaps+q.taken < window {
 		p := *q.at(q.sent)
+		if q.throttled(p) {
+			return
+		}
 		p.future = q.send(p)
 		q.sent++
 	}
