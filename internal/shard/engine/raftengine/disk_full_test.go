@@ -266,7 +266,7 @@ func TestWatermark_isFivePercentAtMostOneGiBUnlessSet(t *testing.T) {
 	for _, c := range []struct{ total, set, want uint64 }{
 		{1 << 40, 0, 1 << 30},
 		{10 << 30, 0, 512 << 20},
-		{100 << 20, 0, 10 << 20},
+		{100 << 20, 0, 20 << 20},
 		{1 << 40, 50 << 30, 50 << 30},
 		{1 << 40, 1, 192 << 20},
 	} {

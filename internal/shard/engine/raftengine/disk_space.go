@@ -37,7 +37,7 @@ func limitsOf(total, watermark uint64) roomLimits {
 		watermark = min(1<<30, total/20)
 	}
 	// With a lower watermark, there would be no space left for the completions and purges that free some.
-	l.refuse = max(watermark, l.reserve+max(l.reserve, l.compact))
+	l.refuse = max(watermark, l.reserve+max(l.reserve, l.compact), min(leastToFit, total/5))
 	// The warning must come before the first add is rejected.
 	l.scarce = l.refuse + max(l.refuse/2, min(1<<30, total/10))
 	return l
