@@ -39,7 +39,7 @@ func (f *Frontend) handBack(req *v1.ReleaseTasksRequest) {
 	ctx, cancel := context.WithTimeout(context.Background(), undoTime)
 	defer cancel()
 	if _, err := f.backend.ReleaseTasks(ctx, req); err != nil {
-		f.logger.Warn("a poller did not get its response; its tasks stay leased until their leases expire",
+		f.logger.Warn("a poller did not get its response; its tasks stay leased until it abandons the poll or their leases expire",
 			"namespace", req.Namespace, "queue", req.Queue, "tasks", len(req.LeaseTokens), "err", err)
 	}
 }

@@ -160,7 +160,7 @@ func (e *Engine) giveBack(ctx context.Context, id routing.Partition, tasks []*v1
 		req.LeaseTokens = append(req.LeaseTokens, t.GetLeaseToken())
 	}
 	if _, err := e.ReleaseTasks(ctx, req); err != nil {
-		e.Log.Warn("a poller has disconnected; its tasks stay leased until their leases expire", "partition", id.String(), "tasks", len(tasks), "err", err)
+		e.Log.Warn("a poller has disconnected; its tasks stay leased until it abandons the poll or their leases expire", "partition", id.String(), "tasks", len(tasks), "err", err)
 	}
 }
 
