@@ -32,3 +32,8 @@ shop: shop-programs ## Audit examples/shop after a week of faults, or after some
 .PHONY: shop-audit
 shop-audit: shop-programs test-server ## A stage of make ci: the shop without faults, in all languages
 	@$(run-shop) all -program $(abspath $(BIN))/test/switchyard -time 5s none
+
+.PHONY: shop-faults
+shop-faults: ## A stage of make verify: the shop under all faults of the cluster, on both engines
+	@$(MAKE) --no-print-directory shop FAULTS=cluster ENGINE=raft
+	@$(MAKE) --no-print-directory shop FAULTS=cluster ENGINE=postgres

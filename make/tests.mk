@@ -5,7 +5,7 @@ TEST_STAGES   := check-format go-tests python-tests typescript-tests
 CI_STAGES     := check-modules check-proto check-vulnerabilities vet lint shell-lint python-lint typescript-lint docs-lint docs \
 	long-tests simulations race process shop-audit python-long typescript-long modules
 VERIFY_STAGES := deep python-deep django6 typescript-deep runtimes attacks backups proxies browser chaos postgres model mutants \
-	schedules old-clients upgrades packages kubernetes deployment
+	shop-faults schedules old-clients upgrades packages kubernetes deployment
 stages = $(filter-out $(WITHOUT),$(or $(STAGES),$(1)))
 
 # The compiler, the checkers and the tests spend much of their time collecting garbage, so this trades memory for time. And
