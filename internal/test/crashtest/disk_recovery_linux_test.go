@@ -160,7 +160,7 @@ func TestFullDisk_recoversWithTheDocumentedCommands(t *testing.T) {
 	for name, f := range fillers {
 		for _, members := range []int{1, 3} {
 			t.Run(fmt.Sprint(name, "-", members), func(t *testing.T) {
-				if name != "results" && (members > 1 || name != "errors") {
+				if members > 1 || name != "results" {
 					tier.Declare(t, tier.Verify)
 				}
 				if inNamespace(t) {
