@@ -115,7 +115,7 @@ func (f Finding) Text() string {
 	case FullDropping:
 		return "the queue is full (" + tasks + ") and dropping its oldest tasks"
 	case DiskFull:
-		return "the disk is full, so tasks start only while that frees space; enlarge the disk or purge tasks"
+		return "the disk is full, so tasks start only while that frees space, until you enlarge the disk or purge tasks"
 	case MovingOut:
 		return "an operation is moving tasks " + cmp.Or(when(f.Queue != "", "to queue %q", f.Queue), "out of it") + pace
 	case MovingIn:
