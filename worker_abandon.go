@@ -86,9 +86,9 @@ func (s *source) sendLostPolls() []string {
 		// Each try has the newest ones too: while one partition is down, the others still release their tasks.
 		ids := s.lostPolls.list()
 		ctx, cancel := context.WithTimeout(w.results.ctx, min(w.client.tryTimeout(try), abandonAtStop))
-		_, err := w.client.tasks.AbandonPolls(ctx, &v1.AbandonPollsRequest{
-			Namespace: w.client.opts.namespace, Queue: s.queue, StickyWorker: w.opts.Sticky, PollIds: ids,
-		})
+		request := &v1.AbandonPollsRequest{Namespace: w.client.opts.namespace, Queue: s.queue, StickyWorker: w.opts.Sticky, PollIds: ids}
+		// Every stop makes this call, so it uses the connection of the polls instead of opening another.
+		err := w.client.hot.Invoke(ctx, v1.TaskService_AbandonPolls_FullMethodName, request, &v1.AbandonPollsResponse{})
 		cancel()
 		if err == nil || !w.results.again(err) {
 			tries.end(err)
