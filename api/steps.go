@@ -1,5 +1,10 @@
 package api
 
+import "time"
+
+// JournalParallel is the journal_version of the feature "parallel_waits".
+const JournalParallel = 2
+
 // The limits of a task's journal and log. Values have the limit of results, and waits that of delays.
 const (
 	// MaxStepNameBytes limits the name of a step or a signal.
@@ -10,6 +15,17 @@ const (
 	// MaxChildren and MaxSignals limit what one step can wait for.
 	MaxChildren = 1000
 	MaxSignals  = 100
+
+	// MaxUnreadMessages and MaxUnreadBytes limit the messages that wait for a task. They do not count towards its journal.
+	MaxUnreadMessages = 1000
+	MaxUnreadBytes    = 8 << 20
+	// RememberedMessages is how many of a task's last messages are recognised when they are sent again.
+	RememberedMessages = 10_000
+	// MaxMessageIDBytes limits the ID of a message, and MaxDigestBytes the digest of a child.
+	MaxMessageIDBytes = 255
+	MaxDigestBytes    = 64
+	// MaxLinger limits how long an idle handler is kept from being suspended.
+	MaxLinger = time.Minute
 
 	// MaxLogBytes is the size beyond which a log drops its oldest lines.
 	MaxLogBytes = 1 << 20

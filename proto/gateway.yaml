@@ -26,6 +26,8 @@ http:
     - {selector: switchyard.v1.StepService.ReadJournal, post: "/v1/namespaces/{namespace}/queues/{queue}/tasks:journal", body: "*"}
     - {selector: switchyard.v1.StepService.ListSteps, get: "/v1/namespaces/{namespace}/queues/{queue}/tasks/{id}/steps"}
     - {selector: switchyard.v1.StepService.SignalTask, post: "/v1/namespaces/{namespace}/queues/{queue}/tasks/{id}:signal", body: "*"}
+    - {selector: switchyard.v1.StepService.SendMessage, post: "/v1/namespaces/{namespace}/queues/{queue}/tasks/{id}:send", body: "*"}
+    - {selector: switchyard.v1.StepService.ResumeTask, post: "/v1/namespaces/{namespace}/queues/{queue}/tasks:resume", body: "*"}
     - {selector: switchyard.v1.StepService.RedriveFromStep, post: "/v1/namespaces/{namespace}/queues/{queue}/tasks/{id}:redriveFromStep", body: "*"}
     - {selector: switchyard.v1.StepService.AppendLogs, post: "/v1/namespaces/{namespace}/queues/{queue}/tasks:log", body: "*"}
     - {selector: switchyard.v1.StepService.ReadLog, get: "/v1/namespaces/{namespace}/queues/{queue}/tasks/{id}/log"}

@@ -76,6 +76,8 @@ const (
 	StepNotFound = "STEP_NOT_FOUND"
 	// SignalExists: the task has a signal of that name with another value.
 	SignalExists = "SIGNAL_EXISTS"
+	// TooManyMessages: the task has as many unread messages as it can have.
+	TooManyMessages = "TOO_MANY_MESSAGES"
 	// TaskNotDead: only a dead or retrying task can be redriven from a step.
 	TaskNotDead = "TASK_NOT_DEAD"
 	// TaskNotKept: the task is not a completed one that is kept whole.
@@ -292,6 +294,7 @@ var table = []struct {
 	{InvalidStep, codes.InvalidArgument},
 	{StepNotFound, codes.NotFound},
 	{SignalExists, codes.AlreadyExists},
+	{TooManyMessages, codes.FailedPrecondition},
 	{TaskNotDead, codes.FailedPrecondition},
 	{TaskNotKept, codes.FailedPrecondition},
 	{TaskLeased, codes.FailedPrecondition},

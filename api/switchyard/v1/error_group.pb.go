@@ -173,8 +173,10 @@ type ErrorGroup struct {
 	ErrorType string `protobuf:"bytes,16,opt,name=error_type,json=errorType,proto3" json:"error_type,omitempty"`
 	// The versions of the workers at which the tasks last failed, as far as they have reported one.
 	WorkerVersions *ErrorGroup_Values `protobuf:"bytes,17,opt,name=worker_versions,json=workerVersions,proto3" json:"worker_versions,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// The steps at which the tasks have failed, if any has.
+	Steps         *ErrorGroup_Values `protobuf:"bytes,18,opt,name=steps,proto3,oneof" json:"steps,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ErrorGroup) Reset() {
@@ -322,6 +324,13 @@ func (x *ErrorGroup) GetErrorType() string {
 func (x *ErrorGroup) GetWorkerVersions() *ErrorGroup_Values {
 	if x != nil {
 		return x.WorkerVersions
+	}
+	return nil
+}
+
+func (x *ErrorGroup) GetSteps() *ErrorGroup_Values {
+	if x != nil {
+		return x.Steps
 	}
 	return nil
 }
@@ -894,7 +903,8 @@ var File_switchyard_v1_error_group_proto protoreflect.FileDescriptor
 
 const file_switchyard_v1_error_group_proto_rawDesc = "" +
 	"\n" +
-	"\x1fswitchyard/v1/error_group.proto\x12\rswitchyard.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18switchyard/v1/task.proto\"\xf4\t\n" +
+	"\x1fswitchyard/v1/error_group.proto\x12\rswitchyard.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18switchyard/v1/task.proto\"\xbb\n" +
+	"\n" +
 	"\n" +
 	"ErrorGroup\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
@@ -915,7 +925,8 @@ const file_switchyard_v1_error_group_proto_rawDesc = "" +
 	"\blast_day\x18\x0f \x01(\v2!.switchyard.v1.ErrorGroup.HistoryR\alastDay\x12\x1d\n" +
 	"\n" +
 	"error_type\x18\x10 \x01(\tR\terrorType\x12I\n" +
-	"\x0fworker_versions\x18\x11 \x01(\v2 .switchyard.v1.ErrorGroup.ValuesR\x0eworkerVersions\x1a\xac\x01\n" +
+	"\x0fworker_versions\x18\x11 \x01(\v2 .switchyard.v1.ErrorGroup.ValuesR\x0eworkerVersions\x12;\n" +
+	"\x05steps\x18\x12 \x01(\v2 .switchyard.v1.ErrorGroup.ValuesH\x00R\x05steps\x88\x01\x01\x1a\xac\x01\n" +
 	"\x06Values\x12\x12\n" +
 	"\x04type\x18\x01 \x01(\tR\x04type\x128\n" +
 	"\x03top\x18\x02 \x03(\v2&.switchyard.v1.ErrorGroup.Values.CountR\x03top\x12\x1f\n" +
@@ -934,7 +945,8 @@ const file_switchyard_v1_error_group_proto_rawDesc = "" +
 	"\aHistory\x120\n" +
 	"\x05start\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x05start\x12-\n" +
 	"\x04step\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x04step\x12\x14\n" +
-	"\x05tasks\x18\x03 \x03(\x03R\x05tasks\"\xf8\x01\n" +
+	"\x05tasks\x18\x03 \x03(\x03R\x05tasksB\b\n" +
+	"\x06_steps\"\xf8\x01\n" +
 	"\x16ListErrorGroupsRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x121\n" +
@@ -1011,17 +1023,18 @@ var file_switchyard_v1_error_group_proto_depIdxs = []int32{
 	9,  // 7: switchyard.v1.ErrorGroup.last_hour:type_name -> switchyard.v1.ErrorGroup.History
 	9,  // 8: switchyard.v1.ErrorGroup.last_day:type_name -> switchyard.v1.ErrorGroup.History
 	7,  // 9: switchyard.v1.ErrorGroup.worker_versions:type_name -> switchyard.v1.ErrorGroup.Values
-	12, // 10: switchyard.v1.ListErrorGroupsRequest.filter:type_name -> switchyard.v1.TaskFilter
-	2,  // 11: switchyard.v1.ListErrorGroupsResponse.groups:type_name -> switchyard.v1.ErrorGroup
-	1,  // 12: switchyard.v1.UpdateErrorGroupRequest.action:type_name -> switchyard.v1.UpdateErrorGroupRequest.Action
-	10, // 13: switchyard.v1.ErrorGroup.Values.top:type_name -> switchyard.v1.ErrorGroup.Values.Count
-	11, // 14: switchyard.v1.ErrorGroup.History.start:type_name -> google.protobuf.Timestamp
-	13, // 15: switchyard.v1.ErrorGroup.History.step:type_name -> google.protobuf.Duration
-	16, // [16:16] is the sub-list for method output_type
-	16, // [16:16] is the sub-list for method input_type
-	16, // [16:16] is the sub-list for extension type_name
-	16, // [16:16] is the sub-list for extension extendee
-	0,  // [0:16] is the sub-list for field type_name
+	7,  // 10: switchyard.v1.ErrorGroup.steps:type_name -> switchyard.v1.ErrorGroup.Values
+	12, // 11: switchyard.v1.ListErrorGroupsRequest.filter:type_name -> switchyard.v1.TaskFilter
+	2,  // 12: switchyard.v1.ListErrorGroupsResponse.groups:type_name -> switchyard.v1.ErrorGroup
+	1,  // 13: switchyard.v1.UpdateErrorGroupRequest.action:type_name -> switchyard.v1.UpdateErrorGroupRequest.Action
+	10, // 14: switchyard.v1.ErrorGroup.Values.top:type_name -> switchyard.v1.ErrorGroup.Values.Count
+	11, // 15: switchyard.v1.ErrorGroup.History.start:type_name -> google.protobuf.Timestamp
+	13, // 16: switchyard.v1.ErrorGroup.History.step:type_name -> google.protobuf.Duration
+	17, // [17:17] is the sub-list for method output_type
+	17, // [17:17] is the sub-list for method input_type
+	17, // [17:17] is the sub-list for extension type_name
+	17, // [17:17] is the sub-list for extension extendee
+	0,  // [0:17] is the sub-list for field type_name
 }
 
 func init() { file_switchyard_v1_error_group_proto_init() }
@@ -1030,6 +1043,7 @@ func file_switchyard_v1_error_group_proto_init() {
 		return
 	}
 	file_switchyard_v1_task_proto_init()
+	file_switchyard_v1_error_group_proto_msgTypes[0].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

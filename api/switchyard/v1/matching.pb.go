@@ -1625,6 +1625,199 @@ func (x *PartitionSignalTaskResponse) GetEnded() *Task {
 	return nil
 }
 
+type PartitionSendMessageRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Header        *PartitionHeader       `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
+	Request       *SendMessageRequest    `protobuf:"bytes,2,opt,name=request,proto3" json:"request,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PartitionSendMessageRequest) Reset() {
+	*x = PartitionSendMessageRequest{}
+	mi := &file_switchyard_v1_matching_proto_msgTypes[28]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PartitionSendMessageRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PartitionSendMessageRequest) ProtoMessage() {}
+
+func (x *PartitionSendMessageRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_matching_proto_msgTypes[28]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PartitionSendMessageRequest.ProtoReflect.Descriptor instead.
+func (*PartitionSendMessageRequest) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{28}
+}
+
+func (x *PartitionSendMessageRequest) GetHeader() *PartitionHeader {
+	if x != nil {
+		return x.Header
+	}
+	return nil
+}
+
+func (x *PartitionSendMessageRequest) GetRequest() *SendMessageRequest {
+	if x != nil {
+		return x.Request
+	}
+	return nil
+}
+
+type PartitionSendMessageResponse struct {
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Response *SendMessageResponse   `protobuf:"bytes,1,opt,name=response,proto3" json:"response,omitempty"`
+	// As in PartitionListStepsResponse.
+	Ended         *Task `protobuf:"bytes,2,opt,name=ended,proto3" json:"ended,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PartitionSendMessageResponse) Reset() {
+	*x = PartitionSendMessageResponse{}
+	mi := &file_switchyard_v1_matching_proto_msgTypes[29]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PartitionSendMessageResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PartitionSendMessageResponse) ProtoMessage() {}
+
+func (x *PartitionSendMessageResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_matching_proto_msgTypes[29]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PartitionSendMessageResponse.ProtoReflect.Descriptor instead.
+func (*PartitionSendMessageResponse) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{29}
+}
+
+func (x *PartitionSendMessageResponse) GetResponse() *SendMessageResponse {
+	if x != nil {
+		return x.Response
+	}
+	return nil
+}
+
+func (x *PartitionSendMessageResponse) GetEnded() *Task {
+	if x != nil {
+		return x.Ended
+	}
+	return nil
+}
+
+type PartitionResumeTaskRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Header        *PartitionHeader       `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
+	Request       *ResumeTaskRequest     `protobuf:"bytes,2,opt,name=request,proto3" json:"request,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PartitionResumeTaskRequest) Reset() {
+	*x = PartitionResumeTaskRequest{}
+	mi := &file_switchyard_v1_matching_proto_msgTypes[30]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PartitionResumeTaskRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PartitionResumeTaskRequest) ProtoMessage() {}
+
+func (x *PartitionResumeTaskRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_matching_proto_msgTypes[30]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PartitionResumeTaskRequest.ProtoReflect.Descriptor instead.
+func (*PartitionResumeTaskRequest) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{30}
+}
+
+func (x *PartitionResumeTaskRequest) GetHeader() *PartitionHeader {
+	if x != nil {
+		return x.Header
+	}
+	return nil
+}
+
+func (x *PartitionResumeTaskRequest) GetRequest() *ResumeTaskRequest {
+	if x != nil {
+		return x.Request
+	}
+	return nil
+}
+
+type PartitionResumeTaskResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PartitionResumeTaskResponse) Reset() {
+	*x = PartitionResumeTaskResponse{}
+	mi := &file_switchyard_v1_matching_proto_msgTypes[31]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PartitionResumeTaskResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PartitionResumeTaskResponse) ProtoMessage() {}
+
+func (x *PartitionResumeTaskResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_matching_proto_msgTypes[31]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PartitionResumeTaskResponse.ProtoReflect.Descriptor instead.
+func (*PartitionResumeTaskResponse) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{31}
+}
+
 type PartitionRedriveFromStepRequest struct {
 	state         protoimpl.MessageState  `protogen:"open.v1"`
 	Header        *PartitionHeader        `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
@@ -1635,7 +1828,7 @@ type PartitionRedriveFromStepRequest struct {
 
 func (x *PartitionRedriveFromStepRequest) Reset() {
 	*x = PartitionRedriveFromStepRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[28]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1647,7 +1840,7 @@ func (x *PartitionRedriveFromStepRequest) String() string {
 func (*PartitionRedriveFromStepRequest) ProtoMessage() {}
 
 func (x *PartitionRedriveFromStepRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[28]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1660,7 +1853,7 @@ func (x *PartitionRedriveFromStepRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionRedriveFromStepRequest.ProtoReflect.Descriptor instead.
 func (*PartitionRedriveFromStepRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{28}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *PartitionRedriveFromStepRequest) GetHeader() *PartitionHeader {
@@ -1686,7 +1879,7 @@ type PartitionRedriveFromStepResponse struct {
 
 func (x *PartitionRedriveFromStepResponse) Reset() {
 	*x = PartitionRedriveFromStepResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[29]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1698,7 +1891,7 @@ func (x *PartitionRedriveFromStepResponse) String() string {
 func (*PartitionRedriveFromStepResponse) ProtoMessage() {}
 
 func (x *PartitionRedriveFromStepResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[29]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1711,7 +1904,7 @@ func (x *PartitionRedriveFromStepResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionRedriveFromStepResponse.ProtoReflect.Descriptor instead.
 func (*PartitionRedriveFromStepResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{29}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *PartitionRedriveFromStepResponse) GetResponse() *RedriveFromStepResponse {
@@ -1731,7 +1924,7 @@ type PartitionAppendLogsRequest struct {
 
 func (x *PartitionAppendLogsRequest) Reset() {
 	*x = PartitionAppendLogsRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[30]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1743,7 +1936,7 @@ func (x *PartitionAppendLogsRequest) String() string {
 func (*PartitionAppendLogsRequest) ProtoMessage() {}
 
 func (x *PartitionAppendLogsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[30]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1756,7 +1949,7 @@ func (x *PartitionAppendLogsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionAppendLogsRequest.ProtoReflect.Descriptor instead.
 func (*PartitionAppendLogsRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{30}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *PartitionAppendLogsRequest) GetHeader() *PartitionHeader {
@@ -1782,7 +1975,7 @@ type PartitionAppendLogsResponse struct {
 
 func (x *PartitionAppendLogsResponse) Reset() {
 	*x = PartitionAppendLogsResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[31]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1794,7 +1987,7 @@ func (x *PartitionAppendLogsResponse) String() string {
 func (*PartitionAppendLogsResponse) ProtoMessage() {}
 
 func (x *PartitionAppendLogsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[31]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1807,7 +2000,7 @@ func (x *PartitionAppendLogsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionAppendLogsResponse.ProtoReflect.Descriptor instead.
 func (*PartitionAppendLogsResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{31}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *PartitionAppendLogsResponse) GetResponse() *AppendLogsResponse {
@@ -1827,7 +2020,7 @@ type PartitionReadLogRequest struct {
 
 func (x *PartitionReadLogRequest) Reset() {
 	*x = PartitionReadLogRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[32]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1839,7 +2032,7 @@ func (x *PartitionReadLogRequest) String() string {
 func (*PartitionReadLogRequest) ProtoMessage() {}
 
 func (x *PartitionReadLogRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[32]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1852,7 +2045,7 @@ func (x *PartitionReadLogRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionReadLogRequest.ProtoReflect.Descriptor instead.
 func (*PartitionReadLogRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{32}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *PartitionReadLogRequest) GetHeader() *PartitionHeader {
@@ -1880,7 +2073,7 @@ type PartitionReadLogResponse struct {
 
 func (x *PartitionReadLogResponse) Reset() {
 	*x = PartitionReadLogResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[33]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1892,7 +2085,7 @@ func (x *PartitionReadLogResponse) String() string {
 func (*PartitionReadLogResponse) ProtoMessage() {}
 
 func (x *PartitionReadLogResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[33]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1905,7 +2098,7 @@ func (x *PartitionReadLogResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionReadLogResponse.ProtoReflect.Descriptor instead.
 func (*PartitionReadLogResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{33}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *PartitionReadLogResponse) GetResponse() *ReadLogResponse {
@@ -1932,7 +2125,7 @@ type PartitionWatchLeasesRequest struct {
 
 func (x *PartitionWatchLeasesRequest) Reset() {
 	*x = PartitionWatchLeasesRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[34]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1944,7 +2137,7 @@ func (x *PartitionWatchLeasesRequest) String() string {
 func (*PartitionWatchLeasesRequest) ProtoMessage() {}
 
 func (x *PartitionWatchLeasesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[34]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1957,7 +2150,7 @@ func (x *PartitionWatchLeasesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionWatchLeasesRequest.ProtoReflect.Descriptor instead.
 func (*PartitionWatchLeasesRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{34}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *PartitionWatchLeasesRequest) GetHeader() *PartitionHeader {
@@ -1983,7 +2176,7 @@ type PartitionWatchLeasesResponse struct {
 
 func (x *PartitionWatchLeasesResponse) Reset() {
 	*x = PartitionWatchLeasesResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[35]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1995,7 +2188,7 @@ func (x *PartitionWatchLeasesResponse) String() string {
 func (*PartitionWatchLeasesResponse) ProtoMessage() {}
 
 func (x *PartitionWatchLeasesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[35]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2008,7 +2201,7 @@ func (x *PartitionWatchLeasesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionWatchLeasesResponse.ProtoReflect.Descriptor instead.
 func (*PartitionWatchLeasesResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{35}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *PartitionWatchLeasesResponse) GetResponse() *WatchLeasesResponse {
@@ -2028,7 +2221,7 @@ type PartitionAwaitTasksRequest struct {
 
 func (x *PartitionAwaitTasksRequest) Reset() {
 	*x = PartitionAwaitTasksRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[36]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2040,7 +2233,7 @@ func (x *PartitionAwaitTasksRequest) String() string {
 func (*PartitionAwaitTasksRequest) ProtoMessage() {}
 
 func (x *PartitionAwaitTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[36]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2053,7 +2246,7 @@ func (x *PartitionAwaitTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionAwaitTasksRequest.ProtoReflect.Descriptor instead.
 func (*PartitionAwaitTasksRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{36}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *PartitionAwaitTasksRequest) GetHeader() *PartitionHeader {
@@ -2079,7 +2272,7 @@ type PartitionAwaitTasksResponse struct {
 
 func (x *PartitionAwaitTasksResponse) Reset() {
 	*x = PartitionAwaitTasksResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[37]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2091,7 +2284,7 @@ func (x *PartitionAwaitTasksResponse) String() string {
 func (*PartitionAwaitTasksResponse) ProtoMessage() {}
 
 func (x *PartitionAwaitTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[37]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2104,7 +2297,7 @@ func (x *PartitionAwaitTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionAwaitTasksResponse.ProtoReflect.Descriptor instead.
 func (*PartitionAwaitTasksResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{37}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *PartitionAwaitTasksResponse) GetResponse() *AwaitTasksResponse {
@@ -2127,7 +2320,7 @@ type LinkTasksRequest struct {
 
 func (x *LinkTasksRequest) Reset() {
 	*x = LinkTasksRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[38]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2139,7 +2332,7 @@ func (x *LinkTasksRequest) String() string {
 func (*LinkTasksRequest) ProtoMessage() {}
 
 func (x *LinkTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[38]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2152,7 +2345,7 @@ func (x *LinkTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LinkTasksRequest.ProtoReflect.Descriptor instead.
 func (*LinkTasksRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{38}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *LinkTasksRequest) GetNamespace() string {
@@ -2193,7 +2386,7 @@ type LinkTasksResponse struct {
 
 func (x *LinkTasksResponse) Reset() {
 	*x = LinkTasksResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[39]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2205,7 +2398,7 @@ func (x *LinkTasksResponse) String() string {
 func (*LinkTasksResponse) ProtoMessage() {}
 
 func (x *LinkTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[39]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2218,7 +2411,7 @@ func (x *LinkTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LinkTasksResponse.ProtoReflect.Descriptor instead.
 func (*LinkTasksResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{39}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *LinkTasksResponse) GetReplies() [][]byte {
@@ -2244,7 +2437,7 @@ type TrimPartitionRequest struct {
 
 func (x *TrimPartitionRequest) Reset() {
 	*x = TrimPartitionRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[40]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2256,7 +2449,7 @@ func (x *TrimPartitionRequest) String() string {
 func (*TrimPartitionRequest) ProtoMessage() {}
 
 func (x *TrimPartitionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[40]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2269,7 +2462,7 @@ func (x *TrimPartitionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrimPartitionRequest.ProtoReflect.Descriptor instead.
 func (*TrimPartitionRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{40}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *TrimPartitionRequest) GetNamespace() string {
@@ -2322,7 +2515,7 @@ type TrimPartitionResponse struct {
 
 func (x *TrimPartitionResponse) Reset() {
 	*x = TrimPartitionResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[41]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2334,7 +2527,7 @@ func (x *TrimPartitionResponse) String() string {
 func (*TrimPartitionResponse) ProtoMessage() {}
 
 func (x *TrimPartitionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[41]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2347,7 +2540,7 @@ func (x *TrimPartitionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrimPartitionResponse.ProtoReflect.Descriptor instead.
 func (*TrimPartitionResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{41}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{45}
 }
 
 type PartitionRescheduleTaskRequest struct {
@@ -2360,7 +2553,7 @@ type PartitionRescheduleTaskRequest struct {
 
 func (x *PartitionRescheduleTaskRequest) Reset() {
 	*x = PartitionRescheduleTaskRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[42]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2372,7 +2565,7 @@ func (x *PartitionRescheduleTaskRequest) String() string {
 func (*PartitionRescheduleTaskRequest) ProtoMessage() {}
 
 func (x *PartitionRescheduleTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[42]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2385,7 +2578,7 @@ func (x *PartitionRescheduleTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionRescheduleTaskRequest.ProtoReflect.Descriptor instead.
 func (*PartitionRescheduleTaskRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{42}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *PartitionRescheduleTaskRequest) GetHeader() *PartitionHeader {
@@ -2411,7 +2604,7 @@ type PartitionRescheduleTaskResponse struct {
 
 func (x *PartitionRescheduleTaskResponse) Reset() {
 	*x = PartitionRescheduleTaskResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[43]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2423,7 +2616,7 @@ func (x *PartitionRescheduleTaskResponse) String() string {
 func (*PartitionRescheduleTaskResponse) ProtoMessage() {}
 
 func (x *PartitionRescheduleTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[43]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2436,7 +2629,7 @@ func (x *PartitionRescheduleTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionRescheduleTaskResponse.ProtoReflect.Descriptor instead.
 func (*PartitionRescheduleTaskResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{43}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *PartitionRescheduleTaskResponse) GetResponse() *RescheduleTaskResponse {
@@ -2456,7 +2649,7 @@ type PartitionCancelTaskRequest struct {
 
 func (x *PartitionCancelTaskRequest) Reset() {
 	*x = PartitionCancelTaskRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[44]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2468,7 +2661,7 @@ func (x *PartitionCancelTaskRequest) String() string {
 func (*PartitionCancelTaskRequest) ProtoMessage() {}
 
 func (x *PartitionCancelTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[44]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2481,7 +2674,7 @@ func (x *PartitionCancelTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionCancelTaskRequest.ProtoReflect.Descriptor instead.
 func (*PartitionCancelTaskRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{44}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *PartitionCancelTaskRequest) GetHeader() *PartitionHeader {
@@ -2507,7 +2700,7 @@ type PartitionCancelTaskResponse struct {
 
 func (x *PartitionCancelTaskResponse) Reset() {
 	*x = PartitionCancelTaskResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[45]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2519,7 +2712,7 @@ func (x *PartitionCancelTaskResponse) String() string {
 func (*PartitionCancelTaskResponse) ProtoMessage() {}
 
 func (x *PartitionCancelTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[45]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2532,7 +2725,7 @@ func (x *PartitionCancelTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionCancelTaskResponse.ProtoReflect.Descriptor instead.
 func (*PartitionCancelTaskResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{45}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *PartitionCancelTaskResponse) GetResponse() *CancelTaskResponse {
@@ -2566,7 +2759,7 @@ type OfferTasksRequest struct {
 
 func (x *OfferTasksRequest) Reset() {
 	*x = OfferTasksRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[46]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2578,7 +2771,7 @@ func (x *OfferTasksRequest) String() string {
 func (*OfferTasksRequest) ProtoMessage() {}
 
 func (x *OfferTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[46]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2591,7 +2784,7 @@ func (x *OfferTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferTasksRequest.ProtoReflect.Descriptor instead.
 func (*OfferTasksRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{46}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *OfferTasksRequest) GetNamespace() string {
@@ -2667,7 +2860,7 @@ type OfferTasksResponse struct {
 
 func (x *OfferTasksResponse) Reset() {
 	*x = OfferTasksResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[47]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2679,7 +2872,7 @@ func (x *OfferTasksResponse) String() string {
 func (*OfferTasksResponse) ProtoMessage() {}
 
 func (x *OfferTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[47]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2692,7 +2885,7 @@ func (x *OfferTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferTasksResponse.ProtoReflect.Descriptor instead.
 func (*OfferTasksResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{47}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *OfferTasksResponse) GetTaken() bool {
@@ -2716,7 +2909,7 @@ type AllowanceReport struct {
 
 func (x *AllowanceReport) Reset() {
 	*x = AllowanceReport{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[48]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2728,7 +2921,7 @@ func (x *AllowanceReport) String() string {
 func (*AllowanceReport) ProtoMessage() {}
 
 func (x *AllowanceReport) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[48]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2741,7 +2934,7 @@ func (x *AllowanceReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllowanceReport.ProtoReflect.Descriptor instead.
 func (*AllowanceReport) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{48}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *AllowanceReport) GetUid() uint64 {
@@ -2786,7 +2979,7 @@ type TakeAllowanceRequest struct {
 
 func (x *TakeAllowanceRequest) Reset() {
 	*x = TakeAllowanceRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[49]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2798,7 +2991,7 @@ func (x *TakeAllowanceRequest) String() string {
 func (*TakeAllowanceRequest) ProtoMessage() {}
 
 func (x *TakeAllowanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[49]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2811,7 +3004,7 @@ func (x *TakeAllowanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeAllowanceRequest.ProtoReflect.Descriptor instead.
 func (*TakeAllowanceRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{49}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *TakeAllowanceRequest) GetNamespace() string {
@@ -2886,7 +3079,7 @@ type TakeAllowanceResponse struct {
 
 func (x *TakeAllowanceResponse) Reset() {
 	*x = TakeAllowanceResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[50]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2898,7 +3091,7 @@ func (x *TakeAllowanceResponse) String() string {
 func (*TakeAllowanceResponse) ProtoMessage() {}
 
 func (x *TakeAllowanceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[50]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2911,7 +3104,7 @@ func (x *TakeAllowanceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeAllowanceResponse.ProtoReflect.Descriptor instead.
 func (*TakeAllowanceResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{50}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *TakeAllowanceResponse) GetGranted() uint64 {
@@ -2955,7 +3148,7 @@ type ReturnAllowanceRequest struct {
 
 func (x *ReturnAllowanceRequest) Reset() {
 	*x = ReturnAllowanceRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[51]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2967,7 +3160,7 @@ func (x *ReturnAllowanceRequest) String() string {
 func (*ReturnAllowanceRequest) ProtoMessage() {}
 
 func (x *ReturnAllowanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[51]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2980,7 +3173,7 @@ func (x *ReturnAllowanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReturnAllowanceRequest.ProtoReflect.Descriptor instead.
 func (*ReturnAllowanceRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{51}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *ReturnAllowanceRequest) GetNamespace() string {
@@ -3020,7 +3213,7 @@ type ReturnAllowanceResponse struct {
 
 func (x *ReturnAllowanceResponse) Reset() {
 	*x = ReturnAllowanceResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[52]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3032,7 +3225,7 @@ func (x *ReturnAllowanceResponse) String() string {
 func (*ReturnAllowanceResponse) ProtoMessage() {}
 
 func (x *ReturnAllowanceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[52]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3045,7 +3238,7 @@ func (x *ReturnAllowanceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReturnAllowanceResponse.ProtoReflect.Descriptor instead.
 func (*ReturnAllowanceResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{52}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *ReturnAllowanceResponse) GetReport() *AllowanceReport {
@@ -3073,7 +3266,7 @@ type LendTokensRequest struct {
 
 func (x *LendTokensRequest) Reset() {
 	*x = LendTokensRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[53]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3085,7 +3278,7 @@ func (x *LendTokensRequest) String() string {
 func (*LendTokensRequest) ProtoMessage() {}
 
 func (x *LendTokensRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[53]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3098,7 +3291,7 @@ func (x *LendTokensRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LendTokensRequest.ProtoReflect.Descriptor instead.
 func (*LendTokensRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{53}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *LendTokensRequest) GetNamespace() string {
@@ -3162,7 +3355,7 @@ type LendTokensResponse struct {
 
 func (x *LendTokensResponse) Reset() {
 	*x = LendTokensResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[54]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3174,7 +3367,7 @@ func (x *LendTokensResponse) String() string {
 func (*LendTokensResponse) ProtoMessage() {}
 
 func (x *LendTokensResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[54]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3187,7 +3380,7 @@ func (x *LendTokensResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LendTokensResponse.ProtoReflect.Descriptor instead.
 func (*LendTokensResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{54}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *LendTokensResponse) GetLoans() []*LendTokensResponse_Loan {
@@ -3226,7 +3419,7 @@ type ChangeScheduleRequest struct {
 
 func (x *ChangeScheduleRequest) Reset() {
 	*x = ChangeScheduleRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[55]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3238,7 +3431,7 @@ func (x *ChangeScheduleRequest) String() string {
 func (*ChangeScheduleRequest) ProtoMessage() {}
 
 func (x *ChangeScheduleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[55]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3251,7 +3444,7 @@ func (x *ChangeScheduleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeScheduleRequest.ProtoReflect.Descriptor instead.
 func (*ChangeScheduleRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{55}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *ChangeScheduleRequest) GetNamespace() string {
@@ -3396,7 +3589,7 @@ type ChangeScheduleResponse struct {
 
 func (x *ChangeScheduleResponse) Reset() {
 	*x = ChangeScheduleResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[56]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3408,7 +3601,7 @@ func (x *ChangeScheduleResponse) String() string {
 func (*ChangeScheduleResponse) ProtoMessage() {}
 
 func (x *ChangeScheduleResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[56]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3421,7 +3614,7 @@ func (x *ChangeScheduleResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeScheduleResponse.ProtoReflect.Descriptor instead.
 func (*ChangeScheduleResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{56}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *ChangeScheduleResponse) GetSchedule() *Schedule {
@@ -3457,7 +3650,7 @@ type DeliverMessagesRequest struct {
 
 func (x *DeliverMessagesRequest) Reset() {
 	*x = DeliverMessagesRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[57]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3469,7 +3662,7 @@ func (x *DeliverMessagesRequest) String() string {
 func (*DeliverMessagesRequest) ProtoMessage() {}
 
 func (x *DeliverMessagesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[57]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3482,7 +3675,7 @@ func (x *DeliverMessagesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeliverMessagesRequest.ProtoReflect.Descriptor instead.
 func (*DeliverMessagesRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{57}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *DeliverMessagesRequest) GetNamespace() string {
@@ -3555,7 +3748,7 @@ type DeliverMessagesResponse struct {
 
 func (x *DeliverMessagesResponse) Reset() {
 	*x = DeliverMessagesResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[58]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3567,7 +3760,7 @@ func (x *DeliverMessagesResponse) String() string {
 func (*DeliverMessagesResponse) ProtoMessage() {}
 
 func (x *DeliverMessagesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[58]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3580,7 +3773,7 @@ func (x *DeliverMessagesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeliverMessagesResponse.ProtoReflect.Descriptor instead.
 func (*DeliverMessagesResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{58}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *DeliverMessagesResponse) GetTicket() uint64 {
@@ -3618,7 +3811,7 @@ type ShareSlotsRequest struct {
 
 func (x *ShareSlotsRequest) Reset() {
 	*x = ShareSlotsRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[59]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3630,7 +3823,7 @@ func (x *ShareSlotsRequest) String() string {
 func (*ShareSlotsRequest) ProtoMessage() {}
 
 func (x *ShareSlotsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[59]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3643,7 +3836,7 @@ func (x *ShareSlotsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShareSlotsRequest.ProtoReflect.Descriptor instead.
 func (*ShareSlotsRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{59}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *ShareSlotsRequest) GetNamespace() string {
@@ -3682,7 +3875,7 @@ type ShareSlotsResponse struct {
 
 func (x *ShareSlotsResponse) Reset() {
 	*x = ShareSlotsResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[60]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3694,7 +3887,7 @@ func (x *ShareSlotsResponse) String() string {
 func (*ShareSlotsResponse) ProtoMessage() {}
 
 func (x *ShareSlotsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[60]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3707,7 +3900,7 @@ func (x *ShareSlotsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShareSlotsResponse.ProtoReflect.Descriptor instead.
 func (*ShareSlotsResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{60}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{64}
 }
 
 type CollectSlotsRequest struct {
@@ -3723,7 +3916,7 @@ type CollectSlotsRequest struct {
 
 func (x *CollectSlotsRequest) Reset() {
 	*x = CollectSlotsRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[61]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3735,7 +3928,7 @@ func (x *CollectSlotsRequest) String() string {
 func (*CollectSlotsRequest) ProtoMessage() {}
 
 func (x *CollectSlotsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[61]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3748,7 +3941,7 @@ func (x *CollectSlotsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CollectSlotsRequest.ProtoReflect.Descriptor instead.
 func (*CollectSlotsRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{61}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *CollectSlotsRequest) GetNamespace() string {
@@ -3796,7 +3989,7 @@ type CollectSlotsResponse struct {
 
 func (x *CollectSlotsResponse) Reset() {
 	*x = CollectSlotsResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[62]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3808,7 +4001,7 @@ func (x *CollectSlotsResponse) String() string {
 func (*CollectSlotsResponse) ProtoMessage() {}
 
 func (x *CollectSlotsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[62]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3821,7 +4014,7 @@ func (x *CollectSlotsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CollectSlotsResponse.ProtoReflect.Descriptor instead.
 func (*CollectSlotsResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{62}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *CollectSlotsResponse) GetTicket() uint64 {
@@ -3877,7 +4070,7 @@ type GrantSlotsRequest struct {
 
 func (x *GrantSlotsRequest) Reset() {
 	*x = GrantSlotsRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[63]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3889,7 +4082,7 @@ func (x *GrantSlotsRequest) String() string {
 func (*GrantSlotsRequest) ProtoMessage() {}
 
 func (x *GrantSlotsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[63]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3902,7 +4095,7 @@ func (x *GrantSlotsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GrantSlotsRequest.ProtoReflect.Descriptor instead.
 func (*GrantSlotsRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{63}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *GrantSlotsRequest) GetNamespace() string {
@@ -3964,7 +4157,7 @@ type GrantSlotsResponse struct {
 
 func (x *GrantSlotsResponse) Reset() {
 	*x = GrantSlotsResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[64]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3976,7 +4169,7 @@ func (x *GrantSlotsResponse) String() string {
 func (*GrantSlotsResponse) ProtoMessage() {}
 
 func (x *GrantSlotsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[64]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3989,7 +4182,7 @@ func (x *GrantSlotsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GrantSlotsResponse.ProtoReflect.Descriptor instead.
 func (*GrantSlotsResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{64}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *GrantSlotsResponse) GetAccepted() bool {
@@ -4012,7 +4205,7 @@ type CancelPollRequest struct {
 
 func (x *CancelPollRequest) Reset() {
 	*x = CancelPollRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[65]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4024,7 +4217,7 @@ func (x *CancelPollRequest) String() string {
 func (*CancelPollRequest) ProtoMessage() {}
 
 func (x *CancelPollRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[65]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4037,7 +4230,7 @@ func (x *CancelPollRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelPollRequest.ProtoReflect.Descriptor instead.
 func (*CancelPollRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{65}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *CancelPollRequest) GetNamespace() string {
@@ -4077,7 +4270,7 @@ type CancelPollResponse struct {
 
 func (x *CancelPollResponse) Reset() {
 	*x = CancelPollResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[66]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4089,7 +4282,7 @@ func (x *CancelPollResponse) String() string {
 func (*CancelPollResponse) ProtoMessage() {}
 
 func (x *CancelPollResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[66]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4102,7 +4295,7 @@ func (x *CancelPollResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelPollResponse.ProtoReflect.Descriptor instead.
 func (*CancelPollResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{66}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *CancelPollResponse) GetFound() bool {
@@ -4127,7 +4320,7 @@ type CancelWorkerPollsRequest struct {
 
 func (x *CancelWorkerPollsRequest) Reset() {
 	*x = CancelWorkerPollsRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[67]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4139,7 +4332,7 @@ func (x *CancelWorkerPollsRequest) String() string {
 func (*CancelWorkerPollsRequest) ProtoMessage() {}
 
 func (x *CancelWorkerPollsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[67]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4152,7 +4345,7 @@ func (x *CancelWorkerPollsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelWorkerPollsRequest.ProtoReflect.Descriptor instead.
 func (*CancelWorkerPollsRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{67}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *CancelWorkerPollsRequest) GetNamespace() string {
@@ -4200,7 +4393,7 @@ type CancelWorkerPollsResponse struct {
 
 func (x *CancelWorkerPollsResponse) Reset() {
 	*x = CancelWorkerPollsResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[68]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4212,7 +4405,7 @@ func (x *CancelWorkerPollsResponse) String() string {
 func (*CancelWorkerPollsResponse) ProtoMessage() {}
 
 func (x *CancelWorkerPollsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[68]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4225,7 +4418,7 @@ func (x *CancelWorkerPollsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelWorkerPollsResponse.ProtoReflect.Descriptor instead.
 func (*CancelWorkerPollsResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{68}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *CancelWorkerPollsResponse) GetCancelled() int32 {
@@ -4246,7 +4439,7 @@ type ForceLoadPartitionRequest struct {
 
 func (x *ForceLoadPartitionRequest) Reset() {
 	*x = ForceLoadPartitionRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[69]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4258,7 +4451,7 @@ func (x *ForceLoadPartitionRequest) String() string {
 func (*ForceLoadPartitionRequest) ProtoMessage() {}
 
 func (x *ForceLoadPartitionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[69]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4271,7 +4464,7 @@ func (x *ForceLoadPartitionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForceLoadPartitionRequest.ProtoReflect.Descriptor instead.
 func (*ForceLoadPartitionRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{69}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *ForceLoadPartitionRequest) GetNamespace() string {
@@ -4307,7 +4500,7 @@ type ForceLoadPartitionResponse struct {
 
 func (x *ForceLoadPartitionResponse) Reset() {
 	*x = ForceLoadPartitionResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[70]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4319,7 +4512,7 @@ func (x *ForceLoadPartitionResponse) String() string {
 func (*ForceLoadPartitionResponse) ProtoMessage() {}
 
 func (x *ForceLoadPartitionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[70]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4332,7 +4525,7 @@ func (x *ForceLoadPartitionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForceLoadPartitionResponse.ProtoReflect.Descriptor instead.
 func (*ForceLoadPartitionResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{70}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *ForceLoadPartitionResponse) GetWasLoaded() bool {
@@ -4361,7 +4554,7 @@ type ForceUnloadPartitionRequest struct {
 
 func (x *ForceUnloadPartitionRequest) Reset() {
 	*x = ForceUnloadPartitionRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[71]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4373,7 +4566,7 @@ func (x *ForceUnloadPartitionRequest) String() string {
 func (*ForceUnloadPartitionRequest) ProtoMessage() {}
 
 func (x *ForceUnloadPartitionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[71]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4386,7 +4579,7 @@ func (x *ForceUnloadPartitionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForceUnloadPartitionRequest.ProtoReflect.Descriptor instead.
 func (*ForceUnloadPartitionRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{71}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *ForceUnloadPartitionRequest) GetNamespace() string {
@@ -4426,7 +4619,7 @@ type ForceUnloadPartitionResponse struct {
 
 func (x *ForceUnloadPartitionResponse) Reset() {
 	*x = ForceUnloadPartitionResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[72]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4438,7 +4631,7 @@ func (x *ForceUnloadPartitionResponse) String() string {
 func (*ForceUnloadPartitionResponse) ProtoMessage() {}
 
 func (x *ForceUnloadPartitionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[72]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4451,7 +4644,7 @@ func (x *ForceUnloadPartitionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForceUnloadPartitionResponse.ProtoReflect.Descriptor instead.
 func (*ForceUnloadPartitionResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{72}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *ForceUnloadPartitionResponse) GetWasLoaded() bool {
@@ -4472,7 +4665,7 @@ type ConfigurePartitionRequest struct {
 
 func (x *ConfigurePartitionRequest) Reset() {
 	*x = ConfigurePartitionRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[73]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4484,7 +4677,7 @@ func (x *ConfigurePartitionRequest) String() string {
 func (*ConfigurePartitionRequest) ProtoMessage() {}
 
 func (x *ConfigurePartitionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[73]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4497,7 +4690,7 @@ func (x *ConfigurePartitionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigurePartitionRequest.ProtoReflect.Descriptor instead.
 func (*ConfigurePartitionRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{73}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *ConfigurePartitionRequest) GetNamespace() string {
@@ -4529,7 +4722,7 @@ type ConfigurePartitionResponse struct {
 
 func (x *ConfigurePartitionResponse) Reset() {
 	*x = ConfigurePartitionResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[74]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4541,7 +4734,7 @@ func (x *ConfigurePartitionResponse) String() string {
 func (*ConfigurePartitionResponse) ProtoMessage() {}
 
 func (x *ConfigurePartitionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[74]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4554,7 +4747,7 @@ func (x *ConfigurePartitionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigurePartitionResponse.ProtoReflect.Descriptor instead.
 func (*ConfigurePartitionResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{74}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{78}
 }
 
 type ConfirmPlacementRequest struct {
@@ -4570,7 +4763,7 @@ type ConfirmPlacementRequest struct {
 
 func (x *ConfirmPlacementRequest) Reset() {
 	*x = ConfirmPlacementRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[75]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4582,7 +4775,7 @@ func (x *ConfirmPlacementRequest) String() string {
 func (*ConfirmPlacementRequest) ProtoMessage() {}
 
 func (x *ConfirmPlacementRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[75]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4595,7 +4788,7 @@ func (x *ConfirmPlacementRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmPlacementRequest.ProtoReflect.Descriptor instead.
 func (*ConfirmPlacementRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{75}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *ConfirmPlacementRequest) GetNamespace() string {
@@ -4636,7 +4829,7 @@ type ConfirmPlacementResponse struct {
 
 func (x *ConfirmPlacementResponse) Reset() {
 	*x = ConfirmPlacementResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[76]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4648,7 +4841,7 @@ func (x *ConfirmPlacementResponse) String() string {
 func (*ConfirmPlacementResponse) ProtoMessage() {}
 
 func (x *ConfirmPlacementResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[76]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4661,7 +4854,7 @@ func (x *ConfirmPlacementResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmPlacementResponse.ProtoReflect.Descriptor instead.
 func (*ConfirmPlacementResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{76}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *ConfirmPlacementResponse) GetHighestId() []byte {
@@ -4688,7 +4881,7 @@ type FindKeysRequest struct {
 
 func (x *FindKeysRequest) Reset() {
 	*x = FindKeysRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[77]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4700,7 +4893,7 @@ func (x *FindKeysRequest) String() string {
 func (*FindKeysRequest) ProtoMessage() {}
 
 func (x *FindKeysRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[77]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4713,7 +4906,7 @@ func (x *FindKeysRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindKeysRequest.ProtoReflect.Descriptor instead.
 func (*FindKeysRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{77}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *FindKeysRequest) GetNamespace() string {
@@ -4773,7 +4966,7 @@ type FindKeysResponse struct {
 
 func (x *FindKeysResponse) Reset() {
 	*x = FindKeysResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[78]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4785,7 +4978,7 @@ func (x *FindKeysResponse) String() string {
 func (*FindKeysResponse) ProtoMessage() {}
 
 func (x *FindKeysResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[78]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4798,7 +4991,7 @@ func (x *FindKeysResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindKeysResponse.ProtoReflect.Descriptor instead.
 func (*FindKeysResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{78}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *FindKeysResponse) GetHeld() []string {
@@ -4841,7 +5034,7 @@ type PublishCountsRequest struct {
 
 func (x *PublishCountsRequest) Reset() {
 	*x = PublishCountsRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[79]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4853,7 +5046,7 @@ func (x *PublishCountsRequest) String() string {
 func (*PublishCountsRequest) ProtoMessage() {}
 
 func (x *PublishCountsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[79]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4866,7 +5059,7 @@ func (x *PublishCountsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PublishCountsRequest.ProtoReflect.Descriptor instead.
 func (*PublishCountsRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{79}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *PublishCountsRequest) GetNamespace() string {
@@ -4913,7 +5106,7 @@ type PublishCountsResponse struct {
 
 func (x *PublishCountsResponse) Reset() {
 	*x = PublishCountsResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[80]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4925,7 +5118,7 @@ func (x *PublishCountsResponse) String() string {
 func (*PublishCountsResponse) ProtoMessage() {}
 
 func (x *PublishCountsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[80]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4938,7 +5131,7 @@ func (x *PublishCountsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PublishCountsResponse.ProtoReflect.Descriptor instead.
 func (*PublishCountsResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{80}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *PublishCountsResponse) GetWasLoaded() bool {
@@ -4986,7 +5179,7 @@ type DropPartitionRequest struct {
 
 func (x *DropPartitionRequest) Reset() {
 	*x = DropPartitionRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[81]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4998,7 +5191,7 @@ func (x *DropPartitionRequest) String() string {
 func (*DropPartitionRequest) ProtoMessage() {}
 
 func (x *DropPartitionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[81]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5011,7 +5204,7 @@ func (x *DropPartitionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropPartitionRequest.ProtoReflect.Descriptor instead.
 func (*DropPartitionRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{81}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *DropPartitionRequest) GetNamespace() string {
@@ -5066,7 +5259,7 @@ type DropPartitionResponse struct {
 
 func (x *DropPartitionResponse) Reset() {
 	*x = DropPartitionResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[82]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5078,7 +5271,7 @@ func (x *DropPartitionResponse) String() string {
 func (*DropPartitionResponse) ProtoMessage() {}
 
 func (x *DropPartitionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[82]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5091,7 +5284,7 @@ func (x *DropPartitionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropPartitionResponse.ProtoReflect.Descriptor instead.
 func (*DropPartitionResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{82}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *DropPartitionResponse) GetTasks() int64 {
@@ -5121,7 +5314,7 @@ type DescribePartitionRequest struct {
 
 func (x *DescribePartitionRequest) Reset() {
 	*x = DescribePartitionRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[83]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5133,7 +5326,7 @@ func (x *DescribePartitionRequest) String() string {
 func (*DescribePartitionRequest) ProtoMessage() {}
 
 func (x *DescribePartitionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[83]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5146,7 +5339,7 @@ func (x *DescribePartitionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribePartitionRequest.ProtoReflect.Descriptor instead.
 func (*DescribePartitionRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{83}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *DescribePartitionRequest) GetNamespace() string {
@@ -5238,7 +5431,7 @@ type DescribePartitionResponse struct {
 
 func (x *DescribePartitionResponse) Reset() {
 	*x = DescribePartitionResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[84]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5250,7 +5443,7 @@ func (x *DescribePartitionResponse) String() string {
 func (*DescribePartitionResponse) ProtoMessage() {}
 
 func (x *DescribePartitionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[84]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5263,7 +5456,7 @@ func (x *DescribePartitionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribePartitionResponse.ProtoReflect.Descriptor instead.
 func (*DescribePartitionResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{84}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *DescribePartitionResponse) GetLoaded() bool {
@@ -5415,7 +5608,7 @@ type QueueActivity struct {
 
 func (x *QueueActivity) Reset() {
 	*x = QueueActivity{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[85]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5427,7 +5620,7 @@ func (x *QueueActivity) String() string {
 func (*QueueActivity) ProtoMessage() {}
 
 func (x *QueueActivity) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[85]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5440,7 +5633,7 @@ func (x *QueueActivity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueActivity.ProtoReflect.Descriptor instead.
 func (*QueueActivity) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{85}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *QueueActivity) GetNamespace() string {
@@ -5603,7 +5796,7 @@ type KindActivity struct {
 
 func (x *KindActivity) Reset() {
 	*x = KindActivity{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[86]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5615,7 +5808,7 @@ func (x *KindActivity) String() string {
 func (*KindActivity) ProtoMessage() {}
 
 func (x *KindActivity) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[86]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5628,7 +5821,7 @@ func (x *KindActivity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KindActivity.ProtoReflect.Descriptor instead.
 func (*KindActivity) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{86}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *KindActivity) GetTaken() []uint64 {
@@ -5661,7 +5854,7 @@ type SilentActivity struct {
 
 func (x *SilentActivity) Reset() {
 	*x = SilentActivity{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[87]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5673,7 +5866,7 @@ func (x *SilentActivity) String() string {
 func (*SilentActivity) ProtoMessage() {}
 
 func (x *SilentActivity) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[87]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5686,7 +5879,7 @@ func (x *SilentActivity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SilentActivity.ProtoReflect.Descriptor instead.
 func (*SilentActivity) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{87}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *SilentActivity) GetTasks() int64 {
@@ -5733,7 +5926,7 @@ type ReportActivityRequest struct {
 
 func (x *ReportActivityRequest) Reset() {
 	*x = ReportActivityRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[88]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5745,7 +5938,7 @@ func (x *ReportActivityRequest) String() string {
 func (*ReportActivityRequest) ProtoMessage() {}
 
 func (x *ReportActivityRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[88]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5758,7 +5951,7 @@ func (x *ReportActivityRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportActivityRequest.ProtoReflect.Descriptor instead.
 func (*ReportActivityRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{88}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *ReportActivityRequest) GetQueues() []*QueueActivity {
@@ -5776,7 +5969,7 @@ type ReportActivityResponse struct {
 
 func (x *ReportActivityResponse) Reset() {
 	*x = ReportActivityResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[89]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5788,7 +5981,7 @@ func (x *ReportActivityResponse) String() string {
 func (*ReportActivityResponse) ProtoMessage() {}
 
 func (x *ReportActivityResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[89]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5801,7 +5994,7 @@ func (x *ReportActivityResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportActivityResponse.ProtoReflect.Descriptor instead.
 func (*ReportActivityResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{89}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{93}
 }
 
 type RankQueuesRequest struct {
@@ -5818,7 +6011,7 @@ type RankQueuesRequest struct {
 
 func (x *RankQueuesRequest) Reset() {
 	*x = RankQueuesRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[90]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5830,7 +6023,7 @@ func (x *RankQueuesRequest) String() string {
 func (*RankQueuesRequest) ProtoMessage() {}
 
 func (x *RankQueuesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[90]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5843,7 +6036,7 @@ func (x *RankQueuesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RankQueuesRequest.ProtoReflect.Descriptor instead.
 func (*RankQueuesRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{90}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *RankQueuesRequest) GetNamespace() string {
@@ -5891,7 +6084,7 @@ type RankQueuesResponse struct {
 
 func (x *RankQueuesResponse) Reset() {
 	*x = RankQueuesResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[91]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5903,7 +6096,7 @@ func (x *RankQueuesResponse) String() string {
 func (*RankQueuesResponse) ProtoMessage() {}
 
 func (x *RankQueuesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[91]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5916,7 +6109,7 @@ func (x *RankQueuesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RankQueuesResponse.ProtoReflect.Descriptor instead.
 func (*RankQueuesResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{91}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *RankQueuesResponse) GetQueues() []string {
@@ -5951,7 +6144,7 @@ type ReadTrendsRequest struct {
 
 func (x *ReadTrendsRequest) Reset() {
 	*x = ReadTrendsRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[92]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5963,7 +6156,7 @@ func (x *ReadTrendsRequest) String() string {
 func (*ReadTrendsRequest) ProtoMessage() {}
 
 func (x *ReadTrendsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[92]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5976,7 +6169,7 @@ func (x *ReadTrendsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadTrendsRequest.ProtoReflect.Descriptor instead.
 func (*ReadTrendsRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{92}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *ReadTrendsRequest) GetMinutes() int32 {
@@ -6039,7 +6232,7 @@ type ReadTrendsResponse struct {
 
 func (x *ReadTrendsResponse) Reset() {
 	*x = ReadTrendsResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[93]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6051,7 +6244,7 @@ func (x *ReadTrendsResponse) String() string {
 func (*ReadTrendsResponse) ProtoMessage() {}
 
 func (x *ReadTrendsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[93]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6064,7 +6257,7 @@ func (x *ReadTrendsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadTrendsResponse.ProtoReflect.Descriptor instead.
 func (*ReadTrendsResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{93}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *ReadTrendsResponse) GetFirstMinute() int32 {
@@ -6125,7 +6318,7 @@ type QueueTrend struct {
 
 func (x *QueueTrend) Reset() {
 	*x = QueueTrend{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[94]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6137,7 +6330,7 @@ func (x *QueueTrend) String() string {
 func (*QueueTrend) ProtoMessage() {}
 
 func (x *QueueTrend) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[94]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6150,7 +6343,7 @@ func (x *QueueTrend) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueTrend.ProtoReflect.Descriptor instead.
 func (*QueueTrend) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{94}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *QueueTrend) GetNamespace() string {
@@ -6205,7 +6398,7 @@ type SurveyPartitionRequest struct {
 
 func (x *SurveyPartitionRequest) Reset() {
 	*x = SurveyPartitionRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[95]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6217,7 +6410,7 @@ func (x *SurveyPartitionRequest) String() string {
 func (*SurveyPartitionRequest) ProtoMessage() {}
 
 func (x *SurveyPartitionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[95]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6230,7 +6423,7 @@ func (x *SurveyPartitionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SurveyPartitionRequest.ProtoReflect.Descriptor instead.
 func (*SurveyPartitionRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{95}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *SurveyPartitionRequest) GetNamespace() string {
@@ -6285,7 +6478,7 @@ type SurveyPartitionResponse struct {
 
 func (x *SurveyPartitionResponse) Reset() {
 	*x = SurveyPartitionResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[96]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6297,7 +6490,7 @@ func (x *SurveyPartitionResponse) String() string {
 func (*SurveyPartitionResponse) ProtoMessage() {}
 
 func (x *SurveyPartitionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[96]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6310,7 +6503,7 @@ func (x *SurveyPartitionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SurveyPartitionResponse.ProtoReflect.Descriptor instead.
 func (*SurveyPartitionResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{96}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *SurveyPartitionResponse) GetSurvey() []byte {
@@ -6333,7 +6526,7 @@ type PurgePartitionRequest struct {
 
 func (x *PurgePartitionRequest) Reset() {
 	*x = PurgePartitionRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[97]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6345,7 +6538,7 @@ func (x *PurgePartitionRequest) String() string {
 func (*PurgePartitionRequest) ProtoMessage() {}
 
 func (x *PurgePartitionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[97]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6358,7 +6551,7 @@ func (x *PurgePartitionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgePartitionRequest.ProtoReflect.Descriptor instead.
 func (*PurgePartitionRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{97}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *PurgePartitionRequest) GetNamespace() string {
@@ -6405,7 +6598,7 @@ type PurgePartitionResponse struct {
 
 func (x *PurgePartitionResponse) Reset() {
 	*x = PurgePartitionResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[98]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6417,7 +6610,7 @@ func (x *PurgePartitionResponse) String() string {
 func (*PurgePartitionResponse) ProtoMessage() {}
 
 func (x *PurgePartitionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[98]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6430,7 +6623,7 @@ func (x *PurgePartitionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgePartitionResponse.ProtoReflect.Descriptor instead.
 func (*PurgePartitionResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{98}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *PurgePartitionResponse) GetPurged() int64 {
@@ -6451,7 +6644,7 @@ type ListPartitionDeadTasksRequest struct {
 
 func (x *ListPartitionDeadTasksRequest) Reset() {
 	*x = ListPartitionDeadTasksRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[99]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6463,7 +6656,7 @@ func (x *ListPartitionDeadTasksRequest) String() string {
 func (*ListPartitionDeadTasksRequest) ProtoMessage() {}
 
 func (x *ListPartitionDeadTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[99]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6476,7 +6669,7 @@ func (x *ListPartitionDeadTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListPartitionDeadTasksRequest.ProtoReflect.Descriptor instead.
 func (*ListPartitionDeadTasksRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{99}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *ListPartitionDeadTasksRequest) GetPartition() int32 {
@@ -6502,7 +6695,7 @@ type ListPartitionDeadTasksResponse struct {
 
 func (x *ListPartitionDeadTasksResponse) Reset() {
 	*x = ListPartitionDeadTasksResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[100]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6514,7 +6707,7 @@ func (x *ListPartitionDeadTasksResponse) String() string {
 func (*ListPartitionDeadTasksResponse) ProtoMessage() {}
 
 func (x *ListPartitionDeadTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[100]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6527,7 +6720,7 @@ func (x *ListPartitionDeadTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListPartitionDeadTasksResponse.ProtoReflect.Descriptor instead.
 func (*ListPartitionDeadTasksResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{100}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *ListPartitionDeadTasksResponse) GetResponse() *ListDeadTasksResponse {
@@ -6550,7 +6743,7 @@ type RedrivePartitionRequest struct {
 
 func (x *RedrivePartitionRequest) Reset() {
 	*x = RedrivePartitionRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[101]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6562,7 +6755,7 @@ func (x *RedrivePartitionRequest) String() string {
 func (*RedrivePartitionRequest) ProtoMessage() {}
 
 func (x *RedrivePartitionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[101]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6575,7 +6768,7 @@ func (x *RedrivePartitionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RedrivePartitionRequest.ProtoReflect.Descriptor instead.
 func (*RedrivePartitionRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{101}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *RedrivePartitionRequest) GetPartition() int32 {
@@ -6616,7 +6809,7 @@ type RedrivePartitionResponse struct {
 
 func (x *RedrivePartitionResponse) Reset() {
 	*x = RedrivePartitionResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[102]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6628,7 +6821,7 @@ func (x *RedrivePartitionResponse) String() string {
 func (*RedrivePartitionResponse) ProtoMessage() {}
 
 func (x *RedrivePartitionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[102]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6641,7 +6834,7 @@ func (x *RedrivePartitionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RedrivePartitionResponse.ProtoReflect.Descriptor instead.
 func (*RedrivePartitionResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{102}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *RedrivePartitionResponse) GetRedriven() int64 {
@@ -6682,7 +6875,7 @@ type PartitionCallRequest struct {
 
 func (x *PartitionCallRequest) Reset() {
 	*x = PartitionCallRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[103]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6694,7 +6887,7 @@ func (x *PartitionCallRequest) String() string {
 func (*PartitionCallRequest) ProtoMessage() {}
 
 func (x *PartitionCallRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[103]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6707,7 +6900,7 @@ func (x *PartitionCallRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionCallRequest.ProtoReflect.Descriptor instead.
 func (*PartitionCallRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{103}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *PartitionCallRequest) GetHeader() *PartitionHeader {
@@ -6734,7 +6927,7 @@ type PartitionCallResponse struct {
 
 func (x *PartitionCallResponse) Reset() {
 	*x = PartitionCallResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[104]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6746,7 +6939,7 @@ func (x *PartitionCallResponse) String() string {
 func (*PartitionCallResponse) ProtoMessage() {}
 
 func (x *PartitionCallResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[104]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6759,7 +6952,7 @@ func (x *PartitionCallResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionCallResponse.ProtoReflect.Descriptor instead.
 func (*PartitionCallResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{104}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *PartitionCallResponse) GetResponse() *CallResponse {
@@ -6787,7 +6980,7 @@ type PartitionPollCallsRequest struct {
 
 func (x *PartitionPollCallsRequest) Reset() {
 	*x = PartitionPollCallsRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[105]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6799,7 +6992,7 @@ func (x *PartitionPollCallsRequest) String() string {
 func (*PartitionPollCallsRequest) ProtoMessage() {}
 
 func (x *PartitionPollCallsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[105]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6812,7 +7005,7 @@ func (x *PartitionPollCallsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionPollCallsRequest.ProtoReflect.Descriptor instead.
 func (*PartitionPollCallsRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{105}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *PartitionPollCallsRequest) GetHeader() *PartitionHeader {
@@ -6846,7 +7039,7 @@ type PartitionPollCallsResponse struct {
 
 func (x *PartitionPollCallsResponse) Reset() {
 	*x = PartitionPollCallsResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[106]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6858,7 +7051,7 @@ func (x *PartitionPollCallsResponse) String() string {
 func (*PartitionPollCallsResponse) ProtoMessage() {}
 
 func (x *PartitionPollCallsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[106]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6871,7 +7064,7 @@ func (x *PartitionPollCallsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionPollCallsResponse.ProtoReflect.Descriptor instead.
 func (*PartitionPollCallsResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{106}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *PartitionPollCallsResponse) GetResponse() *PollCallsResponse {
@@ -6898,7 +7091,7 @@ type PartitionAnswerCallsRequest struct {
 
 func (x *PartitionAnswerCallsRequest) Reset() {
 	*x = PartitionAnswerCallsRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[107]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6910,7 +7103,7 @@ func (x *PartitionAnswerCallsRequest) String() string {
 func (*PartitionAnswerCallsRequest) ProtoMessage() {}
 
 func (x *PartitionAnswerCallsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[107]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6923,7 +7116,7 @@ func (x *PartitionAnswerCallsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionAnswerCallsRequest.ProtoReflect.Descriptor instead.
 func (*PartitionAnswerCallsRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{107}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *PartitionAnswerCallsRequest) GetHeader() *PartitionHeader {
@@ -6949,7 +7142,7 @@ type PartitionAnswerCallsResponse struct {
 
 func (x *PartitionAnswerCallsResponse) Reset() {
 	*x = PartitionAnswerCallsResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[108]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6961,7 +7154,7 @@ func (x *PartitionAnswerCallsResponse) String() string {
 func (*PartitionAnswerCallsResponse) ProtoMessage() {}
 
 func (x *PartitionAnswerCallsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[108]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6974,7 +7167,7 @@ func (x *PartitionAnswerCallsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionAnswerCallsResponse.ProtoReflect.Descriptor instead.
 func (*PartitionAnswerCallsResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{108}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *PartitionAnswerCallsResponse) GetResponse() *AnswerCallsResponse {
@@ -7033,7 +7226,7 @@ type StoredQueue struct {
 
 func (x *StoredQueue) Reset() {
 	*x = StoredQueue{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[109]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7045,7 +7238,7 @@ func (x *StoredQueue) String() string {
 func (*StoredQueue) ProtoMessage() {}
 
 func (x *StoredQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[109]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7058,7 +7251,7 @@ func (x *StoredQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoredQueue.ProtoReflect.Descriptor instead.
 func (*StoredQueue) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{109}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *StoredQueue) GetNamespace() string {
@@ -7242,7 +7435,7 @@ type StoredErrorMark struct {
 
 func (x *StoredErrorMark) Reset() {
 	*x = StoredErrorMark{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[110]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7254,7 +7447,7 @@ func (x *StoredErrorMark) String() string {
 func (*StoredErrorMark) ProtoMessage() {}
 
 func (x *StoredErrorMark) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[110]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7267,7 +7460,7 @@ func (x *StoredErrorMark) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoredErrorMark.ProtoReflect.Descriptor instead.
 func (*StoredErrorMark) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{110}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *StoredErrorMark) GetGroup() string {
@@ -7305,7 +7498,7 @@ type StoredPlacement struct {
 
 func (x *StoredPlacement) Reset() {
 	*x = StoredPlacement{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[111]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7317,7 +7510,7 @@ func (x *StoredPlacement) String() string {
 func (*StoredPlacement) ProtoMessage() {}
 
 func (x *StoredPlacement) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[111]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7330,7 +7523,7 @@ func (x *StoredPlacement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoredPlacement.ProtoReflect.Descriptor instead.
 func (*StoredPlacement) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{111}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *StoredPlacement) GetVersion() int64 {
@@ -7372,7 +7565,7 @@ type StoredKeyPlacement struct {
 
 func (x *StoredKeyPlacement) Reset() {
 	*x = StoredKeyPlacement{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[112]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7384,7 +7577,7 @@ func (x *StoredKeyPlacement) String() string {
 func (*StoredKeyPlacement) ProtoMessage() {}
 
 func (x *StoredKeyPlacement) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[112]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7397,7 +7590,7 @@ func (x *StoredKeyPlacement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoredKeyPlacement.ProtoReflect.Descriptor instead.
 func (*StoredKeyPlacement) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{112}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *StoredKeyPlacement) GetVersion() int64 {
@@ -7449,7 +7642,7 @@ type PastPartitions struct {
 
 func (x *PastPartitions) Reset() {
 	*x = PastPartitions{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[113]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7461,7 +7654,7 @@ func (x *PastPartitions) String() string {
 func (*PastPartitions) ProtoMessage() {}
 
 func (x *PastPartitions) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[113]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7474,7 +7667,7 @@ func (x *PastPartitions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PastPartitions.ProtoReflect.Descriptor instead.
 func (*PastPartitions) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{113}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *PastPartitions) GetWritePartitions() int32 {
@@ -7511,7 +7704,7 @@ type RepairPartitionRequest struct {
 
 func (x *RepairPartitionRequest) Reset() {
 	*x = RepairPartitionRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[114]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7523,7 +7716,7 @@ func (x *RepairPartitionRequest) String() string {
 func (*RepairPartitionRequest) ProtoMessage() {}
 
 func (x *RepairPartitionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[114]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7536,7 +7729,7 @@ func (x *RepairPartitionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RepairPartitionRequest.ProtoReflect.Descriptor instead.
 func (*RepairPartitionRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{114}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *RepairPartitionRequest) GetNamespace() string {
@@ -7583,7 +7776,7 @@ type RepairPartitionResponse struct {
 
 func (x *RepairPartitionResponse) Reset() {
 	*x = RepairPartitionResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[115]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7595,7 +7788,7 @@ func (x *RepairPartitionResponse) String() string {
 func (*RepairPartitionResponse) ProtoMessage() {}
 
 func (x *RepairPartitionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[115]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7608,7 +7801,7 @@ func (x *RepairPartitionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RepairPartitionResponse.ProtoReflect.Descriptor instead.
 func (*RepairPartitionResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{115}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *RepairPartitionResponse) GetReport() *RepairReport {
@@ -7635,7 +7828,7 @@ type StoredOperation struct {
 
 func (x *StoredOperation) Reset() {
 	*x = StoredOperation{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[116]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7647,7 +7840,7 @@ func (x *StoredOperation) String() string {
 func (*StoredOperation) ProtoMessage() {}
 
 func (x *StoredOperation) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[116]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7660,7 +7853,7 @@ func (x *StoredOperation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoredOperation.ProtoReflect.Descriptor instead.
 func (*StoredOperation) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{116}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *StoredOperation) GetOperation() *Operation {
@@ -7712,7 +7905,7 @@ type OperationPart struct {
 
 func (x *OperationPart) Reset() {
 	*x = OperationPart{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[117]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7724,7 +7917,7 @@ func (x *OperationPart) String() string {
 func (*OperationPart) ProtoMessage() {}
 
 func (x *OperationPart) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[117]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7737,7 +7930,7 @@ func (x *OperationPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OperationPart.ProtoReflect.Descriptor instead.
 func (*OperationPart) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{117}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *OperationPart) GetPartition() int32 {
@@ -7818,7 +8011,7 @@ type ChangeOperationRequest struct {
 
 func (x *ChangeOperationRequest) Reset() {
 	*x = ChangeOperationRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[118]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7830,7 +8023,7 @@ func (x *ChangeOperationRequest) String() string {
 func (*ChangeOperationRequest) ProtoMessage() {}
 
 func (x *ChangeOperationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[118]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7843,7 +8036,7 @@ func (x *ChangeOperationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeOperationRequest.ProtoReflect.Descriptor instead.
 func (*ChangeOperationRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{118}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *ChangeOperationRequest) GetChange() isChangeOperationRequest_Change {
@@ -7903,7 +8096,7 @@ type ChangeOperationResponse struct {
 
 func (x *ChangeOperationResponse) Reset() {
 	*x = ChangeOperationResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[119]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7915,7 +8108,7 @@ func (x *ChangeOperationResponse) String() string {
 func (*ChangeOperationResponse) ProtoMessage() {}
 
 func (x *ChangeOperationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[119]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7928,7 +8121,7 @@ func (x *ChangeOperationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeOperationResponse.ProtoReflect.Descriptor instead.
 func (*ChangeOperationResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{119}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *ChangeOperationResponse) GetOperation() *Operation {
@@ -7954,7 +8147,7 @@ type StepOperationRequest struct {
 
 func (x *StepOperationRequest) Reset() {
 	*x = StepOperationRequest{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[120]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7966,7 +8159,7 @@ func (x *StepOperationRequest) String() string {
 func (*StepOperationRequest) ProtoMessage() {}
 
 func (x *StepOperationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[120]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7979,7 +8172,7 @@ func (x *StepOperationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepOperationRequest.ProtoReflect.Descriptor instead.
 func (*StepOperationRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{120}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *StepOperationRequest) GetOperation() *Operation {
@@ -8026,7 +8219,7 @@ type StepOperationResponse struct {
 
 func (x *StepOperationResponse) Reset() {
 	*x = StepOperationResponse{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[121]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8038,7 +8231,7 @@ func (x *StepOperationResponse) String() string {
 func (*StepOperationResponse) ProtoMessage() {}
 
 func (x *StepOperationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[121]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8051,7 +8244,7 @@ func (x *StepOperationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepOperationResponse.ProtoReflect.Descriptor instead.
 func (*StepOperationResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{121}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *StepOperationResponse) GetPart() *OperationPart {
@@ -8074,7 +8267,7 @@ type LendTokensRequest_Want struct {
 
 func (x *LendTokensRequest_Want) Reset() {
 	*x = LendTokensRequest_Want{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[122]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8086,7 +8279,7 @@ func (x *LendTokensRequest_Want) String() string {
 func (*LendTokensRequest_Want) ProtoMessage() {}
 
 func (x *LendTokensRequest_Want) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[122]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8099,7 +8292,7 @@ func (x *LendTokensRequest_Want) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LendTokensRequest_Want.ProtoReflect.Descriptor instead.
 func (*LendTokensRequest_Want) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{53, 0}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{57, 0}
 }
 
 func (x *LendTokensRequest_Want) GetKey() []byte {
@@ -8135,7 +8328,7 @@ type LendTokensRequest_Repayment struct {
 
 func (x *LendTokensRequest_Repayment) Reset() {
 	*x = LendTokensRequest_Repayment{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[123]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8147,7 +8340,7 @@ func (x *LendTokensRequest_Repayment) String() string {
 func (*LendTokensRequest_Repayment) ProtoMessage() {}
 
 func (x *LendTokensRequest_Repayment) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[123]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8160,7 +8353,7 @@ func (x *LendTokensRequest_Repayment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LendTokensRequest_Repayment.ProtoReflect.Descriptor instead.
 func (*LendTokensRequest_Repayment) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{53, 1}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{57, 1}
 }
 
 func (x *LendTokensRequest_Repayment) GetKey() []byte {
@@ -8196,7 +8389,7 @@ type LendTokensResponse_Loan struct {
 
 func (x *LendTokensResponse_Loan) Reset() {
 	*x = LendTokensResponse_Loan{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[124]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8208,7 +8401,7 @@ func (x *LendTokensResponse_Loan) String() string {
 func (*LendTokensResponse_Loan) ProtoMessage() {}
 
 func (x *LendTokensResponse_Loan) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[124]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8221,7 +8414,7 @@ func (x *LendTokensResponse_Loan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LendTokensResponse_Loan.ProtoReflect.Descriptor instead.
 func (*LendTokensResponse_Loan) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{54, 0}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{58, 0}
 }
 
 func (x *LendTokensResponse_Loan) GetTokens() int32 {
@@ -8250,7 +8443,7 @@ type DeliverMessagesRequest_Message struct {
 
 func (x *DeliverMessagesRequest_Message) Reset() {
 	*x = DeliverMessagesRequest_Message{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[125]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8262,7 +8455,7 @@ func (x *DeliverMessagesRequest_Message) String() string {
 func (*DeliverMessagesRequest_Message) ProtoMessage() {}
 
 func (x *DeliverMessagesRequest_Message) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[125]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8275,7 +8468,7 @@ func (x *DeliverMessagesRequest_Message) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeliverMessagesRequest_Message.ProtoReflect.Descriptor instead.
 func (*DeliverMessagesRequest_Message) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{57, 0}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{61, 0}
 }
 
 func (x *DeliverMessagesRequest_Message) GetNumber() uint64 {
@@ -8306,7 +8499,7 @@ type DeliverMessagesResponse_Refusal struct {
 
 func (x *DeliverMessagesResponse_Refusal) Reset() {
 	*x = DeliverMessagesResponse_Refusal{}
-	mi := &file_switchyard_v1_matching_proto_msgTypes[126]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8318,7 +8511,7 @@ func (x *DeliverMessagesResponse_Refusal) String() string {
 func (*DeliverMessagesResponse_Refusal) ProtoMessage() {}
 
 func (x *DeliverMessagesResponse_Refusal) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_matching_proto_msgTypes[126]
+	mi := &file_switchyard_v1_matching_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8331,7 +8524,7 @@ func (x *DeliverMessagesResponse_Refusal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeliverMessagesResponse_Refusal.ProtoReflect.Descriptor instead.
 func (*DeliverMessagesResponse_Refusal) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{58, 0}
+	return file_switchyard_v1_matching_proto_rawDescGZIP(), []int{62, 0}
 }
 
 func (x *DeliverMessagesResponse_Refusal) GetNumber() uint64 {
@@ -8460,7 +8653,17 @@ const file_switchyard_v1_matching_proto_rawDesc = "" +
 	"\arequest\x18\x02 \x01(\v2 .switchyard.v1.SignalTaskRequestR\arequest\"\x87\x01\n" +
 	"\x1bPartitionSignalTaskResponse\x12=\n" +
 	"\bresponse\x18\x01 \x01(\v2!.switchyard.v1.SignalTaskResponseR\bresponse\x12)\n" +
-	"\x05ended\x18\x02 \x01(\v2\x13.switchyard.v1.TaskR\x05ended\"\x9a\x01\n" +
+	"\x05ended\x18\x02 \x01(\v2\x13.switchyard.v1.TaskR\x05ended\"\x92\x01\n" +
+	"\x1bPartitionSendMessageRequest\x126\n" +
+	"\x06header\x18\x01 \x01(\v2\x1e.switchyard.v1.PartitionHeaderR\x06header\x12;\n" +
+	"\arequest\x18\x02 \x01(\v2!.switchyard.v1.SendMessageRequestR\arequest\"\x89\x01\n" +
+	"\x1cPartitionSendMessageResponse\x12>\n" +
+	"\bresponse\x18\x01 \x01(\v2\".switchyard.v1.SendMessageResponseR\bresponse\x12)\n" +
+	"\x05ended\x18\x02 \x01(\v2\x13.switchyard.v1.TaskR\x05ended\"\x90\x01\n" +
+	"\x1aPartitionResumeTaskRequest\x126\n" +
+	"\x06header\x18\x01 \x01(\v2\x1e.switchyard.v1.PartitionHeaderR\x06header\x12:\n" +
+	"\arequest\x18\x02 \x01(\v2 .switchyard.v1.ResumeTaskRequestR\arequest\"\x1d\n" +
+	"\x1bPartitionResumeTaskResponse\"\x9a\x01\n" +
 	"\x1fPartitionRedriveFromStepRequest\x126\n" +
 	"\x06header\x18\x01 \x01(\v2\x1e.switchyard.v1.PartitionHeaderR\x06header\x12?\n" +
 	"\arequest\x18\x02 \x01(\v2%.switchyard.v1.RedriveFromStepRequestR\arequest\"f\n" +
@@ -8961,7 +9164,7 @@ const file_switchyard_v1_matching_proto_rawDesc = "" +
 	"\aForward\x12\x17\n" +
 	"\x13FORWARD_UNSPECIFIED\x10\x00\x12\x15\n" +
 	"\x11FORWARD_TO_PARENT\x10\x01\x12\x14\n" +
-	"\x10FORWARD_TO_CHILD\x10\x022\xf1*\n" +
+	"\x10FORWARD_TO_CHILD\x10\x022\xd0,\n" +
 	"\x0fMatchingService\x12f\n" +
 	"\x11PartitionAddTasks\x12'.switchyard.v1.PartitionAddTasksRequest\x1a(.switchyard.v1.PartitionAddTasksResponse\x12i\n" +
 	"\x12PartitionPollTasks\x12(.switchyard.v1.PartitionPollTasksRequest\x1a).switchyard.v1.PartitionPollTasksResponse\x12u\n" +
@@ -8979,7 +9182,9 @@ const file_switchyard_v1_matching_proto_rawDesc = "" +
 	"\x14PartitionRecordSteps\x12*.switchyard.v1.PartitionRecordStepsRequest\x1a+.switchyard.v1.PartitionRecordStepsResponse\x12o\n" +
 	"\x14PartitionReadJournal\x12*.switchyard.v1.PartitionReadJournalRequest\x1a+.switchyard.v1.PartitionReadJournalResponse\x12i\n" +
 	"\x12PartitionListSteps\x12(.switchyard.v1.PartitionListStepsRequest\x1a).switchyard.v1.PartitionListStepsResponse\x12l\n" +
-	"\x13PartitionSignalTask\x12).switchyard.v1.PartitionSignalTaskRequest\x1a*.switchyard.v1.PartitionSignalTaskResponse\x12{\n" +
+	"\x13PartitionSignalTask\x12).switchyard.v1.PartitionSignalTaskRequest\x1a*.switchyard.v1.PartitionSignalTaskResponse\x12o\n" +
+	"\x14PartitionSendMessage\x12*.switchyard.v1.PartitionSendMessageRequest\x1a+.switchyard.v1.PartitionSendMessageResponse\x12l\n" +
+	"\x13PartitionResumeTask\x12).switchyard.v1.PartitionResumeTaskRequest\x1a*.switchyard.v1.PartitionResumeTaskResponse\x12{\n" +
 	"\x18PartitionRedriveFromStep\x12..switchyard.v1.PartitionRedriveFromStepRequest\x1a/.switchyard.v1.PartitionRedriveFromStepResponse\x12l\n" +
 	"\x13PartitionAppendLogs\x12).switchyard.v1.PartitionAppendLogsRequest\x1a*.switchyard.v1.PartitionAppendLogsResponse\x12c\n" +
 	"\x10PartitionReadLog\x12&.switchyard.v1.PartitionReadLogRequest\x1a'.switchyard.v1.PartitionReadLogResponse\x12N\n" +
@@ -9038,7 +9243,7 @@ func file_switchyard_v1_matching_proto_rawDescGZIP() []byte {
 }
 
 var file_switchyard_v1_matching_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_switchyard_v1_matching_proto_msgTypes = make([]protoimpl.MessageInfo, 128)
+var file_switchyard_v1_matching_proto_msgTypes = make([]protoimpl.MessageInfo, 132)
 var file_switchyard_v1_matching_proto_goTypes = []any{
 	(Forward)(0),                             // 0: switchyard.v1.Forward
 	(*PartitionCounts)(nil),                  // 1: switchyard.v1.PartitionCounts
@@ -9069,420 +9274,437 @@ var file_switchyard_v1_matching_proto_goTypes = []any{
 	(*PartitionListStepsResponse)(nil),       // 26: switchyard.v1.PartitionListStepsResponse
 	(*PartitionSignalTaskRequest)(nil),       // 27: switchyard.v1.PartitionSignalTaskRequest
 	(*PartitionSignalTaskResponse)(nil),      // 28: switchyard.v1.PartitionSignalTaskResponse
-	(*PartitionRedriveFromStepRequest)(nil),  // 29: switchyard.v1.PartitionRedriveFromStepRequest
-	(*PartitionRedriveFromStepResponse)(nil), // 30: switchyard.v1.PartitionRedriveFromStepResponse
-	(*PartitionAppendLogsRequest)(nil),       // 31: switchyard.v1.PartitionAppendLogsRequest
-	(*PartitionAppendLogsResponse)(nil),      // 32: switchyard.v1.PartitionAppendLogsResponse
-	(*PartitionReadLogRequest)(nil),          // 33: switchyard.v1.PartitionReadLogRequest
-	(*PartitionReadLogResponse)(nil),         // 34: switchyard.v1.PartitionReadLogResponse
-	(*PartitionWatchLeasesRequest)(nil),      // 35: switchyard.v1.PartitionWatchLeasesRequest
-	(*PartitionWatchLeasesResponse)(nil),     // 36: switchyard.v1.PartitionWatchLeasesResponse
-	(*PartitionAwaitTasksRequest)(nil),       // 37: switchyard.v1.PartitionAwaitTasksRequest
-	(*PartitionAwaitTasksResponse)(nil),      // 38: switchyard.v1.PartitionAwaitTasksResponse
-	(*LinkTasksRequest)(nil),                 // 39: switchyard.v1.LinkTasksRequest
-	(*LinkTasksResponse)(nil),                // 40: switchyard.v1.LinkTasksResponse
-	(*TrimPartitionRequest)(nil),             // 41: switchyard.v1.TrimPartitionRequest
-	(*TrimPartitionResponse)(nil),            // 42: switchyard.v1.TrimPartitionResponse
-	(*PartitionRescheduleTaskRequest)(nil),   // 43: switchyard.v1.PartitionRescheduleTaskRequest
-	(*PartitionRescheduleTaskResponse)(nil),  // 44: switchyard.v1.PartitionRescheduleTaskResponse
-	(*PartitionCancelTaskRequest)(nil),       // 45: switchyard.v1.PartitionCancelTaskRequest
-	(*PartitionCancelTaskResponse)(nil),      // 46: switchyard.v1.PartitionCancelTaskResponse
-	(*OfferTasksRequest)(nil),                // 47: switchyard.v1.OfferTasksRequest
-	(*OfferTasksResponse)(nil),               // 48: switchyard.v1.OfferTasksResponse
-	(*AllowanceReport)(nil),                  // 49: switchyard.v1.AllowanceReport
-	(*TakeAllowanceRequest)(nil),             // 50: switchyard.v1.TakeAllowanceRequest
-	(*TakeAllowanceResponse)(nil),            // 51: switchyard.v1.TakeAllowanceResponse
-	(*ReturnAllowanceRequest)(nil),           // 52: switchyard.v1.ReturnAllowanceRequest
-	(*ReturnAllowanceResponse)(nil),          // 53: switchyard.v1.ReturnAllowanceResponse
-	(*LendTokensRequest)(nil),                // 54: switchyard.v1.LendTokensRequest
-	(*LendTokensResponse)(nil),               // 55: switchyard.v1.LendTokensResponse
-	(*ChangeScheduleRequest)(nil),            // 56: switchyard.v1.ChangeScheduleRequest
-	(*ChangeScheduleResponse)(nil),           // 57: switchyard.v1.ChangeScheduleResponse
-	(*DeliverMessagesRequest)(nil),           // 58: switchyard.v1.DeliverMessagesRequest
-	(*DeliverMessagesResponse)(nil),          // 59: switchyard.v1.DeliverMessagesResponse
-	(*ShareSlotsRequest)(nil),                // 60: switchyard.v1.ShareSlotsRequest
-	(*ShareSlotsResponse)(nil),               // 61: switchyard.v1.ShareSlotsResponse
-	(*CollectSlotsRequest)(nil),              // 62: switchyard.v1.CollectSlotsRequest
-	(*CollectSlotsResponse)(nil),             // 63: switchyard.v1.CollectSlotsResponse
-	(*GrantSlotsRequest)(nil),                // 64: switchyard.v1.GrantSlotsRequest
-	(*GrantSlotsResponse)(nil),               // 65: switchyard.v1.GrantSlotsResponse
-	(*CancelPollRequest)(nil),                // 66: switchyard.v1.CancelPollRequest
-	(*CancelPollResponse)(nil),               // 67: switchyard.v1.CancelPollResponse
-	(*CancelWorkerPollsRequest)(nil),         // 68: switchyard.v1.CancelWorkerPollsRequest
-	(*CancelWorkerPollsResponse)(nil),        // 69: switchyard.v1.CancelWorkerPollsResponse
-	(*ForceLoadPartitionRequest)(nil),        // 70: switchyard.v1.ForceLoadPartitionRequest
-	(*ForceLoadPartitionResponse)(nil),       // 71: switchyard.v1.ForceLoadPartitionResponse
-	(*ForceUnloadPartitionRequest)(nil),      // 72: switchyard.v1.ForceUnloadPartitionRequest
-	(*ForceUnloadPartitionResponse)(nil),     // 73: switchyard.v1.ForceUnloadPartitionResponse
-	(*ConfigurePartitionRequest)(nil),        // 74: switchyard.v1.ConfigurePartitionRequest
-	(*ConfigurePartitionResponse)(nil),       // 75: switchyard.v1.ConfigurePartitionResponse
-	(*ConfirmPlacementRequest)(nil),          // 76: switchyard.v1.ConfirmPlacementRequest
-	(*ConfirmPlacementResponse)(nil),         // 77: switchyard.v1.ConfirmPlacementResponse
-	(*FindKeysRequest)(nil),                  // 78: switchyard.v1.FindKeysRequest
-	(*FindKeysResponse)(nil),                 // 79: switchyard.v1.FindKeysResponse
-	(*PublishCountsRequest)(nil),             // 80: switchyard.v1.PublishCountsRequest
-	(*PublishCountsResponse)(nil),            // 81: switchyard.v1.PublishCountsResponse
-	(*DropPartitionRequest)(nil),             // 82: switchyard.v1.DropPartitionRequest
-	(*DropPartitionResponse)(nil),            // 83: switchyard.v1.DropPartitionResponse
-	(*DescribePartitionRequest)(nil),         // 84: switchyard.v1.DescribePartitionRequest
-	(*DescribePartitionResponse)(nil),        // 85: switchyard.v1.DescribePartitionResponse
-	(*QueueActivity)(nil),                    // 86: switchyard.v1.QueueActivity
-	(*KindActivity)(nil),                     // 87: switchyard.v1.KindActivity
-	(*SilentActivity)(nil),                   // 88: switchyard.v1.SilentActivity
-	(*ReportActivityRequest)(nil),            // 89: switchyard.v1.ReportActivityRequest
-	(*ReportActivityResponse)(nil),           // 90: switchyard.v1.ReportActivityResponse
-	(*RankQueuesRequest)(nil),                // 91: switchyard.v1.RankQueuesRequest
-	(*RankQueuesResponse)(nil),               // 92: switchyard.v1.RankQueuesResponse
-	(*ReadTrendsRequest)(nil),                // 93: switchyard.v1.ReadTrendsRequest
-	(*ReadTrendsResponse)(nil),               // 94: switchyard.v1.ReadTrendsResponse
-	(*QueueTrend)(nil),                       // 95: switchyard.v1.QueueTrend
-	(*SurveyPartitionRequest)(nil),           // 96: switchyard.v1.SurveyPartitionRequest
-	(*SurveyPartitionResponse)(nil),          // 97: switchyard.v1.SurveyPartitionResponse
-	(*PurgePartitionRequest)(nil),            // 98: switchyard.v1.PurgePartitionRequest
-	(*PurgePartitionResponse)(nil),           // 99: switchyard.v1.PurgePartitionResponse
-	(*ListPartitionDeadTasksRequest)(nil),    // 100: switchyard.v1.ListPartitionDeadTasksRequest
-	(*ListPartitionDeadTasksResponse)(nil),   // 101: switchyard.v1.ListPartitionDeadTasksResponse
-	(*RedrivePartitionRequest)(nil),          // 102: switchyard.v1.RedrivePartitionRequest
-	(*RedrivePartitionResponse)(nil),         // 103: switchyard.v1.RedrivePartitionResponse
-	(*PartitionCallRequest)(nil),             // 104: switchyard.v1.PartitionCallRequest
-	(*PartitionCallResponse)(nil),            // 105: switchyard.v1.PartitionCallResponse
-	(*PartitionPollCallsRequest)(nil),        // 106: switchyard.v1.PartitionPollCallsRequest
-	(*PartitionPollCallsResponse)(nil),       // 107: switchyard.v1.PartitionPollCallsResponse
-	(*PartitionAnswerCallsRequest)(nil),      // 108: switchyard.v1.PartitionAnswerCallsRequest
-	(*PartitionAnswerCallsResponse)(nil),     // 109: switchyard.v1.PartitionAnswerCallsResponse
-	(*StoredQueue)(nil),                      // 110: switchyard.v1.StoredQueue
-	(*StoredErrorMark)(nil),                  // 111: switchyard.v1.StoredErrorMark
-	(*StoredPlacement)(nil),                  // 112: switchyard.v1.StoredPlacement
-	(*StoredKeyPlacement)(nil),               // 113: switchyard.v1.StoredKeyPlacement
-	(*PastPartitions)(nil),                   // 114: switchyard.v1.PastPartitions
-	(*RepairPartitionRequest)(nil),           // 115: switchyard.v1.RepairPartitionRequest
-	(*RepairPartitionResponse)(nil),          // 116: switchyard.v1.RepairPartitionResponse
-	(*StoredOperation)(nil),                  // 117: switchyard.v1.StoredOperation
-	(*OperationPart)(nil),                    // 118: switchyard.v1.OperationPart
-	(*ChangeOperationRequest)(nil),           // 119: switchyard.v1.ChangeOperationRequest
-	(*ChangeOperationResponse)(nil),          // 120: switchyard.v1.ChangeOperationResponse
-	(*StepOperationRequest)(nil),             // 121: switchyard.v1.StepOperationRequest
-	(*StepOperationResponse)(nil),            // 122: switchyard.v1.StepOperationResponse
-	(*LendTokensRequest_Want)(nil),           // 123: switchyard.v1.LendTokensRequest.Want
-	(*LendTokensRequest_Repayment)(nil),      // 124: switchyard.v1.LendTokensRequest.Repayment
-	(*LendTokensResponse_Loan)(nil),          // 125: switchyard.v1.LendTokensResponse.Loan
-	(*DeliverMessagesRequest_Message)(nil),   // 126: switchyard.v1.DeliverMessagesRequest.Message
-	(*DeliverMessagesResponse_Refusal)(nil),  // 127: switchyard.v1.DeliverMessagesResponse.Refusal
-	nil,                                      // 128: switchyard.v1.KindActivity.WaitingEntry
-	(*AddTasksRequest)(nil),                  // 129: switchyard.v1.AddTasksRequest
-	(*AddTasksResponse)(nil),                 // 130: switchyard.v1.AddTasksResponse
-	(*PollTasksRequest)(nil),                 // 131: switchyard.v1.PollTasksRequest
-	(*CompleteTasksRequest)(nil),             // 132: switchyard.v1.CompleteTasksRequest
-	(*PollTasksResponse)(nil),                // 133: switchyard.v1.PollTasksResponse
-	(*CompleteTasksResponse)(nil),            // 134: switchyard.v1.CompleteTasksResponse
-	(*FailTasksRequest)(nil),                 // 135: switchyard.v1.FailTasksRequest
-	(*FailTasksResponse)(nil),                // 136: switchyard.v1.FailTasksResponse
-	(*ExtendLeasesRequest)(nil),              // 137: switchyard.v1.ExtendLeasesRequest
-	(*ExtendLeasesResponse)(nil),             // 138: switchyard.v1.ExtendLeasesResponse
-	(*ReleaseTasksRequest)(nil),              // 139: switchyard.v1.ReleaseTasksRequest
-	(*ReleaseTasksResponse)(nil),             // 140: switchyard.v1.ReleaseTasksResponse
-	(*AbandonPollsRequest)(nil),              // 141: switchyard.v1.AbandonPollsRequest
-	(*AbandonPollsResponse)(nil),             // 142: switchyard.v1.AbandonPollsResponse
-	(*GetTaskRequest)(nil),                   // 143: switchyard.v1.GetTaskRequest
-	(*GetTaskResponse)(nil),                  // 144: switchyard.v1.GetTaskResponse
-	(*ReportProgressRequest)(nil),            // 145: switchyard.v1.ReportProgressRequest
-	(*ReportProgressResponse)(nil),           // 146: switchyard.v1.ReportProgressResponse
-	(*RecordStepsRequest)(nil),               // 147: switchyard.v1.RecordStepsRequest
-	(*RecordStepsResponse)(nil),              // 148: switchyard.v1.RecordStepsResponse
-	(*ReadJournalRequest)(nil),               // 149: switchyard.v1.ReadJournalRequest
-	(*ReadJournalResponse)(nil),              // 150: switchyard.v1.ReadJournalResponse
-	(*ListStepsRequest)(nil),                 // 151: switchyard.v1.ListStepsRequest
-	(*ListStepsResponse)(nil),                // 152: switchyard.v1.ListStepsResponse
-	(*Task)(nil),                             // 153: switchyard.v1.Task
-	(*SignalTaskRequest)(nil),                // 154: switchyard.v1.SignalTaskRequest
-	(*SignalTaskResponse)(nil),               // 155: switchyard.v1.SignalTaskResponse
-	(*RedriveFromStepRequest)(nil),           // 156: switchyard.v1.RedriveFromStepRequest
-	(*RedriveFromStepResponse)(nil),          // 157: switchyard.v1.RedriveFromStepResponse
-	(*AppendLogsRequest)(nil),                // 158: switchyard.v1.AppendLogsRequest
-	(*AppendLogsResponse)(nil),               // 159: switchyard.v1.AppendLogsResponse
-	(*ReadLogRequest)(nil),                   // 160: switchyard.v1.ReadLogRequest
-	(*ReadLogResponse)(nil),                  // 161: switchyard.v1.ReadLogResponse
-	(*WatchLeasesRequest)(nil),               // 162: switchyard.v1.WatchLeasesRequest
-	(*WatchLeasesResponse)(nil),              // 163: switchyard.v1.WatchLeasesResponse
-	(*AwaitTasksRequest)(nil),                // 164: switchyard.v1.AwaitTasksRequest
-	(*AwaitTasksResponse)(nil),               // 165: switchyard.v1.AwaitTasksResponse
-	(*RescheduleTaskRequest)(nil),            // 166: switchyard.v1.RescheduleTaskRequest
-	(*RescheduleTaskResponse)(nil),           // 167: switchyard.v1.RescheduleTaskResponse
-	(*CancelTaskRequest)(nil),                // 168: switchyard.v1.CancelTaskRequest
-	(*CancelTaskResponse)(nil),               // 169: switchyard.v1.CancelTaskResponse
-	(*durationpb.Duration)(nil),              // 170: google.protobuf.Duration
-	(*ScheduleSpec)(nil),                     // 171: switchyard.v1.ScheduleSpec
-	(*Schedule)(nil),                         // 172: switchyard.v1.Schedule
-	(*PartitionDescription)(nil),             // 173: switchyard.v1.PartitionDescription
-	(*QueueStats)(nil),                       // 174: switchyard.v1.QueueStats
-	(*Poller)(nil),                           // 175: switchyard.v1.Poller
-	(*QueueScalingStatus)(nil),               // 176: switchyard.v1.QueueScalingStatus
-	(*ListDeadTasksRequest)(nil),             // 177: switchyard.v1.ListDeadTasksRequest
-	(*ListDeadTasksResponse)(nil),            // 178: switchyard.v1.ListDeadTasksResponse
-	(*RedriveDeadTasksRequest)(nil),          // 179: switchyard.v1.RedriveDeadTasksRequest
-	(*CallRequest)(nil),                      // 180: switchyard.v1.CallRequest
-	(*CallResponse)(nil),                     // 181: switchyard.v1.CallResponse
-	(*PollCallsRequest)(nil),                 // 182: switchyard.v1.PollCallsRequest
-	(*PollCallsResponse)(nil),                // 183: switchyard.v1.PollCallsResponse
-	(*AnswerCallsRequest)(nil),               // 184: switchyard.v1.AnswerCallsRequest
-	(*AnswerCallsResponse)(nil),              // 185: switchyard.v1.AnswerCallsResponse
-	(*QueueConfig)(nil),                      // 186: switchyard.v1.QueueConfig
-	(*timestamppb.Timestamp)(nil),            // 187: google.protobuf.Timestamp
-	(*SettingsChange)(nil),                   // 188: switchyard.v1.SettingsChange
-	(*QueueHold)(nil),                        // 189: switchyard.v1.QueueHold
-	(*RepairReport)(nil),                     // 190: switchyard.v1.RepairReport
-	(*Operation)(nil),                        // 191: switchyard.v1.Operation
-	(*UpdateTasksRequest)(nil),               // 192: switchyard.v1.UpdateTasksRequest
-	(*StopOperationRequest)(nil),             // 193: switchyard.v1.StopOperationRequest
-	(*ItemError)(nil),                        // 194: switchyard.v1.ItemError
+	(*PartitionSendMessageRequest)(nil),      // 29: switchyard.v1.PartitionSendMessageRequest
+	(*PartitionSendMessageResponse)(nil),     // 30: switchyard.v1.PartitionSendMessageResponse
+	(*PartitionResumeTaskRequest)(nil),       // 31: switchyard.v1.PartitionResumeTaskRequest
+	(*PartitionResumeTaskResponse)(nil),      // 32: switchyard.v1.PartitionResumeTaskResponse
+	(*PartitionRedriveFromStepRequest)(nil),  // 33: switchyard.v1.PartitionRedriveFromStepRequest
+	(*PartitionRedriveFromStepResponse)(nil), // 34: switchyard.v1.PartitionRedriveFromStepResponse
+	(*PartitionAppendLogsRequest)(nil),       // 35: switchyard.v1.PartitionAppendLogsRequest
+	(*PartitionAppendLogsResponse)(nil),      // 36: switchyard.v1.PartitionAppendLogsResponse
+	(*PartitionReadLogRequest)(nil),          // 37: switchyard.v1.PartitionReadLogRequest
+	(*PartitionReadLogResponse)(nil),         // 38: switchyard.v1.PartitionReadLogResponse
+	(*PartitionWatchLeasesRequest)(nil),      // 39: switchyard.v1.PartitionWatchLeasesRequest
+	(*PartitionWatchLeasesResponse)(nil),     // 40: switchyard.v1.PartitionWatchLeasesResponse
+	(*PartitionAwaitTasksRequest)(nil),       // 41: switchyard.v1.PartitionAwaitTasksRequest
+	(*PartitionAwaitTasksResponse)(nil),      // 42: switchyard.v1.PartitionAwaitTasksResponse
+	(*LinkTasksRequest)(nil),                 // 43: switchyard.v1.LinkTasksRequest
+	(*LinkTasksResponse)(nil),                // 44: switchyard.v1.LinkTasksResponse
+	(*TrimPartitionRequest)(nil),             // 45: switchyard.v1.TrimPartitionRequest
+	(*TrimPartitionResponse)(nil),            // 46: switchyard.v1.TrimPartitionResponse
+	(*PartitionRescheduleTaskRequest)(nil),   // 47: switchyard.v1.PartitionRescheduleTaskRequest
+	(*PartitionRescheduleTaskResponse)(nil),  // 48: switchyard.v1.PartitionRescheduleTaskResponse
+	(*PartitionCancelTaskRequest)(nil),       // 49: switchyard.v1.PartitionCancelTaskRequest
+	(*PartitionCancelTaskResponse)(nil),      // 50: switchyard.v1.PartitionCancelTaskResponse
+	(*OfferTasksRequest)(nil),                // 51: switchyard.v1.OfferTasksRequest
+	(*OfferTasksResponse)(nil),               // 52: switchyard.v1.OfferTasksResponse
+	(*AllowanceReport)(nil),                  // 53: switchyard.v1.AllowanceReport
+	(*TakeAllowanceRequest)(nil),             // 54: switchyard.v1.TakeAllowanceRequest
+	(*TakeAllowanceResponse)(nil),            // 55: switchyard.v1.TakeAllowanceResponse
+	(*ReturnAllowanceRequest)(nil),           // 56: switchyard.v1.ReturnAllowanceRequest
+	(*ReturnAllowanceResponse)(nil),          // 57: switchyard.v1.ReturnAllowanceResponse
+	(*LendTokensRequest)(nil),                // 58: switchyard.v1.LendTokensRequest
+	(*LendTokensResponse)(nil),               // 59: switchyard.v1.LendTokensResponse
+	(*ChangeScheduleRequest)(nil),            // 60: switchyard.v1.ChangeScheduleRequest
+	(*ChangeScheduleResponse)(nil),           // 61: switchyard.v1.ChangeScheduleResponse
+	(*DeliverMessagesRequest)(nil),           // 62: switchyard.v1.DeliverMessagesRequest
+	(*DeliverMessagesResponse)(nil),          // 63: switchyard.v1.DeliverMessagesResponse
+	(*ShareSlotsRequest)(nil),                // 64: switchyard.v1.ShareSlotsRequest
+	(*ShareSlotsResponse)(nil),               // 65: switchyard.v1.ShareSlotsResponse
+	(*CollectSlotsRequest)(nil),              // 66: switchyard.v1.CollectSlotsRequest
+	(*CollectSlotsResponse)(nil),             // 67: switchyard.v1.CollectSlotsResponse
+	(*GrantSlotsRequest)(nil),                // 68: switchyard.v1.GrantSlotsRequest
+	(*GrantSlotsResponse)(nil),               // 69: switchyard.v1.GrantSlotsResponse
+	(*CancelPollRequest)(nil),                // 70: switchyard.v1.CancelPollRequest
+	(*CancelPollResponse)(nil),               // 71: switchyard.v1.CancelPollResponse
+	(*CancelWorkerPollsRequest)(nil),         // 72: switchyard.v1.CancelWorkerPollsRequest
+	(*CancelWorkerPollsResponse)(nil),        // 73: switchyard.v1.CancelWorkerPollsResponse
+	(*ForceLoadPartitionRequest)(nil),        // 74: switchyard.v1.ForceLoadPartitionRequest
+	(*ForceLoadPartitionResponse)(nil),       // 75: switchyard.v1.ForceLoadPartitionResponse
+	(*ForceUnloadPartitionRequest)(nil),      // 76: switchyard.v1.ForceUnloadPartitionRequest
+	(*ForceUnloadPartitionResponse)(nil),     // 77: switchyard.v1.ForceUnloadPartitionResponse
+	(*ConfigurePartitionRequest)(nil),        // 78: switchyard.v1.ConfigurePartitionRequest
+	(*ConfigurePartitionResponse)(nil),       // 79: switchyard.v1.ConfigurePartitionResponse
+	(*ConfirmPlacementRequest)(nil),          // 80: switchyard.v1.ConfirmPlacementRequest
+	(*ConfirmPlacementResponse)(nil),         // 81: switchyard.v1.ConfirmPlacementResponse
+	(*FindKeysRequest)(nil),                  // 82: switchyard.v1.FindKeysRequest
+	(*FindKeysResponse)(nil),                 // 83: switchyard.v1.FindKeysResponse
+	(*PublishCountsRequest)(nil),             // 84: switchyard.v1.PublishCountsRequest
+	(*PublishCountsResponse)(nil),            // 85: switchyard.v1.PublishCountsResponse
+	(*DropPartitionRequest)(nil),             // 86: switchyard.v1.DropPartitionRequest
+	(*DropPartitionResponse)(nil),            // 87: switchyard.v1.DropPartitionResponse
+	(*DescribePartitionRequest)(nil),         // 88: switchyard.v1.DescribePartitionRequest
+	(*DescribePartitionResponse)(nil),        // 89: switchyard.v1.DescribePartitionResponse
+	(*QueueActivity)(nil),                    // 90: switchyard.v1.QueueActivity
+	(*KindActivity)(nil),                     // 91: switchyard.v1.KindActivity
+	(*SilentActivity)(nil),                   // 92: switchyard.v1.SilentActivity
+	(*ReportActivityRequest)(nil),            // 93: switchyard.v1.ReportActivityRequest
+	(*ReportActivityResponse)(nil),           // 94: switchyard.v1.ReportActivityResponse
+	(*RankQueuesRequest)(nil),                // 95: switchyard.v1.RankQueuesRequest
+	(*RankQueuesResponse)(nil),               // 96: switchyard.v1.RankQueuesResponse
+	(*ReadTrendsRequest)(nil),                // 97: switchyard.v1.ReadTrendsRequest
+	(*ReadTrendsResponse)(nil),               // 98: switchyard.v1.ReadTrendsResponse
+	(*QueueTrend)(nil),                       // 99: switchyard.v1.QueueTrend
+	(*SurveyPartitionRequest)(nil),           // 100: switchyard.v1.SurveyPartitionRequest
+	(*SurveyPartitionResponse)(nil),          // 101: switchyard.v1.SurveyPartitionResponse
+	(*PurgePartitionRequest)(nil),            // 102: switchyard.v1.PurgePartitionRequest
+	(*PurgePartitionResponse)(nil),           // 103: switchyard.v1.PurgePartitionResponse
+	(*ListPartitionDeadTasksRequest)(nil),    // 104: switchyard.v1.ListPartitionDeadTasksRequest
+	(*ListPartitionDeadTasksResponse)(nil),   // 105: switchyard.v1.ListPartitionDeadTasksResponse
+	(*RedrivePartitionRequest)(nil),          // 106: switchyard.v1.RedrivePartitionRequest
+	(*RedrivePartitionResponse)(nil),         // 107: switchyard.v1.RedrivePartitionResponse
+	(*PartitionCallRequest)(nil),             // 108: switchyard.v1.PartitionCallRequest
+	(*PartitionCallResponse)(nil),            // 109: switchyard.v1.PartitionCallResponse
+	(*PartitionPollCallsRequest)(nil),        // 110: switchyard.v1.PartitionPollCallsRequest
+	(*PartitionPollCallsResponse)(nil),       // 111: switchyard.v1.PartitionPollCallsResponse
+	(*PartitionAnswerCallsRequest)(nil),      // 112: switchyard.v1.PartitionAnswerCallsRequest
+	(*PartitionAnswerCallsResponse)(nil),     // 113: switchyard.v1.PartitionAnswerCallsResponse
+	(*StoredQueue)(nil),                      // 114: switchyard.v1.StoredQueue
+	(*StoredErrorMark)(nil),                  // 115: switchyard.v1.StoredErrorMark
+	(*StoredPlacement)(nil),                  // 116: switchyard.v1.StoredPlacement
+	(*StoredKeyPlacement)(nil),               // 117: switchyard.v1.StoredKeyPlacement
+	(*PastPartitions)(nil),                   // 118: switchyard.v1.PastPartitions
+	(*RepairPartitionRequest)(nil),           // 119: switchyard.v1.RepairPartitionRequest
+	(*RepairPartitionResponse)(nil),          // 120: switchyard.v1.RepairPartitionResponse
+	(*StoredOperation)(nil),                  // 121: switchyard.v1.StoredOperation
+	(*OperationPart)(nil),                    // 122: switchyard.v1.OperationPart
+	(*ChangeOperationRequest)(nil),           // 123: switchyard.v1.ChangeOperationRequest
+	(*ChangeOperationResponse)(nil),          // 124: switchyard.v1.ChangeOperationResponse
+	(*StepOperationRequest)(nil),             // 125: switchyard.v1.StepOperationRequest
+	(*StepOperationResponse)(nil),            // 126: switchyard.v1.StepOperationResponse
+	(*LendTokensRequest_Want)(nil),           // 127: switchyard.v1.LendTokensRequest.Want
+	(*LendTokensRequest_Repayment)(nil),      // 128: switchyard.v1.LendTokensRequest.Repayment
+	(*LendTokensResponse_Loan)(nil),          // 129: switchyard.v1.LendTokensResponse.Loan
+	(*DeliverMessagesRequest_Message)(nil),   // 130: switchyard.v1.DeliverMessagesRequest.Message
+	(*DeliverMessagesResponse_Refusal)(nil),  // 131: switchyard.v1.DeliverMessagesResponse.Refusal
+	nil,                                      // 132: switchyard.v1.KindActivity.WaitingEntry
+	(*AddTasksRequest)(nil),                  // 133: switchyard.v1.AddTasksRequest
+	(*AddTasksResponse)(nil),                 // 134: switchyard.v1.AddTasksResponse
+	(*PollTasksRequest)(nil),                 // 135: switchyard.v1.PollTasksRequest
+	(*CompleteTasksRequest)(nil),             // 136: switchyard.v1.CompleteTasksRequest
+	(*PollTasksResponse)(nil),                // 137: switchyard.v1.PollTasksResponse
+	(*CompleteTasksResponse)(nil),            // 138: switchyard.v1.CompleteTasksResponse
+	(*FailTasksRequest)(nil),                 // 139: switchyard.v1.FailTasksRequest
+	(*FailTasksResponse)(nil),                // 140: switchyard.v1.FailTasksResponse
+	(*ExtendLeasesRequest)(nil),              // 141: switchyard.v1.ExtendLeasesRequest
+	(*ExtendLeasesResponse)(nil),             // 142: switchyard.v1.ExtendLeasesResponse
+	(*ReleaseTasksRequest)(nil),              // 143: switchyard.v1.ReleaseTasksRequest
+	(*ReleaseTasksResponse)(nil),             // 144: switchyard.v1.ReleaseTasksResponse
+	(*AbandonPollsRequest)(nil),              // 145: switchyard.v1.AbandonPollsRequest
+	(*AbandonPollsResponse)(nil),             // 146: switchyard.v1.AbandonPollsResponse
+	(*GetTaskRequest)(nil),                   // 147: switchyard.v1.GetTaskRequest
+	(*GetTaskResponse)(nil),                  // 148: switchyard.v1.GetTaskResponse
+	(*ReportProgressRequest)(nil),            // 149: switchyard.v1.ReportProgressRequest
+	(*ReportProgressResponse)(nil),           // 150: switchyard.v1.ReportProgressResponse
+	(*RecordStepsRequest)(nil),               // 151: switchyard.v1.RecordStepsRequest
+	(*RecordStepsResponse)(nil),              // 152: switchyard.v1.RecordStepsResponse
+	(*ReadJournalRequest)(nil),               // 153: switchyard.v1.ReadJournalRequest
+	(*ReadJournalResponse)(nil),              // 154: switchyard.v1.ReadJournalResponse
+	(*ListStepsRequest)(nil),                 // 155: switchyard.v1.ListStepsRequest
+	(*ListStepsResponse)(nil),                // 156: switchyard.v1.ListStepsResponse
+	(*Task)(nil),                             // 157: switchyard.v1.Task
+	(*SignalTaskRequest)(nil),                // 158: switchyard.v1.SignalTaskRequest
+	(*SignalTaskResponse)(nil),               // 159: switchyard.v1.SignalTaskResponse
+	(*SendMessageRequest)(nil),               // 160: switchyard.v1.SendMessageRequest
+	(*SendMessageResponse)(nil),              // 161: switchyard.v1.SendMessageResponse
+	(*ResumeTaskRequest)(nil),                // 162: switchyard.v1.ResumeTaskRequest
+	(*RedriveFromStepRequest)(nil),           // 163: switchyard.v1.RedriveFromStepRequest
+	(*RedriveFromStepResponse)(nil),          // 164: switchyard.v1.RedriveFromStepResponse
+	(*AppendLogsRequest)(nil),                // 165: switchyard.v1.AppendLogsRequest
+	(*AppendLogsResponse)(nil),               // 166: switchyard.v1.AppendLogsResponse
+	(*ReadLogRequest)(nil),                   // 167: switchyard.v1.ReadLogRequest
+	(*ReadLogResponse)(nil),                  // 168: switchyard.v1.ReadLogResponse
+	(*WatchLeasesRequest)(nil),               // 169: switchyard.v1.WatchLeasesRequest
+	(*WatchLeasesResponse)(nil),              // 170: switchyard.v1.WatchLeasesResponse
+	(*AwaitTasksRequest)(nil),                // 171: switchyard.v1.AwaitTasksRequest
+	(*AwaitTasksResponse)(nil),               // 172: switchyard.v1.AwaitTasksResponse
+	(*RescheduleTaskRequest)(nil),            // 173: switchyard.v1.RescheduleTaskRequest
+	(*RescheduleTaskResponse)(nil),           // 174: switchyard.v1.RescheduleTaskResponse
+	(*CancelTaskRequest)(nil),                // 175: switchyard.v1.CancelTaskRequest
+	(*CancelTaskResponse)(nil),               // 176: switchyard.v1.CancelTaskResponse
+	(*durationpb.Duration)(nil),              // 177: google.protobuf.Duration
+	(*ScheduleSpec)(nil),                     // 178: switchyard.v1.ScheduleSpec
+	(*Schedule)(nil),                         // 179: switchyard.v1.Schedule
+	(*PartitionDescription)(nil),             // 180: switchyard.v1.PartitionDescription
+	(*QueueStats)(nil),                       // 181: switchyard.v1.QueueStats
+	(*Poller)(nil),                           // 182: switchyard.v1.Poller
+	(*QueueScalingStatus)(nil),               // 183: switchyard.v1.QueueScalingStatus
+	(*ListDeadTasksRequest)(nil),             // 184: switchyard.v1.ListDeadTasksRequest
+	(*ListDeadTasksResponse)(nil),            // 185: switchyard.v1.ListDeadTasksResponse
+	(*RedriveDeadTasksRequest)(nil),          // 186: switchyard.v1.RedriveDeadTasksRequest
+	(*CallRequest)(nil),                      // 187: switchyard.v1.CallRequest
+	(*CallResponse)(nil),                     // 188: switchyard.v1.CallResponse
+	(*PollCallsRequest)(nil),                 // 189: switchyard.v1.PollCallsRequest
+	(*PollCallsResponse)(nil),                // 190: switchyard.v1.PollCallsResponse
+	(*AnswerCallsRequest)(nil),               // 191: switchyard.v1.AnswerCallsRequest
+	(*AnswerCallsResponse)(nil),              // 192: switchyard.v1.AnswerCallsResponse
+	(*QueueConfig)(nil),                      // 193: switchyard.v1.QueueConfig
+	(*timestamppb.Timestamp)(nil),            // 194: google.protobuf.Timestamp
+	(*SettingsChange)(nil),                   // 195: switchyard.v1.SettingsChange
+	(*QueueHold)(nil),                        // 196: switchyard.v1.QueueHold
+	(*RepairReport)(nil),                     // 197: switchyard.v1.RepairReport
+	(*Operation)(nil),                        // 198: switchyard.v1.Operation
+	(*UpdateTasksRequest)(nil),               // 199: switchyard.v1.UpdateTasksRequest
+	(*StopOperationRequest)(nil),             // 200: switchyard.v1.StopOperationRequest
+	(*ItemError)(nil),                        // 201: switchyard.v1.ItemError
 }
 var file_switchyard_v1_matching_proto_depIdxs = []int32{
 	1,   // 0: switchyard.v1.PartitionHeader.counts:type_name -> switchyard.v1.PartitionCounts
 	0,   // 1: switchyard.v1.PartitionHeader.forward:type_name -> switchyard.v1.Forward
 	2,   // 2: switchyard.v1.PartitionAddTasksRequest.header:type_name -> switchyard.v1.PartitionHeader
-	129, // 3: switchyard.v1.PartitionAddTasksRequest.request:type_name -> switchyard.v1.AddTasksRequest
-	130, // 4: switchyard.v1.PartitionAddTasksResponse.response:type_name -> switchyard.v1.AddTasksResponse
+	133, // 3: switchyard.v1.PartitionAddTasksRequest.request:type_name -> switchyard.v1.AddTasksRequest
+	134, // 4: switchyard.v1.PartitionAddTasksResponse.response:type_name -> switchyard.v1.AddTasksResponse
 	1,   // 5: switchyard.v1.PartitionAddTasksResponse.counts:type_name -> switchyard.v1.PartitionCounts
 	2,   // 6: switchyard.v1.PartitionPollTasksRequest.header:type_name -> switchyard.v1.PartitionHeader
-	131, // 7: switchyard.v1.PartitionPollTasksRequest.request:type_name -> switchyard.v1.PollTasksRequest
-	132, // 8: switchyard.v1.PartitionPollTasksRequest.complete:type_name -> switchyard.v1.CompleteTasksRequest
-	133, // 9: switchyard.v1.PartitionPollTasksResponse.response:type_name -> switchyard.v1.PollTasksResponse
+	135, // 7: switchyard.v1.PartitionPollTasksRequest.request:type_name -> switchyard.v1.PollTasksRequest
+	136, // 8: switchyard.v1.PartitionPollTasksRequest.complete:type_name -> switchyard.v1.CompleteTasksRequest
+	137, // 9: switchyard.v1.PartitionPollTasksResponse.response:type_name -> switchyard.v1.PollTasksResponse
 	1,   // 10: switchyard.v1.PartitionPollTasksResponse.counts:type_name -> switchyard.v1.PartitionCounts
 	2,   // 11: switchyard.v1.PartitionCompleteTasksRequest.header:type_name -> switchyard.v1.PartitionHeader
-	132, // 12: switchyard.v1.PartitionCompleteTasksRequest.request:type_name -> switchyard.v1.CompleteTasksRequest
-	134, // 13: switchyard.v1.PartitionCompleteTasksResponse.response:type_name -> switchyard.v1.CompleteTasksResponse
+	136, // 12: switchyard.v1.PartitionCompleteTasksRequest.request:type_name -> switchyard.v1.CompleteTasksRequest
+	138, // 13: switchyard.v1.PartitionCompleteTasksResponse.response:type_name -> switchyard.v1.CompleteTasksResponse
 	2,   // 14: switchyard.v1.PartitionFailTasksRequest.header:type_name -> switchyard.v1.PartitionHeader
-	135, // 15: switchyard.v1.PartitionFailTasksRequest.request:type_name -> switchyard.v1.FailTasksRequest
-	136, // 16: switchyard.v1.PartitionFailTasksResponse.response:type_name -> switchyard.v1.FailTasksResponse
+	139, // 15: switchyard.v1.PartitionFailTasksRequest.request:type_name -> switchyard.v1.FailTasksRequest
+	140, // 16: switchyard.v1.PartitionFailTasksResponse.response:type_name -> switchyard.v1.FailTasksResponse
 	2,   // 17: switchyard.v1.PartitionExtendLeasesRequest.header:type_name -> switchyard.v1.PartitionHeader
-	137, // 18: switchyard.v1.PartitionExtendLeasesRequest.request:type_name -> switchyard.v1.ExtendLeasesRequest
-	138, // 19: switchyard.v1.PartitionExtendLeasesResponse.response:type_name -> switchyard.v1.ExtendLeasesResponse
+	141, // 18: switchyard.v1.PartitionExtendLeasesRequest.request:type_name -> switchyard.v1.ExtendLeasesRequest
+	142, // 19: switchyard.v1.PartitionExtendLeasesResponse.response:type_name -> switchyard.v1.ExtendLeasesResponse
 	2,   // 20: switchyard.v1.PartitionReleaseTasksRequest.header:type_name -> switchyard.v1.PartitionHeader
-	139, // 21: switchyard.v1.PartitionReleaseTasksRequest.request:type_name -> switchyard.v1.ReleaseTasksRequest
-	140, // 22: switchyard.v1.PartitionReleaseTasksResponse.response:type_name -> switchyard.v1.ReleaseTasksResponse
+	143, // 21: switchyard.v1.PartitionReleaseTasksRequest.request:type_name -> switchyard.v1.ReleaseTasksRequest
+	144, // 22: switchyard.v1.PartitionReleaseTasksResponse.response:type_name -> switchyard.v1.ReleaseTasksResponse
 	2,   // 23: switchyard.v1.PartitionAbandonPollsRequest.header:type_name -> switchyard.v1.PartitionHeader
-	141, // 24: switchyard.v1.PartitionAbandonPollsRequest.request:type_name -> switchyard.v1.AbandonPollsRequest
-	142, // 25: switchyard.v1.PartitionAbandonPollsResponse.response:type_name -> switchyard.v1.AbandonPollsResponse
+	145, // 24: switchyard.v1.PartitionAbandonPollsRequest.request:type_name -> switchyard.v1.AbandonPollsRequest
+	146, // 25: switchyard.v1.PartitionAbandonPollsResponse.response:type_name -> switchyard.v1.AbandonPollsResponse
 	1,   // 26: switchyard.v1.PartitionAbandonPollsResponse.counts:type_name -> switchyard.v1.PartitionCounts
 	2,   // 27: switchyard.v1.PartitionGetTaskRequest.header:type_name -> switchyard.v1.PartitionHeader
-	143, // 28: switchyard.v1.PartitionGetTaskRequest.request:type_name -> switchyard.v1.GetTaskRequest
-	144, // 29: switchyard.v1.PartitionGetTaskResponse.response:type_name -> switchyard.v1.GetTaskResponse
+	147, // 28: switchyard.v1.PartitionGetTaskRequest.request:type_name -> switchyard.v1.GetTaskRequest
+	148, // 29: switchyard.v1.PartitionGetTaskResponse.response:type_name -> switchyard.v1.GetTaskResponse
 	2,   // 30: switchyard.v1.PartitionReportProgressRequest.header:type_name -> switchyard.v1.PartitionHeader
-	145, // 31: switchyard.v1.PartitionReportProgressRequest.request:type_name -> switchyard.v1.ReportProgressRequest
-	146, // 32: switchyard.v1.PartitionReportProgressResponse.response:type_name -> switchyard.v1.ReportProgressResponse
+	149, // 31: switchyard.v1.PartitionReportProgressRequest.request:type_name -> switchyard.v1.ReportProgressRequest
+	150, // 32: switchyard.v1.PartitionReportProgressResponse.response:type_name -> switchyard.v1.ReportProgressResponse
 	2,   // 33: switchyard.v1.PartitionRecordStepsRequest.header:type_name -> switchyard.v1.PartitionHeader
-	147, // 34: switchyard.v1.PartitionRecordStepsRequest.request:type_name -> switchyard.v1.RecordStepsRequest
-	148, // 35: switchyard.v1.PartitionRecordStepsResponse.response:type_name -> switchyard.v1.RecordStepsResponse
+	151, // 34: switchyard.v1.PartitionRecordStepsRequest.request:type_name -> switchyard.v1.RecordStepsRequest
+	152, // 35: switchyard.v1.PartitionRecordStepsResponse.response:type_name -> switchyard.v1.RecordStepsResponse
 	2,   // 36: switchyard.v1.PartitionReadJournalRequest.header:type_name -> switchyard.v1.PartitionHeader
-	149, // 37: switchyard.v1.PartitionReadJournalRequest.request:type_name -> switchyard.v1.ReadJournalRequest
-	150, // 38: switchyard.v1.PartitionReadJournalResponse.response:type_name -> switchyard.v1.ReadJournalResponse
+	153, // 37: switchyard.v1.PartitionReadJournalRequest.request:type_name -> switchyard.v1.ReadJournalRequest
+	154, // 38: switchyard.v1.PartitionReadJournalResponse.response:type_name -> switchyard.v1.ReadJournalResponse
 	2,   // 39: switchyard.v1.PartitionListStepsRequest.header:type_name -> switchyard.v1.PartitionHeader
-	151, // 40: switchyard.v1.PartitionListStepsRequest.request:type_name -> switchyard.v1.ListStepsRequest
-	152, // 41: switchyard.v1.PartitionListStepsResponse.response:type_name -> switchyard.v1.ListStepsResponse
-	153, // 42: switchyard.v1.PartitionListStepsResponse.ended:type_name -> switchyard.v1.Task
+	155, // 40: switchyard.v1.PartitionListStepsRequest.request:type_name -> switchyard.v1.ListStepsRequest
+	156, // 41: switchyard.v1.PartitionListStepsResponse.response:type_name -> switchyard.v1.ListStepsResponse
+	157, // 42: switchyard.v1.PartitionListStepsResponse.ended:type_name -> switchyard.v1.Task
 	2,   // 43: switchyard.v1.PartitionSignalTaskRequest.header:type_name -> switchyard.v1.PartitionHeader
-	154, // 44: switchyard.v1.PartitionSignalTaskRequest.request:type_name -> switchyard.v1.SignalTaskRequest
-	155, // 45: switchyard.v1.PartitionSignalTaskResponse.response:type_name -> switchyard.v1.SignalTaskResponse
-	153, // 46: switchyard.v1.PartitionSignalTaskResponse.ended:type_name -> switchyard.v1.Task
-	2,   // 47: switchyard.v1.PartitionRedriveFromStepRequest.header:type_name -> switchyard.v1.PartitionHeader
-	156, // 48: switchyard.v1.PartitionRedriveFromStepRequest.request:type_name -> switchyard.v1.RedriveFromStepRequest
-	157, // 49: switchyard.v1.PartitionRedriveFromStepResponse.response:type_name -> switchyard.v1.RedriveFromStepResponse
-	2,   // 50: switchyard.v1.PartitionAppendLogsRequest.header:type_name -> switchyard.v1.PartitionHeader
-	158, // 51: switchyard.v1.PartitionAppendLogsRequest.request:type_name -> switchyard.v1.AppendLogsRequest
-	159, // 52: switchyard.v1.PartitionAppendLogsResponse.response:type_name -> switchyard.v1.AppendLogsResponse
-	2,   // 53: switchyard.v1.PartitionReadLogRequest.header:type_name -> switchyard.v1.PartitionHeader
-	160, // 54: switchyard.v1.PartitionReadLogRequest.request:type_name -> switchyard.v1.ReadLogRequest
-	161, // 55: switchyard.v1.PartitionReadLogResponse.response:type_name -> switchyard.v1.ReadLogResponse
-	153, // 56: switchyard.v1.PartitionReadLogResponse.ended:type_name -> switchyard.v1.Task
-	2,   // 57: switchyard.v1.PartitionWatchLeasesRequest.header:type_name -> switchyard.v1.PartitionHeader
-	162, // 58: switchyard.v1.PartitionWatchLeasesRequest.request:type_name -> switchyard.v1.WatchLeasesRequest
-	163, // 59: switchyard.v1.PartitionWatchLeasesResponse.response:type_name -> switchyard.v1.WatchLeasesResponse
-	2,   // 60: switchyard.v1.PartitionAwaitTasksRequest.header:type_name -> switchyard.v1.PartitionHeader
-	164, // 61: switchyard.v1.PartitionAwaitTasksRequest.request:type_name -> switchyard.v1.AwaitTasksRequest
-	165, // 62: switchyard.v1.PartitionAwaitTasksResponse.response:type_name -> switchyard.v1.AwaitTasksResponse
-	2,   // 63: switchyard.v1.PartitionRescheduleTaskRequest.header:type_name -> switchyard.v1.PartitionHeader
-	166, // 64: switchyard.v1.PartitionRescheduleTaskRequest.request:type_name -> switchyard.v1.RescheduleTaskRequest
-	167, // 65: switchyard.v1.PartitionRescheduleTaskResponse.response:type_name -> switchyard.v1.RescheduleTaskResponse
-	2,   // 66: switchyard.v1.PartitionCancelTaskRequest.header:type_name -> switchyard.v1.PartitionHeader
-	168, // 67: switchyard.v1.PartitionCancelTaskRequest.request:type_name -> switchyard.v1.CancelTaskRequest
-	169, // 68: switchyard.v1.PartitionCancelTaskResponse.response:type_name -> switchyard.v1.CancelTaskResponse
-	170, // 69: switchyard.v1.OfferTasksRequest.age:type_name -> google.protobuf.Duration
-	170, // 70: switchyard.v1.OfferTasksRequest.hold:type_name -> google.protobuf.Duration
-	49,  // 71: switchyard.v1.TakeAllowanceRequest.report:type_name -> switchyard.v1.AllowanceReport
-	170, // 72: switchyard.v1.TakeAllowanceResponse.wait:type_name -> google.protobuf.Duration
-	49,  // 73: switchyard.v1.ReturnAllowanceResponse.report:type_name -> switchyard.v1.AllowanceReport
-	124, // 74: switchyard.v1.LendTokensRequest.repayments:type_name -> switchyard.v1.LendTokensRequest.Repayment
-	123, // 75: switchyard.v1.LendTokensRequest.wants:type_name -> switchyard.v1.LendTokensRequest.Want
-	125, // 76: switchyard.v1.LendTokensResponse.loans:type_name -> switchyard.v1.LendTokensResponse.Loan
-	171, // 77: switchyard.v1.ChangeScheduleRequest.put:type_name -> switchyard.v1.ScheduleSpec
-	170, // 78: switchyard.v1.ChangeScheduleRequest.omit:type_name -> google.protobuf.Duration
-	172, // 79: switchyard.v1.ChangeScheduleResponse.schedule:type_name -> switchyard.v1.Schedule
-	126, // 80: switchyard.v1.DeliverMessagesRequest.messages:type_name -> switchyard.v1.DeliverMessagesRequest.Message
-	127, // 81: switchyard.v1.DeliverMessagesResponse.refusals:type_name -> switchyard.v1.DeliverMessagesResponse.Refusal
-	1,   // 82: switchyard.v1.PublishCountsRequest.counts:type_name -> switchyard.v1.PartitionCounts
-	173, // 83: switchyard.v1.DescribePartitionResponse.partition:type_name -> switchyard.v1.PartitionDescription
-	174, // 84: switchyard.v1.DescribePartitionResponse.stats:type_name -> switchyard.v1.QueueStats
-	175, // 85: switchyard.v1.DescribePartitionResponse.pollers:type_name -> switchyard.v1.Poller
-	1,   // 86: switchyard.v1.DescribePartitionResponse.counts:type_name -> switchyard.v1.PartitionCounts
-	176, // 87: switchyard.v1.DescribePartitionResponse.scaling:type_name -> switchyard.v1.QueueScalingStatus
-	86,  // 88: switchyard.v1.DescribePartitionResponse.activity:type_name -> switchyard.v1.QueueActivity
-	88,  // 89: switchyard.v1.QueueActivity.silent:type_name -> switchyard.v1.SilentActivity
-	87,  // 90: switchyard.v1.QueueActivity.kinds:type_name -> switchyard.v1.KindActivity
-	128, // 91: switchyard.v1.KindActivity.waiting:type_name -> switchyard.v1.KindActivity.WaitingEntry
-	86,  // 92: switchyard.v1.ReportActivityRequest.queues:type_name -> switchyard.v1.QueueActivity
-	170, // 93: switchyard.v1.RankQueuesRequest.late_after:type_name -> google.protobuf.Duration
-	95,  // 94: switchyard.v1.ReadTrendsResponse.queues:type_name -> switchyard.v1.QueueTrend
-	177, // 95: switchyard.v1.ListPartitionDeadTasksRequest.request:type_name -> switchyard.v1.ListDeadTasksRequest
-	178, // 96: switchyard.v1.ListPartitionDeadTasksResponse.response:type_name -> switchyard.v1.ListDeadTasksResponse
-	179, // 97: switchyard.v1.RedrivePartitionRequest.request:type_name -> switchyard.v1.RedriveDeadTasksRequest
-	2,   // 98: switchyard.v1.PartitionCallRequest.header:type_name -> switchyard.v1.PartitionHeader
-	180, // 99: switchyard.v1.PartitionCallRequest.request:type_name -> switchyard.v1.CallRequest
-	181, // 100: switchyard.v1.PartitionCallResponse.response:type_name -> switchyard.v1.CallResponse
-	1,   // 101: switchyard.v1.PartitionCallResponse.counts:type_name -> switchyard.v1.PartitionCounts
-	2,   // 102: switchyard.v1.PartitionPollCallsRequest.header:type_name -> switchyard.v1.PartitionHeader
-	182, // 103: switchyard.v1.PartitionPollCallsRequest.request:type_name -> switchyard.v1.PollCallsRequest
-	183, // 104: switchyard.v1.PartitionPollCallsResponse.response:type_name -> switchyard.v1.PollCallsResponse
-	1,   // 105: switchyard.v1.PartitionPollCallsResponse.counts:type_name -> switchyard.v1.PartitionCounts
-	2,   // 106: switchyard.v1.PartitionAnswerCallsRequest.header:type_name -> switchyard.v1.PartitionHeader
-	184, // 107: switchyard.v1.PartitionAnswerCallsRequest.request:type_name -> switchyard.v1.AnswerCallsRequest
-	185, // 108: switchyard.v1.PartitionAnswerCallsResponse.response:type_name -> switchyard.v1.AnswerCallsResponse
-	186, // 109: switchyard.v1.StoredQueue.config:type_name -> switchyard.v1.QueueConfig
-	187, // 110: switchyard.v1.StoredQueue.created_at:type_name -> google.protobuf.Timestamp
-	187, // 111: switchyard.v1.StoredQueue.updated_at:type_name -> google.protobuf.Timestamp
-	114, // 112: switchyard.v1.StoredQueue.past_partitions:type_name -> switchyard.v1.PastPartitions
-	112, // 113: switchyard.v1.StoredQueue.placement:type_name -> switchyard.v1.StoredPlacement
-	113, // 114: switchyard.v1.StoredQueue.key_placement:type_name -> switchyard.v1.StoredKeyPlacement
-	111, // 115: switchyard.v1.StoredQueue.error_marks:type_name -> switchyard.v1.StoredErrorMark
-	187, // 116: switchyard.v1.StoredQueue.paused_at:type_name -> google.protobuf.Timestamp
-	188, // 117: switchyard.v1.StoredQueue.last_change:type_name -> switchyard.v1.SettingsChange
-	189, // 118: switchyard.v1.StoredQueue.holds:type_name -> switchyard.v1.QueueHold
-	187, // 119: switchyard.v1.StoredKeyPlacement.settled:type_name -> google.protobuf.Timestamp
-	187, // 120: switchyard.v1.PastPartitions.until:type_name -> google.protobuf.Timestamp
-	190, // 121: switchyard.v1.RepairPartitionResponse.report:type_name -> switchyard.v1.RepairReport
-	191, // 122: switchyard.v1.StoredOperation.operation:type_name -> switchyard.v1.Operation
-	118, // 123: switchyard.v1.StoredOperation.parts:type_name -> switchyard.v1.OperationPart
-	192, // 124: switchyard.v1.ChangeOperationRequest.start:type_name -> switchyard.v1.UpdateTasksRequest
-	193, // 125: switchyard.v1.ChangeOperationRequest.stop:type_name -> switchyard.v1.StopOperationRequest
-	191, // 126: switchyard.v1.ChangeOperationResponse.operation:type_name -> switchyard.v1.Operation
-	191, // 127: switchyard.v1.StepOperationRequest.operation:type_name -> switchyard.v1.Operation
-	118, // 128: switchyard.v1.StepOperationRequest.part:type_name -> switchyard.v1.OperationPart
-	170, // 129: switchyard.v1.StepOperationRequest.time_to_live:type_name -> google.protobuf.Duration
-	118, // 130: switchyard.v1.StepOperationResponse.part:type_name -> switchyard.v1.OperationPart
-	170, // 131: switchyard.v1.LendTokensResponse.Loan.wait:type_name -> google.protobuf.Duration
-	194, // 132: switchyard.v1.DeliverMessagesResponse.Refusal.error:type_name -> switchyard.v1.ItemError
-	3,   // 133: switchyard.v1.MatchingService.PartitionAddTasks:input_type -> switchyard.v1.PartitionAddTasksRequest
-	5,   // 134: switchyard.v1.MatchingService.PartitionPollTasks:input_type -> switchyard.v1.PartitionPollTasksRequest
-	7,   // 135: switchyard.v1.MatchingService.PartitionCompleteTasks:input_type -> switchyard.v1.PartitionCompleteTasksRequest
-	9,   // 136: switchyard.v1.MatchingService.PartitionFailTasks:input_type -> switchyard.v1.PartitionFailTasksRequest
-	11,  // 137: switchyard.v1.MatchingService.PartitionExtendLeases:input_type -> switchyard.v1.PartitionExtendLeasesRequest
-	13,  // 138: switchyard.v1.MatchingService.PartitionReleaseTasks:input_type -> switchyard.v1.PartitionReleaseTasksRequest
-	17,  // 139: switchyard.v1.MatchingService.PartitionGetTask:input_type -> switchyard.v1.PartitionGetTaskRequest
-	43,  // 140: switchyard.v1.MatchingService.PartitionRescheduleTask:input_type -> switchyard.v1.PartitionRescheduleTaskRequest
-	45,  // 141: switchyard.v1.MatchingService.PartitionCancelTask:input_type -> switchyard.v1.PartitionCancelTaskRequest
-	19,  // 142: switchyard.v1.MatchingService.PartitionReportProgress:input_type -> switchyard.v1.PartitionReportProgressRequest
-	35,  // 143: switchyard.v1.MatchingService.PartitionWatchLeases:input_type -> switchyard.v1.PartitionWatchLeasesRequest
-	37,  // 144: switchyard.v1.MatchingService.PartitionAwaitTasks:input_type -> switchyard.v1.PartitionAwaitTasksRequest
-	15,  // 145: switchyard.v1.MatchingService.PartitionAbandonPolls:input_type -> switchyard.v1.PartitionAbandonPollsRequest
-	21,  // 146: switchyard.v1.MatchingService.PartitionRecordSteps:input_type -> switchyard.v1.PartitionRecordStepsRequest
-	23,  // 147: switchyard.v1.MatchingService.PartitionReadJournal:input_type -> switchyard.v1.PartitionReadJournalRequest
-	25,  // 148: switchyard.v1.MatchingService.PartitionListSteps:input_type -> switchyard.v1.PartitionListStepsRequest
-	27,  // 149: switchyard.v1.MatchingService.PartitionSignalTask:input_type -> switchyard.v1.PartitionSignalTaskRequest
-	29,  // 150: switchyard.v1.MatchingService.PartitionRedriveFromStep:input_type -> switchyard.v1.PartitionRedriveFromStepRequest
-	31,  // 151: switchyard.v1.MatchingService.PartitionAppendLogs:input_type -> switchyard.v1.PartitionAppendLogsRequest
-	33,  // 152: switchyard.v1.MatchingService.PartitionReadLog:input_type -> switchyard.v1.PartitionReadLogRequest
-	39,  // 153: switchyard.v1.MatchingService.LinkTasks:input_type -> switchyard.v1.LinkTasksRequest
-	47,  // 154: switchyard.v1.MatchingService.OfferTasks:input_type -> switchyard.v1.OfferTasksRequest
-	50,  // 155: switchyard.v1.MatchingService.TakeAllowance:input_type -> switchyard.v1.TakeAllowanceRequest
-	52,  // 156: switchyard.v1.MatchingService.ReturnAllowance:input_type -> switchyard.v1.ReturnAllowanceRequest
-	54,  // 157: switchyard.v1.MatchingService.LendTokens:input_type -> switchyard.v1.LendTokensRequest
-	60,  // 158: switchyard.v1.MatchingService.ShareSlots:input_type -> switchyard.v1.ShareSlotsRequest
-	62,  // 159: switchyard.v1.MatchingService.CollectSlots:input_type -> switchyard.v1.CollectSlotsRequest
-	64,  // 160: switchyard.v1.MatchingService.GrantSlots:input_type -> switchyard.v1.GrantSlotsRequest
-	89,  // 161: switchyard.v1.MatchingService.ReportActivity:input_type -> switchyard.v1.ReportActivityRequest
-	91,  // 162: switchyard.v1.MatchingService.RankQueues:input_type -> switchyard.v1.RankQueuesRequest
-	93,  // 163: switchyard.v1.MatchingService.ReadTrends:input_type -> switchyard.v1.ReadTrendsRequest
-	56,  // 164: switchyard.v1.MatchingService.ChangeSchedule:input_type -> switchyard.v1.ChangeScheduleRequest
-	119, // 165: switchyard.v1.MatchingService.ChangeOperation:input_type -> switchyard.v1.ChangeOperationRequest
-	121, // 166: switchyard.v1.MatchingService.StepOperation:input_type -> switchyard.v1.StepOperationRequest
-	58,  // 167: switchyard.v1.MatchingService.DeliverMessages:input_type -> switchyard.v1.DeliverMessagesRequest
-	66,  // 168: switchyard.v1.MatchingService.CancelPoll:input_type -> switchyard.v1.CancelPollRequest
-	68,  // 169: switchyard.v1.MatchingService.CancelWorkerPolls:input_type -> switchyard.v1.CancelWorkerPollsRequest
-	70,  // 170: switchyard.v1.MatchingService.ForceLoadPartition:input_type -> switchyard.v1.ForceLoadPartitionRequest
-	72,  // 171: switchyard.v1.MatchingService.ForceUnloadPartition:input_type -> switchyard.v1.ForceUnloadPartitionRequest
-	74,  // 172: switchyard.v1.MatchingService.ConfigurePartition:input_type -> switchyard.v1.ConfigurePartitionRequest
-	76,  // 173: switchyard.v1.MatchingService.ConfirmPlacement:input_type -> switchyard.v1.ConfirmPlacementRequest
-	78,  // 174: switchyard.v1.MatchingService.FindKeys:input_type -> switchyard.v1.FindKeysRequest
-	80,  // 175: switchyard.v1.MatchingService.PublishCounts:input_type -> switchyard.v1.PublishCountsRequest
-	82,  // 176: switchyard.v1.MatchingService.DropPartition:input_type -> switchyard.v1.DropPartitionRequest
-	115, // 177: switchyard.v1.MatchingService.RepairPartition:input_type -> switchyard.v1.RepairPartitionRequest
-	84,  // 178: switchyard.v1.MatchingService.DescribePartition:input_type -> switchyard.v1.DescribePartitionRequest
-	96,  // 179: switchyard.v1.MatchingService.SurveyPartition:input_type -> switchyard.v1.SurveyPartitionRequest
-	98,  // 180: switchyard.v1.MatchingService.PurgePartition:input_type -> switchyard.v1.PurgePartitionRequest
-	41,  // 181: switchyard.v1.MatchingService.TrimPartition:input_type -> switchyard.v1.TrimPartitionRequest
-	100, // 182: switchyard.v1.MatchingService.ListPartitionDeadTasks:input_type -> switchyard.v1.ListPartitionDeadTasksRequest
-	102, // 183: switchyard.v1.MatchingService.RedrivePartition:input_type -> switchyard.v1.RedrivePartitionRequest
-	104, // 184: switchyard.v1.MatchingService.PartitionCall:input_type -> switchyard.v1.PartitionCallRequest
-	106, // 185: switchyard.v1.MatchingService.PartitionPollCalls:input_type -> switchyard.v1.PartitionPollCallsRequest
-	108, // 186: switchyard.v1.MatchingService.PartitionAnswerCalls:input_type -> switchyard.v1.PartitionAnswerCallsRequest
-	4,   // 187: switchyard.v1.MatchingService.PartitionAddTasks:output_type -> switchyard.v1.PartitionAddTasksResponse
-	6,   // 188: switchyard.v1.MatchingService.PartitionPollTasks:output_type -> switchyard.v1.PartitionPollTasksResponse
-	8,   // 189: switchyard.v1.MatchingService.PartitionCompleteTasks:output_type -> switchyard.v1.PartitionCompleteTasksResponse
-	10,  // 190: switchyard.v1.MatchingService.PartitionFailTasks:output_type -> switchyard.v1.PartitionFailTasksResponse
-	12,  // 191: switchyard.v1.MatchingService.PartitionExtendLeases:output_type -> switchyard.v1.PartitionExtendLeasesResponse
-	14,  // 192: switchyard.v1.MatchingService.PartitionReleaseTasks:output_type -> switchyard.v1.PartitionReleaseTasksResponse
-	18,  // 193: switchyard.v1.MatchingService.PartitionGetTask:output_type -> switchyard.v1.PartitionGetTaskResponse
-	44,  // 194: switchyard.v1.MatchingService.PartitionRescheduleTask:output_type -> switchyard.v1.PartitionRescheduleTaskResponse
-	46,  // 195: switchyard.v1.MatchingService.PartitionCancelTask:output_type -> switchyard.v1.PartitionCancelTaskResponse
-	20,  // 196: switchyard.v1.MatchingService.PartitionReportProgress:output_type -> switchyard.v1.PartitionReportProgressResponse
-	36,  // 197: switchyard.v1.MatchingService.PartitionWatchLeases:output_type -> switchyard.v1.PartitionWatchLeasesResponse
-	38,  // 198: switchyard.v1.MatchingService.PartitionAwaitTasks:output_type -> switchyard.v1.PartitionAwaitTasksResponse
-	16,  // 199: switchyard.v1.MatchingService.PartitionAbandonPolls:output_type -> switchyard.v1.PartitionAbandonPollsResponse
-	22,  // 200: switchyard.v1.MatchingService.PartitionRecordSteps:output_type -> switchyard.v1.PartitionRecordStepsResponse
-	24,  // 201: switchyard.v1.MatchingService.PartitionReadJournal:output_type -> switchyard.v1.PartitionReadJournalResponse
-	26,  // 202: switchyard.v1.MatchingService.PartitionListSteps:output_type -> switchyard.v1.PartitionListStepsResponse
-	28,  // 203: switchyard.v1.MatchingService.PartitionSignalTask:output_type -> switchyard.v1.PartitionSignalTaskResponse
-	30,  // 204: switchyard.v1.MatchingService.PartitionRedriveFromStep:output_type -> switchyard.v1.PartitionRedriveFromStepResponse
-	32,  // 205: switchyard.v1.MatchingService.PartitionAppendLogs:output_type -> switchyard.v1.PartitionAppendLogsResponse
-	34,  // 206: switchyard.v1.MatchingService.PartitionReadLog:output_type -> switchyard.v1.PartitionReadLogResponse
-	40,  // 207: switchyard.v1.MatchingService.LinkTasks:output_type -> switchyard.v1.LinkTasksResponse
-	48,  // 208: switchyard.v1.MatchingService.OfferTasks:output_type -> switchyard.v1.OfferTasksResponse
-	51,  // 209: switchyard.v1.MatchingService.TakeAllowance:output_type -> switchyard.v1.TakeAllowanceResponse
-	53,  // 210: switchyard.v1.MatchingService.ReturnAllowance:output_type -> switchyard.v1.ReturnAllowanceResponse
-	55,  // 211: switchyard.v1.MatchingService.LendTokens:output_type -> switchyard.v1.LendTokensResponse
-	61,  // 212: switchyard.v1.MatchingService.ShareSlots:output_type -> switchyard.v1.ShareSlotsResponse
-	63,  // 213: switchyard.v1.MatchingService.CollectSlots:output_type -> switchyard.v1.CollectSlotsResponse
-	65,  // 214: switchyard.v1.MatchingService.GrantSlots:output_type -> switchyard.v1.GrantSlotsResponse
-	90,  // 215: switchyard.v1.MatchingService.ReportActivity:output_type -> switchyard.v1.ReportActivityResponse
-	92,  // 216: switchyard.v1.MatchingService.RankQueues:output_type -> switchyard.v1.RankQueuesResponse
-	94,  // 217: switchyard.v1.MatchingService.ReadTrends:output_type -> switchyard.v1.ReadTrendsResponse
-	57,  // 218: switchyard.v1.MatchingService.ChangeSchedule:output_type -> switchyard.v1.ChangeScheduleResponse
-	120, // 219: switchyard.v1.MatchingService.ChangeOperation:output_type -> switchyard.v1.ChangeOperationResponse
-	122, // 220: switchyard.v1.MatchingService.StepOperation:output_type -> switchyard.v1.StepOperationResponse
-	59,  // 221: switchyard.v1.MatchingService.DeliverMessages:output_type -> switchyard.v1.DeliverMessagesResponse
-	67,  // 222: switchyard.v1.MatchingService.CancelPoll:output_type -> switchyard.v1.CancelPollResponse
-	69,  // 223: switchyard.v1.MatchingService.CancelWorkerPolls:output_type -> switchyard.v1.CancelWorkerPollsResponse
-	71,  // 224: switchyard.v1.MatchingService.ForceLoadPartition:output_type -> switchyard.v1.ForceLoadPartitionResponse
-	73,  // 225: switchyard.v1.MatchingService.ForceUnloadPartition:output_type -> switchyard.v1.ForceUnloadPartitionResponse
-	75,  // 226: switchyard.v1.MatchingService.ConfigurePartition:output_type -> switchyard.v1.ConfigurePartitionResponse
-	77,  // 227: switchyard.v1.MatchingService.ConfirmPlacement:output_type -> switchyard.v1.ConfirmPlacementResponse
-	79,  // 228: switchyard.v1.MatchingService.FindKeys:output_type -> switchyard.v1.FindKeysResponse
-	81,  // 229: switchyard.v1.MatchingService.PublishCounts:output_type -> switchyard.v1.PublishCountsResponse
-	83,  // 230: switchyard.v1.MatchingService.DropPartition:output_type -> switchyard.v1.DropPartitionResponse
-	116, // 231: switchyard.v1.MatchingService.RepairPartition:output_type -> switchyard.v1.RepairPartitionResponse
-	85,  // 232: switchyard.v1.MatchingService.DescribePartition:output_type -> switchyard.v1.DescribePartitionResponse
-	97,  // 233: switchyard.v1.MatchingService.SurveyPartition:output_type -> switchyard.v1.SurveyPartitionResponse
-	99,  // 234: switchyard.v1.MatchingService.PurgePartition:output_type -> switchyard.v1.PurgePartitionResponse
-	42,  // 235: switchyard.v1.MatchingService.TrimPartition:output_type -> switchyard.v1.TrimPartitionResponse
-	101, // 236: switchyard.v1.MatchingService.ListPartitionDeadTasks:output_type -> switchyard.v1.ListPartitionDeadTasksResponse
-	103, // 237: switchyard.v1.MatchingService.RedrivePartition:output_type -> switchyard.v1.RedrivePartitionResponse
-	105, // 238: switchyard.v1.MatchingService.PartitionCall:output_type -> switchyard.v1.PartitionCallResponse
-	107, // 239: switchyard.v1.MatchingService.PartitionPollCalls:output_type -> switchyard.v1.PartitionPollCallsResponse
-	109, // 240: switchyard.v1.MatchingService.PartitionAnswerCalls:output_type -> switchyard.v1.PartitionAnswerCallsResponse
-	187, // [187:241] is the sub-list for method output_type
-	133, // [133:187] is the sub-list for method input_type
-	133, // [133:133] is the sub-list for extension type_name
-	133, // [133:133] is the sub-list for extension extendee
-	0,   // [0:133] is the sub-list for field type_name
+	158, // 44: switchyard.v1.PartitionSignalTaskRequest.request:type_name -> switchyard.v1.SignalTaskRequest
+	159, // 45: switchyard.v1.PartitionSignalTaskResponse.response:type_name -> switchyard.v1.SignalTaskResponse
+	157, // 46: switchyard.v1.PartitionSignalTaskResponse.ended:type_name -> switchyard.v1.Task
+	2,   // 47: switchyard.v1.PartitionSendMessageRequest.header:type_name -> switchyard.v1.PartitionHeader
+	160, // 48: switchyard.v1.PartitionSendMessageRequest.request:type_name -> switchyard.v1.SendMessageRequest
+	161, // 49: switchyard.v1.PartitionSendMessageResponse.response:type_name -> switchyard.v1.SendMessageResponse
+	157, // 50: switchyard.v1.PartitionSendMessageResponse.ended:type_name -> switchyard.v1.Task
+	2,   // 51: switchyard.v1.PartitionResumeTaskRequest.header:type_name -> switchyard.v1.PartitionHeader
+	162, // 52: switchyard.v1.PartitionResumeTaskRequest.request:type_name -> switchyard.v1.ResumeTaskRequest
+	2,   // 53: switchyard.v1.PartitionRedriveFromStepRequest.header:type_name -> switchyard.v1.PartitionHeader
+	163, // 54: switchyard.v1.PartitionRedriveFromStepRequest.request:type_name -> switchyard.v1.RedriveFromStepRequest
+	164, // 55: switchyard.v1.PartitionRedriveFromStepResponse.response:type_name -> switchyard.v1.RedriveFromStepResponse
+	2,   // 56: switchyard.v1.PartitionAppendLogsRequest.header:type_name -> switchyard.v1.PartitionHeader
+	165, // 57: switchyard.v1.PartitionAppendLogsRequest.request:type_name -> switchyard.v1.AppendLogsRequest
+	166, // 58: switchyard.v1.PartitionAppendLogsResponse.response:type_name -> switchyard.v1.AppendLogsResponse
+	2,   // 59: switchyard.v1.PartitionReadLogRequest.header:type_name -> switchyard.v1.PartitionHeader
+	167, // 60: switchyard.v1.PartitionReadLogRequest.request:type_name -> switchyard.v1.ReadLogRequest
+	168, // 61: switchyard.v1.PartitionReadLogResponse.response:type_name -> switchyard.v1.ReadLogResponse
+	157, // 62: switchyard.v1.PartitionReadLogResponse.ended:type_name -> switchyard.v1.Task
+	2,   // 63: switchyard.v1.PartitionWatchLeasesRequest.header:type_name -> switchyard.v1.PartitionHeader
+	169, // 64: switchyard.v1.PartitionWatchLeasesRequest.request:type_name -> switchyard.v1.WatchLeasesRequest
+	170, // 65: switchyard.v1.PartitionWatchLeasesResponse.response:type_name -> switchyard.v1.WatchLeasesResponse
+	2,   // 66: switchyard.v1.PartitionAwaitTasksRequest.header:type_name -> switchyard.v1.PartitionHeader
+	171, // 67: switchyard.v1.PartitionAwaitTasksRequest.request:type_name -> switchyard.v1.AwaitTasksRequest
+	172, // 68: switchyard.v1.PartitionAwaitTasksResponse.response:type_name -> switchyard.v1.AwaitTasksResponse
+	2,   // 69: switchyard.v1.PartitionRescheduleTaskRequest.header:type_name -> switchyard.v1.PartitionHeader
+	173, // 70: switchyard.v1.PartitionRescheduleTaskRequest.request:type_name -> switchyard.v1.RescheduleTaskRequest
+	174, // 71: switchyard.v1.PartitionRescheduleTaskResponse.response:type_name -> switchyard.v1.RescheduleTaskResponse
+	2,   // 72: switchyard.v1.PartitionCancelTaskRequest.header:type_name -> switchyard.v1.PartitionHeader
+	175, // 73: switchyard.v1.PartitionCancelTaskRequest.request:type_name -> switchyard.v1.CancelTaskRequest
+	176, // 74: switchyard.v1.PartitionCancelTaskResponse.response:type_name -> switchyard.v1.CancelTaskResponse
+	177, // 75: switchyard.v1.OfferTasksRequest.age:type_name -> google.protobuf.Duration
+	177, // 76: switchyard.v1.OfferTasksRequest.hold:type_name -> google.protobuf.Duration
+	53,  // 77: switchyard.v1.TakeAllowanceRequest.report:type_name -> switchyard.v1.AllowanceReport
+	177, // 78: switchyard.v1.TakeAllowanceResponse.wait:type_name -> google.protobuf.Duration
+	53,  // 79: switchyard.v1.ReturnAllowanceResponse.report:type_name -> switchyard.v1.AllowanceReport
+	128, // 80: switchyard.v1.LendTokensRequest.repayments:type_name -> switchyard.v1.LendTokensRequest.Repayment
+	127, // 81: switchyard.v1.LendTokensRequest.wants:type_name -> switchyard.v1.LendTokensRequest.Want
+	129, // 82: switchyard.v1.LendTokensResponse.loans:type_name -> switchyard.v1.LendTokensResponse.Loan
+	178, // 83: switchyard.v1.ChangeScheduleRequest.put:type_name -> switchyard.v1.ScheduleSpec
+	177, // 84: switchyard.v1.ChangeScheduleRequest.omit:type_name -> google.protobuf.Duration
+	179, // 85: switchyard.v1.ChangeScheduleResponse.schedule:type_name -> switchyard.v1.Schedule
+	130, // 86: switchyard.v1.DeliverMessagesRequest.messages:type_name -> switchyard.v1.DeliverMessagesRequest.Message
+	131, // 87: switchyard.v1.DeliverMessagesResponse.refusals:type_name -> switchyard.v1.DeliverMessagesResponse.Refusal
+	1,   // 88: switchyard.v1.PublishCountsRequest.counts:type_name -> switchyard.v1.PartitionCounts
+	180, // 89: switchyard.v1.DescribePartitionResponse.partition:type_name -> switchyard.v1.PartitionDescription
+	181, // 90: switchyard.v1.DescribePartitionResponse.stats:type_name -> switchyard.v1.QueueStats
+	182, // 91: switchyard.v1.DescribePartitionResponse.pollers:type_name -> switchyard.v1.Poller
+	1,   // 92: switchyard.v1.DescribePartitionResponse.counts:type_name -> switchyard.v1.PartitionCounts
+	183, // 93: switchyard.v1.DescribePartitionResponse.scaling:type_name -> switchyard.v1.QueueScalingStatus
+	90,  // 94: switchyard.v1.DescribePartitionResponse.activity:type_name -> switchyard.v1.QueueActivity
+	92,  // 95: switchyard.v1.QueueActivity.silent:type_name -> switchyard.v1.SilentActivity
+	91,  // 96: switchyard.v1.QueueActivity.kinds:type_name -> switchyard.v1.KindActivity
+	132, // 97: switchyard.v1.KindActivity.waiting:type_name -> switchyard.v1.KindActivity.WaitingEntry
+	90,  // 98: switchyard.v1.ReportActivityRequest.queues:type_name -> switchyard.v1.QueueActivity
+	177, // 99: switchyard.v1.RankQueuesRequest.late_after:type_name -> google.protobuf.Duration
+	99,  // 100: switchyard.v1.ReadTrendsResponse.queues:type_name -> switchyard.v1.QueueTrend
+	184, // 101: switchyard.v1.ListPartitionDeadTasksRequest.request:type_name -> switchyard.v1.ListDeadTasksRequest
+	185, // 102: switchyard.v1.ListPartitionDeadTasksResponse.response:type_name -> switchyard.v1.ListDeadTasksResponse
+	186, // 103: switchyard.v1.RedrivePartitionRequest.request:type_name -> switchyard.v1.RedriveDeadTasksRequest
+	2,   // 104: switchyard.v1.PartitionCallRequest.header:type_name -> switchyard.v1.PartitionHeader
+	187, // 105: switchyard.v1.PartitionCallRequest.request:type_name -> switchyard.v1.CallRequest
+	188, // 106: switchyard.v1.PartitionCallResponse.response:type_name -> switchyard.v1.CallResponse
+	1,   // 107: switchyard.v1.PartitionCallResponse.counts:type_name -> switchyard.v1.PartitionCounts
+	2,   // 108: switchyard.v1.PartitionPollCallsRequest.header:type_name -> switchyard.v1.PartitionHeader
+	189, // 109: switchyard.v1.PartitionPollCallsRequest.request:type_name -> switchyard.v1.PollCallsRequest
+	190, // 110: switchyard.v1.PartitionPollCallsResponse.response:type_name -> switchyard.v1.PollCallsResponse
+	1,   // 111: switchyard.v1.PartitionPollCallsResponse.counts:type_name -> switchyard.v1.PartitionCounts
+	2,   // 112: switchyard.v1.PartitionAnswerCallsRequest.header:type_name -> switchyard.v1.PartitionHeader
+	191, // 113: switchyard.v1.PartitionAnswerCallsRequest.request:type_name -> switchyard.v1.AnswerCallsRequest
+	192, // 114: switchyard.v1.PartitionAnswerCallsResponse.response:type_name -> switchyard.v1.AnswerCallsResponse
+	193, // 115: switchyard.v1.StoredQueue.config:type_name -> switchyard.v1.QueueConfig
+	194, // 116: switchyard.v1.StoredQueue.created_at:type_name -> google.protobuf.Timestamp
+	194, // 117: switchyard.v1.StoredQueue.updated_at:type_name -> google.protobuf.Timestamp
+	118, // 118: switchyard.v1.StoredQueue.past_partitions:type_name -> switchyard.v1.PastPartitions
+	116, // 119: switchyard.v1.StoredQueue.placement:type_name -> switchyard.v1.StoredPlacement
+	117, // 120: switchyard.v1.StoredQueue.key_placement:type_name -> switchyard.v1.StoredKeyPlacement
+	115, // 121: switchyard.v1.StoredQueue.error_marks:type_name -> switchyard.v1.StoredErrorMark
+	194, // 122: switchyard.v1.StoredQueue.paused_at:type_name -> google.protobuf.Timestamp
+	195, // 123: switchyard.v1.StoredQueue.last_change:type_name -> switchyard.v1.SettingsChange
+	196, // 124: switchyard.v1.StoredQueue.holds:type_name -> switchyard.v1.QueueHold
+	194, // 125: switchyard.v1.StoredKeyPlacement.settled:type_name -> google.protobuf.Timestamp
+	194, // 126: switchyard.v1.PastPartitions.until:type_name -> google.protobuf.Timestamp
+	197, // 127: switchyard.v1.RepairPartitionResponse.report:type_name -> switchyard.v1.RepairReport
+	198, // 128: switchyard.v1.StoredOperation.operation:type_name -> switchyard.v1.Operation
+	122, // 129: switchyard.v1.StoredOperation.parts:type_name -> switchyard.v1.OperationPart
+	199, // 130: switchyard.v1.ChangeOperationRequest.start:type_name -> switchyard.v1.UpdateTasksRequest
+	200, // 131: switchyard.v1.ChangeOperationRequest.stop:type_name -> switchyard.v1.StopOperationRequest
+	198, // 132: switchyard.v1.ChangeOperationResponse.operation:type_name -> switchyard.v1.Operation
+	198, // 133: switchyard.v1.StepOperationRequest.operation:type_name -> switchyard.v1.Operation
+	122, // 134: switchyard.v1.StepOperationRequest.part:type_name -> switchyard.v1.OperationPart
+	177, // 135: switchyard.v1.StepOperationRequest.time_to_live:type_name -> google.protobuf.Duration
+	122, // 136: switchyard.v1.StepOperationResponse.part:type_name -> switchyard.v1.OperationPart
+	177, // 137: switchyard.v1.LendTokensResponse.Loan.wait:type_name -> google.protobuf.Duration
+	201, // 138: switchyard.v1.DeliverMessagesResponse.Refusal.error:type_name -> switchyard.v1.ItemError
+	3,   // 139: switchyard.v1.MatchingService.PartitionAddTasks:input_type -> switchyard.v1.PartitionAddTasksRequest
+	5,   // 140: switchyard.v1.MatchingService.PartitionPollTasks:input_type -> switchyard.v1.PartitionPollTasksRequest
+	7,   // 141: switchyard.v1.MatchingService.PartitionCompleteTasks:input_type -> switchyard.v1.PartitionCompleteTasksRequest
+	9,   // 142: switchyard.v1.MatchingService.PartitionFailTasks:input_type -> switchyard.v1.PartitionFailTasksRequest
+	11,  // 143: switchyard.v1.MatchingService.PartitionExtendLeases:input_type -> switchyard.v1.PartitionExtendLeasesRequest
+	13,  // 144: switchyard.v1.MatchingService.PartitionReleaseTasks:input_type -> switchyard.v1.PartitionReleaseTasksRequest
+	17,  // 145: switchyard.v1.MatchingService.PartitionGetTask:input_type -> switchyard.v1.PartitionGetTaskRequest
+	47,  // 146: switchyard.v1.MatchingService.PartitionRescheduleTask:input_type -> switchyard.v1.PartitionRescheduleTaskRequest
+	49,  // 147: switchyard.v1.MatchingService.PartitionCancelTask:input_type -> switchyard.v1.PartitionCancelTaskRequest
+	19,  // 148: switchyard.v1.MatchingService.PartitionReportProgress:input_type -> switchyard.v1.PartitionReportProgressRequest
+	39,  // 149: switchyard.v1.MatchingService.PartitionWatchLeases:input_type -> switchyard.v1.PartitionWatchLeasesRequest
+	41,  // 150: switchyard.v1.MatchingService.PartitionAwaitTasks:input_type -> switchyard.v1.PartitionAwaitTasksRequest
+	15,  // 151: switchyard.v1.MatchingService.PartitionAbandonPolls:input_type -> switchyard.v1.PartitionAbandonPollsRequest
+	21,  // 152: switchyard.v1.MatchingService.PartitionRecordSteps:input_type -> switchyard.v1.PartitionRecordStepsRequest
+	23,  // 153: switchyard.v1.MatchingService.PartitionReadJournal:input_type -> switchyard.v1.PartitionReadJournalRequest
+	25,  // 154: switchyard.v1.MatchingService.PartitionListSteps:input_type -> switchyard.v1.PartitionListStepsRequest
+	27,  // 155: switchyard.v1.MatchingService.PartitionSignalTask:input_type -> switchyard.v1.PartitionSignalTaskRequest
+	29,  // 156: switchyard.v1.MatchingService.PartitionSendMessage:input_type -> switchyard.v1.PartitionSendMessageRequest
+	31,  // 157: switchyard.v1.MatchingService.PartitionResumeTask:input_type -> switchyard.v1.PartitionResumeTaskRequest
+	33,  // 158: switchyard.v1.MatchingService.PartitionRedriveFromStep:input_type -> switchyard.v1.PartitionRedriveFromStepRequest
+	35,  // 159: switchyard.v1.MatchingService.PartitionAppendLogs:input_type -> switchyard.v1.PartitionAppendLogsRequest
+	37,  // 160: switchyard.v1.MatchingService.PartitionReadLog:input_type -> switchyard.v1.PartitionReadLogRequest
+	43,  // 161: switchyard.v1.MatchingService.LinkTasks:input_type -> switchyard.v1.LinkTasksRequest
+	51,  // 162: switchyard.v1.MatchingService.OfferTasks:input_type -> switchyard.v1.OfferTasksRequest
+	54,  // 163: switchyard.v1.MatchingService.TakeAllowance:input_type -> switchyard.v1.TakeAllowanceRequest
+	56,  // 164: switchyard.v1.MatchingService.ReturnAllowance:input_type -> switchyard.v1.ReturnAllowanceRequest
+	58,  // 165: switchyard.v1.MatchingService.LendTokens:input_type -> switchyard.v1.LendTokensRequest
+	64,  // 166: switchyard.v1.MatchingService.ShareSlots:input_type -> switchyard.v1.ShareSlotsRequest
+	66,  // 167: switchyard.v1.MatchingService.CollectSlots:input_type -> switchyard.v1.CollectSlotsRequest
+	68,  // 168: switchyard.v1.MatchingService.GrantSlots:input_type -> switchyard.v1.GrantSlotsRequest
+	93,  // 169: switchyard.v1.MatchingService.ReportActivity:input_type -> switchyard.v1.ReportActivityRequest
+	95,  // 170: switchyard.v1.MatchingService.RankQueues:input_type -> switchyard.v1.RankQueuesRequest
+	97,  // 171: switchyard.v1.MatchingService.ReadTrends:input_type -> switchyard.v1.ReadTrendsRequest
+	60,  // 172: switchyard.v1.MatchingService.ChangeSchedule:input_type -> switchyard.v1.ChangeScheduleRequest
+	123, // 173: switchyard.v1.MatchingService.ChangeOperation:input_type -> switchyard.v1.ChangeOperationRequest
+	125, // 174: switchyard.v1.MatchingService.StepOperation:input_type -> switchyard.v1.StepOperationRequest
+	62,  // 175: switchyard.v1.MatchingService.DeliverMessages:input_type -> switchyard.v1.DeliverMessagesRequest
+	70,  // 176: switchyard.v1.MatchingService.CancelPoll:input_type -> switchyard.v1.CancelPollRequest
+	72,  // 177: switchyard.v1.MatchingService.CancelWorkerPolls:input_type -> switchyard.v1.CancelWorkerPollsRequest
+	74,  // 178: switchyard.v1.MatchingService.ForceLoadPartition:input_type -> switchyard.v1.ForceLoadPartitionRequest
+	76,  // 179: switchyard.v1.MatchingService.ForceUnloadPartition:input_type -> switchyard.v1.ForceUnloadPartitionRequest
+	78,  // 180: switchyard.v1.MatchingService.ConfigurePartition:input_type -> switchyard.v1.ConfigurePartitionRequest
+	80,  // 181: switchyard.v1.MatchingService.ConfirmPlacement:input_type -> switchyard.v1.ConfirmPlacementRequest
+	82,  // 182: switchyard.v1.MatchingService.FindKeys:input_type -> switchyard.v1.FindKeysRequest
+	84,  // 183: switchyard.v1.MatchingService.PublishCounts:input_type -> switchyard.v1.PublishCountsRequest
+	86,  // 184: switchyard.v1.MatchingService.DropPartition:input_type -> switchyard.v1.DropPartitionRequest
+	119, // 185: switchyard.v1.MatchingService.RepairPartition:input_type -> switchyard.v1.RepairPartitionRequest
+	88,  // 186: switchyard.v1.MatchingService.DescribePartition:input_type -> switchyard.v1.DescribePartitionRequest
+	100, // 187: switchyard.v1.MatchingService.SurveyPartition:input_type -> switchyard.v1.SurveyPartitionRequest
+	102, // 188: switchyard.v1.MatchingService.PurgePartition:input_type -> switchyard.v1.PurgePartitionRequest
+	45,  // 189: switchyard.v1.MatchingService.TrimPartition:input_type -> switchyard.v1.TrimPartitionRequest
+	104, // 190: switchyard.v1.MatchingService.ListPartitionDeadTasks:input_type -> switchyard.v1.ListPartitionDeadTasksRequest
+	106, // 191: switchyard.v1.MatchingService.RedrivePartition:input_type -> switchyard.v1.RedrivePartitionRequest
+	108, // 192: switchyard.v1.MatchingService.PartitionCall:input_type -> switchyard.v1.PartitionCallRequest
+	110, // 193: switchyard.v1.MatchingService.PartitionPollCalls:input_type -> switchyard.v1.PartitionPollCallsRequest
+	112, // 194: switchyard.v1.MatchingService.PartitionAnswerCalls:input_type -> switchyard.v1.PartitionAnswerCallsRequest
+	4,   // 195: switchyard.v1.MatchingService.PartitionAddTasks:output_type -> switchyard.v1.PartitionAddTasksResponse
+	6,   // 196: switchyard.v1.MatchingService.PartitionPollTasks:output_type -> switchyard.v1.PartitionPollTasksResponse
+	8,   // 197: switchyard.v1.MatchingService.PartitionCompleteTasks:output_type -> switchyard.v1.PartitionCompleteTasksResponse
+	10,  // 198: switchyard.v1.MatchingService.PartitionFailTasks:output_type -> switchyard.v1.PartitionFailTasksResponse
+	12,  // 199: switchyard.v1.MatchingService.PartitionExtendLeases:output_type -> switchyard.v1.PartitionExtendLeasesResponse
+	14,  // 200: switchyard.v1.MatchingService.PartitionReleaseTasks:output_type -> switchyard.v1.PartitionReleaseTasksResponse
+	18,  // 201: switchyard.v1.MatchingService.PartitionGetTask:output_type -> switchyard.v1.PartitionGetTaskResponse
+	48,  // 202: switchyard.v1.MatchingService.PartitionRescheduleTask:output_type -> switchyard.v1.PartitionRescheduleTaskResponse
+	50,  // 203: switchyard.v1.MatchingService.PartitionCancelTask:output_type -> switchyard.v1.PartitionCancelTaskResponse
+	20,  // 204: switchyard.v1.MatchingService.PartitionReportProgress:output_type -> switchyard.v1.PartitionReportProgressResponse
+	40,  // 205: switchyard.v1.MatchingService.PartitionWatchLeases:output_type -> switchyard.v1.PartitionWatchLeasesResponse
+	42,  // 206: switchyard.v1.MatchingService.PartitionAwaitTasks:output_type -> switchyard.v1.PartitionAwaitTasksResponse
+	16,  // 207: switchyard.v1.MatchingService.PartitionAbandonPolls:output_type -> switchyard.v1.PartitionAbandonPollsResponse
+	22,  // 208: switchyard.v1.MatchingService.PartitionRecordSteps:output_type -> switchyard.v1.PartitionRecordStepsResponse
+	24,  // 209: switchyard.v1.MatchingService.PartitionReadJournal:output_type -> switchyard.v1.PartitionReadJournalResponse
+	26,  // 210: switchyard.v1.MatchingService.PartitionListSteps:output_type -> switchyard.v1.PartitionListStepsResponse
+	28,  // 211: switchyard.v1.MatchingService.PartitionSignalTask:output_type -> switchyard.v1.PartitionSignalTaskResponse
+	30,  // 212: switchyard.v1.MatchingService.PartitionSendMessage:output_type -> switchyard.v1.PartitionSendMessageResponse
+	32,  // 213: switchyard.v1.MatchingService.PartitionResumeTask:output_type -> switchyard.v1.PartitionResumeTaskResponse
+	34,  // 214: switchyard.v1.MatchingService.PartitionRedriveFromStep:output_type -> switchyard.v1.PartitionRedriveFromStepResponse
+	36,  // 215: switchyard.v1.MatchingService.PartitionAppendLogs:output_type -> switchyard.v1.PartitionAppendLogsResponse
+	38,  // 216: switchyard.v1.MatchingService.PartitionReadLog:output_type -> switchyard.v1.PartitionReadLogResponse
+	44,  // 217: switchyard.v1.MatchingService.LinkTasks:output_type -> switchyard.v1.LinkTasksResponse
+	52,  // 218: switchyard.v1.MatchingService.OfferTasks:output_type -> switchyard.v1.OfferTasksResponse
+	55,  // 219: switchyard.v1.MatchingService.TakeAllowance:output_type -> switchyard.v1.TakeAllowanceResponse
+	57,  // 220: switchyard.v1.MatchingService.ReturnAllowance:output_type -> switchyard.v1.ReturnAllowanceResponse
+	59,  // 221: switchyard.v1.MatchingService.LendTokens:output_type -> switchyard.v1.LendTokensResponse
+	65,  // 222: switchyard.v1.MatchingService.ShareSlots:output_type -> switchyard.v1.ShareSlotsResponse
+	67,  // 223: switchyard.v1.MatchingService.CollectSlots:output_type -> switchyard.v1.CollectSlotsResponse
+	69,  // 224: switchyard.v1.MatchingService.GrantSlots:output_type -> switchyard.v1.GrantSlotsResponse
+	94,  // 225: switchyard.v1.MatchingService.ReportActivity:output_type -> switchyard.v1.ReportActivityResponse
+	96,  // 226: switchyard.v1.MatchingService.RankQueues:output_type -> switchyard.v1.RankQueuesResponse
+	98,  // 227: switchyard.v1.MatchingService.ReadTrends:output_type -> switchyard.v1.ReadTrendsResponse
+	61,  // 228: switchyard.v1.MatchingService.ChangeSchedule:output_type -> switchyard.v1.ChangeScheduleResponse
+	124, // 229: switchyard.v1.MatchingService.ChangeOperation:output_type -> switchyard.v1.ChangeOperationResponse
+	126, // 230: switchyard.v1.MatchingService.StepOperation:output_type -> switchyard.v1.StepOperationResponse
+	63,  // 231: switchyard.v1.MatchingService.DeliverMessages:output_type -> switchyard.v1.DeliverMessagesResponse
+	71,  // 232: switchyard.v1.MatchingService.CancelPoll:output_type -> switchyard.v1.CancelPollResponse
+	73,  // 233: switchyard.v1.MatchingService.CancelWorkerPolls:output_type -> switchyard.v1.CancelWorkerPollsResponse
+	75,  // 234: switchyard.v1.MatchingService.ForceLoadPartition:output_type -> switchyard.v1.ForceLoadPartitionResponse
+	77,  // 235: switchyard.v1.MatchingService.ForceUnloadPartition:output_type -> switchyard.v1.ForceUnloadPartitionResponse
+	79,  // 236: switchyard.v1.MatchingService.ConfigurePartition:output_type -> switchyard.v1.ConfigurePartitionResponse
+	81,  // 237: switchyard.v1.MatchingService.ConfirmPlacement:output_type -> switchyard.v1.ConfirmPlacementResponse
+	83,  // 238: switchyard.v1.MatchingService.FindKeys:output_type -> switchyard.v1.FindKeysResponse
+	85,  // 239: switchyard.v1.MatchingService.PublishCounts:output_type -> switchyard.v1.PublishCountsResponse
+	87,  // 240: switchyard.v1.MatchingService.DropPartition:output_type -> switchyard.v1.DropPartitionResponse
+	120, // 241: switchyard.v1.MatchingService.RepairPartition:output_type -> switchyard.v1.RepairPartitionResponse
+	89,  // 242: switchyard.v1.MatchingService.DescribePartition:output_type -> switchyard.v1.DescribePartitionResponse
+	101, // 243: switchyard.v1.MatchingService.SurveyPartition:output_type -> switchyard.v1.SurveyPartitionResponse
+	103, // 244: switchyard.v1.MatchingService.PurgePartition:output_type -> switchyard.v1.PurgePartitionResponse
+	46,  // 245: switchyard.v1.MatchingService.TrimPartition:output_type -> switchyard.v1.TrimPartitionResponse
+	105, // 246: switchyard.v1.MatchingService.ListPartitionDeadTasks:output_type -> switchyard.v1.ListPartitionDeadTasksResponse
+	107, // 247: switchyard.v1.MatchingService.RedrivePartition:output_type -> switchyard.v1.RedrivePartitionResponse
+	109, // 248: switchyard.v1.MatchingService.PartitionCall:output_type -> switchyard.v1.PartitionCallResponse
+	111, // 249: switchyard.v1.MatchingService.PartitionPollCalls:output_type -> switchyard.v1.PartitionPollCallsResponse
+	113, // 250: switchyard.v1.MatchingService.PartitionAnswerCalls:output_type -> switchyard.v1.PartitionAnswerCallsResponse
+	195, // [195:251] is the sub-list for method output_type
+	139, // [139:195] is the sub-list for method input_type
+	139, // [139:139] is the sub-list for extension type_name
+	139, // [139:139] is the sub-list for extension extendee
+	0,   // [0:139] is the sub-list for field type_name
 }
 
 func init() { file_switchyard_v1_matching_proto_init() }
@@ -9497,7 +9719,7 @@ func file_switchyard_v1_matching_proto_init() {
 	file_switchyard_v1_schedule_proto_init()
 	file_switchyard_v1_step_proto_init()
 	file_switchyard_v1_task_proto_init()
-	file_switchyard_v1_matching_proto_msgTypes[55].OneofWrappers = []any{
+	file_switchyard_v1_matching_proto_msgTypes[59].OneofWrappers = []any{
 		(*ChangeScheduleRequest_Put)(nil),
 		(*ChangeScheduleRequest_Paused)(nil),
 		(*ChangeScheduleRequest_Run)(nil),
@@ -9505,19 +9727,19 @@ func file_switchyard_v1_matching_proto_init() {
 		(*ChangeScheduleRequest_Keep)(nil),
 		(*ChangeScheduleRequest_Omit)(nil),
 	}
-	file_switchyard_v1_matching_proto_msgTypes[85].OneofWrappers = []any{}
-	file_switchyard_v1_matching_proto_msgTypes[118].OneofWrappers = []any{
+	file_switchyard_v1_matching_proto_msgTypes[89].OneofWrappers = []any{}
+	file_switchyard_v1_matching_proto_msgTypes[122].OneofWrappers = []any{
 		(*ChangeOperationRequest_Start)(nil),
 		(*ChangeOperationRequest_Stop)(nil),
 	}
-	file_switchyard_v1_matching_proto_msgTypes[126].OneofWrappers = []any{}
+	file_switchyard_v1_matching_proto_msgTypes[130].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_switchyard_v1_matching_proto_rawDesc), len(file_switchyard_v1_matching_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   128,
+			NumMessages:   132,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -36,6 +36,8 @@ const (
 	MatchingService_PartitionReadJournal_FullMethodName     = "/switchyard.v1.MatchingService/PartitionReadJournal"
 	MatchingService_PartitionListSteps_FullMethodName       = "/switchyard.v1.MatchingService/PartitionListSteps"
 	MatchingService_PartitionSignalTask_FullMethodName      = "/switchyard.v1.MatchingService/PartitionSignalTask"
+	MatchingService_PartitionSendMessage_FullMethodName     = "/switchyard.v1.MatchingService/PartitionSendMessage"
+	MatchingService_PartitionResumeTask_FullMethodName      = "/switchyard.v1.MatchingService/PartitionResumeTask"
 	MatchingService_PartitionRedriveFromStep_FullMethodName = "/switchyard.v1.MatchingService/PartitionRedriveFromStep"
 	MatchingService_PartitionAppendLogs_FullMethodName      = "/switchyard.v1.MatchingService/PartitionAppendLogs"
 	MatchingService_PartitionReadLog_FullMethodName         = "/switchyard.v1.MatchingService/PartitionReadLog"
@@ -107,6 +109,8 @@ type MatchingServiceClient interface {
 	PartitionReadJournal(ctx context.Context, in *PartitionReadJournalRequest, opts ...grpc.CallOption) (*PartitionReadJournalResponse, error)
 	PartitionListSteps(ctx context.Context, in *PartitionListStepsRequest, opts ...grpc.CallOption) (*PartitionListStepsResponse, error)
 	PartitionSignalTask(ctx context.Context, in *PartitionSignalTaskRequest, opts ...grpc.CallOption) (*PartitionSignalTaskResponse, error)
+	PartitionSendMessage(ctx context.Context, in *PartitionSendMessageRequest, opts ...grpc.CallOption) (*PartitionSendMessageResponse, error)
+	PartitionResumeTask(ctx context.Context, in *PartitionResumeTaskRequest, opts ...grpc.CallOption) (*PartitionResumeTaskResponse, error)
 	PartitionRedriveFromStep(ctx context.Context, in *PartitionRedriveFromStepRequest, opts ...grpc.CallOption) (*PartitionRedriveFromStepResponse, error)
 	PartitionAppendLogs(ctx context.Context, in *PartitionAppendLogsRequest, opts ...grpc.CallOption) (*PartitionAppendLogsResponse, error)
 	PartitionReadLog(ctx context.Context, in *PartitionReadLogRequest, opts ...grpc.CallOption) (*PartitionReadLogResponse, error)
@@ -353,6 +357,26 @@ func (c *matchingServiceClient) PartitionSignalTask(ctx context.Context, in *Par
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(PartitionSignalTaskResponse)
 	err := c.cc.Invoke(ctx, MatchingService_PartitionSignalTask_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *matchingServiceClient) PartitionSendMessage(ctx context.Context, in *PartitionSendMessageRequest, opts ...grpc.CallOption) (*PartitionSendMessageResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(PartitionSendMessageResponse)
+	err := c.cc.Invoke(ctx, MatchingService_PartitionSendMessage_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *matchingServiceClient) PartitionResumeTask(ctx context.Context, in *PartitionResumeTaskRequest, opts ...grpc.CallOption) (*PartitionResumeTaskResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(PartitionResumeTaskResponse)
+	err := c.cc.Invoke(ctx, MatchingService_PartitionResumeTask_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -761,6 +785,8 @@ type MatchingServiceServer interface {
 	PartitionReadJournal(context.Context, *PartitionReadJournalRequest) (*PartitionReadJournalResponse, error)
 	PartitionListSteps(context.Context, *PartitionListStepsRequest) (*PartitionListStepsResponse, error)
 	PartitionSignalTask(context.Context, *PartitionSignalTaskRequest) (*PartitionSignalTaskResponse, error)
+	PartitionSendMessage(context.Context, *PartitionSendMessageRequest) (*PartitionSendMessageResponse, error)
+	PartitionResumeTask(context.Context, *PartitionResumeTaskRequest) (*PartitionResumeTaskResponse, error)
 	PartitionRedriveFromStep(context.Context, *PartitionRedriveFromStepRequest) (*PartitionRedriveFromStepResponse, error)
 	PartitionAppendLogs(context.Context, *PartitionAppendLogsRequest) (*PartitionAppendLogsResponse, error)
 	PartitionReadLog(context.Context, *PartitionReadLogRequest) (*PartitionReadLogResponse, error)
@@ -893,6 +919,12 @@ func (UnimplementedMatchingServiceServer) PartitionListSteps(context.Context, *P
 }
 func (UnimplementedMatchingServiceServer) PartitionSignalTask(context.Context, *PartitionSignalTaskRequest) (*PartitionSignalTaskResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method PartitionSignalTask not implemented")
+}
+func (UnimplementedMatchingServiceServer) PartitionSendMessage(context.Context, *PartitionSendMessageRequest) (*PartitionSendMessageResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method PartitionSendMessage not implemented")
+}
+func (UnimplementedMatchingServiceServer) PartitionResumeTask(context.Context, *PartitionResumeTaskRequest) (*PartitionResumeTaskResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method PartitionResumeTask not implemented")
 }
 func (UnimplementedMatchingServiceServer) PartitionRedriveFromStep(context.Context, *PartitionRedriveFromStepRequest) (*PartitionRedriveFromStepResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method PartitionRedriveFromStep not implemented")
@@ -1328,6 +1360,42 @@ func _MatchingService_PartitionSignalTask_Handler(srv interface{}, ctx context.C
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(MatchingServiceServer).PartitionSignalTask(ctx, req.(*PartitionSignalTaskRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _MatchingService_PartitionSendMessage_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(PartitionSendMessageRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(MatchingServiceServer).PartitionSendMessage(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: MatchingService_PartitionSendMessage_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(MatchingServiceServer).PartitionSendMessage(ctx, req.(*PartitionSendMessageRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _MatchingService_PartitionResumeTask_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(PartitionResumeTaskRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(MatchingServiceServer).PartitionResumeTask(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: MatchingService_PartitionResumeTask_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(MatchingServiceServer).PartitionResumeTask(ctx, req.(*PartitionResumeTaskRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -2072,6 +2140,14 @@ var MatchingService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "PartitionSignalTask",
 			Handler:    _MatchingService_PartitionSignalTask_Handler,
+		},
+		{
+			MethodName: "PartitionSendMessage",
+			Handler:    _MatchingService_PartitionSendMessage_Handler,
+		},
+		{
+			MethodName: "PartitionResumeTask",
+			Handler:    _MatchingService_PartitionResumeTask_Handler,
 		},
 		{
 			MethodName: "PartitionRedriveFromStep",

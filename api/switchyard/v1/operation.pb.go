@@ -192,6 +192,10 @@ const (
 	Skip_REASON_DEPENDENCY_FAILED Skip_Reason = 12
 	// The task sleeps or waits at a step, and was not selected by its ID.
 	Skip_REASON_SUSPENDED Skip_Reason = 13
+	// See skip_handled, keep_started and from_step.
+	Skip_REASON_HANDLED      Skip_Reason = 14
+	Skip_REASON_STARTED      Skip_Reason = 15
+	Skip_REASON_NO_SUCH_STEP Skip_Reason = 16
 )
 
 // Enum value maps for Skip_Reason.
@@ -211,6 +215,9 @@ var (
 		11: "REASON_LINKED",
 		12: "REASON_DEPENDENCY_FAILED",
 		13: "REASON_SUSPENDED",
+		14: "REASON_HANDLED",
+		15: "REASON_STARTED",
+		16: "REASON_NO_SUCH_STEP",
 	}
 	Skip_Reason_value = map[string]int32{
 		"REASON_UNSPECIFIED":       0,
@@ -227,6 +234,9 @@ var (
 		"REASON_LINKED":            11,
 		"REASON_DEPENDENCY_FAILED": 12,
 		"REASON_SUSPENDED":         13,
+		"REASON_HANDLED":           14,
+		"REASON_STARTED":           15,
+		"REASON_NO_SUCH_STEP":      16,
 	}
 )
 
@@ -287,8 +297,16 @@ type UpdateTasksRequest struct {
 	// Unset: only if the request has ids, or if filter.error_contains includes "dependency failed".
 	// Setting it needs the feature "death_causes".
 	IncludeFailedDependents *bool `protobuf:"varint,14,opt,name=include_failed_dependents,json=includeFailedDependents,proto3,oneof" json:"include_failed_dependents,omitempty"`
-	unknownFields           protoimpl.UnknownFields
-	sizeCache               protoimpl.SizeCache
+	// For REDRIVE and MOVE: skips the dead tasks whose failure was handled; see Task.failure_handled. Needs the
+	// feature "handled_failures".
+	SkipHandled *bool `protobuf:"varint,15,opt,name=skip_handled,json=skipHandled,proto3,oneof" json:"skip_handled,omitempty"`
+	// For DROP and CANCEL: skips the tasks that have recorded a step and are not dead, and their gathered children.
+	// Needs the feature "handled_failures".
+	KeepStarted *bool `protobuf:"varint,16,opt,name=keep_started,json=keepStarted,proto3,oneof" json:"keep_started,omitempty"`
+	// For REDRIVE: as in RedriveFromStep. Tasks without that step are skipped. Needs the feature "step_operations".
+	FromStep      *string `protobuf:"bytes,17,opt,name=from_step,json=fromStep,proto3,oneof" json:"from_step,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *UpdateTasksRequest) Reset() {
@@ -419,6 +437,27 @@ func (x *UpdateTasksRequest) GetIncludeFailedDependents() bool {
 	return false
 }
 
+func (x *UpdateTasksRequest) GetSkipHandled() bool {
+	if x != nil && x.SkipHandled != nil {
+		return *x.SkipHandled
+	}
+	return false
+}
+
+func (x *UpdateTasksRequest) GetKeepStarted() bool {
+	if x != nil && x.KeepStarted != nil {
+		return *x.KeepStarted
+	}
+	return false
+}
+
+func (x *UpdateTasksRequest) GetFromStep() string {
+	if x != nil && x.FromStep != nil {
+		return *x.FromStep
+	}
+	return ""
+}
+
 type UpdateTasksResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Operation     *Operation             `protobuf:"bytes,1,opt,name=operation,proto3" json:"operation,omitempty"`
@@ -492,7 +531,10 @@ type Operation struct {
 	// The name of the API key, certificate or token that started it. Empty if the server needed none.
 	StartedBy string `protobuf:"bytes,14,opt,name=started_by,json=startedBy,proto3" json:"started_by,omitempty"`
 	// Why tasks were skipped. The counts add up to skipped.
-	Skips         []*Skip `protobuf:"bytes,15,rep,name=skips,proto3" json:"skips,omitempty"`
+	Skips []*Skip `protobuf:"bytes,15,rep,name=skips,proto3" json:"skips,omitempty"`
+	// How many of the changed tasks skip_handled or keep_started would have skipped.
+	Handled       *int64 `protobuf:"varint,16,opt,name=handled,proto3,oneof" json:"handled,omitempty"`
+	Started       *int64 `protobuf:"varint,17,opt,name=started,proto3,oneof" json:"started,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -630,6 +672,20 @@ func (x *Operation) GetSkips() []*Skip {
 		return x.Skips
 	}
 	return nil
+}
+
+func (x *Operation) GetHandled() int64 {
+	if x != nil && x.Handled != nil {
+		return *x.Handled
+	}
+	return 0
+}
+
+func (x *Operation) GetStarted() int64 {
+	if x != nil && x.Started != nil {
+		return *x.Started
+	}
+	return 0
 }
 
 // Skip counts the tasks that an operation skipped for one reason.
@@ -1048,7 +1104,7 @@ var File_switchyard_v1_operation_proto protoreflect.FileDescriptor
 
 const file_switchyard_v1_operation_proto_rawDesc = "" +
 	"\n" +
-	"\x1dswitchyard/v1/operation.proto\x12\rswitchyard.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18switchyard/v1/task.proto\"\xa7\x04\n" +
+	"\x1dswitchyard/v1/operation.proto\x12\rswitchyard.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18switchyard/v1/task.proto\"\xc9\x05\n" +
 	"\x12UpdateTasksRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12!\n" +
@@ -1065,10 +1121,17 @@ const file_switchyard_v1_operation_proto_rawDesc = "" +
 	"\adry_run\x18\f \x01(\bR\x06dryRun\x12\x1d\n" +
 	"\n" +
 	"rate_limit\x18\r \x01(\x01R\trateLimit\x12?\n" +
-	"\x19include_failed_dependents\x18\x0e \x01(\bH\x00R\x17includeFailedDependents\x88\x01\x01B\x1c\n" +
-	"\x1a_include_failed_dependents\"M\n" +
+	"\x19include_failed_dependents\x18\x0e \x01(\bH\x00R\x17includeFailedDependents\x88\x01\x01\x12&\n" +
+	"\fskip_handled\x18\x0f \x01(\bH\x01R\vskipHandled\x88\x01\x01\x12&\n" +
+	"\fkeep_started\x18\x10 \x01(\bH\x02R\vkeepStarted\x88\x01\x01\x12 \n" +
+	"\tfrom_step\x18\x11 \x01(\tH\x03R\bfromStep\x88\x01\x01B\x1c\n" +
+	"\x1a_include_failed_dependentsB\x0f\n" +
+	"\r_skip_handledB\x0f\n" +
+	"\r_keep_startedB\f\n" +
+	"\n" +
+	"_from_step\"M\n" +
 	"\x13UpdateTasksResponse\x126\n" +
-	"\toperation\x18\x01 \x01(\v2\x18.switchyard.v1.OperationR\toperation\"\x95\x05\n" +
+	"\toperation\x18\x01 \x01(\v2\x18.switchyard.v1.OperationR\toperation\"\xeb\x05\n" +
 	"\tOperation\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x14\n" +
@@ -1087,7 +1150,9 @@ const file_switchyard_v1_operation_proto_rawDesc = "" +
 	"\aproblem\x18\r \x01(\tR\aproblem\x12\x1d\n" +
 	"\n" +
 	"started_by\x18\x0e \x01(\tR\tstartedBy\x12)\n" +
-	"\x05skips\x18\x0f \x03(\v2\x13.switchyard.v1.SkipR\x05skips\"z\n" +
+	"\x05skips\x18\x0f \x03(\v2\x13.switchyard.v1.SkipR\x05skips\x12\x1d\n" +
+	"\ahandled\x18\x10 \x01(\x03H\x00R\ahandled\x88\x01\x01\x12\x1d\n" +
+	"\astarted\x18\x11 \x01(\x03H\x01R\astarted\x88\x01\x01\"z\n" +
 	"\x05State\x12\x15\n" +
 	"\x11STATE_UNSPECIFIED\x10\x00\x12\x11\n" +
 	"\rSTATE_RUNNING\x10\x01\x12\x12\n" +
@@ -1095,12 +1160,16 @@ const file_switchyard_v1_operation_proto_rawDesc = "" +
 	"\n" +
 	"STATE_DONE\x10\x03\x12\x11\n" +
 	"\rSTATE_STOPPED\x10\x04\x12\x10\n" +
-	"\fSTATE_FAILED\x10\x05\"\xd3\x03\n" +
+	"\fSTATE_FAILED\x10\x05B\n" +
+	"\n" +
+	"\b_handledB\n" +
+	"\n" +
+	"\b_started\"\x94\x04\n" +
 	"\x04Skip\x122\n" +
 	"\x06reason\x18\x01 \x01(\x0e2\x1a.switchyard.v1.Skip.ReasonR\x06reason\x12\x14\n" +
 	"\x05count\x18\x02 \x01(\x03R\x05count\x12 \n" +
 	"\vdescription\x18\x03 \x01(\tR\vdescription\x12\x16\n" +
-	"\x06remedy\x18\x04 \x01(\tR\x06remedy\"\xc6\x02\n" +
+	"\x06remedy\x18\x04 \x01(\tR\x06remedy\"\x87\x03\n" +
 	"\x06Reason\x12\x16\n" +
 	"\x12REASON_UNSPECIFIED\x10\x00\x12\x11\n" +
 	"\rREASON_LEASED\x10\x01\x12\x15\n" +
@@ -1116,7 +1185,10 @@ const file_switchyard_v1_operation_proto_rawDesc = "" +
 	"\x12\x11\n" +
 	"\rREASON_LINKED\x10\v\x12\x1c\n" +
 	"\x18REASON_DEPENDENCY_FAILED\x10\f\x12\x14\n" +
-	"\x10REASON_SUSPENDED\x10\r\"Y\n" +
+	"\x10REASON_SUSPENDED\x10\r\x12\x12\n" +
+	"\x0eREASON_HANDLED\x10\x0e\x12\x12\n" +
+	"\x0eREASON_STARTED\x10\x0f\x12\x17\n" +
+	"\x13REASON_NO_SUCH_STEP\x10\x10\"Y\n" +
 	"\x13GetOperationRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x0e\n" +
@@ -1214,6 +1286,7 @@ func file_switchyard_v1_operation_proto_init() {
 	}
 	file_switchyard_v1_task_proto_init()
 	file_switchyard_v1_operation_proto_msgTypes[0].OneofWrappers = []any{}
+	file_switchyard_v1_operation_proto_msgTypes[2].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

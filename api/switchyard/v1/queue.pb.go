@@ -142,7 +142,10 @@ type QueueConfig struct {
 	KeepCompletedBytes int64 `protobuf:"varint,25,opt,name=keep_completed_bytes,json=keepCompletedBytes,proto3" json:"keep_completed_bytes,omitempty"`
 	// How many tasks rate_limit lets through at once after a quiet time. Unset or 0: those of one second.
 	// Needs the feature "rate_burst".
-	RateBurst     *int32 `protobuf:"varint,26,opt,name=rate_burst,json=rateBurst,proto3,oneof" json:"rate_burst,omitempty"`
+	RateBurst *int32 `protobuf:"varint,26,opt,name=rate_burst,json=rateBurst,proto3,oneof" json:"rate_burst,omitempty"`
+	// With dead_letter_queue: dead_max_age and dead_max_count apply to the dead tasks that cannot move there because
+	// they have steps or were gathered. Needs the feature "step_operations".
+	LimitDeadRuns *bool `protobuf:"varint,27,opt,name=limit_dead_runs,json=limitDeadRuns,proto3,oneof" json:"limit_dead_runs,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -350,6 +353,13 @@ func (x *QueueConfig) GetRateBurst() int32 {
 		return *x.RateBurst
 	}
 	return 0
+}
+
+func (x *QueueConfig) GetLimitDeadRuns() bool {
+	if x != nil && x.LimitDeadRuns != nil {
+		return *x.LimitDeadRuns
+	}
+	return false
 }
 
 // KeyOverride is the concurrency limit of one key.
@@ -2689,8 +2699,10 @@ type PurgeQueueRequest struct {
 	// the call ends first. Older servers ignore this field, so first check that GetServerInfo lists the
 	// feature "keep_dead_letters".
 	KeepDeadLetters bool `protobuf:"varint,4,opt,name=keep_dead_letters,json=keepDeadLetters,proto3" json:"keep_dead_letters,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// As in UpdateTasksRequest.
+	KeepStarted   bool `protobuf:"varint,5,opt,name=keep_started,json=keepStarted,proto3" json:"keep_started,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *PurgeQueueRequest) Reset() {
@@ -2751,14 +2763,23 @@ func (x *PurgeQueueRequest) GetKeepDeadLetters() bool {
 	return false
 }
 
+func (x *PurgeQueueRequest) GetKeepStarted() bool {
+	if x != nil {
+		return x.KeepStarted
+	}
+	return false
+}
+
 type PurgeQueueResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Number of removed tasks.
 	Purged int64 `protobuf:"varint,1,opt,name=purged,proto3" json:"purged,omitempty"`
 	// With keep_dead_letters: the number of dead letters that were kept.
 	KeptDeadLetters int64 `protobuf:"varint,2,opt,name=kept_dead_letters,json=keptDeadLetters,proto3" json:"kept_dead_letters,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// The number of started runs that were removed, or with keep_started were kept.
+	Started       *int64 `protobuf:"varint,3,opt,name=started,proto3,oneof" json:"started,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *PurgeQueueResponse) Reset() {
@@ -2801,6 +2822,13 @@ func (x *PurgeQueueResponse) GetPurged() int64 {
 func (x *PurgeQueueResponse) GetKeptDeadLetters() int64 {
 	if x != nil {
 		return x.KeptDeadLetters
+	}
+	return 0
+}
+
+func (x *PurgeQueueResponse) GetStarted() int64 {
+	if x != nil && x.Started != nil {
+		return *x.Started
 	}
 	return 0
 }
@@ -2941,7 +2969,9 @@ type RedriveDeadTasksRequest struct {
 	// With it, waiting dead letters count as dead tasks too: those that another queue has moved here
 	// because this is its dead_letter_queue. A task that waits for others, or that others wait for, stays;
 	// if ids names one, the call fails.
-	ToQueue       string `protobuf:"bytes,6,opt,name=to_queue,json=toQueue,proto3" json:"to_queue,omitempty"`
+	ToQueue string `protobuf:"bytes,6,opt,name=to_queue,json=toQueue,proto3" json:"to_queue,omitempty"`
+	// As in UpdateTasksRequest.
+	SkipHandled   bool `protobuf:"varint,7,opt,name=skip_handled,json=skipHandled,proto3" json:"skip_handled,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3018,9 +3048,18 @@ func (x *RedriveDeadTasksRequest) GetToQueue() string {
 	return ""
 }
 
+func (x *RedriveDeadTasksRequest) GetSkipHandled() bool {
+	if x != nil {
+		return x.SkipHandled
+	}
+	return false
+}
+
 type RedriveDeadTasksResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Redriven      int64                  `protobuf:"varint,1,opt,name=redriven,proto3" json:"redriven,omitempty"`
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Redriven int64                  `protobuf:"varint,1,opt,name=redriven,proto3" json:"redriven,omitempty"`
+	// The number of tasks with a handled failure that were redriven, or with skip_handled were skipped.
+	Handled       *int64 `protobuf:"varint,2,opt,name=handled,proto3,oneof" json:"handled,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3058,6 +3097,13 @@ func (*RedriveDeadTasksResponse) Descriptor() ([]byte, []int) {
 func (x *RedriveDeadTasksResponse) GetRedriven() int64 {
 	if x != nil {
 		return x.Redriven
+	}
+	return 0
+}
+
+func (x *RedriveDeadTasksResponse) GetHandled() int64 {
+	if x != nil && x.Handled != nil {
+		return *x.Handled
 	}
 	return 0
 }
@@ -3340,7 +3386,8 @@ var File_switchyard_v1_queue_proto protoreflect.FileDescriptor
 
 const file_switchyard_v1_queue_proto_rawDesc = "" +
 	"\n" +
-	"\x19switchyard/v1/queue.proto\x12\rswitchyard.v1\x1a\x1egoogle/protobuf/duration.proto\x1a google/protobuf/field_mask.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1fswitchyard/v1/error_group.proto\x1a\x1dswitchyard/v1/operation.proto\x1a\x18switchyard/v1/task.proto\x1a\x19switchyard/v1/trend.proto\"\xe1\t\n" +
+	"\x19switchyard/v1/queue.proto\x12\rswitchyard.v1\x1a\x1egoogle/protobuf/duration.proto\x1a google/protobuf/field_mask.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1fswitchyard/v1/error_group.proto\x1a\x1dswitchyard/v1/operation.proto\x1a\x18switchyard/v1/task.proto\x1a\x19switchyard/v1/trend.proto\"\xa2\n" +
+	"\n" +
 	"\vQueueConfig\x128\n" +
 	"\n" +
 	"lease_time\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\tleaseTime\x12!\n" +
@@ -3377,12 +3424,14 @@ const file_switchyard_v1_queue_proto_rawDesc = "" +
 	"\x0ekeep_completed\x18\x18 \x01(\v2\x19.google.protobuf.DurationR\rkeepCompleted\x120\n" +
 	"\x14keep_completed_bytes\x18\x19 \x01(\x03R\x12keepCompletedBytes\x12\"\n" +
 	"\n" +
-	"rate_burst\x18\x1a \x01(\x05H\x04R\trateBurst\x88\x01\x01B\r\n" +
+	"rate_burst\x18\x1a \x01(\x05H\x04R\trateBurst\x88\x01\x01\x12+\n" +
+	"\x0flimit_dead_runs\x18\x1b \x01(\bH\x05R\rlimitDeadRuns\x88\x01\x01B\r\n" +
 	"\v_rate_limitB\x11\n" +
 	"\x0f_key_rate_limitB\x0e\n" +
 	"\f_concurrencyB\x12\n" +
 	"\x10_key_concurrencyB\r\n" +
-	"\v_rate_burst\"V\n" +
+	"\v_rate_burstB\x12\n" +
+	"\x10_limit_dead_runs\"V\n" +
 	"\vKeyOverride\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12%\n" +
 	"\vconcurrency\x18\x02 \x01(\x05H\x00R\vconcurrency\x88\x01\x01B\x0e\n" +
@@ -3606,15 +3655,19 @@ const file_switchyard_v1_queue_proto_rawDesc = "" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\"A\n" +
 	"\x13ResumeQueueResponse\x12*\n" +
-	"\x05queue\x18\x01 \x01(\v2\x14.switchyard.v1.QueueR\x05queue\"\x96\x01\n" +
+	"\x05queue\x18\x01 \x01(\v2\x14.switchyard.v1.QueueR\x05queue\"\xb9\x01\n" +
 	"\x11PurgeQueueRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12!\n" +
 	"\finclude_dead\x18\x03 \x01(\bR\vincludeDead\x12*\n" +
-	"\x11keep_dead_letters\x18\x04 \x01(\bR\x0fkeepDeadLetters\"X\n" +
+	"\x11keep_dead_letters\x18\x04 \x01(\bR\x0fkeepDeadLetters\x12!\n" +
+	"\fkeep_started\x18\x05 \x01(\bR\vkeepStarted\"\x83\x01\n" +
 	"\x12PurgeQueueResponse\x12\x16\n" +
 	"\x06purged\x18\x01 \x01(\x03R\x06purged\x12*\n" +
-	"\x11kept_dead_letters\x18\x02 \x01(\x03R\x0fkeptDeadLetters\"\x86\x01\n" +
+	"\x11kept_dead_letters\x18\x02 \x01(\x03R\x0fkeptDeadLetters\x12\x1d\n" +
+	"\astarted\x18\x03 \x01(\x03H\x00R\astarted\x88\x01\x01B\n" +
+	"\n" +
+	"\b_started\"\x86\x01\n" +
 	"\x14ListDeadTasksRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x1b\n" +
@@ -3623,16 +3676,20 @@ const file_switchyard_v1_queue_proto_rawDesc = "" +
 	"page_token\x18\x04 \x01(\tR\tpageToken\"j\n" +
 	"\x15ListDeadTasksResponse\x12)\n" +
 	"\x05tasks\x18\x01 \x03(\v2\x13.switchyard.v1.TaskR\x05tasks\x12&\n" +
-	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\xa2\x01\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\xc5\x01\n" +
 	"\x17RedriveDeadTasksRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x10\n" +
 	"\x03ids\x18\x03 \x03(\tR\x03ids\x12\x14\n" +
 	"\x05limit\x18\x04 \x01(\x03R\x05limit\x12\x10\n" +
 	"\x03all\x18\x05 \x01(\bR\x03all\x12\x19\n" +
-	"\bto_queue\x18\x06 \x01(\tR\atoQueue\"6\n" +
+	"\bto_queue\x18\x06 \x01(\tR\atoQueue\x12!\n" +
+	"\fskip_handled\x18\a \x01(\bR\vskipHandled\"a\n" +
 	"\x18RedriveDeadTasksResponse\x12\x1a\n" +
-	"\bredriven\x18\x01 \x01(\x03R\bredriven\"g\n" +
+	"\bredriven\x18\x01 \x01(\x03R\bredriven\x12\x1d\n" +
+	"\ahandled\x18\x02 \x01(\x03H\x00R\ahandled\x88\x01\x01B\n" +
+	"\n" +
+	"\b_handled\"g\n" +
 	"\x15EndWorkerPollsRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x1a\n" +
@@ -3871,6 +3928,8 @@ func file_switchyard_v1_queue_proto_init() {
 	file_switchyard_v1_queue_proto_msgTypes[6].OneofWrappers = []any{}
 	file_switchyard_v1_queue_proto_msgTypes[7].OneofWrappers = []any{}
 	file_switchyard_v1_queue_proto_msgTypes[23].OneofWrappers = []any{}
+	file_switchyard_v1_queue_proto_msgTypes[33].OneofWrappers = []any{}
+	file_switchyard_v1_queue_proto_msgTypes[37].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

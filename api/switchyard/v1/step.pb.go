@@ -133,7 +133,10 @@ type ReadJournalRequest struct {
 	Queue      string                 `protobuf:"bytes,2,opt,name=queue,proto3" json:"queue,omitempty"`
 	LeaseToken []byte                 `protobuf:"bytes,3,opt,name=lease_token,json=leaseToken,proto3" json:"lease_token,omitempty"`
 	// Empty: from the start.
-	PageToken     string `protobuf:"bytes,4,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	PageToken string `protobuf:"bytes,4,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	// Ends the waits that are due, and returns only the steps with a higher order, with their children. Needs the
+	// feature "parallel_waits".
+	After         *int32 `protobuf:"varint,5,opt,name=after,proto3,oneof" json:"after,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -194,6 +197,13 @@ func (x *ReadJournalRequest) GetPageToken() string {
 		return x.PageToken
 	}
 	return ""
+}
+
+func (x *ReadJournalRequest) GetAfter() int32 {
+	if x != nil && x.After != nil {
+		return *x.After
+	}
+	return 0
 }
 
 type ReadJournalResponse struct {
@@ -538,6 +548,281 @@ func (x *SignalTaskResponse) GetLate() bool {
 	return false
 }
 
+type SendMessageRequest struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Namespace string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Queue     string                 `protobuf:"bytes,2,opt,name=queue,proto3" json:"queue,omitempty"`
+	Id        string                 `protobuf:"bytes,3,opt,name=id,proto3" json:"id,omitempty"`
+	// The task's key, if it has one. Optional; it saves a search in all partitions.
+	Key string `protobuf:"bytes,4,opt,name=key,proto3" json:"key,omitempty"`
+	// Like the name of a step.
+	Name string `protobuf:"bytes,5,opt,name=name,proto3" json:"name,omitempty"`
+	// Optional; within the limit of a result.
+	Value *Value `protobuf:"bytes,6,opt,name=value,proto3" json:"value,omitempty"`
+	// At most 255 bytes. A message with the name and ID of one of the task's last 10,000 has no effect. Without an
+	// ID, the server cannot recognise a repeated call.
+	MessageId     string `protobuf:"bytes,7,opt,name=message_id,json=messageId,proto3" json:"message_id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SendMessageRequest) Reset() {
+	*x = SendMessageRequest{}
+	mi := &file_switchyard_v1_step_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SendMessageRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SendMessageRequest) ProtoMessage() {}
+
+func (x *SendMessageRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_step_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SendMessageRequest.ProtoReflect.Descriptor instead.
+func (*SendMessageRequest) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_step_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *SendMessageRequest) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *SendMessageRequest) GetQueue() string {
+	if x != nil {
+		return x.Queue
+	}
+	return ""
+}
+
+func (x *SendMessageRequest) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *SendMessageRequest) GetKey() string {
+	if x != nil {
+		return x.Key
+	}
+	return ""
+}
+
+func (x *SendMessageRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *SendMessageRequest) GetValue() *Value {
+	if x != nil {
+		return x.Value
+	}
+	return nil
+}
+
+func (x *SendMessageRequest) GetMessageId() string {
+	if x != nil {
+		return x.MessageId
+	}
+	return ""
+}
+
+type SendMessageResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// State of the task before the message.
+	State TaskState `protobuf:"varint,1,opt,name=state,proto3,enum=switchyard.v1.TaskState" json:"state,omitempty"`
+	// An earlier request has sent this message.
+	AlreadySent bool `protobuf:"varint,2,opt,name=already_sent,json=alreadySent,proto3" json:"already_sent,omitempty"`
+	// The message has ended a wait.
+	Received bool `protobuf:"varint,3,opt,name=received,proto3" json:"received,omitempty"`
+	// The number of the task's unread messages.
+	Unread        int32 `protobuf:"varint,4,opt,name=unread,proto3" json:"unread,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SendMessageResponse) Reset() {
+	*x = SendMessageResponse{}
+	mi := &file_switchyard_v1_step_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SendMessageResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SendMessageResponse) ProtoMessage() {}
+
+func (x *SendMessageResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_step_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SendMessageResponse.ProtoReflect.Descriptor instead.
+func (*SendMessageResponse) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_step_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *SendMessageResponse) GetState() TaskState {
+	if x != nil {
+		return x.State
+	}
+	return TaskState_TASK_STATE_UNSPECIFIED
+}
+
+func (x *SendMessageResponse) GetAlreadySent() bool {
+	if x != nil {
+		return x.AlreadySent
+	}
+	return false
+}
+
+func (x *SendMessageResponse) GetReceived() bool {
+	if x != nil {
+		return x.Received
+	}
+	return false
+}
+
+func (x *SendMessageResponse) GetUnread() int32 {
+	if x != nil {
+		return x.Unread
+	}
+	return 0
+}
+
+type ResumeTaskRequest struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Namespace string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Queue     string                 `protobuf:"bytes,2,opt,name=queue,proto3" json:"queue,omitempty"`
+	// Of the lease that has recorded suspend_after. It may be over.
+	LeaseToken []byte `protobuf:"bytes,3,opt,name=lease_token,json=leaseToken,proto3" json:"lease_token,omitempty"`
+	// For Journal.linger, until the task is suspended again; at most 60 s.
+	Linger        *durationpb.Duration `protobuf:"bytes,4,opt,name=linger,proto3" json:"linger,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ResumeTaskRequest) Reset() {
+	*x = ResumeTaskRequest{}
+	mi := &file_switchyard_v1_step_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ResumeTaskRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ResumeTaskRequest) ProtoMessage() {}
+
+func (x *ResumeTaskRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_step_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ResumeTaskRequest.ProtoReflect.Descriptor instead.
+func (*ResumeTaskRequest) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_step_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *ResumeTaskRequest) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *ResumeTaskRequest) GetQueue() string {
+	if x != nil {
+		return x.Queue
+	}
+	return ""
+}
+
+func (x *ResumeTaskRequest) GetLeaseToken() []byte {
+	if x != nil {
+		return x.LeaseToken
+	}
+	return nil
+}
+
+func (x *ResumeTaskRequest) GetLinger() *durationpb.Duration {
+	if x != nil {
+		return x.Linger
+	}
+	return nil
+}
+
+type ResumeTaskResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ResumeTaskResponse) Reset() {
+	*x = ResumeTaskResponse{}
+	mi := &file_switchyard_v1_step_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ResumeTaskResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ResumeTaskResponse) ProtoMessage() {}
+
+func (x *ResumeTaskResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_switchyard_v1_step_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ResumeTaskResponse.ProtoReflect.Descriptor instead.
+func (*ResumeTaskResponse) Descriptor() ([]byte, []int) {
+	return file_switchyard_v1_step_proto_rawDescGZIP(), []int{11}
+}
+
 type RedriveFromStepRequest struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Namespace string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
@@ -552,7 +837,7 @@ type RedriveFromStepRequest struct {
 
 func (x *RedriveFromStepRequest) Reset() {
 	*x = RedriveFromStepRequest{}
-	mi := &file_switchyard_v1_step_proto_msgTypes[8]
+	mi := &file_switchyard_v1_step_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -564,7 +849,7 @@ func (x *RedriveFromStepRequest) String() string {
 func (*RedriveFromStepRequest) ProtoMessage() {}
 
 func (x *RedriveFromStepRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_step_proto_msgTypes[8]
+	mi := &file_switchyard_v1_step_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -577,7 +862,7 @@ func (x *RedriveFromStepRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RedriveFromStepRequest.ProtoReflect.Descriptor instead.
 func (*RedriveFromStepRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_step_proto_rawDescGZIP(), []int{8}
+	return file_switchyard_v1_step_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *RedriveFromStepRequest) GetNamespace() string {
@@ -625,7 +910,7 @@ type RedriveFromStepResponse struct {
 
 func (x *RedriveFromStepResponse) Reset() {
 	*x = RedriveFromStepResponse{}
-	mi := &file_switchyard_v1_step_proto_msgTypes[9]
+	mi := &file_switchyard_v1_step_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -637,7 +922,7 @@ func (x *RedriveFromStepResponse) String() string {
 func (*RedriveFromStepResponse) ProtoMessage() {}
 
 func (x *RedriveFromStepResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_step_proto_msgTypes[9]
+	mi := &file_switchyard_v1_step_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -650,7 +935,7 @@ func (x *RedriveFromStepResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RedriveFromStepResponse.ProtoReflect.Descriptor instead.
 func (*RedriveFromStepResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_step_proto_rawDescGZIP(), []int{9}
+	return file_switchyard_v1_step_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *RedriveFromStepResponse) GetDiscarded() int32 {
@@ -674,14 +959,19 @@ type LogLine struct {
 	// Output only. Lines are numbered from 1, and a gap stands for dropped ones.
 	Number int64 `protobuf:"varint,5,opt,name=number,proto3" json:"number,omitempty"`
 	// Output only.
-	Attempt       int32 `protobuf:"varint,6,opt,name=attempt,proto3" json:"attempt,omitempty"`
+	Attempt int32 `protobuf:"varint,6,opt,name=attempt,proto3" json:"attempt,omitempty"`
+	// Output only. It rises with each start of the handler that writes a line. Lines of one step with another run
+	// or step_attempt are from another call of its function.
+	Run *int32 `protobuf:"varint,7,opt,name=run,proto3,oneof" json:"run,omitempty"`
+	// For a step with attempts of its own.
+	StepAttempt   *int32 `protobuf:"varint,8,opt,name=step_attempt,json=stepAttempt,proto3,oneof" json:"step_attempt,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *LogLine) Reset() {
 	*x = LogLine{}
-	mi := &file_switchyard_v1_step_proto_msgTypes[10]
+	mi := &file_switchyard_v1_step_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -693,7 +983,7 @@ func (x *LogLine) String() string {
 func (*LogLine) ProtoMessage() {}
 
 func (x *LogLine) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_step_proto_msgTypes[10]
+	mi := &file_switchyard_v1_step_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -706,7 +996,7 @@ func (x *LogLine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogLine.ProtoReflect.Descriptor instead.
 func (*LogLine) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_step_proto_rawDescGZIP(), []int{10}
+	return file_switchyard_v1_step_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *LogLine) GetText() string {
@@ -751,6 +1041,20 @@ func (x *LogLine) GetAttempt() int32 {
 	return 0
 }
 
+func (x *LogLine) GetRun() int32 {
+	if x != nil && x.Run != nil {
+		return *x.Run
+	}
+	return 0
+}
+
+func (x *LogLine) GetStepAttempt() int32 {
+	if x != nil && x.StepAttempt != nil {
+		return *x.StepAttempt
+	}
+	return 0
+}
+
 type AppendLogsRequest struct {
 	state         protoimpl.MessageState     `protogen:"open.v1"`
 	Namespace     string                     `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
@@ -762,7 +1066,7 @@ type AppendLogsRequest struct {
 
 func (x *AppendLogsRequest) Reset() {
 	*x = AppendLogsRequest{}
-	mi := &file_switchyard_v1_step_proto_msgTypes[11]
+	mi := &file_switchyard_v1_step_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -774,7 +1078,7 @@ func (x *AppendLogsRequest) String() string {
 func (*AppendLogsRequest) ProtoMessage() {}
 
 func (x *AppendLogsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_step_proto_msgTypes[11]
+	mi := &file_switchyard_v1_step_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -787,7 +1091,7 @@ func (x *AppendLogsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AppendLogsRequest.ProtoReflect.Descriptor instead.
 func (*AppendLogsRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_step_proto_rawDescGZIP(), []int{11}
+	return file_switchyard_v1_step_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *AppendLogsRequest) GetNamespace() string {
@@ -820,7 +1124,7 @@ type AppendLogsResponse struct {
 
 func (x *AppendLogsResponse) Reset() {
 	*x = AppendLogsResponse{}
-	mi := &file_switchyard_v1_step_proto_msgTypes[12]
+	mi := &file_switchyard_v1_step_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -832,7 +1136,7 @@ func (x *AppendLogsResponse) String() string {
 func (*AppendLogsResponse) ProtoMessage() {}
 
 func (x *AppendLogsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_step_proto_msgTypes[12]
+	mi := &file_switchyard_v1_step_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -845,7 +1149,7 @@ func (x *AppendLogsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AppendLogsResponse.ProtoReflect.Descriptor instead.
 func (*AppendLogsResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_step_proto_rawDescGZIP(), []int{12}
+	return file_switchyard_v1_step_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *AppendLogsResponse) GetResults() []*ItemResult {
@@ -872,7 +1176,7 @@ type ReadLogRequest struct {
 
 func (x *ReadLogRequest) Reset() {
 	*x = ReadLogRequest{}
-	mi := &file_switchyard_v1_step_proto_msgTypes[13]
+	mi := &file_switchyard_v1_step_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -884,7 +1188,7 @@ func (x *ReadLogRequest) String() string {
 func (*ReadLogRequest) ProtoMessage() {}
 
 func (x *ReadLogRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_step_proto_msgTypes[13]
+	mi := &file_switchyard_v1_step_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -897,7 +1201,7 @@ func (x *ReadLogRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadLogRequest.ProtoReflect.Descriptor instead.
 func (*ReadLogRequest) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_step_proto_rawDescGZIP(), []int{13}
+	return file_switchyard_v1_step_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ReadLogRequest) GetNamespace() string {
@@ -961,7 +1265,7 @@ type ReadLogResponse struct {
 
 func (x *ReadLogResponse) Reset() {
 	*x = ReadLogResponse{}
-	mi := &file_switchyard_v1_step_proto_msgTypes[14]
+	mi := &file_switchyard_v1_step_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -973,7 +1277,7 @@ func (x *ReadLogResponse) String() string {
 func (*ReadLogResponse) ProtoMessage() {}
 
 func (x *ReadLogResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_step_proto_msgTypes[14]
+	mi := &file_switchyard_v1_step_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -986,7 +1290,7 @@ func (x *ReadLogResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadLogResponse.ProtoReflect.Descriptor instead.
 func (*ReadLogResponse) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_step_proto_rawDescGZIP(), []int{14}
+	return file_switchyard_v1_step_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ReadLogResponse) GetLines() []*LogLine {
@@ -1036,7 +1340,7 @@ type RecordStepsRequest_Record struct {
 	LeaseToken []byte                 `protobuf:"bytes,1,opt,name=lease_token,json=leaseToken,proto3" json:"lease_token,omitempty"`
 	// 1 to 255 bytes of UTF-8, without control characters.
 	Name string `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
-	// RUN, which is the default, SLEEP, RECEIVE, GATHER or ADD.
+	// RUN, which is the default, SLEEP, RECEIVE, GATHER, ADD, NEXT_MESSAGE or CONTINUE.
 	Type StepType `protobuf:"varint,3,opt,name=type,proto3,enum=switchyard.v1.StepType" json:"type,omitempty"`
 	// For RUN: what it has returned, within the limit of a result.
 	Value *Value `protobuf:"bytes,4,opt,name=value,proto3" json:"value,omitempty"`
@@ -1048,22 +1352,39 @@ type RecordStepsRequest_Record struct {
 	// The handler had been told of a FAILED step when it began this one. So it may deal with the
 	// failures so far, which a redrive then no longer reopens.
 	AfterFailure bool `protobuf:"varint,8,opt,name=after_failure,json=afterFailure,proto3" json:"after_failure,omitempty"`
-	// The length of a SLEEP, or the timeout of a RECEIVE or GATHER. Empty: the longest, by default a year.
+	// The length of a SLEEP, or the timeout of another wait. Empty: the longest, by default a year.
 	Wait *durationpb.Duration `protobuf:"bytes,9,opt,name=wait,proto3" json:"wait,omitempty"`
-	// For RECEIVE: the names of up to 100 signals, of which the first to arrive ends the wait. Empty: the
+	// For RECEIVE and NEXT_MESSAGE: up to 100 names, of which the first to arrive ends the wait. Empty: the
 	// name of the step.
 	Signals []string `protobuf:"bytes,10,rep,name=signals,proto3" json:"signals,omitempty"`
-	// Up to 1000 for GATHER, and one for ADD.
+	// Up to 1000 for GATHER, and one for ADD. CONTINUE can have one, whose payload and headers the task takes on.
 	Children []*RecordStepsRequest_Child `protobuf:"bytes,11,rep,name=children,proto3" json:"children,omitempty"`
 	// A GATHER is COMPLETED even if children have failed.
 	IgnoreFailures bool `protobuf:"varint,12,opt,name=ignore_failures,json=ignoreFailures,proto3" json:"ignore_failures,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// 2 for the rules of the feature "parallel_waits", which all fields below need. Waits then run together, and
+	// only suspend_after lets a release suspend the task. A record without a name stores no step, and serves
+	// for suspend_after, after_failure or CONTINUE.
+	JournalVersion int32 `protobuf:"varint,13,opt,name=journal_version,json=journalVersion,proto3" json:"journal_version,omitempty"`
+	// The handler has seen the steps up to this order, and has nothing to do until a wait ends. Unless another
+	// step has ended since, a release suspends the task.
+	SuspendAfter *int32 `protobuf:"varint,14,opt,name=suspend_after,json=suspendAfter,proto3,oneof" json:"suspend_after,omitempty"`
+	// The handler has cancelled the call, after elapsed, and has not seen its outcome. That overrules what is
+	// stored: a message is unread again, and gathered children are cancelled.
+	Abandoned bool `protobuf:"varint,15,opt,name=abandoned,proto3" json:"abandoned,omitempty"`
+	// For a RUN with attempts of its own: their number or -1, and that of this one. After an error the step is
+	// WAITING until its backoff is over, and then RETRYING. Empty fields of retry are those of the task.
+	MaxAttempts int32        `protobuf:"varint,16,opt,name=max_attempts,json=maxAttempts,proto3" json:"max_attempts,omitempty"`
+	Attempt     int32        `protobuf:"varint,17,opt,name=attempt,proto3" json:"attempt,omitempty"`
+	Retry       *RetryPolicy `protobuf:"bytes,18,opt,name=retry,proto3" json:"retry,omitempty"`
+	// The function has run, but its value cannot be recorded. This stores no step; see Run.unrecorded_step.
+	Unrecorded    bool `protobuf:"varint,19,opt,name=unrecorded,proto3" json:"unrecorded,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RecordStepsRequest_Record) Reset() {
 	*x = RecordStepsRequest_Record{}
-	mi := &file_switchyard_v1_step_proto_msgTypes[15]
+	mi := &file_switchyard_v1_step_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1075,7 +1396,7 @@ func (x *RecordStepsRequest_Record) String() string {
 func (*RecordStepsRequest_Record) ProtoMessage() {}
 
 func (x *RecordStepsRequest_Record) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_step_proto_msgTypes[15]
+	mi := &file_switchyard_v1_step_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1175,20 +1496,72 @@ func (x *RecordStepsRequest_Record) GetIgnoreFailures() bool {
 	return false
 }
 
+func (x *RecordStepsRequest_Record) GetJournalVersion() int32 {
+	if x != nil {
+		return x.JournalVersion
+	}
+	return 0
+}
+
+func (x *RecordStepsRequest_Record) GetSuspendAfter() int32 {
+	if x != nil && x.SuspendAfter != nil {
+		return *x.SuspendAfter
+	}
+	return 0
+}
+
+func (x *RecordStepsRequest_Record) GetAbandoned() bool {
+	if x != nil {
+		return x.Abandoned
+	}
+	return false
+}
+
+func (x *RecordStepsRequest_Record) GetMaxAttempts() int32 {
+	if x != nil {
+		return x.MaxAttempts
+	}
+	return 0
+}
+
+func (x *RecordStepsRequest_Record) GetAttempt() int32 {
+	if x != nil {
+		return x.Attempt
+	}
+	return 0
+}
+
+func (x *RecordStepsRequest_Record) GetRetry() *RetryPolicy {
+	if x != nil {
+		return x.Retry
+	}
+	return nil
+}
+
+func (x *RecordStepsRequest_Record) GetUnrecorded() bool {
+	if x != nil {
+		return x.Unrecorded
+	}
+	return false
+}
+
 // Child is a task to add. That needs the right "add" on its queue, and gathering it also "payloads".
 type RecordStepsRequest_Child struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Empty: the queue of the caller.
 	Queue string `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
 	// Without id, unique, after, batch and batch_size.
-	Task          *TaskSpec `protobuf:"bytes,2,opt,name=task,proto3" json:"task,omitempty"`
+	Task *TaskSpec `protobuf:"bytes,2,opt,name=task,proto3" json:"task,omitempty"`
+	// Identifies the child when a replay lists the children in another order; at most 64 bytes. It has parts
+	// between dots, and children that share more leading parts are matched first.
+	Digest        string `protobuf:"bytes,3,opt,name=digest,proto3" json:"digest,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RecordStepsRequest_Child) Reset() {
 	*x = RecordStepsRequest_Child{}
-	mi := &file_switchyard_v1_step_proto_msgTypes[16]
+	mi := &file_switchyard_v1_step_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1200,7 +1573,7 @@ func (x *RecordStepsRequest_Child) String() string {
 func (*RecordStepsRequest_Child) ProtoMessage() {}
 
 func (x *RecordStepsRequest_Child) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_step_proto_msgTypes[16]
+	mi := &file_switchyard_v1_step_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1230,6 +1603,13 @@ func (x *RecordStepsRequest_Child) GetTask() *TaskSpec {
 	return nil
 }
 
+func (x *RecordStepsRequest_Child) GetDigest() string {
+	if x != nil {
+		return x.Digest
+	}
+	return ""
+}
+
 type RecordStepsResponse_Result struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// With INVALID_STEP, another attempt would end in the same way.
@@ -1237,14 +1617,18 @@ type RecordStepsResponse_Result struct {
 	// As it is stored. It is left out if this call has made a RUN COMPLETED.
 	Step *Step `protobuf:"bytes,2,opt,name=step,proto3" json:"step,omitempty"`
 	// The number of the attempt from now on. Attempts count from the last step that has succeeded.
-	Attempt       int32 `protobuf:"varint,3,opt,name=attempt,proto3" json:"attempt,omitempty"`
+	Attempt int32 `protobuf:"varint,3,opt,name=attempt,proto3" json:"attempt,omitempty"`
+	// With journal_version 2: the highest order that a step has now. If step is left out, it is that of the RUN.
+	Order *int32 `protobuf:"varint,4,opt,name=order,proto3,oneof" json:"order,omitempty"`
+	// For the worker's log: the journal has come near one of its limits.
+	Warning       *string `protobuf:"bytes,5,opt,name=warning,proto3,oneof" json:"warning,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RecordStepsResponse_Result) Reset() {
 	*x = RecordStepsResponse_Result{}
-	mi := &file_switchyard_v1_step_proto_msgTypes[17]
+	mi := &file_switchyard_v1_step_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1256,7 +1640,7 @@ func (x *RecordStepsResponse_Result) String() string {
 func (*RecordStepsResponse_Result) ProtoMessage() {}
 
 func (x *RecordStepsResponse_Result) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_step_proto_msgTypes[17]
+	mi := &file_switchyard_v1_step_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1293,6 +1677,20 @@ func (x *RecordStepsResponse_Result) GetAttempt() int32 {
 	return 0
 }
 
+func (x *RecordStepsResponse_Result) GetOrder() int32 {
+	if x != nil && x.Order != nil {
+		return *x.Order
+	}
+	return 0
+}
+
+func (x *RecordStepsResponse_Result) GetWarning() string {
+	if x != nil && x.Warning != nil {
+		return *x.Warning
+	}
+	return ""
+}
+
 type AppendLogsRequest_Batch struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	LeaseToken []byte                 `protobuf:"bytes,1,opt,name=lease_token,json=leaseToken,proto3" json:"lease_token,omitempty"`
@@ -1301,14 +1699,16 @@ type AppendLogsRequest_Batch struct {
 	// How many lines the worker has dropped before these.
 	Dropped int32 `protobuf:"varint,3,opt,name=dropped,proto3" json:"dropped,omitempty"`
 	// Optional; at most 64 bytes. A batch with the same ID as the task's last one has no effect.
-	Id            string `protobuf:"bytes,4,opt,name=id,proto3" json:"id,omitempty"`
+	Id string `protobuf:"bytes,4,opt,name=id,proto3" json:"id,omitempty"`
+	// The handler has started again under the same lease since the last batch.
+	Restarted     bool `protobuf:"varint,5,opt,name=restarted,proto3" json:"restarted,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *AppendLogsRequest_Batch) Reset() {
 	*x = AppendLogsRequest_Batch{}
-	mi := &file_switchyard_v1_step_proto_msgTypes[18]
+	mi := &file_switchyard_v1_step_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1320,7 +1720,7 @@ func (x *AppendLogsRequest_Batch) String() string {
 func (*AppendLogsRequest_Batch) ProtoMessage() {}
 
 func (x *AppendLogsRequest_Batch) ProtoReflect() protoreflect.Message {
-	mi := &file_switchyard_v1_step_proto_msgTypes[18]
+	mi := &file_switchyard_v1_step_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1333,7 +1733,7 @@ func (x *AppendLogsRequest_Batch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AppendLogsRequest_Batch.ProtoReflect.Descriptor instead.
 func (*AppendLogsRequest_Batch) Descriptor() ([]byte, []int) {
-	return file_switchyard_v1_step_proto_rawDescGZIP(), []int{11, 0}
+	return file_switchyard_v1_step_proto_rawDescGZIP(), []int{15, 0}
 }
 
 func (x *AppendLogsRequest_Batch) GetLeaseToken() []byte {
@@ -1364,15 +1764,22 @@ func (x *AppendLogsRequest_Batch) GetId() string {
 	return ""
 }
 
+func (x *AppendLogsRequest_Batch) GetRestarted() bool {
+	if x != nil {
+		return x.Restarted
+	}
+	return false
+}
+
 var File_switchyard_v1_step_proto protoreflect.FileDescriptor
 
 const file_switchyard_v1_step_proto_rawDesc = "" +
 	"\n" +
-	"\x18switchyard/v1/step.proto\x12\rswitchyard.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18switchyard/v1/task.proto\"\xd7\x05\n" +
+	"\x18switchyard/v1/step.proto\x12\rswitchyard.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18switchyard/v1/task.proto\"\x81\b\n" +
 	"\x12RecordStepsRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12B\n" +
-	"\arecords\x18\x03 \x03(\v2(.switchyard.v1.RecordStepsRequest.RecordR\arecords\x1a\xfc\x03\n" +
+	"\arecords\x18\x03 \x03(\v2(.switchyard.v1.RecordStepsRequest.RecordR\arecords\x1a\x8e\x06\n" +
 	"\x06Record\x12\x1f\n" +
 	"\vlease_token\x18\x01 \x01(\fR\n" +
 	"leaseToken\x12\x12\n" +
@@ -1387,23 +1794,41 @@ const file_switchyard_v1_step_proto_rawDesc = "" +
 	"\asignals\x18\n" +
 	" \x03(\tR\asignals\x12C\n" +
 	"\bchildren\x18\v \x03(\v2'.switchyard.v1.RecordStepsRequest.ChildR\bchildren\x12'\n" +
-	"\x0fignore_failures\x18\f \x01(\bR\x0eignoreFailures\x1aJ\n" +
+	"\x0fignore_failures\x18\f \x01(\bR\x0eignoreFailures\x12'\n" +
+	"\x0fjournal_version\x18\r \x01(\x05R\x0ejournalVersion\x12(\n" +
+	"\rsuspend_after\x18\x0e \x01(\x05H\x00R\fsuspendAfter\x88\x01\x01\x12\x1c\n" +
+	"\tabandoned\x18\x0f \x01(\bR\tabandoned\x12!\n" +
+	"\fmax_attempts\x18\x10 \x01(\x05R\vmaxAttempts\x12\x18\n" +
+	"\aattempt\x18\x11 \x01(\x05R\aattempt\x120\n" +
+	"\x05retry\x18\x12 \x01(\v2\x1a.switchyard.v1.RetryPolicyR\x05retry\x12\x1e\n" +
+	"\n" +
+	"unrecorded\x18\x13 \x01(\bR\n" +
+	"unrecordedB\x10\n" +
+	"\x0e_suspend_after\x1ab\n" +
 	"\x05Child\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x12+\n" +
-	"\x04task\x18\x02 \x01(\v2\x17.switchyard.v1.TaskSpecR\x04task\"\xd7\x01\n" +
+	"\x04task\x18\x02 \x01(\v2\x17.switchyard.v1.TaskSpecR\x04task\x12\x16\n" +
+	"\x06digest\x18\x03 \x01(\tR\x06digest\"\xa8\x02\n" +
 	"\x13RecordStepsResponse\x12C\n" +
-	"\aresults\x18\x01 \x03(\v2).switchyard.v1.RecordStepsResponse.ResultR\aresults\x1a{\n" +
+	"\aresults\x18\x01 \x03(\v2).switchyard.v1.RecordStepsResponse.ResultR\aresults\x1a\xcb\x01\n" +
 	"\x06Result\x12.\n" +
 	"\x05error\x18\x01 \x01(\v2\x18.switchyard.v1.ItemErrorR\x05error\x12'\n" +
 	"\x04step\x18\x02 \x01(\v2\x13.switchyard.v1.StepR\x04step\x12\x18\n" +
-	"\aattempt\x18\x03 \x01(\x05R\aattempt\"\x88\x01\n" +
+	"\aattempt\x18\x03 \x01(\x05R\aattempt\x12\x19\n" +
+	"\x05order\x18\x04 \x01(\x05H\x00R\x05order\x88\x01\x01\x12\x1d\n" +
+	"\awarning\x18\x05 \x01(\tH\x01R\awarning\x88\x01\x01B\b\n" +
+	"\x06_orderB\n" +
+	"\n" +
+	"\b_warning\"\xad\x01\n" +
 	"\x12ReadJournalRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x1f\n" +
 	"\vlease_token\x18\x03 \x01(\fR\n" +
 	"leaseToken\x12\x1d\n" +
 	"\n" +
-	"page_token\x18\x04 \x01(\tR\tpageToken\"G\n" +
+	"page_token\x18\x04 \x01(\tR\tpageToken\x12\x19\n" +
+	"\x05after\x18\x05 \x01(\x05H\x00R\x05after\x88\x01\x01B\b\n" +
+	"\x06_after\"G\n" +
 	"\x13ReadJournalResponse\x120\n" +
 	"\ajournal\x18\x01 \x01(\v2\x16.switchyard.v1.JournalR\ajournal\"\xaf\x01\n" +
 	"\x10ListStepsRequest\x12\x1c\n" +
@@ -1428,7 +1853,28 @@ const file_switchyard_v1_step_proto_rawDesc = "" +
 	"\x05state\x18\x01 \x01(\x0e2\x18.switchyard.v1.TaskStateR\x05state\x12!\n" +
 	"\falready_sent\x18\x02 \x01(\bR\valreadySent\x12\x1a\n" +
 	"\breceived\x18\x03 \x01(\bR\breceived\x12\x12\n" +
-	"\x04late\x18\x04 \x01(\bR\x04late\"\x82\x01\n" +
+	"\x04late\x18\x04 \x01(\bR\x04late\"\xc9\x01\n" +
+	"\x12SendMessageRequest\x12\x1c\n" +
+	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
+	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x0e\n" +
+	"\x02id\x18\x03 \x01(\tR\x02id\x12\x10\n" +
+	"\x03key\x18\x04 \x01(\tR\x03key\x12\x12\n" +
+	"\x04name\x18\x05 \x01(\tR\x04name\x12*\n" +
+	"\x05value\x18\x06 \x01(\v2\x14.switchyard.v1.ValueR\x05value\x12\x1d\n" +
+	"\n" +
+	"message_id\x18\a \x01(\tR\tmessageId\"\x9c\x01\n" +
+	"\x13SendMessageResponse\x12.\n" +
+	"\x05state\x18\x01 \x01(\x0e2\x18.switchyard.v1.TaskStateR\x05state\x12!\n" +
+	"\falready_sent\x18\x02 \x01(\bR\valreadySent\x12\x1a\n" +
+	"\breceived\x18\x03 \x01(\bR\breceived\x12\x16\n" +
+	"\x06unread\x18\x04 \x01(\x05R\x06unread\"\x9b\x01\n" +
+	"\x11ResumeTaskRequest\x12\x1c\n" +
+	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
+	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x1f\n" +
+	"\vlease_token\x18\x03 \x01(\fR\n" +
+	"leaseToken\x121\n" +
+	"\x06linger\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\x06linger\"\x14\n" +
+	"\x12ResumeTaskResponse\"\x82\x01\n" +
 	"\x16RedriveFromStepRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x0e\n" +
@@ -1436,24 +1882,29 @@ const file_switchyard_v1_step_proto_rawDesc = "" +
 	"\x03key\x18\x04 \x01(\tR\x03key\x12\x12\n" +
 	"\x04step\x18\x05 \x01(\tR\x04step\"7\n" +
 	"\x17RedriveFromStepResponse\x12\x1c\n" +
-	"\tdiscarded\x18\x01 \x01(\x05R\tdiscarded\"\xa9\x01\n" +
+	"\tdiscarded\x18\x01 \x01(\x05R\tdiscarded\"\x81\x02\n" +
 	"\aLogLine\x12\x12\n" +
 	"\x04text\x18\x01 \x01(\tR\x04text\x12\x14\n" +
 	"\x05level\x18\x02 \x01(\tR\x05level\x12.\n" +
 	"\x04time\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12\x12\n" +
 	"\x04step\x18\x04 \x01(\tR\x04step\x12\x16\n" +
 	"\x06number\x18\x05 \x01(\x03R\x06number\x12\x18\n" +
-	"\aattempt\x18\x06 \x01(\x05R\aattempt\"\x8c\x02\n" +
+	"\aattempt\x18\x06 \x01(\x05R\aattempt\x12\x15\n" +
+	"\x03run\x18\a \x01(\x05H\x00R\x03run\x88\x01\x01\x12&\n" +
+	"\fstep_attempt\x18\b \x01(\x05H\x01R\vstepAttempt\x88\x01\x01B\x06\n" +
+	"\x04_runB\x0f\n" +
+	"\r_step_attempt\"\xaa\x02\n" +
 	"\x11AppendLogsRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12@\n" +
-	"\abatches\x18\x03 \x03(\v2&.switchyard.v1.AppendLogsRequest.BatchR\abatches\x1a\x80\x01\n" +
+	"\abatches\x18\x03 \x03(\v2&.switchyard.v1.AppendLogsRequest.BatchR\abatches\x1a\x9e\x01\n" +
 	"\x05Batch\x12\x1f\n" +
 	"\vlease_token\x18\x01 \x01(\fR\n" +
 	"leaseToken\x12,\n" +
 	"\x05lines\x18\x02 \x03(\v2\x16.switchyard.v1.LogLineR\x05lines\x12\x18\n" +
 	"\adropped\x18\x03 \x01(\x05R\adropped\x12\x0e\n" +
-	"\x02id\x18\x04 \x01(\tR\x02id\"I\n" +
+	"\x02id\x18\x04 \x01(\tR\x02id\x12\x1c\n" +
+	"\trestarted\x18\x05 \x01(\bR\trestarted\"I\n" +
 	"\x12AppendLogsResponse\x123\n" +
 	"\aresults\x18\x01 \x03(\v2\x19.switchyard.v1.ItemResultR\aresults\"\xad\x01\n" +
 	"\x0eReadLogRequest\x12\x1c\n" +
@@ -1469,13 +1920,16 @@ const file_switchyard_v1_step_proto_rawDesc = "" +
 	"\adropped\x18\x03 \x01(\x03R\adropped\x12\x12\n" +
 	"\x04more\x18\x04 \x01(\bR\x04more\x12\x12\n" +
 	"\x04done\x18\x05 \x01(\bR\x04done\x12.\n" +
-	"\x05state\x18\x06 \x01(\x0e2\x18.switchyard.v1.TaskStateR\x05state2\xdb\x04\n" +
+	"\x05state\x18\x06 \x01(\x0e2\x18.switchyard.v1.TaskStateR\x05state2\x84\x06\n" +
 	"\vStepService\x12T\n" +
 	"\vRecordSteps\x12!.switchyard.v1.RecordStepsRequest\x1a\".switchyard.v1.RecordStepsResponse\x12T\n" +
 	"\vReadJournal\x12!.switchyard.v1.ReadJournalRequest\x1a\".switchyard.v1.ReadJournalResponse\x12N\n" +
 	"\tListSteps\x12\x1f.switchyard.v1.ListStepsRequest\x1a .switchyard.v1.ListStepsResponse\x12Q\n" +
 	"\n" +
-	"SignalTask\x12 .switchyard.v1.SignalTaskRequest\x1a!.switchyard.v1.SignalTaskResponse\x12`\n" +
+	"SignalTask\x12 .switchyard.v1.SignalTaskRequest\x1a!.switchyard.v1.SignalTaskResponse\x12T\n" +
+	"\vSendMessage\x12!.switchyard.v1.SendMessageRequest\x1a\".switchyard.v1.SendMessageResponse\x12Q\n" +
+	"\n" +
+	"ResumeTask\x12 .switchyard.v1.ResumeTaskRequest\x1a!.switchyard.v1.ResumeTaskResponse\x12`\n" +
 	"\x0fRedriveFromStep\x12%.switchyard.v1.RedriveFromStepRequest\x1a&.switchyard.v1.RedriveFromStepResponse\x12Q\n" +
 	"\n" +
 	"AppendLogs\x12 .switchyard.v1.AppendLogsRequest\x1a!.switchyard.v1.AppendLogsResponse\x12H\n" +
@@ -1493,7 +1947,7 @@ func file_switchyard_v1_step_proto_rawDescGZIP() []byte {
 	return file_switchyard_v1_step_proto_rawDescData
 }
 
-var file_switchyard_v1_step_proto_msgTypes = make([]protoimpl.MessageInfo, 19)
+var file_switchyard_v1_step_proto_msgTypes = make([]protoimpl.MessageInfo, 23)
 var file_switchyard_v1_step_proto_goTypes = []any{
 	(*RecordStepsRequest)(nil),         // 0: switchyard.v1.RecordStepsRequest
 	(*RecordStepsResponse)(nil),        // 1: switchyard.v1.RecordStepsResponse
@@ -1503,71 +1957,84 @@ var file_switchyard_v1_step_proto_goTypes = []any{
 	(*ListStepsResponse)(nil),          // 5: switchyard.v1.ListStepsResponse
 	(*SignalTaskRequest)(nil),          // 6: switchyard.v1.SignalTaskRequest
 	(*SignalTaskResponse)(nil),         // 7: switchyard.v1.SignalTaskResponse
-	(*RedriveFromStepRequest)(nil),     // 8: switchyard.v1.RedriveFromStepRequest
-	(*RedriveFromStepResponse)(nil),    // 9: switchyard.v1.RedriveFromStepResponse
-	(*LogLine)(nil),                    // 10: switchyard.v1.LogLine
-	(*AppendLogsRequest)(nil),          // 11: switchyard.v1.AppendLogsRequest
-	(*AppendLogsResponse)(nil),         // 12: switchyard.v1.AppendLogsResponse
-	(*ReadLogRequest)(nil),             // 13: switchyard.v1.ReadLogRequest
-	(*ReadLogResponse)(nil),            // 14: switchyard.v1.ReadLogResponse
-	(*RecordStepsRequest_Record)(nil),  // 15: switchyard.v1.RecordStepsRequest.Record
-	(*RecordStepsRequest_Child)(nil),   // 16: switchyard.v1.RecordStepsRequest.Child
-	(*RecordStepsResponse_Result)(nil), // 17: switchyard.v1.RecordStepsResponse.Result
-	(*AppendLogsRequest_Batch)(nil),    // 18: switchyard.v1.AppendLogsRequest.Batch
-	(*Journal)(nil),                    // 19: switchyard.v1.Journal
-	(*Step)(nil),                       // 20: switchyard.v1.Step
-	(*Value)(nil),                      // 21: switchyard.v1.Value
-	(TaskState)(0),                     // 22: switchyard.v1.TaskState
-	(*timestamppb.Timestamp)(nil),      // 23: google.protobuf.Timestamp
-	(*ItemResult)(nil),                 // 24: switchyard.v1.ItemResult
-	(*durationpb.Duration)(nil),        // 25: google.protobuf.Duration
-	(StepType)(0),                      // 26: switchyard.v1.StepType
-	(*TaskError)(nil),                  // 27: switchyard.v1.TaskError
-	(*TaskSpec)(nil),                   // 28: switchyard.v1.TaskSpec
-	(*ItemError)(nil),                  // 29: switchyard.v1.ItemError
+	(*SendMessageRequest)(nil),         // 8: switchyard.v1.SendMessageRequest
+	(*SendMessageResponse)(nil),        // 9: switchyard.v1.SendMessageResponse
+	(*ResumeTaskRequest)(nil),          // 10: switchyard.v1.ResumeTaskRequest
+	(*ResumeTaskResponse)(nil),         // 11: switchyard.v1.ResumeTaskResponse
+	(*RedriveFromStepRequest)(nil),     // 12: switchyard.v1.RedriveFromStepRequest
+	(*RedriveFromStepResponse)(nil),    // 13: switchyard.v1.RedriveFromStepResponse
+	(*LogLine)(nil),                    // 14: switchyard.v1.LogLine
+	(*AppendLogsRequest)(nil),          // 15: switchyard.v1.AppendLogsRequest
+	(*AppendLogsResponse)(nil),         // 16: switchyard.v1.AppendLogsResponse
+	(*ReadLogRequest)(nil),             // 17: switchyard.v1.ReadLogRequest
+	(*ReadLogResponse)(nil),            // 18: switchyard.v1.ReadLogResponse
+	(*RecordStepsRequest_Record)(nil),  // 19: switchyard.v1.RecordStepsRequest.Record
+	(*RecordStepsRequest_Child)(nil),   // 20: switchyard.v1.RecordStepsRequest.Child
+	(*RecordStepsResponse_Result)(nil), // 21: switchyard.v1.RecordStepsResponse.Result
+	(*AppendLogsRequest_Batch)(nil),    // 22: switchyard.v1.AppendLogsRequest.Batch
+	(*Journal)(nil),                    // 23: switchyard.v1.Journal
+	(*Step)(nil),                       // 24: switchyard.v1.Step
+	(*Value)(nil),                      // 25: switchyard.v1.Value
+	(TaskState)(0),                     // 26: switchyard.v1.TaskState
+	(*durationpb.Duration)(nil),        // 27: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil),      // 28: google.protobuf.Timestamp
+	(*ItemResult)(nil),                 // 29: switchyard.v1.ItemResult
+	(StepType)(0),                      // 30: switchyard.v1.StepType
+	(*TaskError)(nil),                  // 31: switchyard.v1.TaskError
+	(*RetryPolicy)(nil),                // 32: switchyard.v1.RetryPolicy
+	(*TaskSpec)(nil),                   // 33: switchyard.v1.TaskSpec
+	(*ItemError)(nil),                  // 34: switchyard.v1.ItemError
 }
 var file_switchyard_v1_step_proto_depIdxs = []int32{
-	15, // 0: switchyard.v1.RecordStepsRequest.records:type_name -> switchyard.v1.RecordStepsRequest.Record
-	17, // 1: switchyard.v1.RecordStepsResponse.results:type_name -> switchyard.v1.RecordStepsResponse.Result
-	19, // 2: switchyard.v1.ReadJournalResponse.journal:type_name -> switchyard.v1.Journal
-	20, // 3: switchyard.v1.ListStepsResponse.steps:type_name -> switchyard.v1.Step
-	21, // 4: switchyard.v1.SignalTaskRequest.value:type_name -> switchyard.v1.Value
-	22, // 5: switchyard.v1.SignalTaskResponse.state:type_name -> switchyard.v1.TaskState
-	23, // 6: switchyard.v1.LogLine.time:type_name -> google.protobuf.Timestamp
-	18, // 7: switchyard.v1.AppendLogsRequest.batches:type_name -> switchyard.v1.AppendLogsRequest.Batch
-	24, // 8: switchyard.v1.AppendLogsResponse.results:type_name -> switchyard.v1.ItemResult
-	25, // 9: switchyard.v1.ReadLogRequest.wait:type_name -> google.protobuf.Duration
-	10, // 10: switchyard.v1.ReadLogResponse.lines:type_name -> switchyard.v1.LogLine
-	22, // 11: switchyard.v1.ReadLogResponse.state:type_name -> switchyard.v1.TaskState
-	26, // 12: switchyard.v1.RecordStepsRequest.Record.type:type_name -> switchyard.v1.StepType
-	21, // 13: switchyard.v1.RecordStepsRequest.Record.value:type_name -> switchyard.v1.Value
-	27, // 14: switchyard.v1.RecordStepsRequest.Record.error:type_name -> switchyard.v1.TaskError
-	25, // 15: switchyard.v1.RecordStepsRequest.Record.elapsed:type_name -> google.protobuf.Duration
-	25, // 16: switchyard.v1.RecordStepsRequest.Record.wait:type_name -> google.protobuf.Duration
-	16, // 17: switchyard.v1.RecordStepsRequest.Record.children:type_name -> switchyard.v1.RecordStepsRequest.Child
-	28, // 18: switchyard.v1.RecordStepsRequest.Child.task:type_name -> switchyard.v1.TaskSpec
-	29, // 19: switchyard.v1.RecordStepsResponse.Result.error:type_name -> switchyard.v1.ItemError
-	20, // 20: switchyard.v1.RecordStepsResponse.Result.step:type_name -> switchyard.v1.Step
-	10, // 21: switchyard.v1.AppendLogsRequest.Batch.lines:type_name -> switchyard.v1.LogLine
-	0,  // 22: switchyard.v1.StepService.RecordSteps:input_type -> switchyard.v1.RecordStepsRequest
-	2,  // 23: switchyard.v1.StepService.ReadJournal:input_type -> switchyard.v1.ReadJournalRequest
-	4,  // 24: switchyard.v1.StepService.ListSteps:input_type -> switchyard.v1.ListStepsRequest
-	6,  // 25: switchyard.v1.StepService.SignalTask:input_type -> switchyard.v1.SignalTaskRequest
-	8,  // 26: switchyard.v1.StepService.RedriveFromStep:input_type -> switchyard.v1.RedriveFromStepRequest
-	11, // 27: switchyard.v1.StepService.AppendLogs:input_type -> switchyard.v1.AppendLogsRequest
-	13, // 28: switchyard.v1.StepService.ReadLog:input_type -> switchyard.v1.ReadLogRequest
-	1,  // 29: switchyard.v1.StepService.RecordSteps:output_type -> switchyard.v1.RecordStepsResponse
-	3,  // 30: switchyard.v1.StepService.ReadJournal:output_type -> switchyard.v1.ReadJournalResponse
-	5,  // 31: switchyard.v1.StepService.ListSteps:output_type -> switchyard.v1.ListStepsResponse
-	7,  // 32: switchyard.v1.StepService.SignalTask:output_type -> switchyard.v1.SignalTaskResponse
-	9,  // 33: switchyard.v1.StepService.RedriveFromStep:output_type -> switchyard.v1.RedriveFromStepResponse
-	12, // 34: switchyard.v1.StepService.AppendLogs:output_type -> switchyard.v1.AppendLogsResponse
-	14, // 35: switchyard.v1.StepService.ReadLog:output_type -> switchyard.v1.ReadLogResponse
-	29, // [29:36] is the sub-list for method output_type
-	22, // [22:29] is the sub-list for method input_type
-	22, // [22:22] is the sub-list for extension type_name
-	22, // [22:22] is the sub-list for extension extendee
-	0,  // [0:22] is the sub-list for field type_name
+	19, // 0: switchyard.v1.RecordStepsRequest.records:type_name -> switchyard.v1.RecordStepsRequest.Record
+	21, // 1: switchyard.v1.RecordStepsResponse.results:type_name -> switchyard.v1.RecordStepsResponse.Result
+	23, // 2: switchyard.v1.ReadJournalResponse.journal:type_name -> switchyard.v1.Journal
+	24, // 3: switchyard.v1.ListStepsResponse.steps:type_name -> switchyard.v1.Step
+	25, // 4: switchyard.v1.SignalTaskRequest.value:type_name -> switchyard.v1.Value
+	26, // 5: switchyard.v1.SignalTaskResponse.state:type_name -> switchyard.v1.TaskState
+	25, // 6: switchyard.v1.SendMessageRequest.value:type_name -> switchyard.v1.Value
+	26, // 7: switchyard.v1.SendMessageResponse.state:type_name -> switchyard.v1.TaskState
+	27, // 8: switchyard.v1.ResumeTaskRequest.linger:type_name -> google.protobuf.Duration
+	28, // 9: switchyard.v1.LogLine.time:type_name -> google.protobuf.Timestamp
+	22, // 10: switchyard.v1.AppendLogsRequest.batches:type_name -> switchyard.v1.AppendLogsRequest.Batch
+	29, // 11: switchyard.v1.AppendLogsResponse.results:type_name -> switchyard.v1.ItemResult
+	27, // 12: switchyard.v1.ReadLogRequest.wait:type_name -> google.protobuf.Duration
+	14, // 13: switchyard.v1.ReadLogResponse.lines:type_name -> switchyard.v1.LogLine
+	26, // 14: switchyard.v1.ReadLogResponse.state:type_name -> switchyard.v1.TaskState
+	30, // 15: switchyard.v1.RecordStepsRequest.Record.type:type_name -> switchyard.v1.StepType
+	25, // 16: switchyard.v1.RecordStepsRequest.Record.value:type_name -> switchyard.v1.Value
+	31, // 17: switchyard.v1.RecordStepsRequest.Record.error:type_name -> switchyard.v1.TaskError
+	27, // 18: switchyard.v1.RecordStepsRequest.Record.elapsed:type_name -> google.protobuf.Duration
+	27, // 19: switchyard.v1.RecordStepsRequest.Record.wait:type_name -> google.protobuf.Duration
+	20, // 20: switchyard.v1.RecordStepsRequest.Record.children:type_name -> switchyard.v1.RecordStepsRequest.Child
+	32, // 21: switchyard.v1.RecordStepsRequest.Record.retry:type_name -> switchyard.v1.RetryPolicy
+	33, // 22: switchyard.v1.RecordStepsRequest.Child.task:type_name -> switchyard.v1.TaskSpec
+	34, // 23: switchyard.v1.RecordStepsResponse.Result.error:type_name -> switchyard.v1.ItemError
+	24, // 24: switchyard.v1.RecordStepsResponse.Result.step:type_name -> switchyard.v1.Step
+	14, // 25: switchyard.v1.AppendLogsRequest.Batch.lines:type_name -> switchyard.v1.LogLine
+	0,  // 26: switchyard.v1.StepService.RecordSteps:input_type -> switchyard.v1.RecordStepsRequest
+	2,  // 27: switchyard.v1.StepService.ReadJournal:input_type -> switchyard.v1.ReadJournalRequest
+	4,  // 28: switchyard.v1.StepService.ListSteps:input_type -> switchyard.v1.ListStepsRequest
+	6,  // 29: switchyard.v1.StepService.SignalTask:input_type -> switchyard.v1.SignalTaskRequest
+	8,  // 30: switchyard.v1.StepService.SendMessage:input_type -> switchyard.v1.SendMessageRequest
+	10, // 31: switchyard.v1.StepService.ResumeTask:input_type -> switchyard.v1.ResumeTaskRequest
+	12, // 32: switchyard.v1.StepService.RedriveFromStep:input_type -> switchyard.v1.RedriveFromStepRequest
+	15, // 33: switchyard.v1.StepService.AppendLogs:input_type -> switchyard.v1.AppendLogsRequest
+	17, // 34: switchyard.v1.StepService.ReadLog:input_type -> switchyard.v1.ReadLogRequest
+	1,  // 35: switchyard.v1.StepService.RecordSteps:output_type -> switchyard.v1.RecordStepsResponse
+	3,  // 36: switchyard.v1.StepService.ReadJournal:output_type -> switchyard.v1.ReadJournalResponse
+	5,  // 37: switchyard.v1.StepService.ListSteps:output_type -> switchyard.v1.ListStepsResponse
+	7,  // 38: switchyard.v1.StepService.SignalTask:output_type -> switchyard.v1.SignalTaskResponse
+	9,  // 39: switchyard.v1.StepService.SendMessage:output_type -> switchyard.v1.SendMessageResponse
+	11, // 40: switchyard.v1.StepService.ResumeTask:output_type -> switchyard.v1.ResumeTaskResponse
+	13, // 41: switchyard.v1.StepService.RedriveFromStep:output_type -> switchyard.v1.RedriveFromStepResponse
+	16, // 42: switchyard.v1.StepService.AppendLogs:output_type -> switchyard.v1.AppendLogsResponse
+	18, // 43: switchyard.v1.StepService.ReadLog:output_type -> switchyard.v1.ReadLogResponse
+	35, // [35:44] is the sub-list for method output_type
+	26, // [26:35] is the sub-list for method input_type
+	26, // [26:26] is the sub-list for extension type_name
+	26, // [26:26] is the sub-list for extension extendee
+	0,  // [0:26] is the sub-list for field type_name
 }
 
 func init() { file_switchyard_v1_step_proto_init() }
@@ -1576,13 +2043,17 @@ func file_switchyard_v1_step_proto_init() {
 		return
 	}
 	file_switchyard_v1_task_proto_init()
+	file_switchyard_v1_step_proto_msgTypes[2].OneofWrappers = []any{}
+	file_switchyard_v1_step_proto_msgTypes[14].OneofWrappers = []any{}
+	file_switchyard_v1_step_proto_msgTypes[19].OneofWrappers = []any{}
+	file_switchyard_v1_step_proto_msgTypes[21].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_switchyard_v1_step_proto_rawDesc), len(file_switchyard_v1_step_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   19,
+			NumMessages:   23,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

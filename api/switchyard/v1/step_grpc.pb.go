@@ -23,6 +23,8 @@ const (
 	StepService_ReadJournal_FullMethodName     = "/switchyard.v1.StepService/ReadJournal"
 	StepService_ListSteps_FullMethodName       = "/switchyard.v1.StepService/ListSteps"
 	StepService_SignalTask_FullMethodName      = "/switchyard.v1.StepService/SignalTask"
+	StepService_SendMessage_FullMethodName     = "/switchyard.v1.StepService/SendMessage"
+	StepService_ResumeTask_FullMethodName      = "/switchyard.v1.StepService/ResumeTask"
 	StepService_RedriveFromStep_FullMethodName = "/switchyard.v1.StepService/RedriveFromStep"
 	StepService_AppendLogs_FullMethodName      = "/switchyard.v1.StepService/AppendLogs"
 	StepService_ReadLog_FullMethodName         = "/switchyard.v1.StepService/ReadLog"
@@ -48,6 +50,13 @@ type StepServiceClient interface {
 	// value. Sending it again has no effect, and another one is refused with SIGNAL_EXISTS. A dead task keeps
 	// signals for its redrive, and one that has ended refuses new ones.
 	SignalTask(ctx context.Context, in *SignalTaskRequest, opts ...grpc.CallOption) (*SignalTaskResponse, error)
+	// SendMessage sends a task a value that queues up behind the others of its name. Each wait consumes one.
+	// A dead task keeps messages for its redrive, and one that has ended refuses them. Beyond 1000 unread
+	// messages or 8 MiB, the call fails with TOO_MANY_MESSAGES. Needs the feature "messages".
+	SendMessage(ctx context.Context, in *SendMessageRequest, opts ...grpc.CallOption) (*SendMessageResponse, error)
+	// ResumeTask takes back a suspension, because a branch of the handler was still busy outside of its steps. It
+	// has no effect if another lease has suspended the task since. Needs the feature "parallel_waits".
+	ResumeTask(ctx context.Context, in *ResumeTaskRequest, opts ...grpc.CallOption) (*ResumeTaskResponse, error)
 	// RedriveFromStep runs a dead or retrying task again, without a step and all later ones. They get new
 	// idempotency keys, and their unfinished or dead children are cancelled.
 	// Signals stay, except one that the named step has received.
@@ -106,6 +115,26 @@ func (c *stepServiceClient) SignalTask(ctx context.Context, in *SignalTaskReques
 	return out, nil
 }
 
+func (c *stepServiceClient) SendMessage(ctx context.Context, in *SendMessageRequest, opts ...grpc.CallOption) (*SendMessageResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(SendMessageResponse)
+	err := c.cc.Invoke(ctx, StepService_SendMessage_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *stepServiceClient) ResumeTask(ctx context.Context, in *ResumeTaskRequest, opts ...grpc.CallOption) (*ResumeTaskResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ResumeTaskResponse)
+	err := c.cc.Invoke(ctx, StepService_ResumeTask_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *stepServiceClient) RedriveFromStep(ctx context.Context, in *RedriveFromStepRequest, opts ...grpc.CallOption) (*RedriveFromStepResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(RedriveFromStepResponse)
@@ -156,6 +185,13 @@ type StepServiceServer interface {
 	// value. Sending it again has no effect, and another one is refused with SIGNAL_EXISTS. A dead task keeps
 	// signals for its redrive, and one that has ended refuses new ones.
 	SignalTask(context.Context, *SignalTaskRequest) (*SignalTaskResponse, error)
+	// SendMessage sends a task a value that queues up behind the others of its name. Each wait consumes one.
+	// A dead task keeps messages for its redrive, and one that has ended refuses them. Beyond 1000 unread
+	// messages or 8 MiB, the call fails with TOO_MANY_MESSAGES. Needs the feature "messages".
+	SendMessage(context.Context, *SendMessageRequest) (*SendMessageResponse, error)
+	// ResumeTask takes back a suspension, because a branch of the handler was still busy outside of its steps. It
+	// has no effect if another lease has suspended the task since. Needs the feature "parallel_waits".
+	ResumeTask(context.Context, *ResumeTaskRequest) (*ResumeTaskResponse, error)
 	// RedriveFromStep runs a dead or retrying task again, without a step and all later ones. They get new
 	// idempotency keys, and their unfinished or dead children are cancelled.
 	// Signals stay, except one that the named step has received.
@@ -185,6 +221,12 @@ func (UnimplementedStepServiceServer) ListSteps(context.Context, *ListStepsReque
 }
 func (UnimplementedStepServiceServer) SignalTask(context.Context, *SignalTaskRequest) (*SignalTaskResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method SignalTask not implemented")
+}
+func (UnimplementedStepServiceServer) SendMessage(context.Context, *SendMessageRequest) (*SendMessageResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method SendMessage not implemented")
+}
+func (UnimplementedStepServiceServer) ResumeTask(context.Context, *ResumeTaskRequest) (*ResumeTaskResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ResumeTask not implemented")
 }
 func (UnimplementedStepServiceServer) RedriveFromStep(context.Context, *RedriveFromStepRequest) (*RedriveFromStepResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method RedriveFromStep not implemented")
@@ -288,6 +330,42 @@ func _StepService_SignalTask_Handler(srv interface{}, ctx context.Context, dec f
 	return interceptor(ctx, in, info, handler)
 }
 
+func _StepService_SendMessage_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(SendMessageRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(StepServiceServer).SendMessage(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: StepService_SendMessage_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(StepServiceServer).SendMessage(ctx, req.(*SendMessageRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _StepService_ResumeTask_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ResumeTaskRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(StepServiceServer).ResumeTask(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: StepService_ResumeTask_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(StepServiceServer).ResumeTask(ctx, req.(*ResumeTaskRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _StepService_RedriveFromStep_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(RedriveFromStepRequest)
 	if err := dec(in); err != nil {
@@ -364,6 +442,14 @@ var StepService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "SignalTask",
 			Handler:    _StepService_SignalTask_Handler,
+		},
+		{
+			MethodName: "SendMessage",
+			Handler:    _StepService_SendMessage_Handler,
+		},
+		{
+			MethodName: "ResumeTask",
+			Handler:    _StepService_ResumeTask_Handler,
 		},
 		{
 			MethodName: "RedriveFromStep",

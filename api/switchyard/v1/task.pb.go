@@ -96,29 +96,41 @@ const (
 	StepType_STEP_TYPE_CHILD StepType = 6
 	// A signal that has arrived. It can have the same name as a step.
 	StepType_STEP_TYPE_SIGNAL StepType = 7
+	// A wait for a message.
+	StepType_STEP_TYPE_NEXT_MESSAGE StepType = 8
+	// A message that no wait has consumed.
+	StepType_STEP_TYPE_MESSAGE StepType = 9
+	// Only in RecordSteps: empties the journal.
+	StepType_STEP_TYPE_CONTINUE StepType = 10
 )
 
 // Enum value maps for StepType.
 var (
 	StepType_name = map[int32]string{
-		0: "STEP_TYPE_UNSPECIFIED",
-		1: "STEP_TYPE_RUN",
-		2: "STEP_TYPE_SLEEP",
-		3: "STEP_TYPE_RECEIVE",
-		4: "STEP_TYPE_GATHER",
-		5: "STEP_TYPE_ADD",
-		6: "STEP_TYPE_CHILD",
-		7: "STEP_TYPE_SIGNAL",
+		0:  "STEP_TYPE_UNSPECIFIED",
+		1:  "STEP_TYPE_RUN",
+		2:  "STEP_TYPE_SLEEP",
+		3:  "STEP_TYPE_RECEIVE",
+		4:  "STEP_TYPE_GATHER",
+		5:  "STEP_TYPE_ADD",
+		6:  "STEP_TYPE_CHILD",
+		7:  "STEP_TYPE_SIGNAL",
+		8:  "STEP_TYPE_NEXT_MESSAGE",
+		9:  "STEP_TYPE_MESSAGE",
+		10: "STEP_TYPE_CONTINUE",
 	}
 	StepType_value = map[string]int32{
-		"STEP_TYPE_UNSPECIFIED": 0,
-		"STEP_TYPE_RUN":         1,
-		"STEP_TYPE_SLEEP":       2,
-		"STEP_TYPE_RECEIVE":     3,
-		"STEP_TYPE_GATHER":      4,
-		"STEP_TYPE_ADD":         5,
-		"STEP_TYPE_CHILD":       6,
-		"STEP_TYPE_SIGNAL":      7,
+		"STEP_TYPE_UNSPECIFIED":  0,
+		"STEP_TYPE_RUN":          1,
+		"STEP_TYPE_SLEEP":        2,
+		"STEP_TYPE_RECEIVE":      3,
+		"STEP_TYPE_GATHER":       4,
+		"STEP_TYPE_ADD":          5,
+		"STEP_TYPE_CHILD":        6,
+		"STEP_TYPE_SIGNAL":       7,
+		"STEP_TYPE_NEXT_MESSAGE": 8,
+		"STEP_TYPE_MESSAGE":      9,
+		"STEP_TYPE_CONTINUE":     10,
 	}
 )
 
@@ -158,7 +170,10 @@ const (
 	StepState_STEP_STATE_FAILED StepState = 2
 	// It has failed, and runs again in the next attempt.
 	StepState_STEP_STATE_RETRYING StepState = 3
-	StepState_STEP_STATE_WAITING  StepState = 4
+	// Also a RUN with attempts of its own between two of them, and a MESSAGE.
+	StepState_STEP_STATE_WAITING StepState = 4
+	// The handler has cancelled the call and gone on without it.
+	StepState_STEP_STATE_ABANDONED StepState = 5
 )
 
 // Enum value maps for StepState.
@@ -169,6 +184,7 @@ var (
 		2: "STEP_STATE_FAILED",
 		3: "STEP_STATE_RETRYING",
 		4: "STEP_STATE_WAITING",
+		5: "STEP_STATE_ABANDONED",
 	}
 	StepState_value = map[string]int32{
 		"STEP_STATE_UNSPECIFIED": 0,
@@ -176,6 +192,7 @@ var (
 		"STEP_STATE_FAILED":      2,
 		"STEP_STATE_RETRYING":    3,
 		"STEP_STATE_WAITING":     4,
+		"STEP_STATE_ABANDONED":   5,
 	}
 )
 
@@ -364,6 +381,8 @@ const (
 	HoldReason_HOLD_REASON_RUN_AGAIN HoldReason = 4
 	// Its handler sleeps, or waits for a signal or for children, until run_at at the latest.
 	HoldReason_HOLD_REASON_SUSPENDED HoldReason = 5
+	// It was redriven, and the failure handler of its death has yet to finish or to be withdrawn.
+	HoldReason_HOLD_REASON_FAILURE_HANDLER HoldReason = 6
 )
 
 // Enum value maps for HoldReason.
@@ -375,6 +394,7 @@ var (
 		3: "HOLD_REASON_DEPENDENCY",
 		4: "HOLD_REASON_RUN_AGAIN",
 		5: "HOLD_REASON_SUSPENDED",
+		6: "HOLD_REASON_FAILURE_HANDLER",
 	}
 	HoldReason_value = map[string]int32{
 		"HOLD_REASON_UNSPECIFIED":     0,
@@ -383,6 +403,7 @@ var (
 		"HOLD_REASON_DEPENDENCY":      3,
 		"HOLD_REASON_RUN_AGAIN":       4,
 		"HOLD_REASON_SUSPENDED":       5,
+		"HOLD_REASON_FAILURE_HANDLER": 6,
 	}
 )
 
@@ -932,9 +953,12 @@ type TaskSpec struct {
 	// and by a server without the feature "json_bytes".
 	JsonBytes bool `protobuf:"varint,24,opt,name=json_bytes,json=jsonBytes,proto3" json:"json_bytes,omitempty"`
 	// A task to add when this one becomes dead or expires. Needs the feature "failure_handlers".
-	OnFailure     *FailureHandler `protobuf:"bytes,25,opt,name=on_failure,json=onFailure,proto3,oneof" json:"on_failure,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	OnFailure *FailureHandler `protobuf:"bytes,25,opt,name=on_failure,json=onFailure,proto3,oneof" json:"on_failure,omitempty"`
+	// The children of its steps get its priority, fairness key and weight unless they have their own, and
+	// pass them on in turn. Needs the feature "parallel_waits".
+	ChildrenInherit *bool `protobuf:"varint,26,opt,name=children_inherit,json=childrenInherit,proto3,oneof" json:"children_inherit,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *TaskSpec) Reset() {
@@ -1142,6 +1166,13 @@ func (x *TaskSpec) GetOnFailure() *FailureHandler {
 	return nil
 }
 
+func (x *TaskSpec) GetChildrenInherit() bool {
+	if x != nil && x.ChildrenInherit != nil {
+		return *x.ChildrenInherit
+	}
+	return false
+}
+
 // FailureHandler describes the task that is added, exactly once, each time another one becomes dead
 // or expires. It gets that task's payload, headers, priority and fairness key, and a FailedTask in the
 // header "switchyard-failure". It has no time to live.
@@ -1151,10 +1182,13 @@ type FailureHandler struct {
 	// Empty: the queue in which the task fails. A missing queue is created.
 	Queue string `protobuf:"bytes,2,opt,name=queue,proto3" json:"queue,omitempty"`
 	// As in TaskSpec.
-	MaxAttempts   int32                `protobuf:"varint,3,opt,name=max_attempts,json=maxAttempts,proto3" json:"max_attempts,omitempty"`
-	Retry         *RetryPolicy         `protobuf:"bytes,4,opt,name=retry,proto3" json:"retry,omitempty"`
-	Timeout       *durationpb.Duration `protobuf:"bytes,5,opt,name=timeout,proto3" json:"timeout,omitempty"`
-	LeaseTime     *durationpb.Duration `protobuf:"bytes,6,opt,name=lease_time,json=leaseTime,proto3" json:"lease_time,omitempty"`
+	MaxAttempts int32                `protobuf:"varint,3,opt,name=max_attempts,json=maxAttempts,proto3" json:"max_attempts,omitempty"`
+	Retry       *RetryPolicy         `protobuf:"bytes,4,opt,name=retry,proto3" json:"retry,omitempty"`
+	Timeout     *durationpb.Duration `protobuf:"bytes,5,opt,name=timeout,proto3" json:"timeout,omitempty"`
+	LeaseTime   *durationpb.Duration `protobuf:"bytes,6,opt,name=lease_time,json=leaseTime,proto3" json:"lease_time,omitempty"`
+	// It is also added when the task is cancelled, purged or dropped, unless that is dead. Needs the feature
+	// "handled_failures".
+	OnCancel      *bool `protobuf:"varint,7,opt,name=on_cancel,json=onCancel,proto3,oneof" json:"on_cancel,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1231,6 +1265,13 @@ func (x *FailureHandler) GetLeaseTime() *durationpb.Duration {
 	return nil
 }
 
+func (x *FailureHandler) GetOnCancel() bool {
+	if x != nil && x.OnCancel != nil {
+		return *x.OnCancel
+	}
+	return false
+}
+
 // FailedTask tells a failure handler what has happened. Its header has it as JSON, without empty fields.
 type FailedTask struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
@@ -1239,10 +1280,10 @@ type FailedTask struct {
 	Kind     string                 `protobuf:"bytes,3,opt,name=kind,proto3" json:"kind,omitempty"`
 	Key      string                 `protobuf:"bytes,4,opt,name=key,proto3" json:"key,omitempty"`
 	Attempts int32                  `protobuf:"varint,5,opt,name=attempts,proto3" json:"attempts,omitempty"`
-	// "failed", "dependency_failed" or "expired".
+	// "failed", "dependency_failed", "expired" or "cancelled".
 	Cause string `protobuf:"bytes,6,opt,name=cause,proto3" json:"cause,omitempty"`
 	// The type, message and stack of the last error, as in TaskError. If no worker has reported one, the
-	// type is "Timeout", "WorkerCrashed", "DependencyFailed" or "Expired".
+	// type is "Timeout", "WorkerCrashed", "DependencyFailed", "Expired" or "Cancelled".
 	ErrorType    string `protobuf:"bytes,7,opt,name=error_type,json=errorType,proto3" json:"error_type,omitempty"`
 	ErrorMessage string `protobuf:"bytes,8,opt,name=error_message,json=errorMessage,proto3" json:"error_message,omitempty"`
 	ErrorStack   string `protobuf:"bytes,9,opt,name=error_stack,json=errorStack,proto3" json:"error_stack,omitempty"`
@@ -1596,7 +1637,11 @@ type AddTasksRequest struct {
 	Tasks     []*TaskSpec            `protobuf:"bytes,3,rep,name=tasks,proto3" json:"tasks,omitempty"`
 	// Adds the tasks to the sticky queue of this worker. Fails with STICKY_WORKER_UNAVAILABLE if the
 	// worker has not polled it recently. Add the tasks to the normal queue then.
-	StickyWorker  string `protobuf:"bytes,4,opt,name=sticky_worker,json=stickyWorker,proto3" json:"sticky_worker,omitempty"`
+	StickyWorker string `protobuf:"bytes,4,opt,name=sticky_worker,json=stickyWorker,proto3" json:"sticky_worker,omitempty"`
+	// If some partitions have answered and others are unavailable, the tasks of the latter get errors of
+	// their own, and the call succeeds. Without this, it fails with OUTCOME_UNKNOWN. That error has the metadata
+	// "item_errors" if the server has the feature of that name.
+	ItemErrors    bool `protobuf:"varint,5,opt,name=item_errors,json=itemErrors,proto3" json:"item_errors,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1657,6 +1702,13 @@ func (x *AddTasksRequest) GetStickyWorker() string {
 		return x.StickyWorker
 	}
 	return ""
+}
+
+func (x *AddTasksRequest) GetItemErrors() bool {
+	if x != nil {
+		return x.ItemErrors
+	}
+	return false
 }
 
 type AddTasksResponse struct {
@@ -1808,6 +1860,9 @@ type PollTasksRequest struct {
 	// long, a lease that the worker has not extended or watched does not expire if it is its task's last attempt, or
 	// if its partition has had a change of owner. It needs poll_id. 0 promises nothing.
 	AbandonSeconds int32 `protobuf:"varint,17,opt,name=abandon_seconds,json=abandonSeconds,proto3" json:"abandon_seconds,omitempty"`
+	// 2 if the worker understands the journals of the feature "parallel_waits". Otherwise the poll gets no
+	// task whose journal needs that.
+	JournalVersion int32 `protobuf:"varint,18,opt,name=journal_version,json=journalVersion,proto3" json:"journal_version,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -1957,6 +2012,13 @@ func (x *PollTasksRequest) GetPollId() string {
 func (x *PollTasksRequest) GetAbandonSeconds() int32 {
 	if x != nil {
 		return x.AbandonSeconds
+	}
+	return 0
+}
+
+func (x *PollTasksRequest) GetJournalVersion() int32 {
+	if x != nil {
+		return x.JournalVersion
 	}
 	return 0
 }
@@ -2206,7 +2268,11 @@ type Journal struct {
 	// Unless it is empty, ReadJournal has more. A page can be empty.
 	NextPageToken string `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
 	// The epoch of the steps that are not in the journal.
-	Epoch         int32 `protobuf:"varint,3,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	Epoch int32 `protobuf:"varint,3,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	// The highest order that a step had when the page was read.
+	Order *int32 `protobuf:"varint,4,opt,name=order,proto3,oneof" json:"order,omitempty"`
+	// How long the handler must be idle before it is suspended; see ResumeTask.
+	Linger        *durationpb.Duration `protobuf:"bytes,5,opt,name=linger,proto3,oneof" json:"linger,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2262,6 +2328,20 @@ func (x *Journal) GetEpoch() int32 {
 	return 0
 }
 
+func (x *Journal) GetOrder() int32 {
+	if x != nil && x.Order != nil {
+		return *x.Order
+	}
+	return 0
+}
+
+func (x *Journal) GetLinger() *durationpb.Duration {
+	if x != nil {
+		return x.Linger
+	}
+	return nil
+}
+
 // Step is an entry of a task's journal; see StepService.
 type Step struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2273,14 +2353,23 @@ type Step struct {
 	// The last error, which a COMPLETED step has overcome. For a GATHER, it has the type, stack and details of
 	// the first failed child. An ADD has one if its task could not be delivered.
 	Error *TaskError `protobuf:"bytes,5,opt,name=error,proto3" json:"error,omitempty"`
-	// How often RedriveFromStep had been called before. It is part of the idempotency key.
+	// How often the task had been redriven from a step, or had continued. It is part of the idempotency key.
 	Epoch int32 `protobuf:"varint,6,opt,name=epoch,proto3" json:"epoch,omitempty"`
-	// For a COMPLETED RECEIVE: the signal that has arrived. Empty if it has timed out.
+	// For a COMPLETED RECEIVE or NEXT_MESSAGE: the name of what has arrived. Empty if it has timed out.
 	Signal string `protobuf:"bytes,7,opt,name=signal,proto3" json:"signal,omitempty"`
 	// For ADD and CHILD, and the first failed child of a GATHER.
 	Task *TaskRef `protobuf:"bytes,8,opt,name=task,proto3" json:"task,omitempty"`
 	// Left out for workers.
-	Details       *StepDetails `protobuf:"bytes,9,opt,name=details,proto3" json:"details,omitempty"`
+	Details *StepDetails `protobuf:"bytes,9,opt,name=details,proto3" json:"details,omitempty"`
+	// Steps are numbered from 1 as they become COMPLETED, FAILED or ABANDONED, or due for another attempt of their
+	// own. Unset for a step that ended without the feature "parallel_waits".
+	Order *int32 `protobuf:"varint,10,opt,name=order,proto3,oneof" json:"order,omitempty"`
+	// For ADD and CHILD: as in RecordStepsRequest.
+	Digest *string `protobuf:"bytes,11,opt,name=digest,proto3,oneof" json:"digest,omitempty"`
+	// For a RUN with attempts of its own: how many have failed.
+	Failures *int32 `protobuf:"varint,12,opt,name=failures,proto3,oneof" json:"failures,omitempty"`
+	// For ABANDONED: how long the handler had waited for it.
+	Elapsed       *durationpb.Duration `protobuf:"bytes,13,opt,name=elapsed,proto3,oneof" json:"elapsed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2378,6 +2467,34 @@ func (x *Step) GetDetails() *StepDetails {
 	return nil
 }
 
+func (x *Step) GetOrder() int32 {
+	if x != nil && x.Order != nil {
+		return *x.Order
+	}
+	return 0
+}
+
+func (x *Step) GetDigest() string {
+	if x != nil && x.Digest != nil {
+		return *x.Digest
+	}
+	return ""
+}
+
+func (x *Step) GetFailures() int32 {
+	if x != nil && x.Failures != nil {
+		return *x.Failures
+	}
+	return 0
+}
+
+func (x *Step) GetElapsed() *durationpb.Duration {
+	if x != nil {
+		return x.Elapsed
+	}
+	return nil
+}
+
 // StepDetails is what people want to know about a step.
 type StepDetails struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
@@ -2392,7 +2509,7 @@ type StepDetails struct {
 	WorkerVersion  string `protobuf:"bytes,6,opt,name=worker_version,json=workerVersion,proto3" json:"worker_version,omitempty"`
 	// The size of the value, even if it is left out. Needs the right "payloads".
 	ValueBytes int32 `protobuf:"varint,7,opt,name=value_bytes,json=valueBytes,proto3" json:"value_bytes,omitempty"`
-	// For RECEIVE: the signals that end it.
+	// For RECEIVE and NEXT_MESSAGE: the names that end it.
 	Signals []string `protobuf:"bytes,8,rep,name=signals,proto3" json:"signals,omitempty"`
 	// For GATHER: all its children, those that have ended or died, and those of them that have failed.
 	Children       int32 `protobuf:"varint,9,opt,name=children,proto3" json:"children,omitempty"`
@@ -2525,10 +2642,23 @@ type Run struct {
 	Steps int32 `protobuf:"varint,1,opt,name=steps,proto3" json:"steps,omitempty"`
 	// The number of the last line of the log.
 	LogLines int64 `protobuf:"varint,2,opt,name=log_lines,json=logLines,proto3" json:"log_lines,omitempty"`
-	// The step at which the task waits.
-	Waiting       *Step `protobuf:"bytes,3,opt,name=waiting,proto3" json:"waiting,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// The step at which the task waits. Of several, the one with the first deadline.
+	Waiting *Step `protobuf:"bytes,3,opt,name=waiting,proto3" json:"waiting,omitempty"`
+	// The number of waits that are open.
+	Waits *int32 `protobuf:"varint,4,opt,name=waits,proto3,oneof" json:"waits,omitempty"`
+	// The size of the journal, as its limit counts it.
+	Bytes          *int32 `protobuf:"varint,5,opt,name=bytes,proto3,oneof" json:"bytes,omitempty"`
+	UnreadMessages *int32 `protobuf:"varint,6,opt,name=unread_messages,json=unreadMessages,proto3,oneof" json:"unread_messages,omitempty"`
+	// Set if the journal is near one of its limits.
+	Warning *string `protobuf:"bytes,7,opt,name=warning,proto3,oneof" json:"warning,omitempty"`
+	// The step whose function has run, but whose value could not be recorded. A redrive repeats its effect.
+	UnrecordedStep *string `protobuf:"bytes,8,opt,name=unrecorded_step,json=unrecordedStep,proto3,oneof" json:"unrecorded_step,omitempty"`
+	// For a dead task: the step of whose failure it has died, if a redrive would not try that step again.
+	StandingFailure *string `protobuf:"bytes,9,opt,name=standing_failure,json=standingFailure,proto3,oneof" json:"standing_failure,omitempty"`
+	// The task goes only to polls with at least this journal_version.
+	JournalVersion *int32 `protobuf:"varint,10,opt,name=journal_version,json=journalVersion,proto3,oneof" json:"journal_version,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Run) Reset() {
@@ -2580,6 +2710,55 @@ func (x *Run) GetWaiting() *Step {
 		return x.Waiting
 	}
 	return nil
+}
+
+func (x *Run) GetWaits() int32 {
+	if x != nil && x.Waits != nil {
+		return *x.Waits
+	}
+	return 0
+}
+
+func (x *Run) GetBytes() int32 {
+	if x != nil && x.Bytes != nil {
+		return *x.Bytes
+	}
+	return 0
+}
+
+func (x *Run) GetUnreadMessages() int32 {
+	if x != nil && x.UnreadMessages != nil {
+		return *x.UnreadMessages
+	}
+	return 0
+}
+
+func (x *Run) GetWarning() string {
+	if x != nil && x.Warning != nil {
+		return *x.Warning
+	}
+	return ""
+}
+
+func (x *Run) GetUnrecordedStep() string {
+	if x != nil && x.UnrecordedStep != nil {
+		return *x.UnrecordedStep
+	}
+	return ""
+}
+
+func (x *Run) GetStandingFailure() string {
+	if x != nil && x.StandingFailure != nil {
+		return *x.StandingFailure
+	}
+	return ""
+}
+
+func (x *Run) GetJournalVersion() int32 {
+	if x != nil && x.JournalVersion != nil {
+		return *x.JournalVersion
+	}
+	return 0
 }
 
 type PollTasksResponse struct {
@@ -3772,7 +3951,9 @@ type RerunTaskRequest struct {
 	// The task's key, if it has one. Optional; it saves a search in all partitions.
 	Key string `protobuf:"bytes,4,opt,name=key,proto3" json:"key,omitempty"`
 	// The ID of the copy, as in TaskSpec.
-	NewId         string `protobuf:"bytes,5,opt,name=new_id,json=newId,proto3" json:"new_id,omitempty"`
+	NewId string `protobuf:"bytes,5,opt,name=new_id,json=newId,proto3" json:"new_id,omitempty"`
+	// The copy starts with the steps before this one as they were recorded. Needs the feature "step_operations".
+	FromStep      string `protobuf:"bytes,6,opt,name=from_step,json=fromStep,proto3" json:"from_step,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3838,6 +4019,13 @@ func (x *RerunTaskRequest) GetKey() string {
 func (x *RerunTaskRequest) GetNewId() string {
 	if x != nil {
 		return x.NewId
+	}
+	return ""
+}
+
+func (x *RerunTaskRequest) GetFromStep() string {
+	if x != nil {
+		return x.FromStep
 	}
 	return ""
 }
@@ -4090,9 +4278,19 @@ type Task struct {
 	// Set if the task has steps, signals or a log. Only GetTask sets it.
 	Run *Run `protobuf:"bytes,53,opt,name=run,proto3,oneof" json:"run,omitempty"`
 	// For a child: the task that has started it.
-	Caller        *TaskRef `protobuf:"bytes,54,opt,name=caller,proto3,oneof" json:"caller,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Caller *TaskRef `protobuf:"bytes,54,opt,name=caller,proto3,oneof" json:"caller,omitempty"`
+	// The failure handler that was added for its last death.
+	FailureHandler *TaskRef `protobuf:"bytes,55,opt,name=failure_handler,json=failureHandler,proto3,oneof" json:"failure_handler,omitempty"`
+	// For a failure handler: the task that has failed.
+	FailedTask *TaskRef `protobuf:"bytes,56,opt,name=failed_task,json=failedTask,proto3,oneof" json:"failed_task,omitempty"`
+	// For DEAD: its caller has gone on without it, or its failure handler has run. Only GetTask sets it.
+	FailureHandled *bool `protobuf:"varint,57,opt,name=failure_handled,json=failureHandled,proto3,oneof" json:"failure_handled,omitempty"`
+	// The step at which it waits, or has last failed.
+	Step *string `protobuf:"bytes,58,opt,name=step,proto3,oneof" json:"step,omitempty"`
+	// One of the task's own settings; see lease_time.
+	ChildrenInherit *bool `protobuf:"varint,59,opt,name=children_inherit,json=childrenInherit,proto3,oneof" json:"children_inherit,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *Task) Reset() {
@@ -4503,6 +4701,41 @@ func (x *Task) GetCaller() *TaskRef {
 	return nil
 }
 
+func (x *Task) GetFailureHandler() *TaskRef {
+	if x != nil {
+		return x.FailureHandler
+	}
+	return nil
+}
+
+func (x *Task) GetFailedTask() *TaskRef {
+	if x != nil {
+		return x.FailedTask
+	}
+	return nil
+}
+
+func (x *Task) GetFailureHandled() bool {
+	if x != nil && x.FailureHandled != nil {
+		return *x.FailureHandled
+	}
+	return false
+}
+
+func (x *Task) GetStep() string {
+	if x != nil && x.Step != nil {
+		return *x.Step
+	}
+	return ""
+}
+
+func (x *Task) GetChildrenInherit() bool {
+	if x != nil && x.ChildrenInherit != nil {
+		return *x.ChildrenInherit
+	}
+	return false
+}
+
 // Death says where and why a task died.
 type Death struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -4824,8 +5057,11 @@ type TaskFilter struct {
 	// The payload contains this text, in upper or lower case; at most 1024 bytes. Needs the right
 	// "payloads" and the feature "keep_completed".
 	PayloadContains string `protobuf:"bytes,15,opt,name=payload_contains,json=payloadContains,proto3" json:"payload_contains,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// The task waits at a step with this name, or has last failed there. A * at the end stands for any text.
+	// Needs the feature "step_operations".
+	Step          *string `protobuf:"bytes,16,opt,name=step,proto3,oneof" json:"step,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *TaskFilter) Reset() {
@@ -4959,6 +5195,13 @@ func (x *TaskFilter) GetSilent() bool {
 func (x *TaskFilter) GetPayloadContains() string {
 	if x != nil {
 		return x.PayloadContains
+	}
+	return ""
+}
+
+func (x *TaskFilter) GetStep() string {
+	if x != nil && x.Step != nil {
+		return *x.Step
 	}
 	return ""
 }
@@ -6254,7 +6497,8 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\x04type\x18\x01 \x01(\tR\x04type\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12\x14\n" +
 	"\x05stack\x18\x03 \x01(\tR\x05stack\x12.\n" +
-	"\adetails\x18\x04 \x01(\v2\x14.switchyard.v1.ValueR\adetails\"\xd7\t\n" +
+	"\adetails\x18\x04 \x01(\v2\x14.switchyard.v1.ValueR\adetails\"\x9c\n" +
+	"\n" +
 	"\bTaskSpec\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x18\n" +
@@ -6287,12 +6531,14 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\n" +
 	"json_bytes\x18\x18 \x01(\bR\tjsonBytes\x12A\n" +
 	"\n" +
-	"on_failure\x18\x19 \x01(\v2\x1d.switchyard.v1.FailureHandlerH\x01R\tonFailure\x88\x01\x01\x1a:\n" +
+	"on_failure\x18\x19 \x01(\v2\x1d.switchyard.v1.FailureHandlerH\x01R\tonFailure\x88\x01\x01\x12.\n" +
+	"\x10children_inherit\x18\x1a \x01(\bH\x02R\x0fchildrenInherit\x88\x01\x01\x1a:\n" +
 	"\fHeadersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x11\n" +
 	"\x0f_payload_formatB\r\n" +
-	"\v_on_failure\"\xfe\x01\n" +
+	"\v_on_failureB\x13\n" +
+	"\x11_children_inherit\"\xae\x02\n" +
 	"\x0eFailureHandler\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12!\n" +
@@ -6300,7 +6546,10 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\x05retry\x18\x04 \x01(\v2\x1a.switchyard.v1.RetryPolicyR\x05retry\x123\n" +
 	"\atimeout\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\atimeout\x128\n" +
 	"\n" +
-	"lease_time\x18\x06 \x01(\v2\x19.google.protobuf.DurationR\tleaseTime\"\xcc\x02\n" +
+	"lease_time\x18\x06 \x01(\v2\x19.google.protobuf.DurationR\tleaseTime\x12 \n" +
+	"\ton_cancel\x18\a \x01(\bH\x00R\bonCancel\x88\x01\x01B\f\n" +
+	"\n" +
+	"_on_cancel\"\xcc\x02\n" +
 	"\n" +
 	"FailedTask\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
@@ -6341,12 +6590,14 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x18\n" +
 	"\amessage\x18\x03 \x01(\tR\amessage\x12:\n" +
 	"\vretry_after\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\n" +
-	"retryAfter\"\x99\x01\n" +
+	"retryAfter\"\xba\x01\n" +
 	"\x0fAddTasksRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12-\n" +
 	"\x05tasks\x18\x03 \x03(\v2\x17.switchyard.v1.TaskSpecR\x05tasks\x12#\n" +
-	"\rsticky_worker\x18\x04 \x01(\tR\fstickyWorker\"\xde\x02\n" +
+	"\rsticky_worker\x18\x04 \x01(\tR\fstickyWorker\x12\x1f\n" +
+	"\vitem_errors\x18\x05 \x01(\bR\n" +
+	"itemErrors\"\xde\x02\n" +
 	"\x10AddTasksResponse\x12@\n" +
 	"\aresults\x18\x01 \x03(\v2&.switchyard.v1.AddTasksResponse.ResultR\aresults\x120\n" +
 	"\x04hint\x18\x02 \x01(\v2\x17.switchyard.v1.NodeHintH\x00R\x04hint\x88\x01\x01\x1a\xcc\x01\n" +
@@ -6361,7 +6612,7 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\b_warningB\a\n" +
 	"\x05_hint\"\"\n" +
 	"\bNodeHint\x12\x16\n" +
-	"\x06owners\x18\x01 \x03(\tR\x06owners\"\x9c\x05\n" +
+	"\x06owners\x18\x01 \x03(\tR\x06owners\"\xc5\x05\n" +
 	"\x10PollTasksRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x1a\n" +
@@ -6382,7 +6633,8 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\bcomplete\x18\x0e \x01(\v2#.switchyard.v1.CompleteTasksRequestH\x00R\bcomplete\x88\x01\x01\x12\x1a\n" +
 	"\bisolates\x18\x0f \x01(\bR\bisolates\x12\x17\n" +
 	"\apoll_id\x18\x10 \x01(\tR\x06pollId\x12'\n" +
-	"\x0fabandon_seconds\x18\x11 \x01(\x05R\x0eabandonSecondsB\v\n" +
+	"\x0fabandon_seconds\x18\x11 \x01(\x05R\x0eabandonSeconds\x12'\n" +
+	"\x0fjournal_version\x18\x12 \x01(\x05R\x0ejournalVersionB\v\n" +
 	"\t_complete\"\xad\b\n" +
 	"\n" +
 	"LeasedTask\x12\x0e\n" +
@@ -6425,11 +6677,15 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\x06_aloneB\x13\n" +
 	"\x11_after_incompleteB\n" +
 	"\n" +
-	"\b_journal\"r\n" +
+	"\b_journal\"\xda\x01\n" +
 	"\aJournal\x12)\n" +
 	"\x05steps\x18\x01 \x03(\v2\x13.switchyard.v1.StepR\x05steps\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x12\x14\n" +
-	"\x05epoch\x18\x03 \x01(\x05R\x05epoch\"\xe3\x02\n" +
+	"\x05epoch\x18\x03 \x01(\x05R\x05epoch\x12\x19\n" +
+	"\x05order\x18\x04 \x01(\x05H\x00R\x05order\x88\x01\x01\x126\n" +
+	"\x06linger\x18\x05 \x01(\v2\x19.google.protobuf.DurationH\x01R\x06linger\x88\x01\x01B\b\n" +
+	"\x06_orderB\t\n" +
+	"\a_linger\"\xa4\x04\n" +
 	"\x04Step\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12+\n" +
 	"\x04type\x18\x02 \x01(\x0e2\x17.switchyard.v1.StepTypeR\x04type\x12.\n" +
@@ -6439,7 +6695,17 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\x05epoch\x18\x06 \x01(\x05R\x05epoch\x12\x16\n" +
 	"\x06signal\x18\a \x01(\tR\x06signal\x12*\n" +
 	"\x04task\x18\b \x01(\v2\x16.switchyard.v1.TaskRefR\x04task\x124\n" +
-	"\adetails\x18\t \x01(\v2\x1a.switchyard.v1.StepDetailsR\adetails\"\xde\x03\n" +
+	"\adetails\x18\t \x01(\v2\x1a.switchyard.v1.StepDetailsR\adetails\x12\x19\n" +
+	"\x05order\x18\n" +
+	" \x01(\x05H\x00R\x05order\x88\x01\x01\x12\x1b\n" +
+	"\x06digest\x18\v \x01(\tH\x01R\x06digest\x88\x01\x01\x12\x1f\n" +
+	"\bfailures\x18\f \x01(\x05H\x02R\bfailures\x88\x01\x01\x128\n" +
+	"\aelapsed\x18\r \x01(\v2\x19.google.protobuf.DurationH\x03R\aelapsed\x88\x01\x01B\b\n" +
+	"\x06_orderB\t\n" +
+	"\a_digestB\v\n" +
+	"\t_failuresB\n" +
+	"\n" +
+	"\b_elapsed\"\xde\x03\n" +
 	"\vStepDetails\x129\n" +
 	"\n" +
 	"started_at\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\tstartedAt\x125\n" +
@@ -6455,11 +6721,27 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\x0echildren_ended\x18\n" +
 	" \x01(\x05R\rchildrenEnded\x12'\n" +
 	"\x0fchildren_failed\x18\v \x01(\x05R\x0echildrenFailed\x12\x12\n" +
-	"\x04kind\x18\f \x01(\tR\x04kind\"g\n" +
+	"\x04kind\x18\f \x01(\tR\x04kind\"\xe7\x03\n" +
 	"\x03Run\x12\x14\n" +
 	"\x05steps\x18\x01 \x01(\x05R\x05steps\x12\x1b\n" +
 	"\tlog_lines\x18\x02 \x01(\x03R\blogLines\x12-\n" +
-	"\awaiting\x18\x03 \x01(\v2\x13.switchyard.v1.StepR\awaiting\"\xbe\x02\n" +
+	"\awaiting\x18\x03 \x01(\v2\x13.switchyard.v1.StepR\awaiting\x12\x19\n" +
+	"\x05waits\x18\x04 \x01(\x05H\x00R\x05waits\x88\x01\x01\x12\x19\n" +
+	"\x05bytes\x18\x05 \x01(\x05H\x01R\x05bytes\x88\x01\x01\x12,\n" +
+	"\x0funread_messages\x18\x06 \x01(\x05H\x02R\x0eunreadMessages\x88\x01\x01\x12\x1d\n" +
+	"\awarning\x18\a \x01(\tH\x03R\awarning\x88\x01\x01\x12,\n" +
+	"\x0funrecorded_step\x18\b \x01(\tH\x04R\x0eunrecordedStep\x88\x01\x01\x12.\n" +
+	"\x10standing_failure\x18\t \x01(\tH\x05R\x0fstandingFailure\x88\x01\x01\x12,\n" +
+	"\x0fjournal_version\x18\n" +
+	" \x01(\x05H\x06R\x0ejournalVersion\x88\x01\x01B\b\n" +
+	"\x06_waitsB\b\n" +
+	"\x06_bytesB\x12\n" +
+	"\x10_unread_messagesB\n" +
+	"\n" +
+	"\b_warningB\x12\n" +
+	"\x10_unrecorded_stepB\x13\n" +
+	"\x11_standing_failureB\x12\n" +
+	"\x10_journal_version\"\xbe\x02\n" +
 	"\x11PollTasksResponse\x12/\n" +
 	"\x05tasks\x18\x01 \x03(\v2\x19.switchyard.v1.LeasedTaskR\x05tasks\x12;\n" +
 	"\vserver_time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
@@ -6582,13 +6864,14 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\x06merged\x18\x04 \x01(\bR\x06merged\x12\x1d\n" +
 	"\awarning\x18\x05 \x01(\tH\x00R\awarning\x88\x01\x01B\n" +
 	"\n" +
-	"\b_warning\"\x7f\n" +
+	"\b_warning\"\x9c\x01\n" +
 	"\x10RerunTaskRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x0e\n" +
 	"\x02id\x18\x03 \x01(\tR\x02id\x12\x10\n" +
 	"\x03key\x18\x04 \x01(\tR\x03key\x12\x15\n" +
-	"\x06new_id\x18\x05 \x01(\tR\x05newId\"#\n" +
+	"\x06new_id\x18\x05 \x01(\tR\x05newId\x12\x1b\n" +
+	"\tfrom_step\x18\x06 \x01(\tR\bfromStep\"#\n" +
 	"\x11RerunTaskResponse\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\"\xd1\x03\n" +
 	"\aAttempt\x12\x16\n" +
@@ -6607,7 +6890,7 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\x0fOUTCOME_RUNNING\x10\x01\x12\x12\n" +
 	"\x0eOUTCOME_FAILED\x10\x02\x12\x19\n" +
 	"\x15OUTCOME_LEASE_EXPIRED\x10\x03\x12\x15\n" +
-	"\x11OUTCOME_COMPLETED\x10\x04\"\x9a\x14\n" +
+	"\x11OUTCOME_COMPLETED\x10\x04\"\xeb\x16\n" +
 	"\x04Task\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x14\n" +
@@ -6676,7 +6959,13 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\n" +
 	"on_failure\x184 \x01(\v2\x1d.switchyard.v1.FailureHandlerH\x02R\tonFailure\x88\x01\x01\x12)\n" +
 	"\x03run\x185 \x01(\v2\x12.switchyard.v1.RunH\x03R\x03run\x88\x01\x01\x123\n" +
-	"\x06caller\x186 \x01(\v2\x16.switchyard.v1.TaskRefH\x04R\x06caller\x88\x01\x01\x1a:\n" +
+	"\x06caller\x186 \x01(\v2\x16.switchyard.v1.TaskRefH\x04R\x06caller\x88\x01\x01\x12D\n" +
+	"\x0ffailure_handler\x187 \x01(\v2\x16.switchyard.v1.TaskRefH\x05R\x0efailureHandler\x88\x01\x01\x12<\n" +
+	"\vfailed_task\x188 \x01(\v2\x16.switchyard.v1.TaskRefH\x06R\n" +
+	"failedTask\x88\x01\x01\x12,\n" +
+	"\x0ffailure_handled\x189 \x01(\bH\aR\x0efailureHandled\x88\x01\x01\x12\x17\n" +
+	"\x04step\x18: \x01(\tH\bR\x04step\x88\x01\x01\x12.\n" +
+	"\x10children_inherit\x18; \x01(\bH\tR\x0fchildrenInherit\x88\x01\x01\x1a:\n" +
 	"\fHeadersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x11\n" +
@@ -6684,7 +6973,12 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\v_json_bytesB\r\n" +
 	"\v_on_failureB\x06\n" +
 	"\x04_runB\t\n" +
-	"\a_caller\"\xb8\x01\n" +
+	"\a_callerB\x12\n" +
+	"\x10_failure_handlerB\x0e\n" +
+	"\f_failed_taskB\x12\n" +
+	"\x10_failure_handledB\a\n" +
+	"\x05_stepB\x13\n" +
+	"\x11_children_inherit\"\xb8\x01\n" +
 	"\x05Death\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x12\x1a\n" +
 	"\battempts\x18\x02 \x01(\x05R\battempts\x12\x14\n" +
@@ -6710,7 +7004,7 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\n" +
 	"dependents\x18\x03 \x03(\v2\x16.switchyard.v1.TaskRefR\n" +
 	"dependents\x12\x12\n" +
-	"\x04more\x18\x04 \x01(\bR\x04more\"\xbe\x05\n" +
+	"\x04more\x18\x04 \x01(\bR\x04more\"\xe0\x05\n" +
 	"\n" +
 	"TaskFilter\x120\n" +
 	"\x06states\x18\x01 \x03(\x0e2\x18.switchyard.v1.TaskStateR\x06states\x12\x14\n" +
@@ -6731,11 +7025,13 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\n" +
 	"silent_for\x18\r \x01(\v2\x19.google.protobuf.DurationR\tsilentFor\x12\x16\n" +
 	"\x06silent\x18\x0e \x01(\bR\x06silent\x12)\n" +
-	"\x10payload_contains\x18\x0f \x01(\tR\x0fpayloadContains\x1a:\n" +
+	"\x10payload_contains\x18\x0f \x01(\tR\x0fpayloadContains\x12\x17\n" +
+	"\x04step\x18\x10 \x01(\tH\x01R\x04step\x88\x01\x01\x1a:\n" +
 	"\fHeadersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x0f\n" +
-	"\r_max_attempts\"\x99\x02\n" +
+	"\r_max_attemptsB\a\n" +
+	"\x05_step\"\x99\x02\n" +
 	"\x10ListTasksRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x121\n" +
@@ -6794,7 +7090,7 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\rPayloadFormat\x12\x1e\n" +
 	"\x1aPAYLOAD_FORMAT_UNSPECIFIED\x10\x00\x12\x17\n" +
 	"\x13PAYLOAD_FORMAT_TEXT\x10\x01\x12\x17\n" +
-	"\x13PAYLOAD_FORMAT_JSON\x10\x02*\xb8\x01\n" +
+	"\x13PAYLOAD_FORMAT_JSON\x10\x02*\x83\x02\n" +
 	"\bStepType\x12\x19\n" +
 	"\x15STEP_TYPE_UNSPECIFIED\x10\x00\x12\x11\n" +
 	"\rSTEP_TYPE_RUN\x10\x01\x12\x13\n" +
@@ -6803,13 +7099,18 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\x10STEP_TYPE_GATHER\x10\x04\x12\x11\n" +
 	"\rSTEP_TYPE_ADD\x10\x05\x12\x13\n" +
 	"\x0fSTEP_TYPE_CHILD\x10\x06\x12\x14\n" +
-	"\x10STEP_TYPE_SIGNAL\x10\a*\x89\x01\n" +
+	"\x10STEP_TYPE_SIGNAL\x10\a\x12\x1a\n" +
+	"\x16STEP_TYPE_NEXT_MESSAGE\x10\b\x12\x15\n" +
+	"\x11STEP_TYPE_MESSAGE\x10\t\x12\x16\n" +
+	"\x12STEP_TYPE_CONTINUE\x10\n" +
+	"*\xa3\x01\n" +
 	"\tStepState\x12\x1a\n" +
 	"\x16STEP_STATE_UNSPECIFIED\x10\x00\x12\x18\n" +
 	"\x14STEP_STATE_COMPLETED\x10\x01\x12\x15\n" +
 	"\x11STEP_STATE_FAILED\x10\x02\x12\x17\n" +
 	"\x13STEP_STATE_RETRYING\x10\x03\x12\x16\n" +
-	"\x12STEP_STATE_WAITING\x10\x04*w\n" +
+	"\x12STEP_STATE_WAITING\x10\x04\x12\x18\n" +
+	"\x14STEP_STATE_ABANDONED\x10\x05*w\n" +
 	"\vResultState\x12\x1c\n" +
 	"\x18RESULT_STATE_UNSPECIFIED\x10\x00\x12\x15\n" +
 	"\x11RESULT_STATE_KEPT\x10\x01\x12\x18\n" +
@@ -6828,7 +7129,7 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\x0fTASK_STATE_HELD\x10\t\x12\x14\n" +
 	"\x10TASK_STATE_MOVED\x10\n" +
 	"\x12\x19\n" +
-	"\x15TASK_STATE_SUPERSEDED\x10\v*\xb3\x01\n" +
+	"\x15TASK_STATE_SUPERSEDED\x10\v*\xd4\x01\n" +
 	"\n" +
 	"HoldReason\x12\x1b\n" +
 	"\x17HOLD_REASON_UNSPECIFIED\x10\x00\x12\x1f\n" +
@@ -6836,7 +7137,8 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\x11HOLD_REASON_GROUP\x10\x02\x12\x1a\n" +
 	"\x16HOLD_REASON_DEPENDENCY\x10\x03\x12\x19\n" +
 	"\x15HOLD_REASON_RUN_AGAIN\x10\x04\x12\x19\n" +
-	"\x15HOLD_REASON_SUSPENDED\x10\x05*d\n" +
+	"\x15HOLD_REASON_SUSPENDED\x10\x05\x12\x1f\n" +
+	"\x1bHOLD_REASON_FAILURE_HANDLER\x10\x06*d\n" +
 	"\n" +
 	"DeathCause\x12\x1b\n" +
 	"\x17DEATH_CAUSE_UNSPECIFIED\x10\x00\x12\x16\n" +
@@ -7010,150 +7312,154 @@ var file_switchyard_v1_task_proto_depIdxs = []int32{
 	16,  // 40: switchyard.v1.LeasedTask.after:type_name -> switchyard.v1.TaskRef
 	24,  // 41: switchyard.v1.LeasedTask.journal:type_name -> switchyard.v1.Journal
 	25,  // 42: switchyard.v1.Journal.steps:type_name -> switchyard.v1.Step
-	1,   // 43: switchyard.v1.Step.type:type_name -> switchyard.v1.StepType
-	2,   // 44: switchyard.v1.Step.state:type_name -> switchyard.v1.StepState
-	10,  // 45: switchyard.v1.Step.value:type_name -> switchyard.v1.Value
-	12,  // 46: switchyard.v1.Step.error:type_name -> switchyard.v1.TaskError
-	16,  // 47: switchyard.v1.Step.task:type_name -> switchyard.v1.TaskRef
-	26,  // 48: switchyard.v1.Step.details:type_name -> switchyard.v1.StepDetails
-	80,  // 49: switchyard.v1.StepDetails.started_at:type_name -> google.protobuf.Timestamp
-	80,  // 50: switchyard.v1.StepDetails.ended_at:type_name -> google.protobuf.Timestamp
-	80,  // 51: switchyard.v1.StepDetails.deadline:type_name -> google.protobuf.Timestamp
-	25,  // 52: switchyard.v1.Run.waiting:type_name -> switchyard.v1.Step
-	23,  // 53: switchyard.v1.PollTasksResponse.tasks:type_name -> switchyard.v1.LeasedTask
-	80,  // 54: switchyard.v1.PollTasksResponse.server_time:type_name -> google.protobuf.Timestamp
-	33,  // 55: switchyard.v1.PollTasksResponse.completed:type_name -> switchyard.v1.CompleteTasksResponse
-	21,  // 56: switchyard.v1.PollTasksResponse.hint:type_name -> switchyard.v1.NodeHint
-	18,  // 57: switchyard.v1.ItemResult.error:type_name -> switchyard.v1.ItemError
-	10,  // 58: switchyard.v1.CompleteTasksRequest.results:type_name -> switchyard.v1.Value
-	31,  // 59: switchyard.v1.CompleteTasksResponse.results:type_name -> switchyard.v1.ItemResult
-	70,  // 60: switchyard.v1.FailTasksRequest.failures:type_name -> switchyard.v1.FailTasksRequest.Failure
-	71,  // 61: switchyard.v1.FailTasksResponse.results:type_name -> switchyard.v1.FailTasksResponse.Result
-	72,  // 62: switchyard.v1.ExtendLeasesRequest.extensions:type_name -> switchyard.v1.ExtendLeasesRequest.Extension
-	73,  // 63: switchyard.v1.ExtendLeasesResponse.results:type_name -> switchyard.v1.ExtendLeasesResponse.Result
-	79,  // 64: switchyard.v1.ReleaseTasksRequest.delay:type_name -> google.protobuf.Duration
-	31,  // 65: switchyard.v1.ReleaseTasksResponse.results:type_name -> switchyard.v1.ItemResult
-	74,  // 66: switchyard.v1.ReportProgressRequest.reports:type_name -> switchyard.v1.ReportProgressRequest.Report
-	31,  // 67: switchyard.v1.ReportProgressResponse.results:type_name -> switchyard.v1.ItemResult
-	79,  // 68: switchyard.v1.WatchLeasesRequest.wait:type_name -> google.protobuf.Duration
-	31,  // 69: switchyard.v1.WatchLeasesResponse.results:type_name -> switchyard.v1.ItemResult
-	75,  // 70: switchyard.v1.AwaitTasksRequest.tasks:type_name -> switchyard.v1.AwaitTasksRequest.Item
-	79,  // 71: switchyard.v1.AwaitTasksRequest.wait:type_name -> google.protobuf.Duration
-	76,  // 72: switchyard.v1.AwaitTasksResponse.results:type_name -> switchyard.v1.AwaitTasksResponse.Result
-	13,  // 73: switchyard.v1.AddAndAwaitRequest.task:type_name -> switchyard.v1.TaskSpec
-	79,  // 74: switchyard.v1.AddAndAwaitRequest.wait:type_name -> google.protobuf.Duration
-	51,  // 75: switchyard.v1.AddAndAwaitResponse.task:type_name -> switchyard.v1.Task
-	80,  // 76: switchyard.v1.Attempt.started_at:type_name -> google.protobuf.Timestamp
-	80,  // 77: switchyard.v1.Attempt.ended_at:type_name -> google.protobuf.Timestamp
-	8,   // 78: switchyard.v1.Attempt.outcome:type_name -> switchyard.v1.Attempt.Outcome
-	77,  // 79: switchyard.v1.Task.headers:type_name -> switchyard.v1.Task.HeadersEntry
-	4,   // 80: switchyard.v1.Task.state:type_name -> switchyard.v1.TaskState
-	80,  // 81: switchyard.v1.Task.added_at:type_name -> google.protobuf.Timestamp
-	80,  // 82: switchyard.v1.Task.run_at:type_name -> google.protobuf.Timestamp
-	80,  // 83: switchyard.v1.Task.lease_deadline:type_name -> google.protobuf.Timestamp
-	80,  // 84: switchyard.v1.Task.dead_at:type_name -> google.protobuf.Timestamp
-	80,  // 85: switchyard.v1.Task.expires_at:type_name -> google.protobuf.Timestamp
-	0,   // 86: switchyard.v1.Task.payload_format:type_name -> switchyard.v1.PayloadFormat
-	5,   // 87: switchyard.v1.Task.held_by:type_name -> switchyard.v1.HoldReason
-	50,  // 88: switchyard.v1.Task.attempts:type_name -> switchyard.v1.Attempt
-	79,  // 89: switchyard.v1.Task.lease_time:type_name -> google.protobuf.Duration
-	9,   // 90: switchyard.v1.Task.retry:type_name -> switchyard.v1.RetryPolicy
-	80,  // 91: switchyard.v1.Task.leased_at:type_name -> google.protobuf.Timestamp
-	80,  // 92: switchyard.v1.Task.lease_renewed_at:type_name -> google.protobuf.Timestamp
-	52,  // 93: switchyard.v1.Task.death:type_name -> switchyard.v1.Death
-	10,  // 94: switchyard.v1.Task.result:type_name -> switchyard.v1.Value
-	3,   // 95: switchyard.v1.Task.result_state:type_name -> switchyard.v1.ResultState
-	80,  // 96: switchyard.v1.Task.completed_at:type_name -> google.protobuf.Timestamp
-	80,  // 97: switchyard.v1.Task.result_kept_until:type_name -> google.protobuf.Timestamp
-	80,  // 98: switchyard.v1.Task.kept_until:type_name -> google.protobuf.Timestamp
-	11,  // 99: switchyard.v1.Task.progress:type_name -> switchyard.v1.Progress
-	10,  // 100: switchyard.v1.Task.checkpoint:type_name -> switchyard.v1.Value
-	12,  // 101: switchyard.v1.Task.error_parts:type_name -> switchyard.v1.TaskError
-	79,  // 102: switchyard.v1.Task.timeout:type_name -> google.protobuf.Duration
-	79,  // 103: switchyard.v1.Task.keep_result:type_name -> google.protobuf.Duration
-	79,  // 104: switchyard.v1.Task.keep_completed:type_name -> google.protobuf.Duration
-	14,  // 105: switchyard.v1.Task.on_failure:type_name -> switchyard.v1.FailureHandler
-	27,  // 106: switchyard.v1.Task.run:type_name -> switchyard.v1.Run
-	16,  // 107: switchyard.v1.Task.caller:type_name -> switchyard.v1.TaskRef
-	6,   // 108: switchyard.v1.Death.cause:type_name -> switchyard.v1.DeathCause
-	16,  // 109: switchyard.v1.Death.dependency:type_name -> switchyard.v1.TaskRef
-	51,  // 110: switchyard.v1.GetTaskResponse.task:type_name -> switchyard.v1.Task
-	55,  // 111: switchyard.v1.GetTaskResponse.relatives:type_name -> switchyard.v1.Relatives
-	16,  // 112: switchyard.v1.Relatives.parents:type_name -> switchyard.v1.TaskRef
-	16,  // 113: switchyard.v1.Relatives.members:type_name -> switchyard.v1.TaskRef
-	16,  // 114: switchyard.v1.Relatives.dependents:type_name -> switchyard.v1.TaskRef
-	4,   // 115: switchyard.v1.TaskFilter.states:type_name -> switchyard.v1.TaskState
-	78,  // 116: switchyard.v1.TaskFilter.headers:type_name -> switchyard.v1.TaskFilter.HeadersEntry
-	80,  // 117: switchyard.v1.TaskFilter.added_after:type_name -> google.protobuf.Timestamp
-	80,  // 118: switchyard.v1.TaskFilter.added_before:type_name -> google.protobuf.Timestamp
-	79,  // 119: switchyard.v1.TaskFilter.silent_for:type_name -> google.protobuf.Duration
-	56,  // 120: switchyard.v1.ListTasksRequest.filter:type_name -> switchyard.v1.TaskFilter
-	51,  // 121: switchyard.v1.ListTasksResponse.tasks:type_name -> switchyard.v1.Task
-	81,  // 122: switchyard.v1.ExplainTaskRequest.what_if:type_name -> switchyard.v1.WhatIf
-	4,   // 123: switchyard.v1.ExplainTaskResponse.state:type_name -> switchyard.v1.TaskState
-	82,  // 124: switchyard.v1.ExplainTaskResponse.reasons:type_name -> switchyard.v1.WaitReason
-	83,  // 125: switchyard.v1.ExplainTaskResponse.start:type_name -> switchyard.v1.Estimate
-	83,  // 126: switchyard.v1.ExplainTaskResponse.what_if_start:type_name -> switchyard.v1.Estimate
-	84,  // 127: switchyard.v1.ExplainTaskResponse.basis:type_name -> switchyard.v1.ForecastBasis
-	80,  // 128: switchyard.v1.RescheduleTaskRequest.run_at:type_name -> google.protobuf.Timestamp
-	79,  // 129: switchyard.v1.RescheduleTaskRequest.delay:type_name -> google.protobuf.Duration
-	4,   // 130: switchyard.v1.RescheduleTaskResponse.state:type_name -> switchyard.v1.TaskState
-	4,   // 131: switchyard.v1.CancelTaskResponse.state:type_name -> switchyard.v1.TaskState
-	18,  // 132: switchyard.v1.AddTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
-	79,  // 133: switchyard.v1.FailTasksRequest.Failure.retry_delay:type_name -> google.protobuf.Duration
-	12,  // 134: switchyard.v1.FailTasksRequest.Failure.error_parts:type_name -> switchyard.v1.TaskError
-	4,   // 135: switchyard.v1.FailTasksResponse.Result.state:type_name -> switchyard.v1.TaskState
-	80,  // 136: switchyard.v1.FailTasksResponse.Result.retry_at:type_name -> google.protobuf.Timestamp
-	18,  // 137: switchyard.v1.FailTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
-	79,  // 138: switchyard.v1.ExtendLeasesRequest.Extension.lease_time:type_name -> google.protobuf.Duration
-	80,  // 139: switchyard.v1.ExtendLeasesResponse.Result.lease_deadline:type_name -> google.protobuf.Timestamp
-	18,  // 140: switchyard.v1.ExtendLeasesResponse.Result.error:type_name -> switchyard.v1.ItemError
-	11,  // 141: switchyard.v1.ReportProgressRequest.Report.progress:type_name -> switchyard.v1.Progress
-	10,  // 142: switchyard.v1.ReportProgressRequest.Report.checkpoint:type_name -> switchyard.v1.Value
-	80,  // 143: switchyard.v1.AwaitTasksRequest.Item.progress_after:type_name -> google.protobuf.Timestamp
-	51,  // 144: switchyard.v1.AwaitTasksResponse.Result.task:type_name -> switchyard.v1.Task
-	18,  // 145: switchyard.v1.AwaitTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
-	19,  // 146: switchyard.v1.TaskService.AddTasks:input_type -> switchyard.v1.AddTasksRequest
-	22,  // 147: switchyard.v1.TaskService.PollTasks:input_type -> switchyard.v1.PollTasksRequest
-	32,  // 148: switchyard.v1.TaskService.CompleteTasks:input_type -> switchyard.v1.CompleteTasksRequest
-	34,  // 149: switchyard.v1.TaskService.FailTasks:input_type -> switchyard.v1.FailTasksRequest
-	36,  // 150: switchyard.v1.TaskService.ExtendLeases:input_type -> switchyard.v1.ExtendLeasesRequest
-	38,  // 151: switchyard.v1.TaskService.ReleaseTasks:input_type -> switchyard.v1.ReleaseTasksRequest
-	29,  // 152: switchyard.v1.TaskService.AbandonPolls:input_type -> switchyard.v1.AbandonPollsRequest
-	40,  // 153: switchyard.v1.TaskService.ReportProgress:input_type -> switchyard.v1.ReportProgressRequest
-	42,  // 154: switchyard.v1.TaskService.WatchLeases:input_type -> switchyard.v1.WatchLeasesRequest
-	44,  // 155: switchyard.v1.TaskService.AwaitTasks:input_type -> switchyard.v1.AwaitTasksRequest
-	46,  // 156: switchyard.v1.TaskService.AddAndAwait:input_type -> switchyard.v1.AddAndAwaitRequest
-	48,  // 157: switchyard.v1.TaskService.RerunTask:input_type -> switchyard.v1.RerunTaskRequest
-	53,  // 158: switchyard.v1.TaskService.GetTask:input_type -> switchyard.v1.GetTaskRequest
-	57,  // 159: switchyard.v1.TaskService.ListTasks:input_type -> switchyard.v1.ListTasksRequest
-	59,  // 160: switchyard.v1.TaskService.ExplainTask:input_type -> switchyard.v1.ExplainTaskRequest
-	61,  // 161: switchyard.v1.TaskService.RescheduleTask:input_type -> switchyard.v1.RescheduleTaskRequest
-	63,  // 162: switchyard.v1.TaskService.CancelTask:input_type -> switchyard.v1.CancelTaskRequest
-	65,  // 163: switchyard.v1.TaskService.CloseBatch:input_type -> switchyard.v1.CloseBatchRequest
-	20,  // 164: switchyard.v1.TaskService.AddTasks:output_type -> switchyard.v1.AddTasksResponse
-	28,  // 165: switchyard.v1.TaskService.PollTasks:output_type -> switchyard.v1.PollTasksResponse
-	33,  // 166: switchyard.v1.TaskService.CompleteTasks:output_type -> switchyard.v1.CompleteTasksResponse
-	35,  // 167: switchyard.v1.TaskService.FailTasks:output_type -> switchyard.v1.FailTasksResponse
-	37,  // 168: switchyard.v1.TaskService.ExtendLeases:output_type -> switchyard.v1.ExtendLeasesResponse
-	39,  // 169: switchyard.v1.TaskService.ReleaseTasks:output_type -> switchyard.v1.ReleaseTasksResponse
-	30,  // 170: switchyard.v1.TaskService.AbandonPolls:output_type -> switchyard.v1.AbandonPollsResponse
-	41,  // 171: switchyard.v1.TaskService.ReportProgress:output_type -> switchyard.v1.ReportProgressResponse
-	43,  // 172: switchyard.v1.TaskService.WatchLeases:output_type -> switchyard.v1.WatchLeasesResponse
-	45,  // 173: switchyard.v1.TaskService.AwaitTasks:output_type -> switchyard.v1.AwaitTasksResponse
-	47,  // 174: switchyard.v1.TaskService.AddAndAwait:output_type -> switchyard.v1.AddAndAwaitResponse
-	49,  // 175: switchyard.v1.TaskService.RerunTask:output_type -> switchyard.v1.RerunTaskResponse
-	54,  // 176: switchyard.v1.TaskService.GetTask:output_type -> switchyard.v1.GetTaskResponse
-	58,  // 177: switchyard.v1.TaskService.ListTasks:output_type -> switchyard.v1.ListTasksResponse
-	60,  // 178: switchyard.v1.TaskService.ExplainTask:output_type -> switchyard.v1.ExplainTaskResponse
-	62,  // 179: switchyard.v1.TaskService.RescheduleTask:output_type -> switchyard.v1.RescheduleTaskResponse
-	64,  // 180: switchyard.v1.TaskService.CancelTask:output_type -> switchyard.v1.CancelTaskResponse
-	66,  // 181: switchyard.v1.TaskService.CloseBatch:output_type -> switchyard.v1.CloseBatchResponse
-	164, // [164:182] is the sub-list for method output_type
-	146, // [146:164] is the sub-list for method input_type
-	146, // [146:146] is the sub-list for extension type_name
-	146, // [146:146] is the sub-list for extension extendee
-	0,   // [0:146] is the sub-list for field type_name
+	79,  // 43: switchyard.v1.Journal.linger:type_name -> google.protobuf.Duration
+	1,   // 44: switchyard.v1.Step.type:type_name -> switchyard.v1.StepType
+	2,   // 45: switchyard.v1.Step.state:type_name -> switchyard.v1.StepState
+	10,  // 46: switchyard.v1.Step.value:type_name -> switchyard.v1.Value
+	12,  // 47: switchyard.v1.Step.error:type_name -> switchyard.v1.TaskError
+	16,  // 48: switchyard.v1.Step.task:type_name -> switchyard.v1.TaskRef
+	26,  // 49: switchyard.v1.Step.details:type_name -> switchyard.v1.StepDetails
+	79,  // 50: switchyard.v1.Step.elapsed:type_name -> google.protobuf.Duration
+	80,  // 51: switchyard.v1.StepDetails.started_at:type_name -> google.protobuf.Timestamp
+	80,  // 52: switchyard.v1.StepDetails.ended_at:type_name -> google.protobuf.Timestamp
+	80,  // 53: switchyard.v1.StepDetails.deadline:type_name -> google.protobuf.Timestamp
+	25,  // 54: switchyard.v1.Run.waiting:type_name -> switchyard.v1.Step
+	23,  // 55: switchyard.v1.PollTasksResponse.tasks:type_name -> switchyard.v1.LeasedTask
+	80,  // 56: switchyard.v1.PollTasksResponse.server_time:type_name -> google.protobuf.Timestamp
+	33,  // 57: switchyard.v1.PollTasksResponse.completed:type_name -> switchyard.v1.CompleteTasksResponse
+	21,  // 58: switchyard.v1.PollTasksResponse.hint:type_name -> switchyard.v1.NodeHint
+	18,  // 59: switchyard.v1.ItemResult.error:type_name -> switchyard.v1.ItemError
+	10,  // 60: switchyard.v1.CompleteTasksRequest.results:type_name -> switchyard.v1.Value
+	31,  // 61: switchyard.v1.CompleteTasksResponse.results:type_name -> switchyard.v1.ItemResult
+	70,  // 62: switchyard.v1.FailTasksRequest.failures:type_name -> switchyard.v1.FailTasksRequest.Failure
+	71,  // 63: switchyard.v1.FailTasksResponse.results:type_name -> switchyard.v1.FailTasksResponse.Result
+	72,  // 64: switchyard.v1.ExtendLeasesRequest.extensions:type_name -> switchyard.v1.ExtendLeasesRequest.Extension
+	73,  // 65: switchyard.v1.ExtendLeasesResponse.results:type_name -> switchyard.v1.ExtendLeasesResponse.Result
+	79,  // 66: switchyard.v1.ReleaseTasksRequest.delay:type_name -> google.protobuf.Duration
+	31,  // 67: switchyard.v1.ReleaseTasksResponse.results:type_name -> switchyard.v1.ItemResult
+	74,  // 68: switchyard.v1.ReportProgressRequest.reports:type_name -> switchyard.v1.ReportProgressRequest.Report
+	31,  // 69: switchyard.v1.ReportProgressResponse.results:type_name -> switchyard.v1.ItemResult
+	79,  // 70: switchyard.v1.WatchLeasesRequest.wait:type_name -> google.protobuf.Duration
+	31,  // 71: switchyard.v1.WatchLeasesResponse.results:type_name -> switchyard.v1.ItemResult
+	75,  // 72: switchyard.v1.AwaitTasksRequest.tasks:type_name -> switchyard.v1.AwaitTasksRequest.Item
+	79,  // 73: switchyard.v1.AwaitTasksRequest.wait:type_name -> google.protobuf.Duration
+	76,  // 74: switchyard.v1.AwaitTasksResponse.results:type_name -> switchyard.v1.AwaitTasksResponse.Result
+	13,  // 75: switchyard.v1.AddAndAwaitRequest.task:type_name -> switchyard.v1.TaskSpec
+	79,  // 76: switchyard.v1.AddAndAwaitRequest.wait:type_name -> google.protobuf.Duration
+	51,  // 77: switchyard.v1.AddAndAwaitResponse.task:type_name -> switchyard.v1.Task
+	80,  // 78: switchyard.v1.Attempt.started_at:type_name -> google.protobuf.Timestamp
+	80,  // 79: switchyard.v1.Attempt.ended_at:type_name -> google.protobuf.Timestamp
+	8,   // 80: switchyard.v1.Attempt.outcome:type_name -> switchyard.v1.Attempt.Outcome
+	77,  // 81: switchyard.v1.Task.headers:type_name -> switchyard.v1.Task.HeadersEntry
+	4,   // 82: switchyard.v1.Task.state:type_name -> switchyard.v1.TaskState
+	80,  // 83: switchyard.v1.Task.added_at:type_name -> google.protobuf.Timestamp
+	80,  // 84: switchyard.v1.Task.run_at:type_name -> google.protobuf.Timestamp
+	80,  // 85: switchyard.v1.Task.lease_deadline:type_name -> google.protobuf.Timestamp
+	80,  // 86: switchyard.v1.Task.dead_at:type_name -> google.protobuf.Timestamp
+	80,  // 87: switchyard.v1.Task.expires_at:type_name -> google.protobuf.Timestamp
+	0,   // 88: switchyard.v1.Task.payload_format:type_name -> switchyard.v1.PayloadFormat
+	5,   // 89: switchyard.v1.Task.held_by:type_name -> switchyard.v1.HoldReason
+	50,  // 90: switchyard.v1.Task.attempts:type_name -> switchyard.v1.Attempt
+	79,  // 91: switchyard.v1.Task.lease_time:type_name -> google.protobuf.Duration
+	9,   // 92: switchyard.v1.Task.retry:type_name -> switchyard.v1.RetryPolicy
+	80,  // 93: switchyard.v1.Task.leased_at:type_name -> google.protobuf.Timestamp
+	80,  // 94: switchyard.v1.Task.lease_renewed_at:type_name -> google.protobuf.Timestamp
+	52,  // 95: switchyard.v1.Task.death:type_name -> switchyard.v1.Death
+	10,  // 96: switchyard.v1.Task.result:type_name -> switchyard.v1.Value
+	3,   // 97: switchyard.v1.Task.result_state:type_name -> switchyard.v1.ResultState
+	80,  // 98: switchyard.v1.Task.completed_at:type_name -> google.protobuf.Timestamp
+	80,  // 99: switchyard.v1.Task.result_kept_until:type_name -> google.protobuf.Timestamp
+	80,  // 100: switchyard.v1.Task.kept_until:type_name -> google.protobuf.Timestamp
+	11,  // 101: switchyard.v1.Task.progress:type_name -> switchyard.v1.Progress
+	10,  // 102: switchyard.v1.Task.checkpoint:type_name -> switchyard.v1.Value
+	12,  // 103: switchyard.v1.Task.error_parts:type_name -> switchyard.v1.TaskError
+	79,  // 104: switchyard.v1.Task.timeout:type_name -> google.protobuf.Duration
+	79,  // 105: switchyard.v1.Task.keep_result:type_name -> google.protobuf.Duration
+	79,  // 106: switchyard.v1.Task.keep_completed:type_name -> google.protobuf.Duration
+	14,  // 107: switchyard.v1.Task.on_failure:type_name -> switchyard.v1.FailureHandler
+	27,  // 108: switchyard.v1.Task.run:type_name -> switchyard.v1.Run
+	16,  // 109: switchyard.v1.Task.caller:type_name -> switchyard.v1.TaskRef
+	16,  // 110: switchyard.v1.Task.failure_handler:type_name -> switchyard.v1.TaskRef
+	16,  // 111: switchyard.v1.Task.failed_task:type_name -> switchyard.v1.TaskRef
+	6,   // 112: switchyard.v1.Death.cause:type_name -> switchyard.v1.DeathCause
+	16,  // 113: switchyard.v1.Death.dependency:type_name -> switchyard.v1.TaskRef
+	51,  // 114: switchyard.v1.GetTaskResponse.task:type_name -> switchyard.v1.Task
+	55,  // 115: switchyard.v1.GetTaskResponse.relatives:type_name -> switchyard.v1.Relatives
+	16,  // 116: switchyard.v1.Relatives.parents:type_name -> switchyard.v1.TaskRef
+	16,  // 117: switchyard.v1.Relatives.members:type_name -> switchyard.v1.TaskRef
+	16,  // 118: switchyard.v1.Relatives.dependents:type_name -> switchyard.v1.TaskRef
+	4,   // 119: switchyard.v1.TaskFilter.states:type_name -> switchyard.v1.TaskState
+	78,  // 120: switchyard.v1.TaskFilter.headers:type_name -> switchyard.v1.TaskFilter.HeadersEntry
+	80,  // 121: switchyard.v1.TaskFilter.added_after:type_name -> google.protobuf.Timestamp
+	80,  // 122: switchyard.v1.TaskFilter.added_before:type_name -> google.protobuf.Timestamp
+	79,  // 123: switchyard.v1.TaskFilter.silent_for:type_name -> google.protobuf.Duration
+	56,  // 124: switchyard.v1.ListTasksRequest.filter:type_name -> switchyard.v1.TaskFilter
+	51,  // 125: switchyard.v1.ListTasksResponse.tasks:type_name -> switchyard.v1.Task
+	81,  // 126: switchyard.v1.ExplainTaskRequest.what_if:type_name -> switchyard.v1.WhatIf
+	4,   // 127: switchyard.v1.ExplainTaskResponse.state:type_name -> switchyard.v1.TaskState
+	82,  // 128: switchyard.v1.ExplainTaskResponse.reasons:type_name -> switchyard.v1.WaitReason
+	83,  // 129: switchyard.v1.ExplainTaskResponse.start:type_name -> switchyard.v1.Estimate
+	83,  // 130: switchyard.v1.ExplainTaskResponse.what_if_start:type_name -> switchyard.v1.Estimate
+	84,  // 131: switchyard.v1.ExplainTaskResponse.basis:type_name -> switchyard.v1.ForecastBasis
+	80,  // 132: switchyard.v1.RescheduleTaskRequest.run_at:type_name -> google.protobuf.Timestamp
+	79,  // 133: switchyard.v1.RescheduleTaskRequest.delay:type_name -> google.protobuf.Duration
+	4,   // 134: switchyard.v1.RescheduleTaskResponse.state:type_name -> switchyard.v1.TaskState
+	4,   // 135: switchyard.v1.CancelTaskResponse.state:type_name -> switchyard.v1.TaskState
+	18,  // 136: switchyard.v1.AddTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
+	79,  // 137: switchyard.v1.FailTasksRequest.Failure.retry_delay:type_name -> google.protobuf.Duration
+	12,  // 138: switchyard.v1.FailTasksRequest.Failure.error_parts:type_name -> switchyard.v1.TaskError
+	4,   // 139: switchyard.v1.FailTasksResponse.Result.state:type_name -> switchyard.v1.TaskState
+	80,  // 140: switchyard.v1.FailTasksResponse.Result.retry_at:type_name -> google.protobuf.Timestamp
+	18,  // 141: switchyard.v1.FailTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
+	79,  // 142: switchyard.v1.ExtendLeasesRequest.Extension.lease_time:type_name -> google.protobuf.Duration
+	80,  // 143: switchyard.v1.ExtendLeasesResponse.Result.lease_deadline:type_name -> google.protobuf.Timestamp
+	18,  // 144: switchyard.v1.ExtendLeasesResponse.Result.error:type_name -> switchyard.v1.ItemError
+	11,  // 145: switchyard.v1.ReportProgressRequest.Report.progress:type_name -> switchyard.v1.Progress
+	10,  // 146: switchyard.v1.ReportProgressRequest.Report.checkpoint:type_name -> switchyard.v1.Value
+	80,  // 147: switchyard.v1.AwaitTasksRequest.Item.progress_after:type_name -> google.protobuf.Timestamp
+	51,  // 148: switchyard.v1.AwaitTasksResponse.Result.task:type_name -> switchyard.v1.Task
+	18,  // 149: switchyard.v1.AwaitTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
+	19,  // 150: switchyard.v1.TaskService.AddTasks:input_type -> switchyard.v1.AddTasksRequest
+	22,  // 151: switchyard.v1.TaskService.PollTasks:input_type -> switchyard.v1.PollTasksRequest
+	32,  // 152: switchyard.v1.TaskService.CompleteTasks:input_type -> switchyard.v1.CompleteTasksRequest
+	34,  // 153: switchyard.v1.TaskService.FailTasks:input_type -> switchyard.v1.FailTasksRequest
+	36,  // 154: switchyard.v1.TaskService.ExtendLeases:input_type -> switchyard.v1.ExtendLeasesRequest
+	38,  // 155: switchyard.v1.TaskService.ReleaseTasks:input_type -> switchyard.v1.ReleaseTasksRequest
+	29,  // 156: switchyard.v1.TaskService.AbandonPolls:input_type -> switchyard.v1.AbandonPollsRequest
+	40,  // 157: switchyard.v1.TaskService.ReportProgress:input_type -> switchyard.v1.ReportProgressRequest
+	42,  // 158: switchyard.v1.TaskService.WatchLeases:input_type -> switchyard.v1.WatchLeasesRequest
+	44,  // 159: switchyard.v1.TaskService.AwaitTasks:input_type -> switchyard.v1.AwaitTasksRequest
+	46,  // 160: switchyard.v1.TaskService.AddAndAwait:input_type -> switchyard.v1.AddAndAwaitRequest
+	48,  // 161: switchyard.v1.TaskService.RerunTask:input_type -> switchyard.v1.RerunTaskRequest
+	53,  // 162: switchyard.v1.TaskService.GetTask:input_type -> switchyard.v1.GetTaskRequest
+	57,  // 163: switchyard.v1.TaskService.ListTasks:input_type -> switchyard.v1.ListTasksRequest
+	59,  // 164: switchyard.v1.TaskService.ExplainTask:input_type -> switchyard.v1.ExplainTaskRequest
+	61,  // 165: switchyard.v1.TaskService.RescheduleTask:input_type -> switchyard.v1.RescheduleTaskRequest
+	63,  // 166: switchyard.v1.TaskService.CancelTask:input_type -> switchyard.v1.CancelTaskRequest
+	65,  // 167: switchyard.v1.TaskService.CloseBatch:input_type -> switchyard.v1.CloseBatchRequest
+	20,  // 168: switchyard.v1.TaskService.AddTasks:output_type -> switchyard.v1.AddTasksResponse
+	28,  // 169: switchyard.v1.TaskService.PollTasks:output_type -> switchyard.v1.PollTasksResponse
+	33,  // 170: switchyard.v1.TaskService.CompleteTasks:output_type -> switchyard.v1.CompleteTasksResponse
+	35,  // 171: switchyard.v1.TaskService.FailTasks:output_type -> switchyard.v1.FailTasksResponse
+	37,  // 172: switchyard.v1.TaskService.ExtendLeases:output_type -> switchyard.v1.ExtendLeasesResponse
+	39,  // 173: switchyard.v1.TaskService.ReleaseTasks:output_type -> switchyard.v1.ReleaseTasksResponse
+	30,  // 174: switchyard.v1.TaskService.AbandonPolls:output_type -> switchyard.v1.AbandonPollsResponse
+	41,  // 175: switchyard.v1.TaskService.ReportProgress:output_type -> switchyard.v1.ReportProgressResponse
+	43,  // 176: switchyard.v1.TaskService.WatchLeases:output_type -> switchyard.v1.WatchLeasesResponse
+	45,  // 177: switchyard.v1.TaskService.AwaitTasks:output_type -> switchyard.v1.AwaitTasksResponse
+	47,  // 178: switchyard.v1.TaskService.AddAndAwait:output_type -> switchyard.v1.AddAndAwaitResponse
+	49,  // 179: switchyard.v1.TaskService.RerunTask:output_type -> switchyard.v1.RerunTaskResponse
+	54,  // 180: switchyard.v1.TaskService.GetTask:output_type -> switchyard.v1.GetTaskResponse
+	58,  // 181: switchyard.v1.TaskService.ListTasks:output_type -> switchyard.v1.ListTasksResponse
+	60,  // 182: switchyard.v1.TaskService.ExplainTask:output_type -> switchyard.v1.ExplainTaskResponse
+	62,  // 183: switchyard.v1.TaskService.RescheduleTask:output_type -> switchyard.v1.RescheduleTaskResponse
+	64,  // 184: switchyard.v1.TaskService.CancelTask:output_type -> switchyard.v1.CancelTaskResponse
+	66,  // 185: switchyard.v1.TaskService.CloseBatch:output_type -> switchyard.v1.CloseBatchResponse
+	168, // [168:186] is the sub-list for method output_type
+	150, // [150:168] is the sub-list for method input_type
+	150, // [150:150] is the sub-list for extension type_name
+	150, // [150:150] is the sub-list for extension extendee
+	0,   // [0:150] is the sub-list for field type_name
 }
 
 func init() { file_switchyard_v1_task_proto_init() }
@@ -7166,9 +7472,13 @@ func file_switchyard_v1_task_proto_init() {
 	file_switchyard_v1_task_proto_msgTypes[1].OneofWrappers = []any{}
 	file_switchyard_v1_task_proto_msgTypes[2].OneofWrappers = []any{}
 	file_switchyard_v1_task_proto_msgTypes[4].OneofWrappers = []any{}
+	file_switchyard_v1_task_proto_msgTypes[5].OneofWrappers = []any{}
 	file_switchyard_v1_task_proto_msgTypes[11].OneofWrappers = []any{}
 	file_switchyard_v1_task_proto_msgTypes[13].OneofWrappers = []any{}
 	file_switchyard_v1_task_proto_msgTypes[14].OneofWrappers = []any{}
+	file_switchyard_v1_task_proto_msgTypes[15].OneofWrappers = []any{}
+	file_switchyard_v1_task_proto_msgTypes[16].OneofWrappers = []any{}
+	file_switchyard_v1_task_proto_msgTypes[18].OneofWrappers = []any{}
 	file_switchyard_v1_task_proto_msgTypes[19].OneofWrappers = []any{}
 	file_switchyard_v1_task_proto_msgTypes[38].OneofWrappers = []any{}
 	file_switchyard_v1_task_proto_msgTypes[42].OneofWrappers = []any{}

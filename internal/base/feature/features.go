@@ -31,6 +31,21 @@ const PollIDs = "poll_ids"
 // ResumedSnapshots is the feature that lets an interrupted rebuild keep the tables that it has received.
 const ResumedSnapshots = "resumed_snapshots"
 
+// ItemErrors is the feature that lets a batch succeed although some of its partitions are unavailable.
+const ItemErrors = "item_errors"
+
+// The features that build on Steps.
+const (
+	// ParallelWaits is version 2 of journals: waits run together, and steps end in a recorded order.
+	ParallelWaits = "parallel_waits"
+	// Messages queue up for a task, whose waits consume them.
+	Messages = "messages"
+	// HandledFailures ties a task to its failure handler, and lets redrives and purges spare what they would contradict.
+	HandledFailures = "handled_failures"
+	// StepOperations filters, redrives and reruns tasks by their steps.
+	StepOperations = "step_operations"
+)
+
 // The features of a task's way back to its producer, and of its worker's deploys.
 const (
 	// Results stores what handlers return, and lets callers wait for it.
@@ -118,6 +133,11 @@ var All = []Feature{
 
 	{PollIDs, Fifth},
 	{ResumedSnapshots, Fifth},
+	{ItemErrors, Fifth},
+	{ParallelWaits, Fifth},
+	{Messages, Fifth},
+	{HandledFailures, Fifth},
+	{StepOperations, Fifth},
 }
 
 // Named returns the feature of a name, if this program has it.

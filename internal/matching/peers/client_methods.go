@@ -76,6 +76,14 @@ func (c *Client) PartitionSignalTask(ctx context.Context, req *v1.PartitionSigna
 	return invoke(ctx, "PartitionSignalTask", c.client.PartitionSignalTask, req)
 }
 
+func (c *Client) PartitionSendMessage(ctx context.Context, req *v1.PartitionSendMessageRequest) (*v1.PartitionSendMessageResponse, error) {
+	return invoke(ctx, "PartitionSendMessage", c.client.PartitionSendMessage, req)
+}
+
+func (c *Client) PartitionResumeTask(ctx context.Context, req *v1.PartitionResumeTaskRequest) (*v1.PartitionResumeTaskResponse, error) {
+	return invoke(ctx, "PartitionResumeTask", c.client.PartitionResumeTask, req)
+}
+
 func (c *Client) PartitionRedriveFromStep(ctx context.Context, req *v1.PartitionRedriveFromStepRequest) (*v1.PartitionRedriveFromStepResponse, error) {
 	return invoke(ctx, "PartitionRedriveFromStep", c.client.PartitionRedriveFromStep, req)
 }
