@@ -183,6 +183,7 @@ func (f *Frontend) rerun(ctx context.Context, req *v1.RerunTaskRequest) (*v1.Rer
 		Priority: t.Priority, FairnessKey: t.FairnessKey, FairnessWeight: t.FairnessWeight, MaxAttempts: t.MaxAttempts, Retry: t.Retry,
 		LeaseTime: t.LeaseTime, Timeout: t.Timeout, KeepResult: t.KeepResult, KeepCompleted: t.KeepCompleted, JsonBytes: t.GetJsonBytes()}
 	spec.OnFailure = t.OnFailure
+	spec.ChildrenInherit = t.ChildrenInherit
 	if delete(spec.Headers, api.HeaderDeadLetter); spec.JsonBytes {
 		spec.PayloadFormat = nil
 	}

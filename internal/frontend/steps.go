@@ -3,18 +3,14 @@ package frontend
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"fmt"
-	"strings"
-	"unicode"
-	"unicode/utf8"
 
-	"google.golang.org/grpc/codes"
-	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/internal/access"
 	"github.com/switchyard-dev/switchyard/internal/base/feature"
 )
 
@@ -39,7 +35,7 @@ func (f *Frontend) RecordSteps(ctx context.Context, req *v1.RecordStepsRequest) 
 		}
 		size += int64(len(r.Value.GetPayload()))
 		for _, child := range r.Children {
-			size += taskBytes(child.Task)
+			size += int64(proto.Size(child))
 		}
 	}
 	if err := c.hold(size); err != nil {
@@ -52,112 +48,11 @@ func (f *Frontend) RecordSteps(ctx context.Context, req *v1.RecordStepsRequest) 
 		return nil, err
 	}
 	for i, r := range results {
-		if r.Error != nil {
+		if r.Error != nil && (all[i].GetName() != "" || all[i].GetJournalVersion() == 0) {
 			r.Error.Message = fmt.Sprintf("step %q: %s", shorten(all[i].GetName()), r.Error.Message)
 		}
 	}
 	return &v1.RecordStepsResponse{Results: results}, nil
-}
-
-// checkRecord checks a step, and fills in its defaults.
-func (c *call) checkRecord(req *v1.RecordStepsRequest, r *stepRecord) error {
-	l := c.f.limits.Load()
-	if err := cmp.Or(checkToken(r.GetLeaseToken()), checkStepName("name", r.GetName()), l.checkStepValue(r.GetValue())); err != nil {
-		return err
-	}
-	r.Type = cmp.Or(r.Type, v1.StepType_STEP_TYPE_RUN)
-	if err := checkStepFields(r); err != nil {
-		return err
-	}
-	if r.Elapsed = l.nearestDelay(r.Elapsed); r.Type == v1.StepType_STEP_TYPE_RUN {
-		if r.Error != nil {
-			fitParts(r.Error)
-		}
-		return nil
-	}
-	if r.Wait.AsDuration() > l.Delay {
-		return invalid(reason.InvalidStep, "wait", "it would wait for %v, but at most %v is allowed", r.Wait.AsDuration(), l.Delay)
-	}
-	r.Wait = cmp.Or(l.nearestDelay(r.Wait), durationpb.New(l.Delay))
-	if r.Type == v1.StepType_STEP_TYPE_RECEIVE && len(r.Signals) == 0 {
-		r.Signals = []string{r.Name}
-	}
-	for _, name := range r.Signals {
-		if err := checkStepName("signals", name); err != nil {
-			return err
-		}
-	}
-	for i, child := range r.Children {
-		if err := c.checkChild(req, child, r.Type == v1.StepType_STEP_TYPE_GATHER); reason.From(err) != nil && reason.From(err).Code() == codes.InvalidArgument {
-			return invalid(reason.InvalidStep, "children", "child %d of %d: %s", i+1, len(r.Children), reason.From(err).Message())
-		} else if err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// checkStepFields checks that a step has what its type needs, and nothing of another type.
-func checkStepFields(r *stepRecord) error {
-	run, add := r.Type == v1.StepType_STEP_TYPE_RUN, r.Type == v1.StepType_STEP_TYPE_ADD
-	switch n := len(r.Children); {
-	case r.Type < v1.StepType_STEP_TYPE_RUN || r.Type > v1.StepType_STEP_TYPE_ADD:
-		return invalid(reason.InvalidStep, "type", "its type must be RUN, SLEEP, RECEIVE, GATHER or ADD")
-	case !run && (r.Value != nil || r.Error != nil), r.Value != nil && r.Error != nil:
-		return invalid(reason.InvalidStep, "value", "only a RUN has a value or an error, and not both")
-	case r.Wait != nil && (run || add), r.Wait == nil && r.Type == v1.StepType_STEP_TYPE_SLEEP:
-		return invalid(reason.InvalidStep, "wait", "a SLEEP needs a wait, and a RUN or an ADD has none")
-	case len(r.Signals) > 0 && r.Type != v1.StepType_STEP_TYPE_RECEIVE:
-		return invalid(reason.InvalidStep, "signals", "only a RECEIVE has signals")
-	case len(r.Signals) > api.MaxSignals:
-		return tooLarge(reason.InvalidStep, "signals", api.MaxSignals, "it waits for %d signals, but at most %d are allowed", len(r.Signals), api.MaxSignals)
-	case add && n != 1, !add && n > 0 && r.Type != v1.StepType_STEP_TYPE_GATHER:
-		return invalid(reason.InvalidStep, "children", "an ADD has one child, a GATHER any number, and other steps have none")
-	case n > api.MaxChildren:
-		return tooLarge(reason.InvalidStep, "children", api.MaxChildren, "it has %d children, but at most %d are allowed; gather them in several steps", n, api.MaxChildren)
-	}
-	return nil
-}
-
-// checkChild checks a child like an add, and gives it its queue and its ID.
-func (c *call) checkChild(req *v1.RecordStepsRequest, child *v1.RecordStepsRequest_Child, gathered bool) error {
-	t := child.GetTask()
-	if t.GetId() != "" || t.GetUnique() != nil || len(t.GetAfter()) > 0 || t.GetBatch() != nil || t.GetBatchSize() != 0 {
-		return invalid(reason.InvalidStep, "children", "a child can have no ID of its own, unique value, dependencies or batch")
-	}
-	queue := cmp.Or(child.GetQueue(), req.Queue)
-	err := cmp.Or(c.f.limits.Load().checkOtherQueue("queue", queue), c.checkAdd(&v1.AddTasksRequest{Namespace: req.Namespace, Queue: queue}, t),
-		needOn(c.identity, access.Add, req.Namespace, queue, "starting a child"))
-	if err == nil && gathered {
-		err = needOn(c.identity, access.Payloads, req.Namespace, queue, "gathering a result")
-	}
-	if err != nil {
-		return err
-	}
-	child.Queue = queue
-	return giveID(t)
-}
-
-func checkStepName(field, name string) error {
-	switch {
-	case name == "":
-		return invalid(reason.InvalidStep, field, "the name is empty")
-	case len(name) > api.MaxStepNameBytes:
-		return tooLarge(reason.InvalidStep, field, api.MaxStepNameBytes, "the name has %d bytes, but at most %d are allowed", len(name), api.MaxStepNameBytes)
-	case !utf8.ValidString(name) || strings.ContainsFunc(name, unicode.IsControl):
-		return invalid(reason.InvalidStep, field, "the name must be UTF-8 without control characters")
-	}
-	return nil
-}
-
-func (l *limits) checkStepValue(v *v1.Value) error {
-	if n, limit := len(v.GetPayload()), valueBytes(l.ResultBytes, &l.Limits); n > limit {
-		return tooLarge(reason.InvalidStep, "value", limit, "its value has %d bytes, but at most %d are allowed; store large data elsewhere and pass a reference to it", n, limit)
-	}
-	if !fitsFormat(v) {
-		return invalid(reason.InvalidStep, "value", "its value is not valid in its format; send it as bytes")
-	}
-	return nil
 }
 
 // checkRun checks how a request of StepService names its task.
@@ -175,6 +70,11 @@ func about(what, name string, err error) error {
 
 func (f *Frontend) ReadJournal(ctx context.Context, req *v1.ReadJournalRequest) (*v1.ReadJournalResponse, error) {
 	return serve(ctx, f, v1.StepService_ReadJournal_FullMethodName, req, f.backend.ReadJournal, func() error {
+		if req.After != nil {
+			if err := f.require(feature.ParallelWaits); err != nil {
+				return err
+			}
+		}
 		return cmp.Or(f.limits.Load().address(&req.Namespace, req.Queue), checkToken(req.LeaseToken), f.require(feature.Steps))
 	})
 }
@@ -190,6 +90,26 @@ func (f *Frontend) SignalTask(ctx context.Context, req *v1.SignalTaskRequest) (*
 		return cmp.Or(f.checkRun(&req.Namespace, req.Queue, &req.Id, req.Key), checkStepName("name", req.Name), f.limits.Load().checkStepValue(req.Value))
 	})
 	return resp, about("signal", req.GetName(), err)
+}
+
+func (f *Frontend) SendMessage(ctx context.Context, req *v1.SendMessageRequest) (*v1.SendMessageResponse, error) {
+	resp, err := serve(ctx, f, v1.StepService_SendMessage_FullMethodName, req, f.backend.SendMessage, func() error {
+		if n := len(req.MessageId); n > api.MaxMessageIDBytes {
+			return tooLarge(reason.InvalidStep, "message_id", api.MaxMessageIDBytes, "its ID has %d bytes, but at most %d are allowed", n, api.MaxMessageIDBytes)
+		}
+		if req.MessageId == "" { // The call may be repeated between nodes.
+			req.MessageId = rand.Text()
+		}
+		return cmp.Or(f.checkRun(&req.Namespace, req.Queue, &req.Id, req.Key), f.require(feature.Messages),
+			checkStepName("name", req.Name), f.limits.Load().checkStepValue(req.Value))
+	})
+	return resp, about("message", req.GetName(), err)
+}
+
+func (f *Frontend) ResumeTask(ctx context.Context, req *v1.ResumeTaskRequest) (*v1.ResumeTaskResponse, error) {
+	return serve(ctx, f, v1.StepService_ResumeTask_FullMethodName, req, f.backend.ResumeTask, func() error {
+		return cmp.Or(f.limits.Load().address(&req.Namespace, req.Queue), checkToken(req.LeaseToken), f.require(feature.ParallelWaits))
+	})
 }
 
 func (f *Frontend) RedriveFromStep(ctx context.Context, req *v1.RedriveFromStepRequest) (*v1.RedriveFromStepResponse, error) {

@@ -77,6 +77,11 @@ func (l *limits) checkTask(t *v1.TaskSpec, now time.Time) error {
 			return err
 		}
 	}
+	if t.GetChildrenInherit() {
+		if err := Require(l.level, feature.ParallelWaits); err != nil {
+			return err
+		}
+	}
 	if t.OnFailure != nil {
 		if err := l.checkHandler(t.OnFailure); err != nil {
 			return err

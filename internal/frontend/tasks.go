@@ -3,6 +3,7 @@ package frontend
 import (
 	"cmp"
 	"context"
+	"maps"
 	"strings"
 	"time"
 
@@ -74,9 +75,20 @@ func (f *Frontend) AddTasks(ctx context.Context, req *v1.AddTasksRequest) (resp 
 		return &v1.AddTasksResponse_Result{Id: cut(all[i].GetId(), echoedIDBytes), Error: reason.Item(err)}
 	})
 	if err != nil {
-		return nil, err
+		return nil, f.offerItemErrors(err)
 	}
 	return &v1.AddTasksResponse{Results: results, Hint: hint}, nil
+}
+
+// offerItemErrors tells the caller of an add with an unknown outcome that it can ask for the outcome of each task.
+func (f *Frontend) offerItemErrors(err error) error {
+	e := reason.From(err)
+	if e.Reason() != reason.OutcomeUnknown || f.require(feature.ItemErrors) != nil {
+		return err
+	}
+	meta := map[string]string{feature.ItemErrors: "true"}
+	maps.Copy(meta, e.Meta())
+	return reason.New(e.Code(), e.Reason(), meta, "%s", e.Message())
 }
 
 // giveID gives an ID to a task that has none.

@@ -30,9 +30,10 @@ const (
 type pollCaller struct {
 	partition.Poll
 	runner.Signal
-	elsewhere *v1.PollTasksResponse // the tasks that it was given by another partition; nil for none
-	forwarded *forwardedCall        // nil as long as it has not been at the parent
-	id        string                // that the worker has given it, if any
+	elsewhere      *v1.PollTasksResponse // the tasks that it was given by another partition; nil for none
+	forwarded      *forwardedCall        // nil as long as it has not been at the parent
+	id             string                // that the worker has given it, if any
+	journalVersion int32
 	// mayHaveLost says that it has an ID, and that another partition may have given it tasks that did not arrive here.
 	mayHaveLost bool
 }
@@ -90,6 +91,7 @@ func (e *Engine) pollAt(ctx context.Context, r *runner.Runner, to routing.Partit
 			Namespace: to.Namespace, Queue: to.Queue, Identity: p.Identity, MaxTasks: int32(p.Max), MaxTasksPerKey: p.MaxPerKey,
 			Wait: durationpb.New(wait), LeaseTime: leaseTimeProto(p.LeaseTime), HeartbeatSeconds: p.Heartbeat, WorkerVersion: p.Version,
 			Kinds: kinds, OnlyKinds: p.OnlyKinds, Isolates: p.Isolates, PollId: callerOf(p).id, AbandonSeconds: int32(p.Ref.AbandonSeconds),
+			JournalVersion: callerOf(p).journalVersion,
 		},
 	})
 	return resp, local, err

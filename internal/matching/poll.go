@@ -35,6 +35,8 @@ func (e *Engine) PartitionPollTasks(ctx context.Context, preq *v1.PartitionPollT
 	p.MaxPerKey, p.Kinds, p.Heartbeat = req.GetMaxTasksPerKey(), req.GetKinds(), req.GetHeartbeatSeconds()
 	p.Version, p.OnlyKinds, p.Isolates = req.GetWorkerVersion(), req.GetOnlyKinds(), req.GetIsolates()
 	call.id = req.GetPollId()
+	call.journalVersion = req.GetJournalVersion()
+	p.OldJournals = e.takesOnlyOldJournals(req)
 	p.Ref = e.pollRef(req)
 	p.Waited = time.Duration(max(preq.GetWaited(), 0))
 	wait := req.GetWait().AsDuration() // within the caller's deadline; see frontend

@@ -6,8 +6,10 @@ import (
 
 	"google.golang.org/grpc/codes"
 
+	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/base/feature"
 	"github.com/switchyard-dev/switchyard/internal/matching/convert"
 	"github.com/switchyard-dev/switchyard/internal/matching/job"
 	"github.com/switchyard-dev/switchyard/internal/matching/journal"
@@ -22,6 +24,11 @@ import (
 )
 
 // The parts of steps and logs that need the Engine. Package runs has the others.
+
+// takesOnlyOldJournals is false while there are no others, because nodes of the previous level must agree on what a poll takes.
+func (e *Engine) takesOnlyOldJournals(req *v1.PollTasksRequest) bool {
+	return req.GetJournalVersion() < api.JournalParallel && e.Level.Level() >= feature.Fifth
+}
 
 func (e *Engine) checkChildren(ctx context.Context, namespace string, children []*v1.RecordStepsRequest_Child) error {
 	timeToLive := map[string]time.Duration{}

@@ -31,6 +31,8 @@ var All = []*Method{
 	{Name: v1.StepService_ReadJournal_FullMethodName, Right: access.Work, Reserve: payloadPage, Redact: forReceiver},
 	{Name: v1.StepService_ListSteps_FullMethodName, Right: access.Read, Reserve: payloadPage, Redact: stepValues},
 	{Name: v1.StepService_SignalTask_FullMethodName, Right: access.Add, Redact: None, Action: "signal a task in %s"},
+	{Name: v1.StepService_SendMessage_FullMethodName, Right: access.Add, Redact: None, Action: "send a message to a task in %s"},
+	{Name: v1.StepService_ResumeTask_FullMethodName, Right: access.Work, Redact: None},
 	{Name: v1.StepService_RedriveFromStep_FullMethodName, Right: access.Manage, Reserve: deadPage, Redact: None, Action: "redrive a task from a step in %s"},
 	{Name: v1.StepService_AppendLogs_FullMethodName, Right: access.Work, Traits: Batch, Redact: None},
 	{Name: v1.StepService_ReadLog_FullMethodName, Right: access.Payloads, Traits: Waits, Redact: forReceiver},

@@ -41,6 +41,9 @@ func (b *backend) RecordSteps(ctx context.Context, req *v1.RecordStepsRequest) (
 		for _, c := range r.Children {
 			need[quota.Bytes] += int64(proto.Size(c))
 		}
+		if r.Type == v1.StepType_STEP_TYPE_CONTINUE { // It frees a journal, and adds no task.
+			need = quota.Amounts{}
+		}
 		if err := t.charge(ctx, need); err != nil {
 			results[i] = &v1.RecordStepsResponse_Result{Error: reason.Item(err)}
 		} else {
@@ -62,6 +65,13 @@ func (b *backend) SignalTask(ctx context.Context, req *v1.SignalTaskRequest) (*v
 		return nil, err
 	}
 	return admit(ctx, b, req.Namespace, &oneCall, nil, req, b.Backend.SignalTask)
+}
+
+func (b *backend) SendMessage(ctx context.Context, req *v1.SendMessageRequest) (*v1.SendMessageResponse, error) {
+	if err := b.service.tenant(req.Namespace).charge(ctx, quota.Amounts{quota.Bytes: valueDemand(req.Value)}); err != nil {
+		return nil, err
+	}
+	return admit(ctx, b, req.Namespace, &oneCall, nil, req, b.Backend.SendMessage)
 }
 
 // AppendLogs is never refused. If there is no room for the lines, they count as dropped.

@@ -109,6 +109,8 @@ func ReadPoll(namespace, queue string, body []byte) (*v1.PollTasksRequest, bool)
 			req.PollId = r.once(&seen, 16).string()
 		case "abandonSeconds", "abandon_seconds":
 			req.AbandonSeconds = r.once(&seen, 17).int32()
+		case "journalVersion", "journal_version":
+			req.JournalVersion = r.once(&seen, 18).int32()
 		case "complete":
 			req.Complete = &v1.CompleteTasksRequest{}
 			r.once(&seen, 14).completions(req.Complete)

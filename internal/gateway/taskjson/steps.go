@@ -32,6 +32,8 @@ func (r *reader) record() *v1.RecordStepsRequest_Record {
 			s.Value = r.once(&seen, 4).result()
 		case "elapsed":
 			s.Elapsed = r.once(&seen, 7).duration()
+		case "journalVersion", "journal_version":
+			s.JournalVersion = r.once(&seen, 13).int32()
 		default:
 			r.decline()
 		}
@@ -53,6 +55,10 @@ func (w *writer) recorded(m *v1.RecordStepsResponse) {
 			w.raw(",")
 		}
 		w.int32(`"attempt":`, r.GetAttempt())
+		if r != nil {
+			w.optionalInt32(`,"order":`, r.Order)
+			w.optionalString(`,"warning":`, r.Warning)
+		}
 		w.raw("}")
 	}
 	w.raw("]")
@@ -70,6 +76,10 @@ func (w *writer) journal(j *v1.Journal) {
 	}
 	w.string(`],"nextPageToken":`, j.NextPageToken)
 	w.int32(`,"epoch":`, j.Epoch)
+	w.optionalInt32(`,"order":`, j.Order)
+	if j.Linger != nil {
+		w.duration(`,"linger":`, j.Linger)
+	}
 	w.raw("}")
 }
 
@@ -95,7 +105,27 @@ func (w *writer) step(s *v1.Step) {
 		w.string(`,"key":`, t.Key)
 		w.raw("}")
 	}
+	if s != nil {
+		w.optionalInt32(`,"order":`, s.Order)
+		w.optionalString(`,"digest":`, s.Digest)
+		w.optionalInt32(`,"failures":`, s.Failures)
+	}
+	if d := s.GetElapsed(); d != nil {
+		w.duration(`,"elapsed":`, d)
+	}
 	w.raw("}")
+}
+
+func (w *writer) optionalInt32(before string, v *int32) {
+	if v != nil {
+		w.int32(before, *v)
+	}
+}
+
+func (w *writer) optionalString(before string, v *string) {
+	if v != nil {
+		w.string(before, *v)
+	}
 }
 
 func (w *writer) optionalValue(before string, v *v1.Value) {

@@ -35,7 +35,7 @@ func Settings(q *v1.StoredQueue) partition.Settings {
 		s.Concurrency = c.Concurrency
 	}
 	if r := c.GetRetry(); r != nil {
-		p := retryOf(r)
+		p := Retry(r)
 		s.Retry = p.Over(s.Retry)
 	}
 	return s

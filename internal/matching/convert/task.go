@@ -69,12 +69,15 @@ func Body(t *rows.Body, id routing.TaskID, now int64, ttl time.Duration, s *v1.T
 		encoded, _ := proto.Marshal(h) // The frontend has checked its strings.
 		t.SetHandler(encoded)
 	}
+	if s.GetChildrenInherit() {
+		t.Ties = t.Ties.With(rows.TieInherit)
+	}
 	t.MaxAttempts = s.GetMaxAttempts()
 	if d := s.GetLeaseTime(); d != nil {
 		t.LeaseTime = int64(d.AsDuration())
 	}
 	if r := s.GetRetry(); r != nil {
-		p := retryOf(r)
+		p := Retry(r)
 		t.Retry = &p
 	}
 	for k, v := range s.GetHeaders() {
@@ -99,8 +102,8 @@ func tiesOf(s *v1.TaskSpec) *rows.Ties {
 	return t
 }
 
-// retryOf converts a policy; what it leaves open stays zero, and jitter -1.
-func retryOf(r *v1.RetryPolicy) rows.RetryPolicy {
+// Retry converts a policy; what it leaves open stays zero, and jitter -1.
+func Retry(r *v1.RetryPolicy) rows.RetryPolicy {
 	p := rows.RetryPolicy{Multiplier: r.GetMultiplier(), Jitter: -1}
 	if d := r.GetInitialBackoff(); d != nil {
 		p.Initial = d.AsDuration()
@@ -140,10 +143,11 @@ func Leased(b *rows.Body, t *v1.LeasedTask) {
 	}
 }
 
-// DescribeOwnSettings adds the settings that a task has instead of its queue's. For the policy, it reverses retryOf.
+// DescribeOwnSettings adds the settings that a task has instead of its queue's. For the policy, it reverses Retry.
 func DescribeOwnSettings(b *rows.Body, t *v1.Task) {
 	t.Timeout, t.KeepResult, t.KeepCompleted = optionsProto(b)
 	t.LeaseTime, t.OnFailure = unlessZero(time.Duration(b.LeaseTime)), handlerOf(b)
+	t.ChildrenInherit = childrenInherit(b)
 	if p := b.Retry; p != nil {
 		t.Retry = &v1.RetryPolicy{InitialBackoff: unlessZero(p.Initial), MaxBackoff: unlessZero(p.Max), Multiplier: p.Multiplier, NoBackoff: p.Initial == rows.NoBackoff}
 		if p.Jitter >= 0 {
@@ -160,6 +164,7 @@ func MovedSpec(f *rows.Found, origin string, deadLetter bool) *v1.TaskSpec {
 		Kind: b.Kind, Payload: b.Payload, PayloadFormat: formatProto(b.Format), Key: b.Ties.GetKey(), Headers: map[string]string{},
 		Priority: int32(b.Priority), FairnessKey: b.FairKey, FairnessWeight: b.Weight, MaxAttempts: b.MaxAttempts, OnFailure: handlerOf(b),
 	}
+	s.ChildrenInherit = childrenInherit(b)
 	s.Timeout, s.KeepResult, s.KeepCompleted = optionsProto(b)
 	if s.JsonBytes = b.Format == rows.FormatJSONBytes; s.JsonBytes {
 		s.PayloadFormat = nil
@@ -193,6 +198,13 @@ func MovedSpec(f *rows.Found, origin string, deadLetter bool) *v1.TaskSpec {
 		s.Retry = &v1.RetryPolicy{InitialBackoff: durationpb.New(r.Initial), MaxBackoff: durationpb.New(r.Max), Multiplier: r.Multiplier, Jitter: &r.Jitter}
 	}
 	return s
+}
+
+func childrenInherit(b *rows.Body) *bool {
+	if b.Ties.Has(rows.TieInherit) {
+		return new(true)
+	}
+	return nil
 }
 
 func noteParentsLost(headers map[string]string, b *rows.Body) {

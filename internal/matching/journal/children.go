@@ -9,13 +9,15 @@ import (
 
 	"github.com/switchyard-dev/switchyard/api"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/base/digest"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
 
 // start posts the task of a child or an add.
 func (r *Run) start(s *entry, c *v1.RecordStepsRequest_Child) {
-	t := c.GetTask()
+	t := r.inherit(c.GetTask())
+	s.replay.Digest = c.GetDigest()
 	id, invalid := uuid.Parse(t.GetId())
 	spec, err := proto.Marshal(t)
 	r.err = cmp.Or(r.err, invalid, err)
@@ -23,6 +25,22 @@ func (r *Run) start(s *entry, c *v1.RecordStepsRequest_Child) {
 	caller := &rows.Caller{Address: rows.Address{Queue: r.ID.Queue, Partition: r.ID.Number, ID: r.task.ID}, Key: r.task.Ties.GetKey(),
 		Seq: s.Seq, Number: s.Number, Gathers: s.Type == rows.StepChild}
 	r.edit.Messages = append(r.edit.Messages, rows.QueueMessage{Queue: s.Task.Queue, Message: rows.ChildMessage(caller, s.Task.ID, spec)})
+}
+
+// inherit returns a child with what it gets from its caller.
+func (r *Run) inherit(child *v1.TaskSpec) *v1.TaskSpec {
+	if !r.task.Ties.Has(rows.TieInherit) {
+		return child
+	}
+	caller := r.storedBody()
+	child = proto.CloneOf(child)
+	child.ChildrenInherit = cmp.Or(child.ChildrenInherit, new(true))
+	child.Priority = cmp.Or(child.Priority, int32(caller.Priority))
+	if child.FairnessKey == "" {
+		child.FairnessKey = caller.FairKey
+		child.FairnessWeight = cmp.Or(child.FairnessWeight, caller.Weight)
+	}
+	return child
 }
 
 // order has a child cancelled or redriven.
@@ -42,6 +60,9 @@ func (r *Run) cancel(entries []*entry) {
 }
 
 func (r *Run) childrenOf(s *entry) []*entry {
+	if s.Children == 0 {
+		return nil
+	}
 	return r.between(s.Number+1, s.Number+1+uint64(s.Children))
 }
 
@@ -58,8 +79,10 @@ func (r *Run) gather(s *entry, req *Record) {
 		}
 		return
 	}
-	for _, child := range r.childrenOf(s) {
-		if child.State != rows.StepFailed {
+	children := r.childrenOf(s)
+	specs = inRecordedOrder(s, children, specs)
+	for _, child := range children {
+		if child.State != rows.StepFailed || resultDidNotFit(child) {
 			continue
 		}
 		if child.Dead {
@@ -70,6 +93,46 @@ func (r *Run) gather(s *entry, req *Record) {
 		child.Dead, child.Error = false, rows.ErrorParts{}
 		r.settle(s, child, rows.StepWaiting)
 	}
+}
+
+// resultDidNotFit reports whether a child counts as failed although it has done its work.
+func resultDidNotFit(child *entry) bool {
+	return !child.Dead && child.Error.Type == api.ErrorResultTooLarge
+}
+
+// inRecordedOrder returns the children that a replay has listed in the order of their entries.
+func inRecordedOrder(s *entry, children []*entry, specs []*v1.RecordStepsRequest_Child) []*v1.RecordStepsRequest_Child {
+	recorded := make([]string, len(specs))
+	for _, child := range children {
+		recorded[child.Number-s.Number-1] = child.replay.Digest
+	}
+	current := make([]string, len(specs))
+	for i, spec := range specs {
+		current[i] = spec.GetDigest()
+	}
+	indexes, _ := digest.Match(recorded, current)
+	sorted := make([]*v1.RecordStepsRequest_Child, len(specs))
+	for i, spec := range specs {
+		sorted[indexes[i]] = spec
+	}
+	return sorted
+}
+
+// failWaiting cancels the children of a step that have not ended.
+func (r *Run) failWaiting(s *entry, why rows.ErrorParts) {
+	for _, child := range r.childrenOf(s) {
+		if child.State == rows.StepWaiting {
+			r.order(rows.MessageCancel, child)
+			child.Error = why
+			r.settle(s, child, rows.StepFailed)
+		}
+	}
+}
+
+// abandonChildren cancels the dead children too, since nobody wants them to be redriven.
+func (r *Run) abandonChildren(s *entry) {
+	r.failWaiting(s, rows.ErrorParts{Type: api.ErrorCancelled, Message: "its caller has gone on without it"})
+	r.cancel(r.childrenOf(s))
 }
 
 // settle gives a child another state, and counts that in its gather, which the caller has to save.
@@ -109,15 +172,7 @@ func (r *Run) gathered(s *entry) {
 
 // giveUp ends a gather at its deadline. The children that are left fail.
 func (r *Run) giveUp(s *entry) {
-	children := r.childrenOf(s)
-	timeout := rows.ErrorParts{Type: api.ErrorTimeout, Message: "it did not end within the timeout of the step, and was cancelled"}
-	for _, child := range children {
-		if child.State == rows.StepWaiting {
-			r.order(rows.MessageCancel, child)
-			child.Error = timeout
-			r.settle(s, child, rows.StepFailed)
-		}
-	}
+	r.failWaiting(s, rows.ErrorParts{Type: api.ErrorTimeout, Message: "it did not end within the timeout of the step, and was cancelled"})
 	if s.Ended < s.Children { // A repair has removed one.
 		s.Error = rows.ErrorParts{Type: api.ErrorInvalidStep, Message: "the record of a child is lost; redrive the task from this step"}
 		r.save(s, rows.StepFailed)
@@ -137,9 +192,15 @@ func (r *Run) Report(report *rows.Report) {
 		r.save(child, child.State)
 		return
 	}
+	r.endDueWaits()
 	// The handler has read the children of a completed gather, so they never change.
 	s := r.step(child.Gather)
-	if s == nil || s.State == rows.StepCompleted || child.State != rows.StepWaiting && !child.Dead {
+	if s == nil || s.State == rows.StepCompleted {
+		return
+	}
+	// A child can complete before its cancellation arrives. A redrive must not add it again.
+	completedLate := child.State == rows.StepFailed && report.Outcome == rows.OutcomeCompleted
+	if child.State != rows.StepWaiting && !child.Dead && !completedLate {
 		return
 	}
 	state, dead := rows.StepFailed, report.Outcome == rows.OutcomeDead

@@ -4,9 +4,16 @@
 //
 // # Waits
 //
-// A wait is an entry like any other. Recording it marks the lease, and releasing a marked lease suspends the task: it is held, with
-// a chore at its deadline. Whatever ends the wait also removes the mark or resumes the task, in the same write. So no signal can fall
+// A wait is an entry like any other, and the head lists the open ones. Steps are numbered as they end, and a handler sees them in that
+// order. A worker whose handler has seen them all and is idle marks its lease, and releasing a marked lease suspends the task: it is held,
+// with a chore at the first deadline. Whatever ends a wait also removes the mark or resumes the task, in the same write. So no signal can fall
 // between the check and the suspension, and a resumed handler finds the outcome of its wait in its poll.
+//
+// A worker of the first version has one wait at a time, and recording that marks its lease.
+//
+// # Messages
+//
+// An unread message is an entry. The wait that consumes it takes over its value, and gives it back if it is abandoned or discarded.
 //
 // # Children
 //

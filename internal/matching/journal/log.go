@@ -21,12 +21,19 @@ func (r *Run) Log(batch *v1.AppendLogsRequest_Batch) {
 			lines[i].At = l.GetTime().AsTime().UnixNano()
 		}
 	}
+	if r.state.LogNonce != r.lease.Nonce || batch.GetRestarted() {
+		r.state.LogNonce = r.lease.Nonce
+		r.state.LogRuns++
+	}
 	h.LogBatch, r.edit.Logged = batch.GetId(), true
 	if h.LogLines += int64(batch.GetDropped()) + int64(len(lines)); len(lines) == 0 {
 		return
 	}
 	chunk := &rows.LogChunk{Seq: h.Seq, Last: h.LogLines, Attempt: r.lease.Attempt}
 	chunk.SetLines(lines)
+	if !r.OldFormat {
+		chunk.SetOrigins(r.originsOf(batch))
+	}
 	r.put(chunk)
 	if h.LogBytes += chunk.Size(); h.LogBytes > api.MaxLogBytes {
 		r.eachChunk(0, func(old *rows.LogChunk) bool {
@@ -35,6 +42,14 @@ func (r *Run) Log(batch *v1.AppendLogsRequest_Batch) {
 			return h.LogBytes > api.MaxLogBytes
 		})
 	}
+}
+
+func (r *Run) originsOf(batch *v1.AppendLogsRequest_Batch) []rows.LogOrigin {
+	origins := make([]rows.LogOrigin, len(batch.GetLines()))
+	for i, l := range batch.GetLines() {
+		origins[i] = rows.LogOrigin{Run: r.state.LogRuns, StepAttempt: l.GetStepAttempt()}
+	}
+	return origins
 }
 
 // eachChunk calls fn for the stored chunks from a line on, until it returns false.
@@ -53,6 +68,8 @@ func ReadLog(s Site, f *rows.Found, cursor int64) (*v1.ReadLogResponse, error) {
 	size := 0
 	r.eachChunk(cursor+1, func(chunk *rows.LogChunk) bool {
 		lines := chunk.Lines()
+		origins := make([]rows.LogOrigin, len(lines))
+		copy(origins, chunk.Origins())
 		for i, l := range lines {
 			number := chunk.Last - int64(len(lines)-1-i)
 			if page.More = size >= api.MaxLogBatchBytes; page.More {
@@ -61,7 +78,8 @@ func ReadLog(s Site, f *rows.Found, cursor int64) (*v1.ReadLogResponse, error) {
 			}
 			if number > cursor {
 				size += api.LogLineOverhead + len(l.Text) + len(l.Step)
-				page.Lines = append(page.Lines, &v1.LogLine{Text: l.Text, Level: l.Level, Step: l.Step, Time: timestamp(l.At), Number: number, Attempt: chunk.Attempt})
+				page.Lines = append(page.Lines, &v1.LogLine{Text: l.Text, Level: l.Level, Step: l.Step, Time: timestamp(l.At), Number: number, Attempt: chunk.Attempt,
+					Run: unlessZero(origins[i].Run), StepAttempt: unlessZero(origins[i].StepAttempt)})
 			}
 		}
 		return true

@@ -2,10 +2,10 @@ package journal
 
 import (
 	"cmp"
-	"fmt"
 	"strconv"
 	"time"
 
+	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/switchyard-dev/switchyard/api"
@@ -39,14 +39,30 @@ func (s Site) page(seq, from uint64, fn func(*rows.Step) bool) (next string, err
 }
 
 // ForWorker returns a page of the journal of task seq. It deducts its bytes from room, and ends when that is used up.
-func ForWorker(s Site, seq, from uint64, room *int64) (_ *v1.Journal, err error) {
+func ForWorker(s Site, seq, from uint64, room *int64) (*v1.Journal, error) {
+	return EndedAfter(s, seq, from, -1, room)
+}
+
+// EndedAfter is ForWorker for the steps with a higher order than after, and their children.
+func EndedAfter(s Site, seq, from uint64, after int32, room *int64) (_ *v1.Journal, err error) {
 	head := &rows.Journal{Seq: seq}
 	if _, err := rows.Get(s.View, s.UID, head); err != nil {
 		return nil, err
 	}
-	j := &v1.Journal{Epoch: head.Epoch}
-	j.NextPageToken, err = s.page(seq, from, func(row *rows.Step) bool {
-		if row.Type == rows.StepSignal {
+	state := head.State()
+	j := &v1.Journal{Epoch: head.Epoch, Linger: duration(state.Linger)}
+	if !s.OldFormat || head.Extensions != "" {
+		j.Order = &state.Order
+	}
+	if state.Order <= after {
+		return j, nil
+	}
+	wanted := true // Children follow their gather, and a page begins with an entry that is wanted.
+	j.NextPageToken, err = s.page(seq, max(from, state.First), func(row *rows.Step) bool {
+		if after >= 0 && row.Type.Called() {
+			wanted = row.Replay().Order > after
+		}
+		if !wanted || row.Type.Sent() {
 			return true
 		}
 		if *room <= 0 {
@@ -76,24 +92,13 @@ func List(s Site, f *rows.Found, from uint64, maxValue int32) (_ *v1.ListStepsRe
 	return list, cmp.Or(r.err, err)
 }
 
-// Describe returns the summary of a task's journal, and the progress of the children that it waits for. Either may be nil.
-func Describe(s Site, f *rows.Found) (run *v1.Run, progress *v1.Progress, _ error) {
-	r := Open(s, f)
-	if r.head.Entries+r.head.LogLines == 0 {
-		return nil, nil, r.err
-	}
-	run = &v1.Run{Steps: int32(r.head.Entries), LogLines: r.head.LogLines}
-	if wait := r.step(r.head.Waiting); wait != nil && f.Held.Reasons&rows.HeldByWait != 0 {
-		if run.Waiting = r.forPeople(&wait.Step); wait.Children > 0 {
-			text := fmt.Sprintf("%s: %d of %d children", wait.Name, wait.Ended, wait.Children)
-			progress = &v1.Progress{Fraction: new(float64(wait.Ended) / float64(wait.Children)), Text: api.CutError(text, api.MaxProgressBytes), UpdatedAt: timestamp(wait.ChangedAt)}
-		}
-	}
-	return run, progress, r.err
-}
-
 func forWorker(s *rows.Step) *v1.Step {
 	step := &v1.Step{Name: s.Name, Type: v1.StepType(s.Type), State: v1.StepState(s.State), Value: convert.ValueProto(s.Value.Unpack()), Epoch: s.Epoch, Signal: s.Signal}
+	replay := s.Replay()
+	step.Order = unlessZero(replay.Order)
+	step.Digest = unlessZero(replay.Digest)
+	step.Failures = unlessZero(replay.Failures)
+	step.Elapsed = duration(replay.Elapsed)
 	if s.State == rows.StepFailed {
 		step.Error = cmp.Or(convert.ErrorPartsProto(s.Error), &v1.TaskError{})
 	}
@@ -118,3 +123,11 @@ func (r *Run) forPeople(s *rows.Step) *v1.Step {
 }
 
 func timestamp(at int64) *timestamppb.Timestamp { return timestamppb.New(time.Unix(0, at)) }
+
+// duration returns nil for 0.
+func duration(nanoseconds int64) *durationpb.Duration {
+	if nanoseconds == 0 {
+		return nil
+	}
+	return durationpb.New(time.Duration(nanoseconds))
+}

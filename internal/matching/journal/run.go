@@ -2,13 +2,12 @@ package journal
 
 import (
 	"cmp"
-	"fmt"
 	"maps"
 	"slices"
 	"time"
 
-	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/api/reason"
+	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
@@ -23,6 +22,9 @@ type Site struct {
 	// These are settings of the queue.
 	MaxAttempts int32
 	Ordered     bool
+	Retry       rows.RetryPolicy
+	// OldFormat says that rows must not have what feature.ParallelWaits adds to them.
+	OldFormat bool
 }
 
 // Run edits the journal of one task. It sees its own changes. If a read fails, its answers mean nothing, and Finish has the error.
@@ -33,9 +35,16 @@ type Run struct {
 	err   error
 
 	head, stored rows.Journal
-	steps        map[uint64]*entry
-	names        map[rows.StepName]uint64 // of new entries
-	edit         rows.JournalEdit
+	// These are parts of the head.
+	state  rows.RunState
+	waits  []rows.OpenWait
+	unread []rows.UnreadMessage
+
+	body    *rows.Body   // once it has been read
+	content *v1.TaskSpec // with which the task continues
+	steps   map[uint64]*entry
+	names   map[rows.StepName]uint64 // of new entries
+	edit    rows.JournalEdit
 	// Effort is about how many bytes have been read.
 	Effort int64
 }
@@ -43,6 +52,7 @@ type Run struct {
 // entry is a step with what the head has counted of it.
 type entry struct {
 	rows.Step
+	replay  rows.Replay
 	size    int64
 	changed bool
 }
@@ -54,6 +64,11 @@ func Open(s Site, f *rows.Found) *Run {
 		r.get(&r.head)
 	}
 	r.stored = r.head
+	r.state = r.head.State()
+	// A node can learn of a higher level later than the partition's previous owner.
+	r.OldFormat = r.OldFormat && r.head.Extensions == ""
+	r.unread = r.head.Unread()
+	r.loadWaits()
 	return r
 }
 
@@ -69,27 +84,58 @@ func (r *Run) Finish() (*rows.JournalEdit, error) {
 	e := &r.edit
 	for _, number := range slices.Sorted(maps.Keys(r.steps)) {
 		if s := r.steps[number]; s != nil && s.changed {
-			r.put(&s.Step)
+			r.put(r.row(s))
 		}
 	}
-	if r.head != r.stored {
+	r.completeHead()
+	if r.head != r.stored && !r.task.Gone {
 		r.put(&r.head)
 		e.Bytes = r.head.Size() - r.stored.Size()
 	}
-	if e.Flags != 0 || e.Resume {
-		e.Body = r.body()
+	if e.Flags != 0 || e.Resume || r.content != nil {
+		e.Body = r.newBody()
 	}
 	return e, r.err
 }
 
-// body returns the task's body with the flags that it gains.
-func (r *Run) body() []byte {
-	b := r.task.Body
-	if r.lease != nil {
-		stored, _, err := rows.GetBody(r.View, r.UID, &r.task.Loc, r.task.Seq)
-		r.err = cmp.Or(r.err, err, b.Decode(stored))
+// row returns an entry as it is stored.
+func (r *Run) row(s *entry) *rows.Step {
+	if !r.OldFormat {
+		s.SetReplay(s.replay)
 	}
+	return &s.Step
+}
+
+func (r *Run) completeHead() {
+	r.head.Waiting = 0
+	if len(r.waits) > 0 {
+		r.head.Waiting = r.waits[0].Number
+	}
+	// Nothing would remove the head of a task that is not marked.
+	if !r.OldFormat && (r.edit.Flags != 0 || r.task.Ties.Has(rows.TieSteps|rows.TieLogged)) {
+		r.head.Extend(r.state, r.waits, r.unread)
+	}
+}
+
+func (r *Run) storedBody() *rows.Body {
+	if r.lease == nil {
+		return &r.task.Body
+	}
+	if r.body == nil {
+		r.body = &rows.Body{}
+		stored, _, err := rows.GetBody(r.View, r.UID, &r.task.Loc, r.task.Seq)
+		r.err = cmp.Or(r.err, err, r.body.Decode(stored))
+	}
+	return r.body
+}
+
+// newBody returns the task's body with what it gains.
+func (r *Run) newBody() []byte {
+	b := *r.storedBody()
 	b.Ties = b.Ties.With(r.edit.Flags)
+	if r.content != nil {
+		replaceContent(&b, r.content)
+	}
 	return b.Append(nil)
 }
 
@@ -123,7 +169,7 @@ func (r *Run) step(number uint64) *entry {
 func (r *Run) remember(row *rows.Step) *entry {
 	s, known := r.steps[row.Number]
 	if !known {
-		s = &entry{Step: *row, size: row.Size()}
+		s = &entry{Step: *row, replay: row.Replay(), size: row.Size()}
 		r.steps[row.Number] = s
 		r.Effort += s.size
 	}
@@ -139,7 +185,10 @@ func (r *Run) named(name string, signal bool) *entry {
 	return r.step(index.Number)
 }
 
-// between returns the stored entries with numbers in [from, to).
+// current returns the entries since the task has last continued.
+func (r *Run) current() []*entry { return r.between(r.state.First, rows.SeqEnd) }
+
+// between returns the entries with numbers in [from, to).
 func (r *Run) between(from, to uint64) (all []*entry) {
 	seq := r.task.Seq
 	err := rows.Each(r.View, r.UID, &rows.Step{Seq: seq, Number: from}, &rows.Step{Seq: seq, Number: to}, func(row *rows.Step) bool {
@@ -149,6 +198,11 @@ func (r *Run) between(from, to uint64) (all []*entry) {
 		return true
 	})
 	r.err = cmp.Or(r.err, err)
+	for number := max(from, r.stored.Last+1); number <= r.head.Last && number < to; number++ {
+		if s := r.steps[number]; s != nil {
+			all = append(all, s)
+		}
+	}
 	return all
 }
 
@@ -158,7 +212,7 @@ func (r *Run) append(name string, kind rows.StepType) *entry {
 	r.head.Last++
 	r.head.Entries++
 	s := &entry{Step: rows.Step{Seq: r.task.Seq, Number: r.head.Last, Name: name, Type: kind, Epoch: r.head.Epoch, StartedAt: r.Wall}}
-	if r.steps[s.Number] = s; kind != rows.StepChild {
+	if r.steps[s.Number] = s; kind.Indexed() {
 		if r.put(s.Index()); r.names == nil {
 			r.names = map[rows.StepName]uint64{}
 		}
@@ -169,8 +223,8 @@ func (r *Run) append(name string, kind rows.StepType) *entry {
 
 // save notes that an entry has changed, and gives it a state.
 func (r *Run) save(s *entry, state rows.StepState) {
-	if state == rows.StepFailed && s.State != state && s.Type != rows.StepChild {
-		s.Advances, r.head.Failed = r.head.Advances, true
+	if s.State != state && s.Type.Called() {
+		r.enter(s, state)
 	}
 	// Callers tell by the time which progress they have seen.
 	s.State, s.ChangedAt, s.changed = state, max(r.Wall, s.ChangedAt+int64(time.Microsecond)), true
@@ -178,24 +232,52 @@ func (r *Run) save(s *entry, state rows.StepState) {
 	s.size = s.Size()
 }
 
+// enter updates the head for a step that is about to get another state.
+func (r *Run) enter(s *entry, state rows.StepState) {
+	if s.State == rows.StepWaiting {
+		r.closeWait(s.Number)
+	}
+	switch state {
+	case rows.StepWaiting:
+		r.openWait(s)
+	case rows.StepFailed:
+		r.number(s)
+		r.noteFailure(s.Name)
+		s.Advances = r.head.Advances
+		r.head.Failed = true
+		r.edit.StepFailed = !r.OldFormat
+	case rows.StepCompleted, rows.StepAbandoned:
+		r.number(s)
+		if r.state.FailedAt == s.Name {
+			r.noteFailure("")
+		}
+	case rows.StepRetrying:
+	}
+}
+
+// number gives a step the next place in the order.
+func (r *Run) number(s *entry) {
+	r.state.Order++
+	s.replay.Order = r.state.Order
+}
+
+// noteFailure records at which step the task has failed last, if any.
+func (r *Run) noteFailure(name string) {
+	r.state.FailedAt = name
+	r.state.Unrecorded = false
+}
+
 func (r *Run) discard(s *entry) {
-	if r.delete(&s.Step); s.Type != rows.StepChild {
+	if s.State == rows.StepWaiting {
+		r.closeWait(s.Number)
+	}
+	r.delete(&s.Step)
+	if s.Type.Indexed() {
 		r.delete(s.Index())
 	}
 	r.head.Entries--
 	r.head.Bytes -= s.size
 	r.steps[s.Number] = nil
-}
-
-// full says why there is no room for more entries and bytes, or returns "".
-func (r *Run) full(entries, bytes int) string {
-	switch {
-	case r.head.Entries+int64(entries) > api.MaxJournalEntries:
-		return fmt.Sprintf("a task can have at most %d steps, signals and children; let a new task go on with the work", api.MaxJournalEntries)
-	case r.head.Bytes+int64(bytes) > api.MaxJournalBytes:
-		return fmt.Sprintf("the steps, signals and children of a task can have at most %d bytes; store large data elsewhere", api.MaxJournalBytes)
-	}
-	return ""
 }
 
 func refusal(why, format string, args ...any) error {

@@ -1,94 +1,157 @@
 package journal
 
 import (
-	"bytes"
-	"encoding/json"
-	"strings"
+	"cmp"
+	"slices"
+	"time"
 
-	"github.com/switchyard-dev/switchyard/api/reason"
-	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
-	"github.com/switchyard-dev/switchyard/internal/matching/convert"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
 
-// deadline returns when a wait ends at the latest. An operator may have rescheduled the task while it was suspended.
+func (r *Run) suspended() bool { return r.task.Held.Reasons&rows.HeldByWait != 0 }
+
+// loadWaits reads the open waits from the head.
+func (r *Run) loadWaits() {
+	r.waits = r.head.Waits()
+	if len(r.waits) == 0 {
+		if s := r.step(r.head.Waiting); s != nil {
+			r.openWait(s)
+		}
+	}
+	if !r.suspended() {
+		return
+	}
+	// An operator may have rescheduled the task. That moves its first deadline, and none can be earlier.
+	at := r.task.Held.Chore(r.task.Seq).At
+	for i := range r.waits {
+		if i == 0 || r.waits[i].Deadline < at {
+			r.waits[i].Deadline = at
+		}
+	}
+}
+
+// listWaits finds the waits that workers of the first version have left behind.
+func (r *Run) listWaits() {
+	if !r.state.WaitsListed && r.stored.Entries > 0 {
+		for _, s := range r.current() {
+			if s.State == rows.StepWaiting && s.Type.Called() {
+				r.openWait(s)
+				r.resolve(s)
+			}
+		}
+	}
+	r.state.WaitsListed = true
+}
+
+func (r *Run) waitIndex(number uint64) int {
+	return slices.IndexFunc(r.waits, func(w rows.OpenWait) bool { return w.Number == number })
+}
+
+// openWait lists a wait behind those with the same deadline, unless it is listed.
+func (r *Run) openWait(s *entry) {
+	if r.waitIndex(s.Number) >= 0 {
+		return
+	}
+	i, _ := slices.BinarySearchFunc(r.waits, s.Deadline+1, func(w rows.OpenWait, at int64) int { return cmp.Compare(w.Deadline, at) })
+	r.waits = slices.Insert(r.waits, i, rows.OpenWait{Number: s.Number, Type: s.Type, Deadline: s.Deadline})
+}
+
+// closeWait takes a wait off the list, if it is there, and lets the task go on.
+func (r *Run) closeWait(number uint64) {
+	if i := r.waitIndex(number); i >= 0 {
+		r.waits = slices.Delete(r.waits, i, i+1)
+		r.wake()
+	}
+}
+
+// wake resumes a suspended task, and keeps a leased one from being suspended.
+func (r *Run) wake() {
+	r.edit.WaitUntil = new(int64(0))
+	r.edit.Resume = r.edit.Resume || r.suspended()
+}
+
+// waitsOf returns the open waits of a type, the oldest first.
+func (r *Run) waitsOf(kind rows.StepType) []*entry {
+	var all []*entry
+	for _, w := range r.waits {
+		if w.Type == kind && r.step(w.Number) != nil {
+			all = append(all, r.step(w.Number))
+		}
+	}
+	slices.SortFunc(all, func(a, b *entry) int { return cmp.Compare(a.Number, b.Number) })
+	return all
+}
+
+// deadline returns when a wait ends at the latest.
 func (r *Run) deadline(s *rows.Step) int64 {
-	if h := &r.task.Held; h.Reasons&rows.HeldByWait != 0 && s.Number == r.head.Waiting {
-		return h.Chore(s.Seq).At
+	if i := r.waitIndex(s.Number); i >= 0 {
+		return r.waits[i].Deadline
 	}
 	return s.Deadline
 }
 
-// resolve ends a wait if it is over. s may be nil, or any other entry.
+// endDueWaits comes before anything else that can end a step, since the chore of a deadline may be late.
+func (r *Run) endDueWaits() {
+	for len(r.waits) > 0 && r.waits[0].Deadline <= r.Time {
+		number := r.waits[0].Number
+		r.resolve(r.step(number))
+		r.closeWait(number) // A repair may have removed the entry.
+	}
+}
+
+// Refresh ends the waits of a leased task that are due.
+func (r *Run) Refresh() {
+	r.OldFormat = false // The frontend has checked the level.
+	r.listWaits()
+	r.endDueWaits()
+}
+
+// resolve ends a wait if it is over. s may be nil, or any other step.
 func (r *Run) resolve(s *entry) {
 	if s == nil || s.State != rows.StepWaiting {
 		return
 	}
 	s.Deadline = r.deadline(&s.Step)
-	switch signal := r.firstSignal(s); {
-	case signal != nil:
-		s.Signal, s.Value = signal.Name, signal.Value
+	switch {
+	case s.Type == rows.StepReceive && r.receiveSignal(s), s.Type == rows.StepNextMessage && r.consumeMessage(s):
 		r.save(s, rows.StepCompleted)
 	case s.Type == rows.StepGather && s.Ended >= s.Children:
 		r.gathered(s)
 	case r.Time < s.Deadline:
-		return
 	case s.Type == rows.StepGather:
 		r.giveUp(s)
+	case s.Type == rows.StepRun:
+		r.save(s, rows.StepRetrying)
+		r.number(s)
 	default:
 		r.save(s, rows.StepCompleted)
 	}
-	if s.Number == r.head.Waiting {
-		r.head.Waiting, r.edit.WaitUntil = 0, new(int64(0))
-		r.edit.Resume = r.edit.Resume || r.task.Held.Reasons&rows.HeldByWait != 0
-	}
 }
 
-// firstSignal returns the signal that ends a wait, or nil.
-func (r *Run) firstSignal(s *entry) (first *entry) {
-	for _, name := range signalsOf(&s.Step) {
-		if signal := r.named(name, true); signal != nil && (first == nil || signal.Number < first.Number) {
-			first = signal
-		}
+// suspendAfter lets a release suspend the task, unless a step has ended that its handler has not seen.
+func (r *Run) suspendAfter(seen int32) {
+	if seen != r.state.Order || len(r.waits) == 0 {
+		return
 	}
-	return first
+	r.edit.WaitUntil = new(r.waits[0].Deadline)
+	r.state.SuspendedBy = r.lease.Nonce
+	r.state.Linger = 0
 }
 
-func signalsOf(s *rows.Step) []string {
-	if s.Signals == "" {
-		return nil
-	}
-	return strings.Split(s.Signals, "\n")
+// suspendAt is for a worker of the first version, whose task waits only for the wait that it has begun last.
+func (r *Run) suspendAt(s *entry) {
+	own := rows.OpenWait{Number: s.Number, Type: s.Type, Deadline: s.Deadline}
+	r.waits = []rows.OpenWait{own}
+	r.state.WaitsListed = false
+	r.edit.WaitUntil = new(s.Deadline)
 }
 
-// Signal stores a signal. For a task that has ended, it returns nil, unless the signal had arrived before.
-func (r *Run) Signal(name string, v *v1.Value) (*v1.SignalTaskResponse, error) {
-	// Senders differ in their white space.
-	if compact := new(bytes.Buffer); v.GetPayloadFormat() == v1.PayloadFormat_PAYLOAD_FORMAT_JSON && json.Compact(compact, v.Payload) == nil {
-		v = &v1.Value{Payload: compact.Bytes(), PayloadFormat: v.PayloadFormat}
+// Resume takes back the suspension by a lease. Only the first call has an effect.
+func (r *Run) Resume(nonce uint64, linger time.Duration) {
+	if r.task.Gone || nonce == 0 || nonce != r.state.SuspendedBy {
+		return
 	}
-	value := convert.Value(v).Pack()
-	switch old := r.named(name, true); {
-	case old != nil && old.Value == value:
-		return &v1.SignalTaskResponse{AlreadySent: true}, nil
-	case r.task.Gone:
-		return nil, nil
-	case old != nil:
-		return nil, refusal(reason.SignalExists, "task %s has already got it with another value, and each name holds only one; "+
-			"if the handler has failed of that value, redrive the task from the step that received it", r.task.ID)
-	}
-	if why := r.full(1, len(value)); why != "" {
-		return nil, refusal(reason.InvalidStep, "%s", why)
-	}
-	// If the deadline has passed, the signal is late even though no chore has said so yet.
-	wait := r.step(r.head.Waiting)
-	r.resolve(wait)
-	s := r.append(name, rows.StepSignal)
-	s.Value = value
-	r.save(s, rows.StepCompleted)
-	r.edit.Signals++
-	r.resolve(wait)
-	received, own := wait != nil && wait.Signal == name, r.named(name, false)
-	late := !received && own != nil && own.Type == rows.StepReceive && own.State == rows.StepCompleted && own.Signal == ""
-	return &v1.SignalTaskResponse{Received: received, Late: late}, nil
+	r.state.SuspendedBy = 0
+	r.state.Linger = int64(linger)
+	r.wake()
 }

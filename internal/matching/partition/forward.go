@@ -262,7 +262,7 @@ func (c *Partition) forward() {
 	for _, p := range f.forwarded {
 		// The poll is at the parent, and now there is a task for it here. Bringing it back is quicker than an offer, which
 		// would have to wait for another poll. If the parent has just given it a task, it comes back with that.
-		if wanted && !p.recalled && (c.pollers.n == 0 || c.refused()) && (!p.OnlyKinds || c.hasTaskFor(p)) {
+		if wanted && !p.recalled && (c.pollers.n == 0 || c.refused()) && (p.takesAll() || c.hasTaskFor(p)) {
 			c.recall(p)
 			c.delayWrites()
 		}
@@ -299,7 +299,7 @@ func (c *Partition) forwardPolls() {
 	var next *Poll
 	for p := c.pollers.first; p != nil && c.mayForward(); p = next {
 		next = p.next
-		standsFor := func(there *Poll) bool { return !there.OnlyKinds || there.kindsHash() == p.kindsHash() }
+		standsFor := func(there *Poll) bool { return there.takesAll() || there.kindsHash() == p.kindsHash() }
 		// A poll that does not wait has no time for the journey. That includes all polls from the parent, which must
 		// not go up again.
 		if !p.NoWait && p.Until > c.now && !slices.ContainsFunc(f.forwarded, standsFor) {

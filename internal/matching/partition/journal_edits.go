@@ -80,7 +80,7 @@ func (c stepper) changeLease(b *Batch, l *heldLease, e *rows.JournalEdit) {
 		c.endWait(b, l)
 	}
 	was := l.Lease
-	if e.Flags != 0 {
+	if e.Body != nil {
 		b.ReplaceBody(l.Loc, c.m.UID, l.seq, e.Body)
 		if _, ok := c.unique.replaced[l.seq]; ok {
 			c.unique.replaced[l.seq] = replacedBody{e.Body, b.number}
@@ -89,9 +89,10 @@ func (c stepper) changeLease(b *Batch, l *heldLease, e *rows.JournalEdit) {
 		l.Ties, l.Size = l.Ties.With(e.Flags), int32(len(e.Body))
 	}
 	if e.FirstAttempt {
-		b.DeleteAttempts(c.m.UID, l.seq, l.Attempt-1)
-		c.countBytes(-len(l.LastError))
-		l.Attempt, l.LastError = 1, ""
+		c.firstAttempt(b, l)
+	}
+	if e.StepFailed && l.Attempt > 1 {
+		l.SetRestartsAttempts()
 	}
 	if e.WaitUntil != nil && *e.WaitUntil != l.WaitsUntil() {
 		l.SetWait(*e.WaitUntil)
@@ -99,6 +100,23 @@ func (c stepper) changeLease(b *Batch, l *heldLease, e *rows.JournalEdit) {
 	if l.Lease != was {
 		c.touch(l.seq)
 		b.PutRow(rows.SpaceLeases, c.m.UID, l.seq, &l.Lease)
+	}
+}
+
+// firstAttempt lets the attempts of a leased task count anew.
+func (c stepper) firstAttempt(b *Batch, l *heldLease) {
+	b.DeleteAttempts(c.m.UID, l.seq, l.Attempt-1)
+	c.countBytes(-len(l.LastError))
+	l.Attempt = 1
+	l.LastError = ""
+}
+
+// endAttempt ends a lease after which the task may run again. If a step has failed for good, the handler gets all attempts to deal with
+// that. The count restarts only now, so that a task that dies of the failure keeps its history.
+func (c *Partition) endAttempt(b *Batch, l *heldLease) {
+	c.endLease(b, l)
+	if l.RestartsAttempts() {
+		c.stepper().firstAttempt(b, l)
 	}
 }
 

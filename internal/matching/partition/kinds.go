@@ -7,7 +7,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 )
 
-// Polls that take only some kinds.
+// Polls that take only some kinds, or not all versions of journals.
 //
 // Such a poll gets the first ready task that it takes. The others stay where they are, in memory and in the store, so
 // nothing else has to know that they were passed over. As long as every poll takes the task that goes next, that costs
@@ -29,7 +29,7 @@ const (
 
 // kindFilter is a list of kinds that has refused a task.
 type kindFilter struct {
-	kinds   []string
+	selector
 	hash    uint64
 	slot    uint8 // in readyQueue.filters
 	dropped bool
@@ -59,20 +59,41 @@ func hasKind(kinds []string, body []byte) bool {
 	return false
 }
 
-func (p *Poll) takes(body []byte) bool { return !p.OnlyKinds || hasKind(p.Kinds, body) }
+// selector says which tasks a poll takes.
+type selector struct {
+	onlyKinds   bool
+	kinds       []string
+	oldJournals bool
+}
+
+func (s selector) selects(body []byte) bool {
+	return (!s.onlyKinds || hasKind(s.kinds, body)) && (!s.oldJournals || !rows.BodyHasFlag(body, rows.TieParallel))
+}
+
+func (p *Poll) takes(body []byte) bool {
+	return selector{p.OnlyKinds, p.Kinds, p.OldJournals}.selects(body)
+}
+
+func (p *Poll) takesAll() bool { return !p.OnlyKinds && !p.OldJournals }
 
 // findsNothing reports whether a poll is known to take none of the tasks that may be handed out.
 func (p *Poll) findsNothing() bool { return p.filter != nil && p.filter.empty }
 
 // kindsHash identifies the kinds that a poll takes, also to other partitions. It is 0 if the poll takes all.
 func (p *Poll) kindsHash() uint64 {
-	if p.OnlyKinds && p.hash == 0 {
+	if p.takesAll() || p.hash != 0 {
+		return p.hash
+	}
+	if p.OnlyKinds {
 		// A sum does not depend on the order.
 		for _, kind := range p.Kinds {
 			p.hash += passHash(0, kind)
 		}
-		p.hash |= 1
 	}
+	if p.OldJournals {
+		p.hash += passHash(0, "") // No kind is empty.
+	}
+	p.hash |= 1
 	return p.hash
 }
 
@@ -83,7 +104,7 @@ func (f *kindFilter) takes(t *task) bool {
 	if t.gone || t.refused&f.bit() != 0 {
 		return false
 	}
-	ok := hasKind(f.kinds, t.body)
+	ok := f.selects(t.body)
 	if !ok {
 		t.refused |= f.bit()
 	}
@@ -112,7 +133,7 @@ func (q *readyQueue) filterByHash(hash uint64) *kindFilter {
 // nextFor returns the next task that a poll may get, or nil. It ignores the limit of the whole queue.
 func (c *Partition) nextFor(p *Poll) *task {
 	t := c.ready.next()
-	if t == nil || !p.OnlyKinds {
+	if t == nil || p.takesAll() {
 		return t
 	}
 	if p.filter == nil || p.filter.dropped {
@@ -145,7 +166,7 @@ func (c *Partition) filterOf(p *Poll) *kindFilter {
 	if slot < 0 {
 		slot, q.filters = len(q.filters), append(q.filters, nil)
 	}
-	f := &kindFilter{kinds: slices.Clone(p.Kinds), hash: p.kindsHash(), slot: uint8(slot)}
+	f := &kindFilter{selector: selector{p.OnlyKinds, slices.Clone(p.Kinds), p.OldJournals}, hash: p.kindsHash(), slot: uint8(slot)}
 	for lane := uint8(1); lane < aheadLanes; lane++ {
 		f.lanes[lane].missing = spans{wholeLane(lane)}
 	}

@@ -101,8 +101,8 @@ type aheadRound struct {
 
 // readAhead asks for the tasks of some kinds in the spans of one lane.
 type readAhead struct {
-	lane         uint8
-	kinds        []string
+	lane uint8
+	selector
 	spans        spans
 	lows         [rows.MaxPriority + 1]uint64
 	due          uint64 // for timers: the present, as a pass
@@ -151,7 +151,7 @@ func (r *readAhead) spent(out *aheadTasks) bool {
 
 func (r *readAhead) consider(t aheadTask, out *aheadTasks) {
 	r.rows, r.looked = r.rows-1, r.looked-len(t.body)
-	if hasKind(r.kinds, t.body) {
+	if r.selects(t.body) {
 		r.tasks, r.bytes = r.tasks-1, r.bytes-len(t.body)-taskOverhead
 		t.body = slices.Clone(t.body)
 		out.tasks = append(out.tasks, t)
@@ -305,7 +305,7 @@ func (c *Partition) planAhead() {
 
 func (c *Partition) beginAhead(f *kindFilter, lane uint8) {
 	l := &f.lanes[lane]
-	r := readAhead{lane: lane, kinds: f.kinds, spans: l.missing, rows: 4 * c.limits.WindowTasks, looked: c.limits.WindowBytes}
+	r := readAhead{lane: lane, selector: f.selector, spans: l.missing, rows: 4 * c.limits.WindowTasks, looked: c.limits.WindowBytes}
 	r.tasks, r.bytes = c.aheadRoom(l)
 	if lane >= timerLanes {
 		// Each row costs a lookup of its body.
@@ -367,13 +367,13 @@ func (c *Partition) missedFresh(t *task) {
 	for f := range c.ready.eachFilter {
 		l := &f.lanes[p.Priority]
 		behind := len(l.missing) > 0 && !p.Before(l.missing[0].from) || c.searching.filter == f && c.searching.read.lane == p.Priority
-		if tasks, bytes := c.aheadRoom(l); !behind && tasks > 0 && bytes > 0 && hasKind(f.kinds, t.body) {
+		if tasks, bytes := c.aheadRoom(l); !behind && tasks > 0 && bytes > 0 && f.selects(t.body) {
 			c.ready.pushAhead(t, f)
 			return
 		}
 	}
 	for f := range c.ready.eachFilter {
-		if l := &f.lanes[p.Priority]; hasKind(f.kinds, t.body) {
+		if l := &f.lanes[p.Priority]; f.selects(t.body) {
 			l.missing = l.missing.with(span{p, p})
 		}
 	}

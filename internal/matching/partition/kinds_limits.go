@@ -46,7 +46,7 @@ func (c *Partition) noteDemand() {
 
 func (c *Partition) demand(p *Poll) {
 	q := &c.ready
-	if !p.OnlyKinds {
+	if p.takesAll() {
 		q.allDemandedUntil = c.now + demandFor
 		return
 	}

@@ -10,13 +10,14 @@ import (
 // Poll leases tasks. It is answered when the leases are durable, or without tasks.
 type Poll struct {
 	Request
-	Max       int           // tasks
-	LeaseTime time.Duration // 0: each task's own, or else the queue's
-	Identity  string        // of the worker
-	Version   string        // of the worker, if it says so
-	Kinds     []string      // that the worker handles, if it says so
-	OnlyKinds bool          // the poll gets no other tasks; see kinds.go
-	Isolates  bool          // the worker keeps suspects apart; see suspects.go
+	Max         int           // tasks
+	LeaseTime   time.Duration // 0: each task's own, or else the queue's
+	Identity    string        // of the worker
+	Version     string        // of the worker, if it says so
+	Kinds       []string      // that the worker handles, if it says so
+	OnlyKinds   bool          // the poll gets no other tasks; see kinds.go
+	OldJournals bool          // the poll gets no task with rows.TieParallel
+	Isolates    bool          // the worker keeps suspects apart; see suspects.go
 	// Ref is stored with its leases if it has an ID; see abandoned_polls.go.
 	Ref rows.PollRef
 	// Heartbeat is every how many seconds the worker promises to extend each lease, or 0. See silence.go.

@@ -185,7 +185,11 @@ func (c *Partition) failAttempt(l *heldLease, it *settleItem) *upcomingTask {
 	}
 	text := api.CutError(it.ErrorText, maxErrorText)
 	b := c.open()
-	c.endLease(b, l)
+	if it.NotRetryable {
+		c.endLease(b, l)
+	} else {
+		c.endAttempt(b, l)
+	}
 	c.noteAttempt(b, l, text, it.ErrorParts, false)
 	if it.NotRetryable || lastAttempt(l.Attempt, c.maxAttempts(l)) {
 		c.markDead(b, l, text, it.ErrorParts)
@@ -239,7 +243,7 @@ func (c *Partition) reschedule(b *Batch, l *heldLease, attempts int32, at int64,
 // release puts a task back into its old place, snoozes it, or suspends it. The attempt does not count.
 func (c *Partition) release(l *heldLease, snooze time.Duration) *upcomingTask {
 	b := c.open()
-	c.endLease(b, l)
+	c.endAttempt(b, l)
 	if l.WaitsUntil() != 0 {
 		c.stepper().suspend(b, l)
 		return nil
@@ -326,7 +330,7 @@ func (c *Partition) expireLeases() {
 		// Release 1c08e9f6 parses this text, so it must not change.
 		text := fmt.Sprintf("lease ran out: worker %q did not answer within %v", l.Identity, time.Duration(l.Duration)) + l.verdict()
 		b := c.open()
-		c.endLease(b, l)
+		c.endAttempt(b, l)
 		if at := l.TimesOutAt(); at == rows.Never {
 			b.PutRow(rows.SpaceLate, c.m.UID, l.seq, rows.Late(l.Nonce))
 		} else {

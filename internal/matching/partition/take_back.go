@@ -45,7 +45,7 @@ func (c *Partition) takeBack(b *Batch, l *heldLease, taken *takenBack) int64 {
 	// The worker may be frozen, and its waiting polls would get the tasks again.
 	c.endStalePolls(l.Identity, c.now)
 	for _, l := range run {
-		c.endLease(b, l)
+		c.endAttempt(b, l)
 		l.spared = true
 		c.putBack(b, l)
 		taken.ids[l.ID], taken.bytes = true, taken.bytes+int(l.Size)

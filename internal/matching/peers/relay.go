@@ -168,6 +168,14 @@ func (r Relay) PartitionSignalTask(ctx context.Context, req *v1.PartitionSignalT
 	return relay(ctx, r, addressed(req.GetRequest(), req.GetHeader()), req, service.PartitionSignalTask)
 }
 
+func (r Relay) PartitionSendMessage(ctx context.Context, req *v1.PartitionSendMessageRequest) (*v1.PartitionSendMessageResponse, error) {
+	return relay(ctx, r, addressed(req.GetRequest(), req.GetHeader()), req, service.PartitionSendMessage)
+}
+
+func (r Relay) PartitionResumeTask(ctx context.Context, req *v1.PartitionResumeTaskRequest) (*v1.PartitionResumeTaskResponse, error) {
+	return relay(ctx, r, addressed(req.GetRequest(), req.GetHeader()), req, service.PartitionResumeTask)
+}
+
 func (r Relay) PartitionRedriveFromStep(ctx context.Context, req *v1.PartitionRedriveFromStepRequest) (*v1.PartitionRedriveFromStepResponse, error) {
 	return relay(ctx, r, addressed(req.GetRequest(), req.GetHeader()), req, service.PartitionRedriveFromStep)
 }

@@ -333,15 +333,16 @@ func (q *Queues) addWaves(ctx context.Context, req *v1.AddTasksRequest, parts []
 			}
 			continue
 		}
-		resp, err := q.addTogether(ctx, &v1.AddTasksRequest{Namespace: req.GetNamespace(), Queue: req.GetQueue(), Tasks: pick(tasks, part)})
+		resp, err := q.addTogether(ctx, &v1.AddTasksRequest{Namespace: req.GetNamespace(), Queue: req.GetQueue(), Tasks: pick(tasks, part), ItemErrors: req.GetItemErrors()})
 		if err != nil {
-			if err = partlyAdded(tasks, results, err); err != nil {
+			if err = partlyAdded(req, results, err); err != nil {
 				return nil, err
 			}
 			break
 		}
 		for k, r := range resp.GetResults() {
-			if results[part[k]] = r; codes.Code(r.GetError().GetCode()) == codes.ResourceExhausted {
+			results[part[k]] = r
+			if code := codes.Code(r.GetError().GetCode()); code == codes.ResourceExhausted || code == codes.Unavailable && req.GetItemErrors() {
 				full = r.GetError()
 			}
 		}

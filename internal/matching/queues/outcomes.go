@@ -66,17 +66,17 @@ func partly(err error) error {
 
 // partlyAdded returns the error for a batch in which err kept the tasks without a result from being added.
 // It returns nil if it could give each of them an error of its own.
-func partlyAdded(tasks []*v1.TaskSpec, results []*v1.AddTasksResponse_Result, err error) error {
+func partlyAdded(req *v1.AddTasksRequest, results []*v1.AddTasksResponse_Result, err error) error {
 	if !slices.ContainsFunc(results, func(r *v1.AddTasksResponse_Result) bool { return r != nil }) {
 		return err
 	}
-	if reason.Of(err) != reason.DiskFull {
+	// A disk stays full for long, so repeating the request would not tell the caller which tasks are stored.
+	if reason.Of(err) != reason.DiskFull && (!req.GetItemErrors() || reason.From(err).Code() != codes.Unavailable) {
 		return partly(err)
 	}
-	// A disk stays full for long, so repeating the request would not tell the caller which tasks are stored.
 	for i, r := range results {
 		if r == nil {
-			results[i] = &v1.AddTasksResponse_Result{Id: tasks[i].GetId(), Error: reason.Item(err)}
+			results[i] = &v1.AddTasksResponse_Result{Id: req.GetTasks()[i].GetId(), Error: reason.Item(err)}
 		}
 	}
 	return nil

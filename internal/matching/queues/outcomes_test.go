@@ -25,7 +25,7 @@ func TestBatch_isRefusedOnlyIfNoPartitionMayHaveStoredItsPart(t *testing.T) {
 			}
 			return []*v1.AddTasksResponse_Result{{}}, nil
 		})
-		err = partlyAdded(make([]*v1.TaskSpec, 2), results, err)
+		err = partlyAdded(&v1.AddTasksRequest{Tasks: make([]*v1.TaskSpec, 2)}, results, err)
 		require.Equal(t, want, reason.Of(err), answers)
 		if err == nil {
 			require.Equal(t, answers, [2]string{results[0].GetError().GetReason(), results[1].GetError().GetReason()})

@@ -88,6 +88,26 @@ func (q *Queues) SignalTask(ctx context.Context, req *v1.SignalTaskRequest) (res
 	return resp, q.orGone(ctx, req.GetNamespace(), req.GetQueue(), req.GetId(), err)
 }
 
+// SendMessage sends a message; see StepService.
+func (q *Queues) SendMessage(ctx context.Context, req *v1.SendMessageRequest) (resp *v1.SendMessageResponse, err error) {
+	err = q.find(ctx, req.GetNamespace(), req.GetQueue(), req.GetId(), req.GetKey(), func(peer v1.MatchingServiceServer, h *v1.PartitionHeader) (outcome, error) {
+		r, err := peer.PartitionSendMessage(ctx, &v1.PartitionSendMessageRequest{Header: h, Request: req})
+		resp = r.GetResponse()
+		return cmp.Or(refusedOutcome(err), outcomeOf(r.GetEnded())), err
+	})
+	return resp, q.orGone(ctx, req.GetNamespace(), req.GetQueue(), req.GetId(), err)
+}
+
+// ResumeTask takes back a suspension; see StepService.
+func (q *Queues) ResumeTask(ctx context.Context, req *v1.ResumeTaskRequest) (*v1.ResumeTaskResponse, error) {
+	refusals, err := ends(ctx, q, req.GetNamespace(), req.GetQueue(), 1, func(int) []byte { return req.GetLeaseToken() },
+		func(peer v1.MatchingServiceServer, h *v1.PartitionHeader, _ []int) ([]error, error) {
+			_, err := peer.PartitionResumeTask(ctx, &v1.PartitionResumeTaskRequest{Header: h, Request: req})
+			return nil, err
+		}, func(err error) error { return err }, nil)
+	return &v1.ResumeTaskResponse{}, cmp.Or(append(refusals, err)...)
+}
+
 // RedriveFromStep redrives a task without some of its steps; see StepService.
 func (q *Queues) RedriveFromStep(ctx context.Context, req *v1.RedriveFromStepRequest) (resp *v1.RedriveFromStepResponse, err error) {
 	var unsure error // A second try could discard what the task has done since the first.

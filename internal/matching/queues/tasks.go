@@ -85,7 +85,7 @@ func (q *Queues) addTogether(ctx context.Context, req *v1.AddTasksRequest) (*v1.
 		return q.addSplit(ctx, e, k, req, resp)
 	})
 	if err != nil {
-		if err = partlyAdded(req.GetTasks(), resp.Results, err); err != nil {
+		if err = partlyAdded(req, resp.Results, err); err != nil {
 			return nil, err
 		}
 	}

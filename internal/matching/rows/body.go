@@ -463,3 +463,17 @@ func (t *Body) HasUnlistedParents() bool {
 	_, members := t.Extensions.Get(tagMembers)
 	return members || !listed
 }
+
+// Backoff returns the pause after a failed attempt. It grows exponentially, and a part of it depends on random, which is in [0, 1), so that
+// tasks that failed together are not retried together.
+func (p *RetryPolicy) Backoff(attempt int32, random float64) time.Duration {
+	if p.Initial == NoBackoff {
+		return 0
+	}
+	d := float64(p.Initial) * math.Pow(p.Multiplier, float64(attempt-1))
+	// Written this way round, the condition also holds if the power has overflowed to infinity or become NaN.
+	if !(d < float64(p.Max)) {
+		d = float64(p.Max)
+	}
+	return time.Duration(d - d*p.Jitter*random)
+}

@@ -27,6 +27,12 @@ func (c *checker) journal(key, _ []byte) {
 		c.intact(&StepName{}, "")
 	case key[partAt] == partSteps:
 		c.step()
+	case key[partAt] == partSent:
+		c.intact(&SentMessage{}, "; a repeated message is not recognised")
+	case key[partAt] == partSentSlots:
+		c.intact(&SentSlot{}, "")
+	case key[partAt] == partRewind:
+		c.intact(&RewindTo{}, "; the task is not redriven from its step")
 	default:
 		if chunk := new(LogChunk); c.intact(chunk, "; some lines of a log are lost") {
 			c.needHead(chunk.Seq)
@@ -40,10 +46,10 @@ func (c *checker) countChore(chore *Chore) {
 
 func (c *checker) step() {
 	s := new(Step)
-	if !c.intact(s, "; a step runs again, a signal is lost, or a wait for children lasts until its deadline") {
+	if !c.intact(s, "; a step runs again, a signal or message is lost, or a wait for children lasts until its deadline") {
 		return
 	}
-	if c.needHead(s.Seq); s.Type != StepChild && c.lacks(s.Index()) {
+	if c.needHead(s.Seq); s.Type.Indexed() && c.lacks(s.Index()) {
 		c.report(fmt.Sprintf("step %q cannot be found by its name", s.Name), "rebuild the index")
 		c.put(s.Index())
 	}
@@ -55,17 +61,28 @@ func (c *checker) needHead(seq uint64) {
 	if !c.lacks(j) {
 		return
 	}
-	err := c.view.Scan(SpaceJournals, journalKey(c.UID, seq, partSteps), journalKey(c.UID, seq+1, partHead), false, func(_, value []byte) bool {
+	var state RunState
+	var unread []UnreadMessage
+	extended := false
+	err := c.view.Scan(SpaceJournals, journalKey(c.UID, seq, partSteps), journalKey(c.UID, seq, partSent), false, func(_, value []byte) bool {
 		if s := new(Step); Decode(value, s) == nil {
 			j.Last, j.Entries, j.Bytes = max(j.Last, s.Number), j.Entries+1, j.Bytes+s.Size()
-			if j.Epoch, j.Advances = max(j.Epoch, s.Epoch), max(j.Advances, s.Advances); s.State == StepWaiting && s.Type != StepChild {
+			if j.Epoch, j.Advances = max(j.Epoch, s.Epoch), max(j.Advances, s.Advances); s.State == StepWaiting && s.Type.Called() {
 				j.Waiting = s.Number
+			}
+			extended = extended || s.Extensions != ""
+			state.Order = max(state.Order, s.Replay().Order)
+			if s.Type == StepMessage {
+				unread = append(unread, s.AsUnread())
 			}
 		} else if chunk := new(LogChunk); Decode(value, chunk) == nil {
 			j.LogLines, j.LogBytes = chunk.Last, j.LogBytes+chunk.Size()
 		}
 		return true
 	})
+	if extended {
+		j.Extend(state, nil, unread)
+	}
 	if c.err = cmp.Or(c.err, err); j.Size() > 0 {
 		c.report("the counts of a task's steps and log are missing", "recompute them")
 		c.put(j)

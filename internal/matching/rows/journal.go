@@ -12,8 +12,11 @@ import (
 //
 //	uid 0 seq 0              Journal: the counts of a task's entries and log
 //	uid 0 seq 1 signal name  StepName: the number of an entry
-//	uid 0 seq 2 number       Step: a step, a signal or a gathered child
+//	uid 0 seq 2 number       Step: a step, a signal, a message or a gathered child
 //	uid 0 seq 3 line         LogChunk: lines of the log, under the number of the last one
+//	uid 0 seq 4 hash         SentMessage
+//	uid 0 seq 5 slot         SentSlot
+//	uid 0 seq 6              RewindTo
 //	uid 1 time seq kind      Chore
 //	uid 2 seq                Gathered: a task here for which a caller waits
 const (
@@ -27,6 +30,9 @@ const (
 	partNames
 	partSteps
 	partLog
+	partSent
+	partSentSlots
+	partRewind
 )
 
 const (
@@ -49,7 +55,7 @@ type Journal struct {
 	Last           uint64
 	Entries, Bytes int64
 	Epoch          int32
-	// Waiting is the number of the wait that a worker has last begun, until that ends.
+	// Waiting is the number of the open wait with the first deadline.
 	Waiting uint64
 	// Advances counts the steps that have succeeded, begun to wait or followed a failure, and Failed says that one has failed for good since.
 	Advances int64
@@ -84,7 +90,18 @@ const (
 	StepAdd
 	StepChild
 	StepSignal
+	StepNextMessage
+	StepMessage
 )
+
+// Sent reports whether the entry is a signal or a message.
+func (t StepType) Sent() bool { return t == StepSignal || t == StepMessage }
+
+// Called reports whether the entry stands for a call of the handler.
+func (t StepType) Called() bool { return t != StepChild && !t.Sent() }
+
+// Indexed reports whether the entry has a StepName.
+func (t StepType) Indexed() bool { return t != StepChild && t != StepMessage }
 
 // StepState says how far an entry has come. The numbers are on disk, and match v1.StepState.
 type StepState uint8
@@ -95,6 +112,7 @@ const (
 	StepFailed
 	StepRetrying
 	StepWaiting
+	StepAbandoned
 )
 
 // Step is an entry of a journal.
@@ -145,7 +163,7 @@ func (s *Step) Size() int64 {
 		len(t.Queue) + len(t.Key) + len(t.Kind))
 }
 
-// Index returns the row by which the entry is found. A child has none.
+// Index returns the row by which the entry is found, if its type is Indexed.
 func (s *Step) Index() *StepName {
 	return &StepName{Seq: s.Seq, Signal: s.Type == StepSignal, Name: s.Name, Number: s.Number}
 }

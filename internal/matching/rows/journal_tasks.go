@@ -165,12 +165,14 @@ type JournalEdit struct {
 	Messages  []QueueMessage
 	Bytes     int64 // by which Meta.Bytes changes
 
-	// Flags are those that the task gains. Body is its body from now on, if it gains any or is resumed.
+	// Flags are those that the task gains. Body is its body from now on, if that changes or the task is resumed.
 	Flags TieFlags
 	Body  []byte
 	// For a leased task: its attempts count anew, and its Lease.WaitsUntil changes.
 	FirstAttempt bool
 	WaitUntil    *int64
+	// StepFailed sets Lease.RestartsAttempts.
+	StepFailed bool
 	// Resume is for a suspended task, and Redrive for a dead one.
 	Resume, Redrive bool
 

@@ -157,6 +157,18 @@ func BodyTies(body []byte) *Ties {
 	return readTies(&r)
 }
 
+// BodyHasFlag is BodyTies(body).Has(f) without allocating.
+func BodyHasFlag(body []byte, f TieFlags) bool {
+	r, tied := atTies(body)
+	if !tied {
+		return false
+	}
+	r.Bytes(8 + 1)
+	r.Bytes(int(r.Byte())) // key
+	r.strBytes()           // unique value
+	return TieFlags(r.uvarint())&f != 0
+}
+
 // BodyKey reads the key of a stored body, if it has one. The result aliases body.
 func BodyKey(body []byte) []byte {
 	r, tied := atTies(body)

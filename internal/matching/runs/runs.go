@@ -4,6 +4,7 @@ import (
 	"context"
 
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/base/feature"
 	"github.com/switchyard-dev/switchyard/internal/matching/job"
 	"github.com/switchyard-dev/switchyard/internal/matching/journal"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
@@ -33,7 +34,8 @@ func New(n *job.Node, e Engine) *Service { return &Service{n, e} }
 // Site describes a partition to package journal.
 func (svc *Service) Site(v rows.View, p job.Partition) journal.Site {
 	now, q := svc.Now(), p.Settings()
-	return journal.Site{View: v, ID: p.ID(), UID: p.UID(), Wall: now, Time: p.Time(), Drift: p.Clock(now).Drift, MaxAttempts: q.MaxAttempts, Ordered: q.Ordered}
+	return journal.Site{View: v, ID: p.ID(), UID: p.UID(), Wall: now, Time: p.Time(), Drift: p.Clock(now).Drift, MaxAttempts: q.MaxAttempts, Ordered: q.Ordered,
+		Retry: q.Retry, OldFormat: svc.Level.Level() < feature.Fifth}
 }
 
 // maxEffort is the journal.Run.Effort beyond which further tasks are left to another write.

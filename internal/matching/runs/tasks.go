@@ -4,10 +4,12 @@ import (
 	"cmp"
 	"context"
 
+	"github.com/switchyard-dev/switchyard/api"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/matching/job"
 	"github.com/switchyard-dev/switchyard/internal/matching/journal"
 	"github.com/switchyard-dev/switchyard/internal/matching/queues"
+	"github.com/switchyard-dev/switchyard/internal/matching/routing"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
 	"github.com/switchyard-dev/switchyard/internal/matching/search"
 	"github.com/switchyard-dev/switchyard/internal/shard/storage"
@@ -64,6 +66,41 @@ func (svc *Service) PartitionSignalTask(ctx context.Context, preq *v1.PartitionS
 		return nil, err
 	}
 	return resp, nil
+}
+
+func (svc *Service) PartitionSendMessage(ctx context.Context, preq *v1.PartitionSendMessageRequest) (*v1.PartitionSendMessageResponse, error) {
+	req := preq.GetRequest()
+	resp := &v1.PartitionSendMessageResponse{}
+	err := svc.editTask(ctx, preq.GetHeader(), req, func(r *journal.Run, f *rows.Found) (err error) {
+		resp.Response, err = r.Send(req.GetName(), req.GetMessageId(), req.GetValue())
+		if resp.Response == nil {
+			return cmp.Or(err, queues.GoneError(req.GetId(), f))
+		}
+		resp.Response.State = v1.TaskState(search.StateOf(f, search.Clock{Now: r.Wall, Drift: r.Drift}))
+		resp.Ended = Ended(f, r.ID)
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	return resp, nil
+}
+
+func (svc *Service) PartitionResumeTask(ctx context.Context, preq *v1.PartitionResumeTaskRequest) (*v1.PartitionResumeTaskResponse, error) {
+	req := preq.GetRequest()
+	token, ok := routing.ParseToken(req.GetLeaseToken())
+	if !ok {
+		return nil, queues.ErrInvalidToken
+	}
+	task := &v1.GetTaskRequest{Namespace: req.GetNamespace(), Queue: req.GetQueue(), Id: token.ID.String()}
+	err := svc.editTask(ctx, preq.GetHeader(), task, func(r *journal.Run, _ *rows.Found) error {
+		r.Resume(token.Nonce, min(max(req.GetLinger().AsDuration(), 0), api.MaxLinger))
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	return &v1.PartitionResumeTaskResponse{}, nil
 }
 
 func (svc *Service) PartitionRedriveFromStep(ctx context.Context, preq *v1.PartitionRedriveFromStepRequest) (*v1.PartitionRedriveFromStepResponse, error) {

@@ -132,7 +132,7 @@ func (svc *Service) PartitionRecordSteps(ctx context.Context, preq *v1.Partition
 		return nil, err
 	}
 	for i, record := range records {
-		if refused[i] == nil {
+		if refused[i] == nil && record.GetType() != v1.StepType_STEP_TYPE_CONTINUE {
 			refused[i] = svc.engine.CheckChildren(ctx, at.Namespace, record.GetChildren())
 		}
 	}
@@ -189,6 +189,13 @@ func (svc *Service) PartitionReadJournal(ctx context.Context, preq *v1.Partition
 	if err = cmp.Or(invalid, err); err != nil {
 		return nil, err
 	}
+	after := int32(-1)
+	if req.After != nil {
+		after = req.GetAfter()
+		if err := svc.refresh(ctx, at, req); err != nil {
+			return nil, err
+		}
+	}
 	resp := &v1.ReadJournalResponse{}
 	err = svc.With(ctx, at, func(p job.Partition) error {
 		t, err := parseToken(p, req.GetLeaseToken())
@@ -197,13 +204,17 @@ func (svc *Service) PartitionReadJournal(ctx context.Context, preq *v1.Partition
 		}
 		// A process that has crashed under this lease may have a step on its way.
 		err = locked(ctx, p, []uint64{t.Seq}, func() (err error) {
+			var refusal error
 			resp.Journal, err = job.View(ctx, p, func(v *storage.View) (*v1.Journal, error) {
-				if l, err := rows.FindLease(v, t); l == nil {
+				l, err := rows.FindLease(v, t)
+				if l == nil {
 					return nil, err
 				}
-				return journal.ForWorker(svc.Site(v, p), t.Seq, from, new(int64(api.PageBytes)))
+				site := svc.Site(v, p)
+				refusal = journal.OpenLeased(site, t.Seq, l).CheckLease()
+				return journal.EndedAfter(site, t.Seq, from, after, new(int64(api.PageBytes)))
 			})
-			return svc.StoreError(err)
+			return cmp.Or(svc.StoreError(err), refusal)
 		})
 		if err == nil && resp.Journal == nil {
 			return cmp.Or(svc.engine.WhyLost(ctx, p, t))
@@ -214,6 +225,15 @@ func (svc *Service) PartitionReadJournal(ctx context.Context, preq *v1.Partition
 		return nil, err
 	}
 	return &v1.PartitionReadJournalResponse{Response: resp}, nil
+}
+
+// refresh ends the waits that are due. While their task is leased, no chore does that.
+func (svc *Service) refresh(ctx context.Context, at routing.Partition, task leased) error {
+	errs, err := editLeased(ctx, svc, at, []leased{task}, func(r *journal.Run, _ int) error {
+		r.Refresh()
+		return nil
+	})
+	return cmp.Or(err, errs[0])
 }
 
 // polledBytes is the room for journals in the answer to a poll.

@@ -1,0 +1,121 @@
+package journal
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/switchyard-dev/switchyard/api/reason"
+	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+)
+
+// reopens reports whether a step has failed, and no step has followed that.
+func (r *Run) reopens(s *entry) bool {
+	return s.State == rows.StepFailed && s.Type.Called() && s.Advances == r.head.Advances
+}
+
+// rewind prepares the journal of a task that was redriven.
+func (r *Run) rewind() {
+	if from := (&rows.RewindTo{Seq: r.task.Seq}); r.get(from) {
+		r.delete(from)
+		if first := r.named(from.Name, false); first != nil {
+			r.discardFrom(first)
+			return
+		}
+	}
+	all := r.current()
+	firstFailure := r.state.Order
+	for _, s := range all {
+		if r.reopens(s) {
+			firstFailure = min(firstFailure, s.replay.Order)
+			r.reopen(s)
+		}
+	}
+	r.reopenAbandoned(all, firstFailure)
+	r.head.Failed = false
+}
+
+func (r *Run) reopen(s *entry) {
+	s.replay = rows.Replay{Digest: s.replay.Digest}
+	r.save(s, rows.StepRetrying)
+}
+
+// reopenAbandoned reopens the steps that were abandoned after an outcome that is being undone, and so perhaps because of it.
+func (r *Run) reopenAbandoned(entries []*entry, after int32) {
+	for _, s := range entries {
+		switch {
+		case s.State != rows.StepAbandoned || s.replay.Order <= after:
+		case s.Attempts == 0:
+			r.discard(s)
+		default:
+			r.reopen(s)
+		}
+	}
+}
+
+// RedriveFrom runs a dead, retrying or suspended task again without a step and the later ones, and returns their number.
+func (r *Run) RedriveFrom(name string) (discarded int32, _ error) {
+	dead := r.task.State == rows.StoredDead
+	if !r.task.CanRewind() {
+		return 0, refusal(reason.TaskNotDead, "task %s is neither dead, suspended nor waiting for a retry", r.task.ID)
+	}
+	first := r.named(name, false)
+	if first == nil {
+		return 0, refusal(reason.StepNotFound, "task %s has no such step", r.task.ID)
+	}
+	discarded = r.discardFrom(first)
+	r.edit.Redrive = dead
+	r.edit.Resume = !dead
+	if r.task.State == rows.StoredScheduled {
+		r.edit.Task.Held = rows.Held{Attempt: r.task.Attempt, LastError: r.task.LastError}
+	}
+	return discarded, nil
+}
+
+func (r *Run) discardFrom(first *entry) (discarded int32) {
+	later := slices.DeleteFunc(r.between(first.Number, rows.SeqEnd), func(s *entry) bool { return s.Type.Sent() })
+	r.cancel(later)
+	for _, s := range later {
+		r.discard(s)
+		if s.Type.Called() {
+			discarded++
+		}
+	}
+	if first.replay.Order > 0 {
+		r.reopenAbandoned(r.between(r.state.First, first.Number), first.replay.Order)
+	}
+	// Otherwise a wrong signal could never be corrected.
+	r.discardSignalOf(first)
+	for _, s := range later {
+		// The same goes for a message that the handler could not read. If it has gone on from there, it gets the message again.
+		if s != first || discarded > 1 {
+			r.returnMessage(s)
+		}
+	}
+	r.head.Epoch++
+	r.head.Advances++ // Earlier failures stay, since they have led to this step.
+	r.head.Failed = false
+	r.noteFailure("")
+	return discarded
+}
+
+// standingFailure returns the step of whose error a task has died, if a redrive would only bring that error again.
+func (r *Run) standingFailure() *string {
+	var name *string
+	for _, s := range r.current() {
+		if s.State != rows.StepFailed || !s.Type.Called() {
+			continue
+		}
+		if r.reopens(s) && !slices.ContainsFunc(r.childrenOf(s), resultDidNotFit) {
+			return nil
+		}
+		// Workers do not say which step an uncaught error has come from, but they pass on its message.
+		message, _, _ := strings.Cut(s.Error.Message, "\n")
+		if strings.Contains(r.task.LastError, message[:min(len(message), comparedBytes)]) {
+			name = &s.Name
+		}
+	}
+	return name
+}
+
+// comparedBytes is less than what stays of the beginning of a long error.
+const comparedBytes = 200
