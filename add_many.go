@@ -107,8 +107,8 @@ func (m *manyAdds) run(ctx context.Context) error {
 	ctx, cancel := m.adder.client.bounded(ctx)
 	defer cancel()
 
-	send := func(call *addCall, items []int) {
-		if err := m.send(ctx, call, items); err != nil {
+	send := func(call *addCall, items []int, answered func()) {
+		if err := m.send(ctx, call, items, answered); err != nil {
 			mu.Lock()
 			if first == nil || errclass.OverQuota(first) {
 				first = err
@@ -135,20 +135,22 @@ func (m *manyAdds) run(ctx context.Context) error {
 		}
 		if slices.ContainsFunc(items, func(i int) bool { return m.tasks[i].orderMatters() }) {
 			wg.Wait()
-			send(call, items)
+			send(call, items, func() {})
 			m.stopKeys(items)
 			continue
 		}
 		if next == len(m.tasks) { // the last one needs no goroutine
-			send(call, items)
+			send(call, items, func() {})
 			break
 		}
 		window <- struct{}{}
 		wg.Add(1)
 		go func() {
 			defer wg.Done()
-			send(call, items)
-			<-window
+			// Tasks that wait for their partition must not hold up the later ones of other partitions.
+			leave := sync.OnceFunc(func() { <-window })
+			defer leave()
+			send(call, items, leave)
 		}()
 	}
 	wg.Wait()
@@ -197,8 +199,9 @@ func (m *manyAdds) encode(call *addCall, i int) bool {
 	return true
 }
 
-// send sends the items of call, and again those that failed for a moment.
-func (m *manyAdds) send(ctx context.Context, call *addCall, items []int) error {
+// send sends the items of call, and again those that failed for a moment. It calls answered once some partitions have
+// answered and others are unavailable.
+func (m *manyAdds) send(ctx context.Context, call *addCall, items []int, answered func()) error {
 	var err error
 	tries := m.adder.client.attempts(opAdd)
 	defer func() { tries.end(err) }()
@@ -238,9 +241,13 @@ func (m *manyAdds) send(ctx context.Context, call *addCall, items []int) error {
 				again = append(again, item)
 			}
 		}
+		outage := m.noteUnavailable(items, &past)
+		if outage != nil {
+			answered()
+		}
 		if len(again) == 0 || !call.again(ctx, &tries, err) {
 			call.recycle()
-			return nil
+			return outage
 		}
 		items = again
 		call.reset(0)
@@ -252,6 +259,20 @@ func (m *manyAdds) send(ctx context.Context, call *addCall, items []int) error {
 			m.encode(call, item) // it was encoded before
 		}
 	}
+}
+
+// noteUnavailable treats the items of unavailable partitions like a request that has failed whole, and returns the error of one.
+func (m *manyAdds) noteUnavailable(items []int, past *errclass.PastTries) (outage error) {
+	for _, item := range items {
+		if err := m.results[item].Err; err != nil && reason.From(err).Code() == codes.Unavailable {
+			past.Note(err)
+			m.known[item] = !past.Unsure
+			if past.Unsure || errclass.Outage(err) {
+				outage = past.Explain(err)
+			}
+		}
+	}
+	return outage
 }
 
 // refuse makes err the result of items, if it says that its request had no effect.

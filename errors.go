@@ -40,6 +40,7 @@ var (
 	ErrOverloaded           = sentinel(reason.Overloaded, "the server is overloaded")
 	ErrTaskNotKept          = sentinel(reason.TaskNotKept, "the task is not a completed one that is kept")
 	ErrCheckpointTooLarge   = sentinel(reason.CheckpointTooLarge, "the checkpoint is too large")
+	ErrTooManyMessages      = sentinel(reason.TooManyMessages, "the task has too many unread messages")
 	ErrSignalExists         = sentinel(reason.SignalExists, "the task has that signal with another value")
 
 	// ErrLeaseLost is also the cause of the cancellation when a job's context

@@ -53,6 +53,8 @@ type Job struct {
 	more   *jobExtras
 	// journal is the page that came with the poll, or nil.
 	journal *v1.Journal
+	// suspended is set once a handler with steps has ended with a release. The seat's mutex guards it.
+	suspended *recorder
 	// received is when its poll returned, which stands for the start of its lease.
 	received time.Time
 	// next is the following job of its group, until the group starts.

@@ -83,6 +83,9 @@ const (
 	featureCompleteAndPoll = "complete_and_poll"
 	featureFailureHandlers = "failure_handlers"
 	featureSteps           = "steps"
+	featureParallelWaits   = "parallel_waits"
+	featureMessages        = "messages"
+	featureStepOperations  = "step_operations"
 	featureRateBurst       = "rate_burst"
 	featureOnlyKinds       = "only_kinds"
 )
@@ -220,6 +223,11 @@ func (c *Client) requireSettings(ctx context.Context, timeout, keepResult, keepC
 func (c *Client) requireForTask(ctx context.Context, t *Task) error {
 	if t.OnFailure != nil {
 		if err := c.require(ctx, featureFailureHandlers, "OnFailure"); err != nil {
+			return err
+		}
+	}
+	if t.ChildrenInherit {
+		if err := c.require(ctx, featureParallelWaits, "ChildrenInherit"); err != nil {
 			return err
 		}
 	}

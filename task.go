@@ -85,6 +85,9 @@ type Task struct {
 	KeepCompleted time.Duration
 	// OnFailure is a task to add when this one becomes dead or expires.
 	OnFailure *FailureHandler
+	// ChildrenInherit gives the children of its steps, and theirs, its Priority and
+	// its FairnessKey, unless they have their own.
+	ChildrenInherit bool
 }
 
 // UnlimitedAttempts is the MaxAttempts of a task that is retried until it
@@ -307,6 +310,8 @@ type TaskInfo struct {
 	// WaitingAt is the step at which the task is suspended, until RunAt at the
 	// latest. Only Get sets it.
 	WaitingAt string
+	// Step is the step at which the task waits, or has last failed.
+	Step string
 }
 
 // Death says where and why a task died.
@@ -385,7 +390,7 @@ func taskInfoOf(t *v1.Task) *TaskInfo {
 		Progress: progressOf(t.GetProgress()), Checkpoint: valueOf(t.GetCheckpoint()), Failure: failureOf(t.GetErrorParts()),
 		WorkerVersion: t.GetWorkerVersion(),
 		Timeout:       t.GetTimeout().AsDuration(), KeepResult: t.GetKeepResult().AsDuration(), KeepCompleted: keepOf(t.GetKeepCompleted()),
-		OnFailure: failureHandlerOf(t.GetOnFailure()), WaitingAt: t.GetRun().GetWaiting().GetName(),
+		OnFailure: failureHandlerOf(t.GetOnFailure()), WaitingAt: t.GetRun().GetWaiting().GetName(), Step: t.GetStep(),
 		Caller: TaskRef{ID: t.GetCaller().GetId(), Queue: t.GetCaller().GetQueue(), Key: t.GetCaller().GetKey()},
 	}
 }
@@ -413,6 +418,6 @@ func taskOf(t *v1.TaskSpec) Task {
 		Priority: int(t.GetPriority()), FairnessKey: t.GetFairnessKey(), FairnessWeight: float64(t.GetFairnessWeight()),
 		Key: t.GetKey(), Unique: Unique{t.GetUnique()}, JSON: t.GetJsonBytes() || t.GetPayloadFormat() == v1.PayloadFormat_PAYLOAD_FORMAT_JSON,
 		Timeout: t.GetTimeout().AsDuration(), KeepResult: t.GetKeepResult().AsDuration(), KeepCompleted: keepOf(t.GetKeepCompleted()),
-		OnFailure: failureHandlerOf(t.GetOnFailure()),
+		OnFailure: failureHandlerOf(t.GetOnFailure()), ChildrenInherit: t.GetChildrenInherit(),
 	}
 }

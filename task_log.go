@@ -18,7 +18,7 @@ import (
 // its steps, lines below slog.LevelWarn are left out.
 func (j *Job) Log(level slog.Level, text string) {
 	if r := j.recorder(); r.logs(level) {
-		r.writeLine(level, "", text)
+		r.writeLine(level, attempt.Step{}, text)
 	}
 }
 
@@ -62,7 +62,7 @@ func (h logHandler) Enabled(ctx context.Context, level slog.Level) bool {
 
 func (h logHandler) Handle(ctx context.Context, record slog.Record) error {
 	if r := h.recorder(ctx); r.logs(record.Level) {
-		step, _ := ctx.Value(attempt.StepKey{}).(string)
+		step, _ := ctx.Value(attempt.StepKey{}).(attempt.Step)
 		r.writeLine(record.Level, step, h.text(ctx, record))
 	}
 	if !h.next.Enabled(ctx, record.Level) {
@@ -101,6 +101,10 @@ func (r *recorder) logs(level slog.Level) bool {
 	return r != nil && r.worker.opts.TaskLogs && (level >= slog.LevelWarn || !r.replaying.Load())
 }
 
-func (r *recorder) writeLine(level slog.Level, step, text string) {
-	r.log.Add(&v1.LogLine{Text: text, Level: strings.ToLower(level.String()), Step: step, Time: timestamppb.Now()})
+func (r *recorder) writeLine(level slog.Level, step attempt.Step, text string) {
+	line := &v1.LogLine{Text: text, Level: strings.ToLower(level.String()), Step: step.Name, Time: timestamppb.Now()}
+	if step.Attempt > 0 {
+		line.StepAttempt = &step.Attempt
+	}
+	r.log.Add(line)
 }

@@ -22,17 +22,9 @@ func (c *Client) StepService() v1.StepServiceClient { return c.steps }
 // Value. The task keeps it until its handler calls steps.Receive. Each name holds
 // one value: sending that again has no effect, and another one gets ErrSignalExists.
 func (c *Client) Signal(ctx context.Context, task TaskRef, name string, value any) (err error) {
-	encoded, ok := value.(Value)
-	if !ok {
-		if encoded, err = JSONValue(value); err != nil {
-			return fmt.Errorf("encode signal %q: %w", name, err)
-		}
-	}
-	if err := c.require(ctx, featureSteps, "signals"); err != nil {
+	encoded, err := c.encodeSent(ctx, featureSteps, "signal", name, value)
+	if err != nil {
 		return err
-	}
-	if size := len(encoded.Data); size > c.requestRoom(c.peekFacts()) {
-		return reason.New(codes.InvalidArgument, reason.InvalidStep, nil, "signal %q: its value has %d bytes, more than fit into a request", name, size)
 	}
 	request := &v1.SignalTaskRequest{Namespace: c.opts.namespace, Queue: task.Queue, Id: task.ID, Key: task.Key, Name: name, Value: encoded.proto()}
 	return c.do(ctx, "signal task", task.ID, func(ctx context.Context, _ bool) error {
@@ -40,7 +32,67 @@ func (c *Client) Signal(ctx context.Context, task TaskRef, name string, value an
 	})
 }
 
-// RedriveFromStep redrives a dead task. The named step and all later ones run
+// encodeSent encodes the value of a signal or a message.
+func (c *Client) encodeSent(ctx context.Context, feature, what, name string, value any) (_ Value, err error) {
+	encoded, ok := value.(Value)
+	if !ok {
+		if encoded, err = JSONValue(value); err != nil {
+			return Value{}, fmt.Errorf("encode %s %q: %w", what, name, err)
+		}
+	}
+	if err := c.require(ctx, feature, what+"s"); err != nil {
+		return Value{}, err
+	}
+	if size := len(encoded.Data); size > c.requestRoom(c.peekFacts()) {
+		return Value{}, reason.New(codes.InvalidArgument, reason.InvalidStep, nil, "%s %q: its value has %d bytes, more than fit into a request", what, name, size)
+	}
+	return encoded, nil
+}
+
+// SendOptions are the settings of SendWith.
+type SendOptions struct {
+	// ID makes it safe to repeat the call: a message with the name and the ID of one
+	// of the task's last 10,000 has no effect. By default it is random.
+	ID string
+}
+
+// Sent is what has become of a message.
+type Sent struct {
+	// State is that of the task before the message. A dead task keeps it for its redrive.
+	State TaskState
+	// AlreadySent says that the task had got the ID before, and Received that a wait has consumed the message.
+	AlreadySent, Received bool
+	// Unread is the number of the task's unread messages.
+	Unread int
+}
+
+// Send sends a task a message, whose value is encoded like that of a signal.
+// Messages queue up, and each steps.NextMessage consumes one. If the task has
+// ended, the error says how. See also ErrTooManyMessages.
+func (c *Client) Send(ctx context.Context, task TaskRef, name string, value any) (Sent, error) {
+	return c.SendWith(ctx, task, name, value, SendOptions{})
+}
+
+// SendWith is like Send, with options.
+func (c *Client) SendWith(ctx context.Context, task TaskRef, name string, value any, opts SendOptions) (Sent, error) {
+	encoded, err := c.encodeSent(ctx, featureMessages, "message", name, value)
+	if err != nil {
+		return Sent{}, err
+	}
+	request := &v1.SendMessageRequest{
+		Namespace: c.opts.namespace, Queue: task.Queue, Id: task.ID, Key: task.Key, Name: name, Value: encoded.proto(), MessageId: cmp.Or(opts.ID, NewID()),
+	}
+	response := &v1.SendMessageResponse{}
+	err = c.do(ctx, "send a message to task", task.ID, func(ctx context.Context, _ bool) error {
+		return c.hot.Invoke(ctx, v1.StepService_SendMessage_FullMethodName, request, response)
+	})
+	if err != nil {
+		return Sent{}, err
+	}
+	return Sent{State: taskStateOf(response.State), AlreadySent: response.AlreadySent && opts.ID != "", Received: response.Received, Unread: int(response.Unread)}, nil
+}
+
+// RedriveFromStep redrives a dead, retrying or suspended task. The named step and all later ones run
 // again, with new keys.
 func (c *Client) RedriveFromStep(ctx context.Context, task TaskRef, step string) error {
 	if err := c.require(ctx, featureSteps, "RedriveFromStep"); err != nil {
@@ -67,6 +119,9 @@ type LogLine struct {
 	Level, Step, Text string
 	// Dropped is set for a line that only says that so many are missing.
 	Dropped int64
+	// Run rises with each start of the handler, and StepAttempt with each of a step's own
+	// attempts. If either changes between two lines of a step, its function has started again.
+	Run, StepAttempt int
 }
 
 // logWait is how long one request of FollowLog waits.
@@ -127,7 +182,8 @@ func linesOf(page *v1.ReadLogResponse) (lines []LogLine) {
 	for _, l := range page.GetLines() {
 		skipTo(l.GetNumber() - 1)
 		last = l.GetNumber()
-		lines = append(lines, LogLine{Number: last, Time: timeOf(l.GetTime()), Attempt: int(l.GetAttempt()), Level: l.GetLevel(), Step: l.GetStep(), Text: l.GetText()})
+		lines = append(lines, LogLine{Number: last, Time: timeOf(l.GetTime()), Attempt: int(l.GetAttempt()), Level: l.GetLevel(), Step: l.GetStep(), Text: l.GetText(),
+			Run: int(l.GetRun()), StepAttempt: int(l.GetStepAttempt())})
 	}
 	skipTo(page.GetCursor())
 	return lines

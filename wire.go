@@ -272,7 +272,7 @@ type addRequest struct {
 }
 
 func (r *addRequest) wireSize() int {
-	size := len(r.prefix)
+	size := len(r.prefix) + len(r.suffix())
 	for _, call := range r.calls {
 		size += len(call.encoded)
 	}
@@ -284,7 +284,15 @@ func (r *addRequest) appendWire(dst []byte) []byte {
 	for _, call := range r.calls {
 		dst = append(dst, call.encoded...)
 	}
-	return dst
+	return append(dst, r.suffix()...)
+}
+
+// suffix sets item_errors in a request with several tasks.
+func (r *addRequest) suffix() string {
+	if len(r.calls) == 1 && len(r.calls[0].outcomes) <= 1 {
+		return ""
+	}
+	return "\x28\x01"
 }
 
 // TaskID returns that of the first task, whose first field it is.
@@ -534,11 +542,14 @@ func (t *Task) orderMatters() bool { return t.Key != "" || t.Unique.spec != nil 
 // tasks have none, so this is left to the generated code.
 func encodeTies(t *Task) ([]byte, error) {
 	if t.Unique.spec == nil && !t.refers() && t.BatchSize == 0 && !t.IgnoreFailedDependencies &&
-		t.Timeout == 0 && t.KeepResult == 0 && t.KeepCompleted == 0 && t.OnFailure == nil {
+		t.Timeout == 0 && t.KeepResult == 0 && t.KeepCompleted == 0 && t.OnFailure == nil && !t.ChildrenInherit {
 		return nil, nil
 	}
 	spec := &v1.TaskSpec{Unique: t.Unique.spec, BatchSize: int64(t.BatchSize), IgnoreFailedDependencies: t.IgnoreFailedDependencies,
 		Timeout: durationProto(t.Timeout), KeepResult: durationProto(t.KeepResult), KeepCompleted: keepProto(t.KeepCompleted), OnFailure: t.OnFailure.proto()}
+	if t.ChildrenInherit {
+		spec.ChildrenInherit = new(true)
+	}
 	for _, ref := range t.After {
 		spec.After = append(spec.After, ref.proto())
 	}

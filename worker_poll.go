@@ -208,6 +208,7 @@ func (s *source) fetch(ctx context.Context, n int, wait time.Duration, riders []
 		StickyWorker:     w.opts.Sticky,
 		QueueMustExist:   s.seen.Load(),
 		Isolates:         true,
+		JournalVersion:   api.JournalParallel,
 		HeartbeatSeconds: int32(longestSilence / time.Second),
 		PollId:           newPollID(),
 		AbandonSeconds:   int32(min((wait+polling.Grace+abandonMargin)/time.Second, api.MaxAbandonSeconds)),

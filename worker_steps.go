@@ -3,7 +3,11 @@ package switchyard
 import (
 	"cmp"
 	"context"
+	"errors"
 	"log/slog"
+	"math"
+	"reflect"
+	"runtime"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -11,6 +15,7 @@ import (
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
@@ -35,6 +40,9 @@ func (j *jobContext) Value(key any) any {
 		}
 	case attempt.Key:
 		if r := (*Job)(j).recorder(); r != nil {
+			return r
+		}
+		if r := (*Job)(j).suspendedRecorder(); r != nil {
 			return r
 		}
 	}
@@ -76,15 +84,30 @@ func (j *Job) recorder() *recorder {
 	return s.recorder.Load()
 }
 
+// suspendedRecorder lets a goroutine that has outlasted its handler reach the run, which may have to be resumed.
+func (j *Job) suspendedRecorder() *recorder {
+	j = j.own()
+	if j.seat == nil {
+		return nil
+	}
+	j.seat.mu.Lock()
+	defer j.seat.mu.Unlock()
+	return j.suspended
+}
+
 // end returns the outcome of a handler that has returned err, once its steps and lines are stored.
 func (r *recorder) end(err error) error {
-	if run := r.Run(func() attempt.Run { return nil }); run != nil {
+	run := r.Run(func() attempt.Run { return nil })
+	if run != nil {
 		err = run.End(err)
 	}
 	r.log.Close()
 	s := r.job.seat
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if errors.Is(err, ErrRelease) && run != nil {
+		r.job.suspended = r
+	}
 	if r.restarted.Load() && s.lost == nil { // Otherwise others may be reading the job.
 		r.job.Attempt = 1
 	}
@@ -101,6 +124,7 @@ func (r *recorder) Run(first func() attempt.Run) attempt.Run {
 }
 
 func (r *recorder) TaskID() string { return r.job.ID }
+func (r *recorder) Kind() string   { return r.job.Kind }
 func (r *recorder) CaughtUp()      { r.replaying.Store(false) }
 
 // Stopping is also true after a wait for disk space has used up some of the timeout. The next step gets a new one with a new lease.
@@ -146,20 +170,87 @@ func onlyItem[R interface{ GetError() *v1.ItemError }](results []R) error {
 	return reason.FromItem(results[0].GetError())
 }
 
-func (r *recorder) Journal() (*v1.Journal, error) {
-	first := r.job.journal
-	all := &v1.Journal{Steps: slices.Clip(first.GetSteps()), Epoch: first.GetEpoch()}
-	for token := first.GetNextPageToken(); token != ""; {
-		request := &v1.ReadJournalRequest{Namespace: r.worker.client.opts.namespace, Queue: r.queue, LeaseToken: r.job.token, PageToken: token}
+// readPages adds the pages that a request leads to.
+func (r *recorder) readPages(all *v1.Journal, request *v1.ReadJournalRequest) error {
+	request.Namespace = r.worker.client.opts.namespace
+	request.Queue = r.queue
+	request.LeaseToken = r.job.token
+	for {
 		response := &v1.ReadJournalResponse{}
 		if err := r.call(r.ctx, v1.StepService_ReadJournal_FullMethodName, request, response, func() error { return nil }); err != nil {
+			return err
+		}
+		page := response.GetJournal()
+		if request.PageToken == "" {
+			all.Order = new(page.GetOrder())
+		}
+		all.Steps = append(all.Steps, page.GetSteps()...)
+		request.PageToken = page.GetNextPageToken()
+		if request.PageToken == "" {
+			return nil
+		}
+	}
+}
+
+func (r *recorder) EndedAfter(order int32) (*v1.Journal, error) {
+	ended := &v1.Journal{}
+	if err := r.readPages(ended, &v1.ReadJournalRequest{After: &order}); err != nil {
+		return nil, err
+	}
+	return ended, nil
+}
+
+func (r *recorder) RequireParallel(what string) error {
+	return r.worker.client.require(r.ctx, featureParallelWaits, what)
+}
+
+func (r *recorder) Resume(linger time.Duration) {
+	request := &v1.ResumeTaskRequest{Namespace: r.worker.client.opts.namespace, Queue: r.queue, LeaseToken: r.job.token, Linger: durationpb.New(linger)}
+	err := r.worker.client.do(context.WithoutCancel(r.ctx), "resume task", r.job.ID, func(ctx context.Context, _ bool) error {
+		return r.worker.client.hot.Invoke(ctx, v1.StepService_ResumeTask_FullMethodName, request, &v1.ResumeTaskResponse{})
+	})
+	if err != nil {
+		r.Warn("cannot resume a task that was suspended while one of its goroutines was busy", "err", err)
+	}
+}
+
+func (r *recorder) Warn(text string, args ...any) {
+	r.worker.log.write(slog.LevelWarn, text, text, append([]any{"id", r.job.ID, "kind", r.job.Kind}, args...)...)
+}
+
+func (r *recorder) Policy(maxAttempts int, retry any) (int32, *v1.RetryPolicy) {
+	return int32(min(cmp.Or(maxAttempts, r.job.MaxAttempts), math.MaxInt32)), retry.(*RetryPolicy).proto()
+}
+
+func (r *recorder) TimeLeft() time.Duration {
+	return cmp.Or(r.job.Timeout, math.MaxInt64) - time.Since(r.job.received)
+}
+
+func (r *recorder) InHandler() bool {
+	handle := reflect.ValueOf((*Worker).handle).Pointer()
+	var callers [128]uintptr
+	for _, pc := range slices.Backward(callers[:runtime.Callers(2, callers[:])]) {
+		if f := runtime.FuncForPC(pc - 1); f != nil && f.Entry() == handle {
+			return true
+		}
+	}
+	return false
+}
+
+func (r *recorder) Journal() (*v1.Journal, error) {
+	first := cmp.Or(r.job.journal, &v1.Journal{})
+	all := &v1.Journal{Steps: slices.Clip(first.Steps), Epoch: first.Epoch, Order: first.Order, Linger: first.Linger}
+	if first.NextPageToken != "" {
+		if err := r.readPages(all, &v1.ReadJournalRequest{PageToken: first.NextPageToken}); err != nil {
 			return nil, err
 		}
-		all.Steps, token = append(all.Steps, response.GetJournal().GetSteps()...), response.GetJournal().GetNextPageToken()
 	}
 	// A step that could never be recorded must not run.
-	if c := r.worker.client; !c.facts(r.ctx).has(featureSteps) {
-		return all, c.require(r.ctx, featureSteps, "steps")
+	if err := r.worker.client.require(r.ctx, featureSteps, "steps"); err != nil {
+		return all, err
+	}
+	if all.Order == nil && r.worker.client.peekFacts().Has(featureParallelWaits) {
+		all.Order = new(int32(0))
 	}
 	if r.worker.opts.Sticky != "" {
 		return all, reason.New(codes.InvalidArgument, reason.InvalidStep, nil, "a task in a sticky queue cannot have steps")
@@ -167,7 +258,7 @@ func (r *recorder) Journal() (*v1.Journal, error) {
 	return all, nil
 }
 
-func (r *recorder) Record(record *v1.RecordStepsRequest_Record) (*v1.Step, error) {
+func (r *recorder) Record(record *v1.RecordStepsRequest_Record) (*v1.RecordStepsResponse_Result, error) {
 	c := r.worker.client
 	if size := proto.Size(record); size > c.requestRoom(c.peekFacts()) {
 		return nil, reason.New(codes.InvalidArgument, reason.InvalidStep, nil, "step %q: it has %d bytes, more than fit into a request", record.Name, size)
@@ -187,7 +278,10 @@ func (r *recorder) Record(record *v1.RecordStepsRequest_Record) (*v1.Step, error
 	if response.Results[0].GetAttempt() == 1 {
 		r.restarted.Store(true)
 	}
-	return response.Results[0].GetStep(), nil
+	if warning := response.Results[0].GetWarning(); warning != "" {
+		r.Warn("a task's journal is near its limit", "warning", warning)
+	}
+	return response.Results[0], nil
 }
 
 func (r *recorder) Describe(err error) (*v1.TaskError, bool) {

@@ -21,29 +21,24 @@ type Child struct {
 
 // Add adds a task exactly once, and does not wait for it. The task reaches its queue a moment later.
 func Add(ctx context.Context, name, queue string, task switchyard.Task) (ref switchyard.TaskRef, err error) {
-	add := &record{Name: name, Type: v1.StepType_STEP_TYPE_ADD}
-	err = step(ctx, name, add.Type, func(r *run) (*v1.Step, error) { return r.start(ctx, add, []Child{{queue, task}}) }, func(_ *run, s *v1.Step) error {
-		ref = refOf(s.GetTask())
-		return nil
+	children := []Child{{queue, task}}
+	err = step(ctx, plan{
+		name: name, kind: v1.StepType_STEP_TYPE_ADD,
+		start: func(r *run, c *call) error { return r.startChildren(c, &record{}, children) },
+		read: func(r *run, s *v1.Step) error {
+			ref = refOf(r.match(name, children, []*v1.Step{s})[0].GetTask())
+			return nil
+		},
 	})
 	return ref, err
 }
 
 // Gather adds tasks exactly once, waits until all have ended, and returns their results in order. If one has died or was removed, the
-// error is a *Failed. Cancelling the caller cancels them.
+// error is a *Failed. Cancelling the caller cancels them. A replay may list the tasks in another order, as from a map.
 func Gather[T any](ctx context.Context, name, queue string, tasks ...switchyard.Task) ([]T, error) {
-	children, values := make([]Child, len(tasks)), make([]T, len(tasks))
-	for i, task := range tasks {
-		children[i] = Child{queue, task}
-	}
-	results, err := GatherWith[T](ctx, name, GatherOptions{}, children...)
-	if err != nil {
-		return nil, err
-	}
-	for i, result := range results {
-		values[i] = result.Value
-	}
-	return values, nil
+	var values []T
+	err := step(ctx, OnGather(name, &values, queue, tasks...).plan)
+	return values, err
 }
 
 // GatherOptions are the settings of GatherWith.
@@ -64,33 +59,60 @@ type Result[T any] struct {
 
 // GatherWith is like Gather, with options and for children in several queues.
 func GatherWith[T any](ctx context.Context, name string, opts GatherOptions, children ...Child) (results []Result[T], err error) {
-	gather := &record{Name: name, Type: v1.StepType_STEP_TYPE_GATHER, Wait: timeoutProto(cmp.Or(opts.Timeout, NoTimeout)), IgnoreFailures: opts.IgnoreFailures}
-	err = step(ctx, name, gather.Type, func(r *run) (*v1.Step, error) { return r.start(ctx, gather, children) }, func(r *run, _ *v1.Step) error {
-		if n := len(r.children[name]); n != len(children) {
-			return fmt.Errorf("it had %d children, and now has %d", n, len(children))
-		}
-		for _, child := range r.children[name] {
-			result := Result[T]{Task: refOf(child.GetTask())}
-			if child.GetState() == v1.StepState_STEP_STATE_FAILED {
-				result.Err = failureOf(child)
-			} else if err := valueOf(child.GetValue()).Decode(&result.Value); err != nil {
-				return fmt.Errorf("the result of child %s: %w", result.Task.ID, err)
-			}
-			if results = append(results, result); result.Err != nil && !opts.IgnoreFailures {
-				return fmt.Errorf("it was recorded with IgnoreFailures, and child %s has failed", result.Task.ID)
-			}
-		}
-		return nil
-	})
+	err = step(ctx, gatherPlan(name, opts, children, func(all []Result[T]) { results = all }))
 	return results, err
 }
 
-// start records a step with children. It passes them through the client's middleware, one stretch of a queue inside the other.
-func (r *run) start(ctx context.Context, step *record, children []Child) (stored *v1.Step, err error) {
-	if len(children) == 0 && step.Type == v1.StepType_STEP_TYPE_ADD {
-		return r.record(step)
-	} else if len(children) == 0 {
-		return r.wait(step)
+func gatherPlan[T any](name string, opts GatherOptions, children []Child, keep func([]Result[T])) plan {
+	return plan{
+		name: name, kind: v1.StepType_STEP_TYPE_GATHER,
+		start: func(r *run, c *call) error {
+			return r.startChildren(c, &record{Wait: timeoutProto(cmp.Or(opts.Timeout, NoTimeout)), IgnoreFailures: opts.IgnoreFailures}, children)
+		},
+		read: func(r *run, _ *v1.Step) error {
+			r.mu.Lock()
+			entries := r.journal.Children(name)
+			r.mu.Unlock()
+			if len(entries) != len(children) {
+				return fmt.Errorf("it had %d children, and now has %d", len(entries), len(children))
+			}
+			results, err := resultsOf[T](r.match(name, children, entries), opts)
+			if err == nil {
+				keep(results)
+			}
+			return err
+		},
+	}
+}
+
+func resultsOf[T any](entries []*v1.Step, opts GatherOptions) (results []Result[T], _ error) {
+	for _, child := range entries {
+		result := Result[T]{Task: refOf(child.GetTask())}
+		if child.GetState() == v1.StepState_STEP_STATE_FAILED {
+			result.Err = failureOf(child)
+		} else if err := valueOf(child.GetValue()).Decode(&result.Value); err != nil {
+			return nil, fmt.Errorf("the result of child %s: %w", result.Task.ID, err)
+		}
+		if result.Err != nil && !opts.IgnoreFailures {
+			return nil, fmt.Errorf("it was recorded with IgnoreFailures, and child %s has failed", result.Task.ID)
+		}
+		results = append(results, result)
+	}
+	return results, nil
+}
+
+func (r *run) startChildren(c *call, step *record, children []Child) error {
+	_, err := r.addChildren(c, step, children, digestsOf(children))
+	return err
+}
+
+// addChildren records a step with children. It passes them through the client's middleware, one stretch of a queue inside the other.
+func (r *run) addChildren(c *call, step *record, children []Child, digests []string) (stored *v1.Step, err error) {
+	if len(children) == 0 {
+		for i := range min(len(digests), len(step.Children)) {
+			step.Children[i].Digest = digests[i]
+		}
+		return r.recordStart(c, step)
 	}
 	queue := children[0].Queue
 	var tasks []switchyard.Task
@@ -98,12 +120,13 @@ func (r *run) start(ctx context.Context, step *record, children []Child) (stored
 		tasks = append(tasks, children[0].Task)
 	}
 	before := slices.Clip(step.Children)
-	refusal := r.AddChildren(ctx, queue, tasks, func(specs []*v1.TaskSpec) (ids []string, _ error) {
+	refusal := r.AddChildren(c.ctx, queue, tasks, func(specs []*v1.TaskSpec) (ids []string, _ error) {
 		step.Children = before
 		for _, spec := range specs {
 			step.Children = append(step.Children, &v1.RecordStepsRequest_Child{Queue: queue, Task: spec})
 		}
-		if stored, err = r.start(ctx, step, children); stored.GetType() == v1.StepType_STEP_TYPE_ADD {
+		stored, err = r.addChildren(c, step, children, digests)
+		if stored.GetType() == v1.StepType_STEP_TYPE_ADD {
 			ids = []string{stored.GetTask().GetId()}
 		}
 		if err == ErrSuspended {
@@ -112,7 +135,7 @@ func (r *run) start(ctx context.Context, step *record, children []Child) (stored
 		return ids, err
 	})
 	if stored == nil && err == nil {
-		err = fmt.Errorf("step %q: %w", step.Name, cmp.Or(refusal, errors.New("middleware has not passed on its children")))
+		err = fmt.Errorf("step %q: %w", c.name, cmp.Or(refusal, errors.New("middleware has not passed on its children")))
 	}
 	return stored, err
 }

@@ -3,48 +3,83 @@ package steps
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"runtime/debug"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 	"unicode"
 	"unicode/utf8"
-
-	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/switchyard-dev/switchyard"
 	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
 	"github.com/switchyard-dev/switchyard/internal/client/attempt"
+	"github.com/switchyard-dev/switchyard/internal/client/replay"
 )
 
 type record = v1.RecordStepsRequest_Record
 
-// run is one pass of a handler over its steps. docs/reference/protocol-steps.md has the rules.
+// run is one pass of a handler over its steps. docs/reference/protocol-steps.md has the rules. A call goes through enter, then start
+// (record.go), which carries out a new step, and then await (turns.go), which lets outcomes through in their recorded order.
 type run struct {
 	attempt.Attempt
-	// These do not change.
-	journal  map[string]*v1.Step
-	children map[string][]*v1.Step
-	epoch    int32
+	began time.Time
+	// linger is how long the handler must be idle before it is suspended.
+	linger time.Duration
+	// parallel says that the server has api.JournalParallel.
+	parallel bool
 
+	// running counts the calls that are being started.
 	running sync.WaitGroup
-	waiting sync.Mutex // held while a wait is recorded
+	// sending is held for the records whose order matters. It is taken before mu.
+	sending sync.Mutex
 
-	mu   sync.Mutex
-	used map[string]bool
-	// ended is the outcome of the attempt, once that is decided.
-	ended error
+	mu      sync.Mutex
+	journal *replay.Journal
+	calls   map[string]*call
+	// openWaits has the calls that cancelling their contexts abandons, and abandoned those that have yet to be recorded so.
+	openWaits map[*call]struct{}
+	abandoned []*call
 	// ahead counts the finished steps that the handler has yet to pass.
 	ahead    int
-	recorded atomic.Bool
-	// failed says that the handler has been given a *Failed.
-	failed atomic.Bool
+	recorded bool
+	// failures counts the *Failed that the handler has got. The server knows that it has gone on after failuresSent of them.
+	failures, failuresSent int
+	turns
+	ending
+}
+
+// plan is what one call of a function of this package does.
+type plan struct {
+	name string
+	kind v1.StepType
+	// needs names the function if it does not work without api.JournalParallel.
+	needs string
+	// start carries out a step that the journal does not have, and records it.
+	start func(*run, *call) error
+	// read decodes a completed step.
+	read func(*run, *v1.Step) error
+}
+
+// call is a step that the handler has called in this run.
+type call struct {
+	plan
+	ctx   context.Context
+	began time.Time
+	// afterFailure is as in a record, and alone says that the call is not one of several in First.
+	afterFailure, alone bool
+
+	// run.mu guards these.
+	waiter *waiter
+	// ended says that the server has stored what its function has returned, and done that the handler has got or abandoned it.
+	ended, done bool
+	elapsed     time.Duration // until it was abandoned
+}
+
+func (c *call) isWait() bool {
+	return c.kind != v1.StepType_STEP_TYPE_RUN && c.kind != v1.StepType_STEP_TYPE_ADD
 }
 
 var errOver = errors.New("switchyard: steps need the context of a handler that is running")
@@ -55,161 +90,116 @@ func runOf(ctx context.Context) *run {
 	if !ok {
 		return nil
 	}
-	return a.Run(func() attempt.Run {
-		j, err := a.Journal()
-		r := &run{Attempt: a, journal: map[string]*v1.Step{}, children: map[string][]*v1.Step{}, used: map[string]bool{}, epoch: j.GetEpoch(), ended: refused(err)}
-		for _, s := range j.GetSteps() {
-			if s.GetType() == v1.StepType_STEP_TYPE_CHILD {
-				r.children[s.GetName()] = append(r.children[s.GetName()], s)
-			} else if r.journal[s.GetName()] = s; attempt.Finished(s) {
-				r.ahead++
-			}
-		}
-		return r
-	}).(*run)
+	r, _ := a.Run(func() attempt.Run { return newRun(a) }).(*run)
+	return r
 }
 
-// step calls do unless the journal has the outcome of the step, and then passes a success to decode.
-func step(ctx context.Context, name string, kind v1.StepType, do func(*run) (*v1.Step, error), decode func(*run, *v1.Step) error) error {
-	r := runOf(ctx)
-	if r == nil {
-		return errOver
+func newRun(a attempt.Attempt) *run {
+	stored, err := a.Journal()
+	r := &run{
+		Attempt: a, began: time.Now(), linger: stored.GetLinger().AsDuration(), parallel: stored != nil && stored.Order != nil,
+		journal: replay.New(stored), calls: map[string]*call{}, openWaits: map[*call]struct{}{},
+		turns: turns{waiters: map[*waiter]struct{}{}, patience: firstPatience}, ending: ending{ended: refused(err)},
 	}
-	if err := r.enter(ctx, name, kind); err != nil {
-		return r.end(err)
-	}
-	defer r.running.Done()
-	s := r.journal[name]
-	if !attempt.Finished(s) {
-		var err error
-		if s, err = do(r); err == errAbandoned {
-			return ctx.Err()
-		} else if err != nil {
-			return r.end(err)
-		}
-		if ctx.Value(attempt.RestartKey{}) != nil {
-			return r.end(ErrSuspended)
+	for _, s := range stored.GetSteps() {
+		if attempt.Finished(s) {
+			r.ahead++
 		}
 	}
-	if s.GetState() == v1.StepState_STEP_STATE_FAILED {
-		r.failed.Store(true)
-		return failureOf(s)
-	}
-	if err := decode(r, s); err != nil {
-		return r.end(invalid(name, "its recorded value does not decode: %v", err))
-	}
-	return nil
+	return r
 }
 
-// enter counts a step as running, or returns why it must not start.
-func (r *run) enter(ctx context.Context, name string, kind v1.StepType) error {
-	outer, nested := ctx.Value(attempt.StepKey{}).(string)
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	switch s := r.journal[name]; {
-	case r.ended != nil:
-		return r.ended
-	case nested:
-		return switchyard.NotRetryable(invalid(name, "it is inside step %q, but steps cannot nest", outer))
-	case name == "" || len(name) > api.MaxStepNameBytes || !utf8.ValidString(name) || strings.ContainsFunc(name, unicode.IsControl):
-		return switchyard.NotRetryable(invalid(name, "a name must be 1 to %d bytes of UTF-8, without control characters", api.MaxStepNameBytes))
-	case r.used[name]:
-		return switchyard.NotRetryable(invalid(name, "the name is used twice; in a loop, put the index into it"))
-	case s != nil && s.GetType() != kind:
-		return invalid(name, "it is recorded as %v, not as %v; give it another name", s.GetType(), kind)
-	case attempt.Finished(s):
-		r.ahead--
-	case r.recorded.Load() && r.Stopping():
-		return ErrSuspended
-	default:
-		r.ahead = 0
-	}
-	if r.used[name] = true; r.ahead <= 0 {
-		r.CaughtUp()
-	}
-	r.running.Add(1)
-	return nil
-}
-
-// end decides the outcome of the attempt, and returns it. Only a failure can overrule a suspension.
-func (r *run) end(err error) error {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if err != nil && (r.ended == nil || r.ended == errOver || r.ended == ErrSuspended && err != errOver) {
-		r.ended = err
-	}
-	return r.ended
-}
-
-func (r *run) End(err error) error {
-	_ = r.end(errOver) // No further step starts.
-	r.running.Wait()
-	if ended := r.end(nil); ended != errOver {
-		return ended
-	}
+// step carries out one plan.
+func step(ctx context.Context, p plan) error {
+	_, err := first(ctx, p)
 	return err
 }
 
-// errAbandoned says that the handler has cancelled a step's context, as an errgroup does. That is no failure of the step.
-var errAbandoned = errors.New("abandoned")
-
-// call runs the function of a step, and records its outcome.
-func (r *run) call(ctx context.Context, name string, fn func(context.Context) (any, error)) (*v1.Step, error) {
-	began, failed := time.Now(), r.failed.Load()
-	value, err := guarded(context.WithValue(ctx, attempt.StepKey{}, name), fn)
-	report := &record{Name: name, Elapsed: durationpb.New(time.Since(began)), AfterFailure: failed}
-	switch ended := r.end(nil); {
-	case err == nil:
-		data, err := json.Marshal(value)
-		if err != nil {
-			return nil, switchyard.NotRetryable(invalid(name, "its value cannot be encoded: %v", err))
+// first carries out plans until one has ended, and returns its entry.
+func first(ctx context.Context, plans ...plan) (*v1.Step, error) {
+	r := runOf(ctx)
+	if r == nil {
+		return nil, errOver
+	}
+	w := &waiter{ctx: ctx, goroutine: r.goroutine(), wake: make(chan struct{}, 1)}
+	if err := r.enter(w, plans); err != nil {
+		return nil, r.refuse(w, err)
+	}
+	for {
+		if err := r.start(w); err == errAbandoned {
+			return nil, ctx.Err()
+		} else if err != nil {
+			return nil, r.end(err)
 		}
-		report.Value = &v1.Value{Payload: data, PayloadFormat: v1.PayloadFormat_PAYLOAD_FORMAT_JSON.Enum()}
-	case r.Over(), errors.Is(err, switchyard.ErrRelease), ended != nil && errors.Is(err, ended):
-		return nil, fmt.Errorf("step %q: %w", name, err)
-	case ctx.Err() == context.Canceled:
-		return nil, errAbandoned
-	default:
-		report.Error, report.NotRetryable = r.Describe(err)
-	}
-	s, refusal := r.record(report)
-	if s.GetState() == v1.StepState_STEP_STATE_RETRYING {
-		return nil, fmt.Errorf("step %q: %w", name, err)
-	}
-	return cmp.Or(s, &v1.Step{Value: report.Value}), refusal
-}
-
-func guarded(ctx context.Context, fn func(context.Context) (any, error)) (_ any, err error) {
-	defer func() {
-		if value := recover(); value != nil {
-			err = &switchyard.PanicError{Value: value, Stack: api.CutError(string(debug.Stack()), api.MaxErrorStackBytes)}
+		c, s, err := r.await(w)
+		switch {
+		case err != nil:
+			return nil, err
+		case s.GetState() == v1.StepState_STEP_STATE_RETRYING:
+			continue
+		case s.GetState() == v1.StepState_STEP_STATE_FAILED:
+			return s, failureOf(s)
 		}
-	}()
-	return fn(ctx)
+		if err := c.read(r, s); err != nil {
+			return nil, r.end(invalid(c.name, "its recorded value does not decode: %v", err))
+		}
+		return s, nil
+	}
 }
 
-// wait records a wait, and ends the run unless that is over.
-func (r *run) wait(w *record) (*v1.Step, error) {
-	r.waiting.Lock()
-	defer r.waiting.Unlock()
-	if ended := r.end(nil); ended != nil {
-		return nil, ended
+// enter makes the calls of a waiter, or returns why they must not start.
+func (r *run) enter(w *waiter, plans []plan) error {
+	if err := r.require(plans[0].needs); err != nil {
+		return err
 	}
-	s, err := r.record(w)
-	// The results of children come with the next poll.
-	if state := s.GetState(); state == v1.StepState_STEP_STATE_WAITING || state == v1.StepState_STEP_STATE_COMPLETED && len(w.Children) > 0 {
-		return nil, r.end(ErrSuspended)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, p := range plans {
+		if err := r.objection(w.ctx, p); err != nil {
+			return err
+		}
+		c := &call{plan: p, ctx: w.ctx, began: time.Now(), afterFailure: r.failures > 0, alone: len(plans) == 1}
+		r.calls[p.name] = c
+		w.calls = append(w.calls, c)
+		if c.isWait() {
+			r.openWaits[c] = struct{}{}
+		}
+		if attempt.Finished(r.journal.Entry(p.name)) {
+			r.ahead--
+		}
 	}
-	return s, err
+	if r.ahead <= 0 {
+		r.CaughtUp()
+	}
+	r.concurrent = r.concurrent || w.goroutine != handlerGoroutine
+	r.busy++
+	return nil
 }
 
-func (r *run) record(report *record) (*v1.Step, error) {
-	if report.Elapsed == nil { // It has no function, and so begins now.
-		report.AfterFailure = r.failed.Load()
+// require returns an error if a function, unless that is "", cannot be used with this server.
+func (r *run) require(function string) error {
+	if function == "" || r.parallel {
+		return nil
 	}
-	s, err := r.Record(report)
-	r.recorded.Store(true)
-	return s, refused(err)
+	// If the server has just been upgraded, the next run knows that.
+	return cmp.Or(r.RequireParallel("steps."+function), ErrSuspended)
+}
+
+func (r *run) objection(ctx context.Context, p plan) error {
+	outer, nested := ctx.Value(attempt.StepKey{}).(attempt.Step)
+	switch s := r.journal.Entry(p.name); {
+	case r.ended != nil:
+		return r.ended
+	case nested:
+		return misuse(p.name, "it is inside step %q, but steps cannot nest", outer.Name)
+	case p.name == "" || len(p.name) > api.MaxStepNameBytes || !utf8.ValidString(p.name) || strings.ContainsFunc(p.name, unicode.IsControl):
+		return misuse(p.name, "a name must be 1 to %d bytes of UTF-8, without control characters", api.MaxStepNameBytes)
+	case r.calls[p.name] != nil:
+		return misuse(p.name, "the name is used twice; in a loop, put the index into it")
+	case s != nil && s.GetType() != p.kind:
+		return invalid(p.name, "it is recorded as %v, not as %v; give it another name", s.GetType(), p.kind)
+	}
+	return nil
 }
 
 // refused makes the server's refusal permanent if another attempt would end in the same way.
@@ -222,4 +212,9 @@ func refused(err error) error {
 
 func invalid(name, format string, args ...any) error {
 	return &switchyard.Failure{Type: api.ErrorInvalidStep, Message: fmt.Sprintf("step %.300q: ", name) + fmt.Sprintf(format, args...)}
+}
+
+// misuse is invalid for what another attempt would do again.
+func misuse(name, format string, args ...any) error {
+	return switchyard.NotRetryable(invalid(name, format, args...))
 }

@@ -42,9 +42,7 @@ func (f *Failed) Unwrap() error { return switchyard.NotRetryable(&f.Cause) }
 // Run calls fn, unless the step has finished before. It returns when the value is durable. The value passes through JSON, on the first
 // run too. If fn is interrupted, it runs again; see Key.
 func Run[T any](ctx context.Context, name string, fn func(context.Context) (T, error)) (out T, err error) {
-	err = step(ctx, name, v1.StepType_STEP_TYPE_RUN, func(r *run) (*v1.Step, error) {
-		return r.call(ctx, name, func(ctx context.Context) (any, error) { return fn(ctx) })
-	}, func(_ *run, s *v1.Step) error { return valueOf(s.GetValue()).Decode(&out) })
+	err = step(ctx, functionPlan(name, nil, fn, &out))
 	return out, err
 }
 
@@ -55,16 +53,15 @@ func Do(ctx context.Context, name string, fn func(context.Context) error) error 
 }
 
 // Key returns an idempotency key for a step, in the form of a UUID. It changes only if the task is redriven from that step or an earlier
-// one. Outside of a handler, it is empty.
+// one, or continues as new. Outside of a handler, it is empty.
 func Key(ctx context.Context, name string) string {
 	r := runOf(ctx)
 	if r == nil {
 		return ""
 	}
-	epoch := r.epoch
-	if s := r.journal[name]; s != nil {
-		epoch = s.GetEpoch()
-	}
+	r.mu.Lock()
+	epoch := r.journal.Epoch(name)
+	r.mu.Unlock()
 	id, _ := hex.DecodeString(strings.ReplaceAll(r.TaskID(), "-", "")) // The server has checked it.
 	h := sha1.Sum(fmt.Appendf(id, "%d:%s", epoch, name))
 	h[6], h[8] = h[6]&0x0f|0x50, h[8]&0x3f|0x80 // version 5
@@ -73,7 +70,7 @@ func Key(ctx context.Context, name string) string {
 
 // Sleep suspends the task for d, counted from the first call. To sleep until a time, pass time.Until.
 func Sleep(ctx context.Context, name string, d time.Duration) error {
-	return wait(ctx, &record{Name: name, Type: v1.StepType_STEP_TYPE_SLEEP, Wait: durationpb.New(d)}, func(*run, *v1.Step) error { return nil })
+	return step(ctx, OnSleep(name, d).plan)
 }
 
 // NoTimeout waits for as long as the server allows, by default a year.
@@ -96,15 +93,22 @@ func Receive[T any](ctx context.Context, name string, timeout time.Duration) (va
 // ReceiveAny waits for the first of several signals, and returns its name, or "" after the timeout. If their values differ in type,
 // use json.RawMessage.
 func ReceiveAny[T any](ctx context.Context, name string, timeout time.Duration, signals ...string) (signal string, value T, err error) {
-	err = wait(ctx, &record{Name: name, Type: v1.StepType_STEP_TYPE_RECEIVE, Wait: timeoutProto(timeout), Signals: signals}, func(_ *run, s *v1.Step) error {
+	err = step(ctx, waitPlan(name, v1.StepType_STEP_TYPE_RECEIVE, timeoutProto(timeout), signals, func(s *v1.Step) error {
 		signal = s.GetSignal()
 		return valueOf(s.GetValue()).Decode(&value)
-	})
+	}))
 	return signal, value, err
 }
 
-func wait(ctx context.Context, w *record, decode func(*run, *v1.Step) error) error {
-	return step(ctx, w.Name, w.Type, func(r *run) (*v1.Step, error) { return r.wait(w) }, decode)
+func waitPlan(name string, kind v1.StepType, wait *durationpb.Duration, signals []string, read func(*v1.Step) error) plan {
+	return plan{
+		name: name, kind: kind,
+		start: func(r *run, c *call) error {
+			_, err := r.recordStart(c, &record{Wait: wait, Signals: signals})
+			return err
+		},
+		read: func(_ *run, s *v1.Step) error { return read(s) },
+	}
 }
 
 func valueOf(v *v1.Value) switchyard.Value {

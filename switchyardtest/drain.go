@@ -49,7 +49,7 @@ func MaxRuns(n int) DrainOption { return func(o *drainOptions) { o.maxRuns = n }
 // the queues take turns in the order of their names. A BatchHandler gets the ready tasks of a queue together, up to its Size
 // and without its Wait.
 //
-// When nothing is ready, the clock advances to the end of the next steps.Sleep. A task that waits for a signal stays: send
+// When nothing is ready, the clock advances to the end of the next steps.Sleep, also in a race. A task that waits only for a signal stays: send
 // the signal, or Advance beyond its timeout, and call Drain again.
 //
 // A handler's error does not fail the test; see Runs.RequireCompleted. Its task stays for its retry, like those that are
@@ -157,7 +157,7 @@ func (s *Server) nextStart(t testing.TB, queues []string, delays bool) (first ti
 	for _, queue := range queues {
 		for task, err := range s.Client.Tasks(t.Context(), queue, waiting, switchyard.ListOptions{}) {
 			must(t, err, "list the tasks")
-			if (!ok || task.RunAt.Before(first)) && (task.State != switchyard.TaskHeld || s.sleeps(t, task)) {
+			if (!ok || task.RunAt.Before(first)) && (task.State != switchyard.TaskHeld || s.sleeps(t, task, delays)) {
 				first, ok = task.RunAt, true
 			}
 		}
@@ -165,15 +165,16 @@ func (s *Server) nextStart(t testing.TB, queues []string, delays bool) (first ti
 	return first, ok
 }
 
-// sleeps reports whether a held task waits at a steps.Sleep.
-func (s *Server) sleeps(t testing.TB, task *switchyard.TaskInfo) bool {
+// sleeps reports whether a held task waits at a steps.Sleep, or with retries for the next attempt of a step, before any other deadline.
+func (s *Server) sleeps(t testing.TB, task *switchyard.TaskInfo, retries bool) bool {
 	t.Helper()
 	if task.HeldBy != switchyard.HeldSuspended {
 		return false
 	}
 	got, err := s.Client.TaskService().GetTask(t.Context(), &v1.GetTaskRequest{Namespace: task.Namespace, Queue: task.Queue, Id: task.ID, Key: task.Key})
 	must(t, err, "look at a task")
-	return got.GetTask().GetRun().GetWaiting().GetType() == v1.StepType_STEP_TYPE_SLEEP
+	kind := got.GetTask().GetRun().GetWaiting().GetType()
+	return kind == v1.StepType_STEP_TYPE_SLEEP || retries && kind == v1.StepType_STEP_TYPE_RUN
 }
 
 // RequireCompleted fails the test unless there was a run, each has completed its task or was Suspended before one that has,

@@ -80,7 +80,7 @@ func (s *spy) RecordSteps(ctx context.Context, req *v1.RecordStepsRequest) (*v1.
 	resp, err := s.Backend.RecordSteps(ctx, proto.CloneOf(req))
 	for i, result := range resp.GetResults() {
 		record := req.GetRecords()[i]
-		if t := s.turnOf(string(record.GetLeaseToken())); t != nil && result.GetStep().GetState() == v1.StepState_STEP_STATE_WAITING {
+		if t := s.turnOf(string(record.GetLeaseToken())); t != nil && (record.SuspendAfter != nil || result.GetStep().GetState() == v1.StepState_STEP_STATE_WAITING) {
 			t.mu.Lock()
 			t.waits = true
 			t.mu.Unlock()

@@ -23,6 +23,7 @@ func taskOf(spec *v1.TaskSpec) switchyard.Task {
 	if keep := spec.GetKeepCompleted(); keep != nil {
 		task.KeepCompleted = cmp.Or(keep.AsDuration(), switchyard.DoNotKeep)
 	}
+	task.ChildrenInherit = spec.GetChildrenInherit()
 	if h := spec.GetOnFailure(); h != nil {
 		task.OnFailure = &switchyard.FailureHandler{Kind: h.GetKind(), Queue: h.GetQueue(), MaxAttempts: int(h.GetMaxAttempts()),
 			Retry: retryOf(h.GetRetry()), Timeout: h.GetTimeout().AsDuration(), LeaseTime: h.GetLeaseTime().AsDuration()}

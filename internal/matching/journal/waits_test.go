@@ -15,7 +15,7 @@ func TestSignal_thatCameFirstEndsALaterWaitAtOnce(t *testing.T) {
 	step := r.record(receive("approve", "reject"))
 	require.Equal(t, "reject", step.GetSignal())
 	require.Equal(t, "1", string(step.GetValue().GetPayload()))
-	require.Nil(t, r.last.WaitUntil)
+	require.Zero(t, *r.last.WaitUntil)
 }
 
 func TestSignal_beforeTheReleaseKeepsTheTaskFromBeingSuspended(t *testing.T) {

@@ -95,7 +95,7 @@ func (r *Relay) add(ctx context.Context, rows []*row) error {
 	if len(rows) == 0 {
 		return nil
 	}
-	req := &v1.AddTasksRequest{Namespace: r.Namespace, Queue: rows[0].queue}
+	req := &v1.AddTasksRequest{Namespace: r.Namespace, Queue: rows[0].queue, ItemErrors: true}
 	for _, row := range rows {
 		req.Tasks = append(req.Tasks, row.task)
 	}

@@ -23,6 +23,7 @@ type seconds float64
 func (s seconds) duration() time.Duration { return time.Duration(float64(s) * float64(time.Second)) }
 
 type command struct {
+	MessageID    string `json:"message_id"`
 	Op, ID, Name string
 	Value        any
 	Tasks        []struct {
@@ -84,6 +85,9 @@ func answer(ctx context.Context, client *switchyard.Client, c command) message {
 		return unless(err, message{"state": "completed", "result": result})
 	case "signal":
 		return unless(client.Signal(ctx, switchyard.TaskRef{Queue: queue, ID: c.ID}, c.Name, c.Value), message{})
+	case "send":
+		_, err := client.SendWith(ctx, switchyard.TaskRef{Queue: queue, ID: c.ID}, c.Name, c.Value, switchyard.SendOptions{ID: c.MessageID})
+		return unless(err, message{})
 	case "log":
 		var lines []string
 		for line, err := range client.FollowLog(ctx, switchyard.TaskRef{Queue: queue, ID: c.ID}, 0) {

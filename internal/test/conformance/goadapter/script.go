@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 	"time"
 
@@ -20,6 +21,7 @@ import (
 type operation struct {
 	Op, Name, Until, Fail string
 	Value                 any
+	Attempts              int
 	Integer               bool
 	Seconds               *seconds
 	Signals               []string
@@ -54,6 +56,10 @@ func (s script) each(ctx context.Context, ops []operation) (values []any, err er
 func (s script) do(ctx context.Context, o operation) (any, error) {
 	switch o.Op {
 	case "run":
+		if o.Attempts != 0 {
+			opts := steps.Options{MaxAttempts: o.Attempts, Retry: &switchyard.RetryPolicy{NoBackoff: true}}
+			return steps.RunWith(ctx, o.Name, opts, func(ctx context.Context) (any, error) { return o.Value, s.step(ctx, o) })
+		}
 		if o.Integer {
 			return steps.Run(ctx, o.Name, func(ctx context.Context) (int, error) { return int(o.Value.(float64)), s.step(ctx, o) })
 		}
@@ -62,6 +68,18 @@ func (s script) do(ctx context.Context, o operation) (any, error) {
 		return nil, steps.Sleep(ctx, o.Name, o.Seconds.duration())
 	case "receive":
 		return receive(ctx, o)
+	case "message":
+		m, err := steps.NextMessage[any](ctx, o.Name, o.timeout(), o.Signals[0], o.Signals[1:]...)
+		if m == nil {
+			return nil, err
+		}
+		return []any{m.Name, m.Value}, nil
+	case "first":
+		return first(ctx, o.Ops)
+	case "continue":
+		next, err := switchyard.NewTask("script", map[string]any{"dir": o.Value})
+		check(err)
+		return nil, steps.ContinueAsNew(ctx, next)
 	case "gather", "add":
 		return start(ctx, o)
 	case "parallel":
@@ -104,11 +122,37 @@ func (s script) step(ctx context.Context, o operation) error {
 	return err
 }
 
-func receive(ctx context.Context, o operation) (any, error) {
-	timeout := steps.NoTimeout
-	if o.Seconds != nil {
-		timeout = o.Seconds.duration()
+func (o operation) timeout() time.Duration {
+	if o.Seconds == nil {
+		return steps.NoTimeout
 	}
+	return o.Seconds.duration()
+}
+
+func first(ctx context.Context, ops []operation) (int, error) {
+	var waits []steps.Wait
+	for _, o := range ops {
+		switch o.Op {
+		case "sleep":
+			waits = append(waits, steps.OnSleep(o.Name, o.timeout()))
+		case "receive":
+			waits = append(waits, steps.OnSignal(o.Name, nil, o.Signals...))
+		case "message":
+			waits = append(waits, steps.OnMessage[any](o.Name, nil, o.Signals[0], o.Signals[1:]...))
+		case "gather":
+			var tasks []switchyard.Task
+			for _, c := range o.Children {
+				tasks = append(tasks, switchyard.Task{Kind: c.Kind, Payload: c.Payload, JSON: true})
+			}
+			waits = append(waits, steps.OnGather[any](o.Name, nil, o.Children[0].Queue, tasks...))
+		}
+	}
+	name, err := steps.First(ctx, waits[0], waits[1:]...)
+	return slices.IndexFunc(ops, func(o operation) bool { return o.Name == name }), err
+}
+
+func receive(ctx context.Context, o operation) (any, error) {
+	timeout := o.timeout()
 	if o.Signals == nil {
 		value, _, err := steps.Receive[any](ctx, o.Name, timeout)
 		return value, err
