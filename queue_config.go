@@ -78,6 +78,9 @@ type QueueConfig struct {
 	// RateBurst is how many tasks RateLimit lets through at once: those of one
 	// second unless set.
 	RateBurst int
+	// LimitDeadRuns applies DeadMaxAge and DeadMaxCount to the tasks that cannot move to
+	// DeadLetterQueue because they have steps or were gathered.
+	LimitDeadRuns bool
 }
 
 // Limit returns a pointer to n, for the limits of QueueConfig where 0 differs
@@ -121,6 +124,7 @@ func (c QueueConfig) proto() *v1.QueueConfig {
 
 		DeadMaxAge:      durationProto(c.DeadMaxAge),
 		DeadMaxCount:    c.DeadMaxCount,
+		LimitDeadRuns:   unlessZero(c.LimitDeadRuns),
 		DeadLetterQueue: c.DeadLetterQueue,
 		MaxLength:       c.MaxLength,
 		DropOldest:      c.DropOldest,
@@ -226,6 +230,7 @@ func queueOf(q *v1.Queue) Queue {
 
 			DeadMaxAge:      config.GetDeadMaxAge().AsDuration(),
 			DeadMaxCount:    config.GetDeadMaxCount(),
+			LimitDeadRuns:   config.GetLimitDeadRuns(),
 			DeadLetterQueue: config.GetDeadLetterQueue(),
 			MaxLength:       config.GetMaxLength(),
 			DropOldest:      config.GetDropOldest(),

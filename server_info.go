@@ -235,6 +235,11 @@ func (c *Client) requireForTask(ctx context.Context, t *Task) error {
 }
 
 func (c *Client) requireForQueue(ctx context.Context, q *QueueConfig) error {
+	if q.LimitDeadRuns {
+		if err := c.require(ctx, featureStepOperations, "LimitDeadRuns"); err != nil {
+			return err
+		}
+	}
 	if q.RateBurst != 0 {
 		if err := c.require(ctx, featureRateBurst, "RateBurst"); err != nil {
 			return err

@@ -410,6 +410,15 @@ func durationProto(d time.Duration) *durationpb.Duration {
 	return durationpb.New(d)
 }
 
+// unlessZero returns the value of an optional field.
+func unlessZero[T comparable](value T) *T {
+	var zero T
+	if value == zero {
+		return nil
+	}
+	return new(value)
+}
+
 // taskOf reverses the encoding of a task, for the fields that a schedule can have.
 func taskOf(t *v1.TaskSpec) Task {
 	return Task{

@@ -74,8 +74,23 @@ func (c *Client) Rerun(ctx context.Context, queue, id string, opts ...FindOption
 	if err := c.require(ctx, featureKeepCompleted, "Rerun"); err != nil {
 		return AddResult{}, err
 	}
+	return c.rerun(ctx, queue, id, keyOf(opts), "")
+}
+
+// RerunFromStep is like Rerun, but the copy has the recorded steps before the named one.
+func (c *Client) RerunFromStep(ctx context.Context, task TaskRef, step string) (AddResult, error) {
+	if step == "" {
+		return AddResult{}, errors.New("switchyard: the name of the step is empty")
+	}
+	if err := c.require(ctx, featureStepOperations, "RerunFromStep"); err != nil {
+		return AddResult{}, err
+	}
+	return c.rerun(ctx, task.Queue, task.ID, task.Key, step)
+}
+
+func (c *Client) rerun(ctx context.Context, queue, id, key, step string) (AddResult, error) {
 	// With the ID, the server recognises a retry.
-	request := &v1.RerunTaskRequest{Namespace: c.opts.namespace, Queue: queue, Id: id, Key: keyOf(opts), NewId: NewID()}
+	request := &v1.RerunTaskRequest{Namespace: c.opts.namespace, Queue: queue, Id: id, Key: key, NewId: NewID(), FromStep: step}
 	var result AddResult
 	err := c.do(ctx, "rerun task", id+" of queue "+quote(queue), func(ctx context.Context, _ bool) error {
 		response, err := c.tasks.RerunTask(ctx, request)
@@ -126,12 +141,15 @@ type TaskFilter struct {
 	// PayloadContains selects tasks whose payload contains this text, in upper or
 	// lower case; at most 1024 bytes. It needs the right "payloads".
 	PayloadContains string
+	// Step selects tasks that wait at this step, or have last failed there. A * at
+	// the end stands for any text.
+	Step string
 }
 
 func (f *TaskFilter) proto() *v1.TaskFilter {
 	p := &v1.TaskFilter{Kinds: f.Kinds, Headers: f.Headers, Key: f.Key, FairnessKey: f.FairnessKey,
 		MinAttempts: saturate(f.MinAttempts), ErrorContains: f.ErrorContains, ErrorGroup: f.ErrorGroup,
-		Workers: f.Workers, Silent: f.Silent, SilentFor: durationProto(f.SilentFor), PayloadContains: f.PayloadContains}
+		Workers: f.Workers, Silent: f.Silent, SilentFor: durationProto(f.SilentFor), PayloadContains: f.PayloadContains, Step: unlessZero(f.Step)}
 	for _, s := range f.States {
 		p.States = append(p.States, v1.TaskState(saturate(int(s))))
 	}
@@ -150,6 +168,9 @@ func (f *TaskFilter) proto() *v1.TaskFilter {
 
 // requireForFilter keeps an older server from ignoring a condition, and selecting too many tasks.
 func (c *Client) requireForFilter(ctx context.Context, f *TaskFilter) error {
+	if f.Step != "" {
+		return c.require(ctx, featureStepOperations, "Step")
+	}
 	if f.PayloadContains == "" {
 		return nil
 	}

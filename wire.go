@@ -547,9 +547,7 @@ func encodeTies(t *Task) ([]byte, error) {
 	}
 	spec := &v1.TaskSpec{Unique: t.Unique.spec, BatchSize: int64(t.BatchSize), IgnoreFailedDependencies: t.IgnoreFailedDependencies,
 		Timeout: durationProto(t.Timeout), KeepResult: durationProto(t.KeepResult), KeepCompleted: keepProto(t.KeepCompleted), OnFailure: t.OnFailure.proto()}
-	if t.ChildrenInherit {
-		spec.ChildrenInherit = new(true)
-	}
+	spec.ChildrenInherit = unlessZero(t.ChildrenInherit)
 	for _, ref := range t.After {
 		spec.After = append(spec.After, ref.proto())
 	}

@@ -395,17 +395,22 @@ func (g *errorRow) Kind() string {
 }
 
 // Versions names the versions of the workers at which the tasks last failed, with their numbers of tasks unless one has all.
-func (g *errorRow) Versions() string {
+func (g *errorRow) Versions() string { return g.shares("version", g.GetWorkerVersions()) }
+
+// FailedSteps does the same for their steps.
+func (g *errorRow) FailedSteps() string { return g.shares("step", g.GetSteps()) }
+
+func (g *errorRow) shares(what string, values *v1.ErrorGroup_Values) string {
 	const named = 3
-	top := g.GetWorkerVersions().GetTop()
+	top := values.GetTop()
 	if len(top) == 1 && top[0].GetTasks() >= g.GetDead()+g.GetRetrying() {
-		return "version " + top[0].GetValue()
+		return what + " " + top[0].GetValue()
 	}
 	var names []string
 	for _, c := range top[:min(len(top), named)] {
-		names = append(names, "version "+c.GetValue()+" ("+show.Count(c.GetTasks())+")")
+		names = append(names, what+" "+c.GetValue()+" ("+show.Count(c.GetTasks())+")")
 	}
-	if len(top) > named || len(top) > 0 && g.GetWorkerVersions().GetOtherTasks() > 0 {
+	if len(top) > named || len(top) > 0 && values.GetOtherTasks() > 0 {
 		names = append(names, "others")
 	}
 	return listed(names)

@@ -119,7 +119,7 @@ func askSignal(r *request) (*entry, error) {
 		Inputs: []input{{Name: "name", Label: "Name", Required: true, Wide: true}, {Name: "value", Label: "Value", Lines: 4, Hint: `JSON, such as true or {"by": "Ada"}. It may be empty.`}},
 	}
 	wait := t.GetRun().GetWaiting()
-	if names := wait.GetDetails().GetSignals(); len(names) > 0 {
+	if names := wait.GetDetails().GetSignals(); len(names) > 0 && wait.GetType() == v1.StepType_STEP_TYPE_RECEIVE {
 		// With several, such as "approve" and "reject", none may be the default.
 		if e.Text = "The task " + runview.Wait(wait) + ". Each name holds one value, which cannot be changed."; len(names) == 1 && fitsField(names[0]) {
 			e.Inputs[0].Value = names[0]

@@ -275,7 +275,7 @@ func runTask(r *request) (*view, error) {
 		return nil, err
 	}
 	// Whoever agrees to end a delay or a sleep has not agreed to time out a wait that has begun since.
-	if wait := t.GetRun().GetWaiting(); wait != nil && wait.GetType() != v1.StepType_STEP_TYPE_SLEEP {
+	if wait := t.GetRun().GetWaiting(); wait != nil && wait.GetType() != v1.StepType_STEP_TYPE_SLEEP && wait.GetType() != v1.StepType_STEP_TYPE_RUN {
 		return nil, invalid("nothing was changed, because the task now waits for a signal or for children")
 	}
 	if _, err := r.tasks.RescheduleTask(r.ctx, &v1.RescheduleTaskRequest{Namespace: r.Namespace, Queue: queue, Id: id}); err != nil {

@@ -71,7 +71,7 @@ type rider struct {
 // Nor do those that need a right on another queue.
 func (f *Frontend) laneOf(req *v1.AddTasksRequest) (laneKey, bool) {
 	if f.laner == nil || len(req.Tasks) != 1 || req.StickyWorker != "" || tied(req.Tasks[0]) || req.Tasks[0].OnFailure.GetQueue() != "" ||
-		taskBytes(req.Tasks[0]) > sharedTaskBytes {
+		taskBytes(req.Tasks[0]) > sharedTaskBytes || req.Tasks[0].Journal != nil {
 		return laneKey{}, false
 	}
 	partition, ok := f.laner.Lane(req.Namespace, req.Queue, req.Tasks[0].Id)

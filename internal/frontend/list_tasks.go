@@ -89,10 +89,19 @@ func (l *limits) checkFilter(f *v1.TaskFilter) error {
 		{"key", "bytes", len(f.Key), api.MaxKeyBytes},
 		{"fairness_key", "bytes", len(f.FairnessKey), api.MaxKeyBytes},
 		{"error_contains", "bytes", len(f.ErrorContains), api.MaxFilterErrorBytes},
+		{"step", "bytes", len(f.GetStep()), api.MaxStepNameBytes},
 		{"payload_contains", "bytes", len(f.PayloadContains), api.MaxFilterErrorBytes},
 	} {
 		if c.n > c.limit {
 			return tooLarge(reason.InvalidFilter, "filter."+c.field, c.limit, "filter.%s has %d %s, but at most %d are allowed", c.field, c.n, c.unit, c.limit)
+		}
+	}
+	if f.Step != nil {
+		if *f.Step == "" {
+			return invalid(reason.InvalidFilter, "filter.step", "filter.step is empty; leave it out, or use * for any step")
+		}
+		if err := Require(l.level, feature.StepOperations); err != nil {
+			return err
 		}
 	}
 	if f.PayloadContains != "" {

@@ -106,6 +106,11 @@ func checkConcurrency(c *v1.QueueConfig) error {
 
 // checkRetention checks a queue's length limit and its settings for dead tasks.
 func (l *limits) checkRetention(c *v1.QueueConfig) error {
+	if !c.GetLimitDeadRuns() {
+		c.LimitDeadRuns = nil
+	} else if err := Require(l.level, feature.StepOperations); err != nil {
+		return err
+	}
 	if c.DeadMaxAge != nil {
 		if err := checkDuration(reason.InvalidDuration, "dead_max_age", c.DeadMaxAge, time.Millisecond, l.TimeToLive); err != nil {
 			return err

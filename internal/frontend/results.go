@@ -190,6 +190,9 @@ func (f *Frontend) rerun(ctx context.Context, req *v1.RerunTaskRequest) (*v1.Rer
 	if err := f.keepParents(ctx, t, spec); err != nil {
 		return nil, err
 	}
+	if err := f.keepSteps(ctx, t, req.FromStep, spec); err != nil {
+		return nil, err
+	}
 	added, err := f.addOne(ctx, req.Namespace, req.Queue, spec)
 	if err != nil {
 		return nil, err

@@ -77,6 +77,9 @@ func (l *limits) checkTask(t *v1.TaskSpec, now time.Time) error {
 			return err
 		}
 	}
+	if t.Journal != nil {
+		return invalid(reason.InvalidRequest, "journal", "only the server can give a task a journal; see from_step of RerunTask")
+	}
 	if t.GetChildrenInherit() {
 		if err := Require(l.level, feature.ParallelWaits); err != nil {
 			return err

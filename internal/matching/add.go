@@ -16,6 +16,7 @@ import (
 	"github.com/switchyard-dev/switchyard/internal/matching/dependents"
 	"github.com/switchyard-dev/switchyard/internal/matching/homes"
 	"github.com/switchyard-dev/switchyard/internal/matching/job"
+	"github.com/switchyard-dev/switchyard/internal/matching/journal"
 	"github.com/switchyard-dev/switchyard/internal/matching/partition"
 	"github.com/switchyard-dev/switchyard/internal/matching/queues"
 	"github.com/switchyard-dev/switchyard/internal/matching/rows"
@@ -173,6 +174,11 @@ func (e *Engine) encodeItems(a *partition.Add, queue string, tasks []*v1.TaskSpe
 			if t.GetBatchSize() != 0 && e.Level.Level() >= feature.Fourth {
 				b.MarkMembers()
 			}
+		}
+		if steps := t.GetJournal().GetSteps(); len(steps) > 0 {
+			var flags rows.TieFlags
+			it.Journal, flags = journal.Copy(steps)
+			b.Ties = b.Ties.With(flags)
 		}
 		it.QueueTTL = ttl > 0 && t.GetTimeToLive() == nil
 		if it.QueueTTL && convert.Waits(t) {

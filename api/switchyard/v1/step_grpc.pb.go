@@ -39,8 +39,8 @@ const (
 // need the feature "steps".
 type StepServiceClient interface {
 	// RecordSteps stores the outcomes of steps, begins waits and starts children. All that is durable when
-	// it returns. The first outcome of a name wins, so the call can be repeated. If a step is WAITING,
-	// release the lease: the task is then suspended until the wait is over.
+	// it returns. The first outcome of a name wins, so the call can be repeated. To suspend the task
+	// until a wait is over, release its lease; see journal_version.
 	RecordSteps(ctx context.Context, in *RecordStepsRequest, opts ...grpc.CallOption) (*RecordStepsResponse, error)
 	// ReadJournal gives the worker of a task the steps that did not fit into its poll.
 	ReadJournal(ctx context.Context, in *ReadJournalRequest, opts ...grpc.CallOption) (*ReadJournalResponse, error)
@@ -57,9 +57,10 @@ type StepServiceClient interface {
 	// ResumeTask takes back a suspension, because a branch of the handler was still busy outside of its steps. It
 	// has no effect if another lease has suspended the task since. Needs the feature "parallel_waits".
 	ResumeTask(ctx context.Context, in *ResumeTaskRequest, opts ...grpc.CallOption) (*ResumeTaskResponse, error)
-	// RedriveFromStep runs a dead or retrying task again, without a step and all later ones. They get new
+	// RedriveFromStep runs a dead, retrying or suspended task again, without a step and all later ones. They get new
 	// idempotency keys, and their unfinished or dead children are cancelled.
-	// Signals stay, except one that the named step has received.
+	// Signals stay, except one that the named step has received. The messages that they have consumed are unread
+	// again, unless the named step is the last one.
 	RedriveFromStep(ctx context.Context, in *RedriveFromStepRequest, opts ...grpc.CallOption) (*RedriveFromStepResponse, error)
 	// AppendLogs adds lines to the logs of leased tasks. A log keeps about its last 1 MiB.
 	AppendLogs(ctx context.Context, in *AppendLogsRequest, opts ...grpc.CallOption) (*AppendLogsResponse, error)
@@ -174,8 +175,8 @@ func (c *stepServiceClient) ReadLog(ctx context.Context, in *ReadLogRequest, opt
 // need the feature "steps".
 type StepServiceServer interface {
 	// RecordSteps stores the outcomes of steps, begins waits and starts children. All that is durable when
-	// it returns. The first outcome of a name wins, so the call can be repeated. If a step is WAITING,
-	// release the lease: the task is then suspended until the wait is over.
+	// it returns. The first outcome of a name wins, so the call can be repeated. To suspend the task
+	// until a wait is over, release its lease; see journal_version.
 	RecordSteps(context.Context, *RecordStepsRequest) (*RecordStepsResponse, error)
 	// ReadJournal gives the worker of a task the steps that did not fit into its poll.
 	ReadJournal(context.Context, *ReadJournalRequest) (*ReadJournalResponse, error)
@@ -192,9 +193,10 @@ type StepServiceServer interface {
 	// ResumeTask takes back a suspension, because a branch of the handler was still busy outside of its steps. It
 	// has no effect if another lease has suspended the task since. Needs the feature "parallel_waits".
 	ResumeTask(context.Context, *ResumeTaskRequest) (*ResumeTaskResponse, error)
-	// RedriveFromStep runs a dead or retrying task again, without a step and all later ones. They get new
+	// RedriveFromStep runs a dead, retrying or suspended task again, without a step and all later ones. They get new
 	// idempotency keys, and their unfinished or dead children are cancelled.
-	// Signals stay, except one that the named step has received.
+	// Signals stay, except one that the named step has received. The messages that they have consumed are unread
+	// again, unless the named step is the last one.
 	RedriveFromStep(context.Context, *RedriveFromStepRequest) (*RedriveFromStepResponse, error)
 	// AppendLogs adds lines to the logs of leased tasks. A log keeps about its last 1 MiB.
 	AppendLogs(context.Context, *AppendLogsRequest) (*AppendLogsResponse, error)

@@ -957,8 +957,10 @@ type TaskSpec struct {
 	// The children of its steps get its priority, fairness key and weight unless they have their own, and
 	// pass them on in turn. Needs the feature "parallel_waits".
 	ChildrenInherit *bool `protobuf:"varint,26,opt,name=children_inherit,json=childrenInherit,proto3,oneof" json:"children_inherit,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// Only for the server: the steps with which RerunTask adds a copy. A client must not set it.
+	Journal       *Journal `protobuf:"bytes,27,opt,name=journal,proto3,oneof" json:"journal,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *TaskSpec) Reset() {
@@ -1171,6 +1173,13 @@ func (x *TaskSpec) GetChildrenInherit() bool {
 		return *x.ChildrenInherit
 	}
 	return false
+}
+
+func (x *TaskSpec) GetJournal() *Journal {
+	if x != nil {
+		return x.Journal
+	}
+	return nil
 }
 
 // FailureHandler describes the task that is added, exactly once, each time another one becomes dead
@@ -6497,7 +6506,7 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"\x04type\x18\x01 \x01(\tR\x04type\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12\x14\n" +
 	"\x05stack\x18\x03 \x01(\tR\x05stack\x12.\n" +
-	"\adetails\x18\x04 \x01(\v2\x14.switchyard.v1.ValueR\adetails\"\x9c\n" +
+	"\adetails\x18\x04 \x01(\v2\x14.switchyard.v1.ValueR\adetails\"\xdf\n" +
 	"\n" +
 	"\bTaskSpec\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
@@ -6532,13 +6541,16 @@ const file_switchyard_v1_task_proto_rawDesc = "" +
 	"json_bytes\x18\x18 \x01(\bR\tjsonBytes\x12A\n" +
 	"\n" +
 	"on_failure\x18\x19 \x01(\v2\x1d.switchyard.v1.FailureHandlerH\x01R\tonFailure\x88\x01\x01\x12.\n" +
-	"\x10children_inherit\x18\x1a \x01(\bH\x02R\x0fchildrenInherit\x88\x01\x01\x1a:\n" +
+	"\x10children_inherit\x18\x1a \x01(\bH\x02R\x0fchildrenInherit\x88\x01\x01\x125\n" +
+	"\ajournal\x18\x1b \x01(\v2\x16.switchyard.v1.JournalH\x03R\ajournal\x88\x01\x01\x1a:\n" +
 	"\fHeadersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x11\n" +
 	"\x0f_payload_formatB\r\n" +
 	"\v_on_failureB\x13\n" +
-	"\x11_children_inherit\"\xae\x02\n" +
+	"\x11_children_inheritB\n" +
+	"\n" +
+	"\b_journal\"\xae\x02\n" +
 	"\x0eFailureHandler\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12!\n" +
@@ -7288,178 +7300,179 @@ var file_switchyard_v1_task_proto_depIdxs = []int32{
 	79,  // 16: switchyard.v1.TaskSpec.keep_result:type_name -> google.protobuf.Duration
 	79,  // 17: switchyard.v1.TaskSpec.keep_completed:type_name -> google.protobuf.Duration
 	14,  // 18: switchyard.v1.TaskSpec.on_failure:type_name -> switchyard.v1.FailureHandler
-	9,   // 19: switchyard.v1.FailureHandler.retry:type_name -> switchyard.v1.RetryPolicy
-	79,  // 20: switchyard.v1.FailureHandler.timeout:type_name -> google.protobuf.Duration
-	79,  // 21: switchyard.v1.FailureHandler.lease_time:type_name -> google.protobuf.Duration
-	16,  // 22: switchyard.v1.FailedTask.dependency:type_name -> switchyard.v1.TaskRef
-	7,   // 23: switchyard.v1.Unique.mode:type_name -> switchyard.v1.Unique.Mode
-	79,  // 24: switchyard.v1.Unique.window:type_name -> google.protobuf.Duration
-	79,  // 25: switchyard.v1.Unique.debounce:type_name -> google.protobuf.Duration
-	79,  // 26: switchyard.v1.Unique.max_delay:type_name -> google.protobuf.Duration
-	79,  // 27: switchyard.v1.ItemError.retry_after:type_name -> google.protobuf.Duration
-	13,  // 28: switchyard.v1.AddTasksRequest.tasks:type_name -> switchyard.v1.TaskSpec
-	68,  // 29: switchyard.v1.AddTasksResponse.results:type_name -> switchyard.v1.AddTasksResponse.Result
-	21,  // 30: switchyard.v1.AddTasksResponse.hint:type_name -> switchyard.v1.NodeHint
-	79,  // 31: switchyard.v1.PollTasksRequest.wait:type_name -> google.protobuf.Duration
-	79,  // 32: switchyard.v1.PollTasksRequest.lease_time:type_name -> google.protobuf.Duration
-	32,  // 33: switchyard.v1.PollTasksRequest.complete:type_name -> switchyard.v1.CompleteTasksRequest
-	69,  // 34: switchyard.v1.LeasedTask.headers:type_name -> switchyard.v1.LeasedTask.HeadersEntry
-	80,  // 35: switchyard.v1.LeasedTask.added_at:type_name -> google.protobuf.Timestamp
-	80,  // 36: switchyard.v1.LeasedTask.lease_deadline:type_name -> google.protobuf.Timestamp
-	0,   // 37: switchyard.v1.LeasedTask.payload_format:type_name -> switchyard.v1.PayloadFormat
-	79,  // 38: switchyard.v1.LeasedTask.timeout:type_name -> google.protobuf.Duration
-	10,  // 39: switchyard.v1.LeasedTask.checkpoint:type_name -> switchyard.v1.Value
-	16,  // 40: switchyard.v1.LeasedTask.after:type_name -> switchyard.v1.TaskRef
-	24,  // 41: switchyard.v1.LeasedTask.journal:type_name -> switchyard.v1.Journal
-	25,  // 42: switchyard.v1.Journal.steps:type_name -> switchyard.v1.Step
-	79,  // 43: switchyard.v1.Journal.linger:type_name -> google.protobuf.Duration
-	1,   // 44: switchyard.v1.Step.type:type_name -> switchyard.v1.StepType
-	2,   // 45: switchyard.v1.Step.state:type_name -> switchyard.v1.StepState
-	10,  // 46: switchyard.v1.Step.value:type_name -> switchyard.v1.Value
-	12,  // 47: switchyard.v1.Step.error:type_name -> switchyard.v1.TaskError
-	16,  // 48: switchyard.v1.Step.task:type_name -> switchyard.v1.TaskRef
-	26,  // 49: switchyard.v1.Step.details:type_name -> switchyard.v1.StepDetails
-	79,  // 50: switchyard.v1.Step.elapsed:type_name -> google.protobuf.Duration
-	80,  // 51: switchyard.v1.StepDetails.started_at:type_name -> google.protobuf.Timestamp
-	80,  // 52: switchyard.v1.StepDetails.ended_at:type_name -> google.protobuf.Timestamp
-	80,  // 53: switchyard.v1.StepDetails.deadline:type_name -> google.protobuf.Timestamp
-	25,  // 54: switchyard.v1.Run.waiting:type_name -> switchyard.v1.Step
-	23,  // 55: switchyard.v1.PollTasksResponse.tasks:type_name -> switchyard.v1.LeasedTask
-	80,  // 56: switchyard.v1.PollTasksResponse.server_time:type_name -> google.protobuf.Timestamp
-	33,  // 57: switchyard.v1.PollTasksResponse.completed:type_name -> switchyard.v1.CompleteTasksResponse
-	21,  // 58: switchyard.v1.PollTasksResponse.hint:type_name -> switchyard.v1.NodeHint
-	18,  // 59: switchyard.v1.ItemResult.error:type_name -> switchyard.v1.ItemError
-	10,  // 60: switchyard.v1.CompleteTasksRequest.results:type_name -> switchyard.v1.Value
-	31,  // 61: switchyard.v1.CompleteTasksResponse.results:type_name -> switchyard.v1.ItemResult
-	70,  // 62: switchyard.v1.FailTasksRequest.failures:type_name -> switchyard.v1.FailTasksRequest.Failure
-	71,  // 63: switchyard.v1.FailTasksResponse.results:type_name -> switchyard.v1.FailTasksResponse.Result
-	72,  // 64: switchyard.v1.ExtendLeasesRequest.extensions:type_name -> switchyard.v1.ExtendLeasesRequest.Extension
-	73,  // 65: switchyard.v1.ExtendLeasesResponse.results:type_name -> switchyard.v1.ExtendLeasesResponse.Result
-	79,  // 66: switchyard.v1.ReleaseTasksRequest.delay:type_name -> google.protobuf.Duration
-	31,  // 67: switchyard.v1.ReleaseTasksResponse.results:type_name -> switchyard.v1.ItemResult
-	74,  // 68: switchyard.v1.ReportProgressRequest.reports:type_name -> switchyard.v1.ReportProgressRequest.Report
-	31,  // 69: switchyard.v1.ReportProgressResponse.results:type_name -> switchyard.v1.ItemResult
-	79,  // 70: switchyard.v1.WatchLeasesRequest.wait:type_name -> google.protobuf.Duration
-	31,  // 71: switchyard.v1.WatchLeasesResponse.results:type_name -> switchyard.v1.ItemResult
-	75,  // 72: switchyard.v1.AwaitTasksRequest.tasks:type_name -> switchyard.v1.AwaitTasksRequest.Item
-	79,  // 73: switchyard.v1.AwaitTasksRequest.wait:type_name -> google.protobuf.Duration
-	76,  // 74: switchyard.v1.AwaitTasksResponse.results:type_name -> switchyard.v1.AwaitTasksResponse.Result
-	13,  // 75: switchyard.v1.AddAndAwaitRequest.task:type_name -> switchyard.v1.TaskSpec
-	79,  // 76: switchyard.v1.AddAndAwaitRequest.wait:type_name -> google.protobuf.Duration
-	51,  // 77: switchyard.v1.AddAndAwaitResponse.task:type_name -> switchyard.v1.Task
-	80,  // 78: switchyard.v1.Attempt.started_at:type_name -> google.protobuf.Timestamp
-	80,  // 79: switchyard.v1.Attempt.ended_at:type_name -> google.protobuf.Timestamp
-	8,   // 80: switchyard.v1.Attempt.outcome:type_name -> switchyard.v1.Attempt.Outcome
-	77,  // 81: switchyard.v1.Task.headers:type_name -> switchyard.v1.Task.HeadersEntry
-	4,   // 82: switchyard.v1.Task.state:type_name -> switchyard.v1.TaskState
-	80,  // 83: switchyard.v1.Task.added_at:type_name -> google.protobuf.Timestamp
-	80,  // 84: switchyard.v1.Task.run_at:type_name -> google.protobuf.Timestamp
-	80,  // 85: switchyard.v1.Task.lease_deadline:type_name -> google.protobuf.Timestamp
-	80,  // 86: switchyard.v1.Task.dead_at:type_name -> google.protobuf.Timestamp
-	80,  // 87: switchyard.v1.Task.expires_at:type_name -> google.protobuf.Timestamp
-	0,   // 88: switchyard.v1.Task.payload_format:type_name -> switchyard.v1.PayloadFormat
-	5,   // 89: switchyard.v1.Task.held_by:type_name -> switchyard.v1.HoldReason
-	50,  // 90: switchyard.v1.Task.attempts:type_name -> switchyard.v1.Attempt
-	79,  // 91: switchyard.v1.Task.lease_time:type_name -> google.protobuf.Duration
-	9,   // 92: switchyard.v1.Task.retry:type_name -> switchyard.v1.RetryPolicy
-	80,  // 93: switchyard.v1.Task.leased_at:type_name -> google.protobuf.Timestamp
-	80,  // 94: switchyard.v1.Task.lease_renewed_at:type_name -> google.protobuf.Timestamp
-	52,  // 95: switchyard.v1.Task.death:type_name -> switchyard.v1.Death
-	10,  // 96: switchyard.v1.Task.result:type_name -> switchyard.v1.Value
-	3,   // 97: switchyard.v1.Task.result_state:type_name -> switchyard.v1.ResultState
-	80,  // 98: switchyard.v1.Task.completed_at:type_name -> google.protobuf.Timestamp
-	80,  // 99: switchyard.v1.Task.result_kept_until:type_name -> google.protobuf.Timestamp
-	80,  // 100: switchyard.v1.Task.kept_until:type_name -> google.protobuf.Timestamp
-	11,  // 101: switchyard.v1.Task.progress:type_name -> switchyard.v1.Progress
-	10,  // 102: switchyard.v1.Task.checkpoint:type_name -> switchyard.v1.Value
-	12,  // 103: switchyard.v1.Task.error_parts:type_name -> switchyard.v1.TaskError
-	79,  // 104: switchyard.v1.Task.timeout:type_name -> google.protobuf.Duration
-	79,  // 105: switchyard.v1.Task.keep_result:type_name -> google.protobuf.Duration
-	79,  // 106: switchyard.v1.Task.keep_completed:type_name -> google.protobuf.Duration
-	14,  // 107: switchyard.v1.Task.on_failure:type_name -> switchyard.v1.FailureHandler
-	27,  // 108: switchyard.v1.Task.run:type_name -> switchyard.v1.Run
-	16,  // 109: switchyard.v1.Task.caller:type_name -> switchyard.v1.TaskRef
-	16,  // 110: switchyard.v1.Task.failure_handler:type_name -> switchyard.v1.TaskRef
-	16,  // 111: switchyard.v1.Task.failed_task:type_name -> switchyard.v1.TaskRef
-	6,   // 112: switchyard.v1.Death.cause:type_name -> switchyard.v1.DeathCause
-	16,  // 113: switchyard.v1.Death.dependency:type_name -> switchyard.v1.TaskRef
-	51,  // 114: switchyard.v1.GetTaskResponse.task:type_name -> switchyard.v1.Task
-	55,  // 115: switchyard.v1.GetTaskResponse.relatives:type_name -> switchyard.v1.Relatives
-	16,  // 116: switchyard.v1.Relatives.parents:type_name -> switchyard.v1.TaskRef
-	16,  // 117: switchyard.v1.Relatives.members:type_name -> switchyard.v1.TaskRef
-	16,  // 118: switchyard.v1.Relatives.dependents:type_name -> switchyard.v1.TaskRef
-	4,   // 119: switchyard.v1.TaskFilter.states:type_name -> switchyard.v1.TaskState
-	78,  // 120: switchyard.v1.TaskFilter.headers:type_name -> switchyard.v1.TaskFilter.HeadersEntry
-	80,  // 121: switchyard.v1.TaskFilter.added_after:type_name -> google.protobuf.Timestamp
-	80,  // 122: switchyard.v1.TaskFilter.added_before:type_name -> google.protobuf.Timestamp
-	79,  // 123: switchyard.v1.TaskFilter.silent_for:type_name -> google.protobuf.Duration
-	56,  // 124: switchyard.v1.ListTasksRequest.filter:type_name -> switchyard.v1.TaskFilter
-	51,  // 125: switchyard.v1.ListTasksResponse.tasks:type_name -> switchyard.v1.Task
-	81,  // 126: switchyard.v1.ExplainTaskRequest.what_if:type_name -> switchyard.v1.WhatIf
-	4,   // 127: switchyard.v1.ExplainTaskResponse.state:type_name -> switchyard.v1.TaskState
-	82,  // 128: switchyard.v1.ExplainTaskResponse.reasons:type_name -> switchyard.v1.WaitReason
-	83,  // 129: switchyard.v1.ExplainTaskResponse.start:type_name -> switchyard.v1.Estimate
-	83,  // 130: switchyard.v1.ExplainTaskResponse.what_if_start:type_name -> switchyard.v1.Estimate
-	84,  // 131: switchyard.v1.ExplainTaskResponse.basis:type_name -> switchyard.v1.ForecastBasis
-	80,  // 132: switchyard.v1.RescheduleTaskRequest.run_at:type_name -> google.protobuf.Timestamp
-	79,  // 133: switchyard.v1.RescheduleTaskRequest.delay:type_name -> google.protobuf.Duration
-	4,   // 134: switchyard.v1.RescheduleTaskResponse.state:type_name -> switchyard.v1.TaskState
-	4,   // 135: switchyard.v1.CancelTaskResponse.state:type_name -> switchyard.v1.TaskState
-	18,  // 136: switchyard.v1.AddTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
-	79,  // 137: switchyard.v1.FailTasksRequest.Failure.retry_delay:type_name -> google.protobuf.Duration
-	12,  // 138: switchyard.v1.FailTasksRequest.Failure.error_parts:type_name -> switchyard.v1.TaskError
-	4,   // 139: switchyard.v1.FailTasksResponse.Result.state:type_name -> switchyard.v1.TaskState
-	80,  // 140: switchyard.v1.FailTasksResponse.Result.retry_at:type_name -> google.protobuf.Timestamp
-	18,  // 141: switchyard.v1.FailTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
-	79,  // 142: switchyard.v1.ExtendLeasesRequest.Extension.lease_time:type_name -> google.protobuf.Duration
-	80,  // 143: switchyard.v1.ExtendLeasesResponse.Result.lease_deadline:type_name -> google.protobuf.Timestamp
-	18,  // 144: switchyard.v1.ExtendLeasesResponse.Result.error:type_name -> switchyard.v1.ItemError
-	11,  // 145: switchyard.v1.ReportProgressRequest.Report.progress:type_name -> switchyard.v1.Progress
-	10,  // 146: switchyard.v1.ReportProgressRequest.Report.checkpoint:type_name -> switchyard.v1.Value
-	80,  // 147: switchyard.v1.AwaitTasksRequest.Item.progress_after:type_name -> google.protobuf.Timestamp
-	51,  // 148: switchyard.v1.AwaitTasksResponse.Result.task:type_name -> switchyard.v1.Task
-	18,  // 149: switchyard.v1.AwaitTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
-	19,  // 150: switchyard.v1.TaskService.AddTasks:input_type -> switchyard.v1.AddTasksRequest
-	22,  // 151: switchyard.v1.TaskService.PollTasks:input_type -> switchyard.v1.PollTasksRequest
-	32,  // 152: switchyard.v1.TaskService.CompleteTasks:input_type -> switchyard.v1.CompleteTasksRequest
-	34,  // 153: switchyard.v1.TaskService.FailTasks:input_type -> switchyard.v1.FailTasksRequest
-	36,  // 154: switchyard.v1.TaskService.ExtendLeases:input_type -> switchyard.v1.ExtendLeasesRequest
-	38,  // 155: switchyard.v1.TaskService.ReleaseTasks:input_type -> switchyard.v1.ReleaseTasksRequest
-	29,  // 156: switchyard.v1.TaskService.AbandonPolls:input_type -> switchyard.v1.AbandonPollsRequest
-	40,  // 157: switchyard.v1.TaskService.ReportProgress:input_type -> switchyard.v1.ReportProgressRequest
-	42,  // 158: switchyard.v1.TaskService.WatchLeases:input_type -> switchyard.v1.WatchLeasesRequest
-	44,  // 159: switchyard.v1.TaskService.AwaitTasks:input_type -> switchyard.v1.AwaitTasksRequest
-	46,  // 160: switchyard.v1.TaskService.AddAndAwait:input_type -> switchyard.v1.AddAndAwaitRequest
-	48,  // 161: switchyard.v1.TaskService.RerunTask:input_type -> switchyard.v1.RerunTaskRequest
-	53,  // 162: switchyard.v1.TaskService.GetTask:input_type -> switchyard.v1.GetTaskRequest
-	57,  // 163: switchyard.v1.TaskService.ListTasks:input_type -> switchyard.v1.ListTasksRequest
-	59,  // 164: switchyard.v1.TaskService.ExplainTask:input_type -> switchyard.v1.ExplainTaskRequest
-	61,  // 165: switchyard.v1.TaskService.RescheduleTask:input_type -> switchyard.v1.RescheduleTaskRequest
-	63,  // 166: switchyard.v1.TaskService.CancelTask:input_type -> switchyard.v1.CancelTaskRequest
-	65,  // 167: switchyard.v1.TaskService.CloseBatch:input_type -> switchyard.v1.CloseBatchRequest
-	20,  // 168: switchyard.v1.TaskService.AddTasks:output_type -> switchyard.v1.AddTasksResponse
-	28,  // 169: switchyard.v1.TaskService.PollTasks:output_type -> switchyard.v1.PollTasksResponse
-	33,  // 170: switchyard.v1.TaskService.CompleteTasks:output_type -> switchyard.v1.CompleteTasksResponse
-	35,  // 171: switchyard.v1.TaskService.FailTasks:output_type -> switchyard.v1.FailTasksResponse
-	37,  // 172: switchyard.v1.TaskService.ExtendLeases:output_type -> switchyard.v1.ExtendLeasesResponse
-	39,  // 173: switchyard.v1.TaskService.ReleaseTasks:output_type -> switchyard.v1.ReleaseTasksResponse
-	30,  // 174: switchyard.v1.TaskService.AbandonPolls:output_type -> switchyard.v1.AbandonPollsResponse
-	41,  // 175: switchyard.v1.TaskService.ReportProgress:output_type -> switchyard.v1.ReportProgressResponse
-	43,  // 176: switchyard.v1.TaskService.WatchLeases:output_type -> switchyard.v1.WatchLeasesResponse
-	45,  // 177: switchyard.v1.TaskService.AwaitTasks:output_type -> switchyard.v1.AwaitTasksResponse
-	47,  // 178: switchyard.v1.TaskService.AddAndAwait:output_type -> switchyard.v1.AddAndAwaitResponse
-	49,  // 179: switchyard.v1.TaskService.RerunTask:output_type -> switchyard.v1.RerunTaskResponse
-	54,  // 180: switchyard.v1.TaskService.GetTask:output_type -> switchyard.v1.GetTaskResponse
-	58,  // 181: switchyard.v1.TaskService.ListTasks:output_type -> switchyard.v1.ListTasksResponse
-	60,  // 182: switchyard.v1.TaskService.ExplainTask:output_type -> switchyard.v1.ExplainTaskResponse
-	62,  // 183: switchyard.v1.TaskService.RescheduleTask:output_type -> switchyard.v1.RescheduleTaskResponse
-	64,  // 184: switchyard.v1.TaskService.CancelTask:output_type -> switchyard.v1.CancelTaskResponse
-	66,  // 185: switchyard.v1.TaskService.CloseBatch:output_type -> switchyard.v1.CloseBatchResponse
-	168, // [168:186] is the sub-list for method output_type
-	150, // [150:168] is the sub-list for method input_type
-	150, // [150:150] is the sub-list for extension type_name
-	150, // [150:150] is the sub-list for extension extendee
-	0,   // [0:150] is the sub-list for field type_name
+	24,  // 19: switchyard.v1.TaskSpec.journal:type_name -> switchyard.v1.Journal
+	9,   // 20: switchyard.v1.FailureHandler.retry:type_name -> switchyard.v1.RetryPolicy
+	79,  // 21: switchyard.v1.FailureHandler.timeout:type_name -> google.protobuf.Duration
+	79,  // 22: switchyard.v1.FailureHandler.lease_time:type_name -> google.protobuf.Duration
+	16,  // 23: switchyard.v1.FailedTask.dependency:type_name -> switchyard.v1.TaskRef
+	7,   // 24: switchyard.v1.Unique.mode:type_name -> switchyard.v1.Unique.Mode
+	79,  // 25: switchyard.v1.Unique.window:type_name -> google.protobuf.Duration
+	79,  // 26: switchyard.v1.Unique.debounce:type_name -> google.protobuf.Duration
+	79,  // 27: switchyard.v1.Unique.max_delay:type_name -> google.protobuf.Duration
+	79,  // 28: switchyard.v1.ItemError.retry_after:type_name -> google.protobuf.Duration
+	13,  // 29: switchyard.v1.AddTasksRequest.tasks:type_name -> switchyard.v1.TaskSpec
+	68,  // 30: switchyard.v1.AddTasksResponse.results:type_name -> switchyard.v1.AddTasksResponse.Result
+	21,  // 31: switchyard.v1.AddTasksResponse.hint:type_name -> switchyard.v1.NodeHint
+	79,  // 32: switchyard.v1.PollTasksRequest.wait:type_name -> google.protobuf.Duration
+	79,  // 33: switchyard.v1.PollTasksRequest.lease_time:type_name -> google.protobuf.Duration
+	32,  // 34: switchyard.v1.PollTasksRequest.complete:type_name -> switchyard.v1.CompleteTasksRequest
+	69,  // 35: switchyard.v1.LeasedTask.headers:type_name -> switchyard.v1.LeasedTask.HeadersEntry
+	80,  // 36: switchyard.v1.LeasedTask.added_at:type_name -> google.protobuf.Timestamp
+	80,  // 37: switchyard.v1.LeasedTask.lease_deadline:type_name -> google.protobuf.Timestamp
+	0,   // 38: switchyard.v1.LeasedTask.payload_format:type_name -> switchyard.v1.PayloadFormat
+	79,  // 39: switchyard.v1.LeasedTask.timeout:type_name -> google.protobuf.Duration
+	10,  // 40: switchyard.v1.LeasedTask.checkpoint:type_name -> switchyard.v1.Value
+	16,  // 41: switchyard.v1.LeasedTask.after:type_name -> switchyard.v1.TaskRef
+	24,  // 42: switchyard.v1.LeasedTask.journal:type_name -> switchyard.v1.Journal
+	25,  // 43: switchyard.v1.Journal.steps:type_name -> switchyard.v1.Step
+	79,  // 44: switchyard.v1.Journal.linger:type_name -> google.protobuf.Duration
+	1,   // 45: switchyard.v1.Step.type:type_name -> switchyard.v1.StepType
+	2,   // 46: switchyard.v1.Step.state:type_name -> switchyard.v1.StepState
+	10,  // 47: switchyard.v1.Step.value:type_name -> switchyard.v1.Value
+	12,  // 48: switchyard.v1.Step.error:type_name -> switchyard.v1.TaskError
+	16,  // 49: switchyard.v1.Step.task:type_name -> switchyard.v1.TaskRef
+	26,  // 50: switchyard.v1.Step.details:type_name -> switchyard.v1.StepDetails
+	79,  // 51: switchyard.v1.Step.elapsed:type_name -> google.protobuf.Duration
+	80,  // 52: switchyard.v1.StepDetails.started_at:type_name -> google.protobuf.Timestamp
+	80,  // 53: switchyard.v1.StepDetails.ended_at:type_name -> google.protobuf.Timestamp
+	80,  // 54: switchyard.v1.StepDetails.deadline:type_name -> google.protobuf.Timestamp
+	25,  // 55: switchyard.v1.Run.waiting:type_name -> switchyard.v1.Step
+	23,  // 56: switchyard.v1.PollTasksResponse.tasks:type_name -> switchyard.v1.LeasedTask
+	80,  // 57: switchyard.v1.PollTasksResponse.server_time:type_name -> google.protobuf.Timestamp
+	33,  // 58: switchyard.v1.PollTasksResponse.completed:type_name -> switchyard.v1.CompleteTasksResponse
+	21,  // 59: switchyard.v1.PollTasksResponse.hint:type_name -> switchyard.v1.NodeHint
+	18,  // 60: switchyard.v1.ItemResult.error:type_name -> switchyard.v1.ItemError
+	10,  // 61: switchyard.v1.CompleteTasksRequest.results:type_name -> switchyard.v1.Value
+	31,  // 62: switchyard.v1.CompleteTasksResponse.results:type_name -> switchyard.v1.ItemResult
+	70,  // 63: switchyard.v1.FailTasksRequest.failures:type_name -> switchyard.v1.FailTasksRequest.Failure
+	71,  // 64: switchyard.v1.FailTasksResponse.results:type_name -> switchyard.v1.FailTasksResponse.Result
+	72,  // 65: switchyard.v1.ExtendLeasesRequest.extensions:type_name -> switchyard.v1.ExtendLeasesRequest.Extension
+	73,  // 66: switchyard.v1.ExtendLeasesResponse.results:type_name -> switchyard.v1.ExtendLeasesResponse.Result
+	79,  // 67: switchyard.v1.ReleaseTasksRequest.delay:type_name -> google.protobuf.Duration
+	31,  // 68: switchyard.v1.ReleaseTasksResponse.results:type_name -> switchyard.v1.ItemResult
+	74,  // 69: switchyard.v1.ReportProgressRequest.reports:type_name -> switchyard.v1.ReportProgressRequest.Report
+	31,  // 70: switchyard.v1.ReportProgressResponse.results:type_name -> switchyard.v1.ItemResult
+	79,  // 71: switchyard.v1.WatchLeasesRequest.wait:type_name -> google.protobuf.Duration
+	31,  // 72: switchyard.v1.WatchLeasesResponse.results:type_name -> switchyard.v1.ItemResult
+	75,  // 73: switchyard.v1.AwaitTasksRequest.tasks:type_name -> switchyard.v1.AwaitTasksRequest.Item
+	79,  // 74: switchyard.v1.AwaitTasksRequest.wait:type_name -> google.protobuf.Duration
+	76,  // 75: switchyard.v1.AwaitTasksResponse.results:type_name -> switchyard.v1.AwaitTasksResponse.Result
+	13,  // 76: switchyard.v1.AddAndAwaitRequest.task:type_name -> switchyard.v1.TaskSpec
+	79,  // 77: switchyard.v1.AddAndAwaitRequest.wait:type_name -> google.protobuf.Duration
+	51,  // 78: switchyard.v1.AddAndAwaitResponse.task:type_name -> switchyard.v1.Task
+	80,  // 79: switchyard.v1.Attempt.started_at:type_name -> google.protobuf.Timestamp
+	80,  // 80: switchyard.v1.Attempt.ended_at:type_name -> google.protobuf.Timestamp
+	8,   // 81: switchyard.v1.Attempt.outcome:type_name -> switchyard.v1.Attempt.Outcome
+	77,  // 82: switchyard.v1.Task.headers:type_name -> switchyard.v1.Task.HeadersEntry
+	4,   // 83: switchyard.v1.Task.state:type_name -> switchyard.v1.TaskState
+	80,  // 84: switchyard.v1.Task.added_at:type_name -> google.protobuf.Timestamp
+	80,  // 85: switchyard.v1.Task.run_at:type_name -> google.protobuf.Timestamp
+	80,  // 86: switchyard.v1.Task.lease_deadline:type_name -> google.protobuf.Timestamp
+	80,  // 87: switchyard.v1.Task.dead_at:type_name -> google.protobuf.Timestamp
+	80,  // 88: switchyard.v1.Task.expires_at:type_name -> google.protobuf.Timestamp
+	0,   // 89: switchyard.v1.Task.payload_format:type_name -> switchyard.v1.PayloadFormat
+	5,   // 90: switchyard.v1.Task.held_by:type_name -> switchyard.v1.HoldReason
+	50,  // 91: switchyard.v1.Task.attempts:type_name -> switchyard.v1.Attempt
+	79,  // 92: switchyard.v1.Task.lease_time:type_name -> google.protobuf.Duration
+	9,   // 93: switchyard.v1.Task.retry:type_name -> switchyard.v1.RetryPolicy
+	80,  // 94: switchyard.v1.Task.leased_at:type_name -> google.protobuf.Timestamp
+	80,  // 95: switchyard.v1.Task.lease_renewed_at:type_name -> google.protobuf.Timestamp
+	52,  // 96: switchyard.v1.Task.death:type_name -> switchyard.v1.Death
+	10,  // 97: switchyard.v1.Task.result:type_name -> switchyard.v1.Value
+	3,   // 98: switchyard.v1.Task.result_state:type_name -> switchyard.v1.ResultState
+	80,  // 99: switchyard.v1.Task.completed_at:type_name -> google.protobuf.Timestamp
+	80,  // 100: switchyard.v1.Task.result_kept_until:type_name -> google.protobuf.Timestamp
+	80,  // 101: switchyard.v1.Task.kept_until:type_name -> google.protobuf.Timestamp
+	11,  // 102: switchyard.v1.Task.progress:type_name -> switchyard.v1.Progress
+	10,  // 103: switchyard.v1.Task.checkpoint:type_name -> switchyard.v1.Value
+	12,  // 104: switchyard.v1.Task.error_parts:type_name -> switchyard.v1.TaskError
+	79,  // 105: switchyard.v1.Task.timeout:type_name -> google.protobuf.Duration
+	79,  // 106: switchyard.v1.Task.keep_result:type_name -> google.protobuf.Duration
+	79,  // 107: switchyard.v1.Task.keep_completed:type_name -> google.protobuf.Duration
+	14,  // 108: switchyard.v1.Task.on_failure:type_name -> switchyard.v1.FailureHandler
+	27,  // 109: switchyard.v1.Task.run:type_name -> switchyard.v1.Run
+	16,  // 110: switchyard.v1.Task.caller:type_name -> switchyard.v1.TaskRef
+	16,  // 111: switchyard.v1.Task.failure_handler:type_name -> switchyard.v1.TaskRef
+	16,  // 112: switchyard.v1.Task.failed_task:type_name -> switchyard.v1.TaskRef
+	6,   // 113: switchyard.v1.Death.cause:type_name -> switchyard.v1.DeathCause
+	16,  // 114: switchyard.v1.Death.dependency:type_name -> switchyard.v1.TaskRef
+	51,  // 115: switchyard.v1.GetTaskResponse.task:type_name -> switchyard.v1.Task
+	55,  // 116: switchyard.v1.GetTaskResponse.relatives:type_name -> switchyard.v1.Relatives
+	16,  // 117: switchyard.v1.Relatives.parents:type_name -> switchyard.v1.TaskRef
+	16,  // 118: switchyard.v1.Relatives.members:type_name -> switchyard.v1.TaskRef
+	16,  // 119: switchyard.v1.Relatives.dependents:type_name -> switchyard.v1.TaskRef
+	4,   // 120: switchyard.v1.TaskFilter.states:type_name -> switchyard.v1.TaskState
+	78,  // 121: switchyard.v1.TaskFilter.headers:type_name -> switchyard.v1.TaskFilter.HeadersEntry
+	80,  // 122: switchyard.v1.TaskFilter.added_after:type_name -> google.protobuf.Timestamp
+	80,  // 123: switchyard.v1.TaskFilter.added_before:type_name -> google.protobuf.Timestamp
+	79,  // 124: switchyard.v1.TaskFilter.silent_for:type_name -> google.protobuf.Duration
+	56,  // 125: switchyard.v1.ListTasksRequest.filter:type_name -> switchyard.v1.TaskFilter
+	51,  // 126: switchyard.v1.ListTasksResponse.tasks:type_name -> switchyard.v1.Task
+	81,  // 127: switchyard.v1.ExplainTaskRequest.what_if:type_name -> switchyard.v1.WhatIf
+	4,   // 128: switchyard.v1.ExplainTaskResponse.state:type_name -> switchyard.v1.TaskState
+	82,  // 129: switchyard.v1.ExplainTaskResponse.reasons:type_name -> switchyard.v1.WaitReason
+	83,  // 130: switchyard.v1.ExplainTaskResponse.start:type_name -> switchyard.v1.Estimate
+	83,  // 131: switchyard.v1.ExplainTaskResponse.what_if_start:type_name -> switchyard.v1.Estimate
+	84,  // 132: switchyard.v1.ExplainTaskResponse.basis:type_name -> switchyard.v1.ForecastBasis
+	80,  // 133: switchyard.v1.RescheduleTaskRequest.run_at:type_name -> google.protobuf.Timestamp
+	79,  // 134: switchyard.v1.RescheduleTaskRequest.delay:type_name -> google.protobuf.Duration
+	4,   // 135: switchyard.v1.RescheduleTaskResponse.state:type_name -> switchyard.v1.TaskState
+	4,   // 136: switchyard.v1.CancelTaskResponse.state:type_name -> switchyard.v1.TaskState
+	18,  // 137: switchyard.v1.AddTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
+	79,  // 138: switchyard.v1.FailTasksRequest.Failure.retry_delay:type_name -> google.protobuf.Duration
+	12,  // 139: switchyard.v1.FailTasksRequest.Failure.error_parts:type_name -> switchyard.v1.TaskError
+	4,   // 140: switchyard.v1.FailTasksResponse.Result.state:type_name -> switchyard.v1.TaskState
+	80,  // 141: switchyard.v1.FailTasksResponse.Result.retry_at:type_name -> google.protobuf.Timestamp
+	18,  // 142: switchyard.v1.FailTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
+	79,  // 143: switchyard.v1.ExtendLeasesRequest.Extension.lease_time:type_name -> google.protobuf.Duration
+	80,  // 144: switchyard.v1.ExtendLeasesResponse.Result.lease_deadline:type_name -> google.protobuf.Timestamp
+	18,  // 145: switchyard.v1.ExtendLeasesResponse.Result.error:type_name -> switchyard.v1.ItemError
+	11,  // 146: switchyard.v1.ReportProgressRequest.Report.progress:type_name -> switchyard.v1.Progress
+	10,  // 147: switchyard.v1.ReportProgressRequest.Report.checkpoint:type_name -> switchyard.v1.Value
+	80,  // 148: switchyard.v1.AwaitTasksRequest.Item.progress_after:type_name -> google.protobuf.Timestamp
+	51,  // 149: switchyard.v1.AwaitTasksResponse.Result.task:type_name -> switchyard.v1.Task
+	18,  // 150: switchyard.v1.AwaitTasksResponse.Result.error:type_name -> switchyard.v1.ItemError
+	19,  // 151: switchyard.v1.TaskService.AddTasks:input_type -> switchyard.v1.AddTasksRequest
+	22,  // 152: switchyard.v1.TaskService.PollTasks:input_type -> switchyard.v1.PollTasksRequest
+	32,  // 153: switchyard.v1.TaskService.CompleteTasks:input_type -> switchyard.v1.CompleteTasksRequest
+	34,  // 154: switchyard.v1.TaskService.FailTasks:input_type -> switchyard.v1.FailTasksRequest
+	36,  // 155: switchyard.v1.TaskService.ExtendLeases:input_type -> switchyard.v1.ExtendLeasesRequest
+	38,  // 156: switchyard.v1.TaskService.ReleaseTasks:input_type -> switchyard.v1.ReleaseTasksRequest
+	29,  // 157: switchyard.v1.TaskService.AbandonPolls:input_type -> switchyard.v1.AbandonPollsRequest
+	40,  // 158: switchyard.v1.TaskService.ReportProgress:input_type -> switchyard.v1.ReportProgressRequest
+	42,  // 159: switchyard.v1.TaskService.WatchLeases:input_type -> switchyard.v1.WatchLeasesRequest
+	44,  // 160: switchyard.v1.TaskService.AwaitTasks:input_type -> switchyard.v1.AwaitTasksRequest
+	46,  // 161: switchyard.v1.TaskService.AddAndAwait:input_type -> switchyard.v1.AddAndAwaitRequest
+	48,  // 162: switchyard.v1.TaskService.RerunTask:input_type -> switchyard.v1.RerunTaskRequest
+	53,  // 163: switchyard.v1.TaskService.GetTask:input_type -> switchyard.v1.GetTaskRequest
+	57,  // 164: switchyard.v1.TaskService.ListTasks:input_type -> switchyard.v1.ListTasksRequest
+	59,  // 165: switchyard.v1.TaskService.ExplainTask:input_type -> switchyard.v1.ExplainTaskRequest
+	61,  // 166: switchyard.v1.TaskService.RescheduleTask:input_type -> switchyard.v1.RescheduleTaskRequest
+	63,  // 167: switchyard.v1.TaskService.CancelTask:input_type -> switchyard.v1.CancelTaskRequest
+	65,  // 168: switchyard.v1.TaskService.CloseBatch:input_type -> switchyard.v1.CloseBatchRequest
+	20,  // 169: switchyard.v1.TaskService.AddTasks:output_type -> switchyard.v1.AddTasksResponse
+	28,  // 170: switchyard.v1.TaskService.PollTasks:output_type -> switchyard.v1.PollTasksResponse
+	33,  // 171: switchyard.v1.TaskService.CompleteTasks:output_type -> switchyard.v1.CompleteTasksResponse
+	35,  // 172: switchyard.v1.TaskService.FailTasks:output_type -> switchyard.v1.FailTasksResponse
+	37,  // 173: switchyard.v1.TaskService.ExtendLeases:output_type -> switchyard.v1.ExtendLeasesResponse
+	39,  // 174: switchyard.v1.TaskService.ReleaseTasks:output_type -> switchyard.v1.ReleaseTasksResponse
+	30,  // 175: switchyard.v1.TaskService.AbandonPolls:output_type -> switchyard.v1.AbandonPollsResponse
+	41,  // 176: switchyard.v1.TaskService.ReportProgress:output_type -> switchyard.v1.ReportProgressResponse
+	43,  // 177: switchyard.v1.TaskService.WatchLeases:output_type -> switchyard.v1.WatchLeasesResponse
+	45,  // 178: switchyard.v1.TaskService.AwaitTasks:output_type -> switchyard.v1.AwaitTasksResponse
+	47,  // 179: switchyard.v1.TaskService.AddAndAwait:output_type -> switchyard.v1.AddAndAwaitResponse
+	49,  // 180: switchyard.v1.TaskService.RerunTask:output_type -> switchyard.v1.RerunTaskResponse
+	54,  // 181: switchyard.v1.TaskService.GetTask:output_type -> switchyard.v1.GetTaskResponse
+	58,  // 182: switchyard.v1.TaskService.ListTasks:output_type -> switchyard.v1.ListTasksResponse
+	60,  // 183: switchyard.v1.TaskService.ExplainTask:output_type -> switchyard.v1.ExplainTaskResponse
+	62,  // 184: switchyard.v1.TaskService.RescheduleTask:output_type -> switchyard.v1.RescheduleTaskResponse
+	64,  // 185: switchyard.v1.TaskService.CancelTask:output_type -> switchyard.v1.CancelTaskResponse
+	66,  // 186: switchyard.v1.TaskService.CloseBatch:output_type -> switchyard.v1.CloseBatchResponse
+	169, // [169:187] is the sub-list for method output_type
+	151, // [151:169] is the sub-list for method input_type
+	151, // [151:151] is the sub-list for extension type_name
+	151, // [151:151] is the sub-list for extension extendee
+	0,   // [0:151] is the sub-list for field type_name
 }
 
 func init() { file_switchyard_v1_task_proto_init() }

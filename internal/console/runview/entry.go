@@ -48,6 +48,7 @@ func (s Status) String() string { return s.Word }
 var sorts = map[v1.StepType]string{
 	v1.StepType_STEP_TYPE_RUN: "step", v1.StepType_STEP_TYPE_SLEEP: "sleep", v1.StepType_STEP_TYPE_RECEIVE: "wait",
 	v1.StepType_STEP_TYPE_GATHER: "gather", v1.StepType_STEP_TYPE_ADD: "add", v1.StepType_STEP_TYPE_CHILD: "child", v1.StepType_STEP_TYPE_SIGNAL: "signal",
+	v1.StepType_STEP_TYPE_NEXT_MESSAGE: "wait", v1.StepType_STEP_TYPE_MESSAGE: "message",
 }
 
 // newEntry summarises a step. stopped says that its task is dead or has ended.
@@ -80,7 +81,11 @@ func newEntry(s *v1.Step, stopped bool, now time.Time) *Entry {
 func status(s *v1.Step, stopped bool) Status {
 	typ := s.GetType()
 	switch state := s.GetState(); {
-	case state == v1.StepState_STEP_STATE_RETRYING && !stopped:
+	case typ == v1.StepType_STEP_TYPE_MESSAGE:
+		return Status{"Unread", "ready", "right"}
+	case state == v1.StepState_STEP_STATE_ABANDONED:
+		return Status{"Abandoned", "muted", "stop"}
+	case !stopped && (state == v1.StepState_STEP_STATE_RETRYING || state == v1.StepState_STEP_STATE_WAITING && typ == v1.StepType_STEP_TYPE_RUN):
 		return Status{"Retrying", "retrying", "again"}
 	case state == v1.StepState_STEP_STATE_WAITING && stopped:
 		return Status{"Unfinished", "muted", "stop"}
@@ -88,7 +93,7 @@ func status(s *v1.Step, stopped bool) Status {
 		return Status{"Waiting", "delayed", "clock"}
 	case state != v1.StepState_STEP_STATE_COMPLETED, typ == v1.StepType_STEP_TYPE_ADD && s.GetError() != nil:
 		return Status{"Failed", "dead", "x"}
-	case typ == v1.StepType_STEP_TYPE_RECEIVE && s.GetSignal() == "":
+	case (typ == v1.StepType_STEP_TYPE_RECEIVE || typ == v1.StepType_STEP_TYPE_NEXT_MESSAGE) && s.GetSignal() == "":
 		return Status{"Timed out", "retrying", "clock"}
 	case typ == v1.StepType_STEP_TYPE_SIGNAL:
 		return Status{"Arrived", "ready", "right"}
@@ -102,8 +107,8 @@ func note(s *v1.Step) string {
 	switch d := s.GetDetails(); {
 	case s.GetSignal() != "":
 		return "received “" + s.GetSignal() + "”"
-	case s.GetType() == v1.StepType_STEP_TYPE_RECEIVE:
-		return "for " + signals(d.GetSignals())
+	case len(d.GetSignals()) > 0:
+		return "for " + awaited(s)
 	case d.GetChildrenFailed() > 0:
 		return children(d.GetChildrenFailed(), d) + " failed"
 	case s.GetType() == v1.StepType_STEP_TYPE_GATHER:
@@ -121,8 +126,13 @@ func children(n int32, of *v1.StepDetails) string {
 	return show.Count(int64(n)) + " of " + show.Count(int64(of.GetChildren())) + " children"
 }
 
-func signals(names []string) string {
-	text := "the signal “" + strings.Join(names[:min(len(names), namedSignals)], "” or “") + "”"
+func awaited(s *v1.Step) string {
+	names := s.GetDetails().GetSignals()
+	text := "the signal “"
+	if s.GetType() == v1.StepType_STEP_TYPE_NEXT_MESSAGE {
+		text = "a message “"
+	}
+	text += strings.Join(names[:min(len(names), namedSignals)], "” or “") + "”"
 	if len(names) > namedSignals {
 		text += fmt.Sprintf(" or %d more", len(names)-namedSignals)
 	}
@@ -134,8 +144,10 @@ func Wait(s *v1.Step) string {
 	switch d := s.GetDetails(); s.GetType() {
 	case v1.StepType_STEP_TYPE_SLEEP:
 		return "sleeps"
-	case v1.StepType_STEP_TYPE_RECEIVE:
-		return "waits for " + signals(d.GetSignals())
+	case v1.StepType_STEP_TYPE_RUN:
+		return "waits for another attempt"
+	case v1.StepType_STEP_TYPE_RECEIVE, v1.StepType_STEP_TYPE_NEXT_MESSAGE:
+		return "waits for " + awaited(s)
 	case v1.StepType_STEP_TYPE_GATHER:
 		return "waits for " + children(d.GetChildren()-d.GetChildrenEnded(), d)
 	default:
@@ -150,6 +162,8 @@ func (e *Entry) Key() string {
 		return "child:" + e.Task.GetId()
 	case e.Step():
 		return "step:" + e.Name
+	case e.typ == v1.StepType_STEP_TYPE_MESSAGE:
+		return fmt.Sprint("message:", e.Start.UnixNano(), ":", e.Name)
 	}
 	return "signal:" + e.Name
 }
@@ -165,8 +179,10 @@ func (e *Entry) Title() string {
 // Child reports whether the entry is a child of a gather.
 func (e *Entry) Child() bool { return e.typ == v1.StepType_STEP_TYPE_CHILD }
 
-// Step reports whether the entry is neither a child nor a signal, so that a redrive can begin at it.
-func (e *Entry) Step() bool { return !e.Child() && e.typ != v1.StepType_STEP_TYPE_SIGNAL }
+// Step reports whether the entry is no child, signal or message, so that a redrive can begin at it.
+func (e *Entry) Step() bool {
+	return !e.Child() && e.typ != v1.StepType_STEP_TYPE_SIGNAL && e.typ != v1.StepType_STEP_TYPE_MESSAGE
+}
 
 // Waiting reports whether the entry has no outcome yet.
 func (e *Entry) Waiting() bool { return e.state == v1.StepState_STEP_STATE_WAITING }

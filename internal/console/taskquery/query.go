@@ -25,7 +25,7 @@ type Query []Condition
 
 // names has the conditions in the order in which they are shown.
 var names = []string{
-	"queue", "id", "state", "kind", "header", "payload", "key", "fairness-key", "added-after", "added-before",
+	"queue", "id", "state", "kind", "header", "payload", "step", "key", "fairness-key", "added-after", "added-before",
 	"min-attempts", "max-attempts", "error", "error-group", "worker", "workers", "silent-for",
 }
 
@@ -40,6 +40,9 @@ func repeatable(name string) bool {
 func (c Condition) Label() string {
 	if c.Name == "error" || c.Name == "payload" {
 		return c.Name + " has"
+	}
+	if c.Name == "step" {
+		return "at step"
 	}
 	return strings.ReplaceAll(c.Name, "-", " ")
 }
@@ -89,7 +92,7 @@ func (q Query) Without(c Condition) Query {
 var (
 	uuid   = regexp.MustCompile(`^[0-9a-fA-F]{8}(-[0-9a-fA-F]{4}){3}-[0-9a-fA-F]{12}$`)
 	header = regexp.MustCompile(`^[\w.-]+=\S*$`)
-	named  = regexp.MustCompile(`(?i)^(queue|state|kind|header|fairness[ -]key|key|added[ -](?:after|before)|(?:older|newer)[ -]than|m(?:in|ax)[ -]attempts|workers?|silent[ -]for|error[ -]group|error has|error|payload has|payload)(?::\s*|\s+)(.+)$`)
+	named  = regexp.MustCompile(`(?i)^(queue|state|kind|header|fairness[ -]key|key|added[ -](?:after|before)|(?:older|newer)[ -]than|m(?:in|ax)[ -]attempts|workers?|silent[ -]for|error[ -]group|error has|error|at step|payload has|payload)(?::\s*|\s+)(.+)$`)
 )
 
 // Read returns the condition that a person means by a text such as "kind email.send", "older than 2h", "dead" or
@@ -98,6 +101,7 @@ func Read(text string, now time.Time) (c Condition, guessed bool) {
 	text = strings.TrimSpace(text)
 	if m := named.FindStringSubmatch(text); m != nil {
 		name := strings.ReplaceAll(strings.TrimSuffix(strings.ToLower(m[1]), " has"), " ", "-")
+		name = strings.TrimPrefix(name, "at-") // Errors begin with "step", so that alone is looked for in them.
 		bound, isAge := map[string]string{"older-than": "added-before", "newer-than": "added-after"}[name]
 		if !isAge {
 			return Condition{name, clean(name, m[2], now.Location())}, false
@@ -169,6 +173,8 @@ func (q Query) Filter() (*v1.TaskFilter, error) {
 			f.Headers[name] = value
 		case "payload":
 			f.PayloadContains = c.Value
+		case "step":
+			f.Step = &c.Value
 		case "key":
 			f.Key = c.Value
 		case "fairness-key":
@@ -255,7 +261,7 @@ func Of(f *v1.TaskFilter) Query {
 	if f != nil && f.MaxAttempts != nil {
 		q = q.With("max-attempts", fmt.Sprint(*f.MaxAttempts))
 	}
-	q = q.With("payload", f.GetPayloadContains())
+	q = q.With("payload", f.GetPayloadContains()).With("step", f.GetStep())
 	return q.With("key", f.GetKey()).With("fairness-key", f.GetFairnessKey()).With("error", f.GetErrorContains()).With("error-group", f.GetErrorGroup())
 }
 

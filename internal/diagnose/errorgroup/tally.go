@@ -26,7 +26,9 @@ type Failure[T any] struct {
 	Kind, Error string
 	// Type is that of the error, and Version that of the worker. Both may be empty.
 	Type, Version string
-	Dead          bool
+	// Step is the one at which the task has failed, if any.
+	Step string
+	Dead bool
 	// AddedAt is when the task was added, and At when it last failed, in unix nanoseconds.
 	AddedAt, At int64
 }
@@ -45,8 +47,8 @@ type Group[T any] struct {
 	// Hour and Day count the tasks by Failure.At.
 	Hour, Day History
 	Kinds     Counter
-	// Versions counts the failures that have one.
-	Versions Counter
+	// Versions and Steps count the failures that have one.
+	Versions, Steps Counter
 	// Variables has an element for each value of the pattern.
 	Variables []Variable
 
@@ -158,6 +160,9 @@ func (t *Tally[T]) Add(f Failure[T]) {
 	g.Hour.add(f.At)
 	g.Day.add(f.At)
 	g.Kinds.add(f.Kind)
+	if f.Step != "" {
+		g.Steps.add(f.Step)
+	}
 	if f.Version != "" {
 		g.Versions.add(f.Version)
 	}

@@ -206,13 +206,16 @@ func (x *Explainer) failuresOf(ctx context.Context, id routing.Partition, tasks 
 	if tasks = slices.DeleteFunc(tasks, func(f rows.Found) bool { return !f.Failed() }); len(tasks) == 0 {
 		return nil, nil
 	}
+	if err := x.queues.ReadSteps(ctx, id, tasks); err != nil {
+		return nil, err
+	}
 	attempts, err := x.queues.LastAttempts(ctx, id, tasks)
 	failures := make([]errorgroup.Failure[failedTask], len(attempts))
 	for i, last := range attempts {
 		// A task has no history if it died without an attempt in this queue, or has ended since it was found.
 		f := &tasks[i]
 		failures[i] = errorgroup.Failure[failedTask]{Task: failedTask{id, f.StoredTask, last.Worker, f.EndedAttempts(), f.Cause.Kind == rows.CauseDependency}, Kind: f.Body.Kind,
-			Error: f.LastError, Dead: f.State == rows.StoredDead, AddedAt: f.AddedAt, At: cmp.Or(last.EndedAt, f.DeadAt, f.AddedAt)}
+			Step: f.FirstStep(), Error: f.LastError, Dead: f.State == rows.StoredDead, AddedAt: f.AddedAt, At: cmp.Or(last.EndedAt, f.DeadAt, f.AddedAt)}
 		if f.Cause.Kind != rows.CauseDependency {
 			failures[i].Type, failures[i].Version = last.ErrorType(), last.Extensions.WorkerVersion()
 		}
@@ -247,6 +250,9 @@ func errorGroupProto(g *errorGroup, first int64, mark errorgroup.Mark, now int64
 	}
 	if versions := valuesProto("worker_version", &g.Versions); len(versions.Top) > 0 {
 		p.WorkerVersions = versions
+	}
+	if steps := valuesProto("step", &g.Steps); len(steps.Top) > 0 {
+		p.Steps = steps
 	}
 	p.LastHour, p.LastDay = historyProto(g.Hour), historyProto(g.Day)
 	for i := range g.Variables {

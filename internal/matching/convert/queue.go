@@ -68,7 +68,8 @@ func boundsOf(c *v1.QueueConfig) (b partition.Bounds) {
 	}
 	b.Dependents = cmp.Or(c.GetMaxDependents(), c.GetMaxLength())
 	// Tasks that wait for their dead-letter queue must not be lost.
-	if c.GetDeadLetterQueue() == "" {
+	b.OnlyRuns = c.GetDeadLetterQueue() != "" && c.GetLimitDeadRuns()
+	if c.GetDeadLetterQueue() == "" || b.OnlyRuns {
 		b.DeadCount, b.DeadAge = c.GetDeadMaxCount(), c.GetDeadMaxAge().AsDuration()
 	}
 	return b

@@ -46,6 +46,9 @@ func (svc *Service) ListPartitionDeadTasks(ctx context.Context, preq *v1.ListPar
 		if err == nil {
 			tasks, err = rows.WithErrorTypes(v, m.UID, tasks)
 		}
+		if err == nil {
+			tasks, err = rows.WithSteps(v, m.UID, tasks)
+		}
 		for i := range tasks {
 			page.Tasks = append(page.Tasks, job.TaskProto(&tasks[i], p, svc.Now()))
 		}

@@ -46,6 +46,8 @@ type AddItem struct {
 	Dependencies *Dependencies
 	// Hold says what the task has to wait for, apart from its time and its key.
 	Hold rows.HoldReasons
+	// Journal has the entries with which the task begins.
+	Journal []rows.Step
 	// DeadlineIgnored is a result: Into has kept its own deadline, because it starts after that of the item.
 	DeadlineIgnored bool
 	// QueueTTL says that the time to live in Body is the queue's.

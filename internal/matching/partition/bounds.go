@@ -14,6 +14,8 @@ type Bounds struct {
 	Dependents          int64 // tasks that wait for parents or members
 	DeadCount           int64
 	DeadAge             time.Duration
+	// OnlyRuns applies these two only to the dead tasks that have steps or were gathered.
+	OnlyRuns bool
 }
 
 type bounds struct {

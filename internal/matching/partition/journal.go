@@ -12,7 +12,10 @@ type stepper struct{ *Partition }
 
 func (c *Partition) stepper() stepper { return stepper{c} }
 
-func (c stepper) added(b *Batch, t taskRef) {
+func (c stepper) added(b *Batch, t taskRef, journal []rows.Step) {
+	if len(journal) > 0 {
+		c.countBytes(int(b.PutJournal(c.m.UID, t.seq, journal)))
+	}
 	if t.ties.Has(rows.TieGathered) {
 		b.Change(rows.Put(c.m.UID, &rows.Gathered{Seq: t.seq, ID: t.id, Caller: *t.ties.GetCaller()}))
 	}

@@ -33,7 +33,7 @@ func (c *Partition) onAdded(b *Batch, t taskRef, it *AddItem) {
 	c.claimValue(b, t, it)
 	c.storeDependencies(b, t, it)
 	c.spareMoved(it)
-	c.stepper().added(b, t)
+	c.stepper().added(b, t, it.Journal)
 	c.watchExpiry(t.ties, it.Body)
 }
 

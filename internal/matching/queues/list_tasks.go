@@ -123,7 +123,7 @@ func (q *Queues) fillPage(ctx context.Context, resp *v1.ListTasksResponse, req *
 			began := time.Now()
 			page, err := q.ScanPartition(ctx, id, s)
 			if err == nil {
-				err = q.readErrorTypes(ctx, id, page.Tasks)
+				err = cmp.Or(q.readErrorTypes(ctx, id, page.Tasks), q.ReadSteps(ctx, id, page.Tasks))
 			}
 			if err != nil {
 				return nil, err

@@ -3,12 +3,16 @@ package queues
 import (
 	"cmp"
 	"context"
+	"slices"
 	"time"
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/switchyard-dev/switchyard/api/reason"
 	v1 "github.com/switchyard-dev/switchyard/api/switchyard/v1"
+	"github.com/switchyard-dev/switchyard/internal/matching/routing"
+	"github.com/switchyard-dev/switchyard/internal/matching/rows"
+	"github.com/switchyard-dev/switchyard/internal/shard/storage"
 )
 
 // The calls of StepService: which partition each goes to.
@@ -119,4 +123,14 @@ func (q *Queues) RedriveFromStep(ctx context.Context, req *v1.RedriveFromStepReq
 		return refusedOutcome(err), err
 	})
 	return resp, cmp.Or(unsure, q.orGone(ctx, req.GetNamespace(), req.GetQueue(), req.GetId(), err))
+}
+
+// ReadSteps gives the tasks of a search their first steps.
+func (q *Queues) ReadSteps(ctx context.Context, id routing.Partition, tasks []rows.Found) error {
+	if !slices.ContainsFunc(tasks, func(f rows.Found) bool { return f.Ties.Has(rows.TieSteps) }) {
+		return nil
+	}
+	with, err := ViewStored(ctx, q, id, func(v *storage.View, uid uint64) ([]rows.Found, error) { return rows.WithSteps(v, uid, tasks) })
+	copy(tasks, with)
+	return err
 }

@@ -67,6 +67,9 @@ func TaskProto(f *rows.Found, id routing.Partition, maxAttempts int32, c search.
 	if !f.Started() {
 		t.ExpiresAt = Timestamp(f.Body.ExpiresAt)
 	}
+	if len(f.Steps) > 0 {
+		t.Step = &f.Steps[0]
+	}
 	state := search.StateOf(f, c)
 	switch t.State = v1.TaskState(state); state {
 	case search.Retrying, search.Delayed:

@@ -77,6 +77,8 @@ type Found struct {
 	StartedAt int64  // of the lease, on the same clock
 	RenewedAt int64  // when the lease was granted or last extended, on the same clock
 	Identity  string
+	// Steps has the waits of a suspended task, or the step at which it has last failed. Only ReadSteps sets it.
+	Steps []string
 	// WorkerVersion is that of the lease.
 	WorkerVersion string
 	DeadAt        int64 // unix nanoseconds

@@ -27,6 +27,8 @@ type Filter struct {
 	Error string
 	// Payload is a part of the payload. It must be in lower case.
 	Payload string
+	// Step is the name of one of rows.Found.Steps, or its beginning and a *.
+	Step string
 	// Verbatim compares Error and Payload only with the stored bytes: without the error's type, and without decoding JSON.
 	Verbatim bool
 	// ErrorGroup is the ID of the group or the broad group of the last error.
@@ -65,7 +67,7 @@ func (f *Filter) needsPast() bool { return f.AttemptsFrom > 0 || f.needsError() 
 
 // needsTask reports whether the filter asks for something that is forgotten when a task ends, unless it is kept.
 func (f *Filter) needsTask() bool {
-	return f.needsPast() || f.needsError() || f.AttemptsBelow > 0 || len(f.Kinds)+len(f.Headers) > 0 || f.Key != "" || f.FairKey != "" || f.Payload != ""
+	return f.needsPast() || f.needsError() || f.AttemptsBelow > 0 || len(f.Kinds)+len(f.Headers) > 0 || f.Key != "" || f.FairKey != "" || f.Payload != "" || f.Step != ""
 }
 
 // sources returns where matches can be, which lets a search for failing tasks ignore a backlog of millions.
@@ -75,18 +77,28 @@ func (f *Filter) sources() rows.Sources {
 		s |= 1<<Ready | 1<<Held
 	}
 	return rows.Sources{
-		Fresh:     s.Has(Ready) && !f.needsPast(),
+		Fresh:     s.Has(Ready) && !f.needsPast() && f.Step == "",
 		Scheduled: s.Has(Ready) || s.Has(Delayed) || s.Has(Retrying),
 		Leased:    s.Has(Leased),
 		Dead:      s.Has(Dead),
 		Held:      s.Has(Held),
 		Ended:     s&Ended != 0 && !f.needsTask(),
-		Kept:      s.Has(Completed) && !f.needsError(),
+		Kept:      s.Has(Completed) && !f.needsError() && f.Step == "",
 	}
 }
 
 // match reports whether a task matches. If so, its state and its head have been read. It reads as few rows as it can.
 func (f *Filter) match(e *rows.Entry, c Clock) (bool, error) {
+	ok, err := f.matchTask(e, c)
+	if !ok || err != nil || f.Step == "" {
+		return ok, err
+	}
+	err = e.ReadSteps()
+	prefix, open := strings.CutSuffix(f.Step, "*")
+	return slices.ContainsFunc(e.Steps, func(name string) bool { return name == f.Step || open && strings.HasPrefix(name, prefix) }), err
+}
+
+func (f *Filter) matchTask(e *rows.Entry, c Clock) (bool, error) {
 	if f.BeforeSeq != 0 && e.Seq >= f.BeforeSeq {
 		return false, nil
 	}

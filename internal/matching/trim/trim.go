@@ -100,10 +100,13 @@ func (t *trimmer) byCount(ctx context.Context, _ *uint64) (idle bool, err error)
 	}
 	switch {
 	case total <= limit:
+	case t.onlyRuns():
+		idle, err = t.cutRuns(ctx, counts, limit)
+		return idle, cmp.Or(err, missed)
 	case total == t.count(counts[t.ID().Number]):
 		err = t.cut(ctx, bound.Cut{Keep: limit, Until: rows.Never})
 	default:
-		err = t.cutAll(ctx, counts, limit, int(min(total-limit, page)))
+		_, err = t.cutAll(ctx, counts, limit, int(min(total-limit, page)))
 	}
 	if err = cmp.Or(err, missed); err != nil || total-limit > page {
 		return false, err
@@ -113,8 +116,9 @@ func (t *trimmer) byCount(ctx context.Context, _ *uint64) (idle bool, err error)
 	return total <= limit, err
 }
 
-// cutAll compares the oldest tasks of some partitions, and has their owners remove those above the limit.
-func (t *trimmer) cutAll(ctx context.Context, of map[int32]rows.Meta, limit int64, page int) error {
+// cutAll compares the oldest tasks of some partitions, and has their owners remove those above the limit. It returns
+// the number of these owners.
+func (t *trimmer) cutAll(ctx context.Context, of map[int32]rows.Meta, limit int64, page int) (int, error) {
 	svc, last := t.svc, int32(0)
 	for n := range of {
 		last = max(last, n)
@@ -126,12 +130,13 @@ func (t *trimmer) cutAll(ctx context.Context, of map[int32]rows.Meta, limit int6
 		return err
 	})
 	if err != nil {
-		return err
+		return 0, err
 	}
 	if t.dead {
 		t.scanned = time.Duration(svc.Monotonic() - began)
 	}
-	return job.Each(svc.Node, maps.All(bound.Cuts(stocks, limit)), func(n int32, cut bound.Cut) error {
+	cuts := bound.Cuts(stocks, limit)
+	return len(cuts), job.Each(svc.Node, maps.All(cuts), func(n int32, cut bound.Cut) error {
 		peer, _, err := svc.Peers.Owner(t.ID().Sibling(n))
 		if err == nil {
 			_, err = peer.TrimPartition(ctx, &v1.TrimPartitionRequest{Namespace: t.ID().Namespace, Queue: t.ID().Queue, Partition: n, Dead: t.dead, Keep: cut.Keep, Until: cut.Until})
@@ -145,6 +150,9 @@ func (t *trimmer) stock(v rows.View, id routing.Partition, page int) (s bound.St
 	m, err := queues.ViewMeta(v, id)
 	if err != nil || m == nil {
 		return s, err
+	}
+	if t.onlyRuns() {
+		return t.stockOfRuns(v, m)
 	}
 	if s.Tasks = t.count(*m); t.dead {
 		dead, err := rows.LongestDead(v, m.UID, page)
@@ -214,6 +222,11 @@ func (t *trimmer) cutDead(ctx context.Context, cut bound.Cut) (oldest int64, err
 			m, err := queues.ViewMeta(v, t.ID())
 			if err != nil || m == nil || m.Counts.Dead <= cut.Keep {
 				return nil, err
+			}
+			// The sender of a cut may know other settings, but a task that waits for its dead-letter queue must stay in any case.
+			if t.Settings().DeadLetterQueue != "" {
+				runs, err := t.deadRuns(v, m)
+				return runs[:max(int64(len(runs))-cut.Keep, 0)], err
 			}
 			return rows.LongestDead(v, t.UID(), int(min(m.Counts.Dead-cut.Keep, job.MaxLongestDead)))
 		})

@@ -226,6 +226,7 @@ func printErrorGroup(a *cli.App, queue string, g *errorGroupView) error {
 	t.Field("First seen", cli.TimeText(g.FirstAt))
 	t.Field("Last seen", cli.TimeText(g.NewestAt))
 	g.Kinds.print(t, "Kinds")
+	g.Steps.print(t, "Steps")
 	g.Versions.print(t, "Versions")
 	for _, v := range g.Varied {
 		v.print(t, "<"+v.Type+">")

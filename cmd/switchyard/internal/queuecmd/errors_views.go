@@ -33,6 +33,7 @@ type errorGroupView struct {
 	NewestAt  *time.Time       `json:"newest_at,omitempty"`
 	Sample    errorSampleView  `json:"sample"`
 	Kinds     valuesView       `json:"kinds"`
+	Steps     valuesView       `json:"steps,omitzero"`
 	Versions  valuesView       `json:"worker_versions,omitzero"`
 	Varied    []valuesView     `json:"varied"`
 	LastHour  errorHistoryView `json:"last_hour"`
@@ -78,7 +79,7 @@ func viewErrorGroups(r *v1.ListErrorGroupsResponse) errorGroupsView {
 			Status: strings.ToLower(strings.TrimPrefix(g.GetStatus().String(), "ERROR_STATUS_")), CameBack: g.GetCameBack(),
 			MarkedAt: cli.ViewTime(g.GetMarkedAt()), FirstAt: cli.ViewTime(g.GetFirstAt()), NewestAt: cli.ViewTime(g.GetNewestAt()),
 			Sample:    errorSampleView{s.GetTaskId(), s.GetKind(), s.GetError(), s.GetAttempts(), s.GetWorkerIdentity(), s.GetWorkerVersion()},
-			ErrorType: g.GetErrorType(), Versions: viewValues(g.GetWorkerVersions()),
+			ErrorType: g.GetErrorType(), Versions: viewValues(g.GetWorkerVersions()), Steps: viewValues(g.GetSteps()),
 			Kinds: viewValues(g.GetKinds()), Varied: cli.Map(g.GetVaried(), viewValues),
 			LastHour: viewErrorHistory(g.GetLastHour()), LastDay: viewErrorHistory(g.GetLastDay()),
 		}

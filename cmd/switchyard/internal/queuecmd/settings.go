@@ -90,6 +90,8 @@ var settings = []setting{
 	{flag: "dead-max-age", path: "dead_max_age", label: "Dead max age", usage: "remove dead tasks after this time (default: never)"},
 	{flag: "dead-max-count", path: "dead_max_count", label: "Dead max count", usage: "number of dead tasks to keep (default: all)"},
 	{flag: "dead-letter-queue", path: "dead_letter_queue", label: "Dead-letter queue", usage: "move dead tasks to this `QUEUE`; \"\" keeps them"},
+	{flag: "limit-dead-runs", path: "limit_dead_runs", label: "Limit dead runs", feature: feature.StepOperations,
+		usage: "with a dead-letter queue, apply --dead-max-age and --dead-max-count to the tasks with steps and their children, which cannot move there"},
 	{flag: "max-length", path: "max_length", label: "Max length", show: showMaxLength,
 		usage: "maximum number of waiting tasks; with several partitions, a burst can reach twice that plus one per partition (default: no limit)"},
 	{flag: "drop-oldest", path: "drop_oldest", usage: "at --max-length, drop the oldest tasks instead of rejecting new ones"},
@@ -120,6 +122,7 @@ type configView struct {
 	Ordered         bool               `json:"ordered,omitempty"`
 	SkipDead        bool               `json:"skip_dead,omitempty"`
 	DeadMaxAge      *float64           `json:"dead_max_age_seconds,omitempty"`
+	LimitDeadRuns   bool               `json:"limit_dead_runs,omitempty"`
 	DeadMaxCount    int64              `json:"dead_max_count,omitempty"`
 	DeadLetterQueue string             `json:"dead_letter_queue,omitempty"`
 	MaxLength       int64              `json:"max_length,omitempty"`
@@ -139,7 +142,7 @@ func viewConfig(c *v1.QueueConfig) configView {
 		LeaseTime: cli.ViewSeconds(c.LeaseTime), MaxAttempts: c.MaxAttempts, TimeToLive: cli.ViewSeconds(c.TimeToLive), Partitions: c.Partitions,
 		Retry: taskcmd.ViewRetry(c.Retry), Scaling: viewScaling(c.Scaling), RateLimit: c.RateLimit, RateBurst: c.GetRateBurst(), KeyRateLimit: c.KeyRateLimit,
 		Concurrency: c.Concurrency, KeyConcurrency: c.KeyConcurrency, KeyOverrides: map[string]int32{}, Ordered: c.Ordered, SkipDead: c.SkipDead,
-		DeadMaxAge: cli.ViewSeconds(c.DeadMaxAge), DeadMaxCount: c.DeadMaxCount, DeadLetterQueue: c.DeadLetterQueue,
+		DeadMaxAge: cli.ViewSeconds(c.DeadMaxAge), DeadMaxCount: c.DeadMaxCount, DeadLetterQueue: c.DeadLetterQueue, LimitDeadRuns: c.GetLimitDeadRuns(),
 		MaxLength: c.MaxLength, DropOldest: c.DropOldest, Timeout: cli.ViewSeconds(c.Timeout), KeepResult: cli.ViewSeconds(c.KeepResult),
 		KeepCompleted: cli.ViewSeconds(c.KeepCompleted), KeepCompletedBytes: c.KeepCompletedBytes,
 	}

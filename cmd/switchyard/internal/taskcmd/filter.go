@@ -29,7 +29,7 @@ type FilterFlags struct {
 	olderThan, newerThan        time.Duration
 	addedBefore, addedAfter     string
 	minAttempts, maxAttempts    int32
-	errorGroup, payload         string
+	errorGroup, payload, step   string
 	workers                     []string
 	silent                      bool
 	silentFor                   time.Duration
@@ -59,6 +59,7 @@ func (f *FilterFlags) Add(c *cobra.Command) {
 	fs.StringVar(&f.errorText, "error", "", "only tasks whose last error contains this `TEXT`, ignoring case")
 	fs.StringVar(&f.errorGroup, "error-group", "", "only tasks whose last error is in this `GROUP`, as shown by \"queue errors\"")
 	fs.StringVar(&f.payload, "payload-contains", "", "only tasks whose payload contains this `TEXT`, ignoring case; needs the \"payloads\" right")
+	fs.StringVar(&f.step, "step", "", "only tasks that wait at this `STEP` or have last failed there; it can end in *")
 	fs.StringArrayVar(&f.workers, "worker", nil, "only tasks leased to the worker with this `IDENTITY`; can be repeated")
 	fs.BoolVar(&f.silent, "silent", false, `only tasks held by workers that "explain" reports as silent`)
 	fs.DurationVar(&f.silentFor, "silent-for", 0, "only leased tasks whose lease was last granted or extended at least this long ago, even if the worker is alive")
@@ -94,6 +95,9 @@ func (f *FilterFlags) Given() (given bool) {
 
 // Require fails if the server would ignore one of the flags, and so select too many tasks.
 func (f *FilterFlags) Require(ctx context.Context, a *cli.App) error {
+	if f.step != "" {
+		return a.Require(ctx, feature.StepOperations, "--step")
+	}
 	if f.payload == "" {
 		return nil
 	}
@@ -133,6 +137,9 @@ func (f *FilterFlags) Filter(now time.Time) (*v1.TaskFilter, error) {
 		PayloadContains: f.payload}
 	if filter.Workers, filter.Silent = f.workers, f.silent; f.set.Changed("silent-for") {
 		filter.SilentFor = durationpb.New(f.silentFor)
+	}
+	if f.step != "" {
+		filter.Step = &f.step
 	}
 	if f.set.Changed("max-attempts") {
 		filter.MaxAttempts = &f.maxAttempts

@@ -236,7 +236,7 @@ func (l *taskList) cells(t *v1.Task) []string {
 		return []string{cell(t.GetId(), cli.Unlimited)}
 	}
 	cells := []string{cell(t.GetId(), cli.Unlimited), cli.StateName(t.GetState()), cell(t.GetKind(), 40), cell(t.GetKey(), 40), cell(attemptText(t, "/"), cli.Unlimited),
-		cli.TimeText(cli.ViewTime(t.GetAddedAt())), cell(stateDetail(t), 90), cell(Headline(t), 100)}
+		cli.TimeText(cli.ViewTime(t.GetAddedAt())), cell(stepDetail(t), 90), cell(Headline(t), 100)}
 	if l.payloads {
 		cells = append(cells, cell(strings.TrimRight(string(t.GetPayload()), "\n"), 100))
 	}
@@ -252,6 +252,17 @@ func leaseAges(t *v1.Task, now time.Time) string {
 		return cli.SpanText(durationpb.New(max(now.Sub(at.AsTime()), 0)))
 	}
 	return fmt.Sprintf("for %s, last heard %s ago, ", since(t.GetLeasedAt()), since(t.GetLeaseRenewedAt()))
+}
+
+// stepDetail is stateDetail with the task's step.
+func stepDetail(t *v1.Task) string {
+	switch {
+	case t.GetStep() != "":
+		return strings.TrimSuffix(fmt.Sprintf("at step %.40q, %s", t.GetStep(), stateDetail(t)), ", ")
+	case t.GetHeldBy() == v1.HoldReason_HOLD_REASON_SUSPENDED:
+		return "at a step, " + stateDetail(t)
+	}
+	return stateDetail(t)
 }
 
 // stateDetail describes what a task is waiting for, or which worker holds it.
@@ -270,7 +281,7 @@ func stateDetail(t *v1.Task) string {
 		return leaseAges(t, time.Now()) + "by " + cmp.Or(t.GetWorkerIdentity(), "an unnamed worker")
 	case v1.TaskState_TASK_STATE_HELD:
 		if t.GetHeldBy() == v1.HoldReason_HOLD_REASON_SUSPENDED {
-			return "at a step, until " + cli.TimeText(cli.ViewTime(t.GetRunAt()))
+			return "until " + cli.TimeText(cli.ViewTime(t.GetRunAt()))
 		}
 		return "by " + strings.ToLower(strings.ReplaceAll(strings.TrimPrefix(t.GetHeldBy().String(), "HOLD_REASON_"), "_", " "))
 	}

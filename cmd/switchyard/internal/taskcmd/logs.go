@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/switchyard-dev/switchyard"
+	"github.com/switchyard-dev/switchyard/api"
 	"github.com/switchyard-dev/switchyard/cmd/switchyard/internal/cli"
 	"github.com/switchyard-dev/switchyard/internal/base/text"
 	"github.com/switchyard-dev/switchyard/internal/client/errclass"
@@ -19,13 +20,15 @@ import (
 
 // logLineView is a line of a log. One with Dropped stands for that many lines, up to Number.
 type logLineView struct {
-	Number  int64     `json:"number"`
-	Time    time.Time `json:"time,omitzero"`
-	Attempt int       `json:"attempt,omitempty"`
-	Level   string    `json:"level,omitempty"`
-	Step    string    `json:"step,omitempty"`
-	Text    string    `json:"text"`
-	Dropped int64     `json:"dropped,omitempty"`
+	Number      int64     `json:"number"`
+	Time        time.Time `json:"time,omitzero"`
+	Attempt     int       `json:"attempt,omitempty"`
+	Level       string    `json:"level,omitempty"`
+	Step        string    `json:"step,omitempty"`
+	Text        string    `json:"text"`
+	Dropped     int64     `json:"dropped,omitempty"`
+	Run         int       `json:"run,omitempty"`
+	StepAttempt int       `json:"step_attempt,omitempty"`
 }
 
 func newTaskLogsCommand(a *cli.App) *cobra.Command {
@@ -69,6 +72,7 @@ func printLog(ctx context.Context, a *cli.App, task switchyard.TaskRef, cursor i
 	if follow {
 		read = client.FollowLog
 	}
+	calls := stepCalls{}
 	for again := true; again; {
 		again = false
 		for line, err := range read(ctx, task, cursor) {
@@ -85,6 +89,9 @@ func printLog(ctx context.Context, a *cli.App, task switchyard.TaskRef, cursor i
 				attempt = line.Attempt
 				fmt.Fprintf(a.Stdout, "-- attempt %d --\n", attempt)
 			}
+			if calls.repeats(line) && !a.JSON() {
+				fmt.Fprintf(a.Stdout, "-- step %q runs again --\n", line.Step)
+			}
 			if err := printLogLine(a, line); err != nil {
 				return err
 			}
@@ -95,6 +102,19 @@ func printLog(ctx context.Context, a *cli.App, task switchyard.TaskRef, cursor i
 		fmt.Fprintln(a.Stderr, `The task has no log. Workers keep one only if asked to, as with "work --task-logs". That of a dead letter stays in its first queue.`)
 	}
 	return nil
+}
+
+// stepCalls has the run and the attempt of each step's last line.
+type stepCalls map[string][2]int
+
+// repeats reports whether a line is the first of another call of its step's function.
+func (s stepCalls) repeats(l switchyard.LogLine) bool {
+	if len(s) > api.MaxJournalEntries {
+		clear(s) // The task has continued as new.
+	}
+	last, seen := s[l.Step]
+	s[l.Step] = [2]int{l.Run, l.StepAttempt}
+	return l.Step != "" && seen && last != s[l.Step]
 }
 
 func printLogLine(a *cli.App, l switchyard.LogLine) error {

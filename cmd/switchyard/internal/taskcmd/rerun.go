@@ -10,7 +10,7 @@ import (
 )
 
 func newTaskRerunCommand(a *cli.App) *cobra.Command {
-	var key string
+	var key, step string
 	var wait waitFlags
 	c := &cobra.Command{
 		Use:   "rerun QUEUE ID",
@@ -27,10 +27,14 @@ queue. To retry a dead task, use "queue redrive".`,
 				return cli.UsageOf(c, err)
 			}
 			return addOne(c.Context(), a, wait, false, func(ctx context.Context, client *switchyard.Client) (switchyard.AddResult, error) {
+				if c.Flags().Changed("from-step") {
+					return client.RerunFromStep(ctx, switchyard.TaskRef{Queue: args[0], ID: args[1], Key: key}, step)
+				}
 				return client.Rerun(ctx, args[0], args[1], switchyard.ByKey(key))
 			})
 		},
 	}
+	c.Flags().StringVar(&step, "from-step", "", "give the copy the recorded steps before this `STEP`")
 	cli.KeyFlag(c, &key)
 	wait.add(c)
 	return c

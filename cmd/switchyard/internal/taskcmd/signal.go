@@ -33,13 +33,11 @@ refused. A dead task keeps signals for its redrive.`,
   switchyard task signal media 01976f0e-7d3c-7b1e-a8d4-0f6c1f3b2a10 review '{"approved": true}'`,
 		Args: cli.OptionalArg("QUEUE", "ID", "NAME", "JSON"),
 		RunE: func(c *cobra.Command, args []string) error {
-			req := &v1.SignalTaskRequest{Namespace: a.Namespace, Queue: args[0], Id: args[1], Key: key, Name: args[2]}
-			if len(args) > 3 {
-				req.Value = &v1.Value{Payload: []byte(args[3]), PayloadFormat: v1.PayloadFormat_PAYLOAD_FORMAT_JSON.Enum()}
-				if err := input.CheckJSON(req.Value.Payload); err != nil {
-					return cli.UsageOf(c, fmt.Errorf(`the value of signal %q is not JSON: %w; write a text as '"text"'`, req.Name, err))
-				}
+			value, err := sentValue("signal", args)
+			if err != nil {
+				return cli.UsageOf(c, err)
 			}
+			req := &v1.SignalTaskRequest{Namespace: a.Namespace, Queue: args[0], Id: args[1], Key: key, Name: args[2], Value: value}
 			if err := a.Require(c.Context(), feature.Steps, "signals"); err != nil {
 				return err
 			}
@@ -64,4 +62,15 @@ refused. A dead task keeps signals for its redrive.`,
 	}
 	cli.KeyFlag(c, &key)
 	return c
+}
+
+// sentValue returns the value among the arguments of a signal or a message, or nil.
+func sentValue(what string, args []string) (*v1.Value, error) {
+	if len(args) <= 3 {
+		return nil, nil
+	}
+	if err := input.CheckJSON([]byte(args[3])); err != nil {
+		return nil, fmt.Errorf(`the value of %s %q is not JSON: %w; write a text as '"text"'`, what, args[2], err)
+	}
+	return &v1.Value{Payload: []byte(args[3]), PayloadFormat: v1.PayloadFormat_PAYLOAD_FORMAT_JSON.Enum()}, nil
 }

@@ -25,10 +25,13 @@ const (
 // runView is a task with its journal.
 type runView struct {
 	taskView
-	Caller   *refView   `json:"caller,omitempty"`
-	Waiting  *stepView  `json:"waiting,omitempty"`
-	Steps    []stepView `json:"steps,omitempty"`
-	LogLines int64      `json:"log_lines,omitempty"`
+	Caller         *refView   `json:"caller,omitempty"`
+	Waiting        *stepView  `json:"waiting,omitempty"`
+	Steps          []stepView `json:"steps,omitempty"`
+	LogLines       int64      `json:"log_lines,omitempty"`
+	JournalBytes   int32      `json:"journal_bytes,omitempty"`
+	JournalWarning string     `json:"journal_warning,omitempty"`
+	UnreadMessages int32      `json:"unread_messages,omitempty"`
 }
 
 type refView struct {
@@ -40,6 +43,7 @@ type stepView struct {
 	Name           string     `json:"name"`
 	Type           string     `json:"type"`
 	State          string     `json:"state"`
+	Order          int32      `json:"order,omitempty"`
 	Value          *valueView `json:"value,omitempty"`
 	Error          string     `json:"error,omitempty"`
 	ErrorType      string     `json:"error_type,omitempty"`
@@ -61,7 +65,8 @@ type stepView struct {
 }
 
 func viewRun(t *v1.Task, steps []*v1.Step) runView {
-	v := runView{taskView: ViewTask(t), Caller: viewRef(t.GetCaller()), Steps: cli.Map(steps, viewStep), LogLines: t.GetRun().GetLogLines()}
+	v := runView{taskView: ViewTask(t), Caller: viewRef(t.GetCaller()), Steps: cli.Map(steps, viewStep), LogLines: t.GetRun().GetLogLines(),
+		JournalBytes: t.GetRun().GetBytes(), JournalWarning: t.GetRun().GetWarning(), UnreadMessages: t.GetRun().GetUnreadMessages()}
 	if s := t.GetRun().GetWaiting(); s != nil {
 		v.Waiting = new(viewStep(s))
 	}
@@ -86,7 +91,7 @@ func refText(ref *v1.TaskRef) string {
 func viewStep(s *v1.Step) stepView {
 	d, e := s.GetDetails(), s.GetError()
 	return stepView{
-		Name: s.GetName(), Value: viewValue(valueOf(s.GetValue())),
+		Name: s.GetName(), Order: s.GetOrder(), Value: viewValue(valueOf(s.GetValue())),
 		Type:  strings.ToLower(strings.TrimPrefix(s.GetType().String(), "STEP_TYPE_")),
 		State: strings.ToLower(strings.TrimPrefix(s.GetState().String(), "STEP_STATE_")),
 		Error: e.GetMessage(), ErrorType: e.GetType(), ErrorStack: e.GetStack(), ErrorDetails: viewValue(valueOf(e.GetDetails())),
@@ -117,6 +122,10 @@ func awaited(s *v1.Step) string {
 	switch d := s.GetDetails(); s.GetType() {
 	case v1.StepType_STEP_TYPE_RECEIVE:
 		return "signal " + strings.Join(cli.Map(d.GetSignals(), strconv.Quote), " or ")
+	case v1.StepType_STEP_TYPE_NEXT_MESSAGE:
+		return "message " + strings.Join(cli.Map(d.GetSignals(), strconv.Quote), " or ")
+	case v1.StepType_STEP_TYPE_RUN:
+		return "its next attempt"
 	case v1.StepType_STEP_TYPE_GATHER:
 		return text.Count(d.GetChildren()-d.GetChildrenEnded()) + " of " + text.Counted(d.GetChildren(), "child", "children")
 	default:
@@ -128,13 +137,19 @@ func awaited(s *v1.Step) string {
 func outcomeText(s *v1.Step) string {
 	d, lead := s.GetDetails(), ""
 	switch {
+	case s.GetState() == v1.StepState_STEP_STATE_ABANDONED:
+		return "the handler has gone on without it"
+	case s.GetState() == v1.StepState_STEP_STATE_WAITING && s.GetType() == v1.StepType_STEP_TYPE_RUN:
+		lead = "until " + cli.TimeText(cli.ViewTime(d.GetDeadline())) + ", after"
 	case s.GetState() == v1.StepState_STEP_STATE_WAITING && d.GetDeadline() != nil:
 		return "until " + cli.TimeText(cli.ViewTime(d.GetDeadline()))
 	case s.GetType() == v1.StepType_STEP_TYPE_GATHER && (s.GetError() == nil || d.GetChildrenFailed() > 0):
 		return text.Counted(d.GetChildren(), "child", "children") + ", " + text.Count(d.GetChildrenFailed()) + " failed"
+	case s.GetSignal() != "" && s.GetType() == v1.StepType_STEP_TYPE_NEXT_MESSAGE:
+		lead = "message " + strconv.Quote(s.GetSignal())
 	case s.GetSignal() != "":
 		lead = "signal " + strconv.Quote(s.GetSignal())
-	case s.GetType() == v1.StepType_STEP_TYPE_RECEIVE:
+	case len(d.GetSignals()) > 0:
 		return "timed out"
 	default:
 		lead = refText(s.GetTask())

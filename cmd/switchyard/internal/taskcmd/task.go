@@ -25,7 +25,7 @@ func NewTaskCommand(a *cli.App) *cobra.Command {
   switchyard task cancel thumbnails 01976f0e-7d3c-7b1e-a8d4-0f6c1f3b2a10`,
 	}
 	c = cli.AsGroup(c, newTaskListCommand(a), newTaskUpdateCommand(a),
-		newTaskGetCommand(a), newTaskLogsCommand(a), newTaskWaitCommand(a), newTaskSignalCommand(a),
+		newTaskGetCommand(a), newTaskLogsCommand(a), newTaskWaitCommand(a), newTaskSignalCommand(a), newTaskSendCommand(a),
 		newTaskRerunCommand(a), newTaskRescheduleCommand(a), newTaskCancelCommand(a), newCloseBatchCommand(a))
 	for _, sub := range c.Commands() {
 		sub.PreRun = func(_ *cobra.Command, args []string) {
