@@ -37,6 +37,7 @@ type failures interface {
 	RestAfterScan(began time.Time) time.Duration
 	Attempts(context.Context, routing.Partition, *rows.StoredTask) ([]rows.Attempt, error)
 	LastAttempts(context.Context, routing.Partition, []rows.Found) ([]rows.Attempt, error)
+	ReadSteps(ctx context.Context, id routing.Partition, tasks []rows.Found) error
 	ChangeRow(ctx context.Context, namespace, queue string, change func(*v1.StoredQueue) error) (*v1.StoredQueue, error)
 }
 
